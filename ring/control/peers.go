@@ -12,21 +12,25 @@ import (
 	"github.com/ringcache/ringcache/ring/gossip"
 )
 
-// Where nodes are. Gossip knows best, because it hears that from the node itself. But it may take a while to notice that a
-// node has started again elsewhere. Then comes the map, which the leader corrects, and then the peers file, which lets a
-// cluster find itself again after all nodes were stopped.
+// Where nodes are. While this node has a lease, the map knows best, because there is a leader who corrects it. Gossip would also
+// believe a second process with the id of a node, which the leader refuses. Without a lease, gossip comes first, because it
+// hears from the nodes themselves. The last resort is the peers file, which lets a cluster find itself again after all nodes
+// were stopped.
 
 // busAddr is where a node's bus is to be reached.
 func (n *Node) busAddr(id ring.NodeID) (string, error) {
 	if id == n.Self() {
 		return n.cfg.Self.Bus, nil
 	}
+	m := n.Map()
+	agreed := m.Node(m.IndexOf(id))
+	if agreed != nil && agreed.Bus != "" && n.LeaseUntil() > Mono() {
+		return agreed.Bus, nil
+	}
 	var heard gossip.Member
 	if g := n.gossip.Load(); g != nil {
 		heard, _ = g.Lookup(id)
 	}
-	m := n.Map()
-	agreed := m.Node(m.IndexOf(id))
 	if heard.Bus != "" && heard.State != gossip.Dead && (agreed == nil || agreed.Incarnation <= heard.Incarnation) {
 		return heard.Bus, nil
 	}

@@ -3,6 +3,7 @@ package control
 import (
 	"errors"
 	"os"
+	"slices"
 	"testing"
 	"time"
 
@@ -79,6 +80,11 @@ func TestTwinGetsNoLease(t *testing.T) {
 				_ = now.node.cons.Load().LeadershipTransfer().Error()
 			}
 			return now != nil && leads == (now == x)
+		})
+		// The copy has a vote. Together with a node whose log lags, that would be a majority, which only RefuseTwin prevents.
+		wait(t, "all logs to be ahead of the copy's", func() bool {
+			last := x.node.cons.Load().LastIndex()
+			return !slices.ContainsFunc(others, func(o *testNode) bool { return o.node.cons.Load().LastIndex() != last })
 		})
 		incarnation, self := x.node.dir.Incarnation(), x.node.Self()
 		twin.blind = true

@@ -76,6 +76,13 @@ func (s *Sender) More(a *Parcel, have int) {
 	a.have = have
 }
 
+// Carries reports whether a parcel has bytes that are not in the stream yet.
+func (s *Sender) Carries() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.ContainsFunc(s.mu.parcels.list, func(a *Parcel) bool { return a.sent < a.have })
+}
+
 // Carried answers what follows parcels that are whole, or lost, since the last call. It is to be called without a lock.
 func (s *Sender) Carried() (then []func()) {
 	s.mu.Lock()

@@ -27,10 +27,10 @@ func TestLargeValuesTakeLittleMemory(t *testing.T) {
 		send, reply []byte
 		most        float64
 	}{
-		{"SET at the owner", primary, set, []byte("+OK\r\n"), 3.6},
-		{"SET through another node", replica, set, []byte("+OK\r\n"), 4.6},
-		{"GET at the owner", primary, get, []byte(bulk), 1.2},
-		{"GET through another node", replica, get, []byte(bulk), 2.2},
+		{"SET at the owner", primary, set, []byte("+OK\r\n"), 0.6},
+		{"SET through another node", replica, set, []byte("+OK\r\n"), 1.6},
+		{"GET at the owner", primary, get, []byte(bulk), 0.2},
+		{"GET through another node", replica, get, []byte(bulk), 1.3},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			c := test.through.client(t)

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/server/owner"
 	"github.com/ringcache/ringcache/server/store"
 	"github.com/ringcache/ringcache/server/usage"
@@ -91,6 +92,62 @@ func TestLongValueArrives(t *testing.T) {
 	slow.wantReply("+OK|")
 	if size, same := replica.holdsValue(key, "n"); size != 5<<20 || !same {
 		t.Errorf("the replica has %d bytes", size)
+	}
+}
+
+// TestLongValueOfAnotherNodeArrives: a value that another node passes on goes to its place, and to the replica, while the rest is on its way. If its link breaks, nothing has happened.
+func TestLongValueOfAnotherNodeArrives(t *testing.T) {
+	key := keyOn(0, 2, "large")
+	primary, replica := startCopying(t, testSettings, key)
+	pieces := func(request string) (out []byte) {
+		var lanes bus.Lanes
+		lanes.Add(nil, 1, bus.AppendHeader(nil, bus.Header{Bytes: uint32(len(request)), ID: 1, Type: bus.FrameRequest, Epoch: 1, Hops: 1, Slot: slotOf(key)}), []byte(request))
+		for !lanes.Empty() {
+			out, _, _ = lanes.Next(out)
+		}
+		return out
+	}
+	drafts := func(n int) func() bool {
+		return func() bool { return primary.ks.Drafts() == n && replica.ks.Drafts() == n }
+	}
+	write := func(in *peerLink, p []byte) {
+		t.Helper()
+		if _, err := in.nc.Write(p); err != nil {
+			t.Fatal(err)
+		}
+	}
+	set := encode("SET", key, longValue("n"), "EX", "1000")
+	for name, request := range map[string]string{"a link that breaks": set, "a request without its end": set[:len(set)-1], "bytes behind the request": set + "*"} {
+		in, all := replica.dialAs(t, primary), pieces(request)
+		write(in, all[:len(all)/2])
+		waitFor(t, "the value to have a place", drafts(1))
+		if request == set {
+			in.nc.Close()
+		} else {
+			write(in, all[len(all)/2:])
+		}
+		waitFor(t, "the value to be forgotten after "+name, drafts(0))
+		primary.client(t).want("EXISTS "+key, ":0|")
+	}
+	in := replica.dialAs(t, primary)
+	write(in, pieces(set))
+	if id, reply := in.answered(); id != 1 || reply != "+OK\r\n" {
+		t.Errorf("request %d got %q", id, reply)
+	}
+	if size, same := replica.holdsValue(key, "n"); size != 5<<20 || !same {
+		t.Errorf("the replica has %d bytes", size)
+	}
+}
+
+// TestLongNames: a long argument is no value if it stands where a command or its key does.
+func TestLongNames(t *testing.T) {
+	primary, replica := startCopying(t, testSettings, keyOn(0, 2, "large"))
+	for _, through := range []*testNode{primary, replica} {
+		c := through.client(t)
+		c.send(encode("SET", longValue("k"), longValue("v")), encode("STRLEN", longValue("k")), encode(longValue("c")))
+		c.wantReply("+OK|")
+		c.wantReply(":5242880|")
+		c.wantReply("-ERR unknown command '" + strings.Repeat("c", 128) + "', with args beginning with: |")
 	}
 }
 

@@ -170,25 +170,3 @@ func TestReadsDoNotGoBack(t *testing.T) {
 		}
 	}
 }
-
-// TestOthersAreServedBetweenPartsOfAString is TestOthersAreServedBetweenSteps for a long string.
-func TestOthersAreServedBetweenPartsOfAString(t *testing.T) {
-	nodes := startNodes(t, 2, 1)
-	key, other := keyOn(0, 2, "s"), nodes[0].client(t)
-	value := strings.Repeat("v", 40<<20) + "end"
-	other.send(encode("SET", key, value))
-	other.wantReply("+OK|")
-	for _, nd := range nodes {
-		c := nd.client(t)
-		waitFor(t, "a PING to be answered before the string", func() bool {
-			c.send(cmd("GET "+key), cmd("STRLEN "+key))
-			other.want("PING", "+PONG|")
-			between := nodes[0].owner.Tasks.Running() == 1
-			if reply := c.reply(); reply != fmt.Sprintf("$%d|%s|", len(value), value) {
-				t.Fatalf("GET: %d bytes that begin with %.40q", len(reply), reply)
-			}
-			c.wantReply(fmt.Sprintf(":%d|", len(value)))
-			return between
-		})
-	}
-}

@@ -3,6 +3,8 @@ package bus
 import (
 	"fmt"
 	"slices"
+
+	"github.com/ringcache/ringcache/internal/longcopy"
 )
 
 // Long frames.
@@ -40,10 +42,12 @@ type lane struct {
 	sent   int // bytes of the first frame
 }
 
-// waiting is a frame in two parts, so that what is long need not be copied.
+// waiting is a frame in parts, so that what is long need not be copied.
 type waiting struct {
-	id         uint32
-	head, body []byte
+	id    uint32
+	size  int      // of the whole frame
+	parts [][]byte // what has not left
+	end   func()   // of their loan; nil = there is none
 }
 
 // Empty reports whether nothing waits.
@@ -56,7 +60,7 @@ func (l *Lanes) Bytes() int { return l.bytes }
 func (l *Lanes) Beside() int {
 	longest := 0
 	for _, n := range l.list {
-		longest = max(longest, len(n.frames[0].body)-n.sent)
+		longest = max(longest, n.frames[0].size-n.sent)
 	}
 	return l.bytes - longest
 }
@@ -67,9 +71,29 @@ func (l *Lanes) Has(by any) bool {
 }
 
 // Add has a frame wait, behind the others of the same sender. Its bytes must not change until it has left. head begins with the header.
-func (l *Lanes) Add(by any, id uint32, head, body []byte) {
-	l.bytes += len(head) + len(body)
-	f := waiting{id, head, body}
+func (l *Lanes) Add(by any, id uint32, head []byte, body ...[]byte) {
+	l.Lend(by, id, head, &longcopy.Loan{Parts: body})
+}
+
+// Drop forgets the frames that wait.
+func (l *Lanes) Drop() {
+	for _, n := range l.list {
+		for _, f := range n.frames {
+			if f.end != nil {
+				f.end()
+			}
+		}
+	}
+	*l = Lanes{}
+}
+
+// Lend is Add for a body whose loan ends when it has left, or is dropped.
+func (l *Lanes) Lend(by any, id uint32, head []byte, body *longcopy.Loan) {
+	f := waiting{id: id, parts: append([][]byte{head}, body.Parts...), end: body.End}
+	for _, p := range f.parts {
+		f.size += len(p)
+	}
+	l.bytes += f.size
 	if by != nil {
 		for _, n := range l.list {
 			if n.by == by {
@@ -96,21 +120,26 @@ func (l *Lanes) Next(dst []byte) (out []byte, id uint32, whole bool) {
 	l.turn %= min(len(l.list), maxPieced)
 	n := l.list[l.turn]
 	f := &n.frames[0]
-	size := len(f.head) + len(f.body)
+	size := f.size
 	from, upTo := n.sent, size
 	if size >= LongFrame {
 		upTo = min(size, from+PieceSize)
 		dst = AppendHeader(dst, Header{Bytes: uint32(upTo - from), ID: f.id, Type: FramePiece})
 	}
-	if from < len(f.head) {
-		dst = append(dst, f.head[from:min(upTo, len(f.head))]...)
-	}
-	if upTo > len(f.head) {
-		dst = append(dst, f.body[max(0, from-len(f.head)):upTo-len(f.head)]...)
+	for left := upTo - from; left > 0; {
+		p := f.parts[0]
+		some := min(left, len(p))
+		dst, left = append(dst, p[:some]...), left-some
+		if f.parts[0] = p[some:]; some == len(p) {
+			f.parts = f.parts[1:]
+		}
 	}
 	n.sent, id, whole = upTo, f.id, upTo == size
 	l.bytes -= upTo - from
 	if whole {
+		if f.end != nil {
+			f.end()
+		}
 		n.frames[0] = waiting{}
 		n.frames, n.sent = n.frames[1:], 0
 	}
@@ -127,21 +156,43 @@ func (l *Lanes) Next(dst []byte) (out []byte, id uint32, whole bool) {
 
 // Pieces puts long frames together again.
 type Pieces struct {
-	frames map[uint32][]byte
+	// Divert, where it is not nil, is shown the beginning of each long frame's payload. If it returns a Sink, that has taken these bytes, and gets all others.
+	Divert func(h Header, begun []byte) Sink
+
+	frames map[uint32]*pieced
 	id     uint32 // of the piece that is being read
 	left   int    // bytes of it that have not come
 }
 
+// Sink takes the payload of a long frame as it arrives, so that the frame need not be put together.
+type Sink interface {
+	// Add takes the next bytes, which are valid during the call only. last says that the frame ends with them.
+	Add(p []byte, last bool) error
+	// Drop says that the frame will never be whole.
+	Drop()
+}
+
+// pieced is a long frame that has begun.
+type pieced struct {
+	in   []byte // what has come, unless the sink has it
+	came int    // bytes
+	size int    // with its header; 0 = that has not come
+	sink Sink
+}
+
+// begunBytes is how much of a frame must have come before Divert is asked: enough for a command and its key.
+const begunBytes = 4 << 10
+
 // Begin takes the header of a piece.
 func (g *Pieces) Begin(h *Header) error {
 	if g.frames == nil {
-		g.frames = map[uint32][]byte{}
+		g.frames = map[uint32]*pieced{}
 	}
-	if _, known := g.frames[h.ID]; !known && len(g.frames) >= maxPieced {
-		return fmt.Errorf("%w: more than %d long frames at a time", ErrFrame, maxPieced)
-	}
-	if _, known := g.frames[h.ID]; !known {
-		g.frames[h.ID] = nil
+	if g.frames[h.ID] == nil {
+		if len(g.frames) >= maxPieced {
+			return fmt.Errorf("%w: more than %d long frames at a time", ErrFrame, maxPieced)
+		}
+		g.frames[h.ID] = new(pieced)
 	}
 	g.id, g.left = h.ID, int(h.Bytes)
 	return nil
@@ -153,23 +204,64 @@ func (g *Pieces) Any() bool { return len(g.frames) > 0 }
 // Within reports whether the next bytes belong to a piece. Then Take takes them.
 func (g *Pieces) Within() bool { return g.left > 0 }
 
-// Take takes the bytes at the start of p that belong to the piece. frame is the long frame if it is whole now, else nil. It belongs to the caller.
+// Drop forgets the frames that are not whole.
+func (g *Pieces) Drop() {
+	for _, f := range g.frames {
+		if f.sink != nil {
+			f.sink.Drop()
+		}
+	}
+	g.frames, g.left = nil, 0
+}
+
+// Take takes the bytes at the start of p that belong to the piece. frame is the long frame if it is whole now and no Sink has it, else nil. It belongs to the caller.
 func (g *Pieces) Take(p []byte) (rest, frame []byte, err error) {
 	n := min(g.left, len(p))
-	in := g.frames[g.id]
-	in = Gather(in, p[:n], FrameSize(in))
+	p, rest = p[:n], p[n:]
+	f := g.frames[g.id]
+	first := f.came < begunBytes
 	g.left -= n
-	h, ok, err := ParseHeader(in)
-	switch size := HeaderSize + int(h.Bytes); {
-	case err != nil:
-		return nil, nil, err
-	case !ok && g.left > 0:
-	case !ok || h.ID != g.id || h.Type != FrameRequest && h.Type != FrameReply || len(in)+g.left > size:
-		return nil, nil, fmt.Errorf("%w: the pieces of frame %d make no frame", ErrFrame, g.id)
-	case len(in) == size:
-		delete(g.frames, g.id)
-		return p[n:], in, nil
+	f.came += n
+	switch {
+	case first:
+		f.in = append(f.in, p...)
+	case f.sink == nil:
+		f.in = Gather(f.in, p, f.size)
 	}
-	g.frames[g.id] = in
-	return p[n:], nil, nil
+	if err := g.check(f); err != nil {
+		return nil, nil, err
+	}
+	whole := f.came == f.size
+	if whole {
+		delete(g.frames, g.id)
+	}
+	switch {
+	case f.sink != nil:
+		return rest, nil, f.sink.Add(p, whole)
+	case whole:
+		return rest, f.in, nil
+	case first && f.came >= begunBytes && g.Divert != nil:
+		h, _, _ := ParseHeader(f.in)
+		if f.sink = g.Divert(h, f.in[HeaderSize:]); f.sink != nil {
+			f.in = nil
+		}
+	}
+	return rest, nil, nil
+}
+
+// check reads the header of a frame once it has come, and says whether the piece that is being read can be a part of that frame.
+func (g *Pieces) check(f *pieced) error {
+	if f.size == 0 {
+		h, ok, err := ParseHeader(f.in)
+		if err != nil || !ok && g.left > 0 {
+			return err
+		}
+		if ok && h.ID == g.id && (h.Type == FrameRequest || h.Type == FrameReply) {
+			f.size = HeaderSize + int(h.Bytes)
+		}
+	}
+	if f.came+g.left > f.size {
+		return fmt.Errorf("%w: the pieces of frame %d make no frame", ErrFrame, g.id)
+	}
+	return nil
 }

@@ -14,6 +14,7 @@ type reader struct {
 	in     []byte
 	pieces Pieces
 	got    []gotFrame
+	sinks  int // that have not ended
 }
 
 type gotFrame struct {
@@ -21,7 +22,33 @@ type gotFrame struct {
 	body []byte
 }
 
+// sink takes a frame as it arrives.
+type sink struct {
+	r *reader
+	gotFrame
+}
+
+// divert has frames with odd ids go to a sink.
+func (r *reader) divert(h Header, begun []byte) Sink {
+	if h.ID%2 == 0 {
+		return nil
+	}
+	r.sinks++
+	return &sink{r, gotFrame{h.ID, bytes.Clone(begun)}}
+}
+
+func (s *sink) Add(p []byte, last bool) error {
+	if s.body = append(s.body, p...); last {
+		s.r.got = append(s.r.got, s.gotFrame)
+		s.r.sinks--
+	}
+	return nil
+}
+
+func (s *sink) Drop() { s.r.sinks-- }
+
 func (r *reader) take(p []byte) error {
+	r.pieces.Divert = r.divert
 	for len(p) > 0 {
 		if r.pieces.Within() {
 			rest, long, err := r.pieces.Take(p)
@@ -130,6 +157,9 @@ func TestLanes(t *testing.T) {
 		}
 		if len(r.got) != len(all) || len(r.pieces.frames) != 0 {
 			t.Fatalf("%d frames of %d arrived, %d are not whole", len(r.got), len(all), len(r.pieces.frames))
+		}
+		if r.pieces.Drop(); r.sinks != 0 {
+			t.Errorf("%d sinks were not told of their end", r.sinks)
 		}
 	})
 }

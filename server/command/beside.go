@@ -1,6 +1,10 @@
 package command
 
-import "github.com/ringcache/ringcache/server/store"
+import (
+	"github.com/ringcache/ringcache/internal/longcopy"
+	"github.com/ringcache/ringcache/server/resp"
+	"github.com/ringcache/ringcache/server/store"
+)
 
 // Work on other goroutines than the loops.
 //
@@ -26,12 +30,36 @@ const elementRoom = 128
 type Rest struct {
 	do    func(c *Ctx)
 	step  func(c *Ctx) (done, ok bool) // in place of do: see steps.go
+	lent  *longcopy.Loan               // in place of do: the whole reply
 	room  int64                        // that it has of the workroom
 	write bool                         // what is prepared is to be stored: see prepare.go
 }
 
 // Writes reports whether the command is to run again, with what Finish has prepared.
 func (r *Rest) Writes() bool { return r.write }
+
+// Lent returns the reply if the run has left nothing but to send it from the keyspace's memory. Otherwise it returns nil.
+func (r *Rest) Lent() *longcopy.Loan { return r.lent }
+
+// LentBytes is the length of the reply if the last run has lent it, and else 0.
+func (c *Ctx) LentBytes() int {
+	if c.rest == nil || c.rest.lent == nil {
+		return 0
+	}
+	return c.rest.lent.Len()
+}
+
+// lendString reports whether the reply is a long string, which is not copied but lent.
+func (c *Ctx) lendString(it store.Item) bool {
+	if !it.Exists() || it.Len() < store.PinFrom || it.Type() != store.TypeString || !c.longEnough(besideElements) || c.Request.Origin != 0 {
+		return false
+	}
+	val, unpin := c.KS.Pin(it)
+	var head resp.Writer
+	head.BulkHead(len(val))
+	c.rest = &Rest{lent: &longcopy.Loan{Parts: [][]byte{head.B, val, []byte("\r\n")}, End: unpin}}
+	return true
+}
 
 // mayLeave reports whether the rest of the run can be left to a worker. The run goes over so many elements of the keys at
 // positions from first up to end. It returns false if there is no memory or no worker free; then the run does everything

@@ -5,6 +5,7 @@ import (
 	"math"
 	"sort"
 
+	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/server/store"
 )
 
@@ -43,7 +44,7 @@ func (c *Ctx) replyInSteps(some, all int, write func(c *Ctx, it store.Item) (don
 			return false, false
 		}
 		if c.Out.B == nil { // else it would grow in large steps
-			c.Out.B = make([]byte, 0, size)
+			c.Out.B = longcopy.Room(size)
 		}
 		return write(c, it), true
 	}
@@ -185,35 +186,6 @@ func (c *Ctx) streamInSteps(s *store.Stream, lo, hi store.StreamID, count int64,
 		}
 		return !more
 	})
-}
-
-// Long strings are written in steps, too.
-const (
-	longString = 4 << 20 // from this length in bytes on
-	stringStep = 1 << 20 // bytes of a step
-)
-
-// stringInSteps is replyInSteps of a string.
-func (c *Ctx) stringInSteps(it store.Item) bool {
-	if !it.Exists() || it.Type() != store.TypeString || it.Len() < longString || !c.longEnough(besideElements) || c.StampOf == nil || c.Request.Origin != 0 ||
-		!c.Beside(int64(it.Len())) {
-		return false
-	}
-	r := c.ref(1)
-	r.Key = bytes.Clone(r.Key)
-	stamp, at := c.StampOf(r.Slot), 0
-	c.rest = &Rest{room: int64(it.Len())}
-	c.rest.step = func(c *Ctx) (done, ok bool) {
-		c.KS.LockSlot(r.Slot)
-		defer c.KS.UnlockSlot(r.Slot)
-		it := c.KS.Lookup(r, c.Now, store.Expired)
-		if c.StampOf(r.Slot) != stamp || !it.Exists() || c.KS.IsTaken(r.Slot) {
-			return false, false
-		}
-		at, done = c.Out.BulkPart(it.Value(), at, stringStep)
-		return done, true
-	}
-	return true
 }
 
 // between is how many entries a stream has from lo to hi, and in the nodes of these: about a hundred more. It counts until there are enough.

@@ -115,7 +115,7 @@ func (c *Ctx) value(it store.Item) (ok bool) {
 
 // stringGet is GET: https://redis.io/docs/latest/commands/get/
 func stringGet(c *Ctx) {
-	if it := c.read(c.ref(1)); !c.stringInSteps(it) {
+	if it := c.read(c.ref(1)); !c.lendString(it) {
 		c.value(it)
 	}
 }

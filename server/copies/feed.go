@@ -37,8 +37,7 @@ type feed struct {
 
 // Bounds of one stream.
 const (
-	// streamWrite is how many bytes are handed to the connection at once, and streamBacklog how many may lie there unwritten.
-	streamWrite   = 256 << 10
+	// streamBacklog is how many bytes may lie in the connection unwritten.
 	streamBacklog = 1 << 20
 	// syncSlice is about how many bytes of a full sync a batch makes: what it costs clients of that batch.
 	syncSlice = 8 << 10
@@ -96,30 +95,35 @@ func (f *feed) pump() {
 		return
 	}
 	if f.conn.Backlog() >= streamBacklog {
-		return // Drained goes on
+		f.conn.TellDrained()
+		return
 	}
 	if f.sender.NeedsSync() {
 		f.goOnSyncing()
 	}
-	for f.conn.Backlog() < streamBacklog {
-		n := f.sender.Pending()
-		if n == 0 {
-			break
-		}
-		f.conn.Reserve(min(n, streamWrite))
-		before := len(f.conn.Out)
-		f.conn.Out = f.sender.Take(f.conn.Out, streamWrite)
-		f.l.usage.Count[usage.ReplOut] += int64(len(f.conn.Out) - before)
-		f.conn.Dirty()
-	}
-	if f.conn.Backlog() >= streamBacklog {
-		f.conn.TellDrained()
-	}
+	f.hand()
 	f.tellCarried()
 	full, resumed := f.sender.Syncs()
 	f.l.usage.Count[usage.SyncFull] += int64(full - f.full)
 	f.l.usage.Count[usage.SyncPartial] += int64(resumed - f.resumed)
 	f.full, f.resumed = full, resumed
+}
+
+// hand gives the connection what there is to send, as far as it has room.
+func (f *feed) hand() {
+	n := f.sender.Pending()
+	if n == 0 {
+		return
+	}
+	some := min(n, streamBacklog-f.conn.Backlog())
+	f.conn.Reserve(some)
+	before := len(f.conn.Out)
+	f.conn.Out = f.sender.Take(f.conn.Out, some)
+	f.l.usage.Count[usage.ReplOut] += int64(len(f.conn.Out) - before)
+	f.conn.Dirty()
+	if some < n || f.sender.Carries() {
+		f.conn.TellDrained()
+	}
 }
 
 // goOnSyncing makes a slice of a full sync. What a rebalance's rate does not let through now waits for the next tick, but for slots that are to be attached: clients wait for these.
@@ -176,7 +180,7 @@ func (f *feed) opened(c *front.Conn) front.Handler {
 	return f
 }
 
-// Data implements front.Handler: acknowledgements have come.
+// Data implements front.Handler: acknowledgements have come. What they make room for is sent at the end of the batch.
 func (f *feed) Data(c *front.Conn, p []byte) {
 	f.l.usage.OtherWork()
 	if len(f.in) > 0 {
@@ -194,7 +198,6 @@ func (f *feed) Data(c *front.Conn, p []byte) {
 	if f.sender.Acked() != before || f.sender.Lit() != lit {
 		f.l.acked()
 	}
-	f.pump()
 	f.tellNews()
 }
 

@@ -25,6 +25,7 @@ type Conn struct {
 	ln      *listener // that accepted it; nil if adopted
 	remote  netip.AddrPort
 
+	lent       *lent         // output that comes before Out; nil mostly
 	sent       int           // bytes at the front of Out that are written already
 	base       int64         // offset of Out's first byte in all output
 	heldFrom   int64         // offset from which on output must wait for Release, if held
@@ -47,6 +48,31 @@ type Conn struct {
 	short    bool // ReadShort is on
 	long     bool // ReadLong is on
 	tells    bool // TellDrained was called, and Drained has not been since
+}
+
+// lent is output that lies in the memory of others: see [Conn.Lend].
+type lent struct {
+	loans []*longcopy.Loan // what is not written of them
+	bytes int
+}
+
+// len is how many bytes are not written.
+func (q *lent) len() int {
+	if q == nil {
+		return 0
+	}
+	return q.bytes
+}
+
+// endLoans gives back what will never be written.
+func (c *Conn) endLoans() {
+	if c.lent != nil {
+		for _, loan := range c.lent.loans {
+			loan.End()
+		}
+		c.base -= int64(c.lent.bytes)
+		c.lent = nil
+	}
 }
 
 // Loop returns the loop that serves the connection. It may be called from any goroutine.
@@ -88,7 +114,7 @@ const easeAt = 1 << (poolMinShift + maxLent - 1)
 // batch. Large replies then leave from a few buffers that are in the processor's cache. Otherwise those of all connections
 // would pile up until the end of the batch, in memory that must be found first.
 func (c *Conn) Ease() bool {
-	if len(c.Out)-c.sent < easeAt {
+	if len(c.Out)-c.sent < easeAt && c.lent == nil {
 		return false
 	}
 	c.ease()
@@ -114,7 +140,7 @@ func (c *Conn) TellDrained() { c.tells = true }
 func (c *Conn) Produced() int64 { return c.base + int64(len(c.Out)) }
 
 // Written returns the offset up to which the output has been written, counted as by Produced.
-func (c *Conn) Written() int64 { return c.base + int64(c.sent) }
+func (c *Conn) Written() int64 { return c.base + int64(c.sent-c.lent.len()) }
 
 // Hold keeps the output from that offset on from being written until Release. If output is held already, the earlier
 // offset stays.
@@ -142,7 +168,7 @@ func (c *Conn) free() int {
 }
 
 // Backlog returns the number of bytes of output that are not written yet.
-func (c *Conn) Backlog() int { return len(c.Out) - c.sent + c.sock.inFlight() }
+func (c *Conn) Backlog() int { return c.lent.len() + len(c.Out) - c.sent + c.sock.inFlight() }
 
 // Untaken is Backlog plus the bytes that were written but have not reached the peer's system yet. It costs a system call.
 func (c *Conn) Untaken() int { return c.Backlog() + max(0, c.sock.unread()) }
@@ -192,7 +218,7 @@ func (c *Conn) setDeadline(untaken int) {
 // lingers reports whether a peer gets more time to take its last bytes. A slow peer does, as long as it reads. The time
 // begins when there is something to take, because output may be held for longer than FlushTimeout.
 func (c *Conn) lingers() bool {
-	if c.held && c.sent >= c.free() {
+	if c.held && c.sent >= c.free() && (c.lent == nil || !c.blocked) {
 		c.setDeadline(c.Backlog() + c.sock.unread())
 		return true
 	}

@@ -176,7 +176,7 @@ func (p *poller) flush(list []*Conn) {
 				c.flush()
 			default:
 				c.wrote(count(m.written[i]))
-				c.flushed()
+				c.flushed(true)
 			}
 		}
 	}

@@ -12,8 +12,6 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/ringcache/ringcache/internal/longcopy"
 )
 
 // Linux: one epoll set for each loop. It is level-triggered, because a batch reads from a connection only once and leaves
@@ -40,11 +38,8 @@ const (
 	writableEvents = unix.EPOLLOUT | unix.EPOLLERR | unix.EPOLLHUP
 	goneEvents     = unix.EPOLLERR | unix.EPOLLHUP
 
-	// longReads is how many reads of readBufferSize a batch makes of a connection with something long on its way: others wait for some 100 us.
-	longReads = 8
-
-	// moveFrom is how many times as long as the rest that is written of an output must be, when the rest is moved to the front.
-	moveFrom = 4
+	// longReads is how many reads of readBufferSize a batch makes of a connection with something long on its way: others wait for some 50 us.
+	longReads = 4
 
 	// discardReads bounds what is thrown away of a peer's unread bytes before a polite close, in reads of
 	// readBufferSize. With unread bytes the kernel would send a reset, and on some systems a reset overtakes the last
@@ -301,7 +296,8 @@ func (c *Conn) resumed() {
 func (c *Conn) ready(events uint32, at int) {
 	if c.blocked && events&writableEvents != 0 {
 		c.blocked = false
-		c.flush()
+		c.write()
+		c.flushed(false)
 		if !c.blocked && !c.closed {
 			c.drained()
 		}
@@ -409,77 +405,6 @@ func (c *Conn) failure() error {
 		return os.NewSyscallError("read", syscall.Errno(errno))
 	}
 	return io.EOF
-}
-
-// flush writes the output that is not held, once, and waits for the peer if it does not take all of it.
-func (c *Conn) flush() {
-	if p := c.due(); len(p) > 0 {
-		c.wrote(rawSend(c.sock.fd, p))
-	}
-	c.flushed()
-}
-
-// LastWords writes p after the output, as far as the peer takes it at once. It is for a process that ends because of a
-// panic, and nothing else works on the connection afterwards. It does nothing if output is held, because neither that nor
-// anything after it may leave.
-func (c *Conn) LastWords(p []byte) {
-	if !c.closed && c.free() == len(c.Out) {
-		_, _ = rawSend(c.sock.fd, append(c.Out[c.sent:], p...))
-	}
-}
-
-// due is the output that is to be written now.
-func (c *Conn) due() []byte {
-	if end := c.free(); !c.blocked && c.sent < end {
-		return c.Out[c.sent:end]
-	}
-	return nil
-}
-
-// wrote takes the result of writing what was due.
-func (c *Conn) wrote(n int, errno syscall.Errno) {
-	switch {
-	case n > 0:
-		c.sent += n
-	case errno != 0 && errno != unix.EAGAIN && errno != unix.EINTR && errno != unix.ENOBUFS:
-		c.Close(os.NewSyscallError("write", errno))
-	}
-	// Less than all means that the socket's buffer is full: trying again now would only say so.
-	c.blocked = c.sent < c.free()
-}
-
-// flushed looks after the connection once its output was written, as far as the peer takes it.
-func (c *Conn) flushed() {
-	switch {
-	case c.closed:
-		return
-	case c.sent == len(c.Out):
-		c.written()
-		if c.closing {
-			c.discardInput()
-			c.Close(nil)
-			return
-		}
-		if c.tells {
-			c.loop.postAlways(func() { // others get their turn between the pieces of a long stream
-				if c.tells && c.sent == len(c.Out) { // else this comes again when the rest is written
-					c.drained()
-				}
-			})
-		}
-	case c.sent >= readBufferSize && c.sent >= moveFrom*(len(c.Out)-c.sent):
-		// Moving the rest to the front only once it is a small part keeps the cost of all moves together far below
-		// the cost of the writes.
-		c.base += int64(c.sent)
-		c.Out = c.Out[:longcopy.Copy(c.Out, c.Out[c.sent:])]
-		c.sent = 0
-	}
-	switch {
-	case c.eof && !c.stays:
-		c.Close(io.EOF)
-	case c.blocked:
-		c.want()
-	}
 }
 
 func (c *Conn) discardInput() {

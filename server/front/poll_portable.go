@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/ringcache/ringcache/internal/longcopy"
 )
 
 // Systems without epoll. Each connection has a goroutine that reads and hands the bytes to the loop, and a goroutine for
@@ -56,6 +58,13 @@ func (s *listenSock) close()                       { s.nl.Close() }
 func (c *Conn) resumed()                           { c.loop.postAlways(c.arrived) }
 func (c *Conn) moveAside(bool)                     {}
 func limitMode(syscall.RawConn, os.FileMode) error { return nil }
+
+// Lend adds long bytes to the output. Here they are copied.
+func (c *Conn) Lend(loan *longcopy.Loan) {
+	c.Reserve(loan.Len())
+	c.Out = loan.AppendTo(c.Out)
+	c.Dirty()
+}
 
 // Taken knows nothing here: see the other one.
 func (c *Conn) Taken() (upTo int64, ok bool) { return 0, false }

@@ -1,5 +1,7 @@
 package link
 
+import "github.com/ringcache/ringcache/internal/longcopy"
+
 // Bounds of the chunks in which a link keeps the requests that have no reply yet.
 const (
 	ChunkBytes = 64 << 10 // one chunk; a larger request gets a chunk of its own
@@ -9,7 +11,15 @@ const (
 // chunk holds the raw bytes of requests in flight. It is used again once every request in it has its reply.
 type chunk struct {
 	buf  []byte
+	long *longcopy.Loan // instead of buf: one long request
 	refs int
+}
+
+// join has a long request lie in buf, as others do. Only a request that has to be sent again needs that.
+func (c *chunk) join() {
+	if c.long != nil {
+		c.buf, c.long = c.long.AppendTo(nil), nil
+	}
 }
 
 // chunkPool hands out chunks on one loop.

@@ -64,7 +64,6 @@ type Link struct {
 	lanes        bus.Lanes     // long requests, and what must not overtake them
 	queued       uint64        // requests ever put there
 	pieces       bus.Pieces    // of long replies
-	whole        bool          // the reply that is given has come in pieces, and has its bytes for itself
 	in           []byte        // the start of a frame that has not arrived whole
 	heard        time.Duration // monotonic: when something last came on this connection; 0 = nothing has
 	answered     time.Duration // monotonic: when its system last said something, or owed nothing
@@ -101,7 +100,9 @@ var (
 )
 
 func newLink(l *Loop, id ring.NodeID) *Link {
-	return &Link{l: l, id: id, redial: bus.Redial{Most: redialMax}}
+	k := &Link{l: l, id: id, redial: bus.Redial{Most: redialMax}}
+	k.pieces.Divert = k.collect
+	return k
 }
 
 func (k *Link) setAddr(addr string) {
@@ -139,8 +140,14 @@ func KindBySize(size int) int {
 func (k *Link) Crowded() bool { return k.waiting >= maxWaiting || k.waitingBytes >= maxWaitingBytes }
 
 // Send forwards r to the peer. The link must be up.
-func (k *Link) Send(r *request.Request, slot uint16) {
-	if len(r.Raw) > request.MaxFrame-writeid.Size-slots.Bytes {
+func (k *Link) Send(r *request.Request, slot uint16) { k.send(r, slot, nil, len(r.Raw)) }
+
+// send forwards a request of so many bytes. They are those of long, or of r if that is nil.
+func (k *Link) send(r *request.Request, slot uint16, long *longcopy.Loan, size int) {
+	if size > request.MaxFrame-writeid.Size-slots.Bytes {
+		if long != nil {
+			long.End()
+		}
 		request.Fail(r.To, r.Tag, request.ErrTooLarge)
 		return
 	}
@@ -156,20 +163,23 @@ func (k *Link) Send(r *request.Request, slot uint16) {
 	reads := r.Row.Flags&(command.ReadOnly|command.Stores) != 0 && r.Row.Reads(r.Args)
 	numbered := !reads && (!r.Part || r.Cover != nil)
 	if numbered {
-		k.l.identify(r, waits || len(r.Raw) >= bus.LongFrame)
+		k.l.identify(r, waits || size >= bus.LongFrame)
 	}
 	var ck *chunk
 	off := 0
-	if r.Kept {
+	switch {
+	case long != nil:
+		ck = &chunk{long: long}
+	case r.Kept:
 		ck = &chunk{buf: r.Raw}
-	} else {
-		ck = k.chunkFor(len(r.Raw), waits)
+	default:
+		ck = k.chunkFor(size, waits)
 		off = len(ck.buf)
 		ck.buf = longcopy.Append(ck.buf, r.Raw)
 	}
 	ck.refs++
 	h := bus.Header{
-		Bytes: uint32(len(r.Raw)), ID: id, Type: bus.FrameRequest, DB: r.DB, Hops: r.Hops + 1, Slot: slot, Epoch: k.l.view.Map.Epoch,
+		Bytes: uint32(size), ID: id, Type: bus.FrameRequest, DB: r.DB, Hops: r.Hops + 1, Slot: slot, Epoch: k.l.view.Map.Epoch,
 	}
 	if r.Proto == 3 {
 		h.Flags |= bus.FlagProto3
@@ -193,13 +203,13 @@ func (k *Link) Send(r *request.Request, slot uint16) {
 		}
 	}
 	*f = flight{
-		to: r.To, tag: r.Tag, ck: ck, off: off, n: len(r.Raw), db: r.DB, proto: r.Proto, hops: r.Hops,
+		to: r.To, tag: r.Tag, ck: ck, off: off, n: size, db: r.DB, proto: r.Proto, hops: r.Hops,
 		part: r.Part, cover: r.Cover, readOnly: reads, used: true, deadline: r.Deadline, waits: waits,
 		id: r.ID, noTouch: r.NoTouch,
 	}
 	if waits {
 		k.waiting++
-		k.waitingBytes += len(r.Raw)
+		k.waitingBytes += size
 		k.l.req.Waits.Put(&Wait{
 			Wait: request.Wait{
 				ID: request.ID{To: r.To, Tag: r.Tag}, Proto: r.Proto, DB: r.DB, Hops: r.Hops, NoTouch: r.NoTouch, Timed: r.Row.TimesOut(r.Args),
@@ -211,11 +221,11 @@ func (k *Link) Send(r *request.Request, slot uint16) {
 			k.owes = k.l.ev.Mono()
 		}
 		k.inflight++
-		k.bytes[KindBySize(len(r.Raw))] += len(r.Raw)
+		k.bytes[KindBySize(size)] += size
 	}
 
 	k.l.usage.Count[usage.Forwarded]++
-	if k.mustQueue(f, int(h.Bytes)) {
+	if long != nil || k.mustQueue(f, int(h.Bytes)) {
 		k.queue(f, h, r)
 		return
 	}
@@ -263,6 +273,8 @@ func (k *Link) drop(id uint32) {
 	f.ck.refs--
 	if f.ck.refs == 0 {
 		switch {
+		case f.ck.long != nil:
+			f.ck.long.End()
 		case f.ck != k.cur:
 			k.l.chunks.put(f.ck)
 		case cap(f.ck.buf) > ChunkBytes:
@@ -312,6 +324,7 @@ func (k *Link) fail(written uint64) {
 	ids := make([]uint32, 0, k.inflight+k.waiting)
 	for i := range k.flights {
 		if k.flights[i].used {
+			k.flights[i].ck.join()
 			ids = append(ids, uint32(i+1))
 		}
 	}
@@ -348,7 +361,8 @@ func (k *Link) fail(written uint64) {
 		k.drop(id)
 	}
 	k.flights, k.free, k.appended = nil, 0, 0
-	k.lanes, k.pieces = bus.Lanes{}, bus.Pieces{}
+	k.lanes.Drop()
+	k.pieces.Drop()
 	k.l.req.Wake = true
 }
 

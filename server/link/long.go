@@ -2,6 +2,7 @@ package link
 
 import (
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/server/front"
 	"github.com/ringcache/ringcache/server/request"
 )
@@ -11,6 +12,11 @@ import (
 
 // notSent is where the ends of flights begin that have not left whole.
 const notSent = 1 << 63
+
+// SendLong is Send for a write whose bytes are lent until it has been answered. All nodes must know pieces, and the write must not wait for a key.
+func (k *Link) SendLong(r *request.Request, slot uint16, raw *longcopy.Loan) {
+	k.send(r, slot, raw, raw.Len())
+}
 
 // mustQueue reports whether a request is so long, or must not overtake one that is. size is that of the payload of its frame.
 func (k *Link) mustQueue(f *flight, size int) bool {
@@ -24,7 +30,13 @@ func (k *Link) mustQueue(f *flight, size int) bool {
 func (k *Link) queue(f *flight, h bus.Header, r *request.Request) {
 	k.queued++
 	f.end = notSent + k.queued
-	k.lanes.Add(f.to.By(f.tag).To, h.ID, appendHead(nil, h, r), f.ck.buf[f.off:f.off+f.n])
+	var body [][]byte
+	if f.ck.long != nil {
+		body = f.ck.long.Parts
+	} else {
+		body = append(body, f.ck.buf[f.off:f.off+f.n])
+	}
+	k.lanes.Add(f.to.By(f.tag).To, h.ID, appendHead(nil, h, r), body...)
 	k.goOn()
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/server/front"
 	"github.com/ringcache/ringcache/server/request"
 )
@@ -32,9 +33,7 @@ func (k *Link) replies(p []byte) ([]byte, error) {
 		if k.pieces.Within() {
 			rest, long, err := k.pieces.Take(p)
 			if err == nil && long != nil {
-				k.whole = true
 				_, err = k.replies(long)
-				k.whole = false
 			}
 			if err != nil || len(rest) == 0 {
 				return nil, err
@@ -55,14 +54,11 @@ func (k *Link) replies(p []byte) ([]byte, error) {
 		if !ok || len(p)-bus.HeaderSize < int(h.Bytes) {
 			return p, nil
 		}
-		if h.Type != bus.FrameReply || h.ID == 0 || int(h.ID) > len(k.flights) || !k.flights[h.ID-1].used {
-			return nil, fmt.Errorf("%w: a reply to nothing, id %d", bus.ErrFrame, h.ID)
+		f, err := k.flightOf(&h)
+		if err != nil {
+			return nil, err
 		}
 		end := bus.HeaderSize + int(h.Bytes)
-		f := &k.flights[h.ID-1]
-		if f.end >= notSent { // the request's bytes are still needed
-			return nil, fmt.Errorf("%w: a reply to a request that has not left, id %d", bus.ErrFrame, h.ID)
-		}
 		if h.Flags&bus.FlagMoved != 0 {
 			if !f.waits {
 				return nil, fmt.Errorf("%w: a request that does not wait has moved", bus.ErrFrame)
@@ -84,11 +80,56 @@ func (k *Link) replies(p []byte) ([]byte, error) {
 		to, tag := f.to, f.tag
 		k.l.Over(to, f.id)
 		k.drop(h.ID)
-		if keeper, ok := to.(request.Keeper); ok && k.whole {
-			keeper.Keep(tag, p[bus.HeaderSize:end])
-		} else {
-			to.Complete(tag, p[bus.HeaderSize:end])
-		}
+		to.Complete(tag, p[bus.HeaderSize:end])
 		p = p[end:]
 	}
 }
+
+// flightOf returns the request that a frame answers.
+func (k *Link) flightOf(h *bus.Header) (*flight, error) {
+	if h.Type != bus.FrameReply || h.ID == 0 || int(h.ID) > len(k.flights) || !k.flights[h.ID-1].used {
+		return nil, fmt.Errorf("%w: a reply to nothing, id %d", bus.ErrFrame, h.ID)
+	}
+	f := &k.flights[h.ID-1]
+	if f.end >= notSent { // the request's bytes are still needed
+		return nil, fmt.Errorf("%w: a reply to a request that has not left, id %d", bus.ErrFrame, h.ID)
+	}
+	return f, nil
+}
+
+// longReply collects a reply that comes in pieces. Its client gets nothing before it is whole: if the link breaks, the request is sent again.
+type longReply struct {
+	k    *Link
+	h    bus.Header
+	heap *longcopy.Heap
+}
+
+// collect begins a longReply, if the frame is a plain reply.
+func (k *Link) collect(h bus.Header, begun []byte) bus.Sink {
+	if h.Flags != 0 {
+		return nil
+	}
+	r := &longReply{k, h, longcopy.NewHeap(int(h.Bytes))}
+	r.heap.Add(begun)
+	return r
+}
+
+// Add implements bus.Sink.
+func (r *longReply) Add(p []byte, last bool) error {
+	if r.heap.Add(p); !last {
+		return nil
+	}
+	f, err := r.k.flightOf(&r.h)
+	if err != nil {
+		r.Drop()
+		return err
+	}
+	to, tag := f.to, f.tag
+	r.k.l.Over(to, f.id)
+	r.k.drop(r.h.ID)
+	request.Lend(to, tag, r.heap.Lend(nil, nil))
+	return nil
+}
+
+// Drop implements bus.Sink.
+func (r *longReply) Drop() { r.heap.Discard() }

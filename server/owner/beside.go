@@ -119,6 +119,10 @@ func (l *Loop) mayBeside(room int64) bool {
 // FinishBeside has a worker do what the run in l.Ctx has left, and completes to with the reply. A write runs again then: it is r.
 func (l *Loop) FinishBeside(to request.Taker, tag uint32, r *request.Request) {
 	n, row, rest := l.n, l.Ctx.Row, l.Ctx.TakeRest()
+	if reply := rest.Lent(); reply != nil {
+		l.giveLent(to, tag, reply)
+		return
+	}
 	if rest.InSteps() {
 		l.readInSteps(to, tag, rest)
 		return

@@ -17,7 +17,8 @@ import (
 // To copy a value of 100 MB into the keyspace takes this loop tens of milliseconds, and to send it takes the stream to a replica longer. Everybody else would wait for both. So the argument is brought to its places
 // first: it comes to the keyspace's memory by itself, and the streams carry it between the effects of others. Then the write runs, and there is little left to do.
 //
-// A client's value is written to its place as it arrives, and leaves for the replicas at the same time (Receive). One that another node has passed on is there as a whole (Bring).
+// The value of a string is written to its place as it arrives, from a client or from another node, and leaves for the replicas at the same time (Receive). Other arguments
+// are there as a whole first (Bring).
 //
 // Until then, others see the key as it was. The same client must not, so its session waits for the reply, on whatever node it is: see Brings.
 
@@ -37,7 +38,7 @@ type Bringing struct {
 	left  atomic.Int32 // what it waits for
 	ahead *copies.Ahead
 	draft *store.Draft // of the argument; nil = it is not kept as it is
-	came  int          // bytes of the draft that have come from the client
+	came  int          // bytes of the draft that have come
 	at    int          // position of the argument, which is missing in r; 0 = it is there
 	kind  int          // of the place that it has among the tasks
 }
@@ -70,7 +71,7 @@ func (l *Loop) Bring(r *request.Request, slot uint16) bool {
 	return true
 }
 
-// Receive makes a place for a value of so many bytes that a client is sending, or answers nil where it is better to wait for the whole request. Add, and then Run or Discard, must follow.
+// Receive makes a place for a value of so many bytes that a client or another node is sending, or answers nil where it is better to wait for the whole request. Add, and then Run or Discard, must follow.
 func (l *Loop) Receive(row *command.Row, slot uint16, size int) *Bringing {
 	if !l.Brings(row, size) || !l.n.Tasks.beginKind(slowSenders) {
 		return nil
@@ -180,13 +181,14 @@ func (b *Bringing) run() {
 	}
 }
 
-// runInPlace runs the write of a client of this node with the value where it is, if this node can run it now.
+// runInPlace runs the write with the value where it is, if this node can run it now.
 func (b *Bringing) runInPlace(args [][]byte) bool {
 	l, r := b.l, &b.r
-	if !l.view.Local(b.slot) || l.onward.HoldsUp(r.Row, b.slot, b.came) {
+	if !r.Row.ArityOK(len(args)) || !l.view.Local(b.slot) || l.onward.HoldsUp(r.Row, b.slot, b.came) {
 		return false
 	}
 	args[b.at], r.Args = b.draft.Bytes(), args
+	l.ReadBefore(r)
 	l.copies.LendPlace(args[b.at])
 	defer l.copies.LendPlace(nil)
 	return l.RunNow(r, b.slot) == request.Finished

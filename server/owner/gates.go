@@ -77,6 +77,7 @@ type owedReply struct {
 	to         request.Taker
 	tag        uint32
 	begin, end int
+	lent       *longcopy.Loan // the reply, if it is not there
 }
 
 // errDeposed closes the connections of clients whose replies wait for replicas that now follow another primary.
@@ -208,7 +209,16 @@ func (l *Loop) needsAcksFor(r *request.Request, slot uint16) bool {
 func (g *Gate) owe(to request.Taker, tag uint32, reply []byte) {
 	begin := len(g.bytes)
 	g.bytes = longcopy.Append(g.bytes, reply)
-	g.owed = append(g.owed, owedReply{to, tag, begin, len(g.bytes)})
+	g.owed = append(g.owed, owedReply{to, tag, begin, len(g.bytes), nil})
+}
+
+// giveLent completes with the reply that the run in l.Ctx has lent: at once, or when the gate opens.
+func (l *Loop) giveLent(to request.Taker, tag uint32, reply *longcopy.Loan) {
+	if slot := l.Ctx.Slot; l.view.Copied(slot) && l.NeedsAcks(slot) {
+		l.Gate.owed = append(l.Gate.owed, owedReply{to: to, tag: tag, lent: reply})
+		return
+	}
+	request.Lend(to, tag, reply)
 }
 
 // deliver completes with the reply to a command that has run beside the loop, or on another: at once, or when the gate opens.
@@ -357,7 +367,12 @@ func (l *Loop) openGate(g *Gate) {
 		p.of.PlaceReady(p.pos, nil)
 	}
 	for _, o := range g.owed {
-		if !o.to.Gone() {
+		switch gone := o.to.Gone(); {
+		case o.lent != nil && gone:
+			o.lent.End()
+		case o.lent != nil:
+			request.Lend(o.to, o.tag, o.lent)
+		case !gone:
 			o.to.Complete(o.tag, g.bytes[o.begin:o.end:o.end])
 		}
 	}
@@ -374,6 +389,9 @@ func (l *Loop) loseGate(g *Gate) {
 		p.of.PlaceReady(p.pos, errDeposed)
 	}
 	for _, o := range g.owed {
+		if o.lent != nil {
+			o.lent.End()
+		}
 		switch peer := request.PeerOf(o.to); {
 		case o.to.Gone():
 		case peer != nil:

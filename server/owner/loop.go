@@ -94,7 +94,7 @@ func (l *Loop) Run(row *command.Row, part bool, bytes int) {
 	}
 	st.End(row, c.Out.B[start:])
 	if row.Keyed() {
-		l.usage.Ran(c, row, bytes, len(c.Out.B)-start, nanos)
+		l.usage.Ran(c, row, bytes, len(c.Out.B)-start+c.LentBytes(), nanos)
 	}
 	if len(c.Ready) > 0 {
 		l.takeReady(c)
@@ -223,5 +223,5 @@ func (l *Loop) UnderWay() (c *command.Ctx, by request.ID) {
 
 // HasMore reports whether the next batch has something to do though nobody asks for anything.
 func (l *Loop) HasMore() bool {
-	return !l.readings.wait() || l.n.Waiters.Marked() || len(l.waiting.toServe) > 0
+	return !l.readings.none() || l.n.Waiters.Marked() || len(l.waiting.toServe) > 0
 }

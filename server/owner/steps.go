@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/server/command"
 	"github.com/ringcache/ringcache/server/request"
 	"github.com/ringcache/ringcache/server/resp"
@@ -26,7 +25,6 @@ type reading struct {
 	again request.Request // to begin anew
 	took  time.Duration
 	ready bool // the reply is whole
-	early bool // a worker is making room for it
 }
 
 // readings are a loop's replies in steps.
@@ -40,11 +38,6 @@ type readings struct {
 const LongestTurn = 10 * time.Millisecond
 
 func (r *readings) none() bool { return len(r.list) == 0 }
-
-// wait reports whether there is nothing to do for any of them.
-func (r *readings) wait() bool {
-	return !slices.ContainsFunc(r.list, func(rd *reading) bool { return !rd.early || rd.ready })
-}
 
 // bytes is how much memory the replies take, or will take.
 func (r *readings) bytes() (n int) {
@@ -83,39 +76,19 @@ func (l *Loop) readInSteps(to request.Taker, tag uint32, rest *command.Rest) {
 		l.readings.since = time.Now()
 	}
 	l.readings.list = append(l.readings.list, rd)
-	if rd.ctx.Room() >= longRoom {
-		l.makeRoom(rd)
-	}
-}
-
-// longRoom is the length in bytes from which a worker makes room for a reply: the runtime fills it with zeros first.
-const longRoom = 4 << 20
-
-// makeRoom has a worker make room for a reply. Whoever needs the reply before that makes it, too.
-func (l *Loop) makeRoom(rd *reading) {
-	rd.early = true
-	n := int(rd.ctx.Room())
-	l.n.Go(func() {
-		room := longcopy.Room(n + resp.AroundBulk)
-		l.ev.PostWait(l.n.Context, func() {
-			if rd.early = false; cap(rd.ctx.Out.B) == 0 {
-				rd.ctx.Out.B = room
-			}
-		})
-	})
 }
 
 // ReadOn writes steps for as long as the requests of others have taken since the last time, but one at least.
 func (l *Loop) ReadOn() {
 	r := &l.readings
-	if r.wait() {
+	if r.none() {
 		r.since = time.Now()
 		return
 	}
 	began := time.Now()
 	for turn := min(began.Sub(r.since), LongestTurn); ; {
 		l.readStep()
-		if r.since = time.Now(); r.wait() || r.since.Sub(began) >= turn {
+		if r.since = time.Now(); r.none() || r.since.Sub(began) >= turn {
 			return
 		}
 	}
@@ -126,10 +99,6 @@ func (l *Loop) readStep() {
 	r := &l.readings
 	rd := r.list[0]
 	r.list = slices.Delete(r.list, 0, 1) // it leaves nothing behind that would keep the reply in memory
-	if rd.early && !rd.ready {
-		r.list = append(r.list, rd)
-		return
-	}
 	if !rd.ready && !rd.again.To.Gone() {
 		done, ok := l.step(rd)
 		switch {

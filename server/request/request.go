@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/command"
 	"github.com/ringcache/ringcache/server/resp"
@@ -31,6 +32,22 @@ type Keeper interface {
 	Taker
 	// Keep is Complete with a reply that is the taker's from now on.
 	Keep(tag uint32, reply []byte)
+}
+
+// Borrower is a Taker that need not copy a long reply which is lent to it.
+type Borrower interface {
+	Taker
+	// Borrow is Complete with a reply whose loan the taker ends.
+	Borrow(tag uint32, reply *longcopy.Loan)
+}
+
+// Lend completes a request with a reply that is a loan.
+func Lend(to Taker, tag uint32, reply *longcopy.Loan) {
+	if b, ok := to.(Borrower); ok {
+		b.Borrow(tag, reply)
+		return
+	}
+	to.Complete(tag, reply.AppendTo(nil))
 }
 
 // Chooser is a Taker that has lookouts.

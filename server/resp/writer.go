@@ -53,26 +53,8 @@ func (w *Writer) Bulk(b []byte) {
 	w.B = append(longcopy.Append(w.B, b), '\r', '\n')
 }
 
-// BulkPart writes the next n bytes of a string from an offset on, and returns the offset of those that follow, or done. B must be empty at first, and gets room for all if it has
-// none.
-func (w *Writer) BulkPart(b []byte, at, n int) (next int, done bool) {
-	if at == 0 {
-		if cap(w.B) < len(b)+AroundBulk {
-			w.B = longcopy.Room(len(b) + AroundBulk)
-		}
-		w.header('$', len(b))
-	}
-	next = min(at+n, len(b))
-	w.B = longcopy.Append(w.B, b[at:next])
-	if next < len(b) {
-		return next, false
-	}
-	w.B = append(w.B, '\r', '\n')
-	return next, true
-}
-
-// AroundBulk is more than the bytes around those of a string: its header, and the last line end.
-const AroundBulk = 24
+// BulkHead announces a string of n bytes. The caller sees to it that they follow, and a line end behind them.
+func (w *Writer) BulkHead(n int) { w.header('$', n) }
 
 // longBulk is the length in bytes from which a string is not copied in one go.
 const longBulk = 256 << 10

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/server/command"
 	"github.com/ringcache/ringcache/server/resp"
 	"github.com/ringcache/ringcache/server/route"
@@ -30,7 +31,7 @@ const (
 // parkWith keeps a command until what it waits for has changed; nothing more is read from the client meanwhile.
 func (s *Session) parkWith(raw []byte, why parkReason) {
 	if s.park == notParked {
-		s.parkedCmd = append(s.l.req.Buffers.Get(), raw...)
+		s.parkedCmd = longcopy.Append(s.l.req.Buffers.Get(), raw)
 		s.parkUntil = 0
 		s.l.parked = append(s.l.parked, s)
 	}

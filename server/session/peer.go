@@ -12,6 +12,7 @@ import (
 	"github.com/ringcache/ringcache/server/command"
 	"github.com/ringcache/ringcache/server/copies"
 	"github.com/ringcache/ringcache/server/front"
+	"github.com/ringcache/ringcache/server/owner"
 	"github.com/ringcache/ringcache/server/request"
 	"github.com/ringcache/ringcache/server/usage"
 )
@@ -39,6 +40,7 @@ type Peer struct {
 func NewPeer(l *Loop, c *front.Conn, peer string) *Peer {
 	b := &Peer{l: l, c: c, peer: peer}
 	b.caller.Since, b.caller.Replaced = l.ev.Mono(), func() { l.ev.Post(b.end) } // where the queue is full it ends later, by itself
+	b.pieces.Divert = b.receive
 	c.User = b
 	return b
 }
@@ -115,7 +117,7 @@ func (b *Peer) requests(p []byte) ([]byte, error) {
 		end := bus.HeaderSize + int(h.Bytes)
 		if h.Type == bus.FrameCancel {
 			b.cancel(&h)
-		} else if err := b.run(&h, p[bus.HeaderSize:end]); err != nil {
+		} else if err := b.run(&h, p[bus.HeaderSize:end], nil); err != nil {
 			return nil, err
 		}
 		p = p[end:]
@@ -124,7 +126,8 @@ func (b *Peer) requests(p []byte) ([]byte, error) {
 }
 
 // run executes one request, or sees to it that it is. What a node answers or cuts into parts by itself it never forwards.
-func (b *Peer) run(h *bus.Header, payload []byte) error {
+// long, where it is not nil, has the value that the request lacks; after an error it is still the caller's.
+func (b *Peer) run(h *bus.Header, payload []byte, long *owner.Bringing) error {
 	l := b.l
 	id, payload, whole := request.CutID(h, payload)
 	var cover *ring.SlotSet
@@ -152,7 +155,7 @@ func (b *Peer) run(h *bus.Header, payload []byte) error {
 		}
 		return fmt.Errorf("%w: %q is not for another node", bus.ErrFrame, row.FullName())
 	}
-	if row != nil && row.OneKey() && row.Route == command.ByKey && row.ArityOK(len(args)) {
+	if long == nil && row != nil && row.OneKey() && row.Route == command.ByKey && row.ArityOK(len(args)) {
 		if slot := ring.SlotOf(args[row.FirstKey]); l.view.Local(slot) && !l.router.HeldBefore(slot) && !l.router.Tight(row, len(payload)) {
 			if b.runLocal(row, args, slot, h, id, proto, payload) {
 				return nil
@@ -162,6 +165,10 @@ func (b *Peer) run(h *bus.Header, payload []byte) error {
 	r := request.Request{
 		Row: row, Args: args, Raw: payload, DB: h.DB, Proto: proto, Hops: h.Hops, Part: part, Cover: cover,
 		Epoch: h.Epoch, To: b, Tag: h.ID, ID: id, NoTouch: h.Flags&bus.FlagNoTouch != 0,
+	}
+	if long != nil {
+		long.Run(&r)
+		return nil
 	}
 	if l.router.Dispatch(&r) != request.Finished {
 		if cover != nil {
@@ -343,6 +350,8 @@ func (b *Peer) Offered(id uint32, something bool) {
 // Close implements front.Handler.
 func (b *Peer) Close(*front.Conn, error) {
 	b.closed = true
+	b.pieces.Drop()
+	b.lanes.Drop()
 	b.l.node.Copies.Left(&b.caller)
 	b.l.req.Waits.CancelAll(b)
 }

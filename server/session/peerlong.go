@@ -1,6 +1,10 @@
 package session
 
-import "github.com/ringcache/ringcache/internal/bus"
+import (
+	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/longcopy"
+	"github.com/ringcache/ringcache/server/request"
+)
 
 // inPieces reports whether a reply of so many bytes leaves in pieces, so that others pass it.
 func (b *Peer) inPieces(size int) bool {
@@ -11,6 +15,19 @@ func (b *Peer) inPieces(size int) bool {
 func (b *Peer) queue(id uint32, reply []byte) {
 	b.lanes.Add(nil, id, bus.AppendHeader(nil, bus.Header{Bytes: uint32(len(reply)), ID: id, Type: bus.FrameReply}), reply)
 	b.sendOn()
+}
+
+// Borrow implements request.Borrower.
+func (b *Peer) Borrow(id uint32, reply *longcopy.Loan) {
+	switch size := reply.Len(); {
+	case b.closed:
+		reply.End()
+	case size > request.MaxFrame || !b.inPieces(size):
+		b.Keep(id, reply.AppendTo(nil))
+	default:
+		b.lanes.Lend(nil, id, bus.AppendHeader(nil, bus.Header{Bytes: uint32(size), ID: id, Type: bus.FrameReply}), reply)
+		b.sendOn()
+	}
 }
 
 // sendOn hands the next pieces to the connection, as long as little waits there.

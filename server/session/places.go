@@ -1,6 +1,9 @@
 package session
 
-import "github.com/ringcache/ringcache/server/owner"
+import (
+	"github.com/ringcache/ringcache/internal/longcopy"
+	"github.com/ringcache/ringcache/server/owner"
+)
 
 // MaxPlaces bounds the replies one session may have outstanding. A client that pipelines deeper is read again when half of
 // them have left: it costs such a client nothing but memory here.
@@ -19,6 +22,7 @@ const MaxPlaceBytes = 4 << 20
 
 // place is where one reply, or several neighbouring local ones, wait for their turn.
 type place struct {
+	lent  *longcopy.Loan // a long reply, which comes before buf; nil mostly
 	buf   []byte
 	gate  *owner.Gate // buf is the whole reply, and waits for this gate; compared only
 	done  bool        // buf is the whole reply, and may leave; else another node still owes it, or it waits for a gate

@@ -47,7 +47,7 @@ type Session struct {
 	flags   sessionFlags
 	wrote   slotGroups // slots that it has written to
 
-	long *owner.Bringing // the long value that the client is sending; nil = none
+	long longValue // that the client is sending; nil = none
 
 	parking
 	departure
@@ -352,6 +352,10 @@ func (s *Session) advance(before bool) {
 		if !p.done {
 			break
 		}
+		if p.lent != nil {
+			s.places.bytes -= p.lent.Len()
+			s.c.Lend(p.lent)
+		}
 		s.c.Reserve(len(p.buf))
 		s.c.Out = longcopy.Append(s.c.Out, p.buf)
 		s.places.bytes -= len(p.buf)
@@ -438,7 +442,10 @@ func (s *Session) Close(_ *front.Conn, err error) {
 		s.long = nil
 	}
 	for pos := s.places.head; pos != s.places.tail; pos++ {
-		s.l.req.Buffers.Put(s.places.at(pos).buf)
+		p := s.places.at(pos)
+		if s.l.req.Buffers.Put(p.buf); p.lent != nil {
+			p.lent.End()
+		}
 	}
 	s.places, s.apart = places{}, nil
 	if s.park != notParked {

@@ -50,7 +50,7 @@ func (d *Dict) Put(hash uint64, it Item, key, val []byte, at int64) Item {
 		return it
 	}
 	was := it.e.expiry()
-	if it.fits(&v.layout) {
+	if d.ks.fits(it, &v.layout) {
 		d.bytes += d.ks.overwrite(it, &v)
 	} else {
 		old := it

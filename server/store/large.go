@@ -4,6 +4,7 @@ import (
 	"math/bits"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 	"unsafe"
 )
@@ -38,7 +39,9 @@ type large struct {
 		sync.Mutex
 		dirty, clean [maxLarge + 1][]block // free, by log2 of their address space
 		nDirty       int                   // bytes
+		pins         map[unsafe.Pointer]*pin
 	}
+	pinned atomic.Int32 // how many pins there are
 	poison bool
 }
 
@@ -111,6 +114,9 @@ func (l *large) trim(p unsafe.Pointer, n, was int) {
 
 // free gives a block of the class of address space c back, of which n bytes were used at most.
 func (l *large) free(p unsafe.Pointer, c, n int) {
+	if l.freeLater(p, n) {
+		return
+	}
 	if l.poison {
 		fill(bytesAt(p, n), poisonFreed)
 	}

@@ -120,7 +120,7 @@ func (ks *Keyspace) store(r Ref, it Item, v value, now int64) Item {
 	if it.changesType(&v) {
 		ks.watcher.KeyChanged(r.Slot, r.DB, r.Key)
 	}
-	if it.fits(&v.layout) {
+	if ks.fits(it, &v.layout) {
 		ks.grew(it.sh, r.Slot, r.DB, ks.overwrite(it, &v))
 	} else {
 		old := it
@@ -237,14 +237,14 @@ func (ks *Keyspace) freeBlocks(it Item) (bytes int) {
 
 // fits reports whether a value can be written over that of an item: the entry has the same parts, or an expiry besides that
 // stays empty, and the block is what a new one would be.
-func (it Item) fits(l *layout) bool {
+func (ks *Keyspace) fits(it Item, l *layout) bool {
 	f := it.e.flags()
 	if (f|l.flags)&flagKind != 0 || (f^l.flags)&^(flagRaw|flagExpiry) != 0 || l.flags&flagExpiry > f&flagExpiry {
 		return false
 	}
 	if f&formMask == formLarge {
-		_, _, class := it.e.large()
-		return class == largeClass(l.beside) && it.sh.mu.notes == nil // what was noted stays as it is
+		p, _, class := it.e.large()
+		return class == largeClass(l.beside) && it.sh.mu.notes == nil && !ks.large.isPinned(p) // what was noted stays as it is
 	}
 	size := l.size
 	if f&flagExpiry > l.flags&flagExpiry {
@@ -294,7 +294,7 @@ func (ks *Keyspace) Resize(r Ref, it Item, n int, now int64) (Item, []byte) {
 		it = ks.rewrite(r, it, l, it.Value())
 	case l.flags&formMask == formLarge:
 		p, _, class := it.e.large()
-		if notes := it.sh.mu.notes; l.beside > 1<<class || largeClass(l.beside) < class-1 || notes != nil && !notes.mayChange(it.e) {
+		if notes := it.sh.mu.notes; l.beside > 1<<class || largeClass(l.beside) < class-1 || notes != nil && !notes.mayChange(it.e) || ks.large.isPinned(p) {
 			it = ks.rewrite(r, it, l, it.Value())
 			break
 		}

@@ -1,0 +1,40 @@
+package longcopy
+
+import (
+	"bytes"
+	"math/rand/v2"
+	"testing"
+)
+
+// TestHeap: a heap has what was added, however that was cut and whoever had its blocks before. It has room for twice as much at most.
+func TestHeap(t *testing.T) {
+	const least = 1 << leastBlock
+	rnd := rand.New(rand.NewPCG(1, 2))
+	for _, size := range []int{0, 1, least, least + 1, 3<<mostBlock + 5, 5 * least} {
+		want := make([]byte, size+1)
+		for i := 0; i < size; i += 97 {
+			want[i] = byte(rnd.Uint32())
+		}
+		h := NewHeap(size)
+		for h.Came() < size {
+			upTo := min(size+1, h.Came()+1+rnd.IntN(2*least))
+			if rest := h.Add(want[h.Came():upTo]); len(rest) != max(0, upTo-size) {
+				t.Fatalf("%d bytes are left of those up to %d, of %d", len(rest), upTo, size)
+			}
+			room := 0
+			for _, p := range h.parts {
+				room += cap(p)
+			}
+			if room > min(size, 2*h.Came())+least {
+				t.Fatalf("%d of %d bytes have come, and there is room for %d", h.Came(), size, room)
+			}
+		}
+		loan := h.Lend([]byte("b"), want[size:])
+		if loan.Len() != size+2 || !bytes.Equal(loan.AppendTo([]byte("a")), append([]byte("ab"), want...)) {
+			t.Errorf("%d bytes were added, and others are there", size)
+		}
+		if h.blocks != nil {
+			t.Error("the loan has not ended")
+		}
+	}
+}

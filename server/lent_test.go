@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/server/session"
 )
 
 // TestLongReplyStaysAsItWas: a long string is sent from where it lies. Whatever becomes of its key meanwhile, the client gets the value that it has read, others do not
@@ -83,4 +84,45 @@ func TestLongRepliesKeepTheirOrder(t *testing.T) {
 		}
 	}
 	waitFor(t, "all values to be given back", func() bool { return primary.ks.Pinned()+replica.ks.Pinned() == 0 })
+}
+
+// TestLongRepliesThatWaitForReplicas: each write to a pinned string makes a copy of it. So a short pipeline of writes and reads would fill the memory if nothing limited the
+// long replies that wait for a replica. A client that reads must not be cut off either because they all come at once.
+func TestLongRepliesThatWaitForReplicas(t *testing.T) {
+	const pairs, size = 24, 4 << 20
+	key := keyOn(0, 2, "large")
+	for name, c := range map[string]struct{ through, most int }{
+		"at the owner":         {0, session.MaxAhead},
+		"through another node": {1, session.MaxPeerBacklog},
+	} {
+		t.Run(name, func(t *testing.T) {
+			settings := testSettings
+			if c.through == 0 {
+				settings.OutputHard = 4 * size
+			}
+			nodes := startSome(t, 2, 2, 1, settings)
+			owner, f := nodes[0], withFollower(t, nodes, slotOf(key))
+			owner.client(t).want(fmt.Sprintf("SETRANGE %s %d x", key, size-1), fmt.Sprintf(":%d|", size))
+			f.last.Store(10)
+			var requests []string
+			for i := range pairs {
+				requests = append(requests, cmd(fmt.Sprintf("SETRANGE %s 0 %02d", key, i)), cmd("GET "+key))
+			}
+			client := nodes[c.through].client(t)
+			client.send(strings.Join(requests, ""))
+			waitFor(t, "replies to wait", func() bool { return owner.loops[0].own.Gates() > 0 })
+			if pinned := owner.ks.Pinned() * size; pinned > c.most+size {
+				t.Errorf("%d MB are pinned for replies that wait", pinned>>20)
+			}
+			f.acked.Store(10)
+			owner.serving.WakeAll()
+			for i := range pairs {
+				client.wantReply(fmt.Sprintf(":%d|", size))
+				if got, want := client.reply(), fmt.Sprintf("$%d|%02d", size, i); !strings.HasPrefix(got, want) {
+					t.Fatalf("got %.20q, want %q", got, want)
+				}
+			}
+			waitFor(t, "all values to be given back", func() bool { return owner.ks.Pinned() == 0 })
+		})
+	}
 }

@@ -46,6 +46,7 @@ type Gate struct {
 	places  []heldPlace
 	owed    []owedReply
 	bytes   []byte // of owed replies
+	lent    int    // bytes of those that lie in the keyspace
 }
 
 // output is a connection whose replies gates hold. While any gate does, nothing leaves that was written behind what it holds.
@@ -90,6 +91,9 @@ const maxGateBytes = 64 << 10
 const errGateLost = "ERR the node that owned this key has lost it before its replicas had answered: the write may or may not have been done"
 
 func (g *Gate) empty() bool { return len(g.outputs) == 0 && len(g.places) == 0 && len(g.owed) == 0 }
+
+// owedBytes is how long its owed replies are together.
+func (g *Gate) owedBytes() int { return len(g.bytes) + g.lent }
 
 // require adds what a reply needs of one replica.
 func (g *Gate) require(of copies.Replica, end uint64) {
@@ -213,9 +217,16 @@ func (g *Gate) owe(to request.Taker, tag uint32, reply []byte) {
 }
 
 // giveLent completes with the reply that the run in l.Ctx has lent: at once, or when the gate opens.
+//
+// A reply that waits costs as much as a copy, because the next write to its key makes one. So it counts as owed, which limits what other nodes ask for. A client of this node
+// asks for nothing more until it has the reply.
 func (l *Loop) giveLent(to request.Taker, tag uint32, reply *longcopy.Loan) {
 	if slot := l.Ctx.Slot; l.view.Copied(slot) && l.NeedsAcks(slot) {
 		l.Gate.owed = append(l.Gate.owed, owedReply{to: to, tag: tag, lent: reply})
+		l.Gate.lent += reply.Len()
+		if c, ok := to.(farClient); ok {
+			c.Stop()
+		}
 		return
 	}
 	request.Lend(to, tag, reply)
@@ -231,7 +242,7 @@ func (l *Loop) deliver(to request.Taker, tag uint32, reply []byte) {
 }
 
 // OwedBytes is how many bytes of replies to peers, and other takers, wait for replicas, or are being written in steps.
-func (l *Loop) OwedBytes() int { return l.gatedBytes + len(l.Gate.bytes) + l.readings.bytes() }
+func (l *Loop) OwedBytes() int { return l.gatedBytes + l.Gate.owedBytes() + l.readings.bytes() }
 
 // CloseGate ends the gate of this batch: it waits in line from now on.
 func (l *Loop) CloseGate() {
@@ -245,7 +256,7 @@ func (l *Loop) CloseGate() {
 		g.ends = append(g.ends, o.GateClosed())
 	}
 	l.gates = append(l.gates, g)
-	l.gatedBytes += len(g.bytes)
+	l.gatedBytes += g.owedBytes()
 	l.gated.Store(int32(len(l.gates)))
 	l.Gate = l.freeGate()
 }
@@ -283,7 +294,7 @@ func (l *Loop) OpenGates() {
 		if !ok {
 			break
 		}
-		l.gatedBytes -= len(g.bytes)
+		l.gatedBytes -= g.owedBytes()
 		if lost {
 			l.loseGate(g)
 		} else {
@@ -430,7 +441,7 @@ func (g *Gate) reset() {
 	if cap(g.bytes) > maxGateBytes {
 		g.bytes = nil
 	}
-	g.bytes = g.bytes[:0]
+	g.bytes, g.lent = g.bytes[:0], 0
 }
 
 // GatedSlots answers the slots of whose commands a reply waits for replicas.

@@ -89,8 +89,15 @@ func (p *poller) open() (err error) {
 	return nil
 }
 
-// lastWrites has nothing to wait for: what the peers take is written when flush returns.
-func (p *poller) lastWrites(*Loop) {}
+// lastWrites gives peers what they take of outputs that were waiting for their next turn.
+func (p *poller) lastWrites(l *Loop) {
+	l.Each(func(c *Conn) {
+		if c.blocked {
+			c.blocked = false
+			c.write()
+		}
+	})
+}
 
 func (p *poller) close() {
 	p.many.close()

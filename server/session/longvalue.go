@@ -158,7 +158,7 @@ func (s *Session) Borrow(pos uint32, reply *longcopy.Loan) {
 		s.apartEnded(pos)
 	}
 	s.l.usage.Count[usage.BytesOut] += int64(size)
-	s.places.learn(size, s.mayLead()/2, false)
+	s.places.learn(size, s.mayLead()/2, before && pos == s.places.head)
 	p.lent, p.done = reply, true
 	s.places.bytes += size
 	if pos == s.places.head {

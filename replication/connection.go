@@ -29,13 +29,13 @@ const chunkPatience = 2 * time.Millisecond
 // patience is for how long the replica may say nothing before it counts as silent. It says nothing while it applies an
 // effect, and that takes longer the longer the effect is. It does speak while an effect arrives, and behind each long one. So
 // the longest one counts that it may have whole. All writes of its slots wait as long, so a replica that is down gets no such
-// time.
+// time. One that is often silent gets more: see silences.
 func (s *Sender) patience() time.Duration {
 	usual := s.opt.NodeTimeout * silentAfter / 8
 	if s.mu.down {
 		return usual
 	}
-	return usual + time.Duration(s.mu.buf.longest(s.mu.sent)/chunkSize)*chunkPatience
+	return s.mu.silences.longer(usual) + time.Duration(s.mu.buf.longest(s.mu.sent)/chunkSize)*chunkPatience
 }
 
 // SetDown says whether the cluster holds the replica for down. It counts from the next Tick on.
@@ -106,6 +106,7 @@ func (s *Sender) Receive(p []byte, now time.Duration) (rest []byte, err error) {
 		s.mu.heard = s.mu.now
 		if s.mu.silent {
 			s.mu.silent = false
+			s.mu.silences.ended(s.mu.now, s.mu.incarnation)
 			s.setHealthy()
 		}
 	}
@@ -240,6 +241,7 @@ func (s *Sender) Tick(now time.Duration) {
 	}
 	s.mu.ticked, s.mu.now = true, max(s.mu.now, now)
 	s.rest(now)
+	s.mu.silences.tick(now, timeout, s.mu.incarnation, s.mu.silent)
 	if now-s.mu.heard >= s.patience() && !s.expectsNothing() {
 		s.mu.silent = true
 		if s.mu.conn != connClosed && s.mu.broken == nil {

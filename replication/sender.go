@@ -98,19 +98,20 @@ type Sender struct {
 		whole           ring.SlotSet // the copy is complete, and the map does not say so
 		claimed         ring.SlotSet // carried.claim is not 0
 
-		named   txn.ID // the transaction that the stream has named last
-		marks   markQueue
-		parcels parcels
-		report  uint64        // number of the last report
-		news    bool          // see News
-		newsAt  time.Duration // when it last answered yes
-		syncing int           // the slot that is being walked, or -1
-		ready   []uint16      // slots to sync, as of the last look
-		pace    pacing
-		holdOff time.Duration // no sync begins before: see syncRetry
-		retries retries
-		taken   taken
-		hint    int // slots below it are attached
+		named    txn.ID // the transaction that the stream has named last
+		marks    markQueue
+		parcels  parcels
+		report   uint64        // number of the last report
+		news     bool          // see News
+		newsAt   time.Duration // when it last answered yes
+		syncing  int           // the slot that is being walked, or -1
+		ready    []uint16      // slots to sync, as of the last look
+		pace     pacing
+		holdOff  time.Duration // no sync begins before: see syncRetry
+		retries  retries
+		silences silences
+		taken    taken
+		hint     int // slots below it are attached
 
 		sample, sampleEnd, lag time.Duration
 		sampleAt               uint64

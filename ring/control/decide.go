@@ -43,6 +43,8 @@ type Liveness struct {
 	Report       *Report       // its last; nil before it asked
 	Relieved     uint64        // the incarnation that was told to hand over all slots of which it was primary; 0 = none
 	LetGo        time.Duration // how long it had been leaving when it was told that it may end; 0 = it has not been, or stays after all
+	Lapses       int           // how often its process has been down lately: see lapses.go
+	Probation    bool          // it gets no slots back yet
 
 	number uint64 // of its last request
 }

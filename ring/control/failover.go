@@ -54,10 +54,13 @@ func (p *pass) chooseHeirs() {
 	}
 }
 
-// chooseFit chooses among the nodes that serve. Nodes that stay come first.
+// chooseFit chooses among the nodes that serve. Nodes that stay come first, and of these, the ones that are not on probation.
 func (p *pass) chooseFit(yielding bool, from, may func(*nodeFacts) bool) {
 	if !slices.ContainsFunc(p.nodes, func(f nodeFacts) bool { return from(&f) && (f.failing || f.yields || !f.fit) }) {
 		return // nobody needs an heir
+	}
+	if slices.ContainsFunc(p.nodes, func(f nodeFacts) bool { return f.probation && may(&f) }) {
+		p.choose(from, func(f *nodeFacts) bool { return may(f) && !f.yields && !f.probation })
 	}
 	p.choose(from, func(f *nodeFacts) bool { return may(f) && !f.yields })
 	if yielding {

@@ -56,6 +56,7 @@ type leadership struct {
 		copies    [ring.Slots]uint64 // epoch of the map in which the slot's replicas last changed, or a later one
 		wire      []byte             // the map of epoch wireOf, encoded
 		of        uint64
+		lapses    lapses
 		stirred   bool // a node has reported something since the controller looked last
 	}
 
@@ -125,6 +126,9 @@ func (l *leadership) control() {
 			n.log.Error("founding the cluster", "err", err)
 		}
 	}
+	l.mu.Lock()
+	l.mu.lapses.inherit(n.View(), n.Map(), Mono())
+	l.mu.Unlock()
 	s := l.survey()
 	l.show(&s)
 	n.lead.Store(l)
@@ -246,6 +250,8 @@ func (l *leadership) step() (Decision, State) {
 	l.mu.Lock()
 	l.mu.stirred = false
 	s.Now, s.Nodes = Mono(), l.liveness()
+	news := l.mu.lapses.look(&s)
+	l.mu.lapses.fill(s.Nodes)
 	gather := syncGather
 	if s.Map.Rebalance.Running() {
 		gather = moveGather
@@ -260,6 +266,7 @@ func (l *leadership) step() (Decision, State) {
 		l.mu.floor = s.Map.Epoch + 1
 	}
 	l.mu.Unlock()
+	tellProbations(l.n.log, news)
 
 	if len(d.Changes) > 0 && l.ctx.Err() == nil {
 		if _, err := l.commit(d.Changes); err != nil {
@@ -389,6 +396,7 @@ func (l *leadership) liveness() map[ring.NodeID]Liveness {
 		}
 		out[id] = c
 	}
+	l.mu.lapses.fill(out)
 	return out
 }
 

@@ -148,3 +148,13 @@ func ranges(m *ring.Map) (n int) {
 	}
 	return n
 }
+
+// union is the slots of both sets.
+func union(a, b SlotSet) SlotSet {
+	out := make(SlotSet, max(len(a), len(b)))
+	copy(out, a)
+	for i, slots := range b {
+		out[i] |= slots
+	}
+	return out
+}

@@ -51,6 +51,7 @@ func (x *simNode) on() bool { return x.runs && !x.stopped && !x.cut }
 // it waits for have it, and says truthfully what it knows. A network is cut at a node, or not at all.
 type sim struct {
 	*script
+	simLapses
 	nodes  map[ring.NodeID]*simNode
 	wanted wanted
 	leader *simNode
@@ -89,7 +90,7 @@ func (x *simNode) start(m *ring.Map) {
 }
 
 func (s *sim) elect(n *simNode) {
-	s.leader, s.Self, s.LeaderSince = n, n.id, s.Now
+	s.leader, s.Self, s.LeaderSince, s.lapses = n, n.id, s.Now, s.inherited()
 	s.Nodes, s.wanted, s.Want, s.WantCopies = map[ring.NodeID]Liveness{}, newWanted(), nil, nil
 	for slot := range s.since {
 		s.since[slot] = s.Map.Epoch // a new leader does not know since when
@@ -162,7 +163,7 @@ func (s *sim) step() error {
 		l.GossipDead = s.Now-s.nodes[id].seen > s.gossip
 		s.Nodes[id] = l
 	}
-	s.wanted.fill(&s.State)
+	s.noteLapses()
 	d := Decide(s.State)
 	for _, line := range show(Decision{Changes: d.Changes}) {
 		if line != "nothing" {
@@ -316,15 +317,6 @@ func (s *sim) reportOf(n *simNode) *Report {
 		n.claims[id] = union(n.claims[id], set)
 	}
 	return r
-}
-
-func union(a, b SlotSet) SlotSet {
-	out := make(SlotSet, max(len(a), len(b)))
-	copy(out, a)
-	for i, slots := range b {
-		out[i] |= slots
-	}
-	return out
 }
 
 // check holds what must never be decided.

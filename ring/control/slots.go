@@ -82,6 +82,7 @@ type nodeFacts struct {
 	yields    bool          // its slots should get other primaries, because it leaves or is being drained
 	failing   bool          // its slots must get other primaries: it can't serve them, neither now nor by a lease that still runs
 	relieved  bool          // it was told to hand over its slots and has done so; only a rebalance gives it some again
+	probation bool          // it is down again and again; it counts as relieved meanwhile
 	absent    bool          // it has been silent for so long that its copies are made elsewhere
 
 	// Of the slots that it is primary of, by the replica's place; nil where it says nothing. Claims about another process than the map's are left out.
@@ -163,7 +164,8 @@ func (s *State) newFacts() *pass {
 		f.letGo = f.present && l.letGo()
 		f.yields = f.present && (l.Report.Leaving || n.Draining)
 		f.failing = f.restarted || f.state == StateDown && s.MayPromote(n.ID)
-		f.relieved = l.Relieved != 0 && l.Relieved == n.Incarnation || f.present && l.Report.Relieved
+		f.probation = l.Probation
+		f.relieved = f.probation || l.Relieved != 0 && l.Relieved == n.Incarnation || f.present && l.Report.Relieved
 		f.absent = s.Now-f.heard > repairAfter*s.NodeTimeout
 		if p.placeable(ring.Index(i)) {
 			p.able++

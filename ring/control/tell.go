@@ -33,6 +33,7 @@ func (l *leadership) look(s *State) *View {
 		} else {
 			nv.ShardPort = before.Nodes[n.ID].ShardPort
 		}
+		nv.Lapses, nv.Probation = s.Nodes[n.ID].Lapses, s.Nodes[n.ID].Probation
 		if toHandOver != nil {
 			nv.ToHandOver = toHandOver[i]
 		}

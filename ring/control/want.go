@@ -41,6 +41,7 @@ type wantedNode struct {
 	member  ring.Member
 	drains  bool
 	present bool // it may have slots; what it has it reports
+	waits   bool // it is on probation
 }
 
 func newWanted() wanted { return wanted{reply: make(chan *ring.Map, 1)} }
@@ -65,7 +66,7 @@ func (w *wanted) ask(s *State, d *Decision) (question, bool) {
 	p := s.newFacts()
 	for i := range now {
 		n := &s.Map.Nodes[i]
-		now[i] = wantedNode{ring.Member{ID: n.ID, Weight: n.Weight, Zone: n.Zone}, n.Draining, p.nodes[i].present && !p.nodes[i].leaving}
+		now[i] = wantedNode{ring.Member{ID: n.ID, Weight: n.Weight, Zone: n.Zone}, n.Draining, p.nodes[i].present && !p.nodes[i].leaving, p.nodes[i].probation}
 	}
 	moves, running := lastMoves(s.Map), s.Map.Rebalance.Running()
 	if running {

@@ -105,6 +105,10 @@ func (l *Loop) Tick() {
 		f.dial(now)
 		f.sender.SetDown(view.Nodes[f.id].State == control.StateDown)
 		f.sender.Tick(now)
+		if times, patience, again := f.sender.Slow(view.Nodes[f.id].State.Serving()); again {
+			l.c.node.Logger.Warn("a replica is silent again and again although its node is up: writes wait longer for it from now on",
+				"node", f.id, "times", times, "for", patience)
+		}
 		l.ev.TickBy(f.sender.SilentAt())
 		if err := f.sender.Broken(); err != nil && f.conn != nil {
 			f.conn.Close(err)

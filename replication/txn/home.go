@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/internal/writeid"
 )
 
@@ -297,7 +298,7 @@ func (n *Node) hear(r *run, m Message) {
 		n.opt.Store.Reply(r.request, m.Reply, true)
 	case Result:
 		if i := m.Step - r.first; i >= 0 && i < len(r.batch) && r.results[i] == nil {
-			r.results[i] = append([]byte{}, m.Result...)
+			r.results[i] = longcopy.Append([]byte{}, m.Result)
 			if r.left--; r.left == 0 {
 				n.goOn(r)
 			}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/ring"
 )
@@ -69,7 +70,7 @@ func appendPlace(dst []byte, p Place) []byte {
 	return appendNumbers(dst, uint64(p.Slot), p.Term, p.Grant)
 }
 
-func appendBytes(dst, b []byte) []byte { return append(appendNumbers(dst, uint64(len(b))), b...) }
+func appendBytes(dst, b []byte) []byte { return longcopy.Append(appendNumbers(dst, uint64(len(b))), b) }
 
 // wire reads values one after the other. After an error, all that follow are zero.
 type wire struct {

@@ -1,9 +1,9 @@
 package across
 
 import (
-	"bytes"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/command"
 	"github.com/ringcache/ringcache/server/resp"
@@ -30,7 +30,7 @@ type change struct {
 func (d *desk) Effect(slot uint16, db int, args [][]byte) {
 	e := change{slot: slot, db: uint8(db), args: make([][]byte, len(args))} //nolint:gosec // there are 16
 	for i, arg := range args {
-		e.args[i] = bytes.Clone(arg)
+		e.args[i] = longcopy.Append([]byte{}, arg)
 		d.bytes += len(arg)
 	}
 	d.changes = append(d.changes, e)

@@ -60,7 +60,7 @@ func (n *Node) giveUp(now time.Duration) {
 	hold := n.opt.Hold()
 	for _, list := range n.begun {
 		for _, b := range list {
-			if now-b.since > hold && n.txn.GiveUp(b.id) {
+			if now-max(b.since, n.long.seen) > hold && n.txn.GiveUp(b.id) {
 				w := resp.Writer{}
 				w.Error(resp.ErrSlotNotServed)
 				n.answer(b.id, w.B, true)

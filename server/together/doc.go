@@ -5,6 +5,7 @@
 //	node.go     the queue, and the driver's rounds
 //	keys.go     the keyspace, as the protocol sees it
 //	loop.go     an event loop's part: it gives requests away, and gets their replies
+//	long.go     commands and messages that take long
 //	map.go      maps, and slots that come and go
 //	peers.go    connections to other nodes
 //	log.go      what the streams to replicas do

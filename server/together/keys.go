@@ -106,7 +106,7 @@ func (k *keys) Run(slots []uint16, raw []byte) []byte {
 			k.n.panicked()
 		}
 	}()
-	c.Run(row)
+	k.n.running(func() { c.Run(row) })
 	done = true
 	reply := c.Out.B
 	c.Out.B, c.Args = nil, nil

@@ -51,6 +51,7 @@ type Node struct {
 	opt   Options
 	queue queue
 	loops []*Loop
+	long  longWork
 
 	driver
 }
@@ -227,14 +228,16 @@ func (n *Node) do(w *round) {
 	}
 	if n.tick = now >= n.ticked+n.opt.NodeTimeout/tickPart; n.tick {
 		n.ticked = now
-		n.txn.Tick(now)
+		n.txn.Tick(n.protocolTime(now))
 		n.giveUp(now)
 	}
 	if w.acked || n.tick {
 		n.lookAtAcked()
 	}
 	for i := range w.messages {
-		n.txn.Receive(w.messages[i])
+		if !n.long.saysAtWork(&w.messages[i], now) {
+			n.txn.Receive(w.messages[i])
+		}
 	}
 	for _, b := range w.begun {
 		n.start(b)

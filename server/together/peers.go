@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/ring"
 )
@@ -54,6 +55,9 @@ type peer struct {
 
 // send gives a message to the node that it is for.
 func (n *Node) send(m *txn.Message) {
+	if n.isRepeated(m) {
+		return
+	}
 	p := n.peers[m.To]
 	if p == nil {
 		p = &peer{n: n, id: m.To}
@@ -97,7 +101,7 @@ func (p *peer) flush(all bool) {
 		}
 	}
 	if len(p.mu.unsent) < maxUnsent {
-		p.mu.unsent = append(p.mu.unsent, p.round[sent:]...)
+		p.mu.unsent = longcopy.Append(p.mu.unsent, p.round[sent:])
 	}
 	if p.round = p.round[:0]; cap(p.round) > readRoom {
 		p.round = nil
@@ -207,13 +211,16 @@ func (n *Node) read(nc net.Conn, from ring.NodeID) error {
 			return errMessage
 		}
 		if cap(buf)-len(buf) < leastRoom { // a long message gets its room as it comes
-			buf = append(make([]byte, 0, len(buf)+max(readRoom, min(need-len(buf), len(buf)))), buf...)
+			buf = longcopy.Append(longcopy.Room(len(buf)+max(readRoom, min(need-len(buf), len(buf)))), buf)
 		}
 		got, err := nc.Read(buf[len(buf):cap(buf)])
 		if err != nil {
 			return err
 		}
 		buf = buf[:len(buf)+got]
+		if need >= longMessage {
+			n.long.arriving.Store(int64(clock.Mono()))
+		}
 		bytes := 0
 		for len(buf) >= lengthBytes {
 			size := int(binary.LittleEndian.Uint32(buf))

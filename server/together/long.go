@@ -1,0 +1,147 @@
+package together
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/replication/txn"
+)
+
+// Commands and messages that take long.
+//
+// A command on ten million members keeps the driver for many seconds, and its result takes a while to travel. The protocol would take that for silence. It would
+// give the slots back and begin again, for ever. So:
+//
+//   - While a command runs, a timer tells other nodes that the transactions of this home go on, and that this node is at work.
+//   - The protocol's clock stands still while the driver is kept, and while a long message arrives.
+//   - Requests do not fail by --hold while a node is at such work.
+//   - A long message is not sent again before it can have been answered.
+
+const (
+	// atWorkPart is how often in a node timeout a node that is at long work says so.
+	atWorkPart = 8
+	// leapPart is the part of a node timeout by which the protocol's clock goes on at most from one tick to the next.
+	leapPart = 4
+	// longMessage is the length in bytes from which a message is long.
+	longMessage = 1 << 20
+	// slowBytes is how many bytes of a long message travel and are worked on in a second, at least.
+	slowBytes = 8 << 20
+)
+
+// longWork is what a node knows of work that takes long.
+type longWork struct {
+	arriving atomic.Int64 // clock.Mono when bytes of a long message have come last
+
+	// mu lends the driver's state to the timer while a command runs.
+	mu struct {
+		sync.Mutex
+		runs bool
+	}
+
+	// The rest is the driver's.
+	timer *time.Timer
+	seen  time.Duration // clock.Mono when this node or another one was last known to be at work
+	real  time.Duration // clock.Mono of the last tick
+	now   time.Duration // the protocol's clock
+	told  time.Duration // clock.Mono when others were last told
+	sent  map[longSent]time.Duration
+}
+
+// longSent names a long message. It is not sent again before the time that is kept with it.
+type longSent struct {
+	id   txn.ID
+	kind txn.MessageKind
+	step int
+}
+
+// running calls run, which runs a command.
+func (n *Node) running(run func()) {
+	w := &n.long
+	w.mu.Lock()
+	if every := n.opt.NodeTimeout / atWorkPart; w.timer == nil {
+		w.timer = time.AfterFunc(every, n.stillRunning)
+	} else {
+		w.timer.Reset(every)
+	}
+	w.mu.runs = true
+	w.mu.Unlock()
+	defer func() {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.mu.runs = false
+		w.timer.Stop()
+	}()
+	run()
+}
+
+func (n *Node) stillRunning() {
+	w := &n.long
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.mu.runs && n.opt.Context.Err() == nil {
+		n.tellAtWork(clock.Mono())
+		w.timer.Reset(n.opt.NodeTimeout / atWorkPart)
+	}
+}
+
+// tellAtWork tells other nodes that this one is at work. That is a Hold of no transaction.
+func (n *Node) tellAtWork(now time.Duration) {
+	n.long.seen, n.long.told = now, now
+	if !n.opt.Leased() {
+		return
+	}
+	holds := n.txn.Holds()
+	for i := range holds {
+		n.send(&holds[i])
+	}
+	for id, p := range n.peers {
+		n.send(&txn.Message{Kind: txn.Hold, To: id})
+		p.flush(true)
+	}
+}
+
+// saysAtWork reports whether a message says no more than that its node is at work, and notes that.
+func (w *longWork) saysAtWork(m *txn.Message, now time.Duration) bool {
+	if m.Kind != txn.Hold || m.ID != (txn.ID{}) {
+		return false
+	}
+	w.seen = now
+	return true
+}
+
+// protocolTime is the time on the protocol's clock at a tick that is now.
+func (n *Node) protocolTime(now time.Duration) time.Duration {
+	w, every := &n.long, n.opt.NodeTimeout/atWorkPart
+	passed := min(now-w.real, n.opt.NodeTimeout/leapPart)
+	if at := time.Duration(w.arriving.Load()); at != 0 && now-at < 2*every {
+		if passed = 0; now-w.told >= every {
+			n.tellAtWork(now)
+		}
+	}
+	w.real, w.now = now, w.now+passed
+	for name, until := range w.sent {
+		if now >= until {
+			delete(w.sent, name)
+		}
+	}
+	return w.now
+}
+
+// isRepeated reports whether a message is a long one that has been sent a short while ago. One that waits for its slots may have been passed over.
+func (n *Node) isRepeated(m *txn.Message) bool {
+	size := len(m.Command) + len(m.Result)
+	if size < longMessage || m.Wait {
+		return false
+	}
+	w, name, now := &n.long, longSent{m.ID, m.Kind, m.Step}, clock.Mono()
+	if now < w.sent[name] {
+		return true
+	}
+	if w.sent == nil {
+		w.sent = map[longSent]time.Duration{}
+	}
+	w.sent[name] = now + n.opt.NodeTimeout + time.Second*time.Duration(size/slowBytes)
+	return false
+}

@@ -81,15 +81,20 @@ func TestLargeWorkIsDoneBeside(t *testing.T) {
 	}
 }
 
-// TestLargeCopyIsPrepared has clients copy a large hash, and change it in the next command of the pipeline. A worker makes the copy for clients of the owner. Those of another
-// node send on behind it, so there the loop makes it.
+// TestLargeCopyIsPrepared has clients copy a large hash, and change it in the next command of the pipeline. A worker makes the copy. Only where other nodes may be of an
+// earlier version, whose clients send on behind it, the loop makes it for them.
 func TestLargeCopyIsPrepared(t *testing.T) {
 	nodes := startNodes(t, 2, 1)
 	key := keyOn(0, 2, "h")
 	to := "{" + key + "}copy"
 	const size = 20000
 	left := countBeside(nodes[0])
-	for i, nd := range nodes {
+	for i, nd := range []*testNode{nodes[0], nodes[1], nodes[1]} {
+		prepared := int64(1)
+		if i == 2 {
+			nodes[0].speak(5)
+			prepared = 0
+		}
 		c := nd.client(t)
 		fillHash(c, key, size)
 		was := left.Load()
@@ -97,8 +102,8 @@ func TestLargeCopyIsPrepared(t *testing.T) {
 		for _, want := range []string{":1|", ":1|", fmt.Sprint(":", size, "|"), fmt.Sprint(":", size-1, "|"), ":0|", ":2|"} {
 			c.wantReply(want)
 		}
-		if n := left.Load() - was; n != int64(1-i) {
-			t.Errorf("node %d: %d runs have left their work, not %d", i, n, 1-i)
+		if n := left.Load() - was; n != prepared {
+			t.Errorf("client %d: %d runs have left their work, not %d", i, n, prepared)
 		}
 	}
 }

@@ -49,3 +49,25 @@ func appendLong(dst, p []byte) []byte {
 	Copy(dst[at:], p)
 	return dst
 }
+
+// pushPiece is how many elements Push copies in one go.
+const pushPiece = 1 << 12
+
+// Push is the built-in append of one element, for slices that may get millions of them.
+func Push[T any](s []T, v T) []T {
+	if len(s) == cap(s) && len(s) > pushPiece {
+		s = doubled(s)
+	}
+	return append(s, v)
+}
+
+func doubled[T any](s []T) []T {
+	grown := make([]T, len(s), 2*len(s))
+	for at := 0; at < len(s); at += pushPiece {
+		pieceOf(grown[at:], s[at:min(at+pushPiece, len(s))])
+	}
+	return grown
+}
+
+//go:noinline
+func pieceOf[T any](dst, src []T) { copy(dst, src) }

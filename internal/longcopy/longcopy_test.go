@@ -71,3 +71,18 @@ func TestAppendMany(t *testing.T) {
 		t.Errorf("%d values moved the buffer %d times", values, moves)
 	}
 }
+
+func TestPush(t *testing.T) {
+	var s []int
+	for i := range 5 * pushPiece {
+		s = Push(s, i)
+	}
+	for i, v := range s {
+		if v != i {
+			t.Fatalf("element %d is %d", i, v)
+		}
+	}
+	if len(s) != 5*pushPiece {
+		t.Errorf("%d elements", len(s))
+	}
+}

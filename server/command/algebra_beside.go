@@ -22,10 +22,10 @@ func (o *operation) leaves(c *Ctx, first int) bool {
 }
 
 // prepare makes a worker prepare the result, with build; worthCopying must have returned true. The keys begin at position
-// first. The worker copies the sources itself, some members under each hold of the locks, because the stamps of the slots
-// show any change.
+// first. The worker copies the sources itself, some members under each hold of the locks, and gives up if they
+// change.
 func (o *operation) prepare(c *Ctx, first int, build func(c *Ctx) any) {
-	row, args, stamps := c.Row, c.cloneArgs(), c.stamps()
+	row, args := c.Row, c.cloneArgs()
 	refs, sizes := make([]store.Ref, len(o.sources)), make([]int, len(o.sources))
 	for i := range o.sources {
 		s := &o.sources[i]
@@ -36,7 +36,7 @@ func (o *operation) prepare(c *Ctx, first int, build func(c *Ctx) any) {
 	c.prepare(func(c *Ctx) any {
 		locks := c.again(row, args)
 		for i := range o.sources {
-			step := func(fn func()) bool { return c.stillStamped(locks, stamps, fn) }
+			step := func(fn func()) bool { return c.stillStamped(locks, fn) }
 			if !o.sources[i].keepInSteps(c.KS, refs[i], sizes[i], step) {
 				return nil
 			}

@@ -15,9 +15,9 @@ import (
 //
 // If there is little to do, it is done at once, without a copy.
 //
-// Some commands always do everything on their loop, and hold it up if collections are very large: RESTORE, XREADGROUP,
-// XAUTOCLAIM, those that remove many elements (SPOP, LPOP, ZPOPMIN), MGET of large strings, and COPY for clients of other
-// nodes. So do all commands in transactions.
+// Some commands always do everything on their loop, and hold it up if collections are very large: MOVE, XREADGROUP,
+// XAUTOCLAIM, those that remove many elements (SPOP, LPOP, ZPOPMIN), and MGET of large strings. So do all commands in
+// transactions of one node.
 
 // besideElements is the number of elements from which a command leaves its work to a worker: some milliseconds of work.
 const besideElements = 1 << 14
@@ -31,6 +31,7 @@ type Rest struct {
 	do    func(c *Ctx)
 	step  func(c *Ctx) (done, ok bool) // in place of do: see steps.go
 	lent  *longcopy.Loan               // in place of do: the whole reply
+	since stamped                      // the key that step reads
 	room  int64                        // that it has of the workroom
 	write bool                         // what is prepared is to be stored: see prepare.go
 }

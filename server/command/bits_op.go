@@ -86,13 +86,13 @@ const bitopShare = 256
 // prepareBitop makes a worker prepare the result, of so many bytes, one piece under each hold of the locks.
 func (c *Ctx) prepareBitop(op func(a, b uint64) uint64, longest int) {
 	const piece = 256 << 10 // bytes: some tens of microseconds
-	row, args, stamps := c.Row, c.cloneArgs(), c.stamps()
+	row, args := c.Row, c.cloneArgs()
 	c.prepare(func(c *Ctx) any {
 		set := c.again(row, args)
 		out := make([]byte, (longest+7)&^7)
 		sources := make([][]byte, len(args)-3)
 		for from := 0; from < len(out); from += piece {
-			ok := c.stillStamped(set, stamps, func() {
+			ok := c.stillStamped(set, func() {
 				for i := range sources {
 					sources[i] = nil
 					if it := c.KS.Lookup(c.ref(3+i), c.Now, store.Expired); it.Exists() {

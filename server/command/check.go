@@ -21,8 +21,8 @@ func (c *Ctx) effectRow(slot uint16, args [][]byte) *Row {
 }
 
 // CheckEffect says why an effect can't be applied, or nil: whether this node knows the command, can read the value in it,
-// and has room. It can only tell what does not depend on earlier effects that have not been applied yet. The caller holds
-// the slot's lock.
+// and has room. It can only tell what does not depend on earlier effects that have not been applied yet. A value that
+// takes long is not read. The caller holds the slot's lock.
 func (c *Ctx) CheckEffect(slot uint16, args [][]byte) error {
 	set := c.KS.SetOf(slot)
 	switch row := c.effectRow(slot, args); {
@@ -30,7 +30,7 @@ func (c *Ctx) CheckEffect(slot uint16, args [][]byte) error {
 		return ErrUnknownEffect
 	case row.Flags&(Write|Frees) == Write && !c.KS.Ample(set) && !c.KS.Room(set, blocksFor(args)):
 		return errNoRoom
-	case bytes.EqualFold(args[0], restoreName):
+	case bytes.EqualFold(args[0], restoreName) && !TakesLong(args):
 		if _, refusal := undump(args[3], math.MaxInt); refusal != "" {
 			return errors.New(refusal)
 		}

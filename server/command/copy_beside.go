@@ -1,37 +1,47 @@
 package command
 
 import (
-	"strconv"
-
+	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/server/store"
 )
 
 // copyStep is how many members are copied under one hold of the locks: some hundred microseconds.
 const copyStep = 256
 
-// copiesBeside reports whether COPY of an item needs no more work here: it has been done with what a worker has prepared,
-// or it has been left to a worker. old is what was found at the key to.
-func (c *Ctx) copiesBeside(it store.Item, from, to store.Ref, old store.Item) bool {
+// copiesBeside sees to the copy of an item if a worker has made it, or is to make it. old is what was found at the key to. If the result is copyStored,
+// the caller does the rest of its command.
+func (c *Ctx) copiesBeside(it store.Item, from, to store.Ref, old store.Item) copyState {
 	if b, ok := c.prepared().(*built); ok {
-		at := strconv.AppendInt(nil, it.ExpireAt(), 10)
+		at := it.ExpireAt()
 		c.vacate(to, old)
 		c.putBuilt(to, b, at)
-		c.Out.Int(1)
-		return true
+		return copyStored
 	}
 	n := manyMembers(it)
 	if n == 0 || !c.mayPrepare(n, 1, 2) {
-		return c.Prepared != nil && !c.hasRoom(c.Row, c.keySet()) // what was prepared may have been found to be of no use since the run began
+		if c.Prepared != nil && !c.hasRoom(c.Row, c.keySet()) { // what was prepared may have been found to be of no use since the run began
+			return copyOver
+		}
+		return copyLacks
 	}
-	row, args, stamps, size := c.Row, c.cloneArgs(), c.stamps(), it.Size()
+	row, args, size := c.Row, c.cloneArgs(), it.Size()
 	source := from // a copy, so that small ones cost no allocation
 	source.Key = args[1]
 	c.prepare(func(c *Ctx) any {
 		locks := c.again(row, args)
-		return c.buildCopy(source, to.Slot, n, size, func(fn func()) bool { return c.stillStamped(locks, stamps, fn) })
+		return c.buildCopy(source, to.Slot, n, size, func(fn func()) bool { return c.stillStamped(locks, fn) })
 	})
-	return true
+	return copyOver
 }
+
+// copyState says how far the copy of a large collection is.
+type copyState uint8
+
+const (
+	copyLacks  copyState = iota // the run has to make it
+	copyStored                  // the key has it
+	copyOver                    // the run has nothing more to do: it has left its work, or replied
+)
 
 // buildCopy makes a copy of the n members of a key, which take so many bytes, for a key of slot. step calls a function
 // under the locks of both, or returns false if they may have changed. Then there is no copy. There is none either if the
@@ -40,7 +50,7 @@ func (c *Ctx) buildCopy(from store.Ref, slot uint16, n, size int, step func(fn f
 	var to *store.ObjectCopy
 	b := &built{slot: slot, members: n}
 	if c.KS.HasSink() {
-		b.payload = make([]byte, 0, size)
+		b.payload = longcopy.Room(size)
 	}
 	var payload dumping
 	for done := false; !done; {
@@ -52,16 +62,14 @@ func (c *Ctx) buildCopy(from store.Ref, slot uint16, n, size int, step func(fn f
 			}
 			need := it.Copying()
 			if to != nil {
-				need = need / n * copyStep
+				need = max(need/n*copyStep, buildStep) // a list is copied by whole chunks
 			}
 			if !c.KS.Room(c.KS.SetOf(slot), need) {
 				return
 			}
 			if to == nil {
 				to = c.KS.CopyInSteps(it, slot)
-				at := it.ExpireAt()
-				b.discard = to.Discard
-				b.store = func(r store.Ref, it store.Item, now int64) store.Item { return to.Store(r, it, at, now) }
+				b.made = to.Builder
 			}
 			ok, done = true, to.Step(it, copyStep)
 			if b.payload != nil {

@@ -193,12 +193,8 @@ func keyRestore(c *Ctx) {
 	if c.eff.applying || c.eff.made {
 		most = math.MaxInt
 	}
-	val, refusal := undump(c.Args[3], most)
-	if refusal != "" {
-		c.Out.Error(refusal)
-		return
-	}
-	if !c.hasRoomFor(val) {
+	val := c.restoredValue(c.Args[3], most)
+	if val == nil || !c.hasRoomFor(val) {
 		return
 	}
 	if o.extend {
@@ -232,11 +228,7 @@ func (c *Ctx) restore(r store.Ref, it store.Item, val restored, at int64, o rest
 	c.eff.large = false
 	c.KS.SetAccess(it, o.idleSec, o.freq, c.Now)
 	// How a key is used is known to each node for itself, so IDLETIME and FREQ stay here.
-	args := [][]byte{restoreName, r.Key, strconv.AppendInt(c.eff.num[:0], at, 10), c.Args[3], replaceName, absttlName}
-	if o.large {
-		args = append(args, largeName)
-	}
-	c.ReplicateAs(r.Slot, r.DB, args...)
+	c.emitLong(r, strconv.AppendInt(c.eff.num[:0], at, 10), c.Args[3], o.large)
 }
 
 // dumpRows are DUMP and RESTORE, of group "generic".

@@ -7,14 +7,14 @@ import (
 	"github.com/ringcache/ringcache/server/store"
 )
 
-// A large hash, set or sorted set is written as a payload some members at a time: for DUMP between the requests of others,
+// A large list, hash, set or sorted set is written as a payload some members at a time: for DUMP between the requests of others,
 // and for COPY on a worker.
 
 // dumping is such a payload. It is what encode of its type would write.
 type dumping struct {
 	begun bool
 	from  uint64 // the hash from which to go on
-	some  int    // members of a sorted set that there are
+	some  int    // elements of a list or a sorted set that there are
 	sum   rdb.Sum
 }
 
@@ -33,7 +33,10 @@ func manyMembers(it store.Item) (n int) {
 	case store.TypeZset:
 		s := store.ScoresOf(it)
 		n = s.Len()
-	default: // a list is copied by its nodes, which is quick
+	case store.TypeList:
+		l := store.ListOf(it)
+		n = l.Len()
+	default:
 	}
 	if n < besideElements {
 		return 0
@@ -48,6 +51,16 @@ func (d *dumping) step(dst []byte, it store.Item, members int) (_ []byte, done b
 		d.begun, d.sum = true, rdb.SumFrom(len(dst))
 	}
 	switch it.Type() {
+	case store.TypeList:
+		l := store.ListOf(it)
+		if first {
+			dst = beginList(dst, l.Chunks())
+		}
+		l.Runs(d.some, min(members, l.Len()-d.some), func(p store.Packed, _ store.Pos, _ int) { // whole chunks
+			dst = appendListNode(dst, p)
+			d.some += p.Len()
+		})
+		done = d.some == l.Len()
 	case store.TypeHash:
 		h := it.Hash()
 		if first {

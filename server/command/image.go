@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"strconv"
 
+	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/server/rdb"
 	"github.com/ringcache/ringcache/server/resp"
 	"github.com/ringcache/ringcache/server/store"
@@ -31,7 +32,7 @@ func imageKey(c *Ctx) {
 	switch it := c.read(r); {
 	case !it.Exists():
 	case len(c.Args) == 2:
-		c.effectsOf(it, each)
+		c.effectsOf(r, it, each)
 	case it.Type() == store.TypeHash:
 		h := c.KS.Hash(r, it, c.Now, false)
 		if val, ok := h.Get(c.Args[2]); ok {
@@ -72,11 +73,11 @@ func resultOf(c *Ctx) {
 	}
 	if !resp.IsError(c.Out.B[at:]) {
 		if it := c.KS.Lookup(r, c.Now, store.Expired); it.Exists() {
-			c.effectsOf(it, func(args ...[]byte) {
+			c.effectsOf(r, it, func(args ...[]byte) {
 				n++
 				c.writeStrings(args)
 			})
-			c.KS.Delete(r, it)
+			c.KS.Delete(r, c.KS.Lookup(r, c.Now, store.Expired))
 		}
 		c.Out.InsertArray(at, n)
 	}
@@ -162,8 +163,13 @@ func parseStrings(reply []byte) (list [][]byte, ok bool) {
 	return list, ok && n > 0
 }
 
-// effectsOf calls emit with the effects that make a key as it is.
-func (c *Ctx) effectsOf(it store.Item, emit func(args ...[]byte)) {
+// effectsOf calls emit with the effects that make a key as it is. it is what a lookup found, and is not valid afterwards.
+func (c *Ctx) effectsOf(r store.Ref, it store.Item, emit func(args ...[]byte)) {
+	if c.mayUnlock(manyMembers(it)) {
+		at, size := strconv.AppendInt(nil, it.ExpireAt(), 10), it.Size()
+		c.KS.Unlocked(c.held, func() { emit(restoreName, r.Key, at, c.payloadOfTaken(r, size), replaceName, absttlName, largeName) })
+		return
+	}
 	if it.Type() != store.TypeString {
 		emit(restoring(it)...)
 		return
@@ -177,6 +183,22 @@ func (c *Ctx) effectsOf(it store.Item, emit func(args ...[]byte)) {
 	if args := reencoding(key, enc, store.EncodingOf(val)); args != nil {
 		emit(args...)
 	}
+}
+
+// payloadOfTaken writes a large collection of about so many bytes, whose slot is taken, some members under each hold of the lock. The caller holds no lock.
+func (c *Ctx) payloadOfTaken(r store.Ref, size int) []byte {
+	var d dumping
+	payload := longcopy.Room(size)
+	for done := false; !done; {
+		c.KS.LockSlot(r.Slot)
+		if it := c.KS.Lookup(r, 0, store.Expired); it.Exists() {
+			payload, done = d.step(payload, it, copyStep)
+		} else { // the node has lost the slot, and the transaction with it
+			done = true
+		}
+		c.KS.UnlockSlot(r.Slot)
+	}
+	return payload
 }
 
 // reencoding is the effect that changes nothing of a string but its encoding, or nil.

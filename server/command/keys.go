@@ -100,7 +100,7 @@ func keyRows() []*Row {
 			Route:   Everywhere, Join: JoinCustom, PartFn: randomkeyPart, JoinFn: randomkeyJoin,
 		},
 		{
-			Name: "rename", Arity: 3, Flags: Write, FirstKey: 1, LastKey: 2, KeyStep: 1, ACL: []string{"keyspace"},
+			Name: "rename", Arity: 3, Flags: Write | Stores | Moves, FirstKey: 1, LastKey: 2, KeyStep: 1, ACL: []string{"keyspace"},
 			Group: "generic", Since: "1.0.0", Complexity: "O(1)",
 			Summary: "Gives a key another name. Replaces the key that had this name.",
 			Specs:   []KeySpec{oneKeySpec(KeyRW|KeyAccess|KeyDelete, 1), oneKeySpec(KeyOW|KeyUpdate, 2)},
@@ -111,7 +111,7 @@ func keyRows() []*Row {
 			Room: movesKey, Fn: keyRename,
 		},
 		{
-			Name: "renamenx", Arity: 3, Flags: Write | Fast, FirstKey: 1, LastKey: 2, KeyStep: 1, ACL: []string{"keyspace"},
+			Name: "renamenx", Arity: 3, Flags: Write | Fast | Stores | Moves, FirstKey: 1, LastKey: 2, KeyStep: 1, ACL: []string{"keyspace"},
 			Group: "generic", Since: "1.0.0", Complexity: "O(1)",
 			Summary: "Gives a key another name, unless a key has it.",
 			Specs:   []KeySpec{oneKeySpec(KeyRW|KeyAccess|KeyDelete, 1), oneKeySpec(KeyOW|KeyInsert, 2)},
@@ -125,7 +125,7 @@ func keyRows() []*Row {
 			Room: movesKey, Fn: keyRenamenx,
 		},
 		{
-			Name: "copy", Arity: -3, Flags: Write | DenyOOM, FirstKey: 1, LastKey: 2, KeyStep: 1, ACL: []string{"keyspace"},
+			Name: "copy", Arity: -3, Flags: Write | DenyOOM | Stores | Moves, FirstKey: 1, LastKey: 2, KeyStep: 1, ACL: []string{"keyspace"},
 			Group: "generic", Since: "6.2.0",
 			Complexity: "O(N), N being the elements; O(1) for strings",
 			Summary:    "Copies a value to another key.",

@@ -86,7 +86,18 @@ func (c *Ctx) rename(ifNone bool) bool {
 		c.Out.Int(0)
 		return false
 	}
-	c.move(from, it, to, old)
+	state := copyLacks
+	if from.Slot != to.Slot { // the replicas of another slot need all of the value
+		state = c.copiesBeside(it, from, to, old)
+	}
+	switch state {
+	case copyOver:
+		return false
+	case copyLacks:
+		c.move(from, it, to, old)
+	case copyStored:
+		c.del(from, c.KS.Lookup(from, c.Now, store.Expired))
+	}
 	return true
 }
 
@@ -130,10 +141,14 @@ func keyCopy(c *Ctx) {
 		c.Out.Int(0)
 		return
 	}
-	if !c.copiesBeside(it, from, to, old) {
+	switch c.copiesBeside(it, from, to, old) {
+	case copyOver:
+		return
+	case copyLacks:
 		c.copy(it, to, old)
-		c.Out.Int(1)
+	case copyStored:
 	}
+	c.Out.Int(1)
 }
 
 // keyMove is MOVE: https://redis.io/docs/latest/commands/move/

@@ -28,11 +28,18 @@ var listDumps = []dumpType{{
 // encodeList writes a list as Redis 7.0 does, whatever its form: nodes of listpacks.
 func encodeList(dst []byte, it store.Item) []byte {
 	l := store.ListOf(it)
-	dst = rdb.AppendLength(rdb.AppendType(dst, rdbQuicklist2), uint64(l.Chunks()))
-	l.EachChunk(func(p store.Packed) {
-		dst = rdb.AppendString(rdb.AppendLength(dst, nodePacked), p)
-	})
+	dst = beginList(dst, l.Chunks())
+	l.EachChunk(func(p store.Packed) { dst = appendListNode(dst, p) })
 	return dst
+}
+
+// beginList writes what comes before so many nodes of a list.
+func beginList(dst []byte, nodes int) []byte {
+	return rdb.AppendLength(rdb.AppendType(dst, rdbQuicklist2), uint64(nodes)) //nolint:gosec // not negative
+}
+
+func appendListNode(dst []byte, p store.Packed) []byte {
+	return rdb.AppendString(rdb.AppendLength(dst, nodePacked), p)
 }
 
 var (
@@ -107,6 +114,14 @@ func (list restoredList) add(elem []byte) restoredList {
 		return list
 	}
 	return append(list, store.NewPacked(nil).Append(elem))
+}
+
+// bytes is the length of all runs.
+func (list restoredList) bytes() (n int) {
+	for _, run := range list {
+		n += len(run)
+	}
+	return n
 }
 
 func (list restoredList) create(c *Ctx, r store.Ref, it store.Item, at int64) store.Item {

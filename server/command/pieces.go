@@ -11,13 +11,14 @@ import (
 // Pieces sends a large collection as effects that make a copy of it, some elements at a time. A [Whole] would hold the
 // slot's lock until all of it has been read, and might not fit into a frame. The first piece is a RESTORE, which makes the
 // key anew in its large form. The others are commands that add to it, which every version knows. If the collection changes
-// between two pieces, it has to begin again: see Restart, and Loose.
+// between two pieces, it has to begin again: see Restart, and Follows.
 type Pieces struct {
-	of    store.Object // nil = it has not begun
-	again bool         // not for the first time
-	loose bool         // pieces are by the members' hashes
-	at    int          // elements that have been sent, of what has an order
-	from  uint64       // the hash from which to go on, of what has none
+	of     store.Object // nil = it has not begun
+	again  bool         // not for the first time
+	loose  bool         // pieces are by the members' hashes
+	at     int          // elements that have been sent, of what has an order
+	strays int          // elements that the copy of a list has behind these: see Follows
+	from   uint64       // the hash from which to go on, of what has none
 
 	num      [24]byte
 	payload  []byte
@@ -43,19 +44,17 @@ func HasPieces(it store.Item, streams bool) bool {
 	return it.Object() != nil && it.Encoding() != store.EncListpackEx && (streams || it.Type() != store.TypeStream)
 }
 
-// ByMember reports whether a command changes members of its key one by one, so that what happens to a member depends on
-// nothing else.
-func ByMember(row *Row) bool {
+// byMember reports whether a command changes members of its key one by one, so that what happens to a member depends on
+// nothing else, or changes only when the key expires. Such effects may come between pieces that are by the members' hashes:
+// the copy has all members up to some hash, and these effects change them as at the primary.
+func byMember(row *Row) bool {
 	switch row.FullName() {
-	case "hset", "hmset", "hsetnx", "hdel", "hincrby", "hincrbyfloat", "hpexpireat", "sadd", "srem", "zadd", "zincrby", "zrem":
+	case "hset", "hmset", "hsetnx", "hdel", "hincrby", "hincrbyfloat", "hpexpireat", "sadd", "srem", "zadd", "zincrby", "zrem",
+		"pexpireat", "persist":
 		return true
 	}
 	return false
 }
-
-// Loose reports whether effects of ByMember commands may come between the pieces. Then the copy has all members up to some
-// hash, and these effects change them as at the primary.
-func (p *Pieces) Loose() bool { return p.loose }
 
 // Restart begins the collection again. From then on, a sorted set is sent in the order of its members' hashes. In the
 // order of scores a copy is made in less time, but a change may move a member to where the pieces have already been.
@@ -75,7 +74,10 @@ func (p *Pieces) Next(it store.Item, bytes int, emit func(args [][]byte)) (done 
 		return p.stream(it, bytes, emit)
 	case store.TypeList:
 		code, verb = rdbList, rpushName
-		done = p.list(it, bytes)
+		p.popStrays(it, emit)
+		if done = p.list(it, bytes); len(p.elements) == 0 {
+			return done // the list has lost all that the copy lacked
+		}
 	case store.TypeSet:
 		code, verb = rdbSet, saddName
 		done = p.set(it, bytes)

@@ -11,70 +11,90 @@ import (
 //
 // A command that stores a result which it works out from large keys leaves this work to a worker, as a read does. But the
 // result has to be stored. So the worker prepares it, and then the command runs again, on its loop, as if it came now. If
-// no slot of its keys has had an effect since the first run, the prepared result is stored. Otherwise the work begins
+// none of its keys has changed since the first run, the prepared result is stored. Otherwise the work begins
 // again, and the third time the loop does everything at once. So the command is one step for everybody, and its effects go
 // to replicas as usual.
 //
 // The client's next command waits for it. The client's own node takes care of that, even if another node has the keys: see
-// the flag Stores. Commands without that flag are prepared only for clients of the node that has the keys.
+// the flag Stores.
+//
+// A transaction over several nodes runs on no loop, and has its slots for itself. But others need their locks, which are also those of other slots. So
+// it does the work of the worker itself, and gives back the locks meanwhile.
 
 // Prepared is what a worker has made for a write.
 type Prepared struct {
-	value  any
-	stamps []Stamp // of the slots of the run's keys, as the first run has seen them
-	tries  int
+	value any
+	since stamped // the keys that it is made of, as the first run has seen them
+	tries int
 }
-
-// Stamp changes with each effect on a slot.
-type Stamp struct{ Term, Seq uint64 }
 
 // maxPrepared is how often a result is prepared.
 const maxPrepared = 2
 
-// stamps are those of the slots of the run's keys. Under their locks.
-func (c *Ctx) stamps() (list []Stamp) {
-	for _, slot := range c.keySlots() {
-		list = append(list, c.StampOf(slot))
-	}
-	return list
-}
-
 // mayPrepare is mayLeave for the work of a write.
 func (c *Ctx) mayPrepare(elements, first, end int) bool {
-	if c.StampOf == nil || c.Prepared != nil && c.Prepared.tries >= maxPrepared {
+	if c.Prepared != nil && c.Prepared.tries >= maxPrepared {
 		return false
 	}
-	return c.takeBeside(elements, first, end)
+	return c.mayUnlock(elements) || c.StampOf != nil && c.takeBeside(elements, first, end)
 }
 
-// prepare leaves the work of a write to a worker. mayPrepare must have returned true. The result of build is what prepared
-// returns in the next run; nil = it failed.
+// mayUnlock reports whether the run has work over so many elements that it should give back its locks meanwhile, and may, because all its slots are taken for it.
+func (c *Ctx) mayUnlock(elements int) bool {
+	return elements >= besideElements && c.Takes && c.inTransaction && !c.inScript && c.Once == nil && c.held != everyLock &&
+		!slices.ContainsFunc(c.locked, func(slot uint16) bool { return !c.KS.IsTaken(slot) })
+}
+
+// prepare leaves the work of a write to a worker. mayPrepare must have returned true, and the handler must return after the call. The result of build is what
+// prepared returns in the next run; nil = it failed.
 func (c *Ctx) prepare(build func(c *Ctx) any) {
-	p := &Prepared{stamps: c.stamps(), tries: 1}
+	c.prepareFrom(func() stamped { return c.stampKeys(false) }, build)
+}
+
+// prepareFrom is prepare for a result that is made of the keys that from stamps.
+func (c *Ctx) prepareFrom(from func() stamped, build func(c *Ctx) any) {
+	if c.rest == nil {
+		c.prepareHere(build)
+		return
+	}
+	p := &Prepared{since: from(), tries: 1}
 	if c.Prepared != nil {
 		p.tries += c.Prepared.tries
 	}
 	c.rest.write = true
 	c.leave(func(c *Ctx) {
-		p.value = build(c)
 		c.Prepared = p
+		p.value = build(c)
 	})
+}
+
+// prepareHere does the work without the locks, and runs the handler again. mayUnlock must have returned true.
+func (c *Ctx) prepareHere(build func(c *Ctx) any) {
+	p := &Prepared{tries: maxPrepared}
+	worker := &Ctx{DB: c.DB, Now: c.Now, Slot: c.Slot, Row: c.Row, KS: c.KS, SlotOf: c.SlotOf, Prepared: p}
+	c.KS.Unlocked(c.held, func() { p.value = build(worker) })
+	c.Prepared = p
+	c.Row.Fn(c)
+	c.Prepared = nil
+	if b, ok := p.value.(*built); ok {
+		b.made.Discard()
+	}
 }
 
 // prepared returns what a worker has made for this run, or nil if there is nothing, or if the keys may have changed since.
 // Call it after the keys have been looked up, because that removes expired ones.
 func (c *Ctx) prepared() any {
-	if c.Prepared == nil || !slices.Equal(c.Prepared.stamps, c.stamps()) {
+	if c.Prepared == nil || !c.Prepared.since.holds(c) {
 		return nil
 	}
 	return c.Prepared.value
 }
 
-// stillStamped calls fn under the locks of the run's keys if their slots have had no effect since; else it returns false. For workers.
-func (c *Ctx) stillStamped(set store.LockSet, stamps []Stamp, fn func()) bool {
+// stillStamped calls fn under the locks of the run's keys if these have not changed since; else it returns false. For workers.
+func (c *Ctx) stillStamped(set store.LockSet, fn func()) bool {
 	c.KS.Lock(set)
 	defer c.KS.Unlock(set)
-	if !slices.Equal(stamps, c.stamps()) {
+	if !c.Prepared.since.holds(c) {
 		return false
 	}
 	fn()

@@ -74,7 +74,7 @@ func movesKey(c *Ctx, it store.Item) int {
 	if c.movesWhole(c.SlotOf(c.Args[1]), c.SlotOf(c.Args[2])) {
 		return 0
 	}
-	return it.Copying()
+	return copiesOnce(c, it)
 }
 
 // pendingRoom is the most that a pending entry of a stream takes, in bytes: in a group and at a consumer, in chunks that are half full.

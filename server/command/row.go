@@ -49,6 +49,8 @@ const (
 	// Stores what it makes of other keys: a call that has only one key stores nothing. Over much data a worker prepares the result, and what the client
 	// sends next waits for it.
 	Stores
+	// Moves, with Stores: it gives a key the value of another. Nodes before protocol level 6 do not have the client wait for it.
+	Moves
 	// Unqueued: MULTI does not queue it, since it is about the transaction or the whole session. The session itself runs those of the group "transactions".
 	Unqueued
 )

@@ -4,6 +4,7 @@ import (
 	"math"
 	"strconv"
 
+	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/server/rdb"
 	"github.com/ringcache/ringcache/server/store"
 )
@@ -99,7 +100,7 @@ func (s *restoredSet) read(n int, next func() ([]byte, error)) (restored, error)
 		if err != nil {
 			return nil, err
 		}
-		s.members = append(s.members, member)
+		s.members = longcopy.Push(s.members, member)
 	}
 	if !distinct(n, func(i int) []byte { return s.members[i] }) {
 		return nil, rdb.ErrFormat

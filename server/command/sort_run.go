@@ -140,12 +140,15 @@ func (s *sorting) run(c *Ctx) {
 		c.Out.Error(resp.ErrWrongType)
 		return
 	}
-	if list, ok := c.prepared().([][]byte); ok {
-		s.store(c, list)
+	if s.storesPrepared(c) {
 		return
 	}
 	first, end := s.window(size)
 	if size > 0 && len(s.get) > 1 && s.repeatsTooMuch(c, end-first, it.Size()/size) {
+		return
+	}
+	if s.dest > 0 && !s.byGiven && !s.needsKeys() && c.mayPrepare(size, 1, 2) {
+		s.prepareAll(c, size, first, end)
 		return
 	}
 	if size > 0 {
@@ -170,19 +173,6 @@ func (s *sorting) run(c *Ctx) {
 		return
 	}
 	s.finish(c, first, end)
-}
-
-// prepare has a worker make the list that is to be stored.
-func (s *sorting) prepare(c *Ctx, first, end int) {
-	c.prepare(func(c *Ctx) any {
-		if !s.put(c, first, end) {
-			return nil // the next run says so
-		}
-		if list, ok := s.list(c, s.order[first:end]); ok {
-			return list
-		}
-		return nil
-	})
 }
 
 // leave has a worker finish.

@@ -13,7 +13,7 @@ import (
 //
 // To reply a million elements takes hundreds of milliseconds, and a copy for a worker would take as long. So a handler
 // that finds so many leaves the reply open. It is written some elements at a time, and the loop serves others in between.
-// That works as long as the slot has no effect. The loop makes sure that later writes of the same client wait until the
+// That works as long as the key does not change. The loop makes sure that later writes of the same client wait until the
 // reply is whole.
 
 // stepElements is how many elements a step has: less than a millisecond of work.
@@ -30,17 +30,17 @@ func (c *Ctx) replyInSteps(some, all int, write func(c *Ctx, it store.Item) (don
 	const perElement = 16 // bytes that a reply has besides an element's text, at most as a rule
 	size := int(float64(it.Size())/float64(all)*float64(some)) + perElement*some
 	tooLong := some > all && size > randomBytes // it is to be refused before it has taken memory, and not only once it has room for all
-	if tooLong || !HasPieces(it, true) || !c.Beside(int64(size)) {
+	if tooLong || !HasPieces(it, true) || !c.takeSteps(int64(size)) {
 		return false
 	}
 	r.Key = bytes.Clone(r.Key)
-	stamp := c.StampOf(r.Slot)
-	c.rest = &Rest{room: int64(size)}
+	rest := &Rest{room: int64(size), since: c.stampKeys(false)}
+	c.rest = rest
 	c.rest.step = func(c *Ctx) (done, ok bool) {
 		c.KS.LockSlot(r.Slot)
 		defer c.KS.UnlockSlot(r.Slot)
 		it := c.KS.Lookup(r, c.Now, store.Expired)
-		if c.StampOf(r.Slot) != stamp || !it.Exists() || c.KS.IsTaken(r.Slot) {
+		if !rest.since.holds(c) || !it.Exists() || c.KS.IsTaken(r.Slot) {
 			return false, false
 		}
 		if c.Out.B == nil { // else it would grow in large steps
@@ -51,12 +51,28 @@ func (c *Ctx) replyInSteps(some, all int, write func(c *Ctx, it store.Item) (don
 	return true
 }
 
+// wantsSteps is what a run has left while it asks for a place to write its reply in steps.
+var wantsSteps = &Rest{}
+
+// takeSteps reserves a place and memory for a reply in steps, or returns false.
+func (c *Ctx) takeSteps(room int64) bool {
+	c.rest = wantsSteps
+	defer func() { c.rest = nil }()
+	return c.Beside(room)
+}
+
+// WantsSteps tells Beside whether it is asked for a reply in steps, and not for a worker.
+func (c *Ctx) WantsSteps() bool { return c.rest == wantsSteps }
+
 // InSteps reports whether the run has left its reply, which Step goes on with.
 func (r *Rest) InSteps() bool { return r.step != nil }
 
-// Step writes some more of the reply to c.Out, and reports whether that was the last. If the slot has changed since the
-// run, or is taken, ok is false, and what there is of the reply must be thrown away.
+// Step writes some more of the reply to c.Out, and reports whether that was the last. If the key has changed since the
+// run, or its slot is taken, ok is false, and what there is of the reply must be thrown away.
 func (r *Rest) Step(c *Ctx) (done, ok bool) { return r.step(c) }
+
+// End is called when no step follows. The caller holds no lock.
+func (r *Rest) End(c *Ctx) { r.since.end(c.KS) }
 
 // HoldRoom makes c responsible for the memory of the Workroom that the rest has; c gives it back with LeaveRoom.
 func (r *Rest) HoldRoom(c *Ctx) { c.room = r.room }

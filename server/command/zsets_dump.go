@@ -3,6 +3,7 @@ package command
 import (
 	"math"
 
+	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/server/rdb"
 	"github.com/ringcache/ringcache/server/store"
 )
@@ -86,7 +87,7 @@ func (z *restoredZset) readPairs(code rdb.Type, r *rdb.Reader) error {
 		if err != nil {
 			return err
 		}
-		z.members = append(z.members, m)
+		z.members = longcopy.Push(z.members, m)
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package command
 import (
 	"strconv"
 
+	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/server/resp"
 	"github.com/ringcache/ringcache/server/store"
 )
@@ -315,7 +316,7 @@ func (l *scoredList) add(e store.Element, score float64) {
 		l.digits = strconv.AppendInt(l.digits, e.Int, 10)
 		text = l.digits[from:len(l.digits):len(l.digits)]
 	}
-	l.members = append(l.members, store.Scored{Member: text, Score: score})
+	l.members = longcopy.Push(l.members, store.Scored{Member: text, Score: score})
 }
 
 // storeScored gives a key the members as its sorted set, in the place of whatever it holds, and replies how many they are. Where there

@@ -52,6 +52,7 @@ type Copies struct {
 
 	throttle throttle // of full syncs
 	gaps     gaps
+	backlogs backlogs
 
 	stages  [store.Shards]*run                // what holds back the effects of a shard's slots; guarded by its lock
 	watched [store.Shards]*watchedKeys        // nil = none of the shard; guarded by its lock
@@ -214,6 +215,7 @@ func (c *Copies) Empty(slot uint16) {
 	c.positions.Clear(slot)
 	c.requests.Forget(slot)
 	c.gaps.forget(slot)
+	c.backlogs.drop(slot)
 }
 
 // StampOf is command.Ctx.StampOf: what is different once a slot has changed. Under the slot's lock.
@@ -238,6 +240,9 @@ func (c *Copies) knowTransactions() bool {
 
 // Confirmed answers which primary a slot's copy follows, and when that had last proved on the clock of clock.Mono that the stream stands. Under the slot's lock.
 func (c *Copies) Confirmed(slot uint16) (by ring.NodeID, at time.Duration) {
+	if c.backlogs.at(slot) != nil {
+		return "", 0
+	}
 	return c.received.Confirmed(c.positions.Following(slot))
 }
 

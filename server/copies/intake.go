@@ -40,7 +40,14 @@ func (in *intake) Data(_ *front.Conn, p []byte) {
 func (in *intake) take(p []byte) {
 	in.c.Reserve(answerRoom)
 	in.to.ctx.Now = time.Now().UnixMilli()
+	if len(p) >= LendFrom && within(p, in.unread) {
+		in.to.gathered = p
+	}
 	rest, out, err := in.r.Receive(p, in.c.Out, clock.Mono())
+	if in.to.gathered != nil && len(rest) < len(p) {
+		in.unread = nil // a backlog may have a part of it
+	}
+	in.to.gathered = nil
 	in.c.Out = out
 	in.c.Dirty()
 	if len(in.to.lost) > 0 {
@@ -115,10 +122,11 @@ const answerRoom = 128
 
 // target is the keyspace as the stream of a primary changes it.
 type target struct {
-	c     *Copies
-	ctx   command.Ctx
-	ahead store.Lookahead
-	lost  []lostCopy // to be logged once no lock is held
+	c        *Copies
+	ctx      command.Ctx
+	ahead    store.Lookahead
+	gathered []byte     // long bytes of the stream that are being applied, and that nobody changes afterwards
+	lost     []lostCopy // to be logged once no lock is held
 }
 
 // lostCopy is a copy that is of no use any more, and why.
@@ -140,8 +148,16 @@ func (t *target) Unlock(slot uint16) { t.ctx.KS.UnlockSlot(slot) }
 // Check implements replication.Target.
 func (t *target) Check(slot uint16, args [][]byte) error { return t.ctx.CheckEffect(slot, args) }
 
-// Apply implements replication.Target. An error as the reply is one that the primary did not get: there the command was done.
+// Apply implements replication.Target.
 func (t *target) Apply(slot uint16, db int, args [][]byte, filling bool) error {
+	if t.c.backlogs.at(slot) != nil || !filling && command.TakesLong(args) {
+		return t.keep(slot, db, args)
+	}
+	return t.applyNow(slot, db, args, filling)
+}
+
+// applyNow applies an effect. An error as the reply is one that the primary did not get: there the command was done.
+func (t *target) applyNow(slot uint16, db int, args [][]byte, filling bool) error {
 	t.ctx.Out.B = t.ctx.Out.B[:0]
 	done := t.ctx.ApplyLocked(slot, db, args)
 	var refusal error
@@ -199,6 +215,7 @@ func (t *target) Reserve(slot uint16, keys int) { t.ctx.KS.Reserve(slot, keys) }
 func (t *target) Clear(slot uint16) {
 	t.ctx.KS.FlushSlot(slot)
 	t.c.gaps.forget(slot)
+	t.c.backlogs.drop(slot)
 }
 
 // Expect implements replication.Target.

@@ -13,7 +13,7 @@ import (
 //
 // Where a walk comes by a large collection, it notes the key, and goes on with it in pieces, a step at a time, as with small keys. Effects that change members,
 // each by itself, may come meanwhile, as they may for keys: a member that has been sent is changed at the copy, and one that has not comes later, as it is then.
-// After any other effect the collection begins again. One that goes on changing so is read at once in the end.
+// So may pushes and pops of a list. After any other effect the collection begins again. One that goes on changing so is read at once in the end.
 
 // largeFrom is the size in bytes from which a collection is sent in pieces. It is a variable for tests.
 var largeFrom = 4 << 20
@@ -61,10 +61,29 @@ func (s *source) again(at touched) bool {
 	return true
 }
 
-// goesOn reports whether a large collection is under way that may have its members changed.
-func (s *source) goesOn(at touched) bool {
-	i := slices.IndexFunc(s.large, func(k *largeKey) bool { return k.at == at })
-	return i >= 0 && s.large[i].pieces.Loose()
+// follows reports whether an effect is about a large collection that is under way, and whose pieces can go on after it.
+func (s *source) follows(db int, key []byte, row *command.Row, args [][]byte) bool {
+	i := slices.IndexFunc(s.large, func(k *largeKey) bool { return k.at.db == db && k.at.key == string(key) })
+	return i >= 0 && s.large[i].pieces.Follows(row, args)
+}
+
+// undone is told that effects on a slot have been taken back, and will not come to its copies. The pieces of a list have counted on them. The caller holds the
+// slot's lock.
+func (c *Copies) undone(slot uint16) {
+	o := c.out.Load()
+	if o == nil {
+		return
+	}
+	for _, f := range o.sets[o.of[slot]] {
+		if !f.sender.Syncing(slot) {
+			continue
+		}
+		f.source.mu.Lock()
+		for _, k := range f.source.large {
+			k.pieces.Undone()
+		}
+		f.source.mu.Unlock()
+	}
 }
 
 // sendLarge goes on with the large collections by about budget bytes.

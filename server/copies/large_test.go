@@ -1,7 +1,9 @@
 package copies
 
 import (
+	"bytes"
 	"fmt"
+	"math/rand/v2"
 	"strings"
 	"testing"
 
@@ -93,6 +95,55 @@ func TestLargeCollectionEmptied(t *testing.T) {
 		w.finish()
 		if diff := cmp.Diff(w.contents(w.from), w.contents(w.to)); diff != "" {
 			t.Errorf("with %d new members the copy differs (-primary +replica):\n%.2000s", again, diff)
+		}
+	}
+}
+
+// TestLargeListsThatChange: a list that is used as a queue, at either end, is sent in pieces, and never at once. Effects that are taken back leave no trace.
+func TestLargeListsThatChange(t *testing.T) {
+	testenv.Plainly(t, "one goroutine does it all")
+	defer func(was int) { largeFrom = was }(largeFrom)
+	largeFrom = 16 << 10
+	ends := []string{"LPUSH list a b c", "RPUSH list d e f", "LPOP list", "RPOP list", "LPOP list 2", "RPOP list 2", "LMOVE list list RIGHT LEFT", "PEXPIREAT list 5000000000000"}
+	others := []string{"LTRIM list 1 -1", "LTRIM list 0 250", "LTRIM list 2 40", "LTRIM list 1 -3", "LSET list 30 x", "LPOP list 30", "RPOP list 30", "taken back"}
+	for seed := range uint64(60) {
+		w, random := newWalked(t), rand.New(rand.NewPCG(seed, 1))
+		for i := range 300 {
+			w.say("RPUSH list %d%s", i, strings.Repeat("v", 100))
+		}
+		most := uint64(0)
+		for steps, sender := 0, w.feed.sender; !sender.Live(w.slot); steps++ {
+			if steps > 5000 {
+				t.Fatalf("seed %d: the sync does not end", seed)
+			}
+			before := sender.End()
+			w.exchange()
+			most = max(most, sender.End()-before)
+			line := ends[random.IntN(len(ends))]
+			if seed%2 == 1 && random.IntN(40) == 0 {
+				line = others[random.IntN(len(others))]
+			}
+			switch {
+			case steps < 30 || !sender.Syncing(w.slot):
+			case line == "taken back":
+				once := w.from.Once(nil)
+				once.HoldBack(w.from.node.Keyspace.SetOf(w.slot))
+				w.say("LPUSH list x")
+				w.say("RPUSH list y")
+				w.say("LREM list 1 x")
+				w.say("LREM list -1 y")
+				w.feed.source.touched[touched{0, "list"}] = changedAlike // the last two stand for notes, which undo without effects
+				once.TakeBack(0)
+				once.Send()
+			default:
+				w.do(bytes.Fields([]byte(line))...)
+			}
+		}
+		if diff := cmp.Diff(w.contents(w.from), w.contents(w.to)); diff != "" {
+			t.Fatalf("seed %d: the copy differs (-primary +replica):\n%.2000s", seed, diff)
+		}
+		if seed%2 == 0 && most > 4<<10 {
+			t.Fatalf("seed %d: one step sent %d bytes", seed, most)
 		}
 	}
 }

@@ -31,15 +31,18 @@ func (c *Copies) lentBy(p []byte) *lent {
 	if len(p) < LendFrom {
 		return nil
 	}
-	at := uintptr(unsafe.Pointer(&p[0]))
 	for _, l := range c.loops {
-		if of := l.lent.Load(); of != nil {
-			if begin := uintptr(unsafe.Pointer(&of.bytes[0])); begin <= at && at+uintptr(len(p)) <= begin+uintptr(len(of.bytes)) {
-				return of
-			}
+		if of := l.lent.Load(); of != nil && within(p, of.bytes) {
+			return of
 		}
 	}
 	return nil
+}
+
+// within reports whether p is a part of the same memory as all.
+func within(p, all []byte) bool {
+	at, begin := uintptr(unsafe.Pointer(unsafe.SliceData(p))), uintptr(unsafe.Pointer(unsafe.SliceData(all)))
+	return begin <= at && at+uintptr(len(p)) <= begin+uintptr(len(all))
 }
 
 // isLent reports whether the last argument of an effect is long, and has been lent.

@@ -106,6 +106,7 @@ func (l *Log) Held(slot uint16) []byte {
 
 // Drop ends Hold. What has changed was undone.
 func (l *Log) Drop(slot uint16) {
+	l.c.undone(slot)
 	l.c.positions.Release(slot)
 	l.c.endPart(slot, nil)
 }
@@ -156,6 +157,7 @@ func (l *Log) Append(slot uint16, e txn.Entry) {
 		at := c.positions.Get(slot).Seq
 		c.endPart(slot, func(last *lastChange) { last.at = at })
 	case txn.Never:
+		c.undone(slot)
 		if e.Undo {
 			c.endPart(slot, nil)
 		}

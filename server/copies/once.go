@@ -104,6 +104,9 @@ func (o *Once) HeldBack() int { return len(o.run.list) }
 
 // TakeBack implements command.Once.
 func (o *Once) TakeBack(n int) {
+	for _, p := range o.run.list[n:] {
+		o.copies.undone(p.slot)
+	}
 	clear(o.run.list[n:])
 	o.run.list = o.run.list[:n]
 }

@@ -36,7 +36,7 @@ type touched struct {
 type keyChange uint8
 
 const (
-	changedMembers keyChange = iota + 1 // each member by itself: see command.ByMember
+	changedAlike keyChange = iota + 1 // a large collection is under way, and its pieces can go on: see command.Pieces.Follows
 	changed
 	changedByOthers // what it becomes depends on other keys: it must be sent as it is
 )
@@ -78,8 +78,8 @@ func (s *source) note(slot uint16, db int, row *command.Row, args [][]byte) bool
 	switch {
 	case len(pos) > 1:
 		how = changedByOthers
-	case command.ByMember(row):
-		how = changedMembers
+	case len(pos) == 1 && s.follows(db, args[pos[0]], row, args):
+		how = changedAlike
 	}
 	for _, i := range pos {
 		t := touched{db, string(args[i])}
@@ -168,9 +168,10 @@ func (s *source) settle(slot uint16, dst []byte) []byte {
 		key := []byte(t.key)
 		switch it := s.ks.Lookup(s.ks.Ref(slot, t.db, key), 0, store.Expired); {
 		case !it.Exists():
+			s.again(t)
 			s.args = [2][]byte{delName, key}
 			dst = replication.AppendEffect(dst, slot, t.db, s.args[:], writeid.ID{}, nil)
-		case how == changedMembers && s.goesOn(t):
+		case how == changedAlike:
 		case s.again(t): // it is sent anew in any case
 		case how == changedByOthers:
 			dst = s.append(dst, slot, t.db, it)

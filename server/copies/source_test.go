@@ -181,9 +181,11 @@ func (w *walked) contents(at *Copies) map[string]string {
 				fields := slices.Collect(slices.Chunk(bulks(run("HGETALL", key)), 2))
 				slices.SortFunc(fields, slices.Compare)
 				text += fmt.Sprintf("%q", fields)
+				var times strings.Builder
 				for _, f := range fields {
-					text += run("HPEXPIRETIME", key, "FIELDS", "1", f[0])
+					times.WriteString(run("HPEXPIRETIME", key, "FIELDS", "1", f[0]))
 				}
+				text += times.String()
 			case "+stream\r\n":
 				text += run("XRANGE", key, "-", "+") + run("XINFO", "GROUPS", key)
 			default:

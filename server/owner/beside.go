@@ -36,7 +36,7 @@ func newWorkroom(set *atomic.Pointer[settings.Set]) *command.Workroom {
 // AskedBy is told before a request of another node runs, which has that id if it is a write.
 func (l *Loop) AskedBy(by request.ID, hops uint8, id command.RequestID, caller *copies.Caller) {
 	l.Ctx.Request, l.once.By = id, caller
-	l.asker = asker{by, hops}
+	l.asker = asker{ID: by, hops: hops}
 }
 
 // farClient is the session of one of this node's clients, for which something is done beside the loop.
@@ -52,7 +52,8 @@ type farClient interface {
 // asker is who gets the reply to a request that no session of this node has made, and how often it has been forwarded.
 type asker struct {
 	request.ID
-	hops uint8
+	hops    uint8
+	brought bool // the request has a long argument and its bytes for itself, and its client waits for the reply: see Brings
 }
 
 // isLast reports whether a client of this node has asked for nothing behind the request. One that has gone has not.
@@ -80,24 +81,32 @@ type onward interface {
 //
 // This node's own clients wait for a write. But what another node owed them when it failed is run here, one right behind the other: then a write is left only if it is the last.
 func (l *Loop) mayOvertake(reads bool) bool {
+	row := l.Ctx.Row
+	if !reads && row.OneKey() {
+		return l.Ctx.Conn == nil && l.asker.brought
+	}
 	if l.Ctx.Conn != nil {
 		return true
 	}
 	if request.PeerOf(l.asker.To) == nil {
 		return reads || l.asker.isLast()
 	}
-	return l.n.Level() >= besideLevel && (reads && l.asker.hops == 1 || !reads && l.Ctx.Row.Has(command.Stores))
+	if row.Has(command.Moves) {
+		return l.n.Level() >= bringLevel
+	}
+	return l.n.Level() >= besideLevel && (reads && l.asker.hops == 1 || !reads && row.Has(command.Stores))
 }
 
 // mayBeside takes a place and room for the rest of the run in l.Ctx, or answers false. It does where replicas lack a write that a read may have seen: by the
-// time of the reply the node may have been deposed, and the write be lost. A write that has been prepared is done only by who is primary still.
+// time of the reply the node may have been deposed, and the write be lost. A write that has been prepared is done only by who is primary still, and so is a
+// reply in steps given: see readStep.
 func (l *Loop) mayBeside(room int64) bool {
 	n, row := l.n, l.Ctx.Row
 	reads := row.Reads(l.Ctx.Args)
 	if !l.mayOvertake(reads) {
 		return false
 	}
-	if reads && !l.view.NoReplicas && !l.view.Settings.AcksPrimary {
+	if inSteps := row.OneKey() && l.Ctx.WantsSteps(); reads && !inSteps && !l.view.NoReplicas && !l.view.Settings.AcksPrimary {
 		slots := l.Ctx.Locked()
 		if row.OneKey() {
 			slots = []uint16{l.Ctx.Slot}
@@ -130,7 +139,9 @@ func (l *Loop) FinishBeside(to request.Taker, tag uint32, r *request.Request) {
 	var again request.Request
 	if rest.Writes() {
 		again = *r
-		again.Args, again.Raw, again.Sent = nil, bytes.Clone(r.Raw), false
+		if again.Args, again.Sent = nil, false; !r.Kept {
+			again.Raw = bytes.Clone(r.Raw)
+		}
 		r.Sent = true // it is over once it has run again
 		if c, ok := to.(farClient); ok {
 			c.Stop() // what it asks next finds this done

@@ -1,6 +1,7 @@
 package owner
 
 import (
+	"bytes"
 	"slices"
 	"time"
 
@@ -15,16 +16,18 @@ import (
 // done.
 //
 // What the same client sends later may change what is read, and must not be seen. A session waits for the reply. Clients of other nodes send on, by their node's link to the same loop. So
-// before this loop runs a write to the slot, or sends one on, or runs a read of that link, it writes the rest of the reply at once. Writes by other loops are other clients'. They may
+// before this loop runs a write to the key, or sends one on, or runs a read of that link, it writes the rest of the reply at once. Writes by other loops are other clients'. They may
 // be seen: then the reply is made anew, without steps.
 
 // reading is a reply in steps.
 type reading struct {
-	ctx   command.Ctx
-	rest  *command.Rest
-	again request.Request // to begin anew
-	took  time.Duration
-	ready bool // the reply is whole
+	ctx    command.Ctx
+	rest   *command.Rest
+	again  request.Request // to begin anew
+	took   time.Duration
+	ready  bool   // the reply is whole
+	term   uint64 // of its slot when it began
+	unsafe bool   // replicas lacked a write of the slot when it began
 }
 
 // readings are a loop's replies in steps.
@@ -39,12 +42,14 @@ const LongestTurn = 10 * time.Millisecond
 
 func (r *readings) none() bool { return len(r.list) == 0 }
 
-// bytes is how much memory the replies take, or will take.
+// bytes is how much memory the replies take, or will take. The longest one does not count, because nothing of other nodes would be read while it is written.
 func (r *readings) bytes() (n int) {
+	longest := 0
 	for _, rd := range r.list {
-		n += int(rd.ctx.Room())
+		room := int(rd.ctx.Room())
+		n, longest = n+room, max(longest, room)
 	}
-	return n
+	return n - longest
 }
 
 // readInSteps begins with what the run in l.Ctx has left. Its reply completes to.
@@ -68,6 +73,8 @@ func (l *Loop) readInSteps(to request.Taker, tag uint32, rest *command.Rest) {
 	if c.Conn == nil {
 		rd.again.Hops = l.asker.hops
 	}
+	rd.term = l.view.Map.Slots[c.Slot].Epoch
+	rd.unsafe = c.Row.OneKey() && !l.view.NoReplicas && !l.view.Settings.AcksPrimary && !l.n.Serving.Copies.Quiet(c.Slot)
 	rest.HoldRoom(&rd.ctx)
 	if c, ok := to.(farClient); ok {
 		c.Stop() // its next command waits
@@ -99,6 +106,7 @@ func (l *Loop) readStep() {
 	r := &l.readings
 	rd := r.list[0]
 	r.list = slices.Delete(r.list, 0, 1) // it leaves nothing behind that would keep the reply in memory
+	overtaken := rd.ready
 	if !rd.ready && !rd.again.To.Gone() {
 		done, ok := l.step(rd)
 		switch {
@@ -110,8 +118,16 @@ func (l *Loop) readStep() {
 			return
 		}
 	}
-	l.endReading(rd)
-	l.giveRead(rd)
+	switch slot := rd.ctx.Slot; {
+	case !rd.unsafe || l.view.Local(slot) && l.view.Map.Slots[slot].Epoch == rd.term:
+		l.endReading(rd)
+		l.giveRead(rd)
+	case overtaken: // what it has seen may be lost, and it would see a later write now
+		l.endReading(rd)
+		request.Fail(rd.again.To, rd.again.Tag, request.ErrLostRead)
+	default:
+		l.askAgain(rd)
+	}
 }
 
 // giveRead gives a reply that was written in steps. It waits for the same replicas as one that was written at once.
@@ -137,7 +153,7 @@ func (l *Loop) step(rd *reading) (done, ok bool) {
 	return done, ok
 }
 
-// finish writes all that a reply lacks, or makes it anew where the slot has changed. It answers false where that has to be done by another node, or later.
+// finish writes all that a reply lacks, or makes it anew where the key has changed. It answers false where that has to be done by another node, or later.
 func (l *Loop) finish(rd *reading) bool {
 	for !rd.ready {
 		done, ok := l.step(rd)
@@ -160,6 +176,7 @@ func (l *Loop) finish(rd *reading) bool {
 
 // endReading gives back what a reply in steps has taken.
 func (l *Loop) endReading(rd *reading) {
+	rd.rest.End(&rd.ctx)
 	rd.ctx.LeaveRoom()
 	l.n.Tasks.end(rd.ctx.Row)
 	l.usage.Commands.Beside(rd.ctx.Row, int64(rd.took), false)
@@ -175,8 +192,11 @@ func (l *Loop) askAgain(rd *reading) {
 }
 
 // precedes reports whether the reply has to be whole before a command of the same slot runs that completes to: a write, or a read that may be the same client's. If the reply
-// were made anew later, that read would have seen less.
-func (rd *reading) precedes(row *command.Row, to request.Taker) bool {
+// were made anew later, that read would have seen less. A command about one other key may go ahead, as one of another slot does.
+func (rd *reading) precedes(row *command.Row, args [][]byte, to request.Taker) bool {
+	if row.OneKey() && !bytes.Equal(args[row.FirstKey], rd.ctx.Args[1]) {
+		return false
+	}
 	return !row.Has(command.ReadOnly) || rd.again.To == to
 }
 
@@ -187,7 +207,7 @@ func (l *Loop) readBefore(row *command.Row, slot uint16) {
 		to = nil // a session has nothing in steps when it goes on
 	}
 	for _, rd := range l.readings.list {
-		if rd.ctx.Slot == slot && rd.precedes(row, to) {
+		if rd.ctx.Slot == slot && rd.precedes(row, l.Ctx.Args, to) {
 			l.finish(rd)
 		}
 	}
@@ -217,7 +237,7 @@ func (l *Loop) readBeforeAll(r *request.Request) {
 	}
 	var moved []*reading
 	l.readings.list = slices.DeleteFunc(l.readings.list, func(rd *reading) bool {
-		if !rd.precedes(r.Row, r.To) || r.Row.Keyed() && !slices.Contains(slots, rd.ctx.Slot) || l.finish(rd) {
+		if !rd.precedes(r.Row, r.Args, r.To) || r.Row.Keyed() && !slices.Contains(slots, rd.ctx.Slot) || l.finish(rd) {
 			return false
 		}
 		moved = append(moved, rd)

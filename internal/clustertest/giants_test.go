@@ -1,0 +1,291 @@
+//go:build linux
+
+package clustertest
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/ring"
+)
+
+// giants is a cluster of three nodes with very large collections: 10 million members and the default --node-timeout with RINGCACHE_SOAK. Otherwise they are just
+// large enough to take the same ways.
+type giants struct {
+	*Cluster
+	t       *testing.T
+	members int
+	owner   *Node     // of the first two tags
+	other   *Node     // of the third
+	tags    [3]string // of slots that have different locks
+}
+
+func startGiants(t *testing.T, kind string) *giants {
+	t.Helper()
+	plainly(t)
+	if kind != "set" && kind != "list" {
+		testenv.AtLength(t, "sets and lists take the same ways")
+	}
+	g := &giants{t: t, members: 100_000}
+	args := []string{"--auto-colocate", "no"}
+	if testenv.Soak() {
+		g.members, args = 10_000_000, append(args, "--node-timeout", promisedTimeout)
+	} else {
+		beside(t)
+	}
+	if os.Getenv("RINGCACHE_MEMBERS") != "" {
+		g.members = members(t)
+	}
+	g.Cluster = Start(t, Options{Args: args})
+	g.WaitEven()
+	g.owner, g.other = g.Nodes[1], g.Nodes[2]
+	var locks []uint16
+	for i, n := 0, 0; n < len(g.tags); i++ {
+		tag := fmt.Sprintf("{%d}", i)
+		lock := ring.SlotOf([]byte(tag)) % 64
+		if g.holders(tag)[0] == []*Node{g.owner, g.owner, g.other}[n] && !slices.Contains(locks, lock) {
+			g.tags[n], locks = tag, append(locks, lock)
+			n++
+		}
+	}
+	return g
+}
+
+// holders are the owner of a key, and the nodes that have copies.
+func (g *giants) holders(key string) (nodes []*Node) {
+	g.t.Helper()
+	ctx := context.Background()
+	asker, err := client.Dial(ctx, g.Nodes[0].Addr(), client.Options{})
+	if err != nil {
+		g.t.Fatal(err)
+	}
+	defer asker.Close()
+	ranges, err := asker.Slots(ctx)
+	if err != nil {
+		g.t.Fatal(err)
+	}
+	slot := int(ring.SlotOf([]byte(key)))
+	for _, r := range ranges {
+		if r.Start <= slot && slot <= r.End {
+			for _, m := range append([]client.SlotNode{r.Primary}, r.Replicas...) {
+				nodes = append(nodes, g.Nodes[slices.IndexFunc(g.Nodes, func(n *Node) bool { return n.IsAt(m.Addr) })])
+			}
+		}
+	}
+	return nodes
+}
+
+// patient is a client that waits for minutes.
+func patient(n *Node) *redis.Client {
+	return n.Client(func(o *redis.Options) { o.ReadTimeout, o.WriteTimeout = 5*time.Minute, 5*time.Minute })
+}
+
+// others has a client of each of these nodes write to all slots but those in which tags are, and one more client to these, while fn runs. It logs the longest
+// wait of both kinds.
+func (g *giants) others(what string, nodes []*Node, fn func()) {
+	g.t.Helper()
+	var wg sync.WaitGroup
+	var over atomic.Bool
+	worst := make([]time.Duration, len(nodes)+1)
+	for k, n := range append(slices.Clone(nodes), nodes[0]) {
+		c := n.Client()
+		wg.Go(func() {
+			tick := time.NewTicker(2 * time.Millisecond)
+			defer tick.Stop()
+			for i := 0; !over.Load(); i++ {
+				key := strconv.Itoa(i % 50_000)
+				near := slices.ContainsFunc(g.tags[:], func(tag string) bool { return ring.SlotOf([]byte(tag)) == ring.SlotOf([]byte(key)) })
+				if k == len(nodes) {
+					key = g.tags[i%len(g.tags)] + "neighbour"
+				} else if near {
+					continue
+				}
+				began := time.Now()
+				if err := c.Set(context.Background(), key, i, 0).Err(); err != nil {
+					g.t.Errorf("%s: another client: %v", what, err)
+					return
+				}
+				worst[k] = max(worst[k], time.Since(began))
+				<-tick.C
+			}
+		})
+	}
+	began := time.Now()
+	defer func() {
+		over.Store(true)
+		wg.Wait()
+		ms := func(d time.Duration) time.Duration { return d.Round(time.Millisecond) }
+		g.t.Logf("%-28s took %7v; longest wait of others %6v, in the same slots %6v", what, ms(time.Since(began)), ms(slices.Max(worst[:len(nodes)])), ms(worst[len(nodes)]))
+	}()
+	fn()
+}
+
+// steady fails if a node has lost a lease or a stream since its log had so many bytes.
+func (g *giants) steady(nodes []*Node, since []int) {
+	g.t.Helper()
+	for i, n := range nodes {
+		for line := range strings.Lines(n.Log()[since[i]:]) {
+			if strings.Contains(line, "level=WARN") || strings.Contains(line, "level=ERROR") {
+				g.t.Errorf("the node at %s: %s", n.Addr(), line)
+			}
+		}
+	}
+}
+
+func logLengths(nodes []*Node) (lengths []int) {
+	for _, n := range nodes {
+		lengths = append(lengths, len(n.Log()))
+	}
+	return lengths
+}
+
+// sizeCommands count the members of each type.
+var sizeCommands = map[string]string{"set": "SCARD", "hash": "HLEN", "zset": "ZCARD", "list": "LLEN"}
+
+// TestGiantCollections: commands that make a very large collection cost no node its lease, its slots or its place among the replicas in sync, through
+// whichever node they come and whoever has their keys. Other clients go on, and the replica has the collection when its primary dies right afterwards.
+func TestGiantCollections(t *testing.T) {
+	for _, kind := range adding[:4] {
+		t.Run(kind.name, func(t *testing.T) {
+			g, ctx := startGiants(t, kind.name), context.Background()
+			here, far := patient(g.owner), patient(g.other)
+			from, near, away := g.tags[0]+"from", g.tags[1]+"to", g.tags[2]+"to"
+			fillCollection(ctx, t, here, from, g.members, kind.args, kind.more)
+			before, logs := g.WaitEven(), logLengths(g.Nodes)
+			var payload string
+			run := func(name string, c *redis.Client, key string, args ...any) {
+				t.Run(name, func(t *testing.T) {
+					g := *g
+					g.t = t
+					g.others(kind.name+" "+name, g.Nodes, func() {
+						reply, err := c.Do(ctx, args...).Result()
+						if err != nil {
+							t.Fatal(err)
+						}
+						if args[0] == "DUMP" {
+							payload = reply.(string)
+						}
+						if n, err := c.Do(ctx, sizeCommands[kind.name], key).Int(); args[0] != "SORT" && n != g.members {
+							t.Errorf("%s has %d members: %v", key, n, err)
+						}
+						g.awaitCopy(key)
+					})
+				})
+			}
+			run("DUMP", here, from, "DUMP", from)
+			run("DUMP-far", far, from, "DUMP", from)
+			run("RESTORE", here, near, "RESTORE", near, 0, payload, "REPLACE")
+			run("RESTORE-far", far, near, "RESTORE", near, 0, payload, "REPLACE")
+			run("COPY-far", far, near, "COPY", from, near, "REPLACE")
+			run("RENAME", here, from, "RENAME", near, from)
+			run("COPY-across", here, away, "COPY", from, away, "REPLACE")
+			run("RENAME-across", far, from, "RENAME", away, from)
+			switch kind.name {
+			case "set":
+				run("SUNIONSTORE-far", far, near, "SUNIONSTORE", near, from)
+				run("SUNIONSTORE-across", here, away, "SUNIONSTORE", away, from)
+				run("SUNIONSTORE-of-both", here, near, "SUNIONSTORE", near, from, away)
+			case "zset":
+				run("ZUNIONSTORE", here, near, "ZUNIONSTORE", near, 1, from)
+			case "list":
+				run("SORT-far", far, near, "SORT", from, "ALPHA", "STORE", near)
+				run("SORT-across", here, away, "SORT", from, "ALPHA", "STORE", away)
+			}
+			g.steady(g.Nodes, logs)
+			if after := g.WaitEven(); after.Epoch != before.Epoch || after.Leader != before.Leader {
+				t.Errorf("epoch %d and leader %.8s before, %d and %.8s after", before.Epoch, before.Leader, after.Epoch, after.Leader)
+			}
+			t.Run("killed", func(t *testing.T) {
+				if err := here.Copy(ctx, from, near, 0, true).Err(); err != nil {
+					t.Fatal(err)
+				}
+				if err := here.Do(ctx, kind.args(near, -1)...).Err(); err != nil {
+					t.Fatal(err)
+				}
+				g.owner.Kill()
+				if n, err := far.Do(ctx, sizeCommands[kind.name], near).Int(); n != g.members+1 {
+					t.Errorf("after the failover the copy has %d members: %v", n, err)
+				}
+			})
+		})
+	}
+}
+
+// awaitCopy returns when the replica of a key answers reads of it itself, which it does only when it has applied all.
+func (g *giants) awaitCopy(key string) {
+	g.t.Helper()
+	ctx := context.Background()
+	c := g.holders(key)[1].Client(func(o *redis.Options) { o.PoolSize = 1 })
+	defer c.Close()
+	if err := c.ReadOnly(ctx).Err(); err != nil {
+		g.t.Fatal(err)
+	}
+	calls := func() string { // of a command that nobody else sends
+		_, stats, _ := strings.Cut(c.Info(ctx, "commandstats").Val(), "cmdstat_type:")
+		stats, _, _ = strings.Cut(stats, ",")
+		return stats
+	}
+	before := calls()
+	Eventually(g.t, readyTimeout, "the replica to have "+key, func() bool {
+		return g.t.Failed() || c.Type(ctx, key).Err() == nil && calls() != before
+	})
+}
+
+// TestGiantCollectionsAreSynced: a node that has started anew gets a very large collection while clients change it, and nobody else loses a lease or a stream.
+func TestGiantCollectionsAreSynced(t *testing.T) {
+	removes := map[string]string{"set": "SREM", "hash": "HDEL", "zset": "ZREM"}
+	for _, kind := range adding[:4] {
+		t.Run(kind.name, func(t *testing.T) {
+			g, ctx := startGiants(t, kind.name), context.Background()
+			key, c := g.tags[0]+"giant", patient(g.owner)
+			g.members = max(g.members, 400_000) // a smaller list is sent at once
+			fillCollection(ctx, t, c, key, g.members, kind.args, kind.more)
+			replica := g.holders(key)[1]
+			rest := slices.DeleteFunc(slices.Clone(g.Nodes), func(n *Node) bool { return n == replica })
+			replica.Kill()
+			replica.Start()
+			Eventually(t, readyTimeout, "the failover", func() bool {
+				return strings.Count(rest[0].Log()+rest[1].Log()+replica.Log(), "takes over slots") >= len(rest)
+			})
+			g.WaitStatus(g.owner, "the new process", func(st *Status) bool { return statusOf(st, replica).PID == replica.PID() })
+			logs, changes := logLengths(rest), 0
+			g.others("the sync of a "+kind.name, rest, func() {
+				g.WaitStatus(g.owner, "all copies", func(st *Status) bool {
+					pipe := c.Pipeline()
+					for range 20 {
+						changes++
+						pipe.Do(ctx, kind.args(key, -changes)...)
+						if old := kind.args(key, changes); kind.name == "list" {
+							pipe.LPop(ctx, key)
+						} else {
+							pipe.Do(ctx, removes[kind.name], key, old[len(old)-1-strings.Count(kind.name, "hash")])
+						}
+						pipe.Expire(ctx, key, time.Hour)
+					}
+					if _, err := pipe.Exec(ctx); err != nil {
+						t.Fatal(err)
+					}
+					return whole(st, len(g.Nodes))
+				})
+			})
+			g.steady(rest, logs)
+			have := g.holders(key)
+			have[0].Kill()
+			if n, err := patient(have[1]).Do(ctx, sizeCommands[kind.name], key).Int(); n != g.members {
+				t.Errorf("after %d changes the copy has %d members, not %d: %v", changes, n, g.members, err)
+			}
+		})
+	}
+}

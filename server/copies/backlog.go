@@ -1,0 +1,176 @@
+package copies
+
+import (
+	"errors"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/longcopy"
+	"github.com/ringcache/ringcache/replication"
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/command"
+	"github.com/ringcache/ringcache/server/store"
+)
+
+// Effects that take long to apply.
+//
+// To make a collection of ten million members takes a replica seconds. If its loop did that, its clients would wait, all its primaries would take it for
+// silent, and so would wait theirs. So it only keeps such an effect, and acknowledges it. A worker applies it, and then the effects of the same slot that have come
+// since: the slot's backlog. Other slots go on.
+//
+// A copy with a backlog has every write, and its position says so. But its keys are behind. So they are not read, and the node serves the slot as its
+// primary only when the backlog has been applied.
+
+// backlogs are those of all slots.
+type backlogs struct {
+	of    [store.Shards]map[uint16]*backlog // nil = none of the shard; guarded by its lock
+	bytes atomic.Int64                      // of all effects in them
+}
+
+// backlog is what a copy has acknowledged and not applied. It is used under the lock of its slot.
+type backlog struct {
+	effects []keptEffect
+	done    chan struct{} // closed when the backlog is no more
+}
+
+type keptEffect struct {
+	db    int
+	args  [][]byte
+	bytes int
+}
+
+const (
+	// maxBacklogs bounds all backlogs of a node, in bytes. A copy whose backlog would pass it is given up, and made anew.
+	maxBacklogs = 2 * replication.MaxRun
+	// keptArg is about how many bytes an argument takes besides its own.
+	keptArg = 48
+	// backlogStep is how many effects are applied under one hold of the lock.
+	backlogStep = 32
+)
+
+var errBacklogs = errors.New("copies: there is no room to keep the effects that follow a large collection")
+
+// at returns the backlog of a slot, or nil. The caller holds the slot's lock.
+func (l *backlogs) at(slot uint16) *backlog {
+	if of := l.of[slot%store.Shards]; of != nil {
+		return of[slot]
+	}
+	return nil
+}
+
+// drop ends the backlog of a slot, if there is one. The caller holds the slot's lock.
+func (l *backlogs) drop(slot uint16) {
+	b := l.at(slot)
+	if b == nil {
+		return
+	}
+	for _, e := range b.effects {
+		l.bytes.Add(-int64(e.bytes))
+	}
+	b.effects = nil
+	close(b.done)
+	of := &l.of[slot%store.Shards]
+	if delete(*of, slot); len(*of) == 0 {
+		*of = nil
+	}
+}
+
+// keep adds an effect to the backlog of a slot, which begins if there is none. The caller holds the slot's lock.
+func (t *target) keep(slot uint16, db int, args [][]byte) error {
+	c, l := t.c, &t.c.backlogs
+	e := keptEffect{db: db, args: slices.Clone(args)}
+	for _, arg := range args {
+		e.bytes += len(arg) + keptArg
+	}
+	if l.bytes.Add(int64(e.bytes)) > maxBacklogs {
+		l.bytes.Add(-int64(e.bytes))
+		return errBacklogs
+	}
+	for i, arg := range args {
+		if len(arg) < LendFrom || !within(arg, t.gathered) {
+			e.args[i] = longcopy.Append([]byte{}, arg)
+		}
+	}
+	b := l.at(slot)
+	if b == nil {
+		b = &backlog{done: make(chan struct{})}
+		of := &l.of[slot%store.Shards]
+		if *of == nil {
+			*of = map[uint16]*backlog{}
+		}
+		(*of)[slot] = b
+		worker := newTarget(c)
+		worker.ctx.SlotOf = t.ctx.SlotOf
+		c.node.Go(func() { c.workOff(worker, slot, b) })
+	}
+	b.effects = append(b.effects, e)
+	return nil
+}
+
+// workOff applies a backlog until it is empty, or has been dropped.
+func (c *Copies) workOff(t *target, slot uint16, b *backlog) {
+	for more := true; more; {
+		t.Lock(slot)
+		long, err := c.applySome(t, slot, b)
+		more = c.backlogs.at(slot) == b
+		t.Unlock(slot)
+		if p := t.ctx.Prepared; p != nil {
+			t.ctx.Prepared = nil
+			t.ctx.Discard(p)
+		}
+		if long != nil {
+			t.ctx.Prepared = t.ctx.PrepareEffect(slot, long)
+		}
+		if err != nil {
+			c.node.Logger.Error("a copy could not follow its primary, and has to be made anew", "slot", slot, "err", err)
+		}
+	}
+}
+
+// applySome applies the next effects of a backlog. If the next one has to be prepared first, it returns its arguments. The caller holds the slot's lock.
+func (c *Copies) applySome(t *target, slot uint16, b *backlog) (long [][]byte, err error) {
+	if c.backlogs.at(slot) != b {
+		return nil, nil
+	}
+	t.ctx.Now = time.Now().UnixMilli()
+	for n := 0; n < backlogStep && len(b.effects) > 0; n++ {
+		e := b.effects[0]
+		if t.ctx.Prepared == nil && command.TakesLong(e.args) {
+			return e.args, nil
+		}
+		b.effects[0], b.effects = keptEffect{}, b.effects[1:]
+		c.backlogs.bytes.Add(-int64(e.bytes))
+		if err = t.applyNow(slot, e.db, e.args, false); err != nil {
+			c.received.Left(c.positions.Stray(slot), slot)
+			break
+		}
+		if t.ctx.Prepared != nil {
+			break // it was for this effect alone
+		}
+	}
+	if err != nil || len(b.effects) == 0 {
+		c.backlogs.drop(slot)
+	}
+	return nil, err
+}
+
+// awaitBacklogs returns when no slot has a backlog of which this node is primary by a map. No stream adds to these any more.
+func (c *Copies) awaitBacklogs(m *ring.Map, self ring.Index) {
+	if c.backlogs.bytes.Load() == 0 || self == ring.None {
+		return
+	}
+	var ends []chan struct{}
+	for shard := range uint16(store.Shards) {
+		c.node.Keyspace.LockSlot(shard)
+		for slot, b := range c.backlogs.of[shard] {
+			if m.Slots[slot].Primary == self {
+				ends = append(ends, b.done)
+			}
+		}
+		c.node.Keyspace.UnlockSlot(shard)
+	}
+	for _, done := range ends {
+		<-done
+	}
+}

@@ -1,0 +1,92 @@
+package copies
+
+import (
+	"fmt"
+	"maps"
+	"strings"
+	"testing"
+
+	"github.com/ringcache/ringcache/ring"
+)
+
+// say runs a line at the primary, which must not refuse it.
+func (w *walked) say(format string, args ...any) {
+	w.t.Helper()
+	var words [][]byte
+	for word := range strings.FieldsSeq(fmt.Sprintf(format, args...)) {
+		words = append(words, []byte(word))
+	}
+	if reply := w.do(words...); len(reply) == 0 || reply[0] == '-' {
+		w.t.Fatalf("%.100s: %q", fmt.Sprintf(format, args...), reply)
+	}
+}
+
+// behind is a pair whose replica has acknowledged copies of large collections, and what followed them. work is what it has left to a worker.
+func behind(t *testing.T) (w *walked, work []func()) {
+	t.Helper()
+	w = newWalked(t)
+	w.to.node.Go = func(fn func()) { work = append(work, fn) }
+	w.finish()
+	var members, pairs strings.Builder
+	for i := range 20_000 {
+		name := fmt.Sprintf("%x", [4]uint64{uint64(i) * 0x9e3779b97f4a7c15, uint64(i) * 0xc2b2ae3d27d4eb4f, uint64(i) * 0x165667b19e3779f9, ^uint64(i) * 0xd6e8feb86659fd93})
+		name = strings.ReplaceAll(name, " ", "")
+		fmt.Fprint(&members, " ", name)
+		fmt.Fprint(&pairs, " ", i%100, ".", i, " ", name)
+	}
+	w.say("SADD set%s", &members)
+	w.say("RPUSH list%s", &members)
+	w.say("ZADD zset%s", &pairs)
+	w.say("HSET hash%s", &pairs)
+	w.say("HPEXPIREAT hash 4000000000000 FIELDS 1 1.1")
+	w.say("PEXPIREAT zset 5000000000000")
+	for _, key := range []string{"set", "list", "zset", "hash"} {
+		w.say("COPY %s %s2", key, key)
+	}
+	w.say("SADD set2 more")
+	w.say("LPOP list2")
+	w.say("RENAME hash2 hash3")
+	w.exchange()
+	if sender := w.feed.sender; sender.Acked() < sender.End() || len(work) != 1 || w.to.node.Keyspace.SlotKeys(w.slot) != 4 {
+		t.Fatalf("%d of %d bytes are acknowledged, %d workers have begun, and the copy has %d keys", sender.Acked(), sender.End(), len(work), w.to.node.Keyspace.SlotKeys(w.slot))
+	}
+	return w, work
+}
+
+// TestBacklog: a replica acknowledges a large collection before it has made it. Its copy is not read until then, and it takes over the slot only afterwards.
+func TestBacklog(t *testing.T) {
+	w, work := behind(t)
+	if by, _ := w.to.Confirmed(w.slot); by != "" {
+		t.Error("a copy that is behind may be read")
+	}
+	m := ring.NewMap()
+	m.Slots[w.slot].Primary = 1
+	w.to.awaitBacklogs(m, 0) // the slot is another node's
+	go work[0]()
+	w.to.awaitBacklogs(m, 1)
+	w.target.Lock(w.slot)
+	left := w.to.backlogs.at(w.slot)
+	w.target.Unlock(w.slot)
+	if left != nil || w.to.backlogs.bytes.Load() != 0 {
+		t.Fatalf("%d bytes are left", w.to.backlogs.bytes.Load())
+	}
+	if want, got := w.contents(w.from), w.contents(w.to); !maps.Equal(want, got) {
+		t.Errorf("the copy differs; it has %d of %d keys", len(got), len(want))
+	}
+}
+
+// TestBacklogEnds: nothing of a backlog comes to a copy that has been emptied, and a copy whose backlog grows too long is given up.
+func TestBacklogEnds(t *testing.T) {
+	w, work := behind(t)
+	w.to.backlogs.bytes.Add(maxBacklogs)
+	w.say("SET k v")
+	if w.exchange(); w.feed.sender.Live(w.slot) {
+		t.Error("the copy counts although it lacks a write")
+	}
+	w.to.backlogs.bytes.Add(-maxBacklogs)
+	w.target.Clear(w.slot)
+	work[0]()
+	if keys, bytes := w.to.node.Keyspace.SlotKeys(w.slot), w.to.backlogs.bytes.Load(); keys != 0 || bytes != 0 {
+		t.Errorf("an emptied copy has %d keys, and %d bytes of effects are kept", keys, bytes)
+	}
+}

@@ -27,7 +27,7 @@ type Loop struct {
 	onward onward
 
 	Ctx     command.Ctx // of the command being run; one at a time
-	running bool        // a command runs in Ctx
+	running *command.Row // of the command that runs in Ctx; nil = none does
 	asker   asker       // of the last one that ran in ctx for no session
 	once    *copies.Once
 	out     []byte // scratch: replies to takers
@@ -71,7 +71,7 @@ func (l *Loop) Run(row *command.Row, part bool, bytes int) {
 		l.readBefore(row, c.Slot)
 	}
 	start := len(c.Out.B)
-	l.running = true
+	l.running = row
 	l.usage.Count[usage.Executed]++
 	measure := st.Begin(row)
 	var began time.Time
@@ -85,7 +85,7 @@ func (l *Loop) Run(row *command.Row, part bool, bytes int) {
 	} else {
 		c.Run(row)
 	}
-	l.running = false
+	l.running = nil
 	nanos := int(st.Mean(row))
 	if measure {
 		took := time.Since(began)
@@ -215,7 +215,7 @@ func (l *Loop) UnderWay() (c *command.Ctx, by request.ID) {
 	case l.readings.now != nil:
 		rd := l.readings.now
 		return &rd.ctx, request.ID{To: rd.again.To, Tag: rd.again.Tag}
-	case !l.running:
+	case l.running == nil:
 		return nil, by
 	}
 	return &l.Ctx, l.asker.ID

@@ -6,6 +6,7 @@
 //	waits.go     the command waits for a key, as BLPOP does
 //	steps.go     the reply is long, and is written between the requests of others
 //	beside.go    the rest of the command is large, and a worker does it
+//	parts.go     the command may write in several slots, and must not run here
 //	slow.go      the whole command may take long, and a worker does it
 //
 // What this node cannot finish by itself goes onward. Package route finds the node that can.
@@ -77,7 +78,7 @@ func (n *Node) AddLoop(l *Loop, r Rooms) {
 	l.Ctx.Owned = l.owned
 	l.initWaiting()
 	l.Ctx.Beside, l.Ctx.StampOf = l.mayBeside, n.Serving.Copies.StampOf // not where others run what has waited
-	l.Ctx.Scripts, l.Ctx.Serves = n.Scripts, l.view.Local
+	l.Ctx.Scripts, l.Ctx.Serves = n.Scripts, l.mayReach
 }
 
 // Level is the protocol level of the cluster; 0 = not known.

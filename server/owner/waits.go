@@ -246,10 +246,11 @@ func (l *Loop) RetryLater() { l.waiting.ctx.MarkLater() }
 func (l *Loop) HasLater() bool { return l.waiting.ctx.Later() }
 
 // MoveWaiting sends those on that wait for keys of slots which are not this node's any more; all of them where the node has been
-// without a lease for so long that it holds no requests.
+// without a lease for so long that it holds no requests. So it does with those that need parts, because the cluster has got replicas.
 func (l *Loop) MoveWaiting(all bool) {
 	l.sendOn(func(b *Waiter) bool {
-		return all || l.view.Self == ring.None || slices.ContainsFunc(b.w.Slots, func(slot uint16) bool { return !l.view.Owned(slot) })
+		return all || l.view.Self == ring.None || slices.ContainsFunc(b.w.Slots, func(slot uint16) bool { return !l.view.Owned(slot) }) ||
+			l.NeedsParts(b.w.Row, b.w.Args, b.w.Slots)
 	})
 }
 

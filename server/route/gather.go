@@ -100,7 +100,7 @@ func (l *Loop) newGather(r *request.Request, parts int) *gather {
 	}
 }
 
-// split cuts r, whose keys have several owners; l.pos and l.slots hold its keys' positions and slots.
+// split cuts r, whose keys have several owners, or which needs parts as if they had; l.pos and l.slots hold its keys' positions and slots.
 func (l *Loop) split(r *request.Request) request.Verdict {
 	if l.spreads(r) {
 		return l.spread(r)

@@ -166,7 +166,7 @@ func (l *Loop) Dispatch(r *request.Request) request.Verdict {
 	if (!one || l.view.Map.Slots[l.slots[0]].Primary == l.view.Self) && l.mayHold(len(r.Raw)) && l.Tight(r.Row, len(r.Raw)) { // else it would be refused
 		return request.MustHold
 	}
-	if !one {
+	if !one || len(pos) > 1 && l.own.NeedsParts(r.Row, r.Args, l.slots) {
 		return l.split(r)
 	}
 	if l.own.Level() >= together.Level && l.n.Table.NeedsOthers(r.Row, r.Args, ring.SlotOf) {

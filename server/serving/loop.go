@@ -34,6 +34,7 @@ type Loop struct {
 	unsettled  atomic.Int32 // how many they are; other loops look at it
 	lit        uint64       // countLit when they were last looked at
 	withCopies int          // slots of this node with replicas
+	copied     int          // slots of all nodes with replicas
 
 	mine  ring.SlotSet      // slots with routeHere or routeCopied
 	route [ring.Slots]int16 // by slot: where its requests go; small enough to stay in the processor's cache
@@ -86,7 +87,7 @@ func (l *Loop) Follow(m *ring.Map) (sameNodes bool) {
 	l.Map = m
 	if !sameNodes {
 		l.Self = m.IndexOf(l.n.Self)
-		old, l.withCopies = nil, 0
+		old, l.withCopies, l.copied = nil, 0, 0
 	}
 	l.copies.SetMap(m)
 	for slot := range changed.All() {
@@ -95,6 +96,12 @@ func (l *Loop) Follow(m *ring.Map) (sameNodes bool) {
 		}
 		if l.hasCopies(m, slot) {
 			l.withCopies++
+		}
+		if old != nil && old.Slots[slot].ReplicaCount > 0 {
+			l.copied--
+		}
+		if m.Slots[slot].ReplicaCount > 0 {
+			l.copied++
 		}
 		if l.route[slot] != routeSoon {
 			served := before != nil && before.Slots[slot].Epoch == m.Slots[slot].Epoch && l.servedHere(slot)
@@ -105,6 +112,9 @@ func (l *Loop) Follow(m *ring.Map) (sameNodes bool) {
 	l.NoReplicas = l.withCopies == 0
 	return sameNodes
 }
+
+// AnyCopied reports whether a slot of any node has replicas.
+func (l *Loop) AnyCopied() bool { return l.copied > 0 }
 
 // hasCopies reports whether by a map this node is primary of a slot with replicas.
 func (l *Loop) hasCopies(m *ring.Map, slot uint16) bool {

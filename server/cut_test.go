@@ -1,0 +1,266 @@
+package server
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"net"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/replication"
+	"github.com/ringcache/ringcache/ring"
+)
+
+// cutter stands in the stream from a primary to a replica, and lets only so many frames pass.
+type cutter struct {
+	sync.Mutex
+	healed  *sync.Cond
+	allowed int // frames that may still pass; less than 0 = all
+	seen    int // frames since the cut was set
+	cut     bool
+	lost    bool           // the primary is dead: what has not passed never will
+	open    sync.WaitGroup // connections of which the replica may still apply something
+}
+
+// framePing is the type of frames that carry nothing.
+const framePing = 11
+
+// serve passes on what comes by a connection, frame by frame. It returns the replica's end.
+func (c *cutter) serve(t *testing.T, from net.Conn) net.Conn {
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Error(err)
+		return from
+	}
+	defer ln.Close()
+	to, err := net.Dial("tcp", ln.Addr().String())
+	if err != nil {
+		t.Error(err)
+		return from
+	}
+	end, err := ln.Accept()
+	if err != nil {
+		t.Error(err)
+		return from
+	}
+	c.open.Go(func() {
+		defer to.(*net.TCPConn).CloseWrite()
+		for rd := bufio.NewReader(from); ; {
+			head, err := rd.Peek(8)
+			if err != nil {
+				return
+			}
+			frame := make([]byte, replication.FrameSize(head))
+			if _, err := io.ReadFull(rd, frame); err != nil || frame[4] != framePing && !c.passes() {
+				return
+			}
+			to.Write(frame)
+		}
+	})
+	c.open.Go(func() {
+		io.Copy(from, to)
+		io.Copy(io.Discard, to) // the replica closes when it has read everything
+		to.Close()
+		from.Close()
+	})
+	return end
+}
+
+// passes waits until a frame may pass, or answers false if it never will.
+func (c *cutter) passes() bool {
+	c.Lock()
+	defer c.Unlock()
+	for c.seen++; c.allowed == 0; c.healed.Wait() {
+		if c.cut = true; c.lost {
+			return false
+		}
+	}
+	c.allowed--
+	return true
+}
+
+// allow lets so many frames pass from now on.
+func (c *cutter) allow(frames int) {
+	c.Lock()
+	defer c.Unlock()
+	c.allowed, c.seen, c.cut = frames, 0, false
+	c.healed.Broadcast()
+}
+
+// lose ends the stream of a primary that has died, and returns when the replica has applied what has passed.
+func (c *cutter) lose() {
+	c.Lock()
+	c.allowed, c.lost = 0, true
+	c.healed.Broadcast()
+	c.Unlock()
+	c.open.Wait()
+}
+
+// layout says which nodes have the slots of two keys. Node 0 dies.
+type layout struct {
+	name             string
+	primary, replica [2]ring.Index
+}
+
+// oneStream reports whether both slots go by the same stream.
+func (l layout) oneStream() bool { return l.primary[0] == l.primary[1] && l.replica[0] == l.replica[1] }
+
+var layouts = []layout{
+	{"one owner and two replicas", [2]ring.Index{0, 0}, [2]ring.Index{1, 2}},
+	{"one owner and one replica", [2]ring.Index{0, 0}, [2]ring.Index{1, 1}},
+	{"the home dies", [2]ring.Index{0, 1}, [2]ring.Index{1, 2}},
+	{"another owner dies", [2]ring.Index{1, 0}, [2]ring.Index{2, 1}},
+}
+
+// twoSlots is a write that changes the keys "from" and "to", or reads one and changes the other.
+type twoSlots struct {
+	name          string
+	before, write []string // the last of write has the reply
+	push          string   // serves the write, which waits
+	reply, look   string   // look is a command that is asked of both keys
+	absent, whole string   // what it answers
+}
+
+const (
+	moveScript   = "redis.call('DECR',KEYS[1]);return(redis.call('INCR',KEYS[2]))"
+	hiddenScript = "redis.call('DECR',KEYS[1]);return(redis.call('INCR','to'))"
+)
+
+var writesInTwoSlots = []twoSlots{
+	{"MULTI", []string{"SET from 5", "SET to 5"}, []string{"MULTI", "DECR from", "INCR to", "EXEC"}, "", "*2|:4|:6|", "GET", "$1|5|$1|5|", "$1|4|$1|6|"},
+	{"a script", []string{"SET from 5", "SET to 5"}, []string{"EVAL " + moveScript + " 2 from to"}, "", ":6|", "GET", "$1|5|$1|5|", "$1|4|$1|6|"},
+	{"a key that is not declared", []string{"SET from 5", "SET to 5"}, []string{"EVAL " + hiddenScript + " 1 from"}, "", ":6|", "GET", "$1|5|$1|5|", "$1|4|$1|6|"},
+	{"LMOVE", []string{"RPUSH from a b", "RPUSH to c d"}, []string{"LMOVE from to LEFT LEFT"}, "", "$1|a|", "LLEN", ":2|:2|", ":1|:3|"},
+	{"SMOVE", []string{"SADD from a b", "SADD to c d"}, []string{"SMOVE from to a"}, "", ":1|", "SCARD", ":2|:2|", ":1|:3|"},
+	{"RENAME", []string{"SET from a", "SET to b"}, []string{"RENAME from to"}, "", "+OK|", "GET", "$1|a|$1|b|", "$-1|$1|a|"},
+	{"SUNIONSTORE", []string{"SADD from a", "SADD to c d"}, []string{"SUNIONSTORE from from to"}, "", ":3|", "SCARD", ":1|:2|", ":3|:2|"},
+	{"BLMOVE", []string{"RPUSH from a", "LPOP from", "RPUSH to c"}, []string{"BLMOVE from to LEFT LEFT 0"}, "RPUSH from a", "$1|a|", "LLEN", ":1|:1|", ":0|:2|"},
+}
+
+// TestCutBetweenFrames cuts the streams between any two frames of a write in two slots, and has a primary die. If the client has died with it, the write is whole or absent.
+// If the client has asked another node, it gets its reply, and the write is done once.
+func TestCutBetweenFrames(t *testing.T) {
+	const frames = 3 // of one slot: the name of the transaction, the part, and the outcome
+	turn, every := 0, 29 // a prime, so that usual runs have cases of each kind
+	if testenv.Soak() {
+		every = 1
+	}
+	for _, l := range layouts {
+		var cuts [][2]int
+		for i := range (frames + 1) * (frames + 1) {
+			if !l.oneStream() {
+				cuts = append(cuts, [2]int{i / (frames + 1), i % (frames + 1)})
+			} else if i < 2*frames { // the name comes once
+				cuts = append(cuts, [2]int{i, i})
+			}
+		}
+		for _, w := range writesInTwoSlots {
+			for _, cut := range cuts {
+				for _, via := range []int{0, 2} {
+					if turn++; turn%every == 0 {
+						t.Run(fmt.Sprintf("%s/%s/%v through %d", l.name, w.name, cut, via), func(t *testing.T) { cutWrite(t, l, &w, cut, via) })
+					}
+				}
+			}
+		}
+	}
+}
+
+// startCut starts three nodes, and answers the cutters in the streams of both keys.
+func startCut(t *testing.T, l layout, keys [2]string) (nodes []*testNode, cutters [2]*cutter) {
+	nodes = startSomeWith(t, 3, 3, 1, testSettings, func(nodes []*testNode) {
+		for _, nd := range nodes {
+			nd.copying, nd.timeout = true, 400*time.Millisecond // new primaries ask each other again after a part of it
+		}
+	})
+	for i := range cutters {
+		c := &cutter{allowed: -1}
+		c.healed = sync.NewCond(c)
+		if cutters[i] = c; l.oneStream() {
+			cutters[0] = c
+		}
+		replica := nodes[l.replica[i]]
+		replica.bus.Handle(bus.KindReplication, func(nc net.Conn, from bus.Peer) { replica.AcceptStream(c.serve(t, nc), from) })
+		t.Cleanup(func() {
+			c.allow(-1)
+			nodes[l.primary[i]].Close()
+			c.open.Wait()
+		})
+	}
+	change(nodes, func(m *ring.Map) {
+		for i, key := range keys {
+			giveCopy(m, slotOf(key), l.primary[i], l.replica[i])
+		}
+	})
+	for i, key := range keys {
+		waitFor(t, "the copy to be equal", func() bool { return nodes[l.primary[i]].copyIsLive(nodes[l.replica[i]], slotOf(key)) })
+	}
+	return nodes, cutters
+}
+
+func cutWrite(t *testing.T, l layout, w *twoSlots, cut [2]int, via int) {
+	keys := [2]string{"from", "to"}
+	nodes, cutters := startCut(t, l, keys)
+	c, other := nodes[via].client(t), nodes[2].client(t)
+	for _, line := range w.before {
+		other.do(line)
+	}
+	if w.push != "" {
+		cut[0]++
+	}
+	cutters[1].allow(cut[1])
+	cutters[0].allow(cut[0])
+	for _, line := range w.write {
+		c.send(cmd(line))
+	}
+	if w.push != "" {
+		waitWaiters(t, nodes[l.primary[0]], 1)
+		other.do(w.push)
+	}
+	waitFor(t, "the streams to come to their cuts", func() bool {
+		begun, isCut, used := true, false, true
+		for i, c := range cutters {
+			nodes[l.primary[i]].serving.WakeAll() // outcomes leave with the next batch
+			c.Lock()
+			begun, isCut, used = begun && c.seen > 0, isCut || c.cut, used && c.allowed == 0
+			c.Unlock()
+		}
+		return begun && (isCut || used)
+	})
+
+	nodes[0].setLease(0)
+	nodes[0].bus.Close()
+	nodes[0].Close()
+	for i, c := range cutters {
+		if l.primary[i] == 0 {
+			c.lose()
+		} else {
+			c.allow(-1)
+		}
+	}
+	change(nodes[1:], func(m *ring.Map) {
+		for i, key := range keys {
+			if l.primary[i] == 0 {
+				m.Slots[slotOf(key)] = ring.Slot{Primary: l.replica[i], Next: ring.None, Epoch: m.Epoch}
+			}
+		}
+	})
+
+	allowed := []string{w.whole, w.absent}
+	if via != 0 {
+		for range w.write[1:] {
+			c.reply()
+		}
+		c.wantReply(w.reply)
+		allowed = allowed[:1]
+	}
+	got := strings.TrimPrefix(other.multi(w.look+" from", w.look+" to"), "*2|")
+	if got != allowed[0] && got != allowed[len(allowed)-1] {
+		t.Errorf("%s of both keys is %q, want one of %q", w.look, got, allowed)
+	}
+}

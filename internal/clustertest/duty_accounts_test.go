@@ -134,15 +134,18 @@ func (w *work) awaitTransfers(cl *redis.Client) {
 // TestTransfers has nodes killed while clients move amounts between accounts.
 func TestTransfers(t *testing.T) { transfer(t, accountsDuty) }
 
-// TestSpreadTransfers does the same with accounts of all nodes.
-func TestSpreadTransfers(t *testing.T) { transfer(t, spreadDuty) }
+// TestSpreadTransfers does the same with accounts of all nodes, beside the other duties that have keys in several slots.
+func TestSpreadTransfers(t *testing.T) { transfer(t, spreadDuty, bankDuty, movesDuty, historyDuty) }
 
-func transfer(t *testing.T, d duty) {
+func transfer(t *testing.T, d duty, others ...duty) {
 	t.Helper()
 	plainly(t)
 	c := Start(t, faultOptions(Options{}))
 	f := &faulty{t: t, c: c, seed: rand.Uint64()}
 	w := startDuty(f, d)
+	for _, other := range others {
+		defer startDuty(f, other).finish()
+	}
 	for i := range accountKills {
 		n, other := c.Nodes[i%len(c.Nodes)], c.Nodes[(i+1)%len(c.Nodes)].Client()
 		w.awaitTransfers(other)

@@ -137,14 +137,7 @@ func (s *search) run(budget time.Duration) *Violation {
 func (s *search) explain(budget time.Duration) *Violation {
 	v := &Violation{Key: s.key, Rule: NoOrder}
 	_, info := porcupine.CheckOperationsVerbose(s.model, s.ops, budget)
-	var longest []porcupine.Operation
-	for _, partition := range info.PartialLinearizationsOperations() {
-		for _, order := range partition {
-			if len(order) > len(longest) {
-				longest = order
-			}
-		}
-	}
+	longest := longestOrder(&info)
 	placed := map[*Op]bool{}
 	for _, p := range longest {
 		placed[p.Input.(input).Op] = true
@@ -159,6 +152,18 @@ func (s *search) explain(budget time.Duration) *Violation {
 	v.Detail = fmt.Sprintf("%d of %d operations have an order, but not%s", len(longest), len(s.ops), stuck)
 	v.Ops = around(s.all, stuck)
 	return v
+}
+
+// longestOrder is the longest order that a search has found.
+func longestOrder(info *porcupine.LinearizationInfo) (longest []porcupine.Operation) {
+	for _, partition := range info.PartialLinearizationsOperations() {
+		for _, order := range partition {
+			if len(order) > len(longest) {
+				longest = order
+			}
+		}
+	}
+	return longest
 }
 
 // around are the operations before and after one of them, by their calls.

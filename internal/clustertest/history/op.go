@@ -12,6 +12,8 @@
 // explains all answers. It uses the algorithm of Wing and Gong with Lowe's memory of states (the porcupine library). Its
 // time is limited, because the problem is NP-hard in general. A list needs no search: its final value is the order.
 //
+// Transactions on several registers are judged over all their keys at once: see [CheckTxns].
+//
 // An operation whose outcome is unknown (the connection was lost after it had been sent) may have taken effect at any moment
 // after its call, also long after the connection was lost, or never.
 package history

@@ -264,3 +264,38 @@ func cutWrite(t *testing.T, l layout, w *twoSlots, cut [2]int, via int) {
 		t.Errorf("%s of both keys is %q, want one of %q", w.look, got, allowed)
 	}
 }
+
+// TestHandoffWaitsForLastEntry: a slot forgets the outcome of a transaction in the moment before it is released. The next primary must have that entry, too. Else the two
+// copies would differ, and the slot would have only one until the other is made anew.
+func TestHandoffWaitsForLastEntry(t *testing.T) {
+	nodes, cutters := startCut(t, layouts[2], [2]string{"from", "to"})
+	nd, slot, c := nodes[0], slotOf("from"), nodes[0].client(t)
+	c.want("MSET from 5 to 5", "+OK|")
+	cutters[1].allow(2) // the outcome does not come to the replica of the other slot, so this one has to keep it
+	c.wantMulti("*2|:4|:6|", "DECR from", "INCR to")
+
+	release, due, forgotten := nd.serving.Released, make(chan struct{}), make(chan struct{})
+	nd.serving.Released = func(slots []uint16) {
+		close(due)
+		<-forgotten
+		release(slots)
+	}
+	change(nodes, func(m *ring.Map) { m.Slots[slot].Next = 1 })
+	<-due
+	cutters[0].allow(0)
+	cutters[1].allow(-1)
+	waitFor(t, "the outcome to be forgotten", func() bool {
+		nd.ks.LockSlot(slot)
+		defer nd.ks.UnlockSlot(slot)
+		return nd.copies.Plain(slot)
+	})
+	close(forgotten)
+	c.silent() // takes a while
+	if released, _ := nd.decided(slot); released {
+		t.Fatal("the slot is released while the next primary lacks an entry")
+	}
+	cutters[0].allow(-1)
+	waitFor(t, "the slot to be released", func() bool { released, _ := nd.decided(slot); return released })
+	change(nodes, func(m *ring.Map) { giveCopy(m, slot, 1, 0) })
+	waitFor(t, "the copies to be equal", func() bool { return nodes[1].copyIsLive(nd, slot) })
+}

@@ -100,7 +100,7 @@ func (n *Node) quiesce(m *ring.Map, slots []uint16) {
 	defer tick.Stop()
 	began := clock.Mono()
 	n.Copies.SettleDrops(slots)
-	var free, kept []uint16
+	var free, kept, ending []uint16
 	for n.Cluster.Map() == m {
 		rest := slots[:0]
 		gated := n.gatedSlots()
@@ -120,15 +120,12 @@ func (n *Node) quiesce(m *ring.Map, slots []uint16) {
 			}
 		}
 		slots = rest
-		if len(free)+len(kept) > 0 && (len(slots) == 0 || clock.Mono()-began >= quietGather) {
+		if len(slots) == 0 || clock.Mono()-began >= quietGather {
 			n.release(free)
-			n.Cluster.Answer(m.Epoch, free, kept)
-			if len(kept) > 0 {
-				n.WakeAll()
-			}
+			ending = n.answer(m, append(ending, free...), kept)
 			free, kept = nil, nil
 		}
-		if len(slots) == 0 {
+		if len(slots)+len(ending) == 0 {
 			return
 		}
 		select {
@@ -137,6 +134,26 @@ func (n *Node) quiesce(m *ring.Map, slots []uint16) {
 		case <-tick.C:
 		}
 	}
+}
+
+// answer tells the leader which slots are released, and which are refused. Until a slot was released, transactions could add entries to its stream, for instance to forget an
+// outcome. Without these, the next primary would have another copy than this node. So answer returns the slots whose replicas lack something, and says nothing of them yet.
+func (n *Node) answer(m *ring.Map, free, kept []uint16) (later []uint16) {
+	var now []uint16
+	for _, slot := range free {
+		if n.Copies.Quiet(slot) {
+			now = append(now, slot)
+		} else {
+			later = append(later, slot)
+		}
+	}
+	if len(now)+len(kept) > 0 {
+		n.Cluster.Answer(m.Epoch, now, kept)
+	}
+	if len(kept) > 0 {
+		n.WakeAll()
+	}
+	return later
 }
 
 // hasTransactions reports whether a transaction over several nodes has a slot, or somebody may ask what became of one. A node that gets the slot without a copy could not tell.

@@ -1,6 +1,8 @@
 package copies
 
 import (
+	"slices"
+
 	"github.com/ringcache/ringcache/server/command"
 	"github.com/ringcache/ringcache/server/store"
 )
@@ -74,9 +76,14 @@ func (c *Copies) Unchanged(r store.Ref, m command.Mark) bool {
 	now := c.stampAsPrimary(r.Slot)
 	last := c.lastChange(r)
 	c.Unwatch(r)
+	held := c.logs[r.Slot%store.Shards][r.Slot] // what the transaction that has the slot has changed is not counted yet, be it only that a key has expired
 	switch {
 	case now.Term != m.Term || m.Term == 0:
 		return false
+	case held != nil && len(held.effects) > 0:
+		if slices.Contains(held.watched, last) {
+			return false
+		}
 	case now.Seq == m.Seq:
 		return true
 	}

@@ -211,7 +211,7 @@ func (r *Receiver) follow(slot uint16, f *followed, e txn.Entry) error {
 			return err
 		}
 		if d.Txn != nil {
-			r.opt.Requests.Done(d.Txn.Request, slot, d.Txn.Reply)
+			d.Txn.Replies(slot, r.opt.Requests.Done)
 		}
 	}
 	return nil

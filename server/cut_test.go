@@ -22,6 +22,8 @@ type cutter struct {
 	healed  *sync.Cond
 	allowed int // frames that may still pass; less than 0 = all
 	seen    int // frames since the cut was set
+	gone    int // of these, so many have passed
+	heard   int // if it is not 0, the replica's answers are dropped once more frames have passed
 	cut     bool
 	lost    bool           // the primary is dead: what has not passed never will
 	open    sync.WaitGroup // connections of which the replica may still apply something
@@ -63,10 +65,17 @@ func (c *cutter) serve(t *testing.T, from net.Conn) net.Conn {
 		}
 	})
 	c.open.Go(func() {
-		io.Copy(from, to)
-		io.Copy(io.Discard, to) // the replica closes when it has read everything
-		to.Close()
-		from.Close()
+		defer from.Close()
+		defer to.Close()
+		for answer := make([]byte, 1<<10); ; {
+			n, err := to.Read(answer)
+			if err != nil { // the replica closes when it has read everything
+				return
+			}
+			if c.hears() {
+				from.Write(answer[:n])
+			}
+		}
 	})
 	return end
 }
@@ -81,6 +90,7 @@ func (c *cutter) passes() bool {
 		}
 	}
 	c.allowed--
+	c.gone++
 	return true
 }
 
@@ -88,8 +98,33 @@ func (c *cutter) passes() bool {
 func (c *cutter) allow(frames int) {
 	c.Lock()
 	defer c.Unlock()
-	c.allowed, c.seen, c.cut = frames, 0, false
+	c.allowed, c.seen, c.gone, c.cut = frames, 0, 0, false
 	c.healed.Broadcast()
+}
+
+// deafAfter has the primary hear nothing of the replica once more than so many frames have passed.
+func (c *cutter) deafAfter(frames int) {
+	c.Lock()
+	defer c.Unlock()
+	c.heard = frames
+}
+
+func (c *cutter) hears() bool {
+	c.Lock()
+	defer c.Unlock()
+	return c.heard == 0 || c.gone <= c.heard
+}
+
+func (c *cutter) passed() int {
+	c.Lock()
+	defer c.Unlock()
+	return c.gone
+}
+
+func (c *cutter) isCut() bool {
+	c.Lock()
+	defer c.Unlock()
+	return c.cut
 }
 
 // lose ends the stream of a primary that has died, and returns when the replica has applied what has passed.
@@ -171,12 +206,16 @@ func TestCutBetweenFrames(t *testing.T) {
 	}
 }
 
-// startCut starts three nodes, and answers the cutters in the streams of both keys.
-func startCut(t *testing.T, l layout, keys [2]string) (nodes []*testNode, cutters [2]*cutter) {
+// askAgain is a node timeout. New primaries ask each other again after a part of it.
+const askAgain = 400 * time.Millisecond
+
+// startCut starts three nodes, and answers the cutters in the streams of both keys. timeout is that of node 0.
+func startCut(t *testing.T, l layout, keys [2]string, timeout time.Duration) (nodes []*testNode, cutters [2]*cutter) {
 	nodes = startSomeWith(t, 3, 3, 1, testSettings, func(nodes []*testNode) {
 		for _, nd := range nodes {
-			nd.copying, nd.timeout = true, 400*time.Millisecond // new primaries ask each other again after a part of it
+			nd.copying, nd.timeout = true, askAgain
 		}
+		nodes[0].timeout = timeout
 	})
 	for i := range cutters {
 		c := &cutter{allowed: -1}
@@ -203,9 +242,30 @@ func startCut(t *testing.T, l layout, keys [2]string) (nodes []*testNode, cutter
 	return nodes, cutters
 }
 
+// killFirst has node 0 die, and its replicas take over.
+func killFirst(nodes []*testNode, cutters [2]*cutter, l layout, keys [2]string) {
+	nodes[0].setLease(0)
+	nodes[0].bus.Close()
+	nodes[0].Close()
+	for i, c := range cutters {
+		if l.primary[i] == 0 {
+			c.lose()
+		} else {
+			c.allow(-1)
+		}
+	}
+	change(nodes[1:], func(m *ring.Map) {
+		for i, key := range keys {
+			if l.primary[i] == 0 {
+				m.Slots[slotOf(key)] = ring.Slot{Primary: l.replica[i], Next: ring.None, Epoch: m.Epoch}
+			}
+		}
+	})
+}
+
 func cutWrite(t *testing.T, l layout, w *twoSlots, cut [2]int, via int) {
 	keys := [2]string{"from", "to"}
-	nodes, cutters := startCut(t, l, keys)
+	nodes, cutters := startCut(t, l, keys, askAgain)
 	c, other := nodes[via].client(t), nodes[2].client(t)
 	for _, line := range w.before {
 		other.do(line)
@@ -233,24 +293,7 @@ func cutWrite(t *testing.T, l layout, w *twoSlots, cut [2]int, via int) {
 		return begun && (isCut || used)
 	})
 
-	nodes[0].setLease(0)
-	nodes[0].bus.Close()
-	nodes[0].Close()
-	for i, c := range cutters {
-		if l.primary[i] == 0 {
-			c.lose()
-		} else {
-			c.allow(-1)
-		}
-	}
-	change(nodes[1:], func(m *ring.Map) {
-		for i, key := range keys {
-			if l.primary[i] == 0 {
-				m.Slots[slotOf(key)] = ring.Slot{Primary: l.replica[i], Next: ring.None, Epoch: m.Epoch}
-			}
-		}
-	})
-
+	killFirst(nodes, cutters, l, keys)
 	allowed := []string{w.whole, w.absent}
 	if via != 0 {
 		for range w.write[1:] {
@@ -268,7 +311,7 @@ func cutWrite(t *testing.T, l layout, w *twoSlots, cut [2]int, via int) {
 // TestHandoffWaitsForLastEntry: a slot forgets the outcome of a transaction in the moment before it is released. The next primary must have that entry, too. Else the two
 // copies would differ, and the slot would have only one until the other is made anew.
 func TestHandoffWaitsForLastEntry(t *testing.T) {
-	nodes, cutters := startCut(t, layouts[2], [2]string{"from", "to"})
+	nodes, cutters := startCut(t, layouts[2], [2]string{"from", "to"}, askAgain)
 	nd, slot, c := nodes[0], slotOf("from"), nodes[0].client(t)
 	c.want("MSET from 5 to 5", "+OK|")
 	cutters[1].allow(2) // the outcome does not come to the replica of the other slot, so this one has to keep it

@@ -54,8 +54,8 @@ func (s *Server) AnswerScripts(ctx context.Context, q *scripts.Question) (*scrip
 
 // newScripts makes what the node knows of scripts.
 func (s *Server) newScripts() *scripts.Node {
-	opt := scripts.Options{
-		Self: s.opt.Self.ID, Loops: s.opt.Loops, Context: s.ctx, Go: s.wg.Go, Wake: s.serving.WakeAll, Patience: s.copies.Options().NodeTimeout, Logger: s.log,
+	opt := scripts.Options{ // the driver of transactions runs short scripts, as an event loop does
+		Self: s.opt.Self.ID, Loops: s.opt.Loops + 1, Context: s.ctx, Go: s.wg.Go, Wake: s.serving.WakeAll, Patience: s.copies.Options().NodeTimeout, Logger: s.log,
 	}
 	opt.Part = s.scriptPart
 	if s.opt.AskScripts != nil {

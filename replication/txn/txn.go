@@ -30,7 +30,7 @@ type Txn struct {
 	ID      ID
 	Places  []Place    // all slots, also those that were only read; the first is the home's, and the others ascend
 	Request writeid.ID // of the client's request; may be zero
-	Reply   []byte
+	Reply   []byte     // or a list of requests and their replies: see Replies
 }
 
 func (t *Txn) home() Place { return t.Places[0] }

@@ -153,7 +153,7 @@ func (l *Log) Append(slot uint16, e txn.Entry) {
 			s.effects = nil // the streams have them
 		}
 	case txn.Exists:
-		c.Remember(e.Txn.Request, slot, e.Txn.Reply)
+		e.Txn.Replies(slot, c.Remember)
 		at := c.positions.Get(slot).Seq
 		c.endPart(slot, func(last *lastChange) { last.at = at })
 	case txn.Never:

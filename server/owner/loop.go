@@ -26,9 +26,9 @@ type Loop struct {
 	links  *link.Loop
 	onward onward
 
-	Ctx     command.Ctx // of the command being run; one at a time
+	Ctx     command.Ctx  // of the command being run; one at a time
 	running *command.Row // of the command that runs in Ctx; nil = none does
-	asker   asker       // of the last one that ran in ctx for no session
+	asker   asker        // of the last one that ran in ctx for no session
 	once    *copies.Once
 	out     []byte // scratch: replies to takers
 

@@ -9,9 +9,10 @@ import (
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/across"
 	"github.com/ringcache/ringcache/server/request"
+	"github.com/ringcache/ringcache/server/together"
 )
 
-// together has the home of r, whose keys have several owners, run it as a transaction: the primary of the first key's slot. l.slots are those of its keys.
+// together has the home of r, whose keys have several owners or which needs parts, run it as a transaction: the primary of the first key's slot. l.slots are those of its keys.
 func (l *Loop) together(r *request.Request) request.Verdict {
 	if c, ok := r.To.(client); ok && !c.MaySpread(r.Tag, l.slots) {
 		return request.MustDrain
@@ -43,6 +44,9 @@ func (l *Loop) together(r *request.Request) request.Verdict {
 	if l.refused(r, slices.Values(l.slots)) {
 		return request.Finished
 	}
+	if l.mayJoin(r) {
+		return l.join(r)
+	}
 	var work txn.Work
 	if r.Row.RunsScript() || r.Row.IsTransaction() && l.n.Table.HasScripts(r.Args) {
 		if !l.ready(r) {
@@ -61,12 +65,35 @@ func (l *Loop) together(r *request.Request) request.Verdict {
 			return request.Finished
 		}
 	}
+	l.toDriver(r)
+	l.txns.Begin(r, work)
+	return request.Finished
+}
+
+// toDriver readies r for being run by the driver of transactions.
+func (l *Loop) toDriver(r *request.Request) {
 	if r.ID.Origin == 0 && !r.Row.Reads(r.Args) && request.PeerOf(r.To) == nil {
 		r.ID = l.links.NewID(false)
 	}
 	r.Alone = true
 	l.usage.Met(l.slots)
-	l.txns.Begin(r, work)
+}
+
+// mayJoin reports whether r may run in one transaction with other requests. It is a short write that needs parts, and this node serves all its slots.
+func (l *Loop) mayJoin(r *request.Request) bool {
+	return !r.ID.Repeat && len(r.Raw) <= together.BatchRequest && len(l.slots) <= together.BatchSlots &&
+		!slices.ContainsFunc(l.slots, func(slot uint16) bool { return !l.view.Local(slot) }) && l.own.NeedsParts(r.Row, r.Args, l.slots) &&
+		!l.n.Table.NeedsOthers(r.Row, r.Args, ring.SlotOf) && (!r.Row.IsTransaction() || !l.n.Table.HasScripts(r.Args))
+}
+
+// join has it run so.
+func (l *Loop) join(r *request.Request) request.Verdict {
+	if !l.ready(r) {
+		return request.MustHold
+	}
+	good := l.own.Ctx.Good
+	l.toDriver(r)
+	l.txns.Join(r, l.slots, good != nil && slices.ContainsFunc(l.slots, func(slot uint16) bool { return !good(slot) }))
 	return request.Finished
 }
 

@@ -3,18 +3,19 @@ package together
 import (
 	"time"
 
-	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/server/request"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
 // start begins the transaction of a request. One that comes twice has one transaction.
-func (n *Node) start(b *begun) {
-	b.since = clock.Mono()
+func (n *Node) start(b *begun, now time.Duration) {
+	if b.since = now; b.work == nil {
+		n.lanes.waiting = append(n.lanes.waiting, b)
+		return
+	}
 	if b.id = b.r.ID.ID; b.id.Origin == 0 {
-		n.number++
-		b.id = writeid.ID{Origin: n.origin, Number: n.number, Low: n.number}
+		b.id = n.ownID()
 	}
 	if w, ok := b.work.(Named); ok {
 		w.Name(b.id)
@@ -25,8 +26,18 @@ func (n *Node) start(b *begun) {
 	}
 }
 
+// ownID names a transaction that has no request with an id.
+func (n *Node) ownID() writeid.ID {
+	n.number++
+	return writeid.ID{Origin: n.origin, Number: n.number, Low: n.number}
+}
+
 // answer gives a reply to all who have asked for it. Without ok, they ask again.
 func (n *Node) answer(id writeid.ID, reply []byte, ok bool) {
+	if b := n.batchOf(id); b != nil {
+		n.endBatch(b, ok)
+		return
+	}
 	list := n.begun[id.Number]
 	rest := list[:0:0]
 	for _, b := range list {

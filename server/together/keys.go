@@ -14,17 +14,18 @@ import (
 
 // keys is the keyspace as transactions see it. Only the driver uses it, but for what is atomic.
 type keys struct {
-	n     *Node
-	ctx   command.Ctx
-	notes command.Notes
-	rd    resp.Reader
-	pos   []int           // scratch: keys' positions
-	marks uint64          // counts marks
-	taken map[uint16]bool // slots that the keyspace has given to transactions; true: what they change is kept from replicas
-	ended []uint16        // slots that a transaction may have ceased to have in this round
-	soon  bool            // somebody waits for what was given to the logs: else it leaves with other effects, or at the next tick
-	calm  bool            // nobody waits for the last entry
-	waits atomic.Bool     // replicas have not acknowledged all that transactions wait for
+	n       *Node
+	ctx     command.Ctx
+	notes   command.Notes
+	inBatch command.Ctx // of the members of batches
+	rd      resp.Reader
+	pos     []int           // scratch: keys' positions
+	marks   uint64          // counts marks
+	taken   map[uint16]bool // slots that the keyspace has given to transactions; true: what they change is kept from replicas
+	ended   []uint16        // slots that a transaction may have ceased to have in this round
+	soon    bool            // somebody waits for what was given to the logs: else it leaves with other effects, or at the next tick
+	calm    bool            // nobody waits for the last entry
+	waits   atomic.Bool     // replicas have not acknowledged all that transactions wait for
 }
 
 var _ txn.Store = (*keys)(nil)
@@ -35,7 +36,7 @@ func (k *keys) init(n *Node) {
 	k.rd.SetLimits(request.BusLimits)
 	k.ctx = command.Ctx{
 		KS: o.Keyspace, SlotOf: ring.SlotOf, Node: o.Commands, Table: o.Table, Watcher: o.Watcher, Stats: o.Stats,
-		Owned: func(slot uint16) bool { return n.own.Has(slot) }, Takes: true, NoBlock: true,
+		Owned: func(slot uint16) bool { return n.own.Has(slot) }, Takes: true, NoBlock: true, Relief: o.Relief,
 	}
 	k.ctx.Notes = &k.notes
 }
@@ -85,6 +86,9 @@ const errNoPart = "ERR a node has sent a command that no transaction has"
 
 // Run implements txn.Store.
 func (k *keys) Run(slots []uint16, raw []byte) []byte {
+	if k.runBatch(slots, raw) {
+		return nil
+	}
 	c := &k.ctx
 	c.Out = resp.Writer{Proto: 2}
 	k.rd.Feed(raw)

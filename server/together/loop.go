@@ -1,6 +1,7 @@
 package together
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -50,19 +51,34 @@ func (n *Node) AddLoop(l *Loop, opt LoopOptions) {
 type begun struct {
 	l     *Loop
 	r     request.Request
-	work  txn.Work
+	work  txn.Work   // nil: it is for a batch
 	id    writeid.ID // as the protocol knows it
 	since time.Duration
 	reply []byte
 	done  bool // else it is to be tried again
+
+	// Of the members of batches.
+	slots         []uint16 // each once
+	lacksReplicas bool     // a slot has fewer than writes ask for
+	alone         bool     // it needs a transaction of its own
 }
 
 // Full reports whether so much is under way that a request has to wait.
 func (l *Loop) Full() bool { return l.underWay >= MaxBegun/len(l.n.loops) }
 
 // Begin runs the work of a request, of which this node is the home, and completes the request with the reply. It copies what it needs of r.
-func (l *Loop) Begin(r *request.Request, work txn.Work) {
-	b := &begun{l: l, r: *r, work: work}
+func (l *Loop) Begin(r *request.Request, work txn.Work) { l.give(r, &begun{work: work}) }
+
+// Join is Begin for a write that may run in one transaction with others. It has an id, and is no repeat. Its slots are all this node's, and within the bounds of a batch. If it
+// cannot be done so, it is held as a repeat. lacksReplicas says that scripts may not write.
+func (l *Loop) Join(r *request.Request, slots []uint16, lacksReplicas bool) {
+	own := slices.Clone(slots)
+	slices.Sort(own)
+	l.give(r, &begun{slots: slices.Compact(own), lacksReplicas: lacksReplicas})
+}
+
+func (l *Loop) give(r *request.Request, b *begun) {
+	b.l, b.r = l, *r
 	b.r.Args, b.r.Slots, b.r.Raw = nil, nil, longcopy.Append(nil, r.Raw)
 	r.Sent = true
 	l.underWay++

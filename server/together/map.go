@@ -14,6 +14,7 @@ func (n *Node) begin() {
 	n.adopted = n.m
 	n.born, n.begun, n.unsafe, n.opening, n.peers = map[uint16]uint64{}, map[uint64][]*begun{}, map[uint16]waited{}, map[uint16]*opening{}, map[ring.NodeID]*peer{}
 	n.calm = map[uint16]waited{}
+	n.lanes = lanes{wanted: map[uint16]bool{}, of: map[uint16]*batch{}, running: map[uint64]*batch{}}
 	n.keys.init(n)
 	n.txn = txn.NewNode(txn.Options{
 		Self: n.opt.Self, Origin: rand.Uint64() | 1, NodeTimeout: n.opt.NodeTimeout, Store: &n.keys,

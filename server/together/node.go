@@ -13,6 +13,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/command"
 	"github.com/ringcache/ringcache/server/request"
+	"github.com/ringcache/ringcache/server/scripts"
 	"github.com/ringcache/ringcache/server/store"
 )
 
@@ -41,6 +42,8 @@ type Options struct {
 	Dial        Dialer
 	WakeAll     func()                  // has event loops try again what they hold
 	Waiters     func() *command.Waiters // commands that wait for keys; asked for by Start
+	Scripts     func() *scripts.Node    // what clients have loaded; asked for by Start
+	Relief      func() bool             // see command.Ctx.Relief
 
 	ErrPanicked string                              // the reply to a command over which the node panics
 	Panicked    func(c *command.Ctx, by request.ID) // logs it, and answers a client of this node; by is zero if there is none
@@ -60,6 +63,7 @@ type Node struct {
 type driver struct {
 	txn       *txn.Node
 	keys      keys
+	lanes     lanes
 	m         *ring.Map
 	own       ring.SlotSet        // slots that this node is primary of
 	born      map[uint16]uint64   // see txn.Copy.Born; of own slots where it is not 0
@@ -122,6 +126,7 @@ func New(opt Options) *Node {
 // Start begins to work, once all loops have been added.
 func (n *Node) Start() {
 	n.keys.ctx.Waiters = n.opt.Waiters()
+	n.keys.inBatch = batchCtx(&n.keys.ctx, &n.opt)
 	n.opt.Go(n.drive)
 }
 
@@ -190,7 +195,9 @@ func (n *Node) drive() {
 	}
 }
 
-func (n *Node) busy() bool { return n.txn.Busy() || len(n.begun) > 0 || len(n.opening) > 0 }
+func (n *Node) busy() bool {
+	return n.txn.Busy() || len(n.begun)+len(n.opening)+len(n.lanes.waiting) > 0
+}
 
 // maxKeptWork is for how many messages the queue keeps room.
 const maxKeptWork = 1 << 10
@@ -216,6 +223,7 @@ func (n *Node) do(w *round) {
 	if !n.opt.Leased() {
 		n.sendBack(w.begun)
 		n.handBack(now)
+		n.leaveLanes(now, false)
 		n.late, n.unresumed, n.unheard = append(n.late, w.tried...), append(n.unresumed, w.resumed...), append(n.unheard, w.awaited...)
 		n.finish()
 		return
@@ -230,6 +238,7 @@ func (n *Node) do(w *round) {
 		n.ticked = now
 		n.txn.Tick(n.protocolTime(now))
 		n.giveUp(now)
+		n.leaveLanes(now, true)
 	}
 	if w.acked || n.tick {
 		n.lookAtAcked()
@@ -240,8 +249,9 @@ func (n *Node) do(w *round) {
 		}
 	}
 	for _, b := range w.begun {
-		n.start(b)
+		n.start(b, now)
 	}
+	n.beginBatches(now)
 	for _, id := range w.resumed {
 		n.txn.Resume(id)
 	}
@@ -257,6 +267,9 @@ func (n *Node) do(w *round) {
 			n.txn.Resume(id)
 		}
 		n.late, n.unresumed = nil, nil
+	}
+	if n.lanes.due() { // a batch has ended since. Others have their turn before the next one
+		n.put(func(*round) {})
 	}
 	n.finish()
 }

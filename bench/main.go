@@ -148,7 +148,8 @@ func parseSpeed(args []string, stderr io.Writer) (*options, error) {
 	pipelines := fs.String("pipeline", "1,16,64", "pipeline depths, comma separated")
 	sizes := fs.String("size", "32", "bytes of a value, comma separated")
 	clients := fs.String("clients", "50", "numbers of connections, comma separated")
-	tests := fs.String("tests", "get,set", "tests of redis-benchmark, multi or multi-apart for transactions, or script, comma separated; default = its default list")
+	tests := fs.String("tests", "get,set",
+		"tests, comma separated: those of redis-benchmark, or default for its default list; script; and for transactions multi, multi-apart, "+strings.Join(fixedTests, ", "))
 	subjects := fs.String("subjects", strings.Join(allSubjects, ","),
 		"what to measure, comma separated; a path is another build of cached, and may follow a subject and a colon; all: "+strings.Join(knownSubjects, ","))
 	fs.Usage = func() {

@@ -29,12 +29,18 @@ func measure(ctx context.Context, o *options, s *subject, p *point) (m measureme
 		return m, err
 	}
 	requests := o.requestsAt(p)
+	var traffic load.Options
+	if p.driver == driverOwn {
+		if traffic, err = o.ownTraffic(ctx, s, p); err != nil {
+			return m, err
+		}
+	}
 	before, err := s.cpuMicros()
 	if err != nil {
 		return m, err
 	}
 	if p.driver == driverOwn {
-		m, err = o.driveClosed(ctx, s, p, requests)
+		m, err = driveClosed(ctx, &traffic, p, requests)
 	} else {
 		m, err = o.driveRedis(ctx, s, p, requests)
 	}
@@ -98,24 +104,31 @@ func (s *subject) errorReplies(ctx context.Context) (total int64, err error) {
 	return total, nil
 }
 
-// driveClosed sends the same requests from this process, on one processor, as redis-benchmark has one thread.
-func (o *options) driveClosed(ctx context.Context, s *subject, p *point, requests int) (m measurement, err error) {
+// ownTraffic is what bench/load sends to a subject.
+func (o *options) ownTraffic(ctx context.Context, s *subject, p *point) (load.Options, error) {
 	percent := uint64(0)
 	if p.test == "set" {
 		percent = 100
 	}
 	t, err := s.traffic(ctx, o.dataset(p.size), p.clients, percent)
 	if err != nil {
-		return m, err
+		return t, err
 	}
 	switch p.test {
 	case testMulti, testApart:
 		o.dataset(p.size).asTransactions(&t, p.test == testApart)
 	case testScript:
 		o.dataset(p.size).asScripts(&t)
+	case testQueue, testQueueTagged, testPushShort, testPushLong:
+		err = s.asFixed(ctx, p.test, o.dataset(p.size), &t)
 	}
+	return t, err
+}
+
+// driveClosed sends the same requests from this process, on one processor, as redis-benchmark has one thread.
+func driveClosed(ctx context.Context, t *load.Options, p *point, requests int) (m measurement, err error) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	w, took, err := load.Closed(ctx, t, p.depth, uint64(requests))
+	w, took, err := load.Closed(ctx, *t, p.depth, uint64(requests))
 	if err != nil {
 		return m, err
 	}

@@ -74,7 +74,8 @@ func (r *report) write(w io.Writer, pictures []picture) {
 	fmt.Fprintln(w, "\n| subject | what it is |\n|---|---|")
 	for _, s := range r.table.subjects {
 		of, cached := cutBuild(s)
-		text := what[strings.TrimSuffix(of, acksPrimary)]
+		kind, _, _ := strings.Cut(of, "@")
+		text := what[kind]
 		if cached != "" {
 			text += "; another build"
 		}

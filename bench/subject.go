@@ -28,6 +28,7 @@ const (
 	subjectProxy        = "twemproxy-3"         // three redis-servers without replicas behind twemproxy
 	subjectMemcached    = "memcached"           // does not speak RESP: see driverOwn
 	acksPrimary         = "@primary"            // behind the name of a cluster: its replies wait for no replica
+	staysApart          = "@apart"              // behind the name of a cluster: --auto-colocate no
 )
 
 // allSubjects are those that are measured unless flags say otherwise.
@@ -36,7 +37,7 @@ var allSubjects = []string{
 }
 
 // knownSubjects are all names.
-var knownSubjects = append(slices.Clone(allSubjects), subjectCluster+acksPrimary, subjectAware+acksPrimary)
+var knownSubjects = append(slices.Clone(allSubjects), subjectCluster+acksPrimary, subjectAware+acksPrimary, subjectCluster+staysApart)
 
 // Bounds of starting and stopping what is measured.
 const (
@@ -115,6 +116,10 @@ func startSubject(ctx context.Context, dir, name string, threads int) (*subject,
 	flags := threadFlags(threads)
 	if primary {
 		flags = append(flags, "--acks", "primary")
+	}
+	kind, apart := strings.CutSuffix(kind, staysApart)
+	if apart {
+		flags = append(flags, "--auto-colocate", "no")
 	}
 	switch {
 	case !slices.Contains(knownSubjects, of):

@@ -1,7 +1,7 @@
 package main
 
 import (
-	"bufio"
+	"slices"
 	"strconv"
 
 	"github.com/ringcache/ringcache/bench/load"
@@ -20,7 +20,9 @@ const testScript = "script"
 const scriptSource = "redis.call('SET',KEYS[1],ARGV[1]) redis.call('GET',KEYS[1]) return redis.call('INCR',KEYS[2])"
 
 // isOwn reports whether a test is ours, which redis-benchmark does not have.
-func isOwn(test string) bool { return test == testMulti || test == testApart || test == testScript }
+func isOwn(test string) bool {
+	return test == testMulti || test == testApart || test == testScript || slices.Contains(fixedTests, test)
+}
 
 // transactionReplies is how many replies a transaction has.
 const transactionReplies = 5
@@ -37,14 +39,7 @@ func (d *dataset) asTransactions(o *load.Options, apart bool) {
 		b = appendBulkHead(append(d.appendGet(b, key), "*2\r\n$4\r\nINCR\r\n"...), d.keyLen+len(open)+len(end))
 		return append(append(d.appendKey(append(b, open...), key), end...), "\r\n*1\r\n$4\r\nEXEC\r\n"...)
 	}
-	o.Reply = func(rd *bufio.Reader) (message string, err error) {
-		for range transactionReplies {
-			if m, err := load.RESP(rd); err != nil || m != "" {
-				return m, err
-			}
-		}
-		return "", nil
-	}
+	o.Reply = readReplies(transactionReplies)
 }
 
 // asScripts has a load send scripts.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"strconv"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 )
@@ -85,15 +86,15 @@ var movesDuty = duty{name: "moves", spread: true, start: func(w *work) func() {
 
 // wantEachOnce checks that the replies have each element once.
 func (w *work) wantEachOnce(replies []redis.Cmder) {
-	times := map[string]int{}
+	in := map[string][]any{}
 	for _, r := range replies {
 		for _, element := range r.(*redis.StringSliceCmd).Val() {
-			times[element]++
+			in[element] = append(in[element], r.Args()[1])
 		}
 	}
 	for i := range movesElements {
-		if n := times[strconv.Itoa(i)]; n != 1 {
-			w.t.Errorf("%s: %s finds element %d %d times", w.key, replies[0].Name(), i, n)
+		if keys := in[strconv.Itoa(i)]; len(keys) != 1 {
+			w.t.Errorf("%s at %s: %s finds element %d in %v", w.key, time.Now().Format("15:04:05.000"), replies[0].Name(), i, keys)
 		}
 	}
 }

@@ -83,3 +83,26 @@ func TestReservedAgain(t *testing.T) {
 	}
 	g.end()
 }
+
+// TestResultOfEarlierReservation: the word that a slot is reserved gets lost, and the result of a command is late. The slot is given back, changed, and reserved again, and
+// the command runs again. The home must not take the first result for that of the second run.
+func TestResultOfEarlierReservation(t *testing.T) {
+	g := newStage(t, map[uint16][]int{3: {0}, 4: {1}})
+	g.hold = func(m Message) bool { return m.Slot == 4 && (m.Kind == Granted || m.Kind == Result) }
+	r := g.ask(0, false, 3, writes, 4, writes)
+	late := g.net[len(g.net)-1]
+	if g.net = nil; late.Kind != Result {
+		t.Fatalf("the stage is not set: %+v", late)
+	}
+	g.nodes[1].n.drop(g.nodes[1].n.slots[4], late.ID)
+	if other := g.ask(1, false, 4, writes); !g.ended(other) {
+		t.Fatal("the slot is not free")
+	}
+	g.wait(simTimeout / 4) // the home asks again
+	g.give(late)
+	g.hold = func(Message) bool { return false }
+	if g.wait(simTimeout); !g.ended(r) {
+		t.Fatal("it has no reply")
+	}
+	g.end()
+}

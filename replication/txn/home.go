@@ -297,7 +297,12 @@ func (n *Node) hear(r *run, m Message) {
 		n.giveBack(r)
 		n.opt.Store.Reply(r.request, m.Reply, true)
 	case Result:
-		if i := m.Step - r.first; i >= 0 && i < len(r.batch) && r.results[i] == nil {
+		// It counts only under the reservation that the home knows. The slot may have been given back since, changed, and reserved again.
+		if i := m.Step - r.first; i >= 0 && i < len(r.batch) && r.results[i] == nil && r.has(m.Slot) {
+			if r.got[m.Slot] != m.Place {
+				n.retry(r, true)
+				return
+			}
 			r.results[i] = longcopy.Append([]byte{}, m.Result)
 			if r.left--; r.left == 0 {
 				n.goOn(r)

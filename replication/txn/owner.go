@@ -278,7 +278,7 @@ func (n *Node) run(m Message) {
 	case first.step != m.Step:
 		return // an old message
 	}
-	n.send(Message{Kind: Result, To: m.From, ID: m.ID, Slot: m.Slots[0], Step: m.Step, Result: first.result})
+	n.send(Message{Kind: Result, To: m.From, ID: m.ID, Slot: m.Slots[0], Place: first.place, Step: m.Step, Result: first.result})
 }
 
 // Fail answers the command that Store.Run is running, because the node does not survive it. If its home is this node, it returns
@@ -287,7 +287,7 @@ func (n *Node) Fail(result []byte) (request writeid.ID, here bool) {
 	m := n.running
 	if m.From != n.opt.Self {
 		if len(m.Slots) > 0 {
-			n.send(Message{Kind: Result, To: m.From, ID: m.ID, Slot: m.Slots[0], Step: m.Step, Result: result})
+			n.send(Message{Kind: Result, To: m.From, ID: m.ID, Slot: m.Slots[0], Place: n.slots[m.Slots[0]].by.place, Step: m.Step, Result: result})
 		}
 		return request, false
 	}

@@ -102,7 +102,7 @@ type Message struct {
 	ID       ID
 	Slot     uint16 // that the receiver is asked about, or told about
 	By       Place  // the slot that asks or answers; in Reserve the home's
-	Place    Place  // of Granted and Check
+	Place    Place  // of Granted and Check; of Result: the reservation under which the command has run
 	Txn      *Txn   // of Save, Ask and Answer
 	Stand    Stand  // of Ask and Answer
 	Wait     bool   // of Reserve: until the slot is free. Of Granted: it was not. Of Run: the slots may not be reserved yet

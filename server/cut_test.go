@@ -342,3 +342,26 @@ func TestHandoffWaitsForLastEntry(t *testing.T) {
 	change(nodes, func(m *ring.Map) { giveCopy(m, slot, 1, 0) })
 	waitFor(t, "the copies to be equal", func() bool { return nodes[1].copyIsLive(nd, slot) })
 }
+
+// TestNoPartBeforeCopiesAreCompared: a node that has just become primary gives transactions the slot when the copies in sync have been told where its own is. With a part
+// before that, they would pass for different, and the slot would have one copy until they are made anew.
+func TestNoPartBeforeCopiesAreCompared(t *testing.T) {
+	nodes, _ := startCut(t, layouts[2], [2]string{"from", "to"}, askAgain)
+	old, heir, slot := nodes[0], nodes[1], slotOf("from")
+	c := heir.client(t)
+	c.want("MSET from 5 to 5", "+OK|")
+	m := change(nodes[1:], func(m *ring.Map) { giveCopy(m, slot, 1, 0) }) // the old primary has not heard of it, so its copy cannot be compared yet
+	home := keyOn(2, 3, "home")
+	c.send(cmd("MULTI"), cmd("INCR "+home), cmd("INCR from"), cmd("EXEC"))
+	for range 3 {
+		c.reply()
+	}
+	if !c.silent() {
+		t.Fatal("the reply has not waited for the replica")
+	}
+	old.setMap(m)
+	c.wantReply("*2|:1|:6|")
+	if !heir.copyIsLive(old, slot) {
+		t.Error("the copies differ")
+	}
+}

@@ -2,6 +2,7 @@ package copies
 
 import (
 	"math"
+	"slices"
 
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/replication"
@@ -188,6 +189,13 @@ func (l *Log) Redo(ctx *command.Ctx, slot uint16, data []byte) error {
 
 // Undecided reports whether a transaction has a slot, or a part in it whose outcome is not known. It needs no lock.
 func (l *Log) Undecided(slot uint16) bool { return l.c.positions.Busy(slot) }
+
+// Comparing reports whether a replica that is waited for has not been told yet where this node's copy of a slot is. An entry before that would make equal copies differ. It needs
+// no lock.
+func (l *Log) Comparing(slot uint16) bool {
+	o, ok := l.c.leads(slot)
+	return ok && slices.ContainsFunc(o.sets[o.of[slot]], func(f *feed) bool { return f.sender.Untold(slot) })
+}
 
 // Answered answers the reply to a request that is done in a slot.
 func (l *Log) Answered(slot uint16, id writeid.ID) (reply []byte, ok bool) {

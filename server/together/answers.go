@@ -146,7 +146,7 @@ func (n *Node) giveBack() {
 	}
 	awaited := false
 	for _, slot := range n.keys.ended {
-		if _, taken := n.keys.taken[slot]; !taken || !n.txn.Quiet(slot) {
+		if _, taken := n.keys.taken[slot]; !taken || !n.txn.Quiet(slot) || n.coming.Has(slot) {
 			continue
 		}
 		delete(n.keys.taken, slot)
@@ -176,7 +176,7 @@ type waited struct {
 // lookAtAcked tells the protocol what replicas have acknowledged. What nobody waits for is looked at with each tick.
 func (n *Node) lookAtAcked() {
 	n.lookAt(n.unsafe)
-	n.keys.waits.Store(len(n.unsafe) > 0)
+	n.keys.waits.Store(len(n.unsafe) > 0 || n.anyComing)
 	if n.tick {
 		n.lookAt(n.calm)
 	}

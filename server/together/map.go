@@ -31,7 +31,9 @@ func (n *Node) Leave(m *ring.Map) { n.call(func() { n.leave(m) }) }
 
 func (n *Node) leave(m *ring.Map) {
 	self := m.IndexOf(n.opt.Self)
-	for slot := range n.own.All() {
+	had := n.own
+	had.AddAll(&n.coming)
+	for slot := range had.All() {
 		if e := &m.Slots[slot]; self == ring.None || e.Primary != self || e.Epoch != n.m.Slots[slot].Epoch {
 			n.lose(slot)
 		}
@@ -40,6 +42,7 @@ func (n *Node) leave(m *ring.Map) {
 
 func (n *Node) lose(slot uint16) {
 	n.own.Remove(slot)
+	n.coming.Remove(slot)
 	delete(n.born, slot)
 	delete(n.unsafe, slot)
 	delete(n.calm, slot)
@@ -79,26 +82,45 @@ func (n *Node) adopt() {
 	n.adopted = m
 	n.txn.Follow(m)
 	self := m.IndexOf(n.opt.Self)
-	if self == ring.None {
-		return
-	}
 	for slot := range m.Slots {
-		number := uint16(slot)
-		if m.Slots[slot].Primary != self || n.own.Has(number) {
+		if number := uint16(slot); self != ring.None && m.Slots[slot].Primary == self && !n.own.Has(number) {
+			n.coming.Add(number)
+		}
+	}
+	n.gainComing()
+}
+
+// gainComing makes this node the primary of the slots that the map gives it, as soon as their copies have been compared.
+func (n *Node) gainComing() {
+	n.keys.waits.Store(true) // before they are looked at: the driver hears of what replicas answer from now on
+	n.anyComing = false
+	for slot := range n.coming.All() {
+		_, taken := n.keys.taken[slot]
+		if n.opt.Log.Comparing(slot) {
+			if n.anyComing = true; !taken && n.opt.Log.Undecided(slot) {
+				n.keys.take(slot)
+			}
 			continue
 		}
-		n.own.Add(number)
-		var c txn.Copy
-		var fresh bool
-		n.keys.under(number, func() { c, fresh = n.opt.Log.Gained(number, m) })
-		if fresh {
-			n.born[number] = m.Slots[slot].Epoch
-		} else if c.Born != 0 {
-			n.born[number] = c.Born
+		if n.gain(slot); taken {
+			n.keys.ended = append(n.keys.ended, slot)
 		}
-		if fresh || !c.Plain() {
-			n.txn.Gain(number, c, fresh)
-		}
+	}
+}
+
+func (n *Node) gain(slot uint16) {
+	n.coming.Remove(slot)
+	n.own.Add(slot)
+	var c txn.Copy
+	var fresh bool
+	n.keys.under(slot, func() { c, fresh = n.opt.Log.Gained(slot, n.m) })
+	if fresh {
+		n.born[slot] = n.m.Slots[slot].Epoch
+	} else if c.Born != 0 {
+		n.born[slot] = c.Born
+	}
+	if fresh || !c.Plain() {
+		n.txn.Gain(slot, c, fresh)
 	}
 }
 

@@ -66,6 +66,8 @@ type driver struct {
 	lanes     lanes
 	m         *ring.Map
 	own       ring.SlotSet        // slots that this node is primary of
+	coming    ring.SlotSet        // the map gives them to this node, but their copies have not been compared yet
+	anyComing bool                // there may be such
 	born      map[uint16]uint64   // see txn.Copy.Born; of own slots where it is not 0
 	begun     map[uint64][]*begun // by the number of their id: a few may have the same one
 	number    uint64              // of the last request that had no id
@@ -196,7 +198,7 @@ func (n *Node) drive() {
 }
 
 func (n *Node) busy() bool {
-	return n.txn.Busy() || len(n.begun)+len(n.opening)+len(n.lanes.waiting) > 0
+	return n.txn.Busy() || n.anyComing || len(n.begun)+len(n.opening)+len(n.lanes.waiting) > 0
 }
 
 // maxKeptWork is for how many messages the queue keeps room.
@@ -230,6 +232,8 @@ func (n *Node) do(w *round) {
 	}
 	if n.adopted != n.m {
 		n.adopt()
+	} else if n.anyComing {
+		n.gainComing()
 	}
 	if n.opt.Level() >= Level {
 		n.txn.Allow()

@@ -139,14 +139,19 @@ func (n *Node) touch(number uint16) {
 	}
 }
 
+// maxKeptInbox is for how many messages to itself a node keeps room.
+const maxKeptInbox = 1 << 10
+
 // work goes on until nothing is left to do.
 func (n *Node) work() {
 	for len(n.inbox)+len(n.dirty) > 0 {
-		for len(n.inbox) > 0 {
-			m := n.inbox[0]
-			n.inbox = n.inbox[1:]
-			n.take(m)
+		for i := 0; i < len(n.inbox); i++ { // it grows meanwhile
+			n.take(n.inbox[i])
 		}
+		if clear(n.inbox); cap(n.inbox) > maxKeptInbox {
+			n.inbox = nil
+		}
+		n.inbox = n.inbox[:0]
 		dirty := n.dirty
 		n.dirty, n.spare = n.spare[:0], nil
 		for _, s := range dirty {
@@ -224,11 +229,13 @@ func (n *Node) Tick(now time.Duration) {
 	}
 	for _, s := range n.sorted() {
 		n.expire(s)
-		for _, id := range slices.SortedFunc(maps.Keys(s.kept), ID.compare) {
-			if k := s.kept[id]; now >= k.next {
+		from := len(s.due)
+		for _, k := range s.kept {
+			if now >= k.next {
 				s.due = append(s.due, k)
 			}
 		}
+		slices.SortFunc(s.due[from:], func(a, b *kept) int { return a.txn.ID.compare(b.txn.ID) })
 		if s.busy() {
 			n.touch(s.number)
 		} else if n.opt.Idle != nil {

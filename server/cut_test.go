@@ -2,6 +2,7 @@ package server
 
 import (
 	"bufio"
+	"encoding/binary"
 	"fmt"
 	"io"
 	"net"
@@ -12,7 +13,6 @@ import (
 
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/testenv"
-	"github.com/ringcache/ringcache/replication"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -57,7 +57,7 @@ func (c *cutter) serve(t *testing.T, from net.Conn) net.Conn {
 			if err != nil {
 				return
 			}
-			frame := make([]byte, replication.FrameSize(head))
+			frame := make([]byte, len(head)+int(binary.LittleEndian.Uint32(head)))
 			if _, err := io.ReadFull(rd, frame); err != nil || frame[4] != framePing && !c.passes() {
 				return
 			}
@@ -364,4 +364,25 @@ func TestNoPartBeforeCopiesAreCompared(t *testing.T) {
 	if !heir.copyIsLive(old, slot) {
 		t.Error("the copies differ")
 	}
+}
+
+// TestDeposedDriverServesNothing: a node has been deposed, and has a lease again. That lease is for the newest map, which its transactions do not follow yet. A home with an old
+// map must not get old values from it.
+func TestDeposedDriverServesNothing(t *testing.T) {
+	nodes, _ := startCut(t, layouts[2], [2]string{"from", "to"}, askAgain)
+	old, c := nodes[0], nodes[2].client(t)
+	c.want("SET from 5", "+OK|")
+	m := change(nodes[1:2], func(m *ring.Map) { m.Slots[slotOf("from")] = ring.Slot{Primary: 1, Next: ring.None, Epoch: m.Epoch} })
+	nodes[1].client(t).want("INCR from", ":6|")
+	old.mu.Lock()
+	old.m = m // who has subscribed is told later
+	old.mu.Unlock()
+	c.send(cmd("MULTI"), cmd("GET "+keyOn(2, 3, "home")), cmd("GET from"), cmd("EXEC"))
+	for range 3 {
+		c.reply()
+	}
+	c.silent() // takes a while
+	old.setMap(m)
+	nodes[2].setMap(m)
+	c.wantReply("*2|$-1|$1|6|")
 }

@@ -17,6 +17,7 @@ var maySleep = map[string]string{
 	"internal/clustertest/rebalance_test.go":        "spans in which delays are measured, before a rebalance and after it",
 	"internal/clustertest/pipeline_test.go":         "random spans of a random test, and a pause between attempts to connect",
 	"internal/clustertest/rebalance_faults_test.go": "random spans between the disturbances of a random test",
+	"internal/clustertest/together_faults_test.go":  "random spans between the disturbances of a random test",
 	"server/copies/helper_test.go":                  "the pause between two looks at a condition",
 	"server/front/helper_test.go":                   "the pause between two looks at a condition",
 	"server/front/limits_test.go":                   "the pause between two looks at a condition, and a span in which the CPU time of doing nothing is measured",

@@ -64,7 +64,7 @@ func (n *Node) Follow(m *ring.Map) { n.call(func() { n.follow(m) }) }
 
 func (n *Node) follow(m *ring.Map) {
 	n.m = m
-	if n.opt.Leased() {
+	if n.mayServe() {
 		n.adopt()
 		return
 	}
@@ -74,6 +74,28 @@ func (n *Node) follow(m *ring.Map) {
 			n.keys.take(number)
 		}
 	}
+}
+
+// mayServe reports whether the node has a lease for the slots that it has by the driver's map. A lease is for the newest map, which comes here a moment later. By that one, the
+// node may have been deposed while it had none. A slot that it hands over does not count, if no transaction has it: none can get it.
+func (n *Node) mayServe() bool {
+	if !n.opt.Leased() {
+		return false
+	}
+	newest := n.opt.Newest() // after the lease was looked at
+	if newest == n.m || n.checked == [2]*ring.Map{n.m, newest} {
+		return true
+	}
+	self := n.m.IndexOf(n.opt.Self)
+	changed, _ := newest.Since(n.m.Epoch)
+	for slot := range changed.All() {
+		was := &n.m.Slots[slot]
+		if self != ring.None && was.Primary == self && was.Epoch != newest.Slots[slot].Epoch && (was.Next == ring.None || !n.txn.Quiet(slot)) {
+			return false
+		}
+	}
+	n.checked = [2]*ring.Map{n.m, newest}
+	return true
 }
 
 // adopt has the protocol go by the newest map. Nothing is asked of it while the node has no lease.

@@ -37,6 +37,7 @@ type Options struct {
 	Stats       *command.CommandStats // the driver's own
 	Log         Log
 	Leased      func() bool          // the node may serve now
+	Newest      func() *ring.Map     // the map that the lease is for
 	Level       func() int           // the protocol level that all nodes speak; 0 = not known
 	Hold        func() time.Duration // how long a request waits for slots that nobody serves
 	Dial        Dialer
@@ -80,7 +81,8 @@ type driver struct {
 	unheard   []uint16            // taken slots that others have wanted meanwhile
 	unresumed []writeid.ID        // works that could tell more meanwhile
 	peers     map[ring.NodeID]*peer
-	adopted   *ring.Map // that the protocol goes by: an older one where the node had no lease when m came
+	adopted   *ring.Map    // that the protocol goes by: an older one where the node had no lease when m came
+	checked   [2]*ring.Map // m and the newest map, when mayServe last found that they agree
 	ticked    time.Duration
 	tick      bool // this round looks at the time
 }
@@ -222,7 +224,7 @@ func (n *Node) do(w *round) {
 	}
 	now := clock.Mono()
 	n.keys.ctx.Now = time.Now().UnixMilli()
-	if !n.opt.Leased() {
+	if !n.mayServe() {
 		n.sendBack(w.begun)
 		n.handBack(now)
 		n.leaveLanes(now, false)

@@ -104,8 +104,11 @@ func TestScriptLeavesBatch(t *testing.T) {
 	j := startJam(t, func(*jam) {})
 	var clients []*tclient
 	for i, lines := range [][]string{
-		transferLines, {"EVAL redis.call('INCR','far');" + moveScript + " 2 from to"},
-		transferLines, {"EVAL redis.call('INCR',KEYS[2]);redis.call('INCR','far');return(redis.call('DECR',KEYS[1])) 2 from to"}, transferLines,
+		transferLines,
+		{"EVAL redis.call('INCR','far');" + moveScript + " 2 from to"},
+		transferLines,
+		{"EVAL redis.call('INCR',KEYS[2]);redis.call('INCR','far');return(redis.call('DECR',KEYS[1])) 2 from to"},
+		transferLines,
 	} {
 		clients = append(clients, j.queue(j.nodes[i%3].client(t), lines...))
 	}

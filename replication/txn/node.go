@@ -145,7 +145,7 @@ const maxKeptInbox = 1 << 10
 // work goes on until nothing is left to do.
 func (n *Node) work() {
 	for len(n.inbox)+len(n.dirty) > 0 {
-		for i := 0; i < len(n.inbox); i++ { // it grows meanwhile
+		for i := 0; i < len(n.inbox); i++ { //nolint:intrange // it grows meanwhile
 			n.take(n.inbox[i])
 		}
 		if clear(n.inbox); cap(n.inbox) > maxKeptInbox {

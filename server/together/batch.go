@@ -69,7 +69,7 @@ func (k *keys) runBatch(slots []uint16, raw []byte) bool {
 	if b == nil || !slices.Equal(slots, b.slots) {
 		return false
 	}
-	b.run(k)
+	k.n.running(func() { b.run(k) })
 	return true
 }
 

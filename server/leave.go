@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/owner"
 	"github.com/ringcache/ringcache/server/usage"
@@ -57,7 +56,7 @@ func (s *Server) Leave(ctx context.Context, since time.Duration, quick func() bo
 func (s *Server) Stay() { s.opt.Cluster.Stay() }
 
 // empty reports whether there is no key here, not even in a copy.
-func (s *Server) empty() bool { return s.opt.Keyspace.NextNonEmpty(0) == ring.Slots }
+func (s *Server) empty() bool { return s.copies.HasNothing() }
 
 // Bounds of how long a node that has handed everything over goes on passing on what still comes.
 const (

@@ -78,6 +78,9 @@ func (l *backlogs) drop(slot uint16) {
 
 // keep adds an effect to the backlog of a slot, which begins if there is none. The caller holds the slot's lock.
 func (t *target) keep(slot uint16, db int, args [][]byte) error {
+	if err := t.Check(slot, args); err != nil {
+		return err // the primary has to know before the effect is acknowledged
+	}
 	c, l := t.c, &t.c.backlogs
 	e := keptEffect{db: db, args: slices.Clone(args)}
 	for _, arg := range args {
@@ -140,8 +143,9 @@ func (c *Copies) applySome(t *target, slot uint16, b *backlog) (long [][]byte, e
 			return e.args, nil
 		}
 		b.effects[0], b.effects = keptEffect{}, b.effects[1:]
-		c.backlogs.bytes.Add(-int64(e.bytes))
-		if err = t.applyNow(slot, e.db, e.args, false); err != nil {
+		err = t.applyNow(slot, e.db, e.args, false)
+		c.backlogs.bytes.Add(-int64(e.bytes)) // only now: see HasNothing
+		if err != nil {
 			c.received.Left(c.positions.Stray(slot), slot)
 			break
 		}

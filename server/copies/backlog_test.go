@@ -90,3 +90,34 @@ func TestBacklogEnds(t *testing.T) {
 		t.Errorf("an emptied copy has %d keys, and %d bytes of effects are kept", keys, bytes)
 	}
 }
+
+// TestBacklogTakesOnlyKnownEffects: a replica that cannot apply an effect says so before it acknowledges it, even if the effect would have to wait. Otherwise it
+// might become primary without that write, and without all that follow.
+func TestBacklogTakesOnlyKnownEffects(t *testing.T) {
+	w, _ := behind(t)
+	w.from.node.Keyspace.LockSlot(w.slot)
+	w.from.Effect(w.slot, 0, [][]byte{[]byte("OF-A-LATER-VERSION"), []byte("k")})
+	w.from.node.Keyspace.UnlockSlot(w.slot)
+	if w.exchange(); w.feed.sender.Live(w.slot) {
+		t.Error("the copy counts although it will never have a write")
+	}
+}
+
+// TestBacklogIsData: a node that is asked to stop does not take a copy for empty whose keys it has yet to make. That copy may be the last one.
+func TestBacklogIsData(t *testing.T) {
+	w, work := behind(t)
+	w.target.Lock(w.slot)
+	w.to.node.Keyspace.FlushSlot(w.slot) // as if the collections had come from other slots
+	w.target.Unlock(w.slot)
+	m, _ := w.from.Map()
+	m.Slots[w.slot].InSync = 1
+	w.receiver.Closed()
+	if !w.to.Forsaken(m) || w.to.HasNothing() {
+		t.Errorf("the copy is needed: %v; the node has nothing: %v", w.to.Forsaken(m), w.to.HasNothing())
+	}
+	w.target.Clear(w.slot)
+	work[0]()
+	if w.to.Forsaken(m) || !w.to.HasNothing() {
+		t.Errorf("an emptied copy is needed: %v; the node has nothing: %v", w.to.Forsaken(m), w.to.HasNothing())
+	}
+}

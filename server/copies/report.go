@@ -106,9 +106,23 @@ func (c *Copies) Forsaken(m *ring.Map) bool {
 	}
 	for slot := range m.Slots {
 		e := &m.Slots[slot]
-		if self != ring.None && e.Primary != ring.None && e.IsInSync(self) && !open[m.ID(e.Primary)] && c.node.Keyspace.SlotKeys(uint16(slot)) > 0 {
+		if self != ring.None && e.Primary != ring.None && e.IsInSync(self) && !open[m.ID(e.Primary)] && c.hasKeys(uint16(slot)) {
 			return true
 		}
 	}
 	return false
+}
+
+// hasKeys reports whether a slot has keys here, or a backlog that may make some.
+func (c *Copies) hasKeys(slot uint16) bool {
+	ks := c.node.Keyspace
+	ks.LockSlot(slot)
+	defer ks.UnlockSlot(slot)
+	return ks.SlotKeys(slot) > 0 || c.backlogs.at(slot) != nil
+}
+
+// HasNothing reports whether there is no key here, not even in a copy or in a backlog.
+func (c *Copies) HasNothing() bool {
+	// Backlogs are asked first, because an effect counts there until its key has been made.
+	return c.backlogs.bytes.Load() == 0 && c.node.Keyspace.NextNonEmpty(0) == ring.Slots
 }

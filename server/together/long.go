@@ -15,7 +15,8 @@ import (
 // give the slots back and begin again, for ever. So:
 //
 //   - While a command runs, a timer tells other nodes that the transactions of this home go on, and that this node is at work.
-//   - The protocol's clock stands still while the driver is kept, and while a long message arrives.
+//   - The protocol's clock stands still while the driver is kept, and while one message takes long to arrive.
+//   - It goes slowly while other long messages arrive, because short ones wait behind them. It must not stand still then: they may come for ever.
 //   - Requests do not fail by --hold while a node is at such work.
 //   - A long message is not sent again before it can have been answered.
 
@@ -24,6 +25,8 @@ const (
 	atWorkPart = 8
 	// leapPart is the part of a node timeout by which the protocol's clock goes on at most from one tick to the next.
 	leapPart = 4
+	// crowdedPart is the part of the time that passes on the protocol's clock while long messages arrive.
+	crowdedPart = 8
 	// longMessage is the length in bytes from which a message is long.
 	longMessage = 1 << 20
 	// slowBytes is how many bytes of a long message travel and are worked on in a second, at least.
@@ -32,7 +35,8 @@ const (
 
 // longWork is what a node knows of work that takes long.
 type longWork struct {
-	arriving atomic.Int64 // clock.Mono when bytes of a long message have come last
+	crowded  atomic.Int64 // clock.Mono when bytes of a long message have come last
+	arriving atomic.Int64 // the same for a message that has been arriving for a while
 
 	// mu lends the driver's state to the timer while a command runs.
 	mu struct {
@@ -88,17 +92,34 @@ func (n *Node) stillRunning() {
 
 // tellAtWork tells other nodes that this one is at work. That is a Hold of no transaction.
 func (n *Node) tellAtWork(now time.Duration) {
-	n.long.seen, n.long.told = now, now
-	if !n.opt.Leased() {
+	n.long.seen = now
+	if !n.tellHolds(now) {
 		return
+	}
+	for id, p := range n.peers {
+		n.send(&txn.Message{Kind: txn.Hold, To: id})
+		p.flush(true)
+	}
+}
+
+// tellHolds tells other nodes that the transactions of this home go on. It reports false if the node has no lease, and so says nothing.
+func (n *Node) tellHolds(now time.Duration) bool {
+	n.long.told = now
+	if !n.opt.Leased() {
+		return false
 	}
 	holds := n.txn.Holds()
 	for i := range holds {
 		n.send(&holds[i])
 	}
-	for id, p := range n.peers {
-		n.send(&txn.Message{Kind: txn.Hold, To: id})
-		p.flush(true)
+	return true
+}
+
+// noteLong notes that bytes have come of a long message that began to arrive at a time. Any goroutine may call it.
+func (n *Node) noteLong(began, now time.Duration) {
+	n.long.crowded.Store(int64(now))
+	if now-began >= n.opt.NodeTimeout/atWorkPart {
+		n.long.arriving.Store(int64(now))
 	}
 }
 
@@ -115,9 +136,15 @@ func (w *longWork) saysAtWork(m *txn.Message, now time.Duration) bool {
 func (n *Node) protocolTime(now time.Duration) time.Duration {
 	w, every := &n.long, n.opt.NodeTimeout/atWorkPart
 	passed := min(now-w.real, n.opt.NodeTimeout/leapPart)
-	if at := time.Duration(w.arriving.Load()); at != 0 && now-at < 2*every {
+	lately := func(at int64) bool { return at != 0 && now-time.Duration(at) < 2*every }
+	switch {
+	case lately(w.arriving.Load()):
 		if passed = 0; now-w.told >= every {
 			n.tellAtWork(now)
+		}
+	case lately(w.crowded.Load()):
+		if passed /= crowdedPart; now-w.told >= every {
+			n.tellHolds(now)
 		}
 	}
 	w.real, w.now = now, w.now+passed

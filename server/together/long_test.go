@@ -1,9 +1,12 @@
 package together
 
 import (
+	"encoding/binary"
+	"net"
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/replication/txn"
 )
 
@@ -44,5 +47,39 @@ func TestLongMessagesAreNotRepeated(t *testing.T) {
 	}
 	if n.protocolTime(100 * time.Hour); n.isRepeated(m) {
 		t.Error("a long command that was lost never leaves again")
+	}
+}
+
+// TestLongMessagesDoNotStopTheClock: long messages that come one after the other, each in a short time, only slow the protocol's clock down. If it stood still, no
+// transaction would begin again, no lost message would be repeated and no outcome forgotten, for as long as any client copies long values.
+func TestLongMessagesDoNotStopTheClock(t *testing.T) {
+	n := &Node{opt: Options{NodeTimeout: time.Hour, Leased: func() bool { return false }}}
+	p := txn.AppendMessage(make([]byte, lengthBytes), &txn.Message{Kind: txn.Result, Result: make([]byte, 2*longMessage)}, nil)
+	binary.LittleEndian.PutUint32(p, uint32(len(p)-lengthBytes))
+	there, here := net.Pipe()
+	go func() {
+		defer there.Close()
+		if _, err := there.Write(p); err != nil {
+			t.Error(err)
+		}
+	}()
+	if err := n.read(here, "other"); len(n.queue.mu.messages) != 1 {
+		t.Fatalf("the message has not come: %v", err)
+	}
+	now, tick := clock.Mono()+n.opt.NodeTimeout/atWorkPart, n.opt.NodeTimeout/tickPart
+	n.long.real = now - tick
+	if got := n.protocolTime(now); got == 0 || got >= tick || n.long.seen != 0 {
+		t.Errorf("a tick of %v counts as %v; requests wait beyond their time: %v", tick, got, n.long.seen != 0)
+	}
+}
+
+// TestSlowMessagesStopTheClock: a message counts as slow by its own time, and not by that of those before it.
+func TestSlowMessagesStopTheClock(t *testing.T) {
+	n := &Node{opt: Options{NodeTimeout: time.Second}}
+	if n.noteLong(time.Hour, time.Hour+time.Millisecond); n.long.arriving.Load() != 0 {
+		t.Error("a message is slow that has just begun")
+	}
+	if n.noteLong(time.Hour, time.Hour+time.Second); n.long.arriving.Load() == 0 {
+		t.Error("a message is not slow that has been arriving for a node timeout")
 	}
 }

@@ -1,6 +1,7 @@
 package together
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -202,6 +203,7 @@ func (n *Node) read(nc net.Conn, from ring.NodeID) error {
 	var buf []byte // what has come of a message that is not whole, with room behind it; nothing is ever written over
 	var list []txn.Message
 	var named *txn.Txn
+	var began time.Duration // when the long message in buf began to arrive; 0 = there is none
 	for {
 		need := lengthBytes
 		if len(buf) >= lengthBytes {
@@ -219,7 +221,9 @@ func (n *Node) read(nc net.Conn, from ring.NodeID) error {
 		}
 		buf = buf[:len(buf)+got]
 		if need >= longMessage {
-			n.long.arriving.Store(int64(clock.Mono()))
+			now := clock.Mono()
+			began = cmp.Or(began, now)
+			n.noteLong(began, now)
 		}
 		bytes := 0
 		for len(buf) >= lengthBytes {
@@ -238,6 +242,7 @@ func (n *Node) read(nc net.Conn, from ring.NodeID) error {
 			list, bytes, buf = append(list, m), bytes+size, buf[lengthBytes+size:]
 		}
 		if len(list) > 0 {
+			began = 0
 			n.receive(list, bytes)
 			clear(list)
 			list = list[:0]

@@ -3,6 +3,7 @@ package script
 import (
 	"context"
 	"errors"
+	"fmt"
 	"runtime"
 	"strings"
 	"testing"
@@ -223,5 +224,24 @@ func TestOthersTurn(t *testing.T) {
 	<-ended
 	if turns < 100 {
 		t.Errorf("they got it %d times", turns)
+	}
+}
+
+// TestLongReplies: a long reply takes its own size in memory, and one that is too long takes none.
+func TestLongReplies(t *testing.T) {
+	const limit = 64 << 20
+	e := New(Options{Memory: limit})
+	for _, pieces := range []int{40, 100} {
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		reply := eval(t, e, 2, fmt.Sprintf(`local s, t = ("x"):rep(2^20), {} for i = 1, %d do t[i] = {s, 7} end return t`, pieces))
+		runtime.ReadMemStats(&after)
+		want := fmt.Sprintf("*%d\r\n", pieces) + strings.Repeat("*2\r\n$1048576\r\n"+strings.Repeat("x", 1<<20)+"\r\n:7\r\n", pieces)
+		if len(want) > limit {
+			want = "-" + faultLong + "\r\n"
+		}
+		if taken := int(after.TotalAlloc - before.TotalAlloc); string(reply) != want || taken > len(want)+limit/2 {
+			t.Errorf("%d pieces: %.40q of %d bytes has taken %d MB", pieces, reply, len(reply), taken>>20)
+		}
 	}
 }

@@ -13,6 +13,9 @@ const faultLong = "ERR the reply of the script is too long"
 // maxReplyDepth is how deeply tables may be nested in a reply, as in Redis.
 const maxReplyDepth = 7994
 
+// shortReply is up to how many bytes a reply grows as it is written. A longer one is measured first: growing takes several times its size.
+const shortReply = 4 << 20
+
 // reply appends what a script returned to w, as a reply.
 func (st *state) reply(w resp.Writer, v lua.Value) []byte {
 	start := len(w.B)
@@ -20,8 +23,18 @@ func (st *state) reply(w resp.Writer, v lua.Value) []byte {
 	if most := st.request.Memory; most > 0 {
 		limit = min(limit, most)
 	}
-	r := &replier{Writer: w, st: st, limit: start + limit}
-	if r.add(v, 0); r.fault != "" {
+	r := &replier{Writer: w, st: st, limit: start + min(limit, shortReply)}
+	if r.add(v, 0); r.fault == faultLong && limit > shortReply {
+		size := replier{Writer: resp.Writer{Proto: w.Proto}, st: st, limit: limit, measures: true}
+		if size.add(v, 0); size.fault == "" {
+			r.B, r.limit = append(longcopy.Room(start+size.passed+len(size.B)), r.B[:start]...), start+limit
+			r.fault = ""
+			r.add(v, 0)
+		} else {
+			r.fault = size.fault
+		}
+	}
+	if r.fault != "" {
 		st.request.Over = r.fault == faultLong && limit < st.engine.options.Memory
 		r.B = r.B[:start]
 		r.Error(r.fault)
@@ -36,6 +49,9 @@ type replier struct {
 	limit int    // how long B may get
 	fault string // why nothing more is written
 	count int
+
+	measures bool // B keeps only the last value
+	passed   int  // bytes that it has not kept
 }
 
 func (r *replier) add(v lua.Value, depth int) {
@@ -43,7 +59,10 @@ func (r *replier) add(v lua.Value, depth int) {
 		return
 	}
 	s, _ := v.Str()
-	if len(r.B)+len(s) > r.limit {
+	if r.measures {
+		r.passed, r.B = r.passed+len(r.B), r.B[:0]
+	}
+	if r.passed+len(r.B)+len(s) > r.limit {
 		r.fault = faultLong
 		return
 	}
@@ -59,6 +78,11 @@ func (r *replier) add(v lua.Value, depth int) {
 	}
 	switch v.Kind() {
 	case lua.KindString:
+		if r.measures {
+			r.Int(int64(len(s))) // as long as its head
+			r.passed += len(s) + len("\r\n")
+			return
+		}
 		r.Bulk(longcopy.View(s))
 	case lua.KindNumber:
 		r.Int(lua.ToInt64(v.Float()))

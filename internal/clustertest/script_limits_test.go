@@ -1,0 +1,83 @@
+package clustertest
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// badScripts must end with an error that has these words. The test kills the one that would not end.
+var badScripts = []struct{ name, source, want string }{
+	{"loops for ever", `while true do end`, "killed"},
+	{"allocates strings for ever", `local t = {} while true do t[#t + 1] = ("x"):rep(1000) .. #t end`, "memory"},
+	{"allocates tables for ever", `local t = {} while true do t = {t} end`, "memory"},
+	{"returns a gigabyte", `return ("x"):rep(2^30)`, "memory"},
+	{"returns a gigabyte in pieces", `local s, t = ("x"):rep(2^20), {} for i = 1, 1024 do t[i] = s end return t`, "ERR"},
+	{"nests a million tables", `local t = {} for i = 1, 1e6 do t = {t} end return t`, "stack limit"},
+}
+
+// What bad scripts may cost.
+const (
+	badScriptBytes = 1 << 30 // of the node's resident memory
+	badScriptP99   = 10 * time.Millisecond
+)
+
+// TestBadScripts has a node run scripts that want all time or all memory, while another client reads a key each millisecond. A read counts from the
+// moment at which it was due.
+func TestBadScripts(t *testing.T) {
+	atLength(t, "it measures how long others wait")
+	n := Start(t, Options{Nodes: 1}).Nodes[0]
+	ctx := context.Background()
+	runner := n.Client(func(o *redis.Options) { o.ReadTimeout, o.MaxRetries = 2*time.Minute, -1 })
+	other := n.Client()
+	if err := other.Set(ctx, "other", 1, 0).Err(); err != nil {
+		t.Fatal(err)
+	}
+	for _, bad := range badScripts {
+		ended := make(chan error, 1)
+		go func() {
+			reply, err := runner.Eval(ctx, bad.source, []string{"own"}).Result()
+			ended <- innermost(reply, err)
+		}()
+		if bad.want == "killed" {
+			defer time.AfterFunc(2*time.Second, func() { other.ScriptKill(ctx) }).Stop()
+		}
+		var waits []time.Duration
+		var peak int64
+		tick := time.NewTicker(time.Millisecond)
+		for len(ended) == 0 || len(waits) < 1000 { // what the script has left is cleared away meanwhile
+			due := <-tick.C
+			if err := other.Get(ctx, "other").Err(); err != nil {
+				t.Fatalf("%s: %v", bad.name, err)
+			}
+			for wait := time.Since(due); wait > 0; wait -= time.Millisecond { // the reads that it has kept from being sent
+				waits = append(waits, wait)
+			}
+			peak = max(peak, rss(t, n.PID()))
+		}
+		tick.Stop()
+		slices.Sort(waits)
+		err, p99 := <-ended, waits[len(waits)*99/100]
+		t.Logf("%s: p99 %v, longest %v of %d reads; %d MB; %.60v", bad.name, p99, waits[len(waits)-1], len(waits), peak>>20, err)
+		if err == nil || !strings.Contains(err.Error(), bad.want) || peak > badScriptBytes || p99 > badScriptP99 {
+			t.Errorf("%s: want an error with %q, at most %d MB, and a p99 of at most %v", bad.name, bad.want, badScriptBytes>>20, badScriptP99)
+		}
+	}
+}
+
+// innermost is the error of a reply. As in Redis, that of a table which is too deep stands where the reply is cut off.
+func innermost(reply any, err error) error {
+	for err == nil {
+		list, ok := reply.([]any)
+		if !ok || len(list) == 0 {
+			err, _ = reply.(error)
+			break
+		}
+		reply = list[0]
+	}
+	return err
+}

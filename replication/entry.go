@@ -3,6 +3,7 @@ package replication
 import (
 	"bytes"
 	"fmt"
+	"slices"
 
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/replication/txn"
@@ -122,7 +123,31 @@ func (r *Receiver) name(body []byte) error {
 	}
 	t.Reply = bytes.Clone(t.Reply) // the bytes are the caller's
 	r.in.mu.txn = t
+	r.in.mu.wide.share(t)
 	return nil
+}
+
+// wideTxns are the last transactions with many slots that a stream has named. A full sync names them again for each slot that keeps their outcome.
+type wideTxns struct {
+	places [8][]txn.Place
+	next   int
+}
+
+// wideSlots is from how many slots on a transaction is among them.
+const wideSlots = 256
+
+// share has t use the memory of an equal list of slots.
+func (w *wideTxns) share(t *txn.Txn) {
+	if len(t.Places) < wideSlots {
+		return
+	}
+	for _, places := range w.places {
+		if slices.Equal(places, t.Places) {
+			t.Places = places
+			return
+		}
+	}
+	w.places[w.next], w.next = t.Places, (w.next+1)%len(w.places)
 }
 
 // parseEntry reads the entry of a frame. Its effects are a view of the frame.

@@ -45,6 +45,7 @@ type incoming struct {
 		offset      uint64 // of the next byte
 		slots       pages[followed]
 		txn         *txn.Txn // that the stream has named last
+		wide        wideTxns
 		parcels     map[uint64]*arriving
 		open        bool          // the connection that may apply stands
 		heard       time.Duration // when something came last

@@ -155,19 +155,6 @@ func TestMultiOfNewNode(t *testing.T) {
 	c.wantReply("*1|+OK|")
 }
 
-// TestMultiAllKeys has commands about all keys in transactions, which only a node with all slots can run.
-func TestMultiAllKeys(t *testing.T) {
-	c := startNodes(t, 1, 2)[0].client(t)
-	c.wantMulti("*6|+OK|:1|+OK|:0|*2|$1|0|*0|$-1|", "SET a 1", "DBSIZE", "FLUSHALL", "DBSIZE", "SCAN 0", "RANDOMKEY")
-	c.wantMulti("*5|+OK|+OK|$-1|+OK|$1|1|", "SET a 1", "SWAPDB 0 1", "GET a", "SWAPDB 0 1", "GET a")
-	c.wantMulti("*4|+OK|+PONG|+OK|:0|", "SET a 1", "PING", "FLUSHDB", "DBSIZE")
-
-	c = startNodes(t, 2, 1)[0].client(t)
-	c.want("MULTI", "+OK|")
-	c.want("FLUSHALL", "-ERR a command about all keys is not possible inside a transaction|")
-	c.want("EXEC", "-EXECABORT Transaction discarded because of previous errors.|")
-}
-
 // TestWatch has watched keys change in all ways, through each of two nodes.
 func TestWatch(t *testing.T) {
 	nodes := startNodes(t, 2, 2)

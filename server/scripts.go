@@ -2,13 +2,10 @@ package server
 
 import (
 	"context"
-	"time"
 
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/apart"
-	"github.com/ringcache/ringcache/server/command"
-	"github.com/ringcache/ringcache/server/resp"
 	"github.com/ringcache/ringcache/server/scripts"
 )
 
@@ -57,7 +54,6 @@ func (s *Server) newScripts() *scripts.Node {
 	opt := scripts.Options{ // the driver of transactions runs short scripts, as an event loop does
 		Self: s.opt.Self.ID, Loops: s.opt.Loops + 1, Context: s.ctx, Go: s.wg.Go, Wake: s.serving.WakeAll, Patience: s.copies.Options().NodeTimeout, Logger: s.log,
 	}
-	opt.Part = s.scriptPart
 	if s.opt.AskScripts != nil {
 		opt.Cluster = (*scriptPeers)(s)
 	}
@@ -67,20 +63,4 @@ func (s *Server) newScripts() *scripts.Node {
 // newApart makes what runs scripts beside the event loops.
 func (s *Server) newApart() *apart.Maker {
 	return &apart.Maker{Scripts: s.owner.Scripts, Node: (*node)(s), GoOn: s.together.GoOn, Owner: s.together.Owner, Go: s.wg.Go}
-}
-
-// scriptPart runs this node's part of a command about all keys that a script calls.
-func (s *Server) scriptPart(args [][]byte, db, proto int) []byte {
-	own := s.ownSlots()
-	c := command.Ctx{
-		Args: args, DB: db, Now: time.Now().UnixMilli(), KS: s.opt.Keyspace, SlotOf: ring.SlotOf, Node: (*node)(s), Table: s.opt.Table, Takes: true, NoBlock: true,
-		Owned: own.Has, Cover: own, Alone: own.Len() == ring.Slots, Out: resp.Writer{Proto: proto},
-	}
-	row := s.opt.Table.Lookup(args)
-	if row == nil || row.Route != command.Everywhere || row.Has(command.Write) || !row.ArityOK(len(args)) {
-		c.Out.Error(resp.ErrInternal)
-		return c.Out.B
-	}
-	c.RunPart(row)
-	return c.Out.B
 }

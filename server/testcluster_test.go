@@ -208,7 +208,7 @@ func patiently(t testing.TB) {
 // testSettings hold requests for longer than any wait of a test: a machine that stalls for seconds makes no error of one, and a
 // wake-up that is lost shows as a wait that did not end. Tests of what happens after --hold set their own.
 var testSettings = Settings{
-	MaxClients: 10_000, Hold: 2 * patience, QueryBuffer: 1 << 30, MaxBulk: 512 << 20, OutputHard: 1 << 30,
+	MaxClients: 10_000, Hold: 2 * patience, BusyAfter: 2 * patience.Milliseconds(), QueryBuffer: 1 << 30, MaxBulk: 512 << 20, OutputHard: 1 << 30,
 }
 
 // startNodes starts n servers joined by real links, with slots dealt out in turn: slot s belongs to node s%n.

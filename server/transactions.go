@@ -26,8 +26,9 @@ func (s *Server) newTogether() *together.Node {
 		Self: s.opt.Self.ID, NodeTimeout: s.copies.Options().NodeTimeout, Context: s.ctx, Go: s.wg.Go, Logger: s.log,
 		Keyspace: s.opt.Keyspace, Table: s.opt.Table, Commands: (*node)(s), Watcher: s.copies, Stats: s.usage.Commands.NewLoop(), Log: s.copies.Log(),
 		Leased: s.leased, Newest: s.opt.Cluster.Map, Level: s.level, Hold: func() time.Duration { return s.settings.Load().Hold }, Dial: together.Dialer(dial), WakeAll: s.serving.WakeAll,
-		Waiters: func() *command.Waiters { return s.owner.Waiters },
-		Scripts: func() *scripts.Node { return s.owner.Scripts }, Relief: s.memory.Relieved,
+		BusyAfter: func() int64 { return s.settings.Load().BusyAfter },
+		Waiters:   func() *command.Waiters { return s.owner.Waiters },
+		Scripts:   func() *scripts.Node { return s.owner.Scripts }, Relief: s.memory.Relieved,
 		ErrPanicked: errPanicked, Panicked: func(c *command.Ctx, by request.ID) { s.panickedOver(nil, c, by) },
 	})
 }

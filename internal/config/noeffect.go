@@ -103,7 +103,6 @@ type RedisTLS struct {
 
 // RedisCommands are settings of commands that a node does not have.
 type RedisCommands struct {
-	BusyReplyThreshold             int    `name:"busy-reply-threshold" older:"lua-time-limit" default:"5000" instead:"hold"`
 	LatencyTracking                YesNo  `name:"latency-tracking" default:"yes"`
 	ACLPubsubDefault               string `name:"acl-pubsub-default" default:"resetchannels" enum:"allchannels,resetchannels"`
 	SanitizeDumpPayload            string `name:"sanitize-dump-payload" default:"no" enum:"no,yes,clients"`

@@ -76,7 +76,11 @@ func (n *Node) look(s *slot) {
 
 // tell sends the slot at a place of a transaction a question or an answer of the slot s.
 func (n *Node) tell(s *slot, t *Txn, place int, kind MessageKind, stand Stand) {
-	n.send(Message{Kind: kind, Slot: t.Places[place].Slot, By: Place{Slot: s.number, Term: s.term}, ID: t.ID, Txn: t, Stand: stand})
+	m := Message{Kind: kind, Slot: t.Places[place].Slot, By: Place{Slot: s.number, Term: s.term}, ID: t.ID, Stand: stand}
+	if kind == Ask && stand != Everyone { // the others mean nothing to a slot that does not know the transaction, which may be long
+		m.Txn = t
+	}
+	n.send(m)
 }
 
 // resolve decides about a part, if that is possible.
@@ -175,7 +179,7 @@ func (n *Node) forget(s *slot, k *kept) {
 // ask takes a question.
 func (n *Node) ask(s *slot, m Message) {
 	if m.Stand == Everyone {
-		if k := s.kept[m.Txn.ID]; k != nil {
+		if k := s.kept[m.ID]; k != nil {
 			n.forget(s, k)
 		}
 		return
@@ -197,7 +201,7 @@ func (n *Node) answerAsks(s *slot) {
 				continue
 			}
 			a.at, a.back = at, Message{
-				Kind: Answer, To: a.m.From, Slot: a.m.By.Slot, By: Place{Slot: s.number, Term: s.term}, ID: a.m.Txn.ID, Txn: a.m.Txn, Stand: stand,
+				Kind: Answer, To: a.m.From, Slot: a.m.By.Slot, By: Place{Slot: s.number, Term: s.term}, ID: a.m.Txn.ID, Stand: stand,
 			}
 		}
 		if a.at > n.opt.Store.Safe(s.number) {

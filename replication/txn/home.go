@@ -68,6 +68,10 @@ type run struct {
 	reply   []byte
 	checks  map[uint16]bool // slots that have not said yet that what was read is safe
 	next    time.Duration
+	ahead   ahead
+	held    time.Duration // when the owners were last told that it goes on
+	ran     time.Duration // when the work of this attempt began
+	alive   time.Duration // when its script last did something, or it heard that it waits for one; 0 = never
 }
 
 // allAfter is after how many attempts a transaction reserves all slots, because it has found new ones each time.
@@ -98,10 +102,11 @@ func (n *Node) underWay(request writeid.ID) bool {
 	return request.Origin != 0 && n.requests[name(request)] != nil
 }
 
-// GiveUp ends a transaction that waits for an owner, and answers false if there is none. Nothing of it remains, and nobody is answered.
+// GiveUp ends a transaction that waits for an owner, and answers false if there is none. Nothing of it remains, and nobody is answered. A script
+// that makes progress is not ended, and neither is a transaction that waits for a script.
 func (n *Node) GiveUp(request writeid.ID) bool {
 	r := n.requests[name(request)]
-	if r == nil || r.saved || r.thinks {
+	if r == nil || r.saved || r.thinks || r.alive != 0 && n.now-r.alive < n.opt.NodeTimeout {
 		return false
 	}
 	n.giveBack(r)
@@ -132,7 +137,7 @@ func (n *Node) remove(r *run) {
 
 func (n *Node) begin(r *run) {
 	r.got, r.asked, r.last, r.checks = map[uint16]Place{}, map[uint16]bool{}, map[uint16]int{}, nil
-	r.highest, r.at = -1, 0
+	r.highest, r.at, r.ahead, r.held = -1, 0, ahead{}, n.now
 	r.first, r.batch, r.results, r.left, r.thinks, r.writes, r.saved, r.stopped = 1, nil, nil, 0, false, false, false, false
 	n.add(r)
 	r.work.Begin()
@@ -178,6 +183,11 @@ func (n *Node) goOn(r *run) {
 		if r.thinks || !all && (r.batch != nil || r.tries > 0) {
 			return
 		}
+		if r.batch == nil {
+			r.ran = n.now
+		} else if n.holder(r) != Brief {
+			r.alive = n.now
+		}
 		r.first += len(r.batch)
 		r.batch = r.work.Next(r.results)
 		if r.thinks = isLater(r.batch); r.thinks {
@@ -189,16 +199,17 @@ func (n *Node) goOn(r *run) {
 			return
 		}
 		r.left, r.sent, r.results = len(r.batch), make([]bool, len(r.batch)), make([][]byte, len(r.batch))
+		known := len(r.slots)
 		for i, step := range r.batch {
 			r.writes = r.writes || !step.Reads
 			for _, slot := range step.Slots {
 				r.last[slot] = r.first + i
-				if at, found := slices.BinarySearch(r.slots, slot); !found {
-					r.slots, r.at = slices.Insert(r.slots, at, slot), 0
+				if _, found := slices.BinarySearch(r.slots[:known], slot); !found {
+					r.slots = append(r.slots, slot)
 				}
 			}
 		}
-		n.reserveAll(r)
+		n.reserveMore(r, known)
 	}
 	for i, step := range r.batch {
 		if r.sent[i] || r.results[i] != nil || slices.ContainsFunc(step.Slots, func(slot uint16) bool { return !r.has(slot) && !r.asked[slot] }) {
@@ -219,23 +230,47 @@ func (r *run) has(slot uint16) bool {
 
 // reserveAll asks for slots that are missing, and reports whether there are none.
 func (n *Node) reserveAll(r *run) bool {
+	if r.looksAhead() {
+		return n.reserveAhead(r)
+	}
 	for r.at < len(r.slots) {
 		slot := r.slots[r.at]
 		r.at++
 		if r.has(slot) || r.asked[slot] {
 			continue
 		}
-		r.asked[slot] = true
-		n.send(Message{
-			Kind: Reserve, ID: r.id, Slot: slot, By: Place{Slot: r.home, Term: r.term}, Request: r.request,
-			Wait: r.tries > 0 && int(slot) > r.highest,
-		})
-		if r.tries > 0 {
+		single := r.tries > 0 && len(r.slots)-len(r.got) <= fewSlots
+		if n.askFor(r, slot, single && int(slot) > r.highest); single {
 			break // one after the other
 		}
 	}
 	return len(r.got) == len(r.slots)
 }
+
+// reserveMore asks for the slots that commands have added behind the known ones, and puts them in order.
+func (n *Node) reserveMore(r *run, known int) {
+	switch {
+	case len(r.slots) == known:
+	case len(r.slots) == known+1 && len(r.got) == known: // a script may add thousands, one by one
+		slot := r.slots[known]
+		at, _ := slices.BinarySearch(r.slots[:known], slot)
+		r.slots, r.at = slices.Insert(r.slots[:known], at, slot), known+1
+		n.askFor(r, slot, r.tries > 0 && int(slot) > r.highest)
+	default:
+		slices.Sort(r.slots)
+		r.slots, r.at = slices.Compact(r.slots), 0
+	}
+	n.reserveAll(r)
+}
+
+// askFor asks for a slot.
+func (n *Node) askFor(r *run, slot uint16, wait bool) {
+	r.asked[slot] = true
+	n.send(Message{Kind: Reserve, ID: r.id, Slot: slot, By: Place{Slot: r.home, Term: r.term}, Request: r.request, Wait: wait})
+}
+
+// maxReplies is how many bytes the copies of a reply may take in all slots of its transaction. Beyond that, they only remember that it was given.
+const maxReplies = 16 << 20
 
 // end has all slots save their parts. If nothing was changed, there is nothing to save: the reply is right if all slots are
 // still reserved, and what was read is safe.
@@ -256,6 +291,9 @@ func (n *Node) end(r *run) {
 		return
 	}
 	t := &Txn{ID: r.id, Places: []Place{r.got[r.home]}, Request: r.request, Reply: reply}
+	if r.reply = reply; len(reply)*len(r.got) > maxReplies {
+		t.Reply = nil
+	}
 	for _, slot := range slices.Sorted(maps.Keys(r.got)) {
 		if slot != r.home {
 			t.Places = append(t.Places, r.got[slot])
@@ -275,7 +313,13 @@ func (n *Node) check(r *run) {
 
 // hear takes what an owner says.
 func (n *Node) hear(r *run, m Message) {
-	if r.saved || r.stopped {
+	switch {
+	case r.saved || r.stopped:
+		return
+	case m.Kind == Taken && holderOf(&m) != Brief:
+		n.behind(r, holderOf(&m))
+		return
+	case r.looksAhead() && n.hearAhead(r, m):
 		return
 	}
 	switch m.Kind {
@@ -328,9 +372,7 @@ func (n *Node) remind(r *run) {
 	case r.checks != nil:
 		n.check(r)
 	default:
-		for _, slot := range slices.Sorted(maps.Keys(r.got)) {
-			n.send(Message{Kind: Hold, ID: r.id, Slot: slot})
-		}
+		n.hold(r)
 		clear(r.asked)
 		r.at = 0
 		clear(r.sent)
@@ -345,7 +387,10 @@ func (n *Node) ended(t *Txn, exists bool) {
 	case r == nil:
 	case exists:
 		n.remove(r)
-		n.opt.Store.Reply(r.request, t.Reply, true)
+		if r.work == nil {
+			r.reply = t.Reply
+		}
+		n.opt.Store.Reply(r.request, r.reply, true)
 	case r.work == nil: // it ran at once, and its client's node sends it again
 		n.abandon(r)
 	default:

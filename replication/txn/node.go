@@ -50,6 +50,7 @@ type Options struct {
 	NodeTimeout time.Duration
 	Store       Store
 	Every       []uint16 // all slots, for transactions that find no other way
+	Scripts     Scripts  // nil = nobody is told of scripts
 	// Idle, where it is not nil, lets the Node forget slots in which nothing goes on. It answers whether this node is primary of
 	// such a slot, and its Copy.Born. Begun and Passed are of no use then.
 	Idle func(slot uint16) (born uint64, ok bool)
@@ -198,6 +199,7 @@ func (n *Node) take(m Message) {
 			n.send(Message{Kind: Gone, To: m.From, ID: m.ID, Slot: m.Slot})
 		} else {
 			s.by.heard = n.now
+			n.held(s, holderOf(&m))
 		}
 	case Drop:
 		n.drop(s, m.ID)
@@ -225,6 +227,8 @@ func (n *Node) Tick(now time.Duration) {
 	for _, id := range n.sortedRuns() {
 		if r := n.runs[id]; r != nil && now >= r.next {
 			n.remind(r)
+		} else if r != nil && now >= r.held+n.again() && !r.saved && !r.stopped && r.checks == nil {
+			n.hold(r) // it makes progress, but maybe not in all of its slots
 		}
 	}
 	for _, s := range n.sorted() {

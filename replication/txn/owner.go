@@ -48,6 +48,7 @@ type part struct {
 	heard  time.Duration
 	step   int    // number of the last command that needed the slot
 	result []byte // its result, if this was its first slot
+	holder Holder
 
 	said   bool // the home's slot has been told that the part is safe
 	asking bool // the home may be gone: ask the other slots
@@ -198,9 +199,13 @@ func (n *Node) reserve(s *slot, m Message) {
 			return // an old message
 		}
 		back.Kind, back.Place, s.by.heard = Granted, s.by.place, n.now
+	case s.by != nil && s.by.holder.IsBusy():
+		back.Kind, back.Step = Taken, int(s.by.holder)
 	case at >= 0:
-		s.queue[at].heard = n.now
-		return
+		if s.queue[at].heard = n.now; s.by == nil || s.by.holder == Brief {
+			return
+		}
+		back.Kind, back.Step = Taken, int(s.by.holder) // it keeps its place
 	case s.leaving:
 		back.Kind = Moved
 	case s.by == nil && len(s.queue)+len(s.parts) == 0 && !s.open:
@@ -281,6 +286,15 @@ func (n *Node) run(m Message) {
 	n.send(Message{Kind: Result, To: m.From, ID: m.ID, Slot: m.Slots[0], Place: first.place, Step: m.Step, Result: first.result})
 }
 
+// Running is the transaction whose command Store.Run is running.
+func (n *Node) Running() ID { return n.running.ID }
+
+// Reserved reports whether a transaction has a slot of this node.
+func (n *Node) Reserved(id ID, slot uint16) bool {
+	s := n.slots[slot]
+	return s != nil && s.by != nil && s.by.id == id
+}
+
 // Fail answers the command that Store.Run is running, because the node does not survive it. If its home is this node, it returns
 // the request instead, and has nothing to say to others.
 func (n *Node) Fail(result []byte) (request writeid.ID, here bool) {
@@ -321,6 +335,7 @@ func (n *Node) save(s *slot, m Message) {
 		n.ask(s, m)
 		return
 	}
+	n.held(s, Brief)
 	n.commit(s, s.by, m.Txn)
 }
 
@@ -328,6 +343,7 @@ func (n *Node) save(s *slot, m Message) {
 func (n *Node) drop(s *slot, id ID) {
 	s.queue = slices.DeleteFunc(s.queue, func(q queued) bool { return q.m.ID == id })
 	if s.by != nil && s.by.id == id && s.by.txn == nil {
+		n.held(s, Brief)
 		n.opt.Store.Undo(s.number, s.by.mark)
 		s.by = nil
 	}

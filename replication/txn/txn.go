@@ -103,13 +103,13 @@ type Message struct {
 	Slot     uint16 // that the receiver is asked about, or told about
 	By       Place  // the slot that asks or answers; in Reserve the home's
 	Place    Place  // of Granted and Check; of Result: the reservation under which the command has run
-	Txn      *Txn   // of Save, Ask and Answer
+	Txn      *Txn   // of Save, and of Ask unless that says Everyone
 	Stand    Stand  // of Ask and Answer
 	Wait     bool   // of Reserve: until the slot is free. Of Granted: it was not. Of Run: the slots may not be reserved yet
 	Request  writeid.ID
 	Reply    []byte // of Answered
 	Slots    []uint16
-	Step     int // number of a command; of Check and Save: of the last one that needed the slot
+	Step     int // number of a command; of Check and Save: of the last one that needed the slot; of Hold and Taken: a Holder
 	Command  []byte
 	Result   []byte
 }
@@ -121,7 +121,10 @@ func (m *Message) makesSense() bool {
 	case Save:
 		return m.Txn != nil && m.Txn.index(m.Slot) >= 0
 	case Ask, Answer:
-		return m.Txn != nil && m.Txn.index(m.Slot) >= 0 && m.Txn.index(m.By.Slot) >= 0
+		if m.Txn == nil {
+			return m.Kind == Answer || m.Stand == Everyone
+		}
+		return m.Txn.index(m.Slot) >= 0 && m.Txn.index(m.By.Slot) >= 0
 	default:
 		return true
 	}

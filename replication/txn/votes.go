@@ -12,7 +12,9 @@ import (
 // transaction over thousands of slots would take millions.
 type votes struct {
 	txn     *Txn
-	own     []uint16 // slots of this node that have a part, or know the outcome
+	same    *Txn     // the last copy of it that was compared
+	own     []uint16 // slots of this node that have a part, or know the outcome; ascending
+	decided bool     // none of them has a part
 	answers []answer // by place
 	heard   int      // places that have said something
 	sure    bool     // one has said that the transaction exists, or that it does not
@@ -44,19 +46,20 @@ type answer struct {
 // votesOf is what has been heard of a transaction, for a slot that has something of it.
 func (n *Node) votesOf(t *Txn, slot uint16) *votes {
 	v := n.votes[t.ID]
-	if v == nil || v.txn != t && !slices.Equal(v.txn.Places, t.Places) {
+	if v == nil || v.txn != t && v.same != t && !slices.Equal(v.txn.Places, t.Places) {
 		v = &votes{txn: t, answers: make([]answer, len(t.Places)), settled: make([]bool, len(t.Places)), open: len(t.Places)}
 		n.votes[t.ID] = v
 	}
-	if !slices.Contains(v.own, slot) {
-		v.own = append(v.own, slot)
+	v.same, v.decided = t, false
+	if at, found := slices.BinarySearch(v.own, slot); !found {
+		v.own = slices.Insert(v.own, at, slot)
 	}
 	return v
 }
 
 // letGo says that a slot has nothing of the transaction any more.
 func (n *Node) letGo(v *votes, slot uint16) {
-	if i := slices.Index(v.own, slot); i >= 0 {
+	if i, found := slices.BinarySearch(v.own, slot); found {
 		v.own = slices.Delete(v.own, i, i+1)
 	}
 	if len(v.own) == 0 && n.votes[v.txn.ID] == v {
@@ -77,9 +80,17 @@ func (n *Node) hearOf(v *votes, place int, a answer) {
 	if old.stand == Unknown {
 		v.heard++
 	}
-	*old, v.sum.epoch = a, 0
+	if a.term > v.sum.need || old.term >= v.sum.need && a.term < old.term { // other answers count now
+		v.sum.epoch = 0
+	}
+	v.sum.add(*old, -1)
+	v.sum.add(a, 1)
+	*old = a
 	v.sure = v.sure || a.stand == DoesSo || a.stand == DoesNot
-	if !v.decisive() {
+	if !v.decisive() || v.decided {
+		return
+	}
+	if c := v.count(n.m); !c.exists && c.not == 0 && c.have < len(v.answers)-1 {
 		return
 	}
 	for _, number := range slices.Clone(v.own) {
@@ -90,6 +101,7 @@ func (n *Node) hearOf(v *votes, place int, a answer) {
 			}
 		}
 	}
+	v.decided = !slices.ContainsFunc(v.own, func(number uint16) bool { return n.slots[number] != nil && n.slots[number].find(v.txn.ID) >= 0 })
 }
 
 // decisive reports whether the answers can decide something: a slot needs those of all others.
@@ -107,18 +119,23 @@ func (v *votes) count(m *ring.Map) *sum {
 		c.moved = c.moved || now != p.Term
 	}
 	for _, a := range v.answers {
-		switch {
-		case a.stand == DoesSo:
-			c.exists = true
-		case a.epoch < c.need:
-		case a.stand == DoesNot:
-			c.not++
-		case a.stand == HasPart:
-			c.have++
-		}
+		c.add(a, 1)
 	}
 	v.sum = c
 	return &v.sum
+}
+
+// add counts an answer, or with -1 takes it back. Nobody takes back that the transaction exists.
+func (c *sum) add(a answer, by int) {
+	switch {
+	case a.stand == DoesSo:
+		c.exists = true
+	case a.epoch < c.need:
+	case a.stand == DoesNot:
+		c.not += by
+	case a.stand == HasPart:
+		c.have += by
+	}
 }
 
 // without is the sum without what one place has said.

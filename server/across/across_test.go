@@ -187,7 +187,7 @@ func TestManyThatWait(t *testing.T) {
 	}
 }
 
-// TestManySlots: a request may read keys in any number of slots, but changes them in so many at most that the nodes can agree in good time.
+// TestManySlots: a request may read and change keys in any number of slots.
 func TestManySlots(t *testing.T) {
 	s := three(t)
 	line := func(name string, n int) string {
@@ -196,9 +196,9 @@ func TestManySlots(t *testing.T) {
 		}
 		return name
 	}
-	s.want(line("MSETNX", maxSlots/2), ":1|")
-	s.want(line("MSETNX", 2*maxSlots), "-"+errTooMany.Error()+"|")
-	s.want(line("SUNION", 2*maxSlots), "-WRONGTYPE Operation against a key holding the wrong kind of value|")
+	s.want(line("MSETNX", 5000), ":1|")
+	s.want(line("MSETNX", 6000), ":0|")
+	s.want(line("SUNION", 2000), "-WRONGTYPE Operation against a key holding the wrong kind of value|")
 }
 
 // TestCounted: a command that is made of others counts, and they do not.

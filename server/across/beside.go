@@ -80,6 +80,14 @@ type Script interface {
 	End()
 }
 
+// Script implements txn.Scripted.
+func (w *work) Script() (function, ok bool) {
+	if w.script == nil {
+		return false, false
+	}
+	return w.script.Row.CallsFunction(), true
+}
+
 // runScript returns the next steps of the script that is under way, or nil if there is none any more.
 func (w *work) runScript(results [][]byte) []txn.Step {
 	c := w.script

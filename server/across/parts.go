@@ -62,14 +62,17 @@ func inParts(w *work, c *call) stage {
 	for _, g := range groups {
 		s.ask = append(s.ask, c.part(g, c.Args[0], width, width))
 	}
-	s.then = func(replies [][]byte) stage {
-		d := w.m.desk()
-		defer w.m.leave(d)
-		d.ctx.Args, d.ctx.DB, d.ctx.Out = c.Args, int(c.DB), resp.Writer{Proto: int(c.Proto)}
-		d.ctx.Join(c.Row, replies, order)
-		return over(d.ctx.Out.B)
-	}
+	s.then = func(replies [][]byte) stage { return over(w.join(c, replies, order)) }
 	return s
+}
+
+// join makes the reply to a call of those to its parts: see [command.Ctx.Join].
+func (w *work) join(c *call, replies [][]byte, order []int) []byte {
+	d := w.m.desk()
+	defer w.m.leave(d)
+	d.ctx.Args, d.ctx.DB, d.ctx.Out = c.Args, int(c.DB), resp.Writer{Proto: int(c.Proto)}
+	d.ctx.Join(c.Row, replies, order)
+	return d.ctx.Out.B
 }
 
 // msetnx sets keys if none of them exists.

@@ -77,6 +77,9 @@ func (w *work) gather() (thinks bool) {
 			}
 			return thinks
 		}
+		if c.isEverywhere() && (passed > 0 || len(w.steps) > 0) { // it needs the steps for itself
+			return thinks
+		}
 		if !c.begun && passed > 0 && (c.wide || slices.ContainsFunc(c.slots, taken.Has)) {
 			passed++
 			if c.wide {
@@ -113,8 +116,11 @@ func (w *work) send(at int, c *call) bool {
 	for ; c.sent < len(c.stage.ask); c.sent++ {
 		p := &c.stage.ask[c.sent]
 		s := w.stepAt(w.owner(p.slots[0]))
-		if s.queue.Args() > maxStepArgs {
+		if s.queue.Args() > maxStepArgs || c.isEverywhere() && len(s.pieces) > 0 {
 			return false
+		}
+		if c.isEverywhere() {
+			s.queue.Widen(w.readsOwn(c))
 		}
 		s.queue.AddArgs(p.flags, p.args, p.db, p.proto, p.made)
 		s.slots = append(s.slots, p.slots...)

@@ -39,6 +39,9 @@ func (w *work) start(c *call) stage {
 		several = several || w.owner(slot) != w.owner(c.slots[0])
 	}
 	switch way := ways[c.Row.FullName()]; {
+	case c.isEverywhere():
+		c.made = true
+		return everywhere(w, c)
 	case len(c.slots) == 0: // it says what is wrong with it
 		return over(w.dry(c))
 	case !several:

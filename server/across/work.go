@@ -6,7 +6,6 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/ringcache/ringcache/internal/slots"
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/ring"
@@ -40,6 +39,7 @@ type work struct {
 	m     *Maker
 	owner func(slot uint16) int
 	exec  bool // it is a transaction: the reply is an array
+	all   bool // see HasAll
 	proto uint8
 	known []uint16 // the slots of all keys, in their order
 	marks []mark
@@ -140,13 +140,14 @@ func (m *Maker) New(row *command.Row, args [][]byte, db, proto uint8, owner func
 		for _, i := range pos {
 			w.known = append(w.known, ring.SlotOf(next.Args[i]))
 		}
-		w.calls = append(w.calls, call{Planned: next, slots: w.known[from:len(w.known):len(w.known)], wide: m.Table.NeedsOthers(next.Row, next.Args, ring.SlotOf)})
+		wide := next.Row.Route == command.Everywhere || m.Table.NeedsOthers(next.Row, next.Args, ring.SlotOf)
+		w.calls = append(w.calls, call{Planned: next, slots: w.known[from:len(w.known):len(w.known)], wide: wide})
 	}
-	switch {
-	case len(w.known) == 0 && w.exec: // one command without keys, which a script calls, only says what is wrong with it
+	if row.AllSlots() {
+		w.known = withAll(w.known)
+	}
+	if len(w.known) == 0 && w.exec { // one command without keys, which a script calls, only says what is wrong with it
 		return nil, errors.New(resp.ErrInternal)
-	case len(w.known) > maxSlots && !row.Has(command.ReadOnly) && tooMany(w.known):
-		return nil, errTooMany
 	}
 	for i := range w.calls {
 		if c := &w.calls[i]; c.Row.RunsScript() && m.Script != nil {
@@ -158,17 +159,6 @@ func (m *Maker) New(row *command.Row, args [][]byte, db, proto uint8, owner func
 		}
 	}
 	return w, nil
-}
-
-// maxSlots is in how many slots a request may change keys. Each of them tells the others' nodes how it stands. With so many, that takes about a second.
-const maxSlots = 1024
-
-var errTooMany = errors.New("ERR keys of more than 1024 slots, on several nodes, can't be changed at once")
-
-func tooMany(list []uint16) bool {
-	var all slots.Set
-	addAll(&all, list)
-	return all.Len() > maxSlots
 }
 
 // Slots implements txn.Work.

@@ -28,6 +28,9 @@ type Maker struct {
 
 // Work is a script that runs beside the event loops. It is a txn.Work.
 type Work struct {
+	// Good is command.Ctx.Good, for any goroutine. It may be set before the work begins.
+	Good func(slot uint16) bool
+
 	m       *Maker
 	list    []command.Planned // the commands of a transaction, or the one that calls a script
 	exec    bool
@@ -92,6 +95,12 @@ func (w *Work) Next(results [][]byte) []txn.Step { return w.run.next(results) }
 // Reply implements txn.Work.
 func (w *Work) Reply() (reply []byte, undo bool) { return w.run.reply, w.run.undo }
 
+// Script implements txn.Scripted.
+func (w *Work) Script() (function, ok bool) {
+	function, _ = w.called()
+	return function, true
+}
+
 // called is the first script that is called.
 func (w *Work) called() (function bool, args [][]byte) {
 	for _, p := range w.list {
@@ -109,6 +118,7 @@ type run struct {
 	replies chan []byte   // to what the script has called
 	over    chan struct{} // closed when the attempt is given up
 	once    sync.Once
+	hasAll  bool // the transaction has all slots; only the script looks at it
 
 	sync.Mutex          // guards what follows
 	call       txn.Work // what the script has called
@@ -197,12 +207,12 @@ func (r *run) one(p *command.Planned) []byte {
 	m := r.w.m
 	ctx := command.Ctx{
 		Row: p.Row, Args: p.Args, DB: int(p.DB), Now: time.Now().UnixMilli(), KS: m.Works.Like, SlotOf: ring.SlotOf, Node: m.Node, Table: m.Works.Table,
-		Scripts: m.Scripts, NoBlock: true, Out: resp.Writer{Proto: int(p.Proto)},
+		Scripts: m.Scripts, Good: r.w.Good, NoBlock: true, Out: resp.Writer{Proto: int(p.Proto)},
 	}
 	if _, err := p.Row.KeyPositions(p.Args, nil); err != nil {
 		return failed(err.Error())
 	}
-	ctx.RunApart(&r.stopper, func(row *command.Row, args [][]byte, db, proto int) []byte {
+	ctx.RunApart(&r.stopper, r.w.slots, func(row *command.Row, args [][]byte, db, proto int) []byte {
 		return r.ask(row, row.CalledByScript(args), db, proto)
 	})
 	return ctx.Out.B
@@ -222,12 +232,12 @@ func (r *run) look(marks []byte) []byte {
 // ask has a command done that the script calls.
 func (r *run) ask(row *command.Row, args [][]byte, db, proto int) []byte {
 	m := r.w.m
-	if row.Route == command.Everywhere {
-		return r.askAll(row, args, db, proto)
-	}
 	call, err := m.Works.New(row, clone(args), uint8(db), uint8(proto), m.Owner) //nolint:gosec // they came from there
 	if err != nil {
 		return failed(err.Error())
+	}
+	if r.hasAll {
+		across.HasAll(call)
 	}
 	r.Lock()
 	r.call, r.begun = call, false
@@ -235,25 +245,11 @@ func (r *run) ask(row *command.Row, args [][]byte, db, proto int) []byte {
 	m.GoOn(r.w.id)
 	select {
 	case reply := <-r.replies:
+		r.hasAll = r.hasAll || row.Route == command.Everywhere && !resp.IsError(reply)
 		return reply
 	case <-r.over:
 		return failed(errOver.Error()) // the script has been stopped
 	}
-}
-
-const errAllKeys = "ERR a command that changes all keys is not possible in a script that takes long, or has keys of several nodes"
-
-// askAll has a command done that is about all keys. It sees what others do meanwhile, as it does outside of scripts.
-func (r *run) askAll(row *command.Row, args [][]byte, db, proto int) []byte {
-	if row.Has(command.Write) {
-		return failed(errAllKeys)
-	}
-	parts, err := r.w.m.Scripts.Wide(args, db, proto)
-	if err != nil {
-		return failed(err.Error())
-	}
-	ctx := command.Ctx{Args: args, DB: db, Row: row, Out: resp.Writer{Proto: proto}}
-	return ctx.JoinParts(row, parts)
 }
 
 func failed(text string) []byte {

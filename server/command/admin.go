@@ -83,6 +83,9 @@ func subSince(r *Row, sub, since string) *Row {
 func timeOfDay(c *Ctx) {
 	// The clock of the command has milliseconds; the microseconds below them come from the node's clock.
 	now := time.Now().UnixMicro()
+	if c.inScript {
+		now = c.script.time(now)
+	}
 	c.Out.Array(2)
 	c.Out.BulkInt(now / 1e6)
 	c.Out.BulkInt(now % 1e6)

@@ -4,6 +4,8 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
+
+	"github.com/ringcache/ringcache/server/scripts"
 )
 
 // CompatVersion is the version of Redis whose commands and replies this node offers. Clients and tools compare it to decide
@@ -208,7 +210,7 @@ func infoClients(w *infoWriter, _ *Ctx, s *Stats) {
 	w.int("proxied_in_flight", int64(s.InFlight))
 }
 
-func infoMemory(w *infoWriter, _ *Ctx, s *Stats) {
+func infoMemory(w *infoWriter, c *Ctx, s *Stats) {
 	w.title("Memory")
 	peak := max(s.MemoryPeak, s.MemoryUsed)
 	data := max(s.MemoryUsed-s.MemoryOverhead, 0)
@@ -226,8 +228,14 @@ func infoMemory(w *infoWriter, _ *Ctx, s *Stats) {
 	w.int("allocator_resident", f.resident)
 	w.bytes("total_system_memory", s.MemorySystem)
 	w.bytes("used_memory_lua", 0)
-	w.zeros("number_of_cached_scripts", "number_of_functions", "number_of_libraries")
-	w.bytes("used_memory_scripts", 0)
+	var loaded scripts.Counts
+	if c.Scripts != nil {
+		loaded = c.Scripts.Counts()
+	}
+	w.int("number_of_cached_scripts", int64(loaded.Scripts))
+	w.int("number_of_functions", int64(loaded.Functions))
+	w.int("number_of_libraries", int64(loaded.Libraries))
+	w.bytes("used_memory_scripts", int64(loaded.Bytes))
 	w.bytes("maxmemory", s.MaxMemory)
 	w.str("maxmemory_policy", s.EvictionPolicy)
 	w.float("allocator_frag_ratio", ratio(f.active, f.allocated), 2, "")

@@ -16,6 +16,7 @@ type Queue struct {
 	marks int // watched keys
 	flags Flag
 	wide  bool // a command is about all keys
+	own   bool // see Widen
 	takes bool // a command replies with what it removes
 }
 
@@ -79,8 +80,11 @@ func (q *Queue) AddArgs(flags Flag, args [][]byte, db, proto uint8, made bool) {
 	q.flags |= flags
 }
 
+// Widen says that a command of AddArgs is about all keys. For own, see [Row.ReadsOwn].
+func (q *Queue) Widen(own bool) { q.wide, q.own = true, own }
+
 // Writes reports whether a command may change keys.
-func (q *Queue) Writes() bool { return q.flags&Write != 0 || q.wide }
+func (q *Queue) Writes() bool { return q.flags&Write != 0 }
 
 // longQueue is the size in bytes from which a queue is moved in pieces when it has to grow: a copy in one go would hold up the whole process.
 const longQueue = 256 << 10
@@ -150,6 +154,8 @@ func (q *Queue) Request() []byte {
 
 func (q *Queue) kind() innerKind {
 	switch {
+	case q.own:
+		return execOwn
 	case q.wide:
 		return execAll
 	case q.flags&Write == 0:

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"bytes"
 	"errors"
 	"time"
 
@@ -41,6 +42,7 @@ type scriptRun struct {
 	db      int // of what it calls
 	out     []byte
 
+	micros   int64 // what TIME has answered; 0 = it has not been called
 	readOnly bool
 	compat   bool // it has no flags
 	allowOOM bool
@@ -134,7 +136,7 @@ func (c *Ctx) beginScript(flags script.Flags) *scriptRun {
 	compat, reads := flags&script.Compat != 0, flags&script.NoWrites != 0
 	ro := c.Row.Has(ReadOnly)
 	*r = scriptRun{
-		c: c, db: c.DB, out: r.out, notes: r.notes, compat: compat, readOnly: ro || reads, allowOOM: flags&script.AllowOOM != 0,
+		c: c, db: c.DB, out: r.out[:0], notes: r.notes, compat: compat, readOnly: ro || reads, allowOOM: flags&script.AllowOOM != 0,
 		request: script.Request{Keys: keys, Args: c.Args[3+numkeys:], Proto: c.Out.Proto, Caller: r, Budget: scriptTime, Memory: scriptMemory},
 	}
 	switch {
@@ -178,6 +180,9 @@ func (c *Ctx) endScript(r *scriptRun, outer *outerRun, reply []byte) (long bool)
 	}
 	switch {
 	case !long:
+		if c.Stats != nil {
+			c.Stats.passedOn = resp.IsError(r.out) && bytes.HasPrefix(reply[start:], bytes.TrimRight(r.out, "\r\n"))
+		}
 	case c.inTransaction && !c.multi.on:
 		c.Out.B = c.Out.B[:start]
 		c.Out.Error(errTooLong)
@@ -216,6 +221,14 @@ func (c *Ctx) scriptGood() bool {
 		}
 	}
 	return true
+}
+
+// time is what TIME answers, in microseconds: time stands still while a script runs.
+func (r *scriptRun) time(now int64) int64 {
+	if r.micros == 0 {
+		r.micros = now
+	}
+	return r.micros
 }
 
 func (r *scriptRun) lacksMemory() bool {

@@ -1,9 +1,6 @@
 package command
 
-import (
-	"github.com/ringcache/ringcache/server/resp"
-	"github.com/ringcache/ringcache/server/script"
-)
+import "github.com/ringcache/ringcache/server/script"
 
 // Scripts beside the loops.
 //
@@ -13,8 +10,9 @@ import (
 // Caller runs commands with keys for a script, and returns the raw reply.
 type Caller func(row *Row, args [][]byte, db, proto int) []byte
 
-// RunApart runs the script that c.Args call, by c.Row, on this goroutine.
-func (c *Ctx) RunApart(stopper *script.Stopper, call Caller) {
+// RunApart runs the script that c.Args call, by c.Row, on this goroutine. c.Good is asked about the slots of its keys.
+func (c *Ctx) RunApart(stopper *script.Stopper, slots []uint16, call Caller) {
+	c.locked = slots
 	var flags script.Flags
 	var run func(dst []byte, r *script.Request) []byte
 	switch {
@@ -43,16 +41,6 @@ func (c *Ctx) RunApart(stopper *script.Stopper, call Caller) {
 	r.asked = true // the owners of the keys know whether they have memory
 	outer := c.beginInner()
 	c.endScript(r, &outer, run(outer.out.B, &r.request))
-}
-
-// JoinParts joins the replies of all nodes to a command about all keys.
-func (c *Ctx) JoinParts(row *Row, parts [][]byte) []byte {
-	out := c.Out
-	c.Out = resp.Writer{Proto: out.Proto}
-	c.Join(row, parts, nil)
-	reply := c.Out.B
-	c.Out = out
-	return reply
 }
 
 // scriptsNotes are what a transaction changes on an event loop that has scripts: if one of them is too long, the whole transaction begins again beside the loops.

@@ -16,7 +16,7 @@ func sortRows() []*Row {
 	ro := sortRow(Row{
 		Name: "sort_ro", Flags: ReadOnly | MovableKeys, Since: "7.0.0",
 		Summary: "Sorts the elements of a list, set or sorted set.",
-		Fn:      sortRead,
+		Keys:    sortedKey, Fn: sortRead,
 	})
 	return []*Row{r, ro}
 }
@@ -68,6 +68,9 @@ func sortStoreKey(args [][]byte) (pos []int) {
 func sortKeys(args [][]byte, dst []int) ([]int, error) {
 	return append(append(dst, 1), sortStoreKey(args)...), nil
 }
+
+// sortedKey is the key of SORT_RO. With it, a call does not go the short way of those with one key: its patterns may need others.
+func sortedKey(_ [][]byte, dst []int) ([]int, error) { return append(dst, 1), nil }
 
 func (r *Row) sorts() bool { return r.Name == "sort" || r.Name == "sort_ro" }
 

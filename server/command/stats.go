@@ -144,6 +144,8 @@ type CommandStats struct {
 	dirty []uint16 // rows that changed since Publish
 	shown []shownCount
 	group *StatsGroup
+
+	passedOn bool // the script that ends next answers with the error of its last command, which has been counted
 }
 
 type liveCount struct {
@@ -196,6 +198,11 @@ func (s *CommandStats) End(row *Row, reply []byte) {
 		return
 	}
 	c := s.touch(row)
+	if s.passedOn {
+		s.passedOn = false
+		c.Failed++
+		return
+	}
 	if isReply(reply, resp.ErrOOM) || isReply(reply, resp.ErrNoReplicas) {
 		c.Calls--
 		c.last = min(c.last, c.Calls)

@@ -27,14 +27,15 @@ const (
 	execReads  innerKind = iota // no command writes
 	execWrites                  // none needs memory
 	execFills
-	execAll    // a command is about all keys: this node has all slots, and locks them
+	execAll    // a command is about all keys: see transaction_wide.go
+	execOwn    // a part of such a command that reads, for all slots of the node, which its transaction has already
 	watchMarks // marks keys for WATCH
 	watchEnds  // says that a client watches keys no longer
 	imageOf    // gets the image of a key; only within a transaction
 	resultFrom // gets the image of what a command would store; only within a transaction
 )
 
-var innerNames = [...]string{execReads: "exec-reads", execWrites: "exec-writes", execFills: "exec-fills", execAll: "exec-all", watchMarks: "watch-marks", watchEnds: "watch-ends", imageOf: "exec-image", resultFrom: "exec-result"}
+var innerNames = [...]string{execReads: "exec-reads", execWrites: "exec-writes", execFills: "exec-fills", execAll: "exec-all", execOwn: "exec-own", watchMarks: "watch-marks", watchEnds: "watch-ends", imageOf: "exec-image", resultFrom: "exec-result"}
 
 // What the plan says of a command besides the number of its arguments.
 const (
@@ -65,6 +66,7 @@ func (t *Table) innerRows() []*Row {
 		execWrites: {Arity: -2, Flags: Write | Frees | MovableKeys, Keys: keys, Fn: transact, takes: t.transactionTakes},
 		execFills:  {Arity: -2, Flags: Write | Frees | DenyOOM | MovableKeys, Keys: keys, Fn: transact, takes: t.transactionTakes}, // each command looks for room by itself
 		execAll:    {Arity: -2, Flags: Write | Frees | MovableKeys, Keys: wideKeys, Fn: transact, allSlots: true},
+		execOwn:    {Arity: -2, Flags: ReadOnly | MovableKeys, Keys: wideKeys, Fn: transact, allSlots: true},
 		watchMarks: {Arity: -2, Flags: ReadOnly, FirstKey: 1, LastKey: -1, KeyStep: 1, Split: SplitKeys, Join: JoinKeys, Fn: markKeys},
 		watchEnds:  {Arity: -2, Flags: ReadOnly, FirstKey: 1, LastKey: -1, KeyStep: 1, Split: SplitKeys, Join: JoinOK, Fn: unwatchKeys},
 		imageOf:    {Arity: -2, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1, Fn: imageKey},
@@ -72,7 +74,7 @@ func (t *Table) innerRows() []*Row {
 	}
 	for kind, r := range rows {
 		same := t.index.find([]byte([...]string{
-			execReads: "exec", execWrites: "exec", execFills: "exec", execAll: "exec", watchMarks: "watch", watchEnds: "unwatch", imageOf: "dump", resultFrom: "dump",
+			execReads: "exec", execWrites: "exec", execFills: "exec", execAll: "exec", execOwn: "exec", watchMarks: "watch", watchEnds: "unwatch", imageOf: "dump", resultFrom: "dump",
 		}[kind]))
 		r.Name, r.full, r.number, r.Group, r.keyed = innerNames[kind], same.full, same.number, same.Group, keyMany
 	}
@@ -311,34 +313,6 @@ func (c *Ctx) runQueued(row *Row) {
 	c.Stats.End(row, c.Out.B[start:])
 }
 
-// runWide runs a command about all keys, of which this node has all.
-func (c *Ctx) runWide(row *Row) {
-	out := c.Out
-	c.Out.B, c.Alone = nil, true
-	row.PartFn(c)
-	part := c.Out.B
-	c.Out, c.Alone = out, false
-	c.Join(row, [][]byte{part}, nil)
-}
-
-// lockSlot locks a slot for a command about all keys, unless it is a part of a transaction, for which all are locked.
-func (c *Ctx) lockSlot(slot uint16) {
-	if !c.inTransaction {
-		c.KS.LockSlot(slot)
-	}
-}
-
-func (c *Ctx) unlockSlot(slot uint16) {
-	if !c.inTransaction {
-		c.KS.UnlockSlot(slot)
-	}
-}
-
-const everyLock = ^store.LockSet(0)
-
-// AllSlots reports whether the row is a transaction with commands about all keys.
-func (r *Row) AllSlots() bool { return r.allSlots }
-
 // runLocked runs one command of a transaction whose keys are in the shards of a set.
 func (c *Ctx) runLocked(row *Row, set store.LockSet) {
 	if row.Flags&Write != 0 && !c.hasRoom(row, set) {
@@ -354,12 +328,15 @@ func (c *Ctx) runLocked(row *Row, set store.LockSet) {
 	}
 }
 
-// refuse answers a command that cannot run. For EXEC, Redis says so in other words.
-func (c *Ctx) refuse(row *Row, text string) {
-	if row.IsTransaction() {
-		text = execAborted + text
+// refuse answers a command that cannot run.
+func (c *Ctx) refuse(row *Row, text string) { c.Out.Error(row.Refusal(text)) }
+
+// Refusal is the error for a call of the row that cannot run, for a reason. For EXEC, Redis says so in other words. The row may be nil.
+func (r *Row) Refusal(reason string) string {
+	if r != nil && r.IsTransaction() {
+		return execAborted + reason
 	}
-	c.Out.Error(text)
+	return reason
 }
 
 const execAborted = "EXECABORT Transaction discarded because of: "

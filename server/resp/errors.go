@@ -37,6 +37,7 @@ const (
 	ErrSyntax          = "ERR syntax error"
 	ErrWrongType       = "WRONGTYPE Operation against a key holding the wrong kind of value"
 	ErrBusy            = "BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE."
+	ErrBusyFunction    = "BUSY Redis is busy running a script. You can only call FUNCTION KILL or SHUTDOWN NOSAVE."
 	ErrNotInteger      = "ERR value is not an integer or out of range"
 	ErrNotFloat        = "ERR value is not a valid float"
 	ErrOutOfRange      = "ERR value is out of range"

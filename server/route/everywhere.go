@@ -33,8 +33,8 @@ func (l *Loop) sharesOf(cover *ring.SlotSet) ([]share, bool) {
 	return l.shares, l.allShared
 }
 
-// HasAll reports whether this node serves all slots now.
-func (l *Loop) HasAll() bool {
+// hasAll reports whether this node serves all slots now.
+func (l *Loop) hasAll() bool {
 	shares, all := l.sharesOf(nil)
 	return all && len(shares) == 1 && shares[0].node == l.view.Self && l.view.Leased && l.view.Settled()
 }

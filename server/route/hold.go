@@ -10,6 +10,7 @@ import (
 	"github.com/ringcache/ringcache/server/link"
 	"github.com/ringcache/ringcache/server/request"
 	"github.com/ringcache/ringcache/server/resp"
+	"github.com/ringcache/ringcache/server/together"
 	"github.com/ringcache/ringcache/server/usage"
 )
 
@@ -45,7 +46,7 @@ func (l *Loop) mayHold(n int) bool { return l.heldBytes[link.KindBySize(n)]+n <=
 func (l *Loop) Hold(r *request.Request, deadline time.Duration) {
 	if l.heldBytes[link.KindBySize(len(r.Raw))] >= MaxHeldBytes {
 		l.links.Over(r.To, r.ID)
-		request.Fail(r.To, r.Tag, l.notDone(r.ID, r.Raw))
+		request.Fail(r.To, r.Tag, l.notDone(r.ID, r.Raw, r.Cover))
 		return
 	}
 	l.usage.Count[usage.Held]++
@@ -152,23 +153,27 @@ func (l *Loop) RetryHeld() {
 func (l *Loop) ExpireHeld(now time.Duration) {
 	keep := l.held[:0]
 	for _, h := range l.held {
-		if now < h.deadline || l.MakesRoom(h.raw, now) {
+		if !l.Overdue(h.raw, h.cover, &h.deadline, now) {
 			keep = append(keep, h)
 			continue
 		}
 		l.release(&h)
 		l.links.Over(h.to, h.id)
-		request.Fail(h.to, h.tag, l.notDone(h.id, h.raw))
+		request.Fail(h.to, h.tag, l.notDone(h.id, h.raw, h.cover))
 	}
 	clear(l.held[len(keep):])
 	l.held = keep
 }
 
 // DownError is what a client is told of a request, as RESP, whose slot nobody serves, or that there is no room for.
-func (l *Loop) DownError(raw []byte) string {
-	switch {
+func (l *Loop) DownError(raw []byte) string { return l.downError(raw, nil) }
+
+func (l *Loop) downError(raw []byte, cover *ring.SlotSet) string {
+	switch h := l.holder(raw, cover); {
 	case !l.view.Leased:
 		return resp.ErrClusterDown
+	case h.IsBusy():
+		return together.BusyError(l.rowOf(raw), h)
 	case l.reaches(l.req.Slots(raw)) && l.lacksRoom(raw):
 		return resp.ErrOOM
 	case l.taken(l.req.Slots(raw)):
@@ -177,7 +182,7 @@ func (l *Loop) DownError(raw []byte) string {
 	return resp.ErrSlotNotServed
 }
 
-// taken reports whether a transaction has one of the slots, here. For as long as a request is held, only a script can have that.
+// taken reports whether a transaction has one of the slots, here.
 func (l *Loop) taken(slots []uint16) bool {
 	ks := l.own.Ctx.KS
 	return ks.AnyTaken() && slices.ContainsFunc(slots, func(slot uint16) bool {
@@ -193,11 +198,11 @@ func (l *Loop) reaches(slots []uint16) bool {
 }
 
 // notDone is what a client is told of a request that has been held in vain.
-func (l *Loop) notDone(id command.RequestID, raw []byte) string {
+func (l *Loop) notDone(id command.RequestID, raw []byte, cover *ring.SlotSet) string {
 	if id.Repeat {
 		return request.ErrLostWrite
 	}
-	return l.DownError(raw)
+	return l.downError(raw, cover)
 }
 
 // Cancel ends the waiting of a request, here or at the owner that it was sent to. It answers false where it does not wait, or no

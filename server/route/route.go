@@ -77,6 +77,7 @@ type Loop struct {
 	heldBytes [2]int         // by link.KindBySize
 	heldSlots map[uint16]int // how many of them have a key in the slot
 	since     time.Duration  // when the cause began for which the last request could not be served; 0 = now
+	busyAt    time.Duration  // monotonic: when a request last got BUSY
 
 	shares    []share   // of all slots, by the map sharedBy
 	allShared bool      // by it each has a primary
@@ -138,6 +139,9 @@ func (l *Loop) Dispatch(r *request.Request) request.Verdict {
 	if err != nil {
 		request.Fail(r.To, r.Tag, err.Error())
 		return request.Finished
+	}
+	if r.Row.AllSlots() {
+		return l.withAllSlots(r)
 	}
 	if len(pos) == 0 {
 		if !l.ready(r) {

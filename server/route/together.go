@@ -55,7 +55,12 @@ func (l *Loop) together(r *request.Request) request.Verdict {
 		if !l.n.Apart.Scripts.TakePlace() {
 			return request.LinkFull
 		}
-		work = l.n.Apart.New(r.Row, cloneArgs(r.Args), r.DB, r.Proto, slices.Clone(l.slots))
+		script := l.n.Apart.New(r.Row, cloneArgs(r.Args), r.DB, r.Proto, slices.Clone(l.slots))
+		if good := l.own.Ctx.Good; good != nil && !r.ID.Repeat {
+			all := !slices.ContainsFunc(l.slots, func(slot uint16) bool { return !good(slot) })
+			script.Good = func(uint16) bool { return all }
+		}
+		work = script
 	} else {
 		var err error
 		if work, err = l.n.works.New(r.Row, cloneArgs(r.Args), r.DB, r.Proto, l.txns.Owner); errors.Is(err, across.ErrNoPlace) {
@@ -95,6 +100,32 @@ func (l *Loop) join(r *request.Request) request.Verdict {
 	l.toDriver(r)
 	l.txns.Join(r, l.slots, good != nil && slices.ContainsFunc(l.slots, func(slot uint16) bool { return !good(slot) }))
 	return request.Finished
+}
+
+// withAllSlots has a transaction run that has commands about all keys. l.pos are the positions of its keys. Without any, its home is the primary of slot 0.
+func (l *Loop) withAllSlots(r *request.Request) request.Verdict {
+	l.slots = l.slots[:0]
+	for _, i := range l.pos {
+		l.slots = append(l.slots, ring.SlotOf(r.Args[i]))
+	}
+	if len(l.slots) == 0 {
+		l.slots = append(l.slots, 0)
+	}
+	r.Slots = l.slots
+	writes, slow := l.n.Table.Wide(r.Args)
+	old := l.own.Level() < together.Level
+	switch {
+	case writes && l.refused(r, everySlot):
+		return request.Finished
+	case !slow && r.ID.Origin == 0 && (l.view.NoReplicas || old) && l.hasAll():
+		if !l.ready(r) {
+			return request.MustHold
+		}
+		return l.run(r, l.slots[0])
+	case old:
+		return l.notAmongOld(r, errOldNodes)
+	}
+	return l.together(r)
 }
 
 // cloneArgs copies a command into one allocation of bytes.

@@ -29,14 +29,12 @@ type Cluster interface {
 
 // Options are what a [Node] is made of.
 type Options struct {
-	Self    ring.NodeID
-	Cluster Cluster // nil: the node is alone
-	Loops   int     // event loops that run scripts
-	Context context.Context
-	Go      func(func()) // has something done beside the event loops
-	Wake    func()       // has event loops look again at what [Node.Ready] has made wait
-	// Part runs this node's part of a command about all keys, and returns the raw reply; nil: it has none.
-	Part     func(args [][]byte, db, proto int) []byte
+	Self     ring.NodeID
+	Cluster  Cluster // nil: the node is alone
+	Loops    int     // event loops that run scripts
+	Context  context.Context
+	Go       func(func())  // has something done beside the event loops
+	Wake     func()        // has event loops look again at what [Node.Ready] has made wait
 	Patience time.Duration // for how long a node that does not answer is waited for: then it has no lease
 	Logger   *slog.Logger  // takes what scripts log; nil: nobody does
 }
@@ -87,6 +85,20 @@ func New(opt Options) *Node {
 	n.asked.list = map[string]*search{}
 	n.functions.Store(&Functions{byName: map[string]*script.Function{}})
 	return n
+}
+
+// Counts is how much a node has loaded.
+type Counts struct {
+	Scripts, Functions, Libraries int
+	Bytes                         int // of their sources
+}
+
+// Counts says how much the node has loaded now.
+func (n *Node) Counts() Counts {
+	f := n.functions.Load()
+	n.sources.RLock()
+	defer n.sources.RUnlock()
+	return Counts{Scripts: len(n.sources.list), Functions: len(f.byName), Libraries: len(f.Libraries), Bytes: n.sources.bytes + f.bytes}
 }
 
 // levels are those of redis.log.

@@ -180,15 +180,3 @@ func (n *Node) longestHere() (longest *Run) {
 	}
 	return longest
 }
-
-var errPart = errors.New("ERR a node has not answered what the script has called")
-
-// Wide has all nodes do their parts of a command about all keys.
-func (n *Node) Wide(args [][]byte, db, proto int) (parts [][]byte, err error) {
-	parts = append(parts, n.opt.Part(args, db, proto))
-	answered, of := n.others(n.opt.Context, &Question{Part: &Part{args, db, proto}}, func(a *Answer) { parts = append(parts, a.Part) })
-	if answered < of {
-		return nil, errPart
-	}
-	return parts, nil
-}

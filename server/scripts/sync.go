@@ -18,9 +18,8 @@ type Question struct {
 	After   string   `json:"after,omitempty"`   // from the one behind this on
 	Flushes uint64   `json:"flushes,omitempty"` // see sources
 
-	Part    *Part `json:"part,omitempty"`
-	Kill    Kind  `json:"kill,omitempty"`
-	Running bool  `json:"running,omitempty"` // the asker wants to know what runs
+	Kill    Kind `json:"kill,omitempty"`
+	Running bool `json:"running,omitempty"` // the asker wants to know what runs
 
 	Functions *State   `json:"functions,omitempty"` // the libraries, if they are newer
 	Newer     *Version `json:"newer,omitempty"`     // the asker wants newer libraries than these
@@ -32,7 +31,6 @@ type Answer struct {
 	Sources   [][]byte `json:"sources,omitempty"`
 	Loaded    []bool   `json:"loaded,omitempty"` // which of Sources are from SCRIPT LOAD
 	Flushes   uint64   `json:"flushes,omitempty"`
-	Part      []byte   `json:"part,omitempty"`
 	Killed    bool     `json:"killed,omitempty"`
 	Others    bool     `json:"others,omitempty"` // something else runs than what was to be killed
 	Running   *Run     `json:"running,omitempty"`
@@ -45,13 +43,6 @@ type Answer struct {
 // add adds a script to the answer.
 func (a *Answer) add(src source) {
 	a.Sources, a.Loaded = append(a.Sources, []byte(src.text)), append(a.Loaded, src.loaded)
-}
-
-// Part is a command about all keys that a script calls, of which each node does its part.
-type Part struct {
-	Args  [][]byte `json:"args"`
-	DB    int      `json:"db"`
-	Proto int      `json:"proto"`
 }
 
 // ErrOldNodes is why nodes do not tell each other of scripts yet.
@@ -95,9 +86,6 @@ func (n *Node) Answer(ctx context.Context, q *Question) (*Answer, error) {
 				a.Refused = err.Error()
 			}
 		}
-	}
-	if q.Part != nil && n.opt.Part != nil {
-		a.Part = n.opt.Part(q.Part.Args, q.Part.DB, q.Part.Proto)
 	}
 	if q.Kill != "" {
 		a.Killed, a.Others = n.killHere(q.Kill)

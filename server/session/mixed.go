@@ -66,7 +66,7 @@ const (
 	mixedOwn           // a command that this node does not finish at once
 )
 
-// executeMixed is EXEC for such a transaction. The client's next command waits for it.
+// executeMixed is EXEC for such a transaction, and for one with commands about all keys. The client's next command waits for it.
 func (s *Session) executeMixed() parkReason {
 	m := s.multi
 	x := &mixed{s: s, tag: s.Owe(), apart: m.apart, count: m.queue.Len(), mute: s.mode != command.ReplyOn}
@@ -80,7 +80,9 @@ func (s *Session) executeMixed() parkReason {
 	} else {
 		r := s.transactionRequest(m)
 		r.To, r.Tag = x, mixedTheirs
-		if r.Row.Has(command.Write) {
+		if r.Row.AllSlots() && m.queue.Writes() {
+			s.WroteAny()
+		} else if r.Row.Has(command.Write) {
 			pos, _ := r.Row.KeyPositions(r.Args, s.l.pos[:0])
 			for _, i := range pos {
 				s.wrote.add(ring.SlotOf(r.Args[i]))

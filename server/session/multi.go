@@ -79,7 +79,6 @@ func (m *multi) bytes() int {
 // Errors of commands in a transaction that Redis has not, or has no constant for here.
 const (
 	errNotInMulti   = "ERR Command not allowed inside a transaction"
-	errWideInMulti  = "ERR a command about all keys is not possible inside a transaction"
 	errMultiTooLong = "ERR the transaction has too many arguments"
 )
 
@@ -89,9 +88,6 @@ func (s *Session) enqueue(row *command.Row, args [][]byte, raw []byte) {
 	switch {
 	case row.Has(command.NoMulti):
 		s.reject(row, errNotInMulti)
-		return
-	case row.Route == command.Everywhere && (!s.l.router.HasAll() || row.IsSlow(args)):
-		s.reject(row, errWideInMulti)
 		return
 	case row.Has(command.DenyOOM) && s.l.view.Settings.MaxMemory > 0 && s.lacksMemory(row, args):
 		s.reject(row, resp.ErrOOM)
@@ -222,16 +218,10 @@ func (s *Session) execute(row *command.Row) parkReason {
 		s.endMulti()
 		s.count(row, emptyReply)
 		return notParked
-	case !s.places.empty() && (s.routed != s.l.view.Map.Epoch || len(m.apart) > 0):
+	case !s.places.empty() && (s.routed != s.l.view.Map.Epoch || len(m.apart) > 0 || m.queue.Wide()):
 		return parkDrain
 	}
-	if m.queue.Wide() && !s.l.router.HasAll() { // another node has got slots since
-		s.unwatch()
-		s.endMulti()
-		s.fail(row, errWideInMulti)
-		return notParked
-	}
-	if len(m.apart) > 0 {
+	if len(m.apart) > 0 || m.queue.Wide() {
 		return s.executeMixed()
 	}
 	r := s.transactionRequest(m)

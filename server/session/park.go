@@ -123,7 +123,7 @@ func (l *Loop) ExpireParked(now time.Duration) {
 		if s.closed {
 			continue
 		}
-		if s.park != parkHold || now < s.parkUntil || l.router.MakesRoom(s.wanted(s.parkedCmd), now) {
+		if s.park != parkHold || !l.router.Overdue(s.wanted(s.parkedCmd), nil, &s.parkUntil, now) {
 			keep = append(keep, s)
 			continue
 		}

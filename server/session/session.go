@@ -163,7 +163,7 @@ func (s *Session) run() {
 // exec runs one command, or parks the session with it.
 func (s *Session) exec(args [][]byte, raw []byte) {
 	mode := s.mode
-	if why := s.try(args, raw); why == parkHold && s.l.router.InVain() {
+	if why := s.try(args, raw); why == parkHold && (s.l.router.InVain() || s.l.router.Busy(s.wanted(raw))) {
 		s.refuse(raw)
 	} else if why != notParked {
 		s.parkWith(raw, why)

@@ -10,6 +10,7 @@ type Set struct {
 	Timeout       time.Duration // an idle client is closed after it; 0 = never
 	KeepAlive     time.Duration // TCP keepalive of clients; 0 = off
 	Hold          time.Duration // how long a request waits for its slot to be served
+	BusyAfter     int64         // milliseconds for which a script may have slots before others who want them get BUSY
 	QueryBuffer   int           // bytes a client may have sent without a whole command in them
 	MaxBulk       int           // bytes of one argument
 	OutputHard    int           // bytes of replies a client may leave unread before it is closed; 0 = no limit

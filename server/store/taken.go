@@ -15,6 +15,8 @@ type taken struct {
 	number atomic.Int64
 	_      [120]byte
 	of     [Slots]takenState // guarded by the slot's shard
+	holder [Slots]uint8      // see SetHolder; guarded as of
+	held   atomic.Int64      // slots whose holder is not 0
 }
 
 type takenState uint8
@@ -35,6 +37,7 @@ func (ks *Keyspace) Take(slot uint16) {
 
 // GiveBack ends Take, and reports whether somebody has called AwaitTaken since. Under the slot's lock.
 func (ks *Keyspace) GiveBack(slot uint16) (awaited bool) {
+	ks.SetHolder(slot, 0)
 	was := ks.taken.of[slot]
 	if was != notTaken {
 		ks.taken.of[slot] = notTaken
@@ -42,6 +45,22 @@ func (ks *Keyspace) GiveBack(slot uint16) (awaited bool) {
 	}
 	return was == isAwaited
 }
+
+// SetHolder notes what kind of transaction has a slot, for those who wait for it. 0 is the usual kind. Under the slot's lock.
+func (ks *Keyspace) SetHolder(slot uint16, kind uint8) {
+	if was := ks.taken.holder[slot]; was == 0 && kind != 0 {
+		ks.taken.held.Add(1)
+	} else if was != 0 && kind == 0 {
+		ks.taken.held.Add(-1)
+	}
+	ks.taken.holder[slot] = kind
+}
+
+// Holder is what SetHolder has noted. Under the slot's lock.
+func (ks *Keyspace) Holder(slot uint16) uint8 { return ks.taken.holder[slot] }
+
+// AnyHolder reports whether some slot has another holder than 0. No lock is needed.
+func (ks *Keyspace) AnyHolder() bool { return ks.taken.held.Load() != 0 }
 
 // AnyTaken reports whether some slot may be taken. With the lock of a slot, the answer false is right for that one.
 func (ks *Keyspace) AnyTaken() bool { return ks.taken.number.Load() != 0 }

@@ -10,6 +10,8 @@
 //	long.go     commands and messages that take long
 //	map.go      maps, and slots that come and go
 //	peers.go    connections to other nodes
+//	scripts.go  scripts that keep their slots for long
+//	time.go     the time that commands of a transaction see
 //	log.go      what the streams to replicas do
 //
 // No event loop waits for the driver. While a transaction has a slot, event loops hold what comes for it: see server/command/taken.go.

@@ -1,7 +1,6 @@
 package together
 
 import (
-	"slices"
 	"sync/atomic"
 
 	"github.com/ringcache/ringcache/internal/writeid"
@@ -19,8 +18,9 @@ type keys struct {
 	notes   command.Notes
 	inBatch command.Ctx // of the members of batches
 	rd      resp.Reader
-	pos     []int           // scratch: keys' positions
-	marks   uint64          // counts marks
+	pos     []int  // scratch: keys' positions
+	marks   uint64 // counts marks
+	times   stopped
 	taken   map[uint16]bool // slots that the keyspace has given to transactions; true: what they change is kept from replicas
 	ended   []uint16        // slots that a transaction may have ceased to have in this round
 	soon    bool            // somebody waits for what was given to the logs: else it leaves with other effects, or at the next tick
@@ -32,7 +32,7 @@ var _ txn.Store = (*keys)(nil)
 
 func (k *keys) init(n *Node) {
 	o := &n.opt
-	k.n, k.taken = n, map[uint16]bool{}
+	k.n, k.taken, k.times = n, map[uint16]bool{}, stopped{}
 	k.rd.SetLimits(request.BusLimits)
 	k.ctx = command.Ctx{
 		KS: o.Keyspace, SlotOf: ring.SlotOf, Node: o.Commands, Table: o.Table, Watcher: o.Watcher, Stats: o.Stats,
@@ -104,17 +104,36 @@ func (k *keys) Run(slots []uint16, raw []byte) []byte {
 		return c.Out.B
 	}
 	c.Args, c.DB, c.Slot, c.Conn = cmd.Args, 0, slots[0], nil
+	if row.AllSlots() {
+		defer k.cover(row, slots)()
+	}
 	done := false
 	defer func() {
 		if !done {
 			k.n.panicked()
 		}
 	}()
+	now := c.Now
+	c.Now = k.times.time(k.n.txn.Running(), slots[0], now)
 	k.n.running(func() { c.Run(row) })
+	c.Now = now
 	done = true
 	reply := c.Out.B
 	c.Out.B, c.Args = nil, nil
 	return reply
+}
+
+// cover has commands about all keys be about some slots only, until the result is called.
+func (k *keys) cover(row *command.Row, slots []uint16) (end func()) {
+	c, owned, set := &k.ctx, k.ctx.Owned, new(ring.SlotSet)
+	for _, slot := range slots {
+		set.Add(slot)
+	}
+	if row.ReadsOwn() {
+		set = &k.n.own
+	}
+	c.Cover, c.Owned = set, set.Has
+	return func() { c.Cover, c.Owned = nil, owned }
 }
 
 // within reports whether a command is a part of a transaction that has these slots.
@@ -124,8 +143,12 @@ func (k *keys) within(row *command.Row, args [][]byte, slots []uint16) bool {
 	}
 	pos, err := row.KeyPositions(args, k.pos[:0])
 	k.pos = pos
+	var set ring.SlotSet
+	for _, slot := range slots {
+		set.Add(slot)
+	}
 	for _, i := range pos {
-		if !slices.Contains(slots, ring.SlotOf(args[i])) {
+		if !set.Has(ring.SlotOf(args[i])) {
 			return false
 		}
 	}

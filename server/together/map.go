@@ -17,7 +17,7 @@ func (n *Node) begin() {
 	n.lanes = lanes{wanted: map[uint16]bool{}, of: map[uint16]*batch{}, running: map[uint64]*batch{}}
 	n.keys.init(n)
 	n.txn = txn.NewNode(txn.Options{
-		Self: n.opt.Self, Origin: rand.Uint64() | 1, NodeTimeout: n.opt.NodeTimeout, Store: &n.keys,
+		Self: n.opt.Self, Origin: rand.Uint64() | 1, NodeTimeout: n.opt.NodeTimeout, Store: &n.keys, Scripts: (*holders)(n),
 		Idle: func(slot uint16) (uint64, bool) { return n.born[slot], n.own.Has(slot) },
 	})
 }

@@ -40,6 +40,7 @@ type Options struct {
 	Newest      func() *ring.Map     // the map that the lease is for
 	Level       func() int           // the protocol level that all nodes speak; 0 = not known
 	Hold        func() time.Duration // how long a request waits for slots that nobody serves
+	BusyAfter   func() (ms int64)    // how long a script may have slots before others who want them are refused
 	Dial        Dialer
 	WakeAll     func()                  // has event loops try again what they hold
 	Waiters     func() *command.Waiters // commands that wait for keys; asked for by Start
@@ -245,6 +246,7 @@ func (n *Node) do(w *round) {
 		n.txn.Tick(n.protocolTime(now))
 		n.giveUp(now)
 		n.leaveLanes(now, true)
+		n.keys.times.tidy(n.txn)
 	}
 	if w.acked || n.tick {
 		n.lookAtAcked()

@@ -1,0 +1,83 @@
+package txn
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/ringcache/ringcache/internal/writeid"
+)
+
+// A script may have its slots for long. Its home tells their owners so each time that it says that the transaction goes on. Others then wait
+// longer than they would for a slot that nobody serves. Once the script has run for Options.BusyAfter, they are refused.
+
+// Holder says what has a slot. It stands in the Step of Hold and of Taken.
+type Holder uint8
+
+// What may have a slot.
+const (
+	Brief        Holder = iota // no script, as far as is known
+	Script                     // a script, for which others wait
+	BusyScript                 // a script that has run for too long
+	BusyFunction               // the same, called by FCALL
+)
+
+// IsBusy reports whether those who want the slot are refused.
+func (h Holder) IsBusy() bool { return h >= BusyScript }
+
+func holderOf(m *Message) Holder { return Holder(min(m.Step, int(BusyFunction))) } //nolint:gosec // 0 to 3
+
+// Scripted is a [Work] that may run scripts.
+type Scripted interface {
+	// Script reports whether it does, and whether the first one is a function.
+	Script() (function, ok bool)
+}
+
+// Scripts is what a [Node] needs in order to tell of scripts that take long.
+type Scripts interface {
+	BusyAfter() (ms int64)                         // how long a script may run before others are refused
+	Holds(slot uint16, h Holder)                   // says what has a slot of this node now
+	BusyReply(request writeid.ID, h Holder) []byte // the reply to a request that is refused
+}
+
+// holder is what the owners of a transaction's slots are told of it.
+func (n *Node) holder(r *run) Holder {
+	w, ok := r.work.(Scripted)
+	if !ok || n.opt.Scripts == nil || r.batch == nil {
+		return Brief
+	}
+	switch function, ok := w.Script(); {
+	case !ok:
+		return Brief
+	case (n.now - r.ran).Milliseconds() < n.opt.Scripts.BusyAfter():
+		return Script
+	case function:
+		return BusyFunction
+	}
+	return BusyScript
+}
+
+// hold tells the owners that a transaction goes on.
+func (n *Node) hold(r *run) {
+	r.held = n.now
+	h := n.holder(r)
+	for _, slot := range slices.Sorted(maps.Keys(r.got)) {
+		n.send(Message{Kind: Hold, ID: r.id, Slot: slot, Step: int(h)})
+	}
+}
+
+// held notes what has a reserved slot.
+func (n *Node) held(s *slot, h Holder) {
+	if s.by.holder != h && n.opt.Scripts != nil && (s.by.txn == nil || h == Brief) {
+		s.by.holder = h
+		n.opt.Scripts.Holds(s.number, h)
+	}
+}
+
+// behind takes the word of an owner that a script has a slot for which a transaction waits.
+func (n *Node) behind(r *run, h Holder) {
+	r.alive = n.now
+	if h.IsBusy() && n.opt.Scripts != nil {
+		n.giveBack(r)
+		n.opt.Store.Reply(r.request, n.opt.Scripts.BusyReply(r.request, h), true)
+	}
+}

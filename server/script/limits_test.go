@@ -58,6 +58,7 @@ func TestGreedyScripts(t *testing.T) {
 	runtime.ReadMemStats(&before)
 	for name, source := range greedy {
 		t.Run(name, func(t *testing.T) {
+			runtime.GC() // Go gives new goroutines stacks as large as those that it has seen last: the script before may have gone deep
 			goroutines := runtime.NumGoroutine()
 			s, err := e.Compile([]byte(source))
 			if err != nil {

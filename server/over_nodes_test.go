@@ -168,3 +168,16 @@ func TestSortROWithPatterns(t *testing.T) {
 		c.want("SORT_RO list BY w:*", "*2|$1|b|$1|a|")
 	}
 }
+
+// TestWatchWithLongScript has a transaction begin again beside the loops, because its script takes long. Only a change of the watched key itself ends it.
+func TestWatchWithLongScript(t *testing.T) {
+	c := startNodes(t, 1, 1)[0].client(t)
+	for changed, want := range map[string]string{"{a}other": "*1|:1|", "{a}watched": "*-1|"} {
+		c.want("WATCH {a}watched", "+OK|")
+		c.want("SET "+changed+" 1", "+OK|")
+		c.send(cmd("MULTI"), eval("for i = 1, 1e6 do end return 1", "{a}watched"), cmd("EXEC"))
+		for _, reply := range []string{"+OK|", "+QUEUED|", want} {
+			c.wantReply(reply)
+		}
+	}
+}

@@ -209,6 +209,9 @@ func (r *Row) Queueable() bool { return r.Route == ByKey && r.keyed != keyNone }
 func transact(c *Ctx) {
 	whole := c.Row
 	p := readPlan(c.Args)
+	if len(p.plan) > 0 && p.plan[0]&planWatched != 0 && c.Notes == nil && c.Table.HasScripts(c.Args) {
+		defer c.watchOn(p)()
+	}
 	count, changed := 0, false
 	for q := p; q.next(); {
 		if q.watched() {

@@ -123,3 +123,22 @@ func (c *Ctx) unchanged(args [][]byte, db int) bool {
 	c.reap(r) // which is a change, if there is something to remove
 	return ok && c.Watcher.Unchanged(r, m)
 }
+
+// watchOn keeps the keys of a transaction with scripts watched while it runs. The result ends that, unless the transaction has to begin again beside the
+// loops. Else it would then take a change of any key of their slots for one of theirs.
+func (c *Ctx) watchOn(p planReader) (end func()) {
+	var keys []store.Ref
+	for p.next() && p.watched() {
+		r := c.KS.Ref(c.SlotOf(p.args[0]), int(p.info&planDB), p.args[0])
+		c.Watcher.Mark(r)
+		keys = append(keys, r)
+	}
+	return func() {
+		if c.rest == scriptLong {
+			return
+		}
+		for _, r := range keys {
+			c.Watcher.Unwatch(r)
+		}
+	}
+}

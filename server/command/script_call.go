@@ -99,7 +99,7 @@ func (r *scriptRun) runHere(row *Row) {
 	switch {
 	case row.Name == "select":
 		db, ok := SelectedDB(c.Args)
-		if selectDB(c); ok {
+		if c.runQueued(row); ok {
 			r.db = int(db)
 		}
 	case row.Has(Awaits): // it would not wait, and the script's connection has written nothing before

@@ -181,3 +181,20 @@ func TestWatchWithLongScript(t *testing.T) {
 		}
 	}
 }
+
+// TestScriptWithoutLease has a node lose its lease while a long script runs, which is given up then. Nothing of the script remains when the lease is back.
+func TestScriptWithoutLease(t *testing.T) {
+	settings := testSettings
+	settings.Hold = 200 * time.Millisecond
+	nd := startSome(t, 1, 1, 1, settings)[0]
+	c, other := nd.client(t), nd.client(t)
+	c.send(eval("redis.call('set', KEYS[1], 1) while true do end", "k"))
+	waitFor(t, "the script to write", func() bool { return nd.ks.AnyHolder() && nd.ks.Keys() == 1 })
+	nd.setLease(0)
+	if reply := c.reply(); reply[0] != '-' {
+		t.Errorf("got %q", reply)
+	}
+	nd.setLease(1 << 62)
+	waitFor(t, "the slot to be free", func() bool { return !nd.ks.AnyTaken() })
+	other.want("GET k", "$-1|")
+}

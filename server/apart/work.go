@@ -61,7 +61,7 @@ func (w *Work) Name(id writeid.ID) { w.id = id }
 
 var (
 	errAgain = errors.New("the transaction begins again")
-	errOver  = errors.New("the transaction is over")
+	errOver  = errors.New("the script was interrupted, and all that it has done was taken back")
 )
 
 // Begin implements txn.Work: the script begins anew.
@@ -169,6 +169,11 @@ func (r *run) next(results [][]byte) []txn.Step {
 func (r *run) do() {
 	w := r.w
 	reply, undo := r.all()
+	select {
+	case <-r.over: // it may have been cut short, and its transaction may go on all the same: when the node has its lease again
+		reply, undo = failed("ERR "+errOver.Error()), true
+	default:
+	}
 	r.Lock()
 	if !r.ended {
 		r.ended, r.reply = true, reply

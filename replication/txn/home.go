@@ -270,6 +270,7 @@ func (n *Node) askFor(r *run, slot uint16, wait bool) {
 }
 
 // maxReplies is how many bytes the copies of a reply may take in all slots of its transaction. Beyond that, they only remember that it was given.
+// A list of replies is always kept, because nothing else says which requests are done.
 const maxReplies = 16 << 20
 
 // end has all slots save their parts. If nothing was changed, there is nothing to save: the reply is right if all slots are
@@ -291,7 +292,7 @@ func (n *Node) end(r *run) {
 		return
 	}
 	t := &Txn{ID: r.id, Places: []Place{r.got[r.home]}, Request: r.request, Reply: reply}
-	if r.reply = reply; len(reply)*len(r.got) > maxReplies {
+	if r.reply = reply; len(reply)*len(r.got) > maxReplies && !isList(reply) {
 		t.Reply = nil
 	}
 	for _, slot := range slices.Sorted(maps.Keys(r.got)) {

@@ -11,6 +11,8 @@ import (
 //	id | number of its slots | the slots, two bytes each | length of its reply | the reply
 const listMark = 0
 
+func isList(reply []byte) bool { return len(reply) > 0 && reply[0] == listMark }
+
 // AppendReply adds a request to such a list, which is empty at first. The request had keys in these slots. An empty reply only says that the request was done.
 func AppendReply(list []byte, id writeid.ID, slots []uint16, reply []byte) []byte {
 	if len(list) == 0 {
@@ -25,7 +27,7 @@ func AppendReply(list []byte, id writeid.ID, slots []uint16, reply []byte) []byt
 
 // Replies calls fn with each request that the transaction has done in a slot, and its reply. It stops where a list makes no sense.
 func (t *Txn) Replies(slot uint16, fn func(id writeid.ID, slot uint16, reply []byte)) {
-	if len(t.Reply) == 0 || t.Reply[0] != listMark {
+	if !isList(t.Reply) {
 		fn(t.Request, slot, t.Reply)
 		return
 	}

@@ -19,7 +19,7 @@ const partsLevel = 6
 func (l *Loop) hasParts() bool { return l.view.AnyCopied() && l.n.Level() >= partsLevel }
 
 // NeedsParts reports whether a call, whose keys are in these slots of one owner, has to go the way of transactions over several nodes. MSET and DEL do not: they promise
-// nothing for keys of several slots. Nor does a transaction that is about all keys.
+// nothing for keys of several slots. A transaction that is about all keys is not meant either: it needs all slots, and the router sees to that.
 func (l *Loop) NeedsParts(row *command.Row, args [][]byte, slots []uint16) bool {
 	return row.Split == command.NoSplit && row.Has(command.Write) && slices.ContainsFunc(slots, func(slot uint16) bool { return slot != slots[0] }) &&
 		l.hasParts() && !row.AllSlots() && !row.Reads(args)
@@ -30,7 +30,7 @@ func (l *Loop) mayReach(slot uint16) bool {
 	if !l.view.Local(slot) {
 		return false
 	}
-	if row := l.running; row == nil || !row.Has(command.Write) || row.AllSlots() || !l.hasParts() {
+	if row := l.running; row == nil || !row.Has(command.Write) || !l.hasParts() {
 		return true
 	}
 	more := l.Ctx.More()

@@ -22,7 +22,7 @@ type Work interface {
 	// Begin begins anew: what was done is undone.
 	Begin()
 	// Next is the commands that can run now, given the results of those before them; none = it is over. They may run in any
-	// order, and no two of them need the same slot. The first time there is at least one.
+	// order, and no two of them need the same slot. After none, it is none again.
 	//
 	// A work that does not know them yet returns [Later], and is asked again after [Node.Resume]: without results then.
 	Next(results [][]byte) []Step
@@ -281,6 +281,9 @@ func (n *Node) end(r *run) {
 	case undo:
 		n.giveBack(r)
 		n.opt.Store.Reply(r.request, reply, true)
+		return
+	case len(r.got) < len(r.slots): // it had no command at all. The work is asked again when the owners have answered
+		r.batch, r.results = []Step{}, nil
 		return
 	case !r.writes:
 		r.reply = reply

@@ -106,7 +106,13 @@ func (n *Node) underWay(request writeid.ID) bool {
 // that makes progress is not ended, and neither is a transaction that waits for a script.
 func (n *Node) GiveUp(request writeid.ID) bool {
 	r := n.requests[name(request)]
-	if r == nil || r.saved || r.thinks || r.alive != 0 && n.now-r.alive < n.opt.NodeTimeout {
+	return r != nil && (r.alive == 0 || n.now-r.alive >= n.opt.NodeTimeout) && n.Withdraw(request)
+}
+
+// Withdraw is GiveUp, also for a transaction that waits for a script.
+func (n *Node) Withdraw(request writeid.ID) bool {
+	r := n.requests[name(request)]
+	if r == nil || r.saved || r.thinks {
 		return false
 	}
 	n.giveBack(r)

@@ -36,7 +36,7 @@ type Scripted interface {
 type Scripts interface {
 	BusyAfter() (ms int64)                         // how long a script may run before others are refused
 	Holds(slot uint16, h Holder)                   // says what has a slot of this node now
-	BusyReply(request writeid.ID, h Holder) []byte // the reply to a request that is refused
+	BusyReply(request writeid.ID, h Holder) []byte // the reply to a request that is refused; nil = it has to be sent again
 }
 
 // holder is what the owners of a transaction's slots are told of it.
@@ -78,6 +78,7 @@ func (n *Node) behind(r *run, h Holder) {
 	r.alive = n.now
 	if h.IsBusy() && n.opt.Scripts != nil {
 		n.giveBack(r)
-		n.opt.Store.Reply(r.request, n.opt.Scripts.BusyReply(r.request, h), true)
+		reply := n.opt.Scripts.BusyReply(r.request, h)
+		n.opt.Store.Reply(r.request, reply, reply != nil)
 	}
 }

@@ -140,7 +140,7 @@ func (n *Node) leaveLanes(now time.Duration, leased bool) {
 	l, patience := &n.lanes, n.opt.NodeTimeout/lanePart
 	for _, b := range l.running {
 		switch {
-		case leased && now-b.since > patience && n.txn.GiveUp(b.id):
+		case leased && now-b.since > patience && n.txn.Withdraw(b.id):
 			n.endBatch(b, false)
 		case !leased && now-b.since > n.opt.Hold():
 			n.sendBack(b.members)

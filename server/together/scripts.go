@@ -17,6 +17,7 @@ func (n *holders) Holds(slot uint16, h txn.Holder) {
 	n.keys.under(slot, func() { n.opt.Keyspace.SetHolder(slot, uint8(h)) })
 }
 
+// BusyReply has none for a batch. Its requests come again one by one, because not all of them may need the slot.
 func (n *holders) BusyReply(id writeid.ID, h txn.Holder) []byte {
 	w := resp.Writer{}
 	for _, b := range n.begun[id.Number] {

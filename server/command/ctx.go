@@ -298,7 +298,7 @@ func (c *Ctx) RunPart(row *Row) {
 
 // mayWrite reports whether, if the row writes, the slots of all its keys have enough replicas.
 func (c *Ctx) mayWrite(row *Row) bool {
-	if c.Good == nil || !row.Has(Write) || row.scripted { // what a script writes is seen when it does
+	if c.Good == nil || !row.Has(Write) || row.scripted || c.Table.OnlyLooks(row, c.Args) { // what a script writes is seen when it does
 		return true
 	}
 	if row.keyed == keyOne {

@@ -23,6 +23,19 @@ func (t *Table) Wide(args [][]byte) (writes, slow bool) {
 	return writes, slow
 }
 
+// OnlyLooks reports whether a call is such a transaction in which no command writes. Its row does not tell.
+func (t *Table) OnlyLooks(row *Row, args [][]byte) bool {
+	if !row.allSlots {
+		return false
+	}
+	for p := readPlan(args); p.next(); {
+		if row := t.planned(&p); !p.watched() && row != nil && row.Has(Write) {
+			return false
+		}
+	}
+	return true
+}
+
 // runWide runs a command about all keys: the whole of it, or the part that the home of its transaction has asked for.
 func (c *Ctx) runWide(row *Row) {
 	if c.eff.made {

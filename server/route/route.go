@@ -271,7 +271,7 @@ func (l *Loop) mayNotForward(r *request.Request) bool {
 // refused reports whether a command that writes, and is for several owners, is refused before any of them has done a part of it. They look
 // again by their own maps and settings.
 func (l *Loop) refused(r *request.Request, slots iter.Seq[uint16]) bool {
-	if l.own.Ctx.Good == nil || !r.Row.Has(command.Write) || r.ID.Repeat || r.Row.RunsScript() {
+	if l.own.Ctx.Good == nil || !r.Row.Has(command.Write) || r.ID.Repeat || r.Row.RunsScript() || l.n.Table.OnlyLooks(r.Row, r.Args) {
 		return false
 	}
 	for slot := range slots {

@@ -8,7 +8,7 @@ import (
 )
 
 // A script may have its slots for long. Its home tells their owners so each time that it says that the transaction goes on. Others then wait
-// longer than they would for a slot that nobody serves. Once the script has run for Options.BusyAfter, they are refused.
+// longer than they would for a slot that nobody serves. Once the script has run for Scripts.BusyAfter, they are refused.
 
 // Holder says what has a slot. It stands in the Step of Hold and of Taken.
 type Holder uint8
@@ -34,7 +34,7 @@ type Scripted interface {
 
 // Scripts is what a [Node] needs in order to tell of scripts that take long.
 type Scripts interface {
-	BusyAfter() (ms int64)                         // how long a script may run before others are refused
+	BusyAfter() (ms int64)                         // how long a script may run before others are refused; 0 or less = for ever
 	Holds(slot uint16, h Holder)                   // says what has a slot of this node now
 	BusyReply(request writeid.ID, h Holder) []byte // the reply to a request that is refused; nil = it has to be sent again
 }
@@ -45,10 +45,11 @@ func (n *Node) holder(r *run) Holder {
 	if !ok || n.opt.Scripts == nil || r.batch == nil {
 		return Brief
 	}
+	after := n.opt.Scripts.BusyAfter()
 	switch function, ok := w.Script(); {
 	case !ok:
 		return Brief
-	case (n.now - r.ran).Milliseconds() < n.opt.Scripts.BusyAfter():
+	case after <= 0 || (n.now-r.ran).Milliseconds() < after:
 		return Script
 	case function:
 		return BusyFunction

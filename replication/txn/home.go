@@ -69,6 +69,7 @@ type run struct {
 	checks  map[uint16]bool // slots that have not said yet that what was read is safe
 	next    time.Duration
 	ahead   ahead
+	aside   aside
 	held    time.Duration // when the owners were last told that it goes on
 	ran     time.Duration // when the work of this attempt began
 	alive   time.Duration // when its script last did something, or it heard that it waits for one; 0 = never
@@ -143,7 +144,7 @@ func (n *Node) remove(r *run) {
 
 func (n *Node) begin(r *run) {
 	r.got, r.asked, r.last, r.checks = map[uint16]Place{}, map[uint16]bool{}, map[uint16]int{}, nil
-	r.highest, r.at, r.ahead, r.held = -1, 0, ahead{}, n.now
+	r.highest, r.at, r.ahead, r.aside.stalls, r.held = -1, 0, ahead{}, 0, n.now
 	r.first, r.batch, r.results, r.left, r.thinks, r.writes, r.saved, r.stopped = 1, nil, nil, 0, false, false, false, false
 	n.add(r)
 	r.work.Begin()
@@ -236,6 +237,12 @@ func (r *run) has(slot uint16) bool {
 
 // reserveAll asks for slots that are missing, and reports whether there are none.
 func (n *Node) reserveAll(r *run) bool {
+	if r.aside.waits {
+		if !r.asked[r.aside.slot] {
+			n.askFor(r, r.aside.slot, true)
+		}
+		return false
+	}
 	if r.looksAhead() {
 		return n.reserveAhead(r)
 	}
@@ -329,6 +336,10 @@ func (n *Node) hear(r *run, m Message) {
 	case m.Kind == Taken && holderOf(&m) != Brief:
 		n.behind(r, holderOf(&m))
 		return
+	case m.Kind == Granted && r.aside.waits:
+		r.aside.waits = false
+		n.retry(r, false)
+		return
 	case r.looksAhead() && n.hearAhead(r, m):
 		return
 	}
@@ -337,7 +348,7 @@ func (n *Node) hear(r *run, m Message) {
 		if r.has(m.Slot) {
 			return
 		}
-		r.got[m.Slot], r.highest = m.Place, max(r.highest, int(m.Slot))
+		r.got[m.Slot], r.highest, r.aside.stalls = m.Place, max(r.highest, int(m.Slot)), 0
 		for i, step := range r.batch {
 			// Commands that came before the slot was free have not run.
 			r.sent[i] = r.sent[i] && (!m.Wait || !slices.Contains(step.Slots, m.Slot))
@@ -381,6 +392,7 @@ func (n *Node) remind(r *run) {
 		n.begin(r)
 	case r.checks != nil:
 		n.check(r)
+	case r.stalled() && n.stepAside(r):
 	default:
 		n.hold(r)
 		clear(r.asked)

@@ -77,9 +77,11 @@ func (n *Node) held(s *slot, h Holder) {
 // behind takes the word of an owner that a script has a slot for which a transaction waits.
 func (n *Node) behind(r *run, h Holder) {
 	r.alive = n.now
-	if h.IsBusy() && n.opt.Scripts != nil {
-		n.giveBack(r)
-		reply := n.opt.Scripts.BusyReply(r.request, h)
-		n.opt.Store.Reply(r.request, reply, reply != nil)
+	if !h.IsBusy() || n.opt.Scripts == nil {
+		n.stepAside(r)
+		return
 	}
+	n.giveBack(r)
+	reply := n.opt.Scripts.BusyReply(r.request, h)
+	n.opt.Store.Reply(r.request, reply, reply != nil)
 }

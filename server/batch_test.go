@@ -5,8 +5,10 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/resp"
 	"github.com/ringcache/ringcache/server/usage"
 )
 
@@ -18,9 +20,12 @@ type jam struct {
 	first   *tclient
 }
 
-func startJam(t *testing.T, before func(j *jam)) *jam {
+func startJam(t *testing.T, before func(j *jam)) *jam { return startJamFor(t, 100*patience, before) }
+
+// startJamFor is startJam with a node timeout.
+func startJamFor(t *testing.T, timeout time.Duration, before func(j *jam)) *jam {
 	j := &jam{T: t}
-	j.nodes, j.cutters = startCut(t, layouts[0], [2]string{"from", "to"}, 100*patience)
+	j.nodes, j.cutters = startCut(t, layouts[0], [2]string{"from", "to"}, timeout)
 	j.first = j.nodes[0].client(t)
 	j.first.want("MSET from 100 to 100", "+OK|")
 	before(j)
@@ -194,4 +199,37 @@ func TestWaiterGetsReplicas(t *testing.T) {
 	waitFor(t, "a lookout to follow it", func() bool { return nodes[0].count(usage.Served) > 1 })
 	nodes[0].client(t).want("RPUSH "+from+" a", ":1|")
 	c.wantReply("$1|a|")
+}
+
+// TestBatchBehindScript: one request of a batch needs a slot that a script has. The other one does not wait for the script. The first one gets BUSY in the end.
+func TestBatchBehindScript(t *testing.T) {
+	held := keyIn(0, min(slotOf("from"), slotOf("to")), 3) // who waits for the lowest slot has no other
+	j := startJamFor(t, 2*time.Second, func(j *jam) { t.Cleanup(endless(t, j.nodes[0], held)) })
+	free, behind := j.nodes[1].client(t), j.nodes[2].client(t)
+	free.sendMulti("DECR from", "INCR to")
+	behind.sendMulti("INCR to", "INCR "+held)
+	behind.silent() // takes a while
+	j.cutters[0].allow(-1)
+	free.wantReply("*2|:99|:101|")
+
+	settings := testSettings
+	settings.BusyAfter = 1
+	j.nodes[0].Apply(settings)
+	busy := "-EXECABORT Transaction discarded because of: " + resp.ErrBusy + "|"
+	behind.wantReply(busy)
+	behind.wantMulti(busy, "INCR to", "INCR "+held)
+	free.want("GET to", "$3|101|")
+}
+
+// TestScriptOutOfBatchNeedsReplicas: min-replicas-to-write holds for a script in a batch, and for one that has left its batch.
+func TestScriptOutOfBatchNeedsReplicas(t *testing.T) {
+	nodes, _ := startCut(t, layouts[0], [2]string{"from", "to"}, askAgain)
+	settings := testSettings
+	settings.MinReplicas = 2
+	nodes[0].Apply(settings)
+	c := nodes[0].client(t)
+	for _, first := range []string{"", "redis.call('get', 'far')"} {
+		c.send(eval(first+" return redis.pcall('set', KEYS[2], 1)", "from", "to"))
+		c.wantReply("-" + resp.ErrNoReplicas + "|")
+	}
 }

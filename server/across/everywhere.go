@@ -18,7 +18,7 @@ func HasAll(w txn.Work) { w.(*work).all = true }
 
 // readsOwn reports whether the steps of a call need to name only one slot of each owner: see [command.Row.ReadsOwn].
 func (w *work) readsOwn(c *call) bool {
-	return w.all && !c.Row.Has(command.Write) && !c.Row.IsSlow(c.Args)
+	return (w.all || w.named) && !c.Row.Has(command.Write) && !c.Row.IsSlow(c.Args)
 }
 
 // everywhere is the way of commands about all keys. Each owner does its part, and the parts are joined. A part is about the slots of its step, so it has

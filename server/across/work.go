@@ -47,6 +47,7 @@ type work struct {
 
 	first int // the calls before it are over
 	begun bool
+	named bool   // a call of this attempt has named all slots, and has its results
 	steps []step // that are under way
 	ended bool   // nothing remains of it
 	reply []byte // then
@@ -166,7 +167,7 @@ func (w *work) Slots() []uint16 { return w.known }
 
 // Begin implements txn.Work.
 func (w *work) Begin() {
-	w.first, w.begun, w.steps, w.ended, w.reply, w.script = 0, false, nil, false, nil, nil
+	w.first, w.begun, w.named, w.steps, w.ended, w.reply, w.script = 0, false, false, nil, false, nil, nil
 	old := w.calls // what is worked out beside may look at them still
 	w.calls = make([]call, len(old))
 	for i := range old {
@@ -247,6 +248,7 @@ func (w *work) takeResult(s *step, result []byte) bool {
 		}
 		c.got[at.piece] = rest[:size:size]
 		c.left--
+		w.named = w.named || c.left == 0 && c.isEverywhere()
 		rest = rest[size:]
 	}
 	return true

@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/bus"
-	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/copies"
 	"github.com/ringcache/ringcache/server/resp"
@@ -209,7 +208,8 @@ func TestNeverBusy(t *testing.T) {
 	defer endless(t, nd, "k")()
 	nd.ks.LockSlot(slotOf("k"))
 	defer nd.ks.UnlockSlot(slotOf("k"))
-	if txn.Holder(nd.ks.Holder(slotOf("k"))).IsBusy() {
+	const notBusy = 1 // txn.Script
+	if nd.ks.Holder(slotOf("k")) != notBusy {
 		t.Error("those who need the slot are refused")
 	}
 }

@@ -11,7 +11,7 @@ import (
 func (n *Node) begin() {
 	n.origin = rand.Uint64() | 1
 	n.m = ring.NewMap()
-	n.adopted = n.m
+	n.adopted, n.left = n.m, n.m
 	n.born, n.begun, n.unsafe, n.opening, n.peers = map[uint16]uint64{}, map[uint64][]*begun{}, map[uint16]waited{}, map[uint16]*opening{}, map[ring.NodeID]*peer{}
 	n.calm = map[uint16]waited{}
 	n.lanes = lanes{wanted: map[uint16]bool{}, of: map[uint16]*batch{}, running: map[uint64]*batch{}}
@@ -30,6 +30,7 @@ func (n *Node) Owner(slot uint16) int { return int(n.m.Slots[slot].Primary) }
 func (n *Node) Leave(m *ring.Map) { n.call(func() { n.leave(m) }) }
 
 func (n *Node) leave(m *ring.Map) {
+	n.left = m
 	self := m.IndexOf(n.opt.Self)
 	had := n.own
 	had.AddAll(&n.coming)
@@ -98,15 +99,16 @@ func (n *Node) mayServe() bool {
 	return true
 }
 
-// adopt has the protocol go by the newest map. Nothing is asked of it while the node has no lease.
+// adopt has the protocol go by the driver's map. Nothing is asked of it while the node has no lease. So this may come between Leave and Follow of the next map. Then the slots
+// that were left stay so.
 func (n *Node) adopt() {
 	m := n.m
 	n.adopted = m
 	n.txn.Follow(m)
 	self := m.IndexOf(n.opt.Self)
 	for slot := range m.Slots {
-		if number := uint16(slot); self != ring.None && m.Slots[slot].Primary == self && !n.own.Has(number) {
-			n.coming.Add(number)
+		if e := &m.Slots[slot]; self != ring.None && e.Primary == self && e.Epoch == n.left.Slots[slot].Epoch && !n.own.Has(uint16(slot)) {
+			n.coming.Add(uint16(slot))
 		}
 	}
 	n.gainComing()
@@ -146,11 +148,14 @@ func (n *Node) gain(slot uint16) {
 	}
 }
 
-// Release ends this node's time as primary of slots that it hands over, which no transaction has.
+// Release ends this node's time as primary of slots that it hands over, which no transaction has. The caller may have decided so by an older map. If the handoff has been
+// called off since, the slot stays, and a transaction may have it by now.
 func (n *Node) Release(slots []uint16) {
 	n.call(func() {
 		for _, slot := range slots {
-			n.lose(slot)
+			if n.m.Slots[slot].Next != ring.None && n.txn.Quiet(slot) {
+				n.lose(slot)
+			}
 		}
 	})
 }

@@ -83,6 +83,7 @@ type driver struct {
 	unresumed []writeid.ID        // works that could tell more meanwhile
 	peers     map[ring.NodeID]*peer
 	adopted   *ring.Map    // that the protocol goes by: an older one where the node had no lease when m came
+	left      *ring.Map    // of the last Leave: m, or the one that comes next
 	checked   [2]*ring.Map // m and the newest map, when mayServe last found that they agree
 	ticked    time.Duration
 	tick      bool // this round looks at the time

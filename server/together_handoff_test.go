@@ -1,0 +1,113 @@
+package server
+
+import (
+	"net"
+	"sync"
+	"testing"
+
+	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/ring"
+)
+
+// handOverWithoutLease has node 0 hand the slot of "from" over while it has no lease. Its next lease comes together with the map that ends the handoff, and which node 2 does not
+// have yet. The transactions of node 0 must not take the slot back by the map before, which they have not followed. Else node 2 would read and write a replica.
+func handOverWithoutLease(t *testing.T, nodes []*testNode) *ring.Map {
+	old, slot := nodes[0], slotOf("from")
+	old.setLease(0)
+	change(nodes, func(m *ring.Map) { m.Slots[slot].Next = 1 })
+	waitFor(t, "the slot to be released", func() bool { released, _ := old.decided(slot); return released })
+	m := change(nodes[1:2], func(m *ring.Map) { giveCopy(m, slot, 1, 0) })
+	old.mu.Lock()
+	old.m, old.lease = m, 1<<62
+	old.mu.Unlock()
+	old.setMap(m)
+	waitFor(t, "the copies to be equal", func() bool { return nodes[1].copyIsLive(old, slot) })
+	return m
+}
+
+// multiByOldMap sends a transaction whose home is node 2, and gives that node a map a while later.
+func multiByOldMap(t *testing.T, nodes []*testNode, m *ring.Map, lines ...string) *tclient {
+	c := nodes[2].client(t)
+	c.send(cmd("MULTI"), cmd("EXISTS "+keyOn(2, 3, "home")))
+	for _, line := range lines {
+		c.send(cmd(line))
+	}
+	c.send(cmd("EXEC"))
+	for range 2 + len(lines) {
+		c.reply()
+	}
+	c.silent() // takes a while
+	nodes[2].setMap(m)
+	return c
+}
+
+func TestNoWriteAfterHandoffWithoutLease(t *testing.T) {
+	nodes, _ := startCut(t, layouts[2], [2]string{"from", "to"}, askAgain)
+	nodes[2].client(t).want("SET from 5", "+OK|")
+	c := multiByOldMap(t, nodes, handOverWithoutLease(t, nodes), "INCR from")
+	c.wantReply("*2|:0|:6|")
+	c.want("GET from", "$1|6|")
+}
+
+// TestNoReadAfterHandoffWithoutLease: the replica has not applied its part of SMOVE yet. Who read there would find the member in both sets.
+func TestNoReadAfterHandoffWithoutLease(t *testing.T) {
+	nodes, _ := startCut(t, layouts[2], [2]string{"from", "to"}, askAgain)
+	back := &cutter{allowed: -1}
+	back.healed = sync.NewCond(back)
+	nodes[0].bus.Handle(bus.KindReplication, func(nc net.Conn, from bus.Peer) { nodes[0].AcceptStream(back.serve(t, nc), from) })
+	defer func() {
+		back.allow(-1)
+		nodes[1].Close()
+		back.open.Wait()
+	}()
+	mover := nodes[1].client(t)
+	mover.want("SADD from a b", ":2|")
+	m := handOverWithoutLease(t, nodes)
+	back.allow(2) // the name of the transaction, and the part
+	mover.want("SMOVE from to a", ":1|")
+	c := multiByOldMap(t, nodes, m, "SISMEMBER from a", "SISMEMBER to a")
+	back.allow(-1)
+	c.wantReply("*3|:0|:0|:1|")
+}
+
+// TestReleaseComesLate: a handoff is called off in the moment before its slot is released. The node stays primary. So it keeps the slot for transactions, also for one that
+// has a part there by now.
+func TestReleaseComesLate(t *testing.T) {
+	for _, again := range []bool{false, true} { // the handoff has begun anew
+		nodes, cutters := startCut(t, layouts[2], [2]string{"from", "to"}, askAgain)
+		nd, slot, c := nodes[0], slotOf("from"), nodes[0].client(t)
+		c.want("MSET from 5 to 5", "+OK|")
+		var late []uint16
+		release, due := nd.serving.Released, make(chan struct{})
+		nd.serving.Released = func(slots []uint16) {
+			if late != nil {
+				release(slots)
+				return
+			}
+			late = slots
+			close(due)
+		}
+		change(nodes, func(m *ring.Map) { m.Slots[slot].Next = 1 })
+		<-due
+		change(nodes, func(m *ring.Map) { m.Slots[slot].Next = ring.None })
+		cutters[1].allow(0)
+		c.send(cmd("MULTI"), cmd("DECR from"), cmd("INCR to"), cmd("EXEC"))
+		for range 3 {
+			c.reply()
+		}
+		waitFor(t, "the parts to be on their way", cutters[1].isCut)
+		if again {
+			change(nodes, func(m *ring.Map) { m.Slots[slot].Next = 1 })
+		}
+		release(late)
+		if again {
+			change(nodes, func(m *ring.Map) { m.Slots[slot].Next = ring.None })
+		}
+		cutters[1].allow(-1)
+		c.wantReply("*2|:4|:6|")
+		if !again {
+			release(late) // no transaction has the slot now
+		}
+		c.wantMulti("*2|:3|:7|", "DECR from", "INCR to")
+	}
+}

@@ -111,3 +111,11 @@ func TestReleaseComesLate(t *testing.T) {
 		c.wantMulti("*2|:3|:7|", "DECR from", "INCR to")
 	}
 }
+
+// TestTransactionIsPassedOnToItsHome: the client's node has an old map, so a transaction comes to its home by way of a third node. It need not go further, and waits for no map.
+func TestTransactionIsPassedOnToItsHome(t *testing.T) {
+	nodes := startNodes(t, 3, 1)
+	a, b := keyOn(0, 3, "a"), keyOn(0, 3, "b")
+	change(nodes[:2], func(m *ring.Map) { m.Slots[slotOf(a)] = ring.Slot{Primary: 1, Next: ring.None, Epoch: m.Epoch} })
+	nodes[2].client(t).wantMulti("*2|:1|:1|", "INCR "+a, "INCR "+b)
+}

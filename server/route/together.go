@@ -17,12 +17,12 @@ func (l *Loop) together(r *request.Request) request.Verdict {
 	if c, ok := r.To.(client); ok && !c.MaySpread(r.Tag, l.slots) {
 		return request.MustDrain
 	}
-	if l.mayNotForward(r) {
+	home := l.slots[0]
+	to := l.view.Map.Slots[home].Primary
+	if r.Epoch > l.view.Map.Epoch || to != l.view.Self && l.mayNotForward(r) {
 		l.since = 0
 		return request.MustHold
 	}
-	home := l.slots[0]
-	to := l.view.Map.Slots[home].Primary
 	if to == ring.None || to == l.view.Self && !l.view.Local(home) {
 		l.LinkTo(home) // for the cause
 		return request.MustHold

@@ -62,14 +62,22 @@ func (l *Loop) Hold(r *request.Request, deadline time.Duration) {
 // keep counts a held request, and release no longer does.
 func (l *Loop) keep(h *held) {
 	l.heldBytes[link.KindBySize(len(h.raw))] += len(h.raw)
-	for _, slot := range h.slots {
-		l.heldSlots[slot]++
-	}
+	l.holdSlots(h.slots)
 }
 
 func (l *Loop) release(h *held) {
 	l.heldBytes[link.KindBySize(len(h.raw))] -= len(h.raw)
-	for _, slot := range h.slots {
+	l.releaseSlots(h.slots)
+}
+
+func (l *Loop) holdSlots(slots []uint16) {
+	for _, slot := range slots {
+		l.heldSlots[slot]++
+	}
+}
+
+func (l *Loop) releaseSlots(slots []uint16) {
+	for _, slot := range slots {
 		if l.heldSlots[slot]--; l.heldSlots[slot] == 0 {
 			delete(l.heldSlots, slot)
 		}
@@ -110,6 +118,9 @@ func (l *Loop) RetryHeld() {
 	list := l.held
 	l.held, l.heldBytes = nil, [2]int{}
 	clear(l.heldSlots) // each waits only behind those before it
+	for _, slots := range l.turns {
+		l.holdSlots(slots)
+	}
 	keep := list[:0]
 	for i := range list {
 		h := &list[i]

@@ -58,7 +58,7 @@ func (n *Node) AddLoop(l *Loop, r Rooms) {
 	}
 	l.n, l.ev, l.usage, l.req, l.view, l.links, l.own = n, r.Events, r.Usage, r.Request, r.Serving, r.Links, r.Owner
 	l.txns = r.Together
-	l.heldSlots = map[uint16]int{}
+	l.heldSlots, l.turns = map[uint16]int{}, turns{}
 	l.parts.SetLimits(request.BusLimits)
 }
 
@@ -75,9 +75,10 @@ type Loop struct {
 
 	held      []held         // requests that wait, their place in the order kept by their taker
 	heldBytes [2]int         // by link.KindBySize
-	heldSlots map[uint16]int // how many of them have a key in the slot
-	since     time.Duration  // when the cause began for which the last request could not be served; 0 = now
-	busyAt    time.Duration  // monotonic: when a request last got BUSY
+	heldSlots map[uint16]int // how many of them, and of the turns, have a key in the slot
+	turns     turns
+	since     time.Duration // when the cause began for which the last request could not be served; 0 = now
+	busyAt    time.Duration // monotonic: when a request last got BUSY
 
 	shares    []share   // of all slots, by the map sharedBy
 	allShared bool      // by it each has a primary

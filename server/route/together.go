@@ -82,6 +82,9 @@ func (l *Loop) toDriver(r *request.Request) {
 	}
 	r.Alone = true
 	l.usage.Met(l.slots)
+	if l.mayBePassed(r) {
+		l.keepTurn(r)
+	}
 }
 
 // mayJoin reports whether r may run in one transaction with other requests. It is a short write that needs parts, and this node serves all its slots.

@@ -17,8 +17,8 @@ import (
 type Loop struct {
 	n    *Node
 	post func(fn func()) bool
-	over func(to request.Taker, id command.RequestID) // the request's reply has come
-	hold func(r *request.Request)                     // keeps a request until it can be tried again
+	over func(r *request.Request) // the request's reply has come
+	hold func(r *request.Request) // keeps a request until it can be tried again
 
 	underWay int // requests that the driver has
 	out      []*begun
@@ -36,9 +36,9 @@ type Loop struct {
 
 // LoopOptions are what a [Loop] needs of its event loop.
 type LoopOptions struct {
-	Post func(fn func()) bool                         // see front.Loop
-	Over func(to request.Taker, id command.RequestID) // notes that the reply to a request has come
-	Hold func(r *request.Request)                     // keeps a request until it can be tried again
+	Post func(fn func()) bool     // see front.Loop
+	Over func(r *request.Request) // notes that the reply to a request has come
+	Hold func(r *request.Request) // keeps a request until it can be tried again
 }
 
 // AddLoop has an event loop take part. All are added before Start.
@@ -119,7 +119,7 @@ func (l *Loop) Take() (wake bool) {
 	for _, b := range replies {
 		l.underWay--
 		if b.done {
-			l.over(b.r.To, b.r.ID)
+			l.over(&b.r)
 			b.r.To.Complete(b.r.Tag, b.reply)
 			continue
 		}

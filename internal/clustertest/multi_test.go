@@ -21,7 +21,9 @@ func TestTransactionsAsRedis(t *testing.T) {
 	beside(t)
 	redis := oracle.StartRedis(t)
 	for _, nodes := range []int{1, 3} {
-		c := Start(t, Options{Nodes: nodes})
+		// The slots must stay where they are: WATCH reports a change when one moves, and Redis has no such thing.
+		c := Start(t, Options{Nodes: nodes, Args: []string{"--auto-colocate", "no"}})
+		c.WaitEven()
 		asRedis70(t, c)
 		for i, n := range c.Nodes {
 			t.Run(fmt.Sprintf("node-%d-of-%d", i+1, nodes), func(t *testing.T) {

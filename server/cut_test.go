@@ -25,8 +25,40 @@ type cutter struct {
 	gone    int // of these, so many have passed
 	heard   int // if it is not 0, the replica's answers are dropped once more frames have passed
 	cut     bool
-	lost    bool           // the primary is dead: what has not passed never will
-	open    sync.WaitGroup // connections of which the replica may still apply something
+	lost    bool    // the primary is dead: what has not passed never will
+	open    running // connections of which the replica may still apply something
+}
+
+// running counts goroutines. Unlike with a sync.WaitGroup, one may begin while somebody waits: a primary connects whenever it likes.
+type running struct {
+	mu    sync.Mutex
+	n     int
+	ended chan struct{} // closed when none is left
+}
+
+func (r *running) Go(fn func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.n++; r.n == 1 {
+		r.ended = make(chan struct{})
+	}
+	go func() {
+		fn()
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		if r.n--; r.n == 0 {
+			close(r.ended)
+		}
+	}()
+}
+
+func (r *running) Wait() {
+	r.mu.Lock()
+	ended := r.ended
+	r.mu.Unlock()
+	if ended != nil {
+		<-ended
+	}
 }
 
 // framePing is the type of frames that carry nothing.

@@ -18,8 +18,8 @@ import (
 // The client's next command waits for it. The client's own node takes care of that, even if another node has the keys: see
 // the flag Stores.
 //
-// A transaction over several nodes runs on no loop, and has its slots for itself. But others need their locks, which are also those of other slots. So
-// it does the work of the worker itself, and gives back the locks meanwhile.
+// A transaction over several nodes, or a write in several slots with replicas, runs on no loop, and has its slots for itself. But others need their locks, which
+// are also those of other slots. So it does the work of the worker itself, and gives back the locks meanwhile.
 
 // Prepared is what a worker has made for a write.
 type Prepared struct {
@@ -41,7 +41,7 @@ func (c *Ctx) mayPrepare(elements, first, end int) bool {
 
 // mayUnlock reports whether the run has work over so many elements that it should give back its locks meanwhile, and may, because all its slots are taken for it.
 func (c *Ctx) mayUnlock(elements int) bool {
-	return elements >= besideElements && c.Takes && c.inTransaction && !c.inScript && c.Once == nil && c.held != everyLock &&
+	return elements >= besideElements && c.Takes && len(c.locked) > 0 && !c.inScript && c.Once == nil && c.held != everyLock &&
 		!slices.ContainsFunc(c.locked, func(slot uint16) bool { return !c.KS.IsTaken(slot) })
 }
 

@@ -168,3 +168,34 @@ func TestSourcesAreCopiedInSteps(t *testing.T) {
 		}
 	}
 }
+
+// TestTakenSlotsAreUnlocked: a single command that has its slots for itself gives back their locks while it works on a large collection, as one in a transaction does.
+func TestTakenSlotsAreUnlocked(t *testing.T) {
+	cl := newCluster(1)
+	var members strings.Builder
+	for i := range 2 * besideElements {
+		fmt.Fprint(&members, " m", i)
+	}
+	cl.text("SADD from" + members.String())
+	c := cl.nodes[0]
+	slotOf := c.SlotOf
+	c.Takes = true
+	for _, key := range []string{"from", "to"} {
+		c.KS.Take(slotOf([]byte(key)))
+	}
+	for _, line := range []string{"COPY from to", "SUNIONSTORE to from", "RENAME from to"} {
+		reruns := 0
+		c.SlotOf = func(key []byte) uint16 {
+			if c.Prepared != nil {
+				reruns++
+			}
+			return slotOf(key)
+		}
+		if reply := cl.text(line); reply[0] == '-' || reruns == 0 {
+			t.Errorf("%s: %q; a result was prepared: %v", line, reply, reruns > 0)
+		}
+		if got, want := cl.text("SCARD to"), fmt.Sprintf(":%d\r\n", 2*besideElements); got != want {
+			t.Errorf("%s: %q members", line, got)
+		}
+	}
+}

@@ -38,6 +38,8 @@ type SenderOptions struct {
 
 	// Transactions reports whether the replica knows the frames of transactions over several nodes. It takes no lock. nil: it does not.
 	Transactions func() bool
+	// Behind reports whether the keys of a slot lack effects that its position counts. Its full sync waits until [Sender.Free]. It takes no lock. nil: they never do.
+	Behind func(slot uint16) bool
 	// Changes reports whether somebody may change bytes after Append, though they are many. nil = nobody ever does.
 	Changes func(p []byte) bool
 }

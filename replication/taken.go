@@ -7,7 +7,7 @@ import (
 )
 
 // A full sync waits while a transaction over several nodes has the slot. Its keys have then what may be undone, and what replicas get later, as a part. Other slots are synced meanwhile. A
-// sync that is under way holds up those of other slots. So it is given up, and begins anew, if the transaction takes long.
+// sync that is under way holds up those of other slots. So it is given up, and begins anew, if the transaction takes long. A sync also waits while the keys are behind: see SenderOptions.Behind.
 
 // taken is the slots whose syncs wait for transactions. Each is looked at again when its transaction is over, and with each tick.
 type taken struct {
@@ -18,7 +18,7 @@ type taken struct {
 // isTaken reports whether the sync of a slot has to wait, and notes that. The caller holds the slot's lock.
 func (s *Sender) isTaken(slot uint16) bool {
 	// A replica that does not know of transactions can get the slot once nobody asks for their outcomes any more.
-	if !s.opt.Positions.isUnsettled(slot) && (s.opt.Positions.Plain(slot) || s.transactions()) {
+	if !s.opt.Positions.isUnsettled(slot) && (s.opt.Positions.Plain(slot) || s.transactions()) && (s.opt.Behind == nil || !s.opt.Behind(slot)) {
 		return false
 	}
 	s.mu.Lock()
@@ -39,7 +39,7 @@ func (s *Sender) isTaken(slot uint16) bool {
 	return true
 }
 
-// Free says that a transaction has left a slot. It reports whether Sync has something to do because of that. The caller holds the slot's lock.
+// Free says that a transaction has left a slot, or that its keys are not behind any more. It reports whether Sync has something to do because of that. The caller holds the slot's lock.
 func (s *Sender) Free(slot uint16) bool {
 	c := s.slots.at(slot)
 	if c == nil {

@@ -19,19 +19,20 @@ import (
 // silent, and so would wait theirs. So it only keeps such an effect, and acknowledges it. A worker applies it, and then the effects of the same slot that have come
 // since: the slot's backlog. Other slots go on.
 //
-// A copy with a backlog has every write, and its position says so. But its keys are behind. So they are not read, and the node serves the slot as its
-// primary only when the backlog has been applied.
+// A copy with a backlog has every write, and its position says so. But its keys are behind. So they are not read. If the node becomes the slot's
+// primary meanwhile, the slot is taken, as by a transaction, until the backlog has been applied: see [Log.Unready]. Other slots are served at once.
 
 // backlogs are those of all slots.
 type backlogs struct {
 	of    [store.Shards]map[uint16]*backlog // nil = none of the shard; guarded by its lock
+	slots [ring.Slots / 64]atomic.Uint64    // that have one
 	bytes atomic.Int64                      // of all effects in them
 }
 
 // backlog is what a copy has acknowledged and not applied. It is used under the lock of its slot.
 type backlog struct {
 	effects []keptEffect
-	done    chan struct{} // closed when the backlog is no more
+	failed  bool // an effect could not be applied
 }
 
 type keptEffect struct {
@@ -59,6 +60,9 @@ func (l *backlogs) at(slot uint16) *backlog {
 	return nil
 }
 
+// has reports whether a slot has a backlog. It needs no lock.
+func (l *backlogs) has(slot uint16) bool { return l.slots[slot/64].Load()>>(slot%64)&1 == 1 }
+
 // drop ends the backlog of a slot, if there is one. The caller holds the slot's lock.
 func (l *backlogs) drop(slot uint16) {
 	b := l.at(slot)
@@ -69,7 +73,7 @@ func (l *backlogs) drop(slot uint16) {
 		l.bytes.Add(-int64(e.bytes))
 	}
 	b.effects = nil
-	close(b.done)
+	l.slots[slot/64].And(^(uint64(1) << (slot % 64)))
 	of := &l.of[slot%store.Shards]
 	if delete(*of, slot); len(*of) == 0 {
 		*of = nil
@@ -97,12 +101,13 @@ func (t *target) keep(slot uint16, db int, args [][]byte) error {
 	}
 	b := l.at(slot)
 	if b == nil {
-		b = &backlog{done: make(chan struct{})}
+		b = new(backlog)
 		of := &l.of[slot%store.Shards]
 		if *of == nil {
 			*of = map[uint16]*backlog{}
 		}
 		(*of)[slot] = b
+		l.slots[slot/64].Or(1 << (slot % 64))
 		worker := newTarget(c)
 		worker.ctx.SlotOf = t.ctx.SlotOf
 		c.node.Go(func() { c.workOff(worker, slot, b) })
@@ -140,41 +145,22 @@ func (c *Copies) applySome(t *target, slot uint16, b *backlog) (long [][]byte, e
 	for n := 0; n < backlogStep && len(b.effects) > 0; n++ {
 		e := b.effects[0]
 		if t.ctx.Prepared == nil && command.TakesLong(e.args) {
-			return e.args, nil
+			return e.args, err
 		}
 		b.effects[0], b.effects = keptEffect{}, b.effects[1:]
-		err = t.applyNow(slot, e.db, e.args, false)
+		refusal := t.applyNow(slot, e.db, e.args, false)
 		c.backlogs.bytes.Add(-int64(e.bytes)) // only now: see HasNothing
-		if err != nil {
+		if refusal != nil && !b.failed {      // the rest is applied all the same: it is acknowledged, and this copy may become the last one
+			b.failed, err = true, refusal
 			c.received.Left(c.positions.Stray(slot), slot)
-			break
 		}
 		if t.ctx.Prepared != nil {
 			break // it was for this effect alone
 		}
 	}
-	if err != nil || len(b.effects) == 0 {
+	if len(b.effects) == 0 {
 		c.backlogs.drop(slot)
+		c.syncsGoOn(slot)
 	}
 	return nil, err
-}
-
-// awaitBacklogs returns when no slot has a backlog of which this node is primary by a map. No stream adds to these any more.
-func (c *Copies) awaitBacklogs(m *ring.Map, self ring.Index) {
-	if c.backlogs.bytes.Load() == 0 || self == ring.None {
-		return
-	}
-	var ends []chan struct{}
-	for shard := range uint16(store.Shards) {
-		c.node.Keyspace.LockSlot(shard)
-		for slot, b := range c.backlogs.of[shard] {
-			if m.Slots[slot].Primary == self {
-				ends = append(ends, b.done)
-			}
-		}
-		c.node.Keyspace.UnlockSlot(shard)
-	}
-	for _, done := range ends {
-		<-done
-	}
 }

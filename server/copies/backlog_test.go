@@ -6,7 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/internal/writeid"
+	"github.com/ringcache/ringcache/replication"
 )
 
 // say runs a line at the primary, which must not refuse it.
@@ -53,22 +54,30 @@ func behind(t *testing.T) (w *walked, work []func()) {
 	return w, work
 }
 
-// TestBacklog: a replica acknowledges a large collection before it has made it. Its copy is not read until then, and it takes over the slot only afterwards.
+// TestBacklog: a replica acknowledges a large collection before it has made it. Its copy is not read until then, and if it takes over the slot,
+// commands and full syncs wait.
 func TestBacklog(t *testing.T) {
 	w, work := behind(t)
 	if by, _ := w.to.Confirmed(w.slot); by != "" {
 		t.Error("a copy that is behind may be read")
 	}
-	m := ring.NewMap()
-	m.Slots[w.slot].Primary = 1
-	w.to.awaitBacklogs(m, 0) // the slot is another node's
-	go work[0]()
-	w.to.awaitBacklogs(m, 1)
-	w.target.Lock(w.slot)
-	left := w.to.backlogs.at(w.slot)
-	w.target.Unlock(w.slot)
-	if left != nil || w.to.backlogs.bytes.Load() != 0 {
-		t.Fatalf("%d bytes are left", w.to.backlogs.bytes.Load())
+	next := w.promoted()
+	log := w.to.Log()
+	for range 10 {
+		next.exchange()
+	}
+	if !log.Unready(w.slot) || !log.Coming(w.slot) || log.Unready(w.slot+1) || next.feed.sender.Live(w.slot) {
+		t.Errorf("commands wait: %v, transactions wait: %v, those of another slot wait: %v, a new copy counts: %v",
+			log.Unready(w.slot), log.Coming(w.slot), log.Unready(w.slot+1), next.feed.sender.Live(w.slot))
+	}
+	work[0]()
+	if log.Unready(w.slot) || log.Coming(w.slot) || w.to.backlogs.bytes.Load() != 0 {
+		t.Fatalf("the slot still waits, and %d bytes are left", w.to.backlogs.bytes.Load())
+	}
+	next.to.node.Go = func(func()) { t.Error("a full sync has a backlog") }
+	next.finish()
+	if want, got := w.contents(w.from), w.contents(next.to); !maps.Equal(want, got) {
+		t.Errorf("the copy of the copy differs; it has %d of %d keys", len(got), len(want))
 	}
 	if want, got := w.contents(w.from), w.contents(w.to); !maps.Equal(want, got) {
 		t.Errorf("the copy differs; it has %d of %d keys", len(got), len(want))
@@ -119,5 +128,42 @@ func TestBacklogIsData(t *testing.T) {
 	work[0]()
 	if w.to.Forsaken(m) || !w.to.HasNothing() {
 		t.Errorf("an emptied copy is needed: %v; the node has nothing: %v", w.to.Forsaken(m), w.to.HasNothing())
+	}
+}
+
+// TestBacklogGoesOnAfterARefusal: a copy that cannot apply an acknowledged effect is made anew. Until then it has the other writes, since it may become the last copy.
+func TestBacklogGoesOnAfterARefusal(t *testing.T) {
+	w, work := behind(t)
+	w.say("SET later v")
+	w.exchange()
+	payload := w.to.backlogs.at(w.slot).effects[0].args[3]
+	payload[len(payload)-1]++ // its checksum
+	work[0]()
+	got := w.contents(w.to)
+	if want := w.contents(w.from); len(got) != len(want) || w.to.backlogs.has(w.slot) || !w.to.positions.Get(w.slot).Partial() {
+		t.Errorf("the copy has %d of %d keys, and is at %v", len(got), len(want), w.to.positions.Get(w.slot))
+	}
+}
+
+// TestRedoGivesBackTheLock: a new primary makes the large collection of an undecided part without holding up the slots that share its lock.
+func TestRedoGivesBackTheLock(t *testing.T) {
+	w, _ := behind(t)
+	effect := w.to.backlogs.at(w.slot).effects[0].args
+	fresh := newWalked(t)
+	ks, ctx := fresh.to.node.Keyspace, &fresh.target.ctx
+	ks.LockSlot(w.slot)
+	ks.Take(w.slot)
+	between := make(chan int)
+	go func() {
+		ks.LockSlot(w.slot)
+		keys := ks.SlotKeys(w.slot)
+		ks.UnlockSlot(w.slot)
+		between <- keys
+	}()
+	err := fresh.to.Log().Redo(ctx, w.slot, replication.AppendEffect(nil, w.slot, 0, effect, writeid.ID{}, nil))
+	keys := ks.SlotKeys(w.slot)
+	ks.UnlockSlot(w.slot)
+	if before := <-between; err != nil || before != 0 || keys != 1 || ctx.Prepared != nil {
+		t.Errorf("another one had the lock when there were %d keys; in the end there are %d: %v", before, keys, err)
 	}
 }

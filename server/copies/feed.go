@@ -60,7 +60,7 @@ func newFeed(c *Copies, id ring.NodeID) *feed {
 	f.sender = replication.NewSender(replication.SenderOptions{
 		Self: c.opt.Self, Peer: id, Incarnation: c.opt.Incarnation, Buffer: c.opt.Buffer, NodeTimeout: c.opt.NodeTimeout,
 		Source: f.source, Stride: store.Shards, Positions: &c.positions, Requests: &c.requests,
-		Transactions: c.knowTransactions, Changes: c.changes,
+		Transactions: c.knowTransactions, Behind: c.backlogs.has, Changes: c.changes,
 	})
 	return f
 }

@@ -123,11 +123,16 @@ func (c *Copies) endPart(slot uint16, changed func(*lastChange)) {
 		s.effects, s.watched = nil, nil
 		c.tidyLog(slot)
 	}
+	c.syncsGoOn(slot)
+}
+
+// syncsGoOn wakes the full syncs that have waited for a slot, unless a transaction still has it. The caller holds the slot's lock.
+func (c *Copies) syncsGoOn(slot uint16) {
 	o, ok := c.leads(slot)
 	if !ok || c.positions.Busy(slot) {
 		return
 	}
-	for _, f := range o.sets[o.of[slot]] { // a full sync may have waited for this
+	for _, f := range o.sets[o.of[slot]] {
 		if f.sender.Free(slot) && f.posted.CompareAndSwap(false, true) && !f.l.ev.Post(f.pumpPosted) {
 			f.posted.Store(false)
 		}
@@ -175,9 +180,16 @@ func (l *Log) Flush() {
 	})
 }
 
-// Redo changes the keys of a slot by the data of an entry, as a replica does.
+// Redo changes the keys of a slot by the data of an entry, as a replica does. If the slot is taken, it gives back the lock while it makes a large collection.
 func (l *Log) Redo(ctx *command.Ctx, slot uint16, data []byte) error {
+	ks := l.c.node.Keyspace
 	return replication.Each(data, func(db int, args [][]byte, id writeid.ID, reply []byte) error {
+		if command.TakesLong(args) && ks.IsTaken(slot) {
+			var p *command.Prepared
+			ks.Unlocked(ks.SetOf(slot), func() { p = ctx.PrepareEffect(slot, args) })
+			ctx.Prepared = p
+			defer ks.Unlocked(ks.SetOf(slot), func() { ctx.Prepared = nil; ctx.Discard(p) })
+		}
 		ctx.Out.B = ctx.Out.B[:0]
 		if !ctx.ApplyLocked(slot, db, args) {
 			return command.ErrUnknownEffect
@@ -187,14 +199,15 @@ func (l *Log) Redo(ctx *command.Ctx, slot uint16, data []byte) error {
 	})
 }
 
-// Undecided reports whether a transaction has a slot, or a part in it whose outcome is not known. It needs no lock.
-func (l *Log) Undecided(slot uint16) bool { return l.c.positions.Busy(slot) }
+// Unready reports whether commands must keep off a slot that this node has gained. Either a transaction has a part in it whose outcome is not known, or the slot has a
+// backlog. It needs no lock.
+func (l *Log) Unready(slot uint16) bool { return l.c.positions.Busy(slot) || l.c.backlogs.has(slot) }
 
-// Comparing reports whether a replica that is waited for has not been told yet where this node's copy of a slot is. An entry before that would make equal copies differ. It needs
-// no lock.
-func (l *Log) Comparing(slot uint16) bool {
+// Coming reports whether transactions cannot have a slot yet that this node has gained. Either it has a backlog, or a replica that is waited for has not been told where
+// this node's copy is. An entry before that would make equal copies differ. It needs no lock.
+func (l *Log) Coming(slot uint16) bool {
 	o, ok := l.c.leads(slot)
-	return ok && slices.ContainsFunc(o.sets[o.of[slot]], func(f *feed) bool { return f.sender.Untold(slot) })
+	return ok && (l.c.backlogs.has(slot) || slices.ContainsFunc(o.sets[o.of[slot]], func(f *feed) bool { return f.sender.Untold(slot) }))
 }
 
 // Answered answers the reply to a request that is done in a slot.

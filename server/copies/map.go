@@ -52,7 +52,6 @@ func (c *Copies) SetMap(m *ring.Map) {
 		// would begin full syncs of nothing over them.
 		self = ring.None
 	}
-	c.awaitBacklogs(m, self)
 	o, changed, sameNodes := c.out.Load().next(m, self)
 	c.begin(o, changed)
 	all := c.connect(o, changed, sameNodes)

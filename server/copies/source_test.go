@@ -42,11 +42,21 @@ type levelled struct {
 
 func (l levelled) Level() int { return l.level }
 
-func newWalked(t testing.TB) *walked {
+func newWalked(t testing.TB) *walked { return walkedFrom(t, nil) }
+
+// promoted makes the replica the primary, and answers the pair of it and a new replica.
+func (w *walked) promoted() *walked { return walkedFrom(w.t, w) }
+
+// walkedFrom makes a pair. Its primary is the replica of another pair, if there is one.
+func walkedFrom(t testing.TB, before *walked) *walked {
 	const slot = 7
 	w := &walked{t: t, slot: slot, now: time.Hour}
 	m := ring.NewMap()
 	m.Epoch, m.HashKey = 1, ring.NewHashKey()
+	if before != nil {
+		old, _ := before.from.Map()
+		m.HashKey = old.HashKey
+	}
 	for i := range 2 {
 		m.Nodes = append(m.Nodes, ring.Node{ID: ring.NodeID(fmt.Sprintf("%040x", i+1)), Weight: 1, Incarnation: 1})
 	}
@@ -62,9 +72,15 @@ func newWalked(t testing.TB) *walked {
 		return c
 	}
 	w.from, w.to = serve(m.Nodes[0].ID), serve(m.Nodes[1].ID)
+	if before != nil {
+		w.from = before.to
+		m.Epoch, s.Epoch, m.Nodes[0].ID, m.Nodes[1].ID = 2, 2, w.from.opt.Self, w.from.opt.Self[:39]+"3"
+		w.to = serve(m.Nodes[1].ID)
+	}
 	w.feed = newFeed(w.from, m.Nodes[1].ID)
+	w.feed.posted.Store(true) // there is no loop to wake
 	o := &outgoing{m: m, sets: [][]*feed{{w.feed}, nil, {w.feed}}}
-	o.term[slot], o.of[slot] = 1, 2
+	o.term[slot], o.of[slot] = s.Epoch, 2
 	w.from.out.Store(o)
 	w.ctx = command.Ctx{KS: w.from.node.Keyspace, SlotOf: one, Table: table, Slot: slot, Owned: func(s uint16) bool { return s == slot }}
 

@@ -163,11 +163,11 @@ func (k *keys) Since(slot uint16, _ uint64) (data []byte) {
 
 // Apply implements txn.Store.
 func (k *keys) Apply(slot uint16, data []byte) {
-	k.under(slot, func() {
-		if err := k.n.opt.Log.Redo(&k.ctx, slot, data); err != nil {
-			k.n.opt.Logger.Error("a part of a transaction could not be applied", "slot", slot, "err", err)
-		}
-	})
+	var err error
+	k.n.running(func() { k.under(slot, func() { err = k.n.opt.Log.Redo(&k.ctx, slot, data) }) })
+	if err != nil {
+		k.n.opt.Logger.Error("a part of a transaction could not be applied", "slot", slot, "err", err)
+	}
 }
 
 // Append implements txn.Store.

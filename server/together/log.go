@@ -20,8 +20,8 @@ type Log interface {
 	Gained(slot uint16, m *ring.Map) (c txn.Copy, fresh bool)
 	Lost(slot uint16)
 	Redo(ctx *command.Ctx, slot uint16, data []byte) error // changes the keys by what an entry has, as a replica does
-	Undecided(slot uint16) bool                            // whether the copy has a part of which nobody here knows whether it counts. It needs no lock
-	Comparing(slot uint16) bool                            // whether replicas of a slot that this node has gained are still to be told where its copy is. It needs no lock
+	Unready(slot uint16) bool                              // whether commands must keep off a slot that this node has gained. It needs no lock
+	Coming(slot uint16) bool                               // whether transactions cannot have such a slot yet. It needs no lock
 	// Flush has what was appended leave. It is called without locks.
 	Flush()
 }

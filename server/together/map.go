@@ -71,7 +71,7 @@ func (n *Node) follow(m *ring.Map) {
 	}
 	self := m.IndexOf(n.opt.Self)
 	for slot := range m.Slots { // the lease may be back before the driver knows it
-		if number := uint16(slot); self != ring.None && m.Slots[slot].Primary == self && !n.own.Has(number) && n.opt.Log.Undecided(number) {
+		if number := uint16(slot); self != ring.None && m.Slots[slot].Primary == self && !n.own.Has(number) && n.opt.Log.Unready(number) {
 			n.keys.take(number)
 		}
 	}
@@ -114,14 +114,14 @@ func (n *Node) adopt() {
 	n.gainComing()
 }
 
-// gainComing makes this node the primary of the slots that the map gives it, as soon as their copies have been compared.
+// gainComing makes this node the primary of the slots that the map gives it, as soon as their keys are complete and their copies have been compared.
 func (n *Node) gainComing() {
 	n.keys.waits.Store(true) // before they are looked at: the driver hears of what replicas answer from now on
 	n.anyComing = false
 	for slot := range n.coming.All() {
 		_, taken := n.keys.taken[slot]
-		if n.opt.Log.Comparing(slot) {
-			if n.anyComing = true; !taken && n.opt.Log.Undecided(slot) {
+		if n.opt.Log.Coming(slot) {
+			if n.anyComing = true; !taken && n.opt.Log.Unready(slot) {
 				n.keys.take(slot)
 			}
 			continue

@@ -24,30 +24,35 @@ const buildStep = 32 << 10
 // blocks. The result is nil if the shard has no room.
 func (c *Ctx) build(slot uint16, t store.Type, n int, need func(i int) int, add func(to *store.Builder, i int)) *built {
 	b, shard := &built{slot: slot, members: n}, c.KS.SetOf(slot)
-	for i := 0; i < n; {
+	step := func(bytes int, do func()) bool {
+		c.KS.LockSlot(slot)
+		defer c.KS.UnlockSlot(slot)
+		room := c.KS.Room(shard, bytes)
+		if room {
+			do()
+		} else if b.made != nil {
+			b.made.Discard()
+		}
+		return room
+	}
+	const place = 16 // bytes of a member in the index, at most
+	ok := step(n*place, func() { b.made = c.KS.Build(slot, t, n) })
+	for ok && b.made.IndexLacks() > 0 {
+		ok = step(b.made.IndexLacks(), b.made.GrowIndex)
+	}
+	for i := 0; ok && i < n; {
 		end, bytes := i, 0
 		for ; end < n && bytes < buildStep; end++ {
 			bytes += need(end)
 		}
-		if i == 0 {
-			const place = 16 // bytes of a member in the index, at most
-			bytes += n * place
-		}
-		c.KS.LockSlot(slot)
-		room := c.KS.Room(shard, bytes)
-		if room && i == 0 {
-			b.made = c.KS.Build(slot, t, n)
-		}
-		for ; room && i < end; i++ {
-			add(b.made, i)
-		}
-		if !room && b.made != nil {
-			b.made.Discard()
-		}
-		c.KS.UnlockSlot(slot)
-		if !room {
-			return nil
-		}
+		ok = step(bytes, func() {
+			for ; i < end; i++ {
+				add(b.made, i)
+			}
+		})
+	}
+	if !ok {
+		return nil
 	}
 	return b
 }

@@ -62,7 +62,7 @@ func (c *Ctx) buildCopy(from store.Ref, slot uint16, n, size int, step func(fn f
 			}
 			need := it.Copying()
 			if to != nil {
-				need = max(need/n*copyStep, buildStep) // a list is copied by whole chunks
+				need = max(need/n*copyStep, buildStep, to.IndexLacks()) // a list is copied by whole chunks
 			}
 			if !c.KS.Room(c.KS.SetOf(slot), need) {
 				return
@@ -71,7 +71,11 @@ func (c *Ctx) buildCopy(from store.Ref, slot uint16, n, size int, step func(fn f
 				to = c.KS.CopyInSteps(it, slot)
 				b.made = to.Builder
 			}
-			ok, done = true, to.Step(it, copyStep)
+			if ok = true; to.IndexLacks() > 0 {
+				to.GrowIndex()
+				return
+			}
+			done = to.Step(it, copyStep)
 			if b.payload != nil {
 				b.payload, _ = payload.step(b.payload, it, copyStep)
 			}

@@ -7,10 +7,18 @@ type Builder struct {
 	slot    uint16
 	made    Object
 	adopted func()
+
+	dict  *Dict     // of made; nil for a list
+	index []segment // that the dictionary is to have; nil = it has its index
+	have  int       // so many of these segments have their memory
 }
 
+// indexStep is how many segments of an index get their memory under one hold of the lock. For ten million members they are 131,072, and new memory is slow.
+const indexStep = 64
+
 // Build begins a list, a set, a sorted set or a hash for a key of slot. A dictionary has the room for so many members from the beginning, because they may
-// come in the order of their hashes, in which each part of a growing table would be split again and again.
+// come in the order of their hashes, in which each part of a growing table would be split again and again. So nothing may be added until
+// [Builder.IndexLacks] is 0.
 func (ks *Keyspace) Build(slot uint16, t Type, members int) *Builder {
 	b := &Builder{ks: ks, slot: slot}
 	var d *Dict
@@ -29,9 +37,31 @@ func (ks *Keyspace) Build(slot uint16, t Type, members int) *Builder {
 		to := ks.newHashTable(slot, false)
 		b.made, d = to, &to.Dict
 	}
-	d.reserve(members)
-	b.adopted = d.adopted
+	b.dict, b.adopted = d, d.adopted
+	if keys := uint32(members); keys > capacity(maxSegment) { //nolint:gosec // a pool has room for fewer
+		b.index = planSegments(keys)
+	} else {
+		d.reserve(members)
+	}
 	return b
+}
+
+// IndexLacks is how many bytes the next call of GrowIndex takes, or 0 if the index is complete. It needs no lock.
+func (b *Builder) IndexLacks() int {
+	if b.index == nil {
+		return 0
+	}
+	return min(indexStep, len(b.index)-b.have) * segmentBytes(b.index[0].n)
+}
+
+// GrowIndex makes the next part of an index that is not complete.
+func (b *Builder) GrowIndex() {
+	end := min(b.have+indexStep, len(b.index))
+	b.dict.sh.mu.pool.allocSegments(b.index[b.have:end])
+	if b.have = end; end == len(b.index) {
+		b.dict.bytes += b.dict.t.install(b.index)
+		b.index, b.have = nil, 0
+	}
 }
 
 // AddRun adds elements at the right of a list.
@@ -70,7 +100,14 @@ func (b *Builder) Store(r Ref, it Item, at, now int64) Item {
 }
 
 // Discard gives back what a collection takes that is not stored, bit by bit.
-func (b *Builder) Discard() { b.ks.shardOf(b.slot).inter(b.made) }
+func (b *Builder) Discard() {
+	sh := b.ks.shardOf(b.slot)
+	for _, s := range b.index[:b.have] {
+		sh.mu.pool.freeSegment(s.at, s.n)
+	}
+	b.index, b.have = nil, 0
+	sh.inter(b.made)
+}
 
 // IsLargeList reports whether a list has its large form whose elements are so many, and have at least so many bytes.
 func (ks *Keyspace) IsLargeList(elements, bytes int) bool {

@@ -7,6 +7,9 @@ func (ks *Keyspace) CopyObject(it Item, slot uint16) (Object, bool) {
 	if c == nil {
 		return nil, false
 	}
+	for c.IndexLacks() > 0 {
+		c.GrowIndex()
+	}
 	c.Step(it, c.members)
 	c.adopted()
 	return c.made, true
@@ -44,7 +47,7 @@ func (ks *Keyspace) CopyInSteps(it Item, slot uint16) *ObjectCopy {
 	return c
 }
 
-// Step copies about so many members more of the collection, which the item still holds, and reports whether those were the last.
+// Step copies about so many members more of the collection, which the item still holds, and reports whether those were the last. The index must be complete.
 func (c *ObjectCopy) Step(it Item, members int) (done bool) {
 	switch from := it.Object().(type) {
 	case *quicklist:

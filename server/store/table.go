@@ -119,15 +119,34 @@ func (t *table) reserve(p *pool, keys uint32) (bytes int) {
 	if keys <= capacity(maxSegment) {
 		return t.resize(p, 0, bucketsFor(keys))
 	}
-	t.depth = uint32(bits.Len32((keys - 1) / reservedFill))
-	dir := make([]segment, 1<<t.depth)
-	share := keys >> t.depth
+	dir := planSegments(keys)
+	p.allocSegments(dir)
+	return t.install(dir)
+}
+
+// planSegments is the directory of a table for more keys than one segment has. Its segments have no memory yet.
+func planSegments(keys uint32) []segment {
+	depth := uint32(bits.Len32((keys - 1) / reservedFill))
+	dir := make([]segment, 1<<depth)
+	share := keys >> depth
 	n := bucketsFor(min(share+share/reservedSpare, capacity(maxSegment)))
 	for i := range dir {
-		dir[i] = segment{at: p.allocSegment(n), n: n, depth: t.depth}
+		dir[i] = segment{n: n, depth: depth}
 	}
-	t.dir, t.root.used = &dir[0], uint32(len(dir))
-	return len(dir) * (segmentBytes(n) + dirEntry)
+	return dir
+}
+
+// allocSegments gives planned segments their memory.
+func (p *pool) allocSegments(list []segment) {
+	for i := range list {
+		list[i].at = p.allocSegment(list[i].n)
+	}
+}
+
+// install gives an empty table a planned directory whose segments have their memory, and returns how many bytes that is.
+func (t *table) install(dir []segment) (bytes int) {
+	t.dir, t.depth, t.root.used = &dir[0], dir[0].depth, uint32(len(dir))
+	return len(dir) * (segmentBytes(dir[0].n) + dirEntry)
 }
 
 // split makes two segments of one, by the next bit of the hash. The entries' hashes are worked out anew: their fragments lack the

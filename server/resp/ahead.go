@@ -1,6 +1,7 @@
 package resp
 
 // KeyOf returns the first argument after the name of the request at the start of p. For nearly all commands that is a key.
+// For a script or a function it returns the third, which is the first key if there is any.
 // It is a cheap hint for code that looks ahead. size is the length of the request in bytes. It is 0 unless p begins with a
 // whole request in the common form, with up to nine arguments of up to 999 bytes. For a request without arguments, key is
 // nil.
@@ -8,19 +9,27 @@ func KeyOf(p []byte) (key []byte, size int) {
 	if len(p) < 4 || p[0] != '*' || p[2] != '\r' || p[1]-'1' >= 9 {
 		return nil, 0
 	}
-	pos := 4
+	pos, at := 4, 1
 	for i, count := 0, int(p[1]-'0'); i < count; i++ {
 		n, header := smallBulk(p[pos:])
 		if header == 0 || len(p)-pos < header+n+len(crlf) {
 			return nil, 0
 		}
 		pos += header
-		if i == 1 {
+		if i == at {
 			key = p[pos : pos+n : pos+n]
+		} else if i == 0 && count > 3 && runsScript(p[pos:pos+n]) {
+			at = 3
 		}
 		pos += n + len(crlf)
 	}
 	return key, pos
+}
+
+// runsScript reports whether a name begins like EVAL or FCALL. No other command does.
+func runsScript(name []byte) bool {
+	const lower = 0x20
+	return len(name) >= len("eval") && (name[0]|lower == 'e' && name[1]|lower == 'v' || name[0]|lower == 'f' && name[1]|lower == 'c')
 }
 
 // smallBulk reads the header of an argument of up to 999 bytes at the start of p: the argument's size, and that of the header, which is 0 where

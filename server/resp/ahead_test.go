@@ -14,10 +14,14 @@ func checkAhead(t *testing.T, r *Reader) int {
 		if !ok || err != nil {
 			t.Fatalf("request %d of %d that were seen: %t, %v", i, n, ok, err)
 		}
+		at := 1
+		if len(cmd.Args) > 3 && runsScript(cmd.Args[0]) {
+			at = 3
+		}
 		switch {
 		case len(cmd.Args) == 1 && key != nil:
 			t.Fatalf("%q has the key %q", cmd.Args, key)
-		case len(cmd.Args) > 1 && (key == nil || string(key) != string(cmd.Args[1])):
+		case len(cmd.Args) > 1 && (key == nil || string(key) != string(cmd.Args[at])):
 			t.Fatalf("%q has the key %q", cmd.Args, key)
 		}
 	}
@@ -44,6 +48,14 @@ func TestAhead(t *testing.T) {
 		r.Feed([]byte(c.fed))
 		if n := checkAhead(t, &r); n != c.want {
 			t.Errorf("%.60q: %d requests, want %d", c.fed, n, c.want)
+		}
+	}
+}
+
+func TestKeyOfScripts(t *testing.T) {
+	for _, line := range []string{"EVAL s 1 key", "evalsha s 2 key b c", "FCALL_RO f 1 key", "EVAL key 0", "EXPIRE key 1 NX", "EV key 1 2"} {
+		if key, _ := KeyOf([]byte(encode(strings.Fields(line)))); string(key) != "key" {
+			t.Errorf("%s: %q", line, key)
 		}
 	}
 }

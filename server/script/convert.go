@@ -23,6 +23,9 @@ var (
 	textSet      = lua.Constant("set")
 )
 
+// textStatusOK is the most common status.
+var textStatusOK = lua.Constant("OK")
+
 // fromReply reads the value at the start of a reply, and returns what follows it. The reply is from our own node, so a broken
 // one is a fault, and becomes an error of the script.
 func (st *state) fromReply(c *lua.Call, p []byte) (v lua.Value, rest []byte) {
@@ -33,6 +36,9 @@ func (st *state) fromReply(c *lua.Call, p []byte) (v lua.Value, rest []byte) {
 	head, body := p[1:end-1], p[end+1:]
 	switch p[0] {
 	case '+':
+		if string(head) == "OK" {
+			return st.one(c, textOK, textStatusOK), body
+		}
 		return st.one(c, textOK, c.Text(string(head))), body
 	case '-':
 		return st.errorValue(c, string(p[:end-1])), body

@@ -204,6 +204,15 @@ func (c *Call) Hold(n int) {
 
 // NewTable makes a table with room for keys from 1 to array, and for others.
 func (st *State) NewTable(array, others int) *Table {
+	if array == 0 && others == 1 { // as each status reply: one allocation will do
+		st.mem.charge(tableBytes + nodeBytes)
+		both := &struct {
+			Table
+			only [1]node
+		}{}
+		both.kind, both.nodes, both.free = KindTable, both.only[:], 1
+		return &both.Table
+	}
 	st.mem.charge(tableBytes)
 	t := &Table{object: object{kind: KindTable}}
 	if array > 0 || others > 0 {

@@ -1,10 +1,10 @@
 package lua
 
 import (
-	"bytes"
 	"maps"
 	"math"
 	"slices"
+	"strings"
 )
 
 // World is what all runs share: the libraries. Nothing in it changes once the first State is made.
@@ -98,7 +98,12 @@ func (st *State) Strings(old *Table, list [][]byte) *Table {
 	}
 	// Two blocks of memory hold all strings.
 	texts := make([]text, len(list))
-	rest := string(bytes.Join(list, nil))
+	var all strings.Builder
+	all.Grow(size - len(list)*(textBytes+valueBytes))
+	for _, b := range list {
+		all.Write(b)
+	}
+	rest := all.String()
 	for i, b := range list {
 		texts[i].kind, texts[i].s = KindString, rest[:len(b)]
 		t.array[i], rest = Value{ref: &texts[i].object}, rest[len(b):]

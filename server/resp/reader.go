@@ -36,6 +36,7 @@ type Reader struct {
 	left  int    // arguments of the request still to come; 0 = no request begun
 	owned bool   // in is a buffer of the reader's own, and rest follows it
 	given bool   // a part of it is somebody else's: see Give
+	next  []byte // the buffer that follows in, with as much of in[start:] as has been copied: see growAhead
 	rest  []byte // fed bytes not yet looked at
 	args  [][]byte
 	list  [][]byte  // a list from the pools, for requests of more arguments than few holds; nil mostly
@@ -162,7 +163,7 @@ func (r *Reader) Divert() (begun []byte) {
 	begun = r.in[r.pos:]
 	size := r.need - len(crlf)
 	head := r.pos - len("$") - digits(size) - len(crlf)
-	r.in = append(r.in[:head], "$0\r\n"...)
+	r.in, r.next = append(r.in[:head], "$0\r\n"...), nil
 	r.pos, r.need, r.seen = len(r.in), len(crlf), 0
 	return begun
 }
@@ -224,22 +225,41 @@ func (r *Reader) pull() bool {
 func (r *Reader) hold(p []byte) {
 	if len(r.in)+len(p) <= cap(r.in) {
 		r.in = append(r.in, p...)
+		r.growAhead(len(p))
 		return
 	}
 	live := r.in[r.start:]
 	old := r.in
 	fits := !r.given && len(live)+len(p) <= cap(old)/2 // then moving what is live to the front is cheap in the long run
-	buf := old
-	if !fits {
+	buf := old[:0]
+	switch {
+	case fits:
+	case len(live)+len(p) <= cap(r.next):
+		buf = r.next
+	default:
 		buf = getBuffer(r.room(len(live) + len(p)))
 	}
-	buf = append(longcopy.Append(buf[:0], live), p...) // which copies correctly where live overlaps the front
+	buf = append(longcopy.Append(buf, live[len(buf):]), p...) // which copies correctly where live overlaps the front
+	r.next = nil
 	r.pos, r.seen = r.pos-r.start, r.seen-r.start
 	r.in, r.start, r.given = buf, 0, false
 	r.rebase()
 	if !fits {
 		putBuffer(old)
 	}
+}
+
+// growAhead copies a long request to its next buffer bit by bit, while the last quarter of this one is filled. To copy 256 MB at once would hold up the loop for a second. came is how
+// many bytes have just been added.
+func (r *Reader) growAhead(came int) {
+	const pace = 4 // bytes copied for each that comes
+	if cap(r.in) <= 1<<maxBufferBits || r.start > 0 || r.pos+r.need <= cap(r.in) || len(r.in) < cap(r.in)-cap(r.in)/pace {
+		return
+	}
+	if r.next == nil {
+		r.next = getBuffer(r.room(cap(r.in)))
+	}
+	r.next = longcopy.Append(r.next, r.in[len(r.next):min(len(r.in), len(r.next)+pace*came)])
 }
 
 // room returns the size of the buffer in which to hold n bytes that have arrived: twice as much, but not beyond the argument
@@ -283,7 +303,7 @@ func (r *Reader) dropOwned() {
 		}
 		r.owned, r.given = false, false
 	}
-	r.in, r.rest, r.start, r.pos, r.seen = nil, nil, 0, 0, 0
+	r.in, r.next, r.rest, r.start, r.pos, r.seen = nil, nil, nil, 0, 0, 0
 }
 
 func (r *Reader) dropList() {

@@ -7,8 +7,8 @@ import "time"
 // well do not count, and a node that is down gets no such time.
 
 const (
-	// mostDoublings is how often the time doubles at most: writes wait as long.
-	mostDoublings = 3
+	// mostDoublings is how often the time doubles at most. Writes wait as long, and so do requests behind transactions, which fail after --hold.
+	mostDoublings = 2
 	// silencesKept is for how long silences are remembered after the last one, in multiples of NodeTimeout.
 	silencesKept = 120
 )

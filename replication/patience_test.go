@@ -37,7 +37,7 @@ func TestPatienceGrows(t *testing.T) {
 		}
 	}
 	well(testTimeout)
-	for i, want := range []time.Duration{usual, usual, 2 * usual, 4 * usual, 8 * usual, 8 * usual} {
+	for i, want := range []time.Duration{usual, usual, 2 * usual, 4 * usual, 4 * usual} {
 		silence(want, true, i > 0)
 	}
 	l.s.SetDown(true)

@@ -403,10 +403,13 @@ func (l *Loop) loseGate(g *Gate) {
 		if o.lent != nil {
 			o.lent.End()
 		}
+		client, isClient := o.to.(interface{ Cut(err error) })
 		switch peer := request.PeerOf(o.to); {
 		case o.to.Gone():
 		case peer != nil:
 			peer.Cut(errDeposed) // the peer asks the new primary, with the ids of its requests
+		case o.lent != nil && isClient: // it is a read, and ends as one with a short reply does
+			client.Cut(errDeposed)
 		case g.redone(o.to, o.tag, l.n.Map()):
 		default:
 			request.Fail(o.to, o.tag, errGateLost)

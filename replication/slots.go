@@ -105,6 +105,13 @@ func (s *Sender) setSlot(slot uint16, c *carried, by *ring.Slot, leads, carries,
 	s.changed(slot, c)
 }
 
+// Differs says that this node's keys of a slot are not what its position has told the replica. The replica gets the slot anew. The caller holds the slot's lock.
+func (s *Sender) Differs(slot uint16) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.unequal(slot, s.mu.buf.end)
+}
+
 func (s *Sender) stopWalk(slot uint16) {
 	if s.mu.syncing == int(slot) {
 		s.mu.syncing = -1

@@ -27,6 +27,7 @@ type backlogs struct {
 	of    [store.Shards]map[uint16]*backlog // nil = none of the shard; guarded by its lock
 	slots [ring.Slots / 64]atomic.Uint64    // that have one
 	bytes atomic.Int64                      // of all effects in them
+	short atomic.Int64                      // bytes of those that make no large collection: Options.Buffer bounds them
 }
 
 // backlog is what a copy has acknowledged and not applied. It is used under the lock of its slot.
@@ -39,6 +40,7 @@ type keptEffect struct {
 	db    int
 	args  [][]byte
 	bytes int
+	long  bool // it makes a large collection
 }
 
 const (
@@ -60,6 +62,13 @@ func (l *backlogs) at(slot uint16) *backlog {
 	return nil
 }
 
+// count adds the bytes of an effect to the sums, or with -1 takes them off.
+func (l *backlogs) count(e *keptEffect, sign int64) {
+	if l.bytes.Add(sign * int64(e.bytes)); !e.long {
+		l.short.Add(sign * int64(e.bytes))
+	}
+}
+
 // has reports whether a slot has a backlog. It needs no lock.
 func (l *backlogs) has(slot uint16) bool { return l.slots[slot/64].Load()>>(slot%64)&1 == 1 }
 
@@ -70,7 +79,7 @@ func (l *backlogs) drop(slot uint16) {
 		return
 	}
 	for _, e := range b.effects {
-		l.bytes.Add(-int64(e.bytes))
+		l.count(&e, -1)
 	}
 	b.effects = nil
 	l.slots[slot/64].And(^(uint64(1) << (slot % 64)))
@@ -90,8 +99,9 @@ func (t *target) keep(slot uint16, db int, args [][]byte) error {
 	for _, arg := range args {
 		e.bytes += len(arg) + keptArg
 	}
-	if l.bytes.Add(int64(e.bytes)) > maxBacklogs {
-		l.bytes.Add(-int64(e.bytes))
+	e.long = command.TakesLong(args)
+	if l.count(&e, 1); l.bytes.Load() > maxBacklogs || !e.long && l.short.Load() > int64(c.opt.Buffer) {
+		l.count(&e, -1)
 		return errBacklogs
 	}
 	for i, arg := range args {
@@ -144,15 +154,15 @@ func (c *Copies) applySome(t *target, slot uint16, b *backlog) (long [][]byte, e
 	t.ctx.Now = time.Now().UnixMilli()
 	for n := 0; n < backlogStep && len(b.effects) > 0; n++ {
 		e := b.effects[0]
-		if t.ctx.Prepared == nil && command.TakesLong(e.args) {
+		if t.ctx.Prepared == nil && e.long {
 			return e.args, err
 		}
 		b.effects[0], b.effects = keptEffect{}, b.effects[1:]
 		refusal := t.applyNow(slot, e.db, e.args, false)
-		c.backlogs.bytes.Add(-int64(e.bytes)) // only now: see HasNothing
-		if refusal != nil && !b.failed {      // the rest is applied all the same: it is acknowledged, and this copy may become the last one
+		c.backlogs.count(&e, -1)         // only now: see HasNothing
+		if refusal != nil && !b.failed { // the rest is applied all the same: it is acknowledged, and this copy may become the last one
 			b.failed, err = true, refusal
-			c.received.Left(c.positions.Stray(slot), slot)
+			c.strays(slot)
 		}
 		if t.ctx.Prepared != nil {
 			break // it was for this effect alone
@@ -163,4 +173,14 @@ func (c *Copies) applySome(t *target, slot uint16, b *backlog) (long [][]byte, e
 		c.syncsGoOn(slot)
 	}
 	return nil, err
+}
+
+// strays notes that the keys of a slot are not what its position says. Its primary is told. If that is this node by now, its replicas may have been found equal already.
+func (c *Copies) strays(slot uint16) {
+	c.received.Left(c.positions.Stray(slot), slot)
+	if o, ok := c.leads(slot); ok {
+		for _, f := range o.sets[o.of[slot]] {
+			f.sender.Differs(slot)
+		}
+	}
 }

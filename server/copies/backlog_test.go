@@ -167,3 +167,40 @@ func TestRedoGivesBackTheLock(t *testing.T) {
 		t.Errorf("another one had the lock when there were %d keys; in the end there are %d: %v", before, keys, err)
 	}
 }
+
+// TestBacklogFailsAtNewPrimary: two replicas have acknowledged the same effects. One becomes primary and finds the other equal. If its worker fails
+// afterwards, their keys differ, so the other one must not count as an equal copy.
+func TestBacklogFailsAtNewPrimary(t *testing.T) {
+	w, work := behind(t)
+	payload := w.to.backlogs.at(w.slot).effects[0].args[3]
+	payload[len(payload)-1]++ // its checksum; a shard without room has the same result
+	other, otherWork := behind(t)
+	otherWork[0]()
+
+	next := w.promoted()
+	next.to.node.Keyspace, next.target.ctx.KS = other.to.node.Keyspace, other.to.node.Keyspace
+	next.to.positions.Set(w.slot, other.to.positions.Get(w.slot))
+	next.finish() // no sync is possible yet, so the positions are equal
+	work[0]()
+	next.say("SADD set2 later")
+	next.finish()
+	want, got := w.contents(next.from), w.contents(next.to)
+	if !maps.Equal(want, got) {
+		t.Errorf("the copy is live, but differs: set2 takes %d bytes at the primary, and %d at the replica", len(want["0 set2"]), len(got["0 set2"]))
+	}
+}
+
+// TestBacklogIsBounded: a copy keeps no more of what follows a large collection than its primary would keep for it. Then it is given up.
+func TestBacklogIsBounded(t *testing.T) {
+	w, _ := behind(t)
+	const size = 128 << 10
+	w.to.opt.Buffer = 20 * size
+	before, value := w.to.backlogs.bytes.Load(), strings.Repeat("v", size)
+	for i := 1; w.feed.sender.Live(w.slot); i++ {
+		w.say("SET k %s", value)
+		w.exchange()
+		if grown := w.to.backlogs.bytes.Load() - before; grown > 20*size || i > 20 || i < 19 && !w.feed.sender.Live(w.slot) {
+			t.Fatalf("after %d writes the backlog has grown by %d bytes, and the copy counts: %v", i, grown, w.feed.sender.Live(w.slot))
+		}
+	}
+}

@@ -210,6 +210,9 @@ func (l *Log) Coming(slot uint16) bool {
 	return ok && (l.c.backlogs.has(slot) || slices.ContainsFunc(o.sets[o.of[slot]], func(f *feed) bool { return f.sender.Untold(slot) }))
 }
 
+// Behind reports whether a slot has a backlog. It needs no lock.
+func (l *Log) Behind(slot uint16) bool { return l.c.backlogs.has(slot) }
+
 // Answered answers the reply to a request that is done in a slot.
 func (l *Log) Answered(slot uint16, id writeid.ID) (reply []byte, ok bool) {
 	reply, a := l.c.requests.Reply(id, slot)

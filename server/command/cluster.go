@@ -251,7 +251,11 @@ func clusterCountKeys(c *Ctx) {
 		c.Out.Error(errSlot)
 		return
 	}
-	c.Out.Int(int64(c.KS.SlotLen(slot, c.DB)))
+	c.KS.LockSlot(slot)
+	defer c.KS.UnlockSlot(slot)
+	if !c.meets(slot) {
+		c.Out.Int(int64(c.KS.SlotLen(slot, c.DB)))
+	}
 }
 
 // slotKeysStep is how many keys GETKEYSINSLOT lists under one hold of the slot's lock; slotKeysInline how many a loop lists by
@@ -282,6 +286,10 @@ func clusterGetKeys(c *Ctx) {
 	var from uint64
 	for done := count == 0; !done; {
 		c.KS.LockSlot(slot)
+		if c.meets(slot) {
+			c.KS.UnlockSlot(slot)
+			return
+		}
 		from, done = c.KS.Walk(slot, c.DB, from, int(min(slotKeysStep, count-int64(len(keys)))), c.Now, func(it store.Item) {
 			if int64(len(keys)) < count {
 				keys = append(keys, append([]byte(nil), it.Key()...))

@@ -48,7 +48,7 @@ func (l *Loop) rowOf(raw []byte) *command.Row {
 // afterScript is how long a request may at least wait for its turn when a script has ended.
 const afterScript = time.Second
 
-// Overdue reports whether a held request has waited in vain. A script puts off its deadline. cover is nil unless it is about all keys.
+// Overdue reports whether a held request has waited in vain. A script puts off its deadline, and so does work on a very large collection. cover is nil unless it is about all keys.
 func (l *Loop) Overdue(raw []byte, cover *ring.SlotSet, deadline *time.Duration, now time.Duration) bool {
 	if h := l.holder(raw, cover); h != txn.Brief && l.view.Leased {
 		if h.IsBusy() {
@@ -56,6 +56,9 @@ func (l *Loop) Overdue(raw []byte, cover *ring.SlotSet, deadline *time.Duration,
 		}
 		*deadline = max(*deadline, now+afterScript)
 		return h.IsBusy()
+	}
+	if until := l.txns.AtWork() + l.view.Settings.Hold; now >= *deadline && now < until && l.view.Leased && l.taken(l.wants(raw, cover)) {
+		*deadline = until
 	}
 	return now >= *deadline && !l.MakesRoom(raw, now)
 }

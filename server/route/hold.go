@@ -1,6 +1,7 @@
 package route
 
 import (
+	"iter"
 	"slices"
 	"time"
 
@@ -187,20 +188,25 @@ func (l *Loop) downError(raw []byte, cover *ring.SlotSet) string {
 		return together.BusyError(l.rowOf(raw), h)
 	case l.reaches(l.req.Slots(raw)) && l.lacksRoom(raw):
 		return resp.ErrOOM
-	case l.taken(l.req.Slots(raw)):
-		return resp.ErrBusy
 	}
 	return resp.ErrSlotNotServed
 }
 
 // taken reports whether a transaction has one of the slots, here.
-func (l *Loop) taken(slots []uint16) bool {
+func (l *Loop) taken(slots iter.Seq[uint16]) bool {
 	ks := l.own.Ctx.KS
-	return ks.AnyTaken() && slices.ContainsFunc(slots, func(slot uint16) bool {
+	if !ks.AnyTaken() {
+		return false
+	}
+	for slot := range slots {
 		ks.LockSlot(slot)
-		defer ks.UnlockSlot(slot)
-		return ks.IsTaken(slot)
-	})
+		taken := ks.IsTaken(slot)
+		ks.UnlockSlot(slot)
+		if taken {
+			return true
+		}
+	}
+	return false
 }
 
 // reaches reports whether slots are served, here or by nodes whose links stand.

@@ -14,6 +14,10 @@ func (n *Node) start(b *begun, now time.Duration) {
 		n.lanes.waiting = append(n.lanes.waiting, b)
 		return
 	}
+	if n.anyComing && n.coming.Has(b.work.Slots()[0]) {
+		n.early = append(n.early, b)
+		return
+	}
 	if b.id = b.r.ID.ID; b.id.Origin == 0 {
 		b.id = n.ownID()
 	}
@@ -66,12 +70,18 @@ func (n *Node) sendBack(list []*begun) {
 	}
 }
 
+// sendBackEarly has the requests tried again whose home was still coming.
+func (n *Node) sendBackEarly() {
+	n.sendBack(n.early)
+	n.early = nil
+}
+
 // giveUp answers requests that have waited for slots for too long.
 func (n *Node) giveUp(now time.Duration) {
 	hold := n.opt.Hold()
 	for _, list := range n.begun {
 		for _, b := range list {
-			if now-max(b.since, n.long.seen) > hold && n.txn.GiveUp(b.id) {
+			if now-max(b.since, n.AtWork()) > hold && n.txn.GiveUp(b.id) {
 				w := resp.Writer{}
 				w.Error(resp.ErrSlotNotServed)
 				n.answer(b.id, w.B, true)

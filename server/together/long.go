@@ -37,6 +37,7 @@ const (
 type longWork struct {
 	crowded  atomic.Int64 // clock.Mono when bytes of a long message have come last
 	arriving atomic.Int64 // the same for a message that has been arriving for a while
+	seen     atomic.Int64 // see [Node.AtWork]
 
 	// mu lends the driver's state to the timer while a command runs.
 	mu struct {
@@ -46,7 +47,6 @@ type longWork struct {
 
 	// The rest is the driver's.
 	timer *time.Timer
-	seen  time.Duration // clock.Mono when this node or another one was last known to be at work
 	real  time.Duration // clock.Mono of the last tick
 	now   time.Duration // the protocol's clock
 	told  time.Duration // clock.Mono when others were last told
@@ -59,6 +59,12 @@ type longSent struct {
 	kind txn.MessageKind
 	step int
 }
+
+// AtWork is clock.Mono when this node or another one was last known to be at long work. Who waits for a taken slot counts --hold from then.
+func (n *Node) AtWork() time.Duration { return time.Duration(n.long.seen.Load()) }
+
+// AtWork is [Node.AtWork].
+func (l *Loop) AtWork() time.Duration { return l.n.AtWork() }
 
 // running calls run, which runs a command.
 func (n *Node) running(run func()) {
@@ -92,7 +98,7 @@ func (n *Node) stillRunning() {
 
 // tellAtWork tells other nodes that this one is at work. That is a Hold of no transaction.
 func (n *Node) tellAtWork(now time.Duration) {
-	n.long.seen = now
+	n.long.seen.Store(int64(now))
 	if !n.tellHolds(now) {
 		return
 	}
@@ -128,7 +134,7 @@ func (w *longWork) saysAtWork(m *txn.Message, now time.Duration) bool {
 	if m.Kind != txn.Hold || m.ID != (txn.ID{}) {
 		return false
 	}
-	w.seen = now
+	w.seen.Store(int64(now))
 	return true
 }
 

@@ -27,7 +27,7 @@ func TestLongWorkIsNoSilence(t *testing.T) {
 		t.Errorf("a long command counts as %v", got)
 	}
 	n.long.arriving.Store(int64(now))
-	if got := pass(time.Second / atWorkPart); got != 0 || n.long.seen != now {
+	if got := pass(time.Second / atWorkPart); got != 0 || n.AtWork() != now {
 		t.Errorf("%v pass while a long message arrives", got)
 	}
 	if got := pass(time.Second); got == 0 {
@@ -68,8 +68,8 @@ func TestLongMessagesDoNotStopTheClock(t *testing.T) {
 	}
 	now, tick := clock.Mono()+n.opt.NodeTimeout/atWorkPart, n.opt.NodeTimeout/tickPart
 	n.long.real = now - tick
-	if got := n.protocolTime(now); got == 0 || got >= tick || n.long.seen != 0 {
-		t.Errorf("a tick of %v counts as %v; requests wait beyond their time: %v", tick, got, n.long.seen != 0)
+	if got := n.protocolTime(now); got == 0 || got >= tick || n.AtWork() != 0 {
+		t.Errorf("a tick of %v counts as %v; requests wait beyond their time: %v", tick, got, n.AtWork() != 0)
 	}
 }
 

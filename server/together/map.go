@@ -3,6 +3,7 @@ package together
 import (
 	"math/rand/v2"
 
+	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/ring"
 )
@@ -118,17 +119,23 @@ func (n *Node) adopt() {
 func (n *Node) gainComing() {
 	n.keys.waits.Store(true) // before they are looked at: the driver hears of what replicas answer from now on
 	n.anyComing = false
+	behind := false
 	for slot := range n.coming.All() {
 		_, taken := n.keys.taken[slot]
 		if n.opt.Log.Coming(slot) {
 			if n.anyComing = true; !taken && n.opt.Log.Unready(slot) {
 				n.keys.take(slot)
 			}
+			behind = behind || n.opt.Log.Behind(slot)
 			continue
 		}
 		if n.gain(slot); taken {
 			n.keys.ended = append(n.keys.ended, slot)
 		}
+		n.sendBackEarly()
+	}
+	if now := clock.Mono(); behind && now-n.AtWork() >= n.opt.NodeTimeout/atWorkPart {
+		n.tellAtWork(now)
 	}
 }
 

@@ -70,6 +70,7 @@ type driver struct {
 	own       ring.SlotSet        // slots that this node is primary of
 	coming    ring.SlotSet        // the map gives them to this node, but their copies have not been compared yet
 	anyComing bool                // there may be such
+	early     []*begun            // requests whose home is among the coming slots
 	born      map[uint16]uint64   // see txn.Copy.Born; of own slots where it is not 0
 	begun     map[uint64][]*begun // by the number of their id: a few may have the same one
 	number    uint64              // of the last request that had no id
@@ -202,7 +203,7 @@ func (n *Node) drive() {
 }
 
 func (n *Node) busy() bool {
-	return n.txn.Busy() || n.anyComing || len(n.begun)+len(n.opening)+len(n.lanes.waiting) > 0
+	return n.txn.Busy() || n.anyComing || len(n.begun)+len(n.early)+len(n.opening)+len(n.lanes.waiting) > 0
 }
 
 // maxKeptWork is for how many messages the queue keeps room.
@@ -228,6 +229,7 @@ func (n *Node) do(w *round) {
 	n.keys.ctx.Now = time.Now().UnixMilli()
 	if !n.mayServe() {
 		n.sendBack(w.begun)
+		n.sendBackEarly()
 		n.handBack(now)
 		n.leaveLanes(now, false)
 		n.late, n.unresumed, n.unheard = append(n.late, w.tried...), append(n.unresumed, w.resumed...), append(n.unheard, w.awaited...)
@@ -246,6 +248,7 @@ func (n *Node) do(w *round) {
 		n.ticked = now
 		n.txn.Tick(n.protocolTime(now))
 		n.giveUp(now)
+		n.sendBackEarly()
 		n.leaveLanes(now, true)
 		n.keys.times.tidy(n.txn)
 	}

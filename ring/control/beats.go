@@ -43,7 +43,8 @@ func (c *consensus) lead(leads bool) {
 		return
 	}
 	c.patience(heartbeatTimeout(c.nodeTimeout))
-	c.trans.quiet.Reset(c.nodeTimeout / quietAfter)
+	c.quiet.heard.Store(false)
+	c.quiet.Reset(c.nodeTimeout / quietAfter)
 }
 
 // hears says whether this node, which does not lead, hears its leader.

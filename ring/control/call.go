@@ -238,6 +238,7 @@ func (c *calls) local(ctx context.Context, name string, req, resp any) error {
 // serve answers the calls of one connection until it ends.
 func (c *calls) serve(nc net.Conn, from bus.Peer) {
 	defer nc.Close()
+	nc = bus.Quiet(nc)
 	c.mu.Lock()
 	if c.mu.closed || len(c.mu.served) >= maxCallConns {
 		c.mu.Unlock()
@@ -288,7 +289,7 @@ func (c *calls) call(ctx context.Context, addr string, want ring.NodeID, name st
 	if err != nil {
 		return err
 	}
-	err, _ = c.exchange(ctx, nc, key, name, body, resp)
+	err, _ = c.exchange(ctx, bus.Quiet(nc), key, name, body, resp)
 	return err
 }
 

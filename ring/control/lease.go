@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -83,7 +84,7 @@ func (n *Node) keepLease(ctx context.Context) {
 	if n.contact.until == 0 {
 		n.contact.until = Mono()
 	}
-	timer := time.NewTimer(0)
+	timer := clock.NewAlarm(0)
 	defer timer.Stop()
 	for {
 		select {

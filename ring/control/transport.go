@@ -44,7 +44,6 @@ type ackTransport struct {
 	silent atomic.Bool  // others are to notice that this node does not lead: see Node.watch
 
 	acked chan struct{} // capacity 1: there is a new ack; leadership.verify alone waits for it
-	quiet *time.Timer   // fires when the leader may be quiet; takeTurns alone waits for it
 
 	// beats is held for reading while a heartbeat is handled, outside Raft's own goroutines.
 	beats struct {
@@ -100,7 +99,7 @@ func (t *ackTransport) overtaken(term uint64) bool {
 }
 
 func newAckTransport(t *raft.NetworkTransport) *ackTransport {
-	a := &ackTransport{NetworkTransport: t, acked: make(chan struct{}, 1), quiet: time.NewTimer(0)}
+	a := &ackTransport{NetworkTransport: t, acked: make(chan struct{}, 1)}
 	a.mu.acks = map[raft.ServerID]ack{}
 	a.mu.silent = map[raft.ServerID]chan struct{}{}
 	a.mu.telling = map[raft.ServerID]bool{}

@@ -35,8 +35,7 @@ const (
 // takeTurns makes this node's Raft check for its leader when it is the node's turn.
 func (n *Node) takeTurns(ctx context.Context) {
 	c, again := n.cons.Load(), n.cfg.NodeTimeout/quietAfter
-	timer := c.trans.quiet
-	defer timer.Stop()
+	timer := c.quiet.Alarm
 	var taken time.Time // the leader's last sign of life after which a turn was taken
 	for {
 		select {
@@ -44,18 +43,17 @@ func (n *Node) takeTurns(ctx context.Context) {
 			return
 		case <-timer.C:
 		}
+		c.quiet.heard.Store(false)
 		if c.State() == raft.Leader {
 			timer.Reset(n.cfg.NodeTimeout) // or sooner, when it leads no more: see consensus.lead
 			continue
 		}
-		last, timeout := c.LastContact(), heartbeatTimeout(n.cfg.NodeTimeout)
-		if !c.votes() {
-			timeout += timeout / 2 // it gets fewer heartbeats, and nobody waits for its vote
-		}
+		last, timeout := c.LastContact(), c.longestSilence()
 		silent := time.Since(last)
 		if silent < timeout {
 			c.hears(true)
 			timer.Reset(timeout - silent)
+			c.quiet.heard.Store(true)
 			continue
 		}
 		clock.Along()
@@ -71,6 +69,25 @@ func (n *Node) takeTurns(ctx context.Context) {
 			c.look()
 			timer.Reset(again)
 		}
+	}
+}
+
+// longestSilence is for how long the leader may be silent before this node looks into it.
+func (c *consensus) longestSilence() time.Duration {
+	timeout := heartbeatTimeout(c.nodeTimeout)
+	if !c.votes() {
+		timeout += timeout / 2 // it gets fewer heartbeats, and nobody waits for its vote
+	}
+	return timeout
+}
+
+// putOffTurn is called when a heartbeat has come. So takeTurns does not wake the process only to find that the leader is heard.
+func (c *consensus) putOffTurn() {
+	if !c.quiet.heard.Load() {
+		return
+	}
+	if left := c.longestSilence() - time.Since(c.LastContact()); left > 0 {
+		c.quiet.Reset(left)
 	}
 }
 

@@ -64,6 +64,12 @@ func (n *Node) Script(sum []byte) *script.Script {
 	return s
 }
 
+// Source returns the text of the script with that SHA1 sum, if this node knows it.
+func (n *Node) Source(sum []byte) (text string, ok bool) {
+	src, ok := n.sources.get(sum)
+	return src.text, ok
+}
+
 // put reports whether a script is there now.
 func (s *sources) put(sum string, src source) bool {
 	s.Lock()

@@ -1,0 +1,126 @@
+package lua
+
+import "slices"
+
+// What a script will call, as far as its source tells. Whatever is not understood here counts as "anything".
+
+// Argument is what the source says of an argument of redis.call.
+type Argument struct {
+	Text  string // if it is a constant string
+	IsKey bool   // it is an element of KEYS
+	Many  bool   // it is the last one, and stands for any number of values
+}
+
+// Calls returns the arguments of each redis.call and redis.pcall in a source. It returns false if the script may make other calls than these, or may change KEYS.
+func Calls(source string) (calls [][]Argument, ok bool) {
+	fn, err := parse(source, &chunk{}, func() {})
+	if err != nil {
+		return nil, false
+	}
+	f := callFinder{locals: map[*variable]meaning{}}
+	f.block(fn.body)
+	return f.calls, !f.unsure
+}
+
+// harmless are the global variables through which a script can reach neither redis nor KEYS.
+var harmless = []string{
+	"ARGV", "assert", "bit", "cjson", "cmsgpack", "error", "ipairs", "math", "next", "pairs", "pcall", "select", "string", "struct", "table", "tonumber", "tostring", "type",
+	"unpack", "xpcall",
+}
+
+// meaning is what is known of a value.
+type meaning uint8
+
+const (
+	anyValue  meaning = iota
+	keyValue          // an element of KEYS
+	callValue         // redis.call or redis.pcall
+)
+
+// callFinder walks over a source.
+type callFinder struct {
+	locals map[*variable]meaning // by their declarations
+	calls  [][]Argument
+	unsure bool
+}
+
+func (e *expr) isGlobal(name string) bool { return e.kind == exprGlobal && e.v.text().s == name }
+
+// constText is the text of a constant string, or "".
+func (e *expr) constText() string {
+	if s, ok := e.v.Str(); ok && e.kind == exprConst {
+		return s
+	}
+	return ""
+}
+
+func (f *callFinder) meaning(e *expr) meaning {
+	switch {
+	case e.kind == exprLocal, e.kind == exprUp:
+		return f.locals[e.local]
+	case e.kind != exprIndex:
+		return anyValue
+	case e.a.isGlobal("KEYS"):
+		return keyValue
+	case e.a.isGlobal("redis") && (e.b.constText() == "call" || e.b.constText() == "pcall"):
+		return callValue
+	}
+	return anyValue
+}
+
+func (f *callFinder) block(list []*stat) {
+	for _, s := range list {
+		for _, e := range s.targets {
+			f.unsure = f.unsure || e.kind == exprGlobal || f.meaning(e) != anyValue
+			f.expr(e)
+		}
+		for i, e := range s.exprs {
+			if s.kind == statLocal && i < len(s.vars) {
+				if f.locals[s.vars[i]] = f.meaning(e); f.meaning(e) == callValue {
+					continue
+				}
+			}
+			f.expr(e)
+		}
+		f.exprs(s.conds)
+		for _, b := range s.blocks {
+			f.block(b)
+		}
+	}
+}
+
+func (f *callFinder) exprs(list []*expr) {
+	for _, e := range list {
+		f.expr(e)
+	}
+}
+
+// expr looks at an expression whose value may go anywhere.
+func (f *callFinder) expr(e *expr) {
+	switch {
+	case e == nil:
+	case f.meaning(e) == callValue:
+		f.unsure = true
+	case e.kind == exprGlobal:
+		f.unsure = f.unsure || !slices.Contains(harmless, e.v.text().s)
+	case e.kind == exprLen && e.a.isGlobal("KEYS"):
+	case e.kind == exprIndex && (e.a.isGlobal("KEYS") || e.a.isGlobal("redis") && e.b.constText() != ""):
+		f.expr(e.b)
+	case e.kind == exprCall && f.meaning(e.a) == callValue:
+		args := make([]Argument, len(e.list))
+		for i, arg := range e.list {
+			args[i] = Argument{Text: arg.constText(), IsKey: f.meaning(arg) == keyValue, Many: i == len(args)-1 && arg.many()}
+		}
+		f.calls = append(f.calls, args)
+		f.exprs(e.list)
+	case e.kind == exprFunction:
+		f.block(e.fn.body)
+	case e.kind == exprConcat: // its operands are all in the list
+		f.exprs(e.list)
+	default:
+		f.expr(e.a)
+		f.expr(e.b)
+		f.exprs(e.list)
+		f.exprs(e.keys)
+	}
+}

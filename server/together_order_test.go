@@ -29,17 +29,22 @@ func TestScriptThatGoesApartKeepsItsTurn(t *testing.T) {
 	}
 }
 
-// TestScriptThatComesBackKeepsItsTurn: the slot of such a script gets another primary while the script waits. It goes there before the commands that have waited behind it.
+// TestScriptThatComesBackKeepsItsTurn: a script has gone to the driver, which the client's node does not know by its old map. Its slot gets another primary while the script
+// waits. It goes there before the commands that have waited behind it.
 func TestScriptThatComesBackKeepsItsTurn(t *testing.T) {
 	nodes := startNodes(t, 3, 1)
-	key, c := keyOn(0, 3, "key"), nodes[2].client(t)
+	key, far, c := keyOn(0, 3, "key"), keyOn(0, 3, "far"), nodes[2].client(t)
+	change(nodes[:2], func(m *ring.Map) { m.Slots[slotOf(far)] = ring.Slot{Primary: 1, Next: ring.None, Epoch: m.Epoch} })
 	nodes[1].setLease(0)
-	c.send(cmd(farScript(key, keyOn(1, 3, "far"))), cmd("INCR "+key))
+	c.send(eval("redis.call('INCR', KEYS[2]) return redis.call('INCR', KEYS[1])", key, far), cmd("INCR "+key))
 	waitFor(t, "the second command to wait", func() (held bool) {
 		onLoop(t, nodes[0].loops[0], func() { held = nodes[0].loops[0].router.Holding().Requests == 1 })
 		return held
 	})
-	change(nodes, func(m *ring.Map) { m.Slots[slotOf(key)] = ring.Slot{Primary: 2, Next: ring.None, Epoch: m.Epoch} })
+	change(nodes, func(m *ring.Map) {
+		m.Slots[slotOf(key)] = ring.Slot{Primary: 2, Next: ring.None, Epoch: m.Epoch}
+		m.Slots[slotOf(far)] = m.Slots[slotOf(key)]
+	})
 	nodes[1].setLease(1 << 62)
 	c.wantReply(":1|")
 	c.wantReply(":2|")

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/command"
 	"github.com/ringcache/ringcache/server/front"
 	"github.com/ringcache/ringcache/server/link"
 	"github.com/ringcache/ringcache/server/owner"
@@ -36,7 +37,8 @@ type Loop struct {
 	lobby   lobby
 	sweep   sweep
 
-	spareMulti []*multi // for later transactions
+	spareMulti []*multi         // for later transactions
+	confined   command.Confined // which scripts use only the keys that they declare
 
 	stalled []*Peer      // links of peers that leave replies unread: they are not read
 	named   ring.SlotSet // scratch: what a peer's part is for

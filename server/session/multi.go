@@ -225,13 +225,16 @@ func (s *Session) execute(row *command.Row) parkReason {
 		return s.executeMixed()
 	}
 	r := s.transactionRequest(m)
-	if len(s.apart) > 0 && s.overtakes(r.Row, r.Args) {
+	roams := s.l.roams(r.Row, r.Args)
+	if roams && !s.places.allRun() || len(s.apart) > 0 && s.overtakes(r.Row, r.Args) {
 		return parkDrain
 	}
 	r.To, r.Tag = s, s.Owe()
 	why := s.dispatched(s.l.router.Dispatch(&r))
 	if why == notParked {
-		if r.Alone {
+		if roams {
+			s.roamed(&r)
+		} else if r.Alone {
 			s.goesOn(&r)
 		}
 		s.endMulti()

@@ -27,6 +27,7 @@ type place struct {
 	gate  *owner.Gate // buf is the whole reply, and waits for this gate; compared only
 	done  bool        // buf is the whole reply, and may leave; else another node still owes it, or it waits for a gate
 	apart bool        // it is that of a transaction over several nodes: see apart.go
+	ran   bool        // its command has run, and so have all before it: see roaming.go
 	mute  bool        // CLIENT REPLY OFF or SKIP: the reply is dropped when it comes
 
 	writes uint8  // whether the request writes what other nodes have: see server/link/overtaken.go

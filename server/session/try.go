@@ -52,7 +52,8 @@ func (s *Session) try(args [][]byte, raw []byte) parkReason {
 	if !s.places.empty() && s.routed != l.view.Map.Epoch {
 		return parkDrain // the outstanding requests went by another map
 	}
-	if len(s.apart) > 0 && s.overtakes(row, args) {
+	roams := l.roams(row, args)
+	if roams && !s.places.allRun() || len(s.apart) > 0 && s.overtakes(row, args) {
 		return parkDrain
 	}
 	if s.flags&flagReadOnly != 0 && s.multi == nil && readsHere(row, args) && s.tryCopies(row, args) {
@@ -75,6 +76,9 @@ func (s *Session) try(args [][]byte, raw []byte) parkReason {
 		return why
 	}
 	s.barrier = (s.barrier || r.Alone) && !s.places.empty() || r.Sent && stores // see besideLevel in server/owner/beside.go
+	if roams {
+		s.roamed(&r)
+	}
 	if row.Has(command.Blocking) {
 		s.waitFor(r.Tag)
 	}

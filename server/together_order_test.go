@@ -41,10 +41,7 @@ func TestScriptThatComesBackKeepsItsTurn(t *testing.T) {
 		onLoop(t, nodes[0].loops[0], func() { held = nodes[0].loops[0].router.Holding().Requests == 1 })
 		return held
 	})
-	change(nodes, func(m *ring.Map) {
-		m.Slots[slotOf(key)] = ring.Slot{Primary: 2, Next: ring.None, Epoch: m.Epoch}
-		m.Slots[slotOf(far)] = m.Slots[slotOf(key)]
-	})
+	change(nodes, func(m *ring.Map) { m.Slots[slotOf(key)] = ring.Slot{Primary: 2, Next: ring.None, Epoch: m.Epoch} })
 	nodes[1].setLease(1 << 62)
 	c.wantReply(":1|")
 	c.wantReply(":2|")

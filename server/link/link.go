@@ -76,6 +76,7 @@ type flight struct {
 	to       request.Taker
 	ck       *chunk
 	cover    *ring.SlotSet // of a part
+	passage  *passage      // nil mostly
 	off, n   int
 	end      uint64        // link.appended after its frame: its place in the order; from notSent on while it waits in link.lanes
 	deadline time.Duration // of a request that was held before; 0 = never
@@ -207,6 +208,9 @@ func (k *Link) send(r *request.Request, slot uint16, long *longcopy.Loan, size i
 		part: r.Part, cover: r.Cover, readOnly: reads, used: true, deadline: r.Deadline, waits: waits,
 		id: r.ID, noTouch: r.NoTouch,
 	}
+	if r.KeepsTurn || r.Hops > 0 && !waits && !r.Part {
+		f.passage = k.l.pass(r, slot)
+	}
 	if waits {
 		k.waiting++
 		k.waitingBytes += size
@@ -293,6 +297,9 @@ func (k *Link) drop(id uint32) {
 		k.inflight--
 		k.bytes[KindBySize(f.n)] -= f.n
 	}
+	if f.passage != nil {
+		k.l.landed(f)
+	}
 	*f = flight{next: k.free}
 	k.free = id
 	for kind, starved := range k.starved {
@@ -355,6 +362,7 @@ func (k *Link) fail(written uint64) {
 		default: // a write has an id
 			r := request.Request{
 				Raw: f.ck.buf[f.off : f.off+f.n], DB: f.db, Proto: f.proto, Hops: f.hops, NoTouch: f.noTouch, Cover: f.cover, To: f.to, Tag: f.tag, ID: f.id,
+				KeepsTurn: f.passage != nil,
 			}
 			k.l.later.Hold(&r, deadline)
 		}

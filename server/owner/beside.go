@@ -73,7 +73,7 @@ type onward interface {
 	// Dispatch has the node or nodes run a request that have its keys, unless it answers that it has to be tried again later; then nothing has been done.
 	Dispatch(r *request.Request) request.Verdict
 	// HoldsUp reports whether a write of so many bytes to a slot has to wait, though this node serves the slot.
-	HoldsUp(row *command.Row, slot uint16, bytes int) bool
+	HoldsUp(row *command.Row, slot uint16, hops uint8, bytes int) bool
 }
 
 // mayOvertake reports whether requests of the same client may overtake the run in l.Ctx. A read that has come by a third node they may not: that one knows

@@ -184,7 +184,7 @@ func (b *Bringing) run() {
 // runInPlace runs the write with the value where it is, if this node can run it now.
 func (b *Bringing) runInPlace(args [][]byte) bool {
 	l, r := b.l, &b.r
-	if !r.Row.ArityOK(len(args)) || !l.view.Local(b.slot) || l.onward.HoldsUp(r.Row, b.slot, b.came) {
+	if !r.Row.ArityOK(len(args)) || !l.view.Local(b.slot) || l.onward.HoldsUp(r.Row, b.slot, r.Hops, b.came) {
 		return false
 	}
 	args[b.at], r.Args = b.draft.Bytes(), args

@@ -18,6 +18,14 @@ type Loop struct {
 type Later interface {
 	// Hold keeps a request until then, and for so long at most. It owns its bytes from now on.
 	Hold(r *Request, until time.Duration)
+	// EndTurn lets those go on that wait for a request with KeepsTurn, and reports whether it had its turn still.
+	EndTurn(id ID) bool
+}
+
+// Line is where requests wait for each other. The commands of one client for one slot take the same way, so they come to a node after the same number of hops.
+type Line struct {
+	Slot uint16
+	Hops uint8
 }
 
 // Client is the session of one of this node's clients.

@@ -95,6 +95,8 @@ type Request struct {
 	Sent  bool              // it is on its way, or others in its place: its id is settled there
 	Alone bool              // what the same client asks next must wait for the reply, or it might be done before
 
+	KeepsTurn bool // later requests for its slots are held here until it is answered; if it is held itself, it comes before them
+
 	Held     bool          // it has been held in its session
 	Deadline time.Duration // monotonic: until when it is held, set once it has been; 0 = it never was
 }

@@ -27,6 +27,7 @@ type held struct {
 	hops     uint8
 	noTouch  bool
 	part     bool
+	first    bool // it has come back, and others may have been held because of it
 	cover    *ring.SlotSet
 	epoch    uint64
 	to       request.Taker
@@ -53,7 +54,7 @@ func (l *Loop) Hold(r *request.Request, deadline time.Duration) {
 	l.usage.Count[usage.Held]++
 	h := held{
 		raw: longcopy.Append(nil, r.Raw), db: r.DB, proto: r.Proto, hops: r.Hops, noTouch: r.NoTouch, part: r.Part, cover: r.Cover,
-		epoch: r.Epoch, to: r.To, tag: r.Tag, id: r.ID, deadline: deadline, since: l.ev.Mono(),
+		epoch: r.Epoch, to: r.To, tag: r.Tag, id: r.ID, deadline: deadline, since: l.ev.Mono(), first: r.KeepsTurn,
 	}
 	h.slots = l.req.Slots(h.raw)
 	l.keep(&h)
@@ -63,32 +64,33 @@ func (l *Loop) Hold(r *request.Request, deadline time.Duration) {
 // keep counts a held request, and release no longer does.
 func (l *Loop) keep(h *held) {
 	l.heldBytes[link.KindBySize(len(h.raw))] += len(h.raw)
-	l.holdSlots(h.slots)
+	l.holdSlots(h.slots, h.hops)
 }
 
 func (l *Loop) release(h *held) {
 	l.heldBytes[link.KindBySize(len(h.raw))] -= len(h.raw)
-	l.releaseSlots(h.slots)
+	l.releaseSlots(h.slots, h.hops)
 }
 
-func (l *Loop) holdSlots(slots []uint16) {
+func (l *Loop) holdSlots(slots []uint16, hops uint8) {
 	for _, slot := range slots {
-		l.heldSlots[slot]++
+		l.heldSlots[request.Line{Slot: slot, Hops: hops}]++
 	}
 }
 
-func (l *Loop) releaseSlots(slots []uint16) {
+func (l *Loop) releaseSlots(slots []uint16, hops uint8) {
 	for _, slot := range slots {
-		if l.heldSlots[slot]--; l.heldSlots[slot] == 0 {
-			delete(l.heldSlots, slot)
+		line := request.Line{Slot: slot, Hops: hops}
+		if l.heldSlots[line]--; l.heldSlots[line] == 0 {
+			delete(l.heldSlots, line)
 		}
 	}
 }
 
-// HeldBefore reports whether a request for slot is held, so that a later one has to wait as well: else it could overtake one of the
+// HeldBefore reports whether a request for slot is held, so that a later one with as many hops has to wait as well: else it could overtake one of the
 // same client in the batch in which the slot is served again.
-func (l *Loop) HeldBefore(slot uint16) bool {
-	if len(l.heldSlots) == 0 || l.heldSlots[slot] == 0 {
+func (l *Loop) HeldBefore(slot uint16, hops uint8) bool {
+	if len(l.heldSlots) == 0 || l.heldSlots[request.Line{Slot: slot, Hops: hops}] == 0 {
 		return false
 	}
 	l.since = 0
@@ -117,10 +119,11 @@ func (l *Loop) HoldUntil(from time.Duration) time.Duration { return l.view.HoldF
 // RetryHeld tries the held requests again in the order they came.
 func (l *Loop) RetryHeld() {
 	list := l.held
+	inTurn(list)
 	l.held, l.heldBytes = nil, [2]int{}
 	clear(l.heldSlots) // each waits only behind those before it
-	for _, slots := range l.turns {
-		l.holdSlots(slots)
+	for _, t := range l.turns {
+		l.holdSlots(t.slots, t.hops)
 	}
 	keep := list[:0]
 	for i := range list {

@@ -17,8 +17,8 @@ func (l *Loop) Tight(row *command.Row, n int) bool {
 }
 
 // HoldsUp reports whether a write of so many bytes to a slot has to wait, though this node serves the slot.
-func (l *Loop) HoldsUp(row *command.Row, slot uint16, bytes int) bool {
-	return l.HeldBefore(slot) || l.Tight(row, bytes)
+func (l *Loop) HoldsUp(row *command.Row, slot uint16, hops uint8, bytes int) bool {
+	return l.HeldBefore(slot, hops) || l.Tight(row, bytes)
 }
 
 // lacksRoom reports whether a request that was held in vain is a write that there is no room for.

@@ -58,7 +58,7 @@ func (n *Node) AddLoop(l *Loop, r Rooms) {
 	}
 	l.n, l.ev, l.usage, l.req, l.view, l.links, l.own = n, r.Events, r.Usage, r.Request, r.Serving, r.Links, r.Owner
 	l.txns = r.Together
-	l.heldSlots, l.turns = map[uint16]int{}, turns{}
+	l.heldSlots, l.turns = map[request.Line]int{}, turns{}
 	l.parts.SetLimits(request.BusLimits)
 }
 
@@ -73,9 +73,9 @@ type Loop struct {
 	own   *owner.Loop
 	txns  *together.Loop
 
-	held      []held         // requests that wait, their place in the order kept by their taker
-	heldBytes [2]int         // by link.KindBySize
-	heldSlots map[uint16]int // how many of them, and of the turns, have a key in the slot
+	held      []held               // requests that wait, their place in the order kept by their taker
+	heldBytes [2]int               // by link.KindBySize
+	heldSlots map[request.Line]int // how many of them, and of the turns, have a key in the slot
 	turns     turns
 	since     time.Duration // when the cause began for which the last request could not be served; 0 = now
 	busyAt    time.Duration // monotonic: when a request last got BUSY
@@ -158,7 +158,7 @@ func (l *Loop) Dispatch(r *request.Request) request.Verdict {
 	one := true
 	for _, i := range pos {
 		slot := ring.SlotOf(r.Args[i])
-		if l.HeldBefore(slot) {
+		if l.HeldBefore(slot, r.Hops) {
 			return request.MustHold
 		}
 		l.slots = append(l.slots, slot)

@@ -19,7 +19,7 @@ func (l *Loop) together(r *request.Request) request.Verdict {
 	}
 	home := l.slots[0]
 	to := l.view.Map.Slots[home].Primary
-	if r.Epoch > l.view.Map.Epoch || to != l.view.Self && l.mayNotForward(r) {
+	if r.Epoch > l.view.Map.Epoch || to != l.view.Self && l.mayNotForward(r) || l.mayOvertake(r) {
 		l.since = 0
 		return request.MustHold
 	}
@@ -34,8 +34,10 @@ func (l *Loop) together(r *request.Request) request.Verdict {
 		if l.links.At(to).Full(len(r.Raw)) {
 			return request.LinkFull
 		}
-		r.Alone = true
-		l.links.At(to).Send(r, home)
+		r.Alone, r.KeepsTurn = true, l.mayBePassed(r) && !r.Row.Waits(r.Args)
+		if l.links.At(to).Send(r, home); r.Sent && r.KeepsTurn {
+			l.keepTurn(r)
+		}
 		return request.Finished
 	}
 	if l.txns.Full() {

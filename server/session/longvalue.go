@@ -43,7 +43,7 @@ func (s *Session) receive() {
 		s.long = &passing{longcopy.NewHeap(s.rd.Coming()), len(s.rd.Begun())}
 		s.long.Add(s.rd.Divert())
 	default:
-		if b := s.l.place(&s.rd, row, slot); b != nil {
+		if b := s.l.place(&s.rd, row, slot, 0); b != nil {
 			s.long = b
 		}
 	}
@@ -63,8 +63,8 @@ func (l *Loop) longWrite(rd *resp.Reader) (row *command.Row, slot uint16) {
 }
 
 // place makes a place in the keyspace for the value that has begun in the reader, or returns nil if this node can't run the write now.
-func (l *Loop) place(rd *resp.Reader, row *command.Row, slot uint16) *owner.Bringing {
-	if !l.view.Local(slot) || l.router.HoldsUp(row, slot, rd.Coming()) {
+func (l *Loop) place(rd *resp.Reader, row *command.Row, slot uint16, hops uint8) *owner.Bringing {
+	if !l.view.Local(slot) || l.router.HoldsUp(row, slot, hops, rd.Coming()) {
 		return nil
 	}
 	b := l.own.Receive(row, slot, rd.Coming())
@@ -104,7 +104,7 @@ func (s *Session) begins(long longValue, row *command.Row, args [][]byte, raw []
 	case *passing:
 		slot := ring.SlotOf(args[row.FirstKey])
 		k := s.l.router.LinkTo(slot)
-		if k == nil || s.l.router.HeldBefore(slot) || k.Full(long.Came()) || !s.l.own.Brings(row, long.Came()) {
+		if k == nil || s.l.router.HeldBefore(slot, 0) || k.Full(long.Came()) || !s.l.own.Brings(row, long.Came()) {
 			return false
 		}
 		r.Tag = s.Owe()

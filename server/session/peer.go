@@ -156,7 +156,7 @@ func (b *Peer) run(h *bus.Header, payload []byte, long *owner.Bringing) error {
 		return fmt.Errorf("%w: %q is not for another node", bus.ErrFrame, row.FullName())
 	}
 	if long == nil && row != nil && row.OneKey() && row.Route == command.ByKey && row.ArityOK(len(args)) {
-		if slot := ring.SlotOf(args[row.FirstKey]); l.view.Local(slot) && !l.router.HeldBefore(slot) && !l.router.Tight(row, len(payload)) {
+		if slot := ring.SlotOf(args[row.FirstKey]); l.view.Local(slot) && !l.router.HeldBefore(slot, h.Hops) && !l.router.Tight(row, len(payload)) {
 			if b.runLocal(row, args, slot, h, id, proto, payload) {
 				return nil
 			}

@@ -31,7 +31,7 @@ func (b *Peer) receive(h bus.Header, begun []byte) bus.Sink {
 	if _, whole, err := a.rd.Next(); !whole && err == nil {
 		a.rd.Keep()
 		if row, slot := b.l.longWrite(&a.rd); row != nil {
-			a.long = b.l.place(&a.rd, row, slot)
+			a.long = b.l.place(&a.rd, row, slot, h.Hops)
 		}
 	}
 	if a.long == nil {

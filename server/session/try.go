@@ -119,7 +119,7 @@ func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte) parkRea
 	if row.Has(command.Write) {
 		s.wrote.add(slot)
 	}
-	if l.router.HeldBefore(slot) {
+	if l.router.HeldBefore(slot, 0) {
 		return parkHold
 	}
 	if l.view.Local(slot) {

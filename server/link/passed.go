@@ -1,0 +1,55 @@
+package link
+
+import (
+	"slices"
+
+	"github.com/ringcache/ringcache/server/request"
+)
+
+// Requests that have to be waited for.
+//
+// A node passes on what another one has sent to it by an old map. A transaction of the same client takes another way to the same slots, so it must not begin before that has
+// been answered: see server/route/turns.go.
+
+// passage is what is kept of a flight that others may wait for.
+type passage struct {
+	slots []uint16 // of its keys, if another node has sent it
+	turn  bool     // see request.Request.KeepsTurn
+}
+
+// pass notes a request that is sent. slot is that of its first key.
+func (l *Loop) pass(r *request.Request, slot uint16) *passage {
+	p := &passage{turn: r.KeepsTurn}
+	if r.Hops == 0 {
+		return p
+	}
+	if p.slots = slices.Clone(r.Slots); len(p.slots) == 0 {
+		p.slots = []uint16{slot}
+	}
+	if l.passed == nil {
+		l.passed = map[request.Line]int{}
+	}
+	for _, slot := range p.slots {
+		l.passed[request.Line{Slot: slot, Hops: r.Hops}]++
+	}
+	return p
+}
+
+// landed follows the end of such a flight.
+func (l *Loop) landed(f *flight) {
+	for _, slot := range f.passage.slots {
+		line := request.Line{Slot: slot, Hops: f.hops}
+		if l.passed[line]--; l.passed[line] == 0 {
+			delete(l.passed, line)
+			l.req.Wake = true
+		}
+	}
+	if f.passage.turn {
+		l.later.EndTurn(request.ID{To: f.to, Tag: f.tag})
+	}
+}
+
+// PassedOn reports whether a request of another node, for one of these slots and after so many hops, has been passed on and has no reply yet. The loop is woken when it has.
+func (l *Loop) PassedOn(slots []uint16, hops uint8) bool {
+	return len(l.passed) > 0 && slices.ContainsFunc(slots, func(slot uint16) bool { return l.passed[request.Line{Slot: slot, Hops: hops}] > 0 })
+}

@@ -1,0 +1,107 @@
+package server
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/usage"
+)
+
+// giveTo has some nodes learn that the slots of keys have other primaries.
+func giveTo(nodes []*testNode, owners map[string]int) {
+	change(nodes, func(m *ring.Map) {
+		for key, owner := range owners {
+			m.Slots[slotOf(key)] = ring.Slot{Primary: ring.Index(owner), Next: ring.None, Epoch: m.Epoch}
+		}
+	})
+}
+
+// countUp adds transactions on two keys, and commands before and behind each.
+func (p *pipeline) countUp(a, b string, rounds int) {
+	for n := 1; n < 4*rounds; n += 4 {
+		p.add(fmt.Sprintf(":%d|", n), "INCR", a)
+		p.add(fmt.Sprintf(":%d|", n), "INCR", b)
+		p.addMulti(fmt.Sprintf("*2|:%d|:%d|", n+1, n+1), []string{"INCR", a}, []string{"INCR", b})
+		p.add(fmt.Sprintf("*2|:%d|:%d|", n+2, n+2), "EVAL", "return {redis.call('INCR', KEYS[2]), redis.call('INCR', KEYS[1])}", "2", b, a)
+		p.add(fmt.Sprintf(":%d|", n+3), "INCR", b)
+		p.add(fmt.Sprintf(":%d|", n+3), "INCR", a)
+	}
+}
+
+// TestOldMapKeepsOrder: by the map of the client's node, node 0 has both keys. In truth they are at any two nodes.
+func TestOldMapKeepsOrder(t *testing.T) {
+	nodes := startNodes(t, 4, 1)
+	for at := range 9 {
+		a, b := keyOn(0, 4, fmt.Sprint("a", at)), keyOn(0, 4, fmt.Sprint("b", at))
+		giveTo(nodes[:3], map[string]int{a: at / 3, b: at % 3})
+		var p pipeline
+		p.countUp(a, b, 5)
+		p.check(t, nodes[3].client(t), fmt.Sprintf("keys on nodes %d and %d", at/3, at%3))
+	}
+}
+
+// TestOldMapWaitsForWhatWasPassedOn: the command before a transaction has been passed on to a node that is slow. The transaction does not begin meanwhile.
+func TestOldMapWaitsForWhatWasPassedOn(t *testing.T) {
+	nodes := startNodes(t, 3, 1)
+	a, b := keyOn(0, 3, "a"), keyOn(0, 3, "b")
+	giveTo(nodes[:2], map[string]int{b: 1})
+	nodes[1].setLease(0)
+	var p pipeline
+	p.add(":1|", "INCR", b)
+	p.addMulti("*2|:1|:2|", []string{"INCR", a}, []string{"INCR", b})
+	c := nodes[2].client(t)
+	c.send(p.commands...)
+	waitHeld(t, nodes[0], 1, 0)
+	nodes[1].setLease(1 << 62)
+	for _, reply := range p.replies {
+		c.wantReply(reply)
+	}
+}
+
+// TestFailoverKeepsOrder: the owner of two keys fails, and they get two owners. The clients' nodes send their pipelines again. Each is the home of transactions of the other.
+func TestFailoverKeepsOrder(t *testing.T) {
+	nodes := startNodes(t, 3, 1)
+	var keys [2][2]string
+	var lists [2]pipeline
+	var clients [2]*tclient
+	nodes[2].setLease(0)
+	tags := [2]string{keyOn(2, 3, "a"), keyOn(2, 3, "b")}
+	for i := range clients {
+		keys[i] = [2]string{fmt.Sprintf("{%s}%d", tags[1-i], i), fmt.Sprintf("{%s}%d", tags[i], i)}
+		lists[i].addMulti("*2|:0|:0|", []string{"DEL", keys[i][0]}, []string{"DEL", keys[i][1]})
+		lists[i].countUp(keys[i][0], keys[i][1], 2)
+		clients[i] = nodes[i].client(t)
+		clients[i].send(lists[i].commands...)
+	}
+	waitFor(t, "the requests to be held", func() bool { return nodes[2].count(usage.Holding) == 2*13 })
+	giveTo(nodes[:2], map[string]int{tags[0]: 0, tags[1]: 1})
+	nodes[2].bus.Close()
+	nodes[2].Close()
+	for i, c := range clients {
+		for _, reply := range lists[i].replies {
+			c.wantReply(reply)
+		}
+	}
+}
+
+// TestPassedOnCommandComesBackFirst: a transaction waits for a command that has been passed on to a node, which fails. The command still comes first.
+func TestPassedOnCommandComesBackFirst(t *testing.T) {
+	nodes := startNodes(t, 3, 1)
+	a, b := keyOn(0, 3, "a"), keyOn(0, 3, "b")
+	giveTo(nodes[:2], map[string]int{b: 1})
+	nodes[1].setLease(0)
+	var p pipeline
+	p.add(":1|", "INCR", b)
+	p.addMulti("*2|:1|:2|", []string{"INCR", a}, []string{"INCR", b})
+	c := nodes[2].client(t)
+	c.send(p.commands...)
+	waitHeld(t, nodes[0], 1, 0)
+	nodes[1].bus.Close()
+	nodes[1].Close()
+	waitHeld(t, nodes[0], 2, 0)
+	giveTo(nodes[:1], map[string]int{b: 0})
+	for _, reply := range p.replies {
+		c.wantReply(reply)
+	}
+}

@@ -1,9 +1,12 @@
 package across
 
 import (
+	"bytes"
+	"fmt"
 	"slices"
 	"testing"
 
+	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/command"
 	"github.com/ringcache/ringcache/server/resp"
@@ -36,6 +39,60 @@ func TestAllSlotsAreNamedOnce(t *testing.T) {
 		}
 		if reply, _ := w.Reply(); string(reply) != "*3\r\n:3\r\n:3\r\n:3\r\n" || !slices.Equal(named, []int{ring.Slots, 3, 3}) {
 			t.Errorf("the reply is %q, and the commands have named %v slots", reply, named)
+		}
+	}
+}
+
+// play runs a transaction whose owners are played: each has so many keys, and answers others than DBSIZE with a reply. It returns the reply, and the steps.
+func play(t *testing.T, keys int, other []byte, lines ...string) (reply []byte, all []txn.Step) {
+	var q command.Queue
+	for _, line := range lines {
+		q.Add(table.Lookup(words(line)), request(words(line)), len(words(line)), 0, 2)
+	}
+	var rd resp.Reader
+	rd.Feed(q.Request())
+	cmd, _, _ := rd.Next()
+	s := newNodes(t, 3)
+	w, err := s.m.New(table.LookupInner(cmd.Args), cmd.Args, 0, 2, s.owner)
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.Begin()
+	for steps := w.Next(nil); len(steps) > 0; {
+		var results [][]byte
+		for _, step := range steps {
+			if bytes.Contains(step.Command, []byte("DBSIZE")) {
+				results = append(results, fmt.Appendf(nil, "*1\r\n:%d\r\n", keys))
+			} else {
+				results = append(results, other)
+			}
+		}
+		all, steps = append(all, steps...), w.Next(results)
+	}
+	reply, _ = w.Reply()
+	return reply, all
+}
+
+// TestKeysCostWhatTheKeysCost: with few keys, KEYS needs two steps of each owner, and all slots are named once. With many, each slot is in one piece.
+func TestKeysCostWhatTheKeysCost(t *testing.T) {
+	for _, c := range []struct {
+		line         string
+		keys         int
+		steps, named int // of ten commands
+	}{
+		{"KEYS *", 0, 60, ring.Slots + 57},
+		{"KEYS *", pieceKeys, 60, ring.Slots + 57},
+		{"SCAN 0 COUNT 5000", 10, 60, ring.Slots + 57},
+		{"KEYS *", 5 * pieceKeys / 2, 120, 11*ring.Slots + 27},
+		{"KEYS *", 1 << 40, 690, 11*ring.Slots + 27},
+	} {
+		_, steps := play(t, c.keys, []byte("*1\r\n*1\r\n:0\r\n"), slices.Repeat([]string{c.line}, 10)...)
+		named := 0
+		for _, step := range steps {
+			named += len(step.Slots)
+		}
+		if len(steps) != c.steps || named != c.named {
+			t.Errorf("%s with %d keys: %d steps name %d slots, want %d and %d", c.line, c.keys, len(steps), named, c.steps, c.named)
 		}
 	}
 }

@@ -120,7 +120,7 @@ func (w *work) send(at int, c *call) bool {
 			return false
 		}
 		if c.isEverywhere() {
-			s.queue.Widen(w.readsOwn(c))
+			s.queue.Widen(p.own)
 		}
 		s.queue.AddArgs(p.flags, p.args, p.db, p.proto, p.made)
 		s.slots = append(s.slots, p.slots...)

@@ -96,6 +96,7 @@ type piece struct {
 	args      [][]byte
 	db, proto uint8
 	made      bool // see [command.Queue.AddArgs]
+	own       bool // see [command.Row.ReadsOwn]
 }
 
 // step is what one owner gets: pieces of calls, in their order.

@@ -1,0 +1,29 @@
+package server
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// TestManyKeysCommandsInOneTransaction: each KEYS finds each key once, whether an owner has few keys or so many that it goes through them in pieces.
+func TestManyKeysCommandsInOneTransaction(t *testing.T) {
+	c := startNodes(t, 2, 1)[1].client(t)
+	for _, n := range []struct{ keys, times int }{{100, 100}, {40_000, 2}} {
+		set, want := []string{"MSET"}, []string{}
+		for i := range n.keys {
+			if set = append(set, fmt.Sprint("k", i), "1"); i%10 == 7 {
+				want = append(want, slices.Repeat([]string{fmt.Sprint("k", i)}, n.times)...)
+			}
+		}
+		c.send(encode(set...))
+		c.wantReply("+OK|")
+		reply := c.multi(slices.Repeat([]string{"KEYS *7"}, n.times)...)
+		got := slices.DeleteFunc(strings.Split(reply, "|"), func(line string) bool { return !strings.HasPrefix(line, "k") })
+		slices.Sort(got)
+		if slices.Sort(want); !slices.Equal(got, want) {
+			t.Errorf("%d keys: found %d, want %d: %.100q", n.keys, len(got), len(want), reply)
+		}
+	}
+}

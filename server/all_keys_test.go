@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/ringcache/ringcache/server/command"
 )
 
 // TestManyKeysCommandsInOneTransaction: each KEYS finds each key once, whether an owner has few keys or so many that it goes through them in pieces.
@@ -25,5 +27,16 @@ func TestManyKeysCommandsInOneTransaction(t *testing.T) {
 		if slices.Sort(want); !slices.Equal(got, want) {
 			t.Errorf("%d keys: found %d, want %d: %.100q", n.keys, len(got), len(want), reply)
 		}
+	}
+}
+
+// TestLongReplyBesideScript: a transaction with a script gets no more reads either when its reply is too long. Its writes are done.
+func TestLongReplyBesideScript(t *testing.T) {
+	t.Cleanup(command.SetLongReply(1500))
+	c := startNodes(t, 2, 1)[0].client(t)
+	c.want("SET "+strings.Repeat("k", 1000)+" 1", "+OK|")
+	reply := c.multi("EVAL return(1) 0", "KEYS *", "KEYS *", "KEYS *", "INCR n")
+	if !strings.HasSuffix(reply, "k|-"+command.ErrLongTransaction+"|:1|") {
+		t.Errorf("the reply ends with %q", reply[max(0, len(reply)-80):])
 	}
 }

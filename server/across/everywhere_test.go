@@ -96,3 +96,13 @@ func TestKeysCostWhatTheKeysCost(t *testing.T) {
 		}
 	}
 }
+
+// TestNoReadsBehindLongReply: once the reply to a transaction is too long, its further reads are not asked for. The home would have to keep all their replies.
+func TestNoReadsBehindLongReply(t *testing.T) {
+	defer command.SetLongReply(5000)()
+	part := fmt.Appendf(nil, "*1\r\n*1\r\n$1000\r\n%s\r\n", make([]byte, 1000))
+	reply, steps := play(t, 1, part, slices.Repeat([]string{"KEYS *"}, 100)...)
+	if refused := bytes.Count(reply, []byte(command.ErrLongTransaction)); refused != 98 || len(steps) != 12 {
+		t.Errorf("%d commands are refused, after %d steps", refused, len(steps))
+	}
+}

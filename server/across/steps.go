@@ -5,6 +5,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/slots"
 	"github.com/ringcache/ringcache/replication/txn"
+	"github.com/ringcache/ringcache/server/command"
 )
 
 const (
@@ -58,16 +59,23 @@ func (w *work) Next(results [][]byte) []txn.Step {
 	return list
 }
 
+var tooLong = []byte("-" + command.ErrLongTransaction + "\r\n")
+
 // gather makes steps of all that can be asked now. It reports whether a call works out what comes next.
 func (w *work) gather() (thinks bool) {
 	var taken slots.Set // by calls that are not over, and those that wait for them
-	passed := 0
+	passed, replied := 0, w.replied
 	for i := w.first; i < len(w.calls) && passed < maxPassed; i++ {
 		c := &w.calls[i]
 		if c.over() {
-			if i == w.first {
-				w.first++
+			if replied += len(c.stage.reply); i == w.first {
+				w.first, w.replied = i+1, replied
 			}
+			continue
+		}
+		if !c.begun && command.IsLongReply(replied) && c.Row.Has(command.ReadOnly) { // the home would have to keep its reply in vain
+			c.begun = true
+			c.enter(over(tooLong))
 			continue
 		}
 		if c.script != nil { // it may need any slot: nothing else is under way meanwhile
@@ -89,6 +97,7 @@ func (w *work) gather() (thinks bool) {
 			continue
 		}
 		if w.goOn(c); c.over() {
+			replied += len(c.stage.reply)
 			continue
 		}
 		if c.thought != nil {

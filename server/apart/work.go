@@ -195,10 +195,16 @@ func (r *run) all() (reply []byte, undo bool) {
 	}
 	out, count := resp.Writer{}, 0
 	for i := range w.list {
-		if w.list[i].Row != nil {
-			out.Raw(r.one(&w.list[i]))
-			count++
+		p := &w.list[i]
+		switch {
+		case p.Row == nil:
+			continue
+		case p.Row.Has(command.ReadOnly) && command.IsLongReply(len(out.B)):
+			out.Error(command.ErrLongTransaction)
+		default:
+			out.Raw(r.one(p))
 		}
+		count++
 	}
 	out.InsertArray(0, count)
 	return out.B, false

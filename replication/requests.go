@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"bytes"
 	"sync"
 	"sync/atomic"
 
@@ -23,6 +24,8 @@ const (
 	maxRecordBytes = 16 << 20
 	// inlineReply is the length of replies that need no memory of their own: +OK, numbers.
 	inlineReply = 16
+	// A transaction has a record in each of its slots. From sharedReply bytes on, these share one copy of the reply, if fewer than sharedWithin others come between.
+	sharedReply, sharedWithin = 1 << 10, 16
 )
 
 // Requests remembers what was answered to writes of other nodes, so that a write that is sent again gets the old reply and
@@ -60,6 +63,7 @@ type record struct {
 	slot   uint16
 	size   uint8 // of inline, where long is nil
 	kept   bool  // there is a reply: it was not too long
+	shared bool  // a later record has the same long, and counts its bytes
 	inline [inlineReply]byte
 	long   []byte
 }
@@ -72,6 +76,26 @@ func (r *record) reply() []byte {
 		return r.long
 	}
 	return r.inline[:r.size]
+}
+
+// release removes the long reply of a record.
+func (o *origin) release(r *record) {
+	if !r.shared {
+		o.bytes -= len(r.long)
+	}
+	r.long, r.shared = nil, false
+}
+
+// share returns the copy that one of the last records has of the same reply, or nil. The caller's record counts its bytes from now on.
+func (o *origin) share(number uint64, reply []byte) []byte {
+	for i := o.n - 1; len(reply) >= sharedReply && i >= max(0, o.n-sharedWithin); i-- {
+		if r := o.at(i); r.number == number && !r.shared && bytes.Equal(r.long, reply) {
+			r.shared = true
+			o.bytes -= len(r.long)
+			return r.long
+		}
+	}
+	return nil
 }
 
 // Done notes that a write was applied to a slot, and what was answered. An empty reply, or one longer than MaxReply, only
@@ -131,8 +155,7 @@ func (o *origin) at(i int) *record { return &o.ring[(o.first+i)&(len(o.ring)-1)]
 func (o *origin) pop() {
 	r := o.at(0)
 	o.recall.forget(r)
-	o.bytes -= len(r.long)
-	r.long = nil
+	o.release(r)
 	o.first = (o.first + 1) & (len(o.ring) - 1)
 	o.n--
 	o.bare = max(0, o.bare-1)
@@ -142,8 +165,8 @@ func (o *origin) pop() {
 func (o *origin) strip() {
 	for ; o.bare < o.n; o.bare++ {
 		if r := o.at(o.bare); r.long != nil {
-			o.bytes -= len(r.long)
-			r.long, r.kept = nil, false
+			o.release(r)
+			r.kept = false
 			return
 		}
 	}
@@ -157,6 +180,7 @@ func (o *origin) add(number uint64, slot uint16, life uint32, reply []byte) {
 		o.lost = max(o.lost, o.at(0).number)
 		o.pop()
 	}
+	long := o.share(number, reply)
 	for o.bytes > 0 && o.bytes+len(reply) > maxRecordBytes {
 		o.strip()
 	}
@@ -173,7 +197,9 @@ func (o *origin) add(number uint64, slot uint16, life uint32, reply []byte) {
 	if len(reply) <= inlineReply {
 		r.size = uint8(copy(r.inline[:], reply))
 	} else {
-		r.long = append([]byte(nil), reply...)
+		if r.long = long; long == nil {
+			r.long = append([]byte(nil), reply...)
+		}
 		o.bytes += len(reply)
 	}
 	o.recall.add(r, o.n)

@@ -282,9 +282,9 @@ func (n *Node) askFor(r *run, slot uint16, wait bool) {
 	n.send(Message{Kind: Reserve, ID: r.id, Slot: slot, By: Place{Slot: r.home, Term: r.term}, Request: r.request, Wait: wait})
 }
 
-// maxReplies is how many bytes the copies of a reply may take in all slots of its transaction. Beyond that, they only remember that it was given.
+// maxReplies is how many bytes the copies of a reply may have in all slots of its transaction: a node keeps one, but compares each. Beyond that, they only remember that it was given.
 // A list of replies is always kept, because nothing else says which requests are done.
-const maxReplies = 16 << 20
+const maxReplies = 256 << 20
 
 // end has all slots save their parts. If nothing was changed, there is nothing to save: the reply is right if all slots are
 // still reserved, and what was read is safe.

@@ -3,6 +3,7 @@ package server
 import (
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 )
 
@@ -125,4 +126,18 @@ func TestLongScriptKeepsItsTurn(t *testing.T) {
 		p.add(fmt.Sprintf(":%d|", n+1), "INCR", key)
 	}
 	p.check(t, nodes[0].client(t), "a long script")
+}
+
+// TestCloseWhileScriptWaits: a node ends though a script waits for another node.
+func TestCloseWhileScriptWaits(t *testing.T) {
+	nodes := startNodes(t, 2, 1)
+	nodes[1].setLease(0)
+	nodes[0].client(t).send(cmd(farScript(keyOn(0, 2, "key"), keyOn(1, 2, "far"))))
+	waitFor(t, "the script to have its slot", nodes[0].ks.AnyHolder)
+	var closed atomic.Bool
+	go func() {
+		nodes[0].Close()
+		closed.Store(true)
+	}()
+	waitFor(t, "the node to end", closed.Load)
 }

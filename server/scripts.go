@@ -62,5 +62,5 @@ func (s *Server) newScripts() *scripts.Node {
 
 // newApart makes what runs scripts beside the event loops.
 func (s *Server) newApart() *apart.Maker {
-	return &apart.Maker{Scripts: s.owner.Scripts, Node: (*node)(s), GoOn: s.together.GoOn, Owner: s.together.Owner, Go: s.wg.Go}
+	return &apart.Maker{Scripts: s.owner.Scripts, Node: (*node)(s), GoOn: s.together.GoOn, Owner: s.together.Owner, Go: s.wg.Go, Closed: s.ctx.Done()}
 }

@@ -24,6 +24,7 @@ type Maker struct {
 	GoOn    func(id writeid.ID)   // says that a work can tell more
 	Owner   func(slot uint16) int // who has a slot, by the newest map
 	Go      func(func())
+	Closed  <-chan struct{} // when the node ends: nobody answers scripts then
 }
 
 // Work is a script that runs beside the event loops. It is a txn.Work.
@@ -260,6 +261,9 @@ func (r *run) ask(row *command.Row, args [][]byte, db, proto int) []byte {
 		return reply
 	case <-r.over:
 		return failed(errOver.Error()) // the script has been stopped
+	case <-m.Closed:
+		r.giveUp(errOver)
+		return failed(errOver.Error())
 	}
 }
 

@@ -40,3 +40,12 @@ func TestLongReplyBesideScript(t *testing.T) {
 		t.Errorf("the reply ends with %q", reply[max(0, len(reply)-80):])
 	}
 }
+
+// TestKeysBetweenWrites: commands about all keys that share a step see the writes before them, and not those behind them.
+func TestKeysBetweenWrites(t *testing.T) {
+	c := startNodes(t, 3, 1)[1].client(t)
+	c.wantMulti("*13|*0|*0|+OK|*1|$1|a|:1|$1|a|*1|$1|a|+OK|*0|:0|+OK|:1|:0|",
+		"KEYS *", "KEYS *", "SET a 1", "KEYS *", "DBSIZE", "RANDOMKEY", "KEYS a", "SELECT 1", "KEYS *", "DBSIZE", "SELECT 0", "DEL a", "DBSIZE")
+	c.wantMulti("*5|:0|-ERR invalid cursor|-ERR invalid cursor|:0|*2|$1|0|*0|", "DBSIZE", "SCAN x", "SCAN x", "DBSIZE", "SCAN 0")
+	c.wantMulti("*3|:0|-ERR invalid cursor|+OK|", "DBSIZE", "SCAN x", "SET a 1")
+}

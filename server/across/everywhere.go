@@ -20,14 +20,17 @@ func (c *call) isEverywhere() bool { return c.Row.Route == command.Everywhere }
 func HasAll(w txn.Work) { w.(*work).all = true }
 
 // everywhere is the way of commands about all keys. Each owner does its part, and the parts are joined. A part is about the slots of its step, so it has
-// a step for itself.
+// a step for itself, or shares it with others of its kind.
 func everywhere(w *work, c *call) stage {
 	if reply := w.dryPart(c); resp.IsError(reply) { // an error in its arguments does not end the transaction
 		return over(reply)
 	}
-	shares, reserved := w.shares(), w.all || w.named
+	if w.seen.shares == nil {
+		w.seen.shares = w.shares()
+	}
+	shares, reserved := w.seen.shares, w.all || w.named
 	join := func(replies [][]byte) stage { return over(w.join(c, replies, nil)) }
-	if !c.Row.IsSlow(c.Args) {
+	if !c.Row.IsSlow(c.Args) || w.weight(c) <= pieceKeys {
 		s := stage{whole: c.Row.Has(command.Write), then: join}
 		for _, slots := range shares {
 			s.ask = append(s.ask, c.asPiece().forShare(slots, reserved))
@@ -39,14 +42,53 @@ func everywhere(w *work, c *call) stage {
 		count.ask = append(count.ask, piece{flags: command.ReadOnly, args: dbsize, db: c.DB, proto: 2}.forShare(slots, reserved))
 	}
 	count.then = func(replies [][]byte) stage {
-		s := stage{whole: c.Row.Has(command.Write), then: join}
+		s, most := stage{whole: c.Row.Has(command.Write), then: join}, int64(0)
 		for i, slots := range shares {
 			keys, _ := resp.ParseInt(replies[i])
-			s.ask = c.asPiece().cut(s.ask, slots, keys)
+			s.ask, most = c.asPiece().cut(s.ask, slots, keys), max(most, keys)
 		}
+		w.seen.counted, w.seen.db, w.seen.keys = true, c.DB, most // the replies are short, so this is not done beside
 		return s
 	}
 	return count
+}
+
+// seen is what commands about all keys have found out in one attempt.
+type seen struct {
+	shares  [][]uint16
+	counted bool // nothing was written since an owner had at most so many keys in that database
+	db      uint8
+	keys    int64
+}
+
+// leastWeight is about how many keys could be gone through in the time that any command about all keys takes an owner.
+const leastWeight = 1 << 10
+
+// weight is about how many keys a call makes an owner go through. It is more than pieceKeys unless the call is known to need only one step that reads.
+func (w *work) weight(c *call) int64 {
+	switch {
+	case !c.isEverywhere() || !c.Row.Has(command.ReadOnly) || !w.all && !w.named:
+	case !c.Row.IsSlow(c.Args):
+		return leastWeight
+	case w.seen.counted && w.seen.db == c.DB:
+		return max(w.seen.keys, leastWeight)
+	}
+	return pieceKeys + 1
+}
+
+// sendLight has a row of light calls about all keys share their steps, from a place on. It reports whether there are steps now.
+func (w *work) sendLight(from int) bool {
+	for i, left := from, int64(pieceKeys); i < len(w.calls) && !w.calls[i].begun; i++ {
+		c := &w.calls[i]
+		if left -= w.weight(c); left < 0 {
+			break
+		}
+		w.goOn(c)
+		for c.sent < len(c.stage.ask) {
+			w.stepAt(w.owner(c.stage.ask[c.sent].slots[0])).add(i, c)
+		}
+	}
+	return len(w.steps) > 0
 }
 
 var dbsize = [][]byte{[]byte("DBSIZE")}

@@ -78,6 +78,7 @@ func (w *work) gather() (thinks bool) {
 			c.enter(over(tooLong))
 			continue
 		}
+		w.seen.counted = w.seen.counted && !c.Row.Has(command.Write)
 		if c.script != nil { // it may need any slot: nothing else is under way meanwhile
 			if passed == 0 && len(w.steps) == 0 {
 				w.script = c
@@ -85,7 +86,7 @@ func (w *work) gather() (thinks bool) {
 			}
 			return thinks
 		}
-		if c.isEverywhere() && (passed > 0 || len(w.steps) > 0) { // it needs the steps for itself
+		if c.isEverywhere() && (passed > 0 || len(w.steps) > 0 || w.sendLight(i)) { // it needs the steps for itself
 			return thinks
 		}
 		if !c.begun && passed > 0 && (c.wide || slices.ContainsFunc(c.slots, taken.Has)) {
@@ -122,20 +123,26 @@ func addAll(set *slots.Set, list []uint16) {
 
 // send adds the pieces of a call to the steps, and reports whether all of them are there.
 func (w *work) send(at int, c *call) bool {
-	for ; c.sent < len(c.stage.ask); c.sent++ {
-		p := &c.stage.ask[c.sent]
-		s := w.stepAt(w.owner(p.slots[0]))
+	for c.sent < len(c.stage.ask) {
+		s := w.stepAt(w.owner(c.stage.ask[c.sent].slots[0]))
 		if s.queue.Args() > maxStepArgs || c.isEverywhere() && len(s.pieces) > 0 {
 			return false
 		}
-		if c.isEverywhere() {
-			s.queue.Widen(p.own)
-		}
-		s.queue.AddArgs(p.flags, p.args, p.db, p.proto, p.made)
-		s.slots = append(s.slots, p.slots...)
-		s.pieces = append(s.pieces, place{at, c.sent})
+		s.add(at, c)
 	}
 	return true
+}
+
+// add adds the next piece of a call.
+func (s *step) add(at int, c *call) {
+	p := &c.stage.ask[c.sent]
+	if c.isEverywhere() {
+		s.queue.Widen(p.own)
+	}
+	s.queue.AddArgs(p.flags, p.args, p.db, p.proto, p.made)
+	s.slots = append(s.slots, p.slots...)
+	s.pieces = append(s.pieces, place{at, c.sent})
+	c.sent++
 }
 
 // stepAt is the step of an owner.

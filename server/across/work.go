@@ -47,6 +47,7 @@ type work struct {
 
 	first   int // the calls before it are over
 	replied int // bytes of their replies
+	seen    seen
 
 	begun bool
 	named bool   // a call of this attempt has named all slots, and has its results
@@ -171,7 +172,7 @@ func (w *work) Slots() []uint16 { return w.known }
 // Begin implements txn.Work.
 func (w *work) Begin() {
 	w.first, w.begun, w.named, w.steps, w.ended, w.reply, w.script = 0, false, false, nil, false, nil, nil
-	w.replied = 0
+	w.replied, w.seen = 0, seen{}
 	old := w.calls // what is worked out beside may look at them still
 	w.calls = make([]call, len(old))
 	for i := range old {

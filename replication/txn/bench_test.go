@@ -36,11 +36,7 @@ func BenchmarkTransaction(b *testing.B) {
 			for b.Loop() {
 				store.number++
 				request := writeid.ID{Origin: 9, Number: store.number}
-				if test.at[1] == 0 {
-					nodes[0].Together(request, []uint16{0, 1}, nil)
-				} else {
-					nodes[0].Begin(request, &benchWork{})
-				}
+				nodes[0].Begin(request, &benchWork{})
 				for len(store.net) > 0 {
 					m := store.net[0]
 					store.net = store.net[1:]

@@ -121,7 +121,6 @@ func (n *Node) exists(s *slot) {
 func (n *Node) never(s *slot, at int) {
 	dropped := slices.Clone(s.parts[at:])
 	s.parts = s.parts[:at]
-	s.begun -= uint64(len(dropped))
 	n.opt.Store.Undo(s.number, dropped[0].mark)
 	end := n.log(s, Entry{Kind: Never, Txn: dropped[0].txn, Undo: true})
 	for _, p := range dropped {

@@ -13,12 +13,10 @@
 // The keyspace and the streams to replicas are the [Store] of the Node. One lock guards the Node. It is taken before those of
 // the slots, which the methods of the Store take.
 //
-//   - [Node.Begin] runs a transaction at the primary of its first slot. [Node.Together] runs one that writes to several slots
-//     whose primaries are all here. One that has a single slot, or whose slots have no replicas, needs nothing of this
-//     package but Free.
+//   - [Node.Begin] runs a transaction at the primary of its first slot. One that has a single slot, or whose slots have one
+//     primary and no replicas, needs nothing of this package but Free.
 //   - A command outside of transactions runs only in a slot that is [Node.Free]. Else it waits, and [Node.Knock] has it
-//     called. Its reply waits until [Node.Passed] has come to what [Node.Begun] was when it ran, besides what it waits for
-//     anyway. These three are asked for each command. So a node keeps their answers beside the lock of the slot.
+//     called. This is asked for each command. So a node keeps the answer beside the lock of the slot.
 //   - [Node.Acked] is called when replicas have acknowledged entries of a slot, or a map says that they need not.
 //   - With a new map, [Node.Lose], [Node.Follow] and [Node.Gain] are called, in this order, once the streams follow that map.
 //     A slot that is released in a handoff is lost at that moment. If the handoff is called off, it is gained again.

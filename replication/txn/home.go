@@ -409,12 +409,7 @@ func (n *Node) ended(t *Txn, exists bool) {
 	case r == nil:
 	case exists:
 		n.remove(r)
-		if r.work == nil {
-			r.reply = t.Reply
-		}
 		n.opt.Store.Reply(r.request, r.reply, true)
-	case r.work == nil: // it ran at once, and its client's node sends it again
-		n.abandon(r)
 	default:
 		n.retry(r, false)
 	}

@@ -14,8 +14,7 @@ import (
 type Store interface {
 	// Mark notes the old state of all that changes in a slot from now on, until Undo or Done.
 	Mark(slot uint16) (mark uint64)
-	// Undo brings a slot back to where it was at a mark. Replies to what ran there since must not leave: these commands have
-	// to run again.
+	// Undo brings a slot back to where it was at a mark.
 	Undo(slot uint16, mark uint64)
 	// Done says that a transaction exists. Its mark is not needed any more. From now on the slot knows the reply to its
 	// request, and serves who waits for keys.
@@ -34,7 +33,7 @@ type Store interface {
 	Safe(slot uint16) uint64
 	// Answered looks for the reply that the slot knows of a request.
 	Answered(slot uint16, request writeid.ID) (reply []byte, ok bool)
-	// Reply answers a request of Begin or Together. With ok false it has to be sent again, to the slot's next primary.
+	// Reply answers a request of Begin. With ok false it has to be sent again, to the slot's next primary.
 	Reply(request writeid.ID, reply []byte, ok bool)
 	// Open gives a slot for a moment to all commands that wait for it, see Knock. With done they have run when it returns. Else
 	// Node.Opened is called when they have.
@@ -52,7 +51,7 @@ type Options struct {
 	Every       []uint16 // all slots, for transactions that find no other way
 	Scripts     Scripts  // nil = nobody is told of scripts
 	// Idle, where it is not nil, lets the Node forget slots in which nothing goes on. It answers whether this node is primary of
-	// such a slot, and its Copy.Born. Begun and Passed are of no use then.
+	// such a slot, and its Copy.Born.
 	Idle func(slot uint16) (born uint64, ok bool)
 }
 
@@ -301,7 +300,7 @@ func (n *Node) Gain(number uint16, c Copy, fresh bool) {
 	}
 	for _, e := range c.Tail {
 		if e.Kind == Part {
-			s.add(&part{
+			s.parts = append(s.parts, &part{
 				id: e.Txn.ID, txn: e.Txn, mark: n.opt.Store.Mark(number), at: end, asking: true, votes: n.votesOf(e.Txn, number), own: e.Txn.index(number),
 			})
 		}

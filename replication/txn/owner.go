@@ -15,9 +15,6 @@ import (
 //	  |   Drop, or the  |                 | a slot lacks its part
 //	  '--- home is gone-'-----------------'
 //	             what was done is undone
-//
-// A transaction whose slots all have their primary here runs at once, and does not reserve: see Together. Commands and other
-// transactions of that kind follow it while it is undecided. If it is undone, so are they.
 
 // slot is what a primary knows of one of its slots.
 type slot struct {
@@ -26,7 +23,6 @@ type slot struct {
 	leaving bool   // it is being handed over
 	born    uint64 // see Copy.Born
 	bornAt  uint64 // end of the log that says so
-	begun   uint64 // how many parts there have been
 	parts   []*part
 	by      *part    // for whom the slot is reserved
 	queue   []queued // who waits for it
@@ -65,11 +61,6 @@ type queued struct {
 
 // maxQueue is how many transactions may wait for a slot. More are told that it is taken, and come again.
 const maxQueue = 1024
-
-func (s *slot) add(p *part) {
-	s.parts = append(s.parts, p)
-	s.begun++
-}
 
 // find is the place of a transaction among the slot's undecided parts, or -1.
 func (s *slot) find(id ID) int {
@@ -126,16 +117,6 @@ func (n *Node) Opened(slot uint16) {
 
 func (q queued) isCommands() bool { return q.m.ID == ID{} }
 
-// Begun counts the transactions of a slot. The reply of a command that has just run there must not leave before Passed has
-// come to what Begun is now.
-func (n *Node) Begun(slot uint16) uint64 { return n.slots[slot].begun }
-
-// Passed is up to which of a slot's transactions it is known that they exist.
-func (n *Node) Passed(slot uint16) uint64 {
-	s := n.slots[slot]
-	return s.begun - uint64(len(s.parts))
-}
-
 // Quiet reports whether a slot may be handed over, or sent whole to a replica, as far as transactions are concerned.
 func (n *Node) Quiet(slot uint16) bool {
 	s := n.slots[slot]
@@ -145,45 +126,11 @@ func (n *Node) Quiet(slot uint16) bool {
 // Plain is [Copy.Plain] for a slot of which this node is primary.
 func (n *Node) Plain(slot uint16) bool { return n.Quiet(slot) && len(n.slots[slot].kept) == 0 }
 
-// Together runs a transaction whose slots all have their primary here, and which may write. It answers false if one of them
-// is not Free, and before Allow. The reply comes when the transaction exists.
-func (n *Node) Together(request writeid.ID, slots []uint16, command []byte) bool {
-	if n.underWay(request) {
-		return true
-	}
-	if !n.allowed || slices.ContainsFunc(slots, func(slot uint16) bool { return !n.Free(slot) }) {
-		return false
-	}
-	for _, slot := range slots { // that of the home may have lost what it knew
-		if reply, done := n.opt.Store.Answered(slot, request); done {
-			n.opt.Store.Reply(request, reply, true)
-			return true
-		}
-	}
-	slots = slices.Clone(slots)
-	slices.Sort(slots[1:])
-	t := &Txn{ID: ID{n.opt.Origin, n.number()}, Request: request}
-	marks := make([]uint64, len(slots))
-	for i, slot := range slots {
-		t.Places = append(t.Places, Place{slot, n.slots[slot].term, t.ID.Number})
-		marks[i] = n.opt.Store.Mark(slot)
-	}
-	t.Reply = n.opt.Store.Run(slots, command)
-	for i, slot := range slots {
-		s := n.slots[slot]
-		n.commit(s, &part{id: t.ID, mark: marks[i]}, t)
-	}
-	r := &run{id: t.ID, request: request, home: slots[0], term: t.Places[0].Term, saved: true}
-	n.runs[t.ID], n.requests[name(request)] = r, r
-	n.work()
-	return true
-}
-
 // commit sends a part to the replicas.
 func (n *Node) commit(s *slot, p *part, t *Txn) {
 	p.txn, p.votes, p.own, p.next = t, n.votesOf(t, s.number), t.index(s.number), n.now+n.opt.NodeTimeout
 	p.at = n.log(s, Entry{Kind: Part, Txn: t, Data: n.opt.Store.Since(s.number, p.mark)})
-	s.add(p)
+	s.parts = append(s.parts, p)
 	n.touch(s.number)
 }
 

@@ -219,13 +219,13 @@ func TestRepeatAtNewHome(t *testing.T) {
 	g.end()
 }
 
-// TestPopOfWhatIsUndone: a blocked client is served by a push that is undone.
+// TestPopOfWhatIsUndone: a client wants the element of a push that is undone.
 func TestPopOfWhatIsUndone(t *testing.T) {
 	g := newStage(t, map[uint16][]int{3: {0, 1}, 4: {0, 2}})
 	g.stop(0, 2)
 	g.ask(0, false, 3, []string{"log", "push"}, 4, writes)
 	pop := g.ask(1, false, 3, []string{"log", "pop"})
-	if len(g.nodes[0].copies[3].list) > 0 || g.ended(pop) {
+	if len(g.nodes[0].copies[3].list) != 1 || g.ended(pop) {
 		t.Fatalf("it has the reply %q", pop.reply)
 	}
 	g.kill(0)

@@ -37,7 +37,7 @@ type sim struct {
 	clients  []*client
 	lost     map[uint16]int // when a slot last lost all its copies
 	pace     struct{ net, streams, leader, maps, clock int }
-	count    struct{ undone, syncs, handoffs, failovers, lost, crashes, together int }
+	count    struct{ undone, syncs, handoffs, failovers, lost, crashes int }
 }
 
 // newSim begins with the slots at any nodes, and copies at the next ones.

@@ -102,12 +102,6 @@ func (c *client) send() {
 		}
 		return
 	}
-	if _, done := n.Answered(home, r.id); !done && !r.surprise && !r.undo && !slices.ContainsFunc(r.slots, func(slot uint16) bool { return n.n.slots[slot] == nil }) {
-		if n.n.Together(r.id, r.slots, []byte(strings.Join(r.commands, "\n"))) {
-			s.count.together++
-			return
-		}
-	}
 	if !n.n.Begin(r.id, &simWork{r: r}) {
 		c.now = nil // it is refused, as in a cluster of old nodes
 	}

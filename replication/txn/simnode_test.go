@@ -67,7 +67,6 @@ type heldReply struct {
 	request   writeid.ID
 	slot      uint16
 	term, end uint64
-	begun     uint64
 	order     uint64
 	reply     string
 }
@@ -271,7 +270,7 @@ func (n *simNode) single(request writeid.ID, slot uint16, command string) {
 			n.Append(slot, Entry{Kind: Effects, Data: append(data, "\n"+done...)})
 		}
 	}
-	n.held = append(n.held, &heldReply{request, slot, n.m.Slots[slot].Epoch, c.pos.seq, n.n.Begun(slot), n.order, string(reply)})
+	n.held = append(n.held, &heldReply{request, slot, n.m.Slots[slot].Epoch, c.pos.seq, n.order, string(reply)})
 }
 
 // answer has replies leave that may.
@@ -280,7 +279,7 @@ func (n *simNode) answer() {
 		if n.m.Slots[h.slot].Epoch != h.term || n.copies[h.slot].released {
 			return true
 		}
-		if n.n.Passed(h.slot) < h.begun || n.Safe(h.slot) < h.end {
+		if n.Safe(h.slot) < h.end {
 			return false
 		}
 		n.s.replied(h.request, h.reply)

@@ -69,7 +69,8 @@ func (s *Sender) AppendEntry(slot uint16, e *txn.Entry, applied int) {
 		return
 	}
 	at := s.opt.Positions.Get(slot)
-	head, named := appendEntry(nil, slot, e, s.mu.named)
+	var room [256]byte
+	head, named := appendEntry(room[:0], slot, e, s.mu.named)
 	effects := e.Data
 	if len(effects) > MaxRun || at.Partial() || !s.transactions() {
 		head, effects, named = appendLost(nil, slot), nil, s.mu.named
@@ -100,7 +101,7 @@ func (p *Positions) appendParts(dst []byte, slot uint16, known bool) []byte {
 	if t == nil {
 		return dst
 	}
-	for _, o := range t.Outcomes {
+	for o := range t.Outcomes.All() {
 		name := &txn.Txn{ID: o.Txn.ID, Places: o.Txn.Places} // its request is among the slot's records
 		if !o.Exists {
 			dst, _ = appendEntry(dst, slot, &txn.Entry{Kind: txn.Never, Txn: name}, txn.ID{})
@@ -166,7 +167,11 @@ func (r *Receiver) parseEntry(h header, body []byte) (e txn.Entry, err error) {
 	}
 	e = txn.Entry{
 		Kind: txn.EntryKind(h.info &^ infoHadPart), Undo: h.info&infoHadPart != 0,
-		Txn: &txn.Txn{ID: txn.ID{Origin: number(body, 0), Number: number(body, 1)}},
+		Txn: &r.decided,
+	}
+	r.decided.ID = txn.ID{Origin: number(body, 0), Number: number(body, 1)}
+	if e.Kind == txn.Never { // the copy keeps it
+		e.Txn = &txn.Txn{ID: r.decided.ID}
 	}
 	switch {
 	case e.Kind == txn.Exists && !e.Undo, e.Kind == txn.Forget && !e.Undo, e.Kind == txn.Never && e.Undo:
@@ -227,7 +232,8 @@ func (r *Receiver) checkEffects(slot uint16, p []byte) error {
 
 // follow has the slot's copy follow its log by an entry, and applies the effects whose turn has come. If that is impossible, the copy is lost.
 func (r *Receiver) follow(slot uint16, f *followed, e txn.Entry) error {
-	due, refusal := r.opt.Positions.receive(slot, e)
+	var room [2]txn.Entry
+	due, refusal := r.opt.Positions.receive(slot, e, room[:0])
 	if refusal != nil {
 		r.refuse(slot, f, refusal)
 	}

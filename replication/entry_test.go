@@ -108,7 +108,7 @@ func TestCutWithinTransaction(t *testing.T) {
 		c.adopt(r)
 		parts := 0
 		for slot, state := range states {
-			if state.Outcomes[tx.ID].Exists || len(state.Tail) == 1 && state.Tail[0].Txn.ID == tx.ID {
+			if state.Outcomes.Of(tx.ID).Exists || len(state.Tail) == 1 && state.Tail[0].Txn.ID == tx.ID {
 				parts++
 			}
 			if !r.pos.Busy(slot) && len(state.Tail) > 0 {
@@ -298,7 +298,7 @@ func TestSyncWaitsForTransaction(t *testing.T) {
 			c.settle()
 			c.equal(7, p, r)
 			outcomes := r.pos.slots[7].parts.Outcomes
-			if len(outcomes) != 2 || outcomes[never.ID].Exists || !outcomes[old.ID].Exists || len(outcomes[old.ID].Txn.Places) != 2 {
+			if outcomes.Len() != 2 || outcomes.Of(never.ID).Exists || !outcomes.Of(old.ID).Exists || len(outcomes.Of(old.ID).Txn.Places) != 2 {
 				t.Errorf("the new copy knows %v", outcomes)
 			}
 		})

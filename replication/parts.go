@@ -2,8 +2,8 @@ package replication
 
 import (
 	"errors"
-	"maps"
 	"math"
+	"sync"
 	"sync/atomic"
 
 	"github.com/ringcache/ringcache/internal/longcopy"
@@ -27,6 +27,11 @@ type parts struct {
 	changed bool // there has been such an effect
 	busy    bool // it counts in partsOf.busy
 }
+
+// unusedParts keeps the memory of those that nothing is left of, unless their tail had room for more than unusedTail entries.
+var unusedParts = sync.Pool{New: func() any { return new(parts) }}
+
+const unusedTail = 4
 
 // partsOf is what Positions knows of transactions in all slots.
 type partsOf struct {
@@ -100,7 +105,7 @@ func (p *Positions) Begin(slot uint16, born uint64) txn.Copy {
 		return c
 	}
 	s.uncounted++
-	c.Outcomes, c.Tail = maps.Clone(t.Outcomes), t.Tail
+	c.Outcomes, c.Tail = t.Outcomes.Clone(), t.Tail
 	if !t.own {
 		p.txn.tails.Add(-int64(t.bytes))
 	}
@@ -166,7 +171,7 @@ func (p *Positions) isAhead(slot uint16) bool {
 func (p *Positions) made(slot uint16) *parts {
 	s := &p.slots[slot]
 	if s.parts == nil {
-		s.parts = new(parts)
+		s.parts = unusedParts.Get().(*parts)
 	}
 	return s.parts
 }
@@ -183,8 +188,12 @@ func (p *Positions) settle(slot uint16) {
 			p.txn.busy[slot/64].And(^bit)
 		}
 	}
-	if !t.busy && len(t.Outcomes) == 0 {
+	if !t.busy && t.Outcomes.Len() == 0 {
 		s.parts = nil
+		if cap(t.Tail) <= unusedTail {
+			*t = parts{Copy: txn.Copy{Outcomes: t.Outcomes, Tail: t.Tail}}
+			unusedParts.Put(t)
+		}
 	}
 }
 
@@ -207,8 +216,8 @@ func (p *Positions) waits(slot uint16) bool {
 	return t != nil && len(t.Tail) > 0
 }
 
-// receive has a replica follow the log by an entry. due is the effects whose turn has come. Those of a part name its transaction.
-func (p *Positions) receive(slot uint16, e txn.Entry) (due []txn.Entry, err error) {
+// receive has a replica follow the log by an entry. It answers the effects whose turn has come. Those of a part name its transaction. They are appended to due.
+func (p *Positions) receive(slot uint16, e txn.Entry, due []txn.Entry) ([]txn.Entry, error) {
 	t := p.made(slot)
 	defer p.settle(slot)
 	size := 0
@@ -220,7 +229,7 @@ func (p *Positions) receive(slot uint16, e txn.Entry) (due []txn.Entry, err erro
 		e.Data = longcopy.Append(nil, e.Data) // the bytes are the stream's
 	}
 	before := len(t.Tail)
-	err = t.Receive(e, func(data []byte, of *txn.Txn) { due = append(due, txn.Entry{Txn: of, Data: data}) })
+	err := t.Receive(e, func(data []byte, of *txn.Txn) { due = append(due, txn.Entry{Txn: of, Data: data}) })
 	if err != nil {
 		return nil, err
 	}

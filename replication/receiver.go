@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -69,6 +70,7 @@ type Receiver struct {
 	scanned int           // bytes of a run's effects that have been looked through
 	args    [][]byte
 	keys    [maxAhead]Key // scratch
+	decided txn.Txn       // scratch: names the transaction of an outcome
 }
 
 // sentAck is an acknowledgement on its way: when it was sent, and the offset in it.

@@ -1,4 +1,4 @@
-// Package slots has the number of slots, and sets and ranges of them. Package ring says what a slot is.
+// Package slots has the number of slots, and sets, ranges and tables of them. Package ring says what a slot is.
 package slots
 
 import (

@@ -30,7 +30,7 @@ func (n *Node) reserveAhead(r *run) bool {
 		}
 		for _, slot := range r.slots[next:a.to] {
 			if r.has(slot) {
-				delete(r.got, slot)
+				r.got.delete(slot)
 				n.send(Message{Kind: Drop, ID: r.id, Slot: slot})
 			}
 		}
@@ -45,9 +45,9 @@ func (n *Node) reserveAhead(r *run) bool {
 		for _, slot := range r.slots[a.from:a.to] {
 			a.open[slot] = true
 		}
-		clear(r.asked)
+		r.asked.clear()
 	}
-	if len(r.asked) == 0 { // the row is new, or it is time to ask again
+	if r.asked.len() == 0 { // the row is new, or it is time to ask again
 		for _, slot := range r.slots[a.from:a.to] {
 			if a.open[slot] {
 				n.askFor(r, slot, a.waits)
@@ -58,7 +58,7 @@ func (n *Node) reserveAhead(r *run) bool {
 }
 
 // hearAhead takes what an owner says of a slot of the row. It answers false if the message needs more than that.
-func (n *Node) hearAhead(r *run, m Message) bool {
+func (n *Node) hearAhead(r *run, m *Message) bool {
 	a := &r.ahead
 	switch {
 	case m.Kind != Granted && m.Kind != Taken:

@@ -14,7 +14,7 @@ func TestOldWordOfLostSlot(t *testing.T) {
 	g := newStage(t, map[uint16][]int{3: {0}, 4: {1}, 5: {2}, 6: {3}})
 	g.hold = func(m Message) bool { return m.Kind == Result && m.Slot == 6 }
 	r := g.ask(0, false, 3, writes, 4, writes, 5, writes, 6, writes)
-	g.nodes[3].n.drop(g.nodes[3].n.slots[6], g.nodes[0].n.requests[name(r.id)].id) // the home does not know of it
+	g.nodes[3].n.drop(g.nodes[3].n.slots.Get(6), g.nodes[0].n.requests[name(r.id)].id) // the home does not know of it
 	g.hold = func(m Message) bool {
 		return m.By.Slot == 6 && (m.Kind == Answer || m.Kind == Ask && m.Stand != Unknown)
 	}
@@ -94,7 +94,7 @@ func TestResultOfEarlierReservation(t *testing.T) {
 	if g.net = nil; late.Kind != Result {
 		t.Fatalf("the stage is not set: %+v", late)
 	}
-	g.nodes[1].n.drop(g.nodes[1].n.slots[4], late.ID)
+	g.nodes[1].n.drop(g.nodes[1].n.slots.Get(4), late.ID)
 	if other := g.ask(1, false, 4, writes); !g.ended(other) {
 		t.Fatal("the slot is not free")
 	}

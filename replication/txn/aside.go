@@ -19,7 +19,7 @@ const (
 )
 
 // keepsMany reports whether a transaction has many slots, and waits for more.
-func (r *run) keepsMany() bool { return len(r.got) > fewSlots && len(r.got) < len(r.slots) }
+func (r *run) keepsMany() bool { return r.got.len() > fewSlots && r.got.len() < len(r.slots) }
 
 // stalled is called with each reminder. It reports whether a transaction has kept many slots for long without getting another one.
 func (r *run) stalled() bool {

@@ -2,7 +2,7 @@ package txn
 
 import (
 	"errors"
-	"maps"
+	"iter"
 	"slices"
 )
 
@@ -12,12 +12,35 @@ type Outcome struct {
 	Exists bool
 }
 
+// Outcomes are those that a slot keeps. The zero value is empty.
+type Outcomes struct{ of few[ID, Outcome] }
+
+// Len is how many there are.
+func (o *Outcomes) Len() int { return o.of.len() }
+
+// Of is that of a transaction, or the zero value.
+func (o *Outcomes) Of(id ID) Outcome { return o.of.get(id) }
+
+// All goes through them, in no order.
+func (o *Outcomes) All() iter.Seq[Outcome] {
+	return func(yield func(Outcome) bool) {
+		for _, e := range o.of.list {
+			if !yield(e.value) {
+				return
+			}
+		}
+	}
+}
+
+// Clone is a copy that changes by itself.
+func (o *Outcomes) Clone() Outcomes { return Outcomes{o.of.clone()} }
+
 // Copy is what a slot's copy has besides its keys. It follows from the slot's log alone, so copies at equal positions are
 // equal in this, too. A replica keeps a part unapplied until it is told that the transaction exists, and with it all that
 // follows in the slot. The zero value is that of an empty slot.
 type Copy struct {
 	Born     uint64 // the term in which the slot last began anew, empty
-	Outcomes map[ID]Outcome
+	Outcomes Outcomes
 	Tail     []Entry // from the first undecided part on
 }
 
@@ -56,19 +79,14 @@ func (c *Copy) Receive(e Entry, apply func(data []byte, t *Txn)) error {
 			c.Tail = slices.Delete(c.Tail, at, len(c.Tail))
 		}
 	case Forget:
-		delete(c.Outcomes, e.Txn.ID)
+		c.Outcomes.of.delete(e.Txn.ID)
 	case Begun:
 		*c = Copy{Born: e.Term}
 	}
 	return nil
 }
 
-func (c *Copy) note(t *Txn, exists bool) {
-	if c.Outcomes == nil {
-		c.Outcomes = map[ID]Outcome{}
-	}
-	c.Outcomes[t.ID] = Outcome{t, exists}
-}
+func (c *Copy) note(t *Txn, exists bool) { c.Outcomes.of.put(t.ID, Outcome{t, exists}) }
 
 // applyFirst applies the first part, and what follows up to the next one.
 func (c *Copy) applyFirst(apply func(data []byte, t *Txn)) {
@@ -82,8 +100,8 @@ func (c *Copy) applyFirst(apply func(data []byte, t *Txn)) {
 
 // Clone is a copy that changes by itself.
 func (c *Copy) Clone() Copy {
-	return Copy{c.Born, maps.Clone(c.Outcomes), slices.Clone(c.Tail)}
+	return Copy{c.Born, c.Outcomes.Clone(), slices.Clone(c.Tail)}
 }
 
 // Plain reports whether nothing is left of transactions. An empty slot may move without its copy only then.
-func (c *Copy) Plain() bool { return len(c.Outcomes) == 0 && len(c.Tail) == 0 }
+func (c *Copy) Plain() bool { return c.Outcomes.Len() == 0 && len(c.Tail) == 0 }

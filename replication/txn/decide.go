@@ -3,6 +3,8 @@ package txn
 import (
 	"slices"
 	"time"
+
+	"github.com/ringcache/ringcache/ring"
 )
 
 // How it is decided whether a transaction exists.
@@ -23,9 +25,15 @@ import (
 
 // ask is a question that waits for an answer, or the answer for replicas.
 type ask struct {
-	m    Message
-	back Message // the answer; it has a receiver as soon as it is known
-	at   uint64  // end of the log that has to be safe first
+	from ring.NodeID
+	id   ID
+	txn  *Txn   // nil: it is a Check
+	by   uint16 // the slot that asks
+	said answer // what that slot knows
+
+	back  MessageKind // of the answer
+	stand Stand       // of an Answer; Unknown: that is not clear yet
+	at    uint64      // end of the log that has to be safe first
 }
 
 // kept is an outcome that somebody may still ask for.
@@ -46,10 +54,9 @@ func (k *kept) stand() Stand {
 
 // look does what can be done in a slot now.
 func (n *Node) look(s *slot) {
-	safe := n.opt.Store.Safe(s.number)
 	for len(s.parts) > 0 {
 		p, left := s.parts[0], len(s.parts)
-		if !p.said && p.at <= safe {
+		if !p.said && p.at <= n.opt.Store.Safe(s.number) {
 			p.said = true
 			n.tell(s, p.txn, 0, Answer, HasPart)
 		}
@@ -64,13 +71,7 @@ func (n *Node) look(s *slot) {
 		}
 	}
 	n.answerAsks(s)
-	due := s.due
-	s.due = nil
-	for _, k := range due {
-		if s.kept[k.txn.ID] == k {
-			n.close(s, k)
-		}
-	}
+	s.due = slices.DeleteFunc(s.due, func(k *kept) bool { return s.kept.get(k.txn.ID) != k || n.close(s, k) })
 	n.grantNext(s)
 }
 
@@ -106,7 +107,7 @@ func (n *Node) resolve(s *slot, p *part) {
 // exists ends the first part of a slot, whose transaction exists.
 func (n *Node) exists(s *slot) {
 	p := s.parts[0]
-	s.parts = s.parts[1:]
+	s.parts = slices.Delete(s.parts, 0, 1)
 	if s.by == p {
 		s.by = nil
 	}
@@ -138,7 +139,8 @@ func (n *Node) keep(s *slot, t *Txn, exists bool, at uint64) *kept {
 	if exists && !home {
 		k.next += n.linger()
 	}
-	s.kept[t.ID], s.due = k, append(s.due, k)
+	s.kept.put(t.ID, k)
+	s.due = append(s.due, k)
 	n.touch(s.number)
 	if home {
 		n.ended(t, exists)
@@ -146,18 +148,17 @@ func (n *Node) keep(s *slot, t *Txn, exists bool, at uint64) *kept {
 	return k
 }
 
-// close tells the other slots of an outcome, and forgets it when all of them know it.
-func (n *Node) close(s *slot, k *kept) {
+// close tells the other slots of an outcome, and forgets it when all of them know it. It answers false if it has to be called again when the replicas have more.
+func (n *Node) close(s *slot, k *kept) (done bool) {
 	if n.now >= k.next {
 		k.next = n.now + n.linger() // nobody is in a hurry to forget
 		n.tellAll(s, k.votes, k.stand())
 	}
 	if k.votes.open > 0 {
-		return
+		return true
 	}
 	if k.at > n.opt.Store.Safe(s.number) {
-		s.due = append(s.due, k)
-		return
+		return false
 	}
 	if k.txn.home().Slot == s.number {
 		for i, p := range k.txn.Places {
@@ -167,60 +168,59 @@ func (n *Node) close(s *slot, k *kept) {
 		}
 	}
 	n.forget(s, k)
+	return true
 }
 
 func (n *Node) forget(s *slot, k *kept) {
-	delete(s.kept, k.txn.ID)
+	s.kept.delete(k.txn.ID)
 	n.letGo(k.votes, s.number)
-	n.log(s, Entry{Kind: Forget, Txn: k.txn})
+	n.opt.Store.Append(s.number, Entry{Kind: Forget, Txn: k.txn})
 }
 
 // ask takes a question.
-func (n *Node) ask(s *slot, m Message) {
+func (n *Node) ask(s *slot, m *Message) {
 	if m.Stand == Everyone {
-		if k := s.kept[m.ID]; k != nil {
+		if k := s.kept.get(m.ID); k != nil {
 			n.forget(s, k)
+			n.touch(s.number)
 		}
 		return
 	}
-	s.asks = slices.DeleteFunc(s.asks, func(a ask) bool { return a.m.Kind == Ask && a.m.Txn.ID == m.Txn.ID && a.m.By.Slot == m.By.Slot })
-	s.asks = append(s.asks, ask{m: m})
+	s.asks = slices.DeleteFunc(s.asks, func(a ask) bool { return a.txn != nil && a.id == m.Txn.ID && a.by == m.By.Slot })
+	s.asks = append(s.asks, ask{from: m.From, id: m.Txn.ID, txn: m.Txn, by: m.By.Slot, said: answer{m.Stand, m.Epoch, m.By.Term}, back: Answer})
 	n.touch(s.number)
 }
 
 // answerAsks answers what can be answered now.
 func (n *Node) answerAsks(s *slot) {
-	asks := s.asks
-	s.asks = nil
-	for _, a := range asks {
-		if a.back.To == "" {
-			stand, at := n.stand(s, a.m)
-			if stand == Unknown {
-				s.asks = append(s.asks, a)
-				continue
-			}
-			a.at, a.back = at, Message{
-				Kind: Answer, To: a.m.From, Slot: a.m.By.Slot, By: Place{Slot: s.number, Term: s.term}, ID: a.m.Txn.ID, Stand: stand,
-			}
+	left := s.asks[:0]
+	for _, a := range s.asks {
+		if a.txn != nil && a.stand == Unknown {
+			a.stand, a.at = n.stand(s, &a)
 		}
-		if a.at > n.opt.Store.Safe(s.number) {
-			s.asks = append(s.asks, a)
-			continue
+		switch {
+		case a.txn != nil && a.stand == Unknown, a.at > n.opt.Store.Safe(s.number):
+			left = append(left, a)
+		case a.txn == nil:
+			n.send(Message{Kind: a.back, To: a.from, ID: a.id, Slot: s.number})
+		default:
+			n.send(Message{Kind: a.back, To: a.from, ID: a.id, Slot: a.by, By: Place{Slot: s.number, Term: s.term}, Stand: a.stand})
 		}
-		n.send(a.back)
 	}
+	clear(s.asks[len(left):])
+	s.asks = left
 }
 
 // stand answers how a transaction stands here, and the end of the log that says so. Unknown: that is not clear yet.
-func (n *Node) stand(s *slot, m Message) (Stand, uint64) {
-	t, news := m.Txn, m.Stand != Unknown
+func (n *Node) stand(s *slot, a *ask) (Stand, uint64) {
+	t, news := a.txn, a.said.stand != Unknown
 	if s.by != nil && s.by.id == t.ID && s.by.txn == nil {
 		n.drop(s, t.ID) // from now on the slot can't get a part
 	}
 	if i := s.find(t.ID); i >= 0 {
 		p := s.parts[i]
 		if news {
-			n.hearOf(p.votes, p.votes.txn.index(m.By.Slot), answer{m.Stand, m.Epoch, m.By.Term})
+			n.hearOf(p.votes, p.votes.txn.index(a.by), a.said)
 			if s.find(t.ID) >= 0 {
 				n.resolve(s, p)
 			}
@@ -231,7 +231,7 @@ func (n *Node) stand(s *slot, m Message) (Stand, uint64) {
 			return Unknown, 0
 		}
 	}
-	k := s.kept[t.ID]
+	k := s.kept.get(t.ID)
 	switch {
 	case news && k != nil:
 		return Settled, k.at
@@ -240,14 +240,14 @@ func (n *Node) stand(s *slot, m Message) (Stand, uint64) {
 	case k != nil:
 		return k.stand(), k.at
 	case s.born > t.Places[t.index(s.number)].Term:
-		return HasPart, s.bornAt // it is lost
+		return HasPart, n.opt.Store.End(s.number) // it is lost, and its log says so
 	}
 	k = n.keep(s, t, false, n.log(s, Entry{Kind: Never, Txn: t}))
 	return DoesNot, k.at
 }
 
 // answered takes an answer.
-func (n *Node) answered(s *slot, m Message) {
+func (n *Node) answered(s *slot, m *Message) {
 	v := n.votes[m.ID]
 	if v == nil {
 		return
@@ -258,7 +258,7 @@ func (n *Node) answered(s *slot, m Message) {
 		return
 	}
 	n.hearOf(v, place, answer{m.Stand, m.Epoch, m.By.Term})
-	if k := s.kept[m.ID]; k != nil && place >= 0 && m.By.Slot != s.number {
+	if k := s.kept.get(m.ID); k != nil && place >= 0 && m.By.Slot != s.number && (n.now < k.next || n.now < k.votes.tellNext) { // else all are told in a moment
 		n.tell(s, k.txn, place, Ask, k.stand())
 	}
 	n.touch(s.number)

@@ -1,7 +1,6 @@
 package txn
 
 import (
-	"maps"
 	"slices"
 	"time"
 
@@ -50,14 +49,14 @@ type run struct {
 	home    uint16
 	term    uint64   // of that slot
 	slots   []uint16 // ascending
-	got     map[uint16]Place
-	highest int             // of the slots that it has, or -1
-	asked   map[uint16]bool // reservations under way
-	at      int             // the slots before this place are there, or under way
+	got     few[uint16, Place]
+	highest int                   // of the slots that it has, or -1
+	asked   few[uint16, struct{}] // reservations under way
+	at      int                   // the slots before this place are there, or under way
 	tries   int
-	stopped bool           // it begins again at the next reminder
-	last    map[uint16]int // number of the last command that needs a slot
-	first   int            // of the first command under way
+	stopped bool             // it begins again at the next reminder
+	last    few[uint16, int] // number of the last command that needs a slot
+	first   int              // of the first command under way
 	batch   []Step
 	sent    []bool
 	results [][]byte // of them; nil = none yet
@@ -66,13 +65,21 @@ type run struct {
 	writes  bool     // a command may have changed something
 	saved   bool
 	reply   []byte
-	checks  map[uint16]bool // slots that have not said yet that what was read is safe
+	checks  *few[uint16, struct{}] // slots that have not said yet that what was read is safe
 	next    time.Duration
 	ahead   ahead
 	aside   aside
 	held    time.Duration // when the owners were last told that it goes on
 	ran     time.Duration // when the work of this attempt began
 	alive   time.Duration // when its script last did something, or it heard that it waits for one; 0 = never
+
+	room struct { // for the lists of a transaction over two slots
+		slots [4]uint16
+		got   [2]pair[uint16, Place]
+		asked [2]pair[uint16, struct{}]
+		last  [2]pair[uint16, int]
+		sent  [2]bool
+	}
 }
 
 // allAfter is after how many attempts a transaction reserves all slots, because it has found new ones each time.
@@ -89,7 +96,11 @@ func (n *Node) Begin(request writeid.ID, work Work) bool {
 		n.opt.Store.Reply(request, nil, false)
 		return true
 	}
-	r := &run{request: request, work: work, home: home, term: n.m.Slots[home].Epoch, slots: slices.Compact(slices.Sorted(slices.Values(work.Slots())))}
+	r := &run{request: request, work: work, home: home, term: n.m.Slots[home].Epoch}
+	r.slots = append(r.room.slots[:0], work.Slots()...)
+	slices.Sort(r.slots)
+	r.slots = slices.Compact(r.slots)
+	r.got.list, r.asked.list, r.last.list, r.sent = r.room.got[:0], r.room.asked[:0], r.room.last[:0], r.room.sent[:0]
 	n.begin(r)
 	n.work()
 	return true
@@ -143,7 +154,10 @@ func (n *Node) remove(r *run) {
 }
 
 func (n *Node) begin(r *run) {
-	r.got, r.asked, r.last, r.checks = map[uint16]Place{}, map[uint16]bool{}, map[uint16]int{}, nil
+	r.got.clear()
+	r.asked.clear()
+	r.last.clear()
+	r.checks = nil
 	r.highest, r.at, r.ahead, r.aside.stalls, r.held = -1, 0, ahead{}, 0, n.now
 	r.first, r.batch, r.results, r.left, r.thinks, r.writes, r.saved, r.stopped = 1, nil, nil, 0, false, false, false, false
 	n.add(r)
@@ -205,12 +219,12 @@ func (n *Node) goOn(r *run) {
 			n.end(r)
 			return
 		}
-		r.left, r.sent, r.results = len(r.batch), make([]bool, len(r.batch)), make([][]byte, len(r.batch))
+		r.left, r.sent, r.results = len(r.batch), append(r.sent[:0], make([]bool, len(r.batch))...), make([][]byte, len(r.batch))
 		known := len(r.slots)
 		for i, step := range r.batch {
 			r.writes = r.writes || !step.Reads
 			for _, slot := range step.Slots {
-				r.last[slot] = r.first + i
+				r.last.put(slot, r.first+i)
 				if _, found := slices.BinarySearch(r.slots[:known], slot); !found {
 					r.slots = append(r.slots, slot)
 				}
@@ -219,7 +233,7 @@ func (n *Node) goOn(r *run) {
 		n.reserveMore(r, known)
 	}
 	for i, step := range r.batch {
-		if r.sent[i] || r.results[i] != nil || slices.ContainsFunc(step.Slots, func(slot uint16) bool { return !r.has(slot) && !r.asked[slot] }) {
+		if r.sent[i] || r.results[i] != nil || slices.ContainsFunc(step.Slots, func(slot uint16) bool { return !r.has(slot) && !r.asked.has(slot) }) {
 			continue
 		}
 		r.sent[i] = true
@@ -230,15 +244,12 @@ func (n *Node) goOn(r *run) {
 	}
 }
 
-func (r *run) has(slot uint16) bool {
-	_, ok := r.got[slot]
-	return ok
-}
+func (r *run) has(slot uint16) bool { return r.got.has(slot) }
 
 // reserveAll asks for slots that are missing, and reports whether there are none.
 func (n *Node) reserveAll(r *run) bool {
 	if r.aside.waits {
-		if !r.asked[r.aside.slot] {
+		if !r.asked.has(r.aside.slot) {
 			n.askFor(r, r.aside.slot, true)
 		}
 		return false
@@ -249,22 +260,22 @@ func (n *Node) reserveAll(r *run) bool {
 	for r.at < len(r.slots) {
 		slot := r.slots[r.at]
 		r.at++
-		if r.has(slot) || r.asked[slot] {
+		if r.has(slot) || r.asked.has(slot) {
 			continue
 		}
-		single := r.tries > 0 && len(r.slots)-len(r.got) <= fewSlots
+		single := r.tries > 0 && len(r.slots)-r.got.len() <= fewSlots
 		if n.askFor(r, slot, single && int(slot) > r.highest); single {
 			break // one after the other
 		}
 	}
-	return len(r.got) == len(r.slots)
+	return r.got.len() == len(r.slots)
 }
 
 // reserveMore asks for the slots that commands have added behind the known ones, and puts them in order.
 func (n *Node) reserveMore(r *run, known int) {
 	switch {
 	case len(r.slots) == known:
-	case len(r.slots) == known+1 && len(r.got) == known: // a script may add thousands, one by one
+	case len(r.slots) == known+1 && r.got.len() == known: // a script may add thousands, one by one
 		slot := r.slots[known]
 		at, _ := slices.BinarySearch(r.slots[:known], slot)
 		r.slots, r.at = slices.Insert(r.slots[:known], at, slot), known+1
@@ -278,7 +289,7 @@ func (n *Node) reserveMore(r *run, known int) {
 
 // askFor asks for a slot.
 func (n *Node) askFor(r *run, slot uint16, wait bool) {
-	r.asked[slot] = true
+	r.asked.put(slot, struct{}{})
 	n.send(Message{Kind: Reserve, ID: r.id, Slot: slot, By: Place{Slot: r.home, Term: r.term}, Request: r.request, Wait: wait})
 }
 
@@ -295,46 +306,50 @@ func (n *Node) end(r *run) {
 		n.giveBack(r)
 		n.opt.Store.Reply(r.request, reply, true)
 		return
-	case len(r.got) < len(r.slots): // it had no command at all. The work is asked again when the owners have answered
+	case r.got.len() < len(r.slots): // it had no command at all. The work is asked again when the owners have answered
 		r.batch, r.results = []Step{}, nil
 		return
 	case !r.writes:
 		r.reply = reply
-		r.checks = map[uint16]bool{}
-		for slot := range r.got {
-			r.checks[slot] = true
+		r.checks = new(few[uint16, struct{}])
+		for _, got := range r.got.list {
+			r.checks.put(got.key, struct{}{})
 		}
 		n.check(r)
 		return
 	}
-	t := &Txn{ID: r.id, Places: []Place{r.got[r.home]}, Request: r.request, Reply: reply}
-	if r.reply = reply; len(reply)*len(r.got) > maxReplies && !isList(reply) {
+	t := newTxn(r.id, r.got.len())
+	t.Request, t.Reply = r.request, reply
+	if r.reply = reply; len(reply)*r.got.len() > maxReplies && !isList(reply) {
 		t.Reply = nil
 	}
-	for _, slot := range slices.Sorted(maps.Keys(r.got)) {
-		if slot != r.home {
-			t.Places = append(t.Places, r.got[slot])
+	t.Places[0] = r.got.get(r.home)
+	others := t.Places[1:1]
+	for _, got := range r.got.list {
+		if got.key != r.home {
+			others = append(others, got.value)
 		}
 	}
+	slices.SortFunc(others, func(a, b Place) int { return int(a.Slot) - int(b.Slot) })
 	r.saved = true
 	for _, p := range t.Places {
-		n.send(Message{Kind: Save, ID: r.id, Slot: p.Slot, Txn: t, Step: r.last[p.Slot]})
+		n.send(Message{Kind: Save, ID: r.id, Slot: p.Slot, Txn: t, Step: r.last.get(p.Slot)})
 	}
 }
 
 func (n *Node) check(r *run) {
-	for _, slot := range slices.Sorted(maps.Keys(r.checks)) {
-		n.send(Message{Kind: Check, ID: r.id, Slot: slot, Place: r.got[slot], Step: r.last[slot]})
+	for _, slot := range ascending(r.checks) {
+		n.send(Message{Kind: Check, ID: r.id, Slot: slot, Place: r.got.get(slot), Step: r.last.get(slot)})
 	}
 }
 
 // hear takes what an owner says.
-func (n *Node) hear(r *run, m Message) {
+func (n *Node) hear(r *run, m *Message) {
 	switch {
 	case r.saved || r.stopped:
 		return
-	case m.Kind == Taken && holderOf(&m) != Brief:
-		n.behind(r, holderOf(&m))
+	case m.Kind == Taken && holderOf(m) != Brief:
+		n.behind(r, holderOf(m))
 		return
 	case m.Kind == Granted && r.aside.waits:
 		r.aside.waits = false
@@ -348,7 +363,8 @@ func (n *Node) hear(r *run, m Message) {
 		if r.has(m.Slot) {
 			return
 		}
-		r.got[m.Slot], r.highest, r.aside.stalls = m.Place, max(r.highest, int(m.Slot)), 0
+		r.got.put(m.Slot, m.Place)
+		r.highest, r.aside.stalls = max(r.highest, int(m.Slot)), 0
 		for i, step := range r.batch {
 			// Commands that came before the slot was free have not run.
 			r.sent[i] = r.sent[i] && (!m.Wait || !slices.Contains(step.Slots, m.Slot))
@@ -364,7 +380,7 @@ func (n *Node) hear(r *run, m Message) {
 	case Result:
 		// It counts only under the reservation that the home knows. The slot may have been given back since, changed, and reserved again.
 		if i := m.Step - r.first; i >= 0 && i < len(r.batch) && r.results[i] == nil && r.has(m.Slot) {
-			if r.got[m.Slot] != m.Place {
+			if r.got.get(m.Slot) != m.Place {
 				n.retry(r, true)
 				return
 			}
@@ -374,7 +390,10 @@ func (n *Node) hear(r *run, m Message) {
 			}
 		}
 	case Fine:
-		if delete(r.checks, m.Slot); len(r.checks) == 0 {
+		if r.checks == nil {
+			return
+		}
+		if r.checks.delete(m.Slot); r.checks.len() == 0 {
 			n.remove(r)
 			n.opt.Store.Reply(r.request, r.reply, true)
 		}
@@ -395,7 +414,7 @@ func (n *Node) remind(r *run) {
 	case r.stalled() && n.stepAside(r):
 	default:
 		n.hold(r)
-		clear(r.asked)
+		r.asked.clear()
 		r.at = 0
 		clear(r.sent)
 		n.goOn(r)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/slots"
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/ring"
 )
@@ -69,7 +70,6 @@ type Node struct {
 	opt      Options
 	m        *ring.Map
 	now      time.Duration
-	slots    map[uint16]*slot // of which this node is primary
 	runs     map[ID]*run
 	requests map[ID]*run // by name
 	votes    map[ID]*votes
@@ -79,11 +79,14 @@ type Node struct {
 	running  Message // of the command that runs now
 	dirty    []*slot // to look at
 	spare    []*slot // the memory of the last such list
+	unused   []*slot // the memory of slots that were forgotten
+
+	slots slots.Table[*slot] // of which this node is primary
 }
 
 // NewNode is a node without slots.
 func NewNode(opt Options) *Node {
-	return &Node{opt: opt, m: ring.NewMap(), slots: map[uint16]*slot{}, runs: map[ID]*run{}, requests: map[ID]*run{}, votes: map[ID]*votes{}}
+	return &Node{opt: opt, m: ring.NewMap(), runs: map[ID]*run{}, requests: map[ID]*run{}, votes: map[ID]*votes{}}
 }
 
 func (n *Node) again() time.Duration  { return n.opt.NodeTimeout / againPart }
@@ -91,7 +94,7 @@ func (n *Node) linger() time.Duration { return n.opt.NodeTimeout / lingerPart }
 
 // slot is what this node knows of a slot of which it is primary, or nil.
 func (n *Node) slot(number uint16) *slot {
-	s := n.slots[number]
+	s := n.slots.Get(number)
 	if s == nil && n.opt.Idle != nil {
 		if born, ok := n.opt.Idle(number); ok {
 			s = n.primary(number, born)
@@ -103,13 +106,35 @@ func (n *Node) slot(number uint16) *slot {
 // primary begins what is known of a slot.
 func (n *Node) primary(number uint16, born uint64) *slot {
 	at := &n.m.Slots[number]
-	s := &slot{number: number, term: at.Epoch, leaving: at.Next != ring.None, born: born, bornAt: n.opt.Store.End(number), kept: map[ID]*kept{}}
-	n.slots[number] = s
+	var s *slot
+	if last := len(n.unused) - 1; last >= 0 {
+		s, n.unused[last] = n.unused[last], nil
+		n.unused = n.unused[:last]
+	} else {
+		s = new(slot)
+	}
+	s.number, s.term, s.leaving, s.born = number, at.Epoch, at.Next != ring.None, born
+	n.slots.Put(number, s)
 	return s
 }
 
+// maxUnused is of how many forgotten slots a node keeps the memory, while anything goes on.
+const maxUnused = 1 << 11
+
+// tidy forgets a slot in which nothing goes on, if Options.Idle allows that.
+func (n *Node) tidy(s *slot) {
+	if n.opt.Idle == nil || s.dirty || s.busy() {
+		return
+	}
+	n.slots.Delete(s.number)
+	if len(n.unused) < maxUnused {
+		*s = slot{parts: emptied(s.parts), asks: emptied(s.asks), due: emptied(s.due), kept: s.kept}
+		n.unused = append(n.unused, s)
+	}
+}
+
 // Busy reports whether anything goes on, so that time matters.
-func (n *Node) Busy() bool { return len(n.runs)+len(n.slots) > 0 }
+func (n *Node) Busy() bool { return len(n.runs)+n.slots.Len()+len(n.unused) > 0 }
 
 func (n *Node) number() uint64 {
 	n.last++
@@ -133,7 +158,7 @@ func (n *Node) send(m Message) {
 
 // touch has a slot looked at.
 func (n *Node) touch(number uint16) {
-	if s := n.slots[number]; s != nil && !s.dirty {
+	if s := n.slots.Get(number); s != nil && !s.dirty {
 		s.dirty = true
 		n.dirty = append(n.dirty, s)
 	}
@@ -146,7 +171,7 @@ const maxKeptInbox = 1 << 10
 func (n *Node) work() {
 	for len(n.inbox)+len(n.dirty) > 0 {
 		for i := 0; i < len(n.inbox); i++ { //nolint:intrange // it grows meanwhile
-			n.take(n.inbox[i])
+			n.take(&n.inbox[i])
 		}
 		if clear(n.inbox); cap(n.inbox) > maxKeptInbox {
 			n.inbox = nil
@@ -155,8 +180,9 @@ func (n *Node) work() {
 		dirty := n.dirty
 		n.dirty, n.spare = n.spare[:0], nil
 		for _, s := range dirty {
-			if s.dirty = false; n.slots[s.number] == s {
+			if s.dirty = false; n.slots.Get(s.number) == s {
 				n.look(s)
+				n.tidy(s)
 			}
 		}
 		clear(dirty)
@@ -167,12 +193,12 @@ func (n *Node) work() {
 // Receive takes a message. One that makes no sense is dropped.
 func (n *Node) Receive(m Message) {
 	if m.makesSense() {
-		n.take(m)
+		n.take(&m)
 	}
 	n.work()
 }
 
-func (n *Node) take(m Message) {
+func (n *Node) take(m *Message) {
 	switch m.Kind {
 	case Granted, Taken, Moved, Answered, Result, Fine, Gone:
 		if r := n.runs[m.ID]; r != nil {
@@ -198,7 +224,7 @@ func (n *Node) take(m Message) {
 			n.send(Message{Kind: Gone, To: m.From, ID: m.ID, Slot: m.Slot})
 		} else {
 			s.by.heard = n.now
-			n.held(s, holderOf(&m))
+			n.held(s, holderOf(m))
 		}
 	case Drop:
 		n.drop(s, m.ID)
@@ -222,7 +248,9 @@ func (n *Node) Acked(slot uint16) {
 
 // Tick has time pass.
 func (n *Node) Tick(now time.Duration) {
-	n.now = now
+	if n.now = now; n.slots.Len() == 0 {
+		n.unused = nil
+	}
 	for _, id := range n.sortedRuns() {
 		if r := n.runs[id]; r != nil && now >= r.next {
 			n.remind(r)
@@ -230,20 +258,18 @@ func (n *Node) Tick(now time.Duration) {
 			n.hold(r) // it makes progress, but maybe not in all of its slots
 		}
 	}
-	for _, s := range n.sorted() {
+	for i := n.slots.Len() - 1; i >= 0; i-- {
+		_, s := n.slots.At(i)
 		n.expire(s)
-		from := len(s.due)
-		for _, k := range s.kept {
-			if now >= k.next {
-				s.due = append(s.due, k)
+		for _, k := range s.kept.list {
+			if now >= k.value.next {
+				s.due = append(s.due, k.value)
 			}
 		}
-		slices.SortFunc(s.due[from:], func(a, b *kept) int { return a.txn.ID.compare(b.txn.ID) })
 		if s.busy() {
 			n.touch(s.number)
-		} else if n.opt.Idle != nil {
-			delete(n.slots, s.number)
 		}
+		n.tidy(s)
 	}
 	n.work()
 }
@@ -252,11 +278,7 @@ func (n *Node) Tick(now time.Duration) {
 // transaction. It understands those of others, who may have heard of it earlier.
 func (n *Node) Allow() { n.allowed = true }
 
-// sorted and sortedRuns have an order, so that simulations can be repeated.
-func (n *Node) sorted() []*slot {
-	return slices.SortedFunc(maps.Values(n.slots), func(a, b *slot) int { return int(a.number) - int(b.number) })
-}
-
+// sortedRuns has an order, so that simulations can be repeated.
 func (n *Node) sortedRuns() []ID {
 	return slices.SortedFunc(maps.Keys(n.runs), ID.compare)
 }
@@ -265,7 +287,8 @@ func (n *Node) sortedRuns() []ID {
 // another term; and after it Gain with each new one.
 func (n *Node) Follow(m *ring.Map) {
 	n.m = m
-	for _, s := range n.sorted() {
+	for i := range n.slots.Len() {
+		_, s := n.slots.At(i)
 		s.leaving = m.Slots[s.number].Next != ring.None
 		for _, p := range s.parts {
 			if p.votes.count(m).moved {
@@ -294,9 +317,8 @@ func (n *Node) Gain(number uint16, c Copy, fresh bool) {
 		}
 	}
 	end := n.opt.Store.End(number)
-	s.bornAt = end
-	for id, o := range c.Outcomes {
-		s.kept[id] = &kept{txn: o.Txn, exists: o.Exists, at: end, next: n.now, votes: n.votesOf(o.Txn, number)}
+	for o := range c.Outcomes.All() {
+		s.kept.put(o.Txn.ID, &kept{txn: o.Txn, exists: o.Exists, at: end, next: n.now, votes: n.votesOf(o.Txn, number)})
 	}
 	for _, e := range c.Tail {
 		if e.Kind == Part {
@@ -313,16 +335,16 @@ func (n *Node) Gain(number uint16, c Copy, fresh bool) {
 // Lose ends this node's time as primary of a slot. With ok the copy is as that of a replica. Else it has something that may
 // never have been, and equals no other copy.
 func (n *Node) Lose(slot uint16) (c Copy, ok bool) {
-	s := n.slots[slot]
+	s := n.slots.Get(slot)
 	if s == nil { // see Options.Idle
 		return Copy{}, true
 	}
-	delete(n.slots, slot)
+	n.slots.Delete(slot)
 	for _, p := range s.parts {
 		n.letGo(p.votes, slot)
 	}
-	for _, k := range s.kept {
-		n.letGo(k.votes, slot)
+	for _, k := range s.kept.list {
+		n.letGo(k.value.votes, slot)
 	}
 	return s.copy(), len(s.parts) == 0 && s.by == nil
 }

@@ -22,14 +22,13 @@ type slot struct {
 	term    uint64
 	leaving bool   // it is being handed over
 	born    uint64 // see Copy.Born
-	bornAt  uint64 // end of the log that says so
 	parts   []*part
 	by      *part    // for whom the slot is reserved
 	queue   []queued // who waits for it
 	open    bool     // it is the turn of commands outside of transactions
 	dirty   bool     // it is to be looked at
 	asks    []ask    // questions without an answer
-	kept    map[ID]*kept
+	kept    few[ID, *kept]
 	due     []*kept // of which something has changed
 }
 
@@ -68,15 +67,15 @@ func (s *slot) find(id ID) int {
 }
 
 func (s *slot) copy() Copy {
-	c := Copy{Born: s.born, Outcomes: map[ID]Outcome{}}
-	for id, k := range s.kept {
-		c.Outcomes[id] = Outcome{k.txn, k.exists}
+	c := Copy{Born: s.born}
+	for _, k := range s.kept.list {
+		c.note(k.value.txn, k.value.exists)
 	}
 	return c
 }
 
 func (s *slot) busy() bool {
-	return len(s.parts)+len(s.queue)+len(s.asks)+len(s.kept) > 0 || s.by != nil || s.open
+	return len(s.parts)+len(s.queue)+len(s.asks)+s.kept.len() > 0 || s.by != nil || s.open
 }
 
 // log appends to the slot's log, and answers where that ends.
@@ -108,7 +107,7 @@ func (n *Node) Knock(slot uint16) {
 
 // Opened says that the commands have run for which a slot was opened.
 func (n *Node) Opened(slot uint16) {
-	if s := n.slots[slot]; s != nil && s.open {
+	if s := n.slots.Get(slot); s != nil && s.open {
 		s.open = false
 		n.touch(slot)
 		n.work()
@@ -119,12 +118,12 @@ func (q queued) isCommands() bool { return q.m.ID == ID{} }
 
 // Quiet reports whether a slot may be handed over, or sent whole to a replica, as far as transactions are concerned.
 func (n *Node) Quiet(slot uint16) bool {
-	s := n.slots[slot]
+	s := n.slots.Get(slot)
 	return s == nil || s.by == nil && len(s.parts) == 0
 }
 
 // Plain is [Copy.Plain] for a slot of which this node is primary.
-func (n *Node) Plain(slot uint16) bool { return n.Quiet(slot) && len(n.slots[slot].kept) == 0 }
+func (n *Node) Plain(slot uint16) bool { return n.Quiet(slot) && n.slots.Get(slot).kept.len() == 0 }
 
 // commit sends a part to the replicas.
 func (n *Node) commit(s *slot, p *part, t *Txn) {
@@ -135,7 +134,7 @@ func (n *Node) commit(s *slot, p *part, t *Txn) {
 }
 
 // reserve keeps a slot for a transaction. Transactions that can hold nothing up may wait for it.
-func (n *Node) reserve(s *slot, m Message) {
+func (n *Node) reserve(s *slot, m *Message) {
 	back := Message{To: m.From, ID: m.ID, Slot: s.number}
 	at := slices.IndexFunc(s.queue, func(q queued) bool { return q.m.ID == m.ID })
 	switch reply, done := n.opt.Store.Answered(s.number, m.Request); {
@@ -159,7 +158,7 @@ func (n *Node) reserve(s *slot, m Message) {
 		n.grant(s, m, false)
 		return
 	case len(s.queue) < maxQueue && (m.Wait || s.by == nil && len(s.queue) == 0):
-		s.queue = append(s.queue, queued{m, n.now})
+		s.queue = append(s.queue, queued{*m, n.now})
 		n.touch(s.number)
 		return
 	default:
@@ -169,7 +168,7 @@ func (n *Node) reserve(s *slot, m Message) {
 }
 
 // grant reserves a free slot.
-func (n *Node) grant(s *slot, m Message, waited bool) {
+func (n *Node) grant(s *slot, m *Message, waited bool) {
 	s.by = &part{id: m.ID, home: m.By, place: Place{s.number, s.term, n.number()}, mark: n.opt.Store.Mark(s.number), heard: n.now}
 	n.send(Message{Kind: Granted, To: m.From, ID: m.ID, Slot: s.number, Place: s.by.place, Wait: waited})
 }
@@ -197,11 +196,11 @@ func (n *Node) grantNext(s *slot) {
 		n.touch(s.number)
 		return
 	}
-	n.grant(s, m, true)
+	n.grant(s, &m, true)
 }
 
 // run runs a command of a transaction, once. If the slot is being handed over, the handoff waits for the transaction.
-func (n *Node) run(m Message) {
+func (n *Node) run(m *Message) {
 	for _, slot := range m.Slots {
 		if s := n.slot(slot); s == nil || s.by == nil || s.by.id != m.ID || s.by.txn != nil {
 			if !m.Wait {
@@ -210,18 +209,18 @@ func (n *Node) run(m Message) {
 			return
 		}
 	}
-	first, fresh := n.slots[m.Slots[0]].by, 0
+	first, fresh := n.slots.Get(m.Slots[0]).by, 0
 	for _, slot := range m.Slots {
-		if n.slots[slot].by.step < m.Step {
+		if n.slots.Get(slot).by.step < m.Step {
 			fresh++
 		}
 	}
 	switch {
 	case fresh == len(m.Slots):
 		for _, slot := range m.Slots {
-			n.slots[slot].by.step = m.Step
+			n.slots.Get(slot).by.step = m.Step
 		}
-		n.running = m
+		n.running = *m
 		first.result = n.opt.Store.Run(m.Slots, m.Command)
 		n.running = Message{}
 	case fresh > 0: // it has run, and one of the slots was given back and reserved again since
@@ -238,7 +237,7 @@ func (n *Node) Running() ID { return n.running.ID }
 
 // Reserved reports whether a transaction has a slot of this node.
 func (n *Node) Reserved(id ID, slot uint16) bool {
-	s := n.slots[slot]
+	s := n.slots.Get(slot)
 	return s != nil && s.by != nil && s.by.id == id
 }
 
@@ -248,7 +247,7 @@ func (n *Node) Fail(result []byte) (request writeid.ID, here bool) {
 	m := n.running
 	if m.From != n.opt.Self {
 		if len(m.Slots) > 0 {
-			n.send(Message{Kind: Result, To: m.From, ID: m.ID, Slot: m.Slots[0], Place: n.slots[m.Slots[0]].by.place, Step: m.Step, Result: result})
+			n.send(Message{Kind: Result, To: m.From, ID: m.ID, Slot: m.Slots[0], Place: n.slots.Get(m.Slots[0]).by.place, Step: m.Step, Result: result})
 		}
 		return request, false
 	}
@@ -265,18 +264,19 @@ func (s *slot) isHeld(place Place, step int) bool {
 }
 
 // giveUp ends the reservation of a transaction that has only read.
-func (n *Node) giveUp(s *slot, m Message) {
-	back := Message{Kind: Gone, To: m.From, ID: m.ID, Slot: s.number}
+func (n *Node) giveUp(s *slot, m *Message) {
+	a := ask{from: m.From, id: m.ID, back: Gone}
 	if s.isHeld(m.Place, m.Step) {
-		back.Kind = Fine
+		a.back = Fine
 		n.drop(s, m.ID)
 	}
-	s.asks = append(s.asks, ask{m: m, back: back, at: n.opt.Store.End(s.number)})
+	a.at = n.opt.Store.End(s.number)
+	s.asks = append(s.asks, a)
 	n.touch(s.number)
 }
 
 // save sends the part of a transaction that is over to the replicas. If nothing is reserved for it, the home is told.
-func (n *Node) save(s *slot, m Message) {
+func (n *Node) save(s *slot, m *Message) {
 	if !s.isHeld(m.Txn.Places[m.Txn.index(s.number)], m.Step) {
 		m.Kind, m.By, m.Stand = Ask, m.Txn.home(), Unknown
 		n.ask(s, m)

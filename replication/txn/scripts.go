@@ -1,9 +1,6 @@
 package txn
 
 import (
-	"maps"
-	"slices"
-
 	"github.com/ringcache/ringcache/internal/writeid"
 )
 
@@ -61,7 +58,7 @@ func (n *Node) holder(r *run) Holder {
 func (n *Node) hold(r *run) {
 	r.held = n.now
 	h := n.holder(r)
-	for _, slot := range slices.Sorted(maps.Keys(r.got)) {
+	for _, slot := range ascending(&r.got) {
 		n.send(Message{Kind: Hold, ID: r.id, Slot: slot, Step: int(h)})
 	}
 }

@@ -303,12 +303,12 @@ func (s *sim) isClean() string {
 			return fmt.Sprintf("%s has %d transactions", n.id.Short(), len(n.n.runs))
 		}
 		for _, slot := range s.slots {
-			c, p := n.copies[slot], n.n.slots[slot]
+			c, p := n.copies[slot], n.n.slots.Get(slot)
 			at := &s.m.Slots[slot]
 			i := s.m.IndexOf(n.id)
 			switch {
 			case p != nil && (p.busy() || len(c.marks) > 0):
-				return fmt.Sprintf("%s has %d parts, %d outcomes, %d questions and %d marks in slot %d", n.id.Short(), len(p.parts), len(p.kept), len(p.asks), len(c.marks), slot)
+				return fmt.Sprintf("%s has %d parts, %d outcomes, %d questions and %d marks in slot %d", n.id.Short(), len(p.parts), p.kept.len(), len(p.asks), len(c.marks), slot)
 			case p == nil && at.ReplicaAt(i) >= 0 && (!at.IsInSync(i) || !c.txn.Plain()):
 				return fmt.Sprintf("slot %d at %s is not equal yet", slot, n.id.Short())
 			case p == nil && at.Primary == i:

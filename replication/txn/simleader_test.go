@@ -29,7 +29,7 @@ func (s *sim) node(i ring.Index) *simNode {
 func (s *sim) serving(slot uint16) *simNode {
 	at := &s.m.Slots[slot]
 	n := s.node(at.Primary)
-	if n.up && n.leased && n.m.Slots[slot].Epoch == at.Epoch && n.m.Slots[slot].Primary == at.Primary && !n.copies[slot].released && n.n.slots[slot] != nil {
+	if n.up && n.leased && n.m.Slots[slot].Epoch == at.Epoch && n.m.Slots[slot].Primary == at.Primary && !n.copies[slot].released && n.n.slots.Get(slot) != nil {
 		return n
 	}
 	return nil

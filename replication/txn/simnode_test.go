@@ -161,7 +161,7 @@ func (n *simNode) Run(slots []uint16, command []byte) []byte {
 			if len(c.log) > 0 {
 				last = c.log[len(c.log)-1]
 			}
-			out = append(out, fmt.Sprintf("read:%d:%d:%d:%s:%d", slot, n.n.slots[slot].born, len(c.log), last, c.sum))
+			out = append(out, fmt.Sprintf("read:%d:%d:%d:%s:%d", slot, n.n.slots.Get(slot).born, len(c.log), last, c.sum))
 			continue
 		}
 		arg := ""

@@ -33,12 +33,28 @@ type Txn struct {
 	Reply   []byte     // or a list of requests and their replies: see Replies
 }
 
+// newTxn is a transaction with so many places, which are zero. Most have two, and are made in one allocation.
+func newTxn(id ID, places int) *Txn {
+	if places != 2 {
+		return &Txn{ID: id, Places: make([]Place, places)}
+	}
+	t := &struct {
+		Txn
+		room [2]Place
+	}{}
+	t.ID, t.Places = id, t.room[:]
+	return &t.Txn
+}
+
 func (t *Txn) home() Place { return t.Places[0] }
 
 // index is the place of a slot, or -1.
 func (t *Txn) index(slot uint16) int {
 	if t.Places[0].Slot == slot {
 		return 0
+	}
+	if len(t.Places) > 1 && t.Places[1].Slot == slot {
+		return 1
 	}
 	i, found := slices.BinarySearchFunc(t.Places[1:], slot, func(p Place, slot uint16) int { return int(p.Slot) - int(slot) })
 	if !found {

@@ -25,6 +25,12 @@ type votes struct {
 	asked             uint64        // epoch of the map by which they were asked last
 
 	sum sum
+
+	room struct { // for the lists of a transaction over two slots
+		answers [2]answer
+		own     [2]uint16
+		settled [2]bool
+	}
 }
 
 // sum is what the answers say by a map.
@@ -47,7 +53,9 @@ type answer struct {
 func (n *Node) votesOf(t *Txn, slot uint16) *votes {
 	v := n.votes[t.ID]
 	if v == nil || v.txn != t && v.same != t && !slices.Equal(v.txn.Places, t.Places) {
-		v = &votes{txn: t, answers: make([]answer, len(t.Places)), settled: make([]bool, len(t.Places)), open: len(t.Places)}
+		v = &votes{txn: t, open: len(t.Places)}
+		v.answers, v.settled = append(v.room.answers[:0], make([]answer, v.open)...), append(v.room.settled[:0], make([]bool, v.open)...)
+		v.own = v.room.own[:0]
 		n.votes[t.ID] = v
 	}
 	v.same, v.decided = t, false
@@ -93,15 +101,16 @@ func (n *Node) hearOf(v *votes, place int, a answer) {
 	if c := v.count(n.m); !c.exists && c.not == 0 && c.have < len(v.answers)-1 {
 		return
 	}
-	for _, number := range slices.Clone(v.own) {
-		if s := n.slots[number]; s != nil {
+	var room [8]uint16
+	for _, number := range append(room[:0], v.own...) {
+		if s := n.slots.Get(number); s != nil {
 			if i := s.find(v.txn.ID); i >= 0 {
 				n.resolve(s, s.parts[i])
 				n.touch(number)
 			}
 		}
 	}
-	v.decided = !slices.ContainsFunc(v.own, func(number uint16) bool { return n.slots[number] != nil && n.slots[number].find(v.txn.ID) >= 0 })
+	v.decided = !slices.ContainsFunc(v.own, func(number uint16) bool { return n.slots.Get(number) != nil && n.slots.Get(number).find(v.txn.ID) >= 0 })
 }
 
 // decisive reports whether the answers can decide something: a slot needs those of all others.
@@ -187,8 +196,8 @@ func (n *Node) settle(v *votes, place int) {
 		return
 	}
 	for _, number := range v.own {
-		if s := n.slots[number]; s != nil && s.kept[v.txn.ID] != nil {
-			s.due = append(s.due, s.kept[v.txn.ID])
+		if s := n.slots.Get(number); s != nil && s.kept.get(v.txn.ID) != nil {
+			s.due = append(s.due, s.kept.get(v.txn.ID))
 			n.touch(number)
 		}
 	}

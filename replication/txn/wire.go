@@ -96,6 +96,9 @@ func (w *wire) byte() byte {
 }
 
 func (w *wire) number() uint64 {
+	if len(w.p) > 0 && w.p[0] < 0x80 { // most numbers of a message are 0
+		return uint64(w.byte())
+	}
 	n, size := binary.Uvarint(w.p)
 	if size <= 0 {
 		w.fail("a number is cut")
@@ -150,13 +153,14 @@ func (w *wire) request() writeid.ID {
 }
 
 func (w *wire) txn() *Txn {
-	t := &Txn{ID: ID{w.number(), w.number()}}
+	id := ID{w.number(), w.number()}
 	const least = 3 // bytes of a place
-	if n := w.count(least); n == 0 || n > ring.Slots {
+	n := w.count(least)
+	if n == 0 || n > ring.Slots {
 		w.fail("%d slots", n)
-	} else {
-		t.Places = make([]Place, n)
+		n = 0
 	}
+	t := newTxn(id, n)
 	for i := range t.Places {
 		t.Places[i] = w.place()
 		// The first is the home's. The others ascend, so each slot is there once.

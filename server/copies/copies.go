@@ -54,10 +54,9 @@ type Copies struct {
 	gaps     gaps
 	backlogs backlogs
 
-	stages  [store.Shards]*run                // what holds back the effects of a shard's slots; guarded by its lock
-	watched [store.Shards]*watchedKeys        // nil = none of the shard; guarded by its lock
-	logs    [store.Shards]map[uint16]*slotLog // by slot, of transactions over several nodes; nil = none of the shard; guarded by its lock
-	ends    [store.Shards]uint64              // the last place that Log.End has given out in a slot of the shard; guarded by its lock
+	stages  [store.Shards]*run         // what holds back the effects of a shard's slots; guarded by its lock
+	watched [store.Shards]*watchedKeys // nil = none of the shard; guarded by its lock
+	logs    [store.Shards]shardLogs    // of transactions over several nodes; each is guarded by the lock of its shard
 	origins origins
 }
 

@@ -31,39 +31,59 @@ type slotLog struct {
 	marks      []endMark
 }
 
+// endMark is what one replica has to have acknowledged for a place. A place has one for each replica that lacked something, or one that needs nothing.
 type endMark struct {
-	at    uint64
-	needs []endNeed
+	at  uint64
+	of  *replication.Sender // or nil
+	end uint64
 }
 
-// endNeed is what one replica has to have acknowledged.
-type endNeed struct {
-	of  *replication.Sender
-	end uint64
+// shardLogs is what there is of the slots of a shard.
+type shardLogs struct {
+	of     *[store.Slots / store.Shards]*slotLog // nil until a transaction has come
+	end    uint64                                // the last place that Log.End has given out in one of them
+	unused []*slotLog                            // the memory of those that were forgotten
+}
+
+// Bounds of the memory that is kept for the next transactions: logs of a shard, and marks in each.
+const unusedLogs, unusedMarks = 32, 8
+
+// logAt is what there is of a slot, or nil.
+func (c *Copies) logAt(slot uint16) *slotLog {
+	if of := c.logs[slot%store.Shards].of; of != nil {
+		return of[slot/store.Shards]
+	}
+	return nil
 }
 
 // logOf is what there is of a slot, which is there afterwards.
 func (c *Copies) logOf(slot uint16) *slotLog {
-	of := &c.logs[slot%store.Shards]
-	if *of == nil {
-		*of = map[uint16]*slotLog{}
+	l, sh := c.logAt(slot), &c.logs[slot%store.Shards]
+	if l != nil {
+		return l
 	}
-	l := (*of)[slot]
-	if l == nil {
-		passed := c.ends[slot%store.Shards] // all places of the slot, as nothing was left to wait for
-		l = &slotLog{last: passed, safe: passed}
-		(*of)[slot] = l
+	if sh.of == nil {
+		sh.of = new([store.Slots / store.Shards]*slotLog)
 	}
+	if last := len(sh.unused) - 1; last >= 0 {
+		l, sh.unused = sh.unused[last], sh.unused[:last]
+	} else {
+		l = new(slotLog)
+	}
+	l.last, l.safe = sh.end, sh.end // all places of the slot, as nothing was left to wait for
+	sh.of[slot/store.Shards] = l
 	return l
 }
 
 // tidyLog forgets what there is of a slot, if that is nothing.
 func (c *Copies) tidyLog(slot uint16) {
-	of := &c.logs[slot%store.Shards]
-	if l := (*of)[slot]; l != nil && l.effects == nil && l.watched == nil && len(l.marks) == 0 {
-		if delete(*of, slot); len(*of) == 0 {
-			*of = nil
-		}
+	l, sh := c.logAt(slot), &c.logs[slot%store.Shards]
+	if l == nil || l.effects != nil || l.watched != nil || len(l.marks) > 0 {
+		return
+	}
+	sh.of[slot/store.Shards] = nil
+	if len(sh.unused) < unusedLogs && cap(l.marks) <= unusedMarks {
+		sh.unused = append(sh.unused, l)
 	}
 }
 
@@ -80,6 +100,9 @@ func (l *Log) Hold(slot uint16) {
 	}
 }
 
+// partRoom is how many bytes of effects a part has room for at first.
+const partRoom = 96
+
 // keepBack takes an effect on a slot that is held.
 func (c *Copies) keepBack(o *outgoing, slot uint16, db int, args [][]byte) {
 	l := c.logOf(slot)
@@ -94,12 +117,15 @@ func (c *Copies) keepBack(o *outgoing, slot uint16, db int, args [][]byte) {
 	if len(l.effects) > replication.MaxRun { // too much for a frame: replicas are told that they lack it
 		l.effects, args = nil, nil
 	}
+	if l.effects == nil {
+		l.effects = make([]byte, 0, partRoom)
+	}
 	l.effects = replication.AppendEffect(l.effects, slot, db, args, writeid.ID{}, nil)
 }
 
 // Held is what has changed since Hold, as it stands in an entry.
 func (l *Log) Held(slot uint16) []byte {
-	if s := l.c.logs[slot%store.Shards][slot]; s != nil {
+	if s := l.c.logAt(slot); s != nil {
 		return s.effects
 	}
 	return nil
@@ -114,7 +140,7 @@ func (l *Log) Drop(slot uint16) {
 
 // endPart ends what a transaction has in a slot. changed is called with the watched keys that it has changed.
 func (c *Copies) endPart(slot uint16, changed func(*lastChange)) {
-	if s := c.logs[slot%store.Shards][slot]; s != nil {
+	if s := c.logAt(slot); s != nil {
 		for _, last := range s.watched {
 			if changed != nil {
 				changed(last)
@@ -155,7 +181,7 @@ func (l *Log) Append(slot uint16, e txn.Entry) {
 	}
 	switch e.Kind {
 	case txn.Part:
-		if s := c.logs[slot%store.Shards][slot]; s != nil {
+		if s := c.logAt(slot); s != nil {
 			s.effects = nil // the streams have them
 		}
 	case txn.Exists:
@@ -233,34 +259,37 @@ func (l *Log) End(slot uint16) uint64 {
 	if !ok {
 		return 0
 	}
-	var needs []endNeed
+	var room [4]endMark
+	needs := room[:0]
 	for _, f := range o.sets[o.of[slot]] {
-		if n := (endNeed{f.sender, f.sender.Last(slot)}); !n.passed(slot) {
+		if n := (endMark{of: f.sender, end: f.sender.Last(slot)}); !n.passed(slot) {
 			needs = append(needs, n)
 		}
 	}
-	if needs == nil && l.c.logs[slot%store.Shards][slot] == nil {
+	if len(needs) == 0 && l.c.logAt(slot) == nil {
 		return 0
 	}
 	s := l.c.logOf(slot)
-	if n := len(s.marks); n > 0 && covers(s.marks[n-1].needs, needs) {
+	if len(s.marks) > 0 && !slices.ContainsFunc(needs, s.lacks) {
 		return s.last
 	}
-	of := &l.c.ends[slot%store.Shards]
-	*of++
-	s.last = *of
-	s.marks = append(s.marks, endMark{s.last, needs})
+	sh := &l.c.logs[slot%store.Shards]
+	sh.end++
+	s.last = sh.end
+	if len(needs) == 0 {
+		needs = append(needs, endMark{})
+	}
+	for _, n := range needs {
+		n.at = s.last
+		s.marks = append(s.marks, n)
+	}
 	return s.last
 }
 
-// covers reports whether who has all of a has all of b.
-func covers(a, b []endNeed) bool {
-	for _, n := range b {
-		found := false
-		for _, m := range a {
-			found = found || m.of == n.of && m.end >= n.end
-		}
-		if !found {
+// lacks reports whether the last place can be passed while a replica does not have what n needs.
+func (s *slotLog) lacks(n endMark) bool {
+	for i := len(s.marks) - 1; i >= 0 && s.marks[i].at == s.last; i-- {
+		if s.marks[i].of == n.of && s.marks[i].end >= n.end {
 			return false
 		}
 	}
@@ -268,7 +297,10 @@ func covers(a, b []endNeed) bool {
 }
 
 // passed reports whether the replica has it, or is not waited for.
-func (n *endNeed) passed(slot uint16) bool {
+func (n *endMark) passed(slot uint16) bool {
+	if n.of == nil {
+		return true
+	}
 	acked := n.of.Acked() // before it is asked whether that counts
 	return acked >= n.end && acked != math.MaxUint64 && !n.of.Dark(slot) || !n.of.Waits(slot)
 }
@@ -278,19 +310,18 @@ func (l *Log) Safe(slot uint16) uint64 {
 	if _, ok := l.c.leads(slot); !ok {
 		return 0
 	}
-	s := l.c.logs[slot%store.Shards][slot]
+	s := l.c.logAt(slot)
 	if s == nil {
 		return math.MaxUint64 // nothing is waited for
 	}
-	for len(s.marks) > 0 {
-		m := &s.marks[0]
-		for len(m.needs) > 0 && m.needs[0].passed(slot) {
-			m.needs = m.needs[1:]
+	passed := 0
+	for ; passed < len(s.marks) && s.marks[passed].passed(slot); passed++ {
+		if at := s.marks[passed].at; passed+1 == len(s.marks) || s.marks[passed+1].at != at {
+			s.safe = at
 		}
-		if len(m.needs) > 0 {
-			return s.safe
-		}
-		s.safe, s.marks = m.at, s.marks[1:]
+	}
+	if s.marks = slices.Delete(s.marks, 0, passed); len(s.marks) > 0 {
+		return s.safe
 	}
 	l.c.tidyLog(slot)
 	return math.MaxUint64
@@ -307,9 +338,8 @@ func (l *Log) Gained(slot uint16, m *ring.Map) (c txn.Copy, fresh bool) {
 
 // Lost is told that this node is not primary of a slot any more.
 func (l *Log) Lost(slot uint16) {
-	of := &l.c.logs[slot%store.Shards]
-	if delete(*of, slot); len(*of) == 0 {
-		*of = nil
+	if of := l.c.logs[slot%store.Shards].of; of != nil {
+		of[slot/store.Shards] = nil
 	}
 	if followed := l.c.positions.End(slot); followed != 0 {
 		l.c.received.Left(followed, slot)

@@ -135,7 +135,7 @@ func TestRandomParts(t *testing.T) {
 		t.Errorf("%d transactions have changed something, and %d were undone", changed, undone)
 	}
 	for slot := range uint16(store.Slots) {
-		if !k.copies.Plain(slot) || !k.opt.Positions.Plain(slot) || k.copies.logs[slot%store.Shards] != nil {
+		if !k.copies.Plain(slot) || !k.opt.Positions.Plain(slot) || k.copies.logAt(slot) != nil {
 			t.Fatalf("something is left of transactions in slot %d", slot)
 		}
 	}

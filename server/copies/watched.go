@@ -76,7 +76,7 @@ func (c *Copies) Unchanged(r store.Ref, m command.Mark) bool {
 	now := c.stampAsPrimary(r.Slot)
 	last := c.lastChange(r)
 	c.Unwatch(r)
-	held := c.logs[r.Slot%store.Shards][r.Slot] // what the transaction that has the slot has changed is not counted yet, be it only that a key has expired
+	held := c.logAt(r.Slot) // what the transaction that has the slot has changed is not counted yet, be it only that a key has expired
 	switch {
 	case now.Term != m.Term || m.Term == 0:
 		return false

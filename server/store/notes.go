@@ -21,7 +21,7 @@ type Notes struct {
 	ks     *Keyspace
 	slots  []uint16       // that have notes,
 	notes  []*slotNotes   // and these
-	places map[uint16]int // in both, where there are many; else nil
+	places *[Slots]uint16 // in both, from 1 on; nil until there have been many
 	last   *slotNotes     // the one that was asked for last
 	spare  []*slotNotes
 	blocks map[uintptr]*blockNote // the noted long strings, by their addresses
@@ -38,10 +38,14 @@ type slotNotes struct {
 }
 
 const (
-	fewSlots   = 32       // that are looked through without a map
+	fewSlots   = 32       // that are looked through without a table
 	fewNotes   = 8        // keys of a slot that are looked through without an index
 	spareNotes = 16       // slotNotes that are kept for the next slots
 	spareText  = 64 << 10 // bytes of text that one of them keeps
+
+	// More are kept of those that are small: each transaction over several nodes that is under way has some.
+	spareSmall           = 512
+	smallText, smallKeys = 256, 4
 )
 
 // Noting has the shards of a set know that keys are changed by a run that has notes, or with nil that the run is over. Under their locks.
@@ -70,10 +74,7 @@ func (n *Notes) place(slot uint16) int {
 	if n.places == nil {
 		return slices.Index(n.slots, slot)
 	}
-	if i, ok := n.places[slot]; ok {
-		return i
-	}
-	return -1
+	return int(n.places[slot]) - 1
 }
 
 // has returns the notes of a slot, or nil.
@@ -104,15 +105,15 @@ func (n *Notes) of(slot uint16) *slotNotes {
 	return s
 }
 
-// placed notes the place of the last slot in the map, if there is to be one.
+// placed notes the place of the last slot in the table, if there is to be one.
 func (n *Notes) placed() {
 	switch k := len(n.slots); {
 	case n.places != nil:
-		n.places[n.slots[k-1]] = k - 1
+		n.places[n.slots[k-1]] = uint16(k) //nolint:gosec // at most Slots
 	case k > fewSlots:
-		n.places = make(map[uint16]int, 2*k)
+		n.places = new([Slots]uint16)
 		for i, slot := range n.slots {
-			n.places[slot] = i
+			n.places[slot] = uint16(i) + 1 //nolint:gosec // a few
 		}
 	}
 }
@@ -124,16 +125,14 @@ func (n *Notes) drop(s *slotNotes) {
 	n.slots[i], n.notes[i] = n.slots[k], n.notes[k]
 	n.slots, n.notes[k], n.notes = n.slots[:k], nil, n.notes[:k]
 	if n.places != nil {
-		delete(n.places, s.slot)
+		n.places[s.slot] = 0
 		if i < k {
-			n.places[n.slots[i]] = i
-		}
-		if k == 0 {
-			n.places = nil
+			n.places[n.slots[i]] = uint16(i) + 1 //nolint:gosec // at most Slots
 		}
 	}
 	n.last = nil
-	if len(n.spare) < spareNotes && cap(s.text) <= spareText {
+	small := cap(s.text) <= smallText && cap(s.keys) <= smallKeys
+	if len(n.spare) < spareNotes && cap(s.text) <= spareText || small && len(n.spare) < spareSmall {
 		clear(s.keys)
 		*s = slotNotes{keys: s.keys[:0], text: s.text[:0]}
 		n.spare = append(n.spare, s)

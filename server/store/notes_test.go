@@ -82,7 +82,7 @@ func (u *undoer) end(before map[modelKey]string) {
 		}
 		u.t.Fatalf("%d keys, %d before; forgotten: %v\n%s", len(after), len(before), forget, strings.Join(u.done, "\n"))
 	}
-	if notes.Bytes() != 0 || len(notes.blocks)+len(notes.slots)+len(notes.places) > 0 {
+	if notes.Bytes() != 0 || len(notes.blocks)+len(notes.slots) > 0 || notes.places != nil && *notes.places != [Slots]uint16{} {
 		u.t.Fatalf("%d bytes, %d blocks, %d slots of notes are left", notes.Bytes(), len(notes.blocks), len(notes.slots))
 	}
 }

@@ -3,6 +3,7 @@ package together
 import (
 	"time"
 
+	"github.com/ringcache/ringcache/internal/slots"
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/server/request"
 	"github.com/ringcache/ringcache/server/resp"
@@ -156,10 +157,10 @@ func (n *Node) giveBack() {
 	}
 	awaited := false
 	for _, slot := range n.keys.ended {
-		if _, taken := n.keys.taken[slot]; !taken || !n.txn.Quiet(slot) || n.coming.Has(slot) {
+		if !n.keys.taken.Has(slot) || !n.txn.Quiet(slot) || n.coming.Has(slot) {
 			continue
 		}
-		delete(n.keys.taken, slot)
+		n.keys.taken.Delete(slot)
 		n.keys.under(slot, func() { awaited = n.opt.Keyspace.GiveBack(slot) || awaited })
 	}
 	n.keys.ended = n.keys.ended[:0]
@@ -183,25 +184,25 @@ type waited struct {
 	safe uint64 // when it was looked at last
 }
 
-// lookAtAcked tells the protocol what replicas have acknowledged. What nobody waits for is looked at with each tick.
+// lookAtAcked tells the protocol what replicas have acknowledged. What nobody waits for does not wake the driver. It is looked at with the rest, or at the next tick.
 func (n *Node) lookAtAcked() {
-	n.lookAt(n.unsafe)
-	n.keys.waits.Store(len(n.unsafe) > 0 || n.anyComing)
-	if n.tick {
-		n.lookAt(n.calm)
-	}
+	n.lookAt(&n.unsafe)
+	n.lookAt(&n.calm)
+	n.keys.waits.Store(n.unsafe.Len() > 0 || n.anyComing)
 }
 
-func (n *Node) lookAt(list map[uint16]waited) {
-	for slot, w := range list {
+// lookAt does so for one list. The protocol adds to the list meanwhile, and takes nothing from it.
+func (n *Node) lookAt(list *slots.Table[waited]) {
+	for i := list.Len() - 1; i >= 0; i-- {
+		slot, w := list.At(i)
 		safe := n.keys.Safe(slot)
 		switch {
 		case safe == w.safe:
 			continue
 		case safe >= w.end:
-			delete(list, slot)
+			list.Delete(slot)
 		default:
-			list[slot] = waited{w.end, safe}
+			list.Put(slot, waited{w.end, safe})
 		}
 		n.txn.Acked(slot)
 	}

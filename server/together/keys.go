@@ -1,8 +1,10 @@
 package together
 
 import (
+	"slices"
 	"sync/atomic"
 
+	"github.com/ringcache/ringcache/internal/slots"
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/ring"
@@ -21,18 +23,18 @@ type keys struct {
 	pos     []int  // scratch: keys' positions
 	marks   uint64 // counts marks
 	times   stopped
-	taken   map[uint16]bool // slots that the keyspace has given to transactions; true: what they change is kept from replicas
-	ended   []uint16        // slots that a transaction may have ceased to have in this round
-	soon    bool            // somebody waits for what was given to the logs: else it leaves with other effects, or at the next tick
-	calm    bool            // nobody waits for the last entry
-	waits   atomic.Bool     // replicas have not acknowledged all that transactions wait for
+	taken   slots.Table[bool] // slots that the keyspace has given to transactions; true: what they change is kept from replicas
+	ended   []uint16          // slots that a transaction may have ceased to have in this round
+	soon    bool              // somebody waits for what was given to the logs: else it leaves with other effects, or at the next tick
+	calm    bool              // nobody waits for the last entry, whose end is asked for next
+	waits   atomic.Bool       // replicas have not acknowledged all that transactions wait for
 }
 
 var _ txn.Store = (*keys)(nil)
 
 func (k *keys) init(n *Node) {
 	o := &n.opt
-	k.n, k.taken, k.times = n, map[uint16]bool{}, stopped{}
+	k.n, k.times = n, stopped{}
 	k.rd.SetLimits(request.BusLimits)
 	k.ctx = command.Ctx{
 		KS: o.Keyspace, SlotOf: ring.SlotOf, Node: o.Commands, Table: o.Table, Watcher: o.Watcher, Stats: o.Stats,
@@ -54,7 +56,7 @@ func (k *keys) Mark(slot uint16) uint64 {
 		k.ctx.KS.Take(slot)
 		k.n.opt.Log.Hold(slot)
 	})
-	k.taken[slot] = true
+	k.taken.Put(slot, true)
 	k.marks++
 	return k.marks
 }
@@ -62,7 +64,7 @@ func (k *keys) Mark(slot uint16) uint64 {
 // take has event loops keep off a slot, of whose copy it is not known yet what counts.
 func (k *keys) take(slot uint16) {
 	k.under(slot, func() { k.ctx.KS.Take(slot) })
-	k.taken[slot] = false
+	k.taken.Put(slot, false)
 	k.ended = append(k.ended, slot)
 }
 
@@ -84,13 +86,16 @@ func (k *keys) Done(slot uint16, _ uint64, _ *txn.Txn) {
 // errNoPart answers a command that is for other slots than its transaction has, or is no part of one.
 const errNoPart = "ERR a node has sent a command that no transaction has"
 
+// resultRoom is how many bytes a result has room for at first.
+const resultRoom = 64
+
 // Run implements txn.Store.
 func (k *keys) Run(slots []uint16, raw []byte) []byte {
 	if k.runBatch(slots, raw) {
 		return nil
 	}
 	c := &k.ctx
-	c.Out = resp.Writer{Proto: 2}
+	c.Out = resp.Writer{Proto: 2, B: make([]byte, 0, resultRoom)}
 	k.rd.Feed(raw)
 	cmd, ok, err := k.rd.Next()
 	if err != nil || !ok || k.rd.Buffered() != 0 {
@@ -143,12 +148,11 @@ func (k *keys) within(row *command.Row, args [][]byte, slots []uint16) bool {
 	}
 	pos, err := row.KeyPositions(args, k.pos[:0])
 	k.pos = pos
-	var set ring.SlotSet
-	for _, slot := range slots {
-		set.Add(slot)
+	if !slices.IsSorted(slots) {
+		slots = slices.Sorted(slices.Values(slots))
 	}
 	for _, i := range pos {
-		if !set.Has(ring.SlotOf(args[i])) {
+		if _, found := slices.BinarySearch(slots, ring.SlotOf(args[i])); !found {
 			return false
 		}
 	}
@@ -173,10 +177,10 @@ func (k *keys) Apply(slot uint16, data []byte) {
 // Append implements txn.Store.
 func (k *keys) Append(slot uint16, e txn.Entry) {
 	if e.Kind == txn.Part {
-		k.taken[slot] = false
+		k.taken.Put(slot, false)
 	}
-	k.calm = e.Kind == txn.Exists || e.Kind == txn.Forget || e.Kind == txn.Begun
-	k.soon = k.soon || !k.calm
+	k.calm = e.Kind == txn.Exists || e.Kind == txn.Begun
+	k.soon = k.soon || !k.calm && e.Kind != txn.Forget
 	k.under(slot, func() { k.n.opt.Log.Append(slot, e) })
 }
 
@@ -189,9 +193,9 @@ func (k *keys) End(slot uint16) (end uint64) {
 	k.under(slot, func() { end, safe = k.n.opt.Log.End(slot), k.n.opt.Log.Safe(slot) })
 	if safe < end {
 		if k.calm {
-			k.n.calm[slot] = waited{end, safe}
+			k.n.calm.Put(slot, waited{end, safe})
 		} else {
-			k.n.unsafe[slot] = waited{end, safe}
+			k.n.unsafe.Put(slot, waited{end, safe})
 			k.soon = true // it may be a calm entry that is waited for
 		}
 	}

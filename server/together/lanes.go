@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/slots"
 	"github.com/ringcache/ringcache/internal/writeid"
 )
 
@@ -15,11 +16,11 @@ import (
 
 // lanes are the batches, and the requests that wait for them.
 type lanes struct {
-	waiting []*begun          // in the order in which they came
-	seen    int               // so many of them have been found to wait, and no batch has ended since
-	wanted  map[uint16]bool   // the slots of these
-	of      map[uint16]*batch // that has the slot
-	running map[uint64]*batch // by the number of their id
+	waiting []*begun            // in the order in which they came
+	seen    int                 // so many of them have been found to wait, and no batch has ended since
+	wanted  slots.Set           // the slots of these
+	of      slots.Table[*batch] // that has the slot
+	running map[uint64]*batch   // by the number of their id
 }
 
 // Bounds of batches.
@@ -41,7 +42,7 @@ func (n *Node) beginBatches(now time.Duration) {
 		return
 	}
 	if l.seen == 0 {
-		clear(l.wanted)
+		l.wanted = slots.Set{}
 	}
 	var made []*batch
 	rest := l.waiting[:l.seen]
@@ -49,7 +50,7 @@ func (n *Node) beginBatches(now time.Duration) {
 		b, ok := l.batchFor(m)
 		if !ok {
 			for _, slot := range m.slots {
-				l.wanted[slot] = true
+				l.wanted.Add(slot)
 			}
 			rest = append(rest, m)
 			continue
@@ -78,13 +79,13 @@ func (n *Node) beginBatches(now time.Duration) {
 // batchFor finds the batch that is being put together with slots of a request, or nil. If there are several, it makes one of them. It answers false if the request has to wait.
 func (l *lanes) batchFor(m *begun) (b *batch, ok bool) {
 	for _, slot := range m.slots {
-		if other := l.of[slot]; l.wanted[slot] || other != nil && other.since != 0 {
+		if other := l.of.Get(slot); l.wanted.Has(slot) || other != nil && other.since != 0 {
 			return nil, false
 		}
 	}
 	more := 0
 	for _, slot := range m.slots {
-		switch other := l.of[slot]; {
+		switch other := l.of.Get(slot); {
 		case other == nil:
 			more++
 		case b == nil || other == b:
@@ -103,8 +104,9 @@ func (l *lanes) batchFor(m *begun) (b *batch, ok bool) {
 func (l *lanes) add(b *batch, slots []uint16, members ...*begun) {
 	b.members = append(b.members, members...)
 	for _, slot := range slots {
-		if l.of[slot] != b {
-			l.of[slot], b.slots = b, append(b.slots, slot)
+		if l.of.Get(slot) != b {
+			l.of.Put(slot, b)
+			b.slots = append(b.slots, slot)
 		}
 	}
 }
@@ -114,7 +116,7 @@ func (n *Node) endBatch(b *batch, ok bool) {
 	l := &n.lanes
 	delete(l.running, b.id.Number)
 	for _, slot := range b.slots {
-		delete(l.of, slot)
+		l.of.Delete(slot)
 	}
 	var again []*begun
 	for i, m := range b.members {

@@ -13,9 +13,8 @@ func (n *Node) begin() {
 	n.origin = rand.Uint64() | 1
 	n.m = ring.NewMap()
 	n.adopted, n.left = n.m, n.m
-	n.born, n.begun, n.unsafe, n.opening, n.peers = map[uint16]uint64{}, map[uint64][]*begun{}, map[uint16]waited{}, map[uint16]*opening{}, map[ring.NodeID]*peer{}
-	n.calm = map[uint16]waited{}
-	n.lanes = lanes{wanted: map[uint16]bool{}, of: map[uint16]*batch{}, running: map[uint64]*batch{}}
+	n.born, n.begun, n.opening, n.peers = map[uint16]uint64{}, map[uint64][]*begun{}, map[uint16]*opening{}, map[ring.NodeID]*peer{}
+	n.lanes.running = map[uint64]*batch{}
 	n.keys.init(n)
 	n.txn = txn.NewNode(txn.Options{
 		Self: n.opt.Self, Origin: rand.Uint64() | 1, NodeTimeout: n.opt.NodeTimeout, Store: &n.keys, Scripts: (*holders)(n),
@@ -46,13 +45,13 @@ func (n *Node) lose(slot uint16) {
 	n.own.Remove(slot)
 	n.coming.Remove(slot)
 	delete(n.born, slot)
-	delete(n.unsafe, slot)
-	delete(n.calm, slot)
+	n.unsafe.Delete(slot)
+	n.calm.Delete(slot)
 	delete(n.opening, slot)
 	n.txn.Lose(slot)
 	n.keys.ended = append(n.keys.ended, slot)
 	n.keys.under(slot, func() {
-		if n.keys.taken[slot] {
+		if n.keys.taken.Get(slot) {
 			n.keys.notes.Undo(&n.keys.ctx, slot)
 			n.opt.Log.Drop(slot)
 		}
@@ -121,7 +120,7 @@ func (n *Node) gainComing() {
 	n.anyComing = false
 	behind := false
 	for slot := range n.coming.All() {
-		_, taken := n.keys.taken[slot]
+		taken := n.keys.taken.Has(slot)
 		if n.opt.Log.Coming(slot) {
 			if n.anyComing = true; !taken && n.opt.Log.Unready(slot) {
 				n.keys.take(slot)

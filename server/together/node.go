@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/internal/slots"
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/ring"
@@ -75,8 +76,8 @@ type driver struct {
 	begun     map[uint64][]*begun // by the number of their id: a few may have the same one
 	number    uint64              // of the last request that had no id
 	origin    uint64              // of such ids
-	unsafe    map[uint16]waited   // slots whose log has places that replicas have not passed
-	calm      map[uint16]waited   // the same, where nobody is in a hurry
+	unsafe    slots.Table[waited] // slots whose log has places that replicas have not passed
+	calm      slots.Table[waited] // the same, where nobody is in a hurry
 	opening   map[uint16]*opening // slots that are open to commands
 	opened    []*opening          // in this round
 	late      []*opening          // that ended while the node had no lease
@@ -183,31 +184,46 @@ func (n *Node) drive() {
 	timer := time.NewTimer(tick)
 	defer timer.Stop()
 	var spare round
+	set := true // the timer
 	for {
 		select {
 		case <-n.opt.Context.Done():
 			return
 		case <-n.queue.wake:
 		case <-timer.C:
+			set = false
 		}
 		n.queue.mu.Lock()
 		w := n.queue.mu.round
 		n.queue.mu.round = spare
 		n.queue.mu.Unlock()
 		n.do(&w)
-		if n.busy() {
-			timer.Reset(tick)
+		if !set && n.busy() {
+			set = true
+			timer.Reset(n.untilTick())
 		}
-		spare = w.emptied()
+		if spare = w.emptied(); !set {
+			spare = round{}
+		}
 	}
 }
 
-func (n *Node) busy() bool {
-	return n.txn.Busy() || n.anyComing || len(n.begun)+len(n.early)+len(n.opening)+len(n.lanes.waiting) > 0
+// untilTick is how long it is until the next tick. A node without a lease has none, and looks again as often.
+func (n *Node) untilTick() time.Duration {
+	tick := n.opt.NodeTimeout / tickPart
+	if left := n.ticked + tick - clock.Mono(); left > 0 {
+		return left
+	}
+	return tick
 }
 
-// maxKeptWork is for how many messages the queue keeps room.
-const maxKeptWork = 1 << 10
+// busy reports whether a tick is needed. One follows each round that had none, because it sends what is not urgent.
+func (n *Node) busy() bool {
+	return !n.tick || n.txn.Busy() || n.calm.Len() > 0 || n.anyComing || len(n.begun)+len(n.early)+len(n.opening)+len(n.lanes.waiting) > 0
+}
+
+// maxKeptWork is for how many messages the queue keeps room, while anything goes on.
+const maxKeptWork = 1 << 12
 
 func (w *round) emptied() round {
 	if len(w.messages) > maxKeptWork || len(w.begun) > maxKeptWork {

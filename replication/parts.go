@@ -3,6 +3,7 @@ package replication
 import (
 	"errors"
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -26,12 +27,16 @@ type parts struct {
 	held    bool // a transaction has the slot for itself, and effects are kept from replicas
 	changed bool // there has been such an effect
 	busy    bool // it counts in partsOf.busy
+
+	room txn.Room
 }
 
-// unusedParts keeps the memory of those that nothing is left of, unless their tail had room for more than unusedTail entries.
-var unusedParts = sync.Pool{New: func() any { return new(parts) }}
-
-const unusedTail = 4
+// unusedParts keeps the memory of those that nothing is left of.
+var unusedParts = sync.Pool{New: func() any {
+	t := new(parts)
+	t.Copy = t.room.Copy()
+	return t
+}}
 
 // partsOf is what Positions knows of transactions in all slots.
 type partsOf struct {
@@ -105,7 +110,7 @@ func (p *Positions) Begin(slot uint16, born uint64) txn.Copy {
 		return c
 	}
 	s.uncounted++
-	c.Outcomes, c.Tail = t.Outcomes.Clone(), t.Tail
+	c.Outcomes, c.Tail = t.Outcomes.Clone(), slices.Clone(t.Tail)
 	if !t.own {
 		p.txn.tails.Add(-int64(t.bytes))
 	}
@@ -190,10 +195,9 @@ func (p *Positions) settle(slot uint16) {
 	}
 	if !t.busy && t.Outcomes.Len() == 0 {
 		s.parts = nil
-		if cap(t.Tail) <= unusedTail {
-			*t = parts{Copy: txn.Copy{Outcomes: t.Outcomes, Tail: t.Tail}}
-			unusedParts.Put(t)
-		}
+		*t = parts{}
+		t.Copy = t.room.Copy()
+		unusedParts.Put(t)
 	}
 }
 

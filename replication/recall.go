@@ -9,6 +9,7 @@ type recall struct {
 	first  uint64               // of the queue's first record
 	unused int                  // records since one was looked for
 	bySlot bySlot
+	recent *recent // nil until a record was looked for among many
 }
 
 type recordKey struct {
@@ -25,6 +26,9 @@ const (
 
 // add must be called after a record was added; n is the number of records with it.
 func (c *recall) add(r *record, n int) {
+	if c.recent != nil {
+		c.recent.add(r.number)
+	}
 	if c.bySlot.places != nil {
 		c.bySlot.add(r.slot, c.first+uint64(n)-1) //nolint:gosec // not negative
 	}
@@ -54,6 +58,9 @@ func (c *recall) forget(r *record) {
 // find returns the newest record of a request in a slot, or nil.
 func (o *origin) find(number uint64, slot uint16) *record {
 	c := &o.recall
+	if c.recent != nil && c.recent.lacks(number) {
+		return nil
+	}
 	if c.places == nil {
 		if o.n < recallFrom {
 			for i := o.n - 1; i >= 0; i-- {
@@ -61,6 +68,15 @@ func (o *origin) find(number uint64, slot uint16) *record {
 					return r
 				}
 			}
+			return nil
+		}
+		if c.recent == nil {
+			c.recent = new(recent)
+			for i := range o.n {
+				c.recent.add(o.at(i).number)
+			}
+		}
+		if c.recent.lacks(number) {
 			return nil
 		}
 		c.places = make(map[recordKey]uint64, o.n)
@@ -74,6 +90,35 @@ func (o *origin) find(number uint64, slot uint16) *record {
 		return o.at(int(place - c.first)) //nolint:gosec // within the queue
 	}
 	return nil
+}
+
+// recent knows which of the highest numbers have had a record. A transaction asks for its request in each of its slots,
+// and mostly there is none. So it needs no map.
+type recent struct {
+	top  uint64              // the highest number, divided by 64
+	bits [recentWords]uint64 // a ring that ends with the word of that number
+}
+
+// recentWords is of how many times 64 numbers this is known.
+const recentWords = 256
+
+func (r *recent) add(number uint64) {
+	word := number / 64
+	if word > r.top {
+		for i := range min(word-r.top, recentWords) {
+			r.bits[(word-i)%recentWords] = 0
+		}
+		r.top = word
+	}
+	if r.top-word < recentWords {
+		r.bits[word%recentWords] |= 1 << (number % 64)
+	}
+}
+
+// lacks reports whether it is certain that a number has had no record.
+func (r *recent) lacks(number uint64) bool {
+	word := number / 64
+	return word > r.top || r.top-word < recentWords && r.bits[word%recentWords]>>(number%64)&1 == 0
 }
 
 // bySlot finds the records of an origin by slot while one slot after the other is synced. It is made and dropped as a

@@ -61,6 +61,33 @@ func TestRecall(t *testing.T) {
 	}
 }
 
+// TestNewRequestsNeedNoMap: requests that are asked for before they are done make no map. A record is found however far the numbers have gone on since.
+func TestNewRequestsNeedNoMap(t *testing.T) {
+	for _, stride := range []uint64{1, 7, 64, 64*recentWords - 1, 64 * recentWords, 1 << 40} {
+		var q Requests
+		ask := func(number uint64) Answered {
+			_, a := q.Reply(writeid.ID{Origin: 7, Number: number, Low: 1}, 3)
+			return a
+		}
+		const requests = 40_000
+		for i := range uint64(requests) {
+			number := 1 + (i^5)*stride // they overtake each other
+			if a := ask(number); a != Unknown {
+				t.Fatalf("stride %d: request %d is %d before it is done", stride, number, a)
+			}
+			q.Done(writeid.ID{Origin: 7, Number: number, Low: 1}, 3, []byte("+OK"))
+		}
+		if stride <= 64 && q.shards[7].mu.origins[7].recall.places != nil {
+			t.Errorf("stride %d: there is a map", stride)
+		}
+		for i := range uint64(requests) {
+			if a := ask(1 + i*stride); a != Applied {
+				t.Fatalf("stride %d: request %d is %d after it was done", stride, 1+i*stride, a)
+			}
+		}
+	}
+}
+
 // TestRecordsBySlot: those of each slot are found while others come and go.
 func TestRecordsBySlot(t *testing.T) {
 	var q Requests

@@ -44,6 +44,17 @@ type Copy struct {
 	Tail     []Entry // from the first undecided part on
 }
 
+// Room is memory for a [Copy] with one part and one outcome, which is the most that a slot has as a rule.
+type Room struct {
+	tail     [1]Entry
+	outcomes [1]pair[ID, Outcome]
+}
+
+// Copy is an empty one that uses the room.
+func (r *Room) Copy() Copy {
+	return Copy{Tail: r.tail[:0], Outcomes: Outcomes{few[ID, Outcome]{list: r.outcomes[:0]}}}
+}
+
 // ErrLost says that an entry is about a part that the copy does not have. It needs a full sync.
 var ErrLost = errors.New("txn: the copy lacks a part of a transaction")
 

@@ -30,6 +30,8 @@ type slot struct {
 	asks    []ask    // questions without an answer
 	kept    few[ID, *kept]
 	due     []*kept // of which something has changed
+
+	room part // for by: a slot is only granted while it has no part
 }
 
 // part is what one transaction does in one slot.
@@ -169,7 +171,8 @@ func (n *Node) reserve(s *slot, m *Message) {
 
 // grant reserves a free slot.
 func (n *Node) grant(s *slot, m *Message, waited bool) {
-	s.by = &part{id: m.ID, home: m.By, place: Place{s.number, s.term, n.number()}, mark: n.opt.Store.Mark(s.number), heard: n.now}
+	s.by = &s.room
+	s.room = part{id: m.ID, home: m.By, place: Place{s.number, s.term, n.number()}, mark: n.opt.Store.Mark(s.number), heard: n.now}
 	n.send(Message{Kind: Granted, To: m.From, ID: m.ID, Slot: s.number, Place: s.by.place, Wait: waited})
 }
 

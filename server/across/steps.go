@@ -17,7 +17,7 @@ const (
 
 // Next implements txn.Work.
 func (w *work) Next(results [][]byte) []txn.Step {
-	if w.script != nil {
+	if w.asked = true; w.script != nil {
 		if steps := w.runScript(results); steps != nil || w.ended {
 			return steps
 		}
@@ -151,6 +151,9 @@ func (w *work) stepAt(owner int) *step {
 		if w.steps[i].owner == owner {
 			return &w.steps[i]
 		}
+	}
+	if w.steps == nil {
+		w.steps = make([]step, 0, 2)
 	}
 	w.steps = append(w.steps, step{owner: owner})
 	return &w.steps[len(w.steps)-1]

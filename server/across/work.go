@@ -58,6 +58,12 @@ type work struct {
 	id      writeid.ID // see Maker.GoOn
 	scripts []Script
 	script  *call // whose script is under way
+
+	asked bool // Next has been called, and the calls are not as New has made them
+	room  struct {
+		known [4]uint16
+		pos   [2]int
+	}
 }
 
 // mark is a watched key.
@@ -120,13 +126,15 @@ func over(reply []byte) stage { return stage{reply: reply} }
 // who has a slot, by the newest map. The error is for the client.
 func (m *Maker) New(row *command.Row, args [][]byte, db, proto uint8, owner func(slot uint16) int) (txn.Work, error) {
 	w := &work{m: m, owner: owner, exec: row.IsTransaction(), proto: proto}
-	list := []command.Planned{{Row: row, Args: args, DB: db, Proto: proto}}
+	var room [8]command.Planned
+	list := append(room[:0], command.Planned{Row: row, Args: args, DB: db, Proto: proto})
 	if w.exec {
 		var ok bool
-		if list, ok = m.Table.Plan(args); !ok {
+		if list, ok = m.Table.Plan(room[:0], args); !ok {
 			return nil, errors.New(resp.ErrInternal)
 		}
 	}
+	w.known, w.calls = w.room.known[:0], make([]call, 0, len(list))
 	for _, next := range list {
 		if next.Row == nil {
 			slot := ring.SlotOf(next.Args[0])
@@ -134,7 +142,7 @@ func (m *Maker) New(row *command.Row, args [][]byte, db, proto uint8, owner func
 			w.known = append(w.known, slot)
 			continue
 		}
-		pos, err := next.Row.KeyPositions(next.Args, nil)
+		pos, err := next.Row.KeyPositions(next.Args, w.room.pos[:0])
 		if err != nil {
 			if !w.exec {
 				return nil, err
@@ -173,6 +181,9 @@ func (w *work) Slots() []uint16 { return w.known }
 func (w *work) Begin() {
 	w.first, w.begun, w.named, w.steps, w.ended, w.reply, w.script = 0, false, false, nil, false, nil, nil
 	w.replied, w.seen = 0, seen{}
+	if !w.asked {
+		return
+	}
 	old := w.calls // what is worked out beside may look at them still
 	w.calls = make([]call, len(old))
 	for i := range old {
@@ -180,6 +191,9 @@ func (w *work) Begin() {
 		w.calls[i] = call{Planned: c.Planned, slots: c.slots, wide: c.wide, script: c.script}
 	}
 }
+
+// replyRoom is how many bytes the reply to a transaction has room for at first.
+const replyRoom = 64
 
 // Reply implements txn.Work.
 func (w *work) Reply() (reply []byte, undo bool) {
@@ -195,7 +209,7 @@ func (w *work) Reply() (reply []byte, undo bool) {
 	if !w.exec {
 		return w.calls[0].stage.reply, false
 	}
-	out := resp.Writer{}
+	out := resp.Writer{B: make([]byte, 0, replyRoom)}
 	out.Array(len(w.calls))
 	for i := range w.calls {
 		if reply := w.calls[i].stage.reply; command.IsLongReply(len(out.B)) && w.calls[i].Row.Has(command.ReadOnly) {

@@ -47,7 +47,7 @@ type Work struct {
 func (m *Maker) New(row *command.Row, args [][]byte, db, proto uint8, slots []uint16) *Work {
 	w := &Work{m: m, slots: slots, exec: row.IsTransaction(), proto: proto}
 	if w.exec {
-		w.list, _ = m.Works.Table.Plan(args)
+		w.list, _ = m.Works.Table.Plan(nil, args)
 	} else {
 		w.list = []command.Planned{{Row: row, Args: args, DB: db, Proto: proto}}
 	}

@@ -123,8 +123,15 @@ func (q *Queue) WatchAs(key, mark []byte, db uint8) {
 	q.marks++
 }
 
+// A queue begins with firstQueue bytes of memory, of which firstPlan are for its plan.
+const firstQueue, firstPlan = 224, 16
+
 // begin leaves room for the head of the request.
 func (q *Queue) begin() {
+	if q.buf == nil {
+		first := make([]byte, firstQueue)
+		q.plan, q.buf = first[:0:firstPlan], first[firstPlan:firstPlan]
+	}
 	if len(q.buf) == 0 {
 		var room [queueHead]byte
 		q.buf = append(q.buf, room[:]...)
@@ -140,7 +147,7 @@ func (q *Queue) add(info uint8, args int) {
 // Request is the transaction as one request. It is valid until the queue changes.
 func (q *Queue) Request() []byte {
 	q.begin()
-	w := resp.Writer{B: make([]byte, 0, queueHead)}
+	w := resp.Writer{B: q.buf[:0:queueHead]}
 	w.Array(q.Args())
 	w.BulkString(innerNames[q.kind()])
 	start := queueHead - len(w.B)

@@ -171,8 +171,8 @@ type Planned struct {
 	DB, Proto uint8
 }
 
-// Plan answers what a transaction consists of, in its order, or false if its plan does not fit.
-func (t *Table) Plan(args [][]byte) (list []Planned, ok bool) {
+// Plan appends to a list what a transaction consists of, in its order. It answers false if its plan does not fit.
+func (t *Table) Plan(list []Planned, args [][]byte) (_ []Planned, ok bool) {
 	p := readPlan(args)
 	for p.next() {
 		next := Planned{Args: p.args, DB: p.info & planDB, Proto: 2}

@@ -27,7 +27,7 @@ func (l *Loop) ready(r *request.Request) bool {
 	case !r.Row.IsTransaction() || !l.n.Table.HasScripts(r.Args):
 		return true
 	default:
-		list, ok := l.n.Table.Plan(r.Args)
+		list, ok := l.n.Table.Plan(nil, r.Args)
 		for _, p := range list {
 			ok = ok && (p.Row == nil || !p.Row.RunsScript() || p.Row.ScriptReady(n, p.Args, waited, l.view.LostLease))
 		}

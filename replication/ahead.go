@@ -26,8 +26,10 @@ func (r *Receiver) lookAhead(p []byte) int {
 		if !ok || err != nil {
 			break
 		}
-		if h.typ == frameEffect {
+		if h.typ == frameEffect || h.typ == framePart || h.typ == frameOutcome {
 			r.prefetch(h.slot)
+		}
+		if h.typ == frameEffect {
 			if name := keyOf(h, body); name != nil {
 				keys = append(keys, Key{Slot: h.slot, DB: int(h.info & infoDB), Name: name})
 			}

@@ -93,6 +93,9 @@ func (c *Copies) leads(slot uint16) (o *outgoing, ok bool) {
 	return o, o != nil && o.term[slot] != 0
 }
 
+// Prefetch has the processor ask for what an entry in a slot needs. It needs no lock.
+func (l *Log) Prefetch(slot uint16) { l.c.Prefetch(slot) }
+
 // Hold keeps from now on what changes in a slot from its replicas.
 func (l *Log) Hold(slot uint16) {
 	if _, ok := l.c.leads(slot); ok {

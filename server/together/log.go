@@ -23,6 +23,7 @@ type Log interface {
 	Unready(slot uint16) bool                              // whether commands must keep off a slot that this node has gained. It needs no lock
 	Coming(slot uint16) bool                               // whether transactions cannot have such a slot yet. It needs no lock
 	Behind(slot uint16) bool                               // whether that is because a worker still makes its keys. It needs no lock
+	Prefetch(slot uint16)                                  // has the processor ask for what an entry in the slot needs. It needs no lock
 	// Flush has what was appended leave. It is called without locks.
 	Flush()
 }

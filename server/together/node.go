@@ -6,8 +6,10 @@ import (
 	"net"
 	"sync"
 	"time"
+	"unsafe"
 
 	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/internal/prefetch"
 	"github.com/ringcache/ringcache/internal/slots"
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/replication/txn"
@@ -271,6 +273,7 @@ func (n *Node) do(w *round) {
 	if w.acked || n.tick {
 		n.lookAtAcked()
 	}
+	n.lookAhead(w)
 	for i := range w.messages {
 		if !n.long.saysAtWork(&w.messages[i], now) {
 			n.txn.Receive(w.messages[i])
@@ -300,6 +303,31 @@ func (n *Node) do(w *round) {
 		n.put(func(*round) {})
 	}
 	n.finish()
+}
+
+// aheadSlots is how many slots of a request the driver looks at in advance.
+const aheadSlots = 4
+
+// lookAhead has the processor ask for the memory of the slots that a round needs. So it waits for all of them together.
+func (n *Node) lookAhead(w *round) {
+	ask := func(slot uint16) {
+		prefetch.Line(unsafe.Pointer(&n.m.Slots[slot]))
+		n.opt.Log.Prefetch(slot)
+	}
+	for i := range w.messages {
+		if m := &w.messages[i]; m.Kind == txn.Reserve || m.Kind == txn.Save || m.Kind == txn.Ask || m.Kind == txn.Answer {
+			ask(m.Slot)
+		}
+	}
+	for _, b := range w.begun {
+		list := b.slots
+		if b.work != nil {
+			list = b.work.Slots()
+		}
+		for _, slot := range list[:min(len(list), aheadSlots)] {
+			ask(slot)
+		}
+	}
 }
 
 // finish sends what the round has to say.

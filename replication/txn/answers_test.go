@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/ringcache/ringcache/ring"
@@ -14,7 +15,7 @@ func TestOldWordOfLostSlot(t *testing.T) {
 	g := newStage(t, map[uint16][]int{3: {0}, 4: {1}, 5: {2}, 6: {3}})
 	g.hold = func(m Message) bool { return m.Kind == Result && m.Slot == 6 }
 	r := g.ask(0, false, 3, writes, 4, writes, 5, writes, 6, writes)
-	g.nodes[3].n.drop(g.nodes[3].n.slots.Get(6), g.nodes[0].n.requests[name(r.id)].id) // the home does not know of it
+	g.nodes[3].n.drop(g.nodes[3].n.slot(6), g.nodes[0].n.requests[name(r.id)].id) // the home does not know of it
 	g.hold = func(m Message) bool {
 		return m.By.Slot == 6 && (m.Kind == Answer || m.Kind == Ask && m.Stand != Unknown)
 	}
@@ -94,7 +95,7 @@ func TestResultOfEarlierReservation(t *testing.T) {
 	if g.net = nil; late.Kind != Result {
 		t.Fatalf("the stage is not set: %+v", late)
 	}
-	g.nodes[1].n.drop(g.nodes[1].n.slots.Get(4), late.ID)
+	g.nodes[1].n.drop(g.nodes[1].n.slot(4), late.ID)
 	if other := g.ask(1, false, 4, writes); !g.ended(other) {
 		t.Fatal("the slot is not free")
 	}
@@ -103,6 +104,30 @@ func TestResultOfEarlierReservation(t *testing.T) {
 	g.hold = func(Message) bool { return false }
 	if g.wait(simTimeout); !g.ended(r) {
 		t.Fatal("it has no reply")
+	}
+	g.end()
+}
+
+// TestCostOfTransaction: two owners exchange nine messages for a transaction. Then nothing is left of it, though no time has passed.
+func TestCostOfTransaction(t *testing.T) {
+	g := newStage(t, map[uint16][]int{3: {0, 1}, 4: {1, 0}})
+	var kinds []MessageKind
+	g.hold = func(m Message) bool {
+		kinds = append(kinds, m.Kind)
+		return false
+	}
+	r := g.ask(0, false, 3, writes, 4, writes)
+	if want := []MessageKind{Reserve, Run, Granted, Result, Save, Answer, Ask, Answer, Ask}; !g.ended(r) || !slices.Equal(kinds, want) {
+		t.Errorf("the messages are %v, want %v", kinds, want)
+	}
+	for _, n := range g.nodes[:2] {
+		if left := len(n.n.votes) + len(n.n.runs); left > 0 || !n.n.Plain(3) || !n.n.Plain(4) {
+			t.Errorf("%s still knows of it", n.id.Short())
+		}
+		n.n.Tick(g.now) // forgets the slots that the stage has looked at
+		if n.n.Tick(g.now); n.n.Busy() {
+			t.Errorf("%s needs more ticks", n.id.Short())
+		}
 	}
 	g.end()
 }

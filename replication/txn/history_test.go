@@ -54,7 +54,7 @@ func (s *sim) checkHistory() {
 	sum, lists := 0, map[string]int{}
 	for _, slot := range s.slots {
 		n := s.node(s.m.Slots[slot].Primary)
-		logs[slot], born[slot] = n.copies[slot].log, n.n.slots.Get(slot).born
+		logs[slot], born[slot] = n.copies[slot].log, n.n.slot(slot).born
 		sum += n.copies[slot].sum
 		for i, token := range logs[slot] {
 			if slices.Contains(logs[slot][:i], token) {

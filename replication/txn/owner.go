@@ -125,7 +125,10 @@ func (n *Node) Quiet(slot uint16) bool {
 }
 
 // Plain is [Copy.Plain] for a slot of which this node is primary.
-func (n *Node) Plain(slot uint16) bool { return n.Quiet(slot) && n.slots.Get(slot).kept.len() == 0 }
+func (n *Node) Plain(slot uint16) bool {
+	s := n.slots.Get(slot)
+	return s == nil || n.Quiet(slot) && s.kept.len() == 0
+}
 
 // commit sends a part to the replicas.
 func (n *Node) commit(s *slot, p *part, t *Txn) {

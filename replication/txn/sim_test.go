@@ -303,7 +303,7 @@ func (s *sim) isClean() string {
 			return fmt.Sprintf("%s has %d transactions", n.id.Short(), len(n.n.runs))
 		}
 		for _, slot := range s.slots {
-			c, p := n.copies[slot], n.n.slots.Get(slot)
+			c, p := n.copies[slot], n.n.slot(slot)
 			at := &s.m.Slots[slot]
 			i := s.m.IndexOf(n.id)
 			switch {

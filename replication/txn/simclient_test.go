@@ -93,7 +93,7 @@ func (c *client) send() {
 	}
 	id := by.m.ID(i)
 	n := s.nodes[slices.IndexFunc(s.nodes, func(n *simNode) bool { return n.id == id })]
-	if !n.up || !n.leased || n.n.slots.Get(home) == nil {
+	if !n.up || !n.leased || n.n.slot(home) == nil {
 		return
 	}
 	if len(r.slots) == 1 {

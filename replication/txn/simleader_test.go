@@ -29,7 +29,7 @@ func (s *sim) node(i ring.Index) *simNode {
 func (s *sim) serving(slot uint16) *simNode {
 	at := &s.m.Slots[slot]
 	n := s.node(at.Primary)
-	if n.up && n.leased && n.m.Slots[slot].Epoch == at.Epoch && n.m.Slots[slot].Primary == at.Primary && !n.copies[slot].released && n.n.slots.Get(slot) != nil {
+	if n.up && n.leased && n.m.Slots[slot].Epoch == at.Epoch && n.m.Slots[slot].Primary == at.Primary && !n.copies[slot].released && n.n.slot(slot) != nil {
 		return n
 	}
 	return nil
@@ -185,7 +185,14 @@ func (s *sim) start(n *simNode) {
 		n.copies[slot] = newCopy()
 	}
 	origin := uint64(slices.Index(s.nodes, n)+1)<<32 | n.life
-	n.n = NewNode(Options{Self: n.id, Origin: origin, NodeTimeout: simTimeout, Store: n, Every: s.slots})
+	opt := Options{Self: n.id, Origin: origin, NodeTimeout: simTimeout, Store: n, Every: s.slots}
+	if n.born = map[uint16]uint64{}; (origin>>32+n.life)%4 != 0 { // most forget idle slots, as a server does
+		opt.Idle = func(slot uint16) (born uint64, ok bool) {
+			born, ok = n.born[slot]
+			return born, ok
+		}
+	}
+	n.n = NewNode(opt)
 	n.n.Tick(s.now)
 	n.out = map[*simNode]*stream{}
 	for _, to := range s.nodes {

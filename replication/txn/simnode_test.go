@@ -21,6 +21,7 @@ type simNode struct {
 	m      *ring.Map
 	n      *Node
 	copies map[uint16]*simCopy
+	born   map[uint16]uint64 // Copy.Born of the slots of which it is primary
 	out    map[*simNode]*stream
 	held   []*heldReply
 	order  uint64 // counts marks and commands
@@ -161,7 +162,7 @@ func (n *simNode) Run(slots []uint16, command []byte) []byte {
 			if len(c.log) > 0 {
 				last = c.log[len(c.log)-1]
 			}
-			out = append(out, fmt.Sprintf("read:%d:%d:%d:%s:%d", slot, n.n.slots.Get(slot).born, len(c.log), last, c.sum))
+			out = append(out, fmt.Sprintf("read:%d:%d:%d:%s:%d", slot, n.n.slot(slot).born, len(c.log), last, c.sum))
 			continue
 		}
 		arg := ""
@@ -324,6 +325,9 @@ func (n *simNode) adopt() {
 		}
 		tail := c.txn
 		c.txn, c.from = Copy{}, nil
+		if n.born[slot] = tail.Born; fresh {
+			n.born[slot] = n.m.Slots[slot].Epoch
+		}
 		n.n.Gain(slot, tail, fresh)
 	}
 }
@@ -332,6 +336,8 @@ func (n *simNode) adopt() {
 func (n *simNode) release(slot uint16) {
 	c := n.copies[slot]
 	state, ok := n.n.Lose(slot)
+	state.Born = n.born[slot]
+	delete(n.born, slot)
 	c.txn, c.partial, c.journal = state, !ok, nil
 	clear(c.marks)
 }

@@ -111,14 +111,14 @@ func (l *stream) append(slot uint16, e Entry, pos position) {
 func (l *stream) pump() {
 	for _, slot := range l.s.slots {
 		c, own := l.slots[slot], l.from.copies[slot]
-		if c == nil || own.released || l.from.n.slots.Get(slot) == nil {
+		if c == nil || own.released || l.from.n.slot(slot) == nil {
 			continue
 		}
 		switch {
 		case c.state == detached:
 			c.heard, c.state, c.since = false, arriving, l.put(frame{kind: frameAttach, slot: slot, pos: own.pos})
 		case c.state == unequal && !l.waits(slot) && l.from.n.Quiet(slot):
-			whole := &simCopy{keys: own.clone(), pos: own.pos, txn: l.from.n.slots.Get(slot).copy(), marks: map[uint64]simMark{}}
+			whole := &simCopy{keys: own.clone(), pos: own.pos, txn: l.from.n.slot(slot).copy(), marks: map[uint64]simMark{}}
 			c.heard, c.state, c.since = false, arriving, l.put(frame{kind: frameWhole, slot: slot, pos: own.pos, whole: whole})
 			l.s.count.syncs++
 		}
@@ -194,7 +194,7 @@ func (l *stream) back() {
 // arrive makes a slot live when the replica has it.
 func (l *stream) arrive(slot uint16, c *carried) {
 	n := l.from.n
-	if n.slots.Get(slot) == nil {
+	if n.slot(slot) == nil {
 		return
 	}
 	if c.state == arriving && c.heard {

@@ -276,7 +276,7 @@ func (c *testCluster) settle() {
 					l.s.Sync(c.now, 1<<14)
 				}
 				c.take(l, 1<<20)
-				if len(l.down)+len(l.up) > 0 || l.r != nil && l.s.NeedsSync() {
+				if len(l.down)+len(l.up) > 0 || l.r != nil && (l.s.NeedsSync() || l.r.Behind()) {
 					idle = false
 				}
 				c.deliver(l, len(l.down))

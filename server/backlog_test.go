@@ -22,6 +22,12 @@ const bigMembers = 30_000
 // applies both only when goOn is called. The node is primary of all other slots as well.
 func startBehind(t *testing.T) (nd *testNode, goOn func()) {
 	t.Helper()
+	return startBehindAfter(t, func([]*testNode) {})
+}
+
+// startBehindAfter is startBehind with something that happens just before the first primary dies.
+func startBehindAfter(t *testing.T, before func(nodes []*testNode)) (nd *testNode, goOn func()) {
+	t.Helper()
 	nodes := startSomeWith(t, 2, 2, 1, testSettings, func(nodes []*testNode) {
 		for _, nd := range nodes {
 			nd.copying = true
@@ -64,12 +70,15 @@ func startBehind(t *testing.T) (nd *testNode, goOn func()) {
 	if holds.Load() {
 		t.Fatal("the replica has no backlog")
 	}
+	before(nodes)
 	nodes[0].setLease(0)
 	nodes[0].bus.Close()
 	nodes[0].Close()
 	change(nodes[1:], func(m *ring.Map) {
 		for slot := range m.Slots {
-			m.Slots[slot] = ring.Slot{Primary: 1, Next: ring.None, Epoch: m.Epoch}
+			if m.Slots[slot].Primary != 1 {
+				m.Slots[slot] = ring.Slot{Primary: 1, Next: ring.None, Epoch: m.Epoch}
+			}
 		}
 	})
 	nd.client(t).want("SET {b}k v", "+OK|")

@@ -31,6 +31,7 @@ func testRows() []*command.Row {
 		row("takemove", 4, command.Write, testTakeMove),
 		panicRow(),
 		toilRow(),
+		lingerRow(),
 	}
 }
 

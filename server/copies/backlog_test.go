@@ -153,18 +153,16 @@ func TestRedoGivesBackTheLock(t *testing.T) {
 	ks, ctx := fresh.to.node.Keyspace, &fresh.target.ctx
 	ks.LockSlot(w.slot)
 	ks.Take(w.slot)
-	between := make(chan int)
-	go func() {
-		ks.LockSlot(w.slot)
-		keys := ks.SlotKeys(w.slot)
-		ks.UnlockSlot(w.slot)
-		between <- keys
-	}()
+	prepared, slotOf := false, ctx.SlotOf
+	ctx.SlotOf = func(key []byte) uint16 { // it is asked when the effect is applied
+		prepared = ctx.Prepared != nil // which takes the lock for each of its steps
+		return slotOf(key)
+	}
 	err := fresh.to.Log().Redo(ctx, w.slot, replication.AppendEffect(nil, w.slot, 0, effect, writeid.ID{}, nil))
 	keys := ks.SlotKeys(w.slot)
 	ks.UnlockSlot(w.slot)
-	if before := <-between; err != nil || before != 0 || keys != 1 || ctx.Prepared != nil {
-		t.Errorf("another one had the lock when there were %d keys; in the end there are %d: %v", before, keys, err)
+	if err != nil || !prepared || keys != 1 || ctx.Prepared != nil {
+		t.Errorf("the collection was made in steps: %v; there are %d keys: %v", prepared, keys, err)
 	}
 }
 

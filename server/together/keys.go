@@ -63,9 +63,14 @@ func (k *keys) Mark(slot uint16) uint64 {
 
 // take has event loops keep off a slot, of whose copy it is not known yet what counts.
 func (k *keys) take(slot uint16) {
+	k.keepOff(slot)
+	k.ended = append(k.ended, slot)
+}
+
+// keepOff is take, but the slot is not looked at again by itself.
+func (k *keys) keepOff(slot uint16) {
 	k.under(slot, func() { k.ctx.KS.Take(slot) })
 	k.taken.Put(slot, false)
-	k.ended = append(k.ended, slot)
 }
 
 // Undo implements txn.Store.

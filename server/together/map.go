@@ -1,6 +1,7 @@
 package together
 
 import (
+	"iter"
 	"math/rand/v2"
 
 	"github.com/ringcache/ringcache/internal/clock"
@@ -25,10 +26,7 @@ func (n *Node) begin() {
 // Owner is the place in the driver's map of a slot's primary. For the works of transactions, which the driver calls.
 func (n *Node) Owner(slot uint16) int { return int(n.m.Slots[slot].Primary) }
 
-// Leave has this node cease to be primary of slots that it is not by a map, or in another term. What transactions have changed there, and have not saved, is undone. It
-// comes before the streams follow that map, and returns when that is done.
-func (n *Node) Leave(m *ring.Map) { n.call(func() { n.leave(m) }) }
-
+// leave is what the driver does for [Node.Leave].
 func (n *Node) leave(m *ring.Map) {
 	n.left = m
 	self := m.IndexOf(n.opt.Self)
@@ -60,19 +58,26 @@ func (n *Node) lose(slot uint16) {
 	})
 }
 
-// Follow has transactions go by a map, which the streams to replicas follow already. It returns before event loops serve slots that this node has gained by it.
-func (n *Node) Follow(m *ring.Map) { n.call(func() { n.follow(m) }) }
-
+// follow is what the driver does for [Node.Follow].
 func (n *Node) follow(m *ring.Map) {
 	n.m = m
 	if n.mayServe() {
 		n.adopt()
 		return
 	}
-	self := m.IndexOf(n.opt.Self)
-	for slot := range m.Slots { // the lease may be back before the driver knows it
-		if number := uint16(slot); self != ring.None && m.Slots[slot].Primary == self && !n.own.Has(number) && n.opt.Log.Unready(number) {
-			n.keys.take(number)
+	for slot := range n.unready(m) { // the lease may be back before the driver knows it
+		n.keys.take(slot)
+	}
+}
+
+// unready are the slots that this node gains by a map, and that event loops must keep off.
+func (n *Node) unready(m *ring.Map) iter.Seq[uint16] {
+	return func(yield func(uint16) bool) {
+		self := m.IndexOf(n.opt.Self)
+		for slot := range uint16(ring.Slots) {
+			if self != ring.None && m.Slots[slot].Primary == self && !n.own.Has(slot) && n.opt.Log.Unready(slot) && !yield(slot) {
+				return
+			}
 		}
 	}
 }

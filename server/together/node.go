@@ -56,10 +56,11 @@ type Options struct {
 
 // Node is a node's part in transactions over several nodes. Its methods may be called by any goroutine.
 type Node struct {
-	opt   Options
-	queue queue
-	loops []*Loop
-	long  longWork
+	opt     Options
+	queue   queue
+	loops   []*Loop
+	long    longWork
+	passing passing
 
 	driver
 }

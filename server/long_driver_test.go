@@ -1,0 +1,63 @@
+package server
+
+import (
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/server/command"
+)
+
+// lingering is how many runs of LINGER there are.
+var lingering atomic.Int32
+
+// lingerRow is LINGER key key signal. It stands for a write on very large collections: it works without locks until the key signal exists.
+func lingerRow() *command.Row {
+	return &command.Row{
+		Name: "linger", Arity: 4, Flags: command.Write | command.SelfLock, FirstKey: 1, LastKey: 2, KeyStep: 1,
+		Group: "string", Since: "1.0.0", Summary: "A test",
+		Specs: []command.KeySpec{{Flags: command.KeyRW | command.KeyUpdate, Search: command.SearchIndex, Index: 1, Find: command.FindRange, LastKey: 1, KeyStep: 1}},
+		Fn: func(c *command.Ctx) {
+			lingering.Add(1)
+			defer lingering.Add(-1)
+			for began := time.Now(); c.KS.SlotKeys(c.SlotOf(c.Args[3])) == 0 && time.Since(began) < time.Minute; {
+				time.Sleep(time.Millisecond)
+			}
+			c.Out.OK()
+		},
+	}
+}
+
+// TestFailoverPassesLongCommand: a node takes over slots while one command keeps its driver of transactions. A slot with a backlog still waits, and is free in the end.
+func TestFailoverPassesLongCommand(t *testing.T) {
+	var long *tclient
+	var own []string // keys of three slots
+	nd, goOn := startBehindAfter(t, func(nodes []*testNode) {
+		for i := 0; len(own) < 3; i++ {
+			if key := fmt.Sprint("own", i); nodes[1].Map().Slots[slotOf(key)].Primary == 1 {
+				own = append(own, key)
+			}
+		}
+		long = nodes[1].client(t)
+		long.send(encode("LINGER", own[0], own[1], own[2]))
+		waitFor(t, "the command to run", func() bool { return lingering.Load() == 1 })
+	})
+	c, behind := nd.client(t), nd.client(t)
+	for i := range 20 {
+		c.want(fmt.Sprintf("SET other%d v", i), "+OK|")
+	}
+	behind.send(cmd("EXISTS {a}gone"))
+	if !behind.silent() || lingering.Load() != 1 {
+		t.Fatalf("the slot with the backlog does not wait, or the command is over: %d", lingering.Load())
+	}
+	c.want("SET "+own[2]+" v", "+OK|")
+	long.wantReply("+OK|")
+	if !behind.silent() {
+		t.Fatal("the slot with the backlog was given back too early")
+	}
+	goOn()
+	behind.wantReply(":0|")
+	c.want("RENAME {a}k "+own[0], "+OK|")
+	waitFor(t, "all slots to be free", func() bool { return !nd.ks.AnyTaken() })
+}

@@ -246,3 +246,28 @@ func TestLongReplies(t *testing.T) {
 		}
 	}
 }
+
+// weighing answers each command with how many megabytes the process holds.
+type weighing struct{ few }
+
+func (weighing) Call([][]byte, int) []byte {
+	var stats runtime.MemStats
+	runtime.GC()
+	runtime.ReadMemStats(&stats)
+	return fmt.Appendf(nil, ":%d\r\n", stats.HeapAlloc>>20)
+}
+
+// TestGrownTablesHideNothing: a table that has grown does not keep a value that was removed from it. The limit would not count that one.
+func TestGrownTablesHideNothing(t *testing.T) {
+	e := New(Options{Memory: 16 << 20})
+	s, err := e.Compile([]byte(`local list, long, before = {}, ("x"):rep(2^20), redis.call("weigh")
+		for i = 1, 64 do local t = {a = long .. i} t.b = 1 t.a = nil list[i] = t end
+		local more = redis.call("weigh") - before
+		return more < 16 and #list or "it holds " .. more .. " MB"`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if reply := e.Run(context.Background(), nil, s, &Request{Proto: 2, Caller: weighing{}}); string(reply) != ":64\r\n" {
+		t.Errorf("got %q", reply)
+	}
+}

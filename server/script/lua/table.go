@@ -282,6 +282,9 @@ func (t *Table) resize(m *memory, array, hash int) {
 			*t.slot(m, n.key) = n.val
 		}
 	}
+	if len(oldNodes) == 1 { // it may live as long as the table, where nobody counts what it holds: see [State.NewTable]
+		oldNodes[0] = node{}
+	}
 }
 
 // Len is the border that # finds: a key whose value is not nil, while that of the next key is.

@@ -3,6 +3,7 @@ package server
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/usage"
@@ -103,5 +104,32 @@ func TestPassedOnCommandComesBackFirst(t *testing.T) {
 	giveTo(nodes[:1], map[string]int{b: 0})
 	for _, reply := range p.replies {
 		c.wantReply(reply)
+	}
+}
+
+// TestLongPipelineGoesOnAfterFailover: a pipeline is sent again, and its transactions have two owners now. Each begins as soon as the commands before it are answered. If
+// each waited for a tick of the loop, the last ones would be held for too long.
+func TestLongPipelineGoesOnAfterFailover(t *testing.T) {
+	const rounds = 80
+	settings := testSettings
+	settings.Hold = 5 * time.Second
+	nodes := startSome(t, 3, 3, 1, settings)
+	a, b, c := keyOn(2, 3, "a"), keyOn(2, 3, "b"), nodes[0].client(t)
+	var warm, p pipeline
+	for range 4000 { // so many replies let the client have the whole pipeline under way
+		warm.add(":0|", "EXISTS", a)
+	}
+	warm.check(t, c, "before")
+	nodes[2].setLease(0)
+	p.countUp(a, b, rounds)
+	c.send(p.commands...)
+	waitFor(t, "the requests to be held", func() bool { return nodes[2].count(usage.Holding) >= 4*rounds })
+	giveTo(nodes[:2], map[string]int{a: 0, b: 1})
+	nodes[2].bus.Close()
+	nodes[2].Close()
+	for i, want := range p.replies {
+		if got := c.reply(); got != want {
+			t.Fatalf("command %d: got %q, want %q", i, got, want)
+		}
 	}
 }

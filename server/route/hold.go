@@ -153,7 +153,7 @@ func (l *Loop) RetryHeld() {
 		case who == Absent: // the client has gone meanwhile
 			l.links.Settled(h.to, h.id)
 			h.to.(client).Withdrawn(h.tag)
-		case who == Awaited || l.Dispatch(&r) != request.Finished:
+		case who == Awaited || !l.dispatchHeld(&r):
 			l.keep(h)
 			keep = append(keep, *h)
 		case !r.Sent:
@@ -162,6 +162,15 @@ func (l *Loop) RetryHeld() {
 	}
 	clear(list[len(keep):])
 	l.held = append(keep, l.held...)
+}
+
+// dispatchHeld tries a held request, and reports whether it need not be held any longer.
+func (l *Loop) dispatchHeld(r *request.Request) bool {
+	v := l.Dispatch(r)
+	if c, ok := r.To.(client); ok && v == request.MustDrain {
+		c.WakeAtReply()
+	}
+	return v == request.Finished
 }
 
 // ExpireHeld answers the held requests whose wait has been too long.

@@ -304,6 +304,8 @@ type client interface {
 	OfShard() bool
 	// MaySpread reports whether the request of the tag, with keys in these slots, may begin on several nodes: else it could overtake what the client has asked before.
 	MaySpread(tag uint32, slots []uint16) bool
+	// WakeAtReply has the loop try what it holds when the client's next reply has come.
+	WakeAtReply()
 	// Held asks whether a request that was held is still to be run.
 	Held(row *command.Row, args [][]byte, tag uint32) Presence
 }

@@ -48,6 +48,9 @@ func (s *Session) isApart(slot uint16) bool {
 	return slices.ContainsFunc(s.apart, func(a apartRequest) bool { return slices.Contains(a.slots, slot) })
 }
 
+// WakeAtReply has the loop try what it holds when the next reply has come. A transaction that is held may wait for that one.
+func (s *Session) WakeAtReply() { s.flags |= flagWakes }
+
 // MaySpread reports whether a transaction with keys in these slots may begin on several nodes: all that the client has asked before has been done, or is a transaction of that kind
 // which has other slots.
 func (s *Session) MaySpread(tag uint32, slots []uint16) bool {

@@ -69,6 +69,7 @@ const (
 	flagNoTouch
 	flagShard  // it asks for this node's own slots, where a command is about a whole node: see server/shard.go
 	flagOpened // see opens
+	flagWakes  // see WakeAtReply
 )
 
 // sessionInfo is what a client told about itself.
@@ -274,6 +275,10 @@ func (s *Session) complete(pos uint32, reply []byte, own bool) {
 	p := s.places.at(pos)
 	if p.apart {
 		s.apartEnded(pos)
+	}
+	if s.flags&flagWakes != 0 {
+		s.flags &^= flagWakes
+		s.l.req.Wake = true
 	}
 	if p.mute {
 		reply = nil

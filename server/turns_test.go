@@ -133,3 +133,23 @@ func TestLongPipelineGoesOnAfterFailover(t *testing.T) {
 		}
 	}
 }
+
+// TestNewMapOnTheWayKeepsOrder: a node has passed on a command by its map, and gets a newer one. The next command of that client does not take the shorter way meanwhile.
+func TestNewMapOnTheWayKeepsOrder(t *testing.T) {
+	nodes := startNodes(t, 4, 1)
+	for _, last := range []int{2, 0} {
+		key, c := keyOn(0, 4, fmt.Sprint("n", last)), nodes[3].client(t)
+		giveTo(nodes[:3], map[string]int{key: 1})
+		nodes[1].setLease(0)
+		c.send(cmd("INCR " + key))
+		waitHeld(t, nodes[1], 1, 0)
+		giveTo([]*testNode{nodes[0], nodes[2]}, map[string]int{key: last})
+		served := nodes[0].count(usage.Served)
+		c.send(cmd("INCR " + key))
+		waitFor(t, "the second command to come", func() bool { return nodes[0].count(usage.Served) > served })
+		giveTo(nodes[1:2], map[string]int{key: last})
+		nodes[1].setLease(1 << 62)
+		c.wantReply(":1|")
+		c.wantReply(":2|")
+	}
+}

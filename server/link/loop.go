@@ -27,7 +27,7 @@ type Loop struct {
 	conns   uint16       // links opened, modulo 2^16
 	numbers [2]numbering // of writes sent to peers: those that are answered soon, and those that may wait
 
-	passed map[request.Line]int // how many requests of other nodes have been passed on, and have no reply
+	passed map[request.Line]underWay // requests of other nodes that have been passed on, and have no reply
 }
 
 // SetNodes has the links fit the nodes of m.

@@ -9,12 +9,18 @@ import (
 // Requests that have to be waited for.
 //
 // A node passes on what another one has sent to it by an old map. A transaction of the same client takes another way to the same slots, so it must not begin before that has
-// been answered: see server/route/turns.go.
+// been answered: see server/route/turns.go. Neither may any command of that client once this node has a newer map.
 
 // passage is what is kept of a flight that others may wait for.
 type passage struct {
 	slots []uint16 // of its keys, if another node has sent it
 	turn  bool     // see request.Request.KeepsTurn
+}
+
+// underWay are the requests of one line that have been passed on.
+type underWay struct {
+	count int
+	epoch uint64 // of the map by which the first of them went
 }
 
 // pass notes a request that is sent. slot is that of its first key.
@@ -27,10 +33,15 @@ func (l *Loop) pass(r *request.Request, slot uint16) *passage {
 		p.slots = []uint16{slot}
 	}
 	if l.passed == nil {
-		l.passed = map[request.Line]int{}
+		l.passed = map[request.Line]underWay{}
 	}
 	for _, slot := range p.slots {
-		l.passed[request.Line{Slot: slot, Hops: r.Hops}]++
+		line := request.Line{Slot: slot, Hops: r.Hops}
+		u := l.passed[line]
+		if u.count++; u.count == 1 {
+			u.epoch = l.view.Map.Epoch
+		}
+		l.passed[line] = u
 	}
 	return p
 }
@@ -39,7 +50,10 @@ func (l *Loop) pass(r *request.Request, slot uint16) *passage {
 func (l *Loop) landed(f *flight) {
 	for _, slot := range f.passage.slots {
 		line := request.Line{Slot: slot, Hops: f.hops}
-		if l.passed[line]--; l.passed[line] == 0 {
+		u := l.passed[line]
+		if u.count--; u.count > 0 {
+			l.passed[line] = u
+		} else {
 			delete(l.passed, line)
 			l.req.Wake = true
 		}
@@ -51,5 +65,14 @@ func (l *Loop) landed(f *flight) {
 
 // PassedOn reports whether a request of another node, for one of these slots and after so many hops, has been passed on and has no reply yet. The loop is woken when it has.
 func (l *Loop) PassedOn(slots []uint16, hops uint8) bool {
-	return len(l.passed) > 0 && slices.ContainsFunc(slots, func(slot uint16) bool { return l.passed[request.Line{Slot: slot, Hops: hops}] > 0 })
+	return len(l.passed) > 0 && slices.ContainsFunc(slots, func(slot uint16) bool { return l.passed[request.Line{Slot: slot, Hops: hops}].count > 0 })
+}
+
+// PassedByOldMap is PassedOn for requests that went by another map than the loop has now. What follows them could take a shorter way.
+func (l *Loop) PassedByOldMap(slot uint16, hops uint8) bool {
+	if len(l.passed) == 0 {
+		return false
+	}
+	u, some := l.passed[request.Line{Slot: slot, Hops: hops}]
+	return some && u.epoch != l.view.Map.Epoch
 }

@@ -88,9 +88,9 @@ func (l *Loop) releaseSlots(slots []uint16, hops uint8) {
 }
 
 // HeldBefore reports whether a request for slot is held, so that a later one with as many hops has to wait as well: else it could overtake one of the
-// same client in the batch in which the slot is served again.
+// same client in the batch in which the slot is served again. It also waits for those that this node has passed on by an older map.
 func (l *Loop) HeldBefore(slot uint16, hops uint8) bool {
-	if len(l.heldSlots) == 0 || l.heldSlots[request.Line{Slot: slot, Hops: hops}] == 0 {
+	if (len(l.heldSlots) == 0 || l.heldSlots[request.Line{Slot: slot, Hops: hops}] == 0) && !l.links.PassedByOldMap(slot, hops) {
 		return false
 	}
 	l.since = 0

@@ -153,3 +153,22 @@ func TestNewMapOnTheWayKeepsOrder(t *testing.T) {
 		c.wantReply(":2|")
 	}
 }
+
+// TestPassedOnPartNamesItsOwnSlots: a command is cut into parts on its way. Each counts as passed on only for its own keys. Else PFCOUNT, which has a part for each key, would
+// take a time that grows with the square of their number.
+func TestPassedOnPartNamesItsOwnSlots(t *testing.T) {
+	nodes := startNodes(t, 3, 1)
+	a, b, c := keyOn(0, 3, "a"), keyOn(0, 3, "b"), nodes[2].client(t)
+	giveTo(nodes[:2], map[string]int{b: 1})
+	nodes[1].setLease(0)
+	c.send(cmd("PFCOUNT " + a + " " + b))
+	waitHeld(t, nodes[1], 1, 0)
+	l := nodes[0].loops[0]
+	onLoop(t, l, func() {
+		if here, there := l.links.PassedOn([]uint16{slotOf(a)}, 1), l.links.PassedOn([]uint16{slotOf(b)}, 1); here || !there {
+			t.Errorf("passed on: %v for the key that is here, %v for the other", here, there)
+		}
+	})
+	nodes[1].setLease(1 << 62)
+	c.wantReply(":0|")
+}

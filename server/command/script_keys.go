@@ -3,6 +3,7 @@ package command
 import (
 	"crypto/sha1" // names scripts, as clients expect
 	"encoding/hex"
+	"time"
 
 	"github.com/ringcache/ringcache/server/script"
 	"github.com/ringcache/ringcache/server/scripts"
@@ -13,6 +14,7 @@ import (
 type Confined struct {
 	bySource, bySum map[string]bool
 	bytes           int
+	due             time.Time // when it would be through with what it has read, at confinedPace
 }
 
 // Bounds of a [Confined], in bytes.
@@ -20,6 +22,13 @@ const (
 	confinedSource = 4 << 10 // a longer source is not read: an event loop has no time for that
 	confinedBytes  = 1 << 20 // of all that it remembers
 	confinedEntry  = 200     // what a script takes besides its source
+)
+
+// A client may have more scripts than are remembered. So that reading them takes only a part of an event loop's time, there is a pace. A source that cannot be read now
+// counts as one that may use any key.
+const (
+	confinedPace  = time.Microsecond      // for each byte; several times what the densest source takes
+	confinedAhead = 16 * time.Millisecond // how far reading may be ahead of that pace
 )
 
 // Is reports whether it is certain that the scripts of a command, or of a transaction, use only keys that they declare. It never is for functions, which can be replaced.
@@ -39,23 +48,33 @@ func (k *Confined) Is(t *Table, n *scripts.Node, row *Row, args [][]byte) bool {
 			return is
 		}
 		source, known := n.Source(args[1])
-		return known && len(source) <= confinedSource && k.learn(t, source)
+		return known && len(source) <= confinedSource && k.learnInTime(t, source)
 	case len(args[1]) > confinedSource:
 		return false
 	}
 	if is, known := k.bySource[string(args[1])]; known {
 		return is
 	}
-	return k.learn(t, string(args[1]))
+	return k.learnInTime(t, string(args[1]))
 }
 
-// learn reads a source, unless it is known.
-func (k *Confined) learn(t *Table, source string) bool {
+// learnInTime reads a source, unless it is known or too many have been read just now.
+func (k *Confined) learnInTime(t *Table, source string) bool {
 	if is, known := k.bySource[source]; known {
 		return is
 	}
+	now := time.Now()
+	if k.due.Sub(now) > confinedAhead {
+		return false
+	}
+	k.due = now.Add(max(k.due.Sub(now), 0) + time.Duration(len(source))*confinedPace)
+	return k.learn(t, source)
+}
+
+// learn reads a source.
+func (k *Confined) learn(t *Table, source string) bool {
 	if k.bySource == nil || k.bytes > confinedBytes {
-		*k = Confined{bySource: map[string]bool{}, bySum: map[string]bool{}}
+		k.bySource, k.bySum, k.bytes = map[string]bool{}, map[string]bool{}, 0
 	}
 	calls, is := script.Calls(source)
 	for _, call := range calls {

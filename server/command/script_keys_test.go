@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ringcache/ringcache/server/scripts"
 )
@@ -79,10 +80,36 @@ func TestConfined(t *testing.T) {
 		t.Error("a function counts as confined")
 	}
 	for i := range 2 * confinedBytes / confinedEntry {
-		is(&k, "EVAL", fmt.Sprint("return ", i))
+		k.learn(table, fmt.Sprint("return ", i))
 	}
 	if len(k.bySource) > confinedBytes/confinedEntry {
 		t.Errorf("%d scripts are remembered", len(k.bySource))
+	}
+}
+
+// TestConfinedTakesLittleTime asks about one new script after the other, as a long transaction does. Only so many are read as the time allows, and more later.
+func TestConfinedTakesLittleTime(t *testing.T) {
+	table, n := NewTable(), scripts.New(scripts.Options{})
+	var k Confined
+	is := func(i int) bool {
+		args := [][]byte{[]byte("EVAL"), fmt.Appendf(nil, "return %4000d", i), []byte("0")}
+		return k.Is(table, n, table.Lookup(args), args)
+	}
+	began, read := time.Now(), 0
+	for i := range 200 {
+		if is(i) {
+			read++
+		}
+	}
+	if took := time.Since(began); read == 0 || time.Duration(read-1)*4000*confinedPace > took+confinedAhead {
+		t.Errorf("%d scripts were read in %v", read, took)
+	}
+	if !is(0) {
+		t.Error("a script that was read is not known")
+	}
+	k.due = time.Now()
+	if !is(200) {
+		t.Error("no script is read after a pause")
 	}
 }
 

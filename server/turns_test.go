@@ -172,3 +172,27 @@ func TestPassedOnPartNamesItsOwnSlots(t *testing.T) {
 	nodes[1].setLease(1 << 62)
 	c.wantReply(":0|")
 }
+
+// TestTurnOutlastsHold: a command that is held behind one which another node has does not fail while that one may still be done.
+func TestTurnOutlastsHold(t *testing.T) {
+	nodes := startNodes(t, 4, 1)
+	nodes[0].setHold(20 * time.Millisecond)
+	key, c := keyOn(0, 4, "n"), nodes[3].client(t)
+	giveTo(nodes[:3], map[string]int{key: 1})
+	nodes[1].setLease(0)
+	c.send(cmd("INCR " + key))
+	waitHeld(t, nodes[1], 1, 0)
+	giveTo([]*testNode{nodes[0], nodes[2]}, map[string]int{key: 2})
+	served := nodes[0].count(usage.Served)
+	c.send(cmd("INCR " + key))
+	waitFor(t, "the second command to come", func() bool { return nodes[0].count(usage.Served) > served })
+	for range 6 { // more than two ticks
+		if !c.silent() {
+			t.Fatalf("it did not wait: %q", c.reply())
+		}
+	}
+	giveTo(nodes[1:2], map[string]int{key: 2})
+	nodes[1].setLease(1 << 62)
+	c.wantReply(":1|")
+	c.wantReply(":2|")
+}

@@ -177,6 +177,9 @@ func (l *Loop) dispatchHeld(r *request.Request) bool {
 func (l *Loop) ExpireHeld(now time.Duration) {
 	keep := l.held[:0]
 	for _, h := range l.held {
+		if now >= h.deadline && l.waitsItsTurn(&h) {
+			h.deadline = now + afterScript
+		}
 		if !l.Overdue(h.raw, h.cover, &h.deadline, now) {
 			keep = append(keep, h)
 			continue

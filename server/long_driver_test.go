@@ -2,10 +2,12 @@ package server
 
 import (
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/command"
 )
 
@@ -60,4 +62,41 @@ func TestFailoverPassesLongCommand(t *testing.T) {
 	behind.wantReply(":0|")
 	c.want("RENAME {a}k "+own[0], "+OK|")
 	waitFor(t, "all slots to be free", func() bool { return !nd.ks.AnyTaken() })
+}
+
+// TestHandoffWaitsForLongCommand: a handoff of an empty slot begins while a command keeps the driver. The transaction behind that command goes by the old map, and writes
+// to the slot. So the slot must not be released as an empty one.
+func TestHandoffWaitsForLongCommand(t *testing.T) {
+	nodes := startSomeWith(t, 2, 2, 1, testSettings, func(nodes []*testNode) {
+		for _, nd := range nodes {
+			nd.copying, nd.timeout = true, askAgain
+		}
+	})
+	nd, key := nodes[0], func(name string) string { return keyOn(0, 2, name) }
+	change(nodes, func(m *ring.Map) { giveCopy(m, slotOf(key("copied")), 0, 1) }) // with replicas, the driver does writes in several slots
+	c, first, second, mover := nd.client(t), nd.client(t), nd.client(t), nd.client(t)
+	c.want("SET "+key("from")+" v", "+OK|")
+	first.send(encode("LINGER", key("a"), key("b"), key("first")))
+	waitFor(t, "the first command to run", func() bool { return lingering.Load() == 1 })
+	second.send(encode("LINGER", key("c"), key("d"), key("second")))
+	second.silent() // it has time to reach the driver's queue
+	mover.send(encode("RENAME", key("from"), key("to")))
+	mover.silent() // so both are in the next round
+	c.want("SET "+key("first")+" v", "+OK|")
+	first.wantReply("+OK|")
+	waitFor(t, "the second command to run", func() bool { return lingering.Load() == 1 })
+
+	slot := slotOf(key("to"))
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() { change(nodes, func(m *ring.Map) { m.Slots[slot].Next = 1 }) })
+	for range 6 {
+		second.silent() // the map has time to pass
+	}
+	c.want("SET "+key("second")+" v", "+OK|")
+	second.wantReply("+OK|")
+	waitFor(t, "the handoff to be decided", func() bool { released, refused := nd.decided(slot); return released || refused })
+	if released, _ := nd.decided(slot); released && nd.ks.SlotKeys(slot) > 0 {
+		t.Fatalf("the slot was released as an empty one, but it has a key, and RENAME has answered %q", mover.reply())
+	}
 }

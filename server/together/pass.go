@@ -12,6 +12,8 @@ import (
 // The node follows a new map only when the driver has. But one command on a very large collection keeps the driver for many seconds. If another node died meanwhile, this one would
 // not take over its slots, and would go on waiting for it as a replica. So a map that takes no slot from this node does not wait for such a command. The driver follows it afterwards,
 // as it does when the node has had no lease.
+//
+// A map with a handoff of this node does wait. The driver ends its round by the old map, and could give a transaction the slot that has just been found free and empty.
 
 // maxPassed is how many calls of Leave and Follow may have passed the driver. Each keeps a map alive.
 const maxPassed = 64
@@ -48,6 +50,9 @@ func (n *Node) Follow(m *ring.Map) {
 		n.follow(m)
 		n.keys.ended = append(n.keys.ended, taken...)
 	}, func() bool {
+		if n.handsOver(m) {
+			return false
+		}
 		for slot := range n.unready(m) {
 			if !n.keys.taken.Has(slot) {
 				n.keys.keepOff(slot)
@@ -56,6 +61,17 @@ func (n *Node) Follow(m *ring.Map) {
 		}
 		return true
 	})
+}
+
+// handsOver reports whether a slot of this node has a next primary by a map.
+func (n *Node) handsOver(m *ring.Map) bool {
+	self := m.IndexOf(n.opt.Self)
+	for slot := range m.Slots {
+		if e := &m.Slots[slot]; self != ring.None && e.Primary == self && e.Next != ring.None {
+			return true
+		}
+	}
+	return false
 }
 
 // callOrPass is call, but it also returns if the driver is kept by a command, and pass then returns true. pass may use the driver's state.

@@ -9,6 +9,7 @@ import (
 // maySleep are the test files that may call time.Sleep, each with its reason.
 var maySleep = map[string]string{
 	"server/slow_test.go":                           "a command that works until a key exists",
+	"server/long_driver_test.go":                    "a command that works until a key exists",
 	"server/helper_test.go":                         "the pause between two looks at a condition",
 	"server/random_test.go":                         "random spans between the disturbances of a random test",
 	"server/link_test.go":                           "loopback sockets need a moment until what was written can be read; the loop under test is stopped meanwhile",

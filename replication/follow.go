@@ -232,6 +232,8 @@ func (r *Receiver) effect(h header, body []byte, f *followed, how way) error {
 	case len(e.args) == 0:
 	case how == onlyCheck:
 		refusal = r.opt.Target.Check(h.slot, e.args)
+	case how == applyLate && f.state != followSync:
+		refusal = r.opt.Target.ApplyLate(h.slot, int(h.info&infoDB), e.args)
 	default:
 		refusal = r.opt.Target.Apply(h.slot, int(h.info&infoDB), e.args, f.state == followSync)
 	}

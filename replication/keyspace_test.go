@@ -122,6 +122,10 @@ func (k *keyspace) Lost(slot uint16, why error) {
 	k.lost = append(k.lost, fmt.Sprintf("%d: %v", slot, why))
 }
 
+func (k *keyspace) ApplyLate(slot uint16, db int, args [][]byte) error {
+	return k.Apply(slot, db, args, false)
+}
+
 func (k *keyspace) Apply(slot uint16, db int, args [][]byte, _ bool) error {
 	words := make([]string, len(args))
 	for i, a := range args {

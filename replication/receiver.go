@@ -27,6 +27,8 @@ type Target interface {
 	// effect, or cannot do it: its copy is lost, and will be made anew. filling: the slot is being synced, so keys may be missing that the effect
 	// is about. Then it is no error yet that it cannot be done: see Filled.
 	Apply(slot uint16, db int, args [][]byte, filling bool) error
+	// ApplyLate is Apply for an effect of a transaction that has been acknowledged already, outside of a sync. No bound may refuse it, since Check has passed it.
+	ApplyLate(slot uint16, db int, args [][]byte) error
 	// Filled is called under the lock at the end of a sync. An error says that the copy lacks something.
 	Filled(slot uint16) error
 	// Lost is told, under the lock, why a copy is of no use any more.

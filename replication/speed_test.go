@@ -28,6 +28,10 @@ func (*plain) Check(uint16, [][]byte) error { return nil }
 func (*plain) Filled(uint16) error          { return nil }
 func (*plain) Lost(uint16, error)           {}
 
+func (k *plain) ApplyLate(slot uint16, db int, args [][]byte) error {
+	return k.Apply(slot, db, args, false)
+}
+
 func (k *plain) Apply(uint16, int, [][]byte, bool) error {
 	k.applied++
 	return nil

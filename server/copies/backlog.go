@@ -44,7 +44,8 @@ type keptEffect struct {
 }
 
 const (
-	// maxBacklogs bounds all backlogs of a node, in bytes. A copy whose backlog would pass it is given up, and made anew.
+	// maxBacklogs bounds all backlogs of a node, in bytes. A copy whose backlog would pass it is given up, and made anew. Parts of transactions are asked about when they
+	// come, and kept when they exist, so they may pass it by what replicas keep of undecided parts.
 	maxBacklogs = 2 * replication.MaxRun
 	// keptArg is about how many bytes an argument takes besides its own.
 	keptArg = 48
@@ -60,6 +61,20 @@ func (l *backlogs) at(slot uint16) *backlog {
 		return of[slot]
 	}
 	return nil
+}
+
+// keptBytes is about how much memory an effect takes in a backlog.
+func keptBytes(args [][]byte) (n int) {
+	for _, arg := range args {
+		n += len(arg) + keptArg
+	}
+	return n
+}
+
+// hasRoom reports whether one more effect may be kept. long: it makes a large collection. The others may take so many bytes together.
+func (l *backlogs) hasRoom(args [][]byte, long bool, others int) bool {
+	n := int64(keptBytes(args))
+	return l.bytes.Load()+n <= maxBacklogs && (long || l.short.Load()+n <= int64(others))
 }
 
 // count adds the bytes of an effect to the sums, or with -1 takes them off.
@@ -90,20 +105,10 @@ func (l *backlogs) drop(slot uint16) {
 }
 
 // keep adds an effect to the backlog of a slot, which begins if there is none. The caller holds the slot's lock.
-func (t *target) keep(slot uint16, db int, args [][]byte) error {
-	if err := t.Check(slot, args); err != nil {
-		return err // the primary has to know before the effect is acknowledged
-	}
+func (t *target) keep(slot uint16, db int, args [][]byte) {
 	c, l := t.c, &t.c.backlogs
-	e := keptEffect{db: db, args: slices.Clone(args)}
-	for _, arg := range args {
-		e.bytes += len(arg) + keptArg
-	}
-	e.long = command.TakesLong(args)
-	if l.count(&e, 1); l.bytes.Load() > maxBacklogs || !e.long && l.short.Load() > int64(c.opt.Buffer) {
-		l.count(&e, -1)
-		return errBacklogs
-	}
+	e := keptEffect{db: db, args: slices.Clone(args), bytes: keptBytes(args), long: command.TakesLong(args)}
+	l.count(&e, 1)
 	for i, arg := range args {
 		if len(arg) < LendFrom || !within(arg, t.gathered) {
 			e.args[i] = longcopy.Append([]byte{}, arg)
@@ -123,7 +128,6 @@ func (t *target) keep(slot uint16, db int, args [][]byte) error {
 		c.node.Go(func() { c.workOff(worker, slot, b) })
 	}
 	b.effects = append(b.effects, e)
-	return nil
 }
 
 // workOff applies a backlog until it is empty, or has been dropped.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/replication"
+	"github.com/ringcache/ringcache/replication/txn"
 )
 
 // say runs a line at the primary, which must not refuse it.
@@ -200,5 +201,33 @@ func TestBacklogIsBounded(t *testing.T) {
 		if grown := w.to.backlogs.bytes.Load() - before; grown > 20*size || i > 20 || i < 19 && !w.feed.sender.Live(w.slot) {
 			t.Fatalf("after %d writes the backlog has grown by %d bytes, and the copy counts: %v", i, grown, w.feed.sender.Live(w.slot))
 		}
+	}
+}
+
+// TestBacklogKeepsWhatIsAcknowledged: the bound refuses a part of a transaction when it comes, and never after it has been acknowledged.
+func TestBacklogKeepsWhatIsAcknowledged(t *testing.T) {
+	w, work := behind(t)
+	w.from.node.Cluster, w.from.node.Transactions = levelled{level: 6}, 6
+	log := w.from.Log()
+	part := func(number uint64) *txn.Txn {
+		tx := &txn.Txn{ID: txn.ID{Origin: 1, Number: number}, Places: []txn.Place{{Slot: w.slot, Term: 1}}}
+		log.Hold(w.slot)
+		w.say("SET part%d v", number)
+		log.Append(w.slot, txn.Entry{Kind: txn.Part, Txn: tx, Data: log.Held(w.slot)})
+		w.exchange()
+		return tx
+	}
+	tx := part(1)
+	w.to.opt.Buffer = 1
+	log.Append(w.slot, txn.Entry{Kind: txn.Exists, Txn: tx})
+	if w.exchange(); !w.feed.sender.Live(w.slot) {
+		t.Fatal("an acknowledged part has cost the copy")
+	}
+	if part(2); w.feed.sender.Live(w.slot) {
+		t.Error("a part beyond the bound was taken")
+	}
+	work[0]()
+	if _, has := w.contents(w.to)["0 part1"]; !has {
+		t.Error("the copy lacks the acknowledged part")
 	}
 }

@@ -146,14 +146,32 @@ func (t *target) Lock(slot uint16) { t.ctx.KS.LockSlot(slot) }
 func (t *target) Unlock(slot uint16) { t.ctx.KS.UnlockSlot(slot) }
 
 // Check implements replication.Target.
-func (t *target) Check(slot uint16, args [][]byte) error { return t.ctx.CheckEffect(slot, args) }
+func (t *target) Check(slot uint16, args [][]byte) error {
+	if long := command.TakesLong(args); (long || t.c.backlogs.has(slot)) && !t.c.backlogs.hasRoom(args, long, t.c.opt.Buffer) {
+		return errBacklogs
+	}
+	return t.ctx.CheckEffect(slot, args)
+}
 
 // Apply implements replication.Target.
 func (t *target) Apply(slot uint16, db int, args [][]byte, filling bool) error {
-	if t.c.backlogs.at(slot) != nil || !filling && command.TakesLong(args) {
-		return t.keep(slot, db, args)
+	if t.c.backlogs.at(slot) == nil && (filling || !command.TakesLong(args)) {
+		return t.applyNow(slot, db, args, filling)
 	}
-	return t.applyNow(slot, db, args, filling)
+	err := t.Check(slot, args) // the primary has to know before the effect is acknowledged
+	if err == nil {
+		t.keep(slot, db, args)
+	}
+	return err
+}
+
+// ApplyLate implements replication.Target.
+func (t *target) ApplyLate(slot uint16, db int, args [][]byte) error {
+	if t.c.backlogs.at(slot) == nil && !command.TakesLong(args) {
+		return t.applyNow(slot, db, args, false)
+	}
+	t.keep(slot, db, args)
+	return nil
 }
 
 // applyNow applies an effect. An error as the reply is one that the primary did not get: there the command was done.

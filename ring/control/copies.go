@@ -98,8 +98,9 @@ func (p *pass) complete(i int, slot *ring.Slot, step *slotStep, have int) bool {
 		step.add.add(r)
 		have++
 	}
-	if have < p.Replicas && p.Want != nil && p.Want[i] != ring.None && p.nodes[p.Want[i]].relieved {
-		// The ring would have it as primary, which it is not to be; so it has no other place for this copy.
+	if have < p.Replicas && p.Want != nil && p.Want[i] != ring.None && (p.nodes[p.Want[i]].relieved || p.WantIsNew && hopes == 0) {
+		// The ring would have that node as primary, and so has no other place for this copy. But the slot stays: that node is relieved, or the slot has got keys, or it
+		// is to stay with its neighbours.
 		if r := p.Want[i]; r != slot.Primary && slot.ReplicaAt(r) < 0 && p.placeable(r) && fits() {
 			step.add.add(r)
 			have++

@@ -83,6 +83,8 @@ type State struct {
 	Want []ring.Index
 	// WantCopies is where the ring wants each slot's copies, ring.None for nowhere; nil for no opinion.
 	WantCopies []copySet
+	// WantIsNew says that the ring was asked with this very map, so that it is of no use to ask it again.
+	WantIsNew bool
 	// Free is the slots that move by the ring's wish while they are empty; nil = all. The others are to stay with the keys beside them.
 	Free *ring.SlotSet
 	// HandoffSince is the epoch of the map in which each slot's handoff began, or a later one.

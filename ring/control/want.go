@@ -176,7 +176,7 @@ func (w *wanted) fill(s *State) {
 	default:
 	}
 	s.Spread = w.stir && !w.busy && !w.void && lastMoves(s.Map) == w.moves
-	s.Want, s.WantCopies, s.Free = nil, nil, w.free
+	s.Want, s.WantCopies, s.Free, s.WantIsNew = nil, nil, w.free, !w.busy && w.epoch == s.Map.Epoch
 	if w.to == nil {
 		return
 	}

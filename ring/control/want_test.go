@@ -1,6 +1,7 @@
 package control
 
 import (
+	"errors"
 	"log/slog"
 	"slices"
 	"testing"
@@ -197,6 +198,40 @@ func TestRebalanceRests(t *testing.T) {
 		}
 		if _, moves := plan(); len(moves) > 0 {
 			t.Errorf("%s leads: another rebalance would move %d slots", leads, len(moves))
+		}
+	}
+}
+
+// TestCopyOfSlotThatStays: the ring wants an empty slot elsewhere, and its copy at the node that is primary now. If the slot stays after all, because it has got keys or
+// would be cut off from its neighbours, it gets a copy all the same. To ask the ring again would give the same answer.
+func TestCopyOfSlotThatStays(t *testing.T) {
+	s := &sim{script: newScript()}
+	if err := errors.Join(s.newMap([]string{"a", "b", "c"}), s.hold([]string{"0-16383", "a"})); err != nil {
+		t.Fatal(err)
+	}
+	for _, n := range []string{"a", "b", "c"} {
+		if err := s.asks([]string{n, "nonempty=0-99"}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	at := func(name string) ring.Index { return s.Map.IndexOf(id(name)) }
+	s.WantIsNew = true
+	s.Replicas, s.Want, s.WantCopies = 1, make([]ring.Index, ring.Slots), make([]copySet, ring.Slots)
+	for slot := range s.Want { // in more pieces than a map may have
+		primary, other := at("a"), at("c")
+		if slot%2 == 0 {
+			primary, other = at("b"), at("a")
+		}
+		s.Want[slot], s.WantCopies[slot] = primary, noCopies
+		s.WantCopies[slot].add(other)
+	}
+	m, err := s.Map.Apply(Decide(s.State).Changes...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for slot := range m.Slots {
+		if m.Slots[slot].ReplicaCount != 1 {
+			t.Fatalf("slot %d has %d copies", slot, m.Slots[slot].ReplicaCount)
 		}
 	}
 }

@@ -196,3 +196,36 @@ func TestTurnOutlastsHold(t *testing.T) {
 	c.wantReply(":1|")
 	c.wantReply(":2|")
 }
+
+// TestMostTransactionsGoOnAfterFailover: a client has as many transactions over several nodes under way as it may, and their home fails.
+func TestMostTransactionsGoOnAfterFailover(t *testing.T) {
+	const most = 64
+	settings := testSettings
+	settings.Hold = 5 * time.Second
+	nodes := startSome(t, 3, 3, 1, settings)
+	c, heirs := nodes[0].client(t), map[string]int{}
+	var warm, p pipeline
+	for range 4000 { // so many replies let the client have the whole pipeline under way
+		warm.add(":0|", "EXISTS", keyOn(2, 3, "a"))
+	}
+	warm.check(t, c, "before")
+	for i, used := 0, map[uint16]bool{}; len(heirs) < most; i++ {
+		a, b := keyOn(2, 3, fmt.Sprint("a", i)), keyOn(1, 3, fmt.Sprint("b", i))
+		if used[slotOf(a)] || used[slotOf(b)] {
+			continue
+		}
+		heirs[a], used[slotOf(a)], used[slotOf(b)] = 0, true, true
+		p.addMulti("*2|:1|:1|", []string{"INCR", a}, []string{"INCR", b})
+	}
+	nodes[2].setLease(0)
+	c.send(p.commands...)
+	waitHeld(t, nodes[2], most, 0)
+	giveTo(nodes[:2], heirs)
+	nodes[2].bus.Close()
+	nodes[2].Close()
+	for i, want := range p.replies {
+		if got := c.reply(); got != want {
+			t.Fatalf("command %d: got %q, want %q", i, got, want)
+		}
+	}
+}

@@ -54,7 +54,7 @@ func (s *Session) WakeAtReply() { s.flags |= flagWakes }
 // MaySpread reports whether a transaction with keys in these slots may begin on several nodes: all that the client has asked before has been done, or is a transaction of that kind
 // which has other slots.
 func (s *Session) MaySpread(tag uint32, slots []uint16) bool {
-	if len(s.apart) >= maxApart {
+	if len(s.apart) >= maxApart && !s.places.at(tag).apart { // one that is sent again has been counted
 		return false
 	}
 	for i := range s.apart {

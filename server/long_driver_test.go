@@ -100,3 +100,29 @@ func TestHandoffWaitsForLongCommand(t *testing.T) {
 		t.Fatalf("the slot was released as an empty one, but it has a key, and RENAME has answered %q", mover.reply())
 	}
 }
+
+// TestLongCommandOutlastsHold: who needs a slot of a long command waits for it, and gets no error after --hold.
+func TestLongCommandOutlastsHold(t *testing.T) {
+	nodes := startSomeWith(t, 2, 2, 1, testSettings, func(nodes []*testNode) {
+		for _, nd := range nodes {
+			nd.copying, nd.timeout = true, askAgain
+		}
+	})
+	a, b, signal := keyOn(0, 2, "a"), keyOn(0, 2, "b"), keyOn(0, 2, "c")
+	change(nodes, func(m *ring.Map) { giveCopy(m, slotOf(keyOn(1, 2, "d")), 1, 0) }) // a cluster with replicas
+	nodes[0].setHold(400 * time.Millisecond)
+	long, near, far := nodes[0].client(t), nodes[0].client(t), nodes[1].client(t)
+	long.send(encode("LINGER", a, b, signal))
+	waitFor(t, "the command to run", func() bool { return lingering.Load() == 1 })
+	near.send(cmd("INCR " + a))
+	far.send(cmd("INCR " + b))
+	for range 10 {
+		if !near.silent() || !far.silent() {
+			t.Fatal("a client did not wait")
+		}
+	}
+	nodes[0].client(t).want("SET "+signal+" v", "+OK|")
+	long.wantReply("+OK|")
+	near.wantReply(":1|")
+	far.wantReply(":1|")
+}

@@ -41,7 +41,7 @@ func (p *pass) sync(i int, slot *ring.Slot, step *slotStep) {
 // there are enough other complete ones.
 func (p *pass) repair(i int, slot *ring.Slot, step *slotStep) {
 	have, complete, drained, coming := 0, 0, 0, false
-	owner := &p.nodes[slot.Primary]
+	owner, places := &p.nodes[slot.Primary], p.places(i, slot)
 	for _, r := range slot.Copies() {
 		f := &p.nodes[r]
 		inSync := slot.IsInSync(r) && !step.out.has(r)
@@ -59,21 +59,41 @@ func (p *pass) repair(i int, slot *ring.Slot, step *slotStep) {
 		if inSync && f.fit {
 			complete++
 		}
-		coming = coming || !inSync && f.fit && (p.wants(i, r) || p.Want != nil && p.Want[i] == r && p.moves(i, owner.report))
+		coming = coming || !inSync && f.fit && (places.has(r) || p.Want != nil && p.Want[i] == r && p.moves(i, owner.report))
 	}
 	switch {
 	case p.WantCopies == nil:
-	case p.complete(i, slot, step, have):
+	case p.complete(i, slot, step, have, places):
 	case have+drained > p.Replicas && complete >= p.Replicas && !coming:
-		p.trim(i, slot, step)
+		p.trim(i, slot, step, places)
 	}
 }
 
 // wants reports whether the ring wants a copy of slot i at r.
 func (p *pass) wants(i int, r ring.Index) bool { return p.WantCopies != nil && p.WantCopies[i].has(r) }
 
+// places is where the copies of a slot should be. The ring has chosen them for the primary that it wants. If the slot stays where it is, one of them may be
+// in the zone of its primary. The node that was to be primary takes the place of that one.
+func (p *pass) places(i int, slot *ring.Slot) copySet {
+	if p.WantCopies == nil {
+		return noCopies
+	}
+	places := p.WantCopies[i]
+	if p.Want == nil || p.Want[i] == ring.None || places.has(slot.Primary) {
+		return places
+	}
+	to, zone := p.Want[i], p.Map.Nodes[slot.Primary].Zone
+	if p.Map.Nodes[to].Zone == zone || !p.nodes[to].relieved && p.moves(i, p.nodes[slot.Primary].report) {
+		return places
+	}
+	if k := slices.IndexFunc(places[:], func(r ring.Index) bool { return r != ring.None && p.Map.Nodes[r].Zone == zone }); k >= 0 {
+		places[k] = to
+	}
+	return places
+}
+
 // complete adds copies where the ring wants them, and reports whether it did; have is how many count already.
-func (p *pass) complete(i int, slot *ring.Slot, step *slotStep, have int) bool {
+func (p *pass) complete(i int, slot *ring.Slot, step *slotStep, have int, places copySet) bool {
 	owner := &p.nodes[slot.Primary]
 	empty := p.Want != nil && owner.report.Epoch >= slot.Epoch && p.moves(i, owner.report)
 	stays := func(r ring.Index) bool { return !p.Map.Nodes[r].Draining }
@@ -82,7 +102,7 @@ func (p *pass) complete(i int, slot *ring.Slot, step *slotStep, have int) bool {
 		return int(slot.ReplicaCount)-step.drop.len()+step.add.len() < ring.MaxReplicas || have < p.Replicas && p.makeRoom(slot, stays, step)
 	}
 	hopes := 0 // places that may be free soon
-	for k, r := range p.WantCopies[i] {
+	for k, r := range places {
 		if r == ring.None || r == slot.Primary || slot.ReplicaAt(r) >= 0 || have >= p.Replicas && (!empty || k >= p.Replicas) {
 			continue
 		}
@@ -125,11 +145,11 @@ func (p *pass) others(slot *ring.Slot, step *slotStep) bool {
 
 // trim drops the copies that are too many: first those that are not complete, then those that the ring does not want, then
 // those at the nodes that have most copies.
-func (p *pass) trim(i int, slot *ring.Slot, step *slotStep) {
+func (p *pass) trim(i int, slot *ring.Slot, step *slotStep, places copySet) {
 	copies := p.copiesAt(i)
 	// The ring may have been asked when slots were to have more copies. Only the first ones count, as in complete: otherwise a copy could be made, dropped,
 	// and made again for ever.
-	first := p.WantCopies[i][:min(p.Replicas, ring.MaxReplicas)]
+	first := places[:min(p.Replicas, ring.MaxReplicas)]
 	better := func(a, b ring.Index) bool {
 		if x, y := slices.Contains(first, a), slices.Contains(first, b); x != y {
 			return x

@@ -115,7 +115,23 @@ func (p *pass) invite(i int, slot *ring.Slot, step *slotStep) bool {
 		step.leave(least)
 	}
 	step.add.add(to)
+	p.inviteApart(i, slot, step)
 	return true
+}
+
+// inviteApart adds the copies that the ring wants in other zones, if the node that is invited is in the primary's. The slot may get keys at any moment, and
+// stays then. The invited copy would count as the one that it needs.
+func (p *pass) inviteApart(i int, slot *ring.Slot, step *slotStep) {
+	zone := p.Map.Nodes[slot.Primary].Zone
+	if p.WantCopies == nil || p.Map.Nodes[p.Want[i]].Zone != zone {
+		return
+	}
+	for _, r := range p.WantCopies[i][:min(p.Replicas, ring.MaxReplicas)] {
+		room := int(slot.ReplicaCount)-step.drop.len()+step.add.len() < ring.MaxReplicas
+		if room && r != ring.None && p.Map.Nodes[r].Zone != zone && slot.ReplicaAt(r) < 0 && p.placeable(r) {
+			step.add.add(r)
+		}
+	}
 }
 
 // toHandOver is, for each node that leaves or is being drained, the number of its slots that another node could take over.

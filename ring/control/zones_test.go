@@ -40,3 +40,9 @@ func TestZoneOfSlotThatStays(t *testing.T) {
 	t.Parallel()
 	zonesWithLateKeys(t, 4)
 }
+
+// TestZoneOfInvitedCopy: the ring wants an empty slot at another node of its zone. The leader hears of its keys when that node has got a copy.
+func TestZoneOfInvitedCopy(t *testing.T) {
+	t.Parallel()
+	zonesWithLateKeys(t, 0)
+}

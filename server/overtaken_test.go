@@ -36,3 +36,38 @@ func TestOvertakenByPart(t *testing.T) {
 		c.wantReply(want)
 	}
 }
+
+// TestReadGivenUpOnTheWay: a node that passes requests on takes all clients of the sender for one, and gives up a read because of another client's write. The client's own
+// node asks again, unless the read is in a pipeline.
+func TestReadGivenUpOnTheWay(t *testing.T) {
+	nd, links, nodes := played(t, testSettings)
+	peer := awaitLink(t, nd, links, nodes[1])
+	c := nd.client(t)
+	far, near := keyOn(1, 2, "far"), keyOn(0, 2, "near")
+	const lost = "-" + request.ErrLostRead
+
+	c.send(cmd("GET " + far))
+	peer.answer(peer.expect("GET "+far).ID, lost+"\r\n")
+	peer.answer(peer.expect("GET "+far).ID, "$1\r\nv\r\n")
+	c.wantReply("$1|v|")
+
+	c.send(cmd("MGET " + far + " " + near))
+	peer.answer(peer.expect("MGET "+far).ID, lost+"\r\n")
+	peer.answer(peer.expect("MGET "+far).ID, "*1\r\n$1\r\nv\r\n")
+	c.wantReply("*2|$1|v|$-1|")
+
+	c.send(cmd("SET "+far+" w"), cmd("GET "+far))
+	set := peer.expect("SET " + far + " w")
+	peer.answer(peer.expect("GET "+far).ID, lost+"\r\n")
+	peer.answer(set.ID, "+OK\r\n")
+	c.wantReply("+OK|")
+	c.wantReply(lost + "|")
+
+	c.send(cmd("GET "+far), cmd("SET "+far+" x"))
+	get := peer.expect("GET " + far)
+	set = peer.expect("SET " + far + " x")
+	peer.answer(get.ID, lost+"\r\n")
+	peer.answer(set.ID, "+OK\r\n")
+	c.wantReply(lost + "|")
+	c.wantReply("+OK|")
+}

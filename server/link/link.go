@@ -360,11 +360,7 @@ func (k *Link) fail(written uint64) {
 		case f.waits:
 			k.retryWaiting(id, f.id, deadline)
 		default: // a write has an id
-			r := request.Request{
-				Raw: f.ck.buf[f.off : f.off+f.n], DB: f.db, Proto: f.proto, Hops: f.hops, NoTouch: f.noTouch, Cover: f.cover, To: f.to, Tag: f.tag, ID: f.id,
-				KeepsTurn: f.passage != nil,
-			}
-			k.l.later.Hold(&r, deadline)
+			k.hold(&f, deadline)
 		}
 		k.drop(id)
 	}
@@ -372,6 +368,14 @@ func (k *Link) fail(written uint64) {
 	k.lanes.Drop()
 	k.pieces.Drop()
 	k.l.req.Wake = true
+}
+
+// hold has the request of a flight tried again, until a deadline.
+func (k *Link) hold(f *flight, deadline time.Duration) {
+	k.l.later.Hold(&request.Request{
+		Raw: f.ck.buf[f.off : f.off+f.n], DB: f.db, Proto: f.proto, Hops: f.hops, NoTouch: f.noTouch, Cover: f.cover, To: f.to, Tag: f.tag, ID: f.id,
+		KeepsTurn: f.passage != nil,
+	}, deadline)
 }
 
 // tooLate answers the reads among ids, which are in the order sent, that must not be tried again: the same client wrote to one of

@@ -12,6 +12,8 @@ type writer interface {
 	request.Taker
 	// AnsweredWrites tells of the writes that have been answered though a reply before them is owed yet; first is the tag of the first such reply.
 	AnsweredWrites() (w AnsweredWrites, first uint32)
+	// IsLast reports whether the client has asked for nothing behind the request of that tag.
+	IsLast(tag uint32) bool
 }
 
 // overtaken adds to tooLate the reads among ids behind which a write of the same client to one of their slots has been answered already. Owners answer
@@ -45,6 +47,33 @@ func (k *Link) overtaken(ids []uint32, tooLate map[uint32]bool) {
 			tooLate[id] = true
 		}
 	}
+}
+
+// lostRead is the reply to a read that a peer has given up.
+const lostRead = "-" + request.ErrLostRead + "\r\n"
+
+// readAgain tries a read again that the peer has given up, and reports whether it does. A peer that passes requests on cannot tell this node's clients apart,
+// so the later write that it has seen may be another client's. It is, if the read is all that its client waits for. With a request before it, the read could
+// overtake that one now.
+func (k *Link) readAgain(id uint32) bool {
+	f := k.flights[id-1]
+	by := f.to.By(f.tag)
+	c, ok := by.To.(writer)
+	if !ok || !f.readOnly || f.waits || f.part && f.cover == nil || c.Gone() || !c.IsLast(by.Tag) {
+		return false
+	}
+	now := k.l.ev.Mono()
+	if f.deadline == 0 {
+		f.deadline = k.l.view.HoldFor(now, 0)
+	}
+	if _, first := c.AnsweredWrites(); first != by.Tag || now >= f.deadline {
+		return false
+	}
+	f.ck.join()
+	k.hold(&f, f.deadline)
+	k.drop(id)
+	k.l.req.Wake = true
+	return true
 }
 
 // ManyBits is how many slots AnsweredWrites tells apart for writes to several at once.

@@ -77,6 +77,10 @@ func (k *Link) replies(p []byte) ([]byte, error) {
 			to.Offered(f.tag, something)
 			continue
 		}
+		if string(p[bus.HeaderSize:end]) == lostRead && k.readAgain(h.ID) {
+			p = p[end:]
+			continue
+		}
 		to, tag := f.to, f.tag
 		k.l.Over(to, f.id)
 		k.drop(h.ID)

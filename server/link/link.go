@@ -379,7 +379,8 @@ func (k *Link) hold(f *flight, deadline time.Duration) {
 }
 
 // tooLate answers the reads among ids, which are in the order sent, that must not be tried again: the same client wrote to one of
-// their slots after them, and the write may have been done. It would see what it wrote later.
+// their slots after them, and the write may have been done. It would see what it wrote later. A read that waits for a key is never among
+// them: its client's next command waits for the reply, and a lookout may see what its own command has taken.
 func (k *Link) tooLate(ids []uint32, written uint64) map[uint32]bool {
 	type lost struct {
 		by   request.Taker
@@ -388,7 +389,7 @@ func (k *Link) tooLate(ids []uint32, written uint64) map[uint32]bool {
 	writes, reads := map[lost]bool{}, map[uint32]bool{}
 	for _, id := range slices.Backward(ids) {
 		f := &k.flights[id-1]
-		if f.end > written || f.readOnly && len(writes) == 0 {
+		if f.end > written || f.readOnly && (f.waits || len(writes) == 0) {
 			continue
 		}
 		by := f.to.By(f.tag).To

@@ -122,12 +122,18 @@ func (l *Loop) readStep() {
 	case !rd.unsafe || l.view.Local(slot) && l.view.Map.Slots[slot].Epoch == rd.term:
 		l.endReading(rd)
 		l.giveRead(rd)
-	case overtaken: // what it has seen may be lost, and it would see a later write now
+	case overtaken && !rd.isLast(): // what it has seen may be lost, and it would see a later write now
 		l.endReading(rd)
 		request.Fail(rd.again.To, rd.again.Tag, request.ErrLostRead)
 	default:
 		l.askAgain(rd)
 	}
+}
+
+// isLast reports whether the reader is a client of this node that has asked for nothing since. Then all later writes are those of others.
+func (rd *reading) isLast() bool {
+	c, ok := rd.again.To.(farClient)
+	return ok && c.IsLast(rd.again.Tag)
 }
 
 // giveRead gives a reply that was written in steps. It waits for the same replicas as one that was written at once.

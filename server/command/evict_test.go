@@ -67,7 +67,11 @@ func TestOutOfMemoryAsRedis(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				if got := cl.do(words(line)...); string(got) != string(want) {
+				got := cl.do(words(line)...)
+				for cl.nodes[0].MustRunApart() { // on a busy machine a script may pass its budget, and is undone
+					got = cl.do(words(line)...)
+				}
+				if string(got) != string(want) {
 					t.Errorf("%v, RESP%d, %s: %q, Redis says %q", policy, proto, line, got, want)
 				}
 			}

@@ -55,3 +55,9 @@ func TestKeysBetweenWrites(t *testing.T) {
 	c.wantMulti("*5|:0|-ERR invalid cursor|-ERR invalid cursor|:0|*2|$1|0|*0|", "DBSIZE", "SCAN x", "SCAN x", "DBSIZE", "SCAN 0")
 	c.wantMulti("*3|:0|-ERR invalid cursor|+OK|", "DBSIZE", "SCAN x", "SET a 1")
 }
+
+// TestTransactionOfWrongCounts: commands whose number of keys is wrong have no keys. A transaction with nothing else gets their errors.
+func TestTransactionOfWrongCounts(t *testing.T) {
+	c := startNodes(t, 2, 1)[0].client(t)
+	c.wantMulti("*2|-ERR value is not an integer or out of range|-ERR syntax error|", "ZDIFFSTORE 2 a b WITHSCORES", "ZUNIONSTORE d 9223372036854775807 a")
+}

@@ -1,7 +1,9 @@
 package across
 
 import (
+	"bytes"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -83,8 +85,10 @@ func compare(t *testing.T, s *nodes, addr string, g *oracle.Gen, rnd *rand.Rand,
 		before = before[max(0, len(before)-25):]
 		s.now = time.Now().UnixMilli()
 		var got [][]byte
-		if n == 1 {
-			got = [][]byte{s.do(list[0]...)}
+		if n == 1 || !slices.ContainsFunc(list, hasKeys) { // a session sends no transaction without keys to any owner
+			for _, args := range list {
+				got = append(got, bytes.Clone(s.do(args...)))
+			}
 		} else {
 			got = replies(t, s.transact(nil, list), n)
 		}
@@ -97,6 +101,12 @@ func compare(t *testing.T, s *nodes, addr string, g *oracle.Gen, rnd *rand.Rand,
 			}
 		}
 	}
+}
+
+// hasKeys reports whether the keys of a command can be found, and there are some.
+func hasKeys(args [][]byte) bool {
+	at, err := table.Lookup(args).KeyPositions(args, nil)
+	return err == nil && len(at) > 0
 }
 
 // queueable reports whether a transaction may have a command, and sends it to the owners of its keys.

@@ -15,18 +15,7 @@ import (
 
 // TestAllSlotsAreNamedOnce: in each attempt, only the first DBSIZE of a transaction names all slots. The whole cluster waits for what the others cost.
 func TestAllSlotsAreNamedOnce(t *testing.T) {
-	var q command.Queue
-	for range 3 {
-		q.Add(table.Lookup([][]byte{[]byte("DBSIZE")}), []byte("*1\r\n$6\r\nDBSIZE\r\n"), 1, 0, 2)
-	}
-	var rd resp.Reader
-	rd.Feed(q.Request())
-	cmd, _, _ := rd.Next()
-	s := newNodes(t, 3)
-	w, err := s.m.New(table.LookupInner(cmd.Args), cmd.Args, 0, 2, s.owner)
-	if err != nil {
-		t.Fatal(err)
-	}
+	w := workOf(t, "DBSIZE", "DBSIZE", "DBSIZE")
 	for range 2 {
 		w.Begin()
 		var named []int
@@ -50,8 +39,9 @@ func each(step txn.Step, name, reply string) []byte {
 	return fmt.Appendf(nil, "*%d\r\n%s", n, strings.Repeat(reply, n))
 }
 
-// play runs a transaction whose owners are played: each has so many keys, and answers others than DBSIZE with a reply. It returns the reply, and the steps.
-func play(t *testing.T, keys int, other string, lines ...string) (reply []byte, all []txn.Step) {
+// workOf is the work of a transaction in a cluster of three nodes.
+func workOf(t *testing.T, lines ...string) txn.Work {
+	t.Helper()
 	var q command.Queue
 	for _, line := range lines {
 		q.Add(table.Lookup(words(line)), request(words(line)), len(words(line)), 0, 2)
@@ -64,6 +54,12 @@ func play(t *testing.T, keys int, other string, lines ...string) (reply []byte, 
 	if err != nil {
 		t.Fatal(err)
 	}
+	return w
+}
+
+// play runs a transaction whose owners are played: each has so many keys, and answers others than DBSIZE with a reply. It returns the reply, and the steps.
+func play(t *testing.T, keys int, other string, lines ...string) (reply []byte, all []txn.Step) {
+	w := workOf(t, lines...)
 	w.Begin()
 	for steps := w.Next(nil); len(steps) > 0; {
 		var results [][]byte

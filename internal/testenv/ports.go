@@ -4,7 +4,6 @@ import (
 	"math/rand/v2"
 	"net"
 	"strconv"
-	"sync"
 	"testing"
 )
 
@@ -18,15 +17,21 @@ const (
 	portTries  = 500          // random ports to look at
 )
 
-// FreePort finds a port whose shard port and bus port, TCP and UDP, are free as well. Until the test ends, this process gives it to nobody else.
+// FreePort finds a port whose shard port and bus port, TCP and UDP, are free as well. Until the test ends, no process gives it to another
+// test, even while its node is down. The UDP port of the same number, which no node uses, is held as the sign of that.
 func FreePort(t testing.TB) int {
 	t.Helper()
 	for range portTries {
 		port := lowestPort + rand.IntN(ports)
-		if isFree("tcp", port) && isFree("tcp", port+shard) && isFree("tcp", port+bus) && isFree("udp", port+bus) && reserve(port) {
-			t.Cleanup(func() { release(port) })
+		sign, err := net.ListenPacket("udp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))
+		if err != nil {
+			continue
+		}
+		if isFree("tcp", port) && isFree("tcp", port+shard) && isFree("tcp", port+bus) && isFree("udp", port+bus) {
+			t.Cleanup(func() { sign.Close() })
 			return port
 		}
+		sign.Close()
 	}
 	t.Fatal("no free ports")
 	return 0
@@ -46,29 +51,4 @@ func isFree(network string, port int) bool {
 		l.Close()
 	}
 	return err == nil
-}
-
-var given struct {
-	sync.Mutex // guards ports
-	ports      map[int]bool
-}
-
-// reserve reports whether the port is given to no other node.
-func reserve(port int) bool {
-	given.Lock()
-	defer given.Unlock()
-	if given.ports == nil {
-		given.ports = make(map[int]bool)
-	}
-	if given.ports[port] {
-		return false
-	}
-	given.ports[port] = true
-	return true
-}
-
-func release(port int) {
-	given.Lock()
-	defer given.Unlock()
-	delete(given.ports, port)
 }

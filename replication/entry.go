@@ -205,6 +205,9 @@ func (r *Receiver) entry(h header, body []byte, f *followed, at uint64, out []by
 	}
 	if err = r.effects(e.Data, f, onlyCheck); err == nil && f.state != followNot { // what this node can't apply it must not acknowledge
 		r.opt.Positions.applied(h.slot, f.term)
+		if len(e.Data) > 0 {
+			e.Data = r.opt.Target.Keep(e.Data)
+		}
 		err = r.follow(h.slot, f, e)
 	}
 	if f.state == followNot {
@@ -256,7 +259,11 @@ func (r *Receiver) keep(slot uint16, f *followed, p []byte) error {
 	for left := p; len(left) > 0; left = left[FrameSize(left):] {
 		r.opt.Positions.applied(slot, f.term)
 	}
-	return r.follow(slot, f, txn.Entry{Kind: txn.Effects, Data: r.in.unpack(p)})
+	data := r.in.unpack(p)
+	if data == nil {
+		data = r.opt.Target.Keep(p)
+	}
+	return r.follow(slot, f, txn.Entry{Kind: txn.Effects, Data: data})
 }
 
 // refuse notes that this node can't do what the stream says: its copy of the slot is lost.

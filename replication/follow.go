@@ -226,6 +226,9 @@ func (r *Receiver) effect(h header, body []byte, f *followed, how way) error {
 		if e.args[len(e.args)-1], err = r.in.parcel(e.parcel, e.size); err != nil {
 			return err
 		}
+		if how == applyLate { // no sender names a parcel here, but ApplyLate must never get memory that changes
+			e.args[len(e.args)-1] = r.opt.Target.Keep(e.args[len(e.args)-1])
+		}
 	}
 	refusal := errNotCarried
 	switch {

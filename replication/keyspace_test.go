@@ -122,6 +122,8 @@ func (k *keyspace) Lost(slot uint16, why error) {
 	k.lost = append(k.lost, fmt.Sprintf("%d: %v", slot, why))
 }
 
+func (*keyspace) Keep(p []byte) []byte { return append([]byte{}, p...) }
+
 func (k *keyspace) ApplyLate(slot uint16, db int, args [][]byte) error {
 	return k.Apply(slot, db, args, false)
 }

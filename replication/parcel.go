@@ -260,14 +260,15 @@ func (in *incoming) parcel(id uint64, size uint64) ([]byte, error) {
 	return p.bytes, nil
 }
 
-// unpack answers a run of effects with its long argument in it, for who keeps the run: the parcel may be forgotten before the run is applied. It has been checked that the parcel is there.
+// unpack returns a copy of a run of effects with its long argument in it, or nil if the run names no parcel. It is for who keeps the run: the parcel may be forgotten
+// before the run is applied. It has been checked that the parcel is there.
 func (in *incoming) unpack(run []byte) []byte {
 	last := 0
 	for last+FrameSize(run[last:]) < len(run) {
 		last += FrameSize(run[last:])
 	}
 	if run[last+5]&infoParcel == 0 {
-		return run
+		return nil
 	}
 	run, name := run[:len(run)-parcelName], run[len(run)-parcelName:]
 	arg := in.mu.parcels[number(name, 0)].bytes

@@ -7,7 +7,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/ring"
 )
@@ -221,6 +220,7 @@ func (p *Positions) waits(slot uint16) bool {
 }
 
 // receive has a replica follow the log by an entry. It answers the effects whose turn has come. Those of a part name its transaction. They are appended to due.
+// The tail keeps the data of the entry, so nobody may change it afterwards.
 func (p *Positions) receive(slot uint16, e txn.Entry, due []txn.Entry) ([]txn.Entry, error) {
 	t := p.made(slot)
 	defer p.settle(slot)
@@ -230,7 +230,6 @@ func (p *Positions) receive(slot uint16, e txn.Entry, due []txn.Entry) ([]txn.En
 		if all := p.txn.tails.Load(); all > 0 && all+int64(size) > maxTails {
 			return nil, errTails
 		}
-		e.Data = longcopy.Append(nil, e.Data) // the bytes are the stream's
 	}
 	before := len(t.Tail)
 	err := t.Receive(e, func(data []byte, of *txn.Txn) { due = append(due, txn.Entry{Txn: of, Data: data}) })

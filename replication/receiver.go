@@ -28,7 +28,10 @@ type Target interface {
 	// is about. Then it is no error yet that it cannot be done: see Filled.
 	Apply(slot uint16, db int, args [][]byte, filling bool) error
 	// ApplyLate is Apply for an effect of a transaction that has been acknowledged already, outside of a sync. No bound may refuse it, since Check has passed it.
+	// The bytes of the arguments never change, so they may be kept.
 	ApplyLate(slot uint16, db int, args [][]byte) error
+	// Keep returns bytes that were given to Receive in memory that never changes. That is a copy, unless they lie in such memory already.
+	Keep(p []byte) []byte
 	// Filled is called under the lock at the end of a sync. An error says that the copy lacks something.
 	Filled(slot uint16) error
 	// Lost is told, under the lock, why a copy is of no use any more.

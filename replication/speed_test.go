@@ -28,6 +28,8 @@ func (*plain) Check(uint16, [][]byte) error { return nil }
 func (*plain) Filled(uint16) error          { return nil }
 func (*plain) Lost(uint16, error)           {}
 
+func (*plain) Keep(p []byte) []byte { return append([]byte{}, p...) }
+
 func (k *plain) ApplyLate(slot uint16, db int, args [][]byte) error {
 	return k.Apply(slot, db, args, false)
 }

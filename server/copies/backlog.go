@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/replication"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/command"
@@ -104,15 +103,14 @@ func (l *backlogs) drop(slot uint16) {
 	}
 }
 
-// keep adds an effect to the backlog of a slot, which begins if there is none. The caller holds the slot's lock.
-func (t *target) keep(slot uint16, db int, args [][]byte) {
+// keep adds an effect to the backlog of a slot, which begins if there is none. The caller holds the slot's lock. lasting returns an argument in memory that
+// never changes.
+func (t *target) keep(slot uint16, db int, args [][]byte, lasting func([]byte) []byte) {
 	c, l := t.c, &t.c.backlogs
 	e := keptEffect{db: db, args: slices.Clone(args), bytes: keptBytes(args), long: command.TakesLong(args)}
 	l.count(&e, 1)
 	for i, arg := range args {
-		if len(arg) < LendFrom || !within(arg, t.gathered) {
-			e.args[i] = longcopy.Append([]byte{}, arg)
-		}
+		e.args[i] = lasting(arg)
 	}
 	b := l.at(slot)
 	if b == nil {

@@ -3,6 +3,7 @@ package copies
 import (
 	"fmt"
 	"maps"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -229,5 +230,44 @@ func TestBacklogKeepsWhatIsAcknowledged(t *testing.T) {
 	work[0]()
 	if _, has := w.contents(w.to)["0 part1"]; !has {
 		t.Error("the copy lacks the acknowledged part")
+	}
+}
+
+// TestLongPartIsNotCopied: a replica keeps a part with a large collection where it has gathered it, first in its tail and then in its backlog. A copy of
+// some hundred megabytes would keep its loop from answering for a second. Bytes that are used again for the next read are copied, once.
+func TestLongPartIsNotCopied(t *testing.T) {
+	for _, gathered := range []bool{true, false} {
+		w, work := behind(t)
+		w.from.node.Cluster, w.from.node.Transactions = levelled{level: 6}, 6
+		log := w.from.Log()
+		tx := &txn.Txn{ID: txn.ID{Origin: 1, Number: 1}, Places: []txn.Place{{Slot: w.slot, Term: 1}}}
+		log.Hold(w.slot)
+		w.say("COPY zset zset3")
+		log.Append(w.slot, txn.Entry{Kind: txn.Part, Txn: tx, Data: log.Held(w.slot)})
+		log.Append(w.slot, txn.Entry{Kind: txn.Exists, Txn: tx})
+		var came []byte
+		for w.feed.sender.Pending() > 0 {
+			came = append(came, w.feed.sender.Take(nil, 1<<20)...)
+		}
+		if gathered {
+			w.target.gathered = came
+		}
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		rest, _, err := w.receiver.Receive(came, nil, w.now)
+		runtime.ReadMemStats(&after)
+		if err != nil || len(rest) > 0 || len(came) < LendFrom {
+			t.Fatalf("%d of %d bytes are left: %v", len(rest), len(came), err)
+		}
+		if copies := int(after.TotalAlloc-before.TotalAlloc) / len(came); gathered && copies > 0 || copies > 1 {
+			t.Errorf("gathered: %v; the part was copied %d times", gathered, copies)
+		}
+		if !gathered {
+			clear(came)
+		}
+		work[0]()
+		if want, got := w.contents(w.from), w.contents(w.to); !maps.Equal(want, got) {
+			t.Errorf("gathered: %v; the copy differs; it has %d of %d keys", gathered, len(got), len(want))
+		}
 	}
 }

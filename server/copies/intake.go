@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/replication"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/command"
@@ -160,9 +161,25 @@ func (t *target) Apply(slot uint16, db int, args [][]byte, filling bool) error {
 	}
 	err := t.Check(slot, args) // the primary has to know before the effect is acknowledged
 	if err == nil {
-		t.keep(slot, db, args)
+		t.keep(slot, db, args, t.Keep)
 	}
 	return err
+}
+
+// Keep implements replication.Target. Long bytes are not copied: the loop would stand still for as long as that takes.
+func (t *target) Keep(p []byte) []byte {
+	if len(p) >= LendFrom && within(p, t.gathered) {
+		return p
+	}
+	return longcopy.Append([]byte{}, p)
+}
+
+// keepLate is Keep for an argument of ApplyLate. Short ones are copied, so that they do not keep all that they came with in memory.
+func keepLate(arg []byte) []byte {
+	if len(arg) >= LendFrom {
+		return arg
+	}
+	return longcopy.Append([]byte{}, arg)
 }
 
 // ApplyLate implements replication.Target.
@@ -170,7 +187,7 @@ func (t *target) ApplyLate(slot uint16, db int, args [][]byte) error {
 	if t.c.backlogs.at(slot) == nil && !command.TakesLong(args) {
 		return t.applyNow(slot, db, args, false)
 	}
-	t.keep(slot, db, args)
+	t.keep(slot, db, args, keepLate)
 	return nil
 }
 

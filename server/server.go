@@ -37,6 +37,7 @@ import (
 	"github.com/ringcache/ringcache/server/session"
 	"github.com/ringcache/ringcache/server/settings"
 	"github.com/ringcache/ringcache/server/store"
+	"github.com/ringcache/ringcache/server/survey"
 	"github.com/ringcache/ringcache/server/together"
 	"github.com/ringcache/ringcache/server/usage"
 )
@@ -102,6 +103,7 @@ type Options struct {
 	AskScripts func(ctx context.Context, to ring.NodeID, q *scripts.Question) (*scripts.Answer, error)
 	Stop       func(now bool) (off <-chan struct{}) // asks the process to stop in order, or with now without waiting for copies (SHUTDOWN); off closes if it is called off
 	CallOff    func() bool                          // has it stay after all (SHUTDOWN ABORT); false where it was not asked to stop, or it is too late
+	Survey     *survey.Node                         // asks all nodes about themselves; nil: this node is alone
 	Logger     *slog.Logger
 	Info       Info
 }
@@ -149,6 +151,9 @@ func New(opt Options) (*Server, error) {
 	}
 	if opt.Logger == nil {
 		opt.Logger = slog.New(slog.DiscardHandler)
+	}
+	if opt.Survey == nil {
+		opt.Survey = survey.New(survey.Member{ID: opt.Self.ID, Addr: opt.Self.Addr}, nil)
 	}
 	s := &Server{
 		opt: opt, log: opt.Logger, started: time.Now(), usage: usage.NewNode(opt.Table),

@@ -58,6 +58,7 @@ type grammar struct {
 	Slots  slotsCmd  `cmd:"" help:"Show which nodes have which slots, or which slots are used most."`
 
 	Hotkeys hotkeysCmd `cmd:"" help:"Show the keys that are used most."`
+	Logs    logsCmd    `cmd:"" help:"Show the logs of all nodes, merged by time."`
 
 	Rebalance rebalanceCmd `cmd:"" help:"Have slots move to where they should be, while clients work."`
 

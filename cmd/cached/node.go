@@ -38,7 +38,8 @@ func again(err error) bool { return errors.Is(err, errRejoin) || errors.Is(err, 
 //  3. the keyspace and the command table
 //  4. the control plane, which begins to look for the cluster; without a lease nothing is served yet
 //  5. the server, which follows the control plane's map, and then the bus's proxy links
-//  6. the clients' sockets last: who can connect finds everything behind them
+//  6. what shows the node to people: logs, resources, the HTTP port
+//  7. the clients' sockets last: who can connect finds everything behind them
 //
 // The stop runs the other way.
 func runNode(ctx context.Context, cfg config.Config, log *slog.Logger) error {
@@ -128,6 +129,7 @@ func runNode(ctx context.Context, cfg config.Config, log *slog.Logger) error {
 		return err
 	}
 	exe, _ := os.Executable()
+	all := newSurvey(ctl, &self)
 	s, err := server.New(server.Options{
 		Self: self, Loops: threads, Table: table, Keyspace: keyspace, Copies: sink, Cluster: ctl,
 		Dial: func(ctx context.Context, addr string, id ring.NodeID) (net.Conn, error) {
@@ -139,8 +141,8 @@ func runNode(ctx context.Context, cfg config.Config, log *slog.Logger) error {
 			return nc, err
 		},
 		Settings: clientSettings(settings.Load()), Config: shared{settings, ctl}, Stop: stops.ask, CallOff: stops.callOff, Logger: log, AskRelief: askRelief(ctl),
-		AskScripts: askScripts(ctl),
-		Info:       server.Info{Version: version, ConfigFile: cfg.File, Executable: exe, Port: cfg.Port},
+		AskScripts: askScripts(ctl), Survey: all,
+		Info: server.Info{Version: version, ConfigFile: cfg.File, Executable: exe, Port: cfg.Port},
 	})
 	if err != nil {
 		return err
@@ -163,7 +165,12 @@ func runNode(ctx context.Context, cfg config.Config, log *slog.Logger) error {
 	listener.Handle(bus.KindReplication, s.AcceptStream)
 	listener.Handle(bus.KindTogether, s.AcceptTogether)
 
-	if err = listenForClients(ctx, s, &cfg, log.With("loops", threads, "version", version)); err == nil {
+	stopShowing, err := watched{server: s, control: ctl, survey: all, settings: settings, log: log}.show(ctx)
+	defer stopShowing()
+	if err == nil {
+		err = listenForClients(ctx, s, &cfg, log.With("loops", threads, "version", version))
+	}
+	if err == nil {
 		tellSupervisor(&cfg, log, daemon.SdNotifyReady)
 		context.AfterFunc(ctx, func() { tellSupervisor(&cfg, log, daemon.SdNotifyStopping) })
 		looking, end := context.WithCancel(ctx)

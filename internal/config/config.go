@@ -56,6 +56,9 @@ type Config struct {
 	AnnounceIP     string `name:"cluster-announce-ip" group:"net" default:"" conf:"start" placeholder:"IP" help:"Address that other nodes and clients are told; default: the first of --bind."`
 	AnnouncePort   int    `name:"cluster-announce-port" group:"net" default:"0" range:"0 55535" conf:"start" help:"Client port that others are told; 0: --port."`
 	ShardPort      string `name:"shard-port" group:"net" default:"auto" conf:"immutable" placeholder:"auto|no|PORT" help:"Second client port, which cluster-aware clients are told: there DBSIZE, KEYS and SCAN are about the keys of this node alone. auto: --port + 5500, unless the address that others are told is not this machine's, or the cluster is older than this port."`
+	HTTPPort       int    `name:"http-port" group:"net" default:"0" range:"0 65535" conf:"immutable" help:"Port for HTTP: a page about the whole cluster, /metrics, /healthz and /readyz; 0: none."`
+	HTTPBind       Addrs  `name:"http-bind" group:"net" default:"" conf:"immutable,words" placeholder:"ADDR,..." help:"Addresses to serve HTTP at; * is all of them. Default: those of --bind."`
+	HTTPHosts      string `name:"http-hosts" group:"net" default:"" conf:"immutable" placeholder:"NAME,..." help:"Host names by which browsers may open the page, beside localhost and IP addresses."`
 
 	Dir           string   `name:"dir" group:"cluster" default:"" conf:"start" placeholder:"DIR" help:"Data directory: the node's id and the cluster's map. Default: ringcache-PORT."`
 	Join          Addrs    `name:"join" group:"cluster" default:"" conf:"immutable" placeholder:"HOST:PORT,..." help:"Join the cluster of any of these nodes (client addresses). Without it a fresh node starts a cluster of its own."`

@@ -91,6 +91,7 @@ func clusterRows() []*Row {
 			},
 		},
 		hotKeysRow(),
+		viewRow(),
 		{
 			Name: "forget", Arity: 3, Flags: Admin | Stale | NoAsyncLoading | Slow, Since: "3.0.0", Complexity: "O(1)",
 			Summary: "Removes a node from the cluster.", Params: []Param{strParam("node-id")},
@@ -395,6 +396,7 @@ var clusterHelp = []string{
 	"SHARDS", "    Return information about slot range mappings and the nodes associated with them.",
 	"STATUS", "    Describe the cluster as JSON, as cachectl status -o json shows it.",
 	"UNDRAIN <node-id>", "    Let a node that was drained get slots again.",
+	"VIEW <name> [<query>]", "    Describe one aspect of all nodes as JSON, such as their logs.",
 	"LINKS", "    Return information about all network links between this node and its peers.",
 	"    Output format is an array where each array element is a map containing attributes of a link",
 }

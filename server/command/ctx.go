@@ -171,6 +171,8 @@ type Node interface {
 	Stats() Stats
 	Topology() *Topology // not nil; it names at least this node
 	StatusJSON() []byte  // CLUSTER STATUS
+	// View asks all nodes, and answers JSON: CLUSTER VIEW. It may wait for seconds.
+	View(name string, query []byte) ([]byte, error)
 	// Failover and Drain have a node hand over what it is primary of. They answer how many slots are, or will be, and how many stay since
 	// nobody else has them in sync; errors are what the client is told, without "-".
 	Failover(id string) (handed, stuck int, err error)

@@ -126,8 +126,13 @@ func (n *fakeNode) CheckPassword(user, password string) bool {
 func (n *fakeNode) PasswordSet() bool   { return n.password != "" }
 func (n *fakeNode) Stats() Stats        { n.mayWait(); return n.stats }
 func (n *fakeNode) Topology() *Topology { n.mayWait(); return &n.topology }
-func (n *fakeNode) StatusJSON() []byte  { n.mayWait(); return []byte(`{"epoch":7}`) }
-func (n *fakeNode) MaxMemory() int64    { return 0 }
+func (n *fakeNode) View(name string, query []byte) ([]byte, error) {
+	n.mayWait()
+	return append([]byte(name), query...), nil
+}
+
+func (n *fakeNode) StatusJSON() []byte { n.mayWait(); return []byte(`{"epoch":7}`) }
+func (n *fakeNode) MaxMemory() int64   { return 0 }
 
 func (n *fakeNode) SlotStats() []SlotStat {
 	n.mayWait()

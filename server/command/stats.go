@@ -84,6 +84,7 @@ type Stats struct {
 	BusSent, BusRecv    uint64 // frames
 	Databases           [store.Databases]DatabaseStats
 	PerCommand          []CommandCount // by [Row.Index]; nil leaves the section empty
+	Latency             []Latencies    // by [Row.Index], or nil
 	PerError            []ErrorCount
 }
 

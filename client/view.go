@@ -1,0 +1,33 @@
+package client
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+)
+
+// Silent is a node that is missing from a view of the whole cluster.
+type Silent struct {
+	Node  string `json:"node"` // its address
+	Error string `json:"error"`
+}
+
+// View asks CLUSTER VIEW for the view of that name, and decodes it into view. The query is encoded as JSON; it may be nil.
+func (c *Conn) View(ctx context.Context, name string, query, view any) error {
+	text, err := json.Marshal(query)
+	if err != nil {
+		return fmt.Errorf("client: the query for the view %s: %w", name, err)
+	}
+	v, err := c.Do(ctx, "CLUSTER", "VIEW", name, string(text))
+	if err != nil {
+		return err
+	}
+	answer, err := v.Text()
+	if err == nil {
+		err = json.Unmarshal([]byte(answer), view)
+	}
+	if err != nil {
+		return fmt.Errorf("client: the view %s: %w", name, err)
+	}
+	return nil
+}

@@ -1,0 +1,3 @@
+package main
+
+func shareLogs(watched) (stop func()) { return func() {} }

@@ -1,0 +1,3 @@
+package main
+
+func recordResources(watched) (stop func()) { return func() {} }

@@ -1,0 +1,64 @@
+package survey
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/ringcache/ringcache/ring"
+)
+
+// MaxQuery bounds the query of a view, in bytes.
+const MaxQuery = 256 << 10
+
+// Errors of [Node.View] that are the fault of who asks.
+var (
+	ErrNoView = errors.New("there is no such view")
+	ErrQuery  = errors.New("invalid query")
+)
+
+// Offer has fn make the view of that name. A view changes nothing. Its query is a JSON object, in which every field may be left out. fn wraps
+// [ErrQuery] if it refuses a value.
+func Offer[Q, V any](n *Node, name string, fn func(ctx context.Context, q Q) (V, error)) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.mu.views[name] = func(ctx context.Context, _ ring.NodeID, query []byte) (any, error) {
+		var q Q
+		if len(bytes.TrimSpace(query)) > 0 {
+			if err := json.Unmarshal(query, &q); err != nil {
+				return nil, fmt.Errorf("%w: %w", ErrQuery, err)
+			}
+		}
+		return fn(ctx, q)
+	}
+}
+
+// View returns a view as JSON. The query may be empty.
+func (n *Node) View(ctx context.Context, name string, query []byte) ([]byte, error) {
+	if len(query) > MaxQuery {
+		return nil, fmt.Errorf("%w: it has more than %d bytes", ErrQuery, MaxQuery)
+	}
+	n.mu.RLock()
+	fn := n.mu.views[name]
+	n.mu.RUnlock()
+	if fn == nil {
+		return nil, fmt.Errorf("%w; there are: %s", ErrNoView, strings.Join(n.Views(), ", "))
+	}
+	view, err := fn(ctx, n.self.ID, query)
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(view)
+}
+
+// Views are the names of all views, sorted.
+func (n *Node) Views() []string {
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	return slices.Sorted(maps.Keys(n.mu.views))
+}

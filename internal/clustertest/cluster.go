@@ -49,6 +49,7 @@ const (
 type Options struct {
 	Nodes int      // 3 if 0
 	Args  []string // further flags of every node
+	HTTP  bool     // every node has an HTTP port: see [Node.URL]
 }
 
 // Cluster is a set of nodes of one cluster.
@@ -56,16 +57,18 @@ type Cluster struct {
 	t     testing.TB
 	Nodes []*Node
 	args  []string // flags of every node, also of those that join later
+	http  bool     // they all have an HTTP port
 }
 
 // Node is one cached process.
 type Node struct {
-	t      testing.TB
-	Port   int
-	Dir    string
-	host   string
-	launch []string // what runs the program: nothing, or a command that puts it into a network of its own
-	args   []string
+	t        testing.TB
+	Port     int
+	HTTPPort int // 0 = none
+	Dir      string
+	host     string
+	launch   []string // what runs the program: nothing, or a command that puts it into a network of its own
+	args     []string
 
 	program string // another than [Binary]'s
 
@@ -81,7 +84,7 @@ func Start(t testing.TB, opt Options) *Cluster {
 	if opt.Nodes == 0 {
 		opt.Nodes = 3
 	}
-	c := &Cluster{t: t, args: opt.Args}
+	c := &Cluster{t: t, args: opt.Args, http: opt.HTTP}
 	for range opt.Nodes {
 		c.Add()
 	}
@@ -97,6 +100,9 @@ func (c *Cluster) Add(args ...string) *Node {
 		args = append(args, "--join", c.Nodes[0].Addr())
 	}
 	n := NewNode(c.t, args...)
+	if c.http {
+		n.UseHTTP()
+	}
 	c.Nodes = append(c.Nodes, n)
 	n.Start()
 	return n
@@ -137,7 +143,7 @@ func (n *Node) Start(extra ...string) {
 	if program == "" {
 		program = Binary(n.t)
 	}
-	args := slices.Concat(n.launch, []string{program, "--port", strconv.Itoa(n.Port), "--dir", n.Dir, "--hold", hold, "--node-timeout", nodeTimeout}, n.args, extra)
+	args := slices.Concat(n.launch, []string{program, "--port", strconv.Itoa(n.Port), "--dir", n.Dir, "--hold", hold, "--node-timeout", nodeTimeout}, n.httpArgs(), n.args, extra)
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.SysProcAttr = sysProcAttr()
 	cmd.Env = append(os.Environ(), "GORACE=halt_on_error=1")

@@ -1,0 +1,41 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+)
+
+// forHTTP is a configuration whose Bind has the addresses of the HTTP port.
+func (c *Config) forHTTP() *Config {
+	h := &Config{Bind: c.Bind, RequirePass: c.RequirePass}
+	if len(c.HTTPBind) > 0 {
+		h.Bind = c.HTTPBind
+		h.settleBind()
+	}
+	return h
+}
+
+// HTTPAddrs are the host:port addresses at which the node serves HTTP. There are none without an HTTP port.
+func (c *Config) HTTPAddrs() ([]string, error) {
+	switch c.HTTPPort {
+	case 0:
+		return nil, nil
+	case c.Port:
+		return nil, fmt.Errorf("--http-port %d is the client port: choose another", c.HTTPPort)
+	case c.Port + BusPortOffset:
+		return nil, fmt.Errorf("--http-port %d is the port of the bus: choose another", c.HTTPPort)
+	}
+	h := c.forHTTP()
+	if len(h.Bind) == 0 {
+		return nil, errors.New("--http-bind: this machine has none of the addresses")
+	}
+	for _, host := range h.Bind {
+		if !isHostAlone(host) {
+			return nil, fmt.Errorf("--http-bind %s: %w", host, errHostAlone)
+		}
+	}
+	return h.addrs(c.HTTPPort), nil
+}
+
+// HTTPOpen reports whether other machines may reach the HTTP port, and need no password there.
+func (c *Config) HTTPOpen() bool { return c.HTTPPort != 0 && c.forHTTP().Open() }

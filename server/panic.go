@@ -5,6 +5,7 @@ import (
 
 	"github.com/ringcache/ringcache/server/command"
 	"github.com/ringcache/ringcache/server/front"
+	"github.com/ringcache/ringcache/server/logs"
 	"github.com/ringcache/ringcache/server/request"
 	"github.com/ringcache/ringcache/server/resp"
 	"github.com/ringcache/ringcache/server/session"
@@ -19,7 +20,7 @@ const errPanicked = "ERR the node that owned the key has failed over this reques
 func (l *loop) panicked() {
 	defer func() {
 		if r := recover(); r != nil {
-			l.srv.log.Error("the request over which this node has panicked cannot be told", "err", r)
+			l.srv.log.ErrorContext(logs.LastWords(), "the request over which this node has panicked cannot be told", "err", r)
 		}
 	}()
 	c, by := l.own.UnderWay()
@@ -36,15 +37,15 @@ func (l *loop) panicked() {
 // panickedAlone logs a panic that no request has brought about: maybe an effect of a primary did.
 func (l *loop) panickedAlone() {
 	if effect, primary := l.copies.Applying(); effect != "" {
-		l.srv.log.Error("this node has panicked over an effect, and stops", "effect", effect, "primary", primary)
+		l.srv.log.ErrorContext(logs.LastWords(), "this node has panicked over an effect, and stops", "effect", effect, "primary", primary)
 		return
 	}
-	l.srv.log.Error("this node has panicked, and stops; no request was under way")
+	l.srv.log.ErrorContext(logs.LastWords(), "this node has panicked, and stops; no request was under way")
 }
 
 // panickedOver logs the request, and answers it if its connection can take that now. It is called on a loop, or for nil on another goroutine.
 func (s *Server) panickedOver(on *front.Loop, c *command.Ctx, by request.ID) {
-	s.log.Error("this node has panicked over a request, and stops", "request", c.Named())
+	s.log.ErrorContext(logs.LastWords(), "this node has panicked over a request, and stops", "request", c.Named())
 	if by.To == nil {
 		return // it was a step of a transaction, whose home has been told
 	}

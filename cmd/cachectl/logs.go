@@ -1,6 +1,201 @@
 package main
 
-type logsCmd struct{}
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/alecthomas/kong"
+
+	"github.com/ringcache/ringcache/client"
+)
+
+const (
+	logsEvery   = 250 * time.Millisecond // between two questions of --follow
+	maxLogLines = 2000                   // that a node sends in one answer
+)
+
+// logsCmd is `cachectl logs`.
+type logsCmd struct {
+	Follow bool   `short:"f" help:"Go on with new lines, until Ctrl-C."`
+	Since  string `placeholder:"10m|TIME" help:"Show all lines of this last time, or since a time such as 2026-01-31T12:00:00Z."`
+	Level  string `enum:"debug,info,notice,warn,warning,error" default:"debug" placeholder:"LEVEL" help:"Leave out lines below this level: debug, info, warn or error."`
+	Node   string `placeholder:"NODE" help:"Show only this node: its address, its port, or the beginning of its id."`
+	Lines  *int   `short:"n" placeholder:"N" help:"Show only the newest N lines, 2000 at most. Default: 200, or all with --since."`
+}
+
+// Help is shown by `cachectl logs -h`.
+func (*logsCmd) Help() string {
+	return `Each node keeps its newest lines in memory. Of a node that is down you see the last warnings, which other nodes keep.
+With --follow, cachectl goes on at another node if its own fails. With -o json, each line is one object.
+
+    cachectl logs --since 10m --level warn
+    cachectl logs -f -o json | jq -r 'select(.level == "error") | .message'`
+}
+
+// Validate refuses what no node accepts.
+func (l *logsCmd) Validate() error {
+	if l.Lines != nil && (*l.Lines < 0 || *l.Lines > maxLogLines) {
+		return fmt.Errorf("--lines must be from 0 to %d", maxLogLines)
+	}
+	_, err := l.since(time.Now())
+	return err
+}
+
+// since is the time that --since means, or the zero time.
+func (l *logsCmd) since(now time.Time) (time.Time, error) {
+	if l.Since == "" {
+		return time.Time{}, nil
+	}
+	if d, err := time.ParseDuration(l.Since); err == nil && d >= 0 {
+		return now.Add(-d), nil
+	}
+	for _, layout := range []string{time.RFC3339, time.DateTime, "2006-01-02T15:04:05", time.DateOnly} {
+		if t, err := time.ParseInLocation(layout, l.Since, time.Local); err == nil {
+			return t, nil
+		}
+	}
+	return time.Time{}, errors.New("--since must be a duration such as 10m, or a time such as 2026-01-31T12:00:00Z")
+}
+
+// firstQuery asks for the newest lines. With --since alone it asks for the oldest ones, and further queries bring the rest.
+func (l *logsCmd) firstQuery() (q client.LogQuery, err error) {
+	redisNames := map[string]string{"notice": "info", "warning": "warn"}
+	q = client.LogQuery{Level: cmp.Or(redisNames[l.Level], l.Level), Node: l.Node}
+	switch {
+	case l.Lines != nil:
+		q.Limit = max(*l.Lines, 1)
+	case l.Since != "":
+		q.Limit, q.After = maxLogLines, client.LogsStart
+	}
+	q.Since, err = l.since(time.Now())
+	return q, err
+}
 
 // Run implements the subcommand.
-func (*logsCmd) Run(*env) error { return nil }
+func (l *logsCmd) Run(e *env, k *kong.Context) error {
+	q, err := l.firstQuery()
+	if err != nil {
+		return err
+	}
+	p := &logPrinter{e: e, notes: k.Stderr, colours: e.tty && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"}
+	r := &logReader{e: e, addr: e.addr, known: []string{e.addr}}
+	defer r.hangUp()
+	logs, err := r.ask(q)
+	if refused := (*client.ServerError)(nil); errors.As(err, &refused) && strings.HasPrefix(refused.Text, "ERR unknown ") {
+		return fmt.Errorf("%s keeps no log: it runs an older version, or is no node of ringcache", e.addr)
+	}
+	if err != nil {
+		return err
+	}
+	switch {
+	case l.Lines != nil && *l.Lines == 0:
+		logs.Lines = nil
+	case l.Lines == nil && q.After == "" && logs.More:
+		p.note("these are the newest %d lines; --since shows older ones", len(logs.Lines))
+	}
+	logs.More = logs.More && q.After != "" // otherwise it is about older lines
+	for began := logs.TimeUS; ; {
+		if err := p.print(logs); err != nil {
+			return err
+		}
+		q.After, q.Limit = logs.Cursor, maxLogLines
+		if l.Follow {
+			if logs = r.await(q, logs.More, p); logs == nil {
+				return nil // Ctrl-C is the usual way to end
+			}
+			continue
+		}
+		if n := len(logs.Lines); !logs.More || n > 0 && logs.Lines[n-1].TimeUS > began { // a flood has no end
+			return nil
+		}
+		if logs, err = r.askAny(q); err != nil {
+			return err
+		}
+	}
+}
+
+// logReader asks one node after the other for the log, and stays with the one that answers.
+type logReader struct {
+	e     *env
+	addr  string       // of the node to ask first
+	conn  *client.Conn // to that node, or nil
+	known []string     // the address that the user has given, and those of all nodes
+}
+
+func (r *logReader) hangUp() {
+	if r.conn != nil {
+		_ = r.conn.Close() // nothing is on its way
+		r.conn = nil
+	}
+}
+
+// ask asks the node at r.addr.
+func (r *logReader) ask(q client.LogQuery) (logs *client.Logs, err error) {
+	ctx, cancel := context.WithTimeout(r.e.ctx, requestTimeout)
+	defer cancel()
+	if r.conn == nil {
+		r.conn, err = client.Dial(ctx, r.addr, r.e.login)
+	}
+	if err == nil {
+		logs, err = r.conn.Logs(ctx, q)
+	}
+	if err != nil {
+		r.hangUp()
+		if timedOut(err) {
+			err = &noAnswerError{r.addr, err}
+		}
+		return nil, err
+	}
+	// A node that has just started knows only itself. So addresses are forgotten only on the word of a node that knows others.
+	if len(logs.Nodes) > 1 {
+		r.known = append(slices.DeleteFunc(slices.Clone(logs.Nodes), func(addr string) bool { return addr == r.e.addr }), r.e.addr)
+	}
+	return logs, nil
+}
+
+// askAny asks until a node answers, each node once. The error is that of the first.
+func (r *logReader) askAny(q client.LogQuery) (*client.Logs, error) {
+	logs, first := r.ask(q)
+	if first == nil {
+		return logs, nil
+	}
+	next := slices.Index(r.known, r.addr) + 1
+	for _, addr := range slices.Concat(r.known[next:], r.known[:next]) { // the same node is last: it may only have closed the connection
+		r.addr = addr
+		if logs, err := r.ask(q); err == nil {
+			return logs, nil
+		}
+	}
+	return nil, first
+}
+
+// await returns the next answer, however long no node answers. It returns nil when the user ends the command.
+func (r *logReader) await(q client.LogQuery, atOnce bool, p *logPrinter) *client.Logs {
+	for told := false; ; atOnce = false {
+		if !atOnce {
+			select {
+			case <-r.e.ctx.Done():
+			case <-time.After(logsEvery):
+			}
+		}
+		logs, err := r.askAny(q)
+		switch {
+		case r.e.ctx.Err() != nil:
+			return nil
+		case err == nil:
+			if told {
+				p.note("%s answers", r.addr)
+			}
+			return logs
+		case !told:
+			told = true
+			p.note("no node answers, trying again: %s", err.Error())
+		}
+	}
+}

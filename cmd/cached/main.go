@@ -4,7 +4,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -80,13 +79,9 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	if err != nil {
 		return fail(stderr, exitFailed, err)
 	}
-	patient := newPatientLog(out, func(lost int) []byte {
-		var line bytes.Buffer
-		newLogger(cfg, &line).Warn("lines of the log are left out: nobody took them", "lines", lost)
-		return line.Bytes()
-	})
-	defer patient.close()
-	log := newLogger(cfg, patient)
+	handler := newProcessLog(&cfg, out)
+	defer handler.out.close()
+	log := slog.New(handler)
 	cfg.Log(log)
 	profiled, err := profile(strings.ReplaceAll(cfg.Profile, "%p", strconv.Itoa(cfg.Port)))
 	if err != nil {
@@ -102,6 +97,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		if out != stderr {
 			log.Error("the node ends", "err", err)
 		}
+		handler.out.flush(logPatience) // the reason is to be the last line
 		return fail(stderr, exitFailed, err)
 	}
 	return exitDone
@@ -124,15 +120,6 @@ func profile(path string) (done func(), err error) {
 		pprof.StopCPUProfile()
 		f.Close()
 	}, nil
-}
-
-// newLogger writes in the form that the settings ask for, at logLevel.
-func newLogger(cfg config.Config, w io.Writer) *slog.Logger {
-	o := &slog.HandlerOptions{Level: &logLevel, ReplaceAttr: nodeNames.replace}
-	if cfg.LogFormat == "json" {
-		return slog.New(slog.NewJSONHandler(w, o))
-	}
-	return slog.New(slog.NewTextHandler(w, o))
 }
 
 // fail prints one line and returns the code.

@@ -5,20 +5,21 @@ import (
 	"fmt"
 	"io"
 	"testing"
+	"time"
 )
 
 // TestPatientLog: nobody reads the log for a while. Its writer goes on, and the reader learns what is missing.
 func TestPatientLog(t *testing.T) {
 	r, w := io.Pipe()
 	l := newPatientLog(w, func(lost int) []byte { return fmt.Appendf(nil, "%d lost\n", lost) })
-	const lost = 5
+	const lost, lineBytes = 5, 16
 	write := func(i int) {
-		line := fmt.Sprintf("line %d\n", i)
+		line := fmt.Sprintf("line %010d\n", i)
 		if n, err := l.Write([]byte(line)); n != len(line) || err != nil {
 			t.Errorf("%q: %d, %v", line, n, err)
 		}
 	}
-	kept := logBehind + 1 // one of them is being written
+	kept := logBehind / lineBytes
 	for i := range kept + lost {
 		write(i)
 	}
@@ -30,8 +31,9 @@ func TestPatientLog(t *testing.T) {
 		}
 	}
 	for i := range kept {
-		read(fmt.Sprintf("line %d\n", i))
+		read(fmt.Sprintf("line %010d\n", i))
 	}
+	l.flush(time.Minute) // there is room again only when the writer has seen that all is written
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -40,6 +42,6 @@ func TestPatientLog(t *testing.T) {
 		write(0) // somebody may still log while the process ends
 	}()
 	read(fmt.Sprintf("%d lost\n", lost))
-	read(fmt.Sprintf("line %d\n", kept+lost))
+	read(fmt.Sprintf("line %010d\n", kept+lost))
 	<-done
 }

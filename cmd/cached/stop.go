@@ -99,7 +99,8 @@ func (s *stops) stands(forGood bool) bool {
 
 // await returns when the node is to end: it was told to stop, and others have its data. It returns ErrRemoved if the
 // cluster had removed the node before it was started.
-func (s *stops) await(ctx context.Context, srv *server.Server, ctl *control.Node, settings *config.Store, log *slog.Logger) error {
+func (s *stops) await(ctx context.Context, srv *server.Server, ctl *control.Node, settings *config.Store, log *slog.Logger) (err error) {
+	defer func() { keepEnd(log, err) }()
 	for ready := ctl.Ready(); ; {
 		select {
 		case <-ready:

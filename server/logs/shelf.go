@@ -1,0 +1,140 @@
+package logs
+
+import (
+	"cmp"
+	"slices"
+)
+
+// A shelf that is full drops the oldest line of the *kind* that takes the most room. So a flood pushes out only its own older lines.
+//
+// Lines are of one kind if they have the same level and their messages begin with the same letters. Digits don't count, because they are
+// what differs within a flood. Scripts can log any text, and so could make a new kind with each line. But their messages have the same
+// words before the first colon, which makes them one *family*, and a family has only a few kinds.
+const (
+	kindBytes   = 80  // of a message that decide its kind
+	familyKinds = 16  // further kinds of a family count as one
+	maxKinds    = 256 // further kinds count as one for each level
+)
+
+// shelf has lines of one run, up to a number of bytes. Its owner guards it.
+type shelf struct {
+	most, size int // bytes
+	kinds      map[uint64]*kind
+	families   map[uint64]int // how many kinds each has
+}
+
+// kind is the lines of one kind, by their numbers.
+type kind struct {
+	key, family uint64
+	level       level
+	lines       []*line
+	size        int // bytes
+}
+
+func newShelf(most int) *shelf {
+	return &shelf{most: most, kinds: map[uint64]*kind{}, families: map[uint64]int{}}
+}
+
+// keysOf hashes the family and the kind of a line, with FNV-1a.
+func keysOf(l *line) (family, key uint64) {
+	const offset, prime = 14695981039346656037, 1099511628211
+	key = (offset ^ uint64(l.Level)) * prime
+	for i := range min(len(l.Message), kindBytes) {
+		c := l.Message[i]
+		if c == ':' && family == 0 {
+			family = key
+		}
+		if c < '0' || c > '9' {
+			key = (key ^ uint64(c)) * prime
+		}
+	}
+	return cmp.Or(family, key), key
+}
+
+// kindOf finds or makes the kind to which a line belongs.
+func (s *shelf) kindOf(l *line) *kind {
+	family, key := keysOf(l)
+	if s.kinds[key] == nil && s.families[family] >= familyKinds {
+		key = family
+	}
+	if s.kinds[key] == nil && len(s.kinds) >= maxKinds {
+		key, family = uint64(l.Level), uint64(l.Level)
+	}
+	k := s.kinds[key]
+	if k == nil {
+		k = &kind{key: key, family: family, level: l.Level}
+		s.kinds[key] = k
+		s.families[family]++
+	}
+	return k
+}
+
+// find is where the line with a number is or would be.
+func (k *kind) find(number uint64) (at int, found bool) {
+	if n := len(k.lines); n == 0 || k.lines[n-1].Place.number() < number {
+		return n, false
+	}
+	return slices.BinarySearchFunc(k.lines, number, func(l *line, number uint64) int { return cmp.Compare(l.Place.number(), number) })
+}
+
+// add puts a line on the shelf. Lines may come in any order, and more than once.
+func (s *shelf) add(l *line) {
+	k := s.kindOf(l)
+	at, found := k.find(l.Place.number())
+	if found {
+		return
+	}
+	k.lines = slices.Insert(k.lines, at, l)
+	k.size += l.size()
+	s.size += l.size()
+	for s.size > s.most {
+		s.dropOldest(s.largest(k))
+	}
+}
+
+// largest is the kind that has to give up a line after one was added to the kind added. A new kind keeps its only line.
+func (s *shelf) largest(added *kind) *kind {
+	if added.size > s.size/2 && len(added.lines) > 1 {
+		return added // a flood need not look at the others
+	}
+	var largest *kind
+	for _, k := range s.kinds {
+		if (k != added || len(k.lines) > 1) && (largest == nil || k.size > largest.size) {
+			largest = k
+		}
+	}
+	return cmp.Or(largest, added)
+}
+
+func (s *shelf) dropOldest(k *kind) {
+	size := k.lines[0].size()
+	k.size -= size
+	s.size -= size
+	k.lines[0] = nil
+	if k.lines = k.lines[1:]; len(k.lines) > 0 {
+		return
+	}
+	delete(s.kinds, k.key)
+	if s.families[k.family]--; s.families[k.family] == 0 {
+		delete(s.families, k.family)
+	}
+}
+
+// after returns the lines of a level and above whose numbers are higher than number. They are in no order, so that the caller can
+// sort them without the lock.
+func (s *shelf) after(number uint64, least level) (lines []*line) {
+	for _, k := range s.kinds {
+		if k.level >= least {
+			at, found := k.find(number)
+			if found {
+				at++
+			}
+			lines = append(lines, k.lines[at:]...)
+		}
+	}
+	return lines
+}
+
+func sortByNumber(lines []*line) {
+	slices.SortFunc(lines, func(a, b *line) int { return cmp.Compare(a.Place.number(), b.Place.number()) })
+}

@@ -1,6 +1,25 @@
 package main
 
-import "net/http"
+import (
+	"net/http"
+	"strings"
+
+	"github.com/ringcache/ringcache/internal/config"
+	"github.com/ringcache/ringcache/server/page"
+)
+
+// offerPageViews tells the pages of all nodes about this node's slots and hot keys. A node without an HTTP port needs that, too.
+func offerPageViews(w watched) { page.OfferViews(w.survey, w.server.Node()) }
 
 // newPage is what the HTTP port serves beside /metrics, /healthz and /readyz.
-func newPage(watched) http.Handler { return http.NotFoundHandler() }
+func newPage(w watched) http.Handler {
+	offerPageViews(w)
+	hosts := strings.Fields(strings.ReplaceAll(w.settings.Load().HTTPHosts, ",", " "))
+	p := page.New(page.Options{Node: w.server.Node(), Views: w.survey, Hosts: hosts, Log: w.log})
+	w.settings.OnSet(func(old, now *config.Config) {
+		if old.RequirePass != now.RequirePass {
+			p.EndSessions()
+		}
+	})
+	return p
+}

@@ -1,0 +1,54 @@
+// Writes figures for people.
+
+/** A number with about three digits. @param {number} n */
+function short(n) {
+  return String(Number(n.toFixed(n >= 100 ? 0 : n >= 10 ? 1 : 2)));
+}
+
+/** @param {number} n @param {number} base @param {string[]} units */
+function scaled(n, base, units) {
+  let i = 0;
+  for (; n >= 999.5 && i < units.length - 1; i++) n /= base;
+  return short(n) + units[i];
+}
+
+/** @param {number} n */
+export const count = (n) => scaled(n, 1000, ["", "k", "M", "G", "T"]);
+
+/** @param {number} n */
+export const exact = (n) => Math.round(n).toLocaleString("en-US");
+
+/** @param {number} n */
+export const bytes = (n) => scaled(n, 1024, [" B", " KB", " MB", " GB", " TB", " PB"]);
+
+/** @param {number} n */
+export const byteRate = (n) => `${bytes(n)}/s`;
+
+/** @param {number} n */
+export const micros = (n) => scaled(n, 1000, [" µs", " ms", " s"]);
+
+/** @param {number} part 1 is the whole */
+export const percent = (part) => `${part < 0.1 ? Number((part * 100).toFixed(1)) : Math.round(part * 100)}%`;
+
+/** @param {number} n @param {string} thing */
+export const some = (n, thing) => `${exact(n)} ${thing}${n === 1 ? "" : "s"}`;
+
+/** @param {number} seconds */
+export function duration(seconds) {
+  const s = Math.round(seconds);
+  if (s < 120) return `${s} s`;
+  if (s < 7200) return `${Math.round(s / 60)} min`;
+  return s < 172800 ? `${Math.round(s / 3600)} h` : `${Math.round(s / 86400)} days`;
+}
+
+const timeFormat = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
+const dayFormat = new Intl.DateTimeFormat("en-GB", { day: "numeric", month: "short" });
+
+/** The local time, and the day unless it is today. @param {number} ms */
+export function clock(ms) {
+  const day = dayFormat.format(ms);
+  return (day === dayFormat.format(Date.now()) ? "" : `${day} `) + timeFormat.format(ms);
+}
+
+/** What a node has said, as a sentence. @param {string} text */
+export const sentence = (text) => text.charAt(0).toUpperCase() + text.slice(1) + (text.endsWith(".") ? "" : ".");

@@ -1,0 +1,167 @@
+// The picture of the slots, one cell for each, and the section with the hot keys.
+
+import { h } from "./dom.js";
+import { bytes, count, exact, some } from "./format.js";
+import { card, choice, colourOf, empty, members, meter, nodeName, table, viewed } from "./parts.js";
+import { changed, latest } from "./state.js";
+
+export const slotCount = 16384;
+const columns = 256;
+const rows = slotCount / columns;
+const unserved = "#e5484d";
+const heat = "#f2762e";
+const pale = 0.45; // how opaque a slot is that lacks a copy
+
+/** @typedef {"owner" | "ops" | "bytes"} Mode */
+let mode = /** @type {Mode} */ ("owner");
+let chosen = -1; // the slot that is pointed at
+
+/** What each canvas shows, so that it is painted only when that changes. @type {WeakMap<Element, unknown[]>} */
+const painted = new WeakMap();
+
+/** The picture is asked for again only while it is older than the map. @returns {import("./state.js").Wish} */
+export function slotsWish() {
+  const behind = (latest("slots")?.epoch ?? 0) < (latest("status")?.cluster.epoch ?? 0);
+  return { name: "slots", every: behind ? 1 : 60 };
+}
+
+/** @param {CanvasRenderingContext2D} pen @param {number} first @param {number} last */
+function fill(pen, first, last) {
+  for (let slot = first; slot <= last; ) {
+    const n = Math.min(last - slot + 1, columns - (slot % columns));
+    pen.clearRect(slot % columns, Math.floor(slot / columns), n, 1);
+    pen.fillRect(slot % columns, Math.floor(slot / columns), n, 1);
+    slot += n;
+  }
+}
+
+/** @param {CanvasRenderingContext2D} pen @param {Slots} slots @param {Cluster} cluster */
+function paintOwners(pen, slots, cluster) {
+  const wanted = Math.min(cluster.replicas, cluster.nodes.filter((m) => m.state !== "draining").length - 1);
+  const colours = slots.nodes.map((id) => (cluster.nodes.some((m) => m.id === id && m.state === "down") ? unserved : colourOf(id)));
+  pen.fillStyle = unserved;
+  fill(pen, 0, slotCount - 1);
+  for (const r of cluster.unknown_since ? [] : slots.ranges) {
+    pen.fillStyle = colours[r.primary];
+    pen.globalAlpha = r.replicas.length < wanted && colours[r.primary] !== unserved ? pale : 1;
+    fill(pen, r.first, r.last);
+  }
+}
+
+/** @param {SlotLoad} load @param {Mode} by */
+const figuresOf = (load, by) => load.slots.map((s) => (by === "ops" ? s[3] : s[2]));
+
+/** @param {CanvasRenderingContext2D} pen @param {SlotLoad} load @param {Mode} by */
+function paintLoad(pen, load, by) {
+  const figures = figuresOf(load, by);
+  const most = Math.max(1, ...figures);
+  pen.fillStyle = heat;
+  load.slots.forEach(([slot], i) => {
+    pen.globalAlpha = figures[i] && 0.12 + 0.88 * Math.sqrt(figures[i] / most);
+    fill(pen, slot, slot);
+  });
+}
+
+/** @param {number} slot @param {Slots} slots @param {SlotLoad | undefined} load */
+function describe(slot, slots, load) {
+  const name = (/** @type {number} */ i) => members().find((m) => m.id === slots.nodes[i])?.addr ?? "a node that has left";
+  const range = slots.ranges.find((r) => r.first <= slot && slot <= r.last);
+  if (!range) return `Slot ${slot} has no primary.`;
+  const [, keys, size, ops] = load?.slots.find((s) => s[0] === slot) ?? [slot, 0, 0, 0];
+  return [
+    `Slot ${slot} is at ${name(range.primary)}.`,
+    range.replicas.length > 0 ? `Copies: ${range.replicas.map(name).join(", ")}.` : "It has no copy in sync.",
+    range.lagging.length > 0 ? `Being copied to ${range.lagging.map(name).join(", ")}.` : "",
+    load ? `It has ${some(keys, "key")}, ${bytes(size)} and ${some(ops, "request")} a second.` : "",
+  ].join(" ");
+}
+
+/** @param {number} slot */
+function choose(slot) {
+  chosen = slot;
+  changed();
+}
+
+/** @param {PointerEvent} e */
+function onpointermove(e) {
+  const box = /** @type {Element} */ (e.currentTarget).getBoundingClientRect();
+  const cell = (/** @type {number} */ part, /** @type {number} */ cells) => Math.min(cells - 1, Math.max(0, Math.floor(part * cells)));
+  choose(cell((e.clientY - box.top) / box.height, rows) * columns + cell((e.clientX - box.left) / box.width, columns));
+}
+
+/** @param {KeyboardEvent} e */
+function onkeydown(e) {
+  const step = { ArrowLeft: -1, ArrowRight: 1, ArrowUp: -columns, ArrowDown: columns }[e.key];
+  if (step === undefined || e.altKey || e.metaKey) return;
+  e.preventDefault();
+  choose(chosen < 0 ? 0 : (chosen + step + slotCount) % slotCount);
+}
+
+/** @param {Cluster} cluster @param {Mode} by @param {SlotLoad} [load] */
+export function picture(cluster, by, load) {
+  return viewed("slots", (slots) => {
+    const paint = (/** @type {HTMLCanvasElement} */ canvas) => {
+      const shows = [by, by === "owner" ? slots : load, cluster.nodes.map((m) => m.state).join()];
+      const pen = canvas.getContext("2d");
+      if (!pen || painted.get(canvas)?.every((was, i) => was === shows[i])) return;
+      painted.set(canvas, shows);
+      pen.globalAlpha = 1;
+      pen.clearRect(0, 0, columns, rows);
+      if (by === "owner") paintOwners(pen, slots, cluster);
+      else if (load) paintLoad(pen, load, by);
+    };
+    const place = `left: ${(((chosen % columns) + 0.5) / columns) * 100}%; top: ${((Math.floor(chosen / columns) + 0.5) / rows) * 100}%`;
+    const leave = (/** @type {PointerEvent} */ e) => e.pointerType === "touch" || choose(-1);
+    return [
+      h("div.slots", { key: "picture", tabindex: 0, role: "img", "aria-label": "All slots. The arrow keys choose one.",
+        onpointermove, onpointerdown: onpointermove, onkeydown, onpointerleave: leave, onblur: () => choose(-1) },
+        h("canvas", { width: columns, height: rows, paint }),
+        chosen >= 0 && h("i", { style: place })),
+      by === "owner" ? ownersLegend(cluster) : load && loadLegend(load, by),
+      h("p.faint.slot", { key: "slot", "aria-live": "polite" }, chosen < 0 ? "Each cell is a slot. Point at one to read about it." : describe(chosen, slots, load)),
+    ];
+  });
+}
+
+/** @param {Cluster} cluster */
+function ownersLegend({ nodes, slots }) {
+  const entry = (/** @type {string} */ style, /** @type {string} */ text, /** @type {number} */ n) =>
+    n > 0 && h("li", {}, h("span.node-name", {}, h("i.dot", { style }), text), h("b", {}, exact(n)));
+  return h("ul.legend", {},
+    nodes.map((m) => h("li", { key: m.id }, nodeName(m.addr), h("b", {}, exact(m.primary_slots)))),
+    entry(`background: var(--faint); opacity: ${pale}`, "pale: lacks a copy", slots.under_replicated),
+    entry(`background: ${unserved}`, "not served", slots.unserved));
+}
+
+/** @param {SlotLoad} load @param {Mode} by */
+function loadLegend(load, by) {
+  const figures = figuresOf(load, by);
+  const most = Math.max(0, ...figures);
+  const text = `${by === "ops" ? `${count(most)} a second` : bytes(most)}, in slot ${load.slots[figures.indexOf(most)]?.[0]}`;
+  return h("ul.legend", {}, h("li", {}, most === 0 ? (by === "ops" ? "No slot is in use." : "All slots are empty.") :
+    ["0", h("span.ramp", { style: `background: linear-gradient(to right, transparent, ${heat})` }), h("b", {}, text)]));
+}
+
+function hotKeys() {
+  return viewed("hotkeys", ({ keys }) => keys.length === 0 ? empty("No key has been used much in the last seconds.") :
+    table(keys, (k) => `${k.db} ${k.slot} ${k.length} ${k.key}`, [
+      ["Key", "wide", (k) => [h("code", {}, k.key), k.cut && h("span.faint", {}, `… (${bytes(k.length)})`)]],
+      ["Requests a second", "num", (k) => h("span.share", {}, count(k.ops_per_sec), meter(k.ops_per_sec / keys[0].ops_per_sec))],
+      ["Slot", "num", (k) => k.slot],
+      ["Database", "num", (k) => k.db],
+      ["Node", "", (k) => nodeName(k.node)],
+    ]));
+}
+
+/** @type {import("./parts.js").Section} */
+export const slots = {
+  title: "Slots and keys",
+  wishes: () => [slotsWish(), { name: "slotload", every: 5 }, { name: "hotkeys", every: 2 }],
+  draw: ({ cluster }) => [
+    card("Slots",
+      choice("Colour by", /** @type {[Mode, string][]} */ ([["owner", "Primary"], ["ops", "Requests"], ["bytes", "Memory"]]), mode, (m) => (mode = m)),
+      mode !== "owner" && viewed("slotload", () => null),
+      picture(cluster, mode, latest("slotload"))),
+    card("Hot keys", null, hotKeys()),
+  ],
+};

@@ -1,0 +1,59 @@
+// What the node answers below api/. Only the type checker reads this file.
+
+interface Silent { node: string; error: string }
+interface View { missing: Silent[] }
+
+interface Member {
+  id: string; addr: string; state: string; leader: boolean; zone: string; weight: number;
+  primary_slots: number; replica_slots: number; keys: number; memory_bytes: number; ops_per_sec: number;
+  disk?: string; open?: boolean;
+}
+
+interface Cluster {
+  epoch: number; unknown_since?: number; replicas: number; nodes: Member[];
+  slots: { assigned: number; unserved: number; under_replicated: number; migrating: number };
+}
+
+interface Rebalance {
+  state: "none" | "running" | "done" | "cancelled"; id: number;
+  slots: number; slots_done: number; bytes: number; bytes_done: number; began_ms: number; elapsed_ms: number;
+}
+
+interface Status { self: string; now_ms: number; password: boolean; cluster: Cluster; rebalance: Rebalance }
+
+interface Share { slots: number; total_bytes: number }
+interface Plan { id: number; slots: number; bytes: number; nodes: { addr: string; before: Share; after: Share }[] }
+
+interface Sample {
+  time_ms: number; cpu: number; memory_used: number; memory_resident: number; net_in: number; net_out: number;
+  disk_free: number; ops: number; p50_us: number; p99_us: number; clients: number; keys: number;
+}
+
+interface NodeResources {
+  id: string; node: string; processors: number; memory_limit: number; memory_machine: number; disk_total: number; samples: Sample[];
+}
+
+interface Resources extends View { step_s: number; nodes: NodeResources[] }
+
+interface SlotRange { first: number; last: number; primary: number; replicas: number[]; lagging: number[] }
+interface Slots extends View { epoch: number; nodes: string[]; ranges: SlotRange[] }
+interface SlotLoad extends View { slots: [slot: number, keys: number, bytes: number, ops: number][] }
+
+interface HotKey { key: string; cut: boolean; length: number; slot: number; db: number; node: string; ops_per_sec: number }
+interface Advice { severity: string; kind: string; node: string; title: string; figures: string[]; action: string }
+interface SlowEntry { id: number; time_ms: number; micros: number; args: string[]; client_addr: string; client_name: string; node: string }
+interface ClientInfo { id: number; node: string; addr: string; name: string; lib: string; age_s: number; idle_s: number; last_command: string }
+interface LogLine { time_us: number; node: string; level: string; message: string; attrs: [string, string][] }
+
+interface Answers {
+  status: Status;
+  now: Resources;
+  history: Resources;
+  slots: Slots;
+  slotload: SlotLoad;
+  hotkeys: View & { keys: HotKey[] };
+  advice: View & { advice: Advice[] };
+  slowlog: View & { entries: SlowEntry[] };
+  clients: View & { total: number; clients: ClientInfo[] };
+  logs: View & { lines: LogLine[] };
+}

@@ -4,7 +4,7 @@
 /** @typedef {Record<string, string | number | boolean | undefined | ((x: any) => void)>} Attrs */
 /** @typedef {{tag: string, attrs: Attrs, children: Part[]}} Tag */
 /** @typedef {Tag | string} Part */
-/** @typedef {Part | number | false | null | undefined | Content[]} Content */
+/** @typedef {Nested<Part | number | false | null | undefined>} Content */
 
 const svgTags = new Set(["svg", "path", "line"]);
 

@@ -1,4 +1,8 @@
-// What the node answers below api/. Only the type checker reads this file.
+// Only the type checker reads this file.
+
+type Nested<T> = T | Nested<T>[];
+
+// What the node answers below api/.
 
 interface Silent { node: string; error: string }
 interface View { missing: Silent[] }

@@ -1,0 +1,221 @@
+package clustertest
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"strconv"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/testenv"
+)
+
+// lookEvery is the time between two looks at a page. Each costs the browser some milliseconds.
+const lookEvery = 100 * time.Millisecond
+
+// Keys of the keyboard, as WebDriver names them.
+const (
+	keyTab    = "\ue004"
+	keyEnter  = "\ue007"
+	keyEscape = "\ue00c"
+	keyLeft   = "\ue012"
+	keyRight  = "\ue014"
+	keyDown   = "\ue015"
+)
+
+// browser is a headless Chromium, driven through https://www.w3.org/TR/webdriver2/.
+type browser struct {
+	t   *testing.T
+	url string // of the session
+}
+
+// startBrowser starts Chromium until the test ends. Names that end in .test lead to 127.0.0.1, and no other name leads anywhere.
+func startBrowser(t *testing.T) *browser {
+	t.Helper()
+	for _, name := range []string{"chromium", "chromedriver"} {
+		if _, err := exec.LookPath(name); err != nil && os.Getenv("CI") == "" {
+			t.Skipf("%s is not installed: on Debian, apt-get install chromium chromium-driver", name)
+		}
+	}
+	chromium, port, dir := testenv.Tool(t, "chromium"), strconv.Itoa(testenv.FreePort(t)), t.TempDir()
+	driver := exec.Command(testenv.Tool(t, "chromedriver"), "--port="+port)
+	driver.SysProcAttr = sysProcAttr()
+	if driver.SysProcAttr == nil {
+		driver.SysProcAttr = &syscall.SysProcAttr{}
+	}
+	driver.SysProcAttr.Setpgid = true
+	driver.Env = append(os.Environ(), "XDG_CONFIG_HOME="+dir, "XDG_CACHE_HOME="+dir)
+	if err := driver.Start(); err != nil {
+		t.Fatal(err)
+	}
+	b := &browser{t, "http://127.0.0.1:" + port}
+	t.Cleanup(func() {
+		b.try(http.MethodDelete, "", nil, nil)
+		syscall.Kill(-driver.Process.Pid, syscall.SIGKILL) // the driver, and what is left of its browser
+		driver.Wait()
+	})
+	Eventually(t, readyTimeout, "chromedriver", func() bool { return b.try(http.MethodGet, "/status", nil, nil) == nil })
+
+	args := []string{
+		"--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync",
+		"--disable-dev-shm-usage", "--no-proxy-server", "--window-size=1280,900", "--user-data-dir=" + dir,
+		"--remote-debugging-pipe", // the browser ends when its driver does
+		"--host-resolver-rules=MAP *.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+	}
+	if os.Geteuid() == 0 {
+		args = append(args, "--no-sandbox") // Chromium refuses to start as root otherwise
+	}
+	var session struct{ SessionID string }
+	b.call(http.MethodPost, "/session", object{"capabilities": object{"alwaysMatch": object{
+		"goog:chromeOptions": object{"binary": chromium, "args": args},
+		"goog:loggingPrefs":  object{"browser": "SEVERE"},
+		"timeouts":           object{"script": replyTimeout.Milliseconds()},
+	}}}, &session)
+	b.url += "/session/" + session.SessionID
+	return b
+}
+
+type object = map[string]any
+
+// try sends a command, and reads its value into result unless that is nil.
+func (b *browser) try(method, path string, body, result any) error {
+	var sent []byte
+	if body != nil {
+		sent, _ = json.Marshal(body)
+	}
+	req, err := http.NewRequest(method, b.url+path, bytes.NewReader(sent))
+	if err != nil {
+		return err
+	}
+	res, err := (&http.Client{Timeout: readyTimeout}).Do(req)
+	if err != nil {
+		return err
+	}
+	defer res.Body.Close()
+	text, err := io.ReadAll(res.Body)
+	if err != nil || res.StatusCode != http.StatusOK {
+		return fmt.Errorf("%s %s %s: %.500s, %v", method, path, sent, text, err)
+	}
+	return json.Unmarshal(text, &struct{ Value any }{result})
+}
+
+func (b *browser) call(method, path string, body, result any) {
+	b.t.Helper()
+	if err := b.try(method, path, body, result); err != nil {
+		b.t.Fatal(err)
+	}
+}
+
+func (b *browser) open(url string) {
+	b.t.Helper()
+	b.call(http.MethodPost, "/url", object{"url": url}, nil)
+}
+
+// shorthands are what every expression can use: the first element of a selector, all of them, and the visible text of the first.
+const shorthands = `const $ = (s) => document.querySelector(s), $$ = (s) => [...document.querySelectorAll(s)], text = (s) => $(s)?.innerText ?? "", args = arguments;`
+
+// eval reads the value of a JavaScript expression into result. It waits for a promise.
+func (b *browser) eval(result any, expression string, args ...any) {
+	b.t.Helper()
+	b.call(http.MethodPost, "/execute/sync", object{"script": shorthands + "return (" + expression + ")", "args": append([]any{}, args...)}, result)
+}
+
+func (b *browser) is(condition string, args ...any) (holds bool) {
+	b.t.Helper()
+	b.eval(&holds, "Boolean("+condition+")", args...)
+	return holds
+}
+
+// must fails the test unless a condition holds now.
+func (b *browser) must(condition string, args ...any) {
+	b.t.Helper()
+	if !b.is(condition, args...) {
+		b.fail("it is not so that", condition, args)
+	}
+}
+
+// until waits for a condition.
+func (b *browser) until(condition string, args ...any) {
+	b.t.Helper()
+	tick := time.NewTicker(lookEvery)
+	defer tick.Stop()
+	for end := time.Now().Add(replyTimeout); !b.is(condition, args...); <-tick.C {
+		if time.Now().After(end) {
+			b.fail("waited in vain until", condition, args)
+		}
+	}
+}
+
+// shows waits until the first element of a selector shows a text.
+func (b *browser) shows(selector, text string) {
+	b.t.Helper()
+	b.until(`text(args[0]).includes(args[1])`, selector, text)
+}
+
+func (b *browser) fail(what, condition string, args []any) {
+	b.t.Helper()
+	var page string
+	b.eval(&page, `text("body")`)
+	b.t.Fatalf("%s %s %q\nthe console has %q\nthe page shows:\n%.4000s", what, condition, args, b.complaints(), page)
+}
+
+// click clicks with the mouse on the first element of a selector that has a text, once there is one and it is enabled.
+func (b *browser) click(selector, text string) {
+	b.t.Helper()
+	const find = `$$(args[0]).find((e) => e.innerText.includes(args[1]) && !e.disabled)`
+	b.until(find, selector, text)
+	b.eval(nil, find+`.scrollIntoView({block: "center"})`, selector, text)
+	var element map[string]string
+	b.eval(&element, find, selector, text)
+	for _, id := range element {
+		b.call(http.MethodPost, "/element/"+id+"/click", object{}, nil)
+	}
+}
+
+// press presses keys, one after the other, wherever the focus is.
+func (b *browser) press(keys string) {
+	b.t.Helper()
+	var strokes []object
+	for _, key := range keys {
+		strokes = append(strokes, object{"type": "keyDown", "value": string(key)}, object{"type": "keyUp", "value": string(key)})
+	}
+	b.call(http.MethodPost, "/actions", object{"actions": []object{{"type": "key", "id": "keyboard", "actions": strokes}}}, nil)
+}
+
+// tabTo presses Tab until an element of a selector has the focus.
+func (b *browser) tabTo(selector string) {
+	b.t.Helper()
+	const mostStops = 60
+	for range mostStops {
+		if b.is(`document.activeElement.matches(args[0])`, selector) {
+			return
+		}
+		b.press(keyTab)
+	}
+	b.t.Fatalf("Tab does not lead to %s", selector)
+}
+
+// devtools sends a command of Chromium's own protocol.
+func (b *browser) devtools(command string, params object) {
+	b.t.Helper()
+	b.call(http.MethodPost, "/goog/cdp/execute", object{"cmd": command, "params": params}, nil)
+}
+
+// complaints are the errors in the console since the last call, but for requests that have failed. Exceptions and breaches of the policy are among them.
+func (b *browser) complaints() (all []string) {
+	b.t.Helper()
+	var entries []struct{ Source, Message string }
+	b.call(http.MethodPost, "/se/log", object{"type": "browser"}, &entries)
+	for _, e := range entries {
+		if e.Source != "network" {
+			all = append(all, e.Message)
+		}
+	}
+	return all
+}

@@ -40,7 +40,7 @@ func newLoop(s *Server, ev *front.Loop) *loop {
 	s.owner.AddLoop(&l.own, owner.Rooms{
 		Events: ev, Usage: &l.usage, Request: &l.req, Copies: &l.copies, Serving: &l.view, Links: &l.links, Onward: &l.router,
 	})
-	s.together.AddLoop(&l.txns, together.LoopOptions{Post: ev.Post, Over: l.router.Answered, Hold: l.router.CameBack})
+	s.together.AddLoop(&l.txns, together.LoopOptions{Post: ev.Post, Over: l.router.Answered, Hold: l.router.CameBack, Ran: l.own.RanTogether})
 	s.route.AddLoop(&l.router, route.Rooms{
 		Events: ev, Usage: &l.usage, Request: &l.req, Serving: &l.view, Links: &l.links, Owner: &l.own, Together: &l.txns,
 	})

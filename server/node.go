@@ -322,7 +322,7 @@ func (n *node) Stats() command.Stats {
 		OverLimitNowMilli: stats.OverLimitNow.Milliseconds(), Hits: stats.Hits, Misses: stats.Misses,
 		DirtyKeys: stats.Changes, Batches: sum(usage.Batches),
 		CPUSys: process.CPUSystem, CPUUser: process.CPUUser, LeaseMilli: max(0, left.Milliseconds()), Term: s.opt.Cluster.View().Term,
-		PerCommand: commands, PerError: s.usage.Commands.Errors.Counts(), Replication: s.replicationStats(),
+		PerCommand: commands, Latency: s.usage.Commands.Latencies(), PerError: s.usage.Commands.Errors.Counts(), Replication: s.replicationStats(),
 	}
 	st.BlockingKeys, st.BlockingKeysOnGone = s.owner.Waiters.Keys()
 	own := s.ownSlots() // copies are counted where their primary is

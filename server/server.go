@@ -33,9 +33,11 @@ import (
 	"github.com/ringcache/ringcache/server/request"
 	"github.com/ringcache/ringcache/server/route"
 	"github.com/ringcache/ringcache/server/scripts"
+	"github.com/ringcache/ringcache/server/serial"
 	"github.com/ringcache/ringcache/server/serving"
 	"github.com/ringcache/ringcache/server/session"
 	"github.com/ringcache/ringcache/server/settings"
+	"github.com/ringcache/ringcache/server/slowlog"
 	"github.com/ringcache/ringcache/server/store"
 	"github.com/ringcache/ringcache/server/survey"
 	"github.com/ringcache/ringcache/server/together"
@@ -136,6 +138,7 @@ type Server struct {
 	together *together.Node
 	newLimit chan struct{} // the settings changed: memory may be over its limit now
 	usage    *usage.Node
+	slow     *slowlog.Log
 	runID    string // 40 hex, new at each start
 	started  time.Time
 
@@ -159,6 +162,9 @@ func New(opt Options) (*Server, error) {
 		opt: opt, log: opt.Logger, started: time.Now(), usage: usage.NewNode(opt.Table),
 		newLimit: make(chan struct{}, 1), runID: string(ring.NewNodeID()),
 	}
+	s.slow = slowlog.New(s.place)
+	s.slow.Apply(slowlog.ReadSettings(opt.Config.Get))
+	s.usage.Commands.Slow, s.sessions.Slow, s.sessions.Place = s.slow, s.slow, s.place
 	for _, name := range []string{"GET", "WAIT"} { // the rooms ask other nodes for these
 		if opt.Table.Lookup([][]byte{[]byte(name)}) == nil {
 			return nil, fmt.Errorf("server: the command table has no %s", name)
@@ -189,7 +195,7 @@ func New(opt Options) (*Server, error) {
 	})
 	s.owner = owner.Node{
 		Context: s.ctx, Go: s.wg.Go, Logger: s.log, Serving: &s.serving, Map: opt.Cluster.Map, Level: s.level, Keyspace: opt.Keyspace, Table: opt.Table,
-		Commands: (*node)(s), Relief: s.memory.Relieved, Panicked: func(c *command.Ctx, by request.ID) { s.panickedOver(nil, c, by) },
+		Slow: s.slow, Commands: (*node)(s), Relief: s.memory.Relieved, Panicked: func(c *command.Ctx, by request.ID) { s.panickedOver(nil, c, by) },
 	}
 	s.owner.Scripts = s.newScripts()
 	s.owner.Init()
@@ -254,6 +260,7 @@ func (s *Server) Apply(set Settings) {
 	if set.MaxMemory > 0 && (old.MaxMemory <= 0 || set.MaxMemory < old.MaxMemory) {
 		s.memory.LimitLowered()
 	}
+	s.slow.Apply(slowlog.ReadSettings(s.opt.Config.Get))
 	s.group.SetKeepAlive(set.KeepAlive)
 	for _, l := range s.loops {
 		l.ev.Post(l.sessions.LimitSessions)
@@ -294,6 +301,14 @@ func (s *Server) post(ev *front.Loop, fn func()) bool {
 
 // leased reports whether the node has its lease now, for what runs beside the loops.
 func (s *Server) leased() bool { return s.serving.IsLeased() }
+
+// place is this node's place in the map, for package serial. Until it is a member, it has one of those that no member has.
+func (s *Server) place() int {
+	if i := s.opt.Cluster.Map().IndexOf(s.opt.Self.ID); i != ring.None {
+		return int(i)
+	}
+	return ring.MaxNodes + int(ring.SlotOf([]byte(s.runID)))%(serial.Places-ring.MaxNodes)
+}
 
 // level is the protocol level that all nodes of the cluster speak; 0 = it is not known.
 func (s *Server) level() int {

@@ -25,6 +25,8 @@ const (
 	FrameReply   FrameType = 2 // the RESP reply to the request with the same id
 	FrameCancel  FrameType = 3 // end the waiting of the request with the same id; no payload, and no answer but the request's reply
 	FramePiece   FrameType = 4 // a part of the long frame with the same id: see pieces.go
+	FrameWho     FrameType = 5 // which client has sent the request with the same id? It has no payload, and its own number in place of the epoch
+	FrameClient  FrameType = 6 // the answer to the FrameWho with the same number: see who.go
 )
 
 // Flags of a frame.
@@ -94,7 +96,7 @@ func ParseHeader(p []byte) (h Header, ok bool, err error) {
 		Epoch: binary.LittleEndian.Uint64(p[16:]),
 	}
 	switch {
-	case h.Type < FrameRequest || h.Type > FramePiece:
+	case h.Type < FrameRequest || h.Type > FrameClient:
 		return Header{}, false, fmt.Errorf("%w: type %d", ErrFrame, h.Type)
 	case h.Bytes > MaxPayload:
 		return Header{}, false, fmt.Errorf("%w: %d bytes of payload, at most %d", ErrFrame, h.Bytes, MaxPayload)
@@ -102,6 +104,8 @@ func ParseHeader(p []byte) (h Header, ok bool, err error) {
 		return Header{}, false, fmt.Errorf("%w: a piece of %d bytes", ErrFrame, h.Bytes)
 	case h.Type == FrameCancel && h.Bytes > 0:
 		return Header{}, false, fmt.Errorf("%w: %d bytes of payload of a cancel", ErrFrame, h.Bytes)
+	case h.Type == FrameWho && h.Bytes > 0, h.Type == FrameClient && h.Bytes > 2*maxClientPart+1:
+		return Header{}, false, fmt.Errorf("%w: %d bytes of payload about a client", ErrFrame, h.Bytes)
 	case h.Slot >= slots.Count || h.DB >= 16:
 		return Header{}, false, fmt.Errorf("%w: slot %d, database %d", ErrFrame, h.Slot, h.DB)
 	}

@@ -107,6 +107,12 @@ type Config struct {
 	QueryBufferLimit Size         `name:"client-query-buffer-limit" group:"clients" default:"1gb" range:"1mb 9223372036854775807" help:"Largest unparsed input of one client."`
 	ProtoMaxBulkLen  Size         `name:"proto-max-bulk-len" group:"clients" default:"512mb" range:"1mb 9223372036854775807" help:"Largest single argument."`
 
+	SlowLogSlowerThan              int    `name:"slowlog-log-slower-than" group:"latency" default:"10000" range:"-1 9223372036854775807" placeholder:"MICROSECONDS" help:"A command that takes so long gets into the slow log; 0: each one, -1: none. CONFIG SET changes the settings of this group on all nodes."`
+	SlowLogMaxLen                  int    `name:"slowlog-max-len" group:"latency" default:"128" help:"Most entries of the slow log."`
+	LatencyMonitorThreshold        int    `name:"latency-monitor-threshold" group:"latency" default:"0" placeholder:"MS" help:"LATENCY keeps a history of what takes so many milliseconds; 0: off."`
+	LatencyTracking                YesNo  `name:"latency-tracking" group:"latency" default:"yes" placeholder:"yes|no" help:"Count how long commands take, for LATENCY HISTOGRAM, INFO latencystats, metrics and charts."`
+	LatencyTrackingInfoPercentiles string `name:"latency-tracking-info-percentiles" group:"latency" default:"50 99 99.9" shape:"^([0-9.]+( [0-9.]+)*)?$" conf:"words" placeholder:"'P ...'" help:"Percentiles from 0 to 100 that INFO latencystats shows."`
+
 	ShutdownTimeout Duration `name:"shutdown-timeout" group:"cluster" default:"25" range:"0 2147483647" unit:"s" help:"How long a node that is told to stop waits until others have all its data; 0: no copies are made."`
 
 	Threads    int    `name:"threads" group:"process" default:"0" range:"0 1024" conf:"immutable" help:"Event loops that serve clients; 0: one for every two processors."`

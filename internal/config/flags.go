@@ -20,6 +20,7 @@ var groups = []kong.Group{
 	{Key: "encodings", Title: "Encodings:"},
 	{Key: "security", Title: "Security:"},
 	{Key: "clients", Title: "Clients:"},
+	{Key: "latency", Title: "Slow log and latency:"},
 	{Key: "process", Title: "Process:"},
 }
 

@@ -103,17 +103,12 @@ type RedisTLS struct {
 
 // RedisCommands are settings of commands that a node does not have.
 type RedisCommands struct {
-	LatencyTracking                YesNo  `name:"latency-tracking" default:"yes"`
-	ACLPubsubDefault               string `name:"acl-pubsub-default" default:"resetchannels" enum:"allchannels,resetchannels"`
-	SanitizeDumpPayload            string `name:"sanitize-dump-payload" default:"no" enum:"no,yes,clients"`
-	EnableModuleCommand            string `name:"enable-module-command" default:"no" enum:"no,yes,local" conf:"immutable"`
-	SlowLogMaxLen                  int    `name:"slowlog-max-len" default:"128"`
-	ACLLogMaxLen                   int    `name:"acllog-max-len" default:"128"`
-	SlowLogSlowerThan              int    `name:"slowlog-log-slower-than" default:"10000" range:"-1 9223372036854775807"`
-	LatencyMonitorThreshold        int    `name:"latency-monitor-threshold" default:"0"`
-	TrackingTableMaxKeys           int    `name:"tracking-table-max-keys" default:"1000000"`
-	NotifyKeyspaceEvents           string `name:"notify-keyspace-events" default:"" shape:"^[Ag$lshzxeKEtmdn]*$"`
-	LatencyTrackingInfoPercentiles string `name:"latency-tracking-info-percentiles" default:"50 99 99.9" shape:"^([0-9.]+( [0-9.]+)*)?$" conf:"words"`
+	ACLPubsubDefault     string `name:"acl-pubsub-default" default:"resetchannels" enum:"allchannels,resetchannels"`
+	SanitizeDumpPayload  string `name:"sanitize-dump-payload" default:"no" enum:"no,yes,clients"`
+	EnableModuleCommand  string `name:"enable-module-command" default:"no" enum:"no,yes,local" conf:"immutable"`
+	ACLLogMaxLen         int    `name:"acllog-max-len" default:"128"`
+	TrackingTableMaxKeys int    `name:"tracking-table-max-keys" default:"1000000"`
+	NotifyKeyspaceEvents string `name:"notify-keyspace-events" default:"" shape:"^[Ag$lshzxeKEtmdn]*$"`
 }
 
 // RedisMemory are settings about how memory is packed and cleaned up.

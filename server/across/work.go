@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/ring"
@@ -81,6 +82,7 @@ type call struct {
 	script Script   // or nil
 
 	begun   bool
+	began   clock.Ticks
 	made    bool     // it is made of other commands, which do not count in statistics
 	thought *thought // the next stage, while that is worked out beside
 	stage   stage
@@ -203,7 +205,9 @@ func (w *work) Reply() (reply []byte, undo bool) {
 	for i := range w.calls {
 		if c := &w.calls[i]; c.made && w.m.Stats != nil {
 			w.m.Stats.Begin(c.Row)
-			w.m.Stats.End(c.Row, c.stage.reply)
+			if w.m.Stats.End(c.Row, c.stage.reply) {
+				w.m.Stats.Time(c.Row, clock.Tick().Since(c.began))
+			}
 		}
 	}
 	if !w.exec {
@@ -282,7 +286,7 @@ var (
 // goOn takes a call to the next stage in which it asks anything, or to its end.
 func (w *work) goOn(c *call) {
 	if !c.begun {
-		c.begun = true
+		c.begun, c.began = true, clock.Tick()
 		c.enter(w.start(c))
 	}
 	for !c.thinks() && c.stage.then != nil && c.left == 0 {

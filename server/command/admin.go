@@ -169,7 +169,7 @@ func configRow() *Row {
 				}
 				return false
 			},
-			Fn: configSet,
+			Fn: configSet, secret: settingSecret,
 		},
 		{
 			Name: "resetstat", Arity: 2, Flags: admin, Since: "2.0.0", Complexity: "O(1)", Tips: []string{"request_policy:all_nodes", "response_policy:all_succeeded"},

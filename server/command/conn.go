@@ -43,7 +43,7 @@ func connRows() []*Row {
 			Params: []Param{strParam("message")}, Route: Here, Fn: func(c *Ctx) { c.Out.Bulk(c.Args[1]) },
 		},
 		{
-			Name: "hello", Arity: -1, Flags: beforeLogin, ACL: conn,
+			Name: "hello", Arity: -1, Flags: beforeLogin, ACL: conn, secret: helloSecret,
 			Group: "connection", Since: "6.0.0", Complexity: "O(1)", Summary: "Chooses the protocol of the connection, and tells about the server. Can log in, too.",
 			History: [][2]string{{"6.2.0", "Needs no arguments. Without them, it only tells about the server."}},
 			Params: []Param{{
@@ -59,7 +59,7 @@ func connRows() []*Row {
 			Route: Here, Fn: hello,
 		},
 		{
-			Name: "auth", Arity: -2, Flags: beforeLogin, ACL: conn,
+			Name: "auth", Arity: -2, Flags: beforeLogin, ACL: conn, secret: authSecret,
 			Group: "connection", Since: "1.0.0", Complexity: "O(1)",
 			Summary: "Logs the connection in.", History: [][2]string{{"6.0.0", "Takes the name of a user."}},
 			Params: []Param{strParam("username").since("6.0.0").optional(), strParam("password")},

@@ -96,6 +96,9 @@ func (c *Ctx) Waiting() *Waiter {
 	return w
 }
 
+// IsOver reports whether the last run has ended its command: it has left no work, and does not wait.
+func (c *Ctx) IsOver() bool { return c.rest == nil && c.wait.waiter == nil }
+
 // ReplyMode is what CLIENT REPLY set.
 type ReplyMode uint8
 

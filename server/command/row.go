@@ -146,12 +146,13 @@ type Row struct {
 	full     string // "client|list"
 	keyed    keyMode
 	number   int
-	subs     index                    // of Sub
-	takes    func(args [][]byte) bool // Takes of a transaction
-	allSlots bool                     // it locks all slots, whatever its keys
-	scripted bool                     // it runs a script
-	bySum    bool                     // which is named by its sum
-	pairs    bool                     // after the name, keys and values alternate: an even number of arguments
+	subs     index                           // of Sub
+	takes    func(args [][]byte) bool        // Takes of a transaction
+	secret   func(args [][]byte, i int) bool // the slow log hides this argument
+	allSlots bool                            // it locks all slots, whatever its keys
+	scripted bool                            // it runs a script
+	bySum    bool                            // which is named by its sum
+	pairs    bool                            // after the name, keys and values alternate: an even number of arguments
 }
 
 type keyMode uint8

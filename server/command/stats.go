@@ -1,13 +1,13 @@
 package command
 
 import (
-	"bytes"
-	"math"
-	"sort"
+	"math/bits"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/ringcache/ringcache/server/resp"
+	"github.com/ringcache/ringcache/server/slowlog"
 	"github.com/ringcache/ringcache/server/store"
 )
 
@@ -84,7 +84,7 @@ type Stats struct {
 	BusSent, BusRecv    uint64 // frames
 	Databases           [store.Databases]DatabaseStats
 	PerCommand          []CommandCount // by [Row.Index]; nil leaves the section empty
-	Latency             []Latencies    // by [Row.Index], or nil
+	Latency             []Latencies    // by [Row.Index]: the calls that have ended, unless latency-tracking is off
 	PerError            []ErrorCount
 }
 
@@ -94,28 +94,29 @@ type DatabaseStats struct {
 	AvgTTLMilli   int64 // mean time to live of the keys with an expiry, estimated
 }
 
-// CommandCount is what INFO commandstats shows of one row. The time is an estimate: calls times the mean of those measured.
+// CommandCount is what INFO commandstats shows of one row.
 type CommandCount struct {
 	Calls    uint64 // executed
 	Failed   uint64 // executed and answered with an error
 	Rejected uint64 // refused before execution: arity, login, memory ...
-	Timed    uint64 // calls that the measured ones stand for: themselves, and those since the one measured before
-	Nanos    uint64 // nanoseconds of these calls
+	Nanos    uint64 // nanoseconds of the calls that have ended
 }
 
-// Micros estimates the microseconds spent in all calls.
-func (c *CommandCount) Micros() float64 {
-	if c.Timed == 0 {
-		return 0
-	}
-	return float64(c.Nanos) / float64(c.Timed) * float64(c.Calls) / 1e3
+// Micros is the microseconds spent in all calls.
+func (c *CommandCount) Micros() float64 { return float64(c.Nanos) / 1e3 }
+
+// Add counts the calls of another as well.
+func (c *CommandCount) Add(o *CommandCount) {
+	c.Calls += o.Calls
+	c.Failed += o.Failed
+	c.Rejected += o.Rejected
+	c.Nanos += o.Nanos
 }
 
 func (c *CommandCount) sub(o *CommandCount) {
 	c.Calls -= o.Calls
 	c.Failed -= o.Failed
 	c.Rejected -= o.Rejected
-	c.Timed -= o.Timed
 	c.Nanos -= o.Nanos
 }
 
@@ -125,16 +126,8 @@ type ErrorCount struct {
 	Count  uint64
 }
 
-// timeEvery: of so many calls of one command, one is measured, because reading the clock twice costs about as much as a
-// GET does. The first timeFirst calls are all measured. A command's first call finds nothing in the processor's caches and
-// may take a hundred times as long as the next, so it must not stand for others.
-const (
-	timeEvery = 64
-	timeFirst = 16
-)
-
-// CommandStats counts the commands that one event loop executes, those that it gave to worker goroutines included. Begin, Time,
-// End and Reject belong to that loop alone and touch plain memory that no other reads: no atomics, no shared cache lines.
+// CommandStats counts the commands that one event loop executes, those that it gave to worker goroutines included. Its methods
+// belong to that loop alone and touch plain memory that no other reads: no atomics, no shared cache lines.
 // Publish, once a batch, makes what the batch counted visible to INFO on other loops; it costs a few atomic stores for each
 // distinct command of the batch.
 //
@@ -145,73 +138,87 @@ type CommandStats struct {
 	dirty []uint16 // rows that changed since Publish
 	shown []shownCount
 	group *StatsGroup
+	slow  slowCalls
 
 	passedOn bool // the script that ends next answers with the error of its last command, which has been counted
 }
 
 type liveCount struct {
 	CommandCount
-	dirty bool
-	mean  uint32 // nanoseconds of a call, on average
-	last  uint64 // Calls when one was measured last; not kept of slow rows
+	quick   uint64     // calls of up to a microsecond: most, so they lie beside the other counters
+	longer  *liveTimes // nil until there is such a call
+	changed bool       // longer has
+	dirty   bool
+}
+
+// liveTimes counts the calls of a row by their time, but for the first bucket.
+type liveTimes struct {
+	changed [(timeBuckets + 63) / 64]uint64 // a bit for each bucket
+	counts  Times
+	shown   [timeBuckets]atomic.Uint64
 }
 
 // shownCount has one writer, the loop; anyone may read it.
-type shownCount struct{ calls, failed, rejected, timed, nanos atomic.Uint64 }
-
-// Begin counts a call of row, and reports whether the caller shall measure it and pass the time to [CommandStats.Time].
-// Rows that may take long are always measured: they run on worker goroutines, where the clock costs nothing.
-func (s *CommandStats) Begin(row *Row) (measure bool) {
-	c := s.touch(row)
-	c.Calls++
-	return c.Calls <= timeFirst || c.Calls%timeEvery == 1 || row.Has(Slow)
+type shownCount struct {
+	calls, failed, rejected, nanos, quick atomic.Uint64
+	longer                                atomic.Pointer[liveTimes] // of which others read only shown
 }
 
-// Time adds the nanoseconds of one call for which Begin asked.
-func (s *CommandStats) Time(row *Row, nanos int64) {
-	c := s.touch(row)
-	stands := uint64(1)
-	if !row.Has(Slow) { // of which each is measured, and several may run at once
-		stands = c.Calls - c.last
-		c.last = c.Calls
-	}
-	c.Timed += stands
-	c.Nanos += uint64(max(nanos, 0)) * stands
-	c.mean = uint32(min(c.Nanos/c.Timed, math.MaxInt32))
-}
+// Begin counts a call of row.
+func (s *CommandStats) Begin(row *Row) { s.touch(row).Calls++ }
 
-// Beside adds the nanoseconds that a worker has spent on a call of row. With again, the command will run once more, and
-// still counts once.
-func (s *CommandStats) Beside(row *Row, nanos int64, again bool) {
+// Again takes Begin back: the call will run once more, and still counts once.
+func (s *CommandStats) Again(row *Row) { s.touch(row).Calls-- }
+
+// Time adds the time of a call that has ended. [CommandStats.Took] also looks whether it was slow.
+func (s *CommandStats) Time(row *Row, took time.Duration) {
 	c := s.touch(row)
-	c.Nanos += uint64(max(nanos, 0))
-	if again {
-		c.Calls--
+	c.Nanos += uint64(took)
+	switch {
+	case !s.slow.log.Tracks():
+	case took <= time.Microsecond:
+		c.quick++
+	default:
+		if c.longer == nil {
+			c.longer = new(liveTimes)
+			s.shown[row.number].longer.Store(c.longer)
+		}
+		i := timeBucket(took)
+		c.longer.counts[i]++
+		c.longer.changed[i/64] |= 1 << (i % 64)
+		c.changed = true
 	}
 }
 
-// Mean returns what a call of row takes, in nanoseconds, by those measured: 0 before the first. For the loop alone.
-func (s *CommandStats) Mean(row *Row) uint32 { return s.live[row.number].mean }
-
-// End looks at the reply of a call of row and counts it when it is an error. A call that was refused before it did anything counts as rejected.
-func (s *CommandStats) End(row *Row, reply []byte) {
-	if len(reply) == 0 || reply[0] != '-' {
-		return
+// Whole counts a script or a transaction whose commands, and their errors, have been counted elsewhere.
+func (s *CommandStats) Whole(row *Row, took time.Duration, reply []byte) {
+	s.Begin(row)
+	if s.Time(row, took); resp.IsError(reply) {
+		s.touch(row).Failed++
 	}
+}
+
+// End looks at the reply of a call of row and counts it when it is an error. A call that was refused before it did anything counts as rejected: then End reports
+// false, and the call has no time.
+func (s *CommandStats) End(row *Row, reply []byte) (ran bool) {
+	return len(reply) == 0 || reply[0] != '-' || s.failed(row, reply)
+}
+
+func (s *CommandStats) failed(row *Row, reply []byte) (ran bool) {
 	c := s.touch(row)
 	if s.passedOn {
 		s.passedOn = false
 		c.Failed++
-		return
-	}
-	if isReply(reply, resp.ErrOOM) || isReply(reply, resp.ErrNoReplicas) {
-		c.Calls--
-		c.last = min(c.last, c.Calls)
-		c.Rejected++
-	} else {
-		c.Failed++
+		return true
 	}
 	s.group.Errors.Note(reply)
+	if isReply(reply, resp.ErrOOM) || isReply(reply, resp.ErrNoReplicas) {
+		c.Calls--
+		c.Rejected++
+		return false
+	}
+	c.Failed++
+	return true
 }
 
 // isReply reports whether a reply is the error.
@@ -246,29 +253,54 @@ func (s *CommandStats) Publish() {
 	for _, i := range s.dirty {
 		c, out := &s.live[i], &s.shown[i]
 		c.dirty = false
-		out.calls.Store(c.Calls)
-		out.failed.Store(c.Failed)
-		out.rejected.Store(c.Rejected)
-		out.timed.Store(c.Timed)
-		out.nanos.Store(c.Nanos)
+		show(&out.calls, c.Calls)
+		show(&out.failed, c.Failed)
+		show(&out.rejected, c.Rejected)
+		show(&out.nanos, c.Nanos)
+		show(&out.quick, c.quick)
+		if c.changed {
+			c.changed = false
+			c.longer.publish()
+		}
 	}
 	s.dirty = s.dirty[:0]
+}
+
+// show stores a number that has changed. A load is free, and a store is a locked instruction.
+func show(to *atomic.Uint64, n uint64) {
+	if to.Load() != n {
+		to.Store(n)
+	}
+}
+
+func (t *liveTimes) publish() {
+	for w, word := range t.changed {
+		for ; word != 0; word &= word - 1 {
+			i := w*64 + bits.TrailingZeros64(word)
+			t.shown[i].Store(t.counts[i])
+		}
+		t.changed[w] = 0
+	}
 }
 
 // StatsGroup adds up the CommandStats of all loops of a node. Its methods may be called from any goroutine.
 type StatsGroup struct {
 	Errors ErrorStats
+	Slow   *slowlog.Log // gets the calls that take long. It may be replaced before the first NewLoop.
 
 	rows int // the last is of what is not shown
 	mu   struct {
 		sync.Mutex                 // guards what follows; held for microseconds, takes no other lock
 		loops      []*CommandStats // only grows
 		base       []CommandCount  // totals at the last Reset
+		baseTimes  []*Times
 	}
 }
 
 // NewStatsGroup returns counters for the rows of t.
-func NewStatsGroup(t *Table) *StatsGroup { return &StatsGroup{rows: t.Len() + 1} }
+func NewStatsGroup(t *Table) *StatsGroup {
+	return &StatsGroup{rows: t.Len() + 1, Slow: slowlog.New(func() int { return 0 })}
+}
 
 // NewLoop returns the counters of one more loop.
 func (g *StatsGroup) NewLoop() *CommandStats {
@@ -277,6 +309,7 @@ func (g *StatsGroup) NewLoop() *CommandStats {
 		shown: make([]shownCount, g.rows),
 		dirty: make([]uint16, 0, g.rows),
 		group: g,
+		slow:  slowCalls{log: g.Slow},
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -295,10 +328,56 @@ func (g *StatsGroup) Totals() []CommandCount {
 	return sum[:g.rows-1]
 }
 
+// Times returns how long the calls since the last Reset have taken, by row number. A row may have nil if it has no calls.
+func (g *StatsGroup) Times() []*Times {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	sum := g.timesLocked()
+	for row, base := range g.mu.baseTimes {
+		if base != nil {
+			for i, calls := range base {
+				sum[row][i] -= calls
+			}
+		}
+	}
+	return sum[:g.rows-1]
+}
+
+// Latencies is Times with fewer buckets.
+func (g *StatsGroup) Latencies() []Latencies {
+	all := make([]Latencies, g.rows-1)
+	for row, t := range g.Times() {
+		if t != nil {
+			all[row] = t.Latencies()
+		}
+	}
+	return all
+}
+
+func (g *StatsGroup) timesLocked() []*Times {
+	sum := make([]*Times, g.rows)
+	for _, s := range g.mu.loops {
+		for row := range s.shown {
+			quick, longer := s.shown[row].quick.Load(), s.shown[row].longer.Load()
+			if quick == 0 && longer == nil {
+				continue
+			}
+			if sum[row] == nil {
+				sum[row] = new(Times)
+			}
+			sum[row][0] += quick
+			for i := 1; longer != nil && i < timeBuckets; i++ {
+				sum[row][i] += longer.shown[i].Load()
+			}
+		}
+	}
+	return sum
+}
+
 // Reset makes counting start anew. Loops are not disturbed: the totals of now become what is subtracted later.
 func (g *StatsGroup) Reset() {
 	g.mu.Lock()
-	g.mu.base = g.sumLocked()
+	g.mu.base, g.mu.baseTimes = g.sumLocked(), g.timesLocked()
 	g.mu.Unlock()
 	g.Errors.Reset()
 }
@@ -311,84 +390,10 @@ func (g *StatsGroup) sumLocked() []CommandCount {
 			out.Calls += in.calls.Load()
 			out.Failed += in.failed.Load()
 			out.Rejected += in.rejected.Load()
-			out.Timed += in.timed.Load()
 			out.Nanos += in.nanos.Load()
 		}
 	}
 	return sum
-}
-
-// maxErrorKinds bounds the distinct error prefixes that are counted, as Redis does: scripts and replies of other nodes could
-// make up any number of them. The rest is counted together under errorOverflow.
-const (
-	maxErrorKinds = 128
-	maxErrorName  = 32 // bytes; longer first words are prose, not a code
-	errorOverflow = "ERRORSTATS_OVERFLOW"
-)
-
-// ErrorStats counts error replies by their first word. The zero value is ready; any goroutine may use it. One lock is enough:
-// an error reply costs its formatting anyway.
-type ErrorStats struct {
-	mu struct {
-		sync.Mutex // guards what follows; takes no other lock
-		total      uint64
-		counts     map[string]*uint64
-	}
-}
-
-// Note counts reply, a RESP error ("-ERR text\r\n"). It ignores anything else.
-func (e *ErrorStats) Note(reply []byte) {
-	if len(reply) == 0 || reply[0] != '-' {
-		return
-	}
-	word := reply[1:]
-	if i := bytes.IndexAny(word, " \r\n"); i >= 0 {
-		word = word[:i]
-	}
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.mu.total++
-	n := e.mu.counts[string(word)]
-	if n == nil {
-		name := string(word)
-		if len(e.mu.counts) >= maxErrorKinds || len(name) > maxErrorName || name == "" {
-			name = errorOverflow
-		}
-		if e.mu.counts == nil {
-			e.mu.counts = make(map[string]*uint64)
-		}
-		if n = e.mu.counts[name]; n == nil {
-			n = new(uint64)
-			e.mu.counts[name] = n
-		}
-	}
-	*n++
-}
-
-// Counts returns the counts by prefix, in alphabetical order.
-func (e *ErrorStats) Counts() []ErrorCount {
-	e.mu.Lock()
-	out := make([]ErrorCount, 0, len(e.mu.counts))
-	for name, n := range e.mu.counts {
-		out = append(out, ErrorCount{Prefix: name, Count: *n})
-	}
-	e.mu.Unlock()
-	sort.Slice(out, func(i, j int) bool { return out[i].Prefix < out[j].Prefix })
-	return out
-}
-
-// Total returns the number of error replies.
-func (e *ErrorStats) Total() uint64 {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return e.mu.total
-}
-
-// Reset forgets everything.
-func (e *ErrorStats) Reset() {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.mu.total, e.mu.counts = 0, nil
 }
 
 // RebalanceStatus is a rebalance as clients see it. Other tools rely on its names.

@@ -5,24 +5,19 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/ringcache/ringcache/server/resp"
 )
 
 func TestCommandStats(t *testing.T) {
 	g := NewStatsGroup(testTable)
-	get, sleep := testTable.LookupName("ping"), testTable.LookupName("debug|sleep")
+	get := testTable.LookupName("ping")
 	one, two := g.NewLoop(), g.NewLoop()
-	measured := 0
 	for range 200 {
-		if one.Begin(get) {
-			one.Time(get, 3000)
-			measured++
-		}
+		one.Begin(get)
 		one.End(get, []byte("+PONG\r\n"))
-	}
-	if want := timeFirst + 200/timeEvery; measured != want {
-		t.Errorf("%d of 200 calls were measured, want the first %d and one of each %d: %d", measured, timeFirst, timeEvery, want)
+		one.Time(get, 3000)
 	}
 	if n := g.Totals()[get.Index()]; n.Calls != 0 {
 		t.Errorf("before Publish: %+v", n)
@@ -32,14 +27,9 @@ func TestCommandStats(t *testing.T) {
 	two.End(get, []byte("-WRONGTYPE no\r\n"))
 	two.Reject(get, []byte("-ERR wrong number\r\n"))
 	two.Reject(nil, []byte("-ERR unknown command\r\n"))
-	for range 3 {
-		if !two.Begin(sleep) {
-			t.Error("a slow command is not measured")
-		}
-	}
 	two.Publish()
 	n := g.Totals()[get.Index()]
-	if n.Calls != 201 || n.Failed != 1 || n.Rejected != 1 || n.Timed != 193 || n.Micros() != 201*3 {
+	if n.Calls != 201 || n.Failed != 1 || n.Rejected != 1 || n.Micros() != 200*3 {
 		t.Errorf("the sum of two loops: %+v, %v us", n, n.Micros())
 	}
 	if got := fmt.Sprint(g.Errors.Counts(), g.Errors.Total()); got != "[{ERR 2} {WRONGTYPE 1}] 3" {
@@ -62,13 +52,12 @@ func TestRefusedWritesAreRejected(t *testing.T) {
 	g := NewStatsGroup(testTable)
 	set, loop := testTable.LookupName("set"), g.NewLoop()
 	for _, text := range []string{resp.ErrOOM, resp.ErrNoReplicas, "ERR syntax error"} {
-		if loop.Begin(set) {
+		if loop.Begin(set); loop.End(set, []byte("-"+text+"\r\n")) {
 			loop.Time(set, 1000)
 		}
-		loop.End(set, []byte("-"+text+"\r\n"))
 	}
 	loop.Publish()
-	if n := g.Totals()[set.Index()]; n.Calls != 1 || n.Rejected != 2 || n.Failed != 1 || g.Errors.Total() != 3 {
+	if n := g.Totals()[set.Index()]; n.Calls != 1 || n.Rejected != 2 || n.Failed != 1 || n.Nanos != 1000 || g.Errors.Total() != 3 {
 		t.Errorf("%+v, %d errors", n, g.Errors.Total())
 	}
 }
@@ -80,21 +69,20 @@ func TestCommandStatsFirstCall(t *testing.T) {
 	g := NewStatsGroup(testTable)
 	s := g.NewLoop()
 	for i := range calls {
-		took := int64(later)
+		took := time.Duration(later)
 		if i == 0 {
 			took = first
 		}
-		if s.Begin(row) {
-			s.Time(row, took)
-		}
+		s.Begin(row)
+		s.Time(row, took)
 	}
 	s.Publish()
 	sum := g.Totals()[row.Index()]
 	if got, want := sum.Micros(), float64(first+(calls-1)*later)/1e3; got < want*0.95 || got > want*1.05 {
 		t.Errorf("%d calls took %.0f us, counted %.0f", calls, want, got)
 	}
-	if got := s.Mean(row); got > 2*later {
-		t.Errorf("a call takes %d ns on average, counted %d", later, got)
+	if got := g.Times()[row.Index()].Percentile(99); got != later {
+		t.Errorf("nearly all calls take %d ns, counted %d", later, got)
 	}
 }
 
@@ -111,6 +99,7 @@ func TestCommandStatsConcurrent(t *testing.T) {
 				return
 			default:
 				g.Totals()
+				g.Times()
 				g.Reset()
 				g.Errors.Counts()
 			}
@@ -123,6 +112,7 @@ func TestCommandStatsConcurrent(t *testing.T) {
 			for i := range each {
 				s.Begin(ping)
 				s.End(ping, []byte("-ERR no\r\n"))
+				s.Time(ping, time.Duration(i))
 				if i%16 == 0 {
 					s.Publish()
 				}
@@ -165,6 +155,7 @@ func TestCommandStatsAllocateNothing(t *testing.T) {
 	if n := testing.AllocsPerRun(100, func() {
 		s.Begin(get)
 		s.End(get, []byte("-ERR no\r\n"))
+		s.Took(get, nil, time.Millisecond)
 		s.Publish()
 	}); n > 0 {
 		t.Errorf("%v allocations", n)

@@ -3,8 +3,8 @@ package command
 import (
 	"encoding/binary"
 	"errors"
-	"time"
 
+	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/server/store"
 )
 
@@ -303,17 +303,13 @@ func (c *Ctx) runQueued(row *Row) {
 		c.runLocked(row, set)
 		return
 	}
-	start := len(c.Out.B)
-	var began time.Time
-	measure := c.Stats.Begin(row)
-	if measure {
-		began = time.Now()
-	}
+	start, args := len(c.Out.B), c.Args
+	c.Stats.Begin(row)
+	began := clock.Tick()
 	c.runLocked(row, set)
-	if measure {
-		c.Stats.Time(row, int64(time.Since(began)))
+	if took := clock.Tick().Since(began); c.Stats.End(row, c.Out.B[start:]) {
+		c.Stats.Took(row, args, took)
 	}
-	c.Stats.End(row, c.Out.B[start:])
 }
 
 // runLocked runs one command of a transaction whose keys are in the shards of a set.

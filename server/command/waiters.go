@@ -2,6 +2,7 @@ package command
 
 import (
 	"sync/atomic"
+	"time"
 
 	"github.com/ringcache/ringcache/server/store"
 )
@@ -93,7 +94,8 @@ type Waiter struct {
 	Reply  []byte   // once it is served
 	// Offered says of a lookout that the key had something for it when it came.
 	Offered bool
-	User    any // its loop's own
+	Took    time.Duration // that its runs have taken
+	User    any           // its loop's own
 
 	request RequestID
 	other   *Waiter      // for another copy of the same request; nil = there is none, or it knows this one

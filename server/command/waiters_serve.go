@@ -3,6 +3,7 @@ package command
 import (
 	"slices"
 
+	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/server/resp"
 	"github.com/ringcache/ringcache/server/store"
 )
@@ -167,7 +168,9 @@ func (c *Ctx) retry(w *Waiter) (served bool) {
 	c.wait.retried, c.wait.asked = w, false
 	c.Request = w.request
 	c.Request.Repeat = true // the same may wait a second time, its connection cut, and have been served
+	began := clock.Tick()
 	c.perform(w.Row)
+	w.Took += clock.Tick().Since(began)
 	c.Request = RequestID{}
 	c.wait.retried, c.wait.Wait = nil, Wait{}
 	if c.wait.asked {

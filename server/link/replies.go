@@ -54,6 +54,11 @@ func (k *Link) replies(p []byte) ([]byte, error) {
 		if !ok || len(p)-bus.HeaderSize < int(h.Bytes) {
 			return p, nil
 		}
+		if h.Type == bus.FrameWho {
+			k.identify(&h)
+			p = p[bus.HeaderSize:]
+			continue
+		}
 		f, err := k.flightOf(&h)
 		if err != nil {
 			return nil, err

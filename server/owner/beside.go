@@ -129,6 +129,7 @@ func (l *Loop) mayBeside(room int64) bool {
 func (l *Loop) FinishBeside(to request.Taker, tag uint32, r *request.Request) {
 	n, row, rest := l.n, l.Ctx.Row, l.Ctx.TakeRest()
 	if reply := rest.Lent(); reply != nil {
+		l.Took(row, l.Ctx.Args, l.timing.left, request.ID{To: to, Tag: tag})
 		l.giveLent(to, tag, reply)
 		return
 	}
@@ -152,6 +153,7 @@ func (l *Loop) FinishBeside(to request.Taker, tag uint32, r *request.Request) {
 		KS: l.Ctx.KS, SlotOf: l.Ctx.SlotOf, StampOf: l.Ctx.StampOf,
 	}
 	ctx.Out.Proto = l.Ctx.Out.Proto
+	shown, before := row.Shown(l.Ctx.Args), l.timing.left
 	n.Go(func() {
 		began, done := time.Now(), false
 		defer func() {
@@ -162,17 +164,26 @@ func (l *Loop) FinishBeside(to request.Taker, tag uint32, r *request.Request) {
 		ctx.Finish(rest)
 		done = true
 		n.Tasks.end(row)
-		took := time.Since(began)
+		took := before + time.Since(began)
 		l.ev.PostWait(n.Context, func() {
-			l.usage.Commands.Beside(row, int64(took), rest.Writes())
 			if rest.Writes() {
-				l.RunPrepared(&again, ctx.Prepared)
+				l.runAgain(&again, ctx.Prepared, took)
 			} else {
+				l.usage.Commands.TookShown(row, shown, took)
+				l.nameSlow(request.ID{To: to, Tag: tag})
 				l.deliver(to, tag, ctx.Out.B)
 			}
 			l.req.Wake = true
 		})
 	})
+}
+
+// runAgain is RunPrepared for a write that has taken some time so far. It counts once, with the time of both runs.
+func (l *Loop) runAgain(r *request.Request, p *command.Prepared, took time.Duration) {
+	l.usage.Commands.Again(r.Row)
+	l.timing.before = took
+	l.RunPrepared(r, p)
+	l.timing.before = 0
 }
 
 // RunPrepared runs a write again whose result a worker has prepared, wherever its keys are now.

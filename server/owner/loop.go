@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/command"
 	"github.com/ringcache/ringcache/server/copies"
@@ -51,6 +52,7 @@ type Loop struct {
 	waiting  waiting
 	readings readings
 	ahead    ahead
+	timing   timing
 }
 
 // Begin fixes the time and the rules by which the commands of a batch run.
@@ -63,20 +65,22 @@ func (l *Loop) Begin() {
 
 // Run executes row, or this node's part of it, with l.Ctx, and counts it. The caller has set the arguments there, and finds the reply there. The request had so many bytes.
 func (l *Loop) Run(row *command.Row, part bool, bytes int) {
-	c, st := &l.Ctx, l.usage.Commands
+	c, st, began := &l.Ctx, l.usage.Commands, l.timing.from
+	l.timing.from = 0
 	if len(l.waiting.toServe) > 0 {
 		l.serveReady()
+		began = 0
 	}
 	if !l.readings.none() && row.Keyed() {
 		l.readBefore(row, c.Slot)
+		began = 0
 	}
 	start := len(c.Out.B)
 	l.running = row
 	l.usage.Count[usage.Executed]++
-	measure := st.Begin(row)
-	var began time.Time
-	if measure {
-		began = time.Now()
+	st.Begin(row)
+	if began == 0 {
+		began = clock.Tick()
 	}
 	if part {
 		c.Owned, c.Cover, c.Leave = l.covered, &l.cover, l.leave
@@ -86,15 +90,24 @@ func (l *Loop) Run(row *command.Row, part bool, bytes int) {
 		c.Run(row)
 	}
 	l.running = nil
-	nanos := int(st.Mean(row))
-	if measure {
-		took := time.Since(began)
-		st.Time(row, int64(took))
-		nanos = int(took)
+	ended := clock.Tick()
+	took := ended.Since(began)
+	if took > briefRun {
+		ended = 0
 	}
-	st.End(row, c.Out.B[start:])
+	l.timing.ended = ended
+	if ran := st.End(row, c.Out.B[start:]); !c.IsOver() {
+		l.timing.left = took + l.timing.before
+	} else if ran {
+		st.Took(row, c.Args, took+l.timing.before)
+	}
+	l.timing.before = 0
+	if st.HasSlow() {
+		l.nameSlow(l.runFor())
+		l.timing.ended = 0
+	}
 	if row.Keyed() {
-		l.usage.Ran(c, row, bytes, len(c.Out.B)-start+c.LentBytes(), nanos)
+		l.usage.Ran(c, row, bytes, len(c.Out.B)-start+c.LentBytes(), int(took))
 	}
 	if len(c.Ready) > 0 {
 		l.takeReady(c)
@@ -114,7 +127,7 @@ func (l *Loop) MustWait(row *command.Row) bool {
 		return false
 	}
 	l.usage.Count[usage.Executed]--
-	l.usage.Commands.Beside(row, 0, true)
+	l.usage.Commands.Again(row)
 	return true
 }
 
@@ -142,7 +155,7 @@ func (l *Loop) RunNow(r *request.Request, slot uint16) request.Verdict {
 		}
 		if c.MustRunApart() {
 			l.usage.Count[usage.Executed]--
-			l.usage.Commands.Beside(r.Row, 0, true)
+			l.usage.Commands.Again(r.Row)
 			return request.MustRunApart
 		}
 		l.FinishBeside(r.To, r.Tag, r)

@@ -7,6 +7,7 @@
 //	steps.go     the reply is long, and is written between the requests of others
 //	beside.go    the rest of the command is large, and a worker does it
 //	parts.go     the command may write in several slots, and must not run here
+//	timing.go    how long it has taken, for the slow log
 //	slow.go      the whole command may take long, and a worker does it
 //
 // What this node cannot finish by itself goes onward. Package route finds the node that can.
@@ -24,6 +25,7 @@ import (
 	"github.com/ringcache/ringcache/server/request"
 	"github.com/ringcache/ringcache/server/scripts"
 	"github.com/ringcache/ringcache/server/serving"
+	"github.com/ringcache/ringcache/server/slowlog"
 	"github.com/ringcache/ringcache/server/store"
 	"github.com/ringcache/ringcache/server/usage"
 )
@@ -41,6 +43,7 @@ type Node struct {
 	Commands command.Node                        // what commands ask of the node
 	Relief   func() bool                         // see [command.Ctx.Relief]
 	Panicked func(c *command.Ctx, by request.ID) // answers a request over which a worker has panicked
+	Slow     *slowlog.Log                        // gets what takes long
 	Scripts  *scripts.Node                       // what clients have loaded
 
 	Waiters  *command.Waiters  // commands that wait for keys

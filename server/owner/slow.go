@@ -124,16 +124,19 @@ func (l *Loop) RunSlow(r *request.Request, part bool, slot uint16) request.Verdi
 			n.Tasks.end(row)
 			again.Raw = raw
 			l.ev.PostWait(n.Context, func() {
-				l.usage.Commands.Beside(row, 0, true)
+				l.usage.Commands.Again(row)
 				l.onward.Hold(&again, l.view.HoldFor(l.ev.Mono(), 0))
 			})
 			return
 		}
 		n.Tasks.end(row) // before the loop is told, which then may start another
-		n.postAfter(l.ev, ctx.Asleep(), to, func() {
-			reply, took := ctx.Out.B, time.Since(began)
-			l.usage.Commands.Time(row, int64(took))
-			l.usage.Commands.End(row, reply)
+		asleep := ctx.Asleep()
+		took := time.Since(began) + asleep
+		n.postAfter(l.ev, asleep, to, func() {
+			reply := ctx.Out.B
+			if l.usage.Commands.End(row, reply) {
+				l.Took(row, cmd.Args, took, request.ID{To: to, Tag: tag})
+			}
 			l.usage.RanBeside(&ctx, row, len(raw), len(reply), took)
 			if part || request.SeesKeys(row) {
 				l.deliver(to, tag, reply)

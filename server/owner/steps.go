@@ -55,7 +55,7 @@ func (r *readings) bytes() (n int) {
 // readInSteps begins with what the run in l.Ctx has left. Its reply completes to.
 func (l *Loop) readInSteps(to request.Taker, tag uint32, rest *command.Rest) {
 	c := &l.Ctx
-	rd := &reading{rest: rest, ctx: command.Ctx{
+	rd := &reading{rest: rest, took: l.timing.left, ctx: command.Ctx{
 		Row: c.Row, DB: c.DB, Now: c.Now, Slot: c.Slot, KS: c.KS, SlotOf: c.SlotOf, Owned: c.Owned, StampOf: c.StampOf, Node: c.Node, Table: c.Table,
 		Workroom: l.n.Workroom, NoTouch: c.NoTouch,
 	}}
@@ -185,7 +185,7 @@ func (l *Loop) endReading(rd *reading) {
 	rd.rest.End(&rd.ctx)
 	rd.ctx.LeaveRoom()
 	l.n.Tasks.end(rd.ctx.Row)
-	l.usage.Commands.Beside(rd.ctx.Row, int64(rd.took), false)
+	l.Took(rd.ctx.Row, rd.ctx.Args, rd.took, request.ID{To: rd.again.To, Tag: rd.again.Tag})
 	l.req.Wake = true // somebody may wait for the place
 }
 

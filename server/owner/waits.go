@@ -34,6 +34,7 @@ type Waiter struct {
 	l        *Loop
 	w        *command.Waiter
 	deadline time.Duration // on clock.Mono; 0 = none
+	took     time.Duration // of its first run
 }
 
 // waiting is a loop's part in blocked requests.
@@ -81,7 +82,7 @@ func (l *Loop) WaitsFor(r *request.Request) (w command.Wait, refusal []byte) {
 func (l *Loop) wait(r *request.Request, w *command.Waiter) {
 	b := &Waiter{
 		Wait: request.Wait{ID: request.ID{To: r.To, Tag: r.Tag}, DB: r.DB, Proto: r.Proto, Hops: r.Hops, NoTouch: r.NoTouch, Timed: w.Millis > 0},
-		l:    l, w: w,
+		l:    l, w: w, took: l.timing.left,
 	}
 	w.User = b
 	l.req.Waits.Put(b)
@@ -114,8 +115,15 @@ func (b *Waiter) LookAgain() { b.w.LookAgain() }
 // reply completes the request, which has ended.
 func (b *Waiter) reply(reply []byte) {
 	b.l.req.Waits.Forget(b)
-	b.l.usage.Commands.End(b.w.Row, reply)
+	b.count(reply)
 	b.ID.To.Complete(b.ID.Tag, reply)
+}
+
+// count notes that the command has ended with a reply.
+func (b *Waiter) count(reply []byte) {
+	if b.l.usage.Commands.End(b.w.Row, reply) {
+		b.l.Took(b.w.Row, b.w.Args, b.took+b.w.Took, b.ID)
+	}
 }
 
 // Cancel implements request.Pending.
@@ -177,7 +185,7 @@ func (l *Loop) takeServed() {
 			continue
 		}
 		l.req.Waits.Forget(b)
-		l.usage.Commands.End(s.w.Row, s.w.Reply)
+		b.count(s.w.Reply)
 		if l.needsAcksServed(s) {
 			l.Gate.owe(b.ID.To, b.ID.Tag, s.w.Reply)
 		} else {

@@ -75,7 +75,7 @@ func (s *Session) executeMixed() parkReason {
 	w.Array(x.count + len(x.apart))
 	x.add(w.B)
 	if m.queue.Empty() {
-		s.l.usage.Commands.Begin(s.row)
+		s.counted(s.row)
 		x.next()
 	} else {
 		r := s.transactionRequest(m)

@@ -188,13 +188,21 @@ func (s *Session) transact(row *command.Row, args [][]byte) (why parkReason, don
 
 // count answers a command that only changes the session.
 func (s *Session) count(row *command.Row, reply []byte) {
-	s.l.usage.Commands.Begin(row)
+	s.counted(row)
 	s.answer(reply)
+}
+
+// counted counts such a command. It takes no time that is worth a reading of the clock.
+func (s *Session) counted(row *command.Row) {
+	s.l.usage.Commands.Begin(row)
+	if s.l.usage.Commands.Time(row, 0); s.l.node.Slow.Wants(0) {
+		s.l.own.Slow(row, [][]byte{[]byte(row.Name)}, 0, s.Current())
+	}
 }
 
 // fail is count for an error.
 func (s *Session) fail(row *command.Row, text string) {
-	s.l.usage.Commands.Begin(row)
+	s.counted(row)
 	b := s.begin()
 	w := resp.Writer{B: b, Proto: int(s.proto)}
 	w.Error(text)

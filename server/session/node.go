@@ -17,8 +17,10 @@ import (
 	"github.com/ringcache/ringcache/server/request"
 	"github.com/ringcache/ringcache/server/resp"
 	"github.com/ringcache/ringcache/server/route"
+	"github.com/ringcache/ringcache/server/serial"
 	"github.com/ringcache/ringcache/server/serving"
 	"github.com/ringcache/ringcache/server/settings"
+	"github.com/ringcache/ringcache/server/slowlog"
 	"github.com/ringcache/ringcache/server/usage"
 )
 
@@ -34,10 +36,12 @@ type Node struct {
 	LeaseUntil func() time.Duration // on the clock of clock.Mono
 	HasShard   func() bool          // whether this node has told of a shard port
 	Level      func() int           // the protocol level that all nodes speak
+	Place      func() int           // of this node in the map, for ids
+	Slow       *slowlog.Log
 
 	wait      *command.Row // WAIT, for questions about replicas
 	clients   atomic.Int64
-	nextID    atomic.Uint64 // client ids
+	ids       serial.Source
 	strangers strangers
 
 	// Log lines that clients can cause, each at its own limited rate.
@@ -105,7 +109,7 @@ func (l *Loop) NewConn(c *front.Conn) front.Handler {
 		return nil
 	}
 	now := l.ev.Now()
-	ss := &Session{l: l, c: c, id: d.nextID.Add(1), proto: 2, created: now, active: now, places: places{most: firstPlaces}}
+	ss := &Session{l: l, c: c, id: d.ids.Next(time.Now(), d.Place()), proto: 2, created: now, active: now, places: places{most: firstPlaces}}
 	ss.setFlag(flagShard, c.Side())
 	ss.authed = d.Settings.Load().RequirePass == ""
 	ss.setLimits()

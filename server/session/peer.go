@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/command"
@@ -34,6 +35,7 @@ type Peer struct {
 	closed bool
 
 	caller copies.Caller
+	who    questions
 }
 
 // NewPeer takes a connection that the node of that id has opened.
@@ -81,6 +83,7 @@ func (b *Peer) owes() int { return b.c.Backlog() + b.lanes.Beside() + b.l.own.Ow
 // requests runs the whole frames at the start of p, or some of them where their replies leave no room for more, and answers what is left.
 func (b *Peer) requests(p []byte) ([]byte, error) {
 	all := len(p)
+	var ended clock.Ticks // of the request before, if nothing else has been done since
 	for known := 0; !b.closed; known-- {
 		if b.pieces.Within() {
 			rest, long, err := b.pieces.Take(p)
@@ -92,13 +95,13 @@ func (b *Peer) requests(p []byte) ([]byte, error) {
 			if err != nil || len(rest) == 0 {
 				return nil, err
 			}
-			p = rest
+			p, ended = rest, 0
 		}
 		if len(p) < all && b.owes() > MaxPeerBacklog {
 			return p, nil
 		}
 		if known == 0 {
-			known = b.l.own.LookAheadFrames(p)
+			known, ended = b.l.own.LookAheadFrames(p), 0
 		}
 		h, ok, err := bus.ParseHeader(p)
 		if err != nil {
@@ -115,9 +118,16 @@ func (b *Peer) requests(p []byte) ([]byte, error) {
 			return p, nil
 		}
 		end := bus.HeaderSize + int(h.Bytes)
-		if h.Type == bus.FrameCancel {
+		b.l.own.StartAt(ended)
+		switch h.Type {
+		case bus.FrameCancel:
 			b.cancel(&h)
-		} else if err := b.run(&h, p[bus.HeaderSize:end], nil); err != nil {
+		case bus.FrameClient:
+			b.who.answered(h.Epoch, p[bus.HeaderSize:end])
+		default:
+			err = b.run(&h, p[bus.HeaderSize:end], nil)
+		}
+		if ended = b.l.own.Ended(); err != nil {
 			return nil, err
 		}
 		p = p[end:]
@@ -198,14 +208,16 @@ func (b *Peer) runLocal(row *command.Row, args [][]byte, slot uint16, h *bus.Hea
 	c.Out.B = bus.AppendHeader(b.c.Out, bus.Header{ID: h.ID, Type: bus.FrameReply})
 	c.Out.Proto = int(proto)
 	b.l.own.AskedBy(request.ID{To: b, Tag: h.ID}, h.Hops, id, &b.caller)
+	b.who.later = true
 	if b.whole && len(payload) >= copies.LendFrom {
 		b.l.own.RunLent(row, payload)
 	} else {
 		b.l.own.Run(row, false, len(payload))
 	}
-	c.Request = command.RequestID{}
+	c.Request, b.who.later = command.RequestID{}, false
 	if c.HasLeft() {
 		b.c.Out = c.Out.B[:start]
+		b.ask()
 		if b.l.own.MustWait(row) {
 			return false
 		}
@@ -215,6 +227,7 @@ func (b *Peer) runLocal(row *command.Row, args [][]byte, slot uint16, h *bus.Hea
 	if b.l.view.Copied(slot) && b.l.own.NeedsAcks(slot) {
 		b.l.own.Owe(b, h.ID, c.Out.B[start+bus.HeaderSize:])
 		b.c.Out = c.Out.B[:start]
+		b.ask()
 		return true
 	}
 	body := start + bus.HeaderSize
@@ -226,11 +239,15 @@ func (b *Peer) runLocal(row *command.Row, args [][]byte, slot uint16, h *bus.Hea
 		b.c.Out = nil
 		b.c.Reserve(start)
 		b.c.Out = append(b.c.Out, c.Out.B[:start]...)
+		b.ask()
 		b.queue(h.ID, long)
 		return true
 	}
 	binary.LittleEndian.PutUint32(c.Out.B[start:], uint32(len(c.Out.B)-start-bus.HeaderSize))
 	b.c.Out = c.Out.B
+	if len(b.who.unsent) > 0 { // the question has to come before the reply
+		b.c.Out, b.who.unsent = slices.Insert(b.c.Out, start, b.who.unsent...), b.who.unsent[:0]
+	}
 	b.c.Dirty()
 	b.passed(len(b.c.Out) - start)
 	return true
@@ -350,6 +367,7 @@ func (b *Peer) Offered(id uint32, something bool) {
 // Close implements front.Handler.
 func (b *Peer) Close(*front.Conn, error) {
 	b.closed = true
+	b.who.drop()
 	b.pieces.Drop()
 	b.lanes.Drop()
 	b.l.node.Copies.Left(&b.caller)

@@ -58,13 +58,16 @@ func (s *Session) tryCopies(row *command.Row, args [][]byte) bool {
 	c := &l.own.Ctx
 	c.Args, c.DB, c.Slot, c.Conn, c.NoTouch = args, int(s.db), ring.SlotOf(args[pos[0]]), s, s.flags&flagNoTouch != 0
 	c.Out.B, c.Out.Proto = b, int(s.proto)
+	began := clock.Tick()
 	if !l.own.RunOnCopies(row, now) {
 		s.end(b, start)
 		return false
 	}
 	l.usage.Count[usage.Executed]++
 	l.usage.Commands.Begin(row)
-	l.usage.Commands.End(row, c.Out.B[start:])
+	if l.usage.Commands.End(row, c.Out.B[start:]) {
+		l.own.Took(row, args, clock.Tick().Since(began), s.Current())
+	}
 	l.usage.ReadCopies(row, args, int(s.db), len(pos))
 	held := false
 	for _, slot := range l.slots {

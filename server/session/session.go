@@ -10,6 +10,7 @@ package session
 import (
 	"log/slog"
 
+	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/server/command"
 	"github.com/ringcache/ringcache/server/front"
@@ -126,9 +127,10 @@ func (s *Session) blocked() bool {
 // run works through the commands that have arrived until one must wait or none is left.
 func (s *Session) run() {
 	late, start := s.late(), s.c.Produced()
+	var ended clock.Ticks // of the command before, if nothing else has been done since
 	for known := 0; !s.blocked(); known-- {
 		if known == 0 {
-			known = s.l.own.LookAhead(&s.rd, s.db)
+			known, ended = s.l.own.LookAhead(&s.rd, s.db), 0
 		}
 		cmd, ok, err := s.rd.Next()
 		if err != nil {
@@ -150,13 +152,16 @@ func (s *Session) run() {
 				late = false
 			}
 		}
+		s.l.own.StartAt(ended)
 		if s.long != nil {
 			s.execLong(cmd.Args, cmd.Raw)
 		} else {
 			s.exec(cmd.Args, cmd.Raw)
 		}
-		if s.c.Ease() && !s.pace(start) {
-			return
+		if ended = s.l.own.Ended(); s.c.Ease() {
+			if ended = 0; !s.pace(start) {
+				return
+			}
 		}
 	}
 }

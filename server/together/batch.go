@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/server/command"
@@ -140,21 +141,20 @@ func (k *keys) runMember(m *begun) {
 		}
 	}()
 	start := len(c.Out.B)
-	var began time.Time
-	measure := stats.Begin(r.Row)
-	if measure {
-		began = time.Now()
-	}
+	stats.Quiet(false)
+	stats.Begin(r.Row)
+	began := clock.Tick()
 	c.Run(r.Row)
 	done = true
-	if measure {
-		stats.Time(r.Row, int64(time.Since(began)))
+	if took := clock.Tick().Since(began); c.HasLeft() {
+		stats.Again(r.Row)
+	} else if stats.End(r.Row, c.Out.B[start:]) {
+		stats.Took(r.Row, cmd.Args, took)
 	}
-	if c.HasLeft() {
-		stats.Beside(r.Row, 0, true) // it counts when it runs again
-		return
+	stats.Quiet(true)
+	if by := stats.TakeSlow(); by != nil {
+		m.slow = append(m.slow, by)
 	}
-	stats.End(r.Row, c.Out.B[start:])
 }
 
 func noSlot(uint16) bool { return false }

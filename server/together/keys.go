@@ -41,6 +41,7 @@ func (k *keys) init(n *Node) {
 		Owned: func(slot uint16) bool { return n.own.Has(slot) }, Takes: true, NoBlock: true, Relief: o.Relief,
 	}
 	k.ctx.Notes = &k.notes
+	o.Stats.Quiet(true)
 }
 
 // under calls a function under the lock of a slot.

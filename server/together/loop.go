@@ -6,11 +6,13 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/server/command"
 	"github.com/ringcache/ringcache/server/request"
+	"github.com/ringcache/ringcache/server/slowlog"
 )
 
 // Loop is an event loop's part in transactions over several nodes. Its exported methods are called on that loop.
@@ -19,6 +21,7 @@ type Loop struct {
 	post func(fn func()) bool
 	over func(r *request.Request) // the request's reply has come
 	hold func(r *request.Request) // keeps a request until it can be tried again
+	ran  func(r *request.Request, took time.Duration, reply []byte)
 
 	underWay int // requests that the driver has
 	out      []*begun
@@ -39,11 +42,13 @@ type LoopOptions struct {
 	Post func(fn func()) bool     // see front.Loop
 	Over func(r *request.Request) // notes that the reply to a request has come
 	Hold func(r *request.Request) // keeps a request until it can be tried again
+	// Ran notes how long the work of a request has taken, with all that it has waited for.
+	Ran func(r *request.Request, took time.Duration, reply []byte)
 }
 
 // AddLoop has an event loop take part. All are added before Start.
 func (n *Node) AddLoop(l *Loop, opt LoopOptions) {
-	l.n, l.post, l.over, l.hold = n, opt.Post, opt.Over, opt.Hold
+	l.n, l.post, l.over, l.hold, l.ran = n, opt.Post, opt.Over, opt.Hold, opt.Ran
 	n.loops = append(n.loops, l)
 }
 
@@ -54,13 +59,15 @@ type begun struct {
 	work  txn.Work   // nil: it is for a batch
 	id    writeid.ID // as the protocol knows it
 	since time.Duration
+	given clock.Ticks // to the driver
 	reply []byte
 	done  bool // else it is to be tried again
 
 	// Of the members of batches.
-	slots         []uint16 // each once
-	lacksReplicas bool     // a slot has fewer than writes ask for
-	alone         bool     // it needs a transaction of its own
+	slots         []uint16          // each once
+	lacksReplicas bool              // a slot has fewer than writes ask for
+	alone         bool              // it needs a transaction of its own
+	slow          []*slowlog.Client // of the entries that its runs have made in the slow log
 }
 
 // Full reports whether so much is under way that a request has to wait.
@@ -78,7 +85,7 @@ func (l *Loop) Join(r *request.Request, slots []uint16, lacksReplicas bool) {
 }
 
 func (l *Loop) give(r *request.Request, b *begun) {
-	b.l, b.r = l, *r
+	b.l, b.r, b.given = l, *r, clock.Tick()
 	b.r.Args, b.r.Slots, b.r.Raw = nil, nil, longcopy.Append(nil, r.Raw)
 	r.Sent = true
 	l.underWay++
@@ -118,7 +125,13 @@ func (l *Loop) Take() (wake bool) {
 	l.box.mu.Unlock()
 	for _, b := range replies {
 		l.underWay--
+		for _, by := range b.slow {
+			request.Identify(request.ID{To: b.r.To, Tag: b.r.Tag}, by.Name)
+		}
 		if b.done {
+			if b.work != nil {
+				l.ran(&b.r, clock.Tick().Since(b.given), b.reply)
+			}
 			l.over(&b.r)
 			b.r.To.Complete(b.r.Tag, b.reply)
 			continue

@@ -124,12 +124,12 @@ func (u *Loop) ChargeTime() {
 		return
 	}
 	now, forwarded := clock.Mono(), u.Count[Forwarded]
-	weight := max(1, t.weight+forwardNanos*uint64(forwarded-t.forwarded)) // a row's first calls may weigh nothing
+	weight := max(1, t.weight+forwardNanos*uint64(forwarded-t.forwarded))
 	t.spread(min(uint64(max(0, now-t.last))<<scaleBits/weight, maxScale))
 	t.begin(now, forwarded)
 }
 
-// Ran notes the command that c has just run on the loop. in and out are bytes of request and reply, nanos what it took or is thought to have taken.
+// Ran notes the command that c has just run on the loop. in and out are bytes of request and reply, nanos what it took.
 func (u *Loop) Ran(c *command.Ctx, row *command.Row, in, out, nanos int) {
 	if row.OneKey() {
 		if u.slots.noted == maxJournal {

@@ -21,9 +21,8 @@ import (
 // bytes in one place that is always in the cache; the counters, of which each is a cache line away from the next, are added to when a
 // connection's read has been worked through, one after the other, so that the processor fetches several lines at once.
 //
-// Nor is the clock read for each command, which would cost half of what a GET does. It is read once after each read of a connection, and
-// the time since the last reading is divided among the commands of that read, in proportion to what their rows take on average by the
-// measurements that INFO commandstats is made of (a command that is measured itself weighs what it took). What was forwarded to other nodes
+// A slot is charged more than its commands have taken by themselves. The clock is read once after each read of a connection, and
+// the time since the last reading is divided among the commands of that read, in proportion to what they took. What was forwarded to other nodes
 // meanwhile bears forwardNanos each, and belongs to no slot. A command that ran beside the loops is charged the time that it took.
 //
 // A command with keys in several slots is an operation of each; its bytes and its time are divided among them evenly. What is applied

@@ -1,0 +1,21 @@
+package bus
+
+import "strings"
+
+// LevelWho is the protocol level from which on nodes understand FrameWho and FrameClient.
+const LevelWho = 7
+
+// maxClientPart bounds the address and the name in a FrameClient, in bytes each.
+const maxClientPart = 256
+
+// AppendClient appends the FrameClient that answers the question of that number. Its payload is the name, which has no spaces, a space, and the address.
+func AppendClient(dst []byte, number uint64, addr, name string) []byte {
+	payload := name[:min(len(name), maxClientPart)] + " " + addr[:min(len(addr), maxClientPart)]
+	return append(AppendHeader(dst, Header{Bytes: uint32(len(payload)), Type: FrameClient, Epoch: number}), payload...)
+}
+
+// ParseClient reads the payload of a FrameClient. The address is empty if the client is not known.
+func ParseClient(payload []byte) (addr, name string) {
+	name, addr, _ = strings.Cut(string(payload), " ")
+	return addr, name
+}

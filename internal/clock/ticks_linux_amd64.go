@@ -1,0 +1,16 @@
+package clock
+
+import (
+	"os"
+	"slices"
+	"strings"
+)
+
+// counter reads the processor's time stamp counter.
+func counter() Ticks
+
+// counterIsSteady reports whether the kernel trusts the counter. Then it runs at one speed, and is the same on all processors.
+func counterIsSteady() bool {
+	sources, err := os.ReadFile("/sys/devices/system/clocksource/clocksource0/available_clocksource")
+	return err == nil && slices.Contains(strings.Fields(string(sources)), "tsc")
+}

@@ -1,0 +1,7 @@
+//go:build !linux || !amd64
+
+package clock
+
+func counter() Ticks { return runtimeTicks() }
+
+func counterIsSteady() bool { return false }

@@ -81,6 +81,7 @@ func shareLogs(w watched) (stop func()) {
 	if !ok {
 		return func() {}
 	}
+	p.secrets.learn(w.settings.Load())
 	w.settings.OnSet(func(_, now *config.Config) { p.secrets.learn(now) })
 	noteCrashes(w.log, w.settings.Load().DataDir())
 	return logs.Share(p.book, w.survey, w.control.Ready()).Close

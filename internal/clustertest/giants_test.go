@@ -257,7 +257,7 @@ func TestGiantCollectionsAreSynced(t *testing.T) {
 			replica.Kill()
 			replica.Start()
 			Eventually(t, readyTimeout, "the failover", func() bool {
-				return strings.Count(rest[0].Log()+rest[1].Log()+replica.Log(), "takes over slots") >= len(rest)
+				return strings.Contains(rest[0].Log()+rest[1].Log()+replica.Log(), "takes over slots")
 			})
 			g.WaitStatus(g.owner, "the new process", func(st *Status) bool { return statusOf(st, replica).PID == replica.PID() })
 			logs, changes := logLengths(rest), 0

@@ -72,6 +72,7 @@ type leadership struct {
 	together    gathering // the same
 	plans       planner
 	starts      starts // touched by the controller alone
+	story       story  // the same
 
 	probes map[ring.NodeID]nodeProbe // touched by the controller alone
 	probed chan probeResult
@@ -129,11 +130,12 @@ func (l *leadership) control() {
 	l.mu.Lock()
 	l.mu.lapses.inherit(n.View(), n.Map(), Mono())
 	l.mu.Unlock()
+	l.story.inherit(n.View())
 	s := l.survey()
 	l.show(&s)
 	n.lead.Store(l)
 	defer n.lead.CompareAndSwap(l, nil)
-	n.log.Info("leading", "term", l.term, "epoch", n.Map().Epoch)
+	n.log.Info("this node is the leader now", "term", l.term, "epoch", n.Map().Epoch)
 	signal(n.kick)
 
 	ticks, tick := clock.Rounds(timeout / ticksPerTimeout)
@@ -266,6 +268,7 @@ func (l *leadership) step() (Decision, State) {
 		l.mu.floor = s.Map.Epoch + 1
 	}
 	l.mu.Unlock()
+	l.story.tell(l.n.log, &s)
 	tellProbations(l.n.log, news)
 
 	if len(d.Changes) > 0 && l.ctx.Err() == nil {

@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ringcache/ringcache/ring"
@@ -76,7 +78,7 @@ func (t *starts) tell(log *slog.Logger, s *State, changes []ring.Change) {
 		}
 	}
 	whole, empty := t.whole(s), 0
-	taken := map[[2]ring.NodeID]int{}
+	taken := map[ring.NodeID]map[string]int{} // by the node that has lost them, and the address of the heir
 	for _, c := range changes {
 		switch c := c.(type) {
 		case ring.EndRebalance:
@@ -93,7 +95,10 @@ func (t *starts) tell(log *slog.Logger, s *State, changes []ring.Change) {
 				log.Error("slots are given up and begin anew, empty: nobody who may have their data is left", "slots", slots, "count", n,
 					"from", c.From, "to", c.Primary)
 			case c.Primary != "" && !s.StateOf(from).Serving(), c.Primary != "" && s.restarted(from):
-				taken[[2]ring.NodeID{c.From, c.Primary}] += n
+				if taken[c.From] == nil {
+					taken[c.From] = map[string]int{}
+				}
+				taken[c.From][addrIn(s.Map, c.Primary)] += n
 			}
 		}
 	}
@@ -104,9 +109,22 @@ func (t *starts) tell(log *slog.Logger, s *State, changes []ring.Change) {
 	if whole {
 		level = slog.LevelInfo
 	}
-	for who, n := range taken {
-		log.Log(context.Background(), level, "a replica takes over slots", "count", n, "from", who[0], "to", who[1])
+	for from, heirs := range taken {
+		count := 0
+		for _, n := range heirs {
+			count += n
+		}
+		to := strings.Join(slices.Sorted(maps.Keys(heirs)), ",")
+		log.Log(context.Background(), level, "a replica takes over slots", "count", count, "from", from, "to", to)
 	}
+}
+
+// addrIn is the address of a node, or its id if the map does not have it.
+func addrIn(m *ring.Map, id ring.NodeID) string {
+	if n := m.Node(m.IndexOf(id)); n != nil {
+		return n.Addr
+	}
+	return string(id)
 }
 
 // rangesText is ranges of slots for a line of a log, which shows the first of them, and how many slots they are.

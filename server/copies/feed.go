@@ -11,6 +11,7 @@ import (
 	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/replication"
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/front"
 	"github.com/ringcache/ringcache/server/store"
 	"github.com/ringcache/ringcache/server/usage"
@@ -217,7 +218,8 @@ func (f *feed) Close(_ *front.Conn, err error) {
 	now := f.l.ev.Mono()
 	f.redial.Lost(now, now-f.openedAt > streamRedialMax)
 	if !f.ended && f.c.node.Context.Err() == nil {
-		f.c.node.Logger.Warn("stream to a replica lost", "node", f.id, "err", err)
+		n := &f.c.node
+		control.Witness{Context: n.Context, Log: n.Logger, View: n.Cluster.View, NodeTimeout: f.c.opt.NodeTimeout}.Warn("stream to a replica lost", f.id, err)
 	}
 	f.sender.Closed(now, false)
 	f.sender.LoseParcels()

@@ -320,7 +320,7 @@ func (k *Link) Close(c *front.Conn, err error) {
 	k.redial.Lost(now, k.heard != 0 || now-k.upAt > redialMax)
 	k.l.n.changed(k.id, -1)
 	if k.l.n.Context.Err() == nil && !k.removed {
-		k.l.n.Logger.Warn("link to a node lost", "node", k.id, "addr", k.addr, "in_flight", k.inflight, "err", err)
+		k.l.n.witness().Warn("link to a node lost", k.id, err, "addr", k.addr, "in_flight", k.inflight)
 	}
 	k.fail(written)
 	k.dial(now)
@@ -442,7 +442,7 @@ func (k *Link) dialFailed(addr string, err error) {
 		k.downAt = now
 	}
 	if k.redial.Failed(now) { // a node that has just started is not ready at the first try
-		k.l.n.Logger.Warn("cannot reach a node", "node", k.id, "addr", addr, "err", err)
+		k.l.n.witness().Warn("cannot reach a node", k.id, err, "addr", addr)
 	}
 	if addr != k.addr {
 		k.redial.Soon()

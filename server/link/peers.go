@@ -30,6 +30,11 @@ type Node struct {
 	peers sync.Map // *peer by id: few, and only ever more
 }
 
+// witness logs the failures of links.
+func (n *Node) witness() control.Witness {
+	return control.Witness{Context: n.Context, Log: n.Logger, View: n.View, NodeTimeout: n.Timeout}
+}
+
 // Peer is what CLUSTER LINKS and NODES show of this node's links to another, over all loops.
 type Peer struct {
 	Links    atomic.Int64 // standing

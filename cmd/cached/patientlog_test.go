@@ -2,9 +2,11 @@ package main
 
 import (
 	"bufio"
+	"bytes"
 	"fmt"
 	"io"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -44,4 +46,46 @@ func TestPatientLog(t *testing.T) {
 	read(fmt.Sprintf("%d lost\n", lost))
 	read(fmt.Sprintf("line %010d\n", kept+lost))
 	<-done
+}
+
+// countedWrites takes a millisecond for each write.
+type countedWrites struct{ writes, lines int }
+
+func (c *countedWrites) Write(p []byte) (int, error) {
+	<-time.After(time.Millisecond)
+	c.writes++
+	c.lines += bytes.Count(p, []byte("\n"))
+	return len(p), nil
+}
+
+// TestPatientLogInFlood: a single line is written before Write returns. In a flood nobody waits, few writes are made, and no line is lost.
+func TestPatientLogInFlood(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var w countedWrites
+		l := newPatientLog(&w, nil)
+		single := func(want int) {
+			if l.Write([]byte("single\n")); w.lines != want {
+				t.Errorf("%d lines are written, want %d", w.lines, want)
+			}
+		}
+		single(1)
+		const millis, each = 3000, 17
+		var waited time.Duration
+		for range millis {
+			began := time.Now()
+			for range each {
+				l.Write([]byte("flood\n"))
+			}
+			waited += time.Since(began)
+			<-time.After(time.Millisecond)
+		}
+		l.flush(time.Second)
+		if waited > logCalm*time.Millisecond || w.writes > logCalm+millis/10 {
+			t.Errorf("%d writes, and a wait of %v", w.writes, waited)
+		}
+		<-time.After(3 * logCounted)
+		single(millis*each + 2)
+		l.close()
+		<-time.After(time.Second)
+	})
 }

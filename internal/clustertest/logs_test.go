@@ -1,0 +1,184 @@
+package clustertest
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"os/exec"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/ringcache/ringcache/client"
+)
+
+// scriptWarns has a node log a warning.
+func scriptWarns(t *testing.T, c *redis.Client, text string) {
+	t.Helper()
+	if err := c.Eval(t.Context(), "redis.log(redis.LOG_WARNING, ARGV[1]) return 1", nil, text).Err(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// logsCommand is `cachectl logs` at a node.
+func logsCommand(t *testing.T, at *Node, args ...string) *exec.Cmd {
+	return exec.CommandContext(t.Context(), Tool(t, "cachectl"), append([]string{"-a", at.Addr(), "--pass", at.password(), "logs"}, args...)...)
+}
+
+// mergedLog is what `cachectl logs` prints.
+func mergedLog(t *testing.T, at *Node, args ...string) string {
+	t.Helper()
+	var stderr bytes.Buffer
+	cmd := logsCommand(t, at, args...)
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("cachectl logs %v: %v: %s", args, err, &stderr)
+	}
+	return string(out)
+}
+
+// awaitKept waits until a node has got a warning of another. It stops that one meanwhile, so that it can't answer itself.
+func awaitKept(t *testing.T, keeper, of *Node, text string) {
+	t.Helper()
+	Eventually(t, readyTimeout, "the warning to be passed on", func() bool {
+		mergedLog(t, of) // it gets a moment to run
+		of.Signal(syscall.SIGSTOP)
+		defer of.Signal(syscall.SIGCONT)
+		return strings.Contains(mergedLog(t, keeper), text)
+	})
+}
+
+// TestLogsOfKilledNode: cachectl shows the last warnings of a node that was killed, also after it has started again. They have neither
+// a secret nor an escape sequence. `logs -f` talks to that very node, goes on at another, and shows each line once.
+func TestLogsOfKilledNode(t *testing.T) {
+	plainly(t)
+	beside(t)
+	const password = "hunter2"
+	c := Start(t, Options{Args: []string{"--requirepass", password}})
+	login := func(o *redis.Options) { o.Password = password }
+	victim, others := c.Nodes[2], c.Nodes[:2]
+	var followed tail
+	follow := logsCommand(t, victim, "-f", "--level", "warn")
+	follow.Stdout = &followed
+	if err := follow.Start(); err != nil {
+		t.Fatal(err)
+	}
+	follows := func(text string) {
+		t.Helper()
+		Eventually(t, readyTimeout, "logs -f to show "+text, func() bool { return strings.Contains(followed.String(), text) })
+	}
+
+	scriptWarns(t, victim.Client(login), "last words \x1b[2J\n"+password)
+	const want = ` WARN  a script logs: last words \x1b[2J\x0a(hidden)` + "\n"
+	follows(want)
+	awaitKept(t, others[0], victim, want)
+	victim.Kill()
+	shown := func(nodes []*Node) {
+		t.Helper()
+		for _, n := range nodes {
+			if text := mergedLog(t, n, "--since", "1h", "--level", "warn", "--node", victim.Addr()); strings.Count(text, want) != 1 || !strings.Contains(text, victim.Addr()) {
+				t.Errorf("at %s:\n%s", n.Addr(), text)
+			}
+		}
+	}
+	shown(others)
+	scriptWarns(t, others[0].Client(login), "meanwhile")
+	follows("meanwhile")
+
+	victim.Start()
+	c.WaitWhole()
+	shown(c.Nodes)
+	scriptWarns(t, victim.Client(login), "back again")
+	follows("back again")
+	follow.Process.Signal(syscall.SIGINT)
+	if err := follow.Wait(); err != nil {
+		t.Errorf("logs -f after Ctrl-C: %v", err)
+	}
+	if text := followed.String(); strings.Count(text, "a script logs") != 3 || strings.Contains(victim.Log(), password) {
+		t.Errorf("logs -f has shown:\n%s", text)
+	}
+}
+
+// TestLogsTellOfCrash: what Go prints when a process crashes is in the merged log once the node runs again.
+func TestLogsTellOfCrash(t *testing.T) {
+	plainly(t)
+	beside(t)
+	c := Start(t, Options{Nodes: 1})
+	n := c.Nodes[0]
+	n.Signal(syscall.SIGABRT)
+	n.wait()
+	n.Start()
+	c.WaitReady()
+	if text := mergedLog(t, n, "--level", "error"); !strings.Contains(text, "has crashed") || !strings.Contains(text, "SIGABRT") {
+		t.Error(text)
+	}
+}
+
+// TestFailoverIsOneStory: when a node is killed, the logs of all nodes together have a few lines, which say what has happened in its order.
+func TestFailoverIsOneStory(t *testing.T) {
+	plainly(t)
+	for _, leader := range []bool{true, false} {
+		t.Run(fmt.Sprint("leader=", leader), func(t *testing.T) {
+			// On a busy machine, a node or a replica may be late by itself, and the log rightly says so. A story that is too long is so each time.
+			const tries, most = 3, 5
+			for try := 1; ; try++ {
+				story, want := failoverStory(t, leader)
+				rest := want
+				for _, message := range story {
+					if len(rest) > 0 && message == rest[0] {
+						rest = rest[1:]
+					}
+				}
+				t.Logf("%d lines:\n%s", len(story), strings.Join(story, "\n"))
+				if len(rest) == 0 && len(story) <= most {
+					return
+				}
+				if try == tries {
+					t.Fatalf("want %d lines at most, among them %q", most, want)
+				}
+			}
+		})
+	}
+}
+
+// failoverStory kills one of three nodes. It returns the messages that all nodes log from then on, and those that must be among them.
+func failoverStory(t *testing.T, leader bool) (story, want []string) {
+	timeout, _ := time.ParseDuration(FailoverTimeout)
+	c := Start(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})
+	st := c.WaitEven()
+	i := slices.IndexFunc(c.Nodes, func(n *Node) bool { return statusOf(st, n).Leader == leader })
+	victim, reader := c.Nodes[i], c.Nodes[(i+1)%3]
+	for _, n := range c.Nodes { // all links and streams are in use
+		defer n.Kill()
+		for k, client := 0, n.Client(); k < 30; k++ {
+			if err := client.Set(t.Context(), fmt.Sprint("key", k), "value", 0).Err(); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	Eventually(t, readyTimeout, "all nodes to vote", func() bool {
+		text := mergedLog(t, reader)
+		return strings.Contains(text, "op=add-voter node="+c.Nodes[1].Addr()) && strings.Contains(text, "op=add-voter node="+c.Nodes[2].Addr())
+	})
+	want = []string{"a node is down", "a replica takes over slots", "all slots are served and have their copies again"}
+	if leader {
+		want = slices.Insert(want, 0, "this node is the leader now")
+	}
+	killed := time.Now()
+	victim.Kill()
+	Eventually(t, readyTimeout, "the end of the story", func() bool { return strings.Contains(reader.Log()+c.Nodes[(i+2)%3].Log(), want[len(want)-1]) })
+	<-time.After(time.Until(killed.Add(4 * timeout))) // warnings about lost connections are held back for three timeouts
+	for text := range strings.Lines(mergedLog(t, reader, "-o", "json", "--since", killed.Format(time.RFC3339Nano))) {
+		var line client.LogLine
+		if err := json.Unmarshal([]byte(text), &line); err != nil {
+			t.Fatal(err)
+		}
+		story = append(story, line.Message)
+	}
+	return story, want
+}

@@ -1,0 +1,46 @@
+package control
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"log/slog"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ringcache/ringcache/ring"
+)
+
+// TestWitness: a lost connection is a warning only if its node has not gone.
+func TestWitness(t *testing.T) {
+	up, down := NodeView{State: StateUp, PID: 1}, NodeView{State: StateDown, PID: 1}
+	for name, test := range map[string]struct {
+		before, after NodeView
+		err           error
+		atOnce, later int // warnings
+	}{
+		"it has died":         {up, down, io.EOF, 0, 0},
+		"it has restarted":    {up, NodeView{State: StateUp, PID: 2}, io.EOF, 0, 0},
+		"it stops":            {NodeView{State: StateUp, PID: 1, Leaving: true}, up, io.EOF, 0, 0},
+		"it is known as down": {down, up, errors.New("cut"), 0, 0},
+		"it lives":            {up, up, io.EOF, 0, 1},
+		"it is too slow":      {up, down, errors.New("silent"), 1, 1},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var out bytes.Buffer
+			var view atomic.Pointer[View]
+			view.Store(&View{Nodes: map[ring.NodeID]NodeView{"a": test.before}})
+			Witness{t.Context(), slog.New(slog.NewTextHandler(&out, nil)), view.Load, time.Second}.Warn("lost", "a", test.err)
+			atOnce := strings.Count(out.String(), "level=WARN")
+			view.Store(&View{Nodes: map[ring.NodeID]NodeView{"a": test.after}})
+			<-time.After(time.Minute)
+			synctest.Wait()
+			if later := strings.Count(out.String(), "level=WARN"); atOnce != test.atOnce || later != test.later {
+				t.Errorf("%s: %d warnings at once, and %d later", name, atOnce, later)
+			}
+		})
+	}
+}

@@ -1,0 +1,122 @@
+package logs
+
+import (
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"log/slog"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+)
+
+func newLog() (*Book, *slog.Logger) {
+	b := NewBook()
+	return b, slog.New(b.Handler(slog.HandlerOptions{Level: slog.LevelInfo}))
+}
+
+func linesOf(b *Book) []*line {
+	lines, _ := b.after(0, levelDebug)
+	sortByNumber(lines)
+	return lines
+}
+
+func TestReadable(t *testing.T) {
+	for text, want := range map[string]string{
+		"": "", "plain <b>": "plain <b>", "größe 日本": "größe 日本", "\x1b[2J\r\n": `\x1b[2J\x0d\x0a`, "\xff\x7f": `\xff\x7f`,
+		"\u009b": `\xc2\x9b`, "\u202e": `\xe2\x80\xae`, "0123456789abcdef": "0123456789abcdef", "0123456789abcdefg": "0123456789abc...",
+		"0123456789ab日本": "0123456789ab...", "0123456789ab\n\n": "0123456789ab...",
+	} {
+		if got := readable(text, 16); got != want || readable(got, 16) != got {
+			t.Errorf("%q is shown as %q, want %q", text, got, want)
+		}
+	}
+}
+
+func TestHandler(t *testing.T) {
+	b, log := newLog()
+	log.Debug("unseen")
+	base := log.With("a", 1).WithGroup("g")
+	base.With("unused", 0)
+	base.With("b", true).Warn("text", "err", errors.New("bad\n"), slog.Group("h", "c", 1.5), slog.Attr{})
+	huge := strings.Repeat("x", 1<<20)
+	log.Info(huge, slices.Repeat([]any{huge, huge}, 100)...)
+	log.Info("many", slices.Repeat([]any{"k", "v"}, 100)...)
+	lines := linesOf(b)
+	if got, want := fmt.Sprint(lines[0].Attrs), `[[a 1] [g.b true] [g.err bad\x0a] [g.h.c 1.5]]`; len(lines) != 3 || got != want {
+		t.Fatalf("%d lines, the first with %s, want %s", len(lines), got, want)
+	}
+	if size := lines[1].size(); size > maxText+lineOverhead+attrOverhead || len(lines[2].Attrs) != maxAttrs {
+		t.Errorf("a line of %d bytes, and one with %d attributes", size, len(lines[2].Attrs))
+	}
+}
+
+// TestFloods: whatever a flood looks like, the book keeps its last line and the rare lines before and in it, and takes no more memory.
+func TestFloods(t *testing.T) {
+	heap := func() int {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&m)
+		return int(m.HeapAlloc)
+	}
+	for name, text := range map[string]func(i int) string{
+		"counted": func(i int) string { return fmt.Sprint("a script logs: line ", i) },
+		"random":  func(int) string { return "a script logs: " + rand.Text() },
+		"long":    func(i int) string { return fmt.Sprint("a script logs: ", i, strings.Repeat("x", maxText)) },
+	} {
+		before := heap()
+		b, log := newLog()
+		log.Info("ready")
+		log.Warn("a script logs: something else")
+		var flood sync.WaitGroup
+		for g := range 2 {
+			flood.Go(func() {
+				for i := range 15_000 {
+					if log.Warn(text(i)); g == 0 && i == 1000 {
+						log.Warn("a node is down")
+					}
+				}
+			})
+		}
+		flood.Wait()
+		last := text(0)
+		log.Warn(last)
+		if grown := heap() - before; grown > 2*bookBytes {
+			t.Errorf("%s: the book takes %d bytes", name, grown)
+		}
+		for _, lines := range [][]*line{linesOf(b), b.warningsAfter(0)} {
+			for _, want := range []string{"a script logs: something else", "a node is down", readable(last, maxValue)} {
+				if !slices.ContainsFunc(lines, func(l *line) bool { return l.Message == want }) {
+					t.Errorf("%s: %.40q is gone", name, want)
+				}
+			}
+		}
+		if first := linesOf(b)[0].Message; first != "ready" {
+			t.Errorf("%s: the first line is %.40q", name, first)
+		}
+	}
+}
+
+// TestEndlessKinds: a shelf stays within its bounds if each line is of a new kind.
+func TestEndlessKinds(t *testing.T) {
+	b, log := newLog()
+	for range 10_000 {
+		log.Warn(rand.Text())
+	}
+	for _, s := range []*shelf{b.mu.all, b.mu.warnings} {
+		if s.size > s.most || len(s.kinds) > maxKinds+int(levels) || len(s.families) > len(s.kinds) {
+			t.Errorf("%d bytes of %d, %d kinds, %d families", s.size, s.most, len(s.kinds), len(s.families))
+		}
+	}
+}
+
+// BenchmarkWarning is what the book adds to the cost of a line in a flood.
+func BenchmarkWarning(b *testing.B) {
+	_, log := newLog()
+	b.ReportAllocs()
+	for b.Loop() {
+		log.Warn("a script logs: the same line again and again")
+	}
+}

@@ -1,0 +1,172 @@
+package logs
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// pass lets time go by in a bubble, until all nodes have done what was due.
+func pass(d time.Duration) {
+	<-time.After(d)
+	synctest.Wait()
+}
+
+// inCluster runs a test with nodes that have just started, on a clock of its own.
+func inCluster(t *testing.T, nodes int, test func(t *testing.T, c *cluster)) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, nodes)
+		pass(time.Second)
+		test(t, c)
+	})
+}
+
+// TestWarningsOutliveTheirNode: they are there while it is dead, after it has started again, and after all others have, too.
+func TestWarningsOutliveTheirNode(t *testing.T) {
+	for _, nodes := range []int{2, 3, 6} {
+		inCluster(t, nodes, func(t *testing.T, c *cluster) {
+			log := c.nodes[0].log
+			log.Warn("first")
+			log.Info("chat")
+			log.Error("last")
+			pass(time.Second)
+			c.want(c.view(1, Query{}).Lines, "first chat last")
+			c.set(0, down)
+			for at := 1; at < nodes; at++ {
+				v := c.view(at, Query{})
+				c.want(v.Lines, "first (1) last")
+				if len(v.Missing) != 1 || v.Missing[0].Node != "host:7000" || v.Lines[0].Node != "host:7000" {
+					t.Errorf("%d nodes: %+v", nodes, v)
+				}
+			}
+			c.want(c.view(1, Query{Level: "warn"}).Lines, "first last")
+			for i := range nodes {
+				c.set(i, dead)
+				c.start(i)
+				pass(time.Second)
+			}
+			c.nodes[0].log.Info("anew")
+			c.want(c.view(0, Query{Node: "7000"}).Lines, "first (1) last anew")
+		})
+	}
+}
+
+// TestQuietNodesSayNothing: nothing is sent but warnings, and each of them once to each keeper.
+func TestQuietNodesSayNothing(t *testing.T) {
+	inCluster(t, 6, func(t *testing.T, c *cluster) {
+		before, _ := c.traffic()
+		c.nodes[0].log.Info("chat")
+		pass(time.Hour)
+		c.nodes[0].log.Warn("one")
+		pass(time.Hour)
+		if calls, _ := c.traffic(); calls-before != keepers {
+			t.Errorf("%d calls for one warning", calls-before)
+		}
+	})
+}
+
+// TestKeepersThatFail: the next node takes the place of one that does not answer, and one that hangs delays no other.
+func TestKeepersThatFail(t *testing.T) {
+	inCluster(t, 5, func(_ *testing.T, c *cluster) {
+		c.set(1, hung)
+		c.set(2, older)
+		c.set(3, dead)
+		c.nodes[0].log.Warn("one")
+		pass(100 * time.Millisecond)
+		c.nodes[0].log.Warn("two")
+		pass(100 * time.Millisecond)
+		c.set(0, dead)
+		v := c.view(4, Query{})
+		c.want(v.Lines, "one two")
+		if len(v.Missing) != 4 {
+			t.Errorf("missing: %v", v.Missing)
+		}
+	})
+}
+
+// TestKeeperComesBack: it gets what it has missed, without a new warning, and is asked seldom meanwhile.
+func TestKeeperComesBack(t *testing.T) {
+	inCluster(t, 2, func(t *testing.T, c *cluster) {
+		c.set(1, hung)
+		before, _ := c.traffic()
+		c.nodes[0].log.Warn("one")
+		pass(time.Hour)
+		if calls, _ := c.traffic(); calls-before > 70 {
+			t.Errorf("%d calls in an hour", calls-before)
+		}
+		c.set(1, up)
+		pass(2 * longestRetry)
+		c.set(0, down)
+		c.want(c.view(1, Query{}).Lines, "one")
+	})
+}
+
+// TestLastWords: the line is at the keepers when the call returns, also in the pause behind a flood, and although a keeper hangs.
+func TestLastWords(t *testing.T) {
+	inCluster(t, 3, func(t *testing.T, c *cluster) {
+		c.set(1, hung)
+		for i := range 1000 {
+			c.nodes[0].log.Warn(fmt.Sprint("flood ", i))
+		}
+		synctest.Wait()
+		began := time.Now()
+		c.nodes[0].log.ErrorContext(LastWords(), "farewell")
+		if took := time.Since(began); took > lastWordsPatience {
+			t.Errorf("it took %v", took)
+		}
+		c.set(0, dead)
+		c.want(c.view(2, Query{Level: "error"}).Lines, "farewell")
+	})
+}
+
+// TestFloodOfWarnings: the keepers get a bounded part of it, with its last line and the rare warning in its middle.
+func TestFloodOfWarnings(t *testing.T) {
+	inCluster(t, 2, func(t *testing.T, c *cluster) {
+		const seconds, perMilli = 3, 17
+		_, before := c.traffic()
+		for i := range seconds * 1000 * perMilli {
+			c.nodes[0].log.Warn(fmt.Sprint("a script logs: line ", i))
+			if i == 20_000 {
+				c.nodes[0].log.Warn("rare")
+			}
+			if i%perMilli == 0 {
+				pass(time.Millisecond)
+			}
+		}
+		pass(time.Second)
+		if _, bytes := c.traffic(); bytes-before > (seconds+1)*128<<10 {
+			t.Errorf("%d bytes were sent", bytes-before)
+		}
+		c.set(0, down)
+		lines, _ := c.all(Query{After: Start})
+		total := uint64(len(lines))
+		for _, l := range lines {
+			total += l.Lost
+		}
+		if text := told(lines); total != seconds*1000*perMilli+1 || !strings.Contains(text, " rare (") || !strings.HasSuffix(text, " 50999") {
+			t.Errorf("%d lines are shown or lost: %s", total, text)
+		}
+	})
+}
+
+// TestCrashLoop: a node that starts again and again does not push out the warnings of another.
+func TestCrashLoop(t *testing.T) {
+	inCluster(t, 3, func(t *testing.T, c *cluster) {
+		c.nodes[0].log.Warn("precious")
+		pass(time.Second)
+		c.set(0, down)
+		for i := range 3 * maxRuns {
+			c.nodes[1].log.Warn(fmt.Sprint("start ", i))
+			pass(time.Second)
+			c.set(1, dead)
+			c.start(1)
+		}
+		c.set(1, down)
+		lines := c.view(2, Query{}).Lines
+		if text := told(lines); len(lines) != maxRuns || !strings.HasPrefix(text, "precious ") || !strings.HasSuffix(text, fmt.Sprint(" ", 3*maxRuns-1)) {
+			t.Errorf("%d lines: %s", len(lines), text)
+		}
+	})
+}

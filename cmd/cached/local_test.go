@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"os"
 	"os/signal"
@@ -438,9 +439,9 @@ func TestUsage(t *testing.T) {
 func TestLogger(t *testing.T) {
 	cfg := config.Default()
 	var out bytes.Buffer
-	newLogger(cfg, &out).Info("hello")
+	slog.New(formatLog(&cfg, &out, nil)).Info("hello")
 	cfg.LogFormat = "json"
-	newLogger(cfg, &out).Info("hello")
+	slog.New(formatLog(&cfg, &out, nil)).Info("hello")
 	if s := out.String(); !strings.Contains(s, "msg=hello") || !strings.Contains(s, `"msg":"hello"`) {
 		t.Error(s)
 	}

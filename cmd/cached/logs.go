@@ -25,21 +25,14 @@ type logParts struct {
 	secrets secrets
 }
 
-// newProcessLog writes to w in the form that the settings ask for, at logLevel.
+// newProcessLog writes to w, and into a new book.
 func newProcessLog(cfg *config.Config, w io.Writer) *processLog {
 	p := &logParts{book: logs.NewBook()}
 	p.secrets.learn(cfg)
 	replace := func(groups []string, a slog.Attr) slog.Attr { return p.secrets.replace(nodeNames.replace(groups, a)) }
-	format := func(w io.Writer) slog.Handler {
-		o := &slog.HandlerOptions{Level: &logLevel, ReplaceAttr: replace}
-		if cfg.LogFormat == "json" {
-			return slog.NewJSONHandler(w, o)
-		}
-		return slog.NewTextHandler(w, o)
-	}
 	p.out = newPatientLog(w, func(lost int) []byte {
 		var line bytes.Buffer
-		slog.New(format(&line)).Warn("lines of the log are left out: nobody took them", "lines", lost)
+		slog.New(formatLog(cfg, &line, replace)).Warn("lines of the log are left out: nobody took them", "lines", lost)
 		return line.Bytes()
 	})
 	kept := p.book.Handler(slog.HandlerOptions{Level: &logLevel, ReplaceAttr: func(groups []string, a slog.Attr) slog.Attr {
@@ -48,7 +41,16 @@ func newProcessLog(cfg *config.Config, w io.Writer) *processLog {
 		}
 		return replace(groups, a)
 	}})
-	return &processLog{format(p.out), kept, p}
+	return &processLog{formatLog(cfg, p.out, replace), kept, p}
+}
+
+// formatLog writes in the form that the settings ask for, at logLevel.
+func formatLog(cfg *config.Config, w io.Writer, replace func([]string, slog.Attr) slog.Attr) slog.Handler {
+	o := &slog.HandlerOptions{Level: &logLevel, ReplaceAttr: replace}
+	if cfg.LogFormat == "json" {
+		return slog.NewJSONHandler(w, o)
+	}
+	return slog.NewTextHandler(w, o)
 }
 
 // Enabled implements slog.Handler.

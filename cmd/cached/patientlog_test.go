@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"runtime"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -35,7 +36,11 @@ func TestPatientLog(t *testing.T) {
 	for i := range kept {
 		read(fmt.Sprintf("line %010d\n", i))
 	}
-	l.flush(time.Minute) // there is room again only when the writer has seen that all is written
+	for behind := 1; behind > 0; runtime.Gosched() { // there is room again only when the writer has seen that all is written
+		l.mu.Lock()
+		behind = l.behind
+		l.mu.Unlock()
+	}
 	done := make(chan struct{})
 	go func() {
 		defer close(done)

@@ -124,6 +124,7 @@ func TestFailoverIsOneStory(t *testing.T) {
 	plainly(t)
 	for _, leader := range []bool{true, false} {
 		t.Run(fmt.Sprint("leader=", leader), func(t *testing.T) {
+			t.Parallel()
 			// On a busy machine, a node or a replica may be late by itself, and the log rightly says so. A story that is too long is so each time.
 			const tries, most = 3, 5
 			for try := 1; ; try++ {

@@ -41,12 +41,15 @@ type child struct {
 }
 
 // addr is where this process reaches the node as a client.
-func (n *child) addr() string {
-	host, _, err := net.SplitHostPort(n.settings.ListenAddrs()[0])
+func (n *child) addr() string { return dialable(n.settings.ListenAddrs()[0]) }
+
+// dialable is where this machine reaches a server that listens at addr.
+func dialable(addr string) string {
+	host, port, err := net.SplitHostPort(addr)
 	if err != nil || host == "" || host == "0.0.0.0" || host == "::" {
 		host = "127.0.0.1"
 	}
-	return net.JoinHostPort(host, n.port)
+	return net.JoinHostPort(host, port)
 }
 
 // start runs exe as the node, which joins others if there are any. deaths gets the child when it has ended.

@@ -35,6 +35,8 @@ type localConfig struct {
 	Port  int    `default:"7000" help:"Client port of the first node; the others follow."`
 	Dir   string `placeholder:"DIR" help:"Keep the nodes' data below DIR, and start with what is there. Default: a temporary directory, removed at the end."`
 
+	HTTPPort int `name:"http-port" placeholder:"PORT" help:"HTTP port of the first node, for the page and the metrics; the others follow. Default: none."`
+
 	nodeArgs []string      // what stands after --
 	exe      string        // the program to run as a node: this one
 	stopTime time.Duration // localStop
@@ -43,6 +45,7 @@ type localConfig struct {
 const localDescription = `Runs a cluster of nodes on this machine, as children of this process. Flags after -- go to every node.
 
   cached local
+  cached local --http-port 8000
   cached local --nodes 5 --port 7100 -- --maxmemory 100mb --maxmemory-policy allkeys-lru`
 
 // parseLocal reads the command line of `cached local`; done says that it asked for help, which is on stdout.
@@ -123,11 +126,14 @@ func runLocal(ctx context.Context, cfg localConfig, stdout, stderr io.Writer) in
 // prepare works out the command line and settings of each node. What a local cluster decides itself comes last on the
 // command line, so that it wins over everything else. Files are read only once, because they may be pipes.
 func (l *local) prepare() error {
-	common := l.cfg.nodeArgs
+	common, httpPort := l.cfg.nodeArgs, l.cfg.HTTPPort
 	for i := range l.cfg.Nodes {
 		port := strconv.Itoa(l.cfg.Port + i)
 		n := &child{port: port, dir: filepath.Join(l.dir, "node-"+port), log: l.log}
 		own := []string{"--port=" + port, "--dir=" + n.dir, "--cluster-announce-port=0", "--unixsocket=", "--logfile=", "--pidfile=", "--supervised=no"}
+		if httpPort != 0 {
+			own = append(own, "--http-port="+strconv.Itoa(httpPort+i))
+		}
 		settings, done, err := config.Parse(slices.Concat(common, own, []string{"--join="}), description, version, io.Discard)
 		switch {
 		case err != nil:
@@ -145,6 +151,7 @@ func (l *local) prepare() error {
 			}
 			plain, _ := config.SecretsToEnv(common)
 			common = append(plain, settings.SecretFlags()...)
+			httpPort = settings.HTTPPort // it may also come from the flags for nodes, the environment or a file
 		}
 		n.settings = settings
 		n.args, n.env = config.SecretsToEnv(slices.Concat(common, own))
@@ -154,6 +161,21 @@ func (l *local) prepare() error {
 		}
 		n.fresh = cluster == ""
 		l.nodes = append(l.nodes, n)
+	}
+	return l.checkHTTPPorts()
+}
+
+// checkHTTPPorts returns an error if the HTTP port of a node is another port of any node.
+func (l *local) checkHTTPPorts() error {
+	for _, n := range l.nodes {
+		if _, err := n.settings.HTTPAddrs(); err != nil {
+			return err
+		}
+		for _, other := range l.nodes {
+			if above := n.settings.HTTPPort - other.settings.Port; above == 0 || above == config.ShardPortOffset || above == config.BusPortOffset {
+				return fmt.Errorf("--http-port: node %s would get %d, which node %s needs; choose another", n.port, n.settings.HTTPPort, other.port)
+			}
+		}
 	}
 	return nil
 }
@@ -172,18 +194,26 @@ func readableAgain(path string) error {
 
 // portsFree makes sure that nothing is started before every address is known to be free.
 func (l *local) portsFree() error {
-	var taken []string
-	for _, n := range l.nodes {
-		for _, addr := range append(n.settings.ListenAddrs(), n.settings.BusAddrs()...) {
-			if !addrFree(addr) {
-				taken = append(taken, addr)
+	var taken, flags []string
+	look := func(flag string, addrs []string) {
+		for _, addr := range addrs {
+			if addrFree(addr) {
+				continue
+			}
+			if taken = append(taken, addr); !slices.Contains(flags, flag) {
+				flags = append(flags, flag)
 			}
 		}
+	}
+	for _, n := range l.nodes {
+		look("--port", append(n.settings.ListenAddrs(), n.settings.BusAddrs()...))
+		addrs, _ := n.settings.HTTPAddrs() // prepare has reported the error
+		look("--http-port", addrs)
 	}
 	if len(taken) == 0 {
 		return nil
 	}
-	return fmt.Errorf("in use: %s; choose others with --port, or stop what listens there", strings.Join(taken, ", "))
+	return fmt.Errorf("in use: %s; choose others with %s, or stop what listens there", strings.Join(taken, ", "), strings.Join(flags, " and "))
 }
 
 // addrFree says whether a node could listen at addr, perhaps after waiting for an outgoing connection to end. It only
@@ -319,6 +349,10 @@ func (l *local) welcome() string {
 	if len(l.nodes) > 1 {
 		nodes = fmt.Sprintf("%d nodes", len(l.nodes))
 	}
+	page := ""
+	if addrs, _ := first.settings.HTTPAddrs(); len(addrs) > 0 {
+		page = "The cluster's page is at http://" + dialable(addrs[0]) + "/\n"
+	}
 	return fmt.Sprintf(`
 ringcache is ready: %s, %s to %s. Any node answers for all. In another terminal:
 
@@ -326,7 +360,7 @@ ringcache is ready: %s, %s to %s. Any node answers for all. In another terminal:
   redis-cli -p %s%s get greeting
   cachectl%s status
 
-The nodes' data is %s. Ctrl-C stops the cluster.
+%sThe nodes' data is %s. Ctrl-C stops the cluster.
 
-`, nodes, first.addr(), last.addr(), first.port, auth, last.port, auth, addr, keep)
+`, nodes, first.addr(), last.addr(), first.port, auth, last.port, auth, addr, page, keep)
 }

@@ -2,20 +2,29 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"net"
 
+	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/ring/control"
+	"github.com/ringcache/ringcache/server/metrics"
+	"github.com/ringcache/ringcache/server/ready"
 	"github.com/ringcache/ringcache/server/web"
 )
 
-// serveHTTP opens the HTTP port, if the node has one. stop closes it.
+// serveHTTP opens the HTTP port, if the node has one. stop closes it. ctx ends when a signal tells the node to stop.
 func serveHTTP(ctx context.Context, w watched) (stop func(), err error) {
+	checker := ready.New(func() ready.State { return readyState(ctx, w) }, w.survey) // other nodes ask it, even if this one has no HTTP port
 	cfg := w.settings.Load()
 	addrs, err := cfg.HTTPAddrs()
 	if err != nil || len(addrs) == 0 {
 		return func() {}, err
 	}
-	s := web.New(newPage(w), w.log)
+	s := web.New(&web.Routes{
+		Metrics: metrics.Handler(w.server.Table(), func() *metrics.Snapshot { return metricsSnapshot(ctx, w) }),
+		Page:    newPage(w), Ready: checker, Login: w.server.Node(), Hosts: web.ParseHosts(cfg.HTTPHosts),
+	}, w.log)
 	for _, addr := range addrs {
 		var l net.Listener
 		if err := listenPatiently(ctx, w.log, addr, func() (err error) {
@@ -32,4 +41,40 @@ func serveHTTP(ctx context.Context, w watched) (stop func(), err error) {
 		w.log.Warn("whoever can reach the HTTP port may watch and steer the cluster: set a password with requirepass", "port", cfg.HTTPPort)
 	}
 	return s.Close, nil
+}
+
+// readyState is what the node knows of itself and of the cluster.
+func readyState(ctx context.Context, w watched) ready.State {
+	self, view := w.control.Self(), w.control.View()
+	s := ready.State{
+		Self: string(self), Listening: w.server.HasListened(), Stopping: ctx.Err() != nil || view.Nodes[self].Leaving,
+		Leased: control.Mono() < w.control.LeaseUntil(), Status: new(client.Status),
+	}
+	select {
+	case <-w.control.Removed():
+		s.Removed = true
+	default:
+	}
+	for _, n := range view.Nodes {
+		if n.Leaving && n.State != control.StateDown {
+			s.Leaving++
+		}
+	}
+	_ = json.Unmarshal(w.server.Node().StatusJSON(), s.Status) // it is the node's own JSON; without it the node counts as no member
+	return s
+}
+
+// metricsSnapshot reads what a scrape shows.
+func metricsSnapshot(ctx context.Context, w watched) *metrics.Snapshot {
+	state := readyState(ctx, w)
+	s := &metrics.Snapshot{
+		Stats: w.server.Node().Stats(), Cluster: state.Status, Serving: state.NotServing() == "",
+		Self: client.NodeStatus{ID: state.Self, Addr: w.survey.Self().Addr, Zone: w.settings.Load().Zone},
+	}
+	for _, n := range state.Status.Nodes {
+		if n.ID == state.Self {
+			s.Self = n
+		}
+	}
+	return s
 }

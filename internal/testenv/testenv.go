@@ -36,9 +36,20 @@ func Tool(t testing.TB, name string) string {
 	case os.Getenv("CI") != "":
 		t.Fatalf("%s is not installed, and CI is set", name)
 	default:
-		t.Skipf("%s is not installed: on Debian, apt-get install redis-server redis-tools", name)
+		t.Skipf("%s is not installed: on Debian, apt-get install %s", name, debianPackage(name))
 	}
 	return path
+}
+
+// debianPackage is what to install to get a program.
+func debianPackage(program string) string {
+	switch {
+	case strings.HasPrefix(program, "redis-"):
+		return "redis-server redis-tools"
+	case program == "promtool":
+		return "prometheus"
+	}
+	return program
 }
 
 // Model is the version of Redis whose replies ringcache's are to equal. OlderModel is the one that Debian 12 has, and that tests compare with:

@@ -1,0 +1,257 @@
+# Tests of alerts.yml: promtool test rules alerts_test.yml
+# In each test an alert is quiet at first, and then fires for exactly the right series.
+rule_files:
+  - alerts.yml
+
+tests:
+  - name: "NodeUnreachable: a node that is gone, but no restart and no other job"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="ringcache",instance="a"}', values: "0x30"}
+      - {series: 'up{job="ringcache",instance="b"}', values: "1 0 1x28"}
+      - {series: 'up{job="web",instance="c"}', values: "0x30"}
+    alert_rule_test:
+      - {alertname: RingcacheNodeUnreachable, eval_time: 1m, exp_alerts: []}
+      - alertname: RingcacheNodeUnreachable
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: "ringcache", instance: "a"}
+            exp_annotations:
+              summary: "Prometheus cannot scrape a."
+              description: Check that the node runs, and that Prometheus has its password.
+
+  - name: "NodeNotServing: a node without a lease, but no failover"
+    interval: 1m
+    input_series:
+      - {series: 'ringcache_node_serving{job="ringcache",instance="a"}', values: "1 0x30"}
+      - {series: 'ringcache_node_serving{job="ringcache",instance="b"}', values: "1 1 1 0 1x20"}
+    alert_rule_test:
+      - {alertname: RingcacheNodeNotServing, eval_time: 1m, exp_alerts: []}
+      - alertname: RingcacheNodeNotServing
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: "ringcache", instance: "a"}
+            exp_annotations:
+              summary: "a serves no keys."
+              description: Its /readyz says why.
+
+  - name: "NodeDown: one alert for the cluster"
+    interval: 1m
+    input_series:
+      - {series: 'ringcache_cluster_nodes{job="ringcache",instance="a",state="down"}', values: "1x30"}
+      - {series: 'ringcache_cluster_nodes{job="ringcache",instance="b",state="down"}', values: "1x30"}
+      - {series: 'ringcache_cluster_nodes{job="ringcache",instance="a",state="up"}', values: "2x30"}
+    alert_rule_test:
+      - {alertname: RingcacheNodeDown, eval_time: 4m, exp_alerts: []}
+      - alertname: RingcacheNodeDown
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: "ringcache"}
+            exp_annotations:
+              summary: "Nodes of ringcache that are down: 1."
+              description: Start them again, or run cachectl remove.
+
+  - name: "SlotsUnserved: slots that all nodes miss, but not those of a node that is cut off"
+    interval: 1m
+    input_series:
+      - {series: 'ringcache_cluster_slots_unserved{job="ringcache",instance="a"}', values: "16384x30"}
+      - {series: 'ringcache_cluster_slots_unserved{job="ringcache",instance="b"}', values: "0x5 100x20"}
+    alert_rule_test:
+      - {alertname: RingcacheSlotsUnserved, eval_time: 5m, exp_alerts: []}
+      - alertname: RingcacheSlotsUnserved
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: "ringcache"}
+            exp_annotations:
+              summary: "Slots of ringcache that no node serves: 100."
+              description: Requests for their keys fail. Run cachectl status.
+
+  - name: "SlotsUnderReplicated: by the nodes that have a lease"
+    interval: 1m
+    input_series:
+      - {series: 'ringcache_cluster_slots_under_replicated{job="ringcache",instance="a"}', values: "7x30"}
+      - {series: 'ringcache_node_serving{job="ringcache",instance="a"}', values: "1x30"}
+      - {series: 'ringcache_cluster_slots_under_replicated{job="ringcache",instance="b"}', values: "9000x30"}
+      - {series: 'ringcache_node_serving{job="ringcache",instance="b"}', values: "0x30"}
+    alert_rule_test:
+      - {alertname: RingcacheSlotsUnderReplicated, eval_time: 9m, exp_alerts: []}
+      - alertname: RingcacheSlotsUnderReplicated
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: "ringcache"}
+            exp_annotations:
+              summary: "Slots of ringcache that lack copies: 7."
+              description: The next failure can lose keys. Run cachectl status.
+
+  - name: "MemoryNearlyFull: not where keys are evicted, or where there is no limit"
+    interval: 1m
+    input_series:
+      - {series: 'ringcache_memory_used_bytes{job="ringcache",instance="a"}', values: "95x30"}
+      - {series: 'ringcache_memory_limit_bytes{job="ringcache",instance="a"}', values: "100x30"}
+      - {series: 'ringcache_memory_policy_info{job="ringcache",instance="a",policy="noeviction"}', values: "1x30"}
+      - {series: 'ringcache_memory_used_bytes{job="ringcache",instance="b"}', values: "95x30"}
+      - {series: 'ringcache_memory_limit_bytes{job="ringcache",instance="b"}', values: "100x30"}
+      - {series: 'ringcache_memory_policy_info{job="ringcache",instance="b",policy="allkeys-lru"}', values: "1x30"}
+      - {series: 'ringcache_memory_used_bytes{job="ringcache",instance="c"}', values: "95x30"}
+      - {series: 'ringcache_memory_limit_bytes{job="ringcache",instance="c"}', values: "0x30"}
+      - {series: 'ringcache_memory_policy_info{job="ringcache",instance="c",policy="noeviction"}', values: "1x30"}
+    alert_rule_test:
+      - {alertname: RingcacheMemoryNearlyFull, eval_time: 4m, exp_alerts: []}
+      - alertname: RingcacheMemoryNearlyFull
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: "ringcache", instance: "a"}
+            exp_annotations:
+              summary: "a uses 95% of maxmemory."
+              description: It will refuse writes. Raise maxmemory, or add a node.
+
+  - name: "MachineMemoryNearlyFull: not where the memory of the machine is unknown"
+    interval: 1m
+    input_series:
+      - {series: 'process_resident_memory_bytes{job="ringcache",instance="a"}', values: "95x30"}
+      - {series: 'ringcache_memory_machine_bytes{job="ringcache",instance="a"}', values: "100x30"}
+      - {series: 'process_resident_memory_bytes{job="ringcache",instance="b"}', values: "95x30"}
+      - {series: 'ringcache_memory_machine_bytes{job="ringcache",instance="b"}', values: "0x30"}
+    alert_rule_test:
+      - {alertname: RingcacheMachineMemoryNearlyFull, eval_time: 4m, exp_alerts: []}
+      - alertname: RingcacheMachineMemoryNearlyFull
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: "ringcache", instance: "a"}
+            exp_annotations:
+              summary: "a uses 95% of the memory of its machine."
+              description: The system may kill it. Lower maxmemory, or add a node.
+
+  - name: "WritesRefused: not for other errors, and not for one moment"
+    interval: 1m
+    input_series:
+      - {series: 'ringcache_errors_total{job="ringcache",instance="a",code="OOM"}', values: "0+60x30"}
+      - {series: 'ringcache_errors_total{job="ringcache",instance="a",code="WRONGTYPE"}', values: "0+60x30"}
+      - {series: 'ringcache_errors_total{job="ringcache",instance="b",code="OOM"}', values: "0 0 5x28"}
+    alert_rule_test:
+      - {alertname: RingcacheWritesRefused, eval_time: 2m, exp_alerts: []}
+      - alertname: RingcacheWritesRefused
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: "ringcache", instance: "a", code: "OOM"}
+            exp_annotations:
+              summary: "a refuses writes with OOM."
+              description: OOM means that memory is full. NOREPLICAS means that too few copies are in sync.
+
+  - name: "ClientsNearLimit: above nine tenths"
+    interval: 1m
+    input_series:
+      - {series: 'ringcache_clients_connected{job="ringcache",instance="a"}', values: "95x30"}
+      - {series: 'ringcache_clients_limit{job="ringcache",instance="a"}', values: "100x30"}
+      - {series: 'ringcache_clients_connected{job="ringcache",instance="b"}', values: "80x30"}
+      - {series: 'ringcache_clients_limit{job="ringcache",instance="b"}', values: "100x30"}
+    alert_rule_test:
+      - {alertname: RingcacheClientsNearLimit, eval_time: 4m, exp_alerts: []}
+      - alertname: RingcacheClientsNearLimit
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: "ringcache", instance: "a"}
+            exp_annotations:
+              summary: "a has 95% of the clients that it may have."
+              description: Raise maxclients and ulimit -n, or spread the clients over the nodes.
+
+  - name: "ConnectionsRejected: now, not long ago"
+    interval: 1m
+    input_series:
+      - {series: 'ringcache_connections_rejected_total{job="ringcache",instance="a"}', values: "0x5 3x20"}
+      - {series: 'ringcache_connections_rejected_total{job="ringcache",instance="b"}', values: "40x30"}
+    alert_rule_test:
+      - {alertname: RingcacheConnectionsRejected, eval_time: 4m, exp_alerts: []}
+      - alertname: RingcacheConnectionsRejected
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: "ringcache", instance: "a"}
+            exp_annotations:
+              summary: "a refuses connections."
+              description: Raise maxclients and ulimit -n, or spread the clients over the nodes.
+
+  - name: "ReplicaLagging: the replica that is behind"
+    interval: 1m
+    input_series:
+      - {series: 'ringcache_replication_lag_bytes{job="ringcache",instance="a",replica="b:7000"}', values: "60x30"}
+      - {series: 'ringcache_replication_lag_bytes{job="ringcache",instance="a",replica="c:7000"}', values: "1x30"}
+      - {series: 'ringcache_replication_lag_limit_bytes{job="ringcache",instance="a"}', values: "100x30"}
+    alert_rule_test:
+      - {alertname: RingcacheReplicaLagging, eval_time: 1m, exp_alerts: []}
+      - alertname: RingcacheReplicaLagging
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: "ringcache", instance: "a", replica: "b:7000"}
+            exp_annotations:
+              summary: "b:7000 is far behind a."
+              description: If it falls behind by replica-buffer, its slots are copied anew. Check its processors and the network.
+
+  - name: "LeasesLost: often, not once"
+    interval: 1m
+    input_series:
+      - {series: 'ringcache_leases_lost_total{job="ringcache",instance="a"}', values: "0+1x30"}
+      - {series: 'ringcache_leases_lost_total{job="ringcache",instance="b"}', values: "0 1x29"}
+    alert_rule_test:
+      - {alertname: RingcacheLeasesLost, eval_time: 1m, exp_alerts: []}
+      - alertname: RingcacheLeasesLost
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: "ringcache", instance: "a"}
+            exp_annotations:
+              summary: "a loses its lease again and again."
+              description: Its clients wait each time. Check the network and the processors, or raise node-timeout.
+
+  - name: "DiskFailing: the node whose disk fails"
+    interval: 1m
+    input_series:
+      - {series: 'ringcache_node_disk_failing{job="ringcache",instance="a"}', values: "1x30"}
+      - {series: 'ringcache_node_disk_failing{job="ringcache",instance="b"}', values: "0x30"}
+    alert_rule_test:
+      - {alertname: RingcacheDiskFailing, eval_time: 1m, exp_alerts: []}
+      - alertname: RingcacheDiskFailing
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: "ringcache", instance: "a"}
+            exp_annotations:
+              summary: "a cannot write to its data directory."
+              description: cachectl status says what is wrong with the disk.
+
+  - name: "CommandsSlow: not on a fast node, and not on an idle one"
+    interval: 1m
+    input_series:
+      - {series: 'ringcache_command_duration_seconds_bucket{job="ringcache",instance="a",command="get",le="0.016384"}', values: "0+5400x30"}
+      - {series: 'ringcache_command_duration_seconds_bucket{job="ringcache",instance="a",command="get",le="0.065536"}', values: "0+6000x30"}
+      - {series: 'ringcache_command_duration_seconds_bucket{job="ringcache",instance="a",command="get",le="+Inf"}', values: "0+6000x30"}
+      - {series: 'ringcache_command_duration_seconds_count{job="ringcache",instance="a",command="get"}', values: "0+6000x30"}
+      - {series: 'ringcache_command_duration_seconds_bucket{job="ringcache",instance="b",command="get",le="0.016384"}', values: "0+5994x30"}
+      - {series: 'ringcache_command_duration_seconds_bucket{job="ringcache",instance="b",command="get",le="0.065536"}', values: "0+6000x30"}
+      - {series: 'ringcache_command_duration_seconds_bucket{job="ringcache",instance="b",command="get",le="+Inf"}', values: "0+6000x30"}
+      - {series: 'ringcache_command_duration_seconds_count{job="ringcache",instance="b",command="get"}', values: "0+6000x30"}
+      - {series: 'ringcache_command_duration_seconds_bucket{job="ringcache",instance="c",command="get",le="0.016384"}', values: "0+0x30"}
+      - {series: 'ringcache_command_duration_seconds_bucket{job="ringcache",instance="c",command="get",le="0.065536"}', values: "0+6x30"}
+      - {series: 'ringcache_command_duration_seconds_bucket{job="ringcache",instance="c",command="get",le="+Inf"}', values: "0+6x30"}
+      - {series: 'ringcache_command_duration_seconds_count{job="ringcache",instance="c",command="get"}', values: "0+6x30"}
+    alert_rule_test:
+      - {alertname: RingcacheCommandsSlow, eval_time: 9m, exp_alerts: []}
+      - alertname: RingcacheCommandsSlow
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: "ringcache", instance: "a"}
+            exp_annotations:
+              summary: "One command in a hundred runs for more than 20 ms on a."
+              description: SLOWLOG GET shows which.
+
+  - name: "RebalanceStuck: not while slots move"
+    interval: 1m
+    input_series:
+      - {series: 'ringcache_rebalance_running{job="ringcache",instance="a"}', values: "1x50"}
+      - {series: 'ringcache_rebalance_moved_slots{job="ringcache",instance="a"}', values: "0+10x20 200x29"}
+    alert_rule_test:
+      - {alertname: RingcacheRebalanceStuck, eval_time: 21m, exp_alerts: []}
+      - alertname: RingcacheRebalanceStuck
+        eval_time: 45m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: "ringcache"}
+            exp_annotations:
+              summary: "The rebalance of ringcache moves no slots."
+              description: Run cachectl status, and look for a node that is down or full.

@@ -1,0 +1,281 @@
+package clustertest
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/server/command"
+)
+
+// scrape returns what /metrics answers, and the value of each series in it.
+func scrape(t *testing.T, n *Node) (text string, values map[string]float64) {
+	t.Helper()
+	status, text := n.Get("/metrics")
+	if status != http.StatusOK {
+		t.Fatalf("/metrics: %d %s", status, text)
+	}
+	values = map[string]float64{}
+	for line := range strings.Lines(text) {
+		if i := strings.LastIndexByte(line, ' '); line[0] != '#' {
+			values[line[:i]], _ = strconv.ParseFloat(strings.TrimSpace(line[i:]), 64)
+		}
+	}
+	return text, values
+}
+
+// TestMetrics: the nodes together count each command once, whichever node the client asks. The names follow Prometheus's rules and are in the
+// manual. What clients have chosen does not show.
+func TestMetrics(t *testing.T) {
+	plainly(t)
+	beside(t)
+	c := Start(t, Options{HTTP: true})
+	ctx := t.Context()
+	const keys = 90
+	for i := range keys {
+		cl, key := c.Nodes[i%3].Client(), "PRIVATE"+strconv.Itoa(i)
+		if err := cl.Set(ctx, key, "v", time.Hour).Err(); err != nil {
+			t.Fatal(err)
+		}
+		cl.Get(ctx, key)
+		cl.Get(ctx, key+"-not")
+		cl.LLen(ctx, key)
+		cl.Do(ctx, "strlen")
+		cl.Eval(ctx, "return redis.error_reply(KEYS[1] .. ARGV[1] .. ' no')", []string{key}, "\xff\"\\"[:i%4])
+		cl.Close()
+	}
+	want := map[string]float64{
+		`ringcache_commands_total{command="set"}`: keys, `ringcache_commands_total{command="get"}`: 2 * keys,
+		`ringcache_commands_failed_total{command="llen"}`: keys, `ringcache_commands_rejected_total{command="strlen"}`: keys,
+		`ringcache_errors_total{code="WRONGTYPE"}`: keys, `ringcache_errors_total{code="other"}`: keys,
+		`ringcache_command_duration_seconds_count{command="get"}`: 2 * keys, `ringcache_command_duration_seconds_bucket{command="set",le="16.777216"}`: keys,
+		`ringcache_keys{db="0"}`: keys, `ringcache_keys_expiring{db="0"}`: keys, `ringcache_keyspace_misses_total`: keys,
+		`ringcache_node_serving`: 3, `ringcache_cluster_nodes{state="up"}`: 3 * 3, `ringcache_cluster_slots_unserved`: 0,
+	}
+	var wrong []string
+	if !poll(readyTimeout, func() bool { // a loop shows its counts after it has sent the replies
+		sums := map[string]float64{}
+		for _, n := range c.Nodes {
+			_, values := scrape(t, n)
+			for series, v := range values {
+				sums[series] += v
+			}
+		}
+		wrong = nil
+		for series, v := range want {
+			if got, ok := sums[series]; !ok || got != v {
+				wrong = append(wrong, fmt.Sprintf("%s is %v, want %v", series, got, v))
+			}
+		}
+		return len(wrong) == 0
+	}) {
+		t.Error(strings.Join(wrong, "\n"))
+	}
+
+	text, _ := scrape(t, c.Nodes[0])
+	if strings.Contains(text, "PRIVATE") {
+		t.Errorf("a key is in the metrics:\n%s", text)
+	}
+	manual := textOf(t, "../../docs/watching/metrics.md")
+	for _, name := range regexp.MustCompile(`# TYPE ringcache_(\w+)`).FindAllStringSubmatch(text, -1) {
+		if !regexp.MustCompile("`" + name[1] + "[`{]").MatchString(manual) {
+			t.Errorf("the manual lacks %s", name[1])
+		}
+	}
+	if out := tool(t, text, "promtool", "check", "metrics"); out != "" {
+		t.Errorf("promtool: %s", out)
+	}
+}
+
+func startWithHTTP(t *testing.T, args ...string) *Node {
+	t.Helper()
+	n := NewNode(t, args...)
+	n.UseHTTP()
+	n.Start()
+	awaitHTTP(t, n, "/readyz", http.StatusOK, "")
+	return n
+}
+
+// TestMetricsFollowThePassword: a password that is set later protects the metrics at once. Health checks need none.
+func TestMetricsFollowThePassword(t *testing.T) {
+	beside(t)
+	n := startWithHTTP(t)
+	scrape(t, n)
+	if err := n.Client().ConfigSet(t.Context(), "requirepass", "secret").Err(); err != nil {
+		t.Fatal(err)
+	}
+	for path, want := range map[string]int{"/metrics": http.StatusUnauthorized, "/healthz": http.StatusOK, "/readyz": http.StatusOK} {
+		if status, body := n.Get(path); status != want {
+			t.Errorf("%s: %d %s, want %d", path, status, body, want)
+		}
+	}
+}
+
+func TestHTTPPortTaken(t *testing.T) {
+	beside(t)
+	n := NewNode(t)
+	n.UseHTTP()
+	l, err := net.Listen("tcp", n.HTTPAddr())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	n.Start()
+	Eventually(t, readyTimeout, "the node to end", func() bool { return !n.running() })
+	for _, want := range []string{"--http-port " + strconv.Itoa(n.HTTPPort), "address already in use", "exit status 1"} {
+		if !strings.Contains(n.Log(), want) {
+			t.Errorf("the log lacks %q", want)
+		}
+	}
+}
+
+// TestSilentHTTPClients: more silent connections come to the HTTP port than the node may have open files. It still takes as many clients as it
+// says it can, and answers a health check.
+func TestSilentHTTPClients(t *testing.T) {
+	plainly(t)
+	beside(t)
+	const files = 512
+	n := NewNode(t)
+	n.launch = []string{"sh", "-c", fmt.Sprintf(`ulimit -n %d && exec "$@"`, files), "sh"}
+	n.UseHTTP()
+	n.Start()
+	awaitHTTP(t, n, "/readyz", http.StatusOK, "")
+	_, values := scrape(t, n)
+	for range files + 50 {
+		nc, err := net.Dial("tcp", n.HTTPAddr())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer nc.Close()
+		fmt.Fprint(nc, "GET /metrics HTTP/1.1\r\nHo")
+	}
+	if status, body := n.Get("/healthz"); status != http.StatusOK {
+		t.Errorf("/healthz: %d %s", status, body)
+	}
+	limit := int(values["ringcache_clients_limit"])
+	if limit < files/2 {
+		t.Fatalf("the node takes %d clients", limit)
+	}
+	for range limit {
+		nc := dial(t, n)
+		fmt.Fprint(nc, "PING\r\n")
+		expectLine(t, nc, "+PONG")
+	}
+}
+
+// useAllCommands runs each command once on a node that is alone, with arguments that are mostly wrong. It leaves out those that stop or change the node.
+func useAllCommands(t *testing.T, n *Node) {
+	t.Helper()
+	table := command.NewTable()
+	for i := range table.Len() {
+		row := table.At(i)
+		name := row.FullName()
+		if regexp.MustCompile(`^(shutdown|debug|client\|(pause|reply)|cluster\|(drain|failover|remove|recover|reset))`).MatchString(name) {
+			continue
+		}
+		var args []any
+		for word := range strings.SplitSeq(name, "|") {
+			args = append(args, word)
+		}
+		for len(args) < max(row.Arity, -row.Arity) {
+			args = append(args, "1")
+		}
+		cl := n.Client(func(o *redis.Options) { o.ContextTimeoutEnabled = true })
+		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond) // some wait for keys
+		cl.Do(ctx, args...)
+		cancel()
+		cl.Close()
+	}
+}
+
+// processorTime is how long the threads of a node have run.
+func processorTime(t *testing.T, n *Node) (sum time.Duration) {
+	t.Helper()
+	tasks, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", n.PID()))
+	if err != nil {
+		t.Skipf("no /proc here: %v", err)
+	}
+	for _, task := range tasks {
+		var nanos time.Duration
+		text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/task/%s/schedstat", n.PID(), task.Name()))
+		fmt.Sscan(string(text), &nanos)
+		sum += nanos
+	}
+	return sum
+}
+
+// TestScrapeCost measures scrapes of a node that has a million keys and has run nearly all commands. Then it compares the processor time of
+// requests at pipeline 16 with and without a scrape each second, which is 15 times as often as usual.
+func TestScrapeCost(t *testing.T) {
+	testenv.AtLength(t, "it measures time")
+	n := startWithHTTP(t)
+	useAllCommands(t, n)
+	cl := n.Client()
+	for first := 0; first < 1_000_000; first += 10_000 {
+		if _, err := cl.Pipelined(t.Context(), func(p redis.Pipeliner) error {
+			for i := first; i < first+10_000; i++ {
+				p.Set(t.Context(), fmt.Sprintf("key:%012d", i), "v", time.Hour)
+			}
+			return nil
+		}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	const scrapes = 101
+	var times []time.Duration
+	before := processorTime(t, n)
+	for range scrapes {
+		began := time.Now()
+		n.Get("/metrics")
+		times = append(times, time.Since(began))
+	}
+	each := (processorTime(t, n) - before) / scrapes
+	slices.Sort(times)
+	text, values := scrape(t, n)
+	commands := strings.Count(text, "ringcache_command_duration_seconds_count")
+	t.Logf("%d commands, %d series, %d KB: a scrape takes %v (median), %v (90%%), and %v of processor time",
+		commands, len(values), len(text)>>10, times[scrapes/2], times[scrapes*9/10], each)
+	if commands < 250 || times[scrapes*9/10] > 20*time.Millisecond {
+		t.Error("want at least 250 commands, and scrapes under 20 ms")
+	}
+
+	const rounds, requests = 9, 2_000_000
+	var cost [2][]time.Duration // for each request: without scrapes, and with them
+	for round := range 2 * rounds {
+		ctx, stop := context.WithCancel(t.Context())
+		var scraper sync.WaitGroup
+		scraper.Go(func() {
+			for tick := time.Tick(time.Second); round%2 == 1; {
+				select {
+				case <-tick:
+					n.Get("/metrics")
+				case <-ctx.Done():
+					return
+				}
+			}
+		})
+		before := processorTime(t, n)
+		tool(t, "", "redis-benchmark", "-h", "127.0.0.1", "-p", strconv.Itoa(n.Port), "-t", "get", "-P", "16", "-r", "1000000", "-n", strconv.Itoa(requests), "-q")
+		stop()
+		scraper.Wait()
+		cost[round%2] = append(cost[round%2], (processorTime(t, n)-before)/requests)
+	}
+	slices.Sort(cost[0])
+	slices.Sort(cost[1])
+	t.Logf("processor time of a GET without scrapes: %v; with them: %v", cost[0], cost[1])
+	if without, with := cost[0][rounds/2], cost[1][rounds/2]; with > without*105/100 {
+		t.Errorf("a GET takes %v with scrapes, and %v without", with, without)
+	}
+}

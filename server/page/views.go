@@ -163,7 +163,9 @@ func joinKeys(all []survey.Said[[]usedKey], count int) keysView {
 			}
 		}
 	}
-	slices.SortFunc(keys, func(a, b hotKey) int { return cmp.Or(cmp.Compare(b.Ops, a.Ops), cmp.Compare(a.Key, b.Key), cmp.Compare(a.DB, b.DB)) })
+	slices.SortFunc(keys, func(a, b hotKey) int {
+		return cmp.Or(cmp.Compare(b.Ops, a.Ops), cmp.Compare(a.Key, b.Key), cmp.Compare(a.DB, b.DB))
+	})
 	return keysView{keys[:min(count, len(keys))], survey.Missing(all)}
 }
 

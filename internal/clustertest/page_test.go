@@ -30,7 +30,8 @@ func TestPage(t *testing.T) {
 	if testing.Short() || testenv.Race {
 		t.Skip("a browser takes long to start, and has nothing for the race detector")
 	}
-	w := watching{browser: startBrowser(t), c: &Cluster{t: t, args: []string{"--node-timeout", FailoverTimeout, "--cluster-secret", "a secret of this test's nodes"}}}
+	beside(t)
+	w := watching{browser: startBrowser(t), c: &Cluster{t: t, args: []string{"--cluster-secret", "a secret of this test's nodes"}}}
 	for range 3 {
 		port := strconv.Itoa(testenv.FreePort(t))
 		w.ports = append(w.ports, port)
@@ -111,7 +112,7 @@ func (w watching) keepsText() {
 	cl := w.c.Nodes[1].Client(func(o *redis.Options) { o.ClientName = "name" + markup })
 	inert := func() { w.must(`!window.broken && !$("main img") && !$("main code *") && !$(".message b")`) }
 
-	w.section("Slots and keys")
+	w.section("Slots")
 	Eventually(w.t, replyTimeout, "the hot key", func() bool {
 		p := cl.Pipeline()
 		for range 2000 {
@@ -153,7 +154,7 @@ func (w watching) fitsPhone() {
 	const width = 390
 	w.devtools("Emulation.setDeviceMetricsOverride", object{"width": width, "height": 844, "deviceScaleFactor": 1, "mobile": false})
 	defer w.devtools("Emulation.clearDeviceMetricsOverride", object{})
-	for _, title := range []string{"Overview", "Resources", "Slots and keys", "Slow log", "Clients", "Logs"} {
+	for _, title := range []string{"Overview", "Resources", "Slots", "Slow log", "Clients", "Logs"} {
 		w.section(title)
 		w.until(`!text("main").includes("Loading")`)
 		w.must(`innerWidth === args[0] && document.documentElement.scrollWidth <= args[0]`, width, title)
@@ -283,7 +284,7 @@ func (w watching) failsOver() {
 	w.until(`$(".plot .cursor")`)
 	w.tabTo(".slots")
 	w.press(keyRight + keyRight + keyDown)
-	w.shows(".slot", "Slot 257 is at 127.0.0.1:")
+	w.shows(".slot", "Slot 65 is at 127.0.0.1:")
 	w.tabTo(`a[href="#logs"]`)
 	w.press(keyEnter)
 	w.shows(".log", "action=failover")

@@ -2,7 +2,7 @@
 
 import { h } from "./dom.js";
 import { clock } from "./format.js";
-import { choice, colourOf, empty, nodeName } from "./parts.js";
+import { byAddress, choice, colourOf, empty, nodeName } from "./parts.js";
 import { changed, latest } from "./state.js";
 
 /** @typedef {{title: string, of: (s: Sample) => number, format: (n: number) => string, binary?: boolean}} Measure */
@@ -71,6 +71,7 @@ export function chart(history, { title, of, format, binary = false }) {
     return { node: n.node, value: sample ? of(sample) : -1 };
   });
   if (figures.length > maxLegend) figures.sort((a, b) => b.value - a.value).length = maxLegend;
+  figures.sort((a, b) => byAddress(a.node, b.node));
 
   const point = (/** @type {number} */ time) => {
     moment = time && Math.min(end, Math.max(begin, time));

@@ -4,7 +4,7 @@ import { askDrain, askFailover, askRebalance, askUndrain } from "./actions.js";
 import { historyWish } from "./chart.js";
 import { h } from "./dom.js";
 import { byteRate, bytes, count, exact, micros, percent, some } from "./format.js";
-import { card, heading, meter, nodeName, viewed } from "./parts.js";
+import { card, heading, members, meter, nodeName, viewed } from "./parts.js";
 import { charts, measures } from "./resources.js";
 import { picture, slotsWish } from "./slots.js";
 import { latest, state } from "./state.js";
@@ -32,14 +32,14 @@ function totals(cluster) {
     tile("Requests a second", count(sum(up.map((m) => m.ops_per_sec)))),
     tile("Worst 99th percentile", known.length > 0 ? micros(Math.max(...known.map((r) => r.p99_us))) : "–"),
     tile("Keys", count(sum(up.map((m) => m.keys)))),
-    tile("Memory", bytes(sum(up.map((m) => m.memory_bytes)))),
+    tile("Memory, with copies", bytes(sum(up.map((m) => m.memory_bytes)))),
     tile("Clients", known.length > 0 ? count(sum(known.map((r) => r.clients))) : "–"));
 }
 
 function advice() {
   return card("Advice", null, viewed("advice", ({ advice }) => advice.length === 0 ? h("p.faint", {}, "Nothing needs to be done.") :
     h("ul.advice", {}, advice.map((a) =>
-      h("li", { "data-severity": a.severity },
+      h("li", {},
         h("h3", {}, h("span.badge", { "data-state": a.severity }, a.severity), a.title),
         h("ul.faint", {}, a.figures.map((figure) => h("li", {}, figure))),
         h("p", {}, a.action))))));
@@ -95,14 +95,16 @@ export const overview = {
   draw: (status) => {
     const { cluster, rebalance } = status;
     const moving = cluster.slots.migrating;
+    const urgent = latest("advice")?.advice.some((a) => a.severity !== "info") ?? false;
     return [
       totals(cluster),
+      urgent && advice(),
       h("section", { key: "nodes", "aria-label": "Nodes" },
         heading("Nodes", h("button", { id: "rebalance", disabled: rebalance.state === "running" || state.goneSince > 0, onclick: askRebalance }, "Rebalance…")),
         viewed("now", () => null),
-        h("div.nodes", { key: "nodes" }, cluster.nodes.map((m) => nodeCard(m, status)))),
+        h("div.nodes", { key: "nodes" }, members().map((m) => nodeCard(m, status)))),
       charts("Traffic", measures.slice(0, 2)),
-      h("div.pair", {}, card("Slots", moving > 0 && h("span.faint", {}, `${some(moving, "slot")} on the move`), picture(cluster, "owner")), advice()),
+      h("div.pair", {}, card("Slots", moving > 0 && h("span.faint", {}, `${some(moving, "slot")} on the move`), picture(cluster, "owner")), !urgent && advice()),
     ];
   },
 };

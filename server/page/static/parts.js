@@ -14,8 +14,19 @@ import { changed, errorOf, latest, state } from "./state.js";
 /** The colours of the first nodes. None is red, which means trouble. */
 const palette = ["#4d94ee", "#1cb597", "#e2a33a", "#a981ee", "#8fb63c", "#e07cc0", "#38b6d8", "#a8896c"];
 
-/** @returns {Member[]} */
-export const members = () => latest("status")?.cluster.nodes ?? [];
+/** Orders addresses as people count. */
+export const byAddress = new Intl.Collator("en", { numeric: true }).compare;
+
+/** @type {WeakMap<Member[], Member[]>} */
+const sorted = new WeakMap();
+
+/** The nodes, by their addresses. @returns {Member[]} */
+export function members() {
+  const nodes = latest("status")?.cluster.nodes ?? [];
+  const list = sorted.get(nodes) ?? nodes.toSorted((a, b) => byAddress(a.addr, b.addr));
+  sorted.set(nodes, list);
+  return list;
+}
 
 /** The colour of a node, by its address or id. @param {string} node */
 export function colourOf(node) {

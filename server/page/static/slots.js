@@ -1,11 +1,11 @@
-// The picture of the slots, one cell for each, and the section with the hot keys.
+// The picture of the slots, one cell for each, column by column, and the section with the hot keys.
 
 import { h } from "./dom.js";
 import { bytes, count, exact, some } from "./format.js";
 import { card, choice, colourOf, empty, members, meter, nodeName, table, viewed } from "./parts.js";
 import { changed, latest } from "./state.js";
 
-export const slotCount = 16384;
+const slotCount = 16384;
 const columns = 256;
 const rows = slotCount / columns;
 const unserved = "#e5484d";
@@ -19,18 +19,18 @@ let chosen = -1; // the slot that is pointed at
 /** What each canvas shows, so that it is painted only when that changes. @type {WeakMap<Element, unknown[]>} */
 const painted = new WeakMap();
 
-/** The picture is asked for again only while it is older than the map. @returns {import("./state.js").Wish} */
+/** The picture is asked for again soon only while it is of another map than the status. @returns {import("./state.js").Wish} */
 export function slotsWish() {
-  const behind = (latest("slots")?.epoch ?? 0) < (latest("status")?.cluster.epoch ?? 0);
+  const behind = latest("slots")?.epoch !== latest("status")?.cluster.epoch;
   return { name: "slots", every: behind ? 1 : 60 };
 }
 
 /** @param {CanvasRenderingContext2D} pen @param {number} first @param {number} last */
 function fill(pen, first, last) {
   for (let slot = first; slot <= last; ) {
-    const n = Math.min(last - slot + 1, columns - (slot % columns));
-    pen.clearRect(slot % columns, Math.floor(slot / columns), n, 1);
-    pen.fillRect(slot % columns, Math.floor(slot / columns), n, 1);
+    const n = Math.min(last - slot + 1, rows - (slot % rows));
+    pen.clearRect(Math.floor(slot / rows), slot % rows, 1, n);
+    pen.fillRect(Math.floor(slot / rows), slot % rows, 1, n);
     slot += n;
   }
 }
@@ -86,12 +86,12 @@ function choose(slot) {
 function onpointermove(e) {
   const box = /** @type {Element} */ (e.currentTarget).getBoundingClientRect();
   const cell = (/** @type {number} */ part, /** @type {number} */ cells) => Math.min(cells - 1, Math.max(0, Math.floor(part * cells)));
-  choose(cell((e.clientY - box.top) / box.height, rows) * columns + cell((e.clientX - box.left) / box.width, columns));
+  choose(cell((e.clientX - box.left) / box.width, columns) * rows + cell((e.clientY - box.top) / box.height, rows));
 }
 
 /** @param {KeyboardEvent} e */
 function onkeydown(e) {
-  const step = { ArrowLeft: -1, ArrowRight: 1, ArrowUp: -columns, ArrowDown: columns }[e.key];
+  const step = { ArrowLeft: -rows, ArrowRight: rows, ArrowUp: -1, ArrowDown: 1 }[e.key];
   if (step === undefined || e.altKey || e.metaKey) return;
   e.preventDefault();
   choose(chosen < 0 ? 0 : (chosen + step + slotCount) % slotCount);
@@ -110,25 +110,26 @@ export function picture(cluster, by, load) {
       if (by === "owner") paintOwners(pen, slots, cluster);
       else if (load) paintLoad(pen, load, by);
     };
-    const place = `left: ${(((chosen % columns) + 0.5) / columns) * 100}%; top: ${((Math.floor(chosen / columns) + 0.5) / rows) * 100}%`;
+    const place = `left: ${((Math.floor(chosen / rows) + 0.5) / columns) * 100}%; top: ${(((chosen % rows) + 0.5) / rows) * 100}%`;
     const leave = (/** @type {PointerEvent} */ e) => e.pointerType === "touch" || choose(-1);
     return [
       h("div.slots", { key: "picture", tabindex: 0, role: "img", "aria-label": "All slots. The arrow keys choose one.",
         onpointermove, onpointerdown: onpointermove, onkeydown, onpointerleave: leave, onblur: () => choose(-1) },
         h("canvas", { width: columns, height: rows, paint }),
         chosen >= 0 && h("i", { style: place })),
+      h("div.x", { key: "numbers", "aria-hidden": "true" }, [0, 4096, 8192, 12288, slotCount - 1].map((slot) => h("span", {}, slot))),
       by === "owner" ? ownersLegend(cluster) : load && loadLegend(load, by),
-      h("p.faint.slot", { key: "slot", "aria-live": "polite" }, chosen < 0 ? "Each cell is a slot. Point at one to read about it." : describe(chosen, slots, load)),
+      h("p.faint.slot", { key: "slot", "aria-live": "polite" }, chosen < 0 ? "Point at a slot to read about it." : describe(chosen, slots, load)),
     ];
   });
 }
 
 /** @param {Cluster} cluster */
-function ownersLegend({ nodes, slots }) {
+function ownersLegend({ slots }) {
   const entry = (/** @type {string} */ style, /** @type {string} */ text, /** @type {number} */ n) =>
     n > 0 && h("li", {}, h("span.node-name", {}, h("i.dot", { style }), text), h("b", {}, exact(n)));
   return h("ul.legend", {},
-    nodes.map((m) => h("li", { key: m.id }, nodeName(m.addr), h("b", {}, exact(m.primary_slots)))),
+    members().map((m) => h("li", { key: m.id }, nodeName(m.addr), h("b", {}, exact(m.primary_slots)))),
     entry(`background: var(--faint); opacity: ${pale}`, "pale: lacks a copy", slots.under_replicated),
     entry(`background: ${unserved}`, "not served", slots.unserved));
 }
@@ -155,7 +156,7 @@ function hotKeys() {
 
 /** @type {import("./parts.js").Section} */
 export const slots = {
-  title: "Slots and keys",
+  title: "Slots",
   wishes: () => [slotsWish(), { name: "slotload", every: 5 }, { name: "hotkeys", every: 2 }],
   draw: ({ cluster }) => [
     card("Slots",

@@ -83,8 +83,11 @@ func stressBlocked(t *testing.T, moving bool) {
 	}
 	makers.Go(func() { // unblocks whom it meets
 		c := nodes[1].client(t)
-		for id := 1; !over.Load(); id++ {
-			c.do(fmt.Sprintf("CLIENT UNBLOCK %d %s", id%20, []string{"TIMEOUT", "ERROR"}[id%2]))
+		for n := 0; !over.Load(); {
+			for _, client := range nodes[1].Node().Clients() {
+				n++
+				c.do(fmt.Sprintf("CLIENT UNBLOCK %d %s", client.ID, []string{"TIMEOUT", "ERROR"}[n%2]))
+			}
 		}
 	})
 	for i := range 3 {

@@ -74,6 +74,7 @@ func FuzzInboundFrames(f *testing.F) {
 		frame(bus.Header{ID: 1, Type: bus.FrameRequest, DB: 15, Hops: 255, Slot: 16383, Epoch: 1 << 60}, cmd("GET "+near)),
 		string(bus.AppendHeader(nil, bus.Header{Bytes: 1 << 30, ID: 1, Type: bus.FrameRequest})) + "*1\r\n", strings.Repeat(request(1, 0, cmd("INCR "+near)), 50),
 		request(1, 0, cmd("TAKE "+near+" 0")) + frame(bus.Header{ID: 1, Type: bus.FrameCancel}, "") + request(2, 0, cmd("PEEK "+near+" 0.01")),
+		string(bus.AppendClient(nil, 1, "a:1", "n")) + frame(bus.Header{ID: 1, Type: bus.FrameWho}, ""),
 		numbered(1, 0, cmd("INCR "+near)) + numbered(1, bus.FlagRepeat, cmd("INCR "+near)) + numbered(2, bus.FlagRepeat, cmd("DEL "+near+" a b c")),
 		numbered(1, 0, cmd("TAKE "+near+" 0")) + numbered(1, bus.FlagRepeat, cmd("TAKE "+near+" 0")) + request(1, bus.FlagNumbered, cmd("INCR "+near)),
 		request(1, 0, cmd("TAKE "+near+" 0")) + request(1, 0, cmd("TAKE "+near+" 0")) + frame(bus.Header{ID: 1, Type: bus.FrameCancel}, "x"),
@@ -98,8 +99,12 @@ func FuzzInboundFrames(f *testing.F) {
 		}
 		for len(out) > 0 && err == nil {
 			h, ok, err := bus.ParseHeader(out)
-			if err != nil || !ok || h.Type != bus.FrameReply || len(out) < bus.HeaderSize+int(h.Bytes) {
+			if err != nil || !ok || h.Type != bus.FrameReply && h.Type != bus.FrameWho || len(out) < bus.HeaderSize+int(h.Bytes) {
 				t.Fatalf("it answered %q", out)
+			}
+			if h.Type == bus.FrameWho { // the request was slow
+				out = out[bus.HeaderSize:]
+				continue
 			}
 			body := out[bus.HeaderSize : bus.HeaderSize+int(h.Bytes)]
 			if reply, _, _, ok := owner.CutLeft(body); ok {

@@ -99,7 +99,7 @@ func (l *loop) showUsage() {
 	n := &l.usage.Count
 	n[usage.Parked], n[usage.Holding], n[usage.InFlight] = int64(l.sessions.Parked()), int64(l.router.Holding().Requests), int64(l.links.InFlight())
 	blocked, timed := l.req.Waits.Clients()
-	n[usage.Blocked], n[usage.BlockedTimed] = int64(blocked), int64(timed)
+	n[usage.Blocked], n[usage.BlockedTimed] = int64(blocked+l.sessions.Paused()), int64(timed)
 	l.usage.Publish()
 }
 

@@ -29,6 +29,7 @@ import (
 	"github.com/ringcache/ringcache/server/front"
 	"github.com/ringcache/ringcache/server/link"
 	"github.com/ringcache/ringcache/server/memory"
+	"github.com/ringcache/ringcache/server/overview"
 	"github.com/ringcache/ringcache/server/owner"
 	"github.com/ringcache/ringcache/server/request"
 	"github.com/ringcache/ringcache/server/route"
@@ -127,20 +128,22 @@ type Server struct {
 	loops    []*loop
 	settings atomic.Pointer[Settings]
 
-	nextLoop atomic.Uint32 // round robin for inbound links
-	copies   *copies.Copies
-	memory   *memory.Keeper
-	sessions session.Node
-	serving  serving.Node
-	links    link.Node
-	owner    owner.Node
-	route    route.Node
-	together *together.Node
-	newLimit chan struct{} // the settings changed: memory may be over its limit now
-	usage    *usage.Node
-	slow     *slowlog.Log
-	runID    string // 40 hex, new at each start
-	started  time.Time
+	nextLoop   atomic.Uint32 // round robin for inbound links
+	copies     *copies.Copies
+	memory     *memory.Keeper
+	sessions   session.Node
+	serving    serving.Node
+	links      link.Node
+	owner      owner.Node
+	route      route.Node
+	together   *together.Node
+	newLimit   chan struct{} // the settings changed: memory may be over its limit now
+	usage      *usage.Node
+	slow       *slowlog.Log
+	overview   *overview.Node
+	firstHeard func() // tells it that the leader has heard of this node
+	runID      string // 40 hex, new at each start
+	started    time.Time
 
 	ctx    context.Context // ends when the server closes
 	cancel context.CancelFunc
@@ -217,6 +220,7 @@ func New(opt Options) (*Server, error) {
 		return nil, fmt.Errorf("server: %w", err)
 	}
 	s.group = group
+	s.startOverview()
 	s.together.Start()
 	opt.Cluster.Subscribe(s.serving.Follow)
 	s.wg.Go(s.maintain)
@@ -290,6 +294,7 @@ func (s *Server) Meetings() []ring.Meeting { return s.usage.Meetings() }
 func (s *Server) Heard(r control.Report) {
 	s.serving.WakeUnleased()
 	s.copies.Heard(r)
+	s.firstHeard()
 	s.owner.Scripts.Leased(s.opt.Cluster.LeaseUntil())
 }
 

@@ -5,7 +5,9 @@ import (
 
 	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/command"
 	"github.com/ringcache/ringcache/server/memory"
+	"github.com/ringcache/ringcache/server/slowlog"
 	"github.com/ringcache/ringcache/server/store"
 	"github.com/ringcache/ringcache/server/usage"
 )
@@ -59,7 +61,11 @@ func (s *Server) maintain() {
 
 // slice does a slice of background work on the keyspace, and reports whether there is more to do at once.
 func (s *Server) slice(now int64) (more bool) {
-	more = s.memory.Slice(now)
+	if s.overview.Paused() == command.NoPause { // else the keys are to stay as they are
+		began := clock.Tick()
+		more = s.memory.Slice(now)
+		s.slow.Event(slowlog.EventExpireCycle, clock.Tick().Since(began))
+	}
 	if s.owner.Waiters.Marked() { // somebody waits for a key that has gone
 		s.loops[0].ev.Post(nothing)
 	}

@@ -227,7 +227,8 @@ func TestGiantCollections(t *testing.T) {
 func (g *giants) awaitCopy(key string) {
 	g.t.Helper()
 	ctx := context.Background()
-	c := g.holders(key)[1].Client(func(o *redis.Options) { o.PoolSize = 1 })
+	replica := g.holders(key)[1]
+	c := replica.Client(func(o *redis.Options) { o.PoolSize, o.Addr = 1, shardAddrOf(replica) }) // there INFO counts only its own commands
 	defer c.Close()
 	if err := c.ReadOnly(ctx).Err(); err != nil {
 		g.t.Fatal(err)

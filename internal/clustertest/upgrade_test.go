@@ -51,6 +51,18 @@ func formerProgram(t *testing.T) string {
 	return filepath.Join(source, "former")
 }
 
+// slowLogAmongOld looks whether a node that has been upgraded keeps a slow log, while older nodes pass requests on to it. It must not ask those for their clients.
+func slowLogAmongOld(t *testing.T, n *Node) {
+	t.Helper()
+	cl := n.Client()
+	done(t, cl, "config", "set", "slowlog-log-slower-than", 0)
+	Eventually(t, readyTimeout, "a full slow log", func() bool { return len(slowEntries(t, cl, "")) == 128 })
+	done(t, cl, "config", "set", "slowlog-log-slower-than", 10000)
+	if list := done(t, cl, "client", "list").(string); !strings.Contains(list, " cmd=client|list ") {
+		t.Errorf("CLIENT LIST lacks who asks: %s", list)
+	}
+}
+
 var upgrade = fault{name: "upgrade", orderly: true}
 
 // TestUpgrade replaces the nodes of a cluster by nodes of this version, one after the other, under a load. Each is
@@ -92,6 +104,7 @@ func TestUpgrade(t *testing.T) {
 		n.program = ""
 		n.Start()
 		wait(n)
+		slowLogAmongOld(t, n)
 		f.load.Through(f.c.Nodes...)
 		f.load.AwaitFlowing(t)
 		tr.to = f.load.Now()

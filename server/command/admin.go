@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/server/resp"
+	"github.com/ringcache/ringcache/server/slowlog"
 	"github.com/ringcache/ringcache/server/store"
 )
 
@@ -27,6 +28,8 @@ func serverRows() []*Row {
 		moduleRow(),
 		lastsaveRow(),
 		debugRow(),
+		slowlogRow(),
+		latencyRow(),
 		{
 			Name: "time", Arity: 1, Flags: Loading | Stale | Fast, Tips: []string{"nondeterministic_output"},
 			Group: "server", Since: "2.6.0", Complexity: "O(1)", Summary: "Tells the time of the node's clock, in seconds and microseconds.",
@@ -138,7 +141,7 @@ func configRow() *Row {
 	return container(&Row{
 		Name: "config", Arity: -2, Group: "server", Since: "2.0.0", Complexity: "Depends on the subcommand",
 		Summary: "Reads and changes the settings of a node.",
-		Note: "About the node that answers, but for `replicas`, which is one setting of the whole cluster. " +
+		Note: "About the node that answers. But `replicas` is one setting of the whole cluster, and `SET` changes the settings of the slow log and of latency on all nodes. " +
 			"[settings.md](settings.md) lists all settings.",
 	}, nil, configHelp, []*Row{
 		{
@@ -163,7 +166,7 @@ func configRow() *Row {
 					return true
 				}
 				for i := 2; i < len(args); i += 2 {
-					if strings.EqualFold(string(args[i]), ReplicasSetting) {
+					if name := string(args[i][:min(len(args[i]), shortPatternSize)]); strings.EqualFold(name, ReplicasSetting) || slowlog.IsSetting(name) {
 						return true
 					}
 				}
@@ -172,9 +175,9 @@ func configRow() *Row {
 			Fn: configSet, secret: settingSecret,
 		},
 		{
-			Name: "resetstat", Arity: 2, Flags: admin, Since: "2.0.0", Complexity: "O(1)", Tips: []string{"request_policy:all_nodes", "response_policy:all_succeeded"},
-			Summary: "Sets the counters of `INFO` back to zero.",
-			Fn:      func(c *Ctx) { c.Node.ConfigResetStat(); c.Out.OK() },
+			Name: "resetstat", Arity: 2, Flags: admin | Slow, Since: "2.0.0", Complexity: "O(1)", Tips: []string{"request_policy:all_nodes", "response_policy:all_succeeded"},
+			Summary: "Sets the counters of `INFO` back to zero.", Note: scopeNote,
+			Fn: func(c *Ctx) { c.scope().ResetStats(); c.Out.OK() },
 		},
 		{
 			Name: "rewrite", Arity: 2, Flags: admin, Since: "2.8.0", Complexity: "O(1)", Tips: []string{"request_policy:all_nodes", "response_policy:all_succeeded"},
@@ -232,7 +235,11 @@ func configSet(c *Ctx) {
 	for ; len(args) > 0; args = args[2:] {
 		pairs = append(pairs, [2]string{string(args[0]), string(args[1])})
 	}
-	c.done(c.Node.ConfigSet(pairs))
+	err := c.Node.ConfigSet(pairs)
+	if err == nil && slices.ContainsFunc(pairs, func(p [2]string) bool { return slowlog.IsSetting(p[0]) }) {
+		c.scope().ShareSettings(pairs)
+	}
+	c.done(err)
 }
 
 // debugRow is the container DEBUG, with what tests and tools use of it.

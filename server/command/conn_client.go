@@ -29,7 +29,8 @@ func clientRow() *Row {
 	return container(&Row{
 		Name: "client", Arity: -2, Group: "connection", Since: "2.4.0", Complexity: "Depends on the subcommand",
 		Summary: "Shows and controls the connections of clients.",
-		Note:    "About the clients of the node that answers.",
+		Note: "`LIST`, `KILL`, `UNBLOCK`, `PAUSE` and `UNPAUSE` are about the clients of all nodes. At the shard port they are about those of the node that answers. " +
+			"See [clients](watching/clients.md).",
 	}, []string{"connection"}, clientHelp, []*Row{
 		{
 			Name: "id", Arity: 2, Flags: plain, Since: "5.0.0", Complexity: "O(1)",
@@ -105,9 +106,11 @@ func clientRow() *Row {
 			Fn: session(clientReply),
 		},
 		unblockRow(admin),
+		pauseRow(admin),
+		unpauseRow(admin),
 		{
 			Name: "no-evict", Arity: 3, Flags: admin, Since: "7.0.0", Complexity: "O(1)", Params: onOff,
-			Summary: "Sets a flag that `CLIENT LIST` shows, and has no other effect.",
+			Summary: "Sets a flag that `CLIENT LIST` shows. No client is ever evicted, with or without it.",
 			Fn:      session(func(c *Ctx) { c.onOff(c.Conn.SetNoEvict) }),
 		},
 		{
@@ -186,13 +189,13 @@ func clientList(c *Ctx) {
 	var clients []ClientInfo
 	switch args := c.Args[2:]; {
 	case len(args) == 0:
-		clients = c.Node.Clients()
+		clients = c.scope().Clients()
 	case is(args[0], "type") && len(args) == 2:
 		want, ok := c.clientType(args[1])
 		if !ok {
 			return
 		}
-		clients = slices.DeleteFunc(c.Node.Clients(), func(i ClientInfo) bool { return i.Type != want })
+		clients = slices.DeleteFunc(c.scope().Clients(), func(i ClientInfo) bool { return i.Type != want })
 	case is(args[0], "id") && len(args) > 1:
 		if clients = c.clientsByID(args[1:]); clients == nil {
 			return
@@ -219,7 +222,7 @@ func (c *Ctx) clientsByID(args [][]byte) []ClientInfo {
 		}
 		ids = append(ids, id)
 	}
-	all := c.Node.Clients() // once, however many are asked for: every loop looks at each of its clients for it
+	all := c.scope().Clients() // once, however many are asked for: every loop looks at each of its clients for it
 	again, clients := newShown(len(all)), make([]ClientInfo, 0, min(len(ids), len(all)))
 	for _, id := range ids {
 		i, ok := slices.BinarySearchFunc(all, uint64(max(id, 0)), func(i ClientInfo, id uint64) int { return cmp.Compare(i.ID, id) })
@@ -328,6 +331,8 @@ var clientHelp = []string{
 	"LIST [options ...]", "    Return information about client connections. Options:",
 	"    * TYPE (NORMAL|MASTER|REPLICA|PUBSUB)", "      Return clients of specified type.",
 	"    * ID <client-id> [<client-id> ...]", "      Return the clients with these ids.",
+	"PAUSE <timeout> [WRITE|ALL]", "    Hold back all commands, or those that write, for <timeout> milliseconds.",
+	"UNPAUSE", "    End the pause.",
 	"REPLY (ON|OFF|SKIP)", "    Control the replies sent to the current connection.",
 	"SETINFO (LIB-NAME|LIB-VER) <value>", "    Set the name or the version of the client library of the current connection.",
 	"SETNAME <name>", "    Assign the name <name> to the current connection.",

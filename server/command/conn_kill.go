@@ -7,26 +7,28 @@ import (
 	"github.com/ringcache/ringcache/server/store"
 )
 
-// killFilter is what CLIENT KILL's options ask for; the zero value of a field asks for nothing. An address may be given and
+// KillFilter is what CLIENT KILL's options ask for; the zero value of a field asks for nothing. An address may be given and
 // empty, such as an unset variable of a script: that is nobody's address.
-type killFilter struct {
-	id          uint64
-	typ         string
-	user        string
-	addr, laddr *string
-	maxAgeSec   int64
-	keepSelf    bool
+type KillFilter struct {
+	ID          uint64
+	Type        string
+	User        string
+	Addr, LAddr *string
+	MaxAgeSec   int64
+	KeepSelf    bool
+	Self        uint64 // the id of the client that asks
 }
 
-func (f *killFilter) matches(i *ClientInfo, self uint64) bool {
+// Matches reports whether the filter picks a client.
+func (f *KillFilter) Matches(i *ClientInfo) bool {
 	switch {
-	case f.id != 0 && i.ID != f.id,
-		f.typ != "" && i.Type != f.typ,
-		f.user != "" && i.User != f.user,
-		f.addr != nil && i.Addr != *f.addr,
-		f.laddr != nil && i.LAddr != *f.laddr,
-		f.maxAgeSec != 0 && i.AgeSec < f.maxAgeSec,
-		f.keepSelf && i.ID == self:
+	case f.ID != 0 && i.ID != f.ID,
+		f.Type != "" && i.Type != f.Type,
+		f.User != "" && i.User != f.User,
+		f.Addr != nil && i.Addr != *f.Addr,
+		f.LAddr != nil && i.LAddr != *f.LAddr,
+		f.MaxAgeSec != 0 && i.AgeSec < f.MaxAgeSec,
+		f.KeepSelf && i.ID == f.Self:
 		return false
 	}
 	return true
@@ -34,18 +36,17 @@ func (f *killFilter) matches(i *ClientInfo, self uint64) bool {
 
 // clientKill is CLIENT KILL addr:port, or CLIENT KILL with options, each with its value.
 func clientKill(c *Ctx) {
-	var f killFilter
+	var f KillFilter
 	old := len(c.Args) == 3
 	if old {
-		f.addr = address(c.Args[2])
-	} else if f.keepSelf = true; !c.parseKill(&f) {
+		f.Addr = address(c.Args[2])
+	} else if f.KeepSelf = true; !c.parseKill(&f) {
 		return
 	}
-	var self uint64
 	if c.Conn != nil {
-		self = c.Conn.ID()
+		f.Self = c.Conn.ID()
 	}
-	n := c.Node.KillClients(func(i *ClientInfo) bool { return f.matches(i, self) }, self)
+	n := c.scope().KillClients(&f)
 	switch {
 	case !old:
 		c.Out.Int(int64(n))
@@ -56,13 +57,16 @@ func clientKill(c *Ctx) {
 	}
 }
 
+// maxAddress is more bytes than any client's address has.
+const maxAddress = 1 << 10
+
 func address(arg []byte) *string {
-	s := string(arg)
+	s := string(arg[:min(len(arg), maxAddress)])
 	return &s
 }
 
 // parseKill reads the options of CLIENT KILL, or writes the error.
-func (c *Ctx) parseKill(f *killFilter) bool {
+func (c *Ctx) parseKill(f *KillFilter) bool {
 	args := c.Args[2:]
 	for ; len(args) >= 2; args = args[2:] {
 		opt, v := args[0], args[1]
@@ -73,10 +77,10 @@ func (c *Ctx) parseKill(f *killFilter) bool {
 				c.Out.Error(errClientIDZero)
 				return false
 			}
-			f.id = uint64(id)
+			f.ID = uint64(id)
 		case is(opt, "type"):
 			var ok bool
-			if f.typ, ok = c.clientType(v); !ok {
+			if f.Type, ok = c.clientType(v); !ok {
 				return false
 			}
 		case is(opt, "user"):
@@ -84,15 +88,15 @@ func (c *Ctx) parseKill(f *killFilter) bool {
 				c.Out.Error("ERR No such user '" + string(v) + "'")
 				return false
 			}
-			f.user = DefaultUser
+			f.User = DefaultUser
 		case is(opt, "addr"):
-			f.addr = address(v)
+			f.Addr = address(v)
 		case is(opt, "laddr"):
-			f.laddr = address(v)
+			f.LAddr = address(v)
 		case is(opt, "skipme") && is(v, "yes"):
-			f.keepSelf = true
+			f.KeepSelf = true
 		case is(opt, "skipme") && is(v, "no"):
-			f.keepSelf = false
+			f.KeepSelf = false
 		case is(opt, "maxage"):
 			age, ok := store.ParseInt(v)
 			switch {
@@ -103,7 +107,7 @@ func (c *Ctx) parseKill(f *killFilter) bool {
 				c.Out.Error(errMaxAgeZero)
 				return false
 			}
-			f.maxAgeSec = age
+			f.MaxAgeSec = age
 		default:
 			c.Out.Error(resp.ErrSyntax)
 			return false

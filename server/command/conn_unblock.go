@@ -18,7 +18,7 @@ func clientUnblock(c *Ctx) {
 	asError := false
 	switch {
 	case len(c.Args) > 4:
-		c.Out.Error(oneLine("ERR unknown subcommand or wrong number of arguments for '" + clip(c.Args[1], previewMax) + "'. Try CLIENT HELP."))
+		c.wrongSubcommand("CLIENT")
 		return
 	case len(c.Args) == 3, is(c.Args[3], "timeout"):
 	case is(c.Args[3], "error"):
@@ -32,7 +32,7 @@ func clientUnblock(c *Ctx) {
 		return
 	}
 	n := int64(0)
-	if id > 0 && c.Node.UnblockClient(uint64(id), asError) {
+	if id > 0 && c.scope().UnblockClient(uint64(id), asError) {
 		n = 1
 	}
 	c.Out.Int(n)

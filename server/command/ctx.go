@@ -153,22 +153,18 @@ type ClientInfo struct {
 	Queued, MultiMem int // commands since MULTI, and bytes of them
 	NoEvict, NoTouch bool
 	Type             string // "normal"
+	Shard            bool   // it asks about its node alone, as at the shard port
 }
 
 // Node is what the connection, server and cluster families need to know of the node. Any goroutine may call its methods.
-// But Clients, KillClients, UnblockClient, Stats, Topology, StatusJSON, SlotStats, HotKeys, Failover and Drain may wait
+// But Clients, Stats, Topology, StatusJSON, SlotStats, HotKeys, Failover and Drain may wait
 // for every loop, or for the leader. So only rows that are Slow call them, on goroutines other than the loops.
-// every loop, or for the leader.
 type Node interface {
-	Clients() []ClientInfo // of this node, ascending by id
-	// KillClients closes every session that match picks and answers how many; self is closed only after its reply.
-	KillClients(match func(*ClientInfo) bool, self uint64) int
-	// UnblockClient ends the waiting of a session, by an error or as at its time-out, and reports whether it waited.
-	UnblockClient(id uint64, asError bool) bool
+	Clients() []ClientInfo  // of this node, ascending by id
+	Scope(alone bool) Scope // all nodes, or this one alone
 	ConfigGet(patterns []string) [][2]string
 	ConfigSet(pairs [][2]string) error // all or none; the error's text is Redis's, without "-"
-	ConfigResetStat()
-	ConfigRewrite() error // the error's text is Redis's, without "-"
+	ConfigRewrite() error              // the error's text is Redis's, without "-"
 	CheckPassword(user, password string) bool
 	PasswordSet() bool
 	Stats() Stats

@@ -32,7 +32,7 @@ var infoSections = []infoSection{
 	{"modules", true, func(w *infoWriter, _ *Ctx, _ *Stats) { w.title("Modules") }},
 	{"commandstats", false, infoCommandStats},
 	{"errorstats", true, infoErrorStats},
-	{"latencystats", false, func(w *infoWriter, _ *Ctx, _ *Stats) { w.title("Latencystats") }},
+	{"latencystats", false, infoLatencyStats},
 	{"cluster", true, infoCluster},
 	{"keyspace", true, infoKeyspace},
 	{"ringcache", true, infoRingcache},
@@ -48,14 +48,14 @@ func infoRow() *Row {
 		History: [][2]string{{"7.0.0", "Takes several sections."}},
 		Params:  []Param{strParam("section").optional().multiple()},
 		Note: "About the node that answers. `keyspace` counts the keys of which it is primary. The section `ringcache` exists " +
-			"only here.",
-		Route: Here, Fn: info,
+			"only here. With `commandstats`, `latencystats`, `errorstats` or `all`, these three sections are about all nodes, except at the shard port.",
+		Route: Here, Fn: info, surveys: infoSurveys,
 	}
 }
 
 func info(c *Ctx) {
 	stats := c.Node.Stats()
-	w := infoWriter{now: c.Now}
+	w := infoWriter{now: c.Now, usage: infoUsage(c, &stats)}
 	for i := range infoSections {
 		if s := &infoSections[i]; infoWants(c.Args[1:], s) {
 			s.write(&w, c, &stats)
@@ -80,8 +80,9 @@ func infoWants(args [][]byte, s *infoSection) bool {
 
 // infoWriter builds the text of INFO: titles, and lines of "name:value".
 type infoWriter struct {
-	b   []byte
-	now int64
+	b     []byte
+	now   int64
+	usage *Usage
 }
 
 func (w *infoWriter) title(name string) {
@@ -328,30 +329,6 @@ func infoCPU(w *infoWriter, _ *Ctx, s *Stats) {
 	w.float("used_cpu_user_children", 0, 6, "")
 	w.float("used_cpu_sys_main_thread", s.CPULoopSys, 6, "")
 	w.float("used_cpu_user_main_thread", s.CPULoopUser, 6, "")
-}
-
-func infoCommandStats(w *infoWriter, c *Ctx, s *Stats) {
-	w.title("Commandstats")
-	for i := range s.PerCommand {
-		n := &s.PerCommand[i]
-		if n.Calls == 0 && n.Rejected == 0 {
-			continue
-		}
-		w.b = append(append(append(w.b, "cmdstat_"...), c.Table.At(i).FullName()...), ":calls="...)
-		w.b = strconv.AppendUint(w.b, n.Calls, 10)
-		w.b = strconv.AppendUint(append(w.b, ",usec="...), uint64(n.Micros()), 10)
-		w.b = strconv.AppendFloat(append(w.b, ",usec_per_call="...), n.Micros()/float64(max(n.Calls, 1)), 'f', 2, 64)
-		w.b = strconv.AppendUint(append(w.b, ",rejected_calls="...), n.Rejected, 10)
-		w.b = strconv.AppendUint(append(w.b, ",failed_calls="...), n.Failed, 10)
-		w.b = append(w.b, "\r\n"...)
-	}
-}
-
-func infoErrorStats(w *infoWriter, _ *Ctx, s *Stats) {
-	w.title("Errorstats")
-	for i := range s.PerError {
-		w.str("errorstat_"+s.PerError[i].Prefix, "count="+strconv.FormatUint(s.PerError[i].Count, 10))
-	}
 }
 
 func infoCluster(w *infoWriter, _ *Ctx, _ *Stats) {

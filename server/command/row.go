@@ -53,6 +53,8 @@ const (
 	Moves
 	// Unqueued: MULTI does not queue it, since it is about the transaction or the whole session. The session itself runs those of the group "transactions".
 	Unqueued
+	// Unpaused: CLIENT PAUSE does not hold it back. Nor does it hold back what is allowed before login.
+	Unpaused
 )
 
 // Route says which node runs a command.
@@ -149,6 +151,7 @@ type Row struct {
 	subs     index                           // of Sub
 	takes    func(args [][]byte) bool        // Takes of a transaction
 	secret   func(args [][]byte, i int) bool // the slow log hides this argument
+	surveys  func(args [][]byte) bool        // see Surveys
 	allSlots bool                            // it locks all slots, whatever its keys
 	scripted bool                            // it runs a script
 	bySum    bool                            // which is named by its sum

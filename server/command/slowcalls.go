@@ -30,7 +30,7 @@ func (s *CommandStats) Took(row *Row, args [][]byte, took time.Duration) {
 
 // Slow is Took without the counting.
 func (s *CommandStats) Slow(row *Row, args [][]byte, took time.Duration) {
-	if s.isEntry(row, took) {
+	if s.slow.log.Wants(took) && s.isEntry(row, took) {
 		s.addEntry(row.Shown(args), took)
 	}
 }

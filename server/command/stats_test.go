@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
@@ -170,6 +171,19 @@ func BenchmarkCommandStats(b *testing.B) {
 		for b.Loop() {
 			s.Begin(get)
 			s.End(get, reply)
+		}
+	})
+	b.Run("timed batch of 16", func(b *testing.B) { // what it takes longer than the next is the price of timing
+		for b.Loop() {
+			began := clock.Tick()
+			for range 16 {
+				s.Begin(get)
+				ended := clock.Tick()
+				s.End(get, reply)
+				s.Took(get, nil, ended.Since(began))
+				began = ended
+			}
+			s.Publish()
 		}
 	})
 	b.Run("batch of 16", func(b *testing.B) {

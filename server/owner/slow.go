@@ -23,6 +23,7 @@ const (
 	slowOrders         // what administers, and may wait for the leader or for the end: CLUSTER DRAIN, SHUTDOWN
 	SlowData           // what reads keys: KEYS, LCS
 	slowSenders        // long values that clients are sending, which may take them as long as they like
+	slowSurveys        // what may wait for a node that hangs: INFO commandstats
 	slowKinds
 )
 
@@ -60,11 +61,15 @@ func (t *Tasks) Running() (n int64) {
 // RunSlow executes r on a goroutine of its own, so that no loop stops for it.
 func (l *Loop) RunSlow(r *request.Request, part bool, slot uint16) request.Verdict {
 	n := l.n
-	if !n.Tasks.begin(r.Row) {
+	kind := slowKind(r.Row)
+	if r.Row.Surveys(r.Args) {
+		kind = slowSurveys
+	}
+	if !n.Tasks.beginKind(kind) {
 		return request.LinkFull
 	}
 	l.usage.Count[usage.Executed]++
-	l.usage.Commands.Begin(r.Row)
+	l.usage.Commands.Publish() // it may show or reset the counts of the commands before it
 	m, self, settled := l.view.Map, l.view.Self, n.Serving.Copies.Settled()
 	ctx := command.Ctx{
 		DB: int(r.DB), Now: l.ev.Now(), KS: n.Keyspace, SlotOf: l.Ctx.SlotOf, Node: l.Ctx.Node, Table: n.Table,
@@ -121,20 +126,19 @@ func (l *Loop) RunSlow(r *request.Request, part bool, slot uint16) request.Verdi
 		done = true
 		ctx.LeaveRoom()
 		if ctx.MustWait() { // a transaction has a slot of its keys
-			n.Tasks.end(row)
+			n.Tasks[kind].Add(-1)
 			again.Raw = raw
 			l.ev.PostWait(n.Context, func() {
-				l.usage.Commands.Again(row)
 				l.onward.Hold(&again, l.view.HoldFor(l.ev.Mono(), 0))
 			})
 			return
 		}
-		n.Tasks.end(row) // before the loop is told, which then may start another
+		n.Tasks[kind].Add(-1) // before the loop is told, which then may start another
 		asleep := ctx.Asleep()
 		took := time.Since(began) + asleep
 		n.postAfter(l.ev, asleep, to, func() {
 			reply := ctx.Out.B
-			if l.usage.Commands.End(row, reply) {
+			if l.usage.Commands.Begin(row); l.usage.Commands.End(row, reply) {
 				l.Took(row, cmd.Args, took, request.ID{To: to, Tag: tag})
 			}
 			l.usage.RanBeside(&ctx, row, len(raw), len(reply), took)

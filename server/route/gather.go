@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/command"
 	"github.com/ringcache/ringcache/server/request"
@@ -61,7 +62,17 @@ func (g *gather) Complete(part uint32, reply []byte) {
 		return
 	}
 	args, ok := g.l.req.Parse(g.raw)
-	g.finish(g.join(&g.l.own.Ctx, args, ok, g.l.req.Buffers.Get()))
+	began := clock.Tick()
+	reply = g.join(&g.l.own.Ctx, args, ok, g.l.req.Buffers.Get())
+	g.joined(args, clock.Tick().Since(began))
+	g.finish(reply)
+}
+
+// joined tells the slow log of a command whose work is done here, with the values that its parts have fetched.
+func (g *gather) joined(args [][]byte, took time.Duration) {
+	if g.row.Split == command.SplitGet {
+		g.l.own.Slow(g.row, args, took, request.ID{To: g.to, Tag: g.tag})
+	}
 }
 
 // join makes one reply of the parts' replies, in b.
@@ -317,13 +328,20 @@ func (l *Loop) sendPart(r *request.Request, g *gather, part int, owner ring.Inde
 // joinBeside is the join of a slow command whose values have been gathered: the work is in the join.
 func (g *gather) joinBeside() {
 	var reply []byte
+	var args [][]byte
+	var took time.Duration
 	g.l.own.WorkBeside(func(ctx *command.Ctx) {
 		var rd resp.Reader
 		rd.SetLimits(request.BusLimits)
 		rd.Feed(g.raw)
 		cmd, ok, err := rd.Next()
+		began := time.Now()
 		reply = g.join(ctx, cmd.Args, ok && err == nil, nil)
-	}, func() { g.finish(reply) })
+		args, took = cmd.Args, time.Since(began)
+	}, func() {
+		g.joined(args, took)
+		g.finish(reply)
+	})
 }
 
 // shared completes a request with an id that was cut into parts when it was tried again, and then has the id settled that they share.

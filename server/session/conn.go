@@ -116,7 +116,7 @@ func (s *Session) Info() command.ClientInfo {
 		ID: s.id, Addr: s.c.RemoteAddr(), LAddr: s.c.LocalAddr(), FD: s.c.FD(), Name: s.Name(),
 		AgeSec: (now - s.created) / 1000, IdleSec: (now - s.active) / 1000, DB: int(s.db),
 		QBuf: s.held(), OMem: s.c.Backlog() + s.places.bytes, TotMem: s.memory(), Events: "r", User: s.User(), Proto: int(s.proto),
-		NoEvict: s.flags&flagNoEvict != 0, NoTouch: s.flags&flagNoTouch != 0, Type: "normal", Flags: s.flagLetters(),
+		NoEvict: s.flags&flagNoEvict != 0, NoTouch: s.flags&flagNoTouch != 0, Type: "normal", Shard: s.OfShard(), Flags: s.flagLetters(),
 	}
 	if s.c.Backlog() > 0 {
 		ci.Events = "rw"

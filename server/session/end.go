@@ -72,6 +72,7 @@ func (s *Session) presence() route.Presence {
 func (s *Session) Ended(*front.Conn) bool {
 	s.noteEnd()
 	s.eof = true
+	s.leavePause()
 	s.leaveWaiting()
 	s.over()
 	return true
@@ -81,6 +82,7 @@ func (s *Session) Ended(*front.Conn) bool {
 func (s *Session) Shut(*front.Conn) {
 	s.noteEnd()
 	s.shut = true
+	s.leavePause()
 	s.leaveWaiting()
 }
 

@@ -34,8 +34,9 @@ type Loop struct {
 	parked  []*Session // sessions whose next command cannot run yet
 	ready   []*Session // sessions to go on with at the end of the batch
 	flooded []*Session // sessions that wait, or did at the last tick, for their clients to read
-	lobby   lobby
-	sweep   sweep
+	pausing
+	lobby lobby
+	sweep sweep
 
 	spareMulti []*multi         // for later transactions
 	confined   command.Confined // which scripts use only the keys that they declare
@@ -97,10 +98,12 @@ func (l *Loop) CheckSessions() {
 }
 
 // LimitSessions gives the clients that are connected the limits of new ones.
-func (l *Loop) LimitSessions() {
+func (l *Loop) LimitSessions() { l.eachSession((*Session).setLimits) }
+
+func (l *Loop) eachSession(fn func(*Session)) {
 	l.ev.Each(func(c *front.Conn) {
 		if s, ok := c.User.(*Session); ok && !s.closed {
-			s.setLimits()
+			fn(s)
 		}
 	})
 }

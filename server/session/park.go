@@ -26,25 +26,42 @@ const (
 	parkHold             // the map, a link or the lease
 	parkWait             // a link to drain
 	parkDrain            // its own outstanding replies
+	parkPause            // the end of CLIENT PAUSE
 )
 
 // parkWith keeps a command until what it waits for has changed; nothing more is read from the client meanwhile.
 func (s *Session) parkWith(raw []byte, why parkReason) {
-	if s.park == notParked {
-		s.parkedCmd = longcopy.Append(s.l.req.Buffers.Get(), raw)
+	first := s.park == notParked
+	if s.park = why; first || why == parkPause {
 		s.parkUntil = 0
-		s.l.parked = append(s.l.parked, s)
 	}
-	s.park = why
+	if first {
+		s.parkedCmd = longcopy.Append(s.l.req.Buffers.Get(), raw)
+		s.l.parked = s.l.list(s.l.parked, s)
+	}
 	if why == parkHold && s.parkUntil == 0 {
 		s.heldAt = s.l.ev.Mono()
 		s.parkUntil = s.l.router.HoldUntil(s.heldAt)
 	}
 }
 
+// list appends a session to a list of parked ones, unless it belongs in that of the paused.
+func (l *Loop) list(parked []*Session, s *Session) []*Session {
+	if s.sitsOut() {
+		l.paused = append(l.paused, s)
+		return parked
+	}
+	return append(parked, s)
+}
+
 // retry runs the parked command again; it reports whether the session is free.
 func (s *Session) retry() bool {
 	if s.closed {
+		return true
+	}
+	if s.park == parkPause && !s.sitsOut() {
+		s.unparked()
+		s.finish()
 		return true
 	}
 	args, ok := s.l.req.Parse(s.parkedCmd)
@@ -109,7 +126,7 @@ func (l *Loop) Unpark() {
 	keep := parked[:0]
 	for _, s := range parked {
 		if !s.retry() {
-			keep = append(keep, s)
+			keep = l.list(keep, s)
 		}
 	}
 	clear(parked[len(keep):])

@@ -458,7 +458,7 @@ func (s *Session) Close(_ *front.Conn, err error) {
 		}
 	}
 	s.places, s.apart = places{}, nil
-	if s.park != notParked {
+	if s.leavePause(); s.park != notParked {
 		s.l.req.Wake = true // it leaves the list of parked ones there
 	}
 }

@@ -24,6 +24,11 @@ func (s *Session) try(args [][]byte, raw []byte) parkReason {
 		s.reject(row, resp.ErrNoAuth)
 		return notParked
 	}
+	if l.pause != command.NoPause {
+		if why := s.pauses(row, args); why != notParked {
+			return why
+		}
+	}
 	switch {
 	case row.Has(command.ReadOnly):
 		l.usage.Count[usage.Reads]++

@@ -341,8 +341,8 @@ func (n *Node) finish() {
 		n.keys.soon = false
 		n.opt.Log.Flush()
 	}
+	n.opt.Stats.Publish()
 	for _, l := range n.loops {
 		l.flush()
 	}
-	n.opt.Stats.Publish()
 }

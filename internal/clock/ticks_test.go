@@ -1,0 +1,24 @@
+package clock
+
+import (
+	"testing"
+	"time"
+)
+
+func TestTicksAgreeWithTime(t *testing.T) {
+	before, first, afterFirst := time.Now(), Tick(), time.Now()
+	time.Sleep(20 * time.Millisecond)
+	beforeLast, last, after := time.Now(), Tick(), time.Now()
+	if got, least, most := last.Since(first), beforeLast.Sub(afterFirst), after.Sub(before); got < least-least/100 || got > most+most/100 {
+		t.Errorf("%v have passed, want %v to %v", got, least, most)
+	}
+	if got := first.Since(last); got != 0 {
+		t.Errorf("backwards, %v have passed", got)
+	}
+}
+
+func BenchmarkTick(b *testing.B) {
+	for b.Loop() {
+		Tick()
+	}
+}

@@ -1,0 +1,71 @@
+package command
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+)
+
+// The sections of INFO that are about all nodes.
+//
+// Health checks and clients send a plain INFO all the time, and it must answer whatever other nodes do. So the other nodes are asked only if one of these sections is named, or all are.
+
+// usageWords are the arguments of INFO by which the other nodes are asked.
+var usageWords = []string{"commandstats", "latencystats", "errorstats", "all", "everything"}
+
+// infoSurveys is Row.surveys of INFO.
+func infoSurveys(args [][]byte) bool {
+	return slices.ContainsFunc(args[1:], func(arg []byte) bool {
+		return slices.ContainsFunc(usageWords, func(word string) bool { return is(arg, word) })
+	})
+}
+
+// Surveys reports whether a call may wait for other nodes, although its row is not one of an administrator.
+func (r *Row) Surveys(args [][]byte) bool { return r.surveys != nil && r.surveys(args) }
+
+// infoUsage is what these sections show.
+func infoUsage(c *Ctx, s *Stats) *Usage {
+	if infoSurveys(c.Args) {
+		return c.scope().Usage()
+	}
+	return UsageOf(c.Table, nil, nil, s.PerError)
+}
+
+func infoCommandStats(w *infoWriter, _ *Ctx, _ *Stats) {
+	w.title("Commandstats")
+	for _, name := range slices.Sorted(maps.Keys(w.usage.Commands)) {
+		n := w.usage.Commands[name]
+		w.b = fmt.Appendf(w.b, "cmdstat_%s:calls=%d,usec=%d,usec_per_call=%.2f,rejected_calls=%d,failed_calls=%d\r\n",
+			name, n.Calls, n.Nanos/1000, n.Micros()/float64(max(n.Calls, 1)), n.Rejected, n.Failed)
+	}
+}
+
+func infoErrorStats(w *infoWriter, _ *Ctx, _ *Stats) {
+	w.title("Errorstats")
+	for _, prefix := range slices.Sorted(maps.Keys(w.usage.Errors)) {
+		w.str("errorstat_"+prefix, "count="+strconv.FormatUint(w.usage.Errors[prefix], 10))
+	}
+}
+
+func infoLatencyStats(w *infoWriter, c *Ctx, _ *Stats) {
+	w.title("Latencystats")
+	set := c.scope().SlowSettings()
+	if !set.Tracking {
+		return
+	}
+	for _, name := range slices.Sorted(maps.Keys(w.usage.Commands)) {
+		times := &w.usage.Commands[name].Times
+		if times.Calls() == 0 {
+			continue
+		}
+		var line []byte
+		for i, p := range set.Percentiles {
+			if i > 0 {
+				line = append(line, ',')
+			}
+			line = fmt.Appendf(line, "p%s=%.3f", strconv.FormatFloat(p, 'f', -1, 64), float64(times.Percentile(p))/1e3)
+		}
+		w.str("latency_percentiles_usec_"+name, string(line))
+	}
+}

@@ -1,0 +1,88 @@
+package session
+
+import (
+	"slices"
+
+	"github.com/ringcache/ringcache/server/command"
+	"github.com/ringcache/ringcache/server/request"
+)
+
+// CLIENT PAUSE.
+//
+// Each node holds back the commands of its own clients, before they are routed. So nothing between nodes is paused: leases, failovers and replication go on, and so
+// does a request that is under way already.
+//
+// A paused command is parked like any other, but its session is in a list of its own. So it has no deadline, and nobody looks at it until the pause changes.
+
+// pausing is a loop's part in a pause.
+type pausing struct {
+	pause  command.Pause
+	paused []*Session // in the order in which they came
+}
+
+// SetPause has the loop hold back what a pause says, and nothing else.
+func (l *Loop) SetPause(what command.Pause) {
+	if what == l.pause {
+		return
+	}
+	l.pause = what
+	l.parked, l.paused = append(l.parked, l.paused...), nil
+	l.req.Wake = true
+}
+
+// Paused is how many sessions wait for the end of a pause.
+func (l *Loop) Paused() int { return len(l.paused) }
+
+// pauses answers why a command has to wait during a pause, or notParked.
+func (s *Session) pauses(row *command.Row, args [][]byte) parkReason {
+	switch {
+	case row.Flags&(command.NoAuth|command.Unpaused) != 0:
+		return notParked
+	case s.l.pause == command.PauseAll, s.inMulti() && row.Name == "exec" && s.multi.mayWrite:
+		return parkPause
+	case !row.MayWrite():
+		return notParked
+	}
+	switch reads, known := row.DeclaresNoWrites(s.l.own.Ctx.Scripts, args, s.l.view.LostLease); {
+	case !known:
+		return parkWait
+	case reads:
+		return notParked
+	}
+	return parkPause
+}
+
+// sitsOut reports whether a parked session belongs in the list of paused ones.
+func (s *Session) sitsOut() bool { return s.park == parkPause && !s.eof && !s.shut }
+
+// leavePause has a paused session looked at whose client sends no more. As in Redis, its command is not run.
+func (s *Session) leavePause() {
+	if s.park != parkPause {
+		return
+	}
+	if i := slices.Index(s.l.paused, s); i >= 0 {
+		s.l.parked, s.l.paused = append(s.l.parked, s), slices.Delete(s.l.paused, i, i+1)
+		s.l.req.Wake = true
+	}
+}
+
+// UnderWay notes the requests for keys that have no reply yet, but not those that wait for a key. It returns a function that reports whether one of them still has none.
+// That function has to be called on the loop, too.
+func (l *Loop) UnderWay() (still func() bool) {
+	type owed struct {
+		s    *Session
+		tail uint32
+	}
+	var list []owed
+	l.eachSession(func(s *Session) {
+		tail := s.places.tail
+		if s.waits() || s.barrier && s.row != nil && !request.SeesKeys(s.row) {
+			tail-- // it waits for a key, or is a command such as CLIENT PAUSE itself
+		}
+		list = append(list, owed{s, tail})
+	})
+	return func() bool {
+		list = slices.DeleteFunc(list, func(o owed) bool { return o.s.closed || int32(o.tail-o.s.places.head) <= 0 })
+		return len(list) > 0
+	}
+}

@@ -1,0 +1,99 @@
+package slowlog
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// The size of a graph.
+const (
+	graphColumns = 80
+	graphRows    = 4
+)
+
+// span is the shortest and the longest of the samples, and their mean, in milliseconds.
+func (e *Event) span() (low, high, mean int64) {
+	low = e.Samples[0].Millis
+	for _, s := range e.Samples {
+		low, high, mean = min(low, s.Millis), max(high, s.Millis), mean+s.Millis
+	}
+	return low, high, mean / int64(len(e.Samples))
+}
+
+// Graph draws an event that has samples, at a unix time. Each sample is a column, below which its age is written downwards. The first line is as in Redis.
+func (e *Event) Graph(now int64) string {
+	var b strings.Builder
+	low, high, _ := e.span()
+	fmt.Fprintf(&b, "%s - high %d ms, low %d ms (all time high %d ms)\n%s\n", e.Name, high, low, e.Worst, strings.Repeat("-", graphColumns))
+	for samples := range slices.Chunk(e.Samples, graphColumns) {
+		var columns []string // from the top down
+		longest := 0
+		for _, s := range samples {
+			height := 1 + int((s.Millis-low)*(graphRows-1)/max(high-low, 1))
+			column := strings.Repeat(" ", graphRows-height) + "#" + strings.Repeat("|", height-1) + " " + age(now-s.Unix)
+			columns, longest = append(columns, column), max(longest, len(column))
+		}
+		for row := range longest {
+			line := []byte(strings.Repeat(" ", len(columns)))
+			for i, column := range columns {
+				if row < len(column) {
+					line[i] = column[row]
+				}
+			}
+			b.WriteString(strings.TrimRight(string(line), " ") + "\n")
+		}
+	}
+	return b.String()
+}
+
+// age writes a number of seconds in the largest unit that fits.
+func age(seconds int64) string {
+	const minute, hour, day = 60, 60 * 60, 24 * 60 * 60
+	n, unit := max(seconds, 0), "s"
+	switch {
+	case n >= day:
+		n, unit = n/day, "d"
+	case n >= hour:
+		n, unit = n/hour, "h"
+	case n >= minute:
+		n, unit = n/minute, "m"
+	}
+	return strconv.FormatInt(n, 10) + unit
+}
+
+// advice says what helps against each event.
+var advice = map[string]string{
+	EventCommand: "Some commands take long. SLOWLOG GET names them and their clients. Read large values in parts, with SCAN, HSCAN, SSCAN or ZSCAN, " +
+		"and keep scripts short.",
+	EventFastCommand: "Commands that do little work have taken long. Either their values are very large, or the node did not get a processor. " +
+		"Look for other programs on its machine, for a limit on its processor time, and for swapping. `cachectl top` shows each node.",
+	EventExpireCycle: "Removing expired or evicted keys has taken long. Let fewer large keys expire at the same moment, or raise maxmemory.",
+}
+
+// Doctor says in words what the events mean, at a unix time. missing are the nodes whose events are not among them.
+func Doctor(events []Event, set *Settings, missing []string, now int64) string {
+	var b strings.Builder
+	switch {
+	case set.EventsFrom == Never:
+		b.WriteString("The latency monitor is off. CONFIG SET latency-monitor-threshold <milliseconds> turns it on.\n")
+	case len(events) == 0:
+		fmt.Fprintf(&b, "Nothing has taken %d ms or longer.\n", set.EventsFrom.Milliseconds())
+	}
+	for i := range events {
+		e := &events[i]
+		_, _, mean := e.span()
+		fmt.Fprintf(&b, "%d. %s: %d latency spikes in the last %s, of %d ms on average. The last was %s ago, and the worst took %d ms.\n   %s\n",
+			i+1, e.Name, len(e.Samples), age(now-e.Samples[0].Unix+1), mean, age(now-e.Samples[len(e.Samples)-1].Unix), e.Worst, advice[e.Name])
+	}
+	if len(events) > 0 && set.EventsFrom != Never && (set.SlowFrom > set.EventsFrom || set.MaxLen == 0) {
+		fmt.Fprintf(&b, "The slow log misses some of these commands. It has them with slowlog-log-slower-than %d, and a slowlog-max-len above 0.\n",
+			set.EventsFrom/time.Microsecond)
+	}
+	if len(missing) > 0 {
+		fmt.Fprintf(&b, "These nodes have not answered: %s.\n", strings.Join(missing, ", "))
+	}
+	return b.String()
+}

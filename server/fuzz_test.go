@@ -50,7 +50,7 @@ func frame(h bus.Header, payload string) string {
 // dozing are commands that wait by design, or end the process: a fuzzer would only learn that they do.
 func dozing(p []byte) bool {
 	s := strings.ToLower(string(p))
-	return strings.Contains(s, "debug") || strings.Contains(s, "shutdown")
+	return strings.Contains(s, "debug") || strings.Contains(s, "shutdown") || strings.Contains(s, "pause")
 }
 
 // FuzzInboundFrames sends arbitrary bytes to the receiving end of a link: the node answers or closes it, and lives.

@@ -263,6 +263,9 @@ func (p *peerLink) frame() (h bus.Header, body []byte, err error) {
 		if h, _, err = bus.ParseHeader(head); err != nil {
 			return h, nil, err
 		}
+		if h.Type == bus.FrameWho { // a busy machine has made the request slow
+			continue
+		}
 		body = make([]byte, h.Bytes)
 		if _, err = readFull(p.rd, body); err != nil || h.Type != bus.FramePiece {
 			return h, body, err

@@ -21,7 +21,7 @@ import (
 // overseen is a cluster of three nodes, with a client of each.
 type overseen struct {
 	*Cluster
-	via  []*redis.Client // one connection each, named "via-0" and so on
+	via  []*redis.Client // named "via-0" and so on
 	own  []*redis.Client // at the shard ports
 	keys []string        // one of each node
 }
@@ -73,28 +73,19 @@ func slowEntries(t *testing.T, cl *redis.Client, prefix string) []redis.SlowLog 
 	})
 }
 
-// clientField is a field of a client's own CLIENT INFO.
-func clientField(t *testing.T, cl *redis.Client, name string) string {
-	t.Helper()
-	_, value, _ := strings.Cut(" "+done(t, cl, "client", "info").(string), " "+name+"=")
-	value, _, _ = strings.Cut(value, " ")
-	return value
-}
-
 func TestSlowLogOfCluster(t *testing.T) {
 	c := oversee(t)
 	ctx, a, b := t.Context(), c.keys[1], c.keys[2]
 	done(t, c.via[1], "config", "set", "slowlog-log-slower-than", 0, "slowlog-max-len", 100000)
-	addr := clientField(t, c.via[0], "addr")
 	logged := func(t *testing.T, prefix string) {
 		t.Helper()
-		list := slowEntries(t, c.via[2], prefix)
+		list, clients := slowEntries(t, c.via[2], prefix), done(t, c.own[0], "client", "list").(string)
 		if len(list) == 0 {
 			t.Errorf("no entry for %.80q", prefix)
 		}
 		for _, e := range list {
-			if e.ClientAddr != addr || e.ClientName != "via-0" {
-				t.Errorf("%.80q is of %s %q, want %s via-0", e.Args, e.ClientAddr, e.ClientName, addr)
+			if !strings.Contains(clients, " addr="+e.ClientAddr+" ") || e.ClientName != "via-0" {
+				t.Fatalf("%.80q is of %s %q, want via-0 of %s", e.Args, e.ClientAddr, e.ClientName, clients)
 			}
 		}
 	}
@@ -132,11 +123,11 @@ func TestSlowLogOfCluster(t *testing.T) {
 		for _, line := range []string{
 			"smembers " + big, "sunion " + big + " " + big, "sunionstore " + big + "2 " + big, "sunionstore " + other + " " + big,
 			"keys nothing*", "debug sleep 0.001", "ping", "blpop " + a + " 0.01", "blpop " + b + " " + a + " 0.01", "lcs " + a + " " + b,
-			"eval return(1) 1 " + a, "eval return(redis.call('get',KEYS[2])) 2 " + a + " " + b, "eval for(i)=1,2 1 " + a,
+			"eval return(1) 1 " + a, "eval return(redis.call('get',KEYS[2])) 2 " + a + " " + b, "eval for\ti=1,3e6\tdo\tend 1 " + a,
 			"evalsha 00 0", "mget " + a + " " + a,
 		} {
 			var args []any
-			for word := range strings.FieldsSeq(line) {
+			for word := range strings.SplitSeq(line, " ") {
 				args = append(args, word)
 			}
 			c.via[0].Do(ctx, args...) // one that fails is logged as well

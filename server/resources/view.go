@@ -48,6 +48,7 @@ func (q Query) span() time.Duration {
 
 // Offer has this node tell others of its resources, and offers the view.
 func Offer(all *survey.Node, r *Recorder, capacity func() Capacity) {
+	tellTime(all)
 	survey.Handle(all, name, func(_ context.Context, _ ring.NodeID, q Query) (Node, error) {
 		return Node{Capacity: capacity(), Samples: r.Samples(q.span())}, nil
 	})

@@ -1,0 +1,200 @@
+package advice
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/words"
+)
+
+const (
+	unevenBy = 1.3 // times its share
+
+	leastHot  = 200  // requests a second, below which no slot is hot
+	leastLoad = 1000 // requests a second, below which a node has no load to speak of
+	hotShare  = 0.5  // of what one node should get: a slot with as much cannot be evened out by other slots
+	cooledBy  = 4    // times fewer commands at the whole node, just now, than a slot has had of late
+	keyShare  = 0.6  // of the requests for a slot: then the key is the cause
+
+	leastMemory  = 64 << 20 // bytes, below which uneven memory does not matter
+	leastClients = 60       // connections more than the others have: more than the pool of one client
+	clientsBy    = 3        // times what the others have
+
+	leastStalled   = 0.25 // of the time
+	leastRoundTrip = 20 * time.Millisecond
+	leastP99       = 2000 // microseconds
+	leastP50       = 200  // microseconds
+	slowBy         = 8    // times what the others take
+)
+
+func slotOps(n *Node) float64   { return n.SlotOps }
+func slotBytes(n *Node) float64 { return float64(n.SlotBytes) }
+
+// load is the requests a second of the whole cluster, and the number of nodes that work.
+func (c *Cluster) load() (ops float64, nodes int) {
+	for i := range c.Nodes {
+		if ops += c.Nodes[i].SlotOps; !c.Nodes[i].Resting {
+			nodes++
+		}
+	}
+	return ops, max(1, nodes)
+}
+
+// hot are the hot slots of a node. Rates of slots fade slowly, so the newest sample must show that the requests still come.
+func (c *Cluster) hot(n *Node) (list []Slot) {
+	total, nodes := c.load()
+	for _, s := range n.HotSlots {
+		if !c.Partial && s.Ops >= max(leastHot, hotShare*total/float64(nodes)) && float64(n.Now.Ops) >= s.Ops/cooledBy {
+			list = append(list, s)
+		}
+	}
+	return list
+}
+
+// hotSpots tells of single keys and slots that get so many requests that no rebalance can spread them.
+func hotSpots(c *Cluster) (list []Advice) {
+	total, nodes := c.load()
+	for i := range c.Nodes {
+		n := &c.Nodes[i]
+		for _, s := range c.hot(n) {
+			a := Advice{Severity: Warning, Node: n.Addr}
+			if s.Ops < leastLoad || nodes == 1 {
+				a.Severity = Info
+			}
+			gets := func(ops float64) string {
+				return fmt.Sprintf("It gets %.0f requests a second: %s of the %.0f of the whole cluster.", ops, words.Percent(ops/total), total)
+			}
+			if s.KeyOps >= keyShare*s.Ops {
+				a.Kind, a.Title = "hot-key", "The key "+s.Key+" is hot"
+				a.Figures = []string{gets(min(s.KeyOps, s.Ops)), fmt.Sprintf("It is in slot %d, at %s.", s.Slot, n.Addr)}
+				a.Action = "Split this key into several with different names, or let clients keep its value for a moment. " +
+					"One node serves a key, so more nodes do not help."
+			} else {
+				a.Kind, a.Title = "hot-slot", fmt.Sprintf("Slot %d is hot", s.Slot)
+				a.Figures = []string{gets(s.Ops), fmt.Sprintf("It has %d keys, at %s. No single key gets most of the requests.", s.Keys, n.Addr)}
+				if s.Key != "" {
+					a.Figures = append(a.Figures, fmt.Sprintf("Its most used key is %s, with %.0f requests a second.", s.Key, s.KeyOps))
+				}
+				a.Action = "Keys with the same hash tag, the part in {braces}, share a slot: give them different tags. " +
+					"Until then, `cachectl rebalance` moves other slots away from this node."
+			}
+			list = append(list, a)
+		}
+	}
+	return list
+}
+
+// unevenLoad tells of a node that has more requests than its share, spread over many slots.
+func unevenLoad(c *Cluster) []Advice {
+	total, _ := c.load()
+	return worst(c, func(n *Node) (*Advice, float64) {
+		over := c.overShare(n, slotOps)
+		if c.Moving || c.Partial || min(n.Recent.Ops, float64(n.Now.Ops), n.SlotOps) < leastLoad || over < unevenBy || len(c.hot(n)) > 0 {
+			return nil, 0
+		}
+		return &Advice{
+			Severity: Info, Kind: "uneven-load", Title: n.Addr + " gets more requests than its share",
+			Figures: []string{fmt.Sprintf("It gets %.0f of the cluster's %.0f requests a second, which is %.1f times its share.", n.SlotOps, total, over)},
+			Action:  "Run `cachectl rebalance`. With `--dry-run` it shows what would move.",
+		}, over
+	})
+}
+
+// hasLargeSlot reports whether one slot is the reason why a node holds more than others.
+func (n *Node) hasLargeSlot() bool { return n.Largest.Bytes > n.SlotBytes/2 }
+
+func splitSlot(n *Node) string {
+	return fmt.Sprintf("Slot %d holds %s in %d keys, and a rebalance moves only whole slots. Split its largest keys, or give its keys different hash tags.",
+		n.Largest.Slot, words.Bytes(n.Largest.Bytes), n.Largest.Keys)
+}
+
+// unevenMemory tells of a node that holds more than its share, and of one that holds much less, as a new node does.
+func unevenMemory(c *Cluster) []Advice {
+	large := false
+	for i := range c.Nodes {
+		large = large || c.Nodes[i].hasLargeSlot() && c.Nodes[i].SlotBytes >= leastMemory
+	}
+	return worst(c, func(n *Node) (*Advice, float64) {
+		typical, ok := c.others(n, slotBytes)
+		over := c.overShare(n, slotBytes)
+		a := &Advice{
+			Severity: Info, Kind: "uneven-memory", Action: "Run `cachectl rebalance`. With `--dry-run` it shows what would move.",
+			Figures: []string{fmt.Sprintf("It is primary of %s, which is %.1f times its share. A typical other node: %s.",
+				words.Bytes(n.SlotBytes), over, words.Bytes(int64(typical)))},
+		}
+		switch {
+		case !ok || c.Moving || c.Partial || n.Resting || max(typical, slotBytes(n)) < leastMemory:
+			return nil, 0
+		case over >= unevenBy && n.hasLargeSlot():
+			a.Kind, a.Title, a.Action = "large-slot", fmt.Sprintf("Slot %d fills %s", n.Largest.Slot, n.Addr), splitSlot(n)
+			return a, over
+		case large: // beside it all other nodes hold little, and no rebalance changes that
+			return nil, 0
+		case over >= unevenBy:
+			a.Title = n.Addr + " holds more than its share"
+			return a, over
+		case over <= 0.5:
+			a.Title = n.Addr + " holds much less than its share"
+			return a, 1 / max(over, 0.01)
+		}
+		return nil, 0
+	})
+}
+
+// unevenClients tells of a node to which most clients connect. It reads and passes on the requests for all others.
+func unevenClients(c *Cluster) []Advice {
+	return worst(c, func(n *Node) (*Advice, float64) {
+		has := float64(n.Now.Clients)
+		typical, ok := c.others(n, func(o *Node) float64 { return float64(o.Now.Clients) })
+		if !ok || has < typical+leastClients || has < clientsBy*typical {
+			return nil, 0
+		}
+		return &Advice{
+			Severity: Warning, Kind: "uneven-connections", Title: n.Addr + " has far more connections than other nodes",
+			Figures: []string{fmt.Sprintf("It has %.0f connections. A typical other node has %.0f.", has, typical)},
+			Action: "Give clients the addresses of all nodes, put a load balancer in front, or use clients in cluster mode. " +
+				"A rebalance moves no connections.",
+		}, has
+	})
+}
+
+// slowNodes tells of nodes that are much slower than the others: because they do not get to run, because the way to them is long, or
+// because their commands take long.
+func slowNodes(c *Cluster) []Advice {
+	return worst(c, func(n *Node) (*Advice, float64) {
+		a := &Advice{Severity: Warning, Kind: "slow-node", Title: n.Addr + " is slower than the other nodes"}
+		if typical, ok := c.others(n, func(o *Node) float64 { return o.Stalled }); ok && n.Stalled >= max(leastStalled, 3*typical) {
+			a.Figures = append(a.Figures, fmt.Sprintf("It could not take requests for %s of the time, just now. A typical other node: %s.",
+				words.Percent(n.Stalled), words.Percent(typical)))
+			a.Action = "Look at its machine: other processes, the processor limit of its container, swap. `SLOWLOG GET` shows whether commands are the cause."
+		}
+		trip := func(o *Node) float64 {
+			if o.RoundTrip == 0 {
+				return -1
+			}
+			return float64(o.RoundTrip.Microseconds())
+		}
+		if typical, ok := c.others(n, trip); ok && n.RoundTrip >= leastRoundTrip && trip(n) >= slowBy*typical {
+			a.Figures = append(a.Figures, fmt.Sprintf("A round trip to it takes %s. To a typical other node it takes %s.", words.Micros(trip(n)), words.Micros(typical)))
+			a.Action = "Look at its network and at its machine."
+		}
+		p50, ok := c.others(n, func(o *Node) float64 { return o.Recent.P50 })
+		p99, _ := c.others(n, func(o *Node) float64 { return o.Recent.P99 })
+		if r := &n.Recent; ok && r.Ops >= 1 && (r.P99 >= max(leastP99, slowBy*p99) || r.P50 >= max(leastP50, slowBy*p50)) {
+			elsewhere := fmt.Sprintf("At a typical other node: %s and %s.", words.Micros(p50), words.Micros(p99))
+			if p99 == 0 {
+				elsewhere = "Most other nodes ran none."
+			}
+			a.Figures = append(a.Figures, fmt.Sprintf("Over the last %s its commands took %s (p50) and %s (p99). %s",
+				words.Span(r.Over), words.Micros(r.P50), words.Micros(r.P99), elsewhere))
+			a.Action = "`SLOWLOG GET` shows its slow commands: split the keys that they work on. If other nodes run the same commands faster, look at its machine."
+		}
+		if a.Action == "" {
+			return nil, 0
+		}
+		if n.SlotOps > 0 {
+			a.Action += " If the machine is the cause, `cachectl failover " + n.Addr + "` hands its slots to other nodes."
+		}
+		return a, n.Stalled
+	})
+}

@@ -1,0 +1,231 @@
+package advice
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/words"
+)
+
+const (
+	nearlyFull = 0.9            // of a limit
+	saturated  = 0.85           // of the processors: beyond it, requests queue up
+	soon       = 24 * time.Hour // growth that reaches a limit within this time is a warning
+	verySoon   = 10 * time.Minute
+	keysShare  = 0.75     // of the machine's memory may be given to keys
+	leastDisk  = 64 << 20 // bytes that should be free: the data directory takes a few megabytes
+)
+
+// Limit says how near a node is to the end of one resource. Other tools rely on the names.
+type Limit struct {
+	Resource string  `json:"resource"` // memory, processor or clients
+	Node     string  `json:"node"`
+	Used     float64 `json:"used"` // bytes, processors or connections
+	Limit    float64 `json:"limit"`
+	Share    float64 `json:"share"`                  // 1 = all is used
+	Reached  int64   `json:"reached_in_s,omitempty"` // at this growth; left out if there is no steady growth
+	Text     string  `json:"text"`                   // Used and Limit for people
+}
+
+func (n *Node) limit(resource string, used, most float64, growth Trend, text string) Limit {
+	l := Limit{Resource: resource, Node: n.Addr, Used: used, Limit: most, Text: text}
+	if most > 0 {
+		l.Share = used / most
+	}
+	if in, ok := growth.reaches(most - used); ok {
+		l.Reached = int64(math.Ceil(in.Seconds()))
+	}
+	return l
+}
+
+func (l *Limit) in() time.Duration { return time.Duration(l.Reached) * time.Second }
+
+// within reports whether growth reaches the limit within a time.
+func (l *Limit) within(d time.Duration) bool { return l.Reached > 0 && l.in() <= d }
+
+// urgency is higher the sooner the limit is reached. Without growth it is the share.
+func (l *Limit) urgency() float64 {
+	if l.within(soon) {
+		return 1 + 1/float64(l.Reached)
+	}
+	return l.Share
+}
+
+// Limits has, for each resource, the node that is nearest to its end. The nearest limit comes first. The list is never nil.
+func Limits(c *Cluster) []Limit {
+	list := []Limit{}
+	nearer := func(a, b Limit) int { return cmp.Compare(b.urgency(), a.urgency()) }
+	for _, of := range []func(*Node) Limit{c.memoryLimit, processorLimit, clientLimit} {
+		var all []Limit
+		for i := range c.Nodes {
+			if l := of(&c.Nodes[i]); l.Limit > 0 {
+				all = append(all, l)
+			}
+		}
+		if len(all) > 0 {
+			list = append(list, slices.MinFunc(all, nearer))
+		}
+	}
+	slices.SortStableFunc(list, nearer)
+	return list
+}
+
+// capped reports whether maxmemory is reached before the machine is full.
+func (n *Node) capped() bool {
+	beside := max(0, n.Now.MemoryResident-n.Now.MemoryUsed)
+	return n.MemoryLimit > 0 && (n.MemoryMachine == 0 || n.MemoryLimit+beside < n.MemoryMachine)
+}
+
+func (c *Cluster) memoryLimit(n *Node) Limit {
+	growth := n.Growth.Memory
+	if c.Moving {
+		growth = Trend{}
+	}
+	used, most, name := n.Now.MemoryUsed, n.MemoryLimit, "maxmemory"
+	if !n.capped() {
+		used, most, name = n.Now.MemoryResident, n.MemoryMachine, "machine"
+	}
+	return n.limit("memory", float64(used), float64(most), growth, fmt.Sprintf("%s of %s (%s)", words.Bytes(used), words.Bytes(most), name))
+}
+
+// processorLimit counts event loops too: each can use one processor, however many the machine has.
+func processorLimit(n *Node) Limit {
+	most := min(n.Processors, float64(n.Loops))
+	used := min(n.Recent.CPU, most)
+	return n.limit("processor", used, most, n.Growth.Processor, fmt.Sprintf("%.2f of %.3g processors", used, most))
+}
+
+func clientLimit(n *Node) Limit {
+	text := fmt.Sprintf("%d of %d connections", n.Now.Clients, n.MaxClients)
+	return n.limit("clients", float64(n.Now.Clients), float64(n.MaxClients), n.Growth.Clients, text)
+}
+
+// memory tells of nodes that are full, or will be soon. A node that evicts is meant to be full.
+func memory(c *Cluster) []Advice {
+	return worst(c, func(n *Node) (*Advice, float64) {
+		l := c.memoryLimit(n)
+		a := &Advice{Severity: Warning, Kind: "memory-full", Figures: []string{fmt.Sprintf("It uses %s, which is %s.", l.Text, words.Percent(l.Share))}}
+		then := "Then it refuses writes."
+		if !n.capped() {
+			then = "Then the system kills the process."
+		}
+		switch evicts := n.capped() && n.Evicts; {
+		case n.MemoryLimit > 0 && n.Now.MemoryUsed > n.MemoryLimit/2 && max(n.Recent.Refused, float64(n.Now.Refused)) > 0:
+			a.Severity, a.Title = Critical, n.Addr+" is full, and refuses writes"
+			a.Figures = append(a.Figures, fmt.Sprintf("It refuses %.1f commands a second.", max(n.Recent.Refused, float64(n.Now.Refused))))
+		case evicts && l.Share >= nearlyFull:
+			return nil, 0
+		case l.within(soon):
+			if l.within(verySoon) {
+				a.Severity = Critical
+			}
+			if evicts {
+				a.Severity, then = Info, "Then it evicts keys, as its policy says."
+			}
+			g := n.Growth.Memory
+			a.Kind, a.Title = "memory-growing", fmt.Sprintf("The memory of %s is full in about %s", n.Addr, words.Span(l.in()))
+			a.Figures = append(a.Figures, fmt.Sprintf("It has grown by %s a minute over the last %s.", words.Bytes(int64(60*g.PerSecond)), words.Span(g.Over)), then)
+		case l.Share >= nearlyFull:
+			a.Title = "The memory of " + n.Addr + " is nearly full"
+			a.Figures = append(a.Figures, fmt.Sprintf("It is full after %s more. %s", words.Bytes(int64(max(0, l.Limit-l.Used))), then))
+		default:
+			return nil, 0
+		}
+		a.Action = c.moreMemory(n)
+		if a.Severity == Info {
+			a.Action = "A cache needs nothing. To keep all keys: " + a.Action
+		}
+		return a, l.urgency()
+	})
+}
+
+const addNode = "add a node and run `cachectl rebalance`"
+
+// moreMemory says how a node gets room, the cheapest way first.
+func (c *Cluster) moreMemory(n *Node) string {
+	const worthRaising = 1.2 // times the present limit
+	room := int64(keysShare * float64(n.MemoryMachine))
+	switch uneven := !c.Partial && c.overShare(n, slotBytes) >= unevenBy; {
+	case uneven && n.hasLargeSlot():
+		return splitSlot(n)
+	case uneven:
+		return "Run `cachectl rebalance`: other nodes hold less."
+	case !n.capped():
+		return fmt.Sprintf("Set `maxmemory` to %s at most, so that the node stays alive. For more room, %s.", megabytes(room), addNode)
+	case float64(room) >= worthRaising*float64(n.MemoryLimit):
+		return fmt.Sprintf("Raise `maxmemory`, as with `CONFIG SET maxmemory %s`: the machine has %s. Or %s.",
+			megabytes(min(room, 2*n.MemoryLimit)), words.Bytes(n.MemoryMachine), addNode)
+	}
+	return "The machine has no room for a higher `maxmemory`, so " + addNode + "."
+}
+
+// megabytes is a size as a setting takes it.
+func megabytes(n int64) string { return fmt.Sprintf("%dmb", max(1, n>>20)) }
+
+// processor tells of nodes that cannot work faster, or soon cannot.
+func processor(c *Cluster) []Advice {
+	return worst(c, func(n *Node) (*Advice, float64) {
+		l := processorLimit(n)
+		a := &Advice{Severity: Warning, Kind: "processor", Figures: []string{
+			fmt.Sprintf("It has used %s over the last %s, for %.0f requests a second.", l.Text, words.Span(n.Recent.Over), n.Recent.Ops),
+		}}
+		switch g := n.Growth.Processor; {
+		case l.Share >= saturated:
+			a.Title = n.Addr + " is at the limit of its processors"
+		case l.Share >= saturated/2 && l.within(soon):
+			a.Severity, a.Title = Info, fmt.Sprintf("%s reaches the limit of its processors in about %s", n.Addr, words.Span(l.in()))
+			a.Figures = append(a.Figures, fmt.Sprintf("It has needed %.2f processors more each hour over the last %s.", 3600*g.PerSecond, words.Span(g.Over)))
+		default:
+			return nil, 0
+		}
+		switch {
+		case len(c.hot(n)) > 0:
+			a.Action = "Begin with its hot key or slot: more nodes do not help with that."
+		case n.SlotOps >= leastLoad && c.overShare(n, slotOps) >= unevenBy:
+			a.Action = "Run `cachectl rebalance`: other nodes have less to do."
+		case n.Processors >= float64(n.Loops+1):
+			a.Action = fmt.Sprintf("Restart it with more `--threads`: it has %d, and %.3g processors. Or %s.", n.Loops, n.Processors, addNode)
+		default:
+			a.Action = "Give it more processors, or " + addNode + "."
+		}
+		return a, l.urgency()
+	})
+}
+
+// clients tells of nodes that cannot take many more connections.
+func clients(c *Cluster) []Advice {
+	return worst(c, func(n *Node) (*Advice, float64) {
+		l := clientLimit(n)
+		a := &Advice{
+			Severity: Warning, Kind: "clients", Figures: []string{"It has " + l.Text + "."},
+			Action: "Look for clients that leave connections open, with `CLIENT LIST`. If all are needed, raise `maxclients` and the limit of open files.",
+		}
+		switch g := n.Growth.Clients; {
+		case l.Share >= nearlyFull:
+			a.Title = n.Addr + " can take few more connections"
+		case l.Share >= nearlyFull/4 && l.within(soon):
+			a.Title = fmt.Sprintf("%s refuses connections in about %s", n.Addr, words.Span(l.in()))
+			a.Figures = append(a.Figures, fmt.Sprintf("It has got %.0f more each hour over the last %s.", 3600*g.PerSecond, words.Span(g.Over)))
+		default:
+			return nil, 0
+		}
+		return a, l.urgency()
+	})
+}
+
+// disk tells of nodes that may soon be unable to write the cluster's map.
+func disk(c *Cluster) []Advice {
+	return worst(c, func(n *Node) (*Advice, float64) {
+		if n.DiskTotal == 0 || n.Now.TimeMilli == 0 || n.Now.DiskFree >= min(leastDisk, n.DiskTotal/10) {
+			return nil, 0
+		}
+		return &Advice{
+			Severity: Warning, Kind: "disk", Title: "The disk of " + n.Addr + " is nearly full",
+			Figures: []string{fmt.Sprintf("%s of %s are free.", words.Bytes(n.Now.DiskFree), words.Bytes(n.DiskTotal))},
+			Action:  "Make room on the disk of its data directory. The node keeps the cluster's map there.",
+		}, -float64(n.Now.DiskFree)
+	})
+}

@@ -15,7 +15,7 @@ const quietLooks = 10
 
 // failoverCmd is `cachectl failover`.
 type failoverCmd struct {
-	Node    string        `arg:"" help:"Id of the node, the beginning of it, or HOST:PORT."`
+	Node    string        `arg:"" predictor:"node" help:"Id of the node, the beginning of it, or HOST:PORT."`
 	Timeout time.Duration `default:"30s" help:"Give up watching after this long."`
 }
 
@@ -35,7 +35,7 @@ func (f *failoverCmd) Run(e *env) error {
 
 // drainCmd is `cachectl drain`.
 type drainCmd struct {
-	Node    string        `arg:"" help:"Id of the node, the beginning of it, or HOST:PORT."`
+	Node    string        `arg:"" predictor:"node" help:"Id of the node, the beginning of it, or HOST:PORT."`
 	Undo    bool          `help:"Let a drained node get slots again."`
 	Timeout time.Duration `default:"10m" help:"Give up watching after this long; the node goes on being drained."`
 }
@@ -151,6 +151,8 @@ func (e *env) watch(node client.NodeStatus, before *client.Status, h client.Hand
 	defer tick.Stop()
 	left = node.PrimarySlots
 	copies := node.ReplicaSlots
+	show, end := e.handoverMeter(node, h.Stuck, all, all && roomFor(before, node.ID))
+	defer end()
 	for quiet := 0; ; {
 		s, err := e.status(ctx)
 		if err == nil {
@@ -158,9 +160,7 @@ func (e *env) watch(node client.NodeStatus, before *client.Status, h client.Hand
 			if err != nil {
 				return nil, 0, err
 			}
-			if n.PrimarySlots != left || all && n.ReplicaSlots != copies {
-				e.progress(fmt.Sprintf("%s is primary of %d slots, and has copies of %d", node.Addr, n.PrimarySlots, n.ReplicaSlots))
-			}
+			show(n.NodeStatus)
 			quiet++
 			if s.Slots.Migrating > 0 || s.Epoch == before.Epoch && h.Handed > 0 || n.ReplicaSlots != copies || n.PrimarySlots != left {
 				quiet = 0
@@ -199,9 +199,30 @@ func roomFor(s *client.Status, id string) bool {
 	return able > s.Replicas
 }
 
-// progress tells people who watch how far it is.
-func (e *env) progress(text string) {
-	if e.tty && !e.json {
-		fmt.Fprintln(e.stdout, text)
+// handoverMeter tells people who watch how far a handover is: with a bar, or with lines on a terminal that cannot draw one. stuck slots stay.
+// With all, the node is drained. With copiesGo, other nodes can take its copies.
+func (e *env) handoverMeter(first client.NodeStatus, stuck int, all, copiesGo bool) (show func(client.NodeStatus), end func()) {
+	if !e.redraws() {
+		last := first
+		return func(n client.NodeStatus) {
+			if e.tty && !e.json && (n.PrimarySlots != last.PrimarySlots || all && n.ReplicaSlots != last.ReplicaSlots) {
+				fmt.Fprintf(e.stdout, "%s is primary of %d slots, and has copies of %d\n", n.Addr, n.PrimarySlots, n.ReplicaSlots)
+			}
+			last = n
+		}, func() {}
 	}
+	steps := func(n client.NodeStatus) int {
+		if copiesGo { // a slot that is handed over stays as a copy at first
+			return 2*max(0, n.PrimarySlots-stuck) + n.ReplicaSlots
+		}
+		return max(0, n.PrimarySlots-stuck)
+	}
+	bar := e.newBar()
+	return func(n client.NodeStatus) {
+		has := fmt.Sprintf("primary of %d slots", n.PrimarySlots)
+		if copiesGo {
+			has += fmt.Sprintf(", %d copies", n.ReplicaSlots)
+		}
+		bar.show(steps(first)-steps(n), steps(first), has)
+	}, func() { bar.end("") }
 }

@@ -19,6 +19,7 @@ const maxTopKeys = 1024
 // hotkeysCmd is `cachectl hotkeys`.
 type hotkeysCmd struct {
 	Limit int `default:"20" placeholder:"N" help:"Show so many keys, at most 1024."`
+	watchFlags
 }
 
 // Help is shown by `cachectl hotkeys -h`.

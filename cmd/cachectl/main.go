@@ -49,7 +49,7 @@ type grammar struct {
 	Output   string           `short:"o" enum:"table,json" default:"table" placeholder:"table|json" help:"How to print what is."`
 	User     string           `env:"RINGCACHE_USER" help:"User to log in as."`
 	Pass     string           `env:"RINGCACHE_REQUIREPASS" placeholder:"PASSWORD" help:"Password; better in a file, or in the environment as RINGCACHE_REQUIREPASS."`
-	PassFile string           `env:"RINGCACHE_REQUIREPASS_FILE" placeholder:"FILE" help:"Read the password from FILE, unless --pass has it."`
+	PassFile string           `env:"RINGCACHE_REQUIREPASS_FILE" placeholder:"FILE" predictor:"file" help:"Read the password from FILE, unless --pass has it."`
 	Version  kong.VersionFlag `help:"Show the version."`
 
 	Wait   waitCmd   `cmd:"" help:"Wait until the cluster is up, fully served and fully replicated."`
@@ -59,6 +59,9 @@ type grammar struct {
 
 	Hotkeys hotkeysCmd `cmd:"" help:"Show the keys that are used most."`
 	Logs    logsCmd    `cmd:"" help:"Show the logs of all nodes, merged by time."`
+	Top     topCmd     `cmd:"" help:"Show what the nodes use: processor, memory, network and disk."`
+	Advise  adviseCmd  `cmd:"" help:"Say what limits the cluster, and what to do about it."`
+	Doctor  doctorCmd  `cmd:"" help:"Check how the nodes and their machines are set up."`
 
 	Rebalance rebalanceCmd `cmd:"" help:"Have slots move to where they should be, while clients work."`
 
@@ -66,6 +69,8 @@ type grammar struct {
 	Drain    drainCmd    `cmd:"" help:"Empty a node: its slots and copies go to others."`
 	Remove   removeCmd   `cmd:"" help:"Forget a node that holds nothing, or is down."`
 	Recover  recoverCmd  `cmd:"" help:"Go on with the nodes that are left, where most are gone for good."`
+
+	Completion completionCmd `cmd:"" help:"Print the script with which a shell completes commands."`
 }
 
 const description = `Looks at and steers a ringcache cluster, through any of its nodes.
@@ -84,7 +89,9 @@ type env struct {
 	login  client.Options
 	json   bool
 	stdout io.Writer
+	stderr io.Writer
 	tty    bool // stdout is a terminal: tables get borders
+	terminal
 }
 
 // dial connects to the node.
@@ -162,7 +169,7 @@ func main() {
 // run is the whole program: it returns the exit code.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer, tty bool) int {
 	var g grammar
-	out := &output{w: stdout}
+	out, screen := &output{w: stdout}, terminalOf(stdout, tty)
 	stdout = out
 	done := false
 	parser, err := kong.New(&g,
@@ -175,6 +182,9 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer, tty bool)
 	)
 	if err != nil {
 		return fail(stderr, exitFailed, err)
+	}
+	if len(args) == 1 && args[0] == completeWord {
+		return completeLine(ctx, parser)
 	}
 	chosen, err := parser.Parse(args)
 	switch {
@@ -193,14 +203,16 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer, tty bool)
 		return fail(stderr, exitFailed, err)
 	}
 	e := &env{
-		ctx:    ctx,
-		addr:   address(g.Addr, stderr),
-		login:  client.Options{User: config.CutLineEnd(g.User), Password: password, MaxReply: maxReply},
-		json:   g.Output == "json",
-		stdout: stdout,
-		tty:    tty,
+		ctx:      ctx,
+		addr:     address(g.Addr, stderr),
+		login:    client.Options{User: config.CutLineEnd(g.User), Password: password, MaxReply: maxReply},
+		json:     g.Output == "json",
+		stdout:   stdout,
+		stderr:   stderr,
+		tty:      tty,
+		terminal: screen,
 	}
-	if err = chosen.Run(e); err == nil {
+	if err = e.runChosen(chosen); err == nil {
 		err = out.failed()
 	}
 	if err != nil {
@@ -259,6 +271,6 @@ func fail(stderr io.Writer, code int, err error) int {
 	if errors.Is(err, context.Canceled) {
 		text = "interrupted"
 	}
-	fmt.Fprintf(stderr, "cachectl: %s\n", strings.Join(strings.Fields(text), " "))
+	fmt.Fprintf(stderr, "cachectl: %s\n", plain(strings.Join(strings.Fields(text), " ")))
 	return code
 }

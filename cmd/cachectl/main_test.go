@@ -214,6 +214,7 @@ func TestGolden(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Setenv("COLUMNS", "100")
+			t.Setenv("TERM", "dumb") // colours and bars have tests of their own
 			got := call(t, test.tty, append([]string{"-a", test.node.addr}, strings.Fields(test.args)...)...)
 			got = strings.ReplaceAll(got, test.node.addr, "ADDR")
 			file := filepath.Join("testdata", name+".golden")

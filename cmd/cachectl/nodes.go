@@ -1,7 +1,7 @@
 package main
 
 // nodesCmd is `cachectl nodes`.
-type nodesCmd struct{}
+type nodesCmd struct{ watchFlags }
 
 // Help is shown by `cachectl nodes -h`.
 func (*nodesCmd) Help() string {

@@ -10,6 +10,8 @@ import (
 	"text/tabwriter"
 
 	"github.com/jedib0t/go-pretty/v6/table"
+
+	"github.com/ringcache/ringcache/internal/words"
 )
 
 // output is standard output. It keeps the first error, so that no command has to check each line. A table that could not
@@ -58,14 +60,18 @@ func (e *env) print(raw []byte, text func()) error {
 // writeJSON writes v on one line.
 func (e *env) writeJSON(v any) error { return json.NewEncoder(e.stdout).Encode(v) }
 
-// table writes rows below a head: with borders on a terminal, else in plain columns that awk can cut.
+// table writes rows below a head: with borders on a terminal, else in plain columns that awk can cut. Text in cells stays text.
 func (e *env) table(head []any, rows [][]any) {
 	if e.tty {
 		w := table.NewWriter()
 		w.SetStyle(table.StyleRounded)
 		w.AppendHeader(head)
 		for _, row := range rows {
-			w.AppendRow(row)
+			cells := make([]any, len(row))
+			for i, cell := range row {
+				cells[i] = e.cell(cell)
+			}
+			w.AppendRow(cells)
 		}
 		fmt.Fprintln(e.stdout, w.Render())
 		return
@@ -74,23 +80,15 @@ func (e *env) table(head []any, rows [][]any) {
 	for _, row := range append([][]any{head}, rows...) {
 		cells := make([]string, len(row))
 		for i, cell := range row {
-			cells[i] = strings.ReplaceAll(fmt.Sprint(cell), ", ", ",")
+			cells[i] = strings.ReplaceAll(fmt.Sprint(e.cell(cell)), ", ", ",")
 		}
 		fmt.Fprintln(w, strings.Join(cells, "\t"))
 	}
 	_ = w.Flush() // output keeps the error
 }
 
-// maxFew is how many items few names.
-const maxFew = 5
-
 // few lists the first items, and says how many more there are.
-func few(items []string) string {
-	if more := len(items) - maxFew; more > 0 {
-		return fmt.Sprintf("%s and %d more", strings.Join(items[:maxFew], ", "), more)
-	}
-	return strings.Join(items, ", ")
-}
+func few(items []string) string { return words.Few(items) }
 
 // columns is the width of text that is broken into lines.
 const columns = 80
@@ -127,14 +125,4 @@ func wrap(items []string, lines int, hint string) string {
 }
 
 // bytesText is a number of bytes for people: 1536 is 1.5kb, in Redis's units.
-func bytesText(n int64) string {
-	unit := "b"
-	f := float64(n)
-	for _, next := range []string{"kb", "mb", "gb", "tb"} {
-		if f < 1024 {
-			break
-		}
-		f, unit = f/1024, next
-	}
-	return strings.TrimSuffix(fmt.Sprintf("%.1f", f), ".0") + unit
-}
+func bytesText(n int64) string { return words.Bytes(n) }

@@ -9,8 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/jedib0t/go-pretty/v6/progress"
-
 	"github.com/ringcache/ringcache/client"
 )
 
@@ -123,6 +121,15 @@ func (e *env) showPlan(p *client.RebalancePlan, dry bool) {
 type rebalanceStatusCmd struct {
 	Wait    bool          `help:"Watch until it is done."`
 	Timeout time.Duration `default:"0s" help:"With --wait: stop watching after this long. 0: never."`
+	watchFlags
+}
+
+// Validate refuses two ways to watch at once.
+func (r *rebalanceStatusCmd) Validate() error {
+	if r.Wait && r.Watch {
+		return errors.New("--watch does not go with --wait")
+	}
+	return nil
 }
 
 // Run shows the rebalance.
@@ -183,8 +190,6 @@ const (
 	watchEvery = 200 * time.Millisecond
 	lineEvery  = time.Second      // between two lines, where there is no terminal
 	watchBlind = 30 * time.Second // without an answer; a failover takes a second
-
-	barPatience = time.Second // for the bar to end; a terminal that was stopped with Ctrl-S takes no output
 )
 
 // watchRebalance shows the progress until the rebalance ends: as a bar on a terminal, else as lines. It returns an error
@@ -240,7 +245,7 @@ func ended(s *client.RebalanceStatus) error {
 
 // meter shows progress as it comes: a bar, lines, or JSON.
 func (e *env) meter() (show func(*client.RebalanceStatus), end func()) {
-	if !e.tty || e.json {
+	if !e.redraws() {
 		var last time.Time
 		return func(s *client.RebalanceStatus) {
 			if time.Since(last) < lineEvery && s.Running() {
@@ -250,42 +255,11 @@ func (e *env) meter() (show func(*client.RebalanceStatus), end func()) {
 			_ = e.print(s.Raw, func() { fmt.Fprintln(e.stdout, progressText(s)) })
 		}, func() {}
 	}
-	bar := progress.NewWriter()
-	bar.SetOutputWriter(e.stdout)
-	bar.SetUpdateFrequency(watchEvery / 2)
-	bar.SetTrackerPosition(progress.PositionRight)
-	bar.SetStyle(progress.StyleBlocks)
-	bar.Style().Visibility.ETA = true
-	bar.Style().Visibility.Value = true
-	tracker := &progress.Tracker{Message: "slots"}
-	bar.AppendTracker(tracker)
-	rendered := make(chan struct{})
-	go func() {
-		bar.Render()
-		close(rendered)
-	}()
+	bar, last := e.newBar(), ""
 	return func(s *client.RebalanceStatus) {
-			tracker.UpdateTotal(int64(s.Slots))
-			tracker.SetValue(int64(s.SlotsDone))
-			mb := 0.0
-			if s.ElapsedMs > 0 {
-				mb = float64(s.BytesDone) / (1 << 20) / (float64(s.ElapsedMs) / 1000)
-			}
-			tracker.UpdateMessage(fmt.Sprintf("%s of %s, %.1f MB/s, slots", bytesText(s.BytesDone), bytesText(s.Bytes), mb))
-			if !s.Running() {
-				tracker.MarkAsDone()
-			}
+			bar.show(s.SlotsDone, s.Slots, fmt.Sprintf("%d of %d slots, %s", s.SlotsDone, s.Slots, bytesText(s.BytesDone)))
+			last = progressText(s) + "\n"
 		}, func() {
-			patience := time.After(barPatience)
-			for {
-				bar.Stop() // which does nothing while the bar has yet to begin
-				select {
-				case <-rendered:
-					return
-				case <-patience:
-					return
-				case <-time.After(watchEvery / 20):
-				}
-			}
+			bar.end(last)
 		}
 }

@@ -10,7 +10,7 @@ import (
 
 // removeCmd is `cachectl remove`.
 type removeCmd struct {
-	Node string `arg:"" help:"Id of the node, the beginning of it, or HOST:PORT."`
+	Node string `arg:"" predictor:"node" help:"Id of the node, the beginning of it, or HOST:PORT."`
 }
 
 // errMinority says why no node can be removed while most nodes are gone.

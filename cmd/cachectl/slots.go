@@ -17,6 +17,7 @@ type slotsCmd struct {
 	All   bool   `help:"Show each range of slots in a row of its own, with all its nodes."`
 	By    string `enum:",ops,bytes,keys,cpu" default:"" placeholder:"ops|bytes|keys|cpu" help:"Show the slots that have most of this instead: operations per second of late, memory, keys, CPU time."`
 	Limit int    `placeholder:"N" help:"With --by: show so many. Default: 20."`
+	watchFlags
 }
 
 // Help is shown by `cachectl slots -h`.

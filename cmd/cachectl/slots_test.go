@@ -69,6 +69,7 @@ b is primary of 5 slots:
 
 // TestNodesAreNarrow: the table of nodes fits a terminal, also with long addresses.
 func TestNodesAreNarrow(t *testing.T) {
+	t.Setenv("NO_COLOR", "1") // colours take no room
 	n := startNode(t, map[string][]string{"CLUSTER STATUS": {bulk(`{"epoch":7,"slots":{},"nodes":[
 {"id":"` + idA + `","addr":"100.100.100.100:17000","state":"up","leader":true,"pid":4194303,"weight":100,"zone":"eu-west"},
 {"id":"` + idB + `","addr":"100.100.100.101:17000","state":"draining","pid":4194302,"weight":100,"zone":"eu-west"}]}`)}})

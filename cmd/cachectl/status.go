@@ -9,7 +9,7 @@ import (
 )
 
 // statusCmd is `cachectl status`.
-type statusCmd struct{}
+type statusCmd struct{ watchFlags }
 
 // Help is shown by `cachectl status -h`.
 func (*statusCmd) Help() string {
@@ -54,7 +54,7 @@ func (*statusCmd) Run(e *env) error {
 		var openBus []string
 		for _, n := range s.Nodes {
 			if n.Disk != "" {
-				fmt.Fprintf(e.stdout, "The disk of %s is in trouble: %s\n\n", n.Addr, n.Disk)
+				fmt.Fprintf(e.stdout, "The disk of %s is in trouble: %s\n\n", n.Addr, plain(n.Disk))
 			}
 			if n.Open {
 				fmt.Fprintf(e.stdout, "Whoever can reach %s may read and write all keys: set a password with requirepass\n\n", n.Addr)
@@ -75,9 +75,16 @@ func (*statusCmd) Run(e *env) error {
 }
 
 // stateOf is a node's state, and that it leads.
-func stateOf(n client.NodeStatus) string {
-	if n.Leader {
-		return n.State + ", leader"
+func stateOf(n client.NodeStatus) painted {
+	state := painted{n.State, yellow}
+	switch n.State {
+	case client.StateUp:
+		state.colour = green
+	case client.StateDown:
+		state.colour = red
 	}
-	return n.State
+	if n.Leader {
+		state.text += ", leader"
+	}
+	return state
 }

@@ -1,0 +1,117 @@
+package client
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+)
+
+// Resources is what the nodes have used.
+type Resources struct {
+	StepSeconds int             `json:"step_s"`
+	Nodes       []NodeResources `json:"nodes"`
+	Missing     []Silent        `json:"missing"`
+	Raw         []byte          `json:"-"` // the JSON as it came
+}
+
+// NodeResources is what one node may use, and what it has used.
+type NodeResources struct {
+	ID            string   `json:"id"`
+	Node          string   `json:"node"`       // its address
+	Processors    float64  `json:"processors"` // of the machine, or the limit of the container
+	Loops         int      `json:"loops"`
+	MemoryLimit   int64    `json:"memory_limit"`   // maxmemory in bytes; 0 = none
+	MemoryMachine int64    `json:"memory_machine"` // bytes of the machine, or the limit of the container; 0 = not known
+	DiskTotal     int64    `json:"disk_total"`
+	MaxClients    int      `json:"max_clients"`
+	Samples       []Sample `json:"samples"` // oldest first; none in the first second of a node
+}
+
+// Sample is what a node has used in one step of time. Sizes are bytes, and rates are per second.
+type Sample struct {
+	TimeMs         int64   `json:"time_ms"` // unix, the end of the step
+	CPU            float64 `json:"cpu"`     // processors in use
+	MemoryUsed     int64   `json:"memory_used"`
+	MemoryResident int64   `json:"memory_resident"`
+	NetIn          float64 `json:"net_in"`
+	NetOut         float64 `json:"net_out"`
+	DiskFree       int64   `json:"disk_free"`
+	Ops            float64 `json:"ops"`
+	Evicted        float64 `json:"evicted"`
+	Refused        float64 `json:"refused"` // commands, for lack of memory
+	P50Micros      float64 `json:"p50_us"`  // 0 = no command has run
+	P99Micros      float64 `json:"p99_us"`
+	Clients        int     `json:"clients"`
+	Keys           int64   `json:"keys"`
+	Slots          int     `json:"slots"` // of which it is primary, or has a copy
+}
+
+// Resources asks what all nodes have used over a span of time, a day at most. If the span is 0, each has only its newest sample.
+func (c *Conn) Resources(ctx context.Context, span time.Duration) (r *Resources, err error) {
+	r = &Resources{}
+	r.Raw, err = c.rawView(ctx, "resources", map[string]any{"span_s": int64(span.Seconds())}, r)
+	return r, err
+}
+
+// Advice is what limits a cluster, and what to do about it.
+type Advice struct {
+	Advice []struct {
+		Severity string   `json:"severity"` // info, warning or critical
+		Kind     string   `json:"kind"`
+		Node     string   `json:"node"`
+		Title    string   `json:"title"`
+		Figures  []string `json:"figures"`
+		Action   string   `json:"action"`
+	} `json:"advice"` // the most urgent first
+	Limits []struct {
+		Resource       string  `json:"resource"` // memory, processor or clients
+		Node           string  `json:"node"`     // that is nearest to the limit
+		Used           float64 `json:"used"`
+		Limit          float64 `json:"limit"`
+		Share          float64 `json:"share"`        // 1 = all is used
+		ReachedSeconds int64   `json:"reached_in_s"` // at this growth; 0 = there is no steady growth
+		Text           string  `json:"text"`
+	} `json:"limits"` // the nearest first
+	Missing []Silent `json:"missing"`
+	Raw     []byte   `json:"-"` // the JSON as it came
+}
+
+// Advise asks for advice. That takes about a second.
+func (c *Conn) Advise(ctx context.Context) (a *Advice, err error) {
+	a = &Advice{}
+	a.Raw, err = c.rawView(ctx, "advice", nil, a)
+	return a, err
+}
+
+// Checkup says how a cluster is set up.
+type Checkup struct {
+	Findings []struct {
+		Check  string   `json:"check"`
+		Result string   `json:"result"` // ok, note or problem
+		Nodes  []string `json:"nodes"`
+		Text   string   `json:"text"`
+		Action string   `json:"action"`
+	} `json:"findings"`
+	Missing []Silent `json:"missing"`
+	Raw     []byte   `json:"-"` // the JSON as it came
+}
+
+// Doctor has all nodes check how they are set up.
+func (c *Conn) Doctor(ctx context.Context) (d *Checkup, err error) {
+	d = &Checkup{}
+	d.Raw, err = c.rawView(ctx, "doctor", nil, d)
+	return d, err
+}
+
+// rawView is View, and also returns the JSON.
+func (c *Conn) rawView(ctx context.Context, name string, query, view any) ([]byte, error) {
+	var raw json.RawMessage
+	if err := c.View(ctx, name, query, &raw); err != nil {
+		return nil, err
+	}
+	if err := json.Unmarshal(raw, view); err != nil {
+		return nil, fmt.Errorf("client: the view %s: %w", name, err)
+	}
+	return raw, nil
+}

@@ -1,0 +1,140 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/alecthomas/kong"
+	"github.com/posener/complete"
+	"github.com/willabides/kongplete"
+
+	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/internal/config"
+)
+
+// completionCmd is `cachectl completion`.
+type completionCmd struct {
+	Shell string `arg:"" enum:"bash,zsh,fish" help:"bash, zsh or fish."`
+}
+
+// Help is shown by `cachectl completion -h`.
+func (*completionCmd) Help() string {
+	return `The shell then completes commands, flags, and the addresses of nodes. Add one line to its file:
+
+    eval "$(cachectl completion bash)"     # ~/.bashrc
+    eval "$(cachectl completion zsh)"      # ~/.zshrc, after compinit
+    cachectl completion fish | source      # ~/.config/fish/config.fish`
+}
+
+// completeWord is the only argument with which the scripts call cachectl. The line up to the cursor is in COMP_LINE. That variable alone
+// must not do, because it is also set when the completion of another program runs cachectl.
+const completeWord = "__complete"
+
+var completionScripts = map[string]string{
+	"bash": `_cachectl() {
+  local line=${COMP_LINE:0:COMP_POINT} word found
+  word=${line##*[ =]}
+  COMPREPLY=()
+  while IFS= read -r found; do
+    # Bash takes a colon for the beginning of a new word.
+    if [[ $word == *:* && $COMP_WORDBREAKS == *:* ]]; then found=${found#"${word%:*}:"}; fi
+    COMPREPLY+=("$found")
+  done < <(COMP_LINE=$line "$1" __complete 2>/dev/null)
+  if [[ ${COMPREPLY[*]} == */ ]]; then compopt -o nospace 2>/dev/null; fi
+}
+complete -F _cachectl cachectl
+`,
+	"zsh": `#compdef cachectl
+_cachectl() {
+  local -a found
+  found=(${(f)"$(COMP_LINE="${words[1,CURRENT-1]} $PREFIX" ${~words[1]} __complete 2>/dev/null)"})
+  compset -P '-*='
+  compadd -S '' -- ${(M)found:#*/}
+  compadd -- ${found:#*/}
+}
+if [[ $funcstack[1] == _cachectl ]]; then _cachectl; else compdef _cachectl cachectl; fi
+`,
+	"fish": `function __cachectl_complete
+    set -l flag (commandline -ct | string match -r -- '^-[^=]*=')
+    set -l program (commandline -opc)[1]
+    for found in (env COMP_LINE=(commandline -cp | string join ' ') $program __complete 2>/dev/null)
+        printf '%s\n' "$flag$found"
+    end
+end
+complete -c cachectl -f -a '(__cachectl_complete)'
+`,
+}
+
+// Run prints the script.
+func (c *completionCmd) Run(e *env) error {
+	fmt.Fprint(e.stdout, completionScripts[c.Shell])
+	return nil
+}
+
+// completeLine prints the words that can come next in COMP_LINE.
+func completeLine(ctx context.Context, parser *kong.Kong) (code int) {
+	g, rest := readLine(os.Getenv("COMP_LINE"))
+	if errors.Join(os.Setenv("COMP_LINE", rest), os.Unsetenv("COMP_POINT")) != nil {
+		return exitFailed
+	}
+	kongplete.Complete(parser,
+		kongplete.WithPredictor("file", complete.PredictFiles("*")),
+		kongplete.WithPredictor("node", complete.PredictFunc(func(a complete.Args) []string { return nodeAddresses(ctx, g, a) })),
+		kongplete.WithExitFunc(func(c int) { code = max(code, c) }),
+	)
+	return code
+}
+
+// completePatience is how long a key press waits for the cluster.
+const completePatience = time.Second
+
+// shellWord is an address that means nothing special to a shell.
+var shellWord = regexp.MustCompile(`^[\w.:\[\]-]+$`)
+
+// nodeAddresses asks the cluster that the line is about. It has nothing if that fails.
+func nodeAddresses(ctx context.Context, g *grammar, a complete.Args) (list []string) {
+	if strings.HasPrefix(a.Last, "-") {
+		return nil
+	}
+	password, err := g.password(false)
+	if err != nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, completePatience)
+	defer cancel()
+	e := &env{addr: address(g.Addr, io.Discard), login: client.Options{User: config.CutLineEnd(g.User), Password: password, MaxReply: maxReply}}
+	if s, err := e.status(ctx); err == nil {
+		for _, n := range s.Nodes {
+			if shellWord.MatchString(n.Addr) {
+				list = append(list, n.Addr)
+			}
+		}
+	}
+	return list
+}
+
+// connectionFlag finds a flag that all commands have, with its value, if the user has finished both.
+var connectionFlag = regexp.MustCompile(`\s(-a|--addr|--user|--pass|--pass-file|-o|--output)(?:=|\s+)(\S+)\s`)
+
+// readLine takes the address and the login from the environment and from a line that is not complete. rest is the line without these
+// flags, because kongplete counts their values as arguments of the command.
+func readLine(line string) (g *grammar, rest string) {
+	g = &grammar{
+		Addr: os.Getenv("RINGCACHE_ADDR"), User: os.Getenv("RINGCACHE_USER"),
+		Pass: os.Getenv("RINGCACHE_REQUIREPASS"), PassFile: os.Getenv("RINGCACHE_REQUIREPASS_FILE"),
+	}
+	flags := map[string]*string{"-a": &g.Addr, "--addr": &g.Addr, "--user": &g.User, "--pass": &g.Pass, "--pass-file": &g.PassFile}
+	for m := connectionFlag.FindStringSubmatch(line); m != nil; m = connectionFlag.FindStringSubmatch(line) {
+		if to := flags[m[1]]; to != nil {
+			*to = strings.Trim(m[2], `"'`)
+		}
+		line = strings.Replace(line, m[0], " ", 1)
+	}
+	return g, line
+}

@@ -1,0 +1,55 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/ringcache/ringcache/client"
+)
+
+// doctorCmd is `cachectl doctor`.
+type doctorCmd struct{ watchFlags }
+
+// Help is shown by `cachectl doctor -h`.
+func (*doctorCmd) Help() string {
+	return `Checks on every node: open files, vm.overcommit_memory, clocks, versions, copies in one zone,
+memory, disk and passwords. A problem needs action, and makes the exit code 1. A note does not.
+
+    cachectl doctor -o json | jq '.findings[] | select(.result != "ok")'`
+}
+
+// Run prints the findings.
+func (*doctorCmd) Run(e *env) error {
+	d, err := askView(e, (*client.Conn).Doctor)
+	if err != nil {
+		return err
+	}
+	problems := 0
+	for _, f := range d.Findings {
+		if f.Result == "problem" {
+			problems++
+		}
+	}
+	err = e.print(d.Raw, func() {
+		const column = len("problem  open-files  ")
+		for _, f := range d.Findings {
+			text := f.Text
+			if len(f.Nodes) > 0 {
+				text = few(f.Nodes) + ": " + text
+			}
+			c := map[string]colour{"problem": red, "note": yellow, "ok": green}[f.Result]
+			fmt.Fprintf(e.stdout, "%s  %-10s  %s\n", e.paint(c, fmt.Sprintf("%-7s", f.Result)), plain(f.Check), e.paragraph(column, text))
+			if f.Action != "" {
+				fmt.Fprintln(e.stdout, strings.Repeat(" ", column)+e.paragraph(column, f.Action))
+			}
+		}
+	})
+	switch {
+	case err != nil || problems == 0:
+		return err
+	case problems == 1:
+		return errors.New("1 problem needs action")
+	}
+	return fmt.Errorf("%d problems need action", problems)
+}

@@ -1,0 +1,250 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/internal/words"
+)
+
+// topCmd is `cachectl top`.
+type topCmd struct {
+	Once bool          `help:"Show it once, also on a terminal."`
+	Sort string        `enum:"node,cpu,memory,ops,p99,clients" default:"node" placeholder:"COLUMN" help:"Sort by node, cpu, memory, ops, p99 or clients."`
+	Span time.Duration `placeholder:"TIME" help:"With -o json: all samples of this time, 24h at most."`
+	watchFlags
+
+	past map[string][]float64 // by the id of a node: its requests a second at the last looks
+}
+
+// Help is shown by `cachectl top -h`.
+func (*topCmd) Help() string {
+	return `What each node uses now. On a terminal it stays up to date until you press q, and leaves out
+the columns that do not fit. "cpu" is 100% for one processor. "full" is the share of maxmemory,
+or else of the machine's memory. "p50" and "p99" are how long commands run at the node. "in"
+and "out" are bytes a second, of clients and of replication. "disk" is the free space.
+
+    cachectl top -o json --span 1h | jq '.nodes[] | {node, most: ([.samples[].ops] | max)}'`
+}
+
+// Validate refuses flags that contradict each other.
+func (t *topCmd) Validate() error {
+	switch {
+	case t.Once && t.Watch:
+		return errors.New("--watch does not go with --once")
+	case t.Span < 0:
+		return errors.New("--span must not be negative")
+	}
+	return nil
+}
+
+// repeats is as with --watch, on a terminal.
+func (t *topCmd) repeats(e *env) time.Duration {
+	if e.redraws() && !t.Once {
+		return time.Duration(t.Interval)
+	}
+	return t.watchFlags.repeats(e)
+}
+
+// topRow is a node with its newest sample.
+type topRow struct {
+	*client.NodeResources
+	client.Sample
+}
+
+// topOrder has the figure for each word of --sort. The highest comes first.
+var topOrder = map[string]func(*topRow) float64{
+	"node":    func(*topRow) float64 { return 0 },
+	"cpu":     func(r *topRow) float64 { return r.CPU },
+	"memory":  func(r *topRow) float64 { return float64(r.MemoryUsed) },
+	"ops":     func(r *topRow) float64 { return r.Ops },
+	"p99":     func(r *topRow) float64 { return r.P99Micros },
+	"clients": func(r *topRow) float64 { return float64(r.Clients) },
+}
+
+var (
+	topHead = []any{"node", "cpu", "memory", "full", "resident", "ops/s", "p50", "p99", "clients", "keys", "in", "out", "disk"}
+	// topDropped are the columns that a narrow terminal goes without, the first one first.
+	topDropped = []string{trendHead, "resident", "p50", "disk", "in", "out", "keys", "clients"}
+)
+
+// Run prints the nodes.
+func (t *topCmd) Run(e *env) error {
+	if t.Span != 0 && !e.json {
+		return errors.New("--span goes with -o json")
+	}
+	r, err := askView(e, func(c *client.Conn, ctx context.Context) (*client.Resources, error) { return c.Resources(ctx, t.Span) })
+	if err != nil {
+		return err
+	}
+	return e.print(r.Raw, func() {
+		nodes := make([]topRow, len(r.Nodes))
+		for i := range r.Nodes {
+			if nodes[i].NodeResources = &r.Nodes[i]; len(r.Nodes[i].Samples) > 0 {
+				nodes[i].Sample = r.Nodes[i].Samples[0]
+			}
+		}
+		by := topOrder[t.Sort]
+		slices.SortFunc(nodes, func(a, b topRow) int { return cmp.Or(cmp.Compare(by(&b), by(&a)), cmp.Compare(a.Node, b.Node)) })
+		rows := make([][]any, len(nodes))
+		for i := range nodes {
+			rows[i] = nodes[i].cells(e.tty)
+		}
+		if e.tty {
+			t.draw(e, nodes, rows, r.Missing)
+			return
+		}
+		for _, m := range r.Missing {
+			rows = append(rows, unknownRow(m.Node))
+			fmt.Fprintf(e.stderr, "cachectl: %s is missing: %s\n", plain(m.Node), plain(m.Error))
+		}
+		e.table(topHead, rows)
+	})
+}
+
+// unknownRow is a node without figures.
+func unknownRow(node string) []any {
+	return append([]any{node}, slices.Repeat([]any{"-"}, len(topHead)-1)...)
+}
+
+// cells are in the order of topHead. With short, large numbers are rounded.
+func (r *topRow) cells(short bool) []any {
+	if len(r.Samples) == 0 {
+		return unknownRow(r.Node)
+	}
+	count := func(n float64) string {
+		if short {
+			return countText(n)
+		}
+		return fmt.Sprintf("%.0f", n)
+	}
+	took := func(micros float64) string {
+		if micros == 0 {
+			return "-"
+		}
+		return words.Micros(micros)
+	}
+	full := painted{text: "-"}
+	if r.MemoryLimit > 0 {
+		full = gauge(float64(r.MemoryUsed), float64(r.MemoryLimit))
+	} else if r.MemoryMachine > 0 {
+		full = gauge(float64(r.MemoryResident), float64(r.MemoryMachine))
+	}
+	cpu := painted{words.Percent(r.CPU), gauge(r.CPU, min(r.Processors, float64(r.Loops))).colour}
+	return []any{
+		r.Node, cpu, bytesText(r.MemoryUsed), full, bytesText(r.MemoryResident), count(r.Ops), took(r.P50Micros), took(r.P99Micros),
+		count(float64(r.Clients)), count(float64(r.Keys)), bytesText(int64(r.NetIn)), bytesText(int64(r.NetOut)), bytesText(r.DiskFree),
+	}
+}
+
+// gauge is a share, which stands out if it is high.
+func gauge(used, most float64) painted {
+	p := painted{text: words.Percent(used / most)}
+	switch {
+	case used >= 0.9*most:
+		p.colour = red
+	case used >= 0.75*most:
+		p.colour = yellow
+	}
+	return p
+}
+
+// countText is a number in five characters at most: 12345 is 12.3k.
+func countText(n float64) string {
+	if n < 9999.5 {
+		return fmt.Sprintf("%.0f", n)
+	}
+	unit := ""
+	for _, unit = range []string{"k", "M", "G"} {
+		if n /= 1000; n < 999.5 {
+			break
+		}
+	}
+	if n < 99.95 {
+		return fmt.Sprintf("%.1f%s", n, unit)
+	}
+	return fmt.Sprintf("%.0f%s", n, unit)
+}
+
+// The column that shows the requests of the last looks as a small chart.
+const (
+	trendHead  = "trend"
+	trendLooks = 16
+)
+
+// draw prints the totals, and as many columns as fit. The table has no borders, as they would take a third of the width.
+func (t *topCmd) draw(e *env, nodes []topRow, rows [][]any, missing []client.Silent) {
+	var sum client.Sample
+	past, head, highest := map[string][]float64{}, topHead, 0.0
+	for i := range nodes {
+		n := &nodes[i]
+		sum.Ops, sum.Keys, sum.MemoryUsed, sum.Clients = sum.Ops+n.Ops, sum.Keys+n.Keys, sum.MemoryUsed+n.MemoryUsed, sum.Clients+n.Clients
+		before := t.past[n.ID]
+		past[n.ID] = append(before[max(0, len(before)-trendLooks+1):], n.Ops)
+		highest = max(highest, slices.Max(past[n.ID]))
+	}
+	if t.past = past; t.repeats(e) > 0 {
+		head = append(slices.Clone(head), trendHead)
+		for i := range rows {
+			rows[i] = append(rows[i], painted{sparks(past[nodes[i].ID], highest), cyan})
+		}
+	}
+	fmt.Fprintf(e.stdout, "%d of %d nodes, %s ops/s, %s keys, %s, %s clients\n", len(nodes), len(nodes)+len(missing),
+		countText(sum.Ops), countText(float64(sum.Keys)), bytesText(sum.MemoryUsed), countText(float64(sum.Clients)))
+	e.showMissing(missing)
+	fmt.Fprintln(e.stdout)
+	e.fittedTable(head, rows, topDropped)
+}
+
+// sparks draws values from 0 to highest, the newest on the right.
+func sparks(values []float64, highest float64) string {
+	levels := []rune("▁▂▃▄▅▆▇█")
+	line := []rune(strings.Repeat(" ", trendLooks-len(values)))
+	for _, v := range values {
+		line = append(line, levels[int(max(0, v)/max(1, highest)*float64(len(levels)-1))])
+	}
+	return string(line)
+}
+
+// fittedTable writes a table without borders. While it is too wide for the terminal, it leaves out one of the dropped columns after the other.
+func (e *env) fittedTable(head []any, rows [][]any, dropped []string) {
+	const gap = 2
+	lines := make([][]painted, 1+len(rows))
+	widths, total := make([]int, len(head)), -gap
+	for c, name := range head {
+		lines[0] = append(lines[0], painted{strings.ToUpper(fmt.Sprint(name)), bold})
+		for r, row := range rows {
+			cell, ok := row[c].(painted)
+			if !ok {
+				cell.text = plain(fmt.Sprint(row[c]))
+			}
+			lines[1+r] = append(lines[1+r], cell)
+		}
+		for _, line := range lines {
+			widths[c] = max(widths[c], utf8.RuneCountInString(line[c].text))
+		}
+		total += gap + widths[c]
+	}
+	width, _ := e.size()
+	for _, name := range dropped {
+		if c := slices.Index(head, any(name)); c >= 0 && total > width {
+			total, widths[c] = total-gap-widths[c], 0
+		}
+	}
+	for _, line := range lines {
+		text := e.paint(line[0].colour, fmt.Sprintf("%-*s", widths[0], line[0].text))
+		for c := 1; c < len(line); c++ {
+			if widths[c] > 0 {
+				text += e.paint(line[c].colour, fmt.Sprintf("%*s", gap+widths[c], line[c].text))
+			}
+		}
+		fmt.Fprintln(e.stdout, text)
+	}
+}

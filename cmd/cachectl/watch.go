@@ -1,0 +1,143 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/alecthomas/kong"
+	"golang.org/x/term"
+)
+
+// watchFlags are the flags of each command that shows something.
+type watchFlags struct {
+	Watch    bool     `short:"w" help:"Show it again and again, until q or Ctrl-C."`
+	Interval interval `default:"2s" help:"Time between two looks."`
+}
+
+// repeats is the time between two runs of the command, or 0 if it runs once.
+func (w *watchFlags) repeats(*env) time.Duration {
+	if !w.Watch {
+		return 0
+	}
+	return time.Duration(w.Interval)
+}
+
+// interval is the time between two looks.
+type interval time.Duration
+
+// leastInterval keeps a slip of the finger from loading the cluster.
+const leastInterval = 100 * time.Millisecond
+
+// UnmarshalText reads a time with its unit, or a number of seconds.
+func (i *interval) UnmarshalText(text []byte) error {
+	d, err := time.ParseDuration(string(text))
+	if err != nil {
+		d, err = time.ParseDuration(string(text) + "s")
+	}
+	if err != nil || d < leastInterval {
+		return fmt.Errorf("%q is no time of %s or more", text, leastInterval)
+	}
+	*i = interval(d)
+	return nil
+}
+
+// runChosen runs the command that the user has chosen: once, or again and again.
+func (e *env) runChosen(chosen *kong.Context) error {
+	cmd, ok := chosen.Selected().Target.Addr().Interface().(interface {
+		repeats(*env) time.Duration
+		Run(*env) error
+	})
+	if !ok || cmd.repeats(e) == 0 {
+		return chosen.Run(e)
+	}
+	return e.repeat("cachectl "+chosen.Selected().Path(), cmd.repeats(e), cmd.Run)
+}
+
+// repeat runs a command until the user ends it, which is no error. On a terminal each result replaces the one before. If the first
+// run shows nothing and fails, that is the end. Later errors are shown, as the node may come back.
+func (e *env) repeat(title string, every time.Duration, run func(*env) error) error {
+	ctx, cancel := context.WithCancel(e.ctx)
+	defer cancel()
+	tick := time.NewTicker(every)
+	defer tick.Stop()
+	for first := true; ; first = false {
+		var shown bytes.Buffer
+		once := *e
+		once.ctx, once.stdout = ctx, &shown
+		failure := run(&once)
+		switch {
+		case ctx.Err() != nil:
+			return nil //nolint:nilerr // the user has ended it
+		case first && failure != nil && shown.Len() == 0:
+			return failure
+		case first && e.redraws():
+			defer e.takeScreen(cancel)()
+		}
+		if err := e.showAgain(fmt.Sprintf("%s, every %s", title, every), &shown, failure, first); err != nil {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick.C:
+		}
+	}
+}
+
+// showAgain writes one result of a command that repeats. It returns only errors of writing.
+func (e *env) showAgain(title string, shown *bytes.Buffer, failure error, first bool) (err error) {
+	if !e.redraws() {
+		if !first && !e.json {
+			fmt.Fprintln(e.stdout)
+		}
+		if _, err = shown.WriteTo(e.stdout); failure != nil {
+			fail(e.stderr, exitFailed, failure)
+		}
+		return err
+	}
+	lines := []string{e.paint(bold, title) + "   " + time.Now().Format(time.TimeOnly) + "   q ends it", ""}
+	if failure != nil {
+		var line strings.Builder
+		fail(&line, exitFailed, failure)
+		lines[1] = e.paint(red, strings.TrimSpace(line.String()))
+	}
+	lines = append(lines, strings.Split(strings.TrimRight(shown.String(), "\n"), "\n")...)
+	if _, height := e.size(); len(lines) > height {
+		lines = append(lines[:height-1], fmt.Sprintf("... and %d more lines", len(lines)-height+1))
+	}
+	// Each line is erased before it is written: to erase behind a line of full width would take its last character.
+	_, err = io.WriteString(e.stdout, cursorHome+eraseLine+strings.Join(lines[:len(lines)-1], "\r\n"+eraseLine)+"\r\n"+eraseBelow+lines[len(lines)-1])
+	return err
+}
+
+// takeScreen switches to a screen of its own, and calls quit when the user presses q or Ctrl-C. The function that it returns undoes all.
+func (e *env) takeScreen(quit func()) (giveBack func()) {
+	fmt.Fprint(e.stdout, enterScreen)
+	leave := func() { fmt.Fprint(e.stdout, leaveScreen) }
+	keyboard := int(os.Stdin.Fd())
+	if e.file == nil || !term.IsTerminal(keyboard) {
+		return leave
+	}
+	before, err := term.MakeRaw(keyboard)
+	if err != nil {
+		return leave // Ctrl-C still works
+	}
+	go func() { // it ends with the process, if no key ends it
+		defer quit()
+		const quitKeys = "qQ\x03\x04" // with Ctrl-C and Ctrl-D
+		for keys := make([]byte, 64); ; {
+			if n, err := os.Stdin.Read(keys); err != nil || bytes.ContainsAny(keys[:n], quitKeys) {
+				return
+			}
+		}
+	}()
+	return func() {
+		_ = term.Restore(keyboard, before) // it fails only if the terminal is gone
+		leave()
+	}
+}

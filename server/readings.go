@@ -62,3 +62,6 @@ func (s *Server) OpenFiles() int64 { return s.sessions.Files }
 
 // AwaitLoops returns when each event loop has had a turn, or after two seconds. It must not be called on a loop.
 func (s *Server) AwaitLoops() { s.onLoops(func(*loop) {}) }
+
+// KeyRateShare is [usage.Node.KeyRateShare].
+func (s *Server) KeyRateShare(slot int) float64 { return s.usage.KeyRateShare(slot) }

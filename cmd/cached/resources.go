@@ -22,7 +22,9 @@ func recordResources(w watched) (stop func()) {
 		return c
 	}
 	resources.Offer(w.survey, recorder, capacity)
-	advice.Offer(w.survey, advice.Self{Node: w.server.Node(), Recorder: recorder, Capacity: capacity, AwaitLoops: w.server.AwaitLoops})
+	advice.Offer(w.survey, advice.Self{
+		Node: w.server.Node(), Recorder: recorder, Capacity: capacity, AwaitLoops: w.server.AwaitLoops, KeyRateShare: w.server.KeyRateShare,
+	})
 	doctor.Offer(w.survey, doctor.Self{
 		Node: w.server.Node(), Root: root, OpenFiles: w.server.OpenFiles(), Capacity: capacity,
 		WantedClients: func() int { return w.settings.Load().MaxClients },

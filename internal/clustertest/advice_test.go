@@ -75,9 +75,9 @@ func regularly(t *testing.T, every time.Duration, do func()) (stop func()) {
 }
 
 // sendEvenly sends so many commands a second through a node, in ten pipelines. command gets their numbers.
-func sendEvenly(t *testing.T, through *Node, perSecond int, command func(i int) []any) (stop func()) {
+func sendEvenly(t *testing.T, through *Node, perSecond int, command func(i int) []any) {
 	c, i := through.Client(), 0
-	return regularly(t, time.Second/10, func() {
+	regularly(t, time.Second/10, func() {
 		p := c.Pipeline()
 		for range perSecond / 10 {
 			i++
@@ -161,23 +161,21 @@ func TestAdviceNothingWrong(t *testing.T) {
 }
 
 func TestAdviceHotKeyAndSlot(t *testing.T) {
+	beside(t)
 	for kind, key := range map[string]func(i int) string{
 		"hot-key":  func(int) string { return "hot\x1b[2J" },
 		"hot-slot": func(i int) string { return fmt.Sprint("{hot}", i%200) },
 	} {
 		t.Run(kind, func(t *testing.T) {
-			plainly(t)
-			c := Start(t, Options{})
-			c.WaitEven()
+			c := adviceCluster(t)
 			sendEvenly(t, c.Nodes[0], 1500, getAnyKey)
-			stop := sendEvenly(t, c.Nodes[1], 3000, func(i int) []any { return []any{"GET", key(i)} })
+			sendEvenly(t, c.Nodes[1], 3000, func(i int) []any { return []any{"GET", key(i)} })
 			want := map[string]string{"hot-key": `"hot\x1b[2J"`, "hot-slot": fmt.Sprint("Slot ", ring.SlotOf([]byte(key(0))), " ")}[kind]
 			for _, n := range c.Nodes[1:] {
 				if a := awaitAdvice(t, n, kind, nodeOfKey(t, c, key(0))); !strings.Contains(a.Advice[0].Title, want) {
 					t.Errorf("%+v", a)
 				}
 			}
-			stop()
 		})
 	}
 }

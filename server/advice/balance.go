@@ -66,12 +66,12 @@ func hotSpots(c *Cluster) (list []Advice) {
 			}
 			if s.KeyOps >= keyShare*s.Ops {
 				a.Kind, a.Title = "hot-key", "The key "+s.Key+" is hot"
-				a.Figures = []string{gets(min(s.KeyOps, s.Ops)), fmt.Sprintf("It is in slot %d, at %s.", s.Slot, n.Addr)}
+				a.Figures = []string{gets(s.KeyOps), fmt.Sprintf("It is in slot %d, at %s.", s.Slot, n.Addr)}
 				a.Action = "Split this key into several with different names, or let clients keep its value for a moment. " +
 					"One node serves a key, so more nodes do not help."
 			} else {
 				a.Kind, a.Title = "hot-slot", fmt.Sprintf("Slot %d is hot", s.Slot)
-				a.Figures = []string{gets(s.Ops), fmt.Sprintf("It has %d keys, at %s. No single key gets most of the requests.", s.Keys, n.Addr)}
+				a.Figures = []string{gets(s.Ops), fmt.Sprintf("It is at %s, and holds %d keys. No single key gets most of the requests.", n.Addr, s.Keys)}
 				if s.Key != "" {
 					a.Figures = append(a.Figures, fmt.Sprintf("Its most used key is %s, with %.0f requests a second.", s.Key, s.KeyOps))
 				}

@@ -43,6 +43,8 @@ type Self struct {
 	Recorder   *resources.Recorder
 	Capacity   func() resources.Capacity
 	AwaitLoops func() // returns when each event loop has had a turn
+	// KeyRateShare is the share of their true rate that HotKeys tells of the keys of a slot that has just come to this node.
+	KeyRateShare func(slot int) float64
 }
 
 // Offer has this node tell others its figures, and offers the view. The view takes about a second, as nodes watch their loops meanwhile.
@@ -144,7 +146,7 @@ func (s Self) figures() Figures {
 	for i := range f.HotSlots {
 		slot := &f.HotSlots[i]
 		if at := slices.IndexFunc(keys, func(k command.HotKey) bool { return int(k.Slot) == slot.Slot }); at >= 0 {
-			slot.Key, slot.KeyOps = keyText(&keys[at]), keys[at].OpsPerSec
+			slot.Key, slot.KeyOps = keyText(&keys[at]), min(slot.Ops, keys[at].OpsPerSec/s.KeyRateShare(slot.Slot))
 		}
 	}
 	return f

@@ -1,4 +1,15 @@
 package usage
 
+import "github.com/ringcache/ringcache/internal/clock"
+
 // Lifetime answers the figures that only grow, counted from the start of the node, and how often [Node.Reset] was called.
 func (n *Node) Lifetime() (counts Counts, resets uint32) { return n.sums(), n.resets.Load() }
+
+// KeyRateShare is the share of their true rate that [Node.Keys] tells of the keys of a slot. It is below 1 for some seconds after the slot has
+// come here, because rates of keys are means since the start of the node, and rates of slots are means since they came.
+func (n *Node) KeyRateShare(slot int) float64 {
+	now := clock.Mono()
+	n.tenure.Lock()
+	defer n.tenure.Unlock()
+	return fullness(now-max(n.began, n.tenure.since[slot])) / fullness(now-n.began)
+}

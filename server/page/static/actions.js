@@ -50,6 +50,7 @@ function confirm(question, explanation, verb, action) {
     try {
       await action();
       if (mine === asked) dialog.close();
+      scrollTo(0, 0); // the progress is shown there
     } catch (error) {
       const failure = /** @type {Failure} */ (error);
       if (failure.status === 401) return reset(true);

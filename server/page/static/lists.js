@@ -92,11 +92,11 @@ function logTools() {
   };
   return [
     choice("Lowest level", [["debug", "Debug"], ["info", "Info"], ["warn", "Warnings"], ["error", "Errors"]], level, (l) => { level = l; paused = false; }),
+    h("button", { onclick: pause }, paused ? "Follow" : "Pause"),
     h("select", { "aria-label": "Node", onchange },
       h("option", { value: "" }, "All nodes"),
       members().map((m) => h("option", { key: m.addr, value: m.addr, selected: m.addr === node }, m.addr))),
     logFilter.field(),
-    h("button", { onclick: pause }, paused ? "Follow" : "Pause"),
   ];
 }
 

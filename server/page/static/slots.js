@@ -113,11 +113,11 @@ export function picture(cluster, by, load) {
     const place = `left: ${((Math.floor(chosen / rows) + 0.5) / columns) * 100}%; top: ${(((chosen % rows) + 0.5) / rows) * 100}%`;
     const leave = (/** @type {PointerEvent} */ e) => e.pointerType === "touch" || choose(-1);
     return [
-      h("div.slots", { key: "picture", tabindex: 0, role: "img", "aria-label": "All slots. The arrow keys choose one.",
+      h("div.slots", { key: "picture", class: by, tabindex: 0, role: "img", "aria-label": "All slots. The arrow keys choose one.",
         onpointermove, onpointerdown: onpointermove, onkeydown, onpointerleave: leave, onblur: () => choose(-1) },
         h("canvas", { width: columns, height: rows, paint }),
         chosen >= 0 && h("i", { style: place })),
-      h("div.x", { key: "numbers", "aria-hidden": "true" }, [0, 4096, 8192, 12288, slotCount - 1].map((slot) => h("span", {}, slot))),
+      h("div.x.even", { key: "numbers", "aria-hidden": "true" }, [0, 4096, 8192, 12288, slotCount - 1].map((slot) => h("span", {}, slot))),
       by === "owner" ? ownersLegend(cluster) : load && loadLegend(load, by),
       h("p.faint.slot", { key: "slot", "aria-live": "polite" }, chosen < 0 ? "Point at a slot to read about it." : describe(chosen, slots, load)),
     ];
@@ -147,9 +147,9 @@ function hotKeys() {
   return viewed("hotkeys", ({ keys }) => keys.length === 0 ? empty("No key has been used much in the last seconds.") :
     table(keys, (k) => `${k.db} ${k.slot} ${k.length} ${k.key}`, [
       ["Key", "wide", (k) => [h("code", {}, k.key), k.cut && h("span.faint", {}, `… (${bytes(k.length)})`)]],
-      ["Requests a second", "num", (k) => h("span.share", {}, count(k.ops_per_sec), meter(k.ops_per_sec / keys[0].ops_per_sec))],
+      ["Requests/s", "num", (k) => h("span.share", {}, count(k.ops_per_sec), meter(k.ops_per_sec / keys[0].ops_per_sec))],
       ["Slot", "num", (k) => k.slot],
-      ["Database", "num", (k) => k.db],
+      ["DB", "num", (k) => k.db],
       ["Node", "", (k) => nodeName(k.node)],
     ]));
 }

@@ -42,7 +42,7 @@ func mergedLog(t *testing.T, at *Node, args ...string) string {
 	return string(out)
 }
 
-// awaitKept waits until a node has got a warning of another. It stops that one meanwhile, so that it can't answer itself.
+// awaitKept waits until a node has got a warning of another. It makes that one hang meanwhile, so that it can't answer itself.
 func awaitKept(t *testing.T, keeper, of *Node, text string) {
 	t.Helper()
 	Eventually(t, readyTimeout, "the warning to be passed on", func() bool {
@@ -102,6 +102,24 @@ func TestLogsOfKilledNode(t *testing.T) {
 	if text := followed.String(); strings.Count(text, "a script logs") != 3 || strings.Contains(victim.Log(), password) {
 		t.Errorf("logs -f has shown:\n%s", text)
 	}
+}
+
+// TestLogsTellWhyNodeEnds: a node that has no time to hand over its slots ends with an error. The others have that error.
+func TestLogsTellWhyNodeEnds(t *testing.T) {
+	plainly(t)
+	beside(t)
+	c := Start(t, Options{Args: []string{"--shutdown-timeout", "1ms"}})
+	n := c.Nodes[2]
+	Eventually(t, readyTimeout, "the error at another node", func() bool {
+		n.Signal(syscall.SIGTERM)
+		n.wait()
+		if strings.Contains(mergedLog(t, c.Nodes[0], "--level", "error"), n.Addr()+` ERROR the node ends err="stopped after 1ms`) {
+			return true
+		}
+		n.Start() // the node waits only a moment for the others, which is too short on a busy machine now and then
+		c.WaitWhole()
+		return false
+	})
 }
 
 // TestLogsTellOfCrash: what Go prints when a process crashes is in the merged log once the node runs again.

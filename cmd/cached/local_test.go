@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"log/slog"
 	"net"
 	"os"
 	"os/signal"
@@ -439,9 +438,9 @@ func TestUsage(t *testing.T) {
 func TestLogger(t *testing.T) {
 	cfg := config.Default()
 	var out bytes.Buffer
-	slog.New(formatLog(&cfg, &out, nil)).Info("hello")
+	newLogger(cfg, &out).Info("hello")
 	cfg.LogFormat = "json"
-	slog.New(formatLog(&cfg, &out, nil)).Info("hello")
+	newLogger(cfg, &out).Info("hello")
 	if s := out.String(); !strings.Contains(s, "msg=hello") || !strings.Contains(s, `"msg":"hello"`) {
 		t.Error(s)
 	}

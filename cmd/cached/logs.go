@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"slices"
 
 	"github.com/ringcache/ringcache/internal/config"
 	"github.com/ringcache/ringcache/server/logs"
@@ -29,47 +30,64 @@ type logParts struct {
 func newProcessLog(cfg *config.Config, w io.Writer) *processLog {
 	p := &logParts{book: logs.NewBook()}
 	p.secrets.learn(cfg)
-	replace := func(groups []string, a slog.Attr) slog.Attr { return p.secrets.replace(nodeNames.replace(groups, a)) }
 	p.out = newPatientLog(w, func(lost int) []byte {
 		var line bytes.Buffer
-		slog.New(formatLog(cfg, &line, replace)).Warn("lines of the log are left out: nobody took them", "lines", lost)
+		newLogger(*cfg, &line).Warn("lines of the log are left out: nobody took them", "lines", lost)
 		return line.Bytes()
 	})
-	kept := p.book.Handler(slog.HandlerOptions{Level: &logLevel, ReplaceAttr: func(groups []string, a slog.Attr) slog.Attr {
-		if a.Key == "self" { // the merged log names the node of each line anyway
-			return slog.Attr{}
-		}
-		return replace(groups, a)
-	}})
-	return &processLog{formatLog(cfg, p.out, replace), kept, p}
+	return &processLog{newLogger(*cfg, p.out).Handler(), p.book.Handler(&logLevel), p}
 }
 
-// formatLog writes in the form that the settings ask for, at logLevel.
-func formatLog(cfg *config.Config, w io.Writer, replace func([]string, slog.Attr) slog.Attr) slog.Handler {
-	o := &slog.HandlerOptions{Level: &logLevel, ReplaceAttr: replace}
+// newLogger writes in the form that the settings ask for, at logLevel.
+func newLogger(cfg config.Config, w io.Writer) *slog.Logger {
+	o := &slog.HandlerOptions{Level: &logLevel}
 	if cfg.LogFormat == "json" {
-		return slog.NewJSONHandler(w, o)
+		return slog.New(slog.NewJSONHandler(w, o))
 	}
-	return slog.NewTextHandler(w, o)
+	return slog.New(slog.NewTextHandler(w, o))
+}
+
+// shown is an attribute as people see it: with addresses for the ids of nodes, and without secrets. This is not left to the option
+// ReplaceAttr of each handler, which would double the cost of a line.
+func (p *logParts) shown(a slog.Attr) slog.Attr {
+	if a.Value = a.Value.Resolve(); a.Value.Kind() == slog.KindGroup {
+		return slog.GroupAttrs(a.Key, p.allShown(a.Value.Group())...)
+	}
+	return p.secrets.inAttr(nodeNames.replace(nil, a))
+}
+
+func (p *logParts) allShown(attrs []slog.Attr) []slog.Attr {
+	shown := make([]slog.Attr, len(attrs))
+	for i, a := range attrs {
+		shown[i] = p.shown(a)
+	}
+	return shown
 }
 
 // Enabled implements slog.Handler.
 func (p *processLog) Enabled(ctx context.Context, level slog.Level) bool {
-	return p.written.Enabled(ctx, level)
+	return p.kept.Enabled(ctx, level)
 }
 
 // Handle implements slog.Handler.
 func (p *processLog) Handle(ctx context.Context, r slog.Record) error {
-	err := p.written.Handle(ctx, r)
+	shown := slog.NewRecord(r.Time, r.Level, p.secrets.inMessage(r.Message), r.PC)
+	r.Attrs(func(a slog.Attr) bool {
+		shown.AddAttrs(p.shown(a))
+		return true
+	})
+	err := p.written.Handle(ctx, shown)
 	if logs.AreLastWords(ctx) {
 		p.out.flush(logPatience)
 	}
-	return errors.Join(err, p.kept.Handle(ctx, r))
+	return errors.Join(err, p.kept.Handle(ctx, shown))
 }
 
-// WithAttrs implements slog.Handler.
+// WithAttrs implements slog.Handler. The book does without the attribute "self", because the merged log names the node of each line.
 func (p *processLog) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return &processLog{p.written.WithAttrs(attrs), p.kept.WithAttrs(attrs), p.logParts}
+	written := p.written.WithAttrs(p.allShown(attrs))
+	kept := slices.DeleteFunc(p.allShown(attrs), func(a slog.Attr) bool { return a.Key == "self" })
+	return &processLog{written, p.kept.WithAttrs(kept), p.logParts}
 }
 
 // WithGroup implements slog.Handler.
@@ -93,6 +111,6 @@ func shareLogs(w watched) (stop func()) {
 // Standard error gets its own line later, as the very last one.
 func keepEnd(log *slog.Logger, err error) {
 	if p, ok := log.Handler().(*processLog); ok && err != nil {
-		slog.New(p.kept).Error("the node ends", "err", err)
+		slog.New(&processLog{slog.DiscardHandler, p.kept, p.logParts}).Error("the node ends", "err", err)
 	}
 }

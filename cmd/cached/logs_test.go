@@ -3,12 +3,14 @@ package main
 import (
 	"bytes"
 	"errors"
+	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"runtime/debug"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ringcache/ringcache/internal/config"
 	"github.com/ringcache/ringcache/server/logs"
@@ -87,4 +89,16 @@ func FuzzCrashReport(f *testing.F) {
 			t.Errorf("%q in %q", reason, where)
 		}
 	})
+}
+
+// BenchmarkLogFlood is what a line of a flood costs the goroutine that logs it.
+func BenchmarkLogFlood(b *testing.B) {
+	cfg := config.Default()
+	p := newProcessLog(&cfg, io.Discard)
+	defer p.out.close()
+	h := slog.New(p).With("self", "host:7000").Handler()
+	b.ReportAllocs()
+	for b.Loop() {
+		h.Handle(b.Context(), slog.NewRecord(time.Now(), slog.LevelWarn, "a script logs: this is a flood, and its line 12345", 0))
+	}
 }

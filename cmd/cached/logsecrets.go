@@ -39,25 +39,34 @@ func (s *secrets) learn(cfg *config.Config) {
 	s.known.Store(&known)
 }
 
-// replace masks the secrets in an attribute. It leaves the node's own messages alone: a gap in a known sentence would give the secret away.
-func (s *secrets) replace(a slog.Attr) slog.Attr {
-	known := *s.known.Load()
-	if kind := a.Value.Kind(); len(known) == 0 || kind != slog.KindString && kind != slog.KindAny || a.Key == slog.LevelKey || a.Key == "self" {
-		return a
-	}
-	head, text := "", a.Value.String()
-	if a.Key == slog.MessageKey {
-		var byScript bool
-		if text, byScript = strings.CutPrefix(text, scriptSays); !byScript {
-			return a
+// inMessage masks the secrets in what a script says. It leaves the node's own messages alone: a gap in a known sentence would give the
+// secret away.
+func (s *secrets) inMessage(message string) string {
+	if text, byScript := strings.CutPrefix(message, scriptSays); byScript {
+		if masked, found := s.mask(text); found {
+			return scriptSays + masked
 		}
-		head = scriptSays
 	}
+	return message
+}
+
+// inAttr masks the secrets in the value of an attribute.
+func (s *secrets) inAttr(a slog.Attr) slog.Attr {
+	if kind := a.Value.Kind(); kind == slog.KindString || kind == slog.KindAny {
+		if masked, found := s.mask(a.Value.String()); found {
+			return slog.String(a.Key, masked)
+		}
+	}
+	return a
+}
+
+func (s *secrets) mask(text string) (masked string, found bool) {
+	known := *s.known.Load()
 	if !slices.ContainsFunc(known, func(secret string) bool { return strings.Contains(text, secret) }) {
-		return a
+		return text, false
 	}
 	for _, secret := range slices.SortedFunc(slices.Values(known), func(a, b string) int { return len(b) - len(a) }) { // one may be a part of another
 		text = strings.ReplaceAll(text, secret, secretMask)
 	}
-	return slog.String(a.Key, head+text)
+	return text, true
 }

@@ -19,7 +19,7 @@ type names struct {
 // follow takes the names from the map that current returns at the time of each line.
 func (n *names) follow(current func() *ring.Map) { n.current.Store(&current) }
 
-// replace is a slog.HandlerOptions.ReplaceAttr.
+// replace has the form of slog.HandlerOptions.ReplaceAttr.
 func (n *names) replace(_ []string, a slog.Attr) slog.Attr {
 	var id ring.NodeID
 	switch a.Value.Kind() {

@@ -104,22 +104,28 @@ func TestLogsOfKilledNode(t *testing.T) {
 	}
 }
 
-// TestLogsTellWhyNodeEnds: a node that has no time to hand over its slots ends with an error. The others have that error.
+// TestLogsTellWhyNodeEnds: a node that is stopped after the majority has died ends with an error. The last node has that error.
 func TestLogsTellWhyNodeEnds(t *testing.T) {
 	plainly(t)
 	beside(t)
-	c := Start(t, Options{Args: []string{"--shutdown-timeout", "1ms"}})
-	n := c.Nodes[2]
-	Eventually(t, readyTimeout, "the error at another node", func() bool {
-		n.Signal(syscall.SIGTERM)
-		n.wait()
-		if strings.Contains(mergedLog(t, c.Nodes[0], "--level", "error"), n.Addr()+` ERROR the node ends err="stopped after 1ms`) {
-			return true
-		}
-		n.Start() // the node waits only a moment for the others, which is too short on a busy machine now and then
+	// A node that ends waits only a moment for the others, which is too short on a busy machine now and then.
+	const tries = 3
+	var text string
+	for range tries {
+		c := Start(t, Options{Args: []string{"--shutdown-timeout", "1"}})
+		ending, last := c.Add(), c.Add()
 		c.WaitWhole()
-		return false
-	})
+		for _, n := range c.Nodes[:3] {
+			n.Kill()
+		}
+		ending.Signal(syscall.SIGTERM)
+		ending.wait()
+		if text = mergedLog(t, last, "--level", "error", "--node", ending.Addr()); strings.Contains(text, `the node ends err="stopped after 1s`) {
+			return
+		}
+		last.Kill()
+	}
+	t.Errorf("the errors of the node that has ended:\n%s", text)
 }
 
 // TestLogsTellOfCrash: what Go prints when a process crashes is in the merged log once the node runs again.

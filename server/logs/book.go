@@ -92,31 +92,23 @@ func AreLastWords(ctx context.Context) bool { return ctx.Value(lastWordsKey{}) !
 // Handler is a slog.Handler that writes into a book.
 type Handler struct {
 	book   *Book
-	opt    slog.HandlerOptions
+	least  slog.Leveler
 	attrs  [][2]string
-	groups []string
 	prefix string // of keys: the groups, each with a dot
 }
 
-// Handler returns a handler that writes into the book. It goes by opt.Level, which must be set. It calls opt.ReplaceAttr for the message
-// and for each attribute.
-func (b *Book) Handler(opt slog.HandlerOptions) *Handler {
-	if opt.ReplaceAttr == nil {
-		opt.ReplaceAttr = func(_ []string, a slog.Attr) slog.Attr { return a }
-	}
-	return &Handler{book: b, opt: opt}
-}
+// Handler returns a handler that writes the lines of a level and above into the book.
+func (b *Book) Handler(least slog.Leveler) *Handler { return &Handler{book: b, least: least} }
 
 // Enabled implements slog.Handler.
-func (h *Handler) Enabled(_ context.Context, l slog.Level) bool { return l >= h.opt.Level.Level() }
+func (h *Handler) Enabled(_ context.Context, l slog.Level) bool { return l >= h.least.Level() }
 
 // Handle implements slog.Handler.
 func (h *Handler) Handle(ctx context.Context, r slog.Record) error {
 	if r.Time.IsZero() {
 		r.Time = time.Now()
 	}
-	l := &line{Time: r.Time.UnixMicro(), Level: levelOf(r.Level)}
-	l.Message = h.opt.ReplaceAttr(nil, slog.String(slog.MessageKey, r.Message)).Value.String()
+	l := &line{Time: r.Time.UnixMicro(), Level: levelOf(r.Level), Message: r.Message}
 	l.Attrs = append(make([][2]string, 0, len(h.attrs)+r.NumAttrs()), h.attrs...)
 	r.Attrs(func(a slog.Attr) bool {
 		l.Attrs = h.appendAttr(l.Attrs, a)
@@ -138,7 +130,7 @@ func (h *Handler) appendAttr(to [][2]string, a slog.Attr) [][2]string {
 		}
 		return to
 	}
-	if a = h.opt.ReplaceAttr(h.groups, a); a.Key == "" {
+	if a.Key == "" {
 		return to
 	}
 	return append(to, [2]string{h.prefix + a.Key, a.Value.String()})
@@ -162,6 +154,6 @@ func (h *Handler) within(group string) *Handler {
 		return h
 	}
 	with := *h
-	with.groups, with.prefix = append(slices.Clip(h.groups), group), h.prefix+group+"."
+	with.prefix += group + "."
 	return &with
 }

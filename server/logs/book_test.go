@@ -14,7 +14,7 @@ import (
 
 func newLog() (*Book, *slog.Logger) {
 	b := NewBook()
-	return b, slog.New(b.Handler(slog.HandlerOptions{Level: slog.LevelInfo}))
+	return b, slog.New(b.Handler(slog.LevelInfo))
 }
 
 func linesOf(b *Book) []*line {

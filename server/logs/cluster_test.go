@@ -61,7 +61,7 @@ func (c *cluster) start(i int) {
 	s := survey.New(n.Member, c)
 	shared := Share(book, s, joined)
 	c.mu.Lock()
-	n.state, n.survey, n.shared, n.log = up, s, shared, slog.New(book.Handler(slog.HandlerOptions{Level: slog.LevelDebug}))
+	n.state, n.survey, n.shared, n.log = up, s, shared, slog.New(book.Handler(slog.LevelDebug))
 	c.mu.Unlock()
 	close(joined)
 	c.t.Cleanup(shared.Close)

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringcache/ringcache/ring"
@@ -131,9 +132,17 @@ func (s *Shared) flush() {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), lastWordsPatience)
 	defer cancel()
+	others := s.others()
 	var sent sync.WaitGroup
-	for _, m := range firstUp(s.others()) {
-		sent.Go(func() { _ = s.send(ctx, m, lines) }) // nobody is left to try again
+	var tried atomic.Int64
+	for range keepers {
+		sent.Go(func() { // the next node takes the place of one that fails
+			for i := tried.Add(1) - 1; i < int64(len(others)) && ctx.Err() == nil; i = tried.Add(1) - 1 {
+				if s.send(ctx, others[i], lines) == nil {
+					return
+				}
+			}
+		})
 	}
 	sent.Wait()
 }

@@ -103,10 +103,12 @@ func TestKeeperComesBack(t *testing.T) {
 	})
 }
 
-// TestLastWords: the line is at the keepers when the call returns, also in the pause behind a flood, and although a keeper hangs.
+// TestLastWords: the line is at the keepers when the call returns, also in the pause behind a flood, and although others fail.
 func TestLastWords(t *testing.T) {
-	inCluster(t, 3, func(t *testing.T, c *cluster) {
+	inCluster(t, 5, func(t *testing.T, c *cluster) {
 		c.set(1, hung)
+		c.set(2, dead)
+		c.set(3, older)
 		for i := range 1000 {
 			c.nodes[0].log.Warn(fmt.Sprint("flood ", i))
 		}
@@ -117,7 +119,7 @@ func TestLastWords(t *testing.T) {
 			t.Errorf("it took %v", took)
 		}
 		c.set(0, dead)
-		c.want(c.view(2, Query{Level: "error"}).Lines, "farewell")
+		c.want(c.view(4, Query{Level: "error"}).Lines, "farewell")
 	})
 }
 

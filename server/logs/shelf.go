@@ -54,7 +54,10 @@ func keysOf(l *line) (family, key uint64) {
 // kindOf finds or makes the kind to which a line belongs.
 func (s *shelf) kindOf(l *line) *kind {
 	family, key := keysOf(l)
-	if s.kinds[key] == nil && s.families[family] >= familyKinds {
+	if k := s.kinds[key]; k != nil {
+		return k
+	}
+	if s.families[family] >= familyKinds {
 		key = family
 	}
 	if s.kinds[key] == nil && len(s.kinds) >= maxKinds {

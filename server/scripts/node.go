@@ -105,8 +105,9 @@ func (n *Node) Counts() Counts {
 var levels = []slog.Level{slog.LevelDebug, slog.LevelDebug, slog.LevelInfo, slog.LevelWarn}
 
 func (n *Node) log(level int, text string) {
-	if n.opt.Logger != nil {
-		n.opt.Logger.Log(n.opt.Context, levels[level], "a script logs: "+text)
+	if log := n.opt.Logger; log != nil && log.Enabled(n.opt.Context, levels[level]) {
+		// Logger.Log would look up its caller, which is a good part of the cost of a line. A line that fails is no fault of the script.
+		_ = log.Handler().Handle(n.opt.Context, slog.NewRecord(time.Now(), levels[level], "a script logs: "+text, 0))
 	}
 }
 

@@ -129,10 +129,12 @@ func (w watching) keepsText() {
 	w.shows("table", "name"+markup)
 	inert()
 
-	const slowScript = `local from = redis.call("TIME")
-		repeat local now = redis.call("TIME") until (now[1] - from[1]) * 1e6 + now[2] - from[2] > 30000; return 1`
-	if err := cl.Eval(ctx, slowScript, nil, "<i>slow</i>").Err(); err != nil {
-		w.t.Fatal(err)
+	for _, args := range [][]any{
+		{"CONFIG", "SET", "slowlog-log-slower-than", 0}, {"ECHO", "<i>slow</i>"}, {"CONFIG", "SET", "slowlog-log-slower-than", 10_000},
+	} {
+		if err := cl.Do(ctx, args...).Err(); err != nil {
+			w.t.Fatal(err)
+		}
 	}
 	w.section("Slow log")
 	w.shows("table", "<i>slow</i>")

@@ -3,7 +3,7 @@
 import { ask, Failure } from "./api.js";
 import { byId, h, render } from "./dom.js";
 import { bytes, duration, exact, sentence, some } from "./format.js";
-import { nodeName, table } from "./parts.js";
+import { byAddress, nodeName, table } from "./parts.js";
 import { changed, latest, reset } from "./state.js";
 
 /** @typedef {import("./dom.js").Content} Content */
@@ -75,6 +75,9 @@ export function forgetActions() {
   render(dialog, null);
 }
 
+/** @param {string} before @param {string} after */
+const change = (before, after) => [h("span.faint.before", {}, `${before} → `), after];
+
 export async function askRebalance() {
   const question = "Rebalance the cluster?";
   confirm(question, h("p", {}, "The leader is making a plan…"), "Rebalance");
@@ -86,12 +89,12 @@ export async function askRebalance() {
   if (plan.slots === 0) return confirm(question, h("p", {}, "The cluster is balanced. No slot would move."), "Rebalance");
   confirm(question, [
     h("p", {}, `${some(plan.slots, "slot")} would move, and the nodes would send ${bytes(plan.bytes)}. Clients go on working meanwhile.`),
-    table(plan.nodes, (n) => n.addr, [
+    table(plan.nodes.sort((a, b) => byAddress(a.addr, b.addr)), (n) => n.addr, [
       ["Node", "wide", (n) => nodeName(n.addr)],
-      ["Slots", "num", (n) => `${exact(n.before.slots)} → ${exact(n.after.slots)}`],
-      ["Memory", "num", (n) => `${bytes(n.before.total_bytes)} → ${bytes(n.after.total_bytes)}`],
+      ["Slots", "num", (n) => change(exact(n.before.slots), exact(n.after.slots))],
+      ["Memory", "num", (n) => change(bytes(n.before.total_bytes), bytes(n.after.total_bytes))],
     ]),
-    h("label", {}, "Each node sends at most", h("input", { id: "rate", type: "number", min: 0.001, max: 1 << 20, step: "any", placeholder: "no limit" }), "MB/s"),
+    h("label", {}, "MB/s from each node", h("input", { id: "rate", type: "number", min: 0.001, max: 1 << 20, step: "any", placeholder: "no limit" })),
   ], "Rebalance", async () => {
     const rate = Math.round(Number(/** @type {HTMLInputElement} */ (byId("rate")).value) * (1 << 20));
     if ((await ask("rebalance", patience, { rate })).id === 0) throw new Failure(409, "there is nothing to move any more");
@@ -146,7 +149,8 @@ function rebalanceProgress(r, now) {
   const part = r.slots_done / Math.max(1, r.slots);
   const seconds = r.elapsed_ms / 1000;
   let text = `${exact(r.slots_done)} of ${some(r.slots, "slot")} and ${bytes(r.bytes_done)} of ${bytes(r.bytes)} have moved in ${duration(seconds)}.`;
-  if (running && part > 0) text += ` About ${duration(seconds / part - seconds)} are left.`;
+  const slower = r.bytes > 0 ? Math.min(part, r.bytes_done / r.bytes) : part; // slots that need no copy move at once
+  if (running && slower > 0) text += ` About ${duration(seconds / slower - seconds)} are left.`;
   if (r.state === "done" && part < 1) text += " Nodes have gone meanwhile, so rebalance again.";
   const title = running ? "A rebalance is running" : r.state === "done" ? "The rebalance is done" : "The rebalance was stopped";
   return progress("rebalance", title, part, text, running ? h("button", { onclick: askCancel }, "Stop…") : dismiss(() => (dismissed = r.id)));

@@ -48,9 +48,10 @@ export const clients = {
   wishes: () => [{ name: "clients", every: 5 }],
   draw: () => card("Clients", clientFilter.field(), viewed("clients", ({ total, clients }) => {
     const shown = clients.filter((c) => clientFilter.fits(c.addr, c.name, c.lib, c.last_command, c.node));
+    shown.sort((a, b) => a.id - b.id); // so that rows stay in their places
     if (total === 0) return empty("No client is connected.");
     return [
-      h("p.faint", {}, `The cluster has ${some(total, "client")}.`, clients.length < total && ` The page knows ${exact(clients.length)} of them; CLIENT LIST shows all.`),
+      h("p.faint", {}, `The cluster has ${some(total, "client")}.`, clients.length < total && ` The page knows the ${exact(clients.length)} that were active last; CLIENT LIST shows all.`),
       shown.length === 0 ? empty("No client fits the filter.") : table(shown, (c) => `${c.node} ${c.id} ${c.addr}`, [
         ["Name", "wide", (c) => (c.name === "" ? h("span.faint", {}, "no name") : h("code", {}, c.name))],
         ["Address", "", (c) => c.addr],

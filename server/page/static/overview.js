@@ -30,11 +30,14 @@ function totals(cluster) {
   return h("dl.totals", {},
     tile("Nodes up", `${up.length} of ${cluster.nodes.length}`),
     tile("Requests a second", count(sum(up.map((m) => m.ops_per_sec)))),
-    tile("Worst 99th percentile", known.length > 0 ? micros(Math.max(...known.map((r) => r.p99_us))) : "–"),
+    tile("Worst 99th percentile", known.some((r) => r.p99_us > 0) ? micros(Math.max(...known.map((r) => r.p99_us))) : "–"),
     tile("Keys", count(sum(up.map((m) => m.keys)))),
     tile("Memory, with copies", bytes(sum(up.map((m) => m.memory_bytes)))),
     tile("Clients", known.length > 0 ? count(sum(known.map((r) => r.clients))) : "–"));
 }
+
+/** Advice has commands between backticks. @param {string} text */
+const withCode = (text) => text.split(/`([^`]+)`/).map((piece, i) => (i % 2 === 1 ? h("code", {}, piece) : piece));
 
 function advice() {
   return card("Advice", null, viewed("advice", ({ advice }) => advice.length === 0 ? h("p.faint", {}, "Nothing needs to be done.") :
@@ -42,7 +45,7 @@ function advice() {
       h("li", {},
         h("h3", {}, h("span.badge", { "data-state": a.severity }, a.severity), a.title),
         h("ul.faint", {}, a.figures.map((figure) => h("li", {}, figure))),
-        h("p", {}, a.action))))));
+        h("p", {}, withCode(a.action)))))));
 }
 
 /** @param {string} name @param {string} text @param {number} part */

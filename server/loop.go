@@ -57,7 +57,7 @@ func (l *loop) batchStart() {
 		l.Follow(m)
 	}
 	l.req.Wake = l.view.Begin() || l.req.Wake
-	l.usage.BatchStart(l.ev.Mono())
+	l.usage.BatchStart()
 	l.own.Begin()
 }
 

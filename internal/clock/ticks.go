@@ -1,49 +1,43 @@
 package clock
 
-import "time"
+import (
+	"math/bits"
+	"time"
+)
 
 // Ticks is a reading of the fastest clock that the machine has. It is for timing each command, where even the runtime's clock would cost a few percent of a
 // request. Only the difference of two readings has a meaning.
 type Ticks int64
 
-// tickNanos is how long a tick of the processor's counter lasts, in nanoseconds; 0 = that counter is not used.
-var tickNanos = measureTick()
+// tickNanos is how long a tick lasts, in nanoseconds times 2^tickShift. counts says that the ticks are those of the processor's counter.
+var tickNanos, counts = measureTick()
 
-// Tick reads that clock.
-func Tick() Ticks {
-	if tickNanos == 0 {
-		return runtimeTicks()
-	}
-	return counter()
-}
+const tickShift = 32
 
 func runtimeTicks() Ticks { return Ticks(time.Since(start)) }
 
 // Since is the time from an earlier reading to this one. It is never negative.
 func (t Ticks) Since(earlier Ticks) time.Duration {
-	d := max(t-earlier, 0)
-	if tickNanos == 0 {
-		return time.Duration(d)
-	}
-	return time.Duration(float64(d) * tickNanos)
+	high, low := bits.Mul64(uint64(max(t-earlier, 0)), tickNanos)
+	return time.Duration(high<<(64-tickShift) | low>>tickShift)
 }
 
 // measureFor is how long the counter is compared with the runtime's clock when the process starts. A pair of readings is exact to some tens of nanoseconds, so the
 // error is below a thousandth.
 const measureFor = 250 * time.Microsecond
 
-func measureTick() float64 {
+func measureTick() (nanos uint64, ok bool) {
 	if !counterIsSteady() {
-		return 0
+		return 1 << tickShift, false
 	}
 	firstCount, firstTime := readBoth()
 	for {
 		count, now := readBoth()
 		switch {
 		case count <= firstCount:
-			return 0
+			return 1 << tickShift, false
 		case now-firstTime >= Ticks(measureFor):
-			return float64(now-firstTime) / float64(count-firstCount)
+			return uint64(float64(now-firstTime) / float64(count-firstCount) * (1 << tickShift)), true
 		}
 	}
 }

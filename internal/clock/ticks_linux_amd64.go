@@ -6,6 +6,9 @@ import (
 	"strings"
 )
 
+// Tick reads the clock of [Ticks]. It chooses the clock in assembly, which saves a call.
+func Tick() Ticks
+
 // counter reads the processor's time stamp counter.
 func counter() Ticks
 

@@ -7,3 +7,16 @@ TEXT ·counter(SB), NOSPLIT, $0-8
 	ORQ  DX, AX
 	MOVQ AX, ret+0(FP)
 	RET
+
+// func Tick() Ticks
+TEXT ·Tick(SB), NOSPLIT, $0-8
+	CMPB ·counts(SB), $0
+	JEQ  runtime
+	RDTSC
+	SHLQ $32, DX
+	ORQ  DX, AX
+	MOVQ AX, ret+0(FP)
+	RET
+
+runtime:
+	JMP ·runtimeTicks(SB)

@@ -6,6 +6,13 @@ import (
 )
 
 func TestTicksAgreeWithTime(t *testing.T) {
+	t.Run("as this machine has them", ticksAgree)
+	defer func(nanos uint64, was bool) { tickNanos, counts = nanos, was }(tickNanos, counts)
+	tickNanos, counts = 1<<tickShift, false
+	t.Run("without a counter", ticksAgree)
+}
+
+func ticksAgree(t *testing.T) {
 	before, first, afterFirst := time.Now(), Tick(), time.Now()
 	time.Sleep(20 * time.Millisecond)
 	beforeLast, last, after := time.Now(), Tick(), time.Now()

@@ -17,7 +17,9 @@ func TestTimeBuckets(t *testing.T) {
 		s := g.NewLoop()
 		for range 2 {
 			g.Reset()
-			s.Time(row, took)
+			if s.Begin(row); !s.Quick(row, took) {
+				s.Time(row, took)
+			}
 			s.Publish()
 		}
 		var want Latencies

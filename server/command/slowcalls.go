@@ -28,6 +28,17 @@ func (s *CommandStats) Took(row *Row, args [][]byte, took time.Duration) {
 	}
 }
 
+// Quick is Took for nearly all calls, and short enough to be inlined. It comes directly after Begin and the run. If it reports false, it has done nothing.
+func (s *CommandStats) Quick(row *Row, took time.Duration) bool {
+	if !s.slow.log.IsPlain(took) || s.slow.by != nil {
+		return false
+	}
+	c := &s.live[row.number]
+	c.Nanos += uint64(took)
+	c.quick++
+	return true
+}
+
 // Slow is Took without the counting.
 func (s *CommandStats) Slow(row *Row, args [][]byte, took time.Duration) {
 	if s.slow.log.Wants(took) && s.isEntry(row, took) {

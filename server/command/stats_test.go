@@ -179,8 +179,9 @@ func BenchmarkCommandStats(b *testing.B) {
 			for range 16 {
 				s.Begin(get)
 				ended := clock.Tick()
-				s.End(get, reply)
-				s.Took(get, nil, ended.Since(began))
+				if took := ended.Since(began); s.End(get, reply) && !s.Quick(get, took) {
+					s.Took(get, nil, took)
+				}
 				began = ended
 			}
 			s.Publish()

@@ -307,7 +307,7 @@ func (c *Ctx) runQueued(row *Row) {
 	c.Stats.Begin(row)
 	began := clock.Tick()
 	c.runLocked(row, set)
-	if took := clock.Tick().Since(began); c.Stats.End(row, c.Out.B[start:]) {
+	if took := clock.Tick().Since(began); c.Stats.End(row, c.Out.B[start:]) && !c.Stats.Quick(row, took) {
 		c.Stats.Took(row, args, took)
 	}
 }

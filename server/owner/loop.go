@@ -90,21 +90,10 @@ func (l *Loop) Run(row *command.Row, part bool, bytes int) {
 		c.Run(row)
 	}
 	l.running = nil
-	ended := clock.Tick()
-	took := ended.Since(began)
-	if took > briefRun {
-		ended = 0
-	}
-	l.timing.ended = ended
-	if ran := st.End(row, c.Out.B[start:]); !c.IsOver() {
-		l.timing.left = took + l.timing.before
-	} else if ran {
-		st.Took(row, c.Args, took+l.timing.before)
-	}
-	l.timing.before = 0
-	if st.HasSlow() {
-		l.nameSlow(l.runFor())
-		l.timing.ended = 0
+	l.timing.ended = clock.Tick()
+	took := l.timing.ended.Since(began)
+	if b := c.Out.B; len(b) <= start || b[start] == '-' || c.HasLeft() || !st.Quick(row, took+l.timing.before) {
+		l.count(row, b[start:], took)
 	}
 	if row.Keyed() {
 		l.usage.Ran(c, row, bytes, len(c.Out.B)-start+c.LentBytes(), int(took))

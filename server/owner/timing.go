@@ -38,6 +38,24 @@ func (l *Loop) Ended() clock.Ticks {
 	return l.timing.ended
 }
 
+// count notes the end of a run that was not quick and plain: it has taken longer than a microsecond, has failed, or is not over.
+func (l *Loop) count(row *command.Row, reply []byte, took time.Duration) {
+	st, t := l.usage.Commands, &l.timing
+	if took > briefRun {
+		t.ended = 0
+	}
+	took, t.before = took+t.before, 0
+	if ran := st.End(row, reply); !l.Ctx.IsOver() {
+		t.left = took
+	} else if ran {
+		st.Took(row, l.Ctx.Args, took)
+	}
+	if st.HasSlow() {
+		l.nameSlow(l.runFor())
+		t.ended = 0
+	}
+}
+
 // Took adds the time of a call that has ended outside of [Loop.Run]. Its request has not been answered yet.
 func (l *Loop) Took(row *command.Row, args [][]byte, took time.Duration, of request.ID) {
 	l.usage.Commands.Took(row, args, took)

@@ -48,7 +48,7 @@ func (l *Loop) Renew() {
 		return
 	}
 	now := clock.Mono()
-	l.usage.ChargeFrom(now)
+	l.usage.ChargeFrom()
 	if now >= l.n.Cluster.LeaseUntil() {
 		l.Leased = false
 		l.loseLease(now)

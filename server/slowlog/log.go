@@ -24,6 +24,7 @@ type Log struct {
 	settings atomic.Pointer[Settings]
 	from     atomic.Int64 // nanoseconds: see Wants
 	tracks   atomic.Bool
+	plain    atomic.Int64 // nanoseconds: see IsPlain
 
 	mu struct {
 		sync.Mutex         // a leaf
@@ -64,13 +65,21 @@ func (l *Log) Apply(set Settings) {
 	l.settings.Store(&set)
 	l.from.Store(int64(min(set.SlowFrom, set.EventsFrom)))
 	l.tracks.Store(set.Tracking)
+	if set.Tracking {
+		l.plain.Store(min(l.from.Load(), int64(time.Microsecond)+1))
+	} else {
+		l.plain.Store(0)
+	}
 	l.trimLocked()
 }
+
+// IsPlain reports whether a command that has taken so long only counts among those of up to a microsecond. It is asked for each command.
+func (l *Log) IsPlain(took time.Duration) bool { return int64(took) < l.plain.Load() }
 
 // Settings are the present settings. They never change.
 func (l *Log) Settings() *Settings { return l.settings.Load() }
 
-// Wants reports whether a command that has taken so long is an entry or an event. It is asked for each command.
+// Wants reports whether a command that has taken so long is an entry or an event.
 func (l *Log) Wants(took time.Duration) bool { return int64(took) >= l.from.Load() }
 
 // Tracks reports whether the times of commands are counted in histograms.

@@ -74,9 +74,9 @@ type Loop struct {
 	shown [numFigures]atomic.Int64 // what Count was at the end of the last batch
 }
 
-// BatchStart begins a batch of the loop, at the time now on the clock of package clock.
-func (u *Loop) BatchStart(now time.Duration) {
-	u.ChargeFrom(now)
+// BatchStart begins a batch of the loop.
+func (u *Loop) BatchStart() {
+	u.ChargeFrom()
 	if resets := u.node.resets.Load(); resets != u.resets {
 		u.slots.reset()
 		u.resets = resets
@@ -104,12 +104,12 @@ func (u *Loop) Tick(now time.Duration, m *ring.Map, self ring.Index) {
 }
 
 // ChargeFrom begins to measure what is charged to slots next.
-func (u *Loop) ChargeFrom(now time.Duration) { u.slots.begin(now, u.Count[Forwarded]) }
+func (u *Loop) ChargeFrom() { u.slots.begin(clock.Tick(), u.Count[Forwarded]) }
 
 // ChargeOn goes on measuring. It reads the clock only if the loop has done something else since.
 func (u *Loop) ChargeOn() {
 	if u.slots.stale {
-		u.ChargeFrom(clock.Mono())
+		u.ChargeFrom()
 	}
 }
 
@@ -123,9 +123,9 @@ func (u *Loop) ChargeTime() {
 		t.stale = true // whatever was done was not for slots of this node
 		return
 	}
-	now, forwarded := clock.Mono(), u.Count[Forwarded]
+	now, forwarded := clock.Tick(), u.Count[Forwarded]
 	weight := max(1, t.weight+forwardNanos*uint64(forwarded-t.forwarded))
-	t.spread(min(uint64(max(0, now-t.last))<<scaleBits/weight, maxScale))
+	t.spread(min(uint64(now.Since(t.last))<<scaleBits/weight, maxScale))
 	t.begin(now, forwarded)
 }
 

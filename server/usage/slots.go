@@ -61,11 +61,11 @@ type slotCharge struct {
 // slotStats counts what one loop does for each slot. It is the loop's own.
 type slotStats struct {
 	journal   [maxJournal]slotCharge
-	noted     int           // commands in the journal
-	weight    uint64        // of all in the journal
-	last      time.Duration // monotonic: up to when time has been charged
-	stale     bool          // something else has been done since
-	forwarded int64         // Counts[Forwarded] at last
+	noted     int         // commands in the journal
+	weight    uint64      // of all in the journal
+	last      clock.Ticks // up to when time has been charged
+	stale     bool        // something else has been done since
+	forwarded int64       // Counts[Forwarded] at last
 
 	seen   [ring.Slots / 64]uint64 // scratch: all 0 between uses
 	recent [ring.Slots]slotCounts
@@ -74,14 +74,14 @@ type slotStats struct {
 }
 
 func newSlotStats(now time.Duration) *slotStats {
-	return &slotStats{last: now, folded: now}
+	return &slotStats{last: clock.Tick(), folded: now}
 }
 
 // Prefetch has what is counted of a slot brought into the processor's cache.
 func (u *Loop) Prefetch(slot uint16) { prefetch.Line(unsafe.Pointer(&u.slots.recent[slot])) }
 
 // begin is the start of what is charged next.
-func (t *slotStats) begin(now time.Duration, forwarded int64) {
+func (t *slotStats) begin(now clock.Ticks, forwarded int64) {
 	t.last, t.stale, t.forwarded = now, false, forwarded
 }
 

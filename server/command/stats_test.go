@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
@@ -171,20 +170,6 @@ func BenchmarkCommandStats(b *testing.B) {
 		for b.Loop() {
 			s.Begin(get)
 			s.End(get, reply)
-		}
-	})
-	b.Run("timed batch of 16", func(b *testing.B) { // what it takes longer than the next is the price of timing
-		for b.Loop() {
-			began := clock.Tick()
-			for range 16 {
-				s.Begin(get)
-				ended := clock.Tick()
-				if took := ended.Since(began); s.End(get, reply) && !s.Quick(get, took) {
-					s.Took(get, nil, took)
-				}
-				began = ended
-			}
-			s.Publish()
 		}
 	})
 	b.Run("batch of 16", func(b *testing.B) {

@@ -80,7 +80,7 @@ func (s *Session) execLong(args [][]byte, raw []byte) {
 	s.long = nil
 	row, mode := s.l.req.Lookup(args), s.mode
 	mustWait := !s.places.empty() && s.routed != s.l.view.Map.Epoch || len(s.apart) > 0 && s.overtakes(row, args)
-	if !row.ArityOK(len(args)) || mustWait || !s.begins(long, row, args, raw) {
+	if !row.ArityOK(len(args)) || mustWait || s.l.pause != command.NoPause || !s.begins(long, row, args, raw) {
 		raw = long.Whole(args)
 		if args, ok := s.l.req.Parse(raw); ok {
 			s.exec(args, raw)

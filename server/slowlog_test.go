@@ -1,0 +1,83 @@
+package server
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/server/slowlog"
+)
+
+func logAll(nodes []*testNode) {
+	for _, nd := range nodes {
+		nd.slow.Apply(slowlog.Settings{MaxLen: 10, EventsFrom: slowlog.Never})
+	}
+}
+
+// TestClientOverTwoHops: the node that has run a slow request asks back along the whole way that the request has come.
+func TestClientOverTwoHops(t *testing.T) {
+	nodes := startNodes(t, 3, 1)
+	logAll(nodes)
+	in := nodes[0].dialAs(t, nodes[1])
+	in.ask(bus.Header{ID: 9, Hops: 1, Epoch: 1}, cmd("GET "+keyOn(2, 3, "k")))
+	head := make([]byte, bus.HeaderSize)
+	in.nc.SetDeadline(time.Now().Add(patience))
+	if _, err := readFull(in.rd, head); err != nil {
+		t.Fatal(err)
+	}
+	h, _, _ := bus.ParseHeader(head)
+	if h.Type != bus.FrameWho || h.ID != 9 {
+		t.Fatalf("the first frame is %+v", h)
+	}
+	in.nc.Write(bus.AppendClient(nil, h.Epoch, "10.0.0.1:5", "far"))
+	if id, reply := in.answered(); id != 9 || !strings.HasPrefix(reply, "$-1") {
+		t.Errorf("request %d is answered %q", id, reply)
+	}
+	waitFor(t, "the client's name", func() bool {
+		list := nodes[2].slow.Before(slowlog.Newest, 1)
+		return len(list) == 1 && list[0].Addr == "10.0.0.1:5" && list[0].Name == "far"
+	})
+}
+
+// TestOldNodesAreNotAskedForClients: they would close the link.
+func TestOldNodesAreNotAskedForClients(t *testing.T) {
+	nodes := startNodes(t, 2, 1)
+	logAll(nodes)
+	nodes[1].mu.Lock()
+	nodes[1].level = bus.LevelWho - 1
+	nodes[1].mu.Unlock()
+	nodes[0].client(t).want("GET "+keyOn(1, 2, "k"), "$-1|")
+	if list := nodes[1].slow.Before(slowlog.Newest, 9); len(list) != 1 || list[0].Addr != slowlog.Unknown {
+		t.Errorf("%+v", list)
+	}
+}
+
+func TestPauseKeepsKeysThatExpire(t *testing.T) {
+	nd := startNodes(t, 1, 1)[0]
+	c, later := nd.client(t), time.Now().Add(2*time.Hour).UnixMilli()
+	c.want("SET k v EX 3600", "+OK|")
+	c.want("CLIENT PAUSE 3600000 WRITE", "+OK|")
+	for range 100 {
+		nd.slice(later)
+	}
+	c.want("DBSIZE", ":1|")
+	c.want("CLIENT UNPAUSE", "+OK|")
+	waitFor(t, "the key to expire", func() bool { nd.slice(later); return nd.ks.Stats().Expired == 1 })
+}
+
+// TestPauseHoldsLongValues: these take a way of their own, also to another node.
+func TestPauseHoldsLongValues(t *testing.T) {
+	nodes := startNodes(t, 2, 1)
+	c, w := nodes[0].client(t), nodes[0].client(t)
+	for owner := range nodes {
+		key := keyOn(owner, 2, "k")
+		c.want("CLIENT PAUSE 3600000 WRITE", "+OK|")
+		w.send(encode("SET", key, strings.Repeat("x", 8<<20)))
+		waitFor(t, "the write to wait", func() bool { return strings.Contains(c.do("INFO clients"), "|blocked_clients:1|") })
+		c.want("STRLEN "+key, ":0|")
+		c.want("CLIENT UNPAUSE", "+OK|")
+		w.wantReply("+OK|")
+		c.want("STRLEN "+key, ":8388608|")
+	}
+}

@@ -60,7 +60,7 @@ func TestMetrics(t *testing.T) {
 		`ringcache_commands_total{command="set"}`: keys, `ringcache_commands_total{command="get"}`: 2 * keys,
 		`ringcache_commands_failed_total{command="llen"}`: keys, `ringcache_commands_rejected_total{command="strlen"}`: keys,
 		`ringcache_errors_total{code="WRONGTYPE"}`: keys, `ringcache_errors_total{code="other"}`: keys,
-		`ringcache_command_duration_seconds_count{command="get"}`: 2 * keys, `ringcache_command_duration_seconds_bucket{command="set",le="16.777216"}`: keys,
+		`ringcache_command_duration_seconds_count{command="get"}`: 2 * keys, `ringcache_command_duration_seconds_bucket{command="set",le="+Inf"}`: keys,
 		`ringcache_keys{db="0"}`: keys, `ringcache_keys_expiring{db="0"}`: keys, `ringcache_keyspace_misses_total`: keys,
 		`ringcache_node_serving`: 3, `ringcache_cluster_nodes{state="up"}`: 3 * 3, `ringcache_cluster_slots_unserved`: 0,
 	}
@@ -182,7 +182,7 @@ func useAllCommands(t *testing.T, n *Node) {
 	for i := range table.Len() {
 		row := table.At(i)
 		name := row.FullName()
-		if regexp.MustCompile(`^(shutdown|debug|client\|(pause|reply)|cluster\|(drain|failover|remove|recover|reset))`).MatchString(name) {
+		if regexp.MustCompile(`^(shutdown|debug|config\|resetstat|client\|(pause|reply)|cluster\|(drain|failover|remove|recover|reset))`).MatchString(name) {
 			continue
 		}
 		var args []any
@@ -216,10 +216,9 @@ func processorTime(t *testing.T, n *Node) (sum time.Duration) {
 	return sum
 }
 
-// TestScrapeCost measures scrapes of a node that has a million keys and has run nearly all commands. Then it compares the processor time of
-// requests at pipeline 16 with and without a scrape each second, which is 15 times as often as usual.
-func TestScrapeCost(t *testing.T) {
-	testenv.AtLength(t, "it measures time")
+// startFull starts a node that has a million keys and has run nearly all commands.
+func startFull(t *testing.T) *Node {
+	t.Helper()
 	n := startWithHTTP(t)
 	useAllCommands(t, n)
 	cl := n.Client()
@@ -233,6 +232,12 @@ func TestScrapeCost(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	return n
+}
+
+func TestScrapeTime(t *testing.T) {
+	testenv.AtLength(t, "it measures time")
+	n := startFull(t)
 	const scrapes = 101
 	var times []time.Duration
 	before := processorTime(t, n)
@@ -250,7 +255,12 @@ func TestScrapeCost(t *testing.T) {
 	if commands < 250 || times[scrapes*9/10] > 20*time.Millisecond {
 		t.Error("want at least 250 commands, and scrapes under 20 ms")
 	}
+}
 
+// TestScrapeThroughput compares the processor time of requests at pipeline 16 with and without a scrape each second, which is 15 times as often as usual.
+func TestScrapeThroughput(t *testing.T) {
+	testenv.AtLength(t, "it measures time")
+	n := startFull(t)
 	const rounds, requests = 9, 2_000_000
 	var cost [2][]time.Duration // for each request: without scrapes, and with them
 	for round := range 2 * rounds {

@@ -8,18 +8,25 @@
 package metrics
 
 import (
+	"bufio"
 	"net/http"
+	"slices"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
+	"github.com/prometheus/common/expfmt"
 
 	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/server/command"
 )
 
-// maxScrapes bounds the scrapes that run at the same time. Further ones get status 503.
-const maxScrapes = 4
+const (
+	prefix     = "ringcache_"    // of each name
+	maxScrapes = 4               // that run at the same time
+	maxWait    = 5 * time.Second // of a further scrape, until it gets status 503
+	writeBytes = 32 << 10        // that are sent at a time
+)
 
 // Snapshot is a node at one moment.
 type Snapshot struct {
@@ -29,15 +36,51 @@ type Snapshot struct {
 	Serving bool
 }
 
-// Handler answers scrapes. It calls read once for each.
+// handler answers scrapes. It never changes.
+type handler struct {
+	read     func() *Snapshot
+	process  *prometheus.Registry // the metrics that all programs in Go have
+	families []family
+	descs    []*prometheus.Desc // of the families
+	commands commandWriter
+	places   chan struct{} // has an element for each scrape that runs
+}
+
+// Handler answers scrapes in Prometheus's text format. It calls read once for each. It does not compress, which would take more
+// processor time than the rest of a scrape.
 func Handler(table *command.Table, read func() *Snapshot) http.Handler {
-	registry := prometheus.NewRegistry()
-	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), newCollector(table, read))
-	return promhttp.HandlerFor(registry, promhttp.HandlerOpts{
-		MaxRequestsInFlight: maxScrapes,
-		ErrorHandling:       promhttp.ContinueOnError,
-		DisableCompression:  true, // it would take as much processor time as the rest of a scrape
-	})
+	h := &handler{read: read, process: prometheus.NewRegistry(), commands: newCommandWriter(table), places: make(chan struct{}, maxScrapes)}
+	h.process.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	h.families = slices.Concat(nodeFamilies(), clientFamilies(), memoryFamilies(), errorFamilies(), replicationFamilies(), clusterFamilies())
+	for _, f := range h.families {
+		h.descs = append(h.descs, prometheus.NewDesc(prefix+f.name, f.help, f.labels, nil))
+	}
+	return h
+}
+
+// ServeHTTP answers one scrape. A series that is not valid is left out, and the others are still shown.
+func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	select {
+	case h.places <- struct{}{}:
+		defer func() { <-h.places }()
+	case <-time.After(maxWait):
+		http.Error(w, "too many scrapes at a time", http.StatusServiceUnavailable)
+		return
+	case <-r.Context().Done():
+		return
+	}
+	s, node := h.read(), prometheus.NewRegistry()
+	node.MustRegister(collector{h, s})
+	w.Header().Set("Content-Type", string(expfmt.NewFormat(expfmt.TypeTextPlain)))
+	out := bufio.NewWriterSize(w, writeBytes)
+	for _, registry := range []*prometheus.Registry{h.process, node} {
+		families, _ := registry.Gather()
+		for _, f := range families {
+			_, _ = expfmt.MetricFamilyToText(out, f) // like all writes here, it fails only if the client has gone
+		}
+	}
+	h.commands.write(out, s)
+	_ = out.Flush()
 }
 
 // family is a metric with all its series.
@@ -81,47 +124,22 @@ func is(b bool) float64 {
 
 func seconds(millis int64) float64 { return float64(millis) / 1e3 }
 
-func describe(name, help string, labels []string) *prometheus.Desc {
-	return prometheus.NewDesc("ringcache_"+name, help, labels, nil)
-}
-
-// collector implements prometheus.Collector. It never changes.
+// collector is the families at one moment, as a prometheus.Collector.
 type collector struct {
-	table     *command.Table
-	read      func() *Snapshot
-	families  []family
-	descs     []*prometheus.Desc // of the families
-	durations *prometheus.Desc
+	*handler
+	snapshot *Snapshot
 }
 
-func newCollector(table *command.Table, read func() *Snapshot) *collector {
-	c := &collector{table: table, read: read}
-	c.durations = describe("command_duration_seconds", "How long commands ran on this node, without the time on the network and the wait for replicas.", []string{"command"})
-	for _, list := range [][]family{nodeFamilies(), clientFamilies(), memoryFamilies(), commandFamilies(table), replicationFamilies(), clusterFamilies()} {
-		for _, f := range list {
-			c.families, c.descs = append(c.families, f), append(c.descs, describe(f.name, f.help, f.labels))
-		}
-	}
-	return c
-}
+// Describe describes nothing, which tells the registry to take whatever Collect sends.
+func (collector) Describe(chan<- *prometheus.Desc) {}
 
-// Describe implements prometheus.Collector.
-func (c *collector) Describe(ch chan<- *prometheus.Desc) {
-	ch <- c.durations
-	for _, d := range c.descs {
-		ch <- d
-	}
-}
-
-// Collect implements prometheus.Collector. A series whose labels are not valid is left out, and the others are still shown.
-func (c *collector) Collect(ch chan<- prometheus.Metric) {
-	s := c.read()
+// Collect sends all series.
+func (c collector) Collect(ch chan<- prometheus.Metric) {
 	for i, f := range c.families {
-		f.series(s, func(value float64, labels ...string) {
+		f.series(c.snapshot, func(value float64, labels ...string) {
 			if m, err := prometheus.NewConstMetric(c.descs[i], f.kind, value, labels...); err == nil {
 				ch <- m
 			}
 		})
 	}
-	c.collectDurations(s, ch)
 }

@@ -4,7 +4,12 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
+
+	"github.com/prometheus/common/expfmt"
+	"github.com/prometheus/common/model"
 
 	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/server/command"
@@ -20,7 +25,7 @@ func scrape(t testing.TB, h http.Handler) string {
 	t.Helper()
 	w := httptest.NewRecorder()
 	if h.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/metrics", nil)); w.Code != http.StatusOK {
-		t.Fatalf("%d %s", w.Code, w.Body)
+		t.Errorf("%d %s", w.Code, w.Body)
 	}
 	return w.Body.String()
 }
@@ -74,14 +79,56 @@ func FuzzErrorWords(f *testing.F) {
 	})
 }
 
-// BenchmarkScrape is the worst case: every command has run.
-func BenchmarkScrape(b *testing.B) {
-	table := command.NewTable()
+// busiest answers the scrapes of a node that has run every command.
+func busiest(table *command.Table) http.Handler {
 	s := idle(table)
 	for i := range table.Len() {
 		s.PerCommand[i], s.Latency[i][1] = command.CommandCount{Calls: 12345678, Nanos: 1234}, 12345678
 	}
-	h := Handler(table, func() *Snapshot { return s })
+	return Handler(table, func() *Snapshot { return s })
+}
+
+// TestAllCommands: Prometheus's parser reads the series of all commands, also from scrapes that run at the same time.
+func TestAllCommands(t *testing.T) {
+	table := command.NewTable()
+	h := busiest(table)
+	var scrapes sync.WaitGroup
+	for range maxScrapes {
+		scrapes.Go(func() {
+			parser := expfmt.NewTextParser(model.LegacyValidation)
+			families, err := parser.TextToMetricFamilies(strings.NewReader(scrape(t, h)))
+			for _, name := range []string{"commands_total", "command_duration_seconds"} {
+				if got := len(families[prefix+name].GetMetric()); err != nil || got != table.Len() {
+					t.Errorf("%s: %d of %d commands, error %v", name, got, table.Len(), err)
+				}
+			}
+		})
+	}
+	scrapes.Wait()
+}
+
+func TestTooManyScrapes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		table, hang := command.NewTable(), make(chan struct{})
+		h := Handler(table, func() *Snapshot { <-hang; return idle(table) })
+		var scrapes sync.WaitGroup
+		for range maxScrapes {
+			scrapes.Go(func() { scrape(t, h) })
+		}
+		synctest.Wait()
+		w := httptest.NewRecorder()
+		if h.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/metrics", nil)); w.Code != http.StatusServiceUnavailable {
+			t.Errorf("status %d", w.Code)
+		}
+		close(hang)
+		scrapes.Wait()
+		scrape(t, h)
+	})
+}
+
+func BenchmarkScrape(b *testing.B) {
+	table := command.NewTable()
+	h := busiest(table)
 	b.ReportAllocs()
 	for b.Loop() {
 		scrape(b, h)

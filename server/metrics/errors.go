@@ -1,0 +1,30 @@
+package metrics
+
+import "slices"
+
+// errorCodes are the first words of the node's own errors. A script can begin an error with any word, even with a key, so all
+// other words are counted together.
+var errorCodes = []string{
+	"BUSY", "BUSYGROUP", "BUSYKEY", "CLUSTERDOWN", "CROSSSLOT", "ERR", "EXECABORT", "INVALIDOBJ", "LOADING", "NOAUTH", "NOGROUP", "NOPROTO",
+	"NOREPLICAS", "NOSCRIPT", "NOTBUSY", "OOM", "READONLY", "TRYAGAIN", "UNBLOCKED", "WRONGPASS", "WRONGTYPE",
+}
+
+func errorFamilies() []family {
+	return []family{counters("errors_total", "Error replies, by their first word.", []string{"code"}, errorSeries)}
+}
+
+// errorSeries also adds the codes that have not occurred. Prometheus could not see the first increase otherwise.
+func errorSeries(s *Snapshot, add adder) {
+	counts, other := make([]uint64, len(errorCodes)), uint64(0)
+	for _, e := range s.PerError {
+		if i := slices.Index(errorCodes, e.Prefix); i >= 0 {
+			counts[i] += e.Count
+		} else {
+			other += e.Count
+		}
+	}
+	for i, code := range errorCodes {
+		add(float64(counts[i]), code)
+	}
+	add(float64(other), "other")
+}

@@ -80,8 +80,9 @@ type Slot struct {
 	Keys, Bytes int64
 	Ops         float64 // a second
 
-	Key    string // its most used key, as quoted text; "" = none stands out
-	KeyOps float64
+	Key      string  // its most used key, as quoted text; "" = none stands out
+	KeyOps   float64 // at least
+	KeyError float64 // so many more at most, as nodes only sample the keys
 }
 
 // Judge applies all rules. The most urgent advice comes first. The list is never nil.

@@ -110,6 +110,14 @@ func TestSituations(t *testing.T) {
 			func(_ *Cluster, _, b *Node) { hot(b, Slot{Slot: 7, Ops: 30000, Key: `"k"`, KeyOps: 27000}) },
 			"warning hot-key b", `"k" is hot|27000 requests|45% of the 60000|slot 7|Split this key`,
 		},
+		"hot key, seen in few samples": {
+			func(c *Cluster, _, b *Node) {
+				c.Nodes[0].SlotOps, c.Nodes[2].SlotOps, b.SlotOps = 0, 0, 0
+				c.Nodes[0].HotSlots, c.Nodes[2].HotSlots = nil, nil
+				hot(b, Slot{Ops: 300, Key: `"k"`, KeyOps: 150, KeyError: 150})
+			},
+			"info hot-key b", "150 requests",
+		},
 		"hot slot": {
 			func(_ *Cluster, _, b *Node) { hot(b, Slot{Slot: 7, Keys: 90, Ops: 30000, Key: `"{t}1"`, KeyOps: 400}) },
 			"warning hot-slot b", `Slot 7|30000 requests|50%|90 keys|"{t}1"|hash tag`,

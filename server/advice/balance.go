@@ -64,7 +64,7 @@ func hotSpots(c *Cluster) (list []Advice) {
 			gets := func(ops float64) string {
 				return fmt.Sprintf("It gets %.0f requests a second: %s of the %.0f of the whole cluster.", ops, words.Percent(ops/total), total)
 			}
-			if s.KeyOps >= keyShare*s.Ops {
+			if s.KeyOps+s.KeyError/2 >= keyShare*s.Ops {
 				a.Kind, a.Title = "hot-key", "The key "+s.Key+" is hot"
 				a.Figures = []string{gets(s.KeyOps), fmt.Sprintf("It is in slot %d, at %s.", s.Slot, n.Addr)}
 				a.Action = "Split this key into several with different names, or let clients keep its value for a moment. " +

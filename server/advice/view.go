@@ -146,7 +146,8 @@ func (s Self) figures() Figures {
 	for i := range f.HotSlots {
 		slot := &f.HotSlots[i]
 		if at := slices.IndexFunc(keys, func(k command.HotKey) bool { return int(k.Slot) == slot.Slot }); at >= 0 {
-			slot.Key, slot.KeyOps = keyText(&keys[at]), min(slot.Ops, keys[at].OpsPerSec/s.KeyRateShare(slot.Slot))
+			k, share := &keys[at], s.KeyRateShare(slot.Slot)
+			slot.Key, slot.KeyOps, slot.KeyError = keyText(k), min(slot.Ops, k.OpsPerSec/share), k.Error/share
 		}
 	}
 	return f

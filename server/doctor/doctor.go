@@ -72,7 +72,7 @@ func Examine(f *Facts) (all []Finding) {
 		{"clocks", clocks, "No two clocks are known to differ by " + words.Micros(float64(noticedSkew.Microseconds())) + "."},
 		{"open-files", openFiles, "The limit of open files allows for maxclients."},
 		{"overcommit", overcommit, "No machine has vm.overcommit_memory set to 2."},
-		{"memory", memory, "maxmemory fits the machines, and leaves room for the loss of a node."},
+		{"memory", memory, "maxmemory fits the machines, and the data."},
 		{"disk", disk, "All nodes can write their data directories."},
 		{"passwords", passwords, "No node is open to other machines without a password."},
 	} {

@@ -5,9 +5,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"sync"
 	"text/tabwriter"
+	"unicode/utf8"
 
 	"github.com/jedib0t/go-pretty/v6/table"
 
@@ -61,7 +63,8 @@ func (e *env) print(raw []byte, text func()) error {
 func (e *env) writeJSON(v any) error { return json.NewEncoder(e.stdout).Encode(v) }
 
 // table writes rows below a head: with borders on a terminal, else in plain columns that awk can cut. Text in cells stays text.
-func (e *env) table(head []any, rows [][]any) {
+// If it is wider than the terminal, it goes without borders, and then without the dropped columns.
+func (e *env) table(head []any, rows [][]any, dropped ...string) {
 	if e.tty {
 		w := table.NewWriter()
 		w.SetStyle(table.StyleRounded)
@@ -73,7 +76,13 @@ func (e *env) table(head []any, rows [][]any) {
 			}
 			w.AppendRow(cells)
 		}
-		fmt.Fprintln(e.stdout, w.Render())
+		bordered := w.Render()
+		top, _, _ := strings.Cut(bordered, "\n")
+		if width, _ := e.size(); utf8.RuneCountInString(top) > width {
+			e.fittedTable(head, rows, dropped)
+		} else {
+			fmt.Fprintln(e.stdout, bordered)
+		}
 		return
 	}
 	w := tabwriter.NewWriter(e.stdout, 0, 0, 2, ' ', 0)
@@ -85,6 +94,42 @@ func (e *env) table(head []any, rows [][]any) {
 		fmt.Fprintln(w, strings.Join(cells, "\t"))
 	}
 	_ = w.Flush() // output keeps the error
+}
+
+// fittedTable writes a table without borders. While it is too wide for the terminal, it leaves out one of the dropped columns after the other.
+func (e *env) fittedTable(head []any, rows [][]any, dropped []string) {
+	const gap = 2
+	lines := make([][]painted, 1+len(rows))
+	widths, total := make([]int, len(head)), -gap
+	for c, name := range head {
+		lines[0] = append(lines[0], painted{strings.ToUpper(fmt.Sprint(name)), bold})
+		for r, row := range rows {
+			cell, ok := row[c].(painted)
+			if !ok {
+				cell.text = plain(fmt.Sprint(row[c]))
+			}
+			lines[1+r] = append(lines[1+r], cell)
+		}
+		for _, line := range lines {
+			widths[c] = max(widths[c], utf8.RuneCountInString(line[c].text))
+		}
+		total += gap + widths[c]
+	}
+	width, _ := e.size()
+	for _, name := range dropped {
+		if c := slices.Index(head, any(name)); c >= 0 && total > width {
+			total, widths[c] = total-gap-widths[c], 0
+		}
+	}
+	for _, line := range lines {
+		text := e.paint(line[0].colour, fmt.Sprintf("%-*s", widths[0], line[0].text))
+		for c := 1; c < len(line); c++ {
+			if widths[c] > 0 {
+				text += e.paint(line[c].colour, fmt.Sprintf("%*s", gap+widths[c], line[c].text))
+			}
+		}
+		fmt.Fprintln(e.stdout, text)
+	}
 }
 
 // few lists the first items, and says how many more there are.

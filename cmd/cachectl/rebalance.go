@@ -114,7 +114,7 @@ func (e *env) showPlan(p *client.RebalancePlan, dry bool) {
 			arrow(math.Round(n.Before.Ops), math.Round(n.After.Ops)), bytesText(n.Bytes),
 		}
 	}
-	e.table([]any{"node", "weight", "slots", "copies", "keys", "memory", "ops/s", "gets"}, rows)
+	e.table([]any{"node", "weight", "slots", "copies", "keys", "memory", "ops/s", "gets"}, rows, "weight", "keys", "copies", "ops/s")
 }
 
 // rebalanceStatusCmd is `cachectl rebalance status`.

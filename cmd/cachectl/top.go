@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/internal/words"
@@ -211,40 +210,4 @@ func sparks(values []float64, highest float64) string {
 		line = append(line, levels[int(max(0, v)/max(1, highest)*float64(len(levels)-1))])
 	}
 	return string(line)
-}
-
-// fittedTable writes a table without borders. While it is too wide for the terminal, it leaves out one of the dropped columns after the other.
-func (e *env) fittedTable(head []any, rows [][]any, dropped []string) {
-	const gap = 2
-	lines := make([][]painted, 1+len(rows))
-	widths, total := make([]int, len(head)), -gap
-	for c, name := range head {
-		lines[0] = append(lines[0], painted{strings.ToUpper(fmt.Sprint(name)), bold})
-		for r, row := range rows {
-			cell, ok := row[c].(painted)
-			if !ok {
-				cell.text = plain(fmt.Sprint(row[c]))
-			}
-			lines[1+r] = append(lines[1+r], cell)
-		}
-		for _, line := range lines {
-			widths[c] = max(widths[c], utf8.RuneCountInString(line[c].text))
-		}
-		total += gap + widths[c]
-	}
-	width, _ := e.size()
-	for _, name := range dropped {
-		if c := slices.Index(head, any(name)); c >= 0 && total > width {
-			total, widths[c] = total-gap-widths[c], 0
-		}
-	}
-	for _, line := range lines {
-		text := e.paint(line[0].colour, fmt.Sprintf("%-*s", widths[0], line[0].text))
-		for c := 1; c < len(line); c++ {
-			if widths[c] > 0 {
-				text += e.paint(line[c].colour, fmt.Sprintf("%*s", gap+widths[c], line[c].text))
-			}
-		}
-		fmt.Fprintln(e.stdout, text)
-	}
 }

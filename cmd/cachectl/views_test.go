@@ -72,6 +72,15 @@ func TestViews(t *testing.T) {
 	}
 }
 
+func TestWideTable(t *testing.T) {
+	var out bytes.Buffer
+	long := strings.Repeat("x", 30)
+	(&env{stdout: &out, tty: true}).table([]any{"a", "b", "c"}, [][]any{{long, long, long}}, "b", "c")
+	if got := strings.Fields(out.String()); !slices.Equal(got, []string{"A", "C", long, long}) {
+		t.Error(out.String())
+	}
+}
+
 func TestViewErrors(t *testing.T) {
 	n, old := viewNode(t), startNode(t, nil)
 	for args, want := range map[string]string{

@@ -70,9 +70,12 @@ func (e *env) repeat(title string, every time.Duration, run func(*env) error) er
 		once := *e
 		once.ctx, once.stdout = ctx, &shown
 		failure := run(&once)
+		select {
+		case <-ctx.Done():
+			return nil
+		default:
+		}
 		switch {
-		case ctx.Err() != nil:
-			return nil //nolint:nilerr // the user has ended it
 		case first && failure != nil && shown.Len() == 0:
 			return failure
 		case first && e.redraws():

@@ -81,3 +81,24 @@ func TestPauseHoldsLongValues(t *testing.T) {
 		c.want("STRLEN "+key, ":8388608|")
 	}
 }
+
+func TestPauseGoesByScriptsInTransactions(t *testing.T) {
+	nd := startNodes(t, 1, 1)[0]
+	c, w := nd.client(t), nd.client(t)
+	queue := func(source string) {
+		w.want("MULTI", "+OK|")
+		w.send(eval(source, "k"))
+		w.wantReply("+QUEUED|")
+	}
+	queue("#!lua flags=no-writes\nreturn 1")
+	c.want("CLIENT PAUSE 3600000 WRITE", "+OK|")
+	w.want("EXEC", "*1|:1|")
+	c.want("CLIENT UNPAUSE", "+OK|")
+
+	queue("return 2")
+	c.want("CLIENT PAUSE 3600000 WRITE", "+OK|")
+	w.send(cmd("EXEC"))
+	waitFor(t, "EXEC to wait", func() bool { return strings.Contains(c.do("INFO clients"), "|blocked_clients:1|") })
+	c.want("CLIENT UNPAUSE", "+OK|")
+	w.wantReply("*1|:2|")
+}

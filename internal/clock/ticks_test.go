@@ -1,6 +1,7 @@
 package clock
 
 import (
+	"runtime"
 	"testing"
 	"time"
 )
@@ -14,7 +15,9 @@ func TestTicksAgreeWithTime(t *testing.T) {
 
 func ticksAgree(t *testing.T) {
 	before, first, afterFirst := time.Now(), Tick(), time.Now()
-	time.Sleep(20 * time.Millisecond)
+	for time.Since(afterFirst) < 5*time.Millisecond {
+		runtime.Gosched()
+	}
 	beforeLast, last, after := time.Now(), Tick(), time.Now()
 	if got, least, most := last.Since(first), beforeLast.Sub(afterFirst), after.Sub(before); got < least-least/100 || got > most+most/100 {
 		t.Errorf("%v have passed, want %v to %v", got, least, most)

@@ -25,7 +25,7 @@ type transacting struct {
 type multi struct {
 	begun     bool // MULTI has come
 	broken    bool // a command was refused, so that EXEC does nothing
-	mayWrite  bool // a pause of writes holds EXEC back
+	mayWrite  bool // a command that is no script may write
 	db, proto uint8
 	queue     command.Queue
 	apart     []apartCommand // in their order
@@ -86,7 +86,7 @@ const (
 // enqueue keeps a command of a transaction for EXEC.
 func (s *Session) enqueue(row *command.Row, args [][]byte, raw []byte) {
 	m := s.multi
-	m.mayWrite = m.mayWrite || row.MayWrite()
+	m.mayWrite = m.mayWrite || row.MayWrite() && !row.RunsScript()
 	switch {
 	case row.Has(command.NoMulti):
 		s.reject(row, errNotInMulti)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/ringcache/ringcache/server/command"
 	"github.com/ringcache/ringcache/server/request"
+	"github.com/ringcache/ringcache/server/resp"
 )
 
 // CLIENT PAUSE.
@@ -38,8 +39,10 @@ func (s *Session) pauses(row *command.Row, args [][]byte) parkReason {
 	switch {
 	case row.Flags&(command.NoAuth|command.Unpaused) != 0:
 		return notParked
-	case s.l.pause == command.PauseAll, s.inMulti() && row.Name == "exec" && s.multi.mayWrite:
+	case s.l.pause == command.PauseAll:
 		return parkPause
+	case s.inMulti() && row.Name == "exec":
+		return s.pausesExec()
 	case !row.MayWrite():
 		return notParked
 	}
@@ -50,6 +53,33 @@ func (s *Session) pauses(row *command.Row, args [][]byte) parkReason {
 		return notParked
 	}
 	return parkPause
+}
+
+// pausesExec is pauses for the transaction, while writes are paused.
+func (s *Session) pausesExec() parkReason {
+	switch {
+	case s.multi.mayWrite:
+		return parkPause
+	case s.multi.queue.Empty():
+		return notParked
+	}
+	var rd resp.Reader // the loop's own may have the arguments of EXEC
+	rd.SetLimits(request.BusLimits)
+	rd.Feed(s.multi.queue.Request())
+	cmd, ok, err := rd.Next()
+	if !ok || err != nil {
+		return parkPause
+	}
+	list, _ := s.l.node.Table.Plan(nil, cmd.Args)
+	for _, p := range list {
+		if p.Row == nil {
+			continue // a watched key
+		}
+		if why := s.pauses(p.Row, p.Args); why != notParked {
+			return why
+		}
+	}
+	return notParked
 }
 
 // sitsOut reports whether a parked session belongs in the list of paused ones.

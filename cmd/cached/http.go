@@ -4,14 +4,28 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"log/slog"
 	"net"
 
 	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/internal/config"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/metrics"
 	"github.com/ringcache/ringcache/server/ready"
 	"github.com/ringcache/ringcache/server/web"
 )
+
+// awaitHTTPPort returns when the HTTP port is free. A node asks before it joins, so that a port that is taken causes no failover.
+func awaitHTTPPort(ctx context.Context, log *slog.Logger, cfg *config.Config) error {
+	addrs, err := cfg.HTTPAddrs()
+	if err != nil {
+		return err
+	}
+	if err := awaitPorts(ctx, log, addrs); err != nil {
+		return fmt.Errorf("--http-port %d: %w", cfg.HTTPPort, err)
+	}
+	return nil
+}
 
 // serveHTTP opens the HTTP port, if the node has one. stop closes it. ctx ends when a signal tells the node to stop.
 func serveHTTP(ctx context.Context, w watched) (stop func(), err error) {

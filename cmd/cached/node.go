@@ -66,6 +66,9 @@ func runNode(ctx context.Context, cfg config.Config, log *slog.Logger) error {
 	if err := awaitPorts(ctx, log, cfg.ListenAddrs()); err != nil {
 		return errors.Join(orShardPort(err, cfg.ListenAddrs()[0]), dir.Close())
 	}
+	if err := awaitHTTPPort(ctx, log, &cfg); err != nil {
+		return errors.Join(err, dir.Close())
+	}
 	shard := newShardPort(log, &cfg, dir, &self)
 	var listener *bus.Listener
 	busAddr := cfg.BusAddrs()[0]

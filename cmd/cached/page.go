@@ -13,7 +13,6 @@ func offerPageViews(w watched) { page.OfferViews(w.survey, w.server.Node()) }
 
 // newPage is what the HTTP port serves beside /metrics, /healthz and /readyz.
 func newPage(w watched) http.Handler {
-	offerPageViews(w)
 	hosts := strings.Fields(strings.ReplaceAll(w.settings.Load().HTTPHosts, ",", " "))
 	p := page.New(page.Options{Node: w.server.Node(), Views: w.survey, Hosts: hosts, Log: w.log})
 	w.settings.OnSet(func(old, now *config.Config) {

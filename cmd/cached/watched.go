@@ -22,6 +22,7 @@ type watched struct {
 // show starts these parts: logs, resources and the HTTP port. stop ends them and waits for them. It is to be called after an error, too.
 func (w watched) show(ctx context.Context) (stop func(), err error) {
 	stopLogs, stopResources := shareLogs(w), recordResources(w)
+	offerPageViews(w)
 	answerSurvey(w.control, w.survey)
 	stopHTTP, err := serveHTTP(ctx, w)
 	return func() {

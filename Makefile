@@ -131,11 +131,12 @@ clients: ## have client libraries of other languages find each key of a cluster 
 	.ci/clients
 	RINGCACHE_CLIENTS="$(CURDIR)/bin/clients" go test -count=1 -v -run '^(TestEachKeyOnce|TestClientLibraries)$$' ./internal/clustertest
 
-lint: $(LINTERS) ## formatting, linters (vet among them), and whether macOS can compile it
+lint: $(LINTERS) ## formatting, linters (vet among them), whether macOS can compile it, and the types of the page
 	@unformatted=$$($(TOOLS)/gofumpt -l $$(git ls-files -co --exclude-standard '*.go')); \
 	if [ -n "$$unformatted" ]; then echo "not formatted (make fmt):"; echo "$$unformatted"; exit 1; fi
 	$(TOOLS)/golangci-lint run ./...
 	$(TOOLS)/foreign darwin
+	npx --yes --package typescript@5.9.3 tsc -p server/page
 
 fmt: $(TOOLS)/gofumpt ## format the source
 	$(TOOLS)/gofumpt -w $$(git ls-files -co --exclude-standard '*.go')

@@ -207,6 +207,8 @@ func (r *Receiver) entry(h header, body []byte, f *followed, at uint64, out []by
 		r.opt.Positions.applied(h.slot, f.term)
 		if len(e.Data) > 0 {
 			e.Data = r.opt.Target.Keep(e.Data)
+		} else {
+			e.Data = nil // even an empty view would keep all that has come in memory
 		}
 		err = r.follow(h.slot, f, e)
 	}

@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+	"weak"
 
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/replication"
@@ -270,4 +271,22 @@ func TestLongPartIsNotCopied(t *testing.T) {
 			t.Errorf("gathered: %v; the copy differs; it has %d of %d keys", gathered, len(got), len(want))
 		}
 	}
+}
+
+// TestEmptyPartKeepsNoBuffer: the part of a slot that was only read does not keep in memory what it came with. That may be very long, and no bound counts it.
+func TestEmptyPartKeepsNoBuffer(t *testing.T) {
+	w, _ := behind(t)
+	w.from.node.Cluster, w.from.node.Transactions = levelled{level: 6}, 6
+	tx := &txn.Txn{ID: txn.ID{Origin: 1, Number: 1}, Places: []txn.Place{{Slot: w.slot, Term: 1}}}
+	w.from.Log().Append(w.slot, txn.Entry{Kind: txn.Part, Txn: tx})
+	came := w.feed.sender.Take(make([]byte, 0, LendFrom), LendFrom)
+	buffer := weak.Make(&came[0])
+	if rest, _, err := w.receiver.Receive(came, nil, w.now); err != nil || len(rest) > 0 {
+		t.Fatalf("%d bytes are left: %v", len(rest), err)
+	}
+	runtime.GC()
+	if buffer.Value() != nil {
+		t.Error("the buffer is still in memory")
+	}
+	runtime.KeepAlive(w)
 }

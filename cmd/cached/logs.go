@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/ringcache/ringcache/internal/config"
+	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/logs"
 )
 
@@ -110,6 +111,9 @@ func shareLogs(w watched) (stop func()) {
 // keepEnd notes for the other nodes why this one ends, if that is an error. It has to be called while the node can still reach them.
 // Standard error gets its own line later, as the very last one.
 func keepEnd(log *slog.Logger, err error) {
+	if again(err) || errors.Is(err, control.ErrRemoved) { // the process goes on, or has nobody to tell
+		return
+	}
 	if p, ok := log.Handler().(*processLog); ok && err != nil {
 		slog.New(&processLog{slog.DiscardHandler, p.kept, p.logParts}).Error("the node ends", "err", err)
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/config"
+	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/logs"
 	"github.com/ringcache/ringcache/server/survey"
 )
@@ -28,6 +29,8 @@ func TestLogHidesSecrets(t *testing.T) {
 	log.Warn("a script logs: " + strings.Repeat("x", 2025) + "hunter2" + strings.Repeat("x", 100))
 	log.Warn("a node is down", "err", errors.New("AUTH hunter2"))
 	keepEnd(log, nil)
+	keepEnd(log, control.ErrStartAnew) // the process goes on
+	keepEnd(log, control.ErrRemoved)
 	keepEnd(log, errors.New("the disk is gone"))
 	p.out.close()
 

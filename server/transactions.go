@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/command"
 	"github.com/ringcache/ringcache/server/request"
 	"github.com/ringcache/ringcache/server/scripts"
@@ -29,6 +30,10 @@ func (s *Server) newTogether() *together.Node {
 		BusyAfter: func() int64 { return s.settings.Load().BusyAfter },
 		Waiters:   func() *command.Waiters { return s.owner.Waiters },
 		Scripts:   func() *scripts.Node { return s.owner.Scripts }, Relief: s.memory.Relieved,
+		Unreachable: func(id ring.NodeID, addr string, err error) {
+			w := control.Witness{Context: s.ctx, Log: s.log, View: s.opt.Cluster.View, NodeTimeout: s.copies.Options().NodeTimeout}
+			w.Warn("cannot reach a node for transactions", id, err, "addr", addr)
+		},
 		ErrPanicked: errPanicked, Panicked: func(c *command.Ctx, by request.ID) { s.panickedOver(nil, c, by) },
 	})
 }

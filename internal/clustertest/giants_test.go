@@ -132,23 +132,25 @@ func (g *giants) others(what string, nodes []*Node, fn func()) {
 	fn()
 }
 
-// steady fails if a node has lost a lease or a stream since its log had so many bytes.
-func (g *giants) steady(nodes []*Node, since []int) {
+// steady fails if a node has lost a lease or a stream since a time.
+func (g *giants) steady(nodes []*Node, since time.Time) {
 	g.t.Helper()
-	for i, n := range nodes {
-		for line := range strings.Lines(n.Log()[since[i]:]) {
-			if strings.Contains(line, "level=WARN") || strings.Contains(line, "level=ERROR") {
+	for _, n := range nodes {
+		for line := range strings.Lines(n.Log()) {
+			if (strings.Contains(line, "level=WARN") || strings.Contains(line, "level=ERROR")) && !happenedBefore(line, since) {
 				g.t.Errorf("the node at %s: %s", n.Addr(), line)
 			}
 		}
 	}
 }
 
-func logLengths(nodes []*Node) (lengths []int) {
-	for _, n := range nodes {
-		lengths = append(lengths, len(n.Log()))
-	}
-	return lengths
+// happenedBefore reports whether a line of a log tells of something before a time. A warning that was held back ends with how long ago that was.
+func happenedBefore(line string, t time.Time) bool {
+	stamp, _, _ := strings.Cut(strings.TrimPrefix(line, "time="), " ")
+	at, err := time.Parse(time.RFC3339, stamp)
+	_, held, _ := strings.Cut(line, " ago=")
+	ago, _ := time.ParseDuration(strings.TrimSpace(held))
+	return err == nil && at.Add(-ago).Before(t)
 }
 
 // sizeCommands count the members of each type.
@@ -163,7 +165,7 @@ func TestGiantCollections(t *testing.T) {
 			here, far := patient(g.owner), patient(g.other)
 			from, near, away := g.tags[0]+"from", g.tags[1]+"to", g.tags[2]+"to"
 			fillCollection(ctx, t, here, from, g.members, kind.args, kind.more)
-			before, logs := g.WaitEven(), logLengths(g.Nodes)
+			before, since := g.WaitEven(), time.Now()
 			var payload string
 			run := func(name string, c *redis.Client, key string, args ...any) {
 				t.Run(name, func(t *testing.T) {
@@ -203,7 +205,7 @@ func TestGiantCollections(t *testing.T) {
 				run("SORT-far", far, near, "SORT", from, "ALPHA", "STORE", near)
 				run("SORT-across", here, away, "SORT", from, "ALPHA", "STORE", away)
 			}
-			g.steady(g.Nodes, logs)
+			g.steady(g.Nodes, since)
 			if after := g.WaitEven(); after.Epoch != before.Epoch || after.Leader != before.Leader {
 				t.Errorf("epoch %d and leader %.8s before, %d and %.8s after", before.Epoch, before.Leader, after.Epoch, after.Leader)
 			}
@@ -261,7 +263,7 @@ func TestGiantCollectionsAreSynced(t *testing.T) {
 				return strings.Contains(rest[0].Log()+rest[1].Log()+replica.Log(), "takes over slots")
 			})
 			g.WaitStatus(g.owner, "the new process", func(st *Status) bool { return statusOf(st, replica).PID == replica.PID() })
-			logs, changes := logLengths(rest), 0
+			since, changes := time.Now(), 0
 			g.others("the sync of a "+kind.name, rest, func() {
 				g.WaitStatus(g.owner, "all copies", func(st *Status) bool {
 					pipe := c.Pipeline()
@@ -281,7 +283,7 @@ func TestGiantCollectionsAreSynced(t *testing.T) {
 					return whole(st, len(g.Nodes))
 				})
 			})
-			g.steady(rest, logs)
+			g.steady(rest, since)
 			have := g.holders(key)
 			have[0].Kill()
 			if n, err := patient(have[1]).Do(ctx, sizeCommands[kind.name], key).Int(); n != g.members {

@@ -196,6 +196,13 @@ func failoverStory(t *testing.T, leader bool) (story, want []string) {
 	}
 	killed := time.Now()
 	victim.Kill()
+	var pairs []any // a transaction keeps calling the dead node
+	for k := range 30 {
+		pairs = append(pairs, fmt.Sprint("key", k), "other")
+	}
+	if err := reader.Client().MSet(t.Context(), pairs...).Err(); err != nil {
+		t.Fatal(err)
+	}
 	Eventually(t, readyTimeout, "the end of the story", func() bool { return strings.Contains(reader.Log()+c.Nodes[(i+2)%3].Log(), want[len(want)-1]) })
 	<-time.After(time.Until(killed.Add(4 * timeout))) // warnings about lost connections are held back for three timeouts
 	for text := range strings.Lines(mergedLog(t, reader, "-o", "json", "--since", killed.Format(time.RFC3339Nano))) {

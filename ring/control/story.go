@@ -108,26 +108,50 @@ type Witness struct {
 
 // Warn logs that a connection to a node has failed with err. It is only a debug line if the node has gone, because the leader tells that.
 //
-// An error that the end of a process would cause is held back until the leader has had time to speak. Any other error is news at once.
-func (w Witness) Warn(message string, id ring.NodeID, err error, attrs ...any) {
+// An error that the end of a process would cause is held back: until the next dial shows whether the process lives, or else until the
+// leader has had time to speak. Any other error is news at once.
+func (w Witness) Warn(message string, id ring.NodeID, err error, attrs ...any) HeldWarning {
 	attrs = append(append([]any{"node", id}, attrs...), "err", err)
 	gone := func(v NodeView) bool { return v.State == StateDown || v.Leaving }
 	before := w.View().Nodes[id]
 	switch {
 	case gone(before):
 		w.Log.Debug(message, attrs...)
-	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE), errors.Is(err, syscall.ECONNREFUSED):
-		w.Log.Debug(message, attrs...)
-		wait := goneWithin * w.NodeTimeout
-		time.AfterFunc(wait, func() {
-			if w.Context.Err() != nil {
-				return
-			}
-			if now, member := w.View().Nodes[id]; member && !gone(now) && now.PID == before.PID {
-				w.Log.Warn(message, append(attrs, "ago", wait)...)
-			}
-		})
-	default:
+		return HeldWarning{}
+	case !looksLikeEnd(err):
 		w.Log.Warn(message, attrs...)
+		return HeldWarning{}
 	}
+	w.Log.Debug(message, attrs...)
+	began := time.Now()
+	tell := func(lives bool) {
+		if now, member := w.View().Nodes[id]; w.Context.Err() == nil && member && !gone(now) && (lives || now.PID == before.PID) {
+			w.Log.Warn(message, append(attrs, "ago", time.Since(began).Round(time.Millisecond))...)
+		}
+	}
+	return HeldWarning{time.AfterFunc(goneWithin*w.NodeTimeout, func() { tell(false) }), tell}
+}
+
+// looksLikeEnd reports whether the end of a process causes such an error at those who talk to it.
+func looksLikeEnd(err error) bool {
+	return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNREFUSED)
+}
+
+// HeldWarning is a warning about a lost connection that a [Witness] holds back. The zero value is none.
+type HeldWarning struct {
+	timer *time.Timer
+	tell  func(lives bool)
+}
+
+// Dialled is told how a dial to the node has ended. Only the first one after the loss counts. If it succeeds, the process has lived all the
+// time, and the warning is logged now. If nobody listens, the process has ended, even if the next one has the same PID, as in a container.
+func (h *HeldWarning) Dialled(err error) {
+	switch {
+	case h.timer == nil:
+	case err == nil && h.timer.Stop():
+		h.tell(true)
+	case errors.Is(err, syscall.ECONNREFUSED):
+		h.timer.Stop()
+	}
+	*h = HeldWarning{}
 }

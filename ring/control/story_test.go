@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -36,6 +37,35 @@ func TestWitness(t *testing.T) {
 			Witness{t.Context(), slog.New(slog.NewTextHandler(&out, nil)), view.Load, time.Second}.Warn("lost", "a", test.err)
 			atOnce := strings.Count(out.String(), "level=WARN")
 			view.Store(&View{Nodes: map[ring.NodeID]NodeView{"a": test.after}})
+			<-time.After(time.Minute)
+			synctest.Wait()
+			if later := strings.Count(out.String(), "level=WARN"); atOnce != test.atOnce || later != test.later {
+				t.Errorf("%s: %d warnings at once, and %d later", name, atOnce, later)
+			}
+		})
+	}
+}
+
+// TestWitnessHearsOfDials: the first dial after a loss says whether the process lives. The PID stays the same here, as in a container.
+func TestWitnessHearsOfDials(t *testing.T) {
+	for name, test := range map[string]struct {
+		dials         []error
+		atOnce, later int // warnings
+	}{
+		"it lives":         {[]error{nil, nil}, 1, 1},
+		"it has restarted": {[]error{syscall.ECONNREFUSED, nil}, 0, 0},
+		"nobody knows":     {[]error{syscall.ETIMEDOUT, nil}, 0, 1},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var out bytes.Buffer
+			var view atomic.Pointer[View]
+			view.Store(&View{Nodes: map[ring.NodeID]NodeView{"a": {State: StateUp, PID: 1}}})
+			held := Witness{t.Context(), slog.New(slog.NewTextHandler(&out, nil)), view.Load, time.Second}.Warn("lost", "a", io.EOF)
+			for _, err := range test.dials {
+				held.Dialled(err)
+			}
+			atOnce := strings.Count(out.String(), "level=WARN")
+			view.Store(view.Load()) // the timer writes only after this
 			<-time.After(time.Minute)
 			synctest.Wait()
 			if later := strings.Count(out.String(), "level=WARN"); atOnce != test.atOnce || later != test.later {

@@ -32,7 +32,8 @@ type feed struct {
 	conn     *front.Conn // nil while it is down
 	in       []byte      // the start of a frame that has not arrived whole
 	redial   bus.Redial
-	openedAt time.Duration // monotonic: when the connection was made, or the last one
+	loss     control.HeldWarning // about the last connection
+	openedAt time.Duration       // monotonic: when the connection was made, or the last one
 	ended    bool
 }
 
@@ -164,6 +165,7 @@ func (f *feed) dial(now time.Duration) {
 func (f *feed) dialFailed(err error) {
 	now := f.l.ev.Mono()
 	f.redial.Failed(now)
+	f.loss.Dialled(err)
 	// Who takes no streams is about to stop, or has just begun: it has no copy for long, or none yet.
 	f.sender.Closed(now, errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, bus.ErrKind))
 	f.tellNews()
@@ -172,6 +174,7 @@ func (f *feed) dialFailed(err error) {
 // opened takes over the connection that a dial has made.
 func (f *feed) opened(c *front.Conn) front.Handler {
 	f.redial.Opened()
+	f.loss.Dialled(nil)
 	if f.ended || f.conn != nil {
 		return nil
 	}
@@ -219,7 +222,7 @@ func (f *feed) Close(_ *front.Conn, err error) {
 	f.redial.Lost(now, now-f.openedAt > streamRedialMax)
 	if !f.ended && f.c.node.Context.Err() == nil {
 		n := &f.c.node
-		control.Witness{Context: n.Context, Log: n.Logger, View: n.Cluster.View, NodeTimeout: f.c.opt.NodeTimeout}.Warn("stream to a replica lost", f.id, err)
+		f.loss = control.Witness{Context: n.Context, Log: n.Logger, View: n.Cluster.View, NodeTimeout: f.c.opt.NodeTimeout}.Warn("stream to a replica lost", f.id, err)
 	}
 	f.sender.Closed(now, false)
 	f.sender.LoseParcels()

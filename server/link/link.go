@@ -46,6 +46,7 @@ type Link struct {
 	c    *front.Conn // nil while the link is down
 
 	redial   bus.Redial
+	loss     control.HeldWarning // about the last connection
 	removed  bool
 	saidDown bool          // the cluster held the peer for down at the last look
 	downAt   time.Duration // monotonic: since when the peer has been out of reach; 0 = it was never tried
@@ -320,7 +321,7 @@ func (k *Link) Close(c *front.Conn, err error) {
 	k.redial.Lost(now, k.heard != 0 || now-k.upAt > redialMax)
 	k.l.n.changed(k.id, -1)
 	if k.l.n.Context.Err() == nil && !k.removed {
-		k.l.n.witness().Warn("link to a node lost", k.id, err, "addr", k.addr, "in_flight", k.inflight)
+		k.loss = k.l.n.witness().Warn("link to a node lost", k.id, err, "addr", k.addr, "in_flight", k.inflight)
 	}
 	k.fail(written)
 	k.dial(now)
@@ -437,6 +438,7 @@ func (k *Link) dial(now time.Duration) {
 }
 
 func (k *Link) dialFailed(addr string, err error) {
+	k.loss.Dialled(err)
 	now := k.l.ev.Mono()
 	if k.downAt == 0 {
 		k.downAt = now
@@ -452,6 +454,7 @@ func (k *Link) dialFailed(addr string, err error) {
 // opened takes over the connection that a dial has made.
 func (k *Link) opened(c *front.Conn) front.Handler {
 	k.redial.Opened()
+	k.loss.Dialled(nil)
 	if k.removed || k.c != nil {
 		return nil
 	}

@@ -45,10 +45,11 @@ type Options struct {
 	Hold        func() time.Duration // how long a request waits for slots that nobody serves
 	BusyAfter   func() (ms int64)    // how long a script may have slots before others who want them are refused
 	Dial        Dialer
-	WakeAll     func()                  // has event loops try again what they hold
-	Waiters     func() *command.Waiters // commands that wait for keys; asked for by Start
-	Scripts     func() *scripts.Node    // what clients have loaded; asked for by Start
-	Relief      func() bool             // see command.Ctx.Relief
+	Unreachable func(id ring.NodeID, addr string, err error) // logs that dials have failed for a while
+	WakeAll     func()                                       // has event loops try again what they hold
+	Waiters     func() *command.Waiters                      // commands that wait for keys; asked for by Start
+	Scripts     func() *scripts.Node                         // what clients have loaded; asked for by Start
+	Relief      func() bool                                  // see command.Ctx.Relief
 
 	ErrPanicked string                              // the reply to a command over which the node panics
 	Panicked    func(c *command.Ctx, by request.ID) // logs it, and answers a client of this node; by is zero if there is none

@@ -157,7 +157,7 @@ func (p *peer) dial(addr string) net.Conn {
 	defer p.mu.Unlock()
 	if err != nil {
 		if p.mu.redial.Failed(clock.Mono()) {
-			p.n.opt.Logger.Warn("cannot reach a node for transactions", "node", p.id, "addr", addr, "err", err)
+			p.n.opt.Unreachable(p.id, addr, err)
 		}
 		return nil
 	}

@@ -50,6 +50,7 @@ func groups(root fs.FS, controller string) (dirs []string) {
 			mounts = []string{controller, fields[1]}
 		}
 		for _, mount := range mounts {
+			// In a container the path may be that of the host, while the container's own group is at the top.
 			for group := path.Clean("/" + fields[2]); ; group = path.Dir(group) {
 				dirs = append(dirs, path.Join("sys/fs/cgroup", mount, group))
 				if group == "/" {

@@ -15,6 +15,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // viewNode answers the views. Its texts try to steer the terminal.
@@ -193,13 +195,31 @@ func TestCompletion(t *testing.T) {
 	if got := call(t, false, "-a", n.addr, "status"); !strings.HasPrefix(got, "epoch") {
 		t.Errorf("with COMP_LINE of another program: %s", got)
 	}
-	for shell, script := range completionScripts {
-		cmd := exec.Command(shell, "-n")
-		if cmd.Stdin = strings.NewReader(script); cmd.Err != nil {
-			t.Logf("%s is not there", shell)
-		} else if out, err := cmd.CombinedOutput(); err != nil {
-			t.Errorf("%s: %v: %s", shell, err, out)
-		}
+}
+
+// TestCompletionScripts has each shell run its script, with a cachectl that knows one line. Zsh completes only on a terminal, so its
+// builtins are replaced.
+func TestCompletionScripts(t *testing.T) {
+	dir := t.TempDir()
+	const program = "#!/bin/sh\n[ \"$1 $COMP_LINE\" = '__complete cachectl drain 10.0.0.1:7' ] && echo 10.0.0.1:7000\n"
+	if err := os.WriteFile(filepath.Join(dir, "cachectl"), []byte(program), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	for shell, test := range map[string]struct{ before, after, want string }{
+		"bash": {"", `COMP_WORDBREAKS=: COMP_LINE='cachectl drain 10.0.0.1:7' COMP_POINT=25; _cachectl cachectl; echo "${COMPREPLY[@]}"`, "7000"},
+		"zsh": {
+			"compdef() { : }; compset() { : }; compadd() { print -r -- ${@[(r)10*]} }\n",
+			"words=(cachectl drain 10.0.0.1:7) CURRENT=3 PREFIX=10.0.0.1:7; _cachectl", "10.0.0.1:7000",
+		},
+		"fish": {"", "complete -C 'cachectl drain 10.0.0.1:7'", "10.0.0.1:7000"},
+	} {
+		t.Run(shell, func(t *testing.T) {
+			cmd := exec.Command(testenv.Tool(t, shell), "-c", test.before+completionScripts[shell]+test.after)
+			cmd.Env = []string{"HOME=" + dir, "PATH=" + dir + ":" + os.Getenv("PATH")}
+			if out, err := cmd.CombinedOutput(); err != nil || strings.TrimSpace(string(out)) != test.want {
+				t.Errorf("%v: %s", err, out)
+			}
+		})
 	}
 }
 

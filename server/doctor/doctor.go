@@ -157,7 +157,7 @@ func zones(f *Facts) []Finding {
 	case len(all) == 1 && all[""]:
 		return []Finding{{Result: OK, Text: "No node has a zone, so copies can be on any other node."}}
 	case len(all) <= 1:
-		return []Finding{{Result: Note, Text: "All nodes are in one zone, and so are all copies.", Action: "Add nodes in another zone."}}
+		return []Finding{{Result: Note, Text: "All nodes that work are in one zone, and so are all copies.", Action: "Start nodes in another zone."}}
 	}
 	crowded, alone := 0, 0
 	for _, r := range f.Slots {
@@ -257,12 +257,13 @@ func overcommit(f *Facts) []Finding {
 }
 
 func memory(f *Facts) []Finding {
-	total, working := int64(0), len(f.Nodes)
+	type machine struct{ nodes, limits int64 }
+	machines, gains := map[string]machine{}, f.gains()
 	for i := range f.Nodes {
-		total += f.Nodes[i].MemoryUsed
+		n := &f.Nodes[i]
+		m := machines[n.MachineAt(n.Addr)]
+		machines[n.MachineAt(n.Addr)] = machine{m.nodes + 1, m.limits + min(n.MemoryLimit, n.MemoryMachine)}
 	}
-	// Copies are made anew only if enough nodes are left to hold them.
-	copiesMove := working == len(f.Status.Nodes) && f.Status.Replicas > 0 && working > f.Status.Replicas+1
 	return slices.Concat(
 		f.about(Note, "Set `maxmemory`.", func(n *Node) string {
 			return when(n.MemoryLimit == 0, "There is no maxmemory, so keys can fill the machine.")
@@ -271,12 +272,50 @@ func memory(f *Facts) []Finding {
 			return when(n.MemoryMachine > 0 && n.MemoryLimit > n.MemoryMachine/5*4,
 				"maxmemory is %s of %s, which leaves too little for buffers.", words.Bytes(n.MemoryLimit), words.Bytes(n.MemoryMachine))
 		}),
+		f.about(Note, "Lower `maxmemory`, unless each node has a container with that much memory.", func(n *Node) string {
+			m := machines[n.MachineAt(n.Addr)]
+			return when(m.nodes > 1 && m.limits > n.MemoryMachine/5*4,
+				"Together, the %d nodes of this machine may take %s of its %s.", m.nodes, words.Bytes(m.limits), words.Bytes(n.MemoryMachine))
+		}),
 		f.about(Problem, "Raise `maxmemory`, or add a node.", func(n *Node) string {
-			after := n.MemoryUsed + total/int64(max(1, working*(working-1)))
-			return when(copiesMove && n.MemoryLimit > 0 && n.Policy == "noeviction" && after > n.MemoryLimit,
+			after := n.MemoryUsed + gains[n.Addr]
+			return when(gains[n.Addr] > 0 && n.MemoryLimit > 0 && n.Policy == "noeviction" && after > n.MemoryLimit,
 				"After the loss of another node it needs %s, and refuses writes: maxmemory is %s.", words.Bytes(after), words.Bytes(n.MemoryLimit))
 		}),
 	)
+}
+
+// gains has, by address, the most bytes that a node gets from the loss of one other node. The others share them by their weights. If
+// each zone has one copy of each slot, they stay in the zone of the lost node.
+func (f *Facts) gains() map[string]int64 {
+	staying := slices.DeleteFunc(slices.Clone(f.Status.Nodes), func(n client.NodeStatus) bool { return n.State == client.StateDraining })
+	// Copies are made anew only if enough nodes are left to hold them.
+	if len(f.Nodes) != len(f.Status.Nodes) || f.Status.Replicas == 0 || len(staying) <= f.Status.Replicas+1 {
+		return nil
+	}
+	weight := func(n *client.NodeStatus) int64 { return int64(max(1, n.Weight)) }
+	gains, used, inZone, all := map[string]int64{}, map[string]int64{}, map[string]int64{}, int64(0)
+	for i := range f.Nodes {
+		used[f.Nodes[i].Addr] = f.Nodes[i].MemoryUsed
+	}
+	for i := range staying {
+		inZone[staying[i].Zone] += weight(&staying[i])
+		all += weight(&staying[i])
+	}
+	for i := range staying {
+		lost := &staying[i]
+		left := inZone[lost.Zone] - weight(lost)
+		local := left > 0 && len(inZone) == f.Status.Replicas+1
+		if !local {
+			left = all - weight(lost)
+		}
+		for j := range staying {
+			if n := &staying[j]; i != j && (!local || n.Zone == lost.Zone) {
+				gains[n.Addr] = max(gains[n.Addr], used[lost.Addr]*weight(n)/left)
+			}
+		}
+	}
+	return gains
 }
 
 func disk(f *Facts) (list []Finding) {

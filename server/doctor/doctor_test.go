@@ -18,9 +18,9 @@ func healthy() *Facts {
 		Slots: []command.SlotRange{{End: 99, Primary: 0, Replicas: []int{2}}, {Start: 100, End: 16383, Primary: 2, Replicas: []int{1}}},
 	}
 	for i, addr := range []string{"a", "b", "c"} {
-		f.Status.Nodes = append(f.Status.Nodes, client.NodeStatus{Addr: addr, State: client.StateUp, Zone: f.Zones[i]})
+		f.Status.Nodes = append(f.Status.Nodes, client.NodeStatus{Addr: addr, State: client.StateUp, Weight: 1, Zone: f.Zones[i]})
 		f.Nodes = append(f.Nodes, Node{
-			Addr: addr, Version: "1", OpenFiles: 65536, WantedClients: 10000, Overcommit: []string{"0", "1", ""}[i], MemoryUsed: 400 << 20, Policy: "noeviction",
+			Addr: addr, Version: "1", OpenFiles: 65536, WantedClients: 10000, Overcommit: []string{"0", "1", ""}[i], MemoryUsed: []int64{200, 200, 400}[i] << 20, Policy: "noeviction",
 			Capacity: resources.Capacity{MemoryLimit: 768 << 20, MemoryMachine: 1 << 30, MaxClients: 10000},
 		})
 	}
@@ -53,18 +53,27 @@ func TestExamine(t *testing.T) {
 		"a dead node": {
 			func(f *Facts) { f.Nodes, f.Silent, f.Status.Slots.UnderReplicated = f.Nodes[1:], []string{"a"}, 9 }, []string{"problem nodes [a]", "problem slots [] 9 slots"},
 		},
-		"no majority":        {func(f *Facts) { f.Status.UnknownSince, f.Status.Slots.Unserved = 1, 16384 }, []string{"problem nodes", "problem slots [] 16384 slots are not"}},
-		"no copies":          {func(f *Facts) { f.Status.Replicas = 0 }, []string{"note slots"}},
-		"copies in one zone": {func(f *Facts) { f.Slots[0].Replicas[0] = 1 }, []string{"problem zones [] 100 slots"}},
-		"two copies":         {func(f *Facts) { f.Slots[0].Replicas = []int{1, 2} }, nil},
-		"no zones":           {inZone(""), nil},
-		"one zone":           {inZone("east"), []string{"note zones"}},
-		"no maxmemory":       {func(f *Facts) { f.Nodes[0].MemoryLimit = 0 }, []string{"note memory [a]"}},
-		"maxmemory too high": {func(f *Facts) { f.Nodes[0].MemoryLimit = 1 << 30 }, []string{"problem memory [a] maxmemory is 1gb of 1gb"}},
-		"no room for a loss": {func(f *Facts) { f.Nodes[0].MemoryLimit = 500 << 20 }, []string{"problem memory [a] After the loss of another node it needs 600mb"}},
-		"a full cache":       {func(f *Facts) { f.Nodes[0].MemoryLimit, f.Nodes[0].Policy = 400<<20, "allkeys-lru" }, nil},
-		"disk":               {func(f *Facts) { f.Status.Nodes[0].Disk = "full" }, []string{"problem disk [a]"}},
-		"open":               {func(f *Facts) { f.Status.Nodes[0].Open, f.Status.Nodes[1].OpenBus = true, true }, []string{"problem passwords [a]", "problem passwords [b]"}},
+		"no majority":               {func(f *Facts) { f.Status.UnknownSince, f.Status.Slots.Unserved = 1, 16384 }, []string{"problem nodes", "problem slots [] 16384 slots are not"}},
+		"no copies":                 {func(f *Facts) { f.Status.Replicas = 0 }, []string{"note slots"}},
+		"copies in one zone":        {func(f *Facts) { f.Slots[0].Replicas[0] = 1 }, []string{"problem zones [] 100 slots"}},
+		"two copies":                {func(f *Facts) { f.Slots[0].Replicas = []int{1, 2} }, nil},
+		"no zones":                  {inZone(""), nil},
+		"one zone":                  {inZone("east"), []string{"note zones"}},
+		"no maxmemory":              {func(f *Facts) { f.Nodes[0].MemoryLimit = 0 }, []string{"note memory [a]"}},
+		"maxmemory too high":        {func(f *Facts) { f.Nodes[0].MemoryLimit = 1 << 30 }, []string{"problem memory [a] maxmemory is 1gb of 1gb"}},
+		"no room for a loss":        {func(f *Facts) { f.Nodes[2].MemoryLimit = 450 << 20; inZone("")(f) }, []string{"problem memory [c] After the loss of another node it needs 500mb"}},
+		"copies stay in their zone": {func(f *Facts) { f.Nodes[2].MemoryLimit = 450 << 20 }, nil},
+		"no room in the zone":       {func(f *Facts) { f.Nodes[0].MemoryLimit = 350 << 20 }, []string{"problem memory [a] After the loss of another node it needs 400mb"}},
+		"a light node takes little": {
+			func(f *Facts) {
+				f.Nodes[2].MemoryLimit, f.Status.Nodes[0].Weight, f.Status.Nodes[1].Weight = 450<<20, 9, 9
+				inZone("")(f)
+			}, nil,
+		},
+		"nodes share a machine": {func(f *Facts) { f.Nodes[0].Addr, f.Nodes[1].Addr = "h:1", "h:2" }, []string{"note memory [h:1 h:2] Together, the 2 nodes"}},
+		"a full cache":          {func(f *Facts) { f.Nodes[0].MemoryLimit, f.Nodes[0].Policy = 200<<20, "allkeys-lru" }, nil},
+		"disk":                  {func(f *Facts) { f.Status.Nodes[0].Disk = "full" }, []string{"problem disk [a]"}},
+		"open":                  {func(f *Facts) { f.Status.Nodes[0].Open, f.Status.Nodes[1].OpenBus = true, true }, []string{"problem passwords [a]", "problem passwords [b]"}},
 	} {
 		f := healthy()
 		test.change(f)

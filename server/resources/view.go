@@ -3,6 +3,8 @@ package resources
 import (
 	"context"
 	"fmt"
+	"net"
+	"strconv"
 	"time"
 
 	"github.com/ringcache/ringcache/ring"
@@ -20,6 +22,14 @@ type Capacity struct {
 	MemoryMachine int64   `json:"memory_machine"` // of the machine, or the limit of the container; 0 = not known
 	DiskTotal     int64   `json:"disk_total"`
 	MaxClients    int     `json:"max_clients"` // maxclients, or what the limit of open files allows
+}
+
+// MachineAt names the machine of a node that has this capacity and this address. Nodes for which it is the same count as sharing one.
+func (c *Capacity) MachineAt(addr string) string {
+	if host, _, err := net.SplitHostPort(addr); err == nil {
+		addr = host
+	}
+	return addr + " " + strconv.FormatInt(c.MemoryMachine, 10)
 }
 
 // Node is one node of a [View].

@@ -44,7 +44,7 @@ type Sample struct {
 	P99Micros      float64 `json:"p99_us"`
 	Clients        int     `json:"clients"`
 	Keys           int64   `json:"keys"`
-	Slots          int     `json:"slots"` // of which it is primary, or has a copy
+	Slots          int     `json:"slots"` // of which it is primary, or has a copy in sync
 }
 
 // Resources asks what all nodes have used over a span of time, a day at most. If the span is 0, each has only its newest sample.

@@ -23,7 +23,7 @@ func (s *Server) Reading() resources.Reading {
 	m := s.opt.Cluster.Map()
 	if self := m.IndexOf(s.opt.Self.ID); self != ring.None {
 		held := m.Counts()[self]
-		r.Slots = held.Primaries + held.Replicas
+		r.Slots = held.Primaries + held.InSync
 	}
 	return r
 }

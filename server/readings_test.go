@@ -3,6 +3,8 @@ package server
 import (
 	"fmt"
 	"testing"
+
+	"github.com/ringcache/ringcache/ring"
 )
 
 // TestReadingsOverReset: CONFIG RESETSTAT takes nothing from the counters of a reading, and the others say that it has happened.
@@ -23,6 +25,17 @@ func TestReadingsOverReset(t *testing.T) {
 	after := nd.Reading()
 	if after.Ops < before.Ops || after.NetIn < before.NetIn || after.NetIn == 0 || after.Resets != before.Resets+1 || after.Keys != 1 || calls() != 0 {
 		t.Errorf("before: %+v\nafter: %+v", before, after)
+	}
+}
+
+// TestReadingWhileCopying: a copy counts once it is in sync. So the memory that it has taken is not seen as growth afterwards.
+func TestReadingWhileCopying(t *testing.T) {
+	nd := startSomeWith(t, 2, 1, 1, testSettings, func(nodes []*testNode) {
+		s := &nodes[0].m.Slots[1]
+		s.Replicas[0], s.ReplicaCount = 0, 1
+	})[0]
+	if got := nd.Reading().Slots; got != ring.Slots/2 {
+		t.Errorf("%d slots", got)
 	}
 }
 

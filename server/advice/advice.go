@@ -46,14 +46,17 @@ type Cluster struct {
 	Partial bool
 	// Moving says that slots or copies are on their way between nodes. Memory grows then, and loads are uneven, without a fault.
 	Moving bool
+	// NoMajority says that the asking node has lost touch with the majority. It cannot tell then which nodes are down.
+	NoMajority bool
 }
 
 // Node is one node of a [Cluster].
 type Node struct {
 	Figures
 	Addr    string
+	Zone    string
 	Weight  int
-	Resting bool // it is drained, or has handed its slots over: it is not meant to have its share
+	Resting bool // it is drained, or has weight 0: it is not meant to have a share
 
 	Stalled   float64       // the share of the time in which its loops could not be reached, when it was asked
 	RoundTrip time.Duration // the shortest from the asking node; 0 at that node itself
@@ -154,6 +157,39 @@ func (c *Cluster) overShare(n *Node, figure func(*Node) float64) float64 {
 	return figure(n) / total * float64(weights) / float64(max(1, n.Weight))
 }
 
+// rebalanceHelps reports whether a rebalance would take some of a figure from a node: because it has far more than its share, or because
+// another node has next to nothing, as a new one does.
+func (c *Cluster) rebalanceHelps(n *Node, figure func(*Node) float64) bool {
+	if c.Partial || c.sparesSlowNode() {
+		return false
+	}
+	over := c.overShare(n, figure)
+	return over >= unevenBy || over > 1 && slices.ContainsFunc(c.Nodes, func(o Node) bool {
+		return !o.Resting && figure(&o)/float64(max(1, o.Weight)) <= muchLess*figure(n)/float64(max(1, n.Weight))/over
+	})
+}
+
+// sparesSlowNode reports whether a slow node has handed its slots over. A rebalance would give them back.
+func (c *Cluster) sparesSlowNode() bool {
+	for i := range c.Nodes {
+		if n := &c.Nodes[i]; !n.Resting && n.SlotBytes == 0 && c.slow(n) != nil {
+			return true
+		}
+	}
+	return false
+}
+
+// sharers is how many nodes run on the machine of a node, itself included.
+func (c *Cluster) sharers(n *Node) (count int) {
+	machine := n.MachineAt(n.Addr)
+	for i := range c.Nodes {
+		if o := &c.Nodes[i]; o.MachineAt(o.Addr) == machine {
+			count++
+		}
+	}
+	return count
+}
+
 // absent tells of nodes of which nothing else can be said.
 func absent(c *Cluster) (list []Advice) {
 	if len(c.Down) > 0 {
@@ -164,11 +200,16 @@ func absent(c *Cluster) (list []Advice) {
 		})
 	}
 	if len(c.Silent) > 0 {
-		list = append(list, Advice{
+		a := Advice{
 			Severity: Warning, Kind: "node-silent", Node: c.Silent[0], Title: "No answer from " + words.Few(c.Silent),
 			Figures: []string{fmt.Sprintf("Nodes that did not answer in time: %d. Nodes that answer: %d.", len(c.Silent), len(c.Nodes))},
 			Action:  "Look at `cachectl status`, and at the machine and the network of each node that is silent.",
-		})
+		}
+		if c.NoMajority {
+			a.Severity, a.Figures = Critical, append(a.Figures, "Without a majority of the nodes, nothing is served here.")
+			a.Action = "Start the missing nodes, or repair the network. If they are gone for good, see `cachectl recover`."
+		}
+		list = append(list, a)
 	}
 	return list
 }

@@ -2,6 +2,7 @@ package advice
 
 import (
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -74,6 +75,8 @@ func TestNoFalseAlarm(t *testing.T) {
 		"all are equally slow":         everywhere(func(n *Node) { n.Recent.P99, n.Stalled, n.RoundTrip = 9000, 0.5, 200*n.RoundTrip }),
 		"slower, but fast":             func(_ *Cluster, _, b *Node) { b.Recent.P50, b.Recent.P99, b.RoundTrip = 30, 500, 5*time.Millisecond },
 		"one small pool":               both(everywhere(func(n *Node) { n.Now.Clients = 0 }), func(_ *Cluster, a, _ *Node) { a.Now.Clients = 51 }),
+		"connections by weight":        func(_ *Cluster, _, b *Node) { b.Weight, b.SlotOps, b.SlotBytes, b.Now.Clients = 4, 40000, 800*mb, 400 },
+		"a zone far away":              func(_ *Cluster, _, b *Node) { b.Zone, b.RoundTrip = "far", 50*time.Millisecond },
 		"one node has no clients":      func(_ *Cluster, a, _ *Node) { a.Now.Clients = 0 },
 	} {
 		c := healthy()
@@ -91,7 +94,7 @@ func TestSituations(t *testing.T) {
 		want   string // severity, kind and node of the only advice
 		says   string // pieces of its text, between bars
 	}{
-		"memory grows": {growing, "warning memory-growing b", "in about 42 min|400mb of 1gb|15mb a minute|15 min|refuses writes|CONFIG SET maxmemory 2048mb"},
+		"memory grows": {growing, "warning memory-growing b", "in about 42 min|400mb of 1gb|15mb a minute|15 min|refuses writes|maxmemory 2048mb` at this node"},
 		"memory grows everywhere": {
 			both(everywhere(func(n *Node) { n.Growth.Memory = Trend{mb / 8, time.Hour} }), growing), "warning memory-growing b", "The same goes for a, c.",
 		},
@@ -122,12 +125,28 @@ func TestSituations(t *testing.T) {
 			func(_ *Cluster, _, b *Node) { hot(b, Slot{Slot: 7, Keys: 90, Ops: 30000, Key: `"{t}1"`, KeyOps: 400}) },
 			"warning hot-slot b", `Slot 7|30000 requests|50%|90 keys|"{t}1"|hash tag`,
 		},
-		"slow commands":  {func(_ *Cluster, _, b *Node) { b.Recent.P99 = 30000 }, "warning slow-node b", "30ms (p99)|8us|SLOWLOG"},
-		"a node stalls":  {func(_ *Cluster, a, _ *Node) { a.Stalled = 0.6 }, "warning slow-node a", "60% of the time|0%|its machine"},
-		"a slow network": {func(_ *Cluster, _, b *Node) { b.RoundTrip = 50 * time.Millisecond }, "warning slow-node b", "50ms|400us|network"},
-		"connections":    {func(_ *Cluster, _, b *Node) { b.Now.Clients = 900 }, "warning uneven-connections b", "900 connections|has 100|load balancer"},
-		"uneven load":    {func(_ *Cluster, _, b *Node) { b.SlotOps = 30000 }, "info uneven-load b", "1.8 times|rebalance"},
-		"a new node":     {func(_ *Cluster, _, b *Node) { b.SlotBytes, b.Largest = 0, Slot{} }, "info uneven-memory b", "much less|200mb|rebalance"},
+		"slow commands":         {func(_ *Cluster, _, b *Node) { b.Recent.P99 = 30000 }, "warning slow-node b", "30ms (p99)|8us|SLOWLOG"},
+		"a node stalls":         {func(_ *Cluster, a, _ *Node) { a.Stalled = 0.6 }, "warning slow-node a", "60% of the time|0%|its machine"},
+		"a slow network":        {func(_ *Cluster, _, b *Node) { b.RoundTrip = 50 * time.Millisecond }, "warning slow-node b", "50ms|400us|network"},
+		"connections":           {func(_ *Cluster, _, b *Node) { b.Now.Clients = 900 }, "info uneven-connections b", "900 connections|has 100|load balancer"},
+		"busy with connections": {func(_ *Cluster, _, b *Node) { b.Now.Clients, b.Recent.CPU = 900, 1.2 }, "warning uneven-connections b", "1.20 of 2"},
+		"a slow node has handed over": {
+			func(c *Cluster, a, b *Node) {
+				b.Stalled, b.SlotOps, b.SlotBytes, b.Largest, b.HotSlots = 0.6, 0, 0, Slot{}, nil
+				a.SlotOps, a.SlotBytes = 20000, 400*mb
+			},
+			"warning slow-node b", "its machine",
+		},
+		"nodes share a machine": {
+			both(growing, everywhere(func(n *Node) { n.Addr, n.MemoryMachine = "h:"+n.Addr, 4*gb })), "warning memory-growing h:b", "no room|3 nodes share",
+		},
+		"nodes share processors": {
+			both(func(_ *Cluster, _, b *Node) { b.Recent.CPU = 1.9 }, everywhere(func(n *Node) { n.Addr, n.Processors = "h:"+n.Addr, 6 })),
+			"warning processor h:b", "more processors",
+		},
+		"no majority": {func(c *Cluster, _, _ *Node) { c.NoMajority, c.Silent = true, []string{"d"} }, "critical node-silent d", "nothing is served|recover"},
+		"uneven load": {func(_ *Cluster, _, b *Node) { b.SlotOps = 30000 }, "info uneven-load b", "1.8 times|rebalance"},
+		"a new node":  {func(_ *Cluster, _, b *Node) { b.SlotBytes, b.Largest = 0, Slot{} }, "info uneven-memory b", "much less|200mb|rebalance"},
 		"a large slot": {
 			func(_ *Cluster, _, b *Node) { b.SlotBytes, b.Largest = 900*mb, Slot{Slot: 7, Keys: 2, Bytes: 700 * mb} }, "info large-slot b", "Slot 7 holds 700mb in 2 keys",
 		},
@@ -151,6 +170,46 @@ func TestSituations(t *testing.T) {
 		for piece := range strings.SplitSeq(test.says, "|") {
 			if !strings.Contains(fmt.Sprint(got[0]), piece) {
 				t.Errorf("%s: %q is missing in %+v", name, piece, got[0])
+			}
+		}
+	}
+}
+
+// TestEmptyNodeComesFirst: who has added a node is told to rebalance, and not to add one more.
+func TestEmptyNodeComesFirst(t *testing.T) {
+	c := healthy()
+	c.Nodes = append(c.Nodes, c.Nodes...)
+	everywhere(func(n *Node) { n.Now.MemoryUsed, n.MemoryMachine, n.Recent.CPU = 950*mb, 3*gb/2, 1.9 })(c, nil, nil)
+	c.Nodes = append(c.Nodes, Node{Addr: "new", Weight: 1})
+	got := Judge(c)
+	for _, a := range got {
+		if !strings.HasPrefix(a.Action, "Run `cachectl rebalance`") {
+			t.Errorf("%+v", a)
+		}
+	}
+	if len(got) != 3 {
+		t.Errorf("%+v", got)
+	}
+}
+
+// TestSawTooth: keys that expire together, again and again, are no growth at any moment. Growth beneath them is.
+func TestSawTooth(t *testing.T) {
+	for _, period := range []int{30, 60, 270, 300, 600, 900, 3600} {
+		for _, beneath := range []int{0, 50000} {
+			read := func(s int) *resources.Reading {
+				return &resources.Reading{Wall: time.Unix(int64(s), 0), Mono: time.Duration(s) * time.Second, MemoryUsed: int64(gb + s%period*(10*mb/period) + beneath*s)}
+			}
+			h, wrong := resources.NewHistory(read(0)), 0
+			for s := 5; s <= 4*3600; s += 5 {
+				if h.Add(read(s)); s > 3*3600 && s%35 == 0 {
+					var f Figures
+					if f.Summarize(h.Samples(resources.FineSpan), h.Samples(resources.CoarseSpan)); math.Abs(f.Growth.Memory.PerSecond-float64(beneath)) > float64(beneath)/5 {
+						wrong++
+					}
+				}
+			}
+			if wrong > 0 {
+				t.Errorf("a tooth each %d s, with %d bytes a second beneath: wrong at %d moments", period, beneath, wrong)
 			}
 		}
 	}
@@ -190,6 +249,7 @@ func TestGrowth(t *testing.T) {
 		"flat":                  {900, func(int) int { return gb }, 0},
 		"shrinking":             {900, func(s int) int { return gb - 1000*s }, 0},
 		"a load that has ended": {900, func(s int) int { return 1000 * min(s, 810) }, 0},
+		"again after a flush":   {900, func(s int) int { return 1000 * (s % 600) }, 1000},
 		"one jump":              {900, func(s int) int { return gb + s/895*gb }, 0},
 		"copies arrive":         {30, func(s int) int { return 1000 * s }, 0},
 	} {
@@ -233,7 +293,7 @@ func TestStalled(t *testing.T) {
 }
 
 func TestKeyText(t *testing.T) {
-	if got := keyText(&command.HotKey{Key: []byte("ä\x1b[2J\xff\n"), Length: 200, DB: 3}); got != `"ä\x1b[2J\xff\n"... of database 3` {
+	if got := keyText(&command.HotKey{Key: []byte("ä  `\x1b[2J\xff\n"), Length: 200, DB: 3}); got != `"ä\x20\x20\x60\x1b[2J\xff\n"... of database 3` {
 		t.Error(got)
 	}
 }

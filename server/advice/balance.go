@@ -9,6 +9,7 @@ import (
 
 const (
 	unevenBy = 1.3 // times its share
+	muchLess = 0.5 // times its share
 
 	leastHot  = 200  // requests a second, below which no slot is hot
 	leastLoad = 1000 // requests a second, below which a node has no load to speak of
@@ -18,6 +19,7 @@ const (
 
 	leastMemory  = 64 << 20 // bytes, below which uneven memory does not matter
 	leastClients = 60       // connections more than the others have: more than the pool of one client
+	busyShare    = 0.5      // of its processors: below it, many connections cost a node's clients nothing
 	clientsBy    = 3        // times what the others have
 
 	leastStalled   = 0.25 // of the time
@@ -75,8 +77,10 @@ func hotSpots(c *Cluster) (list []Advice) {
 				if s.Key != "" {
 					a.Figures = append(a.Figures, fmt.Sprintf("Its most used key is %s, with %.0f requests a second.", s.Key, s.KeyOps))
 				}
-				a.Action = "Keys with the same hash tag, the part in {braces}, share a slot: give them different tags. " +
-					"Until then, `cachectl rebalance` moves other slots away from this node."
+				a.Action = "Keys with the same hash tag, the part in {braces}, share a slot: give them different tags."
+				if nodes > 1 {
+					a.Action += " Until then, `cachectl rebalance` moves other slots away from this node."
+				}
 			}
 			list = append(list, a)
 		}
@@ -86,10 +90,13 @@ func hotSpots(c *Cluster) (list []Advice) {
 
 // unevenLoad tells of a node that has more requests than its share, spread over many slots.
 func unevenLoad(c *Cluster) []Advice {
+	if c.Moving || c.Partial || c.sparesSlowNode() {
+		return nil
+	}
 	total, _ := c.load()
 	return worst(c, func(n *Node) (*Advice, float64) {
 		over := c.overShare(n, slotOps)
-		if c.Moving || c.Partial || min(n.Recent.Ops, float64(n.Now.Ops), n.SlotOps) < leastLoad || over < unevenBy || len(c.hot(n)) > 0 {
+		if min(n.Recent.Ops, float64(n.Now.Ops), n.SlotOps) < leastLoad || over < unevenBy || len(c.hot(n)) > 0 {
 			return nil, 0
 		}
 		return &Advice{
@@ -110,6 +117,9 @@ func splitSlot(n *Node) string {
 
 // unevenMemory tells of a node that holds more than its share, and of one that holds much less, as a new node does.
 func unevenMemory(c *Cluster) []Advice {
+	if c.Moving || c.Partial || c.sparesSlowNode() {
+		return nil
+	}
 	large := false
 	for i := range c.Nodes {
 		large = large || c.Nodes[i].hasLargeSlot() && c.Nodes[i].SlotBytes >= leastMemory
@@ -123,7 +133,7 @@ func unevenMemory(c *Cluster) []Advice {
 				words.Bytes(n.SlotBytes), over, words.Bytes(int64(typical)))},
 		}
 		switch {
-		case !ok || c.Moving || c.Partial || n.Resting || max(typical, slotBytes(n)) < leastMemory:
+		case !ok || n.Resting || max(typical, slotBytes(n)) < leastMemory:
 			return nil, 0
 		case over >= unevenBy && n.hasLargeSlot():
 			a.Kind, a.Title, a.Action = "large-slot", fmt.Sprintf("Slot %d fills %s", n.Largest.Slot, n.Addr), splitSlot(n)
@@ -133,7 +143,7 @@ func unevenMemory(c *Cluster) []Advice {
 		case over >= unevenBy:
 			a.Title = n.Addr + " holds more than its share"
 			return a, over
-		case over <= 0.5:
+		case over <= muchLess:
 			a.Title = n.Addr + " holds much less than its share"
 			return a, 1 / max(over, 0.01)
 		}
@@ -146,55 +156,64 @@ func unevenClients(c *Cluster) []Advice {
 	return worst(c, func(n *Node) (*Advice, float64) {
 		has := float64(n.Now.Clients)
 		typical, ok := c.others(n, func(o *Node) float64 { return float64(o.Now.Clients) })
-		if !ok || has < typical+leastClients || has < clientsBy*typical {
+		perWeight := func(o *Node) float64 { return float64(o.Now.Clients) / float64(max(1, o.Weight)) }
+		usual, _ := c.others(n, perWeight)
+		if !ok || has < typical+leastClients || has < clientsBy*typical || perWeight(n) < clientsBy*usual {
 			return nil, 0
 		}
-		return &Advice{
-			Severity: Warning, Kind: "uneven-connections", Title: n.Addr + " has far more connections than other nodes",
+		a := &Advice{
+			Severity: Info, Kind: "uneven-connections", Title: n.Addr + " has far more connections than other nodes",
 			Figures: []string{fmt.Sprintf("It has %.0f connections. A typical other node has %.0f.", has, typical)},
 			Action: "Give clients the addresses of all nodes, put a load balancer in front, or use clients in cluster mode. " +
 				"A rebalance moves no connections.",
-		}, has
+		}
+		if l := processorLimit(n); l.Share >= busyShare {
+			a.Severity, a.Figures = Warning, append(a.Figures, "It uses "+l.Text+".")
+		}
+		return a, has
 	})
 }
 
 // slowNodes tells of nodes that are much slower than the others: because they do not get to run, because the way to them is long, or
 // because their commands take long.
 func slowNodes(c *Cluster) []Advice {
-	return worst(c, func(n *Node) (*Advice, float64) {
-		a := &Advice{Severity: Warning, Kind: "slow-node", Title: n.Addr + " is slower than the other nodes"}
-		if typical, ok := c.others(n, func(o *Node) float64 { return o.Stalled }); ok && n.Stalled >= max(leastStalled, 3*typical) {
-			a.Figures = append(a.Figures, fmt.Sprintf("It could not take requests for %s of the time, just now. A typical other node: %s.",
-				words.Percent(n.Stalled), words.Percent(typical)))
-			a.Action = "Look at its machine: other processes, the processor limit of its container, swap. `SLOWLOG GET` shows whether commands are the cause."
+	return worst(c, func(n *Node) (*Advice, float64) { return c.slow(n), n.Stalled })
+}
+
+// slow is the advice for a node that is slow, or nil.
+func (c *Cluster) slow(n *Node) *Advice {
+	a := &Advice{Severity: Warning, Kind: "slow-node", Title: n.Addr + " is slower than the other nodes"}
+	if typical, ok := c.others(n, func(o *Node) float64 { return o.Stalled }); ok && n.Stalled >= max(leastStalled, 3*typical) {
+		a.Figures = append(a.Figures, fmt.Sprintf("It could not take requests for %s of the time, just now. A typical other node: %s.",
+			words.Percent(n.Stalled), words.Percent(typical)))
+		a.Action = "Look at its machine: other processes, the processor limit of its container, swap. `SLOWLOG GET` shows whether commands are the cause."
+	}
+	trip := func(o *Node) float64 {
+		if o.RoundTrip == 0 || o.Zone != n.Zone { // other zones are meant to be far away
+			return -1
 		}
-		trip := func(o *Node) float64 {
-			if o.RoundTrip == 0 {
-				return -1
-			}
-			return float64(o.RoundTrip.Microseconds())
+		return float64(o.RoundTrip.Microseconds())
+	}
+	if typical, ok := c.others(n, trip); ok && n.RoundTrip >= leastRoundTrip && trip(n) >= slowBy*typical {
+		a.Figures = append(a.Figures, fmt.Sprintf("A round trip to it takes %s. To a typical other node it takes %s.", words.Micros(trip(n)), words.Micros(typical)))
+		a.Action = "Look at its network and at its machine."
+	}
+	p50, ok := c.others(n, func(o *Node) float64 { return o.Recent.P50 })
+	p99, _ := c.others(n, func(o *Node) float64 { return o.Recent.P99 })
+	if r := &n.Recent; ok && r.Ops >= 1 && (r.P99 >= max(leastP99, slowBy*p99) || r.P50 >= max(leastP50, slowBy*p50)) {
+		elsewhere := fmt.Sprintf("At a typical other node: %s and %s.", words.Micros(p50), words.Micros(p99))
+		if p99 == 0 {
+			elsewhere = "Most other nodes ran none."
 		}
-		if typical, ok := c.others(n, trip); ok && n.RoundTrip >= leastRoundTrip && trip(n) >= slowBy*typical {
-			a.Figures = append(a.Figures, fmt.Sprintf("A round trip to it takes %s. To a typical other node it takes %s.", words.Micros(trip(n)), words.Micros(typical)))
-			a.Action = "Look at its network and at its machine."
-		}
-		p50, ok := c.others(n, func(o *Node) float64 { return o.Recent.P50 })
-		p99, _ := c.others(n, func(o *Node) float64 { return o.Recent.P99 })
-		if r := &n.Recent; ok && r.Ops >= 1 && (r.P99 >= max(leastP99, slowBy*p99) || r.P50 >= max(leastP50, slowBy*p50)) {
-			elsewhere := fmt.Sprintf("At a typical other node: %s and %s.", words.Micros(p50), words.Micros(p99))
-			if p99 == 0 {
-				elsewhere = "Most other nodes ran none."
-			}
-			a.Figures = append(a.Figures, fmt.Sprintf("Over the last %s its commands took %s (p50) and %s (p99). %s",
-				words.Span(r.Over), words.Micros(r.P50), words.Micros(r.P99), elsewhere))
-			a.Action = "`SLOWLOG GET` shows its slow commands: split the keys that they work on. If other nodes run the same commands faster, look at its machine."
-		}
-		if a.Action == "" {
-			return nil, 0
-		}
-		if n.SlotOps > 0 {
-			a.Action += " If the machine is the cause, `cachectl failover " + n.Addr + "` hands its slots to other nodes."
-		}
-		return a, n.Stalled
-	})
+		a.Figures = append(a.Figures, fmt.Sprintf("Over the last %s its commands took %s (p50) and %s (p99). %s",
+			words.Span(r.Over), words.Micros(r.P50), words.Micros(r.P99), elsewhere))
+		a.Action = "`SLOWLOG GET` shows its slow commands: split the keys that they work on. If other nodes run the same commands faster, look at its machine."
+	}
+	if a.Action == "" {
+		return nil
+	}
+	if n.SlotOps > 0 {
+		a.Action += " If the machine is the cause, `cachectl failover " + n.Addr + "` hands its slots to other nodes."
+	}
+	return a
 }

@@ -71,11 +71,35 @@ func settled(samples []resources.Sample) []resources.Sample {
 func fastest(figure func(*resources.Sample) float64, least time.Duration, windows ...[]resources.Sample) (best Trend) {
 	const much = 2 // times
 	for _, w := range windows {
-		if t := trend(w, figure); t.Over >= least && t.PerSecond > much*best.PerSecond {
+		t := trend(w, figure)
+		usual := func(samples []resources.Sample) bool {
+			return falls(samples, figure, t.PerSecond*t.Over.Seconds()/2) >= usualFalls
+		}
+		if t.Over >= least && t.PerSecond > much*best.PerSecond && !slices.ContainsFunc(windows, usual) {
 			best = t
 		}
 	}
 	return best
+}
+
+// usualFalls is how often a figure must have fallen by half of a rise, so that this rise is no growth, but a tooth of a saw. Keys that expire
+// together make such teeth.
+const usualFalls = 2
+
+// falls is how often a figure has fallen by at least so much. A fall ends when the figure has risen by as much again.
+func falls(samples []resources.Sample, figure func(*resources.Sample) float64, by float64) (count int) {
+	falling, turn := false, 0.0 // the highest value while it rises, the lowest while it falls
+	for i := range samples {
+		switch v := figure(&samples[i]); {
+		case falling && v < turn, !falling && v > turn:
+			turn = v
+		case falling && v-turn >= by:
+			falling, turn = false, v
+		case !falling && turn-v >= by:
+			falling, turn, count = true, v, count+1
+		}
+	}
+	return count
 }
 
 // trend is the growth of a figure if it is steady: in each third of the samples it has at least half of its mean pace, and it still goes on.

@@ -147,19 +147,25 @@ const addNode = "add a node and run `cachectl rebalance`"
 // moreMemory says how a node gets room, the cheapest way first.
 func (c *Cluster) moreMemory(n *Node) string {
 	const worthRaising = 1.2 // times the present limit
-	room := int64(keysShare * float64(n.MemoryMachine))
-	switch uneven := !c.Partial && c.overShare(n, slotBytes) >= unevenBy; {
-	case uneven && n.hasLargeSlot():
+	sharers, shared := c.sharers(n), ""
+	if sharers > 1 {
+		shared = fmt.Sprintf(", which %d nodes share", sharers)
+	}
+	machine := "The machine has " + words.Bytes(n.MemoryMachine) + shared + "."
+	room := int64(keysShare*float64(n.MemoryMachine)) / int64(sharers)
+	switch {
+	case !c.Partial && c.overShare(n, slotBytes) >= unevenBy && n.hasLargeSlot():
 		return splitSlot(n)
-	case uneven:
+	case c.rebalanceHelps(n, slotBytes):
 		return "Run `cachectl rebalance`: other nodes hold less."
 	case !n.capped():
-		return fmt.Sprintf("Set `maxmemory` to %s at most, so that the node stays alive. For more room, %s.", megabytes(room), addNode)
+		return fmt.Sprintf("%s Set `maxmemory` to %s at most: beyond it, the node refuses writes or evicts keys, but stays alive. For more room, %s.",
+			machine, megabytes(room), addNode)
 	case float64(room) >= worthRaising*float64(n.MemoryLimit):
-		return fmt.Sprintf("Raise `maxmemory`, as with `CONFIG SET maxmemory %s`: the machine has %s. Or %s.",
-			megabytes(min(room, 2*n.MemoryLimit)), words.Bytes(n.MemoryMachine), addNode)
+		return fmt.Sprintf("Raise `maxmemory`, as with `CONFIG SET maxmemory %s` at this node. %s Or %s.",
+			megabytes(min(room, 2*n.MemoryLimit)), machine, addNode)
 	}
-	return "The machine has no room for a higher `maxmemory`, so " + addNode + "."
+	return machine + " That leaves no room for a higher `maxmemory`, so " + addNode + "."
 }
 
 // megabytes is a size as a setting takes it.
@@ -184,9 +190,9 @@ func processor(c *Cluster) []Advice {
 		switch {
 		case len(c.hot(n)) > 0:
 			a.Action = "Begin with its hot key or slot: more nodes do not help with that."
-		case n.SlotOps >= leastLoad && c.overShare(n, slotOps) >= unevenBy:
+		case n.SlotOps >= leastLoad && c.rebalanceHelps(n, slotOps):
 			a.Action = "Run `cachectl rebalance`: other nodes have less to do."
-		case n.Processors >= float64(n.Loops+1):
+		case n.Processors/float64(c.sharers(n)) >= float64(n.Loops+1):
 			a.Action = fmt.Sprintf("Restart it with more `--threads`: it has %d, and %.3g processors. Or %s.", n.Loops, n.Processors, addNode)
 		default:
 			a.Action = "Give it more processors, or " + addNode + "."

@@ -63,7 +63,7 @@ func Offer(all *survey.Node, self Self) {
 func (s Self) collect(ctx context.Context, all *survey.Node) (*Cluster, []survey.Silent) {
 	said := survey.All[Figures](ctx, all, name, struct{}{})
 	missing, topology := survey.Missing(said), s.Node.Topology()
-	c := &Cluster{Moving: s.Node.Stats().Rebalance.State == "running"}
+	c := &Cluster{Moving: s.Node.Stats().Rebalance.State == "running", NoMajority: topology.UnknownSince != 0}
 	c.Moving = c.Moving || slices.ContainsFunc(topology.Slots, func(r command.SlotRange) bool { return len(r.Lagging) > 0 })
 	var answering []survey.Member
 	for i := range said {
@@ -72,7 +72,7 @@ func (s Self) collect(ctx context.Context, all *survey.Node) (*Cluster, []survey
 			n := Node{Figures: a.Value, Addr: a.Addr}
 			if i := slices.IndexFunc(topology.Nodes, func(t command.TopologyNode) bool { return t.ID == string(a.ID) }); i >= 0 {
 				t := &topology.Nodes[i]
-				n.Weight, n.Resting = t.Weight, t.State == command.NodeDraining || t.State == command.NodeStandby
+				n.Zone, n.Weight, n.Resting = t.Zone, t.Weight, t.State == command.NodeDraining || t.State == command.NodeStandby
 			}
 			c.Nodes, answering = append(c.Nodes, n), append(answering, a.Member)
 		case errors.Is(a.Err, survey.ErrDown):
@@ -162,9 +162,9 @@ func evicts(st command.Stats) bool {
 	return strings.HasPrefix(st.EvictionPolicy, "allkeys") || strings.HasPrefix(st.EvictionPolicy, "volatile") && 10*expiring >= keys
 }
 
-// keyText is a key in quotes, with escapes for what is not printable.
+// keyText is a key in quotes, with escapes for what is not printable. Spaces and backquotes are escaped too, as lines are broken by them.
 func keyText(k *command.HotKey) string {
-	text := strconv.Quote(string(k.Key))
+	text := strings.NewReplacer(" ", `\x20`, "`", `\x60`).Replace(strconv.Quote(string(k.Key)))
 	if k.Length > len(k.Key) {
 		text += "..."
 	}

@@ -25,7 +25,7 @@ type Reading struct {
 	MemoryUsed, MemoryResident, DiskFree int64 // bytes
 	Keys                                 int64 // of which the node is primary
 	Clients                              int
-	Slots                                int // of which the node is primary, or has a copy
+	Slots                                int // of which the node is primary, or has a copy in sync
 }
 
 // Resettable are the counters that CONFIG RESETSTAT sets to zero. A [Recorder] makes counters of them that only grow.

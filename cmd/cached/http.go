@@ -29,15 +29,17 @@ func awaitHTTPPort(ctx context.Context, log *slog.Logger, cfg *config.Config) er
 
 // serveHTTP opens the HTTP port, if the node has one. stop closes it. ctx ends when a signal tells the node to stop.
 func serveHTTP(ctx context.Context, w watched) (stop func(), err error) {
-	checker := ready.New(func() ready.State { return readyState(ctx, w) }, w.survey) // other nodes ask it, even if this one has no HTTP port
+	// Other nodes ask the checker, even if this one has no HTTP port.
+	checker := ready.New(func() ready.State { return readyState(ctx, w) }, w.survey, w.control.RunsAsMapped)
 	cfg := w.settings.Load()
 	addrs, err := cfg.HTTPAddrs()
 	if err != nil || len(addrs) == 0 {
 		return func() {}, err
 	}
+	hosts, guesses := web.ParseHosts(cfg.HTTPHosts), new(web.Guesses)
 	s := web.New(&web.Routes{
 		Metrics: metrics.Handler(w.server.Table(), func() *metrics.Snapshot { return metricsSnapshot(ctx, w) }),
-		Page:    newPage(w), Ready: checker, Login: w.server.Node(), Hosts: web.ParseHosts(cfg.HTTPHosts),
+		Page:    newPage(w, hosts, guesses), Ready: checker, Login: w.server.Node(), Hosts: hosts, Guesses: guesses,
 	}, w.log)
 	for _, addr := range addrs {
 		var l net.Listener

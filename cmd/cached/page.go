@@ -2,19 +2,18 @@ package main
 
 import (
 	"net/http"
-	"strings"
 
 	"github.com/ringcache/ringcache/internal/config"
 	"github.com/ringcache/ringcache/server/page"
+	"github.com/ringcache/ringcache/server/web"
 )
 
 // offerPageViews tells the pages of all nodes about this node's slots and hot keys. A node without an HTTP port needs that, too.
 func offerPageViews(w watched) { page.OfferViews(w.survey, w.server.Node()) }
 
 // newPage is what the HTTP port serves beside /metrics, /healthz and /readyz.
-func newPage(w watched) http.Handler {
-	hosts := strings.Fields(strings.ReplaceAll(w.settings.Load().HTTPHosts, ",", " "))
-	p := page.New(page.Options{Node: w.server.Node(), Views: w.survey, Hosts: hosts, Log: w.log})
+func newPage(w watched, hosts web.Hosts, guesses *web.Guesses) http.Handler {
+	p := page.New(page.Options{Node: w.server.Node(), Views: w.survey, Hosts: hosts, Guesses: guesses, Log: w.log})
 	w.settings.OnSet(func(old, now *config.Config) {
 		if old.RequirePass != now.RequirePass {
 			p.EndSessions()

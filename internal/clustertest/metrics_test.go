@@ -123,6 +123,37 @@ func TestMetricsFollowThePassword(t *testing.T) {
 	}
 }
 
+// TestWrongPasswordsAreLimited: wrong passwords at /metrics count, also for the login of the page.
+func TestWrongPasswordsAreLimited(t *testing.T) {
+	beside(t)
+	n := startWithHTTP(t, "--requirepass", "secret", "--http-hosts", "cache.test:8000")
+	try := func(method, path string) int {
+		req, _ := http.NewRequestWithContext(t.Context(), method, n.URL(path), strings.NewReader(`{"password":"wrong"}`))
+		req.Host, req.Header = "cache.test:8000", http.Header{"Authorization": {"Bearer wrong"}, "X-Ringcache-Page": {"none"}}
+		res, err := http.DefaultClient.Do(req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		res.Body.Close()
+		return res.StatusCode
+	}
+	if status := try(http.MethodGet, "/"); status != http.StatusOK {
+		t.Errorf("under a name that --http-hosts has with a port, the page has status %d", status)
+	}
+	checked := 0
+	for range 50 {
+		if try(http.MethodGet, "/metrics") == http.StatusUnauthorized {
+			checked++
+		}
+	}
+	if checked < 5 || checked > 15 { // one more for each 10 s that a busy machine takes
+		t.Errorf("/metrics has checked %d of 50 wrong passwords", checked)
+	}
+	if !slices.Contains([]int{try(http.MethodPost, "/api/login"), try(http.MethodPost, "/api/login")}, http.StatusTooManyRequests) {
+		t.Error("the page still checks passwords")
+	}
+}
+
 func TestHTTPPortTaken(t *testing.T) {
 	beside(t)
 	n := NewNode(t)

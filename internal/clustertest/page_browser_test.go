@@ -169,12 +169,20 @@ func (b *browser) fail(what, condition string, args []any) {
 func (b *browser) click(selector, text string) {
 	b.t.Helper()
 	const find = `$$(args[0]).find((e) => e.innerText.includes(args[1]) && !e.disabled)`
-	b.until(find, selector, text)
-	b.eval(nil, find+`.scrollIntoView({block: "center"})`, selector, text)
-	var element map[string]string
-	b.eval(&element, find, selector, text)
-	for _, id := range element {
-		b.call(http.MethodPost, "/element/"+id+"/click", object{}, nil)
+	for end := time.Now().Add(replyTimeout); ; {
+		b.until(find, selector, text)
+		var element map[string]string
+		b.eval(&element, `((e) => (e?.scrollIntoView({block: "center"}), e))(`+find+`)`, selector, text)
+		err := fmt.Errorf("%s with %q has gone", selector, text)
+		for _, id := range element {
+			err = b.try(http.MethodPost, "/element/"+id+"/click", object{}, nil)
+		}
+		if err == nil {
+			return
+		}
+		if time.Now().After(end) { // until then, the page may have been drawn anew just before the click
+			b.t.Fatal(err)
+		}
 	}
 }
 

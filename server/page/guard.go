@@ -1,10 +1,7 @@
 package page
 
 import (
-	"net"
 	"net/http"
-	"net/netip"
-	"slices"
 	"strings"
 )
 
@@ -25,22 +22,6 @@ func protect(h http.Header) {
 	h.Set("Referrer-Policy", "same-origin")
 	h.Set("Cross-Origin-Resource-Policy", "same-origin")
 	h.Set("Cross-Origin-Opener-Policy", "same-origin")
-}
-
-// knownHost reports whether the page may be served under the Host of a request. Whoever owns a name can point it at this node, and the browser then
-// takes the node for a part of that website (DNS rebinding). That cannot happen to IP addresses and to localhost.
-func knownHost(host string, names []string) bool {
-	if name, _, err := net.SplitHostPort(host); err == nil {
-		host = name
-	} else if strings.HasPrefix(host, "[") && strings.HasSuffix(host, "]") {
-		host = host[1 : len(host)-1]
-	}
-	if _, err := netip.ParseAddr(host); err == nil {
-		return true
-	}
-	host = strings.TrimSuffix(host, ".")
-	is := func(name string) bool { return strings.EqualFold(host, strings.TrimSuffix(name, ".")) }
-	return host != "" && (is("localhost") || slices.ContainsFunc(names, is))
 }
 
 // sameOrigin reports whether a request comes from the page itself. Another port of the same host is another origin. Browsers leave out Origin from a GET

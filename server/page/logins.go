@@ -4,10 +4,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/json"
-	"maps"
 	"net/http"
-	"net/netip"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -17,10 +14,6 @@ const (
 	maxSessions = 256                // one more ends the session that has been idle longest
 	sessionIdle = 12 * time.Hour     // a session ends when it has not been used for so long
 	sessionLife = 7 * 24 * time.Hour // and when it is so old
-
-	freeAttempts = 5                // wrong passwords that one address may try without a pause
-	attemptEvery = 10 * time.Second // after them, it may try one so often
-	maxGuessers  = 1024             // addresses that are counted apart; all further ones share one count
 )
 
 // A session has two secrets, and a request needs both. One is a cookie, which scripts cannot read. But a browser sends cookies to every port of a host,
@@ -32,41 +25,30 @@ func (s secrets) digest() [sha256.Size]byte { return sha256.Sum256([]byte(s.cook
 
 type session struct{ began, used time.Time }
 
-// logins are the sessions of this node, and who has tried wrong passwords. The zero value is ready.
+// logins are the sessions of this node. The zero value is ready.
 type logins struct {
 	mu struct {
 		sync.Mutex
 		sessions map[[sha256.Size]byte]session
-		paidAt   map[netip.Addr]time.Time // each wrong password adds attemptEvery, from now on
 	}
 }
 
-// try begins a session if correct says that the password is right. Without one, wait says for how long the address may not try, or is 0 if the password
-// was wrong. correct runs under the lock, so that attempts at the same time are all counted, and no session with an old password outlives endAll.
-func (l *logins) try(from netip.Addr, now time.Time, correct func() bool) (s secrets, wait time.Duration, ok bool) {
+// begin begins a session if correct says that the password is right. correct runs under the lock, so that no session with an old password outlives endAll.
+func (l *logins) begin(now time.Time, correct func() bool) (s secrets, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.mu.sessions == nil {
-		l.mu.sessions, l.mu.paidAt = map[[sha256.Size]byte]session{}, map[netip.Addr]time.Time{}
-	}
-	maps.DeleteFunc(l.mu.paidAt, func(_ netip.Addr, at time.Time) bool { return !at.After(now) })
-	if _, known := l.mu.paidAt[from]; !known && len(l.mu.paidAt) >= maxGuessers {
-		from = netip.Addr{}
-	}
-	owed := max(0, l.mu.paidAt[from].Sub(now))
-	if over := owed - (freeAttempts-1)*attemptEvery; over > 0 {
-		return s, over, false
-	}
 	if !correct() {
-		l.mu.paidAt[from] = now.Add(owed + attemptEvery)
-		return s, 0, false
+		return s, false
+	}
+	if l.mu.sessions == nil {
+		l.mu.sessions = map[[sha256.Size]byte]session{}
 	}
 	if len(l.mu.sessions) >= maxSessions {
 		l.endIdlest(now)
 	}
 	s = secrets{rand.Text(), rand.Text()}
 	l.mu.sessions[s.digest()] = session{now, now}
-	return s, 0, true
+	return s, true
 }
 
 // endIdlest makes room for a session. The lock is held.
@@ -110,16 +92,6 @@ func (l *logins) endAll() {
 // EndSessions logs everybody out.
 func (p *Page) EndSessions() { p.logins.endAll() }
 
-// guesser is the address by which attempts are counted. With IPv6 it is the network, since one machine may have all addresses in it.
-func guesser(remote string) netip.Addr {
-	at, _ := netip.ParseAddrPort(remote) // all that have no address share the zero value
-	addr := at.Addr().Unmap()
-	if addr.Is6() {
-		return netip.PrefixFrom(addr, 64).Masked().Addr()
-	}
-	return addr
-}
-
 // cookie is the cookie of this node. Nodes on one host share the browser's cookies, so the name has the node's id in it. Without a path, the browser
 // sends it only below api/, wherever a proxy has put that.
 func (p *Page) cookie(r *http.Request, value string, maxAge int) *http.Cookie {
@@ -156,12 +128,14 @@ func (p *Page) login(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 	if err := readBody(r, &given); err != nil {
 		return nil, err
 	}
-	s, wait, ok := p.logins.try(guesser(r.RemoteAddr), time.Now(), func() bool { return p.opt.Node.CheckPassword("default", given.Password) })
+	var s secrets
+	ok, wait := p.opt.Guesses.Try(w, r, func() (begun bool) {
+		s, begun = p.logins.begin(time.Now(), func() bool { return p.opt.Node.CheckPassword("default", given.Password) })
+		return begun
+	})
 	switch {
 	case wait > 0:
-		seconds := int((wait + time.Second - 1) / time.Second)
-		w.Header().Set("Retry-After", strconv.Itoa(seconds))
-		return nil, refuse(http.StatusTooManyRequests, "there were too many wrong passwords; try again in %d s", seconds)
+		return nil, refuse(http.StatusTooManyRequests, "there were too many wrong passwords; try again in %d s", wait)
 	case !ok:
 		if leftOut, due := p.denied.Due(); due {
 			p.opt.Log.Warn("somebody has failed to log in to the page", "addr", r.RemoteAddr, "left_out", leftOut)

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"net/netip"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -100,6 +99,7 @@ func TestSessionsEnd(t *testing.T) {
 }
 
 func TestAttemptsAreLimited(t *testing.T) {
+	const freeAttempts, attemptEvery = 5, 10 * time.Second // as the manual says
 	synctest.Test(t, func(t *testing.T) {
 		p := pageOf(&fake{password: "secret"})
 		try := func(from, password string) int {
@@ -138,15 +138,4 @@ func TestAttemptsAreLimited(t *testing.T) {
 			t.Errorf("after the pause, the right password gets status %d", got)
 		}
 	})
-}
-
-func TestGuessersAreBounded(t *testing.T) {
-	var l logins
-	now, checked := time.Now(), 0
-	for i := range 2 * maxGuessers {
-		l.try(netip.AddrFrom4([4]byte{10, 0, byte(i >> 8), byte(i)}), now, func() bool { checked++; return false })
-	}
-	if checked != maxGuessers+freeAttempts || len(l.mu.paidAt) != maxGuessers+1 {
-		t.Errorf("%d passwords were checked, and %d addresses are remembered", checked, len(l.mu.paidAt))
-	}
 }

@@ -22,6 +22,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/seldom"
 	"github.com/ringcache/ringcache/server/survey"
+	"github.com/ringcache/ringcache/server/web"
 )
 
 // maxBody bounds the body of a request, in bytes. The longest thing in it is a password.
@@ -48,10 +49,11 @@ type Views interface {
 
 // Options say what a page shows, and to whom.
 type Options struct {
-	Node  Node
-	Views Views
-	Hosts []string // names by which browsers may open the page, beside localhost and IP addresses
-	Log   *slog.Logger
+	Node    Node
+	Views   Views
+	Hosts   web.Hosts
+	Guesses *web.Guesses // the same as /metrics has
+	Log     *slog.Logger
 }
 
 // Page is an http.Handler. Any goroutine may use it.
@@ -80,7 +82,7 @@ func New(opt Options) *Page {
 // ServeHTTP answers a request of a browser.
 func (p *Page) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	protect(w.Header())
-	if !knownHost(r.Host, p.opt.Hosts) {
+	if !p.opt.Hosts.Allow(r.Host) {
 		http.Error(w, "The page is not served under this host name. Open it by the node's IP address, or add the name to --http-hosts.", http.StatusMisdirectedRequest)
 		return
 	}

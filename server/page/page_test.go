@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/server/survey"
+	"github.com/ringcache/ringcache/server/web"
 )
 
 // fake is a node with its views. It notes what it is asked.
@@ -69,7 +70,7 @@ func (f *fake) View(ctx context.Context, name string, query []byte) ([]byte, err
 }
 
 func pageOf(f *fake) *Page {
-	return New(Options{Node: f, Views: f, Hosts: []string{"Cache.example"}, Log: slog.New(slog.DiscardHandler)})
+	return New(Options{Node: f, Views: f, Hosts: web.ParseHosts("Cache.example:8000"), Guesses: new(web.Guesses), Log: slog.New(slog.DiscardHandler)})
 }
 
 // request is one that the page's scripts could send. With a body it is a POST.

@@ -10,7 +10,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/ring"
@@ -19,8 +18,6 @@ import (
 
 const (
 	topic = "ready"
-	// startingFor is the wait before a node is believed to run an older version. A node that has only just started does not know the topic either.
-	startingFor = 250 * time.Millisecond
 	// maxWait bounds one check, with the time that it waits for other checks.
 	maxWait = 2 * survey.Patience
 )
@@ -70,10 +67,15 @@ func (s *State) reasons() (list []string) {
 	return list
 }
 
+// Mapped reports whether another node has a lease, and is the process that this node's map speaks of. It is for nodes that do not know the
+// topic: those of an older version, and those that have only just started.
+type Mapped func(ctx context.Context, id ring.NodeID) (bool, error)
+
 // Checker checks for one node. Any goroutine may use it.
 type Checker struct {
 	look   func() State
 	others *survey.Node
+	mapped Mapped
 	turn   chan struct{} // capacity 1: checks ask the others in turn, or each would need a connection to every node
 }
 
@@ -83,12 +85,12 @@ type answer struct {
 }
 
 // New returns a Checker, and answers the checks of other nodes from now on. look must not wait for anything.
-func New(look func() State, others *survey.Node) *Checker {
+func New(look func() State, others *survey.Node, mapped Mapped) *Checker {
 	survey.Handle(others, topic, func(context.Context, ring.NodeID, struct{}) (answer, error) {
 		s := look()
 		return answer{Ready: len(s.reasons()) == 0}, nil
 	})
-	return &Checker{look: look, others: others, turn: make(chan struct{}, 1)}
+	return &Checker{look: look, others: others, mapped: mapped, turn: make(chan struct{}, 1)}
 }
 
 // Node says why clients should not be sent to this node. The list is empty if they may. It asks no other node.
@@ -107,31 +109,27 @@ func (c *Checker) Cluster(ctx context.Context) (reasons []string) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, maxWait)
 	defer cancel()
-	reasons, older := c.ask(ctx)
-	if len(reasons) > 0 || !older {
+	if reasons = c.ask(ctx); len(reasons) > 0 {
 		return reasons
 	}
-	select {
-	case <-time.After(startingFor):
-	case <-ctx.Done():
-	}
-	reasons, _ = c.ask(ctx)
-	return reasons
+	s := c.look() // the map that Mapped went by may be newer than that of the first look
+	return s.reasons()
 }
 
-// ask asks all nodes. A node of an older version only shows that it is alive.
-func (c *Checker) ask(ctx context.Context) (reasons []string, older bool) {
+// ask asks all nodes.
+func (c *Checker) ask(ctx context.Context) (reasons []string) {
 	select {
 	case c.turn <- struct{}{}:
 		defer func() { <-c.turn }()
 	case <-ctx.Done():
-		return []string{"earlier checks are still waiting for other nodes"}, false
+		return []string{"earlier checks are still waiting for other nodes"}
 	}
 	silent, unready := 0, 0
 	for _, said := range survey.All[answer](ctx, c.others, topic, struct{}{}) {
+		if errors.Is(said.Err, survey.ErrOlder) {
+			said.Value.Ready, said.Err = c.mapped(ctx, said.ID)
+		}
 		switch {
-		case errors.Is(said.Err, survey.ErrOlder):
-			older = true
 		case said.Err != nil:
 			silent++
 		case !said.Value.Ready:
@@ -144,5 +142,5 @@ func (c *Checker) ask(ctx context.Context) (reasons []string, older bool) {
 	if unready > 0 {
 		reasons = append(reasons, fmt.Sprintf("nodes that say they are not ready: %d", unready))
 	}
-	return reasons, older
+	return reasons
 }

@@ -34,6 +34,12 @@ func (p *pair) Ask(ctx context.Context, _ ring.NodeID, _ *survey.Question) (*sur
 	return &survey.Reply{Body: []byte(`{"ready":` + reply + `}`)}, nil
 }
 
+// mapped takes b's next reply.
+func (p *pair) mapped(ctx context.Context, id ring.NodeID) (bool, error) {
+	reply, err := p.Ask(ctx, id, nil)
+	return err == nil && strings.Contains(string(reply.Body), "true"), err
+}
+
 func TestChecker(t *testing.T) {
 	for name, c := range map[string]struct {
 		change  func(*State)
@@ -41,23 +47,24 @@ func TestChecker(t *testing.T) {
 		want    string
 		forNode bool // the node itself does not serve
 	}{
-		"all is well":      {other: "true"},
-		"a handoff":        {change: func(s *State) { s.Status.Slots.Migrating = 1 }, other: "true"},
-		"a drained node":   {change: func(s *State) { s.Status.Nodes[1].State = client.StateDraining }, other: "true"},
-		"an older node":    {other: "older"},
-		"a starting node":  {other: "older false", want: "nodes that say they are not ready: 1"},
-		"a restarted node": {other: "false", want: "nodes that say they are not ready: 1"},
-		"a dead node":      {other: "dead", want: "nodes that do not answer: 1"},
-		"a hanging node":   {other: "hangs", want: "nodes that do not answer: 1"},
-		"a suspect node":   {change: func(s *State) { s.Status.Nodes[1].State = client.StateSuspect }, want: "nodes that are not up: 1"},
-		"a stopping node":  {change: func(s *State) { s.Leaving = 1 }, want: "nodes that are stopping: 1"},
-		"unserved":         {change: func(s *State) { s.Status.Slots.Unserved = 2 }, want: "slots that are not served: 2"},
-		"short of copies":  {change: func(s *State) { s.Status.Slots.UnderReplicated = 3 }, want: "slots that lack copies in sync: 3"},
-		"starting":         {change: func(s *State) { s.Listening = false }, want: "is starting", forNode: true},
-		"stopping":         {change: func(s *State) { s.Stopping = true }, want: "is stopping", forNode: true},
-		"removed":          {change: func(s *State) { s.Removed = true }, want: "removed", forNode: true},
-		"no member":        {change: func(s *State) { s.Self = "c" }, want: "not joined", forNode: true},
-		"no lease":         {change: func(s *State) { s.Leased = false }, want: "no lease", forNode: true},
+		"all is well":             {other: "true"},
+		"a handoff":               {change: func(s *State) { s.Status.Slots.Migrating = 1 }, other: "true"},
+		"a drained node":          {change: func(s *State) { s.Status.Nodes[1].State = client.StateDraining }, other: "true"},
+		"an older node":           {other: "older true"},
+		"an older node that dies": {other: "older dead", want: "nodes that do not answer: 1"},
+		"a starting node":         {other: "older false", want: "nodes that say they are not ready: 1"},
+		"a restarted node":        {other: "false", want: "nodes that say they are not ready: 1"},
+		"a dead node":             {other: "dead", want: "nodes that do not answer: 1"},
+		"a hanging node":          {other: "hangs", want: "nodes that do not answer: 1"},
+		"a suspect node":          {change: func(s *State) { s.Status.Nodes[1].State = client.StateSuspect }, want: "nodes that are not up: 1"},
+		"a stopping node":         {change: func(s *State) { s.Leaving = 1 }, want: "nodes that are stopping: 1"},
+		"unserved":                {change: func(s *State) { s.Status.Slots.Unserved = 2 }, want: "slots that are not served: 2"},
+		"short of copies":         {change: func(s *State) { s.Status.Slots.UnderReplicated = 3 }, want: "slots that lack copies in sync: 3"},
+		"starting":                {change: func(s *State) { s.Listening = false }, want: "is starting", forNode: true},
+		"stopping":                {change: func(s *State) { s.Stopping = true }, want: "is stopping", forNode: true},
+		"removed":                 {change: func(s *State) { s.Removed = true }, want: "removed", forNode: true},
+		"no member":               {change: func(s *State) { s.Self = "c" }, want: "not joined", forNode: true},
+		"no lease":                {change: func(s *State) { s.Leased = false }, want: "no lease", forNode: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -67,7 +74,8 @@ func TestChecker(t *testing.T) {
 				if c.change != nil {
 					c.change(&s)
 				}
-				checker := New(func() State { return s }, survey.New(survey.Member{ID: "a"}, &pair{strings.Fields(c.other)}))
+				b := &pair{strings.Fields(c.other)}
+				checker := New(func() State { return s }, survey.New(survey.Member{ID: "a"}, b), b.mapped)
 				if got := strings.Join(checker.Cluster(t.Context()), "; "); !strings.Contains(got, c.want) || c.want == "" && got != "" {
 					t.Errorf("got %q, want %q", got, c.want)
 				}

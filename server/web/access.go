@@ -18,16 +18,13 @@ type Login interface {
 // defaultUser is meant where a request names no user.
 const defaultUser = "default"
 
-// loggedIn reports whether a request has the password, or needs none.
-func loggedIn(r *http.Request, l Login) bool {
-	if !l.PasswordSet() {
-		return true
-	}
+// credentials are the user and the password of a request, if it has any.
+func credentials(r *http.Request) (user, password string, given bool) {
 	if user, password, ok := r.BasicAuth(); ok {
-		return l.CheckPassword(cmp.Or(user, defaultUser), password)
+		return cmp.Or(user, defaultUser), password, true
 	}
 	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
-	return strings.EqualFold(scheme, "Bearer") && l.CheckPassword(defaultUser, token)
+	return defaultUser, token, strings.EqualFold(scheme, "Bearer")
 }
 
 // Hosts are the names by which browsers may reach a node, beside localhost and IP addresses.

@@ -20,6 +20,7 @@ type Routes struct {
 	Ready   Readiness
 	Login   Login
 	Hosts   Hosts
+	Guesses *Guesses // the same as the page has
 }
 
 // ServeHTTP passes a request on by its path.
@@ -71,10 +72,18 @@ func (rt *Routes) readyz(w http.ResponseWriter, r *http.Request) {
 }
 
 func (rt *Routes) metrics(w http.ResponseWriter, r *http.Request) {
-	switch {
-	case fromBrowser(r) && !rt.Hosts.Allow(r.Host):
+	if fromBrowser(r) && !rt.Hosts.Allow(r.Host) {
 		http.Error(w, "a browser may only use this host name if --http-hosts has it", http.StatusForbidden)
-	case !loggedIn(r, rt.Login):
+		return
+	}
+	ok, wait := !rt.Login.PasswordSet(), 0
+	if user, password, given := credentials(r); given && !ok {
+		ok, wait = rt.Guesses.Try(w, r, func() bool { return rt.Login.CheckPassword(user, password) })
+	}
+	switch {
+	case wait > 0:
+		http.Error(w, "there were too many wrong passwords from this address", http.StatusTooManyRequests)
+	case !ok:
 		w.Header().Set("WWW-Authenticate", `Basic realm="ringcache", charset="UTF-8"`)
 		http.Error(w, "give the node's password, by basic authentication or as a bearer token", http.StatusUnauthorized)
 	default:

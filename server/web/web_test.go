@@ -37,7 +37,7 @@ func routes(p password) *Routes {
 	says := func(text string) http.HandlerFunc {
 		return func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, text) }
 	}
-	return &Routes{Metrics: says("figures"), Page: says("page"), Ready: shortOfCopies{}, Login: p, Hosts: ParseHosts("Cache.example, b.example:8000")}
+	return &Routes{Metrics: says("figures"), Page: says("page"), Ready: shortOfCopies{}, Login: p, Guesses: new(Guesses), Hosts: ParseHosts("Cache.example, b.example:8000")}
 }
 
 func TestRoutes(t *testing.T) {

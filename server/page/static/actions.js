@@ -163,7 +163,7 @@ function handoverProgress(task, { cluster, now_ms }) {
   // A drained node keeps its copies if too few others can take them.
   const able = cluster.nodes.filter((m) => m !== node && m.state !== "down" && m.state !== "draining").length;
   const toLeave = (/** @type {Member} */ m) => Math.max(0, m.primary_slots - stuck) + (drain && able > cluster.replicas ? m.replica_slots : 0);
-  if (!task.outcome) {
+  if (!task.outcome || (task.outcome === "has left some slots there" && task.left > 0)) { // slots may still leave after a long pause
     const left = node ? toLeave(node) : 0;
     if (left !== task.left || cluster.slots.migrating > 0) task.movedAt = now_ms;
     task.left = left;

@@ -2,26 +2,46 @@ package server
 
 import (
 	"slices"
-	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/server/command"
 	"github.com/ringcache/ringcache/server/overview"
 )
 
-// startOverview makes what answers CLIENT, SLOWLOG and LATENCY for all nodes. When the leader has first heard of this node, it asks the others whether clients are paused.
+// startOverview makes what answers CLIENT, SLOWLOG and LATENCY for all nodes.
+//
+// Nobody tells a node that is down that a pause begins or ends. So it asks the others whenever it gets a lease after a time without one.
 func (s *Server) startOverview() {
 	s.overview = overview.New(overview.Options{Context: s.ctx, Survey: s.opt.Survey, Local: (*node)(s), Slow: s.slow, Logger: s.log})
-	heard := make(chan struct{})
-	s.firstHeard = sync.OnceFunc(func() { close(heard) })
+	var leasedUntil atomic.Int64
+	back := make(chan struct{}, 1)
+	s.heard = func() {
+		if leasedUntil.Swap(int64(s.opt.Cluster.LeaseUntil())) <= int64(clock.Mono()) {
+			select {
+			case back <- struct{}{}:
+			default:
+			}
+		}
+	}
 	s.wg.Go(func() {
-		select {
-		case <-heard:
+		var again <-chan time.Time
+		for {
+			select {
+			case <-back:
+				again = time.After(knownAfter)
+			case <-again:
+			case <-s.ctx.Done():
+				return
+			}
 			s.overview.CatchUp()
-		case <-s.ctx.Done():
 		}
 	})
 }
+
+// knownAfter is how long the others may still hold a node for down that is back. It asks a second time then.
+const knownAfter = 2 * time.Second
 
 // Scope implements command.Node.
 func (n *node) Scope(alone bool) command.Scope { return n.overview.Scope(alone) }

@@ -128,22 +128,22 @@ type Server struct {
 	loops    []*loop
 	settings atomic.Pointer[Settings]
 
-	nextLoop   atomic.Uint32 // round robin for inbound links
-	copies     *copies.Copies
-	memory     *memory.Keeper
-	sessions   session.Node
-	serving    serving.Node
-	links      link.Node
-	owner      owner.Node
-	route      route.Node
-	together   *together.Node
-	newLimit   chan struct{} // the settings changed: memory may be over its limit now
-	usage      *usage.Node
-	slow       *slowlog.Log
-	overview   *overview.Node
-	firstHeard func() // tells it that the leader has heard of this node
-	runID      string // 40 hex, new at each start
-	started    time.Time
+	nextLoop atomic.Uint32 // round robin for inbound links
+	copies   *copies.Copies
+	memory   *memory.Keeper
+	sessions session.Node
+	serving  serving.Node
+	links    link.Node
+	owner    owner.Node
+	route    route.Node
+	together *together.Node
+	newLimit chan struct{} // the settings changed: memory may be over its limit now
+	usage    *usage.Node
+	slow     *slowlog.Log
+	overview *overview.Node
+	heard    func() // tells it that the leader has heard this node
+	runID    string // 40 hex, new at each start
+	started  time.Time
 
 	ctx    context.Context // ends when the server closes
 	cancel context.CancelFunc
@@ -294,7 +294,7 @@ func (s *Server) Meetings() []ring.Meeting { return s.usage.Meetings() }
 func (s *Server) Heard(r control.Report) {
 	s.serving.WakeUnleased()
 	s.copies.Heard(r)
-	s.firstHeard()
+	s.heard()
 	s.owner.Scripts.Leased(s.opt.Cluster.LeaseUntil())
 }
 

@@ -102,3 +102,50 @@ func TestPauseGoesByScriptsInTransactions(t *testing.T) {
 	c.want("CLIENT UNPAUSE", "+OK|")
 	w.wantReply("*1|:2|")
 }
+
+// TestPauseAwaitsTransactions: the owner never answers, so the pause has to wait for all of its second.
+func TestPauseAwaitsTransactions(t *testing.T) {
+	nodes := startSome(t, 2, 1, 1, testSettings)
+	links := nodes[1].play(t)
+	peer := accept(t, links)
+	nodes[0].waitLinks(t, 2)
+	c, w := nodes[0].client(t), nodes[0].client(t)
+	w.want("MULTI", "+OK|")
+	w.want("SELECT 1", "+QUEUED|")
+	w.want("SET "+keyOn(1, 2, "k")+" v", "+QUEUED|")
+	w.send(cmd("EXEC"))
+	peer.request()
+	began := time.Now()
+	if c.want("CLIENT PAUSE 3600000 WRITE", "+OK|"); time.Since(began) < time.Second {
+		t.Errorf("OK has come after %v, while a transaction was under way", time.Since(began))
+	}
+}
+
+// TestSlowLogOfValueThatIsGone: a long value is an argument while it lies in the keyspace, and the command itself may free it.
+func TestSlowLogOfValueThatIsGone(t *testing.T) {
+	nodes := startNodes(t, 2, 1)
+	logAll(nodes)
+	c := nodes[0].client(t)
+	for owner, nd := range nodes {
+		c.send(encode("SET", keyOn(owner, 2, "k"), strings.Repeat("x", 64<<20), "PXAT", "1"))
+		c.wantReply("+OK|")
+		if list := nd.slow.Before(slowlog.Newest, 1); len(list) != 1 || !strings.HasPrefix(string(list[0].Args[2]), strings.Repeat("x", slowlog.MaxArgBytes)) {
+			t.Errorf("node %d has %+v", owner, list)
+		}
+	}
+}
+
+// TestPauseInTransaction: the pause holds back what follows its transaction, which keeps its order.
+func TestPauseInTransaction(t *testing.T) {
+	nd := startNodes(t, 1, 1)[0]
+	c, w := nd.client(t), nd.client(t)
+	w.want("MULTI", "+OK|")
+	w.want("SET k 1", "+QUEUED|")
+	w.want("CLIENT PAUSE 3600000 WRITE", "+QUEUED|")
+	w.send(cmd("EXEC"), cmd("INCR k"), cmd("GET k"))
+	w.wantReply("*2|+OK|+OK|")
+	c.want("GET k", "$1|1|")
+	c.want("CLIENT UNPAUSE", "+OK|")
+	w.wantReply(":2|")
+	w.wantReply("$1|2|")
+}

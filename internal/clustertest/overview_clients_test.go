@@ -4,12 +4,14 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/ringcache/ringcache/server/overview"
+	"github.com/ringcache/ringcache/server/survey"
 )
 
 // meanwhile runs a command on a connection of its own, and returns when that waits. Its error comes later.
@@ -163,4 +165,28 @@ func TestClientsOfCluster(t *testing.T) {
 		close(stop)
 		<-stopped
 	})
+}
+
+// TestPauseReachesNodeThatWasDown: nobody tells a node that is down, so it has to ask when it is back.
+func TestPauseReachesNodeThatWasDown(t *testing.T) {
+	c := oversee(t)
+	without := func(args ...any) {
+		c.Nodes[2].Signal(syscall.SIGSTOP)
+		defer c.Nodes[2].Signal(syscall.SIGCONT)
+		Eventually(t, readyTimeout, "the node to be down", func() bool {
+			return strings.Contains(fmt.Sprint(c.via[0].Do(t.Context(), "cluster", "view", "clients").Val()), survey.ErrDown.Error())
+		})
+		done(t, c.via[0], args...)
+	}
+	back := c.Nodes[2].Client(oneConn("back"), func(o *redis.Options) { o.ReadTimeout = time.Second })
+	done(t, c.via[1], "client", "pause", time.Hour.Milliseconds(), "write")
+	without("client", "unpause")
+	Eventually(t, readyTimeout, "the pause to end", func() bool { return back.Del(t.Context(), "nothing").Err() == nil })
+	c.WaitWhole()
+
+	without("client", "pause", time.Hour.Milliseconds(), "write")
+	c.WaitWhole()
+	Eventually(t, readyTimeout, "the pause to begin", func() bool { return back.Del(t.Context(), "nothing").Err() != nil })
+	done(t, c.via[1], "client", "unpause")
+	done(t, c.via[2], "del", "nothing")
 }

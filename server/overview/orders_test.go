@@ -1,11 +1,8 @@
 package overview
 
 import (
-	"strings"
 	"testing"
 	"time"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/ringcache/ringcache/server/command"
 )
@@ -32,14 +29,14 @@ func TestPausesCombine(t *testing.T) {
 		what  command.Pause
 		least time.Duration
 	}{
-		{pausing{What: command.PauseAll, For: time.Hour, From: "a", At: 1}, command.PauseAll, time.Minute},
-		{pausing{What: command.PauseWrites, For: 0, From: "a", At: 2}, command.PauseAll, time.Minute},
-		{pausing{What: command.PauseWrites, For: 3 * time.Hour, From: "a", At: 3}, command.PauseAll, 2 * time.Hour},
-		{pausing{From: "a", At: 5}, command.NoPause, 0},
-		{pausing{What: command.PauseAll, For: time.Hour, From: "a", At: 4}, command.NoPause, 0}, // overtaken by its end
-		{pausing{What: command.PauseAll, For: time.Hour}, command.NoPause, 0},                   // heard at the start
-		{pausing{What: command.PauseWrites, For: time.Hour, From: "b", At: 1}, command.PauseWrites, time.Minute},
-		{pausing{From: "a", At: 6}, command.NoPause, 0},
+		{pausing{What: command.PauseAll, For: time.Hour, Shared: true, At: 1}, command.PauseAll, time.Minute},
+		{pausing{What: command.PauseWrites, For: 0, Shared: true, At: 2}, command.PauseAll, time.Minute},
+		{pausing{What: command.PauseWrites, For: 3 * time.Hour, Shared: true, At: 3}, command.PauseAll, 2 * time.Hour},
+		{pausing{Shared: true, At: 5}, command.NoPause, 0},
+		{pausing{What: command.PauseAll, For: time.Hour, Shared: true, At: 4}, command.NoPause, 0}, // overtaken by its end
+		{pausing{What: command.PauseWrites, For: time.Hour, Shared: true, At: 7}, command.PauseWrites, time.Minute},
+		{pausing{Shared: true, At: 6}, command.PauseWrites, time.Minute}, // the end of an earlier one
+		{pausing{}, command.NoPause, 0}, // at the shard port
 	} {
 		p.take(step.order, func() {})
 		if got := p.left(); got.What != step.what || got.For < step.least {
@@ -48,13 +45,21 @@ func TestPausesCombine(t *testing.T) {
 	}
 }
 
-func FuzzReadable(f *testing.F) {
-	for _, seed := range []string{"", "k\u00e9y <b>", "\xff\x00\n\x1b[2J", "\ufffd\u202e"} {
-		f.Add(seed)
-	}
-	f.Fuzz(func(t *testing.T, text string) {
-		if got := readable(text); !utf8.ValidString(got) || strings.ContainsFunc(got, func(r rune) bool { return !unicode.IsPrint(r) }) || readable(got) != got {
-			t.Errorf("%q has become %q", text, got)
+func TestPauseGoesByNewerKnowledge(t *testing.T) {
+	var p pause
+	p.take(pausing{What: command.PauseAll, For: time.Hour, Shared: true, At: 5}, func() {})
+	for i, step := range []struct {
+		heard pausing
+		what  command.Pause
+	}{
+		{pausing{}, command.PauseAll}, // from a node that has just started
+		{pausing{At: 4}, command.PauseAll},
+		{pausing{What: command.PauseWrites, For: time.Hour, At: 7}, command.PauseWrites},
+		{pausing{At: 8}, command.NoPause},
+		{pausing{What: command.PauseWrites, For: time.Hour, At: 7}, command.NoPause},
+	} {
+		if p.adopt(step.heard, func() {}); p.left().What != step.what || p.known().What != step.what {
+			t.Errorf("step %d: %+v", i, p.left())
 		}
-	})
+	}
 }

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/ringcache/ringcache/server/survey"
 )
@@ -63,9 +61,9 @@ func (n *Node) slowView(ctx context.Context, q rows) (SlowView, error) {
 	for i, e := range entries {
 		args := make([]string, len(e.Args))
 		for j, arg := range e.Args {
-			args[j] = readable(string(arg))
+			args[j] = survey.Readable(string(arg))
 		}
-		v.Entries[i] = SlowRow{e.ID, e.UnixMicros / 1000, e.Micros, args, readable(e.Addr), readable(e.Name), e.Node}
+		v.Entries[i] = SlowRow{e.ID, e.UnixMicros / 1000, e.Micros, args, survey.Readable(e.Addr), survey.Readable(e.Name), e.Node}
 	}
 	return v, nil
 }
@@ -102,7 +100,7 @@ func (n *Node) activeClients(count int) ClientsView {
 	for i := range all {
 		c := &all[i]
 		lib := strings.TrimSpace(cut(c.LibName, maxRowText/2) + " " + cut(c.LibVer, maxRowText/2))
-		v.Clients[i] = ClientRow{c.ID, n.opt.Survey.Self().Addr, readable(c.Addr), cut(c.Name, maxRowText), lib, c.AgeSec, c.IdleSec, c.Cmd} // names are printable ASCII
+		v.Clients[i] = ClientRow{c.ID, n.opt.Survey.Self().Addr, survey.Readable(c.Addr), cut(c.Name, maxRowText), lib, c.AgeSec, c.IdleSec, c.Cmd} // names are printable ASCII
 	}
 	v.keepActive(count)
 	return v
@@ -121,21 +119,4 @@ func (n *Node) clientsView(ctx context.Context, q rows) (ClientsView, error) {
 	}
 	v.keepActive(count)
 	return v, nil
-}
-
-// readable writes what is not printable UTF-8 as \xNN.
-func readable(text string) string {
-	var b strings.Builder
-	for len(text) > 0 {
-		r, size := utf8.DecodeRuneInString(text)
-		if unicode.IsPrint(r) && (r != utf8.RuneError || size > 1) {
-			b.WriteString(text[:size])
-		} else {
-			for i := range size {
-				fmt.Fprintf(&b, `\x%02x`, text[i])
-			}
-		}
-		text = text[size:]
-	}
-	return b.String()
 }

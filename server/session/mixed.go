@@ -31,6 +31,8 @@ func (m *multi) setApart(row *command.Row, args [][]byte, raw []byte) {
 		if db, ok := command.SelectedDB(args); ok {
 			m.db = db
 		}
+	case "pause":
+		m.pauses = true
 	case "hello":
 		if len(args) > 1 && (string(args[1]) == "2" || string(args[1]) == "3") {
 			m.proto = args[1][0] - '0'

@@ -26,6 +26,7 @@ type multi struct {
 	begun     bool // MULTI has come
 	broken    bool // a command was refused, so that EXEC does nothing
 	mayWrite  bool // a command that is no script may write
+	pauses    bool // a command is CLIENT PAUSE
 	db, proto uint8
 	queue     command.Queue
 	apart     []apartCommand // in their order

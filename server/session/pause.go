@@ -96,6 +96,17 @@ func (s *Session) leavePause() {
 	}
 }
 
+// standsBy reports whether the last command has nothing to do with keys, or is the pause itself, which must not wait for its own end.
+func (s *Session) standsBy() bool {
+	switch {
+	case s.row == nil:
+		return false
+	case s.row.Name == "exec":
+		return s.multi != nil && s.multi.pauses
+	}
+	return !request.SeesKeys(s.row) && !s.row.MayWrite()
+}
+
 // UnderWay notes the requests for keys that have no reply yet, but not those that wait for a key. It returns a function that reports whether one of them still has none.
 // That function has to be called on the loop, too.
 func (l *Loop) UnderWay() (still func() bool) {
@@ -106,8 +117,8 @@ func (l *Loop) UnderWay() (still func() bool) {
 	var list []owed
 	l.eachSession(func(s *Session) {
 		tail := s.places.tail
-		if s.waits() || s.barrier && s.row != nil && !request.SeesKeys(s.row) {
-			tail-- // it waits for a key, or is a command such as CLIENT PAUSE itself
+		if s.waits() || s.barrier && s.standsBy() {
+			tail--
 		}
 		list = append(list, owed{s, tail})
 	})

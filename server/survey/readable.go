@@ -1,0 +1,25 @@
+package survey
+
+import (
+	"fmt"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// Readable is how a view shows bytes that users have chosen. It writes what is not printable UTF-8 as \xNN.
+func Readable(text string) string {
+	var b strings.Builder
+	for len(text) > 0 {
+		r, size := utf8.DecodeRuneInString(text)
+		if unicode.IsPrint(r) && (r != utf8.RuneError || size > 1) {
+			b.WriteString(text[:size])
+		} else {
+			for i := range size {
+				fmt.Fprintf(&b, `\x%02x`, text[i])
+			}
+		}
+		text = text[size:]
+	}
+	return b.String()
+}

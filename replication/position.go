@@ -72,6 +72,13 @@ func (p *Positions) count(slot uint16, term uint64) (followed uint32) {
 	return 0
 }
 
+// Back returns to the position that a slot had before effects which have been undone, and were sent to nobody. The lock has been held since.
+func (p *Positions) Back(slot uint16, before Position) {
+	s := &p.slots[slot]
+	s.at = before
+	s.uncounted++
+}
+
 // begin is count for copies that followed a stream, are not whole, or have effects of a later term.
 func (p *Positions) begin(slot uint16, term uint64) (followed uint32) {
 	s := &p.slots[slot]

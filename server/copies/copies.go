@@ -123,6 +123,7 @@ func (c *Copies) Effect(slot uint16, db int, args [][]byte) {
 		c.received.Left(c.positions.Stray(slot), slot)
 		return
 	}
+	before := c.positions.Get(slot)
 	if followed := c.positions.Next(slot, term); followed == replication.Kept {
 		c.keepBack(o, slot, db, args)
 		return
@@ -140,7 +141,7 @@ func (c *Copies) Effect(slot uint16, db int, args [][]byte) {
 		}
 	}
 	if by != nil {
-		by.add(slot, db, args, len(set) > 0, c.isLent(args))
+		by.add(slot, before, db, args, len(set) > 0, c.isLent(args))
 		return
 	}
 	if len(set) == 0 {

@@ -8,6 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/ringcache/ringcache/internal/writeid"
+	"github.com/ringcache/ringcache/replication"
 )
 
 // TestLentEffects: replicas get the same bytes, whether a stream keeps the argument of a request or a copy of it.
@@ -23,8 +24,8 @@ func TestLentEffects(t *testing.T) {
 			value := bytes.Repeat([]byte{'a' + byte(i)}, rapid.SampledFrom([]int{1, 200, 2 * maxKeptEffect}).Draw(t, "bytes"))
 			args := [][]byte{[]byte("SET"), fmt.Appendf(nil, "key%d", i), value}
 			has := slot != 3
-			copied.add(slot, 2, args, has, false)
-			lending.add(slot, 2, args, has, rapid.Bool().Draw(t, "lent"))
+			copied.add(slot, replication.Position{}, 2, args, has, false)
+			lending.add(slot, replication.Position{}, 2, args, has, rapid.Bool().Draw(t, "lent"))
 		}
 		copied.sort()
 		lending.sort()

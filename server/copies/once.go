@@ -102,9 +102,11 @@ func (o *Once) Send() {
 // HeldBack implements command.Once.
 func (o *Once) HeldBack() int { return len(o.run.list) }
 
-// TakeBack implements command.Once.
+// TakeBack implements command.Once. The effects do not count in the positions of their slots either. Else a replica that has everything would be behind for good. It
+// would be taken for different at the next handoff, and the slot would have no copy until a new one was made.
 func (o *Once) TakeBack(n int) {
-	for _, p := range o.run.list[n:] {
+	for _, p := range slices.Backward(o.run.list[n:]) {
+		o.copies.positions.Back(p.slot, p.before)
 		o.copies.undone(p.slot)
 	}
 	clear(o.run.list[n:])

@@ -23,17 +23,18 @@ type run struct {
 type piece struct {
 	slot       uint16
 	begin, end int
-	lent       []byte // what follows it there, of the last effect of a run
+	before     replication.Position // of the slot without this effect
+	lent       []byte               // what follows it there, of the last effect of a run
 }
 
 // add holds an effect back. lent: its last argument is nobody else's.
-func (r *run) add(slot uint16, db int, args [][]byte, copied, lent bool) {
+func (r *run) add(slot uint16, before replication.Position, db int, args [][]byte, copied, lent bool) {
 	if n := len(r.list); n > 0 && r.list[n-1].lent != nil {
 		p := &r.list[n-1]
 		r.bytes = longcopy.Append(r.bytes, p.lent)
 		p.end, p.lent = len(r.bytes), nil
 	}
-	p := piece{slot: slot, begin: len(r.bytes)}
+	p := piece{slot: slot, before: before, begin: len(r.bytes)}
 	if copied && lent {
 		r.bytes, p.lent = replication.AppendLent(r.bytes, slot, db, args)
 	}

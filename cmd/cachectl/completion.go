@@ -73,8 +73,8 @@ complete -c cachectl -f -a '(__cachectl_complete)'
 
 // Run prints the script.
 func (c *completionCmd) Run(e *env) error {
-	fmt.Fprint(e.stdout, completionScripts[c.Shell])
-	return nil
+	_, err := fmt.Fprint(e.stdout, completionScripts[c.Shell])
+	return err
 }
 
 // completeLine prints the words that can come next in COMP_LINE.

@@ -92,9 +92,9 @@ func (t *topCmd) Run(e *env) error {
 		}
 		by := topOrder[t.Sort]
 		slices.SortFunc(nodes, func(a, b topRow) int { return cmp.Or(cmp.Compare(by(&b), by(&a)), cmp.Compare(a.Node, b.Node)) })
-		rows := make([][]any, len(nodes))
+		rows := make([][]any, 0, len(nodes)+len(r.Missing))
 		for i := range nodes {
-			rows[i] = nodes[i].cells(e.tty)
+			rows = append(rows, nodes[i].cells(e.tty))
 		}
 		if e.tty {
 			t.draw(e, nodes, rows, r.Missing)

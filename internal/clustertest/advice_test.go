@@ -94,7 +94,7 @@ func getAnyKey(i int) []any { return []any{"GET", fmt.Sprint("key:", i%5000)} }
 // nodeOfKey is the node that is primary of a key.
 func nodeOfKey(t *testing.T, c *Cluster, key string) *Node {
 	t.Helper()
-	ranges, err := c.Nodes[0].Client().ClusterSlots(t.Context()).Result()
+	ranges, err := c.Nodes[0].Client().ClusterSlots(t.Context()).Result() //nolint:staticcheck // it has the ranges in the simplest form
 	slot := int(ring.SlotOf([]byte(key)))
 	for _, r := range ranges {
 		if r.Start <= slot && slot <= r.End {

@@ -86,8 +86,8 @@ func TestLogFloodLeavesClientsAlone(t *testing.T) {
 		level, began := []int{scriptDebug, scriptWarning}[i%2], time.Now()
 		var flood sync.WaitGroup
 		flood.Go(func() {
-			for k := range turn / every {
-				<-time.After(time.Until(began.Add(k * every)))
+			for due := time.Duration(0); due < turn; due += every {
+				<-time.After(time.Until(began.Add(due)))
 				floodLog(t, flooder, level, logged, each)
 				logged += each * (i % 2)
 			}

@@ -73,10 +73,10 @@ func container(r *Row, acl, help []string, subs []*Row) *Row {
 	return r
 }
 
-// subSince sets since when a container's subcommand exists.
-func subSince(r *Row, sub, since string) *Row {
+// helpSince sets since when a container has its subcommand HELP.
+func helpSince(r *Row, since string) *Row {
 	for _, s := range r.Sub {
-		if s.Name == sub {
+		if s.Name == "help" {
 			s.Since = since
 		}
 	}

@@ -5,7 +5,7 @@ import "github.com/ringcache/ringcache/server/scripts"
 // functionRow is the container FUNCTION: https://redis.io/docs/latest/develop/interact/programmability/functions-intro/
 func functionRow() *Row {
 	primaries := []string{"request_policy:all_shards", "response_policy:all_succeeded"}
-	return subSince(container(&Row{
+	return helpSince(container(&Row{
 		Name: "function", Arity: -2, Group: "scripting", Since: "7.0.0", Complexity: "Depends on the subcommand",
 		Summary: "Shows and controls the libraries of functions.", Note: "About the whole cluster.",
 	}, []string{"scripting"}, functionHelp, []*Row{
@@ -50,7 +50,7 @@ func functionRow() *Row {
 				tokenParam("replace", "REPLACE")).optional()},
 			Fn: functionRestore,
 		},
-	}), "help", "7.0.0")
+	}), "7.0.0")
 }
 
 var functionHelp = []string{

@@ -11,7 +11,7 @@ import (
 func latencyRow() *Row {
 	const admin, since, everyNode = Admin | NoScript | Loading | Stale | Slow, "2.8.13", "request_policy:all_nodes"
 	tips, event := []string{"nondeterministic_output", everyNode, "response_policy:special"}, []Param{strParam("event")}
-	return subSince(container(&Row{
+	return helpSince(container(&Row{
 		Name: "latency", Arity: -2, Group: "server", Since: since, Complexity: "Depends on the subcommand",
 		Summary: "Shows how long commands take, and when something has taken long.", Note: scopeNote + " See [slow log and latency](watching/slowlog.md).",
 	}, nil, latencyHelp, []*Row{
@@ -41,7 +41,7 @@ func latencyRow() *Row {
 			Params:  []Param{strParam("event").optional().multiple()},
 			Summary: "Forgets the history of some events, or of all.", Fn: latencyReset,
 		},
-	}), "help", since)
+	}), since)
 }
 
 func latencyLatest(c *Ctx) {

@@ -12,7 +12,7 @@ import (
 // memoryRow is the container MEMORY.
 func memoryRow() *Row {
 	tips := []string{"nondeterministic_output", "request_policy:all_shards", "response_policy:special"}
-	return subSince(container(&Row{
+	return helpSince(container(&Row{
 		Name: "memory", Arity: -2, Group: "server", Since: "4.0.0", Complexity: "Depends on the subcommand",
 		Summary: "Tells how memory is used.",
 		Note:    "Has `USAGE`, `STATS` and `DOCTOR`.",
@@ -35,7 +35,7 @@ func memoryRow() *Row {
 			Summary: "Looks for trouble with the memory of a node.", Note: "About the node that answers.",
 			Fn: memoryDoctor,
 		},
-	}), "help", "4.0.0")
+	}), "4.0.0")
 }
 
 func memoryUsage(c *Ctx) {
@@ -164,14 +164,14 @@ var memoryHelp = []string{
 
 // moduleRow is the container MODULE. There are no modules, which tools want to be told.
 func moduleRow() *Row {
-	return subSince(container(&Row{
+	return helpSince(container(&Row{
 		Name: "module", Arity: -2, Group: "server", Since: "4.0.0", Complexity: "Depends on the subcommand",
 		Summary: "Tells about modules.", Note: "Has `LIST` only, which is empty.",
 	}, nil, []string{"LIST", "    Return a list of loaded modules."}, []*Row{{
 		Name: "list", Arity: 2, Flags: Admin | NoScript, Since: "4.0.0", Complexity: "O(1)",
 		Tips: []string{"nondeterministic_output_order"}, Summary: "Lists the modules.",
 		Fn: func(c *Ctx) { c.Out.Array(0) },
-	}}), "help", "5.0.0")
+	}}), "5.0.0")
 }
 
 // lastsaveRow is LASTSAVE: https://redis.io/docs/latest/commands/lastsave/

@@ -15,7 +15,7 @@ const slowlogDefault = 10
 // slowlogRow is the container SLOWLOG: https://redis.io/docs/latest/commands/slowlog/
 func slowlogRow() *Row {
 	const admin, everyNode = Admin | Loading | Stale | Slow, "request_policy:all_nodes"
-	return subSince(container(&Row{
+	return helpSince(container(&Row{
 		Name: "slowlog", Arity: -2, Group: "server", Since: "2.2.12", Complexity: "Depends on the subcommand",
 		Summary: "Shows the commands that have taken long.", Note: scopeNote + " See [slow log and latency](watching/slowlog.md).",
 	}, nil, slowlogHelp, []*Row{
@@ -36,7 +36,7 @@ func slowlogRow() *Row {
 			Tips: []string{everyNode, "response_policy:all_succeeded"}, Summary: "Empties the slow log.",
 			Fn: func(c *Ctx) { c.scope().ResetSlowLog(); c.Out.OK() },
 		},
-	}), "help", "6.2.0")
+	}), "6.2.0")
 }
 
 func slowlogGet(c *Ctx) {

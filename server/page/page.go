@@ -94,7 +94,7 @@ func (p *Page) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 type endpoint func(w http.ResponseWriter, r *http.Request) ([]byte, error)
 
 // refusal is an error with its HTTP status.
-type refusal struct { //nolint:errname // it is a reply more than an error
+type refusal struct {
 	status int
 	text   string
 }

@@ -6,9 +6,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/command"
@@ -153,7 +150,7 @@ func joinKeys(all []survey.Said[[]usedKey], count int) keysView {
 			id := identity{string(k.Key), k.Length, k.DB, k.Slot}
 			if _, seen := places[id]; !seen {
 				places[id] = len(keys)
-				keys = append(keys, hotKey{Key: readable(k.Key), Cut: len(k.Key) < k.Length, Length: k.Length, Slot: k.Slot, DB: k.DB})
+				keys = append(keys, hotKey{Key: survey.Readable(string(k.Key)), Cut: len(k.Key) < k.Length, Length: k.Length, Slot: k.Slot, DB: k.DB})
 			}
 			sum := &keys[places[id]]
 			sum.Ops += k.Ops
@@ -167,21 +164,4 @@ func joinKeys(all []survey.Said[[]usedKey], count int) keysView {
 		return cmp.Or(cmp.Compare(b.Ops, a.Ops), cmp.Compare(a.Key, b.Key), cmp.Compare(a.DB, b.DB))
 	})
 	return keysView{keys[:min(count, len(keys))], survey.Missing(all)}
-}
-
-// readable is a key as text. What is not printable UTF-8 is written as \xNN.
-func readable(key []byte) string {
-	var text strings.Builder
-	for len(key) > 0 {
-		r, size := utf8.DecodeRune(key)
-		if r != utf8.RuneError && unicode.IsPrint(r) {
-			text.WriteRune(r)
-		} else {
-			for _, b := range key[:size] {
-				fmt.Fprintf(&text, `\x%02x`, b)
-			}
-		}
-		key = key[size:]
-	}
-	return text.String()
 }

@@ -25,8 +25,12 @@ func TestThresholds(t *testing.T) {
 		took          time.Duration
 		want          bool
 	}{
-		{"10", "0", 9999, false}, {"10", "0", 10000, true}, {"0", "0", 0, true}, {"-1", "0", time.Hour, false},
-		{"9223372036854775807", "0", time.Hour, false}, {"-1", "1", time.Millisecond, true},
+		{"10", "0", 9999, false},
+		{"10", "0", 10000, true},
+		{"0", "0", 0, true},
+		{"-1", "0", time.Hour, false},
+		{"9223372036854775807", "0", time.Hour, false},
+		{"-1", "1", time.Millisecond, true},
 	} {
 		if got := logWith(map[string]string{"slowlog-log-slower-than": tc.slow, "latency-monitor-threshold": tc.monitor}).Wants(tc.took); got != tc.want {
 			t.Errorf("%+v: got %v", tc, got)

@@ -3,6 +3,7 @@ package server
 import (
 	"net"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/bus"
@@ -110,6 +111,43 @@ func TestReleaseComesLate(t *testing.T) {
 		}
 		c.wantMulti("*2|:3|:7|", "DECR from", "INCR to")
 	}
+}
+
+// TestReleasedSlotGetsNoEntry: a map about something else comes after the leader has been told that a slot is released. The slot still has the outcome of a transaction. It must
+// not forget that now: the leader may give it away at any moment, and the next primary would lack the entry.
+func TestReleasedSlotGetsNoEntry(t *testing.T) {
+	nodes, cutters := startCut(t, layouts[2], [2]string{"from", "to"}, askAgain)
+	nd, slot, c := nodes[0], slotOf("from"), nodes[0].client(t)
+	plain := func(n *testNode) bool {
+		n.ks.LockSlot(slot)
+		defer n.ks.UnlockSlot(slot)
+		return n.copies.Plain(slot)
+	}
+	c.want("MSET from 5 to 5", "+OK|")
+	waitFor(t, "the outcome to be forgotten", func() bool { return plain(nd) && plain(nodes[1]) })
+	cutters[1].allow(2) // the outcome does not come to the replica of the other slot, so this one has to keep it
+	c.wantMulti("*2|:4|:6|", "DECR from", "INCR to")
+
+	release, given := nd.serving.Released, make(chan struct{})
+	defer close(given)
+	var told atomic.Bool
+	nd.serving.Released = func(slots []uint16) {
+		if told.Load() { // the leader is faster than the second release
+			<-given
+		}
+		release(slots)
+	}
+	change(nodes, func(m *ring.Map) { m.Slots[slot].Next = 1 })
+	waitFor(t, "the slot to be released", func() bool { released, _ := nd.decided(slot); return released })
+	told.Store(true)
+	cutters[0].allow(0)
+	cutters[1].allow(-1)
+	change(nodes, func(*ring.Map) {})
+	c.silent() // takes a while
+	change(nodes, func(m *ring.Map) { giveCopy(m, slot, 1, 0) })
+	cutters[0].allow(-1)
+	waitFor(t, "the copies to be equal", func() bool { return nodes[1].copyIsLive(nd, slot) })
+	c.wantMulti("*2|:3|:7|", "DECR from", "INCR to")
 }
 
 // TestTransactionIsPassedOnToItsHome: the client's node has an old map, so a transaction comes to its home by way of a third node. It need not go further, and waits for no map.

@@ -60,6 +60,11 @@ func (n *Node) lose(slot uint16) {
 
 // follow is what the driver does for [Node.Follow].
 func (n *Node) follow(m *ring.Map) {
+	was := n.released
+	for slot := range was.All() {
+		e := &m.Slots[slot]
+		n.released.Set(slot, e.Epoch == n.m.Slots[slot].Epoch && e.Next != ring.None && e.IsInSync(e.Next))
+	}
 	n.m = m
 	if n.mayServe() {
 		n.adopt()
@@ -105,15 +110,15 @@ func (n *Node) mayServe() bool {
 }
 
 // adopt has the protocol go by the driver's map. Nothing is asked of it while the node has no lease. So this may come between Leave and Follow of the next map. Then the slots
-// that were left stay so.
+// that were left stay so, as do those that are released.
 func (n *Node) adopt() {
 	m := n.m
 	n.adopted = m
 	n.txn.Follow(m)
 	self := m.IndexOf(n.opt.Self)
-	for slot := range m.Slots {
-		if e := &m.Slots[slot]; self != ring.None && e.Primary == self && e.Epoch == n.left.Slots[slot].Epoch && !n.own.Has(uint16(slot)) {
-			n.coming.Add(uint16(slot))
+	for slot := range uint16(ring.Slots) {
+		if e := &m.Slots[slot]; self != ring.None && e.Primary == self && e.Epoch == n.left.Slots[slot].Epoch && !n.own.Has(slot) && !n.released.Has(slot) {
+			n.coming.Add(slot)
 		}
 	}
 	n.gainComing()
@@ -161,11 +166,15 @@ func (n *Node) gain(slot uint16) {
 
 // Release ends this node's time as primary of slots that it hands over, which no transaction has. The caller may have decided so by an older map. If the handoff has been
 // called off since, the slot stays, and a transaction may have it by now.
+//
+// A slot stays released by all maps in which it is still on its way to a replica in sync, because the leader may give it away at any moment. An entry that this node added
+// then would not reach the next primary. Their copies would differ, and the slot would have no replica until a new copy was made.
 func (n *Node) Release(slots []uint16) {
 	n.call(func() {
 		for _, slot := range slots {
 			if n.m.Slots[slot].Next != ring.None && n.txn.Quiet(slot) {
 				n.lose(slot)
+				n.released.Add(slot)
 			}
 		}
 	})

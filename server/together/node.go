@@ -75,6 +75,7 @@ type driver struct {
 	own       ring.SlotSet        // slots that this node is primary of
 	coming    ring.SlotSet        // the map gives them to this node, but their copies have not been compared yet
 	anyComing bool                // there may be such
+	released  ring.SlotSet        // the map still gives them to this node, but it has handed them over: see Release
 	early     []*begun            // requests whose home is among the coming slots
 	born      map[uint16]uint64   // see txn.Copy.Born; of own slots where it is not 0
 	begun     map[uint64][]*begun // by the number of their id: a few may have the same one

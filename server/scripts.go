@@ -49,6 +49,9 @@ func (s *Server) AnswerScripts(ctx context.Context, q *scripts.Question) (*scrip
 	return s.owner.Scripts.Answer(ctx, q)
 }
 
+// HasScripts reports whether the node has the scripts and functions of the cluster.
+func (s *Server) HasScripts() bool { return s.owner.Scripts.CaughtUp() }
+
 // newScripts makes what the node knows of scripts.
 func (s *Server) newScripts() *scripts.Node {
 	opt := scripts.Options{ // the driver of transactions runs short scripts, as an event loop does

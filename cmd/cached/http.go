@@ -65,6 +65,7 @@ func readyState(ctx context.Context, w watched) ready.State {
 	s := ready.State{
 		Self: string(self), Listening: w.server.HasListened(), Stopping: ctx.Err() != nil || view.Nodes[self].Leaving,
 		Leased: control.Mono() < w.control.LeaseUntil(), Status: new(client.Status),
+		Copying: w.control.Level() >= scriptsLevel && !w.server.HasScripts(), // older nodes have none to give
 	}
 	select {
 	case <-w.control.Removed():

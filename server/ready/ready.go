@@ -29,6 +29,7 @@ type State struct {
 	Stopping  bool
 	Removed   bool
 	Leased    bool
+	Copying   bool           // it has yet to get the scripts and functions of the cluster
 	Leaving   int            // nodes that are stopping, as the leader has said
 	Status    *client.Status // must be read after Leased: a lease comes with a newer map
 }
@@ -54,6 +55,9 @@ func (s *State) NotServing() string {
 func (s *State) reasons() (list []string) {
 	if why := s.NotServing(); why != "" {
 		return []string{why}
+	}
+	if s.Copying {
+		list = append(list, "this node is copying the scripts and functions")
 	}
 	add := func(n int, what string) {
 		if n > 0 {

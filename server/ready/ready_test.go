@@ -60,6 +60,7 @@ func TestChecker(t *testing.T) {
 		"a stopping node":         {change: func(s *State) { s.Leaving = 1 }, want: "nodes that are stopping: 1"},
 		"unserved":                {change: func(s *State) { s.Status.Slots.Unserved = 2 }, want: "slots that are not served: 2"},
 		"short of copies":         {change: func(s *State) { s.Status.Slots.UnderReplicated = 3 }, want: "slots that lack copies in sync: 3"},
+		"without functions":       {change: func(s *State) { s.Copying = true }, want: "copying the scripts"},
 		"starting":                {change: func(s *State) { s.Listening = false }, want: "is starting", forNode: true},
 		"stopping":                {change: func(s *State) { s.Stopping = true }, want: "is stopping", forNode: true},
 		"removed":                 {change: func(s *State) { s.Removed = true }, want: "removed", forNode: true},

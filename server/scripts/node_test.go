@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"strings"
 	"sync"
 	"testing"
@@ -281,4 +282,20 @@ func FuzzAnswer(f *testing.F) {
 			t.Error("neither an answer nor an error")
 		}
 	})
+}
+
+// TestCaughtUp: a node that has started says so only when it has the functions of the others.
+func TestCaughtUp(t *testing.T) {
+	s := newNodes(t, "a", "b")
+	if err := s.list["a"].Change(&Change{Add: [][]byte{library("one", "f")}}); err != nil {
+		t.Fatal(err)
+	}
+	b := s.start(t, "b")
+	if b.CaughtUp() {
+		t.Error("it has caught up before it has asked")
+	}
+	b.Leased(math.MaxInt64)
+	if s.await(t, "catching up", b.CaughtUp); names(b) != "one" {
+		t.Errorf("it has %q", names(b))
+	}
 }

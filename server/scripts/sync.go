@@ -209,6 +209,11 @@ func (n *Node) Leased(until time.Duration) {
 	}
 }
 
+// CaughtUp reports whether this node has copied what the others know, since it has started or was without a lease.
+func (n *Node) CaughtUp() bool {
+	return n.opt.Cluster == nil || n.synced.Load() > 0 && !n.behind.Load() && !n.syncing.Load()
+}
+
 // catchUp syncs beside the loops, unless that is under way.
 func (n *Node) catchUp() {
 	if !n.syncing.CompareAndSwap(false, true) {

@@ -227,3 +227,21 @@ func TestSlowLogOfCluster(t *testing.T) {
 		}
 	})
 }
+
+// TestScriptAsksNoOtherNode: it would keep its slots while it waits for one that hangs. A transaction has given them back by then.
+func TestScriptAsksNoOtherNode(t *testing.T) {
+	c := oversee(t)
+	const call = "cmdstat_strlen:"
+	done(t, c.own[1], "strlen", c.keys[1])
+	Eventually(t, readyTimeout, "a transaction to see the call at another node", func() bool {
+		tx := c.via[0].TxPipeline()
+		tx.Get(t.Context(), c.keys[0])
+		info := tx.Info(t.Context(), "all")
+		tx.Exec(t.Context())
+		return strings.Contains(info.Val(), call)
+	})
+	info, _ := done(t, c.via[0], "eval", "return redis.call('info', 'all')", 1, c.keys[0]).(string)
+	if !strings.Contains(info, "# Commandstats") || strings.Contains(info, call) {
+		t.Errorf("the script has got %s", info)
+	}
+}

@@ -6,7 +6,7 @@ import (
 	"github.com/ringcache/ringcache/server/slowlog"
 )
 
-// Scope is the nodes that CLIENT, SLOWLOG and LATENCY are about: all, or at the shard port only the one that is asked. It leaves out nodes that do not answer. Its
+// Scope is the nodes that CLIENT, SLOWLOG and LATENCY are about: all, or at the shard port and in a script only the one that is asked. It leaves out nodes that do not answer. Its
 // methods may wait for seconds, so only rows that are Slow call them.
 type Scope interface {
 	Clients() []ClientInfo // ascending by id
@@ -31,8 +31,8 @@ type Scope interface {
 	ResetStats()
 }
 
-// scope is what the command is about.
-func (c *Ctx) scope() Scope { return c.Node.Scope(c.Conn != nil && c.Conn.Info().Shard) }
+// scope is what the command is about. A script keeps its slots while it runs, so it must not wait for a node that hangs.
+func (c *Ctx) scope() Scope { return c.Node.Scope(c.inScript || c.Conn != nil && c.Conn.Info().Shard) }
 
 // Usage is how commands have been used, on one node or on several. It goes by names, because the rows of two versions have different numbers.
 type Usage struct {

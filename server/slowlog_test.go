@@ -149,3 +149,19 @@ func TestPauseInTransaction(t *testing.T) {
 	w.wantReply(":2|")
 	w.wantReply("$1|2|")
 }
+
+// TestSlowLogOfValueThatIsAnothers: between the end of a call and its entry, another loop may remove the key, and give its memory to another.
+func TestSlowLogOfValueThatIsAnothers(t *testing.T) {
+	nodes := startNodes(t, 1, 1)
+	logAll(nodes)
+	stats, args := nodes[0].usage.Commands.NewLoop(), [][]byte{[]byte("SET"), []byte("k"), []byte("mine")}
+	row := nodes[0].opt.Table.Lookup(args)
+	stats.Placed(row, args)
+	copy(args[2], "ours")
+	stats.Slow(row, args, 0)
+	stats.Slow(row, [][]byte{args[0], args[1], []byte("next")}, 0)
+	stats.TakeSlow().Name("", "")
+	if list := nodes[0].slow.Before(slowlog.Newest, 2); len(list) != 2 || string(list[1].Args[2]) != "mine" || string(list[0].Args[2]) != "next" {
+		t.Errorf("%+v", list)
+	}
+}

@@ -18,6 +18,9 @@ type slowCalls struct {
 	log   *slowlog.Log
 	by    *slowlog.Client // of the entries that it has made; nil = there are none
 	quiet bool
+
+	placed *byte    // the first byte of a value that lies in the keyspace: see Placed
+	shown  [][]byte // of its call
 }
 
 // Took adds the time of a call that has ended, and makes an entry in the slow log if it was slow.
@@ -42,8 +45,25 @@ func (s *CommandStats) Quick(row *Row, took time.Duration) bool {
 // Slow is Took without the counting.
 func (s *CommandStats) Slow(row *Row, args [][]byte, took time.Duration) {
 	if s.slow.log.Wants(took) && s.isEntry(row, took) {
-		s.addEntry(row.Shown(args), took)
+		s.addEntry(s.Shown(row, args), took)
 	}
+}
+
+// Placed comes before a call whose value lies in the keyspace's memory already, and Unplace after it. When such a call has ended, its key may be gone, and
+// that memory may be another key's. So what the slow log shows of it is copied now.
+func (s *CommandStats) Placed(row *Row, args [][]byte) {
+	s.slow.placed, s.slow.shown = &args[row.ValueAt()][0], row.Shown(args)
+}
+
+// Unplace ends Placed.
+func (s *CommandStats) Unplace() { s.slow.placed, s.slow.shown = nil, nil }
+
+// Shown is [Row.Shown] for a call that has run.
+func (s *CommandStats) Shown(row *Row, args [][]byte) [][]byte {
+	if s.slow.placed != nil && slices.ContainsFunc(args, func(arg []byte) bool { return len(arg) > 0 && &arg[0] == s.slow.placed }) {
+		return s.slow.shown
+	}
+	return row.Shown(args)
 }
 
 // TookShown is Took for a call of whose arguments only [Row.Shown] is left.

@@ -153,7 +153,7 @@ func (l *Loop) FinishBeside(to request.Taker, tag uint32, r *request.Request) {
 		KS: l.Ctx.KS, SlotOf: l.Ctx.SlotOf, StampOf: l.Ctx.StampOf,
 	}
 	ctx.Out.Proto = l.Ctx.Out.Proto
-	shown, before := row.Shown(l.Ctx.Args), l.timing.left
+	shown, before := l.usage.Commands.Shown(row, l.Ctx.Args), l.timing.left
 	n.Go(func() {
 		began, done := time.Now(), false
 		defer func() {

@@ -191,5 +191,7 @@ func (b *Bringing) runInPlace(args [][]byte) bool {
 	l.ReadBefore(r)
 	l.copies.LendPlace(args[b.at])
 	defer l.copies.LendPlace(nil)
+	l.usage.Commands.Placed(r.Row, args)
+	defer l.usage.Commands.Unplace()
 	return l.RunNow(r, b.slot) == request.Finished
 }

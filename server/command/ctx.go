@@ -66,6 +66,7 @@ type Ctx struct {
 	onCopies      bool // see RunOnCopies
 	inTransaction bool // the command is a part of one: all keys are locked
 	inScript      bool // a script has called it
+	full          bool // memory was over its limit when the run began, and no key could be evicted
 
 	rest *Rest
 	room int64 // bytes of the workroom that the run has
@@ -256,7 +257,8 @@ type SlotRange struct {
 func (c *Ctx) Run(row *Row) {
 	c.Row, c.locked = row, c.locked[:0]
 	c.more.reset()
-	if row.Flags&(Write|DenyOOM) != 0 && !c.makeRoom() && row.Has(DenyOOM) && !c.Request.Repeat {
+	c.full = row.Flags&(Write|DenyOOM) != 0 && !c.makeRoom()
+	if c.full && row.Has(DenyOOM) && !c.Request.Repeat {
 		c.refuse(row, resp.ErrOOM)
 		return
 	}

@@ -231,10 +231,16 @@ func (r *scriptRun) time(now int64) int64 {
 	return r.micros
 }
 
+// lacksMemory reports whether the script must not add to memory. A run that has locks goes by what it found before it took them: eviction would wait for these locks for ever.
 func (r *scriptRun) lacksMemory() bool {
-	if !r.asked {
-		r.asked, r.full = true, r.c.LacksMemory()
+	switch {
+	case r.asked:
+	case r.c.held != 0:
+		r.full = r.c.full
+	default:
+		r.full = r.c.LacksMemory()
 	}
+	r.asked = true
 	return r.full
 }
 

@@ -18,12 +18,12 @@ const (
 )
 
 // FreePort finds a port whose shard port and bus port, TCP and UDP, are free as well. Until the test ends, no process gives it to another
-// test, even while its node is down. The UDP port of the same number, which no node uses, is held as the sign of that.
+// test, even while its node is down. The UDP port with the number of the shard port, which nobody uses, is held as the sign of that.
 func FreePort(t testing.TB) int {
 	t.Helper()
 	for range portTries {
 		port := lowestPort + rand.IntN(ports)
-		sign, err := net.ListenPacket("udp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))
+		sign, err := net.ListenPacket("udp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port+shard)))
 		if err != nil {
 			continue
 		}

@@ -12,8 +12,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/coreos/go-systemd/v22/daemon"
-
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/config"
 	"github.com/ringcache/ringcache/ring"
@@ -174,8 +172,7 @@ func runNode(ctx context.Context, cfg config.Config, log *slog.Logger) error {
 		err = listenForClients(ctx, s, &cfg, log.With("loops", threads, "version", version))
 	}
 	if err == nil {
-		tellSupervisor(&cfg, log, daemon.SdNotifyReady)
-		context.AfterFunc(ctx, func() { tellSupervisor(&cfg, log, daemon.SdNotifyStopping) })
+		defer supervise(ctx, &cfg, log)()
 		looking, end := context.WithCancel(ctx)
 		go shard.listen(looking, s.ListenShard)
 		err = stops.await(ctx, s, ctl, settings, log)

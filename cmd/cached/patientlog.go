@@ -48,7 +48,11 @@ func (l *patientLog) run() {
 		select {
 		case <-l.wake:
 		case <-l.end:
+		}
+		select {
+		case <-l.end: // also if a line has come since
 			return
+		default:
 		}
 		l.mu.Lock()
 		lines, done := l.waiting, l.done

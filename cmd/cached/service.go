@@ -1,12 +1,14 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"strconv"
+	"sync"
 
 	"github.com/coreos/go-systemd/v22/daemon"
 
@@ -83,6 +85,18 @@ func writePID(cfg *config.Config, log *slog.Logger) (remove func()) {
 	return func() {
 		if text, err := os.ReadFile(path); err == nil && string(text) == own {
 			_ = os.Remove(path) // the node has ended in order, whatever becomes of the file
+		}
+	}
+}
+
+// supervise tells systemd that the node is ready, and that it stops when ctx ends. done waits for that second word, which a node that stops quickly would leave unsaid.
+func supervise(ctx context.Context, cfg *config.Config, log *slog.Logger) (done func()) {
+	tellSupervisor(cfg, log, daemon.SdNotifyReady)
+	tellStop := sync.OnceFunc(func() { tellSupervisor(cfg, log, daemon.SdNotifyStopping) })
+	forget := context.AfterFunc(ctx, tellStop)
+	return func() {
+		if forget(); ctx.Err() != nil {
+			tellStop()
 		}
 	}
 }

@@ -49,6 +49,7 @@ func TestMultiAllKeys(t *testing.T) {
 // TestMultiSeesAllKeysAtOnce has others move keys from node to node meanwhile. A transaction always counts the same number.
 func TestMultiSeesAllKeysAtOnce(t *testing.T) {
 	const movers = 4
+	patiently(t)
 	nodes := startNodes(t, 3, 2)
 	var wg sync.WaitGroup
 	var over atomic.Bool

@@ -5,7 +5,9 @@ import (
 	"github.com/ringcache/ringcache/server/copies"
 	"github.com/ringcache/ringcache/server/front"
 	"github.com/ringcache/ringcache/server/link"
+	"github.com/ringcache/ringcache/server/news"
 	"github.com/ringcache/ringcache/server/owner"
+	"github.com/ringcache/ringcache/server/pubsub"
 	"github.com/ringcache/ringcache/server/request"
 	"github.com/ringcache/ringcache/server/route"
 	"github.com/ringcache/ringcache/server/serving"
@@ -27,6 +29,8 @@ type loop struct {
 	own      owner.Loop
 	router   route.Loop
 	txns     together.Loop
+	news     news.Loop
+	channels pubsub.Loop
 	sessions session.Loop
 }
 
@@ -37,15 +41,17 @@ func newLoop(s *Server, ev *front.Loop) *loop {
 	s.copies.AddLoop(&l.copies, ev, &l.usage, l.tellGated)
 	s.serving.AddLoop(&l.view, ev, &l.usage, &l.copies, l)
 	s.links.AddLoop(&l.links, link.Rooms{Events: ev, Usage: &l.usage, Request: &l.req, Serving: &l.view, Later: &l.router})
+	s.news.AddLoop(&l.news, ev.Post)
+	l.channels.Init(&l.news)
 	s.owner.AddLoop(&l.own, owner.Rooms{
-		Events: ev, Usage: &l.usage, Request: &l.req, Copies: &l.copies, Serving: &l.view, Links: &l.links, Onward: &l.router,
+		Events: ev, Usage: &l.usage, Request: &l.req, Copies: &l.copies, Serving: &l.view, Links: &l.links, Onward: &l.router, News: &l.news,
 	})
 	s.together.AddLoop(&l.txns, together.LoopOptions{Post: ev.Post, Over: l.router.Answered, Hold: l.router.CameBack, Ran: l.own.RanTogether})
 	s.route.AddLoop(&l.router, route.Rooms{
 		Events: ev, Usage: &l.usage, Request: &l.req, Serving: &l.view, Links: &l.links, Owner: &l.own, Together: &l.txns,
 	})
 	s.sessions.AddLoop(&l.sessions, session.Rooms{
-		Events: ev, Usage: &l.usage, Request: &l.req, Serving: &l.view, Links: &l.links, Owner: &l.own, Router: &l.router,
+		Events: ev, Usage: &l.usage, Request: &l.req, Serving: &l.view, Links: &l.links, Owner: &l.own, Router: &l.router, News: &l.news, Channels: &l.channels,
 	})
 	l.Follow(s.opt.Cluster.Map())
 	return l
@@ -59,6 +65,7 @@ func (l *loop) batchStart() {
 	l.req.Wake = l.view.Begin() || l.req.Wake
 	l.usage.BatchStart()
 	l.own.Begin()
+	l.news.Begin()
 }
 
 // batchEnd goes on with what the batch has set free, before the output leaves.
@@ -66,6 +73,8 @@ func (l *loop) batchEnd() {
 	l.req.Wake = l.view.LookAgain(false) || l.req.Wake
 	l.own.ReadOn()
 	l.own.OpenGates()
+	l.news.Work()
+	l.req.Wake = l.news.Retry() || l.req.Wake
 	l.req.Wake = l.txns.Take() || l.req.Wake
 	l.req.Waits.Ring(l.ev.Mono())
 	for range maxRounds {
@@ -82,8 +91,9 @@ func (l *loop) batchEnd() {
 		l.sessions.RunReady()
 	}
 	l.own.ServeWaiting()
+	l.news.Work()
 	l.txns.Tried()
-	if l.req.Wake || l.sessions.HasReady() || l.own.HasMore() {
+	if l.req.Wake || l.sessions.HasReady() || l.own.HasMore() || l.news.Unfinished() {
 		l.ev.Post(nothing) // the rest in the next batch, so that others get their turn
 	}
 	l.sessions.HearStrangers()

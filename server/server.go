@@ -29,6 +29,7 @@ import (
 	"github.com/ringcache/ringcache/server/front"
 	"github.com/ringcache/ringcache/server/link"
 	"github.com/ringcache/ringcache/server/memory"
+	"github.com/ringcache/ringcache/server/news"
 	"github.com/ringcache/ringcache/server/overview"
 	"github.com/ringcache/ringcache/server/owner"
 	"github.com/ringcache/ringcache/server/request"
@@ -81,6 +82,9 @@ type Dialer func(ctx context.Context, addr string, id ring.NodeID) (net.Conn, er
 // Settings are the run-time settings of the client side.
 type Settings = settings.Set
 
+// Limit is a part of them.
+type Limit = settings.Limit
+
 // Config gives and takes settings by Redis's names, for CONFIG GET and SET.
 type Config interface {
 	Get(pattern string) [][2]string
@@ -98,8 +102,10 @@ type Options struct {
 	Dial     Dialer
 	// DialTogether opens a connection for messages about transactions over several nodes, as Dial does; nil: there are none.
 	DialTogether Dialer
-	Settings     Settings
-	Config       Config
+	// DialNews opens a connection on which this node gets messages for its subscribers; nil: it gets only its own.
+	DialNews Dialer
+	Settings Settings
+	Config   Config
 	// AskRelief has another node evict: it brings a request to [Server.Relieve] there. nil: nobody is asked.
 	AskRelief func(ctx context.Context, to ring.NodeID, req memory.ReliefRequest) (memory.ReliefReply, error)
 	// AskScripts has another node answer a question about scripts, by [Server.AnswerScripts]. nil: this node is alone.
@@ -137,6 +143,7 @@ type Server struct {
 	owner    owner.Node
 	route    route.Node
 	together *together.Node
+	news     *news.Node
 	newLimit chan struct{} // the settings changed: memory may be over its limit now
 	usage    *usage.Node
 	slow     *slowlog.Log
@@ -190,8 +197,8 @@ func New(opt Options) (*Server, error) {
 	s.serving = serving.Node{
 		Self: opt.Self.ID, Cluster: opt.Cluster, Keyspace: opt.Keyspace, Settings: &s.settings, Copies: s.copies, Usage: s.usage, Context: s.ctx, Go: s.wg.Go,
 	}
-	s.together = s.newTogether()
-	s.serving.Released = s.together.Release
+	s.together, s.news = s.newTogether(), s.newNews()
+	s.serving.Released = func(slots []uint16) { s.together.Release(slots); s.news.Flush() }
 	s.copies.Attach(copies.Node{
 		Keyspace: opt.Keyspace, Table: opt.Table, Cluster: opt.Cluster, Logger: opt.Logger, Context: s.ctx, Go: s.wg.Go, Barrier: s.serving.Barrier, Came: s.memory.CopiesCame,
 		Leave: s.together.Leave, Follow: s.together.Follow, Transactions: together.Level,
@@ -222,7 +229,8 @@ func New(opt Options) (*Server, error) {
 	s.group = group
 	s.startOverview()
 	s.together.Start()
-	opt.Cluster.Subscribe(s.serving.Follow)
+	s.news.Start()
+	opt.Cluster.Subscribe(func(m *ring.Map) { s.news.Look(); s.serving.Follow(m) })
 	s.wg.Go(s.maintain)
 	s.wg.Go(func() { s.memory.AskOthers(s.ctx) })
 	return s, nil
@@ -292,6 +300,7 @@ func (s *Server) Meetings() []ring.Meeting { return s.usage.Meetings() }
 // Heard follows a report that the leader has heard; see control.Config. The node has a new lease by then, and a loop that had lost the last one may have nobody
 // left to wake it: all its clients wait.
 func (s *Server) Heard(r control.Report) {
+	s.news.Leased(s.opt.Cluster.LeaseUntil())
 	s.serving.WakeUnleased()
 	s.copies.Heard(r)
 	s.heard()

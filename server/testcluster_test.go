@@ -86,7 +86,7 @@ func (n *testNode) Level() int {
 	case n.level > 0:
 		return n.level
 	}
-	return 7
+	return 8
 }
 
 // speak has the node take the cluster for one of a protocol level.
@@ -287,6 +287,10 @@ func (n *testNode) serve(tb testing.TB, loops int, settings Settings) {
 			nc, _, err := bus.Dial(ctx, addr, bus.KindTogether, n.bus.Identity(), string(id))
 			return nc, err
 		},
+		DialNews: func(ctx context.Context, addr string, id ring.NodeID) (net.Conn, error) {
+			nc, _, err := bus.Dial(ctx, addr, bus.KindNews, n.bus.Identity(), string(id))
+			return nc, err
+		},
 		AskRelief: n.askRelief, Logger: n.logger,
 	})
 	if err != nil {
@@ -297,6 +301,7 @@ func (n *testNode) serve(tb testing.TB, loops int, settings Settings) {
 	srv.serving.Follow(n.Map()) // as subscribing promises
 	n.bus.Handle(bus.KindProxy, srv.AcceptLink)
 	n.bus.Handle(bus.KindTogether, srv.AcceptTogether)
+	n.bus.Handle(bus.KindNews, srv.AcceptNews)
 	if n.copying {
 		n.bus.Handle(bus.KindReplication, srv.AcceptStream)
 	}

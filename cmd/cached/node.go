@@ -81,10 +81,7 @@ func runNode(ctx context.Context, cfg config.Config, log *slog.Logger) error {
 
 	sink := copies.New(copies.Options{
 		Self: self.ID, Incarnation: dir.Incarnation(), NodeTimeout: cfg.NodeTimeout.Of(), Buffer: int(cfg.ReplicaBuffer),
-		Dial: func(ctx context.Context, addr string, id ring.NodeID) (net.Conn, error) {
-			nc, _, err := bus.Dial(ctx, addr, bus.KindReplication, identity, string(id))
-			return nc, err
-		},
+		Dial: dialer(identity, bus.KindReplication),
 	})
 	keyspace := store.New(store.Options{Hash: ring.Hash, Sink: sink}) // the cluster's own hash replaces this one before the first key is stored
 	table := command.NewTable()
@@ -133,14 +130,7 @@ func runNode(ctx context.Context, cfg config.Config, log *slog.Logger) error {
 	all := newSurvey(ctl, &self)
 	s, err := server.New(server.Options{
 		Self: self, Loops: threads, Table: table, Keyspace: keyspace, Copies: sink, Cluster: ctl,
-		Dial: func(ctx context.Context, addr string, id ring.NodeID) (net.Conn, error) {
-			nc, _, err := bus.Dial(ctx, addr, bus.KindProxy, identity, string(id))
-			return nc, err
-		},
-		DialTogether: func(ctx context.Context, addr string, id ring.NodeID) (net.Conn, error) {
-			nc, _, err := bus.Dial(ctx, addr, bus.KindTogether, identity, string(id))
-			return nc, err
-		},
+		Dial: dialer(identity, bus.KindProxy), DialTogether: dialer(identity, bus.KindTogether), DialNews: dialer(identity, bus.KindNews),
 		Settings: clientSettings(settings.Load()), Config: shared{settings, ctl}, Stop: stops.ask, CallOff: stops.callOff, Logger: log, AskRelief: askRelief(ctl),
 		AskScripts: askScripts(ctl), Survey: all,
 		Info: server.Info{Version: version, ConfigFile: cfg.File, Executable: exe, Port: cfg.Port},
@@ -165,6 +155,7 @@ func runNode(ctx context.Context, cfg config.Config, log *slog.Logger) error {
 	listener.Handle(bus.KindProxy, s.AcceptLink)
 	listener.Handle(bus.KindReplication, s.AcceptStream)
 	listener.Handle(bus.KindTogether, s.AcceptTogether)
+	listener.Handle(bus.KindNews, s.AcceptNews)
 
 	stopShowing, err := watched{server: s, control: ctl, survey: all, settings: settings, log: log}.show(ctx)
 	defer stopShowing()
@@ -191,7 +182,16 @@ func runNode(ctx context.Context, cfg config.Config, log *slog.Logger) error {
 	listener.Handle(bus.KindProxy, nil)
 	listener.Handle(bus.KindReplication, nil)
 	listener.Handle(bus.KindTogether, nil)
+	listener.Handle(bus.KindNews, nil)
 	return err
+}
+
+// dialer opens connections of one kind to other nodes.
+func dialer(identity bus.Identity, kind bus.Kind) func(context.Context, string, ring.NodeID) (net.Conn, error) {
+	return func(ctx context.Context, addr string, id ring.NodeID) (net.Conn, error) {
+		nc, _, err := bus.Dial(ctx, addr, kind, identity, string(id))
+		return nc, err
+	}
 }
 
 // othersRetry is the wait before a node asks again whether those of its cluster have the same --node-timeout.
@@ -266,12 +266,14 @@ func report(s *server.Server, c *config.Config) control.Report {
 
 // clientSettings are the settings that the server goes by at run time.
 func clientSettings(c *config.Config) server.Settings {
-	normal := c.OutputLimits[config.ClassNormal]
+	normal, subscribers := c.OutputLimits[config.ClassNormal], c.OutputLimits[config.ClassPubSub]
 	return server.Settings{
 		RequirePass: c.RequirePass, MaxClients: c.MaxClients, Timeout: c.Timeout.Of(), KeepAlive: c.TCPKeepAlive.Of(), Hold: c.Hold.Of(),
 		QueryBuffer: int(c.QueryBufferLimit), MaxBulk: int(c.ProtoMaxBulkLen), OutputHard: int(normal.Hard), OutputSoft: int(normal.Soft),
 		OutputSoftFor: time.Duration(normal.SoftSeconds) * time.Second, MaxMemory: int64(c.MaxMemory),
 		AcksPrimary: c.Acks == config.AcksPrimary, Policy: c.MaxMemoryPolicy, MinReplicas: c.MinReplicas, Debug: c.EnableDebug, BusyAfter: int64(c.BusyAfter),
+		TrackedKeys: c.TrackedKeys,
+		Subscribers: server.Limit{Hard: int(subscribers.Hard), Soft: int(subscribers.Soft), SoftFor: time.Duration(subscribers.SoftSeconds) * time.Second},
 	}
 }
 

@@ -25,6 +25,7 @@ const (
 	KindControl     Kind = 'C' // control calls; the only kind open to a node that has no cluster yet
 	KindReplication Kind = 'S' // streams of effects
 	KindTogether    Kind = 'T' // messages about transactions over several nodes
+	KindNews        Kind = 'N' // messages for subscribers, and other news for clients
 )
 
 // String names the kind for log lines.
@@ -42,6 +43,8 @@ func (k Kind) String() string {
 		return "replication"
 	case KindTogether:
 		return "transactions"
+	case KindNews:
+		return "news"
 	}
 	return fmt.Sprintf("kind %#x", byte(k))
 }

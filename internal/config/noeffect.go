@@ -107,7 +107,6 @@ type RedisCommands struct {
 	SanitizeDumpPayload  string `name:"sanitize-dump-payload" default:"no" enum:"no,yes,clients"`
 	EnableModuleCommand  string `name:"enable-module-command" default:"no" enum:"no,yes,local" conf:"immutable"`
 	ACLLogMaxLen         int    `name:"acllog-max-len" default:"128"`
-	TrackingTableMaxKeys int    `name:"tracking-table-max-keys" default:"1000000"`
 	NotifyKeyspaceEvents string `name:"notify-keyspace-events" default:"" shape:"^[Ag$lshzxeKEtmdn]*$"`
 }
 

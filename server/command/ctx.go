@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/slots"
+	"github.com/ringcache/ringcache/server/news"
 	"github.com/ringcache/ringcache/server/resp"
 	"github.com/ringcache/ringcache/server/scripts"
 	"github.com/ringcache/ringcache/server/store"
@@ -153,7 +154,9 @@ type ClientInfo struct {
 	InMulti          bool
 	Queued, MultiMem int // commands since MULTI, and bytes of them
 	NoEvict, NoTouch bool
-	Type             string // "normal"
+	Sub, PSub, SSub  int    // subscriptions
+	Redirect         int64  // what CLIENT GETREDIR answers, plus 1
+	Type             string // "normal" or "pubsub"
 	Shard            bool   // it asks about its node alone, as at the shard port
 }
 
@@ -169,6 +172,7 @@ type Node interface {
 	CheckPassword(user, password string) bool
 	PasswordSet() bool
 	Stats() Stats
+	News() *news.Node    // brings messages to subscribers
 	Topology() *Topology // not nil; it names at least this node
 	StatusJSON() []byte  // CLUSTER STATUS
 	// View asks all nodes, and answers JSON: CLUSTER VIEW. It may wait for seconds.

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringcache/ringcache/server/news"
 	"github.com/ringcache/ringcache/server/resp"
 	"github.com/ringcache/ringcache/server/store"
 )
@@ -131,6 +132,7 @@ func (n *fakeNode) View(name string, query []byte) ([]byte, error) {
 	return append([]byte(name), query...), nil
 }
 
+func (n *fakeNode) News() *news.Node   { return news.New(news.Options{}) }
 func (n *fakeNode) StatusJSON() []byte { n.mayWait(); return []byte(`{"epoch":7}`) }
 func (n *fakeNode) MaxMemory() int64   { return 0 }
 

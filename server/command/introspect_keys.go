@@ -15,7 +15,7 @@ func (c *Ctx) commandOf(args [][]byte) *Row {
 	switch {
 	case r == nil:
 		c.Out.Error(errGetKeysCommand)
-	case !r.Keyed():
+	case !r.Keyed() || r.publishes:
 		c.Out.Error(errGetKeysNone)
 	case len(args) != r.Arity && (r.Arity > 0 || len(args) < -r.Arity): // an odd pair is no matter of Redis's arity
 		c.Out.Error(errGetKeysArity)

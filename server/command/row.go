@@ -7,7 +7,10 @@
 // Handlers run on an event loop under the locks of their keys' slots, and must not block or keep what they are handed.
 package command
 
-import "github.com/ringcache/ringcache/server/store"
+import (
+	"github.com/ringcache/ringcache/server/news"
+	"github.com/ringcache/ringcache/server/store"
+)
 
 // Flag is a set of facts about a command. The first group is what COMMAND INFO shows; the second is for this node alone.
 type Flag uint64
@@ -144,18 +147,20 @@ type Row struct {
 	// Pops is for Blocking rows that take something from one key: the command that does the same and does not wait. See lookout.go.
 	Pops string
 
-	parent   *Row
-	full     string // "client|list"
-	keyed    keyMode
-	number   int
-	subs     index                           // of Sub
-	takes    func(args [][]byte) bool        // Takes of a transaction
-	secret   func(args [][]byte, i int) bool // the slow log hides this argument
-	surveys  func(args [][]byte) bool        // see Surveys
-	allSlots bool                            // it locks all slots, whatever its keys
-	scripted bool                            // it runs a script
-	bySum    bool                            // which is named by its sum
-	pairs    bool                            // after the name, keys and values alternate: an even number of arguments
+	parent     *Row
+	full       string // "client|list"
+	keyed      keyMode
+	number     int
+	subs       index                           // of Sub
+	takes      func(args [][]byte) bool        // Takes of a transaction
+	secret     func(args [][]byte, i int) bool // the slow log hides this argument
+	surveys    func(args [][]byte) bool        // see Surveys
+	allSlots   bool                            // it locks all slots, whatever its keys
+	scripted   bool                            // it runs a script
+	bySum      bool                            // which is named by its sum
+	publishes  bool                            // see pubsub.go
+	subscribes news.Kind                       // the same
+	pairs      bool                            // after the name, keys and values alternate: an even number of arguments
 }
 
 type keyMode uint8

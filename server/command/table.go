@@ -29,6 +29,7 @@ func NewTable(more ...*Row) *Table {
 	rows = append(rows, waitRows()...)
 	rows = append(rows, multiRows()...)
 	rows = append(rows, scriptRows()...)
+	rows = append(rows, pubsubRows()...)
 	rows = append(rows, dumpRows()...)
 	rows = append(rows, stringRows()...)
 	rows = append(rows, bitRows()...)
@@ -71,7 +72,9 @@ func (t *Table) add(r, parent *Row) {
 		}
 	}
 	switch {
-	case r.FirstKey == 0 && r.Keys == nil:
+	case r.publishes:
+		r.keyed, r.Keys = keyMany, channelAt
+	case r.subscribes != 0, r.FirstKey == 0 && r.Keys == nil:
 		r.keyed = keyNone
 	case r.Keys == nil && r.FirstKey == r.LastKey:
 		r.keyed = keyOne
@@ -149,6 +152,7 @@ func (r *Row) checkKeys() string {
 	}
 	least := max(r.Arity, -r.Arity)
 	switch {
+	case r.Has(PubSub): // channels only look like keys
 	case r.FirstKey == 0 && (r.LastKey != 0 || r.KeyStep != 0):
 		return "no first key, but a last or a step"
 	case r.FirstKey != 0 && (r.FirstKey < first || r.FirstKey >= least || r.KeyStep < 1):

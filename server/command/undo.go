@@ -6,17 +6,26 @@ import "github.com/ringcache/ringcache/server/store"
 //
 // A [Ctx] that has Notes adds to them. One goroutine at a time uses them. Each slot with notes needs Undo or Forget in the end: until then nobody else may change
 // its keys, and what they held before may take memory.
-type Notes struct{ store store.Notes }
+type Notes struct {
+	store store.Notes
+	news  untold // what subscribers get if it stays
+}
 
 // Bytes is how much memory the notes take, about, with the values that were replaced or deleted.
-func (n *Notes) Bytes() int { return n.store.Bytes() }
+func (n *Notes) Bytes() int { return n.store.Bytes() + n.news.bytes }
 
 // Undo brings the keys of a slot back to what they were, and forgets its notes. Nothing of that is an effect for replicas, and no waiter is served. The caller
 // holds the lock of the slot.
-func (n *Notes) Undo(c *Ctx, slot uint16) { n.store.Undo(slot, c.Now) }
+func (n *Notes) Undo(c *Ctx, slot uint16) {
+	n.store.Undo(slot, c.Now)
+	n.news.end(slot, true)
+}
 
 // Forget drops the notes of a slot: what has happened to its keys stays. The caller holds the lock of the slot.
-func (n *Notes) Forget(slot uint16) { n.store.Forget(slot) }
+func (n *Notes) Forget(slot uint16) {
+	n.store.Forget(slot)
+	n.news.end(slot, false)
+}
 
 // runNoted runs the row's handler with notes. The locks of its keys are held.
 func (c *Ctx) runNoted(row *Row) {
@@ -81,6 +90,7 @@ func (c *Ctx) noting(slot uint16, on bool) {
 
 // settle is Undo, or Forget, of all slots. The caller holds their locks.
 func (n *Notes) settle(c *Ctx, undo bool) {
+	n.news.endAll(undo)
 	for {
 		slot, ok := n.store.Any()
 		switch {

@@ -11,6 +11,7 @@ import (
 	"github.com/ringcache/ringcache/server/copies"
 	"github.com/ringcache/ringcache/server/front"
 	"github.com/ringcache/ringcache/server/link"
+	"github.com/ringcache/ringcache/server/news"
 	"github.com/ringcache/ringcache/server/request"
 	"github.com/ringcache/ringcache/server/serving"
 	"github.com/ringcache/ringcache/server/usage"
@@ -25,6 +26,7 @@ type Loop struct {
 	copies *copies.Loop
 	view   *serving.Loop
 	links  *link.Loop
+	news   *news.Loop
 	onward onward
 
 	Ctx     command.Ctx  // of the command being run; one at a time
@@ -122,6 +124,9 @@ func (l *Loop) MustWait(row *command.Row) bool {
 
 // RunNow executes r on this node and completes it. MustHold: it has to be tried again when a transaction has given the slot back.
 func (l *Loop) RunNow(r *request.Request, slot uint16) request.Verdict {
+	if r.Row.Publishes() && !l.news.Node().Ready() {
+		return request.MustHold
+	}
 	c := &l.Ctx
 	c.Args, c.DB, c.Slot, c.Conn, c.NoTouch = r.Args, int(r.DB), slot, nil, r.NoTouch
 	c.Out.B, c.Out.Proto = l.out[:0], int(r.Proto)
@@ -159,7 +164,12 @@ func (l *Loop) RunNow(r *request.Request, slot uint16) request.Verdict {
 			return request.Finished
 		}
 	}
-	l.giveReply(r.To, r.Tag, c.Out.B, l.needsAcksFor(r, slot))
+	if r.Row.Publishes() && l.news.Delays() {
+		l.news.Owe(r.To, r.Tag, c.Out.B)
+		l.out = c.Out.B
+		return request.Finished
+	}
+	l.giveReply(r.To, r.Tag, c.Out.B, !r.Row.Publishes() && l.needsAcksFor(r, slot))
 	return request.Finished
 }
 

@@ -22,6 +22,7 @@ import (
 	"github.com/ringcache/ringcache/server/copies"
 	"github.com/ringcache/ringcache/server/front"
 	"github.com/ringcache/ringcache/server/link"
+	"github.com/ringcache/ringcache/server/news"
 	"github.com/ringcache/ringcache/server/request"
 	"github.com/ringcache/ringcache/server/scripts"
 	"github.com/ringcache/ringcache/server/serving"
@@ -65,6 +66,7 @@ type Rooms struct {
 	Copies  *copies.Loop
 	Serving *serving.Loop
 	Links   *link.Loop
+	News    *news.Loop
 	Onward  onward // takes what this node cannot finish by itself
 }
 
@@ -72,7 +74,7 @@ type Rooms struct {
 func (n *Node) AddLoop(l *Loop, r Rooms) {
 	l.n, l.ev, l.usage, l.req, l.copies, l.view, l.links, l.onward = n, r.Events, r.Usage, r.Request, r.Copies, r.Serving, r.Links, r.Onward
 	l.Ctx = command.Ctx{KS: n.Keyspace, SlotOf: ring.SlotOf, Node: n.Commands, Table: n.Table, Relief: n.Relief}
-	l.Gate = &Gate{}
+	l.Gate, l.news = &Gate{}, r.News
 	l.once = n.Serving.Copies.Once(nil)
 	l.Ctx.Once, l.Ctx.Watcher, l.Ctx.Stats = l.once, n.Serving.Copies, r.Usage.Commands
 	l.good = func(slot uint16) bool { return enough(l.view.Map, slot, l.view.Settings.MinReplicas) }

@@ -98,6 +98,7 @@ func (s *Session) SetNoTouch(on bool) { s.setFlag(flagNoTouch, on) }
 // Reset makes the session what it was when the client connected. Its transaction has ended before: see [Session.transact].
 func (s *Session) Reset() {
 	s.db, s.flags = 0, s.flags&flagShard
+	s.leaveChannels()
 	if s.mode != command.ReplySkip { // as in Redis, a reply to RESET itself is skipped nevertheless
 		s.mode = command.ReplyOn
 	}

@@ -8,7 +8,9 @@ import (
 	"github.com/ringcache/ringcache/server/command"
 	"github.com/ringcache/ringcache/server/front"
 	"github.com/ringcache/ringcache/server/link"
+	"github.com/ringcache/ringcache/server/news"
 	"github.com/ringcache/ringcache/server/owner"
+	"github.com/ringcache/ringcache/server/pubsub"
 	"github.com/ringcache/ringcache/server/request"
 	"github.com/ringcache/ringcache/server/route"
 	"github.com/ringcache/ringcache/server/serving"
@@ -22,14 +24,16 @@ var (
 
 // Loop has the sessions of a loop, and the connections by which other nodes ask.
 type Loop struct {
-	ev     *front.Loop
-	usage  *usage.Loop
-	req    *request.Loop
-	view   *serving.Loop
-	links  *link.Loop
-	own    *owner.Loop
-	router *route.Loop
-	node   *Node
+	ev       *front.Loop
+	usage    *usage.Loop
+	req      *request.Loop
+	view     *serving.Loop
+	links    *link.Loop
+	own      *owner.Loop
+	router   *route.Loop
+	news     *news.Loop
+	channels *pubsub.Loop
+	node     *Node
 
 	parked  []*Session // sessions whose next command cannot run yet
 	ready   []*Session // sessions to go on with at the end of the batch
@@ -74,7 +78,7 @@ func (l *Loop) CheckSessions() {
 		w.buffered += int64(in + out + s.multi.bytes())
 		idle := now - s.idleSince(now)
 		switch {
-		case idleAfter > 0 && idle > idleAfter && s.park == notParked && s.places.empty() && s.gates == 0:
+		case idleAfter > 0 && idle > idleAfter && s.park == notParked && s.places.empty() && s.gates == 0 && !s.subscribed():
 			s.tell(&l.node.idle, slog.LevelInfo, "closing an idle client", slog.Int64("idle_sec", idle/1000))
 			c.Close(errIdle)
 		case s.login != nil && now-s.login.since > LoginWithin.Milliseconds() && l.view.Settings.RequirePass != "":
@@ -110,22 +114,8 @@ func (l *Loop) eachSession(fn func(*Session)) {
 
 // checkOutput closes a client that leaves more replies unread than it may.
 func (s *Session) checkOutput() {
-	n := s.c.Backlog()
-	set := s.l.view.Settings
-	if set.OutputHard > 0 && n > set.OutputHard {
-		s.cutOff(n)
-		return
-	}
-	if set.OutputSoft == 0 || n <= set.OutputSoft {
-		s.softSince = 0
-		return
-	}
-	now := s.l.ev.Now()
-	if s.softSince == 0 {
-		s.softSince = now
-	}
-	if now-s.softSince > set.OutputSoftFor.Milliseconds() {
-		s.cutOff(n)
+	if set := s.l.view.Settings; s.listens != nil || set.OutputHard|set.OutputSoft != 0 || s.softSince != 0 {
+		s.hasRoomFor(0)
 	}
 }
 

@@ -13,7 +13,9 @@ import (
 	"github.com/ringcache/ringcache/server/copies"
 	"github.com/ringcache/ringcache/server/front"
 	"github.com/ringcache/ringcache/server/link"
+	"github.com/ringcache/ringcache/server/news"
 	"github.com/ringcache/ringcache/server/owner"
+	"github.com/ringcache/ringcache/server/pubsub"
 	"github.com/ringcache/ringcache/server/request"
 	"github.com/ringcache/ringcache/server/resp"
 	"github.com/ringcache/ringcache/server/route"
@@ -50,13 +52,15 @@ type Node struct {
 
 // Rooms are the parts of an event loop that its sessions use.
 type Rooms struct {
-	Events  *front.Loop
-	Usage   *usage.Loop
-	Request *request.Loop
-	Serving *serving.Loop
-	Links   *link.Loop
-	Owner   *owner.Loop
-	Router  *route.Loop
+	Events   *front.Loop
+	Usage    *usage.Loop
+	Request  *request.Loop
+	Serving  *serving.Loop
+	Links    *link.Loop
+	Owner    *owner.Loop
+	Router   *route.Loop
+	News     *news.Loop
+	Channels *pubsub.Loop
 }
 
 // AddLoop has an event loop take clients, and connections of other nodes.
@@ -65,6 +69,7 @@ func (d *Node) AddLoop(l *Loop, r Rooms) {
 		d.wait = d.Table.Lookup([][]byte{awaitName})
 	}
 	l.node, l.ev, l.usage, l.req, l.view, l.links, l.own, l.router = d, r.Events, r.Usage, r.Request, r.Serving, r.Links, r.Owner, r.Router
+	l.news, l.channels = r.News, r.Channels
 }
 
 // Clients is how many are connected.

@@ -55,6 +55,7 @@ type Session struct {
 	outflow
 	transacting
 	spreading
+	listening
 
 	created, active int64 // unix ms
 	softSince       int64 // unix ms since when the output is over the soft limit; 0 = it is not
@@ -357,11 +358,14 @@ func (s *Session) PlaceReady(pos uint32, lost error) {
 
 // advance gives the replies whose turn it is; before is whether the places were half full.
 func (s *Session) advance(before bool) {
-	for !s.places.empty() {
-		p := s.places.at(s.places.head)
-		if !p.done {
+	for {
+		if s.listens != nil {
+			s.givePushes()
+		}
+		if s.places.empty() || !s.places.at(s.places.head).done {
 			break
 		}
+		p := s.places.at(s.places.head)
 		if p.lent != nil {
 			s.places.bytes -= p.lent.Len()
 			s.c.Lend(p.lent)
@@ -385,7 +389,9 @@ func (s *Session) advance(before bool) {
 
 // drained follows the last outstanding reply.
 func (s *Session) drained() {
-	s.places.rest()
+	if s.places.rest(); s.listens != nil {
+		s.listens.series = series{}
+	}
 	switch {
 	case s.ending:
 		s.c.CloseAfterFlush()
@@ -443,6 +449,8 @@ func (s *Session) Close(_ *front.Conn, err error) {
 	s.forget()
 	s.unwatch()
 	s.endMulti()
+	s.leaveChannels()
+	s.endTracking()
 	if n := s.held(); n > 0 && err != nil && !s.ending {
 		s.tell(&s.l.node.left, slog.LevelInfo, "a client went away in the middle of a request", slog.Int("bytes", n), slog.Any("err", err))
 	}

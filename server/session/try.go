@@ -38,6 +38,11 @@ func (s *Session) try(args [][]byte, raw []byte) parkReason {
 		s.reject(row, ErrDebug)
 		return notParked
 	}
+	if s.listens != nil || row.Has(command.PubSub) {
+		if why, done := s.listen(row, args, raw); done {
+			return why
+		}
+	}
 	if s.inMulti() && !row.Has(command.Unqueued) {
 		s.enqueue(row, args, raw)
 		return notParked

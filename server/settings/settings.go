@@ -16,9 +16,17 @@ type Set struct {
 	OutputHard    int           // bytes of replies a client may leave unread before it is closed; 0 = no limit
 	OutputSoft    int           // the same, tolerated for OutputSoftFor
 	OutputSoftFor time.Duration
+	Subscribers   Limit  // the same three for clients that have subscribed
+	TrackedKeys   int    // that the node remembers for CLIENT TRACKING; 0 = no limit
 	AcksPrimary   bool   // replies do not wait for replicas: --acks primary
 	MinReplicas   int    // writes to slots with fewer replicas in sync are refused
 	MaxMemory     int64  // bytes; 0 = no limit
 	Policy        string // maxmemory-policy, to be shown: the keyspace goes by its SetEviction
 	Debug         string // who may run DEBUG: "yes", "no", or "local", also where it is "", for clients on this machine
+}
+
+// Limit bounds the bytes that a client may leave unread before it is closed. 0 is no bound.
+type Limit struct {
+	Hard, Soft int
+	SoftFor    time.Duration // how long it may be over Soft
 }

@@ -1,0 +1,154 @@
+package command
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/ringcache/ringcache/server/news"
+)
+
+// Publishing.
+//
+// To a node, the channel of PUBLISH is a key: the command runs at the primary of its slot, under the slot's lock. That gives all subscribers one order, also of messages from
+// transactions and scripts. The session of a client sees to its subscriptions: see server/session/subscribe.go.
+
+// ErrLongMessage refuses a message.
+var ErrLongMessage = fmt.Sprintf("ERR a message and the name of its channel may have at most %d bytes", news.MaxItem)
+
+func pubsubRows() []*Row {
+	const listens, publishes = PubSub | NoScript | Loading | Stale, PubSub | Loading | Stale | Fast | MayReplicate
+	shards := []KeySpec{rangeSpec(KeyNotKey, 1, -1, 1)}
+	rows := []*Row{
+		{
+			Name: "publish", Arity: 3, Flags: publishes, Fn: func(c *Ctx) { c.publish(news.Channel) }, publishes: true,
+			Since: "2.0.0", Complexity: "O(N), N being the subscribers", Summary: "Sends a message to the subscribers of a channel.",
+			Params: []Param{strParam("channel"), strParam("message")},
+		},
+		{
+			Name: "spublish", Arity: 3, Flags: publishes, Fn: func(c *Ctx) { c.publish(news.Shard) }, publishes: true,
+			FirstKey: 1, LastKey: 1, KeyStep: 1, Specs: []KeySpec{oneKeySpec(KeyNotKey, 1)},
+			Since: "7.0.0", Complexity: "O(N), N being the subscribers", Summary: "Sends a message to the subscribers of a sharded channel.",
+			Params: []Param{strParam("shardchannel"), strParam("message")},
+		},
+		{
+			Name: "subscribe", Arity: -2, Flags: listens, subscribes: news.Channel,
+			Since: "2.0.0", Summary: "Has the client get the messages of channels.", Params: []Param{strParam("channel").multiple()},
+		},
+		{
+			Name: "unsubscribe", Arity: -1, Flags: listens, subscribes: news.Channel,
+			Since: "2.0.0", Summary: "Ends subscriptions to channels.", Params: []Param{strParam("channel").optional().multiple()},
+		},
+		{
+			Name: "psubscribe", Arity: -2, Flags: listens, subscribes: news.Pattern,
+			Since: "2.0.0", Summary: "Has the client get the messages of all channels that match patterns.", Params: []Param{typedParam("pattern", TypePattern).multiple()},
+		},
+		{
+			Name: "punsubscribe", Arity: -1, Flags: listens, subscribes: news.Pattern,
+			Since: "2.0.0", Summary: "Ends subscriptions to patterns.", Params: []Param{typedParam("pattern", TypePattern).optional().multiple()},
+		},
+		{
+			Name: "ssubscribe", Arity: -2, Flags: listens, subscribes: news.Shard, FirstKey: 1, LastKey: -1, KeyStep: 1, Specs: shards,
+			Since: "7.0.0", Summary: "Has the client get the messages of sharded channels.", Params: []Param{strParam("shardchannel").multiple()},
+		},
+		{
+			Name: "sunsubscribe", Arity: -1, Flags: listens, subscribes: news.Shard, FirstKey: 1, LastKey: -1, KeyStep: 1, Specs: shards,
+			Since: "7.0.0", Summary: "Ends subscriptions to sharded channels.", Params: []Param{strParam("shardchannel").optional().multiple()},
+		},
+	}
+	for _, r := range rows {
+		if r.Group = "pubsub"; r.subscribes != 0 {
+			r.Route, r.Complexity = Here, "O(N), N being the names"
+			r.Fn = func(c *Ctx) { c.Out.Error("ERR Command not allowed inside a transaction") }
+		}
+	}
+	return rows
+}
+
+// Publishes reports whether the row publishes a message.
+func (r *Row) Publishes() bool { return r.publishes }
+
+// Subscription says to which kind of names the row subscribes, or with ends unsubscribes. The kind is 0 for other rows.
+func (r *Row) Subscription() (kind news.Kind, ends bool) { return r.subscribes, r.Arity == -1 }
+
+func channelAt(_ [][]byte, dst []int) ([]int, error) { return append(dst, 1), nil }
+
+func (c *Ctx) publish(kind news.Kind) {
+	it := news.Item{Kind: kind, Name: c.Args[1], Body: c.Args[2]}
+	if len(it.Name)+len(it.Body) > news.MaxItem {
+		c.Out.Error(ErrLongMessage)
+		return
+	}
+	if !c.inTransaction && !c.inScript {
+		it.Stamp = news.Stamp{Origin: c.Request.Origin, Number: c.Request.Number}
+	}
+	c.Out.Int(int64(c.announce(c.SlotOf(it.Name), &it)))
+}
+
+// announce publishes an item that the run has caused in a slot, and returns how many clients want it. If the run may still be undone, the item waits in its notes.
+func (c *Ctx) announce(slot uint16, it *news.Item) (clients int) {
+	to := c.Node.News()
+	if c.Notes == nil {
+		return to.Publish(it)
+	}
+	if clients = to.Audience(it.Kind, it.Name); clients > 0 {
+		c.Notes.news.add(to, slot, it)
+	}
+	return clients
+}
+
+// untold are the items of runs that may still be undone.
+type untold struct {
+	to    *news.Node
+	of    map[uint16][]untoldItem // by slot
+	count int                     // numbers them
+	bytes int
+}
+
+type untoldItem struct {
+	news.Item
+	number int
+}
+
+// untoldBytes is about how much memory an item takes beside its name and its body.
+const untoldBytes = 128
+
+func (u *untold) add(to *news.Node, slot uint16, it *news.Item) {
+	if u.to = to; u.of == nil {
+		u.of = map[uint16][]untoldItem{}
+	}
+	u.count++
+	u.bytes += len(it.Name) + len(it.Body) + untoldBytes
+	u.of[slot] = append(u.of[slot], untoldItem{news.Item{Kind: it.Kind, Name: bytes.Clone(it.Name), Body: bytes.Clone(it.Body)}, u.count})
+}
+
+// end publishes the items of a slot, or with undo drops them.
+func (u *untold) end(slot uint16, undo bool) {
+	if len(u.of) > 0 {
+		u.tell(u.of[slot], undo)
+		delete(u.of, slot)
+	}
+}
+
+// endAll is end for all slots, in the order in which the items were made.
+func (u *untold) endAll(undo bool) {
+	if len(u.of) == 0 {
+		return
+	}
+	var all []untoldItem
+	for _, list := range u.of {
+		all = append(all, list...)
+	}
+	slices.SortFunc(all, func(a, b untoldItem) int { return cmp.Compare(a.number, b.number) })
+	u.tell(all, undo)
+	u.of = nil
+}
+
+func (u *untold) tell(list []untoldItem, undo bool) {
+	for i := range list {
+		if u.bytes -= len(list[i].Name) + len(list[i].Body) + untoldBytes; !undo {
+			u.to.Publish(&list[i].Item)
+		}
+	}
+}

@@ -1,0 +1,29 @@
+package server
+
+import (
+	"context"
+	"net"
+
+	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control"
+	"github.com/ringcache/ringcache/server/news"
+)
+
+// newNews makes the node's part in bringing messages to other nodes.
+func (s *Server) newNews() *news.Node {
+	dial := s.opt.DialNews
+	if dial == nil {
+		dial = func(context.Context, string, ring.NodeID) (net.Conn, error) { return nil, bus.ErrKind }
+	}
+	return news.New(news.Options{
+		Self: s.opt.Self.ID, NodeTimeout: s.copies.Options().NodeTimeout, Context: s.ctx, Go: s.wg.Go, Logger: s.log, Map: s.opt.Cluster.Map, Level: s.level, Dial: dial,
+		Down: func(id ring.NodeID) bool { return s.opt.Cluster.View().StateOf(id, s.opt.Self.ID) == control.StateDown },
+	})
+}
+
+// AcceptNews takes over a connection that a peer has opened to get messages (bus kind 'N', handshake done).
+func (s *Server) AcceptNews(nc net.Conn, from bus.Peer) { s.news.Accept(nc, ring.NodeID(from.NodeID)) }
+
+// News implements command.Node.
+func (n *node) News() *news.Node { return n.news }

@@ -1,0 +1,252 @@
+package news
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/ring"
+)
+
+// Bounds of the wait before a source is dialled again. A node that has started dials the others, and that ends their wait.
+const redialLeast, redialMost = 10 * time.Millisecond, time.Second
+
+// maxUntold is how many bytes of wishes may wait for a source. Beyond that the connection is closed: the next one tells only what is wanted by then.
+const maxUntold = 128 << 20
+
+// source is another node, as far as this one wants its items.
+type source struct {
+	n    *Node
+	id   ring.NodeID
+	stop context.CancelFunc
+	soon chan struct{} // ends the wait before the next dial
+
+	synced    atomic.Uint64 // the highest number that it has sent back
+	connected atomic.Bool
+	refused   atomic.Bool  // the last dial has found no process, or one that stops
+	givenUp   atomic.Bool  // nobody waits for it until it is connected again
+	blocked   atomic.Bool  // it is not read, because the inbox is full
+	silent    atomic.Int32 // ticks since the last sign of life
+
+	stream, at uint64 // what has been read, and how far; of the goroutine that reads
+
+	out  outlet   // wishes; its lock guards the rest
+	conn net.Conn // nil = there is none
+	told bool     // all wishes have been told on it
+}
+
+// tell sends a wish, if there is a connection.
+func (s *source) tell(it *Item) {
+	s.out.Lock()
+	defer s.out.Unlock()
+	switch {
+	case s.conn == nil:
+	case s.out.len() > maxUntold:
+		s.hangUp()
+	default:
+		s.out.put(it)
+	}
+}
+
+// sync asks the source to send the newest number back.
+func (s *source) sync() {
+	s.out.Lock()
+	defer s.out.Unlock()
+	if s.told && s.out.len() <= maxUntold {
+		s.out.put(signal(frameSync, s.n.syncs.Load(), 0))
+	}
+}
+
+// hangUp closes the connection. The caller holds the lock.
+func (s *source) hangUp() {
+	if s.conn != nil {
+		_ = s.conn.SetDeadline(time.Unix(1, 0)) // whoever reads it closes it: that may wait, and this must not
+		s.conn, s.told = nil, false
+		s.out.stop()
+		s.out.queue = queue{}
+	}
+}
+
+func (s *source) dialSoon() {
+	if s.refused.Store(false); s.connected.Load() {
+		return
+	}
+	select {
+	case s.soon <- struct{}{}:
+	default:
+	}
+}
+
+// run keeps a connection until the context ends.
+func (s *source) run(ctx context.Context) {
+	for wait := redialLeast; ctx.Err() == nil; wait = min(2*wait, redialMost) {
+		began := time.Now()
+		if err := s.connect(ctx); errors.Is(err, errFrame) {
+			s.n.opt.Logger.Warn("closing the connection by which a node sends messages", "node", s.id, "err", err)
+		} else if err == nil && time.Since(began) > wait {
+			wait = redialLeast
+		}
+		s.n.Look()
+		select {
+		case <-ctx.Done():
+		case <-s.soon:
+		case <-time.After(wait):
+		}
+	}
+}
+
+// connect makes one connection, and reads it to its end. It returns nil if that was of use.
+func (s *source) connect(ctx context.Context) error {
+	m := s.n.opt.Map()
+	at := m.IndexOf(s.id)
+	if at == ring.None {
+		return net.ErrClosed
+	}
+	bounded, cancel := context.WithTimeout(ctx, bus.DialTimeout)
+	nc, err := s.n.opt.Dial(bounded, m.Nodes[at].Bus, s.id)
+	cancel()
+	if s.refused.Store(errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, bus.ErrKind)); err != nil {
+		return err
+	}
+	defer context.AfterFunc(ctx, func() { _ = nc.Close() })()
+	defer nc.Close()
+	r := &reader{r: nc, heard: func() { s.silent.Store(0) }}
+	if err := s.greet(nc, r); err != nil {
+		return err
+	}
+	defer s.begin(nc)()
+	if err := s.read(ctx, nc, r); errors.Is(err, errFrame) {
+		return err
+	}
+	return nil
+}
+
+func (s *source) greet(nc net.Conn, r *reader) error {
+	_ = nc.SetDeadline(time.Now().Add(bus.DialTimeout)) // if the connection is broken, the write says so
+	if _, err := nc.Write(signal(frameHello, s.stream, s.at).appendTo(nil)); err != nil {
+		return err
+	}
+	welcome, err := r.first(frameWelcome)
+	if err != nil {
+		return err
+	}
+	s.stream, s.at = welcome.Origin, welcome.Number
+	return nc.SetDeadline(time.Time{})
+}
+
+// begin tells all wishes on a new connection. The result ends its use.
+func (s *source) begin(nc net.Conn) (end func()) {
+	s.out.Lock()
+	s.conn = nc
+	more := s.out.begin()
+	s.givenUp.Store(false)
+	s.silent.Store(0)
+	s.out.Unlock()
+	s.n.opt.Go(func() {
+		s.out.pump(nc, more, 0, false)
+		_ = nc.Close()
+	})
+	s.n.opt.Go(func() { s.tellAll(nc) })
+	s.connected.Store(true)
+	s.n.inbox.force(&Item{Kind: Back, Name: []byte(s.id)})
+	return func() {
+		s.out.Lock()
+		s.hangUp()
+		s.out.Unlock()
+		s.connected.Store(false)
+		s.n.inbox.force(&Item{Kind: Lost, Name: []byte(s.id)})
+	}
+}
+
+// tellAll sends this node's wishes, and then the first sync. What changes meanwhile is sent as well, under the same locks, so the last word on each name is true.
+func (s *source) tellAll(nc net.Conn) {
+	stands := func() (ok, crowded bool) {
+		s.out.Lock()
+		defer s.out.Unlock()
+		return s.conn == nc, s.out.len() > highWater
+	}
+	s.n.wishes.each(func(kind Kind, p *part) bool {
+		ok, crowded := stands()
+		for ; ok && crowded; ok, crowded = stands() {
+			time.Sleep(time.Millisecond)
+		}
+		p.RLock()
+		defer p.RUnlock()
+		for name, w := range p.by {
+			if clients := w.clients(s.n.self); ok && clients > 0 {
+				s.tell(wishFrame(kind, []byte(name), clients))
+			}
+		}
+		return ok
+	})
+	s.out.Lock()
+	if s.conn == nc {
+		s.told = true
+	}
+	s.out.Unlock()
+	s.sync()
+}
+
+// read puts what comes into the inbox, and acknowledges it.
+func (s *source) read(ctx context.Context, nc net.Conn, r *reader) error {
+	var ack []byte
+	for {
+		p, err := r.next()
+		if err != nil {
+			return err
+		}
+		if s.n.inbox.isCrowded() {
+			s.blocked.Store(true)
+			s.n.inbox.awaitRoom(ctx)
+			s.blocked.Store(false)
+		}
+		if err := s.take(p); err != nil {
+			s.stream = 0 // the same would come again
+			return err
+		}
+		s.at += uint64(len(p))
+		ack = signal(frameAck, s.at, 0).appendTo(ack[:0])
+		if _, err := nc.Write(ack); err != nil { // a write is never cut by one of another goroutine
+			return err
+		}
+	}
+}
+
+func (s *source) take(p []byte) error {
+	var it Item
+	from := 0
+	for at := 0; at < len(p); {
+		size, _ := it.parse(p[at:])
+		switch it.Kind {
+		case Channel, Shard, Change, Tracked, Monitor:
+		case frameSynced:
+			s.n.inbox.addFrames(p[from:at])
+			from = at + size
+			if it.Stamp.Origin > s.synced.Load() {
+				s.synced.Store(it.Stamp.Origin)
+				s.n.wakeLoops()
+			}
+		default:
+			return fmt.Errorf("%w: kind %d in a stream", errFrame, it.Kind)
+		}
+		at += size
+	}
+	s.n.inbox.addFrames(p[from:])
+	return nil
+}
+
+// syncedUpTo is the highest number that all sources have sent back, as far as they are waited for.
+func (n *Node) syncedUpTo() uint64 {
+	least := n.syncs.Load()
+	for _, s := range *n.sources.Load() {
+		if !s.givenUp.Load() {
+			least = min(least, s.synced.Load())
+		}
+	}
+	return least
+}

@@ -1,0 +1,132 @@
+package pubsub
+
+import (
+	"bytes"
+
+	"github.com/ringcache/ringcache/server/news"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// run is messages that have followed each other in one channel. They are written once, and then copied to each subscriber in one piece.
+type run struct {
+	kind    news.Kind
+	channel []byte
+	bodies  [][]byte
+	bytes   int
+	groups  []*group // that get them. A client that is in several must get one message in all forms before the next, so such a run has only one
+
+	group, seat int       // who is next
+	written     [2][]byte // for that group, in RESP2 and RESP3; empty = not yet
+}
+
+const (
+	// runBytes is from which length on a run takes no more messages.
+	runBytes = 16 << 10
+	// messageBytes is about what a message has beside its channel and its body.
+	messageBytes = 32
+	// keptBytes is the size up to which the buffers of a run are used again.
+	keptBytes = 256 << 10
+)
+
+// What delivering costs, in about nanoseconds.
+const (
+	clientCost    = 2000 // most of it is the system call that writes
+	bytesPerNano  = 2
+	lookupCost    = 50
+	maxKeptGroups = 1024
+)
+
+// Hear implements news.Audience.
+func (l *Loop) Hear(it *news.Item, budget *int) bool {
+	r := &l.run
+	switch {
+	case it.Kind != news.Channel && it.Kind != news.Shard:
+		return true
+	case len(r.bodies) == 0:
+		*budget -= lookupCost
+		if r.groups = l.groupsOf(r.groups[:0], it); len(r.groups) == 0 {
+			return true
+		}
+		r.kind, r.channel = it.Kind, it.Name
+	case len(r.groups) > 1 || r.seat > 0 || r.bytes >= runBytes || r.kind != it.Kind || !bytes.Equal(r.channel, it.Name):
+		return false
+	}
+	if l.seen.first(it.Stamp) {
+		r.bodies = append(r.bodies, it.Body)
+		r.bytes += len(it.Name) + len(it.Body) + messageBytes
+	}
+	return true
+}
+
+func (l *Loop) groupsOf(dst []*group, it *news.Item) []*group {
+	if g := l.groups[it.Kind][string(it.Name)]; g != nil {
+		dst = append(dst, g)
+	}
+	if it.Kind == news.Channel {
+		dst = l.patterns.Match(dst, it.Name)
+	}
+	return dst
+}
+
+// Flush implements news.Audience.
+func (l *Loop) Flush(budget *int) bool {
+	r := &l.run
+	for ; len(r.bodies) > 0 && r.group < len(r.groups); r.nextGroup() {
+		g := r.groups[r.group]
+		for ; r.seat < len(g.seats); r.seat++ {
+			if *budget <= 0 {
+				return false
+			}
+			if c := g.seats[r.seat].of.client; c != nil {
+				p := r.messages(g, c.Proto())
+				c.Push(p)
+				*budget -= clientCost + len(p)/bytesPerNano
+			}
+		}
+	}
+	clear(r.bodies)
+	if clear(r.groups); cap(r.groups) > maxKeptGroups {
+		r.groups = nil
+	}
+	r.channel, r.bodies, r.groups, r.bytes, r.group = nil, r.bodies[:0], r.groups[:0], 0, 0
+	return true
+}
+
+func (r *run) nextGroup() {
+	r.group, r.seat = r.group+1, 0
+	for i, b := range r.written {
+		if r.written[i] = b[:0]; cap(b) > keptBytes {
+			r.written[i] = nil
+		}
+	}
+}
+
+// messages is the run as the subscribers of a group get it.
+func (r *run) messages(g *group, proto int) []byte {
+	w := resp.Writer{B: r.written[proto-2], Proto: proto}
+	if len(w.B) > 0 {
+		return w.B
+	}
+	switch g.kind {
+	case news.Pattern:
+		w.Push(4)
+		w.BulkString("pmessage")
+		w.BulkString(g.name)
+	case news.Shard:
+		w.Push(3)
+		w.BulkString("smessage")
+	default:
+		w.Push(3)
+		w.BulkString("message")
+	}
+	w.Bulk(r.channel)
+	head := len(w.B)
+	for i, body := range r.bodies {
+		if i > 0 {
+			w.Raw(w.B[:head])
+		}
+		w.Bulk(body)
+	}
+	r.written[proto-2] = w.B
+	return w.B
+}

@@ -83,6 +83,7 @@ func (w *Work) Begin() {
 func (w *Work) End() {
 	if w.run != nil {
 		w.run.giveUp(errOver)
+		w.run.show()
 	}
 	if w.running != nil {
 		w.m.Scripts.End(w.running)
@@ -119,13 +120,15 @@ type run struct {
 	replies chan []byte   // to what the script has called
 	over    chan struct{} // closed when the attempt is given up
 	once    sync.Once
-	hasAll  bool // the transaction has all slots; only the script looks at it
+	hasAll  bool          // the transaction has all slots; only the script looks at it
+	shown   command.Lines // what scripts have called; the same, until done is set
 
 	sync.Mutex          // guards what follows
 	call       txn.Work // what the script has called
 	begun      bool
 	steps      int // of the call
 	ended      bool
+	done       bool // its goroutine is through
 	reply      []byte
 	undo       bool // nothing of the script may remain
 }
@@ -136,6 +139,15 @@ func (r *run) giveUp(why error) {
 		close(r.over)
 		r.stopper.Stop(why)
 	})
+}
+
+// show gives the monitors what the scripts of the last attempt have called.
+func (r *run) show() {
+	r.Lock()
+	defer r.Unlock()
+	if r.done {
+		r.shown.Show(r.w.m.Node.News())
+	}
 }
 
 // next returns the next steps of what the script has called.
@@ -176,7 +188,7 @@ func (r *run) do() {
 	default:
 	}
 	r.Lock()
-	if !r.ended {
+	if r.done = true; !r.ended {
 		r.ended, r.reply = true, reply
 		r.undo = undo || w.running.Killed() != nil
 	}
@@ -224,7 +236,7 @@ func (r *run) one(p *command.Planned) []byte {
 	if _, err := p.Row.KeyPositions(p.Args, nil); err != nil {
 		return failed(err.Error())
 	}
-	ctx.RunApart(&r.stopper, r.w.slots, func(row *command.Row, args [][]byte, db, proto int) []byte {
+	ctx.RunApart(&r.stopper, r.w.slots, &r.shown, func(row *command.Row, args [][]byte, db, proto int) []byte {
 		return r.ask(row, row.CalledByScript(args), db, proto)
 	})
 	return ctx.Out.B

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/ringcache/ringcache/server/news"
+	"github.com/ringcache/ringcache/server/resp"
 )
 
 // Publishing.
@@ -16,6 +17,14 @@ import (
 
 // ErrLongMessage refuses a message.
 var ErrLongMessage = fmt.Sprintf("ERR a message and the name of its channel may have at most %d bytes", news.MaxItem)
+
+// maxUntold bounds the items, in bytes, that wait for the end of their transactions and scripts: a script may publish in a loop.
+const maxUntold = 2 * news.MaxItem
+
+const errManyMessages = "ERR too many messages wait for the end of their transaction or script"
+
+// ErrOldNodes refuses to publish or subscribe during a rolling upgrade.
+const ErrOldNodes = "ERR publish/subscribe is possible when all nodes have this version"
 
 func pubsubRows() []*Row {
 	const listens, publishes = PubSub | NoScript | Loading | Stale, PubSub | Loading | Stale | Fast | MayReplicate
@@ -60,10 +69,10 @@ func pubsubRows() []*Row {
 	for _, r := range rows {
 		if r.Group = "pubsub"; r.subscribes != 0 {
 			r.Route, r.Complexity = Here, "O(N), N being the names"
-			r.Fn = func(c *Ctx) { c.Out.Error("ERR Command not allowed inside a transaction") }
+			r.Fn = func(c *Ctx) { c.Out.Error(resp.ErrInternal) } // the session runs it
 		}
 	}
-	return rows
+	return append(rows, pubsubRow(), monitorRow())
 }
 
 // Publishes reports whether the row publishes a message.
@@ -78,6 +87,10 @@ func (c *Ctx) publish(kind news.Kind) {
 	it := news.Item{Kind: kind, Name: c.Args[1], Body: c.Args[2]}
 	if len(it.Name)+len(it.Body) > news.MaxItem {
 		c.Out.Error(ErrLongMessage)
+		return
+	}
+	if c.Notes != nil && c.Notes.news.bytes+len(it.Name)+len(it.Body) > maxUntold {
+		c.Out.Error(errManyMessages)
 		return
 	}
 	if !c.inTransaction && !c.inScript {
@@ -140,9 +153,29 @@ func (u *untold) endAll(undo bool) {
 	for _, list := range u.of {
 		all = append(all, list...)
 	}
-	slices.SortFunc(all, func(a, b untoldItem) int { return cmp.Compare(a.number, b.number) })
-	u.tell(all, undo)
+	u.tell(inOrder(all), undo)
 	u.of = nil
+}
+
+func inOrder(list []untoldItem) []untoldItem {
+	slices.SortFunc(list, func(a, b untoldItem) int { return cmp.Compare(a.number, b.number) })
+	return list
+}
+
+// NewsMade grows with each item that a run leaves for subscribers.
+func (n *Notes) NewsMade() int { return n.news.count }
+
+// HasNews reports whether items of a slot wait for the end of its notes.
+func (n *Notes) HasNews(slot uint16) bool { return len(n.news.of[slot]) > 0 }
+
+// Tell publishes the items of some slots now, in the order in which they were made. What has happened in these slots will not be undone, and nobody else can run commands there.
+func (n *Notes) Tell(slots []uint16) {
+	var all []untoldItem
+	for _, slot := range slots {
+		all = append(all, n.news.of[slot]...)
+		delete(n.news.of, slot)
+	}
+	n.news.tell(inOrder(all), false)
 }
 
 func (u *untold) tell(list []untoldItem, undo bool) {

@@ -83,8 +83,11 @@ func (q *Queue) AddArgs(flags Flag, args [][]byte, db, proto uint8, made bool) {
 // Widen says that a command of AddArgs is about all keys. For own, see [Row.ReadsOwn].
 func (q *Queue) Widen(own bool) { q.wide, q.own = true, own }
 
-// Writes reports whether a command may change keys.
-func (q *Queue) Writes() bool { return q.flags&Write != 0 }
+// Writes reports whether a command may change keys, or publishes. Either must be done once, and only if all of the transaction is.
+func (q *Queue) Writes() bool { return q.flags&Write != 0 || q.Publishes() }
+
+// Publishes reports whether a command is PUBLISH or SPUBLISH.
+func (q *Queue) Publishes() bool { return q.flags&PubSub != 0 }
 
 // longQueue is the size in bytes from which a queue is moved in pieces when it has to grow: a copy in one go would hold up the whole process.
 const longQueue = 256 << 10
@@ -165,7 +168,7 @@ func (q *Queue) kind() innerKind {
 		return execOwn
 	case q.wide:
 		return execAll
-	case q.flags&Write == 0:
+	case !q.Writes():
 		return execReads
 	case q.flags&DenyOOM == 0:
 		return execWrites

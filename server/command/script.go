@@ -41,6 +41,7 @@ type scriptRun struct {
 	request script.Request
 	db      int // of what it calls
 	out     []byte
+	shown   Lines // what it has called, while somebody monitors
 
 	micros   int64 // what TIME has answered; 0 = it has not been called
 	readOnly bool
@@ -174,7 +175,9 @@ func (c *Ctx) endScript(r *scriptRun, outer *outerRun, reply []byte) (long bool)
 	start := len(outer.out.B)
 	c.endInner(outer)
 	c.Out.B = reply
-	long = r.request.Over
+	if long = r.request.Over; !long && r.apart == nil {
+		r.showCalls()
+	}
 	if r.noted {
 		r.settle(long)
 	}

@@ -10,8 +10,9 @@ import "github.com/ringcache/ringcache/server/script"
 // Caller runs commands with keys for a script, and returns the raw reply.
 type Caller func(row *Row, args [][]byte, db, proto int) []byte
 
-// RunApart runs the script that c.Args call, by c.Row, on this goroutine. c.Good is asked about the slots of its keys.
-func (c *Ctx) RunApart(stopper *script.Stopper, slots []uint16, call Caller) {
+// RunApart runs the script that c.Args call, by c.Row, on this goroutine. c.Good is asked about the slots of its keys. What the script calls is added to shown, while
+// somebody monitors.
+func (c *Ctx) RunApart(stopper *script.Stopper, slots []uint16, shown *Lines, call Caller) {
 	c.locked = slots
 	var flags script.Flags
 	var run func(dst []byte, r *script.Request) []byte
@@ -39,8 +40,10 @@ func (c *Ctx) RunApart(stopper *script.Stopper, slots []uint16, call Caller) {
 	}
 	r.apart, r.request.Stopper, r.request.Budget, r.request.Memory = call, stopper, 0, 0
 	r.asked = true // the owners of the keys know whether they have memory
+	r.shown = *shown
 	outer := c.beginInner()
 	c.endScript(r, &outer, run(outer.out.B, &r.request))
+	*shown = r.shown
 }
 
 // scriptsNotes are what a transaction changes on an event loop that has scripts: if one of them is too long, the whole transaction begins again beside the loops.

@@ -33,6 +33,7 @@ func (r *scriptRun) Call(args [][]byte, proto int) []byte {
 			c.Stats.Reject(row, c.Out.B)
 		}
 	} else {
+		r.showCall(row)
 		r.run(row)
 	}
 	r.out = c.Out.B
@@ -57,6 +58,8 @@ func (r *scriptRun) refuse(row *Row) string {
 		return errScriptDenied
 	case r.readOnly && row.Flags&(Write|MayReplicate) != 0:
 		return errScriptReads
+	case row.publishes && !c.Node.News().Possible():
+		return ErrOldNodes
 	case r.wrote || row.Flags&Write == 0:
 		return ""
 	case r.compat && !c.scriptGood():

@@ -23,9 +23,9 @@ func (t *Table) Wide(args [][]byte) (writes, slow bool) {
 	return writes, slow
 }
 
-// OnlyLooks reports whether a call is such a transaction in which no command writes. Its row does not tell.
+// OnlyLooks reports whether a call is a transaction in which no command writes, though its row says so: it has a command about all keys, or it publishes.
 func (t *Table) OnlyLooks(row *Row, args [][]byte) bool {
-	if !row.allSlots {
+	if !row.allSlots && row.Name != innerNames[execWrites] {
 		return false
 	}
 	for p := readPlan(args); p.next(); {

@@ -78,16 +78,18 @@ func (l *Loop) place(rd *resp.Reader, row *command.Row, slot uint16, hops uint8)
 func (s *Session) execLong(args [][]byte, raw []byte) {
 	long := s.long
 	s.long = nil
-	row, mode := s.l.req.Lookup(args), s.mode
+	row, mode, size := s.l.req.Lookup(args), s.mode, long.Came()
 	mustWait := !s.places.empty() && s.routed != s.l.view.Map.Epoch || len(s.apart) > 0 && s.overtakes(row, args)
-	if !row.ArityOK(len(args)) || mustWait || s.l.pause != command.NoPause || !s.begins(long, row, args, raw) {
+	if !row.ArityOK(len(args)) || mustWait || s.forbidden(row) != "" || s.l.pause != command.NoPause || !s.begins(long, row, args, raw) {
 		raw = long.Whole(args)
 		if args, ok := s.l.req.Parse(raw); ok {
 			s.exec(args, raw)
 		}
 		return
 	}
-	s.row = row
+	if s.row = row; s.l.monitored() {
+		s.showLong(row, args, size)
+	}
 	s.l.usage.Count[usage.Writes]++
 	s.wrote.add(ring.SlotOf(args[row.FirstKey]))
 	s.barrier = !s.places.empty()

@@ -20,11 +20,16 @@ type apartCommand struct {
 	after int    // commands for the owner that come before it
 	raw   []byte // the command, or nil
 	reply []byte // its reply, if that is known already
+
+	db, proto    uint8 // that it finds
+	subscription bool  // it subscribes or unsubscribes
 }
 
 // setApart queues a command that this node runs itself.
 func (m *multi) setApart(row *command.Row, args [][]byte, raw []byte) {
-	m.apart = append(m.apart, apartCommand{after: m.queue.Len(), raw: bytes.Clone(raw)})
+	kind, _ := row.Subscription()
+	m.subscribes = m.subscribes || kind != 0
+	m.apart = append(m.apart, apartCommand{after: m.queue.Len(), raw: bytes.Clone(raw), db: m.db, proto: m.proto, subscription: kind != 0})
 	m.apartSize += len(raw) + watchedBytes
 	switch row.Name {
 	case "select":
@@ -41,9 +46,10 @@ func (m *multi) setApart(row *command.Row, args [][]byte, raw []byte) {
 }
 
 // setAnswered queues a command whose reply is known.
-func (m *multi) setAnswered(reply []byte) {
-	m.apart = append(m.apart, apartCommand{after: m.queue.Len(), reply: reply})
+func (m *multi) setAnswered(reply []byte) *apartCommand {
+	m.apart = append(m.apart, apartCommand{after: m.queue.Len(), reply: reply, db: m.db})
 	m.apartSize += len(reply) + watchedBytes
+	return &m.apart[len(m.apart)-1]
 }
 
 // mixed makes the reply to a transaction of which this node runs some commands itself.
@@ -51,6 +57,7 @@ type mixed struct {
 	s     *Session
 	tag   uint32
 	apart []apartCommand
+	early []earlyName
 
 	count   int    // commands of the owner
 	theirs  []byte // their replies that have not been taken yet
@@ -68,7 +75,7 @@ const (
 	mixedOwn           // a command that this node does not finish at once
 )
 
-// executeMixed is EXEC for such a transaction, and for one with commands about all keys. The client's next command waits for it.
+// executeMixed is EXEC for such a transaction, for one with commands about all keys, and for any while somebody monitors. The client's next command waits for it.
 func (s *Session) executeMixed() parkReason {
 	m := s.multi
 	x := &mixed{s: s, tag: s.Owe(), apart: m.apart, count: m.queue.Len(), mute: s.mode != command.ReplyOn}
@@ -76,26 +83,51 @@ func (s *Session) executeMixed() parkReason {
 	w := resp.Writer{}
 	w.Array(x.count + len(x.apart))
 	x.add(w.B)
-	if m.queue.Empty() {
+	if s.l.monitored() && len(m.watched) == 0 { // otherwise it is not known yet whether the commands run
+		s.showQueued(m)
+	}
+	switch {
+	case m.queue.Empty():
 		s.counted(s.row)
 		x.next()
-	} else {
-		r := s.transactionRequest(m)
-		r.To, r.Tag = x, mixedTheirs
-		if r.Row.AllSlots() && m.queue.Writes() {
-			s.WroteAny()
-		} else if r.Row.Has(command.Write) {
-			pos, _ := r.Row.KeyPositions(r.Args, s.l.pos[:0])
-			for _, i := range pos {
-				s.wrote.add(ring.SlotOf(r.Args[i]))
+	case m.subscribes:
+		x.subscribeFirst()
+		s.l.news.WhenKnown(func() {
+			if !s.closed {
+				x.dispatch(x.request())
 			}
-		}
+		})
+	default:
+		r := x.request()
 		if why := s.dispatched(s.l.router.Dispatch(&r)); why != notParked {
 			return why
 		}
 	}
 	s.barrier, x.late = !s.places.empty(), true
 	return notParked
+}
+
+// request is the owners' part of the transaction.
+func (x *mixed) request() request.Request {
+	s := x.s
+	r := s.transactionRequest(s.multi)
+	r.To, r.Tag = x, mixedTheirs
+	if r.Row.AllSlots() && s.multi.queue.Writes() {
+		s.WroteAny()
+	} else if r.Row.Has(command.Write) {
+		pos, _ := r.Row.KeyPositions(r.Args, s.l.pos[:0])
+		for _, i := range pos {
+			s.wrote.add(ring.SlotOf(r.Args[i]))
+		}
+	}
+	return r
+}
+
+// dispatch sends a request on its way, or has it held. The session cannot park it: it is through with EXEC.
+func (x *mixed) dispatch(r request.Request) {
+	if l := x.s.l; l.router.Dispatch(&r) != request.Finished {
+		l.router.Hold(&r, l.view.HoldFor(l.ev.Mono(), 0))
+	}
 }
 
 // add appends a reply, unless the client gets none. Like Redis, a transaction with CLIENT REPLY then has fewer replies than its array should.
@@ -124,8 +156,12 @@ func (x *mixed) Complete(tag uint32, reply []byte) {
 	if !ok || len(body) == 0 && x.count > 0 || reply[0] == '_' || bytes.HasPrefix(reply, nullArray) { // an error, or a watched key has changed: nothing has been done
 		x.reply = x.reply[:0]
 		x.add(reply)
+		x.takeBackSubscriptions()
 		x.end()
 		return
+	}
+	if s := x.s; s.multi != nil && s.l.monitored() {
+		s.showQueued(s.multi)
 	}
 	x.theirs = bytes.Clone(body)
 	x.next()
@@ -133,6 +169,9 @@ func (x *mixed) Complete(tag uint32, reply []byte) {
 
 // end gives the client its reply.
 func (x *mixed) end() {
+	if s := x.s; s.multi != nil && s.l.monitored() {
+		s.showExec(s.multi)
+	}
 	x.s.endMulti()
 	x.s.Complete(x.tag, x.reply)
 }
@@ -161,7 +200,7 @@ func (x *mixed) next() {
 		case len(x.apart) > 0 && x.apart[0].after == x.taken:
 			next := x.apart[0]
 			x.apart = x.apart[1:]
-			if next.raw == nil {
+			if next.reply != nil {
 				x.add(next.reply)
 				continue
 			}
@@ -169,7 +208,11 @@ func (x *mixed) next() {
 				x.addError(command.ErrLongTransaction)
 				continue
 			}
-			x.run(next.raw)
+			if next.subscription {
+				x.subscription(parse(next.raw))
+			} else {
+				x.run(next.raw)
+			}
 		case x.taken < x.count:
 			n, ok, err := resp.ReplyLen(x.theirs)
 			if !ok || err != nil {
@@ -196,10 +239,7 @@ func (x *mixed) run(raw []byte) {
 	row := l.req.Lookup(args)
 	if request.SeesKeys(row) || row.IsSlow(args) {
 		x.waits = true
-		r := request.Request{Row: row, Args: args, Raw: raw, DB: s.db, Proto: s.proto, To: x, Tag: mixedOwn}
-		if l.router.Dispatch(&r) != request.Finished {
-			l.router.Hold(&r, l.view.HoldFor(l.ev.Mono(), 0))
-		}
+		x.dispatch(request.Request{Row: row, Args: args, Raw: raw, DB: s.db, Proto: s.proto, To: x, Tag: mixedOwn})
 		return
 	}
 	c := &l.own.Ctx

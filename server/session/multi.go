@@ -23,17 +23,20 @@ type transacting struct {
 
 // multi is a transaction that has not been sent yet.
 type multi struct {
-	begun     bool // MULTI has come
-	broken    bool // a command was refused, so that EXEC does nothing
-	mayWrite  bool // a command that is no script may write
-	pauses    bool // a command is CLIENT PAUSE
-	db, proto uint8
-	queue     command.Queue
-	apart     []apartCommand // in their order
-	apartSize int            // bytes of them
-	watched   []watchedKey
-	names     map[string]struct{} // of the watched keys, each behind its database
-	nameBytes int
+	begun      bool    // MULTI has come
+	broken     bool    // a command was refused, so that EXEC does nothing
+	mayWrite   bool    // a command that is no script may write
+	pauses     bool    // a command is CLIENT PAUSE
+	subscribes bool    // a command subscribes or unsubscribes
+	shown      bool    // monitors have seen its commands
+	exec       [4]byte // the name of EXEC as the client has written it, for monitors
+	db, proto  uint8
+	queue      command.Queue
+	apart      []apartCommand // in their order
+	apartSize  int            // bytes of them
+	watched    []watchedKey
+	names      map[string]struct{} // of the watched keys, each behind its database
+	nameBytes  int
 }
 
 // maxSpareMulti is how many a loop keeps for later transactions.
@@ -41,6 +44,9 @@ const maxSpareMulti = 64
 
 // inMulti reports whether commands are queued.
 func (s *Session) inMulti() bool { return s.multi != nil && s.multi.begun }
+
+// hasWork reports whether EXEC would do anything.
+func (m *multi) hasWork() bool { return !m.broken && (!m.queue.Empty() || len(m.apart) > 0) }
 
 // transaction answers the session's transaction, which it begins if there is none.
 func (s *Session) transaction() *multi {
@@ -99,6 +105,8 @@ func (s *Session) enqueue(row *command.Row, args [][]byte, raw []byte) {
 	case m.queue.Args()+len(args) > request.BusLimits.Args:
 		s.reject(row, errMultiTooLong)
 		return
+	case row.Name == "ssubscribe":
+		m.setAnswered([]byte(errShardInMulti))
 	case row.Queueable() || row.Route == command.Everywhere:
 		m.queue.Add(row, raw, len(args), m.db, m.proto)
 	default:
@@ -130,6 +138,8 @@ func (s *Session) lacksMemory(row *command.Row, args [][]byte) bool {
 
 var errLongMulti = errors.New("server: the client's transaction is too long")
 
+var unwatchCall = []byte("*1\r\n$7\r\nunwatch\r\n")
+
 var queuedReply, okReply, emptyReply = []byte("+QUEUED\r\n"), []byte("+OK\r\n"), []byte("*0\r\n")
 
 // answer gives a reply that this node knows.
@@ -147,6 +157,8 @@ func (s *Session) transact(row *command.Row, args [][]byte) (why parkReason, don
 		s.unwatch()
 		s.endMulti()
 		return notParked, false
+	case "monitor":
+		return s.monitor(row), true
 	case "multi":
 		if s.inMulti() {
 			s.fail(row, resp.ErrNestedMulti)
@@ -168,7 +180,7 @@ func (s *Session) transact(row *command.Row, args [][]byte) (why parkReason, don
 		s.count(row, okReply)
 	case "unwatch":
 		if s.inMulti() { // EXEC has ended the watching by the time it would run
-			s.multi.setAnswered(okReply)
+			s.multi.setAnswered(okReply).raw = unwatchCall
 			s.answerQueued()
 			return notParked, true
 		}
@@ -184,6 +196,9 @@ func (s *Session) transact(row *command.Row, args [][]byte) (why parkReason, don
 		}
 		return s.watch(args), true
 	case "exec":
+		if s.multi != nil {
+			copy(s.multi.exec[:], args[0])
+		}
 		return s.execute(row), true
 	}
 	return notParked, true
@@ -216,6 +231,7 @@ func (s *Session) fail(row *command.Row, text string) {
 // execute is EXEC.
 func (s *Session) execute(row *command.Row) parkReason {
 	m := s.multi
+	mixed := m != nil && (len(m.apart) > 0 || m.queue.Wide() || s.l.monitored())
 	switch {
 	case !s.inMulti():
 		s.fail(row, resp.ErrExecNoMulti)
@@ -225,14 +241,13 @@ func (s *Session) execute(row *command.Row) parkReason {
 		s.endMulti()
 		s.fail(row, resp.ErrExecAbort)
 		return notParked
-	case m.queue.Empty() && len(m.apart) == 0:
+	case !m.hasWork():
 		s.endMulti()
 		s.count(row, emptyReply)
 		return notParked
-	case !s.places.empty() && (s.routed != s.l.view.Map.Epoch || len(m.apart) > 0 || m.queue.Wide()):
+	case !s.places.empty() && (s.routed != s.l.view.Map.Epoch || mixed || m.queue.Publishes()):
 		return parkDrain
-	}
-	if len(m.apart) > 0 || m.queue.Wide() {
+	case mixed:
 		return s.executeMixed()
 	}
 	r := s.transactionRequest(m)

@@ -79,6 +79,9 @@ func (s *Session) retry() bool {
 			return false
 		}
 	}
+	if s.l.monitored() {
+		s.show(args)
+	}
 	raw := s.parkedCmd
 	if row := s.l.req.Lookup(args); row != nil && row.Has(command.Blocking) && s.parkUntil != 0 {
 		args, raw = s.l.router.WithTimeLeft(row, args, raw, s.heldAt)

@@ -40,6 +40,7 @@ type Session struct {
 	login   *stranger // until it is authed; else nil
 	closed  bool
 	ending  bool        // no further command is read: QUIT, or a protocol error
+	shown   bool        // monitors have seen the command that is tried
 	barrier bool        // a cluster-wide or slow command runs: the next one waits for its reply
 	queued  bool        // in Loop.ready
 	waitTag uint32      // of the last command that blocked
@@ -48,7 +49,8 @@ type Session struct {
 	flags   sessionFlags
 	wrote   slotGroups // slots that it has written to
 
-	long longValue // that the client is sending; nil = none
+	long       longValue    // that the client is sending; nil = none
+	monitoring *monitorList // of its loop, after MONITOR; else nil
 
 	parking
 	departure
@@ -170,6 +172,9 @@ func (s *Session) run() {
 // exec runs one command, or parks the session with it.
 func (s *Session) exec(args [][]byte, raw []byte) {
 	mode := s.mode
+	if s.l.monitored() {
+		s.show(args)
+	}
 	if why := s.try(args, raw); why == parkHold && (s.l.router.InVain() || s.l.router.Busy(s.wanted(raw))) {
 		s.refuse(raw)
 	} else if why != notParked {
@@ -185,7 +190,7 @@ func (s *Session) ran(mode command.ReplyMode) {
 	if mode == command.ReplySkip && !s.modeSet {
 		s.mode = command.ReplyOn
 	}
-	s.modeSet = false
+	s.modeSet, s.shown = false, false
 }
 
 // resume goes on with what had arrived while the session could not run. Only a session that is through with it is read again:

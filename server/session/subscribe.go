@@ -1,6 +1,8 @@
 package session
 
 import (
+	"strings"
+
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/command"
 	"github.com/ringcache/ringcache/server/news"
@@ -27,8 +29,6 @@ const (
 	wayToNode     // and the place of a node in the map
 )
 
-const errOldNodes = "ERR publish/subscribe is possible when all nodes have this version"
-
 // follows reports whether a command that takes a way may run now.
 func (s *Session) follows(way int) bool {
 	return s.places.empty() || s.listener().series == series{way, s.places.tail} && s.routed == s.l.view.Map.Epoch
@@ -37,20 +37,26 @@ func (s *Session) follows(way int) bool {
 // subscribed reports whether the client has a subscription.
 func (s *Session) subscribed() bool { return s.listens != nil && s.listens.subscriber.Any() }
 
-// listen sees to the commands that subscribe, unsubscribe and publish, and to what a subscriber must not call. It reports false for others, and then has done nothing.
+// listen sees to the commands that subscribe, unsubscribe and publish, and to what a subscriber or a monitor must not call. It reports false for others, which then run as usual.
 func (s *Session) listen(row *command.Row, args [][]byte, raw []byte) (why parkReason, done bool) {
+	if text := s.forbidden(row); text != "" {
+		s.forbid(row, text)
+		return notParked, true
+	}
 	kind, ends := row.Subscription()
 	switch {
-	case kind == 0 && s.proto == 2 && s.subscribed():
-		return notParked, s.restricted(row, args)
+	case kind == 0 && s.listens != nil && s.listens.series.way == waySubscribes: // it may cause a message, which the client must get
+		return parkDrain, true
+	case leaves(row):
+		s.leave()
+		return notParked, false
+	case s.restricted() && row.Name == "ping" && len(args) <= 2:
+		s.pong(row, args)
+		return notParked, true
 	case kind == 0 && !row.Publishes():
 		return notParked, false
-	case !s.l.news.Node().Possible() && !ends:
-		if !s.l.view.Leased { // it does not know yet which versions the others have
-			return parkHold, true
-		}
-		s.reject(row, errOldNodes)
-		return notParked, true
+	case !ends && !s.l.news.Node().Possible():
+		return s.amongOld(row, command.ErrOldNodes), true
 	case s.inMulti():
 		return notParked, false
 	case kind == 0:
@@ -61,25 +67,60 @@ func (s *Session) listen(row *command.Row, args [][]byte, raw []byte) (why parkR
 	return s.subscribe(row, kind, args[1:]), true
 }
 
-// restricted answers a subscriber that speaks RESP2, which could not tell other replies from messages. It reports false for a command that runs as usual.
-func (s *Session) restricted(row *command.Row, args [][]byte) bool {
-	switch name := row.FullName(); {
-	case name == "quit", name == "reset", name == "ping" && len(args) > 2:
-		return false
-	case name == "ping":
-		w := resp.Writer{}
-		w.Array(2)
-		w.BulkString("pong")
-		if len(args) == 2 {
-			w.Bulk(args[1])
-		} else {
-			w.BulkString("")
-		}
-		s.count(row, w.B)
-	default:
-		s.reject(row, "ERR Can't execute '"+name+"': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context")
+// amongOld refuses a command that older nodes do not know.
+func (s *Session) amongOld(row *command.Row, text string) parkReason {
+	if !s.l.view.Leased { // it does not know yet which versions the others have
+		return parkHold
 	}
-	return true
+	s.reject(row, text)
+	return notParked
+}
+
+// restricted reports whether the client is a subscriber that speaks RESP2, which could not tell most replies from messages.
+func (s *Session) restricted() bool { return s.proto == 2 && s.subscribed() }
+
+// leaves reports whether a command ends all subscriptions.
+func leaves(row *command.Row) bool { return row.FullName() == "quit" || row.FullName() == "reset" }
+
+// forbidden says why the client must not call a command now, or returns "".
+func (s *Session) forbidden(row *command.Row) string {
+	if kind, _ := row.Subscription(); s.restricted() && kind == 0 && !leaves(row) && row.FullName() != "ping" {
+		return "ERR Can't execute '" + row.FullName() + "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context"
+	}
+	if s.monitors() && (row.MayWrite() || row.Has(command.ReadOnly)) {
+		return errMonitorKeys
+	}
+	return ""
+}
+
+// forbid answers such a command.
+func (s *Session) forbid(row *command.Row, text string) {
+	if row.FullName() == "exec" {
+		text = "EXECABORT Transaction discarded because of: " + strings.TrimPrefix(text, "ERR ")
+	}
+	s.reject(row, text)
+}
+
+// pong answers PING so that it looks like a message.
+func (s *Session) pong(row *command.Row, args [][]byte) {
+	w := resp.Writer{}
+	w.Array(2)
+	w.BulkString("pong")
+	if len(args) == 2 {
+		w.Bulk(args[1])
+	} else {
+		w.BulkString("")
+	}
+	s.count(row, w.B)
+}
+
+// leave ends all subscriptions. The next reply waits until no node counts the client any more.
+func (s *Session) leave() {
+	if s.subscribed() {
+		s.unsubscribeAll()
+		tag := s.Owe()
+		s.l.news.WhenKnown(func() { s.Complete(tag, nil) })
+	}
 }
 
 func (s *Session) publish(row *command.Row, args [][]byte, raw []byte) parkReason {
@@ -103,50 +144,61 @@ func (s *Session) subscribe(row *command.Row, kind news.Kind, names [][]byte) pa
 	if !s.follows(waySubscribes) {
 		return parkDrain
 	}
-	ls, w := s.listener(), resp.Writer{Proto: int(s.proto)}
+	tag, w := s.oweConfirmation(), resp.Writer{Proto: int(s.proto)}
+	s.listener().series = series{waySubscribes, s.places.tail}
+	s.addNames(&w, row, kind, names)
+	s.l.news.WhenKnown(func() { s.Keep(tag, w.B) })
+	return notParked
+}
+
+// addNames subscribes to names and writes the confirmations. It stops at a name that is refused, with an error.
+func (s *Session) addNames(w *resp.Writer, row *command.Row, kind news.Kind, names [][]byte) {
+	s.counted(row)
+	ls := s.listener()
 	if ls.subscriber == nil {
 		ls.subscriber = pubsub.NewSubscriber(s)
 	}
-	tag := s.oweConfirmation(row)
-	ls.series = series{waySubscribes, s.places.tail}
 	for _, name := range names {
 		if err := s.l.channels.Subscribe(ls.subscriber, kind, name); err != nil {
 			w.Error(err.Error())
-			break
+			return
 		}
-		s.confirm(&w, row, kind, name)
+		s.confirm(w, row, kind, name)
 	}
-	s.l.news.WhenKnown(func() { s.Keep(tag, w.B) })
-	return notParked
 }
 
 func (s *Session) unsubscribe(row *command.Row, kind news.Kind, names [][]byte) parkReason {
 	if !s.places.empty() {
 		return parkDrain
 	}
-	sub, w := s.listener().subscriber, resp.Writer{Proto: int(s.proto)}
-	if len(names) == 0 && sub.Count(kind) == 0 {
-		s.confirm(&w, row, kind, nil)
-	} else if len(names) == 0 {
-		for _, name := range sub.Names(kind) {
-			names = append(names, append([]byte{}, name...))
-		}
-	}
-	tag := s.oweConfirmation(row)
-	for _, name := range names {
-		if sub != nil {
-			s.l.channels.Unsubscribe(sub, kind, string(name))
-		}
-		s.confirm(&w, row, kind, append([]byte{}, name...))
-	}
+	tag, w := s.oweConfirmation(), resp.Writer{Proto: int(s.proto)}
+	s.removeNames(&w, row, kind, names)
 	s.barrier = true // so that the last messages come before the confirmation
 	s.l.news.WhenKnown(func() { s.Keep(tag, w.B) })
 	return notParked
 }
 
-// oweConfirmation is Owe for confirmations. They are pushes, so CLIENT REPLY does not silence them.
-func (s *Session) oweConfirmation(row *command.Row) uint32 {
+// removeNames ends the subscriptions to names, or without names all of the kind, and writes the confirmations.
+func (s *Session) removeNames(w *resp.Writer, row *command.Row, kind news.Kind, names [][]byte) {
 	s.counted(row)
+	sub := s.listener().subscriber
+	if len(names) == 0 && sub.Count(kind) == 0 {
+		s.confirm(w, row, kind, nil)
+	} else if len(names) == 0 {
+		for _, name := range sub.Names(kind) {
+			names = append(names, append([]byte{}, name...))
+		}
+	}
+	for _, name := range names {
+		if sub != nil {
+			s.l.channels.Unsubscribe(sub, kind, string(name))
+		}
+		s.confirm(w, row, kind, name)
+	}
+}
+
+// oweConfirmation is Owe for confirmations. They are pushes, so CLIENT REPLY does not silence them.
+func (s *Session) oweConfirmation() uint32 {
 	tag := s.Owe()
 	s.places.at(tag).mute = false
 	return tag
@@ -167,8 +219,13 @@ func (s *Session) confirm(w *resp.Writer, row *command.Row, kind news.Kind, name
 	}
 }
 
-// leaveChannels ends all subscriptions without a word.
+// leaveChannels ends all subscriptions, and MONITOR, without a word.
 func (s *Session) leaveChannels() {
+	s.unsubscribeAll()
+	s.endMonitor()
+}
+
+func (s *Session) unsubscribeAll() {
 	if ls := s.listens; ls != nil && ls.subscriber != nil {
 		s.l.channels.Leave(ls.subscriber)
 		ls.subscriber = nil

@@ -112,8 +112,9 @@ func (b *batch) run(k *keys) {
 	c.Out.B, c.Args = nil, nil
 }
 
-// changed grows with each change that the transaction makes in these slots.
-func (k *keys) changed(slots []uint16) (n int) {
+// changed grows with each change that the transaction makes in these slots, and with each message that it publishes.
+func (k *keys) changed(slots []uint16) int {
+	n := k.notes.NewsMade()
 	for _, slot := range slots {
 		n += len(k.Since(slot, 0))
 	}

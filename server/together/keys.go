@@ -23,11 +23,12 @@ type keys struct {
 	pos     []int  // scratch: keys' positions
 	marks   uint64 // counts marks
 	times   stopped
-	taken   slots.Table[bool] // slots that the keyspace has given to transactions; true: what they change is kept from replicas
-	ended   []uint16          // slots that a transaction may have ceased to have in this round
-	soon    bool              // somebody waits for what was given to the logs: else it leaves with other effects, or at the next tick
-	calm    bool              // nobody waits for the last entry, whose end is asked for next
-	waits   atomic.Bool       // replicas have not acknowledged all that transactions wait for
+	taken   slots.Table[bool]   // slots that the keyspace has given to transactions; true: what they change is kept from replicas
+	newsOf  slots.Table[txn.ID] // slots with items for subscribers, and the transaction that has made them
+	ended   []uint16            // slots that a transaction may have ceased to have in this round
+	soon    bool                // somebody waits for what was given to the logs: else it leaves with other effects, or at the next tick
+	calm    bool                // nobody waits for the last entry, whose end is asked for next
+	waits   atomic.Bool         // replicas have not acknowledged all that transactions wait for
 }
 
 var _ txn.Store = (*keys)(nil)
@@ -77,6 +78,7 @@ func (k *keys) keepOff(slot uint16) {
 // Undo implements txn.Store.
 func (k *keys) Undo(slot uint16, _ uint64) {
 	k.ended = append(k.ended, slot)
+	k.newsOf.Delete(slot)
 	k.under(slot, func() {
 		k.notes.Undo(&k.ctx, slot)
 		k.n.opt.Log.Drop(slot)
@@ -84,9 +86,38 @@ func (k *keys) Undo(slot uint16, _ uint64) {
 }
 
 // Done implements txn.Store.
-func (k *keys) Done(slot uint16, _ uint64, _ *txn.Txn) {
+func (k *keys) Done(slot uint16, _ uint64, t *txn.Txn) {
 	k.ended = append(k.ended, slot)
+	k.tell(slot, t)
 	k.under(slot, func() { k.notes.Forget(slot) })
+}
+
+// noteNews notes in which of these slots the transaction that runs has left items for subscribers, if it has made any since NewsMade was before.
+func (k *keys) noteNews(slots []uint16, before int) {
+	if k.notes.NewsMade() == before {
+		return
+	}
+	for _, slot := range slots {
+		if k.notes.HasNews(slot) {
+			k.newsOf.Put(slot, k.n.txn.Running())
+		}
+	}
+}
+
+// tell publishes all items that a transaction has left on this node, when the first slot with such items learns that it exists. Slots learn that in any order, but the items keep theirs.
+func (k *keys) tell(slot uint16, t *txn.Txn) {
+	if !k.newsOf.Has(slot) {
+		return
+	}
+	k.newsOf.Delete(slot)
+	list := []uint16{slot}
+	for _, p := range t.Places {
+		if k.newsOf.Has(p.Slot) && k.newsOf.Get(p.Slot) == t.ID {
+			k.newsOf.Delete(p.Slot)
+			list = append(list, p.Slot)
+		}
+	}
+	k.notes.Tell(list)
 }
 
 // errNoPart answers a command that is for other slots than its transaction has, or is no part of one.
@@ -97,6 +128,7 @@ const resultRoom = 64
 
 // Run implements txn.Store.
 func (k *keys) Run(slots []uint16, raw []byte) []byte {
+	defer k.noteNews(slots, k.notes.NewsMade())
 	if k.runBatch(slots, raw) {
 		return nil
 	}

@@ -26,7 +26,8 @@ type series struct {
 // The ways of a series.
 const (
 	waySubscribes = iota + 1
-	wayToNode     // and the place of a node in the map
+	wayHere       // to slots of this node
+	wayToSlot     // and a slot of another node. That node may hold the requests of one slot, and after a failover two slots may have two owners
 )
 
 // follows reports whether a command that takes a way may run now.
@@ -128,7 +129,10 @@ func (s *Session) publish(row *command.Row, args [][]byte, raw []byte) parkReaso
 		s.fail(row, command.ErrLongMessage)
 		return notParked
 	}
-	way := wayToNode + int(s.l.view.Map.Slots[ring.SlotOf(args[1])].Primary)
+	way := wayHere
+	if slot := ring.SlotOf(args[1]); s.l.view.Map.Slots[slot].Primary != s.l.view.Self {
+		way = wayToSlot + int(slot)
+	}
 	if !s.follows(way) {
 		return parkDrain
 	}

@@ -1,0 +1,27 @@
+package command
+
+import (
+	"bytes"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+// FuzzMonitorLine checks that whatever a client sends is shown as one line of printable text, from which the argument can be read again.
+func FuzzMonitorLine(f *testing.F) {
+	f.Add([]byte("a\"\\\r\n+OK\x1b[2J\x00\a\b\t\v\xff"), "unix:/tmp/a\nb")
+	f.Add([]byte{}, "lua")
+	echo := NewTable().LookupName("echo")
+	f.Fuzz(func(t *testing.T, arg []byte, from string) {
+		var lines Lines
+		lines.Add(echo, [][]byte{[]byte("echo"), arg}, 0, from)
+		line, ended := bytes.CutSuffix(lines.take().Body, []byte("\r\n"))
+		if !ended || bytes.ContainsFunc(line, func(r rune) bool { return r < ' ' || r > '~' }) {
+			t.Fatalf("%q is no printable line", line)
+		}
+		_, quoted, _ := strings.Cut(string(line), `] "echo" `)
+		if got, err := strconv.Unquote(quoted); len(arg) < MaxShownCall/2 && (err != nil || got != string(arg)) {
+			t.Fatalf("%q is shown as %s", arg, quoted)
+		}
+	})
+}

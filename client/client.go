@@ -1,5 +1,16 @@
-// Package client is a small Go client for ringcache, or anything that speaks RESP: one connection, pipelined requests,
-// bounded replies. Every node answers every command, so a connection to any node is a connection to the whole cluster.
+// Package client is the Go client of ringcache. Every node answers every command, so a connection to any node is a
+// connection to the whole cluster.
+//
+// [Open] returns a [Cache] for applications. Any number of goroutines share it, it goes on through another node if one
+// fails, and it keeps hot values in the memory of the process until they change.
+//
+//	cache, err := client.Open(ctx, []string{"10.0.0.1:7000", "10.0.0.2:7000"}, client.CacheOptions{})
+//	if err != nil { ... }
+//	defer cache.Close()
+//	page, err := cache.Fetch(ctx, "page:home", time.Minute, renderHome)
+//
+// [Dial] returns one [Conn] to ringcache, or to anything that speaks RESP. It has pipelined requests, bounded replies,
+// and methods to watch and manage a cluster.
 //
 //	c, err := client.Dial(ctx, "127.0.0.1:7000", client.Options{})
 //	if err != nil { ... }
@@ -33,7 +44,7 @@ const (
 	readBuffer = 16 << 10 // bytes read at a time
 )
 
-// ErrClosed is returned by each call on a closed connection.
+// ErrClosed is returned by each call on a closed connection or cache.
 var ErrClosed = errors.New("client: connection is closed")
 
 // errURL does not repeat the address: a URL may have a password.

@@ -5,8 +5,11 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"flag"
 	"io"
 	"net"
+	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -18,7 +21,13 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	flag.Parse()
+	if _, err := exec.LookPath("redis-server"); err != nil && os.Getenv("CI") == "" && flag.Lookup("test.skip").Value.String() == "" {
+		flag.Set("test.skip", "^Example") // they need a server, and an example cannot skip itself
+	}
+	goleak.VerifyTestMain(m)
+}
 
 func reader(text string) *replyReader {
 	return &replyReader{r: bufio.NewReaderSize(strings.NewReader(text), 16), max: 1 << 20}

@@ -1,0 +1,440 @@
+package client
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/testenv"
+)
+
+func TestCacheValues(t *testing.T) {
+	t.Parallel()
+	addr, ctx := testenv.RedisServer(t), t.Context()
+	c := openCache(t, CacheOptions{}, addr)
+	for key, value := range map[string]string{"": "", "k": "v", "a{b}{": "\r\n\x00\xff", "{}": strings.Repeat("x", 9<<20)} {
+		wantValue(t, c, key, absent)
+		must(t, c.Set(ctx, key, value, 0))
+		wantValue(t, c, key, value)
+		if tell(t, addr, "GET", key).Str != value || tell(t, addr, "PTTL", key).Int != -1 {
+			t.Errorf("another client does not find %q as it was set", key)
+		}
+		must(t, c.Delete(ctx, key))
+		wantValue(t, c, key, absent)
+	}
+	must(t, c.Set(ctx, "long", "v", never))
+	warm(t, c, "long")
+	must(t, c.Set(ctx, "short", "v", time.Nanosecond))
+	eventually(t, "a key expires", func() bool { return valueOf(t, c, "short") == absent })
+	if err := c.Set(ctx, "k", "v", -1); err == nil {
+		t.Error("a negative time to live is taken")
+	}
+	tell(t, addr, "LPUSH", "list", "x")
+	var refused *ServerError
+	if _, err := c.Get(ctx, "list"); !errors.As(err, &refused) || refused.Code() != "WRONGTYPE" {
+		t.Errorf("Get of a list: %v", err)
+	}
+	c.Close()
+	if _, err := c.Get(ctx, "long"); err != ErrClosed || c.Set(ctx, "k", "v", 0) != ErrClosed || c.Close() != nil {
+		t.Errorf("after Close: %v", err)
+	}
+}
+
+func TestOpen(t *testing.T) {
+	t.Parallel()
+	addr := testenv.RedisServer(t, "--requirepass", "secret")
+	nobody := "127.0.0.1:" + strconv.Itoa(testenv.FreePort(t))
+	for _, bad := range []struct {
+		addresses []string
+		o         CacheOptions
+		want      string
+	}{
+		{nil, CacheOptions{}, "at least one"},
+		{[]string{addr, "redis://:hidden@" + addr}, CacheOptions{}, "no URL"},
+		{[]string{addr, ""}, CacheOptions{}, "address 2"},
+		{[]string{addr}, CacheOptions{Connections: 65}, "Connections"},
+		{[]string{addr}, CacheOptions{Timeout: 5}, "Timeout is 5ns"},
+		{[]string{nobody}, CacheOptions{}, "refused"},
+		{[]string{addr}, CacheOptions{Timeout: patientTest}, "NOAUTH"},
+		{[]string{addr}, CacheOptions{Timeout: patientTest, Password: "hidden"}, "WRONGPASS"},
+		{[]string{addr}, CacheOptions{Timeout: patientTest, Password: "secret", DB: 99}, "database 99"},
+	} {
+		if _, err := Open(t.Context(), bad.addresses, bad.o); err == nil || !strings.Contains(err.Error(), bad.want) || strings.Contains(err.Error(), "hidden") {
+			t.Errorf("want an error with %q, got %v", bad.want, err)
+		}
+	}
+	three := openCache(t, CacheOptions{Password: "secret", DB: 3}, nobody, addr)
+	must(t, three.Set(t.Context(), "k", "v", 0))
+	wantValue(t, three, "k", "v")
+	wantValue(t, openCache(t, CacheOptions{Password: "secret"}, addr), "k", absent)
+}
+
+func TestKeptUntilChanged(t *testing.T) {
+	t.Parallel()
+	addr := startServer(t)
+	r := startRelay(t, addr)
+	c := openCache(t, CacheOptions{}, r.addr)
+	for name, change := range map[string]func(){
+		"set":   func() { tell(t, addr, "SET", "k", "new") },
+		"flush": func() { tell(t, addr, "FLUSHALL") },
+		"cut":   func() { r.cutAll(); tell(t, addr, "SET", "k", "new") },
+	} {
+		must(t, c.Set(t.Context(), "k", "old", 0))
+		warm(t, c, "k")
+		change()
+		eventually(t, name+" drops the value", func() bool { return valueOf(t, c, "k") != "old" })
+	}
+
+	// The word of a change comes between the two replies of one read.
+	must(t, c.Set(t.Context(), "between", "old", 0))
+	var once sync.Once
+	r.on(func(args []string) string {
+		if args[0] == "PTTL" {
+			once.Do(func() { tell(t, addr, "SET", "between", "new") })
+		}
+		return ""
+	})
+	wantValue(t, c, "between", "old")
+	wantValue(t, c, "between", "new")
+}
+
+// In these tests the server agrees to tracking, and never tells of a change.
+func TestWithoutWordOfChanges(t *testing.T) {
+	t.Parallel()
+	r, ctx := startRelay(t, startServer(t)), t.Context()
+	r.on(func(args []string) string {
+		if args[0] == "CLIENT" {
+			return "+OK\r\n"
+		}
+		return ""
+	})
+	c := openCache(t, CacheOptions{}, r.addr)
+	do := func(args ...string) error { _, err := c.Do(ctx, args...); return err }
+	for want, write := range map[string]func() error{
+		"set":  func() error { return c.Set(ctx, "k", "set", 0) },
+		"old!": func() error { return do("append", "k", "!") },
+		absent: func() error { return c.Delete(ctx, "k") },
+	} {
+		must(t, c.Set(ctx, "k", "old", 0))
+		warm(t, c, "k")
+		must(t, write())
+		wantValue(t, c, "k", want)
+	}
+	must(t, c.Set(ctx, "k", "old", 0))
+	warm(t, c, "k")
+	must(t, do("flushdb"))
+	wantValue(t, c, "k", absent)
+
+	must(t, c.Set(ctx, "k", "old", 50*time.Millisecond))
+	valueOf(t, c, "k")
+	eventually(t, "the key expires", func() bool { return tell(t, r.server, "EXISTS", "k").Int == 0 })
+	wantValue(t, c, "k", absent)
+}
+
+func TestSilentNode(t *testing.T) {
+	t.Parallel()
+	addr := startServer(t)
+	relays := []*relay{startRelay(t, addr), startRelay(t, addr)}
+	const timeout = 400 * time.Millisecond
+	c := openCache(t, CacheOptions{Timeout: timeout, Connections: 1}, relays[0].addr, relays[1].addr)
+	must(t, c.Set(t.Context(), "k", "old", 0))
+	warm(t, c, "k")
+	l, err := c.lanes[0].connected(t.Context())
+	must(t, err)
+	read := l.current.Load()
+	eventually(t, "an idle line is pinged", func() bool { return l.current.Load() > read || l.ended.Load() })
+
+	relays[slices.IndexFunc(relays, func(r *relay) bool { return r.addr == l.node.addr })].mute.Store(true)
+	tell(t, addr, "SET", "k", "new")
+	changed := time.Now()
+	eventually(t, "the new value is read", func() bool {
+		late := time.Since(changed) > timeout
+		v := valueOf(t, c, "k")
+		if late && v != "new" {
+			t.Fatalf("%q is served after the time-out", v)
+		}
+		return v == "new"
+	})
+}
+
+func TestSlowCommandIsNotGivenUp(t *testing.T) {
+	t.Parallel()
+	r := startRelay(t, startServer(t))
+	probes := make(chan struct{}, 100)
+	r.on(func(args []string) string {
+		switch args[0] {
+		case "PING":
+			probes <- struct{}{}
+		case "INCR":
+			<-probes
+			<-probes
+		}
+		return ""
+	})
+	c := openCache(t, CacheOptions{Timeout: 3 * time.Second}, r.addr)
+	if v, err := c.Do(t.Context(), "INCR", "n"); err != nil || v.Int != 1 {
+		t.Errorf("%v, %v", v, err)
+	}
+}
+
+func TestWritesAreDoneOnce(t *testing.T) {
+	t.Parallel()
+	for name, write := range map[string]func(*Cache) error{
+		"set":    func(c *Cache) error { return c.Set(t.Context(), "k", "mine", 0) },
+		"delete": func(c *Cache) error { return c.Delete(t.Context(), "k") },
+	} {
+		addr := startServer(t)
+		r := startRelay(t, addr)
+		other := func(string, error) { tell(t, addr, "SET", "k", "theirs") }
+		c := openCache(t, CacheOptions{Hooks: Hooks{Retry: other}}, r.addr)
+
+		// The first try is done, and another client writes before the second.
+		r.next("k", fateLoseReply)
+		must(t, write(c))
+		wantValue(t, c, "k", "theirs")
+
+		// The first try arrives after the second, and after a later write.
+		first := r.next("k", fateCut)
+		must(t, write(c))
+		if valueOf(t, c, "k") == "theirs" {
+			t.Errorf("%s: the second try is not done", name)
+		}
+		must(t, c.Set(t.Context(), "k", "later", 0))
+		late := <-first
+		tell(t, addr, late...)
+		if got := tell(t, addr, "GET", "k").Str; got != "later" {
+			t.Errorf("%s: a late try has left %q", name, got)
+		}
+
+		// It arrives after its deadline, when the receipt is gone.
+		tell(t, addr, "DEL", late[6])
+		late[8] = "1000"
+		if _, err := c.Do(t.Context(), late...); err == nil || !strings.Contains(err.Error(), "deadline") {
+			t.Errorf("%s after its deadline: %v", name, err)
+		}
+		wantValue(t, c, "k", "later")
+	}
+}
+
+func TestDo(t *testing.T) {
+	t.Parallel()
+	r, ctx := startRelay(t, startServer(t)), t.Context()
+	c := openCache(t, CacheOptions{}, r.addr)
+	r.next("INCR", fateLoseReply)
+	if _, err := c.Do(ctx, "INCR", "n"); !errors.Is(err, ErrUnsure) {
+		t.Errorf("a write whose reply is lost: %v", err)
+	}
+	r.next("n", fateLoseReply)
+	if v, err := c.Do(ctx, "get", "n"); err != nil || v.Str != "1" {
+		t.Errorf("a read whose reply is lost: %v, %v", v, err)
+	}
+	for _, line := range []string{"", "multi", "SUBSCRIBE c", "BLPOP k 0", "SELECT 1", "XREAD COUNT 1 block 0 STREAMS s $"} {
+		if _, err := c.Do(ctx, strings.Fields(line)...); err == nil || !strings.HasPrefix(err.Error(), "client: ") {
+			t.Errorf("%q: %v", line, err)
+		}
+	}
+	if _, err := c.Do(ctx, "XREAD", "STREAMS", "block", "0"); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestTroubles(t *testing.T) {
+	t.Parallel()
+	r, ctx := startRelay(t, startServer(t)), t.Context()
+	c := openCache(t, CacheOptions{MaxReply: 4096}, r.addr)
+	for _, text := range []string{"CLUSTERDOWN The cluster is down", "CLUSTERDOWN Hash slot not served", "LOADING", "BUSY", "ERR the write may or may not have been done"} {
+		r.next("k", "-"+text+"\r\n")
+		must(t, c.Set(ctx, "k", text, 0))
+		r.next("k", "-"+text+"\r\n")
+		wantValue(t, c, "k", text)
+	}
+	must(t, c.Set(ctx, "large", strings.Repeat("x", 5000), 0))
+	if _, err := c.Get(ctx, "large"); !errors.Is(err, ErrProtocol) {
+		t.Errorf("a reply above MaxReply: %v", err)
+	}
+	must(t, c.Delete(ctx, "large"))
+
+	sent := r.next("k", fateSwallow)
+	short, cancel := context.WithCancel(ctx)
+	go func() { <-sent; cancel() }()
+	if err := c.Set(short, "k", "v", 0); !errors.Is(err, context.Canceled) || !errors.Is(err, ErrUnsure) {
+		t.Errorf("a write whose context ends: %v", err)
+	}
+
+	hasty := openCache(t, CacheOptions{Patience: 50 * time.Millisecond}, r.addr)
+	r.on(func([]string) string { return fateCut })
+	if _, err := hasty.Get(ctx, "k"); !errors.Is(err, ErrUnavailable) {
+		t.Errorf("without a node: %v", err)
+	}
+}
+
+func TestFullServer(t *testing.T) {
+	t.Parallel()
+	addr, ctx := startServer(t), t.Context()
+	c := openCache(t, CacheOptions{}, addr)
+	must(t, c.Set(ctx, "k", "v", 0))
+	tell(t, addr, "CONFIG", "SET", "maxmemory", "1")
+	if err := c.Set(ctx, "k", "w", 0); err == nil || !strings.Contains(err.Error(), "OOM") {
+		t.Errorf("Set: %v", err)
+	}
+	must(t, c.Delete(ctx, "k"))
+	if v, err := c.Fetch(ctx, "k", 0, constant("loaded")); v != "loaded" || err != nil {
+		t.Errorf("Fetch: %q, %v", v, err)
+	}
+	if tell(t, addr, "EXISTS", "k", namesOf("k").lock).Int != 0 {
+		t.Error("the key or its lock is there")
+	}
+}
+
+// More callers than the queues have places share one connection, which is cut again and again.
+func TestManyCallers(t *testing.T) {
+	t.Parallel()
+	r := startRelay(t, startServer(t))
+	var requests atomic.Int64
+	r.on(func([]string) string {
+		if n := requests.Add(1); n%1500 == 0 && n < 8000 {
+			return fateLoseReply
+		}
+		return ""
+	})
+	c := openCache(t, CacheOptions{Connections: 1, Patience: 5 * time.Minute}, r.addr)
+	var callers sync.WaitGroup
+	for i := range maxUnsent + maxOwed + 200 {
+		callers.Go(func() {
+			key := fmt.Sprintf("{%d}%d", i%3, i)
+			if err := c.Set(t.Context(), key, key, 0); err != nil {
+				t.Error(err)
+			}
+			wantValue(t, c, key, key)
+		})
+	}
+	callers.Wait()
+	if len(c.seats.slots) != 0 || len(c.local.watches) != 0 {
+		t.Errorf("%d rows of seats and %d watches are left", len(c.seats.slots), len(c.local.watches))
+	}
+}
+
+func TestHotReadAllocatesNothing(t *testing.T) {
+	c, ctx := openCache(t, CacheOptions{Hooks: Hooks{Read: func(string, Source) {}}}, startServer(t)), t.Context()
+	key, load := fmt.Sprint("key", 1), constant("v")
+	must(t, c.Set(ctx, key, "v", time.Hour))
+	warm(t, c, key)
+	if n := testing.AllocsPerRun(1000, func() {
+		c.Get(ctx, key)
+		c.Fetch(ctx, key, time.Hour, load, AllowStale(time.Hour))
+	}); n != 0 {
+		t.Errorf("%v allocations", n)
+	}
+}
+
+func TestEviction(t *testing.T) {
+	t.Parallel()
+	const limit = 100 * (entryBytes + 20)
+	s, l := newLocalStore(limit), &line{cache: &Cache{opt: CacheOptions{Timeout: never}}}
+	put := func(key, value string) {
+		w := s.watch(key)
+		s.put(w, item{value, never}, l, true)
+		s.unwatch(w)
+	}
+	put("hot", "v")
+	for i := range 1000 {
+		if _, ok := s.get("hot"); !ok || s.stats().Bytes > limit {
+			t.Fatalf("after %d cold keys: hot is kept: %v, %+v", i, ok, s.stats())
+		}
+		put(strconv.Itoa(i), "cold")
+	}
+	put("hot", strings.Repeat("x", limit/largestShare))
+	if _, ok := s.get("hot"); ok {
+		t.Error("a value that is too large is kept, or the one before it")
+	}
+	before := s.stats()
+	s.dropAll()
+	if after := s.stats(); before.Keys < 90 || before.Evicted < 800 || after.Keys != 0 || after.Bytes != 0 || after.Dropped != int64(before.Keys) {
+		t.Errorf("%+v, then %+v", before, after)
+	}
+}
+
+func TestLearnedAddresses(t *testing.T) {
+	t.Parallel()
+	b, err := newAddressBook([]string{"given.test:1"})
+	must(t, err)
+	b.note(&Status{Nodes: []NodeStatus{{ID: "a", Addr: "given.test:1"}, {ID: "b", Addr: "127.0.0.1:2"}, {ID: "c", Addr: "c.test:3"}, {ID: "d", Addr: "unix:/s"}}}, false)
+	if got := b.inOrder(); !slices.Equal(got, []node{{"given.test:1", ""}, {"c.test:3", "c"}}) {
+		t.Errorf("%v", got)
+	}
+	if b.failed("given.test:1"); b.inOrder()[0].id != "c" {
+		t.Error("a node that has failed is tried first")
+	}
+
+	r := startRelay(t, startServer(t))
+	r.next("MYID", "+stranger\r\n")
+	if _, err := openCache(t, CacheOptions{}, r.addr).dial(t.Context(), node{r.addr, "c"}); err == nil || !strings.Contains(err.Error(), "not the node") {
+		t.Errorf("another node at a learned address: %v", err)
+	}
+}
+
+func FuzzNames(f *testing.F) {
+	for _, key := range []string{"", "k", "{}", "{a}", "a{", "}{a}", "{{a}}", "{}{a}"} {
+		f.Add(key)
+	}
+	f.Fuzz(func(t *testing.T, key string) {
+		if n := namesOf(key); slotOf(n.lock) != n.slot || slotOf(n.stale) != n.slot || slotOf(n.prefix) != n.slot {
+			t.Errorf("%+v", n)
+		}
+	})
+}
+
+// FuzzCacheReplies gives any reply to all that a Cache reads from replies.
+func FuzzCacheReplies(f *testing.F) {
+	for _, text := range []string{
+		">2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\nk\r\n", ">2\r\n+invalidate\r\n_\r\n", "*2\r\n$2\r\n17\r\n$1\r\n5\r\n",
+		"$6\r\n1000:v\r\n", ":9223372036854775807\r\n", "-CLUSTERDOWN The cluster is down\r\n",
+	} {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		v, err := (&replyReader{r: bufio.NewReader(strings.NewReader(text)), max: 1 << 20}).read()
+		if err != nil {
+			return
+		}
+		s := newLocalStore(1 << 20)
+		s.put(s.watch("k"), item{"v", never}, nil, true)
+		if s.hear(v); (s.stats().Keys == 0) != (s.stats().Bytes == 0) {
+			t.Errorf("%+v", s.stats())
+		}
+		if ms, err := clockOf(v); err == nil && ms < 0 {
+			t.Errorf("a time of %d", ms)
+		}
+		if it, _ := itemOf(&call{sent: time.Hour, replies: []Value{v, v}}); it.until < time.Hour {
+			t.Errorf("an item until %v", it.until)
+		}
+		if value, extra, ok := parseStale(v.Str); ok && (extra <= 0 || !strings.HasSuffix(v.Str, ":"+value)) {
+			t.Errorf("a stale copy %q for %v", value, extra)
+		}
+		if tr := troubleOf(v.Str); !tr.passes && tr != (trouble{}) {
+			t.Errorf("%+v", tr)
+		}
+	})
+}
+
+func TestReadCommandsOnlyRead(t *testing.T) {
+	t.Parallel()
+	addr := testenv.RedisServer(t)
+	for name := range readCommands {
+		info := tell(t, addr, "COMMAND", "INFO", name).Elems[0]
+		if info.IsNull() && name[0] == 'H' {
+			continue // the expiry of hash fields is newer than this server
+		}
+		if info.IsNull() || slices.ContainsFunc(info.Elems[2].Elems, func(flag Value) bool { return flag.Str == "write" }) {
+			t.Errorf("%s is no command, or it writes", name)
+		}
+	}
+}

@@ -1,0 +1,371 @@
+package client
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	maxUnsent   = 1024     // calls of a line that wait to be written; further callers wait for a place
+	maxOwed     = 1024     // calls of a line that wait for their replies
+	writeBuffer = 32 << 10 // bytes written at a time
+
+	idlePing = 15 * time.Second // between two pings at most; each also reads the cluster's clock
+)
+
+// call is one try of a request, on one line.
+type call struct {
+	commands [][]string
+	onReply  func(*line, *call) // the line's reader calls it before it reads on; it may be nil
+	taken    atomic.Bool        // by the writer, or by a caller who withdraws it
+	done     chan struct{}      // it is closed when the following fields are set
+
+	sent    time.Duration // the uptime before it was written
+	tracked bool          // the node will tell of changes to the keys that it has read
+	replies []Value
+	err     error // the reply could not be read
+}
+
+// line is a connection that many goroutines share. One goroutine writes their calls, one reads the replies, and one
+// watches for silence. A line that has ended is not used again.
+type line struct {
+	cache  *Cache
+	node   node
+	nc     net.Conn
+	tracks bool // it is for reads whose values are kept
+
+	unsent chan *call
+	owed   chan *call
+
+	owing    atomic.Int32 // calls that were taken by the writer and have no reply yet
+	progress atomic.Int64 // the uptime since which the node has been expected to say more
+	current  atomic.Int64 // the uptime at which the latest call with a reply was sent
+	tracking atomic.Bool  // the node has agreed to tell of changes; older versions do not
+	offset   atomic.Int64 // the node's clock minus uptime, in ms
+
+	alive context.Context // its cause says why the line has ended
+	end   context.CancelCauseFunc
+	ended atomic.Bool
+}
+
+// dial connects to a node and logs in.
+func (c *Cache) dial(ctx context.Context, n node) (*Conn, error) {
+	conn, err := Dial(ctx, n.addr, Options{User: c.opt.User, Password: c.opt.Password, Proto: 3, MaxReply: c.opt.MaxReply})
+	if err != nil || n.id == "" {
+		return conn, err
+	}
+	id, err := conn.Do(ctx, "CLUSTER", "MYID")
+	if err == nil && id.Str != n.id {
+		err = errors.New("this is not the node that the cluster has named")
+	}
+	if err != nil {
+		_ = conn.Close() // the first error says more
+		return nil, err
+	}
+	return conn, nil
+}
+
+// openLine connects to a node, and starts the goroutines of the line.
+func (c *Cache) openLine(n node, tracks bool) (*line, error) {
+	ctx, cancel := context.WithTimeout(c.open, c.opt.Timeout)
+	defer cancel()
+	conn, err := c.dial(ctx, n)
+	if err != nil {
+		return nil, err
+	}
+	l := &line{cache: c, node: n, nc: conn.nc, tracks: tracks, unsent: make(chan *call, maxUnsent), owed: make(chan *call, maxOwed)}
+	if err := l.prepare(ctx, conn); err != nil {
+		_ = conn.Close() // the first error says more
+		return nil, err
+	}
+	l.alive, l.end = context.WithCancelCause(c.open)
+	if !c.crew.start(func() { l.run(conn) }) {
+		_ = conn.Close() // nothing was sent
+		return nil, ErrClosed
+	}
+	return l, nil
+}
+
+// prepare selects the database, reads the clock and turns tracking on.
+func (l *line) prepare(ctx context.Context, conn *Conn) error {
+	if db := l.cache.opt.DB; db != 0 {
+		if _, err := conn.Do(ctx, "SELECT", strconv.Itoa(db)); err != nil {
+			return fmt.Errorf("select database %d: %w", db, err)
+		}
+	}
+	k := l.ping()
+	k.sent = uptime()
+	var err error
+	if k.replies, err = conn.Pipeline(ctx, k.commands...); err != nil {
+		return err
+	}
+	if _, err := clockOf(k.replies[0]); err != nil {
+		return err
+	}
+	k.onReply(l, k)
+	l.current.Store(int64(k.sent))
+	return l.nc.SetDeadline(time.Time{}) // the context may have set one at the last moment
+}
+
+// ping makes a call that reads the node's clock. It also asks for tracking, until the node agrees.
+func (l *line) ping() *call {
+	k := &call{commands: [][]string{{"TIME"}}, done: make(chan struct{})}
+	if l.tracks && !l.tracking.Load() {
+		on := []string{"CLIENT", "TRACKING", "ON"}
+		if l.cache.opt.LocalBytes < 0 {
+			on = append(on, "OPTIN") // only the locks of Fetch are of interest
+		}
+		k.commands = append(k.commands, on)
+	}
+	k.onReply = func(l *line, k *call) {
+		if ms, err := clockOf(k.replies[0]); err == nil {
+			l.offset.Store(ms - k.sent.Milliseconds())
+		}
+		if len(k.replies) > 1 && k.replies[1].Err() == nil {
+			l.tracking.Store(true)
+		}
+	}
+	return k
+}
+
+// clockOf reads the reply to TIME, as unix ms.
+func clockOf(v Value) (int64, error) {
+	const latest = 1 << 40 // seconds; no sum overflows below this
+	if len(v.Elems) != 2 {
+		return 0, v.unexpected("a time")
+	}
+	s, err1 := v.Elems[0].Int64()
+	us, err2 := v.Elems[1].Int64()
+	if err1 != nil || err2 != nil || s < 0 || s > latest || us < 0 || us >= 1e6 {
+		return 0, v.unexpected("a time")
+	}
+	return s*1000 + us/1000, nil
+}
+
+// trusted reports whether values that were read on the line may be served. A reply shows that all word of changes which
+// the node had before the request has arrived. So the time counts from the request, however late the reply is.
+func (l *line) trusted(now time.Duration) bool {
+	return now-time.Duration(l.current.Load()) < l.cache.opt.Timeout && !l.ended.Load()
+}
+
+// fail ends the line. Only the first reason counts.
+func (l *line) fail(why error) {
+	if !l.ended.Swap(true) {
+		l.cache.nodes.failed(l.node.addr)
+		l.end(fmt.Errorf("connection to %s: %w", l.node.addr, why))
+	}
+}
+
+// exchange sends a call and waits for its replies. After an error, sent says whether the node may have got the call.
+func (l *line) exchange(ctx context.Context, k *call) (sent bool, err error) {
+	select {
+	case l.unsent <- k:
+	case <-l.alive.Done():
+		return false, context.Cause(l.alive)
+	case <-ctx.Done():
+		return false, ctx.Err()
+	}
+	select {
+	case <-k.done:
+	case <-l.alive.Done():
+		err = context.Cause(l.alive)
+	case <-ctx.Done():
+		err = ctx.Err()
+	}
+	select {
+	case <-k.done: // a reply counts, whatever else has happened
+		return true, k.err
+	default:
+		return k.taken.Swap(true), err
+	}
+}
+
+func (l *line) run(conn *Conn) {
+	var parts sync.WaitGroup
+	parts.Go(func() { l.fail(l.write()) })
+	parts.Go(func() { l.fail(l.read(conn)) })
+	parts.Go(func() { l.fail(l.guard()) })
+	<-l.alive.Done()
+	if tcp, ok := l.nc.(*net.TCPConn); ok && l.owing.Load() > 0 {
+		_ = tcp.SetLinger(0) // the system shall not go on sending what has been given up
+	}
+	_ = l.nc.Close() // the line has its reason already
+	parts.Wait()
+	if l.tracks {
+		l.cache.local.dropAll()
+	}
+	if hook := l.cache.opt.Hooks.Disconnect; hook != nil {
+		why := context.Cause(l.alive)
+		if l.cache.open.Err() != nil {
+			why = ErrClosed
+		}
+		hook(l.node.addr, why)
+	}
+}
+
+// write sends calls until the line ends. Calls that wait together leave together.
+func (l *line) write() error {
+	w := bufio.NewWriterSize(progressWriter{l}, writeBuffer)
+	for {
+		if len(l.unsent) == 0 || len(l.owed) == cap(l.owed) {
+			if err := w.Flush(); err != nil {
+				return err
+			}
+		}
+		var k *call
+		select {
+		case k = <-l.unsent:
+		case <-l.alive.Done():
+			return ErrClosed
+		}
+		if k.taken.Swap(true) {
+			continue
+		}
+		k.sent = uptime()
+		if l.owing.Load() == 0 {
+			l.progress.Store(int64(k.sent))
+		}
+		l.owing.Add(1)
+		select {
+		case l.owed <- k:
+		case <-l.alive.Done():
+			return ErrClosed
+		}
+		for _, args := range k.commands {
+			writeRequest(w, args)
+		}
+	}
+}
+
+// writeRequest writes what appendRequest appends, without a copy of long arguments. The writer remembers errors for Flush.
+func writeRequest(w *bufio.Writer, args []string) {
+	header := func(kind byte, n int) {
+		_, _ = w.Write(append(strconv.AppendInt(append(w.AvailableBuffer(), kind), int64(n), 10), '\r', '\n'))
+	}
+	header('*', len(args))
+	for _, a := range args {
+		header('$', len(a))
+		_, _ = w.WriteString(a)
+		_, _ = w.WriteString("\r\n")
+	}
+}
+
+// read hands out replies and push messages until the line ends.
+func (l *line) read(conn *Conn) error {
+	r := replyReader{r: bufio.NewReaderSize(progressReader{l, conn.r.r}, readBuffer), max: conn.r.max}
+	var k *call // it has some of its replies
+	for {
+		v, err := r.read()
+		if err != nil && !errors.Is(err, ErrProtocol) {
+			return err
+		}
+		if v.Kind == KindPush {
+			l.cache.local.hear(v)
+			continue
+		}
+		if k == nil {
+			select {
+			case k = <-l.owed:
+				k.tracked = l.tracking.Load()
+			default:
+				return errors.Join(err, bad("nobody has asked for it"))
+			}
+		}
+		if err != nil { // only this call fails with it; the others are sent again
+			k.err = err
+			close(k.done)
+			return errors.New("the reply to another request could not be read")
+		}
+		if k.replies = append(k.replies, v); len(k.replies) < len(k.commands) {
+			continue
+		}
+		l.current.Store(int64(k.sent))
+		l.owing.Add(-1)
+		if k.onReply != nil {
+			k.onReply(l, k)
+		}
+		close(k.done)
+		k = nil
+	}
+}
+
+// guard pings the node while values depend on it, and returns when the node has been silent for too long.
+//
+// A node that is well may be silent, too: it holds a request while another node fails over, and later replies wait
+// behind that one. A second connection tells the two apart.
+func (l *line) guard() error {
+	timeout := l.cache.opt.Timeout
+	longest := 4 * timeout // of a silence on this connection alone, which may have been cut without a word
+	if !l.tracks {
+		longest = max(longest, l.cache.opt.Patience) // a command of Do may take long, and is not sent again
+	}
+	tick := time.NewTicker(timeout / 4)
+	defer tick.Stop()
+	for pinged := uptime(); ; {
+		select {
+		case <-tick.C:
+		case <-l.alive.Done():
+			return ErrClosed
+		}
+		now, owes := uptime(), l.owing.Load() > 0
+		since := l.progress.Load()
+		if silence := now - time.Duration(since); owes && silence >= timeout/2 {
+			if (silence >= longest || !l.nodeAnswers(timeout/2)) && l.progress.Load() == since {
+				return fmt.Errorf("no answer for %v", (uptime() - time.Duration(since)).Round(time.Millisecond))
+			}
+			continue
+		}
+		if now-pinged >= idlePing || !owes && l.tracks && now-time.Duration(l.current.Load()) >= timeout/4 && l.cache.local.inUse() {
+			select {
+			case l.unsent <- l.ping():
+				pinged = now
+			default: // the line is busy
+			}
+		}
+	}
+}
+
+// nodeAnswers reports whether the node says anything on a new connection, even if it is an error.
+func (l *line) nodeAnswers(within time.Duration) bool {
+	ctx, cancel := context.WithTimeout(l.alive, within)
+	defer cancel()
+	conn, err := Dial(ctx, l.node.addr, Options{MaxReply: maxLine})
+	if err != nil {
+		return false
+	}
+	defer conn.Close()
+	_, err = conn.Pipeline(ctx, []string{"PING"})
+	return err == nil
+}
+
+// progressReader notes when bytes arrive, so that a long reply does not count as silence.
+type progressReader struct {
+	line *line
+	from io.Reader
+}
+
+func (p progressReader) Read(b []byte) (int, error) {
+	n, err := p.from.Read(b)
+	p.line.progress.Store(int64(uptime()))
+	return n, err
+}
+
+// progressWriter does the same for a long request, while no earlier one waits for its reply. Short writes show nothing,
+// because the system takes them for a node that hangs, too.
+type progressWriter struct{ line *line }
+
+func (p progressWriter) Write(b []byte) (int, error) {
+	n, err := p.line.nc.Write(b)
+	if n >= writeBuffer && p.line.owing.Load() == 1 {
+		p.line.progress.Store(int64(uptime()))
+	}
+	return n, err
+}

@@ -1,0 +1,215 @@
+package client
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"runtime/debug"
+	"sync"
+	"time"
+)
+
+// The lock of Fetch.
+//
+// The lock is a key with a token that only its holder knows. It expires unless the holder renews it. Set and Delete
+// remove it, and a loaded value is stored only while the lock still has the token. Those who wait read the lock, and
+// the cluster tells them when it changes.
+
+const (
+	// unlockAtClose is how long Close tries to give up a lock. After that the lock expires by itself.
+	unlockAtClose = time.Second
+
+	// untrackedPoll is how often a lock is looked at through a node that cannot tell of changes.
+	untrackedPoll = 100 * time.Millisecond
+)
+
+// In these scripts ARGV[3] is the token. Only the first needs a receipt: without it, a late try could bring back a lock
+// that Delete has removed. The others do nothing once the lock is gone.
+var (
+	// ARGV[4] is the time of the lock. The reply is the value of the key, or 1 for the lock, or 0.
+	lockScript = newScript("lock", evenIfFull+receiptSource+`
+local value = redis.call('GET', KEYS[1])
+local holder = redis.call('GET', KEYS[2])
+if value then
+  if holder == ARGV[3] then redis.call('DEL', KEYS[2]) end
+  return value
+end
+if holder == ARGV[3] or (first and not holder) then
+  redis.call('SET', KEYS[2], ARGV[3], 'PX', ARGV[4])
+  return 1
+end
+return 0`)
+
+	renewScript = newScript("renew", evenIfFull+`
+if redis.call('GET', KEYS[2]) ~= ARGV[3] then return 0 end
+return redis.call('PEXPIRE', KEYS[2], ARGV[4])`)
+
+	unlockScript = newScript("unlock", evenIfFull+`
+if redis.call('GET', KEYS[2]) ~= ARGV[3] then return 0 end
+return redis.call('DEL', KEYS[2])`)
+
+	// ARGV goes on with the value, its time to live, by how much the stale copy outlives it, and the sum of the two. The
+	// reply is a value that the key has already, or 1 if this one was stored, or 0.
+	storeScript = newScript("store", `
+local value = redis.call('GET', KEYS[1])
+if redis.call('GET', KEYS[2]) ~= ARGV[3] then return value or 0 end
+if not value then
+  if ARGV[5] == '0' then redis.call('SET', KEYS[1], ARGV[4]) else redis.call('SET', KEYS[1], ARGV[4], 'PX', ARGV[5]) end
+end
+redis.call('DEL', KEYS[2], KEYS[3])
+if not value and ARGV[5] ~= '0' and ARGV[6] ~= '0' then
+  redis.call('SET', KEYS[3], ARGV[6] .. ':' .. ARGV[4], 'PX', ARGV[7])
+end
+return value or 1`)
+)
+
+// fly does the work of a flight. Of the caller's context it uses only the values.
+func (c *Cache) fly(caller context.Context, f *flight) outcome {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(caller))
+	defer cancel()
+	defer context.AfterFunc(c.flights.open, cancel)()
+
+	for from := FromCluster; ; from = FromLoad {
+		token, asOf := rand.Text(), c.flights.turn.Add(1)
+		v, err := c.run(ctx, lockScript, f.names, token, millis(c.opt.LockTime))
+		switch {
+		case err != nil && ctx.Err() != nil:
+			c.unlock(ctx, f, token)
+			return outcome{err: ErrClosed}
+		case err != nil:
+			return outcome{err: err}
+		case v.Kind == KindBulk:
+			return outcome{value: v.Str, from: from, asOf: asOf}
+		case v.Int == 1:
+			return c.loadAndStore(ctx, f, token, asOf)
+		case from == FromCluster:
+			close(f.elsewhere)
+		}
+		if err := c.awaitLock(ctx, f); err != nil || c.flights.deserted(f) {
+			return outcome{err: err}
+		}
+	}
+}
+
+// awaitLock returns when somebody else's lock may be gone.
+func (c *Cache) awaitLock(ctx context.Context, f *flight) error {
+	w := c.local.watch(f.lock)
+	defer c.local.unwatch(w)
+	r := &request{name: "watch"}
+	r.build = func(l *line) [][]string {
+		if c.opt.LocalBytes < 0 && l.tracking.Load() {
+			return [][]string{{"CLIENT", "CACHING", "YES"}, {"PTTL", f.lock}}
+		}
+		return [][]string{{"PTTL", f.lock}}
+	}
+	k, err := c.laneOf(f.key).send(ctx, r)
+	if err != nil {
+		return err
+	}
+	wait := c.opt.LockTime
+	switch ms := k.replies[len(k.replies)-1].Int; {
+	case ms == -2: // it is gone
+		return nil
+	case ms >= 0 && ms < wait.Milliseconds():
+		wait = time.Duration(ms+1) * time.Millisecond
+	}
+	if !k.tracked {
+		wait = min(wait, untrackedPoll)
+	}
+	select {
+	case <-w.changed:
+	case <-time.After(wait):
+	case <-ctx.Done():
+	}
+	return ctx.Err()
+}
+
+// loadAndStore is the part of a flight that has the lock, which it has asked for at the turn locked.
+func (c *Cache) loadAndStore(ctx context.Context, f *flight, token string, locked uint64) outcome {
+	var renewer sync.WaitGroup
+	renewing, stop := context.WithCancel(ctx)
+	renewer.Go(func() { c.renew(renewing, f, token) })
+	defer renewer.Wait()
+	defer stop()
+
+	began := uptime()
+	value, err := c.callLoad(ctx, f.load)
+	if hook := c.opt.Hooks.Load; hook != nil {
+		hook(f.key, uptime()-began, err)
+	}
+	if err != nil {
+		stop()
+		c.unlock(ctx, f, token)
+		return outcome{err: err}
+	}
+
+	extra := c.flights.staleTime(f).Truncate(time.Millisecond)
+	asOf := c.flights.turn.Add(1)
+	v, err := c.run(ctx, storeScript, f.names, token, value, millis(f.ttl), millis(extra), millis(min(f.ttl, longestStale)+extra))
+	stop()
+	switch {
+	case err != nil: // the Request hook has been told
+		c.unlock(ctx, f, token)
+	case v.Kind == KindBulk:
+		return outcome{value: v.Str, from: FromLoad, asOf: asOf}
+	case v.Int == 1:
+		return outcome{value: value, from: FromLoad, asOf: asOf}
+	}
+	return outcome{value: value, from: FromLoad, asOf: locked}
+}
+
+// callLoad runs a load function. It does not wait for one that ignores the end of its context.
+func (c *Cache) callLoad(ctx context.Context, load func(context.Context) (string, error)) (string, error) {
+	limited, cancel := context.WithTimeout(ctx, c.opt.LoadTimeout)
+	defer cancel()
+	result := make(chan outcome, 1)
+	go func() {
+		var out outcome
+		returned := false
+		defer func() {
+			if !returned {
+				out.err = &PanicError{Value: recover(), Stack: debug.Stack()}
+			}
+			result <- out
+		}()
+		out.value, out.err = load(limited)
+		returned = true
+	}()
+	select {
+	case out := <-result:
+		return out.value, out.err
+	case <-limited.Done():
+	}
+	if ctx.Err() != nil {
+		return "", ErrClosed
+	}
+	return "", fmt.Errorf("client: the load function has taken more than %v: %w", c.opt.LoadTimeout, limited.Err())
+}
+
+// renew keeps a lock until the context ends, or the lock is lost.
+func (c *Cache) renew(ctx context.Context, f *flight, token string) {
+	tick := time.NewTicker(c.opt.LockTime / 4)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return
+		}
+		if v, err := c.run(ctx, renewScript, f.names, token, millis(c.opt.LockTime)); err == nil && v.Int == 0 {
+			c.flights.outdated(f)
+			return
+		}
+	}
+}
+
+// unlock gives up a lock, so that others need not wait until it expires. It does so even if the context has ended.
+func (c *Cache) unlock(ctx context.Context, f *flight, token string) {
+	limit := c.opt.Timeout
+	if ctx.Err() != nil {
+		limit = unlockAtClose
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
+	defer cancel()
+	_, _ = c.run(ctx, unlockScript, f.names, token) // the Request hook is told of an error
+}

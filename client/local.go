@@ -1,0 +1,205 @@
+package client
+
+import (
+	"container/list"
+	"math"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	entryBytes   = 256 // what a kept value takes beside the bytes of key and value, rounded up
+	largestShare = 8   // one value may take this fraction of the memory, so that it does not push out all others
+
+	never = time.Duration(math.MaxInt64)
+)
+
+var processStart = time.Now()
+
+// uptime is the clock of a Cache. It is not affected when somebody sets the time of day.
+func uptime() time.Duration { return time.Since(processStart) }
+
+// item is a value, and the uptime at which it expires.
+type item struct {
+	value string
+	until time.Duration
+}
+
+// entry is an item that is kept.
+type entry struct {
+	item
+	key   string
+	line  *line // it was read there, and word of a change will come there
+	used  atomic.Bool
+	place *list.Element
+}
+
+func (e *entry) bytes() int { return entryBytes + len(e.key) + len(e.value) }
+
+// watch tells those who have asked the cluster about a key that the key may have changed since.
+type watch struct {
+	key     string
+	users   int
+	changed chan struct{} // it is closed then
+}
+
+// localStore keeps values in this process. Reading takes no lock.
+//
+// New entries join a queue. When room is needed, the oldest entry goes, unless it has been used since its last turn.
+// Then it joins the queue again. So values that are read only once do not push out the hot ones.
+type localStore struct {
+	limit   int      // bytes
+	entries sync.Map // of string to *entry; it is changed under mu
+
+	mu      sync.Mutex // guards what follows, and the users of each watch
+	queue   list.List
+	watches map[string]*watch
+	figures LocalStats
+}
+
+func newLocalStore(limit int) *localStore {
+	return &localStore{limit: limit, watches: map[string]*watch{}}
+}
+
+func (s *localStore) find(key string) *entry {
+	v, _ := s.entries.Load(key)
+	e, _ := v.(*entry)
+	return e
+}
+
+func (s *localStore) get(key string) (item, bool) {
+	e := s.find(key)
+	if e == nil {
+		return item{}, false
+	}
+	if now := uptime(); now >= e.until || !e.line.trusted(now) {
+		return item{}, false
+	}
+	if !e.used.Load() { // readers that only read do not slow each other down
+		e.used.Store(true)
+	}
+	return e.item, true
+}
+
+// watch begins to watch a key. The caller must call unwatch.
+func (s *localStore) watch(key string) *watch {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	w := s.watches[key]
+	if w == nil {
+		w = &watch{key: key, changed: make(chan struct{})}
+		s.watches[key] = w
+	}
+	w.users++
+	return w
+}
+
+func (s *localStore) unwatch(w *watch) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if w.users--; w.users == 0 && s.watches[w.key] == w {
+		delete(s.watches, w.key)
+	}
+}
+
+// put takes the answer to a read that was sent after w began. The reader of the line calls it, in the order of the
+// replies. An older entry goes in any case, because the caller may now have seen a newer value.
+func (s *localStore) put(w *watch, it item, l *line, keep bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	old := s.find(w.key)
+	if old != nil {
+		s.remove(old)
+	}
+	e := &entry{item: it, key: w.key, line: l}
+	if !keep || s.watches[w.key] != w || e.bytes() > s.limit/largestShare {
+		return
+	}
+	e.key = strings.Clone(e.key) // the caller's key may be a part of a long string
+	e.used.Store(old != nil)
+	s.makeRoom(e.bytes())
+	e.place = s.queue.PushBack(e)
+	s.figures.Bytes += e.bytes()
+	s.entries.Store(e.key, e)
+}
+
+func (s *localStore) makeRoom(bytes int) {
+	now := uptime()
+	for spared := 0; s.figures.Bytes > s.limit-bytes; {
+		e := s.queue.Front().Value.(*entry)
+		if e.used.Swap(false) && now < e.until && spared < s.queue.Len() {
+			s.queue.MoveToBack(e.place)
+			spared++
+			continue
+		}
+		s.remove(e)
+		s.figures.Evicted++
+	}
+}
+
+func (s *localStore) remove(e *entry) {
+	s.entries.Delete(e.key)
+	s.queue.Remove(e.place)
+	s.figures.Bytes -= e.bytes()
+}
+
+// drop forgets keys that may have changed. Answers to reads of them that are under way will not be kept.
+func (s *localStore) drop(keys ...string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, key := range keys {
+		if e := s.find(key); e != nil {
+			s.remove(e)
+			s.figures.Dropped++
+		}
+		if w := s.watches[key]; w != nil {
+			close(w.changed)
+			delete(s.watches, key)
+		}
+	}
+}
+
+// dropAll is drop for all keys.
+func (s *localStore) dropAll() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.entries.Clear()
+	s.figures.Dropped += int64(s.queue.Len())
+	s.figures.Bytes = 0
+	s.queue.Init()
+	for _, w := range s.watches {
+		close(w.changed)
+	}
+	clear(s.watches)
+}
+
+// hear takes a push message. An invalidation that has no list of keys is about all keys.
+func (s *localStore) hear(push Value) {
+	if len(push.Elems) == 0 || push.Elems[0].Str != "invalidate" {
+		return
+	}
+	if len(push.Elems) != 2 || push.Elems[1].Kind != KindArray {
+		s.dropAll()
+		return
+	}
+	for _, key := range push.Elems[1].Elems {
+		s.drop(key.Str)
+	}
+}
+
+// inUse reports whether anything depends on word of changes.
+func (s *localStore) inUse() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.queue.Len() > 0 || len(s.watches) > 0
+}
+
+func (s *localStore) stats() LocalStats {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	figures := s.figures
+	figures.Keys = s.queue.Len()
+	return figures
+}

@@ -13,6 +13,7 @@ import (
 	"github.com/ringcache/ringcache/server/serving"
 	"github.com/ringcache/ringcache/server/session"
 	"github.com/ringcache/ringcache/server/together"
+	"github.com/ringcache/ringcache/server/tracking"
 	"github.com/ringcache/ringcache/server/usage"
 )
 
@@ -31,6 +32,7 @@ type loop struct {
 	txns     together.Loop
 	news     news.Loop
 	channels pubsub.Loop
+	tracking tracking.Loop
 	sessions session.Loop
 }
 
@@ -43,6 +45,7 @@ func newLoop(s *Server, ev *front.Loop) *loop {
 	s.links.AddLoop(&l.links, link.Rooms{Events: ev, Usage: &l.usage, Request: &l.req, Serving: &l.view, Later: &l.router})
 	s.news.AddLoop(&l.news, ev.Post)
 	l.channels.Init(&l.news)
+	s.tracking.AddLoop(&l.tracking, &l.news, l.links.Origin())
 	s.owner.AddLoop(&l.own, owner.Rooms{
 		Events: ev, Usage: &l.usage, Request: &l.req, Copies: &l.copies, Serving: &l.view, Links: &l.links, Onward: &l.router, News: &l.news,
 	})
@@ -52,6 +55,7 @@ func newLoop(s *Server, ev *front.Loop) *loop {
 	})
 	s.sessions.AddLoop(&l.sessions, session.Rooms{
 		Events: ev, Usage: &l.usage, Request: &l.req, Serving: &l.view, Links: &l.links, Owner: &l.own, Router: &l.router, News: &l.news, Channels: &l.channels,
+		Tracking: &l.tracking,
 	})
 	l.Follow(s.opt.Cluster.Map())
 	return l
@@ -93,7 +97,8 @@ func (l *loop) batchEnd() {
 	l.own.ServeWaiting()
 	l.news.Work()
 	l.txns.Tried()
-	if l.req.Wake || l.sessions.HasReady() || l.own.HasMore() || l.news.Unfinished() {
+	evicts := l.tracking.Work(l.view.Leased, l.view.Settings.TrackedKeys)
+	if evicts || l.req.Wake || l.sessions.HasReady() || l.own.HasMore() || l.news.Unfinished() {
 		l.ev.Post(nothing) // the rest in the next batch, so that others get their turn
 	}
 	l.sessions.HearStrangers()
@@ -137,6 +142,7 @@ func (l *loop) tick() {
 	l.sessions.CheckSessions()
 	l.sessions.CheckFlooded()
 	l.links.Count()
+	l.srv.tracking.Tidy(now, l.view.Map)
 	l.copies.Tick()
 	l.req.Wake = l.view.LookAgain(true) || l.req.Wake
 	if !l.view.Leased && l.view.LostLease > 0 && now > l.view.LostLease+l.view.Settings.Hold {
@@ -152,6 +158,7 @@ func (l *loop) Follow(m *ring.Map) {
 	if sameNodes := l.view.Follow(m); !sameNodes {
 		l.links.SetNodes(m)
 	}
+	l.tracking.Follow(m)
 	l.own.MoveWaiting(false)
 	l.links.LeaveFallen(l.ev.Mono())
 	l.req.Wake = true

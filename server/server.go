@@ -43,6 +43,7 @@ import (
 	"github.com/ringcache/ringcache/server/store"
 	"github.com/ringcache/ringcache/server/survey"
 	"github.com/ringcache/ringcache/server/together"
+	"github.com/ringcache/ringcache/server/tracking"
 	"github.com/ringcache/ringcache/server/usage"
 )
 
@@ -144,6 +145,7 @@ type Server struct {
 	route    route.Node
 	together *together.Node
 	news     *news.Node
+	tracking *tracking.Node
 	newLimit chan struct{} // the settings changed: memory may be over its limit now
 	usage    *usage.Node
 	slow     *slowlog.Log
@@ -198,10 +200,11 @@ func New(opt Options) (*Server, error) {
 		Self: opt.Self.ID, Cluster: opt.Cluster, Keyspace: opt.Keyspace, Settings: &s.settings, Copies: s.copies, Usage: s.usage, Context: s.ctx, Go: s.wg.Go,
 	}
 	s.together, s.news = s.newTogether(), s.newNews()
+	s.tracking = s.newTracking()
 	s.serving.Released = func(slots []uint16) { s.together.Release(slots); s.news.Flush() }
 	s.copies.Attach(copies.Node{
 		Keyspace: opt.Keyspace, Table: opt.Table, Cluster: opt.Cluster, Logger: opt.Logger, Context: s.ctx, Go: s.wg.Go, Barrier: s.serving.Barrier, Came: s.memory.CopiesCame,
-		Leave: s.together.Leave, Follow: s.together.Follow, Transactions: together.Level,
+		Leave: s.together.Leave, Follow: s.together.Follow, Transactions: together.Level, Tracking: s.tracking,
 	})
 	s.owner = owner.Node{
 		Context: s.ctx, Go: s.wg.Go, Logger: s.log, Serving: &s.serving, Map: opt.Cluster.Map, Level: s.level, Keyspace: opt.Keyspace, Table: opt.Table,

@@ -18,7 +18,7 @@ const (
 	errMaxAgeZero   = "ERR maxage should be greater than 0"
 )
 
-// clientTypes are the kinds of connections that CLIENT LIST and CLIENT KILL can pick. Sessions here are all normal: nodes talk
+// clientTypes are the kinds of connections that CLIENT LIST and CLIENT KILL can pick. Sessions here are normal or pubsub: nodes talk
 // to each other over the bus, not over the client port.
 var clientTypes = []string{"normal", "master", "replica", "slave", "pubsub"}
 
@@ -31,7 +31,7 @@ func clientRow() *Row {
 		Summary: "Shows and controls the connections of clients.",
 		Note: "`LIST`, `KILL`, `UNBLOCK`, `PAUSE` and `UNPAUSE` are about the clients of all nodes. At the shard port they are about those of the node that answers. " +
 			"See [clients](watching/clients.md).",
-	}, []string{"connection"}, clientHelp, []*Row{
+	}, []string{"connection"}, clientHelp, append([]*Row{
 		{
 			Name: "id", Arity: 2, Flags: plain, Since: "5.0.0", Complexity: "O(1)",
 			Summary: "Tells the id of the connection.",
@@ -118,7 +118,7 @@ func clientRow() *Row {
 			Summary: "Keeps the connection's commands from counting as use of their keys.",
 			Fn:      session(func(c *Ctx) { c.onOff(c.Conn.SetNoTouch) }),
 		},
-	})
+	}, trackingRows(plain)...))
 }
 
 // onOff calls set as the argument ON or OFF says.
@@ -259,7 +259,9 @@ func appendClient(b []byte, i *ClientInfo) []byte {
 	num("idle=", i.IdleSec)
 	str("flags=", clientFlags(i))
 	num("db=", int64(i.DB))
-	str("sub=0 psub=0 ssub=0", "")
+	num("sub=", int64(i.Sub))
+	num("psub=", int64(i.PSub))
+	num("ssub=", int64(i.SSub))
 	queued := -1
 	if i.InMulti {
 		queued = i.Queued
@@ -281,7 +283,7 @@ func appendClient(b []byte, i *ClientInfo) []byte {
 	}
 	str("cmd=", cmd)
 	str("user=", i.User)
-	num("redir=", -1)
+	num("redir=", i.Redirect-1)
 	num("resp=", int64(i.Proto))
 	str("lib-name=", i.LibName)
 	str("lib-ver=", i.LibVer)
@@ -316,6 +318,8 @@ var clientListHistory = [][2]string{
 }
 
 var clientHelp = []string{
+	"CACHING (YES|NO)", "    Say whether the keys of the next command are tracked, in the modes OPTIN and OPTOUT.",
+	"GETREDIR", "    Return the ID of the client that is told of changed keys in place of this one.",
 	"GETNAME", "    Return the name of the current connection.",
 	"ID", "    Return the ID of the current connection.",
 	"INFO", "    Return information about the current client connection.",
@@ -336,6 +340,8 @@ var clientHelp = []string{
 	"REPLY (ON|OFF|SKIP)", "    Control the replies sent to the current connection.",
 	"SETINFO (LIB-NAME|LIB-VER) <value>", "    Set the name or the version of the client library of the current connection.",
 	"SETNAME <name>", "    Assign the name <name> to the current connection.",
+	"TRACKING (ON|OFF) [REDIRECT <id>] [BCAST] [PREFIX <prefix> [...]] [OPTIN] [OPTOUT] [NOLOOP]", "    Have the client told when keys change that it may have cached.",
+	"TRACKINGINFO", "    Describe what the current connection tracks.",
 	"UNBLOCK <clientid> [TIMEOUT|ERROR]", "    Unblock the specified blocked client.",
 	"NO-EVICT (ON|OFF)", "    Protect current client connection from eviction.",
 	"NO-TOUCH (ON|OFF)", "    Keep the current connection's reads from counting as use of the keys.",

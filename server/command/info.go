@@ -203,7 +203,7 @@ func infoClients(w *infoWriter, _ *Ctx, s *Stats) {
 	w.int("client_recent_max_input_buffer", int64(s.MaxInput))
 	w.int("client_recent_max_output_buffer", int64(s.MaxOutput))
 	w.int("blocked_clients", int64(s.BlockedClients))
-	w.zeros("tracking_clients")
+	w.int("tracking_clients", s.Tracking.Clients)
 	w.int("clients_in_timeout_table", int64(s.TimedClients))
 	w.int("total_blocking_keys", int64(s.BlockingKeys))
 	w.int("total_blocking_keys_on_nokey", int64(s.BlockingKeysOnGone))
@@ -296,9 +296,14 @@ func infoStats(w *infoWriter, _ *Ctx, s *Stats) {
 	w.int("current_eviction_exceeded_time", s.OverLimitNowMilli)
 	w.uint("keyspace_hits", s.Hits)
 	w.uint("keyspace_misses", s.Misses)
-	w.zeros("pubsub_channels", "pubsub_patterns", "pubsubshard_channels", "latest_fork_usec", "total_forks",
-		"migrate_cached_sockets", "slave_expires_tracked_keys", "active_defrag_hits", "active_defrag_misses",
-		"tracking_total_keys", "tracking_total_items", "tracking_total_prefixes")
+	w.int("pubsub_channels", int64(s.Channels))
+	w.int("pubsub_patterns", int64(s.Patterns))
+	w.int("pubsubshard_channels", int64(s.ShardChannels))
+	w.zeros("latest_fork_usec", "total_forks",
+		"migrate_cached_sockets", "slave_expires_tracked_keys", "active_defrag_hits", "active_defrag_misses")
+	w.int("tracking_total_keys", s.Tracking.Keys)
+	w.int("tracking_total_items", s.Tracking.Items)
+	w.int("tracking_total_prefixes", s.Tracking.Prefixes)
 	w.uint("unexpected_error_replies", s.UnexpectedErrors)
 	var errs uint64
 	for i := range s.PerError {

@@ -23,6 +23,9 @@ type RequestID struct {
 	Own    bool // it has come back to the node of its client: once it waits here for its keys, no other copy of it counts
 }
 
+// OfClient stands for a request that a client of this node has sent, and that cannot come twice. It has no origin. It only says who has written, for CLIENT TRACKING NOLOOP.
+func OfClient(id uint64) RequestID { return RequestID{ID: writeid.ID{Number: id}} }
+
 // Once keeps requests from being done twice, and keeps the effects of a run together.
 type Once interface {
 	// HoldBack has the effects of some shards' slots wait for Send. Under their locks.
@@ -52,6 +55,9 @@ type Once interface {
 // perform runs the row's handler under the locks of its keys, and does a repeated request only once.
 func (c *Ctx) perform(row *Row) {
 	if c.Request.Origin == 0 || c.Once == nil {
+		if c.Request.Number != 0 {
+			c.sign()
+		}
 		c.handle(row)
 		if c.eff.heldBack != 0 {
 			c.eff.heldBack = 0
@@ -73,6 +79,18 @@ func (c *Ctx) perform(row *Row) {
 		return
 	}
 	c.Once.After(c, c.Out.B[start:])
+}
+
+// sign has the effects of a request of [OfClient] known as those of its client.
+func (c *Ctx) sign() {
+	if once, ok := c.Once.(interface{ Sign(*Ctx) }); ok {
+		for _, slot := range c.keySlots() {
+			c.holdBack(slot)
+		}
+		if c.eff.heldBack != 0 { // else no Send would end it
+			once.Sign(c)
+		}
+	}
 }
 
 func (c *Ctx) handle(row *Row) {

@@ -9,6 +9,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 	"github.com/ringcache/ringcache/server/slowlog"
 	"github.com/ringcache/ringcache/server/store"
+	"github.com/ringcache/ringcache/server/tracking"
 )
 
 // Stats is what INFO shows of a node: plain values of one moment, which package server fills in. Counters begin at the
@@ -24,6 +25,9 @@ type Stats struct {
 	StartMilli int64 // unix milliseconds
 
 	Rebalance RebalanceStatus
+
+	Tracking                          tracking.Counts // of this node's clients
+	Channels, Patterns, ShardChannels int             // that have subscribers, in the whole cluster
 
 	Clients        int // open client connections
 	PeerLinks      int // bus connections to other nodes

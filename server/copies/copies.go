@@ -28,6 +28,7 @@ import (
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/command"
 	"github.com/ringcache/ringcache/server/store"
+	"github.com/ringcache/ringcache/server/tracking"
 )
 
 // Copies is a node's part in copies of slots. It is the keyspace's sink, and so made before it and before the rest of the node, which it meets in [Copies.Attach].
@@ -86,6 +87,7 @@ type Node struct {
 	Table    *command.Table
 	Cluster  Cluster
 	Logger   *slog.Logger
+	Tracking *tracking.Node // is told of changed keys; nil = nobody is
 
 	Context context.Context   // ends when the node closes
 	Go      func(func())      // runs a function on a goroutine of its own, for whose end the node waits when it closes
@@ -122,6 +124,9 @@ func (c *Copies) Effect(slot uint16, db int, args [][]byte) {
 	if term == 0 {
 		c.received.Left(c.positions.Stray(slot), slot)
 		return
+	}
+	if c.node.Tracking.Listens() {
+		c.tellTrackers(slot, args)
 	}
 	before := c.positions.Get(slot)
 	if followed := c.positions.Next(slot, term); followed == replication.Kept {

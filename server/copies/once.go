@@ -60,6 +60,7 @@ func (o *Once) Before(c *command.Ctx, slots []uint16) bool {
 	for _, slot := range slots {
 		o.HoldBack(c.KS.SetOf(slot))
 	}
+	o.Sign(c)
 	return false
 }
 

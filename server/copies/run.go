@@ -16,7 +16,8 @@ type run struct {
 	list   []piece // one an effect
 	joined []byte  // scratch: the effects of one slot, where those of others stand between them
 
-	restates bool // the effects that come say what is so already: they change no watched key
+	restates bool   // the effects that come say what is so already: they change no watched key
+	by       writer // zero if that is not known
 }
 
 // piece is one effect, and where it stands in run.bytes: nowhere if its slot has no replica.
@@ -89,6 +90,7 @@ const maxKeptPieces = 1024
 
 // reset forgets the run, and keeps room for the next one.
 func (r *run) reset() {
+	r.by = writer{}
 	if r.bytes = r.bytes[:0]; cap(r.bytes) > maxKeptEffect {
 		r.bytes = nil
 	}

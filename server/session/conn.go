@@ -4,6 +4,7 @@ import (
 	"net/netip"
 
 	"github.com/ringcache/ringcache/server/command"
+	"github.com/ringcache/ringcache/server/news"
 )
 
 // The methods of a session that the connection family calls; see command.Conn.
@@ -99,6 +100,7 @@ func (s *Session) SetNoTouch(on bool) { s.setFlag(flagNoTouch, on) }
 func (s *Session) Reset() {
 	s.db, s.flags = 0, s.flags&flagShard
 	s.leaveChannels()
+	s.stopTracking()
 	if s.mode != command.ReplySkip { // as in Redis, a reply to RESET itself is skipped nevertheless
 		s.mode = command.ReplyOn
 	}
@@ -116,8 +118,12 @@ func (s *Session) Info() command.ClientInfo {
 	ci := command.ClientInfo{
 		ID: s.id, Addr: s.c.RemoteAddr(), LAddr: s.c.LocalAddr(), FD: s.c.FD(), Name: s.Name(),
 		AgeSec: (now - s.created) / 1000, IdleSec: (now - s.active) / 1000, DB: int(s.db),
-		QBuf: s.held(), OMem: s.c.Backlog() + s.places.bytes, TotMem: s.memory(), Events: "r", User: s.User(), Proto: int(s.proto),
+		QBuf: s.held(), OMem: s.c.Backlog() + s.places.bytes + s.pushed(), TotMem: s.memory(), Events: "r", User: s.User(), Proto: int(s.proto),
 		NoEvict: s.flags&flagNoEvict != 0, NoTouch: s.flags&flagNoTouch != 0, Type: "normal", Shard: s.OfShard(), Flags: s.flagLetters(),
+	}
+	if ci.Redirect = command.Redirect(s.Tracker()) + 1; s.subscribed() {
+		sub := s.listens.subscriber
+		ci.Type, ci.Sub, ci.PSub, ci.SSub = "pubsub", sub.Count(news.Channel), sub.Count(news.Pattern), sub.Count(news.Shard)
 	}
 	if s.c.Backlog() > 0 {
 		ci.Events = "rw"
@@ -136,11 +142,25 @@ func (s *Session) Info() command.ClientInfo {
 
 func (s *Session) flagLetters() string {
 	f := ""
+	if s.monitors() {
+		f += "O"
+	}
+	if s.subscribed() {
+		f += "P"
+	}
 	if s.inMulti() {
 		f += "x"
 	}
 	if s.park != notParked || s.waits() {
 		f += "b"
+	}
+	if t := s.Tracker(); t != nil {
+		if f += "t"; t.Broken {
+			f += "R"
+		}
+		if t.Bcast {
+			f += "B"
+		}
 	}
 	if s.c.IsUnix() {
 		f += "U"
@@ -180,7 +200,19 @@ const sessionBytes = 768
 
 // memory is about how many bytes the session takes now.
 func (s *Session) memory() int {
-	return sessionBytes + s.held() + s.c.Backlog() + s.places.bytes + cap(s.places.ring)*40 + s.multi.bytes()
+	n := sessionBytes + s.held() + s.c.Backlog() + s.places.bytes + cap(s.places.ring)*40 + s.multi.bytes() + s.pushed()
+	if s.listens != nil {
+		n += s.listens.subscriber.Bytes()
+	}
+	return n
+}
+
+// pushed is how many bytes of pushes wait for replies.
+func (s *Session) pushed() int {
+	if s.listens == nil {
+		return 0
+	}
+	return s.listens.pushBytes
 }
 
 // farConn is a session for a command that runs beside its loop: what it reads was taken when the command began, what it

@@ -14,6 +14,7 @@ import (
 	"github.com/ringcache/ringcache/server/request"
 	"github.com/ringcache/ringcache/server/route"
 	"github.com/ringcache/ringcache/server/serving"
+	"github.com/ringcache/ringcache/server/tracking"
 	"github.com/ringcache/ringcache/server/usage"
 )
 
@@ -33,6 +34,7 @@ type Loop struct {
 	router   *route.Loop
 	news     *news.Loop
 	channels *pubsub.Loop
+	tracking *tracking.Loop
 	node     *Node
 
 	parked  []*Session // sessions whose next command cannot run yet
@@ -41,6 +43,8 @@ type Loop struct {
 	pausing
 	lobby lobby
 	sweep sweep
+
+	markers
 
 	spareMulti []*multi         // for later transactions
 	confined   command.Confined // which scripts use only the keys that they declare
@@ -78,7 +82,7 @@ func (l *Loop) CheckSessions() {
 		w.buffered += int64(in + out + s.multi.bytes())
 		idle := now - s.idleSince(now)
 		switch {
-		case idleAfter > 0 && idle > idleAfter && s.park == notParked && s.places.empty() && s.gates == 0 && !s.subscribed():
+		case idleAfter > 0 && idle > idleAfter && s.park == notParked && s.places.empty() && s.gates == 0 && !s.subscribed() && !s.monitors():
 			s.tell(&l.node.idle, slog.LevelInfo, "closing an idle client", slog.Int64("idle_sec", idle/1000))
 			c.Close(errIdle)
 		case s.login != nil && now-s.login.since > LoginWithin.Milliseconds() && l.view.Settings.RequirePass != "":

@@ -23,6 +23,7 @@ import (
 	"github.com/ringcache/ringcache/server/serving"
 	"github.com/ringcache/ringcache/server/settings"
 	"github.com/ringcache/ringcache/server/slowlog"
+	"github.com/ringcache/ringcache/server/tracking"
 	"github.com/ringcache/ringcache/server/usage"
 )
 
@@ -61,6 +62,7 @@ type Rooms struct {
 	Router   *route.Loop
 	News     *news.Loop
 	Channels *pubsub.Loop
+	Tracking *tracking.Loop
 }
 
 // AddLoop has an event loop take clients, and connections of other nodes.
@@ -69,7 +71,7 @@ func (d *Node) AddLoop(l *Loop, r Rooms) {
 		d.wait = d.Table.Lookup([][]byte{awaitName})
 	}
 	l.node, l.ev, l.usage, l.req, l.view, l.links, l.own, l.router = d, r.Events, r.Usage, r.Request, r.Serving, r.Links, r.Owner, r.Router
-	l.news, l.channels = r.News, r.Channels
+	l.news, l.channels, l.tracking = r.News, r.Channels, r.Tracking
 }
 
 // Clients is how many are connected.

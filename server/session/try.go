@@ -13,6 +13,9 @@ import (
 // try runs one command of the session: here, at its owner, or over several. It answers why the command cannot run yet, or
 // notParked once its reply is written or owed.
 func (s *Session) try(args [][]byte, raw []byte) parkReason {
+	if s.tracks() && !s.listens.trying {
+		return s.tryTracked(args, raw)
+	}
 	l := s.l
 	row, before := l.node.Table.Lookup(args), s.row
 	s.row = row
@@ -56,6 +59,9 @@ func (s *Session) try(args [][]byte, raw []byte) parkReason {
 				return why
 			}
 		}
+		if row.Name == "tracking" {
+			return s.runTracking(row, args)
+		}
 		s.runHere(row, args)
 		return notParked
 	}
@@ -66,7 +72,7 @@ func (s *Session) try(args [][]byte, raw []byte) parkReason {
 	if roams && !s.places.allRun() || len(s.apart) > 0 && s.overtakes(row, args) {
 		return parkDrain
 	}
-	if s.flags&flagReadOnly != 0 && s.multi == nil && readsHere(row, args) && s.tryCopies(row, args) {
+	if s.flags&flagReadOnly != 0 && s.multi == nil && !s.tracks() && readsHere(row, args) && s.tryCopies(row, args) {
 		return notParked
 	}
 	if row.OneKey() && row.Route == command.ByKey {
@@ -85,6 +91,7 @@ func (s *Session) try(args [][]byte, raw []byte) parkReason {
 	if why := s.dispatched(l.router.Dispatch(&r)); why != notParked {
 		return why
 	}
+	s.forwarded(&r)
 	s.barrier = (s.barrier || r.Alone) && !s.places.empty() || r.Sent && stores // see besideLevel in server/owner/beside.go
 	if roams {
 		s.roamed(&r)
@@ -180,6 +187,7 @@ func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte) parkRea
 		r.Kept = s.rd.Give(raw)
 	}
 	k.Send(&r, slot)
+	s.forwarded(&r)
 	s.barrier = l.own.Brings(row, len(raw)) // what follows would overtake it there
 	return notParked
 }

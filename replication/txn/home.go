@@ -348,6 +348,8 @@ func (n *Node) hear(r *run, m *Message) {
 	switch {
 	case r.saved || r.stopped:
 		return
+	case m.Kind == Gone && r.checks != nil && !r.checks.has(m.Slot):
+		return // the slot has said Fine, and was given back by that. This answers a Check that was sent again, or a late Hold
 	case m.Kind == Taken && holderOf(m) != Brief:
 		n.behind(r, holderOf(m))
 		return

@@ -51,6 +51,8 @@ type Options struct {
 	Store       Store
 	Every       []uint16 // all slots, for transactions that find no other way
 	Scripts     Scripts  // nil = nobody is told of scripts
+	// HoldsList reports whether all nodes understand a Hold that lists slots; nil = they do not. It is asked wherever Node.Holds is called.
+	HoldsList func() bool
 	// Idle, where it is not nil, lets the Node forget slots in which nothing goes on. It answers whether this node is primary of
 	// such a slot, and its Copy.Born.
 	Idle func(slot uint16) (born uint64, ok bool)
@@ -205,6 +207,9 @@ func (n *Node) take(m *Message) {
 			n.hear(r, m)
 		}
 		return
+	case Hold:
+		n.keepFor(m)
+		return
 	default:
 	}
 	s := n.slot(m.Slot)
@@ -219,13 +224,6 @@ func (n *Node) take(m *Message) {
 		n.reserve(s, m)
 	case Run:
 		n.run(m)
-	case Hold:
-		if s.by == nil || s.by.id != m.ID {
-			n.send(Message{Kind: Gone, To: m.From, ID: m.ID, Slot: m.Slot})
-		} else {
-			s.by.heard = n.now
-			n.held(s, holderOf(m))
-		}
 	case Drop:
 		n.drop(s, m.ID)
 	case Check:

@@ -54,15 +54,6 @@ func (n *Node) holder(r *run) Holder {
 	return BusyScript
 }
 
-// hold tells the owners that a transaction goes on.
-func (n *Node) hold(r *run) {
-	r.held = n.now
-	h := n.holder(r)
-	for _, slot := range ascending(&r.got) {
-		n.send(Message{Kind: Hold, ID: r.id, Slot: slot, Step: int(h)})
-	}
-}
-
 // held notes what has a reserved slot.
 func (n *Node) held(s *slot, h Holder) {
 	if s.by.holder != h && n.opt.Scripts != nil && (s.by.txn == nil || h == Brief) {

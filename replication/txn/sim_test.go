@@ -32,6 +32,7 @@ type sim struct {
 	moves    bool // slots are handed over
 	quiet    bool // nothing breaks
 	deaf     bool // no reply arrives
+	oldNodes bool // a node may not understand a Hold that lists slots
 	net      []Message
 	cuts     map[[2]*simNode]bool
 	clients  []*client
@@ -131,6 +132,9 @@ func (s *sim) give(m Message) {
 	}
 	if s.isCut(from, to) && m.Kind != Ask && m.Kind != Answer { // those go by the leader
 		return
+	}
+	if s.oldNodes && m.Kind == Hold {
+		m.Slots = nil
 	}
 	if to.up && to.leased {
 		to.n.Receive(m)
@@ -323,7 +327,8 @@ func simulate(t *testing.T, seed uint64, steps int) {
 	t.Helper()
 	t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 		s := newSim(t, seed, 3+int(seed%2), int(seed/2%3), 5)
-		for range steps {
+		for i := range steps {
+			s.oldNodes = (uint64(i/1000)+seed)%3 == 0 // they come and go
 			s.step()
 		}
 		s.heal()

@@ -192,6 +192,7 @@ func (s *sim) start(n *simNode) {
 			return born, ok
 		}
 	}
+	opt.HoldsList = func() bool { return !s.oldNodes }
 	n.n = NewNode(opt)
 	n.n.Tick(s.now)
 	n.out = map[*simNode]*stream{}

@@ -100,7 +100,7 @@ const (
 	Answered                    // ... the request has been done already, with this Reply
 	Run                         // home to owner: run Command, which needs Slots
 	Result                      // the answer
-	Hold                        // home to owner: the transaction goes on
+	Hold                        // home to owner: the transaction goes on, in Slot and in Slots
 	Drop                        // home to owner: give the slot back as it was
 	Gone                        // owner to home: nothing is reserved here for ID
 	Check                       // home to owner: only reads were done; give Place back

@@ -23,6 +23,9 @@ import (
 // Level is the protocol level from which on all nodes take part in transactions over several nodes.
 const Level = 6
 
+// listsLevel is the protocol level from which on one message tells an owner that a transaction goes on in all its slots.
+const listsLevel = 8
+
 // Dialer opens a connection to a node's bus address; the handshake is done when it returns.
 type Dialer func(ctx context.Context, addr string, id ring.NodeID) (net.Conn, error)
 

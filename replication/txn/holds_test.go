@@ -1,0 +1,89 @@
+package txn
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/ringcache/ringcache/ring"
+)
+
+// manySlots is a stage on which three nodes have so many slots in turn, and what a request asks that does the same in each of them.
+func manySlots(t *testing.T, slots int, words []string) (g *stage, work []any) {
+	at := map[uint16][]int{}
+	for slot := range slots {
+		at[uint16(slot)], work = []int{slot % 3}, append(work, slot, words)
+	}
+	return newStage(t, at), work
+}
+
+// TestHoldForEachOwner: a transaction waits for a result, and keeps its slots for several node timeouts. Each owner gets one message each time, unless there are old nodes.
+func TestHoldForEachOwner(t *testing.T) {
+	const slots, timeouts = 30, 2
+	for old, each := range map[bool]int{false: 1, true: slots / 3} {
+		t.Run(fmt.Sprint("old=", old), func(t *testing.T) {
+			g, work := manySlots(t, slots, writes)
+			g.oldNodes = old
+			holds := map[ring.NodeID]int{}
+			g.hold = func(m Message) bool {
+				if m.Kind == Hold {
+					holds[m.To]++
+				}
+				return m.Kind == Result && m.Slot == 1
+			}
+			r := g.ask(0, false, work...)
+			g.wait(timeouts * simTimeout)
+			if undone := g.count.undone; undone > 0 || g.ended(r) {
+				t.Fatalf("%d slots were given back; the reply is %q", undone, r.reply)
+			}
+			for _, n := range g.nodes[1:3] {
+				if got := holds[n.id]; got < timeouts*each || got > timeouts*againPart*each {
+					t.Errorf("%s has got %d messages for %d slots", n.id.Short(), got, slots/3)
+				}
+			}
+			if got := len(g.nodes[0].n.Holds()); got != 2*each {
+				t.Errorf("%d messages are for a home that is at long work", got)
+			}
+			g.end()
+		})
+	}
+}
+
+// TestHoldOfSlotsThatAreGone: an owner has lost the first slot of a list, and has given back two others. It keeps the rest, and tells the home once.
+func TestHoldOfSlotsThatAreGone(t *testing.T) {
+	g, work := manySlots(t, 12, writes)
+	g.hold = func(m Message) bool { return m.Kind == Result }
+	g.ask(0, false, work...)
+	home, owner := g.nodes[0], g.nodes[1].n
+	id := home.n.sortedRuns()[0]
+	for _, slot := range []uint16{4, 7} {
+		owner.Receive(Message{Kind: Drop, ID: id, Slot: slot})
+	}
+	owner.Tick(g.now + simTimeout/2)
+	before := len(g.net)
+	owner.Receive(Message{Kind: Hold, From: home.id, ID: id, Slot: 2, Slots: []uint16{1, 4, 7, 10}})
+	if said := g.net[before:]; len(said) != 1 || said[0].Kind != Gone || said[0].Slot != 4 {
+		t.Errorf("the owner says %+v", said)
+	}
+	owner.Tick(g.now + simTimeout)
+	if !owner.Reserved(id, 1) || !owner.Reserved(id, 10) {
+		t.Error("slots of the list were given back")
+	}
+	g.now += simTimeout
+	g.end()
+}
+
+// TestCheckComesTwice: a transaction has only read, and the answers to its checks are slow. So it asks again, and hears from one owner that the slot is not reserved any more
+// before it hears anything from the other one. That is no reason to begin again.
+func TestCheckComesTwice(t *testing.T) {
+	g, work := manySlots(t, 3, reads)
+	g.hold = func(m Message) bool { return m.Kind == Fine || m.Kind == Gone }
+	r := g.ask(0, false, work...)
+	g.wait(simTimeout / 4)
+	g.hold = func(m Message) bool { return m.From == g.nodes[2].id }
+	g.run()
+	g.hold = func(Message) bool { return false }
+	if g.run(); !g.ended(r) {
+		t.Error("it has no reply")
+	}
+	g.end()
+}

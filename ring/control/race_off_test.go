@@ -2,4 +2,4 @@
 
 package control
 
-const raceFactor = 1
+const raceFactor, syncingFactor = 1, 1

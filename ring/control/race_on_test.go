@@ -2,4 +2,4 @@
 
 package control
 
-const raceFactor = 2
+const raceFactor, syncingFactor = 2, 10

@@ -78,6 +78,10 @@ func addTo(sets map[ring.NodeID]SlotSet, id ring.NodeID, slot uint16) {
 	sets[id] = set
 }
 
+// syncingTimeout is the NodeTimeout of clusters whose slots get copies. With the race detector, the leader needs many times as long to look at all slots, and gives no lease
+// meanwhile. On a slow machine, nodes that are well would count as down by testTimeout. Their slots would go to others, and their probation would outlast the test.
+const syncingTimeout = time.Second * syncingFactor
+
 // formSyncing is a cluster whose nodes have even shares of the slots, with a complete copy of each.
 func formSyncing(t *testing.T, n int) ([]*testNode, []*syncing) {
 	t.Helper()
@@ -90,6 +94,11 @@ func formSyncing(t *testing.T, n int) ([]*testNode, []*syncing) {
 		}
 		y := &syncing{}
 		nodes, says = append(nodes, y.with(x)), append(says, y)
+		tune := x.tune
+		x.tune = func(cfg *Config) {
+			tune(cfg)
+			cfg.NodeTimeout = syncingTimeout
+		}
 		y.start(x)
 	}
 	ready(t, nodes...)

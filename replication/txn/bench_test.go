@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -83,3 +84,51 @@ func (w *benchWork) Next([][]byte) []Step {
 	return []Step{{Slots: []uint16{0}}, {Slots: []uint16{1}}}
 }
 func (w *benchWork) Reply() ([]byte, bool) { return nil, false }
+
+// BenchmarkAllSlots measures a node timeout in which a transaction has all slots of two nodes, and waits.
+func BenchmarkAllSlots(b *testing.B) {
+	m, store, work := ring.NewMap(), &benchStore{}, &waitingWork{}
+	var nodes [2]*Node
+	for i := range nodes {
+		half := ring.SlotRange{Start: uint16(i * ring.Slots / 2), End: uint16((i+1)*ring.Slots/2 - 1)}
+		m, _ = m.Apply(ring.AddNode{Node: ring.Node{ID: nodeID(i), Addr: "127.0.0.1:7000", Incarnation: 1}}, ring.SetSlots{Slots: []ring.SlotRange{half}, Primary: nodeID(i)})
+	}
+	for i := range nodes {
+		opt := Options{Self: nodeID(i), Origin: uint64(i) + 1, NodeTimeout: time.Second, Store: store}
+		opt.HoldsList = func() bool { return true }
+		opt.Idle = func(slot uint16) (uint64, bool) { return 0, int(m.Slots[slot].Primary) == i }
+		nodes[i] = NewNode(opt)
+		nodes[i].Follow(m)
+		nodes[i].Allow()
+	}
+	deliver := func() (messages int) {
+		for ; messages < len(store.net); messages++ {
+			m := store.net[messages]
+			nodes[m.To[len(m.To)-1]-'1'].Receive(m)
+		}
+		store.net = store.net[:0]
+		return messages
+	}
+	nodes[0].Begin(writeid.ID{Origin: 9, Number: 1}, work)
+	deliver()
+	const ticks = 16
+	messages, now := 0, time.Duration(0)
+	for b.Loop() {
+		for range ticks {
+			now += time.Second / ticks
+			nodes[0].Tick(now)
+			nodes[1].Tick(now)
+			messages += deliver()
+		}
+	}
+	if !nodes[1].Reserved(ID{1, 1}, ring.Slots-1) {
+		b.Fatal("the first attempt has lost a slot")
+	}
+	b.ReportMetric(float64(messages)/float64(b.N), "messages/op")
+}
+
+// waitingWork has all slots, and never knows what comes next.
+type waitingWork struct{ benchWork }
+
+func (*waitingWork) Slots() []uint16      { return slices.Collect(ring.EverySlot().All()) }
+func (*waitingWork) Next([][]byte) []Step { return Later }

@@ -52,6 +52,9 @@ func (k *kept) stand() Stand {
 	return DoesNot
 }
 
+// hasWork reports whether there may be anything for look to do.
+func (s *slot) hasWork() bool { return len(s.parts)+len(s.asks)+len(s.due)+len(s.queue) > 0 }
+
 // look does what can be done in a slot now.
 func (n *Node) look(s *slot) {
 	for len(s.parts) > 0 {
@@ -134,7 +137,12 @@ func (n *Node) never(s *slot, at int) {
 
 // keep remembers an outcome. The slot of the home tells all others of it, and every slot tells them that there is nothing.
 func (n *Node) keep(s *slot, t *Txn, exists bool, at uint64) *kept {
-	k := &kept{txn: t, exists: exists, at: at, votes: n.votesOf(t, s.number), next: n.now}
+	v := n.votesOf(t, s.number)
+	k := &v.room.kept
+	if k.txn != nil {
+		k = new(kept)
+	}
+	*k = kept{txn: t, exists: exists, at: at, votes: v, next: n.now}
 	home := t.home().Slot == s.number
 	if exists && !home {
 		k.next += n.linger()

@@ -264,7 +264,7 @@ func (n *Node) Tick(now time.Duration) {
 				s.due = append(s.due, k.value)
 			}
 		}
-		if s.busy() {
+		if s.hasWork() { // a transaction may have thousands of slots that are only reserved
 			n.touch(s.number)
 		}
 		n.tidy(s)

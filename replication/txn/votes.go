@@ -30,6 +30,7 @@ type votes struct {
 		answers [2]answer
 		own     [2]uint16
 		settled [2]bool
+		kept    kept // for the first slot of this node that keeps the outcome
 	}
 }
 
@@ -67,7 +68,9 @@ func (n *Node) votesOf(t *Txn, slot uint16) *votes {
 
 // letGo says that a slot has nothing of the transaction any more.
 func (n *Node) letGo(v *votes, slot uint16) {
-	if i, found := slices.BinarySearch(v.own, slot); found {
+	if i, found := slices.BinarySearch(v.own, slot); found && i == 0 { // as a rule they go in their order, and there may be thousands
+		v.own = v.own[1:]
+	} else if found {
 		v.own = slices.Delete(v.own, i, i+1)
 	}
 	if len(v.own) == 0 && n.votes[v.txn.ID] == v {

@@ -1,0 +1,208 @@
+package clustertest
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redis/rueidis"
+)
+
+// Client libraries subscribe through one node to a channel, a pattern and a sharded channel, and publish the time through another, ten times a second. All nodes are restarted meanwhile.
+
+const publishEvery = 100 * time.Millisecond
+
+// hearing is what one library has heard.
+type hearing struct {
+	name string // of the library, and of its channel
+	log  tail   // its errors
+
+	mu     sync.Mutex
+	newest map[string]int64 // by kind of subscription: when the last message was published, in unix ms
+}
+
+func (h *hearing) hear(kind, text string) {
+	at, _ := strconv.ParseInt(text, 10, 64)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.newest[kind] = at
+}
+
+func (h *hearing) lastErrors() string {
+	text := h.log.String()
+	return text[max(0, len(text)-1500):]
+}
+
+// lacks names a kind of subscription by which no message has come that was published after a time, or returns "".
+func (h *hearing) lacks(after time.Time) string {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, kind := range []string{"channel", "pattern", "shard"} {
+		if h.newest[kind] <= after.UnixMilli() {
+			return kind
+		}
+	}
+	return ""
+}
+
+// subscribingLibrary runs until the context ends. With cluster it is cluster-aware.
+type subscribingLibrary func(ctx context.Context, h *hearing, cluster bool, subscriber, publisher *Node) error
+
+// hearAcrossRestarts runs each library as a plain and as a cluster-aware client. All must hear new messages after each restart, without help.
+func hearAcrossRestarts(t *testing.T, libraries map[string]subscribingLibrary) {
+	t.Helper()
+	c := Start(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})
+	c.WaitEven()
+	ctx, cancel := context.WithCancel(t.Context())
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer cancel()
+	var all []*hearing
+	for name, library := range libraries {
+		for _, cluster := range []bool{false, true} {
+			h, i := &hearing{name: name + "-" + modeOf(cluster), newest: map[string]int64{}}, len(all)
+			all = append(all, h)
+			wg.Go(func() {
+				if err := library(ctx, h, cluster, c.Nodes[i%3], c.Nodes[(i+1)%3]); ctx.Err() == nil {
+					t.Errorf("%s has ended: %v\n%s", h.name, err, h.lastErrors())
+				}
+			})
+		}
+	}
+	allHear := func(when string) {
+		t.Helper()
+		since := time.Now()
+		for _, h := range all {
+			for h.lacks(since) != "" && time.Since(since) < replyTimeout {
+				time.Sleep(pollEvery)
+			}
+			if kind := h.lacks(since); kind != "" {
+				t.Errorf("%s, %s hears nothing by its subscription to a %s. Its errors:\n%s", when, h.name, kind, h.lastErrors())
+			}
+		}
+		if t.Failed() {
+			t.FailNow()
+		}
+	}
+	allHear("at first")
+	for i, n := range c.Nodes {
+		if i == 0 {
+			n.Kill()
+		} else {
+			n.Stop()
+		}
+		n.Start()
+		c.WaitWhole()
+		allHear(fmt.Sprintf("after a restart of node %d", i))
+	}
+}
+
+func modeOf(cluster bool) string {
+	if cluster {
+		return "cluster"
+	}
+	return "plain"
+}
+
+// publishTime calls publish with the time until the context ends.
+func publishTime(ctx context.Context, h *hearing, publish func(now string) error) error {
+	for tick := time.Tick(publishEvery); ctx.Err() == nil; <-tick {
+		if err := publish(strconv.FormatInt(time.Now().UnixMilli(), 10)); err != nil {
+			fmt.Fprintln(&h.log, err)
+		}
+	}
+	return nil
+}
+
+func goRedisSubscribes(ctx context.Context, h *hearing, cluster bool, subscriber, publisher *Node) error {
+	open := func(n *Node) redis.UniversalClient {
+		return redis.NewUniversalClient(&redis.UniversalOptions{Addrs: []string{n.Addr()}, IsClusterMode: cluster})
+	}
+	sub, pub := open(subscriber), open(publisher)
+	defer sub.Close()
+	defer pub.Close()
+	for kind, ps := range map[string]*redis.PubSub{"channel": sub.Subscribe(ctx, h.name), "pattern": sub.PSubscribe(ctx, h.name+"*"), "shard": sub.SSubscribe(ctx, h.name)} {
+		defer ps.Close()
+		messages := ps.Channel()
+		go func() {
+			for m := range messages {
+				h.hear(kind, m.Payload)
+			}
+		}()
+	}
+	return publishTime(ctx, h, func(now string) error {
+		return errors.Join(pub.Publish(ctx, h.name, now).Err(), pub.SPublish(ctx, h.name, now).Err())
+	})
+}
+
+func rueidisSubscribes(ctx context.Context, h *hearing, cluster bool, subscriber, publisher *Node) error {
+	var clients []rueidis.Client
+	for _, n := range []*Node{subscriber, publisher} {
+		cl, err := rueidis.NewClient(rueidis.ClientOption{InitAddress: []string{n.Addr()}, ForceSingleClient: !cluster, DisableCache: true})
+		if err != nil {
+			return err
+		}
+		defer cl.Close()
+		clients = append(clients, cl)
+	}
+	sub, pub := clients[0], clients[1]
+	for kind, command := range map[string]rueidis.Completed{
+		"channel": sub.B().Subscribe().Channel(h.name).Build(),
+		"pattern": sub.B().Psubscribe().Pattern(h.name + "*").Build(),
+		"shard":   sub.B().Ssubscribe().Channel(h.name).Build(),
+	} {
+		go func() {
+			err := sub.Receive(ctx, command, func(m rueidis.PubSubMessage) { h.hear(kind, m.Message) })
+			fmt.Fprintln(&h.log, "Receive has returned:", err)
+		}()
+	}
+	return publishTime(ctx, h, func(now string) error {
+		return errors.Join(
+			pub.Do(ctx, pub.B().Publish().Channel(h.name).Message(now).Build()).Error(),
+			pub.Do(ctx, pub.B().Spublish().Channel(h.name).Message(now).Build()).Error(),
+		)
+	})
+}
+
+func TestGoLibrariesSubscribe(t *testing.T) {
+	hearAcrossRestarts(t, map[string]subscribingLibrary{"go-redis": goRedisSubscribes, "rueidis": rueidisSubscribes})
+}
+
+// TestLibrariesSubscribe runs the programs in testdata/clients, as .ci/clients has made them. Each prints a line for a message: its kind of subscription, and its text.
+func TestLibrariesSubscribe(t *testing.T) {
+	const variable = "RINGCACHE_CLIENTS"
+	dir := os.Getenv(variable)
+	if dir == "" {
+		t.Skip("only with " + variable + ", as `make clients` runs it: it needs node and python")
+	}
+	libraries := map[string]subscribingLibrary{}
+	for _, name := range []string{"ioredis", "node-redis", "redis-py"} {
+		libraries[name] = func(ctx context.Context, h *hearing, cluster bool, subscriber, publisher *Node) error {
+			cmd := exec.CommandContext(ctx, filepath.Join(dir, name+"-channels"), modeOf(cluster), h.name, subscriber.host, strconv.Itoa(subscriber.Port), strconv.Itoa(publisher.Port))
+			cmd.Stderr = &h.log
+			out, err := cmd.StdoutPipe()
+			if err == nil {
+				err = cmd.Start()
+			}
+			if err != nil {
+				return err
+			}
+			for lines := bufio.NewScanner(out); lines.Scan(); {
+				kind, text, _ := strings.Cut(lines.Text(), " ")
+				h.hear(kind, text)
+			}
+			return cmd.Wait()
+		}
+	}
+	hearAcrossRestarts(t, libraries)
+}

@@ -15,40 +15,50 @@ const maxWork = 1 << 25
 // Only the last * seen is ever taken back to, as what an earlier one skips can be left to it; so the work is at most the
 // product of the lengths. An empty text matches the empty pattern only: not even "*" (callers let that through before).
 func Match(pattern, text []byte) bool {
+	matches, _ := MatchWithin(pattern, text, maxWork)
+	return matches
+}
+
+// MatchWithin is [Match] with another bound, and also returns how many steps it has taken. A step is to look at one byte of the pattern. If the steps are more than the
+// bound, it has given up.
+func MatchWithin(pattern, text []byte, bound int) (matches bool, steps int) {
 	var (
 		p, t     int
 		star     = -1 // position after the last * in the pattern
 		starText int  // where in the text it takes up
 	)
 	if len(text) == 0 {
-		return len(pattern) == 0
+		return len(pattern) == 0, 0
 	}
-	for work := 0; t < len(text); work++ {
-		if work > maxWork {
-			return false
+	for ; t < len(text); steps++ {
+		if steps > bound {
+			return false, steps
 		}
 		if p < len(pattern) && pattern[p] == '*' {
-			p++
+			if p++; p == len(pattern) {
+				return true, steps
+			}
 			star, starText = p, t
 			continue
 		}
 		if p < len(pattern) {
-			if n, ok := matchOne(pattern[p:], text[t]); ok {
+			n, ok := matchOne(pattern[p:], text[t])
+			if steps += n - 1; ok {
 				p += n
 				t++
 				continue
 			}
 		}
 		if star < 0 {
-			return false
+			return false, steps
 		}
 		starText++
 		p, t = star, starText
 	}
-	for p < len(pattern) && pattern[p] == '*' {
-		p++
+	for ; p < len(pattern) && pattern[p] == '*'; p++ {
+		steps++
 	}
-	return p == len(pattern)
+	return p == len(pattern), steps
 }
 
 // matchOne matches one byte against the beginning of a pattern, which is not empty and not a *, and returns how much of the

@@ -10,16 +10,18 @@ import (
 	"github.com/ringcache/ringcache/server/news"
 )
 
-// newNews makes the node's part in bringing messages to other nodes.
+// newNews makes the node's part in bringing messages to other nodes, and has handoffs wait for them.
 func (s *Server) newNews() *news.Node {
 	dial := s.opt.DialNews
 	if dial == nil {
 		dial = func(context.Context, string, ring.NodeID) (net.Conn, error) { return nil, bus.ErrKind }
 	}
-	return news.New(news.Options{
+	n := news.New(news.Options{
 		Self: s.opt.Self.ID, NodeTimeout: s.copies.Options().NodeTimeout, Context: s.ctx, Go: s.wg.Go, Logger: s.log, Map: s.opt.Cluster.Map, Level: s.level, Dial: dial,
 		Down: func(id ring.NodeID) bool { return s.opt.Cluster.View().StateOf(id, s.opt.Self.ID) == control.StateDown },
 	})
+	s.serving.Sent = n.Sent
+	return n
 }
 
 // AcceptNews takes over a connection that a peer has opened to get messages (bus kind 'N', handshake done).

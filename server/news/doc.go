@@ -11,7 +11,8 @@
 //	item.go      items, and their frames
 //	wishes.go    who wants what
 //	patterns.go  finds the patterns that match a name
-//	queue.go     frames that wait, and how they are written
+//	queue.go     frames that wait
+//	outlet.go    how they are written
 //	listener.go  a stream to another node
 //	source.go    a stream from another node
 //	watch.go     which nodes are waited for, and which are given up

@@ -4,29 +4,38 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
+
+	"github.com/ringcache/ringcache/internal/longcopy"
 )
+
+// lead is by how many bytes of the inbox a publisher may be ahead of the slowest loop when it gets its reply. It is little, because each of these bytes may have to be
+// copied to ten thousand subscribers.
+const lead = 64 << 10
 
 // inbox has the items that have come for this node's clients, until each loop that listens has read them.
 type inbox struct {
-	n *Node
+	n    *Node
+	lags atomic.Bool // it has more than lead
 
 	mu struct {
 		sync.Mutex
 		queue
 		readers []*Loop
-		room    chan struct{} // is there while the inbox is crowded, and closed when that ends
+		moved   chan struct{} // is closed when the slowest loop has read on; nil = nobody waits for that
+		crowded bool          // it counts in Node.crowded
 		misses  bool          // items are dropped, until it is no longer crowded
 	}
 }
 
 // add takes an item of this node.
-func (b *inbox) add(it *Item) {
+func (b *inbox) add(p parcel) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch {
 	case b.mu.misses || len(b.mu.readers) == 0:
 		return
-	case len(it.Name)+len(it.Body) > MaxItem:
+	case p.tooLong():
 		b.mu.add(b.aboutSelf(Lost))
 		b.mu.add(b.aboutSelf(Back))
 	case b.mu.len() > maxWaiting:
@@ -34,7 +43,7 @@ func (b *inbox) add(it *Item) {
 		b.mu.misses = true
 		b.mu.add(b.aboutSelf(Lost))
 	default:
-		b.mu.add(it)
+		b.mu.addParcel(p)
 	}
 	b.added()
 }
@@ -44,8 +53,11 @@ func (b *inbox) aboutSelf(kind Kind) *Item { return &Item{Kind: kind, Name: []by
 // force takes an item that must not be dropped.
 func (b *inbox) force(it *Item) { b.addFrames(it.appendTo(nil)) }
 
-// addFrames takes items of another node, whose stream waits while the inbox is crowded.
+// addFrames copies items of another node.
 func (b *inbox) addFrames(p []byte) {
+	if len(p) > mostChunk {
+		p = longcopy.Append(nil, p) // not under the lock, for which loops would wait
+	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if len(p) > 0 && len(b.mu.readers) > 0 {
@@ -56,8 +68,11 @@ func (b *inbox) addFrames(p []byte) {
 
 // added follows new items. The caller holds the lock.
 func (b *inbox) added() {
-	if b.mu.room == nil && b.mu.len() > highWater {
-		b.mu.room = make(chan struct{})
+	if b.mu.len() > lead {
+		b.lags.Store(true)
+	}
+	if !b.mu.crowded && b.mu.len() > highWater {
+		b.mu.crowded = true
 		b.n.crowded.Add(1)
 	}
 	for _, l := range b.mu.readers {
@@ -65,19 +80,24 @@ func (b *inbox) added() {
 	}
 }
 
-func (b *inbox) isCrowded() bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.mu.room != nil
-}
+// mark is passed when the loops have read all but the lead of what is there now.
+func (b *inbox) mark() mark { return mark{b.n.self, max(b.end(), lead) - lead} }
 
-func (b *inbox) awaitRoom(ctx context.Context) {
-	b.mu.Lock()
-	room := b.mu.room
-	b.mu.Unlock()
-	if room != nil {
+// await returns when a mark of the inbox is passed, or the context ends.
+func (b *inbox) await(ctx context.Context, m mark) {
+	for ctx.Err() == nil {
+		b.mu.Lock()
+		if b.mu.start >= m.end {
+			b.mu.Unlock()
+			return
+		}
+		if b.mu.moved == nil {
+			b.mu.moved = make(chan struct{})
+		}
+		moved := b.mu.moved
+		b.mu.Unlock()
 		select {
-		case <-room:
+		case <-moved:
 		case <-ctx.Done():
 		}
 	}
@@ -121,14 +141,27 @@ func (b *inbox) tidy() {
 	for _, l := range b.mu.readers {
 		least = min(least, l.read)
 	}
-	if b.mu.drop(least); b.mu.room == nil || b.mu.len() > highWater/2 {
+	if least == b.mu.start {
 		return
 	}
-	close(b.mu.room)
-	b.mu.room = nil
+	b.mu.drop(least)
+	if b.n.self.acked.Store(least); !b.lags.Load() {
+		return
+	}
+	b.lags.Store(b.mu.len() > lead)
+	b.n.wakeLoops()
+	if b.mu.moved != nil {
+		close(b.mu.moved)
+		b.mu.moved = nil
+	}
+	if !b.mu.crowded || b.mu.len() > highWater/2 {
+		return
+	}
+	b.mu.crowded = false
 	b.n.crowded.Add(-1)
 	if b.mu.misses && len(b.mu.readers) > 0 {
 		b.mu.add(b.aboutSelf(Back))
+		b.added()
 	}
 	b.mu.misses = false
 	b.n.wakeAll()

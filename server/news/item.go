@@ -21,7 +21,7 @@ const (
 	Tracked                 // an item that [Node.Send] gives to one node; that node must have a wish of this kind
 	Monitor                 // a command that a client has sent
 	Lost                    // items of the node whose id is Name may be missing from here on; this node makes it, and every audience gets it
-	Back                    // that node is heard again, and knows no more than this node's wishes
+	Back                    // that node is heard again, and knows this node's wishes and no more
 
 	kinds = iota + 1
 )
@@ -31,8 +31,8 @@ const (
 	frameHello   Kind = iota + 0x80 // to a source: the stream that the listener has read before, and how far
 	frameWelcome                    // to a listener: the stream that follows, and from where
 	frameWish                       // to a source: the kind, and how many clients want Name now
-	frameSync                       // to a source: a number, which comes back behind all items that are on their way
-	frameSynced                     // in a stream: that number
+	frameSync                       // to a source: a number and that of the connection, which come back behind all items that are on their way
+	frameSynced                     // in a stream: these numbers
 	frameAck                        // to a source: how far the stream has been read
 )
 

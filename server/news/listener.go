@@ -16,13 +16,13 @@ import (
 
 // Bounds of what waits in a stream, or in the inbox, in bytes.
 const (
-	// highWater is from where on publishers wait.
+	// highWater is from where on no PUBLISH is run.
 	highWater = 8 << 20
 	// maxWaiting is beyond what items are lost. Only those come so far that cannot wait, such as notifications.
 	maxWaiting = 256 << 20
 )
 
-// maxWishes bounds the wishes that another node may have: twice of what it admits.
+// maxWishes bounds the wishes that another node may have: twice what it admits.
 const maxWishes = 4 * (MaxChannels + MaxPatterns)
 
 // listener is another node, as far as it wants items of this one. It lasts as long as its stream, which may be longer than a connection.
@@ -44,29 +44,33 @@ type listener struct {
 }
 
 // send adds an item to the stream.
-func (l *listener) send(it *Item) {
+func (l *listener) send(p parcel) {
 	if l == l.n.self {
-		l.n.inbox.add(it)
+		l.n.inbox.add(p)
 		return
 	}
 	l.out.Lock()
 	defer l.out.Unlock()
 	switch {
 	case l.gone.Load():
-	case l.out.len() > maxWaiting || len(it.Name)+len(it.Body) > MaxItem:
+	case l.out.len() > maxWaiting || p.tooLong():
 		l.n.miss(l.id, "too much is on its way")
 		l.end()
 	default:
-		l.put(it)
+		if l.put(p); l.n.gathering.Load() == 0 {
+			l.out.wake()
+		}
 	}
 }
 
-// put is send under the lock.
-func (l *listener) put(it *Item) {
+// put adds a frame, which is not written yet. The caller holds the lock.
+func (l *listener) put(p parcel) {
 	if l.out.len() == 0 {
-		l.n.unacked.Add(1)
+		if l.n.unacked.Add(1); l.wishes.Load() == 0 {
+			l.n.Look() // nobody has counted its silence so far
+		}
 	}
-	if l.out.put(it); !l.crowded && l.out.len() > highWater {
+	if l.out.addParcel(p); !l.crowded && l.out.len() > highWater {
 		l.crowded = true
 		l.n.crowded.Add(1)
 	}
@@ -150,14 +154,14 @@ func (n *Node) serve(nc net.Conn, from ring.NodeID) error {
 		return err
 	}
 	_ = nc.SetDeadline(time.Time{})
-	l, at, round, more := n.welcome(nc, from, hello)
+	l, at, round, w := n.welcome(nc, from, hello)
 	if l == nil {
 		return nil
 	}
 	r.heard = func() { l.silent.Store(0) }
 	n.opt.Go(func() {
 		if _, err := nc.Write(signal(frameWelcome, l.stream, at).appendTo(nil)); err == nil {
-			l.out.pump(nc, more, at, true)
+			l.out.pump(w, true)
 		}
 		_ = nc.Close()
 	})
@@ -182,7 +186,7 @@ func (n *Node) serve(nc net.Conn, from ring.NodeID) error {
 }
 
 // welcome goes on with the stream that a node names, or begins a new one. It returns nil for a node that is no member.
-func (n *Node) welcome(nc net.Conn, from ring.NodeID, hello Stamp) (l *listener, at uint64, round uint32, more chan struct{}) {
+func (n *Node) welcome(nc net.Conn, from ring.NodeID, hello Stamp) (l *listener, at uint64, round uint32, w *writer) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if from == n.opt.Self || n.opt.Map().IndexOf(from) == ring.None {
@@ -212,7 +216,7 @@ func (n *Node) welcome(nc net.Conn, from ring.NodeID, hello Stamp) (l *listener,
 	l.silent.Store(0)
 	l.conn = nc
 	l.round++
-	return l, hello.Number, l.round, l.out.begin()
+	return l, hello.Number, l.round, l.out.begin(nc, hello.Number)
 }
 
 var errReplaced = errors.New("news: the connection has been replaced")
@@ -235,7 +239,8 @@ func (l *listener) take(it *Item, round uint32) error {
 		return errReplaced
 	case it.Kind == frameSync && l.out.len() <= 2*maxWaiting:
 		l.told = true
-		l.put(signal(frameSynced, it.Stamp.Origin, 0))
+		l.put(parcel{Item: &Item{Kind: frameSynced, Stamp: it.Stamp}})
+		l.out.wake()
 	case it.Kind == frameAck && it.Stamp.Origin <= l.out.end:
 		l.ack(it.Stamp.Origin)
 	default:
@@ -260,10 +265,9 @@ func (l *listener) wish(it *Item, round uint32) error {
 	p := t.partOf(kind, it.Name)
 	p.Lock()
 	defer p.Unlock()
-	l.out.Lock()
-	replaced := l.round != round || l.conn == nil
-	l.out.Unlock()
-	if replaced { // else a sweep could miss this wish
+	l.out.Lock() // until the wish is noted, or a sweep could miss it
+	defer l.out.Unlock()
+	if l.round != round || l.conn == nil {
 		return errReplaced
 	}
 	if l.wishes.Load() == 0 {

@@ -1,6 +1,9 @@
 package news
 
-import "sync/atomic"
+import (
+	"slices"
+	"sync/atomic"
+)
 
 // Audience gives items to the clients of one event loop. Its methods are called on that loop. Both take the work that they do from a budget, in about nanoseconds, so that
 // other clients have their turn.
@@ -21,7 +24,11 @@ type Taker interface {
 const (
 	batchBudget = 300_000 // in a batch
 	itemCost    = 30
+	turnCost    = 1000
 )
+
+// StepsAtOnce is how many steps of a long task are done in one go: see [Loop.InSteps].
+const StepsAtOnce = 128
 
 // Loop is an event loop's part in news. Only that loop's goroutine may use it.
 type Loop struct {
@@ -34,7 +41,9 @@ type Loop struct {
 	read  uint64      // what the inbox knows of at, under its lock
 
 	audiences [kinds]Audience
-	collects  Audience // has items that it has not given out; nil = none has
+	all       []Audience // each once
+	told      int        // so many of them have got the Lost or Back that is next
+	collects  Audience   // has items that it has not given out; nil = none has
 	item      Item
 	budget    int
 	wishes    int    // of this loop's clients
@@ -44,7 +53,11 @@ type Loop struct {
 	known     []step // wait for a number that sources send back
 	unasked   int    // the last so many of them have no number yet
 	owed      []*owed
-	owing     *owed // of this batch, or spare
+	owing     *owed // of this batch
+	spare     *owed
+	chores    []func() bool // each does a step, and reports whether there is another
+	gathers   bool          // it counts in Node.gathering
+	late      bool          // Work will not be called again in this batch
 }
 
 type step struct {
@@ -75,10 +88,13 @@ func (n *Node) AddLoop(l *Loop, post func(func()) bool) {
 // Node is what all loops have in common.
 func (l *Loop) Node() *Node { return l.n }
 
-// SetAudience says who gets the items of some kinds. Every audience also gets [Lost] and [Back], and must take them.
+// SetAudience says who gets the items of some kinds. Every audience also gets [Lost] and [Back].
 func (l *Loop) SetAudience(a Audience, of ...Kind) {
 	for _, kind := range of {
 		l.audiences[kind] = a
+	}
+	if !slices.Contains(l.all, a) {
+		l.all = append(l.all, a)
 	}
 }
 
@@ -119,20 +135,71 @@ func (l *Loop) WhenKnown(do func()) {
 	}
 	l.known = append(l.known, step{do: do})
 	l.unasked++
+	l.leaveToWork()
+}
+
+// leaveToWork makes sure that Work is called.
+func (l *Loop) leaveToWork() {
+	if l.late {
+		l.wake()
+	}
+}
+
+// InSteps calls a function until it returns false: [StepsAtOnce] times now, and the rest in later batches, so that other clients have their turn. A step may take some microseconds.
+func (l *Loop) InSteps(step func() (more bool)) {
+	if steps(step) {
+		l.chores = append(l.chores, step)
+		l.wake()
+	}
+}
+
+func steps(step func() bool) (more bool) {
+	for range StepsAtOnce {
+		if !step() {
+			return false
+		}
+	}
+	return true
+}
+
+// Gather has the items that are published from now on wait for Work, which writes them to each node in one piece.
+func (l *Loop) Gather() {
+	if !l.gathers && !l.late {
+		l.gathers = true
+		l.n.gathering.Add(1)
+	}
+}
+
+// write ends the gathering.
+func (l *Loop) write() {
+	l.gathers = false
+	l.n.gathering.Add(-1)
+	for _, to := range *l.n.listeners.Load() {
+		to.out.Lock()
+		to.out.writeNow()
+		to.out.Unlock()
+	}
 }
 
 // Delays reports whether the reply to what has just been published has to wait: see [Loop.Owe].
-func (l *Loop) Delays() bool { return l.n.unacked.Load() > 0 }
+func (l *Loop) Delays() bool { return l.n.unacked.Load() > 0 || l.n.inbox.lags.Load() }
 
 // Owe gives a reply when other nodes have all that was published before. Until then, nobody can publish anything because of that reply which might pass the message.
+// The reply also waits while loops are far behind with giving messages out.
 func (l *Loop) Owe(to Taker, tag uint32, reply []byte) {
 	o := l.owing
 	o.bytes = append(o.bytes, reply...)
 	o.replies = append(o.replies, owedReply{to, tag, len(o.bytes)})
+	l.leaveToWork()
 }
 
 // Begin begins a batch. What has come before is given out first, so that a client gets it before the reply to its next command.
 func (l *Loop) Begin() {
+	if l.late = false; len(l.chores) > 0 {
+		step := l.chores[0]
+		l.chores[0], l.chores = nil, l.chores[1:]
+		l.InSteps(step)
+	}
 	if l.budget = batchBudget; l.woken.Load() {
 		l.Work()
 	}
@@ -143,6 +210,9 @@ func (l *Loop) Retry() bool { return l.retry.Load() && l.retry.Swap(false) }
 
 // Work goes on with all that can. A batch calls it after it has run commands.
 func (l *Loop) Work() {
+	if l.gathers {
+		l.write()
+	}
 	if len(l.known) > 0 || len(l.owed) > 0 || len(l.owing.replies) > 0 {
 		l.waits.Store(true) // before anything is looked at
 		l.pay()
@@ -160,14 +230,21 @@ func (l *Loop) Work() {
 	}
 }
 
-// Unfinished reports whether Work has to be called again, since something was left to it after its last call.
-func (l *Loop) Unfinished() bool { return l.unasked > 0 || len(l.owing.replies) > 0 }
+// Unfinished reports whether Work has to be called again, since something was left to it after its last call. A batch asks at its end.
+func (l *Loop) Unfinished() bool {
+	l.late = true
+	return l.unasked > 0 || len(l.owing.replies) > 0 || len(l.chores) > 0 || l.gathers
+}
 
 // pay gives the replies that need not wait any more.
 func (l *Loop) pay() {
 	if o := l.owing; len(o.replies) > 0 {
-		o.marks = l.n.marks(o.marks)
-		l.owed, l.owing = append(l.owed, o), new(owed)
+		if o.marks = l.n.marks(o.marks); l.n.inbox.lags.Load() {
+			o.marks = append(o.marks, l.n.inbox.mark())
+		}
+		if l.owed, l.owing, l.spare = append(l.owed, o), l.spare, nil; l.owing == nil {
+			l.owing = new(owed)
+		}
 	}
 	for len(l.owed) > 0 && passed(l.owed[0].marks) {
 		o, from := l.owed[0], 0
@@ -178,11 +255,9 @@ func (l *Loop) pay() {
 			}
 			from = r.end
 		}
-		if len(l.owing.replies) == 0 {
-			clear(o.replies)
-			clear(o.marks)
-			o.marks, o.replies, o.bytes, l.owing = o.marks[:0], o.replies[:0], o.bytes[:0], o
-		}
+		clear(o.replies)
+		clear(o.marks)
+		o.marks, o.replies, o.bytes, l.spare = o.marks[:0], o.replies[:0], o.bytes[:0], o
 	}
 }
 
@@ -195,10 +270,17 @@ func (l *Loop) confirm() {
 		}
 		l.unasked = 0
 	}
-	for upTo := l.n.syncedUpTo(); len(l.known) > l.unasked && l.known[0].at <= upTo; {
+	for upTo, n := l.n.syncedUpTo(), 0; len(l.known) > l.unasked && l.known[0].at <= upTo; n++ {
+		if n == StepsAtOnce {
+			l.wake()
+			return
+		}
 		do := l.known[0].do
 		l.known[0], l.known = step{}, l.known[1:]
 		l.InTurn(do)
+	}
+	if len(l.known) == 0 {
+		l.known = nil // its memory may be that of a million
 	}
 }
 
@@ -224,8 +306,10 @@ func (l *Loop) deliver() bool {
 				return false
 			}
 			do := l.turns[0].do
-			l.turns[0], l.turns = step{}, l.turns[1:]
-			l.budget -= 10 * itemCost
+			if l.turns[0], l.turns = (step{}), l.turns[1:]; len(l.turns) == 0 {
+				l.turns = nil
+			}
+			l.budget -= turnCost
 			do()
 			continue
 		}
@@ -247,19 +331,24 @@ func (l *Loop) deliver() bool {
 
 // hear gives an item to its audience. If it returns false, what has been collected must be given out first.
 func (l *Loop) hear(it *Item) bool {
-	a := l.audiences[it.Kind]
-	switch {
-	case l.collects != nil && l.collects != a:
-		return false
-	case it.Kind == Lost || it.Kind == Back:
-		for kind, a := range l.audiences {
-			if a != nil && a != l.audiences[kind-1] {
-				a.Hear(it, &l.budget)
-			}
+	if it.Kind != Lost && it.Kind != Back {
+		return l.give(l.audiences[it.Kind], it)
+	}
+	for ; l.told < len(l.all); l.told++ {
+		if !l.give(l.all[l.told], it) {
+			return false
 		}
-		return true
+	}
+	l.told = 0
+	return true
+}
+
+func (l *Loop) give(a Audience, it *Item) bool {
+	switch {
 	case a == nil:
 		return true
+	case l.collects != nil && l.collects != a:
+		return false
 	}
 	l.collects = a
 	return a.Hear(it, &l.budget)

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/internal/seldom"
 	"github.com/ringcache/ringcache/ring"
 )
@@ -44,8 +45,10 @@ type Node struct {
 	informed  atomic.Bool                 // the wishes of all nodes that are waited for are known
 	crowded   atomic.Int32                // how many streams are over highWater
 	unacked   atomic.Int32                // how many streams have something that is not acknowledged
+	gathering atomic.Int32                // how many loops will write the streams at the end of their batch
 	kick      chan struct{}               // has the watcher look
-	missed    seldom.Line
+
+	missed, costly seldom.Line
 
 	mu struct {
 		sync.Mutex
@@ -58,7 +61,7 @@ func New(opt Options) *Node {
 	n := &Node{opt: opt, kick: make(chan struct{}, 1)}
 	n.self = &listener{n: n, id: opt.Self}
 	n.wishes.init()
-	n.inbox.n = n
+	n.wishes.costly, n.inbox.n = n.tooCostly, n
 	n.listeners.Store(new([]*listener))
 	n.sources.Store(new([]*source))
 	n.mu.listeners, n.mu.sources = map[ring.NodeID]*listener{}, map[ring.NodeID]*source{}
@@ -76,8 +79,12 @@ func (n *Node) Wanted(kind Kind) bool { return n.wishes.names[kind].Load() > 0 }
 func (n *Node) Publish(it *Item) (clients int) {
 	var room [8]*listener
 	to, clients := n.wishes.audience(it.Kind, it.Name, room[:0])
+	if len(to) == 0 {
+		return 0
+	}
+	p := pack(it)
 	for _, l := range to {
-		l.send(it)
+		l.send(p)
 	}
 	return clients
 }
@@ -92,12 +99,12 @@ func (n *Node) Audience(kind Kind, name []byte) (clients int) {
 // Send gives an item to one node, which may be this one. If there is no stream to that node, it gets [Lost] or [Back] instead.
 func (n *Node) Send(to ring.NodeID, it *Item) {
 	if to == n.opt.Self {
-		n.self.send(it)
+		n.self.send(pack(it))
 		return
 	}
 	for _, l := range *n.listeners.Load() {
 		if l.id == to {
-			l.send(it)
+			l.send(pack(it))
 		}
 	}
 }
@@ -112,11 +119,11 @@ func (n *Node) Ready() bool {
 	return n.crowded.Load() == 0
 }
 
-// Hears reports whether there is a connection on which the items of another node come.
+// Hears reports whether the items of another node come, and it knows this node's wishes. That holds from [Back] to [Lost].
 func (n *Node) Hears(id ring.NodeID) bool {
 	for _, s := range *n.sources.Load() {
 		if s.id == id {
-			return s.connected.Load()
+			return s.heard.Load()
 		}
 	}
 	return id == n.opt.Self
@@ -159,16 +166,20 @@ const (
 	MaxName      = 64 << 10  // bytes of a channel
 	MaxPattern   = 1 << 10   // bytes of a pattern
 	MaxNameBytes = 512 << 20 // of all names together
+
+	// MaxPatternBytes bounds all patterns of a kind together, and with them the work for one name.
+	MaxPatternBytes = 16 << 20
 )
 
 // Why a wish is refused. The texts are for clients.
 var (
-	ErrLongName    = fmt.Errorf("ERR the name of a channel may have at most %d bytes", MaxName)
-	ErrLongPattern = fmt.Errorf("ERR a pattern may have at most %d bytes", MaxPattern)
-	ErrChannels    = fmt.Errorf("ERR at most %d channels may have subscribers", MaxChannels)
-	ErrPatterns    = fmt.Errorf("ERR at most %d patterns may have subscribers", MaxPatterns)
-	ErrAlike       = fmt.Errorf("ERR at most %d patterns may begin with the same text and end with the same text", MaxAlike)
-	ErrNameBytes   = errors.New("ERR the names of channels and patterns take too much memory")
+	ErrLongName     = fmt.Errorf("ERR the name of a channel may have at most %d bytes", MaxName)
+	ErrLongPattern  = fmt.Errorf("ERR a pattern may have at most %d bytes", MaxPattern)
+	ErrChannels     = fmt.Errorf("ERR at most %d channels may have subscribers", MaxChannels)
+	ErrPatterns     = fmt.Errorf("ERR at most %d patterns may have subscribers", MaxPatterns)
+	ErrAlike        = fmt.Errorf("ERR at most %d patterns may begin with the same text and end with the same text", MaxAlike)
+	ErrPatternBytes = fmt.Errorf("ERR all patterns together may have at most %d bytes", MaxPatternBytes)
+	ErrNameBytes    = errors.New("ERR the names of channels and patterns take too much memory")
 )
 
 // Admit says why a client must not wish for a name, or returns nil. Nodes that are asked at the same moment may together pass a bound by a little.
@@ -185,6 +196,8 @@ func (n *Node) Admit(kind Kind, name []byte) error {
 		return ErrLongName
 	case isPattern && n.Names(kind) >= MaxPatterns:
 		return ErrPatterns
+	case isPattern && p.patterns.bytes+len(name) > MaxPatternBytes:
+		return ErrPatternBytes
 	case isPattern && p.patterns.Alike(string(name)) >= MaxAlike:
 		return ErrAlike
 	case n.Names(kind) >= MaxChannels:
@@ -197,7 +210,7 @@ func (n *Node) Admit(kind Kind, name []byte) error {
 
 // want changes how many clients of this node want a name, and tells the other nodes.
 func (n *Node) want(kind Kind, name string, more int) {
-	raw := []byte(name)
+	raw := longcopy.View(name)
 	p := n.wishes.partOf(kind, raw)
 	p.Lock()
 	defer p.Unlock()
@@ -215,11 +228,18 @@ func wishFrame(kind Kind, name []byte, clients uint32) *Item {
 	return &Item{Kind: frameWish, Stamp: Stamp{uint64(kind), uint64(clients)}, Name: name}
 }
 
+// Sent returns a function that reports whether other nodes have all items that were published before Sent was called. That comes true at the latest when those which do not
+// answer are given up.
+func (n *Node) Sent() (arrived func() bool) {
+	marks := n.marks(nil)
+	return func() bool { return passed(marks) }
+}
+
 // flushStep is how often Flush looks.
 const flushStep = 500 * time.Microsecond
 
-// Flush returns when other nodes have all items that were published before, or after an eighth of the node timeout. A node calls it before it gives slots away. Then no item
-// of their next primary can pass one of its own.
+// Flush returns when other nodes have all items that were published before, or after an eighth of the node timeout. A node calls it before it gives slots away, for what
+// transactions have published at the last moment. Then no item of their next primary can pass one of its own.
 func (n *Node) Flush() {
 	marks := n.marks(nil)
 	for until := time.Now().Add(n.opt.NodeTimeout / 8); !passed(marks) && time.Now().Before(until) && n.opt.Context.Err() == nil; {
@@ -233,6 +253,13 @@ func (n *Node) wakeLoops() {
 		if l.waits.Load() {
 			l.wake()
 		}
+	}
+}
+
+// tooCostly logs that patterns have counted as not matching a name.
+func (n *Node) tooCostly(patterns, nameBytes int) {
+	if leftOut, due := n.costly.Due(); due {
+		n.opt.Logger.Warn("patterns take too long to compare with a name, so their subscribers miss a message", "patterns", patterns, "name_bytes", nameBytes, "unlogged_before", leftOut)
 	}
 }
 

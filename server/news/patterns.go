@@ -10,7 +10,10 @@ import (
 
 // Patterns finds, among many patterns, those that match a name. It files each under the plain text with which it begins, or with which it ends. So a name is only compared with
 // patterns that have its beginning or its end, and with those that have no plain text at either. The zero value is empty.
-type Patterns[V any] struct{ heads, tails shelves[V] }
+type Patterns[V any] struct {
+	heads, tails shelves[V]
+	bytes        int // of all patterns
+}
 
 // shelves has patterns by their plain text at one end.
 type shelves[V any] struct {
@@ -62,6 +65,7 @@ func (p *Patterns[V]) Add(pattern string, v V) {
 	if s.by == nil {
 		s.by = map[string][]filed[V]{}
 	}
+	p.bytes += len(pattern)
 	list := s.by[text]
 	if len(list) == 0 {
 		s.count[len(text)]++
@@ -72,8 +76,8 @@ func (p *Patterns[V]) Add(pattern string, v V) {
 
 // Remove takes a pattern out.
 func (p *Patterns[V]) Remove(pattern string) {
-	if head, tail := plainEnds(pattern); !p.heads.remove(head, pattern) {
-		p.tails.remove(tail, pattern)
+	if head, tail := plainEnds(pattern); p.heads.remove(head, pattern) || p.tails.remove(tail, pattern) {
+		p.bytes -= len(pattern)
 	}
 }
 
@@ -97,23 +101,49 @@ func (s *shelves[V]) remove(text, pattern string) bool {
 	return true
 }
 
-// Match appends the values of the patterns that match a name.
+// searchSteps bounds the work for one name: some five milliseconds. The patterns that it is compared with get equal shares, so a costly one takes nothing from the others.
+// Besides, each gets as many steps as it has bytes. That is enough for every pattern that has no star before its end.
+const searchSteps = 1 << 21
+
+// Match appends the values of the patterns that match a name. A pattern that needs more than its share of the work counts as not matching.
 func (p *Patterns[V]) Match(dst []V, name []byte) []V {
-	fit := ^uint64(0) >> (maxPlain - min(len(name), maxPlain))
-	for m := p.heads.lengths & fit; m != 0; m &= m - 1 {
-		dst = matching(dst, p.heads.by[string(name[:bits.TrailingZeros64(m)])], name)
-	}
-	for m := p.tails.lengths & fit; m != 0; m &= m - 1 {
-		dst = matching(dst, p.tails.by[string(name[len(name)-bits.TrailingZeros64(m):])], name)
-	}
+	dst, _ = p.Search(dst, name)
 	return dst
 }
 
-func matching[V any](dst []V, list []filed[V], name []byte) []V {
-	for i := range list {
-		if glob.Match(list[i].pattern, name) {
-			dst = append(dst, list[i].value)
+// Effort is what a search has taken.
+type Effort struct {
+	Steps   int // of two or three nanoseconds
+	GivenUp int // patterns that have needed more than their share
+}
+
+// Search is Match, and also says what it has taken.
+func (p *Patterns[V]) Search(dst []V, name []byte) (_ []V, e Effort) {
+	var room [8][]filed[V]
+	lists, count := room[:0], 0
+	meet := func(list []filed[V]) {
+		if len(list) > 0 {
+			lists, count = append(lists, list), count+len(list)
 		}
 	}
-	return dst
+	fit := ^uint64(0) >> (maxPlain - min(len(name), maxPlain))
+	for m := p.heads.lengths & fit; m != 0; m &= m - 1 {
+		meet(p.heads.by[string(name[:bits.TrailingZeros64(m)])])
+	}
+	for m := p.tails.lengths & fit; m != 0; m &= m - 1 {
+		meet(p.tails.by[string(name[len(name)-bits.TrailingZeros64(m):])])
+	}
+	share := searchSteps / max(count, 1)
+	for _, list := range lists {
+		for i := range list {
+			bound := share + len(list[i].pattern)
+			matches, steps := glob.MatchWithin(list[i].pattern, name, bound)
+			if e.Steps += steps + 1; matches {
+				dst = append(dst, list[i].value)
+			} else if steps > bound {
+				e.GivenUp++
+			}
+		}
+	}
+	return dst, e
 }

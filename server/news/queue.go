@@ -1,9 +1,8 @@
 package news
 
 import (
-	"io"
+	"slices"
 	"sort"
-	"sync"
 
 	"github.com/ringcache/ringcache/internal/longcopy"
 )
@@ -20,8 +19,8 @@ type chunk struct {
 	b  []byte
 }
 
-// Bounds of a chunk in bytes, unless a single frame is longer. A queue through which little goes keeps a small one.
-const leastChunk, mostChunk = 1 << 10, 64 << 10
+// Sizes of a chunk in bytes, unless a single frame is longer. The first one is small, and only a queue in which much waits gets the largest.
+const leastChunk, usualChunk, mostChunk = 1 << 10, 16 << 10, 64 << 10
 
 func (q *queue) len() int { return int(q.end - q.start) } //nolint:gosec // it is in memory
 
@@ -29,24 +28,55 @@ func (q *queue) len() int { return int(q.end - q.start) } //nolint:gosec // it i
 func (q *queue) room(n int) *chunk {
 	last := len(q.chunks) - 1
 	if last < 0 || cap(q.chunks[last].b)-len(q.chunks[last].b) < n {
-		q.chunks = append(q.chunks, chunk{q.end, longcopy.Room(max(n, min(max(2*q.len(), leastChunk), mostChunk)))})
+		size := max(leastChunk, int(min(q.end, usualChunk)), min(2*q.len(), mostChunk))
+		q.chunks = append(q.chunks, chunk{q.end, longcopy.Room(max(n, size))})
 		last++
 	}
 	q.end += uint64(n) //nolint:gosec // a length
 	return &q.chunks[last]
 }
 
+// add copies an item.
 func (q *queue) add(it *Item) {
 	c := q.room(it.size())
 	c.b = it.appendTo(c.b)
 }
 
+// addFrames takes whole frames. If they are longer than mostChunk, they are not copied, and nobody may change them any more.
 func (q *queue) addFrames(p []byte) {
+	if len(p) > mostChunk {
+		q.chunks = append(q.chunks, chunk{q.end, slices.Clip(p)})
+		q.end += uint64(len(p))
+		return
+	}
 	c := q.room(len(p))
-	c.b = longcopy.Append(c.b, p)
+	c.b = append(c.b, p...)
 }
 
-// from returns frames that begin at an offset, which must not have been dropped. It returns none at the end only.
+// parcel is an item on its way into queues. A long one is copied once for all of them.
+type parcel struct {
+	*Item
+	frame []byte // nil for a short one, and for one that is too long
+}
+
+func pack(it *Item) parcel {
+	if p := (parcel{Item: it}); it.size() <= mostChunk || p.tooLong() {
+		return p
+	}
+	return parcel{it, it.appendTo(longcopy.Room(it.size()))}
+}
+
+func (p parcel) tooLong() bool { return len(p.Name)+len(p.Body) > MaxItem }
+
+func (q *queue) addParcel(p parcel) {
+	if p.frame != nil {
+		q.addFrames(p.frame)
+	} else {
+		q.add(p.Item)
+	}
+}
+
+// from returns what follows an offset in its chunk. The offset must not have been dropped. The result is empty at the end only.
 func (q *queue) from(at uint64) []byte {
 	if at >= q.end {
 		return nil
@@ -65,61 +95,5 @@ func (q *queue) drop(upTo uint64) {
 		}
 		*c = chunk{}
 		q.chunks = q.chunks[1:]
-	}
-}
-
-// outlet is a queue that a goroutine writes to a connection.
-type outlet struct {
-	sync.Mutex
-	queue
-	more chan struct{} // of the goroutine that may write now; nil = none may
-}
-
-// begin lets one goroutine write, and no longer the one before. The caller holds the lock.
-func (o *outlet) begin() chan struct{} {
-	o.stop()
-	o.more = make(chan struct{}, 1)
-	return o.more
-}
-
-// stop ends the goroutine that writes. The caller holds the lock.
-func (o *outlet) stop() {
-	if o.more != nil {
-		close(o.more)
-		o.more = nil
-	}
-}
-
-// put adds a frame, and has it written. The caller holds the lock.
-func (o *outlet) put(it *Item) {
-	o.add(it)
-	select {
-	case o.more <- struct{}{}:
-	default:
-	}
-}
-
-// pump writes from an offset on, until the connection fails or the writing is stopped. more is what begin has returned. With keep, what is written stays in the queue.
-func (o *outlet) pump(w io.Writer, more chan struct{}, at uint64, keep bool) {
-	for {
-		o.Lock()
-		if o.more != more {
-			o.Unlock()
-			return
-		}
-		if !keep {
-			o.drop(at)
-		}
-		at = max(at, o.start) // only a listener that acknowledges what it has not got makes these differ
-		p := o.from(at)
-		o.Unlock()
-		if len(p) == 0 {
-			<-more
-			continue
-		}
-		if _, err := w.Write(p); err != nil {
-			return
-		}
-		at += uint64(len(p))
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -28,16 +29,18 @@ type source struct {
 
 	synced    atomic.Uint64 // the highest number that it has sent back
 	connected atomic.Bool
+	heard     atomic.Bool  // it has confirmed all wishes on this connection
 	refused   atomic.Bool  // the last dial has found no process, or one that stops
 	givenUp   atomic.Bool  // nobody waits for it until it is connected again
-	blocked   atomic.Bool  // it is not read, because the inbox is full
+	blocked   atomic.Bool  // it is not read, because the loops have not read what came before
 	silent    atomic.Int32 // ticks since the last sign of life
 
 	stream, at uint64 // what has been read, and how far; of the goroutine that reads
 
-	out  outlet   // wishes; its lock guards the rest
-	conn net.Conn // nil = there is none
-	told bool     // all wishes have been told on it
+	out   outlet   // wishes; its lock guards the rest
+	conn  net.Conn // nil = there is none
+	told  bool     // all wishes have been told on it
+	round uint64   // counts connections; only the goroutine that reads changes it
 }
 
 // tell sends a wish, if there is a connection.
@@ -58,7 +61,7 @@ func (s *source) sync() {
 	s.out.Lock()
 	defer s.out.Unlock()
 	if s.told && s.out.len() <= maxUntold {
-		s.out.put(signal(frameSync, s.n.syncs.Load(), 0))
+		s.out.put(signal(frameSync, s.n.syncs.Load(), s.round))
 	}
 }
 
@@ -72,8 +75,10 @@ func (s *source) hangUp() {
 	}
 }
 
+// dialSoon follows a sign that the node is there.
 func (s *source) dialSoon() {
 	if s.refused.Store(false); s.connected.Load() {
+		s.sync() // if its machine has started anew, only a write shows that the connection is dead
 		return
 	}
 	select {
@@ -95,6 +100,7 @@ func (s *source) run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 		case <-s.soon:
+			wait = redialLeast
 		case <-time.After(wait):
 		}
 	}
@@ -121,12 +127,17 @@ func (s *source) connect(ctx context.Context) error {
 	}
 	defer s.begin(nc)()
 	if err := s.read(ctx, nc, r); errors.Is(err, errFrame) {
+		s.stream = 0 // the same would come again
 		return err
 	}
 	return nil
 }
 
+// greet asks for the rest of the stream, or for a new one.
 func (s *source) greet(nc net.Conn, r *reader) error {
+	if s.givenUp.Load() {
+		s.stream = 0 // other nodes have gone on without it, so its old items would come behind newer ones
+	}
 	_ = nc.SetDeadline(time.Now().Add(bus.DialTimeout)) // if the connection is broken, the write says so
 	if _, err := nc.Write(signal(frameHello, s.stream, s.at).appendTo(nil)); err != nil {
 		return err
@@ -143,23 +154,26 @@ func (s *source) greet(nc net.Conn, r *reader) error {
 func (s *source) begin(nc net.Conn) (end func()) {
 	s.out.Lock()
 	s.conn = nc
-	more := s.out.begin()
+	s.round++
+	w := s.out.begin(nc, 0)
 	s.givenUp.Store(false)
 	s.silent.Store(0)
 	s.out.Unlock()
 	s.n.opt.Go(func() {
-		s.out.pump(nc, more, 0, false)
+		s.out.pump(w, false)
 		_ = nc.Close()
 	})
 	s.n.opt.Go(func() { s.tellAll(nc) })
 	s.connected.Store(true)
-	s.n.inbox.force(&Item{Kind: Back, Name: []byte(s.id)})
+	s.n.Look() // if it was given up, nobody counts its silence
 	return func() {
 		s.out.Lock()
 		s.hangUp()
 		s.out.Unlock()
 		s.connected.Store(false)
-		s.n.inbox.force(&Item{Kind: Lost, Name: []byte(s.id)})
+		if s.heard.Swap(false) {
+			s.n.inbox.force(&Item{Kind: Lost, Name: []byte(s.id)})
+		}
 	}
 }
 
@@ -177,12 +191,17 @@ func (s *source) tellAll(nc net.Conn) {
 		}
 		p.RLock()
 		defer p.RUnlock()
-		for name, w := range p.by {
-			if clients := w.clients(s.n.self); ok && clients > 0 {
-				s.tell(wishFrame(kind, []byte(name), clients))
+		n := 0
+		for name := range p.by {
+			if clients := p.by[name].clients(s.n.self); ok && clients > 0 {
+				s.tell(wishFrame(kind, longcopy.View(name), clients))
+			}
+			if n++; n%sweepStep == 0 {
+				p.RUnlock()
+				p.RLock() //nolint:staticcheck // others get their turn in between
 			}
 		}
-		return ok
+		return ok && s.n.self.wishes.Load() > 0
 	})
 	s.out.Lock()
 	if s.conn == nc {
@@ -192,7 +211,7 @@ func (s *source) tellAll(nc net.Conn) {
 	s.sync()
 }
 
-// read puts what comes into the inbox, and acknowledges it.
+// read puts what comes into the inbox. It acknowledges that when the loops are near, so publishers go no faster than messages are given out.
 func (s *source) read(ctx context.Context, nc net.Conn, r *reader) error {
 	var ack []byte
 	for {
@@ -200,14 +219,13 @@ func (s *source) read(ctx context.Context, nc net.Conn, r *reader) error {
 		if err != nil {
 			return err
 		}
-		if s.n.inbox.isCrowded() {
-			s.blocked.Store(true)
-			s.n.inbox.awaitRoom(ctx)
-			s.blocked.Store(false)
-		}
 		if err := s.take(p); err != nil {
-			s.stream = 0 // the same would come again
 			return err
+		}
+		if s.n.inbox.lags.Load() {
+			s.blocked.Store(true)
+			s.n.inbox.await(ctx, s.n.inbox.mark())
+			s.blocked.Store(false)
 		}
 		s.at += uint64(len(p))
 		ack = signal(frameAck, s.at, 0).appendTo(ack[:0])
@@ -227,6 +245,9 @@ func (s *source) take(p []byte) error {
 		case frameSynced:
 			s.n.inbox.addFrames(p[from:at])
 			from = at + size
+			if it.Stamp.Number == s.round && !s.heard.Swap(true) {
+				s.n.inbox.force(&Item{Kind: Back, Name: []byte(s.id)})
+			}
 			if it.Stamp.Origin > s.synced.Load() {
 				s.synced.Store(it.Stamp.Origin)
 				s.n.wakeLoops()

@@ -27,6 +27,7 @@ type watched struct {
 	m         *ring.Map           // that the sources fit; nil = news have not begun
 	awaited   map[ring.NodeID]int // nodes that may have wishes of which this one does not know, and for how many ticks they have been waited for
 	lease     time.Duration       // until when this node was known to have one
+	awoke     time.Duration       // when it has last started, or come back after a time without a lease
 	ticks     int
 }
 
@@ -46,7 +47,7 @@ func (n *Node) Leased(until time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	lapsed := n.mu.lease != 0 && n.mu.lease <= clock.Mono() && until > clock.Mono()
-	n.mu.lease = until
+	n.mu.lease = max(n.mu.lease, until)
 	switch {
 	case n.mu.m == nil:
 		n.Look()
@@ -144,6 +145,11 @@ func (n *Node) follow() bool {
 	}
 	if first {
 		n.awaitAll()
+	} else if clock.Mono()-n.mu.awoke < n.opt.NodeTimeout*patienceTicks/ticksInTimeout {
+		for _, s := range added { // this node's first map may have been an old one
+			n.mu.awaited[s.id] = 0
+			n.informed.Store(false)
+		}
 	}
 	n.wakeLoops()
 	return true
@@ -151,7 +157,7 @@ func (n *Node) follow() bool {
 
 // awaitAll has publishers wait until each other node has told its wishes. The caller holds the lock.
 func (n *Node) awaitAll() {
-	n.mu.awaited = map[ring.NodeID]int{}
+	n.mu.awaited, n.mu.awoke = map[ring.NodeID]int{}, clock.Mono()
 	for id := range n.mu.sources {
 		n.mu.awaited[id] = 0
 	}
@@ -185,8 +191,7 @@ func (n *Node) lookAtSource(s *source, tick bool) (busy bool) {
 	if s.givenUp.Load() {
 		return false
 	}
-	connected := s.connected.Load()
-	if connected && n.self.wishes.Load() == 0 && s.synced.Load() >= n.syncs.Load() {
+	if s.heard.Load() && n.self.wishes.Load() == 0 && s.synced.Load() >= n.syncs.Load() {
 		s.silent.Store(0)
 		return false
 	}

@@ -13,6 +13,8 @@ type table struct {
 	parts [kinds][]part       // nil for kinds of which there are no wishes
 	names [kinds]atomic.Int64 // that somebody wants
 	bytes atomic.Int64        // of all names
+
+	costly func(patterns, nameBytes int) // is told of patterns that a search has given up
 }
 
 // part has some of the names of one kind. Whoever goes through all names holds the lock of one part at a time.
@@ -121,8 +123,8 @@ func (t *table) each(fn func(Kind, *part) bool) {
 	}
 }
 
-// sweepStep is how many names a sweep looks at before it lets others have the lock.
-const sweepStep = 1024
+// sweepStep is how many names of a part are looked at before others get its lock.
+const sweepStep = 256
 
 // sweep forgets the wishes of a node that are older than a round.
 func (t *table) sweep(of *listener, round uint32) {
@@ -161,7 +163,7 @@ func (w *wanted) collect(to []*listener, count int) ([]*listener, int) {
 
 // find is collect for the wishes of a kind that fit a name.
 func (t *table) find(kind Kind, name []byte, to []*listener, count int) ([]*listener, int) {
-	if t.names[kind].Load() == 0 {
+	if t.names[kind].Load() == 0 || len(name) > MaxName && kind <= Shard {
 		return to, count
 	}
 	p := t.partOf(kind, name)
@@ -171,8 +173,12 @@ func (t *table) find(kind Kind, name []byte, to []*listener, count int) ([]*list
 		return p.by[string(name)].collect(to, count)
 	}
 	var room [8]*wanted
-	for _, w := range p.patterns.Match(room[:0], name) {
+	found, effort := p.patterns.Search(room[:0], name)
+	for _, w := range found {
 		to, count = w.collect(to, count)
+	}
+	if effort.GivenUp > 0 {
+		t.costly(effort.GivenUp, len(name))
 	}
 	return to, count
 }

@@ -122,10 +122,13 @@ func (l *Loop) MustWait(row *command.Row) bool {
 	return true
 }
 
-// RunNow executes r on this node and completes it. MustHold: it has to be tried again when a transaction has given the slot back.
+// RunNow executes r on this node and completes it. MustHold: it has to be tried again when a transaction has given the slot back, or when messages may be published.
 func (l *Loop) RunNow(r *request.Request, slot uint16) request.Verdict {
-	if r.Row.Publishes() && !l.news.Node().Ready() {
-		return request.MustHold
+	if r.Row.Publishes() {
+		if !l.news.Node().Ready() {
+			return request.MustHold
+		}
+		l.news.Gather()
 	}
 	c := &l.Ctx
 	c.Args, c.DB, c.Slot, c.Conn, c.NoTouch = r.Args, int(r.DB), slot, nil, r.NoTouch
@@ -164,7 +167,7 @@ func (l *Loop) RunNow(r *request.Request, slot uint16) request.Verdict {
 			return request.Finished
 		}
 	}
-	if r.Row.Publishes() && l.news.Delays() {
+	if r.Row.Publishes() && l.news.Delays() && string(c.Out.B) != nobody {
 		l.news.Owe(r.To, r.Tag, c.Out.B)
 		l.out = c.Out.B
 		return request.Finished
@@ -172,6 +175,9 @@ func (l *Loop) RunNow(r *request.Request, slot uint16) request.Verdict {
 	l.giveReply(r.To, r.Tag, c.Out.B, !r.Row.Publishes() && l.needsAcksFor(r, slot))
 	return request.Finished
 }
+
+// nobody is the reply to a PUBLISH whose message goes nowhere.
+const nobody = ":0\r\n"
 
 // giveReply completes with b, at once or when the gate of this batch opens; b then is this loop's buffer for the next such reply.
 func (l *Loop) giveReply(to request.Taker, tag uint32, b []byte, held bool) {

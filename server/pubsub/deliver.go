@@ -2,6 +2,7 @@ package pubsub
 
 import (
 	"bytes"
+	"strconv"
 
 	"github.com/ringcache/ringcache/server/news"
 	"github.com/ringcache/ringcache/server/resp"
@@ -20,10 +21,12 @@ type run struct {
 }
 
 const (
-	// runBytes is from which length on a run takes no more messages.
+	// runBytes is about how long a run of several messages gets.
 	runBytes = 16 << 10
 	// messageBytes is about what a message has beside its channel and its body.
 	messageBytes = 32
+	// longBytes is from which length on a body is not copied for each subscriber. It is alone in its run.
+	longBytes = 32 << 10
 	// keptBytes is the size up to which the buffers of a run are used again.
 	keptBytes = 256 << 10
 )
@@ -33,6 +36,8 @@ const (
 	clientCost    = 2000 // most of it is the system call that writes
 	bytesPerNano  = 2
 	lookupCost    = 50
+	stepCost      = 3         // of a search for patterns
+	writeTurn     = 256 << 10 // bytes of a long body that are written in the same batch
 	maxKeptGroups = 1024
 )
 
@@ -43,12 +48,11 @@ func (l *Loop) Hear(it *news.Item, budget *int) bool {
 	case it.Kind != news.Channel && it.Kind != news.Shard:
 		return true
 	case len(r.bodies) == 0:
-		*budget -= lookupCost
-		if r.groups = l.groupsOf(r.groups[:0], it); len(r.groups) == 0 {
+		if r.groups = l.groupsOf(r.groups[:0], it, budget); len(r.groups) == 0 {
 			return true
 		}
 		r.kind, r.channel = it.Kind, it.Name
-	case len(r.groups) > 1 || r.seat > 0 || r.bytes >= runBytes || r.kind != it.Kind || !bytes.Equal(r.channel, it.Name):
+	case len(r.groups) > 1 || r.seat > 0 || r.bytes+len(it.Body) >= runBytes || r.kind != it.Kind || !bytes.Equal(r.channel, it.Name):
 		return false
 	}
 	if l.seen.first(it.Stamp) {
@@ -58,12 +62,16 @@ func (l *Loop) Hear(it *news.Item, budget *int) bool {
 	return true
 }
 
-func (l *Loop) groupsOf(dst []*group, it *news.Item) []*group {
-	if g := l.groups[it.Kind][string(it.Name)]; g != nil {
-		dst = append(dst, g)
+func (l *Loop) groupsOf(dst []*group, it *news.Item, budget *int) []*group {
+	if *budget -= lookupCost; len(it.Name) <= news.MaxName {
+		if g := l.groups[it.Kind][string(it.Name)]; g != nil {
+			dst = append(dst, g)
+		}
 	}
-	if it.Kind == news.Channel {
-		dst = l.patterns.Match(dst, it.Name)
+	if it.Kind == news.Channel && len(l.groups[news.Pattern]) > 0 {
+		var effort news.Effort
+		dst, effort = l.patterns.Search(dst, it.Name)
+		*budget -= effort.Steps * stepCost
 	}
 	return dst
 }
@@ -78,9 +86,7 @@ func (l *Loop) Flush(budget *int) bool {
 				return false
 			}
 			if c := g.seats[r.seat].of.client; c != nil {
-				p := r.messages(g, c.Proto())
-				c.Push(p)
-				*budget -= clientCost + len(p)/bytesPerNano
+				*budget -= clientCost + r.give(c, g)/bytesPerNano
 			}
 		}
 	}
@@ -92,6 +98,19 @@ func (l *Loop) Flush(budget *int) bool {
 	return true
 }
 
+func (r *run) isLong() bool { return len(r.bodies[0]) >= longBytes }
+
+// give gives the run to a subscriber of a group, and returns how many bytes that costs now.
+func (r *run) give(c Client, g *group) int {
+	p := r.messages(g, c.Proto())
+	if r.isLong() {
+		c.PushLong(p, r.bodies[0])
+		return len(p) + min(len(r.bodies[0]), writeTurn)
+	}
+	c.Push(p)
+	return len(p)
+}
+
 func (r *run) nextGroup() {
 	r.group, r.seat = r.group+1, 0
 	for i, b := range r.written {
@@ -101,7 +120,7 @@ func (r *run) nextGroup() {
 	}
 }
 
-// messages is the run as the subscribers of a group get it.
+// messages is the run as the subscribers of a group get it. Of a long one it is only what comes before the body.
 func (r *run) messages(g *group, proto int) []byte {
 	w := resp.Writer{B: r.written[proto-2], Proto: proto}
 	if len(w.B) > 0 {
@@ -120,6 +139,10 @@ func (r *run) messages(g *group, proto int) []byte {
 		w.BulkString("message")
 	}
 	w.Bulk(r.channel)
+	if r.isLong() {
+		r.written[proto-2] = append(strconv.AppendInt(append(w.B, '$'), int64(len(r.bodies[0])), 10), "\r\n"...)
+		return r.written[proto-2]
+	}
 	head := len(w.B)
 	for i, body := range r.bodies {
 		if i > 0 {

@@ -17,6 +17,8 @@ type Client interface {
 	Proto() int
 	// Push gives it whole messages, which are valid during the call only.
 	Push(p []byte)
+	// PushLong gives it a message that ends with a long string. head is all before that string's bytes, and is valid during the call only. body never changes.
+	PushLong(head, body []byte)
 }
 
 // Loop has the subscriptions of one event loop. Only that loop's goroutine may use it.
@@ -79,7 +81,7 @@ func (s *Subscriber) Has(kind news.Kind, name string) bool {
 func (s *Subscriber) Names(kind news.Kind) []string { return slices.Collect(maps.Keys(s.seats[kind])) }
 
 // seatBytes is about how much memory a subscription takes beside its name.
-const seatBytes = 200
+const seatBytes = 300
 
 // Bytes is about how much memory the subscriptions take. The subscriber may be nil.
 func (s *Subscriber) Bytes() int {
@@ -122,14 +124,37 @@ func (l *Loop) Unsubscribe(s *Subscriber, kind news.Kind, name string) {
 	l.news.WhenKnown(func() { l.rise(kind, name, st) })
 }
 
-// Leave ends all subscriptions. The client gets no more messages, and the subscriber is of no further use.
+// Leave ends all subscriptions. The client gets no more messages, and the subscriber is of no further use. If there are many, they count for a while yet.
 func (l *Loop) Leave(s *Subscriber) {
 	s.client = nil
-	for kind := news.Channel; kind <= news.Pattern; kind++ {
-		for name := range s.seats[kind] {
-			l.Unsubscribe(s, kind, name)
+	var names []string
+	kind := news.Channel
+	l.news.InSteps(func() bool {
+		for len(names) == 0 && len(s.seats[kind]) == 0 {
+			if kind++; kind > news.Pattern {
+				return false
+			}
+		}
+		if len(names) == 0 {
+			names = someNames(s.seats[kind])
+		}
+		l.Unsubscribe(s, kind, names[0])
+		names = names[1:]
+		return true
+	})
+}
+
+// namesAtOnce is how many names of a client that leaves are looked up in one go. In a map that has lost most of its entries, it takes long to find the first.
+const namesAtOnce = 4096
+
+func someNames(seats map[string]*seat) []string {
+	names := make([]string, 0, min(len(seats), namesAtOnce))
+	for name := range seats {
+		if names = append(names, name); len(names) == namesAtOnce {
+			break
 		}
 	}
+	return names
 }
 
 func (l *Loop) sit(kind news.Kind, name string, st *seat) {

@@ -54,15 +54,18 @@ func (n *Node) Follow(m *ring.Map) {
 	n.Copies.SetMap(m)
 	n.reroute()
 	var busy, free, kept []uint16
-	gated := new(ring.SlotSet)
+	gated, arrived := new(ring.SlotSet), func() bool { return true }
 	if len(open) > 0 {
-		gated = n.gatedSlots()
+		if gated = n.gatedSlots(); n.Sent != nil {
+			arrived = n.Sent()
+		}
 	}
+	sending := !arrived()
 	for _, slot := range open {
 		st := &n.handoff.state[slot]
 		empty := n.Keyspace.SlotKeys(slot) == 0
 		switch e := &m.Slots[slot]; {
-		case e.IsInSync(e.Next), n.isTaken(slot), empty && (gated.Has(slot) || n.hasTransactions(slot)):
+		case e.IsInSync(e.Next), n.isTaken(slot), empty && (sending || gated.Has(slot) || n.hasTransactions(slot)):
 			busy = append(busy, slot)
 		case empty:
 			st.Store(released)
@@ -80,7 +83,7 @@ func (n *Node) Follow(m *ring.Map) {
 		n.WakeAll()
 	}
 	if len(busy) > 0 {
-		n.Go(func() { n.quiesce(m, busy) })
+		n.Go(func() { n.quiesce(m, busy, arrived) })
 	}
 	n.drops.by.Store(m)
 }
@@ -94,8 +97,8 @@ const (
 
 // quiesce releases the slots, which nobody writes to any more, as their replicas have all that was written, clients the replies, and transactions their end: once
 // another node is primary, a gate that still holds some would have to take the slot for lost. It ends with the map, whose successor
-// says which handoffs are open.
-func (n *Node) quiesce(m *ring.Map, slots []uint16) {
+// says which handoffs are open. The messages of their channels must have arrived as well, or those of the next primary could pass them.
+func (n *Node) quiesce(m *ring.Map, slots []uint16, arrived func() bool) {
 	tick := time.NewTicker(quietEvery)
 	defer tick.Stop()
 	began := clock.Mono()
@@ -103,11 +106,11 @@ func (n *Node) quiesce(m *ring.Map, slots []uint16) {
 	var free, kept, ending []uint16
 	for n.Cluster.Map() == m {
 		rest := slots[:0]
-		gated := n.gatedSlots()
+		gated, sending := n.gatedSlots(), !arrived()
 		for _, slot := range slots {
 			copied := m.Slots[slot].IsInSync(m.Slots[slot].Next)
 			switch {
-			case gated.Has(slot) || !n.Copies.Quiet(slot) || n.isTaken(slot):
+			case sending || gated.Has(slot) || !n.Copies.Quiet(slot) || n.isTaken(slot):
 				rest = append(rest, slot)
 			case !copied && n.Keyspace.SlotKeys(slot) > 0: // by a transaction that had it
 				n.handoff.state[slot].Store(refused)

@@ -47,6 +47,8 @@ type Node struct {
 
 	// Released, where it is not nil, is told of slots that this node has just ceased to serve in a handoff, before others hear of it.
 	Released func(slots []uint16)
+	// Sent, where it is not nil, returns a function that reports whether other nodes have all messages for their subscribers that this one had sent by then.
+	Sent func() (arrived func() bool)
 
 	Context context.Context // ends when the node closes
 	Go      func(func())    // runs a function on a goroutine of its own, for whose end the node waits when it closes

@@ -31,9 +31,10 @@ type listener struct {
 type push struct {
 	behind uint32 // it leaves when the places before this one have
 	buf    []byte
+	long   []byte // the bytes of a string that follow buf; nil mostly
 }
 
-// pushRoom is the length in bytes from which a push that waits gets no others appended.
+// pushRoom is the length in bytes from which a buffer of pushes is not enlarged any more.
 const pushRoom = 64 << 10
 
 func (s *Session) listener() *listener {
@@ -47,41 +48,83 @@ func (s *Session) listener() *listener {
 func (s *Session) Proto() int { return int(s.proto) }
 
 // Push gives the client something that it has not asked for. p is valid during the call only.
-func (s *Session) Push(p []byte) {
-	if s.c.Closed() || s.ending || !s.hasRoomFor(len(p)) {
+func (s *Session) Push(p []byte) { s.push(p, nil) }
+
+// PushLong is Push for what ends with a long string, whose bytes are not copied. head is all before them, and is valid during the call only. body must never change.
+func (s *Session) PushLong(head, body []byte) { s.push(head, body) }
+
+func (s *Session) push(p, long []byte) {
+	size := len(p) + len(long)
+	if s.c.Closed() || s.ending || !s.hasRoomFor(size) {
 		return
 	}
-	s.l.usage.Count[usage.BytesOut] += int64(len(p))
+	if s.l.usage.Count[usage.BytesOut] += int64(size); long != nil {
+		s.l.usage.Count[usage.BytesOut] += int64(len(endOfString))
+	}
 	behind := s.places.tail
-	if !s.places.empty() && s.barrier && s.row != nil && s.row.Flags&(command.Blocking|command.Awaits|command.PubSub) != 0 {
+	if !s.places.empty() && s.barrier && s.row != nil && isPassed(s.row) {
 		behind--
 	}
 	if behind == s.places.head {
-		s.write(p)
+		s.write(p, long)
 		return
 	}
 	ls := s.listener()
-	if last := len(ls.pushes) - 1; last < 0 || ls.pushes[last].behind != behind || len(ls.pushes[last].buf) >= pushRoom {
+	if last := len(ls.pushes) - 1; last < 0 || !ls.pushes[last].takes(behind) {
 		ls.pushes = append(ls.pushes, push{behind: behind})
 	}
 	last := &ls.pushes[len(ls.pushes)-1]
-	last.buf = longcopy.Append(last.buf, p)
-	ls.pushBytes += len(p)
+	last.buf, last.long = longcopy.Append(last.buf, p), long
+	ls.pushBytes += size
 }
 
-func (s *Session) write(p []byte) {
-	s.c.Reserve(len(p))
-	s.c.Out = longcopy.Append(s.c.Out, p)
-	s.c.Dirty()
+// isPassed reports whether pushes pass the reply of a command. Those of an unsubscribe are the last messages of its channels.
+func isPassed(row *command.Row) bool {
+	kind, ends := row.Subscription()
+	return row.Flags&(command.Blocking|command.Awaits) != 0 || kind != 0 && ends
+}
+
+// takes reports whether another push may be appended.
+func (p *push) takes(behind uint32) bool {
+	return p.behind == behind && len(p.buf) < pushRoom && p.long == nil
+}
+
+const endOfString = "\r\n"
+
+// write adds a push to the output. The output of a client that does not read grows piece by piece, so it is never copied and takes no more memory than it has bytes.
+func (s *Session) write(p, long []byte) {
+	c := s.c
+	if cap(c.Out)-len(c.Out) < len(p) && len(c.Out) >= pushRoom {
+		fits := cap(c.Out) - len(c.Out)
+		c.Out, p = append(c.Out, p[:fits]...), p[fits:]
+		c.Lend(&longcopy.Loan{End: func() {}}) // it sets the output aside
+		c.Reserve(pushRoom)
+	}
+	c.Reserve(len(p))
+	c.Out = longcopy.Append(c.Out, p)
+	if long != nil {
+		c.Lend(&longcopy.Loan{Parts: [][]byte{long}, End: func() {}})
+		c.Reserve(len(endOfString))
+		c.Out = append(c.Out, endOfString...)
+	}
+	c.Dirty()
 }
 
 // givePushes lets the pushes leave whose turn it is.
 func (s *Session) givePushes() {
 	ls := s.listens
 	for len(ls.pushes) > 0 && int32(ls.pushes[0].behind-s.places.head) <= 0 { //nolint:gosec // positions may have begun anew
-		s.write(ls.pushes[0].buf)
-		ls.pushBytes -= len(ls.pushes[0].buf)
+		p := ls.pushes[0]
+		s.write(p.buf, p.long)
+		ls.pushBytes -= len(p.buf) + len(p.long)
 		ls.pushes[0], ls.pushes = push{}, ls.pushes[1:]
+	}
+}
+
+// dropPushes forgets the pushes that wait.
+func (s *Session) dropPushes() {
+	if ls := s.listens; ls != nil {
+		ls.pushes, ls.pushBytes = nil, 0
 	}
 }
 

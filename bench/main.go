@@ -16,6 +16,8 @@
 //
 //   - large: how long values of many MB take, how much memory, and what other clients notice
 //
+//   - pubsub: how many messages reach subscribers, and for how much processor time
+//
 //   - idle: the processor time of nodes that have nothing to do
 //
 //     go run ./bench                      # GET and SET at pipelines of 1, 16 and 64
@@ -26,6 +28,7 @@
 //     go run ./bench memory -keys 2000000,20000000 -delete 90
 //     go run ./bench sync -keys 2000000
 //     go run ./bench large -mb 1,10,100,512
+//     go run ./bench pubsub -subscribers 1,100,10000
 //     go run ./bench idle -nodes 3,10,20
 //
 // In all but scaling, a subject that is a path (./old/cached) is another build of cached, run as one node: what to compare a change with.
@@ -71,7 +74,7 @@ func main() {
 }
 
 // errUsage is wrapped by what says that flags mean nothing.
-var errUsage = errors.New("bench -h and bench latency|scaling|memory|sync|large|idle -h show how")
+var errUsage = errors.New("bench -h and bench latency|scaling|memory|sync|large|pubsub|idle -h show how")
 
 func mainErr(ctx context.Context, args []string) error {
 	if len(args) > 0 {
@@ -80,6 +83,8 @@ func mainErr(ctx context.Context, args []string) error {
 			return subcommand(ctx, args[1:], parseMemory, runMemory)
 		case "idle":
 			return subcommand(ctx, args[1:], parseIdle, runIdle)
+		case "pubsub":
+			return subcommand(ctx, args[1:], parsePubSub, runPubSub)
 		case "large":
 			return subcommand(ctx, args[1:], parseLarge, runLarge)
 		case "sync":
@@ -155,7 +160,7 @@ func parseSpeed(args []string, stderr io.Writer) (*options, error) {
 	fs.Usage = func() {
 		fmt.Fprintln(stderr, "bench compares speed and memory. Flags:")
 		fs.PrintDefaults()
-		fmt.Fprintln(stderr, "Other measurements have flags of their own: bench latency|scaling|memory|sync|large|idle -h")
+		fmt.Fprintln(stderr, "Other measurements have flags of their own: bench latency|scaling|memory|sync|large|pubsub|idle -h")
 	}
 	if err := parseFlags(fs, args); err != nil {
 		return nil, err

@@ -133,9 +133,10 @@ func (s *Session) hasRoomFor(more int) bool {
 	set := s.l.view.Settings
 	limit := settings.Limit{Hard: set.OutputHard, Soft: set.OutputSoft, SoftFor: set.OutputSoftFor}
 	if ls := s.listens; ls != nil {
-		if more += ls.pushBytes; ls.subscriber.Any() {
-			limit = set.Subscribers
-		}
+		more += ls.pushBytes
+	}
+	if s.subscribed() || s.monitors() {
+		limit = set.Subscribers
 	}
 	n := s.c.Backlog() + more
 	if limit.Hard > 0 && n > limit.Hard {

@@ -1,0 +1,188 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/ringcache/ringcache/bench/load"
+	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/ring"
+)
+
+// pubSubOptions are what `bench pubsub` may be told.
+type pubSubOptions struct {
+	options
+	subscribers []int
+	size        int
+	span        time.Duration
+}
+
+// parsePubSub reads the flags of `bench pubsub`.
+func parsePubSub(args []string, stderr io.Writer) (*pubSubOptions, error) {
+	var o pubSubOptions
+	fs := flag.NewFlagSet("bench pubsub", flag.ContinueOnError)
+	fs.SetOutput(stderr)
+	fs.IntVar(&o.rounds, "rounds", 3, "rounds, interleaved")
+	fs.IntVar(&o.threads, "threads", 0, "--threads of every ringcache node; 0 = its default")
+	fs.IntVar(&o.size, "size", 32, "bytes of a message")
+	fs.DurationVar(&o.span, "span", time.Second, "how long messages are published for each figure")
+	subscribers := fs.String("subscribers", "1,100,10000", "numbers of subscribers, comma separated")
+	pipelines := fs.String("pipeline", "1,64", "pipeline depths of the publisher, comma separated")
+	subjects := fs.String("subjects", subjectRedis+","+subjectNode+","+subjectAware+","+subjectCluster,
+		"what to measure, comma separated; the others are compared with the first. The publisher of "+subjectAware+" asks the channel's primary, and that of "+subjectCluster+" another node")
+	if err := parseFlags(fs, args); err != nil {
+		return nil, err
+	}
+	if o.rounds < 1 || o.threads < 0 || o.size < 0 || o.span <= 0 {
+		return nil, fmt.Errorf("-rounds and -span are over 0, -threads and -size not under it (%w)", errUsage)
+	}
+	var err error
+	if o.subjects, err = ourOrRedis(*subjects); err != nil {
+		return nil, err
+	}
+	if o.pipelines, err = counts("pipeline", *pipelines); err != nil {
+		return nil, err
+	}
+	o.subscribers, err = counts("subscribers", *subscribers)
+	return &o, err
+}
+
+// audience is so many subscribers of a subject, with a depth of the publisher's pipeline.
+type audience struct {
+	subscribers, depth int
+	subject            string
+}
+
+// delivery is what was measured of an audience.
+type delivery struct{ perSecond, cpuMicro float64 }
+
+// runPubSub measures how many messages reach subscribers.
+func runPubSub(ctx context.Context, o *pubSubOptions, stdout, stderr io.Writer) error {
+	dir, err := os.MkdirTemp("", "ringcache-bench-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	if err := buildCached(ctx, dir, o.subjects); err != nil {
+		return err
+	}
+	runs := make(map[audience][]delivery)
+	for round := 0; round < o.rounds && err == nil; round++ {
+		var missing []string
+		missing, err = o.visit(ctx, dir, func(s *subject) error {
+			for _, n := range o.subscribers {
+				err := o.measureDelivery(ctx, s, n, func(k audience, d delivery) {
+					runs[k] = append(runs[k], d)
+					fmt.Fprintf(stderr, "round %d  %-20s %5d subscribers, pipeline %-4d %9.0f messages a second  %7.2f µs each\n", round+1, s.name, n, k.depth, d.perSecond, d.cpuMicro)
+				})
+				if err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+		for _, what := range missing {
+			fmt.Fprintln(stderr, "bench: left out:", what)
+		}
+	}
+	if len(runs) > 0 {
+		o.print(stdout, runs)
+	}
+	return err
+}
+
+func (o *pubSubOptions) print(w io.Writer, runs map[audience][]delivery) {
+	fmt.Fprintf(w, "One publisher, messages of %d bytes; %s. Ratios are to %s.\n\n", o.size, roundsOf(runs), o.subjects[0])
+	fmt.Fprintln(w, "| subscribers | pipeline | subject | delivered a second | ratio | µs of processor for each | ratio |\n|---|---|---|---|---|---|---|")
+	middle := func(k audience) delivery {
+		var rates, times []float64
+		for _, d := range runs[k] {
+			rates, times = append(rates, d.perSecond), append(times, d.cpuMicro)
+		}
+		return delivery{median(rates), median(times)}
+	}
+	for _, n := range o.subscribers {
+		for _, depth := range o.pipelines {
+			base := middle(audience{n, depth, o.subjects[0]})
+			for _, name := range o.subjects {
+				d := middle(audience{n, depth, name})
+				fmt.Fprintf(w, "| %d | %d | %s | %s | %s | %s | %s |\n", n, depth, name,
+					digits(d.perSecond, 0), digits(d.perSecond/base.perSecond, 2), digits(d.cpuMicro, 3), digits(d.cpuMicro/base.cpuMicro, 2))
+			}
+		}
+	}
+}
+
+// measureDelivery has so many clients subscribe, and measures with each depth of the pipeline.
+func (o *pubSubOptions) measureDelivery(ctx context.Context, s *subject, subscribers int, note func(audience, delivery)) error {
+	channel := "news:" + strconv.Itoa(subscribers)
+	addrs, err := s.prepareChannel(ctx, channel)
+	if err != nil {
+		return err
+	}
+	f, err := load.Subscribe(ctx, addrs, channel, subscribers, o.size)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	for _, depth := range o.pipelines {
+		if _, _, err := f.Run(ctx, depth, o.span/10); err != nil { // buffers are made
+			return err
+		}
+		before, err := s.cpuMicros()
+		if err != nil {
+			return err
+		}
+		delivered, took, err := f.Run(ctx, depth, o.span)
+		if err != nil {
+			return err
+		}
+		after, err := s.cpuMicros()
+		if err != nil {
+			return err
+		}
+		note(audience{subscribers, depth, s.name}, delivery{float64(delivered) / took.Seconds(), float64(after-before) / float64(delivered)})
+	}
+	return nil
+}
+
+// prepareChannel has the subject take enough clients, and returns its addresses. The first is for the publisher: the channel's primary if clients know the slots, and
+// another node if they do not. The last one is never the primary of a cluster, so a single subscriber gets its messages from another node.
+func (s *subject) prepareChannel(ctx context.Context, channel string) (addrs []string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, replyTimeout)
+	defer cancel()
+	c, err := client.Dial(ctx, addr(s.port), client.Options{})
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	for _, port := range s.ports {
+		addrs = append(addrs, addr(port))
+	}
+	if len(addrs) == 1 {
+		_, err := c.Do(ctx, "CONFIG", "SET", "maxclients", strconv.Itoa(load.MaxConns+spareClients))
+		return addrs, err
+	}
+	ranges, err := c.Slots(ctx)
+	slot, place := int(ring.SlotOf([]byte(channel))), 1
+	if s.aware {
+		place = 0
+	}
+	for _, r := range ranges {
+		if at := slices.Index(addrs, r.Primary.Addr); at >= 0 && int(r.Start) <= slot && slot <= int(r.End) {
+			addrs[at], addrs[place] = addrs[place], addrs[at]
+			return addrs, nil
+		}
+	}
+	return nil, errors.Join(fmt.Errorf("nobody has slot %d", slot), err)
+}
+
+// spareClients is for how many clients a server has room beside the subscribers: the publisher, and those of the last measurement that it has not seen leave.
+const spareClients = 1000

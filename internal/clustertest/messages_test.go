@@ -1,0 +1,279 @@
+package clustertest
+
+import (
+	"bufio"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/oracle"
+)
+
+// rawClient speaks to a node without a library, which would subscribe or publish again by itself.
+type rawClient struct {
+	nc net.Conn
+	r  *bufio.Reader
+}
+
+func newRawClient(t *testing.T, n *Node) *rawClient {
+	t.Helper()
+	nc, err := net.Dial("tcp", n.Addr())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { nc.Close() })
+	return &rawClient{nc, bufio.NewReader(nc)}
+}
+
+// next returns the lines of the next reply or message.
+func (c *rawClient) next() ([]string, error) {
+	c.nc.SetReadDeadline(time.Now().Add(readyTimeout))
+	raw, err := oracle.ReadReply(c.r, nil)
+	return strings.Split(strings.TrimSuffix(string(raw), "\r\n"), "\r\n"), err
+}
+
+// subscribe sends a command such as SUBSCRIBE, and reads the confirmations.
+func (c *rawClient) subscribe(t *testing.T, command string, names ...string) {
+	t.Helper()
+	c.nc.Write([]byte(bulks(append([]string{command}, names...))))
+	for _, name := range names {
+		if lines, err := c.next(); err != nil || len(lines) != 6 || lines[4] != name {
+			t.Fatalf("%s %s: %q, %v", command, name, lines, err)
+		}
+	}
+}
+
+// broadcast is publishers that number their messages, and subscribers that get all of them.
+type broadcast struct {
+	t        *testing.T
+	channels []string
+	senders  []*sender
+	hearers  []*hearer
+	ending   atomic.Bool
+	sending  sync.WaitGroup
+}
+
+type sender struct {
+	answered atomic.Int64 // messages
+	mayDie   bool         // with its node
+}
+
+type hearer struct {
+	sync.Mutex
+	last   map[int]int64       // by sender
+	orders map[string][]string // by channel
+	wrong  string              // the first thing that was
+}
+
+func newBroadcast(t *testing.T) *broadcast {
+	b := &broadcast{t: t}
+	for i := range 48 {
+		b.channels = append(b.channels, "room:"+strconv.Itoa(i))
+	}
+	t.Cleanup(b.stop)
+	return b
+}
+
+// hear adds two subscribers at a node: one of all channels, and one of a pattern. With gaps, they may miss messages.
+func (b *broadcast) hear(n *Node, gaps bool) {
+	for command, names := range map[string][]string{"SUBSCRIBE": b.channels, "PSUBSCRIBE": {"room:*"}} {
+		c, h := newRawClient(b.t, n), &hearer{last: map[int]int64{}, orders: map[string][]string{}}
+		c.subscribe(b.t, command, names...)
+		b.hearers = append(b.hearers, h)
+		go func() {
+			for {
+				lines, err := c.next()
+				if err != nil {
+					return
+				}
+				h.note(lines[len(lines)-3], lines[len(lines)-1], gaps)
+			}
+		}()
+	}
+}
+
+func (h *hearer) note(channel, body string, gaps bool) {
+	h.Lock()
+	defer h.Unlock()
+	var from int
+	var number int64
+	fmt.Sscan(body, &from, &number)
+	if last := h.last[from]; h.wrong == "" && (number <= last || number > last+1 && !gaps) {
+		h.wrong = fmt.Sprintf("message %d of publisher %d came in %s after its message %d", number, from, channel, last)
+	}
+	h.last[from], h.orders[channel] = number, append(h.orders[channel], body)
+}
+
+// send adds a publisher at a node. It sends pipelines, in which the channel changes now and then.
+func (b *broadcast) send(n *Node, mayDie bool) {
+	c, s, id := newRawClient(b.t, n), &sender{mayDie: mayDie}, len(b.senders)
+	b.senders = append(b.senders, s)
+	b.sending.Go(func() {
+		for !b.ending.Load() {
+			var raw []byte
+			count, channel := 1+rand.Int64N(16), ""
+			for i := range count {
+				if i == 0 || rand.IntN(2) == 0 {
+					channel = b.channels[rand.IntN(len(b.channels))]
+				}
+				raw = appendCommand(raw, []string{"PUBLISH", channel, fmt.Sprint(id, s.answered.Load()+1+i)})
+			}
+			c.nc.Write(raw)
+			for range count {
+				lines, err := c.next()
+				if err != nil && mayDie {
+					return
+				}
+				if err != nil || !strings.HasPrefix(lines[0], ":") {
+					b.t.Errorf("PUBLISH at %s: %q, %v", n.Addr(), lines, err)
+					return
+				}
+				s.answered.Add(1)
+			}
+			time.Sleep(time.Millisecond) // the nodes need processors, too
+		}
+	})
+}
+
+// flow waits until the publishers have sent some more.
+func (b *broadcast) flow() {
+	b.t.Helper()
+	for _, s := range b.senders {
+		want := s.answered.Load() + 200
+		Eventually(b.t, readyTimeout, "messages to be published", func() bool { return s.mayDie || s.answered.Load() >= want || b.t.Failed() })
+	}
+}
+
+func (b *broadcast) stop() {
+	b.ending.Store(true)
+	b.sending.Wait()
+}
+
+// check ends the publishers. Each subscriber must have each message that was answered, once, and those of a publisher in their order. With oneOrder, all subscribers of a
+// channel must have the same order.
+func (b *broadcast) check(oneOrder bool) {
+	b.t.Helper()
+	b.flow()
+	b.stop()
+	for i, h := range b.hearers {
+		Eventually(b.t, readyTimeout, "the last messages to come", func() bool {
+			h.Lock()
+			defer h.Unlock()
+			if h.wrong != "" {
+				b.t.Fatalf("subscriber %d: %s", i, h.wrong)
+			}
+			for id, s := range b.senders {
+				if h.last[id] < s.answered.Load() {
+					return false
+				}
+			}
+			return true
+		})
+		for _, channel := range b.channels {
+			if oneOrder && !slices.Equal(h.orders[channel], b.hearers[0].orders[channel]) {
+				b.t.Fatalf("subscribers 0 and %d have different orders in %s", i, channel)
+			}
+		}
+	}
+	b.t.Logf("%d subscribers have got %d messages of the first of %d publishers", len(b.hearers), b.senders[0].answered.Load(), len(b.senders))
+}
+
+// broadcastBeside starts a broadcast whose clients are at all nodes but one.
+func broadcastBeside(t *testing.T, c *Cluster, but *Node) *broadcast {
+	b, nodes := newBroadcast(t), slices.DeleteFunc(slices.Clone(c.Nodes), func(n *Node) bool { return n == but })
+	for _, n := range nodes {
+		b.hear(n, false)
+	}
+	for _, n := range nodes {
+		b.send(n, false)
+	}
+	b.flow()
+	return b
+}
+
+// awaitSubscribers waits until some nodes know of so many subscribers of a channel.
+func awaitSubscribers(t *testing.T, nodes []*Node, channel string, want int64) {
+	t.Helper()
+	for _, n := range nodes {
+		cl := n.Client()
+		Eventually(t, readyTimeout, fmt.Sprint(want, " subscribers of ", channel), func() bool {
+			counts, err := cl.PubSubNumSub(t.Context(), channel).Result()
+			return err == nil && counts[channel] == want
+		})
+	}
+}
+
+// TestMessagesInRollingRestart: each node stops and starts in turn. The clients of the others lose nothing, and keep the order.
+func TestMessagesInRollingRestart(t *testing.T) {
+	plainly(t)
+	beside(t)
+	c := Start(t, Options{})
+	c.WaitEven()
+	for i, n := range c.Nodes {
+		t.Run(fmt.Sprint("node ", i), func(t *testing.T) {
+			b := broadcastBeside(t, c, n)
+			n.Stop()
+			b.flow()
+			n.Start()
+			c.WaitEven()
+			b.check(true)
+		})
+	}
+}
+
+// TestMessagesWhileSlotsMove: a node joins, gets slots with keys in a rebalance, and is drained and removed. Nodes have several loops.
+func TestMessagesWhileSlotsMove(t *testing.T) {
+	beside(t)
+	c := Start(t, Options{Args: []string{"--threads", "4"}})
+	fillKeys(t, c.Nodes[0])
+	b := broadcastBeside(t, c, nil)
+	added := c.Add()
+	c.WaitWhole()
+	for _, args := range [][]string{{"rebalance", "--wait"}, {"drain", "--wait", added.Addr()}, {"remove", added.Addr()}} {
+		if out, err := cachectl(t, c.Nodes[0], args...); err != nil {
+			t.Fatalf("%s: %v: %s", args, err, out)
+		}
+		b.flow()
+	}
+	b.check(true)
+}
+
+// TestMessagesInFailover: a node dies or hangs. What the clients of the others publish is sent again, and nobody gets it twice. Of the clients of a dead node, only messages
+// without a reply may be lost. Those of a hung node go on when it does.
+func TestMessagesInFailover(t *testing.T) {
+	plainly(t)
+	beside(t)
+	c := Start(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})
+	c.WaitEven()
+	t.Run("killed", func(t *testing.T) {
+		victim := c.Nodes[1]
+		b := broadcastBeside(t, c, victim)
+		b.send(victim, true)
+		b.flow()
+		victim.Kill()
+		b.flow()
+		victim.Start()
+		c.WaitEven()
+		b.check(false)
+	})
+	t.Run("hung", func(t *testing.T) {
+		victim := c.Nodes[2]
+		b := broadcastBeside(t, c, victim)
+		b.hear(victim, true)
+		victim.Signal(syscall.SIGSTOP)
+		awaitSubscribers(t, c.Nodes[:2], b.channels[0], 2)
+		b.flow()
+		victim.Signal(syscall.SIGCONT)
+		c.WaitEven()
+		awaitSubscribers(t, c.Nodes, b.channels[0], 3)
+		b.check(false)
+	})
+}

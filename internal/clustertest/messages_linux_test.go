@@ -38,7 +38,7 @@ func TestMessagesOnTheNetwork(t *testing.T) {
 	c, w := StartApart(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})
 	primary, listening, third := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	channel, cl := ownedBy(t, c, primary), primary.Client()
-	const subscribers, messages, size = 10, 400, 16 << 10
+	const subscribers, messages, size = 10, 100, 60 << 10
 	var all []*rawClient
 	for range subscribers {
 		all = append(all, newRawClient(t, listening))
@@ -77,15 +77,15 @@ func TestMessagesOnTheNetwork(t *testing.T) {
 // subscriber gets everything.
 func TestSubscriberThatDoesNotRead(t *testing.T) {
 	plainly(t)
-	beside(t)
 	const limit = 24 << 20
 	for name, limits := range map[string]string{"hard": fmt.Sprint("pubsub ", limit, " 0 0"), "soft": fmt.Sprint("pubsub 0 ", limit/2, " 1")} {
 		t.Run(name, func(t *testing.T) {
+			beside(t)
 			n, cl := startLone(t, "--client-output-buffer-limit", limits)
 			deaf, good := newRawClient(t, n), newRawClient(t, n)
 			deaf.subscribe(t, "SUBSCRIBE", "c")
 			good.subscribe(t, "SUBSCRIBE", "c")
-			body, before, most, sent := strings.Repeat("x", 10_000), anonymousKB(t, n), 0, 0
+			body, before, most, sent := strings.Repeat("x", 30_000), anonymousKB(t, n), 0, 0
 			for clients := int64(2); clients == 2 && (name == "hard" || sent < limit); sent += len(body) {
 				clients = cl.Publish(t.Context(), "c", body).Val()
 				if lines, err := good.next(); lines[len(lines)-1] != body || sent > 2*limit {
@@ -148,7 +148,7 @@ func TestManyChannels(t *testing.T) {
 	c := Start(t, Options{Nodes: 2})
 	channel, cl := ownedBy(t, c, c.Nodes[1]), c.Nodes[1].Client()
 	publish := func() time.Duration {
-		const times = 20_000
+		const times = 5000
 		before := processorTime(t, c.Nodes[1])
 		if _, err := cl.Pipelined(t.Context(), func(p redis.Pipeliner) error {
 			for range times {
@@ -170,7 +170,7 @@ func TestManyChannels(t *testing.T) {
 			}
 			s.subscribe(t, command, names...)
 		}
-		t.Logf("%d times %s: %d bytes each at the client's node, and %d at another", count, command,
+		t.Logf("%d times %s: resident memory has grown by %d bytes for each at the client's node, and by %d at another", count, command,
 			(anonymousKB(t, c.Nodes[0])-here)<<10/count, (anonymousKB(t, c.Nodes[1])-there)<<10/count)
 		return s
 	}

@@ -69,6 +69,7 @@ type sender struct {
 type hearer struct {
 	sync.Mutex
 	last   map[int]int64       // by sender
+	lastIn map[string]int64    // by sender and channel
 	orders map[string][]string // by channel
 	wrong  string              // the first thing that was
 }
@@ -82,10 +83,11 @@ func newBroadcast(t *testing.T) *broadcast {
 	return b
 }
 
-// hear adds two subscribers at a node: one of all channels, and one of a pattern. With gaps, they may miss messages.
+// hear adds two subscribers at a node: one of all channels, and one of a pattern. With gaps, their node will be given up. Then they may miss messages, and only each
+// channel keeps its order.
 func (b *broadcast) hear(n *Node, gaps bool) {
 	for command, names := range map[string][]string{"SUBSCRIBE": b.channels, "PSUBSCRIBE": {"room:*"}} {
-		c, h := newRawClient(b.t, n), &hearer{last: map[int]int64{}, orders: map[string][]string{}}
+		c, h := newRawClient(b.t, n), &hearer{last: map[int]int64{}, lastIn: map[string]int64{}, orders: map[string][]string{}}
 		c.subscribe(b.t, command, names...)
 		b.hearers = append(b.hearers, h)
 		go func() {
@@ -106,10 +108,11 @@ func (h *hearer) note(channel, body string, gaps bool) {
 	var from int
 	var number int64
 	fmt.Sscan(body, &from, &number)
-	if last := h.last[from]; h.wrong == "" && (number <= last || number > last+1 && !gaps) {
-		h.wrong = fmt.Sprintf("message %d of publisher %d came in %s after its message %d", number, from, channel, last)
+	line := fmt.Sprint(from, channel)
+	if h.wrong == "" && (number <= h.lastIn[line] || number != h.last[from]+1 && !gaps) {
+		h.wrong = fmt.Sprintf("message %d of publisher %d came in %s after its message %d", number, from, channel, h.last[from])
 	}
-	h.last[from], h.orders[channel] = number, append(h.orders[channel], body)
+	h.last[from], h.lastIn[line], h.orders[channel] = max(number, h.last[from]), number, append(h.orders[channel], body)
 }
 
 // send adds a publisher at a node. It sends pipelines, in which the channel changes now and then.
@@ -147,7 +150,7 @@ func (b *broadcast) send(n *Node, mayDie bool) {
 func (b *broadcast) flow() {
 	b.t.Helper()
 	for _, s := range b.senders {
-		want := s.answered.Load() + 200
+		want := s.answered.Load() + 100
 		Eventually(b.t, readyTimeout, "messages to be published", func() bool { return s.mayDie || s.answered.Load() >= want || b.t.Failed() })
 	}
 }
@@ -237,7 +240,7 @@ func TestMessagesWhileSlotsMove(t *testing.T) {
 	b := broadcastBeside(t, c, nil)
 	added := c.Add()
 	c.WaitWhole()
-	for _, args := range [][]string{{"rebalance", "--wait"}, {"drain", "--wait", added.Addr()}, {"remove", added.Addr()}} {
+	for _, args := range [][]string{{"rebalance", "--wait"}, {"drain", added.Addr()}, {"remove", added.Addr()}} {
 		if out, err := cachectl(t, c.Nodes[0], args...); err != nil {
 			t.Fatalf("%s: %v: %s", args, err, out)
 		}

@@ -176,7 +176,7 @@ func (s *subject) prepareChannel(ctx context.Context, channel string) (addrs []s
 		place = 0
 	}
 	for _, r := range ranges {
-		if at := slices.Index(addrs, r.Primary.Addr); at >= 0 && int(r.Start) <= slot && slot <= int(r.End) {
+		if at := slices.Index(addrs, r.Primary.Addr); at >= 0 && r.Start <= slot && slot <= r.End {
 			addrs[at], addrs[place] = addrs[place], addrs[at]
 			return addrs, nil
 		}

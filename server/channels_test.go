@@ -192,6 +192,41 @@ func TestSubscriberLeaves(t *testing.T) {
 	waitFor(t, "the subscriptions to end", func() bool { return publisher.do("PUBLISH a x") == ":0|" })
 }
 
+// TestCommandWithManyChannels subscribes to more names than one batch takes. The commands behind it wait, and a client may go in the middle.
+func TestCommandWithManyChannels(t *testing.T) {
+	patiently(t)
+	nodes := startNodes(t, 3, 2)
+	var names []string
+	for i := range 20 * news.StepsAtOnce {
+		names = append(names, strconv.Itoa(i))
+	}
+	subscribe, last := "SUBSCRIBE "+strings.Join(names, " "), names[len(names)-1]
+	c, other := nodes[0].client(t), nodes[1].client(t)
+	c.do("HELLO 3")
+	c.send(cmd(subscribe), cmd("SUBSCRIBE more"), cmd("PUBLISH "+last+" x"), cmd("UNSUBSCRIBE"))
+	for i, name := range append(names, "more") {
+		c.wantReply(fmt.Sprintf(">3|$9|subscribe|$%d|%s|:%d|", len(name), name, i+1))
+	}
+	c.wantReply(":1|")
+	c.wantReply(pushed(">", "message", last, "x"))
+	for left := len(names); left >= 0; left-- {
+		if got := c.reply(); !strings.HasPrefix(got, ">3|$11|unsubscribe|") || !strings.HasSuffix(got, fmt.Sprintf("|:%d|", left)) {
+			t.Fatalf("with %d left: %q", left, got)
+		}
+	}
+	other.want("PUBSUB CHANNELS", "*0|")
+
+	c.want("SUBSCRIBE 7", ">3|$9|subscribe|$1|7|:1|")
+	c.want("WATCH k", "+OK|")
+	other.want("SET k v", "+OK|")
+	c.wantMulti("_|", subscribe)
+	c.want("PUBSUB CHANNELS", "*1|$1|7|") // only what it had before is left
+
+	c.send(cmd(subscribe))
+	c.nc.Close()
+	waitFor(t, "the subscriptions to end", func() bool { return other.do("PUBSUB CHANNELS") == "*0|" })
+}
+
 func TestPublishDuringPause(t *testing.T) {
 	nd := startNodes(t, 1, 1)[0]
 	admin, publisher := nd.client(t), nd.client(t)

@@ -21,15 +21,16 @@ type apartCommand struct {
 	raw   []byte // the command, or nil
 	reply []byte // its reply, if that is known already
 
-	db, proto    uint8 // that it finds
-	subscription bool  // it subscribes or unsubscribes
+	db, proto                uint8 // that it finds
+	subscribes, unsubscribes bool
 }
 
 // setApart queues a command that this node runs itself.
 func (m *multi) setApart(row *command.Row, args [][]byte, raw []byte) {
-	kind, _ := row.Subscription()
-	m.subscribes = m.subscribes || kind != 0
-	m.apart = append(m.apart, apartCommand{after: m.queue.Len(), raw: bytes.Clone(raw), db: m.db, proto: m.proto, subscription: kind != 0})
+	kind, ends := row.Subscription()
+	subscribes, unsubscribes := kind != 0 && !ends, kind != 0 && ends
+	m.subscribes = m.subscribes || subscribes
+	m.apart = append(m.apart, apartCommand{after: m.queue.Len(), raw: bytes.Clone(raw), db: m.db, proto: m.proto, subscribes: subscribes, unsubscribes: unsubscribes})
 	m.apartSize += len(raw) + watchedBytes
 	switch row.Name {
 	case "select":
@@ -92,11 +93,6 @@ func (s *Session) executeMixed() parkReason {
 		x.next()
 	case m.subscribes:
 		x.subscribeFirst()
-		s.l.news.WhenKnown(func() {
-			if !s.closed {
-				x.dispatch(x.request())
-			}
-		})
 	default:
 		r := x.request()
 		if why := s.dispatched(s.l.router.Dispatch(&r)); why != notParked {
@@ -156,8 +152,7 @@ func (x *mixed) Complete(tag uint32, reply []byte) {
 	if !ok || len(body) == 0 && x.count > 0 || reply[0] == '_' || bytes.HasPrefix(reply, nullArray) { // an error, or a watched key has changed: nothing has been done
 		x.reply = x.reply[:0]
 		x.add(reply)
-		x.takeBackSubscriptions()
-		x.end()
+		x.endInVain()
 		return
 	}
 	if s := x.s; s.multi != nil && s.l.monitored() {
@@ -208,8 +203,8 @@ func (x *mixed) next() {
 				x.addError(command.ErrLongTransaction)
 				continue
 			}
-			if next.subscription {
-				x.subscription(parse(next.raw))
+			if next.subscribes || next.unsubscribes {
+				x.changeInTurn(&next)
 			} else {
 				x.run(next.raw)
 			}

@@ -27,7 +27,7 @@ type multi struct {
 	broken     bool    // a command was refused, so that EXEC does nothing
 	mayWrite   bool    // a command that is no script may write
 	pauses     bool    // a command is CLIENT PAUSE
-	subscribes bool    // a command subscribes or unsubscribes
+	subscribes bool    // a command is SUBSCRIBE or PSUBSCRIBE
 	shown      bool    // monitors have seen its commands
 	exec       [4]byte // the name of EXEC as the client has written it, for monitors
 	db, proto  uint8

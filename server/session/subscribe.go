@@ -3,6 +3,7 @@ package session
 import (
 	"strings"
 
+	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/command"
 	"github.com/ringcache/ringcache/server/news"
@@ -63,9 +64,9 @@ func (s *Session) listen(row *command.Row, args [][]byte, raw []byte) (why parkR
 	case kind == 0:
 		return s.publish(row, args, raw), true
 	case ends:
-		return s.unsubscribe(row, kind, args[1:]), true
+		return s.unsubscribe(row, args[1:]), true
 	}
-	return s.subscribe(row, kind, args[1:]), true
+	return s.subscribe(row, args[1:]), true
 }
 
 // amongOld refuses a command that older nodes do not know.
@@ -144,61 +145,27 @@ func (s *Session) publish(row *command.Row, args [][]byte, raw []byte) parkReaso
 	return why
 }
 
-func (s *Session) subscribe(row *command.Row, kind news.Kind, names [][]byte) parkReason {
+func (s *Session) subscribe(row *command.Row, names [][]byte) parkReason {
 	if !s.follows(waySubscribes) {
 		return parkDrain
 	}
-	tag, w := s.oweConfirmation(), resp.Writer{Proto: int(s.proto)}
+	tag := s.oweConfirmation()
 	s.listener().series = series{waySubscribes, s.places.tail}
-	s.addNames(&w, row, kind, names)
-	s.l.news.WhenKnown(func() { s.Keep(tag, w.B) })
+	if len(names) >= news.StepsAtOnce {
+		s.barrier = true
+	}
+	s.beginChange(row, names, s.proto).finish(func(reply []byte) { s.Keep(tag, reply) })
 	return notParked
 }
 
-// addNames subscribes to names and writes the confirmations. It stops at a name that is refused, with an error.
-func (s *Session) addNames(w *resp.Writer, row *command.Row, kind news.Kind, names [][]byte) {
-	s.counted(row)
-	ls := s.listener()
-	if ls.subscriber == nil {
-		ls.subscriber = pubsub.NewSubscriber(s)
-	}
-	for _, name := range names {
-		if err := s.l.channels.Subscribe(ls.subscriber, kind, name); err != nil {
-			w.Error(err.Error())
-			return
-		}
-		s.confirm(w, row, kind, name)
-	}
-}
-
-func (s *Session) unsubscribe(row *command.Row, kind news.Kind, names [][]byte) parkReason {
+func (s *Session) unsubscribe(row *command.Row, names [][]byte) parkReason {
 	if !s.places.empty() {
 		return parkDrain
 	}
-	tag, w := s.oweConfirmation(), resp.Writer{Proto: int(s.proto)}
-	s.removeNames(&w, row, kind, names)
+	tag := s.oweConfirmation()
 	s.barrier = true // so that the last messages come before the confirmation
-	s.l.news.WhenKnown(func() { s.Keep(tag, w.B) })
+	s.beginChange(row, names, s.proto).finish(func(reply []byte) { s.Keep(tag, reply) })
 	return notParked
-}
-
-// removeNames ends the subscriptions to names, or without names all of the kind, and writes the confirmations.
-func (s *Session) removeNames(w *resp.Writer, row *command.Row, kind news.Kind, names [][]byte) {
-	s.counted(row)
-	sub := s.listener().subscriber
-	if len(names) == 0 && sub.Count(kind) == 0 {
-		s.confirm(w, row, kind, nil)
-	} else if len(names) == 0 {
-		for _, name := range sub.Names(kind) {
-			names = append(names, append([]byte{}, name...))
-		}
-	}
-	for _, name := range names {
-		if sub != nil {
-			s.l.channels.Unsubscribe(sub, kind, string(name))
-		}
-		s.confirm(w, row, kind, name)
-	}
 }
 
 // oweConfirmation is Owe for confirmations. They are pushes, so CLIENT REPLY does not silence them.
@@ -208,18 +175,95 @@ func (s *Session) oweConfirmation() uint32 {
 	return tag
 }
 
-// confirm writes what a client is told of one name, which is nil if it had none.
-func (s *Session) confirm(w *resp.Writer, row *command.Row, kind news.Kind, name []byte) {
-	w.Push(3)
-	if w.BulkString(row.Name); name == nil {
-		w.Null()
-	} else {
-		w.Bulk(name)
+// change is a command that subscribes or unsubscribes, while it runs. It may have a million names, so it takes one in each step, and other clients have their turn in between.
+type change struct {
+	s     *Session
+	row   *command.Row
+	sub   *pubsub.Subscriber
+	names [][]byte // that are left
+	own   []string // the same, if the command names none and so ends all subscriptions of its kind
+	w     resp.Writer
+}
+
+// beginChange begins such a command. It keeps no part of names beyond news.StepsAtOnce steps.
+func (s *Session) beginChange(row *command.Row, names [][]byte, proto uint8) *change {
+	s.counted(row)
+	ls := s.listener()
+	if ls.subscriber == nil {
+		ls.subscriber = pubsub.NewSubscriber(s)
 	}
-	if sub := s.listens.subscriber; kind == news.Shard {
-		w.Int(int64(sub.Count(news.Shard)))
+	c := &change{s: s, row: row, sub: ls.subscriber, names: names, w: resp.Writer{Proto: int(proto)}}
+	switch kind, _ := row.Subscription(); {
+	case len(names) >= news.StepsAtOnce:
+		c.names = cloneNames(names)
+	case len(names) == 0:
+		if c.own = c.sub.Names(kind); len(c.own) == 0 {
+			c.confirm(nil, false)
+		}
+	}
+	return c
+}
+
+func cloneNames(names [][]byte) [][]byte {
+	size := 0
+	for _, name := range names {
+		size += len(name)
+	}
+	all, list := longcopy.Room(size), make([][]byte, len(names))
+	for i, name := range names {
+		all = longcopy.Append(all, name)
+		list[i] = all[len(all)-len(name):]
+	}
+	return list
+}
+
+// finish does all steps, and calls done with the confirmations when all nodes know of them. It does not if the client goes before.
+func (c *change) finish(done func(reply []byte)) {
+	c.s.l.news.InSteps(func() bool {
+		if c.s.closed {
+			return false
+		}
+		if c.step() {
+			return true
+		}
+		c.s.l.news.WhenKnown(func() { done(c.w.B) })
+		return false
+	})
+}
+
+// step takes the next name, and reports whether there may be more. A name that is refused ends the command with an error.
+func (c *change) step() (more bool) {
+	var name []byte
+	switch {
+	case len(c.own) > 0:
+		name, c.own = []byte(c.own[0]), c.own[1:]
+	case len(c.names) > 0:
+		name, c.names = c.names[0], c.names[1:]
+	default:
+		return false
+	}
+	if kind, ends := c.row.Subscription(); ends {
+		c.s.l.channels.Unsubscribe(c.sub, kind, string(name))
+	} else if err := c.s.l.channels.Subscribe(c.sub, kind, name); err != nil {
+		c.w.Error(err.Error())
+		return false
+	}
+	c.confirm(name, true)
+	return true
+}
+
+// confirm writes what the client is told of one name, or that it had none.
+func (c *change) confirm(name []byte, named bool) {
+	c.w.Push(3)
+	if c.w.BulkString(c.row.Name); !named {
+		c.w.Null()
 	} else {
-		w.Int(int64(sub.Count(news.Channel) + sub.Count(news.Pattern)))
+		c.w.Bulk(name)
+	}
+	if kind, _ := c.row.Subscription(); kind == news.Shard {
+		c.w.Int(int64(c.sub.Count(news.Shard)))
+	} else {
+		c.w.Int(int64(c.sub.Count(news.Channel) + c.sub.Count(news.Pattern)))
 	}
 }
 

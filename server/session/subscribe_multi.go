@@ -1,9 +1,6 @@
 package session
 
-import (
-	"github.com/ringcache/ringcache/server/news"
-	"github.com/ringcache/ringcache/server/resp"
-)
+import "github.com/ringcache/ringcache/server/news"
 
 // SUBSCRIBE and its kin in a transaction.
 //
@@ -19,55 +16,64 @@ type earlyName struct {
 	name string
 }
 
-// subscribeFirst runs the commands of the transaction that subscribe, and keeps their replies. It stops at one that unsubscribes, since the order matters from there on.
+// subscribeFirst runs the commands of the transaction that subscribe, and keeps their replies. It stops at one that unsubscribes, since the order matters from there on. Then it
+// sends the transaction on its way.
 func (x *mixed) subscribeFirst() {
-	s := x.s
-	for i := range x.apart {
-		a := &x.apart[i]
-		if a.reply != nil || !a.subscription {
-			continue
-		}
-		args := parse(a.raw)
-		row := s.l.node.Table.Lookup(args)
-		kind, ends := row.Subscription()
-		if ends {
-			return
-		}
-		for _, name := range args[1:] {
-			if !s.listener().subscriber.Has(kind, string(name)) {
-				x.early = append(x.early, earlyName{kind, string(name)})
+	s, left := x.s, x.apart
+	var c *change // of left[0]
+	s.l.news.InSteps(func() bool {
+		switch {
+		case s.closed:
+			return false
+		case c != nil:
+			if kind, _ := c.row.Subscription(); len(c.names) > 0 && !c.sub.Has(kind, string(c.names[0])) {
+				x.early = append(x.early, earlyName{kind, string(c.names[0])})
 			}
+			if !c.step() {
+				left[0].reply, left, c = c.w.B, left[1:], nil
+			}
+		case len(left) == 0 || left[0].unsubscribes:
+			s.l.news.WhenKnown(func() {
+				if !s.closed {
+					x.dispatch(x.request())
+				}
+			})
+			return false
+		case left[0].subscribes:
+			c = x.beginChange(&left[0])
+		default:
+			left = left[1:]
 		}
-		w := resp.Writer{Proto: int(a.proto)}
-		s.addNames(&w, row, kind, args[1:])
-		a.reply = w.B
-	}
+		return true
+	})
 }
 
-// takeBackSubscriptions follows a transaction that has done nothing.
-func (x *mixed) takeBackSubscriptions() {
+func (x *mixed) beginChange(a *apartCommand) *change {
+	args := parse(a.raw)
+	return x.s.beginChange(x.s.l.node.Table.Lookup(args), args[1:], a.proto)
+}
+
+// endInVain ends a transaction that has done nothing, and the subscriptions that it has begun.
+func (x *mixed) endInVain() {
 	s := x.s
-	if len(x.early) == 0 || s.closed {
-		return
-	}
-	for _, e := range x.early {
-		s.l.channels.Unsubscribe(s.listens.subscriber, e.kind, e.name)
-	}
-	if s.proto == 2 && !s.subscribed() { // it would take a message for a reply
+	if len(x.early) > 0 && s.proto == 2 && !s.closed { // it had no subscription before, and would take a message for a reply
 		s.unsubscribeAll()
 		s.listens.pushes, s.listens.pushBytes = nil, 0
+		x.early = nil
 	}
+	s.l.news.InSteps(func() bool {
+		if len(x.early) == 0 || s.closed {
+			x.end()
+			return false
+		}
+		s.l.channels.Unsubscribe(s.listens.subscriber, x.early[0].kind, x.early[0].name)
+		x.early = x.early[1:]
+		return true
+	})
 }
 
-// subscription runs a command of the transaction that subscribes or unsubscribes, in its turn.
-func (x *mixed) subscription(args [][]byte) {
-	s := x.s
-	row, w := s.l.node.Table.Lookup(args), resp.Writer{Proto: int(s.proto)}
-	if kind, ends := row.Subscription(); ends {
-		s.removeNames(&w, row, kind, args[1:])
-	} else {
-		s.addNames(&w, row, kind, args[1:])
-	}
+// changeInTurn runs a command of the transaction that subscribes or unsubscribes, and has not run first.
+func (x *mixed) changeInTurn(a *apartCommand) {
 	x.waits = true
-	s.l.news.WhenKnown(func() { x.Complete(mixedOwn, w.B) })
+	x.beginChange(a).finish(func(reply []byte) { x.Complete(mixedOwn, reply) })
 }

@@ -69,7 +69,7 @@ var OlderRows = map[string]string{
 
 // OlderSyntax are the commands whose arguments COMMAND DOCS of 7.0 lays out otherwise.
 var OlderSyntax = []string{
-	"bitop", "client", "config", "geohash", "geopos", "georadius", "georadiusbymember", "pfmerge", "xinfo",
+	"bitop", "client", "config", "geohash", "geopos", "georadius", "georadiusbymember", "pfmerge", "psubscribe", "xinfo",
 }
 
 // OlderField reports whether a field of COMMAND DOCS is one that 7.0 fills otherwise, or does not have.

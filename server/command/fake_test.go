@@ -132,7 +132,7 @@ func (n *fakeNode) View(name string, query []byte) ([]byte, error) {
 	return append([]byte(name), query...), nil
 }
 
-func (n *fakeNode) News() *news.Node   { return news.New(news.Options{}) }
+func (n *fakeNode) News() *news.Node   { return noNews }
 func (n *fakeNode) StatusJSON() []byte { n.mayWait(); return []byte(`{"epoch":7}`) }
 func (n *fakeNode) MaxMemory() int64   { return 0 }
 
@@ -364,3 +364,6 @@ func parseReply(tb testing.TB, p []byte) (v any, rest []byte) {
 		return head, rest
 	}
 }
+
+// noNews is a part in news that no client wants anything of.
+var noNews = news.New(news.Options{})

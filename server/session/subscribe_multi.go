@@ -58,7 +58,7 @@ func (x *mixed) endInVain() {
 	s := x.s
 	if len(x.early) > 0 && s.proto == 2 && !s.closed { // it had no subscription before, and would take a message for a reply
 		s.unsubscribeAll()
-		s.listens.pushes, s.listens.pushBytes = nil, 0
+		s.dropPushes()
 		x.early = nil
 	}
 	s.l.news.InSteps(func() bool {

@@ -43,16 +43,11 @@ func (h *hearing) lastErrors() string {
 	return text[max(0, len(text)-1500):]
 }
 
-// lacks names a kind of subscription by which no message has come that was published after a time, or returns "".
-func (h *hearing) lacks(after time.Time) string {
+// hasHeard reports whether a kind of subscription has brought a message that was published after a time.
+func (h *hearing) hasHeard(kind string, after time.Time) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for _, kind := range []string{"channel", "pattern", "shard"} {
-		if h.newest[kind] <= after.UnixMilli() {
-			return kind
-		}
-	}
-	return ""
+	return h.newest[kind] > after.UnixMilli()
 }
 
 // subscribingLibrary runs until the context ends. With cluster it is cluster-aware.
@@ -74,24 +69,25 @@ func hearAcrossRestarts(t *testing.T, libraries map[string]subscribingLibrary) {
 			all = append(all, h)
 			wg.Go(func() {
 				if err := library(ctx, h, cluster, c.Nodes[i%3], c.Nodes[(i+1)%3]); ctx.Err() == nil {
-					t.Errorf("%s has ended: %v\n%s", h.name, err, h.lastErrors())
+					t.Errorf("%s has ended: %v", h.name, err)
 				}
 			})
 		}
 	}
+	defer func() {
+		if t.Failed() {
+			for _, h := range all {
+				t.Logf("the last errors of %s:\n%s", h.name, h.lastErrors())
+			}
+		}
+	}()
 	allHear := func(when string) {
 		t.Helper()
 		since := time.Now()
 		for _, h := range all {
-			for h.lacks(since) != "" && time.Since(since) < replyTimeout {
-				time.Sleep(pollEvery)
+			for _, kind := range []string{"channel", "pattern", "shard"} {
+				Eventually(t, replyTimeout, fmt.Sprintf("%s to hear by its %s %s", h.name, kind, when), func() bool { return h.hasHeard(kind, since) })
 			}
-			if kind := h.lacks(since); kind != "" {
-				t.Errorf("%s, %s hears nothing by its subscription to a %s. Its errors:\n%s", when, h.name, kind, h.lastErrors())
-			}
-		}
-		if t.Failed() {
-			t.FailNow()
 		}
 	}
 	allHear("at first")

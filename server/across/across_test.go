@@ -14,7 +14,7 @@ func TestTable(t *testing.T) {
 	look = func(rows []*command.Row) {
 		for _, row := range rows {
 			look(row.Sub)
-			if row.Route == command.ByKey && row.Keyed() && !row.OneKey() && row.Group != "scripting" && !Knows(row) {
+			if row.Route == command.ByKey && row.Keyed() && !row.OneKey() && !row.Publishes() && row.Group != "scripting" && !Knows(row) { // a message has one channel
 				t.Errorf("%s: several owners are not possible", row.FullName())
 			}
 		}

@@ -147,8 +147,8 @@ func TestSilentNode(t *testing.T) {
 	c := openCache(t, CacheOptions{Timeout: timeout, Connections: 1}, relays[0].addr, relays[1].addr)
 	must(t, c.Set(t.Context(), "k", "old", 0))
 	warm(t, c, "k")
-	l, err := c.lanes[0].connected(t.Context())
-	must(t, err)
+	var l *line
+	eventually(t, "there is a line", func() bool { l, _ = c.lanes[0].connected(t.Context()); return l != nil })
 	read := l.current.Load()
 	eventually(t, "an idle line is pinged", func() bool { return l.current.Load() > read || l.ended.Load() })
 
@@ -317,6 +317,8 @@ func TestManyCallers(t *testing.T) {
 		})
 	}
 	callers.Wait()
+	c.local.mu.Lock()
+	defer c.local.mu.Unlock()
 	if len(c.seats.slots) != 0 || len(c.local.watches) != 0 {
 		t.Errorf("%d rows of seats and %d watches are left", len(c.seats.slots), len(c.local.watches))
 	}

@@ -186,7 +186,7 @@ func TestLockIsRenewed(t *testing.T) {
 	addr := startServer(t)
 	r := startRelay(t, addr)
 	var renewals atomic.Int64
-	a := openCache(t, CacheOptions{LockTime: 2 * time.Second, Hooks: Hooks{Request: func(name string, _ time.Duration, _ error) {
+	a := openCache(t, CacheOptions{LockTime: 3 * time.Second, Hooks: Hooks{Request: func(name string, _ time.Duration, _ error) {
 		if name == "renew" {
 			renewals.Add(1)
 		}

@@ -35,7 +35,7 @@ if first then
 end
 `
 
-// evenIfFull begins a script that frees memory, or takes none.
+// evenIfFull begins a script that frees memory, or takes next to none.
 const evenIfFull = "#!lua flags=allow-oom\n"
 
 var (
@@ -71,7 +71,7 @@ func (c *Cache) run(ctx context.Context, s *script, n names, args ...string) (Va
 
 	receipt := n.prefix + "done:" + c.seats.owner + ":" + strconv.Itoa(seat)
 	deadline, withSource := "", false
-	r := &request{name: s.name, writes: true}
+	r := &request{name: s.name, writes: s == setScript || s == deleteScript}
 	r.build = func(l *line) [][]string {
 		if deadline == "" {
 			deadline = strconv.FormatInt(l.offset.Load()+(uptime()+c.opt.Patience+clockSlack).Milliseconds(), 10)

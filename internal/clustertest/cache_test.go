@@ -221,7 +221,7 @@ const (
 // counts itself, and lasts until the test says what it shall return.
 func runFetcher(t *testing.T, addr string) {
 	var asked atomic.Int64
-	cache := openCache(t, client.CacheOptions{Timeout: replyTimeout, LockTime: 4 * time.Second, Hooks: client.Hooks{Request: func(name string, _ time.Duration, _ error) {
+	cache := openCache(t, client.CacheOptions{Timeout: replyTimeout, LockTime: 6 * time.Second, Hooks: client.Hooks{Request: func(name string, _ time.Duration, _ error) {
 		if name == "get" && asked.Add(1) == fetchesOfEach {
 			fmt.Println("asked")
 		}

@@ -212,6 +212,7 @@ func (c *Cache) readRemote(ctx context.Context, key string) (item, Source, error
 	answered, err := c.laneOf(key).send(ctx, &request{
 		name:     "get",
 		commands: [][]string{{"GET", key}, {"PTTL", key}},
+		track:    c.opt.LocalBytes > 0,
 		onReply: func(l *line, k *call) {
 			it, found := itemOf(k)
 			c.local.put(w, it, l, found && k.tracked)

@@ -106,6 +106,20 @@ func TestKeptUntilChanged(t *testing.T) {
 	wantValue(t, c, "between", "new")
 }
 
+// The cluster spends memory on each tracked key, so writes and their helper keys must not be tracked.
+func TestOnlyKeptKeysAreTracked(t *testing.T) {
+	t.Parallel()
+	addr := startServer(t)
+	c := openCache(t, CacheOptions{}, addr)
+	must(t, c.Set(t.Context(), "read", "v", 0))
+	warm(t, c, "read")
+	must(t, c.Delete(t.Context(), "written"))
+	wantValue(t, openCache(t, CacheOptions{LocalBytes: -1}, addr), "not kept", absent)
+	if info := tell(t, addr, "INFO", "stats").Str; !strings.Contains(info, "tracking_total_keys:1\r\n") {
+		t.Error(info)
+	}
+}
+
 // In these tests the server agrees to tracking, and never tells of a change.
 func TestWithoutWordOfChanges(t *testing.T) {
 	t.Parallel()

@@ -110,6 +110,7 @@ type request struct {
 	build    func(*line) [][]string // it makes the commands of each try, if they are not fixed
 	mend     func(error) bool       // it reports whether the next build avoids this error; it may be nil
 	onReply  func(*line, *call)
+	track    bool // the cluster shall tell of the next change of the first command's key
 	writes   bool // an error must say if it may have been done
 	onlyOnce bool // it must not be sent again if it may have been done
 	unsure   bool // a try may have been done
@@ -172,7 +173,7 @@ func (n *lane) try(ctx context.Context, r *request) (k *call, again bool, err er
 	if err != nil {
 		return nil, true, err
 	}
-	k = &call{commands: r.commands, onReply: r.onReply, done: make(chan struct{})}
+	k = &call{commands: r.commands, track: r.track && l.tracking.Load(), onReply: r.onReply, done: make(chan struct{})}
 	if r.build != nil {
 		k.commands = r.build(l)
 	}

@@ -21,15 +21,19 @@ const (
 	idlePing = 15 * time.Second // between two pings at most; each also reads the cluster's clock
 )
 
+// trackNext has the node tell of the next change of the key that the next command reads.
+var trackNext = []string{"CLIENT", "CACHING", "YES"}
+
 // call is one try of a request, on one line.
 type call struct {
 	commands [][]string
+	track    bool               // trackNext goes ahead of the commands; its reply is not among the replies
 	onReply  func(*line, *call) // the line's reader calls it before it reads on; it may be nil
 	taken    atomic.Bool        // by the writer, or by a caller who withdraws it
 	done     chan struct{}      // it is closed when the following fields are set
 
 	sent    time.Duration // the uptime before it was written
-	tracked bool          // the node will tell of changes to the keys that it has read
+	tracked bool          // the node has agreed to trackNext
 	replies []Value
 	err     error // the reply could not be read
 }
@@ -119,11 +123,8 @@ func (l *line) prepare(ctx context.Context, conn *Conn) error {
 func (l *line) ping() *call {
 	k := &call{commands: [][]string{{"TIME"}}, done: make(chan struct{})}
 	if l.tracks && !l.tracking.Load() {
-		on := []string{"CLIENT", "TRACKING", "ON"}
-		if l.cache.opt.LocalBytes < 0 {
-			on = append(on, "OPTIN") // only the locks of Fetch are of interest
-		}
-		k.commands = append(k.commands, on)
+		// Without OPTIN, the cluster would also track all keys of each script.
+		k.commands = append(k.commands, []string{"CLIENT", "TRACKING", "ON", "OPTIN"})
 	}
 	k.onReply = func(l *line, k *call) {
 		if ms, err := clockOf(k.replies[0]); err == nil {
@@ -239,6 +240,9 @@ func (l *line) write() error {
 		case <-l.alive.Done():
 			return ErrClosed
 		}
+		if k.track {
+			writeRequest(w, trackNext)
+		}
 		for _, args := range k.commands {
 			writeRequest(w, args)
 		}
@@ -261,7 +265,8 @@ func writeRequest(w *bufio.Writer, args []string) {
 // read hands out replies and push messages until the line ends.
 func (l *line) read(conn *Conn) error {
 	r := replyReader{r: bufio.NewReaderSize(progressReader{l, conn.r.r}, readBuffer), max: conn.r.max}
-	var k *call // it has some of its replies
+	var k *call   // it has some of its replies
+	var skip bool // the next reply is that to trackNext
 	for {
 		v, err := r.read()
 		if err != nil && !errors.Is(err, ErrProtocol) {
@@ -274,7 +279,7 @@ func (l *line) read(conn *Conn) error {
 		if k == nil {
 			select {
 			case k = <-l.owed:
-				k.tracked = l.tracking.Load()
+				skip = k.track
 			default:
 				return errors.Join(err, bad("nobody has asked for it"))
 			}
@@ -283,6 +288,10 @@ func (l *line) read(conn *Conn) error {
 			k.err = err
 			close(k.done)
 			return errors.New("the reply to another request could not be read")
+		}
+		if skip {
+			skip, k.tracked = false, v.Kind != KindError
+			continue
 		}
 		if k.replies = append(k.replies, v); len(k.replies) < len(k.commands) {
 			continue

@@ -95,19 +95,12 @@ func (c *Cache) fly(caller context.Context, f *flight) outcome {
 func (c *Cache) awaitLock(ctx context.Context, f *flight) error {
 	w := c.local.watch(f.lock)
 	defer c.local.unwatch(w)
-	r := &request{name: "watch"}
-	r.build = func(l *line) [][]string {
-		if c.opt.LocalBytes < 0 && l.tracking.Load() {
-			return [][]string{{"CLIENT", "CACHING", "YES"}, {"PTTL", f.lock}}
-		}
-		return [][]string{{"PTTL", f.lock}}
-	}
-	k, err := c.laneOf(f.key).send(ctx, r)
+	k, err := c.laneOf(f.key).send(ctx, &request{name: "watch", commands: [][]string{{"PTTL", f.lock}}, track: true})
 	if err != nil {
 		return err
 	}
 	wait := c.opt.LockTime
-	switch ms := k.replies[len(k.replies)-1].Int; {
+	switch ms := k.replies[0].Int; {
 	case ms == -2: // it is gone
 		return nil
 	case ms >= 0 && ms < wait.Milliseconds():

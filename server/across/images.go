@@ -150,10 +150,11 @@ func (x *imaged) has(key []byte) bool {
 
 // apply has the owners change what a command has changed elsewhere.
 func (w *work) apply(c *call, changes []change, reply []byte) stage {
-	if len(changes) == 0 || !c.Row.Has(command.Write) { // PFCOUNT keeps what it has counted in the key
+	events := w.stored(c, changes, reply)
+	if len(changes)+len(events) == 0 || !c.Row.Has(command.Write) { // PFCOUNT keeps what it has counted in the key
 		return over(reply)
 	}
-	s := stage{whole: true, last: true, then: func([][]byte) stage { return over(reply) }}
+	s := stage{ask: events, whole: true, last: true, then: func([][]byte) stage { return over(reply) }}
 	for _, e := range changes {
 		s.ask = append(s.ask, piece{slots: []uint16{e.slot}, flags: c.Row.Flags, args: e.args, db: e.db, proto: 2, made: true})
 	}

@@ -95,7 +95,7 @@ func moveKey(w *work, c *call) stage {
 		db, replaces = command.CopyOptions(c.Args, c.DB)
 	}
 	image, there := c.look(1, ""), c.look(2, "EXISTS")
-	image.args, image.made, there.db = command.ImageRequest(c.Args[1], nil), true, db
+	image.args, image.made, there.db = w.imageToMove(c), true, db
 	return stage{ask: []piece{image, there}, then: func(replies [][]byte) stage {
 		_, effects, ok := command.ParseImage(replies[0])
 		switch {
@@ -112,7 +112,7 @@ func moveKey(w *work, c *call) stage {
 		if c.Row.Name == "rename" {
 			reply = []byte("+OK\r\n")
 		}
-		s := both(reply)
+		s := both(reply, w.moved(c, db)...)
 		for _, args := range effects {
 			args[1] = c.Args[2] // the key of each effect of an image
 			p := c.change(2, "")

@@ -166,7 +166,7 @@ func configRow() *Row {
 					return true
 				}
 				for i := 2; i < len(args); i += 2 {
-					if name := string(args[i][:min(len(args[i]), shortPatternSize)]); strings.EqualFold(name, ReplicasSetting) || slowlog.IsSetting(name) {
+					if name := string(args[i][:min(len(args[i]), shortPatternSize)]); isOfCluster(name) || slowlog.IsSetting(name) {
 						return true
 					}
 				}
@@ -222,8 +222,15 @@ func configGet(c *Ctx) {
 	}
 }
 
-// ReplicasSetting is the setting that is one for the whole cluster.
-const ReplicasSetting = "replicas"
+// The settings that are one for the whole cluster.
+const (
+	ReplicasSetting = "replicas"
+	NotifySetting   = "notify-keyspace-events"
+)
+
+func isOfCluster(name string) bool {
+	return strings.EqualFold(name, ReplicasSetting) || strings.EqualFold(name, NotifySetting)
+}
 
 func configSet(c *Ctx) {
 	args := c.Args[2:]
@@ -267,7 +274,7 @@ func debugRow() *Row {
 
 // debugObject answers in Redis's form, which tools cut at spaces and colons.
 func debugObject(c *Ctx) {
-	it := c.peek(c.ref(2))
+	it := c.inspect(c.ref(2))
 	if !it.Exists() {
 		c.Out.Error(resp.ErrNoSuchKey)
 		return

@@ -129,6 +129,7 @@ func (c *Ctx) bitfield(readOnly bool) {
 		return
 	}
 	var val []byte
+	grows := need > 0 && (!it.Exists() || it.Len() < need)
 	changes := !it.Exists() || it.Encoding() != store.EncRaw || it.Len() < need // whatever the fields become
 	switch {
 	case need > 0:
@@ -141,10 +142,13 @@ func (c *Ctx) bitfield(readOnly bool) {
 		val = it.Value()
 	}
 	c.Out.Array(len(ops))
+	told := false
 	for i := range ops {
-		if c.fieldOp(val, &ops[i]) {
-			changes = true
-		}
+		written, changed := c.fieldOp(val, &ops[i])
+		changes, told = changes || changed, told || changed || written && grows
+	}
+	if told {
+		c.notify(store.EventString, "setbit", r)
 	}
 	c.eff.changed = need > 0 && changes
 }
@@ -160,8 +164,8 @@ func firstWritten(ops []fieldOp) int {
 	return int(first)
 }
 
-// fieldOp does one operation, replies what comes of it, and reports whether it has changed the field.
-func (c *Ctx) fieldOp(val []byte, op *fieldOp) (changed bool) {
+// fieldOp does one operation, replies what comes of it, and reports whether it has written the field, and whether that has changed it.
+func (c *Ctx) fieldOp(val []byte, op *fieldOp) (written, changed bool) {
 	raw := readField(val, op.offset, op.width)
 	was := int64(raw)
 	if op.signed && op.width < 64 {
@@ -169,7 +173,7 @@ func (c *Ctx) fieldOp(val []byte, op *fieldOp) (changed bool) {
 	}
 	if op.kind == 'g' {
 		c.Out.Int(was)
-		return false
+		return false, false
 	}
 	base, delta := was, op.value
 	if op.kind == 's' {
@@ -188,7 +192,7 @@ func (c *Ctx) fieldOp(val []byte, op *fieldOp) (changed bool) {
 	}
 	if !fit && op.overflow == fail {
 		c.Out.Null()
-		return false
+		return false, false
 	}
 	if op.kind == 's' {
 		c.Out.Int(was)
@@ -196,7 +200,7 @@ func (c *Ctx) fieldOp(val []byte, op *fieldOp) (changed bool) {
 		c.Out.Int(now)
 	}
 	writeField(val, op.offset, op.width, uint64(now))
-	return now != was
+	return true, now != was
 }
 
 // addUnsigned is value+delta in width bits, fewer than 64. fit is false if the sum did not fit and was changed.

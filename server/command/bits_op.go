@@ -50,6 +50,7 @@ func bitBitop(c *Ctx) {
 	if longest == 0 {
 		if it := c.find(r); it.Exists() {
 			c.del(r, it)
+			c.notifyDel(r)
 		}
 		c.Out.Int(0)
 		return
@@ -63,7 +64,9 @@ func bitBitop(c *Ctx) {
 		out = make([]byte, (longest+7)&^7)
 		bitop(out, sources, op)
 	}
-	c.setAs(r, c.find(r), out[:longest], store.EncRaw, 0)
+	it := c.find(r)
+	c.setAs(r, it, out[:longest], store.EncRaw, 0)
+	c.notifyStore(c.Row, r, it, false)
 	c.Out.Int(int64(longest))
 }
 

@@ -37,6 +37,7 @@ func (c *Ctx) bitOffset(i, width int) (int64, bool) {
 // changed in place, from the byte first on and below size. The command itself is the effect.
 func (c *Ctx) bitsToChange(r store.Ref, it store.Item, first, size int) []byte {
 	if !it.Exists() {
+		c.notifyNew(r)
 		it = c.setAs(r, it, nil, store.EncRaw, 0)
 	}
 	c.changesPart(it, first, size)
@@ -65,6 +66,7 @@ func bitSetbit(c *Ctx) {
 		c.Out.Int(on) // as it is
 		return
 	}
+	grows := !it.Exists() || it.Len() <= at
 	val := c.bitsToChange(r, it, at, at+1)
 	was := int64(0)
 	if val[at]&mask != 0 {
@@ -73,6 +75,9 @@ func bitSetbit(c *Ctx) {
 	val[at] &^= mask
 	if on == 1 {
 		val[at] |= mask
+	}
+	if grows || was != on {
+		c.notify(store.EventString, "setbit", r)
 	}
 	c.Out.Int(was)
 }

@@ -185,6 +185,7 @@ func (b *built) create(c *Ctx, r store.Ref, it store.Item, at int64) store.Item 
 
 // storeBuilt gives a key what has been made for it, whatever it holds, and replies how many members that has.
 func (c *Ctx) storeBuilt(r store.Ref, b *built) {
+	c.notifyStore(c.Row, r, c.KS.Lookup(r, c.Now, 0), false)
 	c.putBuilt(r, b, 0)
 	c.Out.Int(int64(b.members))
 }

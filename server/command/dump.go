@@ -215,6 +215,7 @@ func (c *Ctx) restore(r store.Ref, it store.Item, val restored, at int64, o rest
 		if passed {
 			c.byValue()
 			c.del(r, it)
+			c.notifyDel(r)
 			return
 		}
 		c.KS.Delete(r, it)
@@ -228,6 +229,8 @@ func (c *Ctx) restore(r store.Ref, it store.Item, val restored, at int64, o rest
 	c.eff.large = false
 	c.KS.SetAccess(it, o.idleSec, o.freq, c.Now)
 	// How a key is used is known to each node for itself, so IDLETIME and FREQ stay here.
+	c.notifyNew(r)
+	c.notify(store.EventGeneric, "restore", r)
 	c.emitLong(r, strconv.AppendInt(c.eff.num[:0], at, 10), c.Args[3], o.large)
 }
 

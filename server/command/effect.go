@@ -113,11 +113,20 @@ func (c *Ctx) mode(m store.Mode) store.Mode {
 
 // read finds a key whose value is read: it counts as accessed.
 func (c *Ctx) read(r store.Ref) store.Item {
-	return c.KS.Lookup(r, c.Now, c.mode(store.Touch|store.Count))
+	it := c.KS.Lookup(r, c.Now, c.mode(store.Touch|store.Count))
+	c.notifyMiss(r, it)
+	return it
 }
 
 // peek finds a key that is only asked about.
-func (c *Ctx) peek(r store.Ref) store.Item { return c.KS.Lookup(r, c.Now, c.mode(store.Count)) }
+func (c *Ctx) peek(r store.Ref) store.Item {
+	it := c.inspect(r)
+	c.notifyMiss(r, it)
+	return it
+}
+
+// inspect is peek for a command that asks how a key is stored. No event tells if it is not there.
+func (c *Ctx) inspect(r store.Ref) store.Item { return c.KS.Lookup(r, c.Now, c.mode(store.Count)) }
 
 // find finds a key that is about to be changed.
 func (c *Ctx) find(r store.Ref) store.Item { return c.KS.Lookup(r, c.Now, c.mode(store.Touch)) }

@@ -92,8 +92,10 @@ func (c *Ctx) expire(unit expiryUnit) {
 	c.byValue()
 	if c.passed(at) {
 		c.del(r, it)
+		c.notifyDel(r)
 	} else {
 		c.expireAt(r, it, at)
+		c.notify(store.EventGeneric, "expire", r)
 	}
 	c.Out.Int(1)
 }
@@ -107,6 +109,7 @@ func keyPersist(c *Ctx) {
 		return
 	}
 	c.expireAt(r, it, 0)
+	c.notify(store.EventGeneric, "persist", r)
 	c.Out.Int(1)
 }
 

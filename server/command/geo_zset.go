@@ -32,6 +32,7 @@ func (c *Ctx) addPlaces(scores []float64, first int, mode store.AddMode) (added,
 	}
 	if added+updated > 0 {
 		c.touched()
+		c.notifyWrite(store.EventZset, "zadd", r, it)
 	}
 	return added, updated, true
 }
@@ -39,6 +40,7 @@ func (c *Ctx) addPlaces(scores []float64, first int, mode store.AddMode) (added,
 // storeScores makes findings the sorted set of a key, or deletes it where there are none.
 func (c *Ctx) storeScores(r store.Ref, f *geoFindings) {
 	it := c.find(r)
+	c.notifyStore(c.Row, r, it, len(f.list) == 0)
 	if len(f.list) == 0 {
 		if it.Exists() {
 			c.del(r, it)

@@ -106,6 +106,7 @@ func (c *Ctx) setFieldsEx(r store.Ref, h *store.Hash, o *exOptions) {
 	if o.keep {
 		at = store.KeepExpiry
 	}
+	c.notifyWrite(store.EventHash, "hset", r, h.Item())
 	longest := 0
 	for _, arg := range o.fields {
 		longest = max(longest, len(arg))
@@ -123,6 +124,7 @@ func (c *Ctx) setFieldsEx(r store.Ref, h *store.Hash, o *exOptions) {
 	case o.keep:
 		words = append(words, keepttlName)
 	case o.expires:
+		c.notify(store.EventHash, "hexpire", r)
 		words = append(words, pxatName, strconv.AppendInt(c.eff.num[:0:16], o.at, 10))
 	}
 	words = append(words, fieldsName, strconv.AppendInt(c.eff.num[16:16], int64(len(o.fields)/2), 10))

@@ -161,6 +161,7 @@ func (f *fieldsChange) end() {
 	if f.passed && f.expires {
 		c.KS.CountExpiredFields(f.r.Slot, len(f.changed))
 	}
+	c.notify(store.EventHash, f.event(), f.r)
 	c.byValue()
 	if c.delEmptied(f.r, f.h) {
 		return
@@ -191,7 +192,7 @@ var (
 
 // hashHpersist is HPERSIST: https://redis.io/docs/latest/commands/hpersist/
 func hashHpersist(c *Ctx) {
-	_, h, ok := c.findHash()
+	r, h, ok := c.findHash()
 	if !ok {
 		return
 	}
@@ -200,6 +201,7 @@ func hashHpersist(c *Ctx) {
 		return
 	}
 	c.Out.Array(len(fields))
+	changed := false
 	for _, field := range fields {
 		h.Bury(field)
 		switch at, there := h.Expiry(field); {
@@ -209,9 +211,13 @@ func hashHpersist(c *Ctx) {
 			c.Out.Int(fieldNoExpiry)
 		default:
 			h.SetExpiry(field, 0)
-			c.touched()
+			changed = true
 			c.Out.Int(fieldChanged)
 		}
+	}
+	if changed {
+		c.touched()
+		c.notify(store.EventHash, "hpersist", r)
 	}
 }
 
@@ -254,4 +260,15 @@ func (c *Ctx) fieldTimes(unit expiryUnit) {
 			c.Out.Int(at)
 		}
 	}
+}
+
+// event is the name of the change for subscribers.
+func (f *fieldsChange) event() string {
+	switch {
+	case f.passed:
+		return "hdel"
+	case f.at == 0:
+		return "hpersist"
+	}
+	return "hexpire"
 }

@@ -59,10 +59,11 @@ func (c *Ctx) setFields() (created int64, ok bool) {
 		c.wrongArity()
 		return 0, false
 	}
-	_, h, ok := c.findHash()
+	r, h, ok := c.findHash()
 	if !ok {
 		return 0, false
 	}
+	c.notifyWrite(store.EventHash, "hset", r, h.Item())
 	longest := 0
 	for _, arg := range c.Args[2:] {
 		longest = max(longest, len(arg))
@@ -83,7 +84,7 @@ func (c *Ctx) wrongArity() {
 
 // hashHsetnx is HSETNX: https://redis.io/docs/latest/commands/hsetnx/
 func hashHsetnx(c *Ctx) {
-	_, h, ok := c.findHash()
+	r, h, ok := c.findHash()
 	if !ok {
 		return
 	}
@@ -93,6 +94,7 @@ func hashHsetnx(c *Ctx) {
 		c.Out.Int(0)
 		return
 	}
+	c.notifyWrite(store.EventHash, "hset", r, h.Item())
 	h.Set(field, c.Args[3], 0)
 	c.touched()
 	c.Out.Int(1)
@@ -210,6 +212,9 @@ func hashHdel(c *Ctx) {
 			c.touched()
 		}
 	}
+	if n > 0 {
+		c.notify(store.EventHash, "hdel", r)
+	}
 	c.delEmptied(r, &h)
 	c.Out.Int(n)
 }
@@ -220,6 +225,7 @@ func (c *Ctx) delEmptied(r store.Ref, h *store.Hash) bool {
 		return false
 	}
 	c.del(r, h.Item())
+	c.notifyDel(r)
 	return true
 }
 
@@ -229,7 +235,7 @@ func hashHincrby(c *Ctx) {
 	if !ok {
 		return
 	}
-	_, h, ok := c.findHash()
+	r, h, ok := c.findHash()
 	if !ok {
 		return
 	}
@@ -248,6 +254,7 @@ func hashHincrby(c *Ctx) {
 		return
 	}
 	n += delta
+	c.notifyWrite(store.EventHash, "hincrby", r, h.Item())
 	h.Set(field, strconv.AppendInt(c.eff.num[:0], n, 10), store.KeepExpiry)
 	c.touched()
 	c.Out.Int(n)
@@ -289,6 +296,7 @@ func hashHincrbyfloat(c *Ctx) {
 		return
 	}
 	sum := formatLongDouble(delta)
+	c.notifyWrite(store.EventHash, "hincrbyfloat", r, h.Item())
 	h.Set(field, sum, store.KeepExpiry)
 	if at, _ := h.Expiry(field); at != 0 {
 		c.ReplicateAs(r.Slot, r.DB, hsetexName, r.Key, keepttlName, fieldsName, one, field, sum)

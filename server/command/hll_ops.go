@@ -79,6 +79,7 @@ func (c *Ctx) addDense(r store.Ref, it store.Item, s sketch) {
 	}
 	if changed > 0 {
 		s.changed()
+		c.notify(store.EventString, "pfadd", r)
 	}
 	c.Out.Int(changed)
 }
@@ -114,6 +115,7 @@ func (c *Ctx) addSparse(r store.Ref, it store.Item, s sketch) {
 		c.byValue() // a copy need not have the same bound
 	}
 	c.setAs(r, it, s, store.EncRaw, at)
+	c.notifyWrite(store.EventString, "pfadd", r, it)
 }
 
 // sketchWriter raises ranks in a sparse sketch, and has it become dense.
@@ -310,5 +312,6 @@ func hllPfmerge(c *Ctx) {
 	if !it.Exists() || !bytes.Equal(s, it.Value()) {
 		c.setAs(r, it, s, store.EncRaw, at)
 	}
+	c.notifyStore(c.Row, r, it, false)
 	c.Out.OK()
 }

@@ -28,10 +28,14 @@ func imageKey(c *Ctx) {
 		n++
 		c.writeStrings(args)
 	}
-	r := c.ref(1)
-	switch it := c.read(r); {
+	r, quiet := c.ref(1), len(c.Args) == quietImageArgs
+	look := c.read
+	if quiet {
+		look = c.find
+	}
+	switch it := look(r); {
 	case !it.Exists():
-	case len(c.Args) == 2:
+	case len(c.Args) == 2 || quiet:
 		c.effectsOf(r, it, each)
 	case it.Type() == store.TypeHash:
 		h := c.KS.Hash(r, it, c.Now, false)

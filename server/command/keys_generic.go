@@ -14,6 +14,7 @@ func keyDel(c *Ctx) {
 		r := c.ref(i)
 		if it := c.find(r); it.Exists() {
 			c.del(r, it)
+			c.notifyDel(r)
 			n++
 		}
 	}
@@ -98,6 +99,9 @@ func (c *Ctx) rename(ifNone bool) bool {
 	case copyStored:
 		c.del(from, c.KS.Lookup(from, c.Now, store.Expired))
 	}
+	c.notifyNew(to)
+	c.notify(store.EventGeneric, "rename_from", from)
+	c.notify(store.EventGeneric, "rename_to", to)
 	return true
 }
 
@@ -148,6 +152,7 @@ func keyCopy(c *Ctx) {
 		c.copy(it, to, old)
 	case copyStored:
 	}
+	c.notifyCopy(to)
 	c.Out.Int(1)
 }
 
@@ -181,6 +186,9 @@ func keyMove(c *Ctx) {
 	}
 	c.byValue() // two databases change, and a replica that is being filled may have only one of the keys
 	c.move(from, it, to, old)
+	c.notifyNew(to)
+	c.notify(store.EventGeneric, "move_from", from)
+	c.notify(store.EventGeneric, "move_to", to)
 	c.Out.Int(1)
 }
 
@@ -196,4 +204,10 @@ func CopyOptions(args [][]byte, db uint8) (to uint8, replace bool) {
 		db = uint8(n) //nolint:gosec // it has been checked
 	}
 	return db, replace
+}
+
+// notifyCopy tells the events of the key that COPY makes. It counts as new even if it replaces one.
+func (c *Ctx) notifyCopy(to store.Ref) {
+	c.notifyNew(to)
+	c.notify(store.EventGeneric, "copy_to", to)
 }

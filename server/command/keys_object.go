@@ -10,7 +10,7 @@ const (
 
 // objectEncoding is OBJECT ENCODING: https://redis.io/docs/latest/commands/object-encoding/
 func objectEncoding(c *Ctx) {
-	if it := c.peek(c.ref(2)); it.Exists() {
+	if it := c.inspect(c.ref(2)); it.Exists() {
 		c.Out.BulkString(it.Encoding().String())
 	} else {
 		c.Out.Null()
@@ -19,7 +19,7 @@ func objectEncoding(c *Ctx) {
 
 // objectFreq is OBJECT FREQ: https://redis.io/docs/latest/commands/object-freq/
 func objectFreq(c *Ctx) {
-	switch it := c.peek(c.ref(2)); {
+	switch it := c.inspect(c.ref(2)); {
 	case !it.Exists():
 		c.Out.Null()
 	case !c.KS.TracksLFU():
@@ -31,7 +31,7 @@ func objectFreq(c *Ctx) {
 
 // objectIdletime is OBJECT IDLETIME: https://redis.io/docs/latest/commands/object-idletime/
 func objectIdletime(c *Ctx) {
-	switch it := c.peek(c.ref(2)); {
+	switch it := c.inspect(c.ref(2)); {
 	case !it.Exists():
 		c.Out.Null()
 	case c.KS.TracksLFU():
@@ -43,7 +43,7 @@ func objectIdletime(c *Ctx) {
 
 // objectRefcount is OBJECT REFCOUNT: https://redis.io/docs/latest/commands/object-refcount/
 func objectRefcount(c *Ctx) {
-	if c.peek(c.ref(2)).Exists() {
+	if c.inspect(c.ref(2)).Exists() {
 		c.Out.Int(1) // values are never shared
 	} else {
 		c.Out.Null()

@@ -51,6 +51,12 @@ func (c *Ctx) elements(l *store.List, first, n int) {
 // listCut removes n elements from an end of a list; they must be there. With the last element, it removes the key. It
 // emits nothing.
 func (c *Ctx) listCut(r store.Ref, l *store.List, left bool, n int) {
+	c.notifyRemoval(store.EventList, popEvent(left), r, n == l.Len())
+	c.cutEnd(r, l, left, n)
+}
+
+// cutEnd is listCut without its events.
+func (c *Ctx) cutEnd(r store.Ref, l *store.List, left bool, n int) {
 	if n == l.Len() {
 		c.KS.Delete(r, l.Item())
 		return
@@ -66,7 +72,7 @@ func listRpushx(c *Ctx) { c.push(false, true) }
 
 // push is LPUSH, RPUSH, LPUSHX and RPUSHX: https://redis.io/docs/latest/commands/lpush/
 func (c *Ctx) push(left, ifThere bool) {
-	_, l, ok := c.listToChange(1)
+	r, l, ok := c.listToChange(1)
 	if !ok {
 		return
 	}
@@ -74,6 +80,7 @@ func (c *Ctx) push(left, ifThere bool) {
 		c.Out.Int(0)
 		return
 	}
+	c.notifyWrite(store.EventList, pushEvent(left), r, l.Item())
 	l.Push(left, c.Args[2:]...)
 	c.touched()
 	c.Out.Int(int64(l.Len()))
@@ -154,7 +161,7 @@ func listLinsert(c *Ctx) {
 		c.Out.Error(resp.ErrSyntax)
 		return
 	}
-	_, l, ok := c.listToChange(1)
+	r, l, ok := c.listToChange(1)
 	switch {
 	case !ok:
 	case !l.Item().Exists():
@@ -163,13 +170,14 @@ func listLinsert(c *Ctx) {
 		c.Out.Int(-1)
 	default:
 		c.touched()
+		c.notify(store.EventList, "linsert", r)
 		c.Out.Int(int64(l.Len()))
 	}
 }
 
 // listLset is LSET: https://redis.io/docs/latest/commands/lset/
 func listLset(c *Ctx) {
-	_, l, ok := c.listToChange(1)
+	r, l, ok := c.listToChange(1)
 	if !ok {
 		return
 	}
@@ -192,6 +200,7 @@ func listLset(c *Ctx) {
 	l.Set(int(index), c.Args[3])
 	l.Shrink()
 	c.touched()
+	c.notify(store.EventList, "lset", r)
 	c.Out.OK()
 }
 
@@ -208,6 +217,7 @@ func listLrem(c *Ctx) {
 	removed := l.Remove(int(count), c.Args[3])
 	if removed > 0 {
 		c.touched()
+		c.notifyRemoval(store.EventList, "lrem", r, l.Len() == 0)
 		if l.Len() == 0 {
 			c.KS.Delete(r, l.Item())
 		} else {
@@ -232,6 +242,7 @@ func listLtrim(c *Ctx) {
 		return
 	}
 	first, n := within(start, end, l.Len())
+	c.notifyRemoval(store.EventList, "ltrim", r, n == 0)
 	switch size := l.Len(); {
 	case n == 0:
 		c.KS.Delete(r, l.Item())
@@ -308,18 +319,23 @@ func (c *Ctx) moveElement(fromLeft, toLeft bool) bool {
 	if !l.Item().Exists() {
 		return false
 	}
-	if c.wrongType(c.find(c.ref(2)), store.TypeList) {
+	to := c.ref(2)
+	was := c.find(to)
+	if c.wrongType(was, store.TypeList) {
 		return true
 	}
 	at := len(c.Out.B)
 	c.listEnd(&l, fromLeft)
-	if l.Len() == 1 && bytes.Equal(c.Args[1], c.Args[2]) {
-		return true // it stays where it is
+	stays := l.Len() == 1 && bytes.Equal(c.Args[1], c.Args[2])
+	c.notifyWrite(store.EventList, pushEvent(toLeft), to, was)
+	c.notifyRemoval(store.EventList, popEvent(fromLeft), r, l.Len() == 1 && !stays)
+	if stays {
+		return true
 	}
 	elem := bulkText(c.Out.B[at:])
-	c.listCut(r, &l, fromLeft, 1)
+	c.cutEnd(r, &l, fromLeft, 1)
 	c.emit(r.Slot, r.DB, popName(fromLeft), r.Key)
-	to, dst, _ := c.listToChange(2)
+	_, dst, _ := c.listToChange(2)
 	c.elem[0] = elem
 	dst.Push(toLeft, c.elem[:]...)
 	c.elem[0] = nil
@@ -351,4 +367,18 @@ func pushName(left bool) []byte {
 		return lpushName
 	}
 	return rpushName
+}
+
+func popEvent(left bool) string {
+	if left {
+		return "lpop"
+	}
+	return "rpop"
+}
+
+func pushEvent(left bool) string {
+	if left {
+		return "lpush"
+	}
+	return "rpush"
 }

@@ -54,7 +54,7 @@ func memoryUsage(c *Ctx) {
 			return
 		}
 	}
-	it := c.peek(c.ref(2))
+	it := c.inspect(c.ref(2))
 	if !it.Exists() {
 		c.Out.Null()
 		return

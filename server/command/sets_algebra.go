@@ -263,6 +263,7 @@ func (c *Ctx) storeSet(b *store.SetBuilder) {
 	r := c.ref(1)
 	n := b.Len()
 	it := c.find(r)
+	c.notifyStore(c.Row, r, it, n == 0)
 	if n > 0 {
 		c.emitValue(r, b.Store(r, it, 0, c.Now))
 	} else {

@@ -30,10 +30,11 @@ func (c *Ctx) setToRead(i int) (m store.Members, ok bool) {
 
 // setAdd is SADD: https://redis.io/docs/latest/commands/sadd/
 func setAdd(c *Ctx) {
-	s, _, ok := c.setToChange(1)
+	s, r, ok := c.setToChange(1)
 	if !ok {
 		return
 	}
+	was := s.Item()
 	if s.Expect(len(c.Args) - 2) {
 		c.touched()
 	}
@@ -45,6 +46,7 @@ func setAdd(c *Ctx) {
 	}
 	if added > 0 {
 		c.touched()
+		c.notifyWrite(store.EventSet, "sadd", r, was)
 	}
 	c.Out.Int(added)
 }
@@ -55,7 +57,7 @@ func setRemove(c *Ctx) {
 	if !ok {
 		return
 	}
-	removed := int64(0)
+	size, removed := int64(s.Len()), int64(0)
 	for _, member := range c.Args[2:] {
 		if !s.Remove(member) {
 			continue
@@ -65,6 +67,9 @@ func setRemove(c *Ctx) {
 			c.KS.Delete(r, s.Item())
 			break
 		}
+	}
+	if removed > 0 {
+		c.notifyRemoval(store.EventSet, "srem", r, removed == size)
 	}
 	c.Out.Int(removed)
 }
@@ -147,13 +152,16 @@ func setMove(c *Ctx) {
 		c.Out.Int(0)
 		return
 	}
+	c.notifyRemoval(store.EventSet, "srem", from, s.Len() == 0)
 	if s.Len() == 0 {
 		c.KS.Delete(from, s.Item())
 	}
 	c.emit(from.Slot, from.DB, sremName, from.Key, member)
-	d := c.KS.OpenSet(to, c.find(to), c.Now)
+	was := c.find(to)
+	d := c.KS.OpenSet(to, was, c.Now)
 	if d.Add(member) {
 		c.emit(to.Slot, to.DB, saddName, to.Key, member)
+		c.notifyWrite(store.EventSet, "sadd", to, was)
 	}
 	c.Out.Int(1)
 }
@@ -186,7 +194,11 @@ func setPop(c *Ctx) {
 		count = n
 	}
 	s, r, ok := c.setToChange(1)
-	switch size := s.Len(); {
+	size := s.Len()
+	if size > 0 && count > 0 {
+		c.notifyRemoval(store.EventSet, "spop", r, count >= int64(size))
+	}
+	switch {
 	case !ok:
 	case len(c.Args) == 2 && size == 0:
 		c.Out.Null()

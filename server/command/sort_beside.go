@@ -64,8 +64,11 @@ func (s *sorting) storesPrepared(c *Ctx) bool {
 	switch v := c.prepared().(type) {
 	case *built:
 		r := c.ref(s.dest)
-		c.vacate(r, c.find(r))
-		c.storeBuilt(r, v)
+		it := c.find(r)
+		c.notifyStore(c.Row, r, it, false)
+		c.vacate(r, it)
+		c.putBuilt(r, v, 0)
+		c.Out.Int(int64(v.members))
 	case [][]byte:
 		s.store(c, v)
 	default:

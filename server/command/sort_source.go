@@ -58,6 +58,7 @@ func sortEach(it store.Item, first, end int, backwards bool, fn func(store.Eleme
 // storeList makes a list of a key, or deletes it where there are no elements. They must not lie in the keyspace.
 func (c *Ctx) storeList(r store.Ref, elems [][]byte) {
 	it := c.find(r)
+	c.notifyStore(c.Row, r, it, len(elems) == 0)
 	if len(elems) == 0 {
 		if it.Exists() {
 			c.del(r, it)

@@ -188,9 +188,13 @@ func streamAdd(c *Ctx) {
 		s = c.newStream(r, it)
 	}
 	c.stream.give(s.Append(id, pairs, c.stream.buf))
+	c.notify(store.EventStream, "xadd", r)
 	trimmed := false
 	if o.trims {
-		_, trimmed = s.Trim(&o.trim)
+		var removed int64
+		if removed, trimmed = s.Trim(&o.trim); removed > 0 {
+			c.notify(store.EventStream, "xtrim", r)
+		}
 	}
 	s.Settle(r)
 	c.ready(r)
@@ -203,6 +207,7 @@ func (c *Ctx) newStream(r store.Ref, it store.Item) *store.Stream {
 	s := c.KS.NewStream(r.Slot)
 	c.KS.SetObject(r, it, s, 0, c.Now)
 	s.Adopted()
+	c.notifyNew(r)
 	return s
 }
 
@@ -295,6 +300,9 @@ func streamTrim(c *Ctx) {
 	}
 	removed, changed := s.Trim(&o.trim)
 	s.Settle(r)
+	if removed > 0 {
+		c.notify(store.EventStream, "xtrim", r)
+	}
 	c.Out.Int(removed)
 	switch {
 	case !changed:
@@ -333,6 +341,7 @@ func streamDel(c *Ctx) {
 	if n > 0 {
 		s.Settle(r)
 		c.touched()
+		c.notify(store.EventStream, "xdel", r)
 	}
 	c.Out.Int(int64(n))
 }
@@ -367,7 +376,8 @@ func streamSetid(c *Ctx) {
 			return
 		}
 	}
-	it := c.find(c.ref(1))
+	r := c.ref(1)
+	it := c.find(r)
 	if c.wrongType(it, store.TypeStream) {
 		return
 	}
@@ -387,6 +397,7 @@ func streamSetid(c *Ctx) {
 	default:
 		s.SetID(id, added, maxDeleted)
 		c.touched()
+		c.notify(store.EventStream, "xsetid", r)
 		c.Out.OK()
 	}
 }

@@ -80,7 +80,7 @@ func (c *Ctx) emitAck(r store.Ref, g *store.StreamGroup, ids []store.StreamID) {
 // streamAck is XACK: https://redis.io/docs/latest/commands/xack/
 func streamAck(c *Ctx) {
 	r := c.ref(1)
-	it := c.find(r)
+	it := c.findAsRead(r)
 	if c.wrongType(it, store.TypeStream) {
 		return
 	}
@@ -186,7 +186,7 @@ func (c *Ctx) groupOf(it store.Item) (s *store.Stream, g *store.StreamGroup) {
 // streamClaim is XCLAIM: https://redis.io/docs/latest/commands/xclaim/
 func streamClaim(c *Ctx) {
 	r := c.ref(1)
-	s, g := c.groupOf(c.find(r))
+	s, g := c.groupOf(c.findAsRead(r))
 	if g == nil {
 		return
 	}
@@ -244,6 +244,7 @@ func (c *Ctx) asks(r store.Ref, g *store.StreamGroup, name []byte) *store.Stream
 	consumer := g.Consumer(name)
 	if consumer == nil {
 		consumer = g.AddConsumer(name, c.Now)
+		c.notify(store.EventStream, "xgroup-createconsumer", r)
 		c.ReplicateAs(r.Slot, r.DB, xgroupName, createName, r.Key, []byte(g.Name), name)
 	}
 	consumer.Seen = c.Now
@@ -306,7 +307,7 @@ func streamAutoclaim(c *Ctx) {
 		return
 	}
 	r := c.ref(1)
-	s, g := c.groupOf(c.find(r))
+	s, g := c.groupOf(c.findAsRead(r))
 	if g == nil {
 		return
 	}
@@ -350,4 +351,11 @@ func streamAutoclaim(c *Ctx) {
 	s.Settle(r)
 	w.flush()
 	c.emitAck(r, g, gone)
+}
+
+// findAsRead is find where Redis takes the lookup for a read, so that an event tells if the key is not there.
+func (c *Ctx) findAsRead(r store.Ref) store.Item {
+	it := c.find(r)
+	c.notifyMiss(r, it)
+	return it
 }

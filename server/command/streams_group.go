@@ -107,6 +107,7 @@ func streamGroupCreate(c *Ctx) {
 	s.AddGroup(c.Args[3], id, o.read)
 	s.Settle(r)
 	c.touched()
+	c.notify(store.EventStream, "xgroup-create", r)
 	c.Out.OK()
 }
 
@@ -133,6 +134,7 @@ func streamGroupSetid(c *Ctx) {
 	}
 	g.Last, g.Read = id, o.read
 	c.touched()
+	c.notify(store.EventStream, "xgroup-setid", c.ref(2))
 	c.Out.OK()
 }
 
@@ -151,6 +153,7 @@ func streamGroupDestroy(c *Ctx) {
 	s.Settle(c.ref(2))
 	c.ready(c.ref(2)) // who waits for what is new to the group must know
 	c.touched()
+	c.notify(store.EventStream, "xgroup-destroy", c.ref(2))
 	c.Out.Int(1)
 }
 
@@ -167,6 +170,7 @@ func streamGroupCreateconsumer(c *Ctx) {
 	g.AddConsumer(c.Args[4], c.Now)
 	s.Settle(c.ref(2))
 	c.touched()
+	c.notify(store.EventStream, "xgroup-createconsumer", c.ref(2))
 	c.Out.Int(1)
 }
 
@@ -185,6 +189,7 @@ func streamGroupDelconsumer(c *Ctx) {
 	g.DeleteConsumer(consumer)
 	s.Settle(c.ref(2))
 	c.touched()
+	c.notify(store.EventStream, "xgroup-delconsumer", c.ref(2))
 }
 
 // pendingArgs are the arguments of XPENDING from position 3 on.

@@ -280,7 +280,7 @@ func (c *Ctx) readHead(key []byte) {
 
 // serveRead replies the entries of the key at position i after an id, if there are any.
 func (c *Ctx) serveRead(o *readArgs, i int, after store.StreamID) bool {
-	s := asStream(c.find(c.ref(i)))
+	s := asStream(c.findAsRead(c.ref(i)))
 	if s == nil || !hasNew(s, after) {
 		return false
 	}

@@ -53,6 +53,7 @@ func (c *Ctx) add(delta int64) {
 	}
 	n += delta
 	c.setInt(r, it, n, at)
+	c.notifyWrite(store.EventString, "incrby", r, it)
 	c.Out.Int(n)
 }
 
@@ -81,5 +82,6 @@ func stringIncrbyfloat(c *Ctx) {
 	}
 	c.byValue()
 	c.setAs(r, it, sum, enc, at)
+	c.notifyWrite(store.EventString, "incrbyfloat", r, it)
 	c.Out.Bulk(sum)
 }

@@ -26,6 +26,7 @@ func stringAppend(c *Ctx) {
 	}
 	if !it.Exists() {
 		c.set(r, it, c.Args[2], 0)
+		c.notifyWrite(store.EventString, "append", r, it)
 		c.Out.Int(int64(len(c.Args[2])))
 		return
 	}
@@ -33,6 +34,7 @@ func stringAppend(c *Ctx) {
 	if !c.stringFits(int64(size), int64(len(c.Args[2]))) {
 		return
 	}
+	c.notify(store.EventString, "append", r)
 	c.changesPart(it, size, size)
 	if size == 0 && len(c.Args[2]) >= longArgument { // which may have its place already
 		c.eff.changed = true
@@ -107,6 +109,7 @@ func stringSetrange(c *Ctx) {
 	if !c.stringFits(offset, int64(len(part))) {
 		return
 	}
+	c.notifyWrite(store.EventString, "setrange", r, it)
 	if !it.Exists() {
 		it = c.setAs(r, it, nil, store.EncRaw, 0)
 	}

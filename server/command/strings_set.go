@@ -62,7 +62,7 @@ func expiryOption(arg []byte) (expiryUnit, bool) {
 func stringSet(c *Ctx) {
 	r := c.ref(1)
 	if len(c.Args) == 3 {
-		c.set(r, c.find(r), c.Args[2], 0)
+		c.put(r, c.find(r), c.Args[2], 0)
 		c.Out.OK()
 		return
 	}
@@ -94,7 +94,10 @@ func stringSet(c *Ctx) {
 		at = it.ExpireAt()
 	}
 	c.byValue()
-	c.set(r, it, c.Args[2], at)
+	c.put(r, it, c.Args[2], at)
+	if o.expiry != 0 {
+		c.notify(store.EventGeneric, "expire", r)
+	}
 	if !o.get {
 		c.Out.OK()
 	}
@@ -146,8 +149,13 @@ func stringGetex(c *Ctx) {
 	switch {
 	case o.expiry != 0 && !o.unit.relative() && c.passed(at):
 		c.del(r, it)
-	case o.expiry != 0 || o.persist && it.ExpireAt() != 0:
+		c.notifyDel(r)
+	case o.expiry != 0:
 		c.expireAt(r, it, at)
+		c.notify(store.EventGeneric, "expire", r)
+	case o.persist && it.ExpireAt() != 0:
+		c.expireAt(r, it, 0)
+		c.notify(store.EventGeneric, "persist", r)
 	}
 }
 
@@ -157,6 +165,7 @@ func stringGetdel(c *Ctx) {
 	it := c.read(r)
 	if c.value(it) && it.Exists() {
 		c.del(r, it)
+		c.notifyDel(r)
 	}
 }
 
@@ -165,7 +174,7 @@ func stringGetset(c *Ctx) {
 	r := c.ref(1)
 	it := c.read(r)
 	if c.value(it) {
-		c.set(r, it, c.Args[2], 0)
+		c.put(r, it, c.Args[2], 0)
 	}
 }
 
@@ -177,7 +186,7 @@ func stringSetnx(c *Ctx) {
 		c.Out.Int(0)
 		return
 	}
-	c.set(r, it, c.Args[2], 0)
+	c.put(r, it, c.Args[2], 0)
 	c.Out.Int(1)
 }
 
@@ -194,7 +203,8 @@ func (c *Ctx) setWithExpiry(unit expiryUnit) {
 	}
 	r := c.ref(1)
 	c.byValue()
-	c.set(r, c.find(r), c.Args[3], at)
+	c.put(r, c.find(r), c.Args[3], at)
+	c.notify(store.EventGeneric, "expire", r)
 	c.Out.OK()
 }
 
@@ -264,7 +274,7 @@ func stringMsetnx(c *Ctx) {
 func (c *Ctx) setPairs() {
 	for i := 1; i < len(c.Args); i += 2 {
 		r := c.ref(i)
-		c.set(r, c.find(r), c.Args[i+1], 0)
+		c.put(r, c.find(r), c.Args[i+1], 0)
 	}
 }
 
@@ -276,4 +286,10 @@ func setKeyFlags(args [][]byte) KeyFlag {
 		}
 	}
 	return KeyOW | KeyUpdate
+}
+
+// put is set with the events of SET.
+func (c *Ctx) put(r store.Ref, it store.Item, val []byte, at int64) {
+	c.set(r, it, val, at)
+	c.notifyWrite(store.EventString, "set", r, it)
 }

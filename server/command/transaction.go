@@ -33,9 +33,10 @@ const (
 	watchEnds  // says that a client watches keys no longer
 	imageOf    // gets the image of a key; only within a transaction
 	resultFrom // gets the image of what a command would store; only within a transaction
+	eventsOf   // tells the events of a key: see notify_across.go; only within a transaction
 )
 
-var innerNames = [...]string{execReads: "exec-reads", execWrites: "exec-writes", execFills: "exec-fills", execAll: "exec-all", execOwn: "exec-own", watchMarks: "watch-marks", watchEnds: "watch-ends", imageOf: "exec-image", resultFrom: "exec-result"}
+var innerNames = [...]string{execReads: "exec-reads", execWrites: "exec-writes", execFills: "exec-fills", execAll: "exec-all", execOwn: "exec-own", watchMarks: "watch-marks", watchEnds: "watch-ends", imageOf: "exec-image", resultFrom: "exec-result", eventsOf: "exec-events"}
 
 // What the plan says of a command besides the number of its arguments.
 const (
@@ -71,14 +72,15 @@ func (t *Table) innerRows() []*Row {
 		watchEnds:  {Arity: -2, Flags: ReadOnly, FirstKey: 1, LastKey: -1, KeyStep: 1, Split: SplitKeys, Join: JoinOK, Fn: unwatchKeys},
 		imageOf:    {Arity: -2, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1, Fn: imageKey},
 		resultFrom: {Arity: -3, Flags: ReadOnly | MovableKeys, Keys: resultKeys, Fn: resultOf},
+		eventsOf:   {Arity: 4, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1, Fn: tellEvents},
 	}
 	for kind, r := range rows {
 		same := t.index.find([]byte([...]string{
-			execReads: "exec", execWrites: "exec", execFills: "exec", execAll: "exec", execOwn: "exec", watchMarks: "watch", watchEnds: "unwatch", imageOf: "dump", resultFrom: "dump",
+			execReads: "exec", execWrites: "exec", execFills: "exec", execAll: "exec", execOwn: "exec", watchMarks: "watch", watchEnds: "unwatch", imageOf: "dump", resultFrom: "dump", eventsOf: "dump",
 		}[kind]))
 		r.Name, r.full, r.number, r.Group, r.keyed = innerNames[kind], same.full, same.number, same.Group, keyMany
 	}
-	rows[imageOf].keyed = keyOne
+	rows[imageOf].keyed, rows[eventsOf].keyed = keyOne, keyOne
 	return rows
 }
 
@@ -128,7 +130,7 @@ func (p *planReader) made() bool { return p.info&planMade != 0 }
 
 // planned finds the row of a command in a plan.
 func (t *Table) planned(p *planReader) *Row {
-	if name := string(p.args[0]); p.made() && (name == innerNames[imageOf] || name == innerNames[resultFrom]) {
+	if name := string(p.args[0]); p.made() && (name == innerNames[imageOf] || name == innerNames[resultFrom] || name == innerNames[eventsOf]) {
 		return t.inner.find(p.args[0])
 	}
 	return t.Lookup(p.args)

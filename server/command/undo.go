@@ -27,6 +27,12 @@ func (n *Notes) Forget(slot uint16) {
 	n.news.end(slot, false)
 }
 
+// ofStore returns the part of the notes that the store keeps. Events find the whole by it.
+func (n *Notes) ofStore() *store.Notes {
+	n.store.Owner = n
+	return &n.store
+}
+
 // runNoted runs the row's handler with notes. The locks of its keys are held.
 func (c *Ctx) runNoted(row *Row) {
 	if row.IsInner() { // the commands of a transaction are noted one by one
@@ -34,14 +40,14 @@ func (c *Ctx) runNoted(row *Row) {
 		return
 	}
 	set := c.noteKeys(row)
-	c.KS.Noting(set, &c.Notes.store)
+	c.KS.Noting(set, c.Notes.ofStore())
 	row.Fn(c)
 	c.KS.Noting(set, nil)
 }
 
 // noteKeys notes the keys of a call, if it writes, and returns their shards. What a read removes because it has expired is noted by the store.
 func (c *Ctx) noteKeys(row *Row) (set store.LockSet) {
-	writes := row.Flags&(Write|MayReplicate) != 0
+	writes := row.Flags&(Write|MayReplicate) != 0 && !row.publishes
 	if row.keyed == keyOne {
 		if writes {
 			c.Notes.store.Note(c.KS, c.ref(row.FirstKey))
@@ -81,7 +87,7 @@ func (c *Ctx) noting(slot uint16, on bool) {
 	if c.Notes == nil {
 		return
 	}
-	n := &c.Notes.store
+	n := c.Notes.ofStore()
 	if !on {
 		n = nil
 	}

@@ -58,11 +58,11 @@ func (c *Ctx) addScores(mode store.AddMode) {
 	if cap(scores) <= keepPositions {
 		c.scores = scores
 	}
-	z, _, ok := c.zsetToChange(1)
+	z, r, ok := c.zsetToChange(1)
 	if !ok {
 		return
 	}
-	added, updated := int64(0), int64(0)
+	was, added, updated := z.Item(), int64(0), int64(0)
 	for i, f := range scores {
 		score, res := z.Add(c.Args[first+2*i+1], f, mode)
 		switch res {
@@ -82,8 +82,14 @@ func (c *Ctx) addScores(mode store.AddMode) {
 			} else {
 				c.Out.Double(score)
 			}
+			if added+updated > 0 {
+				c.notifyWrite(store.EventZset, "zincr", r, was)
+			}
 			return
 		}
+	}
+	if added+updated > 0 {
+		c.notifyWrite(store.EventZset, "zadd", r, was)
 	}
 	if changes {
 		added += updated
@@ -145,7 +151,7 @@ func zsetRemove(c *Ctx) {
 	if !ok {
 		return
 	}
-	removed := int64(0)
+	size, removed := int64(z.Len()), int64(0)
 	for _, member := range c.Args[2:] {
 		if !z.Remove(member) {
 			continue
@@ -155,6 +161,9 @@ func zsetRemove(c *Ctx) {
 			c.KS.Delete(r, z.Item())
 			break
 		}
+	}
+	if removed > 0 {
+		c.notifyRemoval(store.EventZset, "zrem", r, removed == size)
 	}
 	c.Out.Int(removed)
 }

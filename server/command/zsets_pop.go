@@ -25,7 +25,7 @@ func (c *Ctx) popScores(r store.Ref, it store.Item, fromMax bool, n int, fn func
 	for e, f, ok := members.Next(); ok; e, f, ok = members.Next() {
 		fn(e, f)
 	}
-	if c.cutScores(&z, r, rank, n); c.eff.values {
+	if c.cutScores(&z, r, rank, n, zpopEvent(fromMax)); c.eff.values {
 		name := zpopminName
 		if fromMax {
 			name = zpopmaxName
@@ -35,14 +35,15 @@ func (c *Ctx) popScores(r store.Ref, it store.Item, fromMax bool, n int, fn func
 }
 
 // cutScores removes n members of the sorted set of a key, of which rank is the lowest, and the key with the last one. In a one-key row
-// that is an effect itself.
-func (c *Ctx) cutScores(z *store.Zset, r store.Ref, rank, n int) {
-	switch {
-	case n == 0:
+// that is an effect itself. Subscribers get the event of that name.
+func (c *Ctx) cutScores(z *store.Zset, r store.Ref, rank, n int, event string) {
+	if n == 0 {
 		return
-	case n == z.Len():
+	}
+	c.notifyRemoval(store.EventZset, event, r, n == z.Len())
+	if n == z.Len() {
 		c.KS.Delete(r, z.Item())
-	default:
+	} else {
 		z.RemoveRange(rank, n)
 	}
 	if !c.eff.values {
@@ -65,7 +66,7 @@ func takeScores(c *Ctx, r store.Ref, it store.Item, highest bool, count int, eac
 		}
 		each(e.Str, f)
 	}
-	c.cutScores(&z, r, rank, n)
+	c.cutScores(&z, r, rank, n, zpopEvent(highest))
 	return n
 }
 
@@ -318,4 +319,11 @@ func (c *Ctx) drawDifferent(s *store.Scores, n int, withScores bool) {
 			n--
 		}
 	}
+}
+
+func zpopEvent(highest bool) string {
+	if highest {
+		return "zpopmax"
+	}
+	return "zpopmin"
 }

@@ -323,6 +323,7 @@ func (l *scoredList) add(e store.Element, score float64) {
 // are none the key goes.
 func (c *Ctx) storeScored(r store.Ref, members []store.Scored) {
 	it := c.find(r)
+	c.notifyStore(c.Row, r, it, len(members) == 0)
 	if len(members) > 0 {
 		c.emitValue(r, c.KS.StoreScored(r, it, members, false, 0, c.Now))
 	} else if it.Exists() {
@@ -370,7 +371,7 @@ func (c *Ctx) removeRange(kind rangeKind) {
 	if kind == rangeLex && z.Mixed() {
 		c.emitCut(&z.Scores, r, rank, n)
 	}
-	c.cutScores(&z, r, rank, n)
+	c.cutScores(&z, r, rank, n, c.Row.Name)
 	c.Out.Int(int64(n))
 }
 

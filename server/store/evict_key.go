@@ -96,6 +96,7 @@ func (e *evictor) evict(c *candidate, mayReturn bool) int64 {
 		ks.Lookup(r, e.now, 0) // expires it
 	} else {
 		ks.eviction.evicted.Add(1)
+		ks.event(EventEvicted, "evicted", c.slot, db, it)
 		ks.deleteWithEffect(c.slot, db, c.hash, it)
 	}
 	if cap(e.key) > maxKeptKey {

@@ -166,6 +166,7 @@ var delName = []byte("DEL")
 // expire deletes an item that has expired, and says so to the sink. Under the lock.
 func (ks *Keyspace) expire(slot uint16, db int, hash uint64, it Item) {
 	it.sh.mu.expired++
+	ks.event(EventExpired, "expired", slot, db, it)
 	ks.deleteWithEffect(slot, db, hash, it)
 }
 

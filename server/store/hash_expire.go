@@ -84,6 +84,8 @@ func (ks *Keyspace) reap(slot uint16, db int, hash uint64, it Item, t *hashTable
 // reapAll removes a hash of which all fields have expired.
 func (ks *Keyspace) reapAll(slot uint16, db int, hash uint64, it Item, t *hashTable) {
 	t.sh.mu.dueHashes.removed += uint64(t.Len()) //nolint:gosec // not negative
+	ks.event(EventHash, "hexpired", slot, db, it)
+	ks.event(EventGeneric, "del", slot, db, it)
 	ks.deleteWithEffect(slot, db, hash, it)
 }
 
@@ -91,6 +93,7 @@ func (ks *Keyspace) reapAll(slot uint16, db int, hash uint64, it Item, t *hashTa
 func (ks *Keyspace) reaped(slot uint16, db int, it Item, fields ...Item) {
 	x := &it.sh.mu.dueHashes
 	x.removed += uint64(len(fields))
+	ks.event(EventHash, "hexpired", slot, db, it)
 	if ks.sink == nil {
 		return
 	}

@@ -18,6 +18,8 @@ import (
 //
 // One goroutine at a time uses Notes, under the locks of the slots that it is about. Until Undo or Forget nobody else may change keys of a noted slot.
 type Notes struct {
+	Owner any // whose notes they are, for an [EventSink]
+
 	ks     *Keyspace
 	slots  []uint16       // that have notes,
 	notes  []*slotNotes   // and these

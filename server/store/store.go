@@ -46,6 +46,7 @@ type Keyspace struct {
 	sink Sink
 
 	watcher Watcher // see SetWatcher
+	events  atomic.Pointer[Events]
 
 	shards [Shards]shard
 	dbs    [Databases]atomic.Pointer[database] // nil until a database's first key

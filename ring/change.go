@@ -7,7 +7,7 @@ import (
 )
 
 // A Change is one step from a map to the next. The set of changes is closed: [Form], [AddNode], [UpdateNode], [RemoveNode],
-// [SetDraining], [SetSlots], [SetAgreed], [StartRebalance] and [EndRebalance]. Changes name nodes by id, because an Index dies with its map, and say what must change rather
+// [SetDraining], [SetSlots], [SetAgreed], [SetSetting], [StartRebalance] and [EndRebalance]. Changes name nodes by id, because an Index dies with its map, and say what must change rather
 // than what the result is, so that two decisions about different things do not undo each other.
 type Change interface {
 	// apply makes the change in m, which is nobody else's yet and has its new epoch already. After an error m is useless.

@@ -37,7 +37,8 @@ const (
 	tagStartRebalance tag = 10
 	tagEndRebalance   tag = 11
 
-	tagSetAgreed tag = 12
+	tagSetAgreed  tag = 12
+	tagSetSetting tag = 13
 )
 
 // The tags of the changes.
@@ -48,6 +49,7 @@ func (SetSlots) tag() tag    { return tagSetSlots }
 func (StartRebalance) tag() tag { return tagStartRebalance }
 func (EndRebalance) tag() tag   { return tagEndRebalance }
 func (SetAgreed) tag() tag      { return tagSetAgreed }
+func (SetSetting) tag() tag     { return tagSetSetting }
 
 func (c AddNode) tag() tag {
 	if c.Node.Incarnation == 0 {
@@ -169,6 +171,8 @@ func (d *decoder) change() Change {
 		return EndRebalance{d.uint(1<<64-1, "rebalance"), d.bool("cancelled"), int64(d.uint(maxInt64, "end"))}
 	case tagSetAgreed:
 		return SetAgreed{*d.agreed()}
+	case tagSetSetting:
+		return SetSetting{d.setting()}
 	default:
 		d.fail("unknown change %d", t)
 		return nil
@@ -276,6 +280,10 @@ func encodable(c Change) error {
 		}
 	case SetAgreed:
 		if err := c.validate(); err != nil {
+			return fmt.Errorf("%w: %w", ErrEncoding, err)
+		}
+	case SetSetting:
+		if err := c.Validate(); err != nil {
 			return fmt.Errorf("%w: %w", ErrEncoding, err)
 		}
 	case SetSlots:

@@ -16,6 +16,7 @@ type Map struct {
 	Nodes     []Node      // sorted by ID
 	Rebalance *Rebalance  // under way, or the last; nil when there has been none
 	Agreed    *Agreed     // how many copies slots have; nil = as many as the settings of all nodes say
+	Settings  []Setting   // of the whole cluster, sorted by name
 	made      making      // what Apply knows of the map
 	Slots     [Slots]Slot // indexed by slot: the way of a request is m.Slots[slot].Primary; last, as the garbage collector looks at what is before it
 }
@@ -182,6 +183,9 @@ func (m *Map) Validate() error {
 		if err := m.Rebalance.validate(m.Epoch); err != nil {
 			return fmt.Errorf("%w: %w", ErrMap, err)
 		}
+	}
+	if err := validateSettings(m.Settings); err != nil {
+		return fmt.Errorf("%w: %w", ErrMap, err)
 	}
 	if m.Agreed != nil {
 		if err := m.Agreed.validate(); err != nil {

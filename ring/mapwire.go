@@ -5,11 +5,12 @@ import "fmt"
 const (
 	// The first byte of an encoded map. What older clusters do not have is not written, so that their maps are as they always were.
 	mapVersion         = 1
-	mapVersionKeyed    = 2 // the hash key follows the cluster id
-	mapVersionInc      = 3 // as 1, with incarnations and fresh slots
-	mapVersionKeyedInc = 4 // as 2, with incarnations and fresh slots
-	mapVersionMoving   = 4 // added to any of these: a rebalance follows the slots
-	mapVersionAgreed   = 8 // added to any of all these: what is agreed on copies follows at the end
+	mapVersionKeyed    = 2  // the hash key follows the cluster id
+	mapVersionInc      = 3  // as 1, with incarnations and fresh slots
+	mapVersionKeyedInc = 4  // as 2, with incarnations and fresh slots
+	mapVersionMoving   = 4  // added to any of these: a rebalance follows the slots
+	mapVersionAgreed   = 8  // added to any of all these: what is agreed on copies follows
+	mapVersionSettings = 16 // added to any of all these: the settings of the cluster follow at the end
 
 	// slotFresh is the bit above the in-sync set of a fresh slot, from version 3 on.
 	slotFresh = 1 << MaxReplicas
@@ -25,6 +26,7 @@ const (
 //	| states | states x (primary+1 | next+1 | replicas | each | in-sync bits, with the fresh bit (versions 3, 4) | term)
 //	| for each run of slots: state<<1 | 1 if a length follows | length-2
 //	| rebalance (versions 5 to 8, 13 to 16) | copies | copies by the settings (versions 9 to 16)
+//	| settings | settings x (name | value | flag) (versions 17 to 32, which are otherwise as 1 to 16)
 //
 // Few slots have a state of their own: a state is a pair of nodes, mostly. So the states are listed once, in the order in
 // which slots name them. The error is always nil; it is there for [encoding.BinaryMarshaler].
@@ -43,6 +45,9 @@ func (m *Map) MarshalBinary() ([]byte, error) {
 	}
 	if m.Agreed != nil {
 		version += mapVersionAgreed
+	}
+	if len(m.Settings) > 0 {
+		version += mapVersionSettings
 	}
 	e.buf = append(e.buf, version)
 	e.uint(m.Epoch)
@@ -93,6 +98,9 @@ func (m *Map) MarshalBinary() ([]byte, error) {
 	if m.Agreed != nil {
 		e.agreed(m.Agreed)
 	}
+	if len(m.Settings) > 0 {
+		e.settings(m.Settings)
+	}
 	return e.buf, nil
 }
 
@@ -118,9 +126,13 @@ func UnmarshalMap(p []byte) (*Map, error) {
 	}
 	d := decoder{p: p}
 	version := d.uint(0x7f, "version")
-	const newest = mapVersionKeyedInc + mapVersionMoving + mapVersionAgreed
+	const newest = mapVersionKeyedInc + mapVersionMoving + mapVersionAgreed + mapVersionSettings
 	if d.err == nil && (version < mapVersion || version > newest) {
 		return nil, fmt.Errorf("%w: map of version %d, this node reads %d to %d", ErrEncoding, version, mapVersion, newest)
+	}
+	settings := version > newest-mapVersionSettings
+	if settings {
+		version -= mapVersionSettings
 	}
 	agreed := version > mapVersionKeyedInc+mapVersionMoving
 	if agreed {
@@ -173,6 +185,9 @@ func UnmarshalMap(p []byte) (*Map, error) {
 	}
 	if agreed && d.err == nil {
 		m.Agreed = d.agreed()
+	}
+	if settings && d.err == nil {
+		m.Settings = d.settings()
 	}
 	if err := d.end(); err != nil {
 		return nil, err

@@ -89,7 +89,7 @@ func runNode(ctx context.Context, cfg config.Config, log *slog.Logger) error {
 	var srv atomic.Pointer[server.Server]
 	var warn busWarning
 	ctl, err := control.Start(control.Config{
-		Self: self, Dir: dir, Join: cfg.Join, Replicas: cfg.Replicas, NodeTimeout: cfg.NodeTimeout.Of(), Bus: listener, Logger: log,
+		Self: self, Dir: dir, Join: cfg.Join, Replicas: cfg.Replicas, Settings: sharedFlags(&cfg), NodeTimeout: cfg.NodeTimeout.Of(), Bus: listener, Logger: log,
 		LostSlotsAfter: cfg.LostAfter.Of(), AutoRebalance: cfg.AutoRebalance == config.Yes,
 		AutoColocate: cfg.AutoColocate == config.Yes,
 		Report: func() control.Report {
@@ -115,6 +115,7 @@ func runNode(ctx context.Context, cfg config.Config, log *slog.Logger) error {
 		return err
 	}
 	nodeNames.follow(ctl.Map)
+	shared{settings, ctl}.follow(log)
 	defer func() {
 		bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveTimeout)
 		defer cancel()
@@ -140,6 +141,7 @@ func runNode(ctx context.Context, cfg config.Config, log *slog.Logger) error {
 	}
 	defer s.Close()
 	srv.Store(s)
+	notifyAsSet(s, settings)
 	giveRelief(ctl, s)
 	answerScripts(ctl, s)
 	warnOpen(log, new(config.Config), &cfg)

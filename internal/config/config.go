@@ -10,6 +10,7 @@
 //	conf:"start"       CONFIG SET takes no other value than the present one: Redis changes it at run time, a node does not
 //	conf:"fixed"       any valid value is accepted, and the setting keeps its default
 //	conf:"flagonly"    has no meaning in a config file
+//	conf:"shared"      has one value in the whole cluster: see shared.go
 //	conf:"words"       the words of the value may be arguments of their own on the command line, as in Redis
 //	range:"1 100"      smallest and largest value, in the units of CONFIG GET; sizes may have suffixes
 //	only:"no"          the one value that is accepted, and only-why says why
@@ -105,6 +106,7 @@ type Config struct {
 	OutputLimits     OutputLimits `name:"client-output-buffer-limit" group:"clients" default:"normal 0 0 0 slave 268435456 67108864 60 pubsub 33554432 8388608 60" conf:"words" placeholder:"'CLASS HARD SOFT SECONDS'" help:"Close a client whose unread replies outgrow this; classes: normal, replica, pubsub."`
 	BusyAfter        int          `name:"busy-reply-threshold" older:"lua-time-limit" group:"clients" default:"5000" placeholder:"MS" help:"Milliseconds that a script of this node may run before others who need its slots get BUSY; 0: never."`
 	TrackedKeys      int          `name:"tracking-table-max-keys" group:"clients" default:"1000000" help:"Keys that this node remembers for CLIENT TRACKING. Beyond it, clients are told to forget some; 0: no limit."`
+	Notify           Events       `name:"notify-keyspace-events" group:"clients" default:"" conf:"shared" placeholder:"LETTERS" help:"Which events of keys are published, such as Ex for keys that expire. It is one setting of the whole cluster: it counts when all nodes have the same, and CONFIG SET changes it for all."`
 	QueryBufferLimit Size         `name:"client-query-buffer-limit" group:"clients" default:"1gb" range:"1mb 9223372036854775807" help:"Largest unparsed input of one client."`
 	ProtoMaxBulkLen  Size         `name:"proto-max-bulk-len" group:"clients" default:"512mb" range:"1mb 9223372036854775807" help:"Largest single argument."`
 

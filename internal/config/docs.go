@@ -24,7 +24,7 @@ Each setting of a node has one name, which can be given in three places:
 | in a file that ` + "`--config`" + ` names, one setting a line, as in redis.conf | ` + "`maxmemory 1gb`" + ` |
 
 The command line wins over the environment, and the environment over the file. ` + "`CONFIG GET`" + ` shows the settings of the node that is asked. ` + "`CONFIG SET`" + `
-changes those that have "yes" under "at run time". A node forgets such a change when it ends, since it never writes its file; only ` + "`replicas`" + ` is kept, by the cluster.
+changes those that have "yes" under "at run time". A node forgets such a change when it ends, since it never writes its file; only ` + "`replicas` and `notify-keyspace-events`" + ` are kept, by the cluster.
 
 The file may be a redis.conf. Its name may also come first, as in ` + "`cached /etc/redis/redis.conf --port 7001`" + `. A node refuses it only if it asks for protection that a node can't give, such as ` + "`appendonly yes`" + ` or ` + "`tls-port`" + `, or if a name is misspelt.
 A comment stands on a line of its own. If a setting is there twice, the last line counts; ` + "`join`, `save` and `client-output-buffer-limit`" + ` add up, and so does ` + "`--bind`" + ` on

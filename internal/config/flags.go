@@ -52,7 +52,7 @@ func Parse(args []string, description, version string, stdout io.Writer) (c Conf
 		kong.TypeMapper(reflect.TypeFor[Size](), mapper), kong.TypeMapper(reflect.TypeFor[Duration](), mapper),
 		kong.TypeMapper(reflect.TypeFor[Grace](), mapper), kong.TypeMapper(reflect.TypeFor[Share](), mapper),
 		kong.TypeMapper(reflect.TypeFor[YesNo](), mapper), kong.TypeMapper(reflect.TypeFor[Perm](), mapper),
-		kong.TypeMapper(reflect.TypeFor[OutputLimits](), mapper),
+		kong.TypeMapper(reflect.TypeFor[OutputLimits](), mapper), kong.TypeMapper(reflect.TypeFor[Events](), mapper),
 	)
 	if err != nil {
 		return Config{}, false, fmt.Errorf("config: %w", err)

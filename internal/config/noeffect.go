@@ -103,11 +103,10 @@ type RedisTLS struct {
 
 // RedisCommands are settings of commands that a node does not have.
 type RedisCommands struct {
-	ACLPubsubDefault     string `name:"acl-pubsub-default" default:"resetchannels" enum:"allchannels,resetchannels"`
-	SanitizeDumpPayload  string `name:"sanitize-dump-payload" default:"no" enum:"no,yes,clients"`
-	EnableModuleCommand  string `name:"enable-module-command" default:"no" enum:"no,yes,local" conf:"immutable"`
-	ACLLogMaxLen         int    `name:"acllog-max-len" default:"128"`
-	NotifyKeyspaceEvents string `name:"notify-keyspace-events" default:"" shape:"^[Ag$lshzxeKEtmdn]*$"`
+	ACLPubsubDefault    string `name:"acl-pubsub-default" default:"resetchannels" enum:"allchannels,resetchannels"`
+	SanitizeDumpPayload string `name:"sanitize-dump-payload" default:"no" enum:"no,yes,clients"`
+	EnableModuleCommand string `name:"enable-module-command" default:"no" enum:"no,yes,local" conf:"immutable"`
+	ACLLogMaxLen        int    `name:"acllog-max-len" default:"128"`
 }
 
 // RedisMemory are settings about how memory is packed and cleaned up.

@@ -39,6 +39,7 @@ type setting struct {
 	atStart   bool
 	secret    bool
 	flagOnly  bool
+	shared    bool  // see shared.go
 	unlisted  bool  // only its full name finds it in CONFIG GET
 	words     bool  // a command line may have the words of its value one by one
 	min, max  int64 // of numbers, in the units of CONFIG GET (bytes, seconds); durations in nanoseconds
@@ -109,6 +110,8 @@ func newSetting(f reflect.StructField) *setting {
 			s.words = true
 		case "unlisted":
 			s.unlisted = true
+		case "shared":
+			s.shared = true
 		case "flagonly":
 			s.flagOnly = true
 		default:
@@ -212,6 +215,8 @@ func (s *setting) parseType(cur reflect.Value, text string) (any, error) {
 		return parseShare(text)
 	case YesNo:
 		return parseYesNo(text)
+	case Events:
+		return parseEvents(text)
 	case Perm:
 		return parsePerm(text)
 	case Addrs:

@@ -122,7 +122,7 @@ func (s *State) agree() []ring.Change {
 
 // reads returns an error if a node of that protocol level could not read the map, so that it can't be a member.
 func (n *Node) reads(level int) error {
-	if level < levelAgreed && n.Map().Agreed != nil {
+	if m := n.Map(); level < levelAgreed && m.Agreed != nil || level < levelSettings && len(m.Settings) > 0 {
 		return errTooOld
 	}
 	return nil

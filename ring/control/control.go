@@ -74,12 +74,13 @@ var ErrOtherCluster = errors.New("control: the node to join belongs to another c
 
 // Config of one node's control plane.
 type Config struct {
-	Self        ring.Node     // Addr, Bus, Weight, Zone; ID is the data directory's when empty
-	Dir         *Dir          // owned from Start on
-	Join        []string      // client addresses of nodes of the cluster; empty and no state: a new cluster
-	Replicas    int           // copies of a slot beside its primary, 0..ring.MaxReplicas: they count where all nodes say the same, see Node.Replicas
-	NodeTimeout time.Duration // 0: DefaultNodeTimeout
-	Bus         *bus.Listener // with the data directory's identity (Dir.NodeID, Dir.ClusterID); closed by its owner after Stop
+	Self        ring.Node         // Addr, Bus, Weight, Zone; ID is the data directory's when empty
+	Dir         *Dir              // owned from Start on
+	Join        []string          // client addresses of nodes of the cluster; empty and no state: a new cluster
+	Replicas    int               // copies of a slot beside its primary, 0..ring.MaxReplicas: they count where all nodes say the same, see Node.Replicas
+	Settings    map[string]string // the flags of this node for settings of the whole cluster, without empty ones: see Node.Setting
+	NodeTimeout time.Duration     // 0: DefaultNodeTimeout
+	Bus         *bus.Listener     // with the data directory's identity (Dir.NodeID, Dir.ClusterID); closed by its owner after Stop
 	Logger      *slog.Logger
 	Report      func() Report // called before each lease request; must be quick; nil reports nothing
 
@@ -137,6 +138,7 @@ type Node struct {
 	contact       contact       // keepLease's own
 	mistaken      mistaken      // keepLease's own
 	otherReplicas otherReplicas
+	followed      atomic.Uint64 // epoch of the newest map that the subscribers have had
 	askNext       time.Duration // see leaseReply.Next; keepLease's own
 	lastAnswer    struct {      // to them: which request it was to, and the term of the leader who gave it; keepLease's own
 		number, by uint64
@@ -304,6 +306,8 @@ func (n *Node) start() error {
 	n.calls.handle("rebalance-cancel", false, decoding(n.handleCancel))
 	n.calls.handle("costs", false, decoding(n.handleCosts))
 	n.calls.handle("replicas", false, decoding(n.handleReplicas))
+	n.calls.handle("setting", false, decoding(n.handleSetting))
+	n.calls.handle("followed", false, decoding(n.handleFollowed))
 	n.calls.handle("relieved", false, decoding(n.handleRelieved))
 	n.calls.handle("successor", true, decoding(n.handleSuccessor))
 	n.calls.handle("witness", false, decoding(n.handleWitness))

@@ -74,6 +74,7 @@ type State struct {
 	LostSlotsAfter time.Duration
 
 	Self   ring.NodeID
+	Flags  map[string]string // of Self: see settings.go
 	Map    *ring.Map
 	Nodes  map[ring.NodeID]Liveness
 	Voters map[ring.NodeID]bool // Raft's servers: true for voters
@@ -128,6 +129,7 @@ func Decide(s State) Decision {
 	defer p.free()
 	d := Decision{Changes: append(s.updates(), p.slots()...), Voter: s.voter(), Yield: s.stepsDown()}
 	d.Changes = append(append(d.Changes, p.endRebalance()...), s.agree()...)
+	d.Changes = append(d.Changes, s.agreeSettings()...)
 	d.unsettled, d.lacking = p.unsettled, p.lacking
 	if len(d.Changes) == 0 && !d.unsettled {
 		d.Changes, d.spread = p.spread()

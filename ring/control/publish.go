@@ -117,5 +117,6 @@ func (n *Node) dispatch(ctx context.Context) {
 				s.fn(m)
 			}
 		}
+		n.followed.Store(m.Epoch)
 	}
 }

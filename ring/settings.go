@@ -1,0 +1,113 @@
+package ring
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Bounds of the settings in a map.
+const (
+	MaxSettings     = 64
+	MaxSettingName  = 64      // bytes
+	MaxSettingValue = 1 << 10 // bytes
+)
+
+// Setting is a setting that has one value in the whole cluster. The map does not know what it means.
+type Setting struct {
+	Name  string
+	Value string
+	Own   string // what the flags of the nodes said when Value was agreed. When all nodes have another flag, that one counts again.
+}
+
+// SetSetting adds a setting to the map or changes it. Nothing removes it again. Nodes below protocol level 8 can't read this change, nor a map that has settings.
+type SetSetting struct{ Setting }
+
+// Setting finds a setting by its name.
+func (m *Map) Setting(name string) (s Setting, found bool) {
+	at, found := m.findSetting(name)
+	if found {
+		s = m.Settings[at]
+	}
+	return s, found
+}
+
+func (m *Map) findSetting(name string) (at int, found bool) {
+	return slices.BinarySearchFunc(m.Settings, name, func(s Setting, name string) int { return strings.Compare(s.Name, name) })
+}
+
+func (c SetSetting) apply(m *Map) error {
+	if err := c.Validate(); err != nil {
+		return fmt.Errorf("%w: %w", ErrChange, err)
+	}
+	list := slices.Clone(m.Settings) // older maps share it
+	switch at, found := m.findSetting(c.Name); {
+	case found:
+		list[at] = c.Setting
+	case len(list) == MaxSettings:
+		return fmt.Errorf("%w: the map has its %d settings", ErrChange, MaxSettings)
+	default:
+		list = slices.Insert(list, at, c.Setting)
+	}
+	m.Settings = list
+	return nil
+}
+
+// Validate returns an error if no map can have the setting.
+func (s *Setting) Validate() error {
+	if s.Name == "" || !printable(s.Name, MaxSettingName) {
+		return fmt.Errorf("a setting with the name %.80q", s.Name)
+	}
+	if n := max(len(s.Value), len(s.Own)); n > MaxSettingValue {
+		return fmt.Errorf("%d bytes in the setting %s, at most %d", n, s.Name, MaxSettingValue)
+	}
+	return nil
+}
+
+func validateSettings(list []Setting) error {
+	if len(list) > MaxSettings {
+		return fmt.Errorf("%d settings, at most %d", len(list), MaxSettings)
+	}
+	for i := range list {
+		if err := list[i].Validate(); err != nil {
+			return err
+		}
+		if i > 0 && list[i-1].Name >= list[i].Name {
+			return fmt.Errorf("the setting %s is not in the order of names", list[i].Name)
+		}
+	}
+	return nil
+}
+
+func (c SetSetting) encode(e *encoder) { e.setting(&c.Setting) }
+
+func (e *encoder) setting(s *Setting) {
+	e.string(s.Name)
+	e.string(s.Value)
+	e.string(s.Own)
+}
+
+func (d *decoder) setting() Setting {
+	return Setting{
+		Name: d.string(MaxSettingName, "name of a setting"), Value: d.string(MaxSettingValue, "value of a setting"), Own: d.string(MaxSettingValue, "flag of a setting"),
+	}
+}
+
+func (e *encoder) settings(list []Setting) {
+	e.uint(uint64(len(list)))
+	for i := range list {
+		e.setting(&list[i])
+	}
+}
+
+func (d *decoder) settings() []Setting {
+	const least = 3 // bytes of a setting
+	list := make([]Setting, d.count(MaxSettings, least, "number of settings"))
+	if len(list) == 0 && d.err == nil {
+		d.fail("a map without settings has the version of one with them") // a value has one encoding
+	}
+	for i := range list {
+		list[i] = d.setting()
+	}
+	return list
+}

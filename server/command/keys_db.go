@@ -174,6 +174,7 @@ func (c *Ctx) eachSlot(fn func(slot uint16)) {
 		c.noting(slot, false)
 		c.unlockSlot(slot)
 	}
+	c.flushed()
 	c.Out.OK()
 }
 

@@ -68,8 +68,7 @@ func stringLcs(c *Ctx) {
 // lcsAmongOthers is LCS in a transaction: its keys are locked, and others wait. So the strings must be short.
 func (c *Ctx) lcsAmongOthers() {
 	var values [2][]byte
-	for i := range values {
-		it := c.read(c.ref(1 + i))
+	for i, it := range [...]store.Item{c.read(c.ref(1)), c.read(c.ref(2))} {
 		if it.Exists() && it.Type() != store.TypeString {
 			c.Out.Error(errLCSType)
 			return

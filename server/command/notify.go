@@ -165,10 +165,16 @@ func (c *Ctx) event(class store.EventClass, name string, r store.Ref) {
 		return
 	}
 	var notes *store.Notes
-	if c.Notes != nil {
+	if c.Notes != nil && !c.missAtOnce(class, r.Slot) {
 		notes = c.Notes.ofStore()
 	}
 	e.To.Event(name, r, notes)
+}
+
+// missAtOnce reports whether an event is a miss that must not wait in the notes. A transaction over several nodes that only reads ends as if it were undone, which would
+// drop it. But a miss never passes an earlier event of its slot.
+func (c *Ctx) missAtOnce(class store.EventClass, slot uint16) bool {
+	return class == store.EventMiss && c.Takes && !c.Notes.HasNews(slot)
 }
 
 // tells reports whether an event of the run is one of a client's command, and has not been told before.

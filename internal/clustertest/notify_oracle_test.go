@@ -1,0 +1,210 @@
+package clustertest
+
+import (
+	"bytes"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/oracle"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// eventSteps is how many random requests each comparison of events sends.
+const eventSteps = 1500
+
+// TestEventsAsRedis sends the same random commands to ringcache and to a real redis-server, and compares the keyspace notifications of each. The commands come alone, in
+// transactions and in scripts, and the subscriber is at another node than the sender.
+func TestEventsAsRedis(t *testing.T) {
+	plainly(t)
+	beside(t)
+	redis := oracle.StartRedis(t, "--notify-keyspace-events", "KEAmn")
+	for _, nodes := range []int{1, 3} {
+		c := Start(t, Options{Nodes: nodes, Args: []string{"--notify-keyspace-events", "KEAmn", "--auto-colocate", "no"}})
+		c.WaitEven()
+		asRedis70(t, c)
+		for i, n := range c.Nodes {
+			for _, way := range []string{"alone", "multi", "eval"} {
+				t.Run(fmt.Sprintf("node-%d-of-%d/%s", i+1, nodes, way), func(t *testing.T) {
+					x := &eventComparison{
+						transactions: transactions{t: t, seed: rand.Uint64(), want: connect(t, redis, "2"), got: connect(t, n.Addr(), "2")},
+						wanted:       hear(t, redis, "__key*"), heard: hear(t, c.Nodes[(i+1)%nodes].Addr(), "__key*"),
+						way: way, exact: nodes == 1 && way == "alone",
+					}
+					x.run(scaled(eventSteps) / nodes)
+				})
+			}
+		}
+	}
+}
+
+// message is what a subscriber gets.
+type message struct{ channel, text string }
+
+// event returns the name of the event that a message tells, and its key.
+func (m message) event() (name, key string) {
+	_, rest, _ := strings.Cut(m.channel, "__:")
+	if strings.HasPrefix(m.channel, "__keyspace@") {
+		return m.text, rest
+	}
+	return rest, m.text
+}
+
+// ear is a client that has subscribed to a pattern.
+type ear struct {
+	t *testing.T
+	*wire
+}
+
+func hear(t *testing.T, addr, pattern string) ear {
+	t.Helper()
+	w, err := dialWire(addr, replyTimeout)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(w.close)
+	e := ear{t, w}
+	fmt.Fprintf(w.nc, "PSUBSCRIBE %s\r\n", pattern)
+	if raw, err := e.read(); err != nil || resp.IsError(raw) {
+		t.Fatalf("PSUBSCRIBE: %q, %v", raw, err)
+	}
+	return e
+}
+
+func (e ear) read() ([]byte, error) {
+	e.nc.SetDeadline(time.Now().Add(replyTimeout))
+	return oracle.ReadReply(e.r, nil)
+}
+
+// next waits for the next message.
+func (e ear) next() (message, error) {
+	raw, err := e.read()
+	n, body, ok := resp.ParseArray(raw)
+	if err != nil || !ok || n != 4 {
+		return message{}, fmt.Errorf("no message: %q, %v", raw, err)
+	}
+	var parts [4]string
+	for i := range parts {
+		size, _, _ := resp.ReplyLen(body)
+		text, _ := resp.ParseBulk(body[:size])
+		parts[i], body = string(text), body[size:]
+	}
+	return message{parts[2], parts[3]}, nil
+}
+
+// eventComparison compares the events of two servers.
+type eventComparison struct {
+	transactions
+	wanted, heard ear
+	way           string
+	// exact has all messages compared in their order. Otherwise only those of each key have an order, and ringcache may tell more or fewer misses of a key, but at least
+	// one: a command over several owners looks at all of its keys once, even if it then fails.
+	exact bool
+}
+
+func (x *eventComparison) run(steps int) {
+	x.same(words("FLUSHALL"))
+	families := []oracle.Family{
+		oracle.Strings, oracle.Keys, oracle.Hashes, oracle.Lists, oracle.Sets, oracle.Zsets, oracle.HLLs, oracle.Bits, oracle.Geo, oracle.Sort, oracle.Select,
+	}
+	if x.way == "alone" || !oracle.Older() { // see compareTransactions
+		families = append(families, oracle.Streams)
+	}
+	gen, rnd := oracle.NewGen(x.seed, oracle.Options{Families: families, CrossSlot: true}), rand.New(rand.NewPCG(x.seed, 1))
+	next := func() [][]byte {
+		for {
+			if args := gen.Next(); !oracle.CutAnywhere(args) && !oracle.OtherEvents(args) {
+				return args
+			}
+		}
+	}
+	for x.step = range steps {
+		commands := [][][]byte{next()}
+		for x.way != "alone" && rnd.IntN(3) > 0 {
+			commands = append(commands, next())
+		}
+		x.send(commands)
+		x.compareEvents(commands)
+	}
+	end := words("MSET", "{a}1", "end", "{b}1", "end", "key", "end", "n1", "end", "n2", "end") // nothing is left over before these
+	x.same(end)
+	x.compareEvents([][][]byte{end})
+}
+
+func (x *eventComparison) send(commands [][][]byte) {
+	switch x.way {
+	case "alone":
+		x.both(commands[0])
+	case "multi":
+		x.same(words("MULTI"))
+		end := "EXEC"
+		for _, args := range commands {
+			if w, g := x.both(args); resp.IsError(w) != resp.IsError(g) {
+				end = "DISCARD"
+			}
+		}
+		x.both(words(end))
+	default:
+		script := words("EVAL", anyCommands, "1", "{a}1")
+		for _, args := range commands {
+			script = append(append(script, []byte(strconv.Itoa(len(args)))), args...)
+		}
+		x.both(script)
+	}
+}
+
+// compareEvents reads what redis-server has told of some commands, and then as many messages of ringcache. One too many shows in the next step.
+func (x *eventComparison) compareEvents(commands [][][]byte) {
+	x.t.Helper()
+	var want, got []message
+	misses := map[message]bool{} // that have yet to come
+	fail := func(err error) {
+		var shown bytes.Buffer
+		for _, args := range commands {
+			fmt.Fprintln(&shown, oracle.Show(args))
+		}
+		x.t.Fatalf("seed %d step %d: %v\n%sredis-server %q\nringcache    %q\nmisses that lack %v", x.seed, x.step, err, &shown, want, got, misses)
+	}
+	must(x.t, x.want, "PUBLISH", "__key end", "")
+	for {
+		m, err := x.wanted.next()
+		if err != nil {
+			fail(err)
+		}
+		if m.channel == "__key end" {
+			break
+		}
+		if name, _ := m.event(); name == "keymiss" && !x.exact {
+			misses[m] = true
+		} else {
+			want = append(want, m)
+		}
+	}
+	for len(got) < len(want) || len(misses) > 0 && len(got) == len(want) {
+		m, err := x.heard.next()
+		if err != nil {
+			fail(err)
+		}
+		if name, _ := m.event(); name == "keymiss" && !x.exact {
+			delete(misses, m)
+		} else {
+			got = append(got, m)
+		}
+	}
+	if !x.exact || bytes.HasPrefix(bytes.ToLower(commands[0][0]), []byte("sort")) { // it looks for other keys in the order of a set, which is chance
+		for _, list := range [][]message{want, got} {
+			slices.SortStableFunc(list, func(a, b message) int {
+				_, first := a.event()
+				_, second := b.event()
+				return strings.Compare(first, second)
+			})
+		}
+	}
+	if !slices.Equal(want, got) {
+		fail(nil)
+	}
+}

@@ -1,0 +1,69 @@
+package control
+
+import (
+	"errors"
+	"slices"
+	"strconv"
+	"testing"
+
+	"github.com/ringcache/ringcache/ring"
+)
+
+// TestAgreeSettings holds when flags count.
+func TestAgreeSettings(t *testing.T) {
+	t.Parallel()
+	const silent = "?"
+	has := func(value, own string) []ring.Setting { return []ring.Setting{{Name: "s", Value: value, Own: own}} }
+	for _, tc := range []struct {
+		name      string
+		level     int
+		flags     []string // the leader's first
+		was, want []ring.Setting
+	}{
+		{"nobody has a flag", levelSettings, []string{"", ""}, nil, nil},
+		{"all have one", levelSettings, []string{"x", "x"}, nil, has("x", "x")},
+		{"old nodes", levelSettings - 1, []string{"x", "x"}, nil, nil},
+		{"one has one", levelSettings, []string{"", "x"}, nil, has("", "")},
+		{"one is not heard", levelSettings, []string{"x", silent}, nil, nil},
+		{"CONFIG SET outlasts flags", levelSettings, []string{"x", "x"}, has("y", "x"), nil},
+		{"a rolling restart is under way", levelSettings, []string{"z", "x"}, has("y", "x"), nil},
+		{"it has ended", levelSettings, []string{"z", "z"}, has("y", "x"), has("z", "z")},
+		{"all have lost their flag", levelSettings, []string{"", ""}, has("x", "x"), has("", "")},
+	} {
+		s := State{Map: ring.NewMap(), Self: "0", Level: tc.level, Nodes: map[ring.NodeID]Liveness{}}
+		s.Map.Settings = tc.was
+		for i, flag := range tc.flags {
+			id, r := ring.NodeID(strconv.Itoa(i)), &Report{}
+			s.Map.Nodes = append(s.Map.Nodes, ring.Node{ID: id})
+			if flag != "" {
+				r.Settings = map[string]string{"s": flag}
+			}
+			if i == 0 {
+				s.Flags = r.Settings
+			} else if flag != silent {
+				s.Nodes[id] = Liveness{Report: r}
+			}
+		}
+		var got []ring.Setting
+		for _, c := range s.agreeSettings() {
+			got = append(got, c.(ring.SetSetting).Setting)
+		}
+		if !slices.Equal(got, tc.want) {
+			t.Errorf("%s: changes %v, want %v", tc.name, got, tc.want)
+		}
+	}
+}
+
+// TestSettingsKeepOldNodesOut holds that a node can't be a member if it could not read the map.
+func TestSettingsKeepOldNodesOut(t *testing.T) {
+	t.Parallel()
+	n, m := &Node{}, ring.NewMap()
+	n.cur.Store(m)
+	if err := n.reads(levelSettings - 1); err != nil {
+		t.Errorf("without settings: %v", err)
+	}
+	m.Settings = []ring.Setting{{Name: "s"}}
+	if old, now := n.reads(levelSettings-1), n.reads(levelSettings); !errors.Is(old, errTooOld) || now != nil {
+		t.Errorf("with settings: an old node %v, a new one %v", old, now)
+	}
+}

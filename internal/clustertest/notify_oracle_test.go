@@ -42,6 +42,9 @@ func TestEventsAsRedis(t *testing.T) {
 	}
 }
 
+// endOfStep is the channel of a message that comes behind the events of a step.
+const endOfStep = "__key end"
+
 // message is what a subscriber gets.
 type message struct{ channel, text string }
 
@@ -169,13 +172,13 @@ func (x *eventComparison) compareEvents(commands [][][]byte) {
 		}
 		x.t.Fatalf("seed %d step %d: %v\n%sredis-server %q\nringcache    %q\nmisses that lack %v", x.seed, x.step, err, &shown, want, got, misses)
 	}
-	must(x.t, x.want, "PUBLISH", "__key end", "")
+	must(x.t, x.want, "PUBLISH", endOfStep, "")
 	for {
 		m, err := x.wanted.next()
 		if err != nil {
 			fail(err)
 		}
-		if m.channel == "__key end" {
+		if m.channel == endOfStep {
 			break
 		}
 		if name, _ := m.event(); name == "keymiss" && !x.exact {
@@ -183,6 +186,10 @@ func (x *eventComparison) compareEvents(commands [][][]byte) {
 		} else {
 			want = append(want, m)
 		}
+	}
+	if x.exact {
+		must(x.t, x.got, "PUBLISH", endOfStep, "")
+		want = append(want, message{channel: endOfStep})
 	}
 	for len(got) < len(want) || len(misses) > 0 && len(got) == len(want) {
 		m, err := x.heard.next()
@@ -193,6 +200,9 @@ func (x *eventComparison) compareEvents(commands [][][]byte) {
 			delete(misses, m)
 		} else {
 			got = append(got, m)
+		}
+		if m.channel == endOfStep {
+			break
 		}
 	}
 	if !x.exact || bytes.HasPrefix(bytes.ToLower(commands[0][0]), []byte("sort")) { // it looks for other keys in the order of a set, which is chance

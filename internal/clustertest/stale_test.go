@@ -1,0 +1,211 @@
+package clustertest
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/testenv"
+)
+
+const (
+	staleFor     = 8 * time.Second       // unless RINGCACHE_FAULTS_FOR says otherwise
+	staleKeys    = 48                    // counters
+	staleWriters = 3                     // clients
+	writePace    = 15 * time.Millisecond // between a reply and the next request
+	// staleBound is how long a client may keep a value that has been replaced, if nothing new happens to the cluster. It is generous, because a change that is missed stays so.
+	staleBound = 15 * time.Second
+)
+
+// TestNoStaleRead has clients keep counters in caches of their own, by each mode of CLIENT TRACKING and through each node. Others raise the counters, while one node after the
+// other gets into trouble. These rules must hold:
+//
+//   - A read never gives a value that is older than one that was acknowledged, or read, before it was sent. So nobody sees the old value again after the news.
+//   - Each cached value that an acknowledged write has replaced is invalidated. That is checked after each trouble, and in the middle of many.
+//   - When a node with slots is lost, or is cut off, all clients that can be reached are told to forget.
+//
+// RINGCACHE_FAULTS_FOR says for how long it runs.
+func TestNoStaleRead(t *testing.T) {
+	faults, lasts := []*fault{&kill, &kill, &stop, &restart, &handover}, testenv.Lasts(t, staleFor)
+	if lasts > staleFor {
+		faults = append(faults, amidRebalance(&kill), amidRebalance(&stop))
+	}
+	why := noNetworks(t)
+	if why == "" {
+		faults = append(faults, &isolate, &mute, &deaf)
+	} else {
+		t.Logf("without cuts: %s", why)
+	}
+	seed := scheduleSeed(t)
+	f := startFaultyWith(t, Options{Nodes: 4, Args: []string{"--threads", "2"}}, why == "", seed)
+	s := startCaches(t, f.c.Nodes, seed)
+	s.audit("before any trouble", nil)
+	rng, troubles := rand.New(rand.NewPCG(seed, 0)), 0
+	for end := time.Now().Add(lasts); time.Now().Before(end) && !t.Failed(); troubles++ {
+		victim := f.c.Nodes[rng.IntN(len(f.c.Nodes))]
+		if rng.IntN(leaderEvery) == 0 {
+			victim = f.victim(true)
+		}
+		s.suffer(f, faults[rng.IntN(len(faults))], victim, randomLasting(rng), rng.IntN(2) == 0)
+	}
+	s.end()
+	t.Logf("seed %d: %d troubles, %d audits, %d writes, %d values cached, %d invalidated by name, %d times told to forget; the longest audit took %v", seed, troubles, s.audits,
+		s.writes.Load(), s.cached.Load(), s.invalidated.Load(), s.forgot.Load(), s.longest.Round(time.Millisecond))
+}
+
+// caches are the writers and the caching readers of a cluster.
+type caches struct {
+	t       *testing.T
+	nodes   []*Node
+	known   [staleKeys]atomic.Int64 // the highest value of each counter that anybody was answered
+	readers []*cacher
+	stop    chan struct{}
+	end     func()
+	running sync.WaitGroup
+
+	writes, cached, invalidated, forgot atomic.Int64
+
+	audits  int
+	longest time.Duration
+}
+
+func counterName(i int) string { return "counter:" + strconv.Itoa(i) }
+
+// someCounter chooses the first counters often, and the last ones seldom.
+func someCounter(rng *rand.Rand) int { return rng.IntN(1 + rng.IntN(staleKeys)) }
+
+func startCaches(t *testing.T, nodes []*Node, seed uint64) *caches {
+	s := &caches{t: t, nodes: nodes, stop: make(chan struct{})}
+	s.end = sync.OnceFunc(func() {
+		close(s.stop)
+		s.running.Wait()
+	})
+	t.Cleanup(s.end)
+	for i := range uint64(staleWriters) {
+		s.running.Go(func() { s.write(rand.New(rand.NewPCG(seed, 1+i))) })
+	}
+	for i, n := range nodes {
+		for _, mode := range cacheModes {
+			c := &cacher{s: s, mode: mode, node: n, other: nodes[(i+1)%len(nodes)], rng: rand.New(rand.NewPCG(seed, uint64(100+len(s.readers))))}
+			s.readers = append(s.readers, c)
+			s.running.Go(c.run)
+		}
+	}
+	return s
+}
+
+// pause waits for a while, and reports whether the clients are to go on.
+func (s *caches) pause(d time.Duration) bool {
+	select {
+	case <-s.stop:
+		return false
+	case <-time.After(d):
+		return true
+	}
+}
+
+// saw notes a value that a client was answered.
+func (s *caches) saw(key int, value int64) {
+	for old := s.known[key].Load(); old < value && !s.known[key].CompareAndSwap(old, value); {
+		old = s.known[key].Load()
+	}
+}
+
+// write raises counters, alone and in transactions over several nodes. It changes its node often.
+func (s *caches) write(rng *rand.Rand) {
+	for s.pause(writePace) {
+		w, err := dialWire(s.nodes[rng.IntN(len(s.nodes))].Addr(), loadDialTimeout)
+		if err != nil {
+			continue
+		}
+		for n := 0; n < 100 && err == nil && s.pause(writePace); n++ {
+			key := someCounter(rng)
+			args := []string{"INCR", counterName(key)}
+			if rng.IntN(4) == 0 {
+				args = []string{"EVAL", "redis.call('incr', KEYS[1]) return redis.call('incr', KEYS[2])", "2", counterName(someCounter(rng)), counterName(key)}
+			}
+			var r reply
+			if r, err = w.do(time.Second, args...); err == nil && r.kind == ':' { // others write while this node hangs
+				s.saw(key, r.n)
+				s.writes.Add(1)
+			}
+		}
+		w.close()
+	}
+}
+
+// suffer has a node get into trouble, and audits the caches afterwards. With amid, it also does so before the trouble ends, if that takes the node from all others.
+func (s *caches) suffer(f *faulty, what *fault, victim *Node, lasts time.Duration, amid bool) {
+	s.t.Helper()
+	hasSlots := slices.ContainsFunc(f.status().Nodes, func(m NodeStatus) bool { return m.Addr == victim.Addr() && m.PrimarySlots > 0 })
+	before := map[*cacher]int64{}
+	for _, c := range s.readers {
+		before[c] = c.forgot.Load()
+	}
+	name := fmt.Sprintf("%s of %s", what.name, victim.Addr())
+	f.note("%s for %v", name, lasts)
+	what.begin(f, victim)
+	time.Sleep(lasts)
+	if amid && hasSlots && (what == &kill || what == &stop || what == &isolate) {
+		unreached := func(c *cacher) bool {
+			return what != &isolate && c.node == victim || c.mode == modeRedirect && c.other == victim
+		}
+		s.within("told to forget amid the "+name, func(c *cacher) string {
+			if !unreached(c) && c.forgot.Load() == before[c] {
+				return "it has not been told"
+			}
+			return ""
+		})
+		s.audit("amid the "+name, unreached)
+	}
+	f.note("its end")
+	what.end(f, victim)
+	f.settle(victim)
+	s.audit("after the "+name, nil)
+	s.within("caching again after the "+name, func(c *cacher) string {
+		if c.size() == 0 {
+			return "its cache is empty"
+		}
+		return ""
+	})
+}
+
+// audit waits until no reader has a value that is older than what is known now. spared may be nil.
+func (s *caches) audit(when string, spared func(*cacher) bool) {
+	s.t.Helper()
+	if spared == nil { // a change can only be missed if there is one
+		from := s.writes.Load()
+		Eventually(s.t, readyTimeout, "writes "+when, func() bool { return s.writes.Load() >= from+2*staleKeys })
+	}
+	var least [staleKeys]int64
+	for key := range least {
+		least[key] = s.known[key].Load()
+	}
+	began := time.Now()
+	s.within("rid of old values "+when, func(c *cacher) string {
+		if spared != nil && spared(c) {
+			return ""
+		}
+		return c.older(&least)
+	})
+	s.audits, s.longest = s.audits+1, max(s.longest, time.Since(began))
+}
+
+// within waits until no reader has anything wrong with it, for staleBound at most.
+func (s *caches) within(what string, wrong func(*cacher) string) {
+	s.t.Helper()
+	until := time.Now().Add(staleBound)
+	for _, c := range s.readers {
+		for why := wrong(c); why != ""; why = wrong(c) {
+			if time.Now().After(until) {
+				s.t.Fatalf("%v is not %s within %v: %s", c, what, staleBound, why)
+			}
+			time.Sleep(loadRetryAfter)
+		}
+	}
+}

@@ -6,7 +6,6 @@ import (
 
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/command"
-	"github.com/ringcache/ringcache/server/news"
 	"github.com/ringcache/ringcache/server/request"
 	"github.com/ringcache/ringcache/server/resp"
 	"github.com/ringcache/ringcache/server/tracking"
@@ -168,15 +167,20 @@ func (s *Session) tryTracked(args [][]byte, raw []byte) parkReason {
 		}
 	}
 	// Other clients' commands may run before this one if some are left over. They must not pass for its writes.
-	if runs && t.client.NoLoop && len(t.slots) > 0 && !s.l.own.HasMore() {
+	signs, from := runs && t.client.NoLoop && len(t.slots) > 0 && !s.l.own.HasMore(), s.l.links.NextNumber()
+	if signs {
 		s.l.own.Ctx.Request = command.OfClient(s.id)
 	}
 	t.trying = true
 	why := s.try(args, raw)
 	t.trying, s.l.own.Ctx.Request = false, command.RequestID{}
-	if runs && why == notParked && t.client != nil {
-		s.sentKeys(row)
+	if !runs || why != notParked || t.client == nil {
+		return why
 	}
+	if signs {
+		t.client.Wrote(from, s.l.links.NextNumber())
+	}
+	s.sentKeys(row)
 	return why
 }
 
@@ -281,13 +285,6 @@ func (s *Session) sentKeys(row *command.Row) {
 		l.tracking.Writes(t.client, key.name, key.slot)
 	}
 	t.forgetKeys()
-}
-
-// forwarded notes the id that a request has got, if it is a write for another node.
-func (s *Session) forwarded(r *request.Request) {
-	if s.tracks() {
-		s.l.tracking.Wrote(s.listens.client, news.Stamp{Origin: r.ID.Origin, Number: r.ID.Number})
-	}
 }
 
 // marking takes the answer to a mark. Other clients may rely on that mark, so it goes on if the one that has sent it leaves.

@@ -91,7 +91,6 @@ func (s *Session) try(args [][]byte, raw []byte) parkReason {
 	if why := s.dispatched(l.router.Dispatch(&r)); why != notParked {
 		return why
 	}
-	s.forwarded(&r)
 	s.barrier = (s.barrier || r.Alone) && !s.places.empty() || r.Sent && stores // see besideLevel in server/owner/beside.go
 	if roams {
 		s.roamed(&r)
@@ -187,7 +186,6 @@ func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte) parkRea
 		r.Kept = s.rd.Give(raw)
 	}
 	k.Send(&r, slot)
-	s.forwarded(&r)
 	s.barrier = l.own.Brings(row, len(raw)) // what follows would overtake it there
 	return notParked
 }

@@ -95,15 +95,14 @@ func (m *Mode) check(c *Client) error {
 // Keeps reports whether the client may keep the reply to the command that runs now.
 func (c *Client) Keeps() bool { return !(c.OptIn && !c.Caching || c.OptOut && c.Caching) }
 
-// Wrote notes the id that a write of the client has got on its way to another node.
-func (l *Loop) Wrote(c *Client, id news.Stamp) {
-	if !c.NoLoop || id.Origin != l.origin {
-		return
+// Wrote notes the numbers that a command of a client with NOLOOP has got on its way to other nodes. They end before to.
+func (c *Client) Wrote(from, to uint64) {
+	for number := from; number < to; number++ {
+		if len(c.writes) == maxWrites {
+			c.writes = slices.Delete(c.writes, 0, maxWrites/2)
+		}
+		c.writes = append(c.writes, number)
 	}
-	if len(c.writes) == maxWrites {
-		c.writes = slices.Delete(c.writes, 0, maxWrites/2)
-	}
-	c.writes = append(c.writes, id.Number)
 }
 
 // spares reports whether a client is not to be told of a write, because it is its own.

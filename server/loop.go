@@ -97,7 +97,7 @@ func (l *loop) batchEnd() {
 	l.own.ServeWaiting()
 	l.news.Work()
 	l.txns.Tried()
-	evicts := l.tracking.Work(l.view.Leased, l.view.Settings.TrackedKeys)
+	evicts := l.tracking.Work(l.ev.Mono(), l.view.Leased, l.view.Settings.TrackedKeys)
 	if evicts || l.req.Wake || l.sessions.HasReady() || l.own.HasMore() || l.news.Unfinished() {
 		l.ev.Post(nothing) // the rest in the next batch, so that others get their turn
 	}

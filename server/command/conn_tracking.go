@@ -3,7 +3,6 @@ package command
 import (
 	"slices"
 
-	"github.com/ringcache/ringcache/server/news"
 	"github.com/ringcache/ringcache/server/resp"
 	"github.com/ringcache/ringcache/server/tracking"
 )
@@ -244,6 +243,6 @@ func trackKey(c *Ctx) {
 // flushed tells all clients that track that this node has emptied or swapped databases.
 func (c *Ctx) flushed() {
 	if n, ok := c.Node.(TrackingNode); ok {
-		n.Tracking().FlushedBy(news.Stamp{Origin: c.Request.Origin, Number: c.Request.Number})
+		n.Tracking().Flushed()
 	}
 }

@@ -6,9 +6,11 @@ import (
 
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/command"
+	"github.com/ringcache/ringcache/server/copies"
 	"github.com/ringcache/ringcache/server/request"
 	"github.com/ringcache/ringcache/server/resp"
 	"github.com/ringcache/ringcache/server/tracking"
+	"github.com/ringcache/ringcache/server/usage"
 )
 
 // A client with CLIENT TRACKING on.
@@ -133,6 +135,19 @@ func (l *Loop) Aim(id uint64, from ring.NodeID) (found bool) {
 
 // Subscribes implements tracking.Conn.
 func (s *Session) Subscribes() bool { return s.subscribed() }
+
+// PushAhead implements tracking.Conn.
+func (s *Session) PushAhead(p []byte) {
+	if !s.c.Closed() && !s.ending && s.hasRoomFor(len(p)) {
+		s.l.usage.Count[usage.BytesOut] += int64(len(p))
+		s.write(p)
+	}
+}
+
+// takesPlace reports whether the reply to a short command for a slot has to wait in a place if it waits for replicas. In the output it would hold up invalidations.
+func (s *Session) takesPlace(key, raw []byte) bool {
+	return len(raw) < copies.LendFrom && s.l.view.Copied(ring.SlotOf(key))
+}
 
 // Owed implements tracking.Conn.
 func (s *Session) Owed(waiting bool) uint32 {

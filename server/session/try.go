@@ -75,7 +75,7 @@ func (s *Session) try(args [][]byte, raw []byte) parkReason {
 	if s.flags&flagReadOnly != 0 && s.multi == nil && !s.tracks() && readsHere(row, args) && s.tryCopies(row, args) {
 		return notParked
 	}
-	if row.OneKey() && row.Route == command.ByKey {
+	if row.OneKey() && row.Route == command.ByKey && (!s.tracks() || !s.takesPlace(args[row.FirstKey], raw)) {
 		return s.tryOneKey(row, args, raw)
 	}
 	alone := row.Route != command.ByKey && row.SlotArg == nil || row.Split == command.SplitGet && len(args) > row.FirstKey+1 || row.IsSlow(args)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/news"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -15,6 +16,8 @@ type Conn interface {
 	Proto() int
 	// Push gives it a whole message behind the replies that it is owed, but ahead of a command that waits. p is valid during the call only.
 	Push(p []byte)
+	// PushAhead is Push ahead of all replies that it is owed.
+	PushAhead(p []byte)
 	// Subscribes reports whether it has subscribed to a channel or a pattern.
 	Subscribes() bool
 	// Owed is where the replies end that it is owed now. That of a command which waits counts only with waiting.
@@ -40,22 +43,14 @@ type Client struct {
 	conn    Conn                // nil once tracking is off
 	keys    int                 // in the table, if that is still the one of table
 	table   uint64              // see keys.round
-	flush   news.Stamp          // the FLUSHALL that it was told of last, unless it has read something since
+	flushes []uint64            // signs of the nodes that have done their parts of the last FLUSHALL, unless it has read something since
 	writes  []uint64            // numbers of its last writes that went to other nodes, ascending; only with NoLoop
 	awaited map[string]struct{} // keys of a read that may wait, such as XREAD
 	held    []held
 	bytes   int // of held
 }
 
-// held is what a client is told when some of its replies have left.
-type held struct {
-	behind uint32
-	keys   []byte
-}
-
 const (
-	// maxHeld and maxHeldBytes bound what waits for the replies to one client. Beyond them it is told to forget everything.
-	maxHeld, maxHeldBytes = 4096, 4 << 20
 	// maxTold is the length in bytes beyond which a key is not named. Clients are told to forget everything instead.
 	maxTold = 1 << 20
 	// maxWrites is how many writes of a client with NOLOOP are remembered. It is told of older ones.
@@ -114,6 +109,17 @@ func (l *Loop) spares(c *Client, by news.Stamp) bool {
 	return found && by.Origin == l.origin
 }
 
+// isNewFlush reports whether to tell a client that a node has been flushed. Each node does a part of FLUSHALL, and a client that reads nothing meanwhile is told of the first.
+// One with BCAST may read by other connections.
+func (c *Client) isNewFlush(sign uint64) bool {
+	isNew := c.Bcast || len(c.flushes) == 0 || len(c.flushes) >= ring.MaxNodes || slices.Contains(c.flushes, sign)
+	if isNew {
+		c.flushes = c.flushes[:0]
+	}
+	c.flushes = append(c.flushes, sign)
+	return isNew
+}
+
 // Awaits notes the keys of a read that may wait, or none for any other command. Pushes pass such a read, so the client is told of these keys again behind its reply.
 func (c *Client) Awaits(keys []string) {
 	if c.awaited = nil; len(keys) > 0 {
@@ -147,61 +153,21 @@ func appendKeys(dst []byte, keys ...string) []byte {
 	return w.B
 }
 
-// tell tells a client to forget some keys, which are an array in RESP, or with none all. With again, it is told a second time behind the command that waits.
-func (l *Loop) tell(c *Client, keys []byte, again bool) {
-	end := c.conn.Owed(false)
-	if c.Redirect == 0 || c.conn.Given(end) {
-		l.send(c, keys)
-	} else {
-		l.hold(c, end, keys)
-	}
-	if again && c.conn != nil && c.conn.Owed(true) != end {
-		l.hold(c, c.conn.Owed(true), keys)
-	}
-}
-
-func (l *Loop) hold(c *Client, behind uint32, keys []byte) {
-	if len(c.held) == 0 {
-		l.holding = append(l.holding, c)
-	}
-	if len(c.held) >= maxHeld || c.bytes+len(keys) > maxHeldBytes {
-		c.held, c.bytes = []held{{behind: c.conn.Owed(false)}, {behind: c.conn.Owed(true)}}, 0
-		return
-	}
-	c.held, c.bytes = append(c.held, held{behind, slices.Clone(keys)}), c.bytes+len(keys)
-}
-
-// release tells clients what has waited for replies that have left by now.
-func (l *Loop) release() {
-	l.holding = slices.DeleteFunc(l.holding, func(c *Client) bool {
-		c.held = slices.DeleteFunc(c.held, func(h held) bool {
-			if c.conn != nil && !c.conn.Given(h.behind) {
-				return false
-			}
-			if c.bytes -= len(h.keys); c.conn != nil {
-				l.send(c, h.keys)
-			}
-			return true
-		})
-		return len(c.held) == 0
-	})
-}
-
 // send is tell for what need not wait.
 func (l *Loop) send(c *Client, keys []byte) {
 	if c.Redirect != 0 {
 		l.redirect(c, keys)
 	} else if c.conn.Proto() == 3 {
-		l.push(c.conn, keys)
+		c.conn.Push(l.message(3, keys))
 	}
 }
 
 // channel is where clients that speak RESP2 are told.
 const channel = "__redis__:invalidate"
 
-// push writes the message.
-func (l *Loop) push(to Conn, keys []byte) {
-	w := resp.Writer{B: l.out[:0], Proto: to.Proto()}
+// message is what a client gets, in a version of RESP. It is valid until the next call.
+func (l *Loop) message(proto int, keys []byte) []byte {
+	w := resp.Writer{B: l.out[:0], Proto: proto}
 	if w.Proto == 3 {
 		w.Push(2)
 		w.BulkString("invalidate")
@@ -215,5 +181,5 @@ func (l *Loop) push(to Conn, keys []byte) {
 	}
 	l.out = w.B
 	l.work += pushCost + len(w.B)/bytesPerNano
-	to.Push(w.B)
+	return w.B
 }

@@ -8,6 +8,7 @@
 //
 //	node.go      the owner's part: marks, and changes of keys
 //	client.go    a client's mode, and what it is told
+//	order.go     when it is told, among its replies
 //	loop.go      an event loop's part: what comes from owners, and when to forget
 //	keys.go      which clients have read which keys
 //	prefixes.go  which clients want which prefixes

@@ -156,7 +156,7 @@ func (l *Loop) Answered(k *Key, ok bool) {
 
 // Sent follows a read of a key that is on its way, or has been answered. If a change of the key could be missed, the client is told to forget it behind the reply.
 func (l *Loop) Sent(c *Client, name string, slot uint16, leased bool) {
-	c.flush = news.Stamp{}
+	c.flushes = c.flushes[:0]
 	owner := l.m.Slots[slot].Primary
 	heard := leased && owner != ring.None && l.n.news.Hears(l.m.ID(owner))
 	switch k := l.keys.find(slot, name); {

@@ -2,6 +2,7 @@ package tracking
 
 import (
 	"slices"
+	"time"
 
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/news"
@@ -118,7 +119,6 @@ func (l *Loop) forget(also func(*Client) bool) {
 }
 
 func everybody(*Client) bool { return true }
-func nobody(*Client) bool    { return false }
 
 // Hear implements news.Audience.
 func (l *Loop) Hear(it *news.Item, budget *int) (taken bool) {
@@ -128,10 +128,8 @@ func (l *Loop) Hear(it *news.Item, budget *int) (taken bool) {
 		taken = l.prefixes.collect(it)
 	case news.Tracked:
 		l.hearTracked(it)
-	case news.Lost:
-		l.lost(ring.NodeID(it.Name))
-	case news.Back:
-		l.back(ring.NodeID(it.Name))
+	case news.Lost, news.Back:
+		l.missed(ring.NodeID(it.Name), it.Kind == news.Lost)
 	default:
 	}
 	*budget -= l.work
@@ -152,11 +150,7 @@ func (l *Loop) hearTracked(it *news.Item) {
 			l.changed(k, by)
 		}
 	case tagAll:
-		l.forget(func(c *Client) bool {
-			told := it.Stamp != news.Stamp{} && c.flush == it.Stamp && !c.Bcast // with BCAST it may read by other connections
-			c.flush = it.Stamp
-			return !told
-		})
+		l.forget(func(c *Client) bool { return c.isNewFlush(it.Stamp.Origin) })
 	case tagRedirected:
 		l.tellTarget(l.targets[string(it.Name)], it.Body[1:])
 	}
@@ -184,26 +178,11 @@ func (l *Loop) matters(node ring.NodeID) bool {
 	return len(l.clients) > 0 && (node == l.n.self || at != ring.None && slices.ContainsFunc(l.m.Slots[:], func(s ring.Slot) bool { return s.Primary == at }))
 }
 
-// lost follows the end of the stream from a node.
-func (l *Loop) lost(node ring.NodeID) {
+// missed follows the end of the stream from a node, or with a new stream its start. Clients with BCAST may have read by other connections in between.
+func (l *Loop) missed(node ring.NodeID, ended bool) {
 	if l.forgetFrom(node); l.matters(node) {
-		l.forget(everybody)
+		l.forget(func(c *Client) bool { return ended || c.Bcast })
 	}
-}
-
-// back follows the start of a stream. Marks count from now on, but prefixes and targets only when that node knows them again.
-func (l *Loop) back(node ring.NodeID) {
-	if l.matters(node) {
-		l.forget(nobody)
-	}
-	if len(l.prefixes.groups)+len(l.targets) == 0 {
-		return
-	}
-	l.news.WhenKnown(func() {
-		if l.forgetFrom(node); l.matters(node) {
-			l.forgetPrefixes()
-		}
-	})
 }
 
 // forgetPrefixes tells the clients with BCAST to forget everything.
@@ -253,8 +232,8 @@ func (l *Loop) Follow(m *ring.Map) {
 	}
 }
 
-// Work ends a batch. leased says whether the node has its lease, and limit is tracking-table-max-keys. It reports whether it has to be called again soon.
-func (l *Loop) Work(leased bool, limit int) (more bool) {
+// Work ends a batch. now is monotonic, leased says whether the node has its lease, and limit is tracking-table-max-keys. It reports whether it has to be called again soon.
+func (l *Loop) Work(now time.Duration, leased bool, limit int) (more bool) {
 	lapsed := l.leased && !leased
 	if l.leased = leased; len(l.clients)+len(l.holding) == 0 {
 		return false
@@ -263,7 +242,7 @@ func (l *Loop) Work(leased bool, limit int) (more bool) {
 		l.forget(everybody)
 	}
 	more = !l.evict(limit)
-	l.release()
+	l.release(now)
 	l.show()
 	return more
 }

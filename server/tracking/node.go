@@ -2,6 +2,7 @@ package tracking
 
 import (
 	"encoding/binary"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -17,6 +18,7 @@ type Node struct {
 	news  *news.Node
 	limit func() int // tracking-table-max-keys
 	loops int
+	sign  uint64 // tells its flushes from those of other nodes
 
 	marked      atomic.Int64 // keys
 	markedBytes atomic.Int64 // of their names
@@ -65,7 +67,7 @@ var endedBody, keptBody, allBody = []byte{tagEnded}, []byte{tagKept}, []byte{tag
 
 // New makes a node's part in tracking. limit says how many keys it may remember; 0 means any number.
 func New(self ring.NodeID, n *news.Node, limit func() int) *Node {
-	return &Node{self: self, news: n, limit: limit}
+	return &Node{self: self, news: n, limit: limit, sign: rand.Uint64() | 1}
 }
 
 // Counts is what INFO shows of the clients of one node.
@@ -201,12 +203,9 @@ func (n *Node) end(s *stripe, key []byte, by news.Stamp) {
 	n.markedBytes.Add(-int64(len(key)))
 }
 
-// Flushed tells all clients that any key may have changed.
-func (n *Node) Flushed() { n.FlushedBy(news.Stamp{}) }
-
-// FlushedBy is Flushed for a command of which each node does a part. All parts have the same id. So a client that has read nothing meanwhile is told only once.
-func (n *Node) FlushedBy(id news.Stamp) {
-	n.news.Publish(&news.Item{Kind: news.Tracked, Stamp: id, Body: allBody})
+// Flushed tells all clients that any key of this node may have changed.
+func (n *Node) Flushed() {
+	n.news.Publish(&news.Item{Kind: news.Tracked, Stamp: news.Stamp{Origin: n.sign}, Body: allBody})
 }
 
 // keptUnwanted is how long marks are kept when no client tracks any more.

@@ -65,7 +65,7 @@ func (l *Loop) redirect(c *Client, keys []byte) {
 // tellTarget tells a target to forget some keys, or with none all. In RESP2 only a subscriber can be told. The target may be nil.
 func (l *Loop) tellTarget(t *target, keys []byte) {
 	if t != nil && (t.conn.Proto() == 3 || t.conn.Subscribes()) {
-		l.push(t.conn, keys)
+		t.conn.Push(l.message(t.conn.Proto(), keys))
 	}
 }
 

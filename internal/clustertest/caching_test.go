@@ -1,0 +1,61 @@
+package clustertest
+
+import (
+	"context"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redis/rueidis"
+)
+
+// TestLibrariesCache has rueidis and go-redis keep values in their own memory. They must answer from there, and notice changes, also when the owner of a key has been killed.
+func TestLibrariesCache(t *testing.T) {
+	ctx := context.Background()
+	c := Start(t, Options{Nodes: 3, Args: []string{"--node-timeout", FailoverTimeout}})
+	writer := c.Nodes[0].Client()
+	// Each library reads a key, and says whether it came from its cache.
+	libraries := map[string]func(key string) (string, bool){}
+	for name, opt := range map[string]rueidis.ClientOption{
+		"rueidis":             {},
+		"rueidis at one node": {ForceSingleClient: true},
+		"rueidis with BCAST":  {ForceSingleClient: true, ClientTrackingOptions: []string{"PREFIX", "k", "BCAST"}},
+	} {
+		opt.InitAddress = []string{c.Nodes[1].Addr()}
+		r, err := rueidis.NewClient(opt)
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		t.Cleanup(r.Close)
+		libraries[name] = func(key string) (string, bool) {
+			ctx, cancel := context.WithTimeout(ctx, time.Second) // else it asks a dead node for ever
+			defer cancel()
+			reply := r.DoCache(ctx, r.B().Get().Key(key).Cache(), time.Hour)
+			value, _ := reply.ToString()
+			return value, reply.IsCacheHit()
+		}
+	}
+	g := c.Nodes[1].Client(func(o *redis.Options) {
+		o.Protocol, o.ClientSideCacheConfig = 3, &redis.ClientSideCacheConfig{MaxEntries: 100}
+	})
+	libraries["go-redis"] = func(key string) (string, bool) {
+		hits := g.CSCStats().Hits
+		return g.Get(ctx, key).Val(), g.CSCStats().Hits > hits
+	}
+	for round := range 3 {
+		if round == 2 {
+			c.Nodes[2].Kill()
+		}
+		for i := range 12 { // each node owns some of them
+			key, want := "k"+strconv.Itoa(i), strconv.Itoa(round)
+			Eventually(t, readyTimeout, "a write", func() bool { return writer.Set(ctx, key, want, 0).Err() == nil })
+			for name, read := range libraries {
+				Eventually(t, readyTimeout, name+" to have the new value of "+key+" in its cache", func() bool {
+					value, cached := read(key)
+					return cached && value == want
+				})
+			}
+		}
+	}
+}

@@ -1,0 +1,102 @@
+package tracking
+
+import (
+	"slices"
+	"time"
+)
+
+// The order of invalidations and replies.
+//
+// A reply that a client is owed may have the old value of a key. So the client is told of the change behind all such replies. But a reply may take seconds, as while a slot has no
+// primary, and the client must not use old values for so long. If the replies are late, it is told ahead of them as well.
+
+// held is what a client has been told, or is to be told, behind replies that have not left.
+type held struct {
+	keys   []byte
+	behind uint32
+	unsent bool          // it is sent when these replies have left. Otherwise it waits behind them in the session
+	urgent bool          // it is sent ahead of them if they are late
+	since  time.Duration // monotonic: when the batch ended in which it came; 0 = that one goes on
+}
+
+const (
+	// late is for how long replies may hold up an invalidation.
+	late = 100 * time.Millisecond
+	// maxHeld and maxHeldBytes bound what is held for one client. Beyond them it stands for all keys.
+	maxHeld, maxHeldBytes = 4096, 4 << 20
+)
+
+// tell tells a client to forget some keys, which are an array in RESP, or with none all. With again, it is told a second time behind the command that waits.
+func (l *Loop) tell(c *Client, keys []byte, again bool) {
+	end := c.conn.Owed(false)
+	owed := !c.conn.Given(end)
+	if !owed || c.Redirect == 0 {
+		l.send(c, keys)
+	}
+	if owed {
+		l.hold(c, held{keys: keys, behind: end, unsent: c.Redirect != 0, urgent: true})
+	}
+	if last := c.conn.Owed(true); again && last != end {
+		l.hold(c, held{keys: keys, behind: last, unsent: true})
+	}
+}
+
+func (l *Loop) hold(c *Client, h held) {
+	if len(c.held) == 0 {
+		l.holding = append(l.holding, c)
+	}
+	if len(c.held) < maxHeld && c.bytes+len(h.keys) <= maxHeldBytes {
+		h.keys = slices.Clone(h.keys)
+		c.held, c.bytes = append(c.held, h), c.bytes+len(h.keys)
+		return
+	}
+	all := held{behind: c.conn.Owed(true), unsent: h.unsent, urgent: true}
+	for _, old := range c.held {
+		if all.unsent = all.unsent || old.unsent; all.since == 0 {
+			all.since = old.since
+		}
+	}
+	c.held, c.bytes = []held{all}, 0
+}
+
+// release goes on with what is held: its replies may have left, or be late.
+func (l *Loop) release(now time.Duration) {
+	l.holding = slices.DeleteFunc(l.holding, func(c *Client) bool {
+		kept := c.held[:0]
+		for _, h := range c.held {
+			if c.conn != nil && l.stays(c, &h, now) {
+				kept = append(kept, h)
+			} else {
+				c.bytes -= len(h.keys)
+			}
+		}
+		clear(c.held[len(kept):])
+		c.held = kept
+		return len(kept) == 0
+	})
+}
+
+// stays sends what is due, and reports whether it is still to be held.
+func (l *Loop) stays(c *Client, h *held, now time.Duration) bool {
+	switch {
+	case c.conn.Given(h.behind):
+		if h.unsent {
+			l.send(c, h.keys)
+		}
+		return false
+	case h.since == 0:
+		h.since = now
+	case h.urgent && now-h.since >= late:
+		if h.urgent = false; c.Redirect != 0 {
+			l.redirect(c, h.keys)
+		} else if c.conn.Proto() == 3 {
+			c.conn.PushAhead(l.message(3, h.keys))
+		}
+	}
+	return h.unsent || h.urgent
+}
+
+// Hurries reports whether something is held that has to be sent if replies are late. Then the loop must not rest.
+func (l *Loop) Hurries() bool {
+	return slices.ContainsFunc(l.holding, func(c *Client) bool { return slices.ContainsFunc(c.held, func(h held) bool { return h.urgent }) })
+}

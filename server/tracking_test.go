@@ -45,7 +45,7 @@ func invalidation(key string) string {
 var trackingTalks = map[string]talk{
 	"default": {
 		"a HELLO 3", "a CLIENT TRACKING on", "a GET $a", "a MGET $b $c", "b SET $a 1", "a", "b SET $a 2", "c SET $b 1", "a", "b INCR $c", "a",
-		"a GET $a", "a+2 DEL $a", "a EXISTS $b", "b SETNX $b 2", "b RENAME $b $a", "a", "a STRLEN $c", "c PEXPIRE $c 1", "a", "b DEL $a $c",
+		"a GET $a", "a+2 DEL $a", "a EXISTS $b", "b SETNX $b 2", "b RENAME $b $a", "a", "a STRLEN $c", "c EXPIRE $c 1000", "a", "b DEL $a $c",
 	},
 	"expiry":    {"a HELLO 3", "a CLIENT TRACKING on", "b SET $b 1 PX 700", "a EXISTS $b", "a"},
 	"databases": {"a HELLO 3", "a CLIENT TRACKING on", "a GET $b", "b SELECT 1", "b SET $b 1", "a", "b DEL $b"},

@@ -33,10 +33,10 @@ var twoNodes = mapOf("a", "b")
 
 // FuzzFromListener: whatever a node sends to its source, nothing is left of it when it is given up.
 func FuzzFromListener(f *testing.F) {
-	hello := signal(frameHello, 0, 0)
-	f.Add(frames(hello, wishFrame(Channel, []byte("c"), 2), wishFrame(Pattern, []byte("*"), 1), signal(frameSync, 1, 1), signal(frameAck, 26, 0)))
-	f.Add(frames(hello, wishFrame(Change, []byte("[a"), 1), wishFrame(Change, []byte("[a"), 0), wishFrame(Lost, nil, 1)))
-	f.Add(frames(signal(frameHello, 7, 1<<63), signal(frameAck, 1<<63, 0)))
+	fresh := hello(0, 0, 1)
+	f.Add(frames(fresh, wishFrame(Channel, []byte("c"), 2), wishFrame(Pattern, []byte("*"), 1), signal(frameSync, 1, 1), signal(frameAck, 26, 0)))
+	f.Add(frames(fresh, wishFrame(Change, []byte("[a"), 1), wishFrame(Change, []byte("[a"), 0), wishFrame(Lost, nil, 1)))
+	f.Add(frames(hello(7, 1<<63, 0), signal(frameAck, 1<<63, 0)))
 	f.Fuzz(func(t *testing.T, p []byte) {
 		opt, stop := options("a", calm, func() *ring.Map { return twoNodes })
 		n := New(opt)

@@ -28,7 +28,7 @@ const (
 
 // Frames that are no items. Their numbers are in the stamp.
 const (
-	frameHello   Kind = iota + 0x80 // to a source: the stream that the listener has read before, and how far
+	frameHello   Kind = iota + 0x80 // to a source: the stream that the listener has read before, and how far; Name is the number of the dial
 	frameWelcome                    // to a listener: the stream that follows, and from where
 	frameWish                       // to a source: the kind, and how many clients want Name now
 	frameSync                       // to a source: a number and that of the connection, which come back behind all items that are on their way
@@ -105,6 +105,11 @@ func (it *Item) parse(p []byte) (size int, err error) {
 // signal is a frame that has two numbers and nothing else.
 func signal(kind Kind, a, b uint64) *Item { return &Item{Kind: kind, Stamp: Stamp{a, b}} }
 
+// hello is the frame with which a listener begins. A node numbers its dials, from a random number on.
+func hello(stream, at, dial uint64) *Item {
+	return &Item{Kind: frameHello, Stamp: Stamp{stream, at}, Name: binary.LittleEndian.AppendUint64(nil, dial)}
+}
+
 // Bounds of what is read from a connection at once, in bytes. Most connections carry little, so the buffer begins small.
 const leastRead, mostRead = 1 << 10, 64 << 10
 
@@ -163,16 +168,16 @@ func (r *reader) read(size int) error {
 	return nil
 }
 
-// first reads the frame with which a connection begins, which must be of that kind.
-func (r *reader) first(kind Kind) (Stamp, error) {
+// first reads the frame with which a connection begins, which must be of that kind. It is valid until the next read.
+func (r *reader) first(kind Kind) (*Item, error) {
 	p, err := r.next()
 	if err != nil {
-		return Stamp{}, err
+		return nil, err
 	}
 	var it Item
 	size, _ := it.parse(p)
 	if r.given -= len(p) - size; it.Kind != kind {
-		return Stamp{}, fmt.Errorf("%w: the first one is of kind %d", errFrame, it.Kind)
+		return nil, fmt.Errorf("%w: the first one is of kind %d", errFrame, it.Kind)
 	}
-	return it.Stamp, nil
+	return &it, nil
 }

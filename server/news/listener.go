@@ -2,6 +2,7 @@ package news
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
@@ -30,6 +31,7 @@ type listener struct {
 	n      *Node
 	id     ring.NodeID
 	stream uint64 // a random number, by which the node asks for the rest of the stream
+	dial   uint64 // the number of its newest connection; the lock of the node guards it
 
 	wishes atomic.Int64
 	gone   atomic.Bool   // it has been given up: its wishes do not count
@@ -149,12 +151,15 @@ func (n *Node) Accept(nc net.Conn, from ring.NodeID) {
 func (n *Node) serve(nc net.Conn, from ring.NodeID) error {
 	_ = nc.SetDeadline(time.Now().Add(bus.DialTimeout)) // if the connection is broken, the read says so
 	r := reader{r: nc, heard: func() {}}
-	hello, err := r.first(frameHello)
+	first, err := r.first(frameHello)
 	if err != nil {
 		return err
 	}
+	if len(first.Name) != 8 {
+		return fmt.Errorf("%w: a greeting without a number", errFrame)
+	}
 	_ = nc.SetDeadline(time.Time{})
-	l, at, round, w := n.welcome(nc, from, hello)
+	l, at, round, w := n.welcome(nc, from, first.Stamp, binary.LittleEndian.Uint64(first.Name))
 	if l == nil {
 		return nil
 	}
@@ -185,8 +190,8 @@ func (n *Node) serve(nc net.Conn, from ring.NodeID) error {
 	}
 }
 
-// welcome goes on with the stream that a node names, or begins a new one. It returns nil for a node that is no member.
-func (n *Node) welcome(nc net.Conn, from ring.NodeID, hello Stamp) (l *listener, at uint64, round uint32, w *writer) {
+// welcome goes on with the stream that a node names, or begins a new one. It returns nil for a node that is no member, and for a connection that a later one has passed.
+func (n *Node) welcome(nc net.Conn, from ring.NodeID, hello Stamp, dial uint64) (l *listener, at uint64, round uint32, w *writer) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if from == n.opt.Self || n.opt.Map().IndexOf(from) == ring.None {
@@ -197,6 +202,9 @@ func (n *Node) welcome(nc net.Conn, from ring.NodeID, hello Stamp) (l *listener,
 		s.dialSoon()
 	}
 	if l = n.mu.listeners[from]; l != nil {
+		if l.dial-dial < math.MaxUint32 {
+			return nil, 0, 0, nil
+		}
 		l.out.Lock()
 		if l.gone.Load() || l.stream != hello.Origin || hello.Number < l.out.start || hello.Number > l.out.end {
 			l.out.Unlock()
@@ -214,7 +222,7 @@ func (n *Node) welcome(nc net.Conn, from ring.NodeID, hello Stamp) (l *listener,
 	l.hangUp()
 	l.ack(hello.Number)
 	l.silent.Store(0)
-	l.conn = nc
+	l.conn, l.dial = nc, dial
 	l.round++
 	return l, hello.Number, l.round, l.out.begin(nc, hello.Number)
 }

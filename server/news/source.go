@@ -36,6 +36,7 @@ type source struct {
 	silent    atomic.Int32 // ticks since the last sign of life
 
 	stream, at uint64 // what has been read, and how far; of the goroutine that reads
+	dials      uint64 // see hello; of the same
 
 	out   outlet   // wishes; its lock guards the rest
 	conn  net.Conn // nil = there is none
@@ -135,18 +136,18 @@ func (s *source) connect(ctx context.Context) error {
 
 // greet asks for the rest of the stream, or for a new one.
 func (s *source) greet(nc net.Conn, r *reader) error {
-	if s.givenUp.Load() {
+	if s.dials++; s.givenUp.Load() {
 		s.stream = 0 // other nodes have gone on without it, so its old items would come behind newer ones
 	}
 	_ = nc.SetDeadline(time.Now().Add(bus.DialTimeout)) // if the connection is broken, the write says so
-	if _, err := nc.Write(signal(frameHello, s.stream, s.at).appendTo(nil)); err != nil {
+	if _, err := nc.Write(hello(s.stream, s.at, s.dials).appendTo(nil)); err != nil {
 		return err
 	}
 	welcome, err := r.first(frameWelcome)
 	if err != nil {
 		return err
 	}
-	s.stream, s.at = welcome.Origin, welcome.Number
+	s.stream, s.at = welcome.Stamp.Origin, welcome.Stamp.Number
 	return nc.SetDeadline(time.Time{})
 }
 

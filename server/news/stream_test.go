@@ -1,9 +1,11 @@
 package news
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -108,6 +110,47 @@ func TestBrokenConnections(t *testing.T) {
 		if names := n.Names(Channel); names != 0 {
 			t.Errorf("%d channels are left at %s", names, n.opt.Self)
 		}
+	}
+}
+
+// TestLateGreeting: a connection that the node has left long ago does not end the stream of its present one.
+func TestLateGreeting(t *testing.T) {
+	opt, stop := options("a", calm, func() *ring.Map { return twoNodes })
+	defer stop()
+	n := New(opt)
+	for _, p := range [][]byte{frames(hello(0, 0, 8), wishFrame(Channel, []byte("c"), 1)), frames(hello(0, 0, 7))} {
+		if n.Accept(&recording{in: bytes.NewReader(p)}, "b"); n.Clients(Channel, []byte("c")) != 1 {
+			t.Fatal("the wish is not there")
+		}
+	}
+}
+
+// TestWishesOfOthers: the name that another node wants takes no more of the heap than the manual says. To publish among many allocates nothing.
+func TestWishesOfOthers(t *testing.T) {
+	const count = 100_000
+	heap := func() uint64 {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&m)
+		return m.HeapAlloc
+	}
+	opt, stop := options("a", calm, func() *ring.Map { return twoNodes })
+	defer stop()
+	n := New(opt)
+	l, _, round, _ := n.welcome(new(recording), "b", Stamp{}, 1)
+	for kind, most := range map[Kind]uint64{Channel: 150, Pattern: 300} {
+		before := heap()
+		for i := range count {
+			l.take(wishFrame(kind, fmt.Appendf(nil, "user:%07d:news*", i), 1), round)
+		}
+		each := (heap() - before) / count
+		if t.Logf("kind %d: %d bytes", kind, each); each > most || n.Names(kind) != count {
+			t.Errorf("that is more than %d, or some are missing", most)
+		}
+	}
+	name := []byte("user:0000007:news*")
+	if allocs := testing.AllocsPerRun(1000, func() { n.Publish(&Item{Kind: Channel, Name: name, Body: name}) }); allocs > 0 || l.out.len() == 0 {
+		t.Errorf("%v allocations, and %d bytes in the stream", allocs, l.out.len())
 	}
 }
 

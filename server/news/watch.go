@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"math"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -132,7 +133,7 @@ func (n *Node) follow() bool {
 	var added []*source
 	for i := range m.Nodes {
 		if id := m.Nodes[i].ID; id != n.opt.Self && n.mu.sources[id] == nil {
-			n.mu.sources[id] = &source{n: n, id: id, soon: make(chan struct{}, 1)}
+			n.mu.sources[id] = &source{n: n, id: id, dials: rand.Uint64(), soon: make(chan struct{}, 1)}
 			added = append(added, n.mu.sources[id])
 		}
 	}

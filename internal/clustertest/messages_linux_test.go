@@ -201,3 +201,61 @@ func TestManyChannels(t *testing.T) {
 		t.Error("that is too long")
 	}
 }
+
+// TestLongMessages: long and short messages of one pipeline keep their order through other nodes, and subscribers share the memory of a long one.
+func TestLongMessages(t *testing.T) {
+	plainly(t)
+	beside(t)
+	c := Start(t, Options{Nodes: 2})
+	channel, publisher := ownedBy(t, c, c.Nodes[1]), newRawClient(t, c.Nodes[0])
+	const subscribers, size = 20, 8 << 20
+	var all []*rawClient
+	for range subscribers {
+		all = append(all, newRawClient(t, c.Nodes[0]))
+		all[len(all)-1].subscribe(t, "SUBSCRIBE", channel)
+	}
+	bodies := []string{"first", strings.Repeat("x", size), "", strings.Repeat("y", 40_000), "last"}
+	var raw []byte
+	for _, body := range bodies {
+		raw = appendCommand(raw, []string{"PUBLISH", channel, body})
+	}
+	before := anonymousKB(t, c.Nodes[0])
+	publisher.nc.Write(raw)
+	for range bodies {
+		if lines, err := publisher.next(); lines[0] != fmt.Sprint(":", subscribers) {
+			t.Fatalf("PUBLISH: %q, %v", lines, err)
+		}
+	}
+	for _, s := range all[:2] {
+		for i, body := range bodies {
+			if lines, err := s.next(); lines[len(lines)-1] != body {
+				t.Fatalf("message %d: %.20q, %v", i, lines, err)
+			}
+		}
+	}
+	if grown := (anonymousKB(t, c.Nodes[0]) - before) << 10; grown > subscribers*size*2/3 {
+		t.Errorf("the node has grown by %d MB", grown>>20)
+	}
+}
+
+// TestIdleSubscribers: nodes whose subscribers get nothing take little processor time.
+func TestIdleSubscribers(t *testing.T) {
+	testenv.AtLength(t, "it measures processor time")
+	c := Start(t, Options{Args: []string{"--node-timeout", "1s"}})
+	c.WaitEven()
+	percent := func() float64 {
+		const span = 5 * time.Second
+		time.Sleep(span) // what came before ends
+		before := processorTime(t, c.Nodes[0])
+		time.Sleep(span)
+		return 100 * float64(processorTime(t, c.Nodes[0])-before) / float64(span)
+	}
+	without := percent()
+	for _, n := range c.Nodes {
+		newRawClient(t, n).subscribe(t, "SUBSCRIBE", "quiet")
+	}
+	with := percent()
+	if t.Logf("a node takes %.2f%% of a processor without subscribers, and %.2f%% with them", without, with); with > without+0.5 {
+		t.Error("that is too much")
+	}
+}

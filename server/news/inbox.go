@@ -28,14 +28,14 @@ type inbox struct {
 	}
 }
 
-// add takes an item of this node.
-func (b *inbox) add(p parcel) {
+// add takes an item of this node, with what share has returned for it.
+func (b *inbox) add(it *Item, frame []byte) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch {
 	case b.mu.misses || len(b.mu.readers) == 0:
 		return
-	case p.tooLong():
+	case it.tooLong():
 		b.mu.add(b.aboutSelf(Lost))
 		b.mu.add(b.aboutSelf(Back))
 	case b.mu.len() > maxWaiting:
@@ -43,7 +43,7 @@ func (b *inbox) add(p parcel) {
 		b.mu.misses = true
 		b.mu.add(b.aboutSelf(Lost))
 	default:
-		b.mu.addParcel(p)
+		b.mu.addShared(it, frame)
 	}
 	b.added()
 }

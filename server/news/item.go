@@ -57,6 +57,8 @@ const (
 
 var errFrame = errors.New("news: malformed frame")
 
+func (it *Item) tooLong() bool { return len(it.Name)+len(it.Body) > MaxItem }
+
 // size is the length of the item's frame.
 func (it *Item) size() int {
 	if it.Stamp == (Stamp{}) {

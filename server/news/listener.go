@@ -45,34 +45,34 @@ type listener struct {
 	crowded bool     // it counts in Node.crowded
 }
 
-// send adds an item to the stream.
-func (l *listener) send(p parcel) {
+// send adds an item to the stream, with what share has returned for it.
+func (l *listener) send(it *Item, frame []byte) {
 	if l == l.n.self {
-		l.n.inbox.add(p)
+		l.n.inbox.add(it, frame)
 		return
 	}
 	l.out.Lock()
 	defer l.out.Unlock()
 	switch {
 	case l.gone.Load():
-	case l.out.len() > maxWaiting || p.tooLong():
+	case l.out.len() > maxWaiting || it.tooLong():
 		l.n.miss(l.id, "too much is on its way")
 		l.end()
 	default:
-		if l.put(p); l.n.gathering.Load() == 0 {
+		if l.put(it, frame); l.n.gathering.Load() == 0 {
 			l.out.wake()
 		}
 	}
 }
 
-// put adds a frame, which is not written yet. The caller holds the lock.
-func (l *listener) put(p parcel) {
+// put is send without a bound, and does not have the item written. The caller holds the lock.
+func (l *listener) put(it *Item, frame []byte) {
 	if l.out.len() == 0 {
 		if l.n.unacked.Add(1); l.wishes.Load() == 0 {
 			l.n.Look() // nobody has counted its silence so far
 		}
 	}
-	if l.out.addParcel(p); !l.crowded && l.out.len() > highWater {
+	if l.out.addShared(it, frame); !l.crowded && l.out.len() > highWater {
 		l.crowded = true
 		l.n.crowded.Add(1)
 	}
@@ -247,7 +247,7 @@ func (l *listener) take(it *Item, round uint32) error {
 		return errReplaced
 	case it.Kind == frameSync && l.out.len() <= 2*maxWaiting:
 		l.told = true
-		l.put(parcel{Item: &Item{Kind: frameSynced, Stamp: it.Stamp}})
+		l.put(&Item{Kind: frameSynced, Stamp: it.Stamp}, nil)
 		l.out.wake()
 	case it.Kind == frameAck && it.Stamp.Origin <= l.out.end:
 		l.ack(it.Stamp.Origin)

@@ -82,9 +82,9 @@ func (n *Node) Publish(it *Item) (clients int) {
 	if len(to) == 0 {
 		return 0
 	}
-	p := pack(it)
+	frame := share(it)
 	for _, l := range to {
-		l.send(p)
+		l.send(it, frame)
 	}
 	return clients
 }
@@ -99,12 +99,12 @@ func (n *Node) Audience(kind Kind, name []byte) (clients int) {
 // Send gives an item to one node, which may be this one. If there is no stream to that node, it gets [Lost] or [Back] instead.
 func (n *Node) Send(to ring.NodeID, it *Item) {
 	if to == n.opt.Self {
-		n.self.send(pack(it))
+		n.self.send(it, share(it))
 		return
 	}
 	for _, l := range *n.listeners.Load() {
 		if l.id == to {
-			l.send(pack(it))
+			l.send(it, share(it))
 		}
 	}
 }

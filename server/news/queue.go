@@ -53,26 +53,20 @@ func (q *queue) addFrames(p []byte) {
 	c.b = append(c.b, p...)
 }
 
-// parcel is an item on its way into queues. A long one is copied once for all of them.
-type parcel struct {
-	*Item
-	frame []byte // nil for a short one, and for one that is too long
-}
-
-func pack(it *Item) parcel {
-	if p := (parcel{Item: it}); it.size() <= mostChunk || p.tooLong() {
-		return p
+// share returns the frame of a long item, so that it is copied once for all queues. It is nil for a short item, and for one that is too long.
+func share(it *Item) []byte {
+	if it.size() <= mostChunk || it.tooLong() {
+		return nil
 	}
-	return parcel{it, it.appendTo(longcopy.Room(it.size()))}
+	return it.appendTo(longcopy.Room(it.size()))
 }
 
-func (p parcel) tooLong() bool { return len(p.Name)+len(p.Body) > MaxItem }
-
-func (q *queue) addParcel(p parcel) {
-	if p.frame != nil {
-		q.addFrames(p.frame)
+// addShared takes an item with what share has returned for it.
+func (q *queue) addShared(it *Item, frame []byte) {
+	if frame != nil {
+		q.addFrames(frame)
 	} else {
-		q.add(p.Item)
+		q.add(it)
 	}
 }
 

@@ -27,7 +27,7 @@ func TestQueue(t *testing.T) {
 		t.Repeat(map[string]func(*rapid.T){
 			"add": func(t *rapid.T) {
 				it := someItem(t)
-				q.addParcel(pack(it))
+				q.addShared(it, share(it))
 				all = it.appendTo(all)
 			},
 			"drop": func(t *rapid.T) { q.drop(rapid.Uint64Range(0, q.end).Draw(t, "up to")) },

@@ -29,7 +29,7 @@ func TestAdminScripts(t *testing.T) {
 			{"HELLO 3", "-" + errHelloAuth + "|"},
 			{"HELLO 3 AUTH default wrong", "-" + resp.ErrWrongPass + "|"},
 			{"HELLO 3 AUTH default wrong SETNAME x", "-" + resp.ErrWrongPass + "|"},
-			{"HELLO 3 SETNAME x AUTH default secret", "%7|$6|server|$5|redis|$7|version|$5|7.2.4|$5|proto|:3|$2|id|:7|" +
+			{"HELLO 3 SETNAME x AUTH default secret", "%7|$6|server|$5|redis|$7|version|$5|7.4.0|$5|proto|:3|$2|id|:7|" +
 				"$4|mode|$7|cluster|$4|role|$6|master|$7|modules|*0|"},
 			{"CLIENT GETNAME", "$1|x|"},
 			{"AUTH secret", "+OK|"},

@@ -8,6 +8,9 @@ import (
 // serverMode is what HELLO and INFO call this node: Redis's word for a node of a cluster. docs/design.md says why.
 const serverMode = "cluster"
 
+// helloVersion is the version that HELLO names. It is later than [CompatVersion], because redis-py keeps no values in a cache of its own with an earlier one.
+const helloVersion = "7.4.0"
+
 // DefaultUser is the only user there is: the one that --requirepass gives a password.
 const DefaultUser = "default"
 
@@ -249,7 +252,7 @@ func (c *Ctx) writeHello() {
 	w.BulkString("server")
 	w.BulkString("redis")
 	w.BulkString("version")
-	w.BulkString(CompatVersion)
+	w.BulkString(helloVersion)
 	w.BulkString("proto")
 	w.Int(int64(max(w.Proto, 2)))
 	w.BulkString("id")

@@ -4,6 +4,7 @@ import (
 	"runtime"
 	"strconv"
 	"testing"
+	"time"
 )
 
 // BenchmarkTrackedReads sends pipelines as rueidis does for keys that are not in its cache, through one of three nodes. Each key is new, so each needs a mark. It also says how much
@@ -12,7 +13,8 @@ func BenchmarkTrackedReads(b *testing.B) {
 	const pipeline = 100
 	for _, mode := range []string{"OFF", "ON OPTIN"} {
 		b.Run(mode, func(b *testing.B) {
-			c := hearing(b, startNodes(b, 3, 1))[0].client(b)
+			nodes := hearing(b, startNodes(b, 3, 1))
+			c := nodes[0].client(b)
 			c.do("HELLO 3")
 			c.want("CLIENT TRACKING "+mode, "+OK|")
 			first := cmd("CLIENT CACHING YES")
@@ -25,7 +27,7 @@ func BenchmarkTrackedReads(b *testing.B) {
 				runtime.ReadMemStats(&m)
 				return float64(m.HeapAlloc)
 			}
-			before, p := heap(), []byte(nil)
+			var p []byte
 			b.ResetTimer()
 			for n := 0; n < b.N; n += pipeline {
 				for i := range pipeline {
@@ -40,7 +42,17 @@ func BenchmarkTrackedReads(b *testing.B) {
 				p = p[:0]
 			}
 			b.StopTimer()
-			b.ReportMetric((heap()-before)/float64(b.N), "B/key")
+			full := heap()
+			c.want("CLIENT TRACKING OFF", "+OK|")
+			now := time.Duration(0)
+			for _, nd := range nodes {
+				waitFor(b, "the marks to be dropped", func() bool {
+					now += time.Hour
+					nd.tracking.Tidy(now, nd.Map())
+					return nd.tracking.Marked() == 0
+				})
+			}
+			b.ReportMetric(max(0, full-heap())/float64(b.N), "B/key")
 		})
 	}
 }

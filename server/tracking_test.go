@@ -139,6 +139,16 @@ func TestNoLoopTellsOfOthers(t *testing.T) {
 	}
 }
 
+// TestNoLoopPublishes: what names the writer must not make two messages look like one that was sent twice.
+func TestNoLoopPublishes(t *testing.T) {
+	nd := hearing(t, startNodes(t, 1, 1))[0]
+	c, sub := nd.tracker(t, "NOLOOP"), nd.subscriber(t, "ch")
+	for range 2 {
+		c.want("PUBLISH ch x", ":1|")
+		sub.wantReply(pushed("*", "message", "ch", "x"))
+	}
+}
+
 // TestOwnWriteIsToldWithItsReply: a library that has got the reply to its write must not find the old value in its cache.
 func TestOwnWriteIsToldWithItsReply(t *testing.T) {
 	nodes := hearing(t, startNodes(t, 2, 1))

@@ -182,7 +182,8 @@ func (s *Session) tryTracked(args [][]byte, raw []byte) parkReason {
 		}
 	}
 	// Other clients' commands may run before this one if some are left over. They must not pass for its writes.
-	signs, from := runs && t.client.NoLoop && len(t.slots) > 0 && !s.l.own.HasMore(), s.l.links.NextNumber()
+	signs := runs && t.client.NoLoop && (row.Has(command.Write) || row.RunsScript() || s.inMulti()) && len(t.slots) > 0 && !s.l.own.HasMore()
+	from := s.l.links.NextNumber()
 	if signs {
 		s.l.own.Ctx.Request = command.OfClient(s.id)
 	}

@@ -179,7 +179,7 @@ func (c *cacher) pipeline(queue chan<- asked) (p []byte, done chan struct{}) {
 			ask(both, "MGET", counterName(a), counterName(b))
 		case way == 1:
 			ask(both, "EVAL_RO", "return {redis.call('get', KEYS[1]) or '0', redis.call('get', KEYS[2]) or '0'}", "2", counterName(a), counterName(b))
-		case way == 2 && c.mode == modeNoLoop:
+		case way == 2 && c.mode == modeNoLoop && !c.s.auditing.Load():
 			ask(asked{keys: []int{a}, write: true}, "INCR", counterName(a))
 			fallthrough
 		default:
@@ -263,9 +263,10 @@ func (c *cacher) take(a asked, failed bool, words []string) error {
 		if err != nil && word != "" || value < a.least[i] {
 			c.s.t.Errorf("%v has read %q for %s, which was %d before it asked", c, word, counterName(key), a.least[i])
 		}
+		_, has := c.values[key] // only an invalidation ends a value, so a later read hides no change that was missed
 		if c.s.saw(key, value); a.write {
 			delete(c.values, key)
-		} else if c.mode != modeRedirect || !c.spoilt[key] {
+		} else if !has && (c.mode != modeRedirect || !c.spoilt[key]) {
 			c.values[key] = value
 			c.s.cached.Add(1)
 		}

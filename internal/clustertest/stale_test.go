@@ -67,6 +67,8 @@ type caches struct {
 	stop    chan struct{}
 	end     func()
 	running sync.WaitGroup
+	// auditing has the writers wait. Otherwise the news of a later write could make up for what was missed.
+	auditing atomic.Bool
 
 	writes, cached, invalidated, forgot atomic.Int64
 
@@ -124,6 +126,9 @@ func (s *caches) write(rng *rand.Rand) {
 			continue
 		}
 		for n := 0; n < 100 && err == nil && s.pause(writePace); n++ {
+			if s.auditing.Load() {
+				continue
+			}
 			key := someCounter(rng)
 			args := []string{"INCR", counterName(key)}
 			if rng.IntN(4) == 0 {
@@ -150,7 +155,7 @@ func (s *caches) suffer(f *faulty, what *fault, victim *Node, lasts time.Duratio
 	name := fmt.Sprintf("%s of %s", what.name, victim.Addr())
 	f.note("%s for %v", name, lasts)
 	what.begin(f, victim)
-	time.Sleep(lasts)
+	s.pause(lasts)
 	if amid && hasSlots && (what == &kill || what == &stop || what == &isolate) {
 		unreached := func(c *cacher) bool {
 			return what != &isolate && c.node == victim || c.mode == modeRedirect && c.other == victim
@@ -182,6 +187,8 @@ func (s *caches) audit(when string, spared func(*cacher) bool) {
 		from := s.writes.Load()
 		Eventually(s.t, readyTimeout, "writes "+when, func() bool { return s.writes.Load() >= from+2*staleKeys })
 	}
+	s.auditing.Store(true)
+	defer s.auditing.Store(false)
 	var least [staleKeys]int64
 	for key := range least {
 		least[key] = s.known[key].Load()
@@ -205,7 +212,7 @@ func (s *caches) within(what string, wrong func(*cacher) string) {
 			if time.Now().After(until) {
 				s.t.Fatalf("%v is not %s within %v: %s", c, what, staleBound, why)
 			}
-			time.Sleep(loadRetryAfter)
+			s.pause(loadRetryAfter)
 		}
 	}
 }

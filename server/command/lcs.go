@@ -38,7 +38,7 @@ func stringLcs(c *Ctx) {
 		}
 		strings := true
 		for i := range items {
-			if items[i] = c.read(c.ref(1 + i)); items[i].Exists() {
+			if items[i] = c.KS.Lookup(c.ref(1+i), c.Now, c.mode(store.Touch|store.Count)); items[i].Exists() {
 				strings = strings && items[i].Type() == store.TypeString
 				sizes[i] = items[i].Len()
 			}
@@ -47,6 +47,9 @@ func stringLcs(c *Ctx) {
 		var values [2][]byte
 		enough := strings && c.hasWorkroom(need)
 		for i := range items {
+			if enough || !strings { // else it looks again
+				c.notifyMiss(c.ref(1+i), items[i])
+			}
 			if enough && sizes[i] > 0 {
 				values[i] = bytes.Clone(items[i].Value())
 			}

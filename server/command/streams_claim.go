@@ -302,12 +302,13 @@ func (c *Ctx) autoclaimArgs() (minIdle int64, start store.StreamID, count int64,
 
 // streamAutoclaim is XAUTOCLAIM: https://redis.io/docs/latest/commands/xautoclaim/
 func streamAutoclaim(c *Ctx) {
+	r := c.ref(1)
+	it := c.findAsRead(r) // also if the arguments are wrong
 	minIdle, from, count, justid, ok := c.autoclaimArgs()
 	if !ok {
 		return
 	}
-	r := c.ref(1)
-	s, g := c.groupOf(c.findAsRead(r))
+	s, g := c.groupOf(it)
 	if g == nil {
 		return
 	}

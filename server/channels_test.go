@@ -282,6 +282,27 @@ func TestScriptPublishesTooMuch(t *testing.T) {
 	}
 }
 
+func TestKilledScriptPublishesNothing(t *testing.T) {
+	patiently(t)
+	nodes := startNodes(t, 3, 2)
+	near, far := keyOn(0, 3, "near"), keyOn(1, 3, "far")
+	sub, c, admin := nodes[2].subscriber(t, near, far), nodes[0].client(t), nodes[0].client(t)
+	c.send(encode("EVAL", "redis.call('publish', KEYS[1], 'lost') redis.call('publish', ARGV[1], 'lost') while true do end", "1", near, far))
+	waitFor(t, "the script to have the slot of its second channel", func() bool {
+		nodes[1].ks.LockSlot(slotOf(far))
+		defer nodes[1].ks.UnlockSlot(slotOf(far))
+		return nodes[1].ks.IsTaken(slotOf(far))
+	})
+	waitFor(t, "the script to be killed", func() bool { return admin.do("SCRIPT KILL") == "+OK|" })
+	if got := c.reply(); !strings.HasPrefix(got, "-") {
+		t.Errorf("EVAL: %q", got)
+	}
+	for _, channel := range []string{near, far} {
+		c.want("PUBLISH "+channel+" next", ":1|")
+		sub.wantReply(pushed("*", "message", channel, "next"))
+	}
+}
+
 // monitor is a new client of the node that has called MONITOR.
 func (n *testNode) monitor(tb testing.TB) *tclient {
 	tb.Helper()

@@ -27,6 +27,7 @@ func (c *Config) Shared() map[string]string {
 // Events is the value of notify-keyspace-events: letters for classes of events and for the channels that get them, in the order in which Redis shows them.
 type Events string
 
+// String returns the letters.
 func (e Events) String() string { return string(e) }
 
 const (

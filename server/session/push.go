@@ -62,7 +62,7 @@ func (s *Session) push(p, long []byte) {
 		s.l.usage.Count[usage.BytesOut] += int64(len(endOfString))
 	}
 	behind := s.places.tail
-	if !s.places.empty() && s.barrier && s.row != nil && isPassed(s.row) {
+	if !s.places.empty() && s.barrier && s.park == notParked && s.row != nil && isPassed(s.row) { // a parked command has a row, but no place
 		behind--
 	}
 	if behind == s.places.head {

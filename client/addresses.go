@@ -14,6 +14,7 @@ import (
 )
 
 const (
+	maxStatus  = 16 << 20         // bytes that the cluster's status may take, even if MaxReply is lower
 	maxLearned = 64               // addresses that are kept of those which the cluster names
 	shunFor    = time.Minute      // a node that has failed is tried last for so long
 	learnEvery = 30 * time.Second // the cluster is asked for its nodes so often
@@ -113,6 +114,7 @@ func (c *Cache) learn(ctx context.Context, from node) bool {
 		return false
 	}
 	defer conn.Close()
+	conn.r.max = max(conn.r.max, maxStatus)
 	s, err := conn.Status(ctx)
 	if refused := (*ServerError)(nil); errors.As(err, &refused) {
 		return !troubleOf(refused.Text).passes // a server that is not ringcache has no such command

@@ -264,7 +264,10 @@ func TestTroubles(t *testing.T) {
 	t.Parallel()
 	r, ctx := startRelay(t, startServer(t)), t.Context()
 	c := openCache(t, CacheOptions{MaxReply: 4096}, r.addr)
-	for _, text := range []string{"CLUSTERDOWN The cluster is down", "CLUSTERDOWN Hash slot not served", "LOADING", "BUSY", "ERR the write may or may not have been done"} {
+	for _, text := range []string{
+		"CLUSTERDOWN The cluster is down", "CLUSTERDOWN Hash slot not served", "LOADING Redis is loading the dataset in memory",
+		"BUSY Redis is busy running a script.", "NOREPLICAS Not enough good replicas to write.", "ERR the write may or may not have been done",
+	} {
 		r.next("k", "-"+text+"\r\n")
 		must(t, c.Set(ctx, "k", text, 0))
 		r.next("k", "-"+text+"\r\n")

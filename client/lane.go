@@ -202,15 +202,24 @@ type trouble struct {
 	ofNode    bool // another node may do better
 }
 
+// refusals are words of the errors with which a server refuses a request for now, by their codes. The code alone says
+// too little: a script may write, and then return an error of its own with that code.
+var refusals = map[string]string{
+	"BUSY":       "is busy running a script",
+	"LOADING":    "is loading the dataset",
+	"NOREPLICAS": "Not enough good replicas",
+	"TRYAGAIN":   "Multiple keys request",
+}
+
 func troubleOf(text string) trouble {
-	switch code, rest, _ := strings.Cut(text, " "); code {
-	case "CLUSTERDOWN":
+	switch code, rest, _ := strings.Cut(text, " "); {
+	case code == "CLUSTERDOWN":
 		return trouble{passes: true, maybeDone: true, ofNode: rest == "The cluster is down"}
-	case "LOADING":
-		return trouble{passes: true, ofNode: true}
-	case "BUSY", "TRYAGAIN", "NOREPLICAS":
-		return trouble{passes: true, maybeDone: strings.Contains(rest, "script: ")} // a script may have written before
-	case "ERR":
+	case refusals[code] != "" && strings.Contains(rest, refusals[code]):
+		return trouble{passes: true, maybeDone: strings.Contains(rest, "script: "), ofNode: code == "LOADING"} // a script may have written before
+	case text == "ERR internal error":
+		return trouble{passes: true, maybeDone: true}
+	case code == "ERR":
 		for _, words := range []string{"may or may not have been done", "may have been done", "too long to be kept", "script was interrupted"} {
 			if strings.Contains(rest, words) && !strings.HasPrefix(rest, "unknown ") { // that one repeats the caller's words
 				return trouble{passes: true, maybeDone: true}

@@ -137,6 +137,13 @@ func (l *line) ping() *call {
 	return k
 }
 
+// readClock brings the offset up to date.
+func (l *line) readClock(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, l.cache.opt.Timeout)
+	defer cancel()
+	_, _ = l.exchange(ctx, l.ping()) // if the line fails, the next one reads the clock when it begins
+}
+
 // clockOf reads the reply to TIME, as unix ms.
 func clockOf(v Value) (int64, error) {
 	const latest = 1 << 40 // seconds; no sum overflows below this

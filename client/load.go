@@ -69,7 +69,7 @@ func (c *Cache) fly(caller context.Context, f *flight) outcome {
 	defer cancel()
 	defer context.AfterFunc(c.flights.open, cancel)()
 
-	for from := FromCluster; ; from = FromLoad {
+	for from, pause := FromCluster, firstPause; ; from, pause = FromLoad, min(2*pause, untrackedPoll) {
 		token, asOf := rand.Text(), c.flights.turn.Add(1)
 		v, err := c.run(ctx, lockScript, f.names, token, millis(c.opt.LockTime))
 		switch {
@@ -85,14 +85,16 @@ func (c *Cache) fly(caller context.Context, f *flight) outcome {
 		case from == FromCluster:
 			close(f.elsewhere)
 		}
-		if err := c.awaitLock(ctx, f); err != nil || c.flights.deserted(f) {
+		if err := c.awaitLock(ctx, f, pause); err != nil || c.flights.deserted(f) {
 			return outcome{err: err}
 		}
 	}
 }
 
-// awaitLock returns when somebody else's lock may be gone.
-func (c *Cache) awaitLock(ctx context.Context, f *flight) error {
+// awaitLock returns when somebody else's lock may be gone. Word of a change does not end it before the pause has passed,
+// because a node that cannot track the lock sends such word behind each reply.
+func (c *Cache) awaitLock(ctx context.Context, f *flight, pause time.Duration) error {
+	soonest := time.After(pause)
 	w := c.local.watch(f.lock)
 	defer c.local.unwatch(w)
 	k, err := c.laneOf(f.key).send(ctx, &request{name: "watch", commands: [][]string{{"PTTL", f.lock}}, track: true})
@@ -111,6 +113,7 @@ func (c *Cache) awaitLock(ctx context.Context, f *flight) error {
 	}
 	select {
 	case <-w.changed:
+		<-soonest
 	case <-time.After(wait):
 	case <-ctx.Done():
 	}

@@ -23,6 +23,9 @@ import (
 // clockSlack is by how much the clocks of the nodes may differ before a write is refused too early.
 const clockSlack = 30 * time.Second
 
+// tooLate is the error reply to a write whose deadline has passed.
+const tooLate = "ERR the write has come after its deadline; the clocks of the nodes may differ"
+
 // The KEYS of each script are the key, its lock, its stale copy and the receipt. ARGV begins with the number of the
 // write and its deadline in unix ms. A receipt that is gone as soon as it is written shows that the deadline has passed.
 const receiptSource = `
@@ -30,7 +33,7 @@ local first = tonumber(redis.call('GET', KEYS[4]) or 0) < tonumber(ARGV[1])
 if first then
   redis.call('SET', KEYS[4], ARGV[1], 'PXAT', ARGV[2])
   if redis.call('EXISTS', KEYS[4]) == 0 then
-    return redis.error_reply('ERR the write has come after its deadline; the clocks of the nodes may differ')
+    return redis.error_reply('` + tooLate + `')
   end
 end
 `
@@ -70,11 +73,13 @@ func (c *Cache) run(ctx context.Context, s *script, n names, args ...string) (Va
 	defer c.local.drop(n.key, n.stale)
 
 	receipt := n.prefix + "done:" + c.seats.owner + ":" + strconv.Itoa(seat)
-	deadline, withSource := "", false
+	until := uptime() + c.opt.Patience + clockSlack
+	deadline, withSource, askedTime := "", false, false
+	var latest *line
 	r := &request{name: s.name, writes: s == setScript || s == deleteScript}
 	r.build = func(l *line) [][]string {
-		if deadline == "" {
-			deadline = strconv.FormatInt(l.offset.Load()+(uptime()+c.opt.Patience+clockSlack).Milliseconds(), 10)
+		if latest = l; deadline == "" {
+			deadline = strconv.FormatInt(l.offset.Load()+until.Milliseconds(), 10)
 		}
 		command := append([]string{"EVALSHA", s.sum, "4", n.key, n.lock, n.stale, receipt, strconv.FormatUint(number, 10), deadline}, args...)
 		if withSource {
@@ -84,10 +89,17 @@ func (c *Cache) run(ctx context.Context, s *script, n names, args ...string) (Va
 	}
 	r.mend = func(err error) bool {
 		refused := (*ServerError)(nil)
-		if withSource || !errors.As(err, &refused) || refused.Code() != "NOSCRIPT" {
+		switch {
+		case !errors.As(err, &refused):
+			return false
+		case refused.Code() == "NOSCRIPT" && !withSource:
+			withSource = true
+		case refused.Text == tooLate && !r.unsure && !askedTime: // uptime stands still while the machine sleeps
+			latest.readClock(ctx)
+			deadline, askedTime = "", true
+		default:
 			return false
 		}
-		withSource = true
 		return true
 	}
 	k, err := c.laneOf(n.key).send(ctx, r)

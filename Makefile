@@ -127,9 +127,9 @@ soak: ## run the random tests with all their repetitions, the schedules of fault
 	$(WITH_REDIS) RINGCACHE_SOAK=yes go test -count=1 -race -short -timeout 2h ./...
 	$(MAKE) fuzz FUZZTIME=60s
 
-clients: ## have client libraries of other languages find each key of a cluster once: .ci/clients installs them under bin
+clients: ## have client libraries of other languages find each key once, subscribe and cache: .ci/clients installs them under bin
 	.ci/clients
-	RINGCACHE_CLIENTS="$(CURDIR)/bin/clients" go test -count=1 -v -run '^(TestEachKeyOnce|TestClientLibraries)$$' ./internal/clustertest
+	RINGCACHE_CLIENTS="$(CURDIR)/bin/clients" go test -count=1 -v -run '^(TestEachKeyOnce|TestClientLibraries|TestLibrariesSubscribe|TestLibrariesCache)$$' ./internal/clustertest
 
 lint: $(LINTERS) ## formatting, linters (vet among them), whether macOS can compile it, and the types of the page
 	@unformatted=$$($(TOOLS)/gofumpt -l $$(git ls-files -co --exclude-standard '*.go')); \

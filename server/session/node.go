@@ -81,8 +81,8 @@ func (d *Node) Clients() int64 { return d.clients.Load() }
 const (
 	// ownFiles are for the bus while connections to it prove themselves, the data directory, listeners, and connections on their way to be refused.
 	ownFiles = 384
-	// nodeFiles are for streams, Raft, gossip and control calls with one other node. Its proxy links come on top: one a loop, each way.
-	nodeFiles = 8
+	// nodeFiles are for streams, news, Raft, gossip and control calls with one other node. Its proxy links come on top: one a loop, each way.
+	nodeFiles = 10
 )
 
 // MaxClients is how many clients there may be at a time, in a cluster of so many nodes.

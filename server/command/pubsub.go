@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/ringcache/ringcache/server/news"
 	"github.com/ringcache/ringcache/server/resp"
@@ -80,6 +81,39 @@ func (r *Row) Publishes() bool { return r.publishes }
 
 // Subscription says to which kind of names the row subscribes, or with ends unsubscribes. The kind is 0 for other rows.
 func (r *Row) Subscription() (kind news.Kind, ends bool) { return r.subscribes, r.Arity == -1 }
+
+// WaitsToPublish reports whether a transaction or a script has to wait as PUBLISH does: see [news.Node.Ready]. It cannot wait once it has begun.
+func (c *Ctx) WaitsToPublish(row *Row, args [][]byte) bool {
+	if !row.scripted && !row.IsTransaction() {
+		return false
+	}
+	to := c.Node.News()
+	return to.Possible() && !to.Ready() && c.mayPublish(row, args)
+}
+
+// mayPublish reports whether a call publishes. For a script it goes by whether the source has the word, so that other scripts are not held up.
+func (c *Ctx) mayPublish(row *Row, args [][]byte) bool {
+	var source string
+	switch {
+	case row.IsTransaction():
+		for p := readPlan(args); p.next(); {
+			if row := c.Table.Lookup(p.args); !p.watched() && row != nil && c.mayPublish(row, p.args) {
+				return true
+			}
+		}
+	case !row.scripted || c.Scripts == nil:
+		return row.publishes
+	case row.CallsFunction():
+		if fn := c.Scripts.Function(args[1]); fn != nil {
+			source = fn.Library.Source
+		}
+	case row.bySum:
+		source, _ = c.Scripts.Source(args[1])
+	default:
+		source = string(args[1])
+	}
+	return strings.Contains(source, "ublish") || strings.Contains(source, "PUBLISH")
+}
 
 func channelAt(_ [][]byte, dst []int) ([]int, error) { return append(dst, 1), nil }
 

@@ -14,29 +14,31 @@ const scriptsLevel = 6
 
 const errOldScripts = "ERR scripts with keys of other nodes are possible when all nodes have this version"
 
-// ready reports whether this node has the scripts that r runs. If not, they are being looked for, and r must wait.
+// ready reports whether this node may run r now, as far as scripts and messages go. If not, r must wait.
 func (l *Loop) ready(r *request.Request) bool {
+	if l.hasScripts(r) && !l.own.Ctx.WaitsToPublish(r.Row, r.Args) {
+		return true
+	}
+	l.since = 0
+	return false
+}
+
+// hasScripts reports whether this node has the scripts that r runs. If not, they are being looked for.
+func (l *Loop) hasScripts(r *request.Request) bool {
 	n, waited := l.own.Ctx.Scripts, r.Held || r.Deadline != 0
 	switch {
 	case n == nil:
 		return true
 	case r.Row.RunsScript():
-		if r.Row.ScriptReady(n, r.Args, waited, l.view.LostLease) {
-			return true
-		}
+		return r.Row.ScriptReady(n, r.Args, waited, l.view.LostLease)
 	case !r.Row.IsTransaction() || !l.n.Table.HasScripts(r.Args):
 		return true
-	default:
-		list, ok := l.n.Table.Plan(nil, r.Args)
-		for _, p := range list {
-			ok = ok && (p.Row == nil || !p.Row.RunsScript() || p.Row.ScriptReady(n, p.Args, waited, l.view.LostLease))
-		}
-		if ok {
-			return true
-		}
 	}
-	l.since = 0
-	return false
+	list, ok := l.n.Table.Plan(nil, r.Args)
+	for _, p := range list {
+		ok = ok && (p.Row == nil || !p.Row.RunsScript() || p.Row.ScriptReady(n, p.Args, waited, l.view.LostLease))
+	}
+	return ok
 }
 
 // runApart has a script run beside the event loops. A home can be any node that has slots, if there are no keys.

@@ -46,14 +46,14 @@ func (l *Loop) together(r *request.Request) request.Verdict {
 	if l.refused(r, slices.Values(l.slots)) {
 		return request.Finished
 	}
+	if !l.ready(r) {
+		return request.MustHold
+	}
 	if l.mayJoin(r) {
 		return l.join(r)
 	}
 	var work txn.Work
 	if r.Row.RunsScript() || r.Row.IsTransaction() && l.n.Table.HasScripts(r.Args) {
-		if !l.ready(r) {
-			return request.MustHold
-		}
 		if !l.n.Apart.Scripts.TakePlace() {
 			return request.LinkFull
 		}
@@ -98,9 +98,6 @@ func (l *Loop) mayJoin(r *request.Request) bool {
 
 // join has it run so.
 func (l *Loop) join(r *request.Request) request.Verdict {
-	if !l.ready(r) {
-		return request.MustHold
-	}
 	good := l.own.Ctx.Good
 	l.toDriver(r)
 	l.txns.Join(r, l.slots, good != nil && slices.ContainsFunc(l.slots, func(slot uint16) bool { return !good(slot) }))

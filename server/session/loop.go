@@ -44,6 +44,8 @@ type Loop struct {
 	lobby lobby
 	sweep sweep
 
+	monitors monitorList
+
 	markers
 
 	spareMulti []*multi         // for later transactions

@@ -164,11 +164,15 @@ func (x *mixed) Complete(tag uint32, reply []byte) {
 
 // end gives the client its reply.
 func (x *mixed) end() {
-	if s := x.s; s.multi != nil && s.l.monitored() {
+	s := x.s
+	if s.multi != nil && s.l.monitored() {
 		s.showExec(s.multi)
 	}
-	x.s.endMulti()
-	x.s.Complete(x.tag, x.reply)
+	if s.multi != nil && s.multi.subscribes && s.proto == 2 && !s.subscribed() { // it would take a message for the next reply
+		s.dropPushes()
+	}
+	s.endMulti()
+	s.Complete(x.tag, x.reply)
 }
 
 var nullArray = []byte("*-1")

@@ -42,7 +42,8 @@ func (s *Session) monitor(row *command.Row) parkReason {
 		return parkDrain
 	}
 	s.listener() // so that listen sees its commands
-	all := s.l.monitorsOfLoop()
+	all := &s.l.monitors
+	s.l.news.SetAudience(all, news.Monitor)
 	s.monitoring, s.barrier = all, true
 	s.counted(row)
 	tag := s.Owe()
@@ -77,20 +78,6 @@ const (
 	// monitorCost is about how many nanoseconds it takes to give a client something short.
 	monitorCost = 2000
 )
-
-// monitorsOfLoop finds the list that the loop's monitors have in common, or begins it.
-func (l *Loop) monitorsOfLoop() (all *monitorList) {
-	l.eachSession(func(s *Session) {
-		if s.monitors() {
-			all = s.monitoring
-		}
-	})
-	if all == nil {
-		all = new(monitorList)
-		l.news.SetAudience(all, news.Monitor)
-	}
-	return all
-}
 
 // Hear implements news.Audience.
 func (m *monitorList) Hear(it *news.Item, budget *int) bool {

@@ -116,13 +116,21 @@ func (s *Session) pong(row *command.Row, args [][]byte) {
 	s.count(row, w.B)
 }
 
-// leave ends all subscriptions. The next reply waits until no node counts the client any more.
+// leave ends all subscriptions. The next reply, and the command behind it, wait until no node counts the client any more.
 func (s *Session) leave() {
-	if s.subscribed() {
-		s.unsubscribeAll()
-		tag := s.Owe()
-		s.l.news.WhenKnown(func() { s.Complete(tag, nil) })
+	if !s.subscribed() {
+		return
 	}
+	sub, tag := s.listens.subscriber, s.Owe()
+	s.barrier = true
+	s.unsubscribeAll()
+	s.l.news.InSteps(func() bool {
+		if sub.Any() { // many end in steps
+			return true
+		}
+		s.l.news.WhenKnown(func() { s.Complete(tag, nil) })
+		return false
+	})
 }
 
 func (s *Session) publish(row *command.Row, args [][]byte, raw []byte) parkReason {

@@ -56,9 +56,8 @@ func (x *mixed) beginChange(a *apartCommand) *change {
 // endInVain ends a transaction that has done nothing, and the subscriptions that it has begun.
 func (x *mixed) endInVain() {
 	s := x.s
-	if len(x.early) > 0 && s.proto == 2 && !s.closed { // it had no subscription before, and would take a message for a reply
+	if len(x.early) > 0 && s.proto == 2 && !s.closed { // it had no subscription before, and must get no more messages
 		s.unsubscribeAll()
-		s.dropPushes()
 		x.early = nil
 	}
 	s.l.news.InSteps(func() bool {

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringcache/ringcache/server/news"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
@@ -163,6 +164,7 @@ type limitNode struct {
 }
 
 func (n *limitNode) MaxMemory() int64 { return n.limit }
+func (n *limitNode) News() *news.Node { return noNews }
 
 func TestOutOfMemory(t *testing.T) {
 	cl := newCluster(1)

@@ -1,8 +1,14 @@
 package clustertest
 
 import (
+	"bufio"
 	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -11,6 +17,7 @@ import (
 )
 
 // TestLibrariesCache has rueidis and go-redis keep values in their own memory. They must answer from there, and notice changes, also when the owner of a key has been killed.
+// With RINGCACHE_CLIENTS, as `make clients` runs it, so must redis-py.
 func TestLibrariesCache(t *testing.T) {
 	ctx := context.Background()
 	c := Start(t, Options{Nodes: 3, Args: []string{"--node-timeout", FailoverTimeout}})
@@ -43,6 +50,11 @@ func TestLibrariesCache(t *testing.T) {
 		hits := g.CSCStats().Hits
 		return g.Get(ctx, key).Val(), g.CSCStats().Hits > hits
 	}
+	if dir := os.Getenv("RINGCACHE_CLIENTS"); dir != "" {
+		for _, mode := range []string{"plain", "cluster"} {
+			libraries["redis-py ("+mode+")"] = cachingProgram(t, filepath.Join(dir, "redis-py-cache"), mode, c.Nodes[1])
+		}
+	}
 	for round := range 3 {
 		if round == 2 {
 			c.Nodes[2].Kill()
@@ -57,5 +69,39 @@ func TestLibrariesCache(t *testing.T) {
 				})
 			}
 		}
+	}
+}
+
+// cachingProgram starts a program of testdata/clients, as .ci/clients has made it. The result has it read a key.
+func cachingProgram(t *testing.T, program, mode string, n *Node) func(key string) (string, bool) {
+	t.Helper()
+	var log tail
+	cmd := exec.CommandContext(t.Context(), program, mode, n.host, strconv.Itoa(n.Port))
+	cmd.Stderr = &log
+	in, err := cmd.StdinPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	out, err := cmd.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if _ = cmd.Wait(); t.Failed() { // the end of the test has killed it
+			t.Logf("the errors of %s (%s):\n%s", program, mode, log.String())
+		}
+	})
+	lines := bufio.NewScanner(out)
+	return func(key string) (string, bool) {
+		hung := time.AfterFunc(toolTimeout, func() { _ = cmd.Process.Kill() })
+		defer hung.Stop()
+		if fmt.Fprintln(in, key); !lines.Scan() {
+			t.Fatalf("%s (%s) has ended, or does not answer", program, mode)
+		}
+		from, value, _ := strings.Cut(lines.Text(), " ")
+		return value, from == "hit"
 	}
 }

@@ -163,7 +163,7 @@ func (c *cacher) pipeline(queue chan<- asked) (p []byte, done chan struct{}) {
 		p = appendCommand(p, args)
 	}
 	for range 1 + c.rng.IntN(3) {
-		a, b := someCounter(c.rng), c.rng.IntN(staleKeys)
+		a, b := c.toRead(someCounter(c.rng)), c.toRead(c.rng.IntN(staleKeys))
 		one, both := asked{keys: []int{a}}, asked{keys: []int{a, b}}
 		switch way := c.rng.IntN(4); {
 		case c.mode == modeOptIn:
@@ -189,6 +189,17 @@ func (c *cacher) pipeline(queue chan<- asked) (p []byte, done chan struct{}) {
 	done = make(chan struct{})
 	ask(asked{done: done}, "PING")
 	return p, done
+}
+
+// toRead is a counter to read: that one, or its neighbour. Odd ones are not read while they are in the cache. A new read would have the next change told, and so hide one that
+// was missed.
+func (c *cacher) toRead(key int) int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if _, has := c.values[key]; has {
+		return key &^ 1
+	}
+	return key
 }
 
 // listen takes replies and pushes in their order, until the connection is of no further use.

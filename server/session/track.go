@@ -70,8 +70,8 @@ func (s *Session) Track(m *tracking.Mode) (err error) {
 		return errOldTracking
 	}
 	t := &s.listener().tracker
-	if t.client, err = s.l.tracking.On(s, t.client, *m); err == nil && s.inMulti() && s.multi.queue.Len() > 0 {
-		c := t.client // the reads of this transaction have run already
+	if t.client, err = s.l.tracking.On(s, t.client, *m); err == nil && s.inMulti() {
+		c := t.client // the reads of this transaction have run already, and those behind it do not wait until all nodes know
 		s.l.tracking.WhenKnown(func() { s.l.tracking.Forget(c) })
 	}
 	return err
@@ -156,6 +156,9 @@ func (s *Session) Owed(waiting bool) uint32 {
 	}
 	return s.places.tail
 }
+
+// Next implements tracking.Conn.
+func (s *Session) Next() uint32 { return s.places.head }
 
 // Given implements tracking.Conn. Positions may have begun anew, so it looks whether the last one is among those that are owed.
 func (s *Session) Given(end uint32) bool {

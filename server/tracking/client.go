@@ -22,6 +22,8 @@ type Conn interface {
 	Subscribes() bool
 	// Owed is where the replies end that it is owed now. That of a command which waits counts only with waiting.
 	Owed(waiting bool) (end uint32)
+	// Next is where the first reply is that it is owed. It changes when replies leave.
+	Next() uint32
 	// Given reports whether it has got all replies up to such an end.
 	Given(end uint32) bool
 }
@@ -47,7 +49,9 @@ type Client struct {
 	writes  []uint64            // numbers of its last writes that went to other nodes, ascending; only with NoLoop
 	awaited map[string]struct{} // keys of a read that may wait, such as XREAD
 	held    []held
-	bytes   int // of held
+	bytes   int    // of held
+	passed  []held // have been sent ahead of replies that have not all left
+	next    uint32 // what Conn.Next was when passed was last looked at
 }
 
 const (

@@ -172,16 +172,19 @@ func (l *Loop) Flush(budget *int) bool {
 	return true
 }
 
-// matters reports whether items of a node may have been about keys. One that is primary of no slot has sent its last ones before it gave its slots away.
+// matters reports whether items of a node may have been about keys in the table. Those of the slots that it has given away have been forgotten.
 func (l *Loop) matters(node ring.NodeID) bool {
 	at := l.m.IndexOf(node)
 	return len(l.clients) > 0 && (node == l.n.self || at != ring.None && slices.ContainsFunc(l.m.Slots[:], func(s ring.Slot) bool { return s.Primary == at }))
 }
 
 // missed follows the end of the stream from a node, or with a new stream its start. Clients with BCAST may have read by other connections in between.
+// They are also told if the node has no slots any more, because its last items may not have come.
 func (l *Loop) missed(node ring.NodeID, ended bool) {
 	if l.forgetFrom(node); l.matters(node) {
 		l.forget(func(c *Client) bool { return ended || c.Bcast })
+	} else {
+		l.forgetPrefixes()
 	}
 }
 
@@ -222,7 +225,7 @@ func (l *Loop) Follow(m *ring.Map) {
 				moved = append(moved, k)
 			}
 		}
-		unheard = unheard || !l.n.news.Hears(m.ID(now.Primary))
+		unheard = unheard || !l.n.news.Hears(m.ID(now.Primary)) || was.Primary != ring.None && !l.n.news.Hears(old.ID(was.Primary))
 	}
 	for _, k := range moved {
 		l.changed(k, news.Stamp{})

@@ -8,7 +8,8 @@ import (
 // The order of invalidations and replies.
 //
 // A reply that a client is owed may have the old value of a key. So the client is told of the change behind all such replies. But a reply may take seconds, as while a slot has no
-// primary, and the client must not use old values for so long. If the replies are late, it is told ahead of them as well.
+// primary, and the client must not use old values for so long. If the replies are late, it is told ahead of them as well. From then on it is told again whenever
+// some of them leave, because these may bring the old value back.
 
 // held is what a client has been told, or is to be told, behind replies that have not left.
 type held struct {
@@ -24,6 +25,8 @@ const (
 	late = 100 * time.Millisecond
 	// maxHeld and maxHeldBytes bound what is held for one client. Beyond them it stands for all keys.
 	maxHeld, maxHeldBytes = 4096, 4 << 20
+	// maxPassed bounds the messages that a client is sent again and again, and maxPassedBytes each of them. Beyond these, one stands for all keys.
+	maxPassed, maxPassedBytes = 64, 4 << 10
 )
 
 // tell tells a client to forget some keys, which are an array in RESP, or with none all. With again, it is told a second time behind the command that waits.
@@ -42,7 +45,7 @@ func (l *Loop) tell(c *Client, keys []byte, again bool) {
 }
 
 func (l *Loop) hold(c *Client, h held) {
-	if len(c.held) == 0 {
+	if len(c.held)+len(c.passed) == 0 {
 		l.holding = append(l.holding, c)
 	}
 	if len(c.held) < maxHeld && c.bytes+len(h.keys) <= maxHeldBytes {
@@ -62,9 +65,14 @@ func (l *Loop) hold(c *Client, h held) {
 // release goes on with what is held: its replies may have left, or be late.
 func (l *Loop) release(now time.Duration) {
 	l.holding = slices.DeleteFunc(l.holding, func(c *Client) bool {
+		if c.conn == nil {
+			c.held, c.passed = nil, nil
+			return true
+		}
+		l.repeat(c)
 		kept := c.held[:0]
 		for _, h := range c.held {
-			if c.conn != nil && l.stays(c, &h, now) {
+			if l.stays(c, &h, now) {
 				kept = append(kept, h)
 			} else {
 				c.bytes -= len(h.keys)
@@ -72,7 +80,7 @@ func (l *Loop) release(now time.Duration) {
 		}
 		clear(c.held[len(kept):])
 		c.held = kept
-		return len(kept) == 0
+		return len(kept)+len(c.passed) == 0
 	})
 }
 
@@ -81,19 +89,45 @@ func (l *Loop) stays(c *Client, h *held, now time.Duration) bool {
 	switch {
 	case c.conn.Given(h.behind):
 		if h.unsent {
-			l.send(c, h.keys)
+			l.sendAhead(c, h.keys) // later replies need not be waited for
 		}
 		return false
 	case h.since == 0:
 		h.since = now
 	case h.urgent && now-h.since >= late:
-		if h.urgent = false; c.Redirect != 0 {
-			l.redirect(c, h.keys)
-		} else if c.conn.Proto() == 3 {
-			c.conn.PushAhead(l.message(3, h.keys))
-		}
+		h.urgent = false
+		l.pass(c, *h)
 	}
 	return h.unsent || h.urgent
+}
+
+// pass sends an invalidation ahead of late replies.
+func (l *Loop) pass(c *Client, h held) {
+	if l.sendAhead(c, h.keys); len(c.passed) == maxPassed || len(h.keys) > maxPassedBytes {
+		c.passed, h.keys = nil, nil
+	}
+	c.passed = append(c.passed, h)
+}
+
+// repeat sends again what has passed replies, if some of these have left and others have not.
+func (l *Loop) repeat(c *Client) {
+	if c.next == c.conn.Next() {
+		return
+	}
+	c.next = c.conn.Next()
+	c.passed = slices.DeleteFunc(c.passed, func(h held) bool { return c.conn.Given(h.behind) })
+	for _, h := range c.passed {
+		l.sendAhead(c, h.keys)
+	}
+}
+
+// sendAhead is send ahead of all replies that the client is owed.
+func (l *Loop) sendAhead(c *Client, keys []byte) {
+	if c.Redirect != 0 {
+		l.redirect(c, keys)
+	} else if c.conn.Proto() == 3 {
+		c.conn.PushAhead(l.message(3, keys))
+	}
 }
 
 // Hurries reports whether something is held that has to be sent if replies are late. Then the loop must not rest.

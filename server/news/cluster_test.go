@@ -5,6 +5,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -31,6 +32,22 @@ type testCluster struct {
 	nodes map[ring.NodeID]*testNode
 	conns []net.Conn
 	cut   map[ring.NodeID]bool // nodes whose dials fail, and that cannot be dialled
+	slow  atomic.Bool          // sources take their time to read wishes
+}
+
+// sourceConn is a source's end of a connection.
+type sourceConn struct {
+	*net.TCPConn
+	slow *atomic.Bool
+}
+
+// Read brings at most 100 KB a second while the cluster is slow.
+func (c sourceConn) Read(p []byte) (int, error) {
+	if c.slow.Load() {
+		time.Sleep(10 * time.Millisecond)
+		p = p[:min(len(p), 1000)]
+	}
+	return c.TCPConn.Read(p)
 }
 
 // testNode is a node with two event loops.
@@ -144,7 +161,7 @@ func (c *testCluster) dial(from, to ring.NodeID) (net.Conn, error) {
 		return nil, err
 	}
 	c.conns = append(c.conns, near, far)
-	n.opt.Go(func() { n.Accept(far, from) })
+	n.opt.Go(func() { n.Accept(sourceConn{far.(*net.TCPConn), &c.slow}, from) })
 	return near, nil
 }
 
@@ -194,6 +211,17 @@ func (l *testLoop) do(t testing.TB, fn func(done func())) {
 func (l *testLoop) want(t testing.TB, kind Kind, name string, more int) {
 	t.Helper()
 	l.do(t, func(done func()) { l.Want(kind, name, more); l.WhenKnown(done) })
+}
+
+// wantMany wishes for so many channels, and waits until all nodes know of them.
+func (l *testLoop) wantMany(t testing.TB, count int) {
+	t.Helper()
+	l.do(t, func(done func()) {
+		for i := range count {
+			l.Want(Channel, strconv.Itoa(i), 1)
+		}
+		l.WhenKnown(done)
+	})
 }
 
 // answer is a Taker that calls a function.

@@ -32,7 +32,7 @@ const (
 	frameWelcome                    // to a listener: the stream that follows, and from where
 	frameWish                       // to a source: the kind, and how many clients want Name now
 	frameSync                       // to a source: a number and that of the connection, which come back behind all items that are on their way
-	frameSynced                     // in a stream: these numbers
+	frameSynced                     // in a stream: these numbers, or none for a mere sign of life
 	frameAck                        // to a source: how far the stream has been read
 )
 

@@ -42,6 +42,7 @@ type listener struct {
 	conn    net.Conn // nil = there is none
 	round   uint32   // counts connections. On each the node tells all its wishes, and those of earlier rounds end
 	told    bool     // it has done so on this connection
+	wished  bool     // a wish has come since it was last sent a sign of life
 	crowded bool     // it counts in Node.crowded
 }
 
@@ -247,14 +248,20 @@ func (l *listener) take(it *Item, round uint32) error {
 		return errReplaced
 	case it.Kind == frameSync && l.out.len() <= 2*maxWaiting:
 		l.told = true
-		l.put(&Item{Kind: frameSynced, Stamp: it.Stamp}, nil)
-		l.out.wake()
+		l.answer(it.Stamp)
 	case it.Kind == frameAck && it.Stamp.Origin <= l.out.end:
 		l.ack(it.Stamp.Origin)
 	default:
 		return fmt.Errorf("%w: kind %d, number %d", errFrame, it.Kind, it.Stamp.Origin)
 	}
 	return nil
+}
+
+// answer sends the numbers of a sync back. Without numbers it is only a sign of life. The caller holds the lock.
+func (l *listener) answer(numbers Stamp) {
+	l.wished = false
+	l.put(&Item{Kind: frameSynced, Stamp: numbers}, nil)
+	l.out.wake()
 }
 
 func (l *listener) hasTold(round uint32) bool {
@@ -281,6 +288,7 @@ func (l *listener) wish(it *Item, round uint32) error {
 	if l.wishes.Load() == 0 {
 		defer l.n.Look() // signs of life are expected from now on
 	}
+	l.wished = true
 	t.set(kind, p, string(it.Name), wish{of: l, clients: uint32(clients), round: round})
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -42,6 +43,18 @@ type source struct {
 	conn  net.Conn // nil = there is none
 	told  bool     // all wishes have been told on it
 	round uint64   // counts connections; only the goroutine that reads changes it
+}
+
+// sharedConn is a connection on which wishes and acknowledgements take turns. The lock of a plain connection is not fair, so an acknowledgement would wait for all wishes.
+type sharedConn struct {
+	net.Conn
+	writing sync.Mutex
+}
+
+func (c *sharedConn) Write(p []byte) (int, error) {
+	c.writing.Lock()
+	defer c.writing.Unlock()
+	return c.Conn.Write(p)
 }
 
 // tell sends a wish, if there is a connection.
@@ -120,6 +133,7 @@ func (s *source) connect(ctx context.Context) error {
 	if s.refused.Store(errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, bus.ErrKind)); err != nil {
 		return err
 	}
+	nc = &sharedConn{Conn: nc}
 	defer context.AfterFunc(ctx, func() { _ = nc.Close() })()
 	defer nc.Close()
 	r := &reader{r: nc, heard: func() { s.silent.Store(0) }}
@@ -230,7 +244,7 @@ func (s *source) read(ctx context.Context, nc net.Conn, r *reader) error {
 		}
 		s.at += uint64(len(p))
 		ack = signal(frameAck, s.at, 0).appendTo(ack[:0])
-		if _, err := nc.Write(ack); err != nil { // a write is never cut by one of another goroutine
+		if _, err := nc.Write(ack); err != nil {
 			return err
 		}
 	}

@@ -180,6 +180,21 @@ func TestRestart(t *testing.T) {
 	wantHeard(t, b.loops[0], "lost a", "back a", "hello")
 }
 
+// TestWishesThatTakeLong: a node that needs longer to read all wishes than others wait for a silent one is not given up. Else they would begin again for ever.
+func TestWishesThatTakeLong(t *testing.T) {
+	const many = 5000 // a slow node reads them in a second and a half
+	c := newTestCluster(t, 300*time.Millisecond, "a", "b")
+	nodes := c.startAll()
+	b := nodes[1]
+	c.slow.Store(true)
+	b.loops[0].wantMany(t, many)
+	eventually(t, "a node to learn new wishes", func() bool { return b.Hears("a") && nodes[0].Names(Channel) == many })
+	nodes[0].stop()
+	eventually(t, "it to be missed", func() bool { return !b.Hears("a") })
+	a := c.start("a")
+	eventually(t, "its next process to learn them", func() bool { return b.Hears("a") && a.Ready() && a.Names(Channel) == many })
+}
+
 // TestCutOff: nobody waits for ever for a node that cannot be reached. When it is back, it gets no old items.
 func TestCutOff(t *testing.T) {
 	c := newTestCluster(t, 200*time.Millisecond, "a", "b")

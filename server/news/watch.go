@@ -217,6 +217,9 @@ func (n *Node) lookAtListener(l *listener, tick bool) (busy bool) {
 	l.out.Lock()
 	connected := l.conn != nil
 	quiet := connected && l.told && l.wishes.Load() == 0 && l.out.len() == 0
+	if tick && connected && !quiet && (l.wished || !l.told) {
+		l.answer(Stamp{}) // its sync may be behind millions of wishes, which take longer than it waits for a silent node
+	}
 	l.out.Unlock()
 	switch {
 	case quiet:

@@ -141,6 +141,7 @@ func (t *table) sweep(of *listener, round uint32) {
 				p.Lock() //nolint:staticcheck // others get their turn in between
 			}
 		}
+		of.silent.Store(0) // nobody reads its signs of life meanwhile
 		return of.wishes.Load() > 0
 	})
 }

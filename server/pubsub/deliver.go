@@ -25,8 +25,9 @@ const (
 	runBytes = 16 << 10
 	// messageBytes is about what a message has beside its channel and its body.
 	messageBytes = 32
-	// longBytes is from which length on a body is not copied for each subscriber. It is alone in its run.
-	longBytes = 32 << 10
+	// longBytes is from which length on a body is not copied for each subscriber. It is alone in its run. A shorter one shares its memory in the inbox with other items,
+	// so a subscriber that does not read it would keep more than its limit says.
+	longBytes = 64 << 10
 	// keptBytes is the size up to which the buffers of a run are used again.
 	keptBytes = 256 << 10
 )

@@ -232,3 +232,33 @@ func heap() uint64 {
 	runtime.ReadMemStats(&m)
 	return m.HeapAlloc
 }
+
+// deaf is a client that reads nothing, and so keeps all that it gets.
+type deaf struct{ kept [][]byte }
+
+func (d *deaf) Proto() int              { return 2 }
+func (d *deaf) Push(p []byte)           { d.kept = append(d.kept, slices.Clone(p)) }
+func (d *deaf) PushLong(_, body []byte) { d.kept = append(d.kept, body) }
+
+// TestUnreadMessagesKeepNoOthers: a message that is not read takes about the memory that counts for the subscriber's limit, and does not keep those that came with it.
+func TestUnreadMessagesKeepNoOthers(t *testing.T) {
+	const count = 200
+	for _, size := range []int{32 << 10, 64 << 10} {
+		a, d := newAlone(), new(deaf)
+		if err := a.Subscribe(NewSubscriber(d), news.Channel, []byte("c")); err != nil {
+			t.Fatal(err)
+		}
+		var before, after runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&before)
+		for range count {
+			a.node.Publish(&news.Item{Kind: news.Channel, Name: []byte("c"), Body: make([]byte, size)})
+		}
+		a.settle()
+		runtime.GC()
+		runtime.ReadMemStats(&after)
+		if took := int(after.HeapAlloc-before.HeapAlloc) / count; len(d.kept) != count || took > size*3/2 {
+			t.Errorf("each of %d messages of %d bytes takes %d", len(d.kept), size, took)
+		}
+	}
+}

@@ -137,7 +137,6 @@ func TestRueidis(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			opt.ConnWriteTimeout = replyTimeout // for replies, too
-			opt.DisableCache = true             // client-side caching (CLIENT TRACKING) is not offered yet
 			r, err := rueidis.NewClient(opt)
 			if err != nil {
 				t.Fatal(err)

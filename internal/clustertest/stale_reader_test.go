@@ -94,7 +94,11 @@ func (c *cacher) open(n *Node, commands ...[]string) (w *wire, last []byte) {
 	w.nc.SetDeadline(time.Now().Add(loadDrain))
 	for _, args := range commands {
 		w.nc.Write(appendCommand(nil, args))
-		if last, err = oracle.ReadReply(w.r, nil); err != nil || last[0] == '-' {
+		last, err = oracle.ReadReply(w.r, nil)
+		for err == nil && last[0] == '>' { // an invalidation passes a reply that is late, and nothing is cached yet
+			last, err = oracle.ReadReply(w.r, nil)
+		}
+		if err != nil || last[0] == '-' {
 			w.close()
 			return nil, nil
 		}

@@ -1,9 +1,11 @@
 package command
 
 import (
+	"log/slog"
 	"strconv"
 	"strings"
 
+	"github.com/ringcache/ringcache/internal/seldom"
 	"github.com/ringcache/ringcache/server/news"
 	"github.com/ringcache/ringcache/server/store"
 )
@@ -23,8 +25,8 @@ var eventClasses = map[rune]store.EventClass{
 }
 
 // SetNotifications has the events of a keyspace published from now on, as the letters of the setting notify-keyspace-events say. Any goroutine may call it.
-func SetNotifications(ks *store.Keyspace, to *news.Node, letters string) {
-	n := &notifier{to: to, byKey: strings.Contains(letters, "K"), byEvent: strings.Contains(letters, "E")}
+func SetNotifications(ks *store.Keyspace, to *news.Node, log *slog.Logger, letters string) {
+	n := &notifier{to: to, log: log, byKey: strings.Contains(letters, "K"), byEvent: strings.Contains(letters, "E")}
 	e := &store.Events{To: n}
 	for _, letter := range letters {
 		e.Classes |= eventClasses[letter]
@@ -40,10 +42,17 @@ type notifier struct {
 	to             *news.Node
 	byKey, byEvent bool                 // which channels get them
 	texts          [store.Shards][]byte // scratch, each guarded by its shard
+
+	log     *slog.Logger
+	dropped seldom.Line
 }
 
 // maxKeptEvent is the size in bytes up to which a notifier keeps the buffer of a shard.
 const maxKeptEvent = 4 << 10
+
+// maxUntoldEvents is how many bytes may wait for the end of transactions and scripts before events are dropped. A script may cause events in a loop, and an event can't
+// be refused as a message can.
+const maxUntoldEvents = 2 * maxUntold
 
 // heard reports whether any client of the cluster has a subscription.
 func (n *notifier) heard() bool { return n.to.Wanted(news.Channel) || n.to.Wanted(news.Pattern) }
@@ -78,8 +87,16 @@ func (n *notifier) publish(slot uint16, channel, message []byte, notes *store.No
 	it := news.Item{Kind: news.Channel, Name: channel, Body: message}
 	if notes == nil {
 		n.to.Publish(&it)
-	} else if of, ok := notes.Owner.(*Notes); ok && n.to.Audience(it.Kind, it.Name) > 0 {
+		return
+	}
+	switch of, ok := notes.Owner.(*Notes); {
+	case !ok || n.to.Audience(it.Kind, it.Name) == 0:
+	case of.news.bytes < maxUntoldEvents:
 		of.news.add(n.to, slot, &it)
+	default:
+		if leftOut, due := n.dropped.Due(); due {
+			n.log.Warn("subscribers miss keyspace events, because too many wait for the end of a transaction or script", "unlogged_before", leftOut)
+		}
 	}
 }
 

@@ -2,6 +2,7 @@ package command
 
 import (
 	"bytes"
+	"log/slog"
 	"slices"
 	"strings"
 	"testing"
@@ -54,7 +55,7 @@ func TestClassesOfEvents(t *testing.T) {
 		"Kn": "new k,new l,new s,new h,new z,new x", "KA": "set k,expire k,rpush l,sadd s,hset h,zadd z,xadd x,expired k", "A": "", "KE": "",
 	} {
 		c, log := eventCtx(), new(eventLog)
-		if SetNotifications(c.KS, nil, letters); c.KS.Events() != nil {
+		if SetNotifications(c.KS, nil, nil, letters); c.KS.Events() != nil {
 			c.KS.SetEvents(&store.Events{Classes: c.KS.Events().Classes, To: log})
 		}
 		for _, line := range []string{"SET k 1 PX 1", "RPUSH l a", "SADD s a", "HSET h a 1", "ZADD z 1 a", "XADD x * a 1", "GET k"} {
@@ -67,10 +68,34 @@ func TestClassesOfEvents(t *testing.T) {
 	}
 }
 
+// TestWaitingEventsAreBounded holds that a script can't fill the memory with events, which wait for its end.
+func TestWaitingEventsAreBounded(t *testing.T) {
+	var logged bytes.Buffer
+	var loop news.Loop
+	log, alone := slog.New(slog.NewTextHandler(&logged, nil)), &ring.Map{Nodes: []ring.Node{{ID: "a"}}}
+	to := news.New(news.Options{Self: "a", Logger: log, Map: func() *ring.Map { return alone }})
+	to.AddLoop(&loop, func(func()) bool { return true })
+	loop.Want(news.Channel, "__keyevent@0__:set", 1)
+
+	c := eventCtx()
+	SetNotifications(c.KS, to, log, "E$")
+	const room = 10
+	c.Notes = new(Notes)
+	c.Notes.news.bytes = maxUntoldEvents - room*(len("__keyevent@0__:set")+len("k")+untoldBytes)
+	for range 10 * room {
+		if c.runWords(bytes.Fields([]byte("SET k v"))); string(c.Out.B) != "+OK\r\n" {
+			t.Fatalf("SET answers %q", c.Out.B)
+		}
+	}
+	if n := c.Notes.NewsMade(); n != room || !strings.Contains(logged.String(), "miss keyspace events") {
+		t.Errorf("%d events wait, want %d; the log has %q", n, room, &logged)
+	}
+}
+
 // unheard returns a function that runs a SET and a GET that misses, where nobody has a subscription.
 func unheard(letters string) func() {
 	c := eventCtx()
-	SetNotifications(c.KS, news.New(news.Options{}), letters)
+	SetNotifications(c.KS, news.New(news.Options{}), nil, letters)
 	set, get := bytes.Fields([]byte("SET k v")), bytes.Fields([]byte("GET missing"))
 	return func() {
 		c.runWords(set)

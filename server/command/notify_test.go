@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/news"
 	"github.com/ringcache/ringcache/server/store"
 )
@@ -20,7 +19,7 @@ func (l *eventLog) Event(name string, r store.Ref, _ *store.Notes) {
 }
 
 func eventCtx() *Ctx {
-	return &Ctx{KS: store.New(store.Options{Hash: ring.Hash}), SlotOf: ring.SlotOf, Table: NewTable(), Now: 1}
+	return &Ctx{KS: store.New(store.Options{Hash: testHash}), SlotOf: testSlot, Table: NewTable(), Now: 1}
 }
 
 func (c *Ctx) runWords(args [][]byte) {

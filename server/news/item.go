@@ -128,7 +128,8 @@ type reader struct {
 func (r *reader) next() ([]byte, error) {
 	var it Item
 	for {
-		rest, whole, need := r.buf[r.given:], 0, 0
+		rest, whole := r.buf[r.given:], 0
+		var need int
 		for {
 			size, err := it.parse(rest[whole:])
 			if err != nil {

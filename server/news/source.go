@@ -213,7 +213,7 @@ func (s *source) tellAll(nc net.Conn) {
 			}
 			if n++; n%sweepStep == 0 {
 				p.RUnlock()
-				p.RLock() //nolint:staticcheck // others get their turn in between
+				p.RLock() // others get their turn in between
 			}
 		}
 		return ok && s.n.self.wishes.Load() > 0

@@ -261,13 +261,13 @@ func TestSlowLoop(t *testing.T) {
 			defer release()
 			slow.do(t, func(done func()) { done(); <-goOn })
 			var answered atomic.Bool
-			it, count := &Item{Kind: Channel, Name: []byte("c"), Body: make([]byte, 2*lead)}, 0
+			it, count := &Item{Kind: Channel, Name: []byte("c"), Body: make([]byte, 2*lead)}, 1
 			l.do(t, func(done func()) {
 				l.n.Publish(it)
 				l.Owe(answer(func() { answered.Store(true) }), 0, nil)
 				done()
 			})
-			for count = 1; l.n.Ready(); count++ {
+			for ; l.n.Ready(); count++ {
 				if l.n.Publish(it); count*len(it.Body) > 2*highWater {
 					t.Fatal("the node stays ready")
 				}

@@ -138,7 +138,7 @@ func (t *table) sweep(of *listener, round uint32) {
 			}
 			if n++; n%sweepStep == 0 {
 				p.Unlock()
-				p.Lock() //nolint:staticcheck // others get their turn in between
+				p.Lock() // others get their turn in between
 			}
 		}
 		of.silent.Store(0) // nobody reads its signs of life meanwhile

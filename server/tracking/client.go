@@ -92,7 +92,7 @@ func (m *Mode) check(c *Client) error {
 }
 
 // Keeps reports whether the client may keep the reply to the command that runs now.
-func (c *Client) Keeps() bool { return !(c.OptIn && !c.Caching || c.OptOut && c.Caching) }
+func (c *Client) Keeps() bool { return (!c.OptIn || c.Caching) && (!c.OptOut || !c.Caching) }
 
 // Wrote notes the numbers that a command of a client with NOLOOP has got on its way to other nodes. They end before to.
 func (c *Client) Wrote(from, to uint64) {

@@ -71,8 +71,8 @@ func TestClassesOfEvents(t *testing.T) {
 func TestWaitingEventsAreBounded(t *testing.T) {
 	var logged bytes.Buffer
 	var loop news.Loop
-	log, alone := slog.New(slog.NewTextHandler(&logged, nil)), &ring.Map{Nodes: []ring.Node{{ID: "a"}}}
-	to := news.New(news.Options{Self: "a", Logger: log, Map: func() *ring.Map { return alone }})
+	log := slog.New(slog.NewTextHandler(&logged, nil))
+	to := news.New(news.Options{Self: "a", Logger: log})
 	to.AddLoop(&loop, func(func()) bool { return true })
 	loop.Want(news.Channel, "__keyevent@0__:set", 1)
 

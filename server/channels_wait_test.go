@@ -99,6 +99,39 @@ func TestNoMessageInPlaceOfReply(t *testing.T) {
 	c.want("PING", "+PONG|")
 }
 
+// TestNoReplyPassesPush has a push wait behind late replies, and then the client goes back to RESP2. It would take a push behind that for the reply to its next command.
+func TestNoReplyPassesPush(t *testing.T) {
+	patiently(t)
+	for line, reply := range map[string]string{"RESET": "+RESET|", "HELLO 2": "*14|"} {
+		t.Run(line, func(t *testing.T) {
+			nodes := hearing(t, startNodes(t, 2, 1))
+			key, c, admin := keyOn(0, 2, "k"), nodes[0].client(t), nodes[0].client(t)
+			c.do("HELLO 3")
+			id := strings.Trim(c.do("CLIENT ID"), ":|")
+			w := nodes[0].tracker(t, "REDIRECT "+id)
+			w.want("GET "+key, "_|")
+			goOn := stall(nodes[1])
+			c.send(cmd("SET "+keyOn(1, 2, "stuck")+" 1"), cmd("PING"))
+			waitStalled(t, nodes[1])
+			shows := func(field string) func() bool {
+				return func() bool { return strings.Contains(admin.do("CLIENT LIST ID "+id), field) }
+			}
+			waitFor(t, "PING to run", shows("cmd=ping"))
+			w.want("SET "+key+" 1", "+OK|")
+			waitFor(t, "the push to wait", shows(fmt.Sprintf("omem=%d ", len(strings.ReplaceAll("+PONG|"+invalidation(key), "|", "\r\n")))))
+			c.send(cmd(line))
+			waitFor(t, "the command to run", shows("resp=2"))
+			goOn()
+			c.wantReply("+OK|")
+			c.wantReply("+PONG|")
+			c.wantReply(invalidation(key))
+			if got := c.reply(); !strings.HasPrefix(got, reply) {
+				t.Errorf("got %q", got)
+			}
+		})
+	}
+}
+
 // TestMonitorsLeaveNothing has monitors come and go, each of which has seen a long line.
 func TestMonitorsLeaveNothing(t *testing.T) {
 	nd := startNodes(t, 1, 1)[0]

@@ -89,6 +89,12 @@ func (p *push) takes(behind uint32) bool {
 	return p.behind == behind && len(p.buf) < pushRoom && p.long == nil
 }
 
+// endsWithPush reports whether a push waits behind the last place. The next reply must not pass it there: after HELLO or RESET, the client would take the push for a reply.
+func (s *Session) endsWithPush() bool {
+	ls := s.listens
+	return ls != nil && len(ls.pushes) > 0 && ls.pushes[len(ls.pushes)-1].behind == s.places.tail
+}
+
 const endOfString = "\r\n"
 
 // write adds a push to the output. The output of a client that does not read grows piece by piece, so it is never copied and takes no more memory than it has bytes.

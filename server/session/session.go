@@ -218,7 +218,7 @@ func (s *Session) begin() []byte {
 		s.c.Reserve(minReplyRoom)
 		return s.c.Out
 	}
-	if p := s.places.last(s.l.own.Gate); p != nil {
+	if p := s.places.last(s.l.own.Gate); p != nil && !s.endsWithPush() {
 		return p.buf
 	}
 	pos := s.places.push()

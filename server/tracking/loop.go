@@ -77,6 +77,11 @@ func (l *Loop) On(conn Conn, c *Client, m Mode) (*Client, error) {
 // wish has the other nodes send what a name stands for.
 func (l *Loop) wish(kind news.Kind, name string) {
 	l.news.Want(kind, name, 1)
+	l.changedWishes()
+}
+
+// changedWishes has WhenKnown wait for the wishes as they are now.
+func (l *Loop) changedWishes() {
 	l.unknown++
 	l.news.WhenKnown(func() { l.unknown-- })
 }
@@ -92,7 +97,9 @@ func (l *Loop) WhenKnown(do func()) {
 
 // Off ends the tracking of a client without a word.
 func (l *Loop) Off(c *Client) {
-	l.unwant(c)
+	if l.unwant(c); len(c.Prefixes) > 0 {
+		l.changedWishes() // else changes could still be on their way when the client begins to track again
+	}
 	c.conn, c.Prefixes, c.writes, c.awaited = nil, nil, nil, nil
 	if delete(l.clients, c); len(l.clients) == 0 {
 		l.keys.dropAll()

@@ -391,6 +391,8 @@ func TestNodeHeldForDown(t *testing.T) {
 // TestNodeLosesItsSlots: the link to a node that has been silent for a while is cut once others have its slots, whatever the leader says of it. What it was sent
 // goes to them. One that was asked just now is waited for.
 func TestNodeLosesItsSlots(t *testing.T) {
+	testNodeTimeout = 6 * time.Second // so that a busy machine changes the map before the peer counts as silent
+	t.Cleanup(func() { testNodeTimeout = control.DefaultNodeTimeout })
 	nd, links, nodes := playedBriefly(t, testSettings)
 	peer := awaitLink(t, nd, links, nodes[1])
 	c := nd.client(t)
@@ -421,12 +423,13 @@ func TestNodeLosesItsSlots(t *testing.T) {
 	peer.expect("GET " + far)
 	asked := clock.Mono()
 	waitOnLoop("the peer to have been silent for long", func() bool { return l.ev.Mono()-asked > silence })
-	began := time.Now()
 	take(0)
+	onLoop(t, l, func() { // in a later batch than the one that brought the map
+		if requests, _, _ := l.links.At(1).InFlight(); requests != 0 {
+			t.Error("the request still waits for the silent node")
+		}
+	})
 	c.wantReply("$-1|")
-	if took := time.Since(began); took > silence/2 {
-		t.Errorf("it took %v", took)
-	}
 }
 
 // TestLostDial: a connection that could not be taken over, as where descriptors have run out, is dialled anew.

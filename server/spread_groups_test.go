@@ -55,7 +55,7 @@ func TestSpreadGroups(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(seed, 100))
 	for n := range entries {
 		w.do(fmt.Sprintf("XADD %s * f entry%d", keys[rnd.IntN(3)], n))
-		if rnd.IntN(4) == 0 {
+		if rnd.IntN(4) == 0 || n == entries-1 {
 			waitFor(t, "all entries to be read", func() bool {
 				mu.Lock()
 				defer mu.Unlock()
@@ -63,6 +63,8 @@ func TestSpreadGroups(t *testing.T) {
 			})
 		}
 	}
+	mu.Lock() // the readers go on until their connections are closed
+	defer mu.Unlock()
 	for what, n := range times {
 		if n != 1 {
 			t.Errorf("%s was read %d times", what, n)

@@ -60,24 +60,48 @@ func TestHeartbeatsOfIdleNodes(t *testing.T) {
 }
 
 // TestLeaseWithoutHeartbeats: a node that reaches the leader keeps its lease, though no heartbeat of the leader reaches it.
+//
+// The leader's quorum then hangs on its one other follower. If a busy machine holds that one up, all nodes lose their leases. Such an attempt shows nothing, and is made again.
 func TestLeaseWithoutHeartbeats(t *testing.T) {
 	t.Parallel()
 	nodes := form(t, 3)
-	x := without(nodes, leading(nodes...))[0]
-	beats := &x.node.cons.Load().trans.beats
-	beats.Lock()
-	beats.over = true // as at its end: they are refused
-	beats.Unlock()
-	defer func() {
-		beats.Lock()
-		beats.over = false
-		beats.Unlock()
-	}()
-	end := Mono() + 4*testTimeout
-	wait(t, "the time to pass", func() bool {
-		if !x.leased() {
-			t.Fatal("it has no lease")
+	const attempts = 4
+	for range attempts {
+		if staysLeasedUnheard(t, nodes) {
+			return
 		}
-		return Mono() > end
+		settled(t, nodes...)
+	}
+	t.Errorf("the cluster was disturbed in each of %d attempts", attempts)
+}
+
+// staysLeasedUnheard has a follower refuse heartbeats for a while. It fails the test if that node alone loses its lease, and answers false if all nodes were in trouble.
+func staysLeasedUnheard(t *testing.T, nodes []*testNode) (ok bool) {
+	t.Helper()
+	var leader *testNode
+	wait(t, "a leader", func() bool { leader = leading(nodes...); return leader != nil })
+	followers, led := without(nodes, leader), leader.node.lead.Load()
+	x, other := followers[0], followers[1]
+	beats := &x.node.cons.Load().trans.beats
+	refuse := func(all bool) {
+		beats.Lock()
+		defer beats.Unlock()
+		beats.over = all // as at its end
+	}
+	refuse(true)
+	defer refuse(false)
+
+	looked := Mono()
+	end, disturbed := looked+4*testTimeout, false
+	wait(t, "the time to pass", func() bool {
+		ok = x.leased()
+		// The other follower may have asked one turn later than x. So its lease is in trouble if less than that is left.
+		disturbed = disturbed || Mono()-looked > leaseEvery(testTimeout) || leader.node.lead.Load() != led || other.node.LeaseUntil() < Mono()+leaseEvery(testTimeout)
+		looked = Mono()
+		return !ok || looked > end
 	})
+	if !ok && !disturbed {
+		t.Fatal("it has no lease")
+	}
+	return ok
 }

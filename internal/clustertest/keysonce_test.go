@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -16,6 +15,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/rueidis"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // onceKeys is how many keys startWithKeys writes: each node is primary of some.
@@ -155,11 +156,7 @@ func keysAt(ctx context.Context, cl *redis.Client) (counted, error) {
 
 // TestClientLibraries is TestEachKeyOnce for libraries of other languages. Each also reads all keys, as a cluster-aware client from their owners.
 func TestClientLibraries(t *testing.T) {
-	const variable = "RINGCACHE_CLIENTS"
-	dir := os.Getenv(variable)
-	if dir == "" {
-		t.Skip("only with " + variable + ", as `make clients` runs it: it needs node, python and php")
-	}
+	dir := testenv.Clients(t)
 	c, want := startWithKeys(t)
 	for _, library := range []string{"ioredis", "node-redis", "redis-py", "phpredis"} {
 		for _, mode := range []string{"cluster", "plain"} {

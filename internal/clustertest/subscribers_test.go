@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strconv"
@@ -16,6 +15,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/rueidis"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // Client libraries subscribe through one node to a channel, a pattern and a sharded channel, and publish the time through another, ten times a second. All nodes are restarted meanwhile.
@@ -176,11 +177,7 @@ func TestGoLibrariesSubscribe(t *testing.T) {
 
 // TestLibrariesSubscribe runs the programs in testdata/clients, as .ci/clients has made them. Each prints a line for a message: its kind of subscription, and its text.
 func TestLibrariesSubscribe(t *testing.T) {
-	const variable = "RINGCACHE_CLIENTS"
-	dir := os.Getenv(variable)
-	if dir == "" {
-		t.Skip("only with " + variable + ", as `make clients` runs it: it needs node and python")
-	}
+	dir := testenv.Clients(t)
 	libraries := map[string]subscribingLibrary{}
 	for _, name := range []string{"ioredis", "node-redis", "redis-py"} {
 		libraries[name] = func(ctx context.Context, h *hearing, cluster bool, subscriber, publisher *Node) error {

@@ -41,6 +41,24 @@ func Tool(t testing.TB, name string) string {
 	return path
 }
 
+// clientsVariable names the folder into which .ci/clients has installed client libraries of other languages.
+const clientsVariable = "RINGCACHE_CLIENTS"
+
+// Clients is the folder with the programs that use client libraries of other languages. Where there is none the test is skipped, or fails if CI is set.
+func Clients(t testing.TB) string {
+	t.Helper()
+	Plainly(t, "other tests send the same commands")
+	dir := os.Getenv(clientsVariable)
+	switch {
+	case dir != "":
+	case os.Getenv("CI") != "":
+		t.Fatal(clientsVariable + " is not set, and CI is")
+	default:
+		t.Skip("only with " + clientsVariable + ", as `make clients` runs it: it needs node, python and php")
+	}
+	return dir
+}
+
 // debianPackage is what to install to get a program.
 func debianPackage(program string) string {
 	switch {

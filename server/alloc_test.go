@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// TestNoAllocationPerRequest: in a steady state a GET or SET allocates nothing on its way, local or proxied. What the nodes
+// TestNoAllocationPerRequest: in a steady state a request allocates nothing on its way, local or proxied, with one key or several. What the nodes
 // allocate beside it, ten times a second, is the slack: less than one allocation for each of the rounds, however slow the machine.
 func TestNoAllocationPerRequest(t *testing.T) {
 	for _, test := range []struct {
@@ -18,6 +18,7 @@ func TestNoAllocationPerRequest(t *testing.T) {
 		request func(string) (string, string)
 	}{
 		{"local GET", 1, get}, {"local SET", 1, set}, {"proxied GET", 2, get}, {"proxied SET", 2, set},
+		{"local EXISTS", 1, exists}, {"local transaction", 1, transaction}, {"local PUBLISH", 1, publication},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			p := steady(t, test.nodes, benchDepth, test.request)

@@ -61,6 +61,18 @@ const (
 func get(key string) (raw, reply string) { return cmd("GET " + key), "$32\r\n" + benchValue + "\r\n" }
 func set(key string) (raw, reply string) { return cmd("SET " + key + " " + benchValue), "+OK\r\n" }
 
+func exists(key string) (raw, reply string) { return cmd("EXISTS " + key + " other"), ":1\r\n" }
+
+func publication(channel string) (raw, reply string) {
+	return cmd("PUBLISH " + channel + " hello"), ":0\r\n"
+}
+
+func transaction(key string) (raw, reply string) {
+	write, written := set(key)
+	read, value := get(key)
+	return cmd("MULTI") + write + read + cmd("EXEC"), "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n" + written + value
+}
+
 func benchmark(b *testing.B, nodes int, request func(string) (string, string)) {
 	p := steady(b, nodes, benchDepth, request)
 	b.ReportAllocs() // of the whole process: both nodes and the client
@@ -74,3 +86,5 @@ func BenchmarkLocalGet(b *testing.B)   { benchmark(b, 1, get) }
 func BenchmarkLocalSet(b *testing.B)   { benchmark(b, 1, set) }
 func BenchmarkProxiedGet(b *testing.B) { benchmark(b, 2, get) }
 func BenchmarkProxiedSet(b *testing.B) { benchmark(b, 2, set) }
+
+func BenchmarkLocalTransaction(b *testing.B) { benchmark(b, 1, transaction) }

@@ -1,6 +1,7 @@
 package owner
 
 import (
+	"bytes"
 	"unsafe"
 
 	"github.com/ringcache/ringcache/internal/bus"
@@ -39,8 +40,13 @@ func (l *Loop) LookAhead(rd *resp.Reader, db uint8) int {
 	if n < 2 || !l.view.Leased { // before it is a member, a node does not know what keys hash by
 		return max(n, 1)
 	}
+	var last []byte
 	for _, key := range a.keys[:n] {
-		if slot := ring.SlotOf(key); key != nil && l.view.Elsewhere(slot) < 0 {
+		if key == nil || bytes.Equal(key, last) { // the commands of a transaction often have the same key
+			continue
+		}
+		last = key
+		if slot := ring.SlotOf(key); l.view.Elsewhere(slot) < 0 {
 			l.prefetch(slot)
 			a.refs.Add(l.Ctx.KS, slot, int(db), key)
 		}

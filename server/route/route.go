@@ -275,13 +275,21 @@ func (l *Loop) refused(r *request.Request, slots iter.Seq[uint16]) bool {
 	if l.own.Ctx.Good == nil || !r.Row.Has(command.Write) || r.ID.Repeat || r.Row.RunsScript() || l.n.Table.OnlyLooks(r.Row, r.Args) {
 		return false
 	}
+	if l.allGood(slots) {
+		return false
+	}
+	request.Fail(r.To, r.Tag, resp.ErrNoReplicas)
+	return true
+}
+
+// allGood reports whether all slots have the replicas that writes ask for. It must not see the request: the body of its loop is a closure, which would move every request to the heap.
+func (l *Loop) allGood(slots iter.Seq[uint16]) bool {
 	for slot := range slots {
 		if !l.own.Ctx.Good(slot) {
-			request.Fail(r.To, r.Tag, resp.ErrNoReplicas)
-			return true
+			return false
 		}
 	}
-	return false
+	return true
 }
 
 // everySlot are all slots.

@@ -38,6 +38,7 @@ type Conn struct {
 	accepted bool // counted in Loop.load
 	isUnix   bool
 	dirty    bool // in Loop.dirty
+	inCrowd  bool // in Loop.crowd
 	blocked  bool // the peer takes no more for now: waiting until it does
 	held     bool // Hold was called, and Release of all since then was not
 	paused   bool // Pause was called

@@ -17,7 +17,8 @@
 //
 // Replies of a whole batch so leave in one write per connection, whoever appended them. A connection that is
 // closed inside the batch gets no more callbacks except its Close, and its descriptor stays open until all events
-// of the batch were looked at: an event can never meet a stranger that was given the same descriptor number.
+// of the batch were looked at: an event can never meet a stranger that was given the same descriptor number. Only output that
+// many connections get may wait for a later batch: see crowd.go.
 //
 // # Two transports
 //

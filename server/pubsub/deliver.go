@@ -28,6 +28,8 @@ const (
 	// longBytes is from which length on a body is not copied for each subscriber. It is alone in its run. A shorter one shares its memory in the inbox with other items,
 	// so a subscriber that does not read it would keep more than its limit says.
 	longBytes = 64 << 10
+	// crowd is from how many subscribers of a group on their messages may wait to share a write. Writing to fewer takes less time than the next message needs to come.
+	crowd = 16
 	// keptBytes is the size up to which the buffers of a run are used again.
 	keptBytes = 256 << 10
 )
@@ -108,7 +110,11 @@ func (r *run) give(c Client, g *group) int {
 		c.PushLong(p, r.bodies[0])
 		return len(p) + min(len(r.bodies[0]), writeTurn)
 	}
-	c.Push(p)
+	if len(g.seats) >= crowd {
+		c.PushSoon(p)
+	} else {
+		c.Push(p)
+	}
 	return len(p)
 }
 

@@ -17,6 +17,8 @@ type Client interface {
 	Proto() int
 	// Push gives it whole messages, which are valid during the call only.
 	Push(p []byte)
+	// PushSoon is Push for messages that many clients get. They may wait a moment for the next ones.
+	PushSoon(p []byte)
 	// PushLong gives it a message that ends with a long string. head is all before that string's bytes, and is valid during the call only. body never changes.
 	PushLong(head, body []byte)
 }

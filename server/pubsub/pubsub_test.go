@@ -61,6 +61,8 @@ type client struct {
 
 func (c *client) Proto() int    { return c.proto }
 func (c *client) Push(p []byte) { c.got = append(c.got, p...) }
+func (c *client) PushSoon(p []byte) { c.Push(p) }
+
 func (c *client) PushLong(head, body []byte) {
 	c.got, c.long = append(append(append(c.got, head...), body...), "\r\n"...), body
 }
@@ -238,6 +240,7 @@ type deaf struct{ kept [][]byte }
 
 func (d *deaf) Proto() int              { return 2 }
 func (d *deaf) Push(p []byte)           { d.kept = append(d.kept, slices.Clone(p)) }
+func (d *deaf) PushSoon(p []byte)       { d.Push(p) }
 func (d *deaf) PushLong(_, body []byte) { d.kept = append(d.kept, body) }
 
 // TestUnreadMessagesKeepNoOthers: a message that is not read takes about the memory that counts for the subscriber's limit, and does not keep those that came with it.

@@ -48,15 +48,31 @@ func (s *Session) listener() *listener {
 func (s *Session) Proto() int { return int(s.proto) }
 
 // Push gives the client something that it has not asked for. p is valid during the call only.
-func (s *Session) Push(p []byte) { s.push(p, nil) }
+func (s *Session) Push(p []byte) {
+	if s.push(p, nil) {
+		s.c.Dirty()
+	}
+}
+
+// PushSoon is Push for what many clients get. It may wait a moment for more, and then leaves in one write with that.
+func (s *Session) PushSoon(p []byte) {
+	if s.push(p, nil) {
+		s.c.DirtySoon()
+	}
+}
 
 // PushLong is Push for what ends with a long string, whose bytes are not copied. head is all before them, and is valid during the call only. body must never change.
-func (s *Session) PushLong(head, body []byte) { s.push(head, body) }
+func (s *Session) PushLong(head, body []byte) {
+	if s.push(head, body) {
+		s.c.Dirty()
+	}
+}
 
-func (s *Session) push(p, long []byte) {
+// push reports whether it has added to the output. Otherwise the push waits for replies, or is dropped.
+func (s *Session) push(p, long []byte) bool {
 	size := len(p) + len(long)
 	if s.c.Closed() || s.ending || !s.hasRoomFor(size) {
-		return
+		return false
 	}
 	if s.l.usage.Count[usage.BytesOut] += int64(size); long != nil {
 		s.l.usage.Count[usage.BytesOut] += int64(len(endOfString))
@@ -67,7 +83,7 @@ func (s *Session) push(p, long []byte) {
 	}
 	if behind == s.places.head {
 		s.write(p, long)
-		return
+		return true
 	}
 	ls := s.listener()
 	if last := len(ls.pushes) - 1; last < 0 || !ls.pushes[last].takes(behind) {
@@ -76,6 +92,7 @@ func (s *Session) push(p, long []byte) {
 	last := &ls.pushes[len(ls.pushes)-1]
 	last.buf, last.long = longcopy.Append(last.buf, p), long
 	ls.pushBytes += size
+	return false
 }
 
 // isPassed reports whether pushes pass the reply of a command. Those of an unsubscribe are the last messages of its channels.
@@ -97,7 +114,7 @@ func (s *Session) endsWithPush() bool {
 
 const endOfString = "\r\n"
 
-// write adds a push to the output. The output of a client that does not read grows piece by piece, so it is never copied and takes no more memory than it has bytes.
+// write adds a push to the output, which the caller has to mark as dirty. The output of a client that does not read grows piece by piece, so it is never copied and takes no more memory than it has bytes.
 func (s *Session) write(p, long []byte) {
 	c := s.c
 	if cap(c.Out)-len(c.Out) < len(p) && len(c.Out) >= pushRoom {
@@ -113,7 +130,6 @@ func (s *Session) write(p, long []byte) {
 		c.Reserve(len(endOfString))
 		c.Out = append(c.Out, endOfString...)
 	}
-	c.Dirty()
 }
 
 // givePushes lets the pushes leave whose turn it is.
@@ -122,6 +138,7 @@ func (s *Session) givePushes() {
 	for len(ls.pushes) > 0 && int32(ls.pushes[0].behind-s.places.head) <= 0 { //nolint:gosec // positions may have begun anew
 		p := ls.pushes[0]
 		s.write(p.buf, p.long)
+		s.c.Dirty()
 		ls.pushBytes -= len(p.buf) + len(p.long)
 		ls.pushes[0], ls.pushes = push{}, ls.pushes[1:]
 	}

@@ -141,6 +141,7 @@ func (s *Session) PushAhead(p []byte) {
 	if !s.c.Closed() && !s.ending && s.hasRoomFor(len(p)) {
 		s.l.usage.Count[usage.BytesOut] += int64(len(p))
 		s.write(p, nil)
+		s.c.Dirty()
 	}
 }
 

@@ -418,3 +418,24 @@ func TestDeposedDriverServesNothing(t *testing.T) {
 	nodes[2].setMap(m)
 	c.wantReply("*2|$-1|$1|6|")
 }
+
+// TestDeposedPrimaryTellsNothingUndecided: a node loses a slot whose part of a transaction has reached no replica. That transaction never exists, and does not begin again, since
+// its WATCH has ended with the failover. So subscribers must get neither its message nor its events.
+func TestDeposedPrimaryTellsNothingUndecided(t *testing.T) {
+	nodes, cutters := startCut(t, layouts[2], [2]string{"from", "to"}, askAgain)
+	old, last := nodes[0], keyOn(0, 3, "last")
+	old.SetNotifications("K$")
+	sub, c := old.subscriber(t, "from", "__keyspace@0__:from", last), nodes[2].client(t)
+	c.want("WATCH from", "+OK|")
+	cutters[0].allow(0)
+	c.send(cmd("MULTI"), cmd("INCR from"), cmd("PUBLISH from counted"), cmd("INCR to"), cmd("EXEC"))
+	waitFor(t, "the part to be on its way", cutters[0].isCut)
+	change(nodes, func(m *ring.Map) { m.Slots[slotOf("from")] = ring.Slot{Primary: 1, Next: ring.None, Epoch: m.Epoch} })
+	for range 4 {
+		c.reply()
+	}
+	c.wantReply("*-1|")
+	c.wantMulti("*2|$-1|$-1|", "GET from", "GET to")
+	c.want("PUBLISH "+last+" end", ":1|")
+	sub.wantReply(pushed("*", "message", last, "end"))
+}

@@ -4,7 +4,7 @@ import "github.com/ringcache/ringcache/server/store"
 
 // Notes are what runs of commands have changed in the slots of a node since they began, so that it can be taken back. The zero value is ready.
 //
-// A [Ctx] that has Notes adds to them. One goroutine at a time uses them. Each slot with notes needs Undo or Forget in the end: until then nobody else may change
+// A [Ctx] that has Notes adds to them. One goroutine at a time uses them. Each slot with notes needs Undo, Forget or Abandon in the end: until then nobody else may change
 // its keys, and what they held before may take memory.
 type Notes struct {
 	store store.Notes
@@ -25,6 +25,12 @@ func (n *Notes) Undo(c *Ctx, slot uint16) {
 func (n *Notes) Forget(slot uint16) {
 	n.store.Forget(slot)
 	n.news.end(slot, false)
+}
+
+// Abandon is Forget for a slot that this node loses before it knows whether the changes stay. Subscribers are told nothing of them. The caller holds the lock of the slot.
+func (n *Notes) Abandon(slot uint16) {
+	n.store.Forget(slot)
+	n.news.end(slot, true)
 }
 
 // ofStore returns the part of the notes that the store keeps. Events find the whole by it.

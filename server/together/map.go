@@ -49,12 +49,13 @@ func (n *Node) lose(slot uint16) {
 	delete(n.opening, slot)
 	n.txn.Lose(slot)
 	n.keys.ended = append(n.keys.ended, slot)
+	n.keys.newsOf.Delete(slot)
 	n.keys.under(slot, func() {
 		if n.keys.taken.Get(slot) {
 			n.keys.notes.Undo(&n.keys.ctx, slot)
 			n.opt.Log.Drop(slot)
 		}
-		n.keys.notes.Forget(slot)
+		n.keys.notes.Abandon(slot) // the next primary decides about a part that was saved
 		n.opt.Log.Lost(slot)
 	})
 }

@@ -59,8 +59,8 @@ type client struct {
 	long  []byte // the last body that was lent
 }
 
-func (c *client) Proto() int    { return c.proto }
-func (c *client) Push(p []byte) { c.got = append(c.got, p...) }
+func (c *client) Proto() int        { return c.proto }
+func (c *client) Push(p []byte)     { c.got = append(c.got, p...) }
 func (c *client) PushSoon(p []byte) { c.Push(p) }
 
 func (c *client) PushLong(head, body []byte) {

@@ -172,14 +172,17 @@ func (n *Node) PID() int {
 	return n.cmd.Process.Pid
 }
 
-// Signal sends a signal to the process, if it runs.
+// Signal sends a signal to the process, if it runs. After SIGSTOP it returns when the process has stopped.
 func (n *Node) Signal(sig os.Signal) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.cmd == nil {
 		return
 	}
-	if err := n.cmd.Process.Signal(sig); err != nil && !errors.Is(err, os.ErrProcessDone) {
+	switch err := n.cmd.Process.Signal(sig); {
+	case err == nil && sig == syscall.SIGSTOP:
+		awaitStopped(n.cmd.Process.Pid)
+	case err != nil && !errors.Is(err, os.ErrProcessDone):
 		n.t.Errorf("signal %v: %v", sig, err)
 	}
 }

@@ -5,3 +5,5 @@ package clustertest
 import "syscall"
 
 func sysProcAttr() *syscall.SysProcAttr { return nil }
+
+func awaitStopped(int) {}

@@ -472,7 +472,7 @@ func TestBlockedOverALink(t *testing.T) {
 	// The client goes.
 	n = take()
 	c.nc.Close()
-	cancel(n, 0)
+	cancel(n, bus.FlagGone)
 	peer.answer(n, "*-1\r\n")
 	w.send(cmd("GET " + far))
 	peer.answer(peer.expect("GET "+far).ID, "$-1\r\n")

@@ -2,6 +2,7 @@ package server
 
 import (
 	"net"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -232,3 +233,33 @@ func TestLateCommandsOfHalfClosedClients(t *testing.T) {
 		c.wantEnd()
 	})
 }
+
+// TestDepartedIsNoError: workers that stop while they wait, as those of job queues do, show in no node's count of errors.
+func TestDepartedIsNoError(t *testing.T) {
+	nodes, keys := spreadKeys(t)
+	for _, nd := range nodes {
+		for line, waiters := range map[string]int{"BLPOP " + keys[0] + " 0": 1, with("BLPOP KEYS 0", keys): 3} {
+			for _, reset := range []bool{false, true} {
+				c := nd.client(t)
+				c.send(cmd(line))
+				waitAllWaiters(t, nodes, waiters)
+				if reset {
+					c.nc.(*net.TCPConn).SetLinger(0)
+				}
+				c.nc.Close()
+				waitAllWaiters(t, nodes, 0)
+			}
+		}
+	}
+	for i, nd := range nodes {
+		for _, l := range nd.loops {
+			onLoop(t, l, func() {}) // it has finished with what has left
+		}
+		c := nd.client(t)
+		if info := c.do("INFO errorstats") + c.do("INFO commandstats"); strings.Contains(info, "errorstat_") || someFailed.MatchString(info) {
+			t.Errorf("node %d counts errors that nobody has got: %s", i, info)
+		}
+	}
+}
+
+var someFailed = regexp.MustCompile(`failed_calls=[1-9]`)

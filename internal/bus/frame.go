@@ -45,6 +45,7 @@ const (
 	// FlagOffer marks what is no reply yet: the request is a lookout, and goes on waiting. The payload is a byte: whether its key has something for it.
 	FlagOffer uint8 = 1 << 3
 	FlagAgain uint8 = 1 << 0 // cancel: a lookout goes on waiting, and only its offer ends
+	FlagGone  uint8 = 1 << 1 // cancel: the client has gone, so the error is not counted. Nodes of older versions overlook it
 )
 
 // ErrFrame is what every malformed frame's error wraps.

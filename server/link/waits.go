@@ -44,9 +44,12 @@ func (b *Wait) LookAgain() {
 
 // send tells the peer that the waiting is cancelled.
 func (b *Wait) send() {
-	if b.why == request.TimedOut {
+	switch b.why {
+	case request.TimedOut:
 		b.tell(bus.FlagTimedOut)
-	} else {
+	case request.ClientGone:
+		b.tell(bus.FlagGone)
+	case request.Unblocked:
 		b.tell(0)
 	}
 }

@@ -131,6 +131,11 @@ func (b *Waiter) Cancel(why request.Ending) bool {
 	if !b.w.End() {
 		return false
 	}
+	if why == request.ClientGone { // no client gets this error, so it is not counted
+		b.l.req.Waits.Forget(b)
+		b.ID.To.Complete(b.ID.Tag, why.Reply(b.Proto))
+		return true
+	}
 	b.reply(why.Reply(b.Proto))
 	return true
 }

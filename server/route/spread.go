@@ -134,7 +134,8 @@ func (s *spread) Offered(tag uint32, something bool) {
 // end answers the client, and withdraws what has been sent.
 func (s *spread) end(reply []byte) {
 	s.Drop()
-	if s.l.usage.Commands.End(s.row, reply) {
+	gone := s.ending != nil && *s.ending == request.ClientGone // an error that no client gets is not counted
+	if !gone && s.l.usage.Commands.End(s.row, reply) {
 		s.l.own.Took(s.row, s.args, 0, s.ID) // its work was done by other commands
 	}
 	s.ID.To.Complete(s.ID.Tag, reply)

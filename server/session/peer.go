@@ -332,9 +332,12 @@ func (b *Peer) cancel(h *bus.Header) {
 		}
 		return
 	}
-	why := request.Unblocked // to one whose client has gone, too: nobody reads it
-	if h.Flags&bus.FlagTimedOut != 0 {
+	why := request.Unblocked
+	switch {
+	case h.Flags&bus.FlagTimedOut != 0:
 		why = request.TimedOut
+	case h.Flags&bus.FlagGone != 0:
+		why = request.ClientGone
 	}
 	b.l.router.Cancel(request.ID{To: b, Tag: h.ID}, why)
 }

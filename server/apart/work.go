@@ -255,6 +255,11 @@ func (r *run) look(marks []byte) []byte {
 
 // ask has a command done that the script calls.
 func (r *run) ask(row *command.Row, args [][]byte, db, proto int) []byte {
+	select {
+	case <-r.over: // nobody would take the reply, and the driver would wait to hand it over
+		return failed(errOver.Error())
+	default:
+	}
 	m := r.w.m
 	call, err := m.Works.New(row, clone(args), uint8(db), uint8(proto), m.Owner) //nolint:gosec // they came from there
 	if err != nil {

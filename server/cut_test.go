@@ -243,9 +243,14 @@ const askAgain = 400 * time.Millisecond
 
 // startCut starts three nodes, and answers the cutters in the streams of both keys. timeout is that of node 0.
 func startCut(t *testing.T, l layout, keys [2]string, timeout time.Duration) (nodes []*testNode, cutters [2]*cutter) {
+	return startCutWith(t, l, keys, timeout, askAgain)
+}
+
+// startCutWith is startCut with a node timeout for the other nodes.
+func startCutWith(t *testing.T, l layout, keys [2]string, timeout, others time.Duration) (nodes []*testNode, cutters [2]*cutter) {
 	nodes = startSomeWith(t, 3, 3, 1, testSettings, func(nodes []*testNode) {
 		for _, nd := range nodes {
-			nd.copying, nd.timeout = true, askAgain
+			nd.copying, nd.timeout = true, others
 		}
 		nodes[0].timeout = timeout
 	})

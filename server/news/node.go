@@ -239,7 +239,7 @@ func (n *Node) Sent() (arrived func() bool) {
 const flushStep = 500 * time.Microsecond
 
 // Flush returns when other nodes have all items that were published before, or after an eighth of the node timeout. A node calls it before it gives slots away, for what
-// transactions have published at the last moment. Then no item of their next primary can pass one of its own.
+// has been published at the last moment, such as the expiry of their last key. Then no item of their next primary can pass one of its own.
 func (n *Node) Flush() {
 	marks := n.marks(nil)
 	for until := time.Now().Add(n.opt.NodeTimeout / 8); !passed(marks) && time.Now().Before(until) && n.opt.Context.Err() == nil; {

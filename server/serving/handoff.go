@@ -1,6 +1,8 @@
 package serving
 
 import (
+	"iter"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -54,18 +56,16 @@ func (n *Node) Follow(m *ring.Map) {
 	n.Copies.SetMap(m)
 	n.reroute()
 	var busy, free, kept []uint16
-	gated, arrived := new(ring.SlotSet), func() bool { return true }
+	gated, taken, sending := new(ring.SlotSet), new(ring.SlotSet), false
 	if len(open) > 0 {
-		if gated = n.gatedSlots(); n.Sent != nil {
-			arrived = n.Sent()
-		}
+		gated, taken = n.gatedSlots(), n.takenOf(slices.Values(open))
+		sending = !n.sent()()
 	}
-	sending := !arrived()
 	for _, slot := range open {
 		st := &n.handoff.state[slot]
 		empty := n.Keyspace.SlotKeys(slot) == 0
 		switch e := &m.Slots[slot]; {
-		case e.IsInSync(e.Next), n.isTaken(slot), empty && (sending || gated.Has(slot) || n.hasTransactions(slot)):
+		case e.IsInSync(e.Next), taken.Has(slot), n.isTaken(slot), empty && (sending || gated.Has(slot) || n.hasTransactions(slot)):
 			busy = append(busy, slot)
 		case empty:
 			st.Store(released)
@@ -83,7 +83,7 @@ func (n *Node) Follow(m *ring.Map) {
 		n.WakeAll()
 	}
 	if len(busy) > 0 {
-		n.Go(func() { n.quiesce(m, busy, arrived) })
+		n.Go(func() { n.quiesce(m, busy) })
 	}
 	n.drops.by.Store(m)
 }
@@ -98,19 +98,24 @@ const (
 // quiesce releases the slots, which nobody writes to any more, as their replicas have all that was written, clients the replies, and transactions their end: once
 // another node is primary, a gate that still holds some would have to take the slot for lost. It ends with the map, whose successor
 // says which handoffs are open. The messages of their channels must have arrived as well, or those of the next primary could pass them.
-func (n *Node) quiesce(m *ring.Map, slots []uint16, arrived func() bool) {
+func (n *Node) quiesce(m *ring.Map, slots []uint16) {
 	tick := time.NewTicker(quietEvery)
 	defer tick.Stop()
 	began := clock.Mono()
 	n.Copies.SettleDrops(slots)
+	taken := n.takenOf(slices.Values(slots))
+	arrived := n.sent()
 	var free, kept, ending []uint16
 	for n.Cluster.Map() == m {
+		if still := n.takenOf(taken.All()); *still != *taken { // a transaction publishes at its end
+			taken, arrived = still, n.sent()
+		}
 		rest := slots[:0]
 		gated, sending := n.gatedSlots(), !arrived()
 		for _, slot := range slots {
 			copied := m.Slots[slot].IsInSync(m.Slots[slot].Next)
 			switch {
-			case sending || gated.Has(slot) || !n.Copies.Quiet(slot) || n.isTaken(slot):
+			case sending || gated.Has(slot) || !n.Copies.Quiet(slot) || taken.Has(slot) || n.isTaken(slot):
 				rest = append(rest, slot)
 			case !copied && n.Keyspace.SlotKeys(slot) > 0: // by a transaction that had it
 				n.handoff.state[slot].Store(refused)
@@ -171,6 +176,23 @@ func (n *Node) isTaken(slot uint16) bool {
 	n.Keyspace.LockSlot(slot)
 	defer n.Keyspace.UnlockSlot(slot)
 	return n.Keyspace.IsTaken(slot)
+}
+
+// takenOf returns those of some slots that transactions have.
+func (n *Node) takenOf(slots iter.Seq[uint16]) *ring.SlotSet {
+	taken := new(ring.SlotSet)
+	for slot := range slots {
+		taken.Set(slot, n.isTaken(slot))
+	}
+	return taken
+}
+
+// sent returns a function that reports whether other nodes have all that this node has published so far.
+func (n *Node) sent() (arrived func() bool) {
+	if n.Sent == nil {
+		return func() bool { return true }
+	}
+	return n.Sent()
 }
 
 // release tells transactions of slots that this node has released.

@@ -17,8 +17,13 @@ func TestNoAllocationPerRequest(t *testing.T) {
 		nodes   int
 		request func(string) (string, string)
 	}{
-		{"local GET", 1, get}, {"local SET", 1, set}, {"proxied GET", 2, get}, {"proxied SET", 2, set},
-		{"local EXISTS", 1, exists}, {"local transaction", 1, transaction}, {"local PUBLISH", 1, publication},
+		{"local GET", 1, get},
+		{"local SET", 1, set},
+		{"proxied GET", 2, get},
+		{"proxied SET", 2, set},
+		{"local EXISTS", 1, exists},
+		{"local transaction", 1, transaction},
+		{"local PUBLISH", 1, publication},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			p := steady(t, test.nodes, benchDepth, test.request)

@@ -175,6 +175,7 @@ func (l *Loop) dispatchHeld(r *request.Request) bool {
 
 // ExpireHeld answers the held requests whose wait has been too long.
 func (l *Loop) ExpireHeld(now time.Duration) {
+	var over []held
 	keep := l.held[:0]
 	for _, h := range l.held {
 		if now >= h.deadline && l.waitsItsTurn(&h) {
@@ -185,11 +186,14 @@ func (l *Loop) ExpireHeld(now time.Duration) {
 			continue
 		}
 		l.release(&h)
-		l.links.Over(h.to, h.id)
-		request.Fail(h.to, h.tag, l.notDone(h.id, h.raw, h.cover))
+		over = append(over, h)
 	}
 	clear(l.held[len(keep):])
 	l.held = keep
+	for _, h := range over { // only now, because who gets an error may cancel or add held requests
+		l.links.Over(h.to, h.id)
+		request.Fail(h.to, h.tag, l.notDone(h.id, h.raw, h.cover))
+	}
 }
 
 // DownError is what a client is told of a request, as RESP, whose slot nobody serves, or that there is no room for.

@@ -38,3 +38,24 @@ func TestSpreadIsHeldInVain(t *testing.T) {
 		})
 	}
 }
+
+// TestSpreadIsServedAfterHolding: the requests for two streams are held until the client's node takes over. The first finds an entry before the second has been tried again.
+// The client gets that entry, and does not wait for one in the second stream.
+func TestSpreadIsServedAfterHolding(t *testing.T) {
+	keys := [3]string{keyOn(1, 2, "a"), keyOn(1, 2, "b"), keyOn(0, 2, "near")}
+	nd, links, nodes := played(t, testSettings)
+	peer := awaitLink(t, nd, links, nodes[1])
+	c, w := nd.client(t), nd.client(t)
+	w.send(cmd("XADD " + keys[0] + " 1-1 f v"))
+	peer.request()
+	c.send(cmd(with("XREAD BLOCK 0 STREAMS KEYS 0 0 0", keys)))
+	peer.request()
+	peer.request()
+	nodes[1].bus.Close()
+	peer.nc.Close()
+	waitHeld(t, nd, 3, 0)
+	failover(nodes, 0)
+	w.wantReply("$3|1-1|")
+	c.wantReply(spreadReply("*1|*2|K|*1|*2|1-1|*2|f|v|", keys[0], ""))
+	waitWaiters(t, nd, 0)
+}

@@ -120,7 +120,7 @@ func (l *Loop) HoldUntil(from time.Duration) time.Duration { return l.view.HoldF
 func (l *Loop) RetryHeld() {
 	list := l.held
 	inTurn(list)
-	l.held, l.heldBytes = nil, [2]int{}
+	l.held, l.heldBytes, l.retrying = nil, [2]int{}, true
 	clear(l.heldSlots) // each waits only behind those before it
 	for _, t := range l.turns {
 		l.holdSlots(t.slots, t.hops)
@@ -161,7 +161,17 @@ func (l *Loop) RetryHeld() {
 		}
 	}
 	clear(list[len(keep):])
-	l.held = append(keep, l.held...)
+	missed := l.missed
+	l.held, l.retrying, l.missed = append(keep, l.held...), false, nil
+	for _, c := range missed {
+		l.Cancel(c.id, c.why)
+	}
+}
+
+// missedCancel is a cancel that has not found its request while the held ones were tried again. It is repeated afterwards.
+type missedCancel struct {
+	id  request.ID
+	why request.Ending
 }
 
 // dispatchHeld tries a held request, and reports whether it need not be held any longer.
@@ -254,6 +264,9 @@ func (l *Loop) Cancel(id request.ID, why request.Ending) bool {
 func (l *Loop) cancelHeld(id request.ID, why request.Ending) bool {
 	i := slices.IndexFunc(l.held, func(h held) bool { return h.to == id.To && h.tag == id.Tag })
 	if i < 0 {
+		if l.retrying { // it may be among those that RetryHeld has taken out
+			l.missed = append(l.missed, missedCancel{id, why})
+		}
 		return false
 	}
 	h := l.held[i]

@@ -76,6 +76,8 @@ type Loop struct {
 	held      []held               // requests that wait, their place in the order kept by their taker
 	heldBytes [2]int               // by link.KindBySize
 	heldSlots map[request.Line]int // how many of them, and of the turns, have a key in the slot
+	retrying  bool                 // RetryHeld is under way
+	missed    []missedCancel       // meanwhile
 	turns     turns
 	since     time.Duration // when the cause began for which the last request could not be served; 0 = now
 	busyAt    time.Duration // monotonic: when a request last got BUSY

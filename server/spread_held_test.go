@@ -1,10 +1,13 @@
 package server
 
 import (
+	"net"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/ringcache/ringcache/server/resp"
+	"github.com/ringcache/ringcache/server/usage"
 )
 
 // TestSpreadIsHeldInVain: the owner of two keys dies, and nobody takes over. When the first request of a command is given up, the command withdraws the others, which are held too.
@@ -58,4 +61,43 @@ func TestSpreadIsServedAfterHolding(t *testing.T) {
 	w.wantReply("$3|1-1|")
 	c.wantReply(spreadReply("*1|*2|K|*1|*2|1-1|*2|f|v|", keys[0], ""))
 	waitWaiters(t, nd, 0)
+}
+
+// TestSpreadEndsWithItsClient: a client goes while its command waits for the word of an owner, and that word never comes. Nothing of the command may stay.
+func TestSpreadEndsWithItsClient(t *testing.T) {
+	far, near := keyOn(1, 2, "far"), keyOn(0, 2, "near")
+	for _, line := range []string{"BLPOP " + far + " " + near + " 0", "XREAD BLOCK 0 STREAMS " + far + " " + near + " 0 0"} {
+		for _, shuts := range []bool{false, true} {
+			t.Run(line+map[bool]string{true: ", after its end"}[shuts], func(t *testing.T) {
+				nd, links, nodes := played(t, testSettings)
+				peer := awaitLink(t, nd, links, nodes[1])
+				c, admin := nd.client(t), nd.client(t)
+				id := strings.Trim(c.do("CLIENT ID"), ":|")
+				c.send(cmd(line))
+				if h, _ := peer.request(); strings.HasPrefix(line, "BLPOP") {
+					peer.offer(h.ID, 1)
+					peer.expect("LPOP " + far)
+				}
+				if shuts {
+					c.nc.(*net.TCPConn).CloseWrite()
+					waitFor(t, "the end to be seen", func() bool { return departed(t, nd) == 1 })
+				}
+				admin.want("CLIENT KILL ID "+id, ":1|")
+				waitFor(t, "the session to end", func() bool { return nd.sessions.Clients() == 1 })
+				nodes[1].bus.Close()
+				peer.nc.Close()
+				l := nd.loops[0]
+				waitFor(t, "nothing to wait", func() bool {
+					left := 0
+					onLoop(t, l, func() {
+						for range l.req.Waits.All() {
+							left++
+						}
+					})
+					return left == 0 && nd.owner.Waiters.Len() == 0 && nd.count(usage.Blocked) == 0
+				})
+				waitSettled(t, nd)
+			})
+		}
+	}
 }

@@ -159,8 +159,13 @@ func (s *spread) By(uint32) request.ID { return s.ID.To.By(s.ID.Tag) }
 // Shares implements request.Taker.
 func (s *spread) Shares() bool { return false }
 
-// Cancel implements request.Pending. If the client is being served, it gets that reply.
+// Cancel implements request.Pending. If the client is being served, it gets that reply. For one whose connection is closed it ends at once, because gates and links drop the
+// replies that it would wait for.
 func (s *spread) Cancel(why request.Ending) bool {
+	if !s.over && s.ID.To.Gone() {
+		s.Drop()
+		return true
+	}
 	if s.over || s.ending != nil {
 		return false
 	}

@@ -143,13 +143,13 @@ func (s *Session) withdraws(args [][]byte) bool {
 }
 
 // Leaving implements request.Client.
-func (s *Session) Leaving() request.Taker { return &leaving{s} }
+func (s *Session) Leaving() request.Taker { return leaving{s} }
 
-// leaving takes the reply to a command that was at a peer when its client sent no more.
+// leaving takes the reply to a command that was at a peer when its client sent no more. Those of one session are equal, so the session finds the command again.
 type leaving struct{ s *Session }
 
 // Complete implements request.Taker.
-func (v *leaving) Complete(tag uint32, reply []byte) {
+func (v leaving) Complete(tag uint32, reply []byte) {
 	switch {
 	case v.s.closed:
 	case bytes.HasPrefix(reply, unservedReply), bytes.HasPrefix(reply, lostReply):
@@ -160,13 +160,13 @@ func (v *leaving) Complete(tag uint32, reply []byte) {
 }
 
 // Gone implements request.Taker.
-func (v *leaving) Gone() bool { return v.s.closed }
+func (v leaving) Gone() bool { return v.s.closed }
 
 // By implements request.Taker.
-func (v *leaving) By(tag uint32) request.ID { return request.ID{To: v.s, Tag: tag} }
+func (v leaving) By(tag uint32) request.ID { return request.ID{To: v.s, Tag: tag} }
 
 // Shares implements request.Taker.
-func (v *leaving) Shares() bool { return false }
+func (v leaving) Shares() bool { return false }
 
 // How the replies begin to what was withdrawn, and to what may have been served by an owner that failed.
 var unservedReply, lostReply = []byte("-UNBLOCKED "), []byte("-" + request.ErrLostWrite)

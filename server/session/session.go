@@ -449,6 +449,9 @@ func (s *Session) Close(_ *front.Conn, err error) {
 	s.closed = true
 	if s.barrier {
 		s.l.router.Cancel(request.ID{To: s, Tag: s.waitTag}, request.ClientGone)
+		if p := s.l.req.Waits.Get(request.ID{To: s.Leaving(), Tag: s.waitTag}); p != nil {
+			p.Cancel(request.ClientGone)
+		}
 	}
 	s.l.node.clients.Add(-1)
 	s.forget()

@@ -101,3 +101,37 @@ func TestSpreadEndsWithItsClient(t *testing.T) {
 		}
 	}
 }
+
+// TestSpreadLooksBeforeItTimesOut: the time-out ends before the owners have said what they have. What has been there all the time is the reply, as it is with one owner.
+func TestSpreadLooksBeforeItTimesOut(t *testing.T) {
+	far, near := keyOn(1, 2, "far"), keyOn(0, 2, "near")
+	for _, test := range []struct{ name, popped, near, want string }{
+		{"the far key has something", "$1\r\nx\r\n", "", taken(far, "x")},
+		{"the near key has something", "", "y", taken(near, "y")},
+		{"somebody is faster at the far key", "$-1\r\n", "y", taken(near, "y")},
+		{"no key has anything", "", "", "*-1|"},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			nd, links, nodes := played(t, testSettings)
+			peer := awaitLink(t, nd, links, nodes[1])
+			c, l := nd.client(t), nd.loops[0]
+			if test.near != "" {
+				c.do("RPUSH " + near + " " + test.near)
+			}
+			c.send(cmd("BLPOP " + far + " " + near + " 0.001"))
+			lookout := peer.expect("look-out " + far + " 1 0").ID
+			waitFor(t, "the time to be up", func() (up bool) {
+				onLoop(t, l, func() { up = l.req.Waits.NextAlarm() == 0 })
+				return up
+			})
+			if test.popped == "" {
+				peer.offer(lookout, 0)
+			} else {
+				peer.offer(lookout, 1)
+				peer.answer(peer.expect("LPOP "+far).ID, test.popped)
+			}
+			c.wantReply(test.want)
+			waitWaiters(t, nd, 0)
+		})
+	}
+}

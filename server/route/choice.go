@@ -18,6 +18,7 @@ type choice struct {
 	keys []chosenKey
 
 	looked bool // once it is known of each key that it had nothing, their order does not matter any more
+	late   bool // the time was up before that
 	taking int  // the key that something is being taken from, counted from 1; 0 = none
 	busy   bool // lookouts are being sent
 }
@@ -81,7 +82,9 @@ func (c *choice) next() {
 			return
 		}
 	}
-	c.looked = true
+	if c.looked = true; c.late {
+		c.s.Cancel(request.TimedOut)
+	}
 }
 
 // offered is told whether a lookout has something.
@@ -117,7 +120,7 @@ func (c *choice) took(reply []byte) {
 		if k.state == offered {
 			k.state = without
 		}
-		if p, ok := s.l.req.Waits.Get(request.ID{To: s, Tag: uint32(i)}).(request.Lookout); ok { //nolint:gosec // fewer than arguments
+		if p, ok := s.l.req.Waits.Get(request.ID{To: s, Tag: uint32(i)}).(request.Lookout); ok && !c.late { //nolint:gosec // fewer than arguments
 			p.LookAgain()
 		}
 		c.next()

@@ -189,5 +189,11 @@ func (s *spread) Leave() {
 	s.Cancel(request.ClientGone)
 }
 
-// Due implements request.Pending: its time is up.
-func (s *spread) Due() { s.Cancel(request.TimedOut) }
+// Due implements request.Pending: its time is up. Each key is looked at once all the same, as it may have had something all the time.
+func (s *spread) Due() {
+	if c, ok := s.how.(*choice); ok && !c.looked {
+		c.late = true
+		return
+	}
+	s.Cancel(request.TimedOut)
+}

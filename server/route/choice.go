@@ -17,7 +17,8 @@ type choice struct {
 	typ  store.Type // of the keys that can serve it
 	keys []chosenKey
 
-	looked bool // once it is known of each key that it had nothing, their order does not matter any more
+	first  int  // the keys before this one have nothing
+	looked bool // it has been known of each key that it had nothing
 	late   bool // the time was up before that
 	taking int  // the key that something is being taken from, counted from 1; 0 = none
 	busy   bool // lookouts are being sent
@@ -66,18 +67,16 @@ func (c *choice) next() {
 	if c.busy || c.s.over || c.taking > 0 {
 		return
 	}
-	for i := range c.keys {
-		k := &c.keys[i]
+	for ; c.first < len(c.keys); c.first++ {
+		k := &c.keys[c.first]
 		switch k.state {
 		case unseen:
-			if !c.looked {
-				return
-			}
+			return
 		case refused:
 			c.s.end(k.refusal)
 			return
 		case offered:
-			c.taking = i + 1
+			c.taking = c.first + 1
 			c.s.send(c.s.row.AppendAtOnce(nil, c.s.args, k.at), c.takeTag(), command.RequestID{})
 			return
 		}
@@ -91,7 +90,7 @@ func (c *choice) next() {
 func (c *choice) offered(tag uint32, something bool) {
 	c.keys[tag].state = without
 	if something {
-		c.keys[tag].state = offered
+		c.keys[tag].state, c.first = offered, min(c.first, int(tag))
 	}
 	c.next()
 }
@@ -102,6 +101,7 @@ func (c *choice) complete(tag uint32, reply []byte) {
 		return
 	}
 	c.keys[tag].state, c.keys[tag].refusal = refused, bytes.Clone(reply)
+	c.first = min(c.first, int(tag))
 	c.next()
 }
 

@@ -55,6 +55,7 @@ type run struct {
 	at      int                   // the slots before this place are there, or under way
 	tries   int
 	stopped bool             // it begins again at the next reminder
+	unasked bool             // see Forsake
 	last    few[uint16, int] // number of the last command that needs a slot
 	first   int              // of the first command under way
 	batch   []Step
@@ -132,6 +133,14 @@ func (n *Node) Withdraw(request writeid.ID) bool {
 	return true
 }
 
+// Forsake says that the work of a request has been ended, and must not begin again. Unless it has been saved, its transaction is given back at the next tick. Forsake
+// sends nothing, so it may be called while the node has no lease.
+func (n *Node) Forsake(request writeid.ID) {
+	if r := n.requests[name(request)]; r != nil {
+		r.unasked = true
+	}
+}
+
 // Resume says that a work which has returned Later can tell more.
 func (n *Node) Resume(request writeid.ID) {
 	if r := n.requests[name(request)]; r != nil && r.thinks && !r.stopped && !r.saved {
@@ -154,6 +163,10 @@ func (n *Node) remove(r *run) {
 }
 
 func (n *Node) begin(r *run) {
+	if r.unasked {
+		n.opt.Store.Reply(r.request, nil, false) // a repeat may wait for it, which has a work of its own
+		return
+	}
 	r.got.clear()
 	r.asked.clear()
 	r.last.clear()
@@ -190,7 +203,7 @@ func (n *Node) retry(r *run, later bool) {
 	n.add(r)
 }
 
-// abandon ends a transaction whose home is another node by now. If it was saved, its slots decide.
+// abandon ends a transaction whose home is another node by now, or that is forsaken. If it was saved, its slots decide.
 func (n *Node) abandon(r *run) {
 	n.giveBack(r)
 	n.opt.Store.Reply(r.request, nil, false)

@@ -250,7 +250,9 @@ func (n *Node) Tick(now time.Duration) {
 		n.unused = nil
 	}
 	for _, id := range n.sortedRuns() {
-		if r := n.runs[id]; r != nil && now >= r.next {
+		if r := n.runs[id]; r != nil && r.unasked && !r.saved {
+			n.abandon(r)
+		} else if r != nil && now >= r.next {
 			n.remind(r)
 		} else if r != nil && now >= r.held+n.again() && !r.saved && !r.stopped && r.checks == nil {
 			n.hold(r) // it makes progress, but maybe not in all of its slots

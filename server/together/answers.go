@@ -116,6 +116,7 @@ func (n *Node) handBack(now time.Duration) {
 	for _, list := range n.begun {
 		for _, b := range list {
 			if now-b.since > hold {
+				n.txn.Forsake(b.id)
 				n.answer(b.id, nil, false)
 				break
 			}

@@ -84,12 +84,22 @@ func (n *Node) giveUp(now time.Duration) {
 		for _, b := range list {
 			if now-max(b.since, n.AtWork()) > hold && n.txn.GiveUp(b.id) {
 				w := resp.Writer{}
-				w.Error(resp.ErrSlotNotServed)
+				w.Error(n.inVain(b.id))
 				n.answer(b.id, w.B, true)
 				break
 			}
 		}
 	}
+}
+
+// inVain is the error for a request that is given up. If it has been sent before, that attempt may have parts which are not decided yet.
+func (n *Node) inVain(id writeid.ID) string {
+	for _, b := range n.begun[id.Number] {
+		if b.id.Origin == id.Origin && b.r.ID.Repeat {
+			return request.ErrLostWrite
+		}
+	}
+	return resp.ErrSlotNotServed
 }
 
 // panicked answers the command over which the node ends: else another node would repeat it to the next owner of its keys, which would end by it, too.

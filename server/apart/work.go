@@ -1,6 +1,7 @@
 package apart
 
 import (
+	"bytes"
 	"errors"
 	"sync"
 	"time"
@@ -33,6 +34,7 @@ type Work struct {
 	Good func(slot uint16) bool
 
 	m       *Maker
+	row     *command.Row      // of the request
 	list    []command.Planned // the commands of a transaction, or the one that calls a script
 	exec    bool
 	proto   uint8 // of the reply to the request
@@ -45,7 +47,7 @@ type Work struct {
 // New makes the work of a call of a script, or of a transaction with such calls, which has taken a place. It keeps args. slots are those of its keys, or any one that this
 // node has.
 func (m *Maker) New(row *command.Row, args [][]byte, db, proto uint8, slots []uint16) *Work {
-	w := &Work{m: m, slots: slots, exec: row.IsTransaction(), proto: proto}
+	w := &Work{m: m, row: row, slots: slots, exec: row.IsTransaction(), proto: proto}
 	if w.exec {
 		w.list, _ = m.Works.Table.Plan(nil, args)
 	} else {
@@ -189,11 +191,22 @@ func (r *run) do() {
 	}
 	r.Lock()
 	if r.done = true; !r.ended {
-		r.ended, r.reply = true, reply
-		r.undo = undo || w.running.Killed() != nil
+		r.ended, r.reply, r.undo = true, reply, undo
+		if why := w.running.Killed(); why != nil {
+			r.reply, r.undo = w.killed(reply, why), true
+		}
 	}
 	r.Unlock()
 	w.m.GoOn(w.id)
+}
+
+// killed is the reply to a request that was killed, and would have had this one. Other commands of a transaction have their results all the same, and so has a script that
+// was just about to end. All of that is taken back, so the client must not get it.
+func (w *Work) killed(reply []byte, why error) []byte {
+	if resp.IsError(reply) && bytes.Contains(reply, []byte(why.Error())) {
+		return reply
+	}
+	return failed(w.row.Refusal("ERR " + why.Error()))
 }
 
 func (r *run) all() (reply []byte, undo bool) {

@@ -3,6 +3,7 @@ package apart
 import (
 	"bytes"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -128,7 +129,9 @@ type run struct {
 	sync.Mutex          // guards what follows
 	call       txn.Work // what the script has called
 	begun      bool
-	steps      int // of the call
+	steps      int  // of the call
+	writes     bool // a step of the call may change something
+	wrote      bool // so may an earlier call that was not refused
 	ended      bool
 	done       bool // its goroutine is through
 	reply      []byte
@@ -152,6 +155,8 @@ func (r *run) show() {
 	}
 }
 
+var noMemory = failed(resp.ErrOOM)
+
 // next returns the next steps of what the script has called.
 func (r *run) next(results [][]byte) []txn.Step {
 	r.Lock()
@@ -162,20 +167,27 @@ func (r *run) next(results [][]byte) []txn.Step {
 	case r.call == nil:
 		return txn.Later
 	case !r.begun:
-		r.begun, r.steps, results = true, 0, nil
+		r.begun, r.steps, r.writes, results = true, 0, false, nil
 		r.call.Begin()
 	}
 	steps := r.call.Next(results)
 	if r.steps += len(steps); len(steps) > 0 {
+		r.writes = r.writes || slices.ContainsFunc(steps, func(s txn.Step) bool { return len(s.Slots) > 0 && !s.Reads })
 		return steps
 	}
 	reply, undo := r.call.Reply()
 	r.call = nil
-	if undo && r.steps > 1 { // a part of the command may have been done
+	// Redis asks for memory before a transaction, and before the first write of a script. Owners ask at each command, so a later refusal would leave a part done.
+	full := undo && bytes.Equal(reply, noMemory) && (r.wrote || r.w.exec)
+	if full {
+		reply = failed(r.w.row.Refusal(resp.ErrOOM))
+	}
+	if full || undo && r.steps > 1 { // a part of the command may have been done
 		r.ended, r.undo, r.reply = true, true, reply
 		r.stopper.Stop(errOver)
 		return nil
 	}
+	r.wrote = r.wrote || r.writes && !undo
 	r.replies <- reply // there is room: the script waits for it
 	return txn.Later
 }

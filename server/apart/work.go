@@ -199,6 +199,8 @@ func (r *run) do() {
 	select {
 	case <-r.over: // it may have been cut short, and its transaction may go on all the same: when the node has its lease again
 		reply, undo = failed("ERR "+errOver.Error()), true
+	case <-w.m.Closed: // that stops scripts, too, and the driver may go on for a moment
+		reply, undo = failed("ERR "+errOver.Error()), true
 	default:
 	}
 	r.Lock()

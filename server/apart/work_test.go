@@ -1,6 +1,7 @@
 package apart
 
 import (
+	"context"
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/writeid"
@@ -8,6 +9,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/across"
 	"github.com/ringcache/ringcache/server/command"
+	"github.com/ringcache/ringcache/server/script"
 	"github.com/ringcache/ringcache/server/scripts"
 )
 
@@ -36,5 +38,42 @@ func TestGivenUpTransactionAsksNoMore(t *testing.T) {
 	defer m.Scripts.End(w.running)
 	if _, undo := w.Reply(); !undo {
 		t.Error("the transaction is not undone")
+	}
+}
+
+// TestScriptEndsWithItsNode closes the node while a script computes. The driver may go on for a moment, and must not save what the script has done so far.
+func TestScriptEndsWithItsNode(t *testing.T) {
+	ctx, closeNode := context.WithCancel(t.Context())
+	table := command.NewTable()
+	m := &Maker{Works: &across.Maker{Table: table}, Scripts: scripts.New(scripts.Options{Context: ctx}), Closed: ctx.Done()}
+	m.Go = func(do func()) { do() }
+	m.GoOn = func(writeid.ID) {}
+	args := [][]byte{[]byte("EVAL"), []byte("while true do end"), []byte("0")}
+	w := m.New(table.Lookup(args), args, 0, 2, []uint16{0})
+	closeNode()
+	w.Begin()
+	defer m.Scripts.End(w.running)
+	if reply, undo := w.Reply(); !undo {
+		t.Errorf("the script is not undone, and answers %q", reply)
+	}
+}
+
+// TestKilledAtItsEnd kills a script too late to stop it. It is taken back, so its result is no reply.
+func TestKilledAtItsEnd(t *testing.T) {
+	table := command.NewTable()
+	m := &Maker{Works: &across.Maker{Table: table}, Scripts: scripts.New(scripts.Options{}), GoOn: func(writeid.ID) {}}
+	args := [][]byte{[]byte("EVAL"), []byte("return 1"), []byte("0")}
+	w := m.New(table.Lookup(args), args, 0, 2, []uint16{0})
+	m.Go = func(do func()) {
+		w.running.Attempt(new(script.Stopper)) // the kill does not reach the script
+		if err := m.Scripts.Kill(scripts.KindScript); err != nil {
+			t.Error(err)
+		}
+		do()
+	}
+	w.Begin()
+	defer m.Scripts.End(w.running)
+	if reply, undo := w.Reply(); !undo || reply[0] != '-' {
+		t.Errorf("got %q, and undo is %v", reply, undo)
 	}
 }

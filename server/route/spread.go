@@ -72,6 +72,9 @@ func (l *Loop) spread(r *request.Request) request.Verdict {
 			r.To.Complete(r.Tag, refusal)
 			return request.Finished
 		}
+		if c, ok := r.To.(client); ok && len(l.slots) > len(wait.Keys) && !c.MaySpread(r.Tag, l.slots) {
+			return request.MustDrain // it has a destination, which the element reaches by a transaction
+		}
 		if now := clock.Mono(); wait.Millis > 0 && wait.Millis < int64(request.Never-now)/int64(time.Millisecond) {
 			due = now + time.Duration(wait.Millis)*time.Millisecond
 		}

@@ -8,7 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/ring"
 )
 
 // TestSpreadGroups has consumers of one group read streams of three nodes, one of them or several, while others add entries. Each entry is in one reply, and nobody waits while
@@ -78,4 +80,59 @@ func (c *tclient) tryReplyTo(line string) (string, error) {
 		return "", err
 	}
 	return c.tryReply()
+}
+
+// TestSpreadGroupAfterLoss: the owner of one stream may have given out an entry when its link breaks, and another stream has one at the same time. The client gets both,
+// whether the first request is withdrawn before the link breaks, while it is held, or when it has been sent again to an owner that cannot look yet.
+func TestSpreadGroupAfterLoss(t *testing.T) {
+	far, near := keyOn(1, 2, "far"), keyOn(0, 2, "near")
+	entry := func(key string) string { return spreadReply("*2|K|*1|*2|1-1|*2|f|v|", key, "") }
+	for _, when := range []string{"before", "held", "repeated", "moved"} {
+		t.Run(when, func(t *testing.T) {
+			nd, links, nodes := played(t, testSettings)
+			peer := awaitLink(t, nd, links, nodes[1])
+			c, w := nd.client(t), nd.client(t)
+			w.want("XGROUP CREATE "+near+" g 0 MKSTREAM", "+OK|")
+			c.send(cmd("XREADGROUP GROUP g me BLOCK 0 STREAMS " + far + " " + near + " > >"))
+			line := "XREADGROUP GROUP g me BLOCK 0 STREAMS " + far + " >"
+			peer.expect(line)
+			id := peer.ids[line]
+			waitWaiters(t, nd, 1)
+			switch when {
+			case "before":
+				w.do("XADD " + near + " 1-1 f v")
+				peer.request() // the cancel
+				peer.nc.Close()
+				peer = awaitLink(t, nd, links, nodes[1])
+			case "held":
+				change(nodes, func(m *ring.Map) { m.Slots[slotOf(far)].Primary = ring.None })
+				peer.nc.Close()
+				waitHeld(t, nd, 1, 0)
+				w.do("XADD " + near + " 1-1 f v")
+				waitWaiters(t, nd, 0)
+				w.want("PING", "+PONG|") // the batch that has served the second stream is over
+				change(nodes, func(m *ring.Map) { m.Slots[slotOf(far)].Primary = 1 })
+				peer = awaitLink(t, nd, links, nodes[1])
+			default:
+				peer.nc.Close()
+				peer = awaitLink(t, nd, links, nodes[1])
+				repeat := peer.expect(line).ID
+				w.do("XADD " + near + " 1-1 f v")
+				peer.request() // the cancel
+				if when == "moved" {
+					peer.moved(repeat, cmd(line))
+				} else {
+					peer.answer(repeat, "*-1\r\n")
+				}
+			}
+			line = strings.Replace(line, "BLOCK 0", "BLOCK 1", 1)
+			h := peer.expect(line)
+			if again := peer.ids[line]; h.Flags&bus.FlagRepeat == 0 || again.Origin != id.Origin || again.Number != id.Number {
+				t.Errorf("asked by the id %v, and not %v", again, id)
+			}
+			peer.answer(h.ID, strings.ReplaceAll("*1|"+entry(far), "|", "\r\n"))
+			c.wantReply("*2|" + entry(far) + entry(near))
+			waitSettled(t, nd)
+		})
+	}
 }

@@ -82,7 +82,7 @@ func (k *Link) replies(p []byte) ([]byte, error) {
 			to.Offered(f.tag, something)
 			continue
 		}
-		if string(p[bus.HeaderSize:end]) == lostRead && k.readAgain(h.ID) {
+		if string(p[bus.HeaderSize:end]) == lostRead && k.readAgain(h.ID) || f.waits && k.insist(h.ID, p[bus.HeaderSize:end]) {
 			p = p[end:]
 			continue
 		}

@@ -1,6 +1,7 @@
 package link
 
 import (
+	"bytes"
 	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
@@ -100,6 +101,9 @@ func (k *Link) moved(id uint32, raw []byte) {
 	k.drop(id)
 	args, ok := k.l.req.Parse(raw)
 	ok = ok && k.l.req.MayWait(args)
+	if ok && b.cancelled && request.Insists(b.ID.To, name) {
+		b.cancelled, raw = false, k.l.req.Shortest(raw)
+	}
 	if !ok || b.ID.To.Gone() || b.cancelled || !passedOn && !name.Repeat {
 		k.l.Over(b.ID.To, name)
 		name = command.RequestID{}
@@ -125,6 +129,23 @@ func (k *Link) moved(id uint32, raw []byte) {
 // peer cannot serve yet: it is sent again with the next map or tick.
 const waitedAtAll = 50 * time.Millisecond
 
+// insist tries a repeat again that a cancel has ended without a result, if its taker insists, and reports whether it does. The peer may have held it, and so not have
+// looked whether an earlier owner has served it.
+func (k *Link) insist(id uint32, reply []byte) bool {
+	f := &k.flights[id-1]
+	if !request.Insists(f.to, f.id) {
+		return false
+	}
+	if b := k.waitOf(f); b == nil || !b.cancelled || !bytes.Equal(reply, b.why.Reply(f.proto)) {
+		return false
+	}
+	f.ck.join()
+	k.retryWaiting(id, f.id, k.l.view.HoldFor(k.l.ev.Mono(), 0))
+	k.drop(id)
+	k.l.req.Wake = true
+	return true
+}
+
 // retryWaiting tries a request again whose link was lost, with what is left of its time-out. A write that may have been served is asked
 // for even when no time is left.
 func (k *Link) retryWaiting(id uint32, name command.RequestID, deadline time.Duration) {
@@ -133,9 +154,12 @@ func (k *Link) retryWaiting(id uint32, name command.RequestID, deadline time.Dur
 	raw := f.ck.buf[f.off : f.off+f.n]
 	b := k.waitOf(f)
 	if b != nil && b.cancelled {
-		l.Settled(f.to, name)
-		b.ID.End(f.proto, b.why, name)
-		return
+		if !request.Insists(f.to, name) {
+			l.Settled(f.to, name)
+			b.ID.End(f.proto, b.why, name)
+			return
+		}
+		raw = l.req.Shortest(raw)
 	}
 	if args, ok := l.req.Parse(raw); ok && b != nil && b.Timed {
 		row := l.req.Lookup(args)

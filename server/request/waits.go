@@ -230,6 +230,29 @@ func (why Ending) Reply(proto uint8) []byte {
 	return w.B
 }
 
+// Insister is a Taker that cannot always tell its client that a write may or may not have been done.
+type Insister interface {
+	Taker
+	// Insists reports whether that is so now.
+	Insists() bool
+}
+
+// Insists reports whether a request that waits, and has been cancelled, must be asked for all the same: an owner may have served it, and its taker needs that reply.
+// It then goes on with the shortest time-out: see [Reader.Shortest].
+func Insists(to Taker, name command.RequestID) bool {
+	i, ok := to.(Insister)
+	return ok && name.Repeat && i.Insists()
+}
+
+// Shortest is a request that waits for keys, with a time-out of one millisecond.
+func (r *Reader) Shortest(raw []byte) []byte {
+	args, ok := r.Parse(raw)
+	if !ok {
+		return raw
+	}
+	return r.Lookup(args).AppendWithTimeout(nil, args, 1)
+}
+
 // End completes a request that has been cancelled on its way. One of this node's clients that was sent before may have been served. One of a peer's comes as a
 // repeat also when it has only been passed on.
 func (id ID) End(proto uint8, why Ending, name command.RequestID) {

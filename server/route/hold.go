@@ -271,6 +271,12 @@ func (l *Loop) cancelHeld(id request.ID, why request.Ending) bool {
 	}
 	h := l.held[i]
 	l.release(&h)
+	if request.Insists(h.to, h.id) {
+		h.raw = l.req.Shortest(h.raw)
+		l.keep(&h)
+		l.held[i] = h
+		return true
+	}
 	l.held = slices.Delete(l.held, i, i+1)
 	l.links.Over(h.to, h.id)
 	id.End(h.proto, why, h.id)

@@ -162,6 +162,12 @@ func (s *spread) By(uint32) request.ID { return s.ID.To.By(s.ID.Tag) }
 // Shares implements request.Taker.
 func (s *spread) Shares() bool { return false }
 
+// Insists implements request.Insister. Once a stream has something, the reply has entries and no room for an error about another stream.
+func (s *spread) Insists() bool {
+	x, ok := s.how.(*reading)
+	return ok && x.found && !s.Gone() && (s.ending == nil || *s.ending != request.ClientGone)
+}
+
 // Cancel implements request.Pending. If the client is being served, it gets that reply. For one whose connection is closed it ends at once, because gates and links drop the
 // replies that it would wait for.
 func (s *spread) Cancel(why request.Ending) bool {

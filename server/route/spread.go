@@ -1,6 +1,7 @@
 package route
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -38,6 +39,11 @@ type waiting interface {
 // spreadLevel is the protocol level from which on nodes understand lookouts.
 const spreadLevel = 6
 
+// MaxSpreadKeys is how many keys a spread may have. Each has a request of its own, and the event loop sends them all at once.
+const MaxSpreadKeys = 4096
+
+var errSpreadKeys = fmt.Sprintf("ERR a command can wait for %d keys at most, unless they have a common hash tag", MaxSpreadKeys)
+
 // waits reports whether a request whose keys have several owners is a spread.
 func (l *Loop) spreads(r *request.Request) bool {
 	return r.Row.Has(command.Blocking) && r.Row.Waits(r.Args) && (r.Row.Pops != "" || r.Row.Group == "stream") && l.own.Level() >= spreadLevel
@@ -51,6 +57,10 @@ func (l *Loop) spread(r *request.Request) request.Verdict {
 	}
 	if peer, ok := r.To.(request.Peer); ok {
 		peer.Moved(r.Tag, r.Raw)
+		return request.Finished
+	}
+	if len(l.slots) > MaxSpreadKeys && !r.ID.Repeat { // a repeat may have been served when its keys had one owner
+		request.Fail(r.To, r.Tag, errSpreadKeys)
 		return request.Finished
 	}
 	if v := l.allReachable(); v != request.Finished {

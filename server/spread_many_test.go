@@ -1,0 +1,43 @@
+package server
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/ringcache/ringcache/server/route"
+)
+
+// TestSpreadLimit: a command may wait for so many keys of several owners, and gets an error for more. Keys of one slot are not limited in this way.
+func TestSpreadLimit(t *testing.T) {
+	nodes, _ := spreadKeys(t)
+	c := nodes[0].client(t)
+	names := func(prefix string, n int) string {
+		var b strings.Builder
+		for i := range n {
+			fmt.Fprint(&b, " ", prefix, i)
+		}
+		return b.String()
+	}
+	for _, line := range []func(prefix string, n int) string{
+		func(prefix string, n int) string { return "BLPOP" + names(prefix, n) + " 0.001" },
+		func(prefix string, n int) string { return fmt.Sprint("BZMPOP 0.001 ", n, names(prefix, n), " MIN") },
+		func(prefix string, n int) string {
+			return "XREAD BLOCK 1 STREAMS" + names(prefix, n) + strings.Repeat(" 0", n)
+		},
+	} {
+		for _, test := range []struct {
+			prefix string
+			keys   int
+			want   string
+		}{
+			{"k", route.MaxSpreadKeys, "*-1|"},
+			{"k", route.MaxSpreadKeys + 1, "-ERR a command can wait for 4096 keys at most, unless they have a common hash tag|"},
+			{"{k}", route.MaxSpreadKeys + 1, "*-1|"},
+		} {
+			c.send(cmd(line(test.prefix, test.keys)))
+			c.wantReply(test.want)
+		}
+	}
+	waitAllWaiters(t, nodes, 0)
+}

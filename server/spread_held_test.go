@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/resp"
 	"github.com/ringcache/ringcache/server/usage"
 )
@@ -134,4 +135,27 @@ func TestSpreadLooksBeforeItTimesOut(t *testing.T) {
 			waitWaiters(t, nd, 0)
 		})
 	}
+}
+
+// TestSpreadSettlesWithItsClient: a client goes while the answer to whether its command has been served before waits for a replica. The id of the command must not stay open,
+// or owners would remember the replies to all later ones.
+func TestSpreadSettlesWithItsClient(t *testing.T) {
+	nd, links, nodes := played(t, testSettings)
+	peer := awaitLink(t, nd, links, nodes[1])
+	c, admin := nd.client(t), nd.client(t)
+	id := strings.Trim(c.do("CLIENT ID"), ":|")
+	a, b := keyOn(1, 2, "a"), keyOn(1, 2, "b")
+	line := "BLPOP " + a + " " + b + " 0"
+	c.send(cmd(line))
+	peer.expect(line)
+	change(nodes, func(m *ring.Map) { m.Slots[slotOf(a)].Primary = 0 })
+	f := withFollower(t, nodes, slotOf(a))
+	f.last.Store(6)
+	peer.nc.Close()
+	awaitLink(t, nd, links, nodes[1])
+	waitFor(t, "the answer to wait for the replica", func() bool { return nd.loops[0].own.Gates() > 0 })
+	admin.want("CLIENT KILL ID "+id, ":1|")
+	waitFor(t, "the session to end", func() bool { return nd.sessions.Clients() == 1 })
+	f.acked.Store(6)
+	waitSettled(t, nd)
 }

@@ -158,6 +158,7 @@ func (s *spread) end(reply []byte) {
 func (s *spread) Drop() {
 	s.over = true
 	s.l.req.Waits.Forget(s)
+	s.l.links.Settled(s.ID.To, s.before) // the answer to that question is of no use any more, and may never come
 	for tag := range s.how.tags() {
 		s.l.Cancel(request.ID{To: s, Tag: uint32(tag)}, request.TimedOut) //nolint:gosec // about as many as arguments
 	}

@@ -19,6 +19,8 @@ type reading struct {
 	left    int      // keys without a reply
 	found   bool     // one has something, or an error
 	busy    bool     // requests are being sent, or withdrawn
+
+	withdrawn bool // all requests have been cancelled, and only their replies are awaited
 }
 
 func newReading(s *spread, keys []int) *reading {
@@ -56,7 +58,7 @@ func (x *reading) next() {
 	if x.busy || x.s.over {
 		return
 	}
-	if x.found && x.left > 0 {
+	if x.found && x.left > 0 && !x.withdrawn {
 		x.leave()
 		return
 	}
@@ -66,7 +68,7 @@ func (x *reading) next() {
 }
 
 func (x *reading) leave() {
-	x.busy = true
+	x.busy, x.withdrawn = true, true
 	for i, reply := range x.replies {
 		if reply == nil {
 			x.s.l.Cancel(request.ID{To: x.s, Tag: uint32(i)}, request.TimedOut) //nolint:gosec // fewer than arguments

@@ -274,14 +274,16 @@ func (l *Loop) mayNotForward(r *request.Request) bool {
 // refused reports whether a command that writes, and is for several owners, is refused before any of them has done a part of it. They look
 // again by their own maps and settings.
 func (l *Loop) refused(r *request.Request, slots iter.Seq[uint16]) bool {
-	if l.own.Ctx.Good == nil || !r.Row.Has(command.Write) || r.ID.Repeat || r.Row.RunsScript() || l.n.Table.OnlyLooks(r.Row, r.Args) {
-		return false
-	}
-	if l.allGood(slots) {
+	if r.ID.Repeat || !l.needsReplicas(r) || l.allGood(slots) {
 		return false
 	}
 	request.Fail(r.To, r.Tag, resp.ErrNoReplicas)
 	return true
+}
+
+// needsReplicas reports whether min-replicas-to-write is set, and counts for r before it runs.
+func (l *Loop) needsReplicas(r *request.Request) bool {
+	return l.own.Ctx.Good != nil && r.Row.Has(command.Write) && !r.Row.RunsScript() && !l.n.Table.OnlyLooks(r.Row, r.Args)
 }
 
 // allGood reports whether all slots have the replicas that writes ask for. It must not see the request: the body of its loop is a closure, which would move every request to the heap.

@@ -9,6 +9,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/across"
 	"github.com/ringcache/ringcache/server/request"
+	"github.com/ringcache/ringcache/server/resp"
 	"github.com/ringcache/ringcache/server/together"
 )
 
@@ -53,7 +54,10 @@ func (l *Loop) together(r *request.Request) request.Verdict {
 		return l.join(r)
 	}
 	var work txn.Work
-	if r.Row.RunsScript() || r.Row.IsTransaction() && l.n.Table.HasScripts(r.Args) {
+	switch {
+	case r.ID.Repeat && l.lacksReplicas(r):
+		work = tooFewReplicas(slices.Clone(l.slots))
+	case r.Row.RunsScript() || r.Row.IsTransaction() && l.n.Table.HasScripts(r.Args):
 		if !l.n.Apart.Scripts.TakePlace() {
 			return request.LinkFull
 		}
@@ -63,7 +67,7 @@ func (l *Loop) together(r *request.Request) request.Verdict {
 			script.Good = func(uint16) bool { return all }
 		}
 		work = script
-	} else {
+	default:
 		var err error
 		if work, err = l.n.works.New(r.Row, cloneArgs(r.Args), r.DB, r.Proto, l.txns.Owner); errors.Is(err, across.ErrNoPlace) {
 			return request.LinkFull
@@ -75,6 +79,31 @@ func (l *Loop) together(r *request.Request) request.Verdict {
 	l.toDriver(r)
 	l.txns.Begin(r, work)
 	return request.Finished
+}
+
+// lacksReplicas reports whether r, whose keys are in l.slots, would be refused for min-replicas-to-write if it came for the first time.
+func (l *Loop) lacksReplicas(r *request.Request) bool {
+	if !l.needsReplicas(r) {
+		return false
+	}
+	if r.Row.AllSlots() {
+		if writes, _ := l.n.Table.Wide(r.Args); writes {
+			return !l.allGood(everySlot)
+		}
+	}
+	return !l.allGood(slices.Values(l.slots))
+}
+
+// tooFewReplicas is the txn.Work of a repeat that may not write. It only reserves these slots: if the request has been done, they answer with its reply.
+type tooFewReplicas []uint16
+
+func (w tooFewReplicas) Slots() []uint16        { return w }
+func (tooFewReplicas) Begin()                   {}
+func (tooFewReplicas) Next([][]byte) []txn.Step { return nil }
+
+// Reply does not ask for an undo, which would not wait for the slots.
+func (tooFewReplicas) Reply() (reply []byte, undo bool) {
+	return []byte("-" + resp.ErrNoReplicas + "\r\n"), false
 }
 
 // toDriver readies r for being run by the driver of transactions.

@@ -265,7 +265,9 @@ func (w *work) takeResult(s *step, result []byte) bool {
 			return false
 		}
 		c := &w.calls[at.call]
-		if c.stage.whole && resp.IsError(rest[:size]) {
+		// A write that is made of other commands can't go on if its owner was not allowed to look, and the other writes must not stay without it.
+		blind := w.exec && c.Row.Has(command.Write) && bytes.Equal(rest[:size], tooLong)
+		if blind || c.stage.whole && resp.IsError(rest[:size]) {
 			w.refuse(rest[:size])
 			return false
 		}

@@ -1,11 +1,13 @@
 package server
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/command"
 	"github.com/ringcache/ringcache/server/request"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -143,5 +145,90 @@ func TestRepeatWaitsInVain(t *testing.T) {
 	nodes[2].setLease(1 << 62)
 	if got := c.multi("GET from", "GET to"); got != "*2|$1|4|$1|6|" && got != "*2|$1|5|$1|5|" {
 		t.Errorf("the keys are %q", got)
+	}
+}
+
+// homeDies has a client of node 1 send a request about the keys "from" and "to", which hold 5. Its home dies when all parts are made, or else before any is. Both slots
+// are left without replicas. The owner of "to" is node 2, which has no lease when homeDies returns.
+func homeDies(t *testing.T, minReplicas int, made bool, send func(c *tclient, home *testNode)) ([]*testNode, *tclient) {
+	t.Helper()
+	l, keys := layout{primary: [2]ring.Index{0, 2}, replica: [2]ring.Index{1, 0}}, [2]string{"from", "to"}
+	nodes, cutters := startCut(t, l, keys, askAgain)
+	c := nodes[1].client(t)
+	c.want("MSET from 5 to 5", "+OK|")
+	set := testSettings
+	set.MinReplicas = minReplicas
+	for _, nd := range nodes {
+		nd.Apply(set)
+	}
+	if made {
+		cutters[0].allow(-1)
+		cutters[1].allow(0)
+		send(c, nodes[0])
+		waitFor(t, "the parts to be made", func() bool { return cutters[0].passed() >= 2 && cutters[1].isCut() })
+		nodes[2].setLease(0)
+	} else {
+		nodes[2].setLease(0)
+		send(c, nodes[0])
+		waitFor(t, "the transaction to begin", nodes[0].ks.AnyTaken)
+	}
+	killFirst(nodes, cutters, l, keys)
+	change(nodes[1:], func(m *ring.Map) { e := &m.Slots[slotOf("to")]; e.ReplicaCount, e.InSync = 0, 0 })
+	return nodes, c
+}
+
+// TestKillOfRepeat: a script has been done, and its home dies before that is known. The repeat is killed before it has called anything. The client must not be told that all
+// was taken back.
+func TestKillOfRepeat(t *testing.T) {
+	const source = "if redis.call('cluster', 'myid') ~= '%s' then while true do end end redis.call('decr', KEYS[1]) return redis.call('incr', KEYS[2])"
+	nodes, c := homeDies(t, 0, true, func(c *tclient, home *testNode) {
+		id := strings.Split(home.client(t).do("CLUSTER MYID"), "|")[1]
+		c.send(eval(fmt.Sprintf(source, id), "from", "to"))
+	})
+	admin := nodes[1].client(t)
+	waitFor(t, "the repeat to be killed", func() bool { return admin.do("SCRIPT KILL") == "+OK|" })
+	nodes[1].setHold(50 * time.Millisecond)
+	c.wantReply("-" + request.ErrLostWrite + "|")
+	nodes[1].setHold(testSettings.Hold)
+	nodes[2].setLease(1 << 62)
+	if got := c.multi("GET from", "GET to"); got != "*2|$1|4|$1|6|" && got != "*2|$1|5|$1|5|" {
+		t.Errorf("the keys are %q", got)
+	}
+}
+
+// TestRepeatLacksReplicas: the death of the home leaves too few replicas for min-replicas-to-write. A transaction that has been done gets its reply. Of any other, nothing is done.
+func TestRepeatLacksReplicas(t *testing.T) {
+	for name, second := range map[string]string{"commands": cmd("INCR to"), "script": eval("return redis.call('incr', KEYS[1])", "to")} {
+		for _, made := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, " ", made), func(t *testing.T) {
+				nodes, c := homeDies(t, 1, made, func(c *tclient, _ *testNode) { c.sendEncoded(cmd("DECR from"), second) })
+				nodes[2].setLease(1 << 62)
+				reply, keys := c.reply(), c.multi("GET from", "GET to")
+				done, refused := reply == "*2|:4|:6|" && keys == "*2|$1|4|$1|6|", reply == "-"+resp.ErrNoReplicas+"|" && keys == "*2|$1|5|$1|5|"
+				if !refused && (!made || !done) {
+					t.Errorf("the reply is %q, and the keys are %q", reply, keys)
+				}
+			})
+		}
+	}
+}
+
+// TestWriteBehindLongReply: a write over two owners has to look at its keys, and an owner refuses that because the reply is too long. The write must not take the refusal
+// for an answer, nor be left out of a transaction whose other writes stay.
+func TestWriteBehindLongReply(t *testing.T) {
+	t.Cleanup(command.SetLongReply(1500))
+	c := startNodes(t, 2, 1)[0].client(t)
+	long, n, list, set, free := keyOn(0, 2, "long"), keyOn(1, 2, "n"), keyOn(0, 2, "list"), keyOn(0, 2, "set"), keyOn(0, 2, "free")
+	word, other := keyOn(1, 2, "word"), keyOn(1, 2, "other")
+	c.want("MSET "+long+" "+strings.Repeat("x", 2000)+" "+word+" x", "+OK|")
+	c.want("RPUSH "+list+" x", ":1|")
+	c.want("SADD "+set+" x", ":1|")
+	for _, write := range []string{
+		"LMOVE " + list + " " + other + " LEFT LEFT", "SMOVE " + set + " " + other + " x", "RENAMENX " + word + " " + free, "LMPOP 2 " + list + " " + other + " LEFT",
+	} {
+		if got := c.multi("GET "+long, "INCR "+n, write); got != execAborted+command.ErrLongTransaction+"|" {
+			t.Errorf("%s: the reply ends with %q", write, got[max(0, len(got)-90):])
+		}
+		c.want("DEL "+n, ":0|")
 	}
 }

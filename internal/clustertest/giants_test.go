@@ -146,11 +146,30 @@ func (g *giants) steady(nodes []*Node, since time.Time) {
 
 // happenedBefore reports whether a line of a log tells of something before a time. A warning that was held back ends with how long ago that was.
 func happenedBefore(line string, t time.Time) bool {
-	stamp, _, _ := strings.Cut(strings.TrimPrefix(line, "time="), " ")
-	at, err := time.Parse(time.RFC3339, stamp)
+	at, err := timeOfLine(line)
 	_, held, _ := strings.Cut(line, " ago=")
 	ago, _ := time.ParseDuration(strings.TrimSpace(held))
 	return err == nil && at.Add(-ago).Before(t)
+}
+
+func timeOfLine(line string) (time.Time, error) {
+	stamp, _, _ := strings.Cut(strings.TrimPrefix(line, "time="), " ")
+	return time.Parse(time.RFC3339, stamp)
+}
+
+// readyAgain is when the second process of a node has logged that it is ready.
+func readyAgain(t *testing.T, n *Node) (at time.Time) {
+	t.Helper()
+	Eventually(t, readyTimeout, "the new process to be ready", func() bool {
+		_, log, _ := strings.Cut(n.Log(), "-- the process has ended")
+		for line := range strings.Lines(log) {
+			if stamp, err := timeOfLine(line); err == nil && strings.Contains(line, " msg=ready ") {
+				at = stamp
+			}
+		}
+		return !at.IsZero()
+	})
+	return at
 }
 
 // sizeCommands count the members of each type.
@@ -283,6 +302,9 @@ func TestGiantCollectionsAreSynced(t *testing.T) {
 					return whole(st, len(g.Nodes))
 				})
 			})
+			if ready := readyAgain(t, replica); ready.After(since) {
+				since = ready // until then, primaries may replace their streams to the new process
+			}
 			g.steady(rest, since)
 			have := g.holders(key)
 			have[0].Kill()

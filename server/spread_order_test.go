@@ -25,3 +25,25 @@ func TestSpreadMoveKeepsItsPlace(t *testing.T) {
 		}
 	}
 }
+
+// TestHeldPartsKeepTheirPlace: an owner cuts a DEL of another node into parts. If their slot is taken when the DEL is tried again, they are held in its place, and not behind
+// the later commands of the pipeline.
+func TestHeldPartsKeepTheirPlace(t *testing.T) {
+	settings := testSettings
+	settings.BusyAfter = 0
+	nodes := startSome(t, 2, 2, 1, settings)
+	owner, key := nodes[1], keyOn(1, 2, "k")
+	script, c, l := owner.client(t), nodes[0].client(t), owner.loops[0]
+	script.send(encode("EVAL", "while true do end", "1", key))
+	waitFor(t, "the script to have the slot", owner.ks.AnyTaken)
+	c.send(cmd("DEL "+key+" "+key) + cmd("SET "+key+" new"))
+	waitFor(t, "both commands to be held", func() (both bool) {
+		onLoop(t, l, func() { both = l.router.Holding().Requests == 2 })
+		return both
+	})
+	onLoop(t, l, l.router.RetryHeld)
+	owner.client(t).want("SCRIPT KILL", "+OK|")
+	c.wantReply(":0|")
+	c.wantReply("+OK|")
+	c.want("GET "+key, "$3|new|")
+}

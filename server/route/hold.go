@@ -116,7 +116,7 @@ func (l *Loop) Holding() Holding {
 // HoldUntil answers until when a request is held, from a time on, that could not be served just now.
 func (l *Loop) HoldUntil(from time.Duration) time.Duration { return l.view.HoldFor(from, l.since) }
 
-// RetryHeld tries the held requests again in the order they came.
+// RetryHeld tries the held requests again in the order they came. One may be cut into parts, which are held in their turn. These take its place in the order.
 func (l *Loop) RetryHeld() {
 	list := l.held
 	inTurn(list)
@@ -125,8 +125,9 @@ func (l *Loop) RetryHeld() {
 	for _, t := range l.turns {
 		l.holdSlots(t.slots, t.hops)
 	}
-	keep := list[:0]
+	keep := l.spareHeld
 	for i := range list {
+		keep, l.held = append(keep, l.held...), nil // the parts of the request before
 		h := &list[i]
 		if h.to = l.req.Heir(h.to, h.id, h.raw); h.to.Gone() {
 			l.links.Settled(h.to, h.id)
@@ -160,7 +161,8 @@ func (l *Loop) RetryHeld() {
 			l.links.Over(h.to, h.id)
 		}
 	}
-	clear(list[len(keep):])
+	clear(list)
+	l.spareHeld = list[:0]
 	missed := l.missed
 	l.held, l.retrying, l.missed = append(keep, l.held...), false, nil
 	for _, c := range missed {

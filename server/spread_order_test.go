@@ -47,3 +47,34 @@ func TestHeldPartsKeepTheirPlace(t *testing.T) {
 	c.wantReply("+OK|")
 	c.want("GET "+key, "$3|new|")
 }
+
+// TestHeldPartsKeepTheirID: the owner of a DEL's keys dies, and the client's node takes over. A part of the DEL has to wait for a script there. Its id must stay open meanwhile, or
+// the node could forget that the part has been done before. Nor is the part cut again whenever it is tried, which would put off its deadline and take more memory each time.
+func TestHeldPartsKeepTheirID(t *testing.T) {
+	settings := testSettings
+	settings.BusyAfter = 0
+	nd, links, nodes := played(t, settings)
+	peer := awaitLink(t, nd, links, nodes[1])
+	script, c, l, key := nd.client(t), nd.client(t), nd.loops[0], keyOn(1, 2, "k")
+	line := "DEL " + key + " " + key
+	c.send(cmd(line))
+	peer.expect(line)
+	failover(nodes, 0)
+	script.send(encode("EVAL_RO", "while true do end", "1", key))
+	waitFor(t, "the script to have the slot", nd.ks.AnyTaken)
+	peer.nc.Close()
+	waitHeld(t, nd, 1, 0)
+	onLoop(t, l, l.router.RetryHeld)
+	onLoop(t, l, func() {
+		before := l.router.Holding().Until
+		if l.router.RetryHeld(); l.router.Holding().Until != before {
+			t.Error("the part was cut again")
+		}
+		if l.allSettled() {
+			t.Error("the id is settled while a part is held")
+		}
+	})
+	nd.client(t).want("SCRIPT KILL", "+OK|")
+	c.wantReply(":0|")
+	waitSettled(t, nd)
+}

@@ -172,10 +172,7 @@ func (l *Loop) split(r *request.Request) request.Verdict {
 	g := l.newGather(r, len(owners))
 	g.order = order
 	if r.ID.Origin != 0 {
-		r.Sent = true
-		if !r.To.Shares() {
-			g.to = &shared{l, r.To, r.ID}
-		}
+		l.shareID(r, g)
 	}
 	l.sendParts(r, g)
 	return request.Finished
@@ -208,7 +205,24 @@ func (l *Loop) bySlot(r *request.Request) {
 	l.owners = l.apart(order, append(l.owners[:0], l.view.Self))
 	g := l.newGather(r, len(l.owners))
 	g.order = order
+	if request.PeerOf(r.To) == nil {
+		l.shareID(r, g)
+	}
 	l.sendParts(r, g)
+}
+
+// isSlotPart reports whether r, with keys in l.slots, is a part that cannot be cut any further.
+func (l *Loop) isSlotPart(r *request.Request) bool {
+	_, part := r.To.(*gather)
+	return part && !slices.ContainsFunc(l.slots, func(slot uint16) bool { return slot != l.slots[0] })
+}
+
+// shareID keeps the id of r open until all its parts have been answered.
+func (l *Loop) shareID(r *request.Request, g *gather) {
+	r.Sent = true
+	if !r.To.Shares() {
+		g.to = &shared{l, r.To, r.ID}
+	}
 }
 
 // apart makes of this node's part one for each slot. order says to which part each key belongs, and owners whose they are.

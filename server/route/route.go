@@ -189,7 +189,7 @@ func (l *Loop) Dispatch(r *request.Request) request.Verdict {
 			return request.MustHold
 		}
 	}
-	if knownBySlot(r) && len(l.slots) > 1 {
+	if knownBySlot(r) && len(l.slots) > 1 && !l.isSlotPart(r) {
 		if !l.refused(r, slices.Values(l.slots)) {
 			l.bySlot(r)
 		}

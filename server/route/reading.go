@@ -11,7 +11,7 @@ import (
 // reading has XREAD or XREADGROUP wait for several streams.
 //
 // It asks for each stream with a request that waits at the owner. When the first reply has come, the other requests are withdrawn. Each of them has looked at its stream before
-// it learns of that, and what it has found belongs to the reply as well. So the client gets all that a group has given out to it.
+// it learns of that, unless it is held, and what it has found belongs to the reply as well. So the client gets all that a group has given out to it.
 type reading struct {
 	s       *spread
 	keys    []int    // positions among the arguments

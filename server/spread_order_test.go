@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/ringcache/ringcache/server/usage"
 )
 
 // TestSpreadMoveKeepsItsPlace: the element goes to its destination by a transaction, which takes another way than the commands before it in the pipeline.
@@ -77,4 +79,21 @@ func TestHeldPartsKeepTheirID(t *testing.T) {
 	nd.client(t).want("SCRIPT KILL", "+OK|")
 	c.wantReply(":0|")
 	waitSettled(t, nd)
+}
+
+// TestHeldPartLeavesOthersTheirKeys: a command is cut into parts, and the first has to wait for a script. The others must still have their own keys and values.
+func TestHeldPartLeavesOthersTheirKeys(t *testing.T) {
+	settings := testSettings
+	settings.BusyAfter = 0
+	nodes := startSome(t, 2, 2, 1, settings)
+	owner, a, b, c := nodes[1], keyOn(1, 2, "a"), keyOn(1, 2, "b"), keyOn(1, 2, "c")
+	script, client := owner.client(t), nodes[0].client(t)
+	client.want("MSET "+a+" 1 "+b+" 2 "+c+" 3", "+OK|")
+	script.send(encode("EVAL", "while true do end", "1", a))
+	waitFor(t, "the script to have the slot", owner.ks.AnyTaken)
+	client.send(cmd("DEL " + a + " " + b + " " + a + " " + c))
+	waitFor(t, "a part to be held", func() bool { return owner.count(usage.Holding) > 0 })
+	owner.client(t).want("SCRIPT KILL", "+OK|")
+	client.wantReply(":3|")
+	client.want("MGET "+a+" "+b+" "+c, "*3|$-1|$-1|$-1|")
 }

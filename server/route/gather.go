@@ -253,6 +253,7 @@ func (l *Loop) apart(order []int, owners []ring.Index) []ring.Index {
 // sendParts runs the parts of r, whose owners are in l.owners.
 func (l *Loop) sendParts(r *request.Request, g *gather) {
 	l.byPart.sort(g.order, len(l.owners))
+	l.whole = append(l.whole[:0], r.Args...) // r.Args may be those of the loop's reader, which also reads a part that has to be held
 	all, bySlot := l.slots, knownBySlot(r)
 	for part, owner := range l.owners {
 		slots := all
@@ -267,6 +268,7 @@ func (l *Loop) sendParts(r *request.Request, g *gather) {
 		}
 		l.sendPart(r, g, part, owner, slots)
 	}
+	clear(l.whole)
 }
 
 // partKeys are the places of a request's keys, those of each part side by side: there may be a hundred thousand of both.
@@ -300,7 +302,7 @@ var nameGet = []byte("GET")
 // sendPart writes the command of one part and runs it at its owner. If that is this node, the reply waits for the replicas of slots.
 func (l *Loop) sendPart(r *request.Request, g *gather, part int, owner ring.Index, slots []uint16) {
 	w := resp.Writer{B: l.partRaw[:0]}
-	name, row, width := r.Args[0], r.Row, 1
+	name, row, width := l.whole[0], r.Row, 1
 	switch r.Row.Split {
 	case command.SplitPairs:
 		width = 2
@@ -309,12 +311,12 @@ func (l *Loop) sendPart(r *request.Request, g *gather, part int, owner ring.Inde
 		row = l.n.get
 	}
 	keys := l.byPart.of(part)
-	slot := ring.SlotOf(r.Args[l.pos[keys[0]]])
+	slot := ring.SlotOf(l.whole[l.pos[keys[0]]])
 	w.Array(1 + len(keys)*width)
 	w.Bulk(name)
 	for _, n := range keys {
 		for i := range width {
-			w.Bulk(r.Args[l.pos[n]+i])
+			w.Bulk(l.whole[l.pos[n]+i])
 		}
 	}
 	l.partRaw = w.B

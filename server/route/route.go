@@ -91,6 +91,7 @@ type Loop struct {
 	slots   []uint16     // scratch: keys' slots
 	pos     []int        // scratch: keys' positions
 	owners  []ring.Index // scratch: the owners of a split command's keys
+	whole   [][]byte     // scratch: the arguments of a split command
 	partRaw []byte       // scratch: one part of a split command
 	byPart  partKeys     // scratch: whose keys are which
 }

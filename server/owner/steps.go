@@ -26,6 +26,7 @@ type reading struct {
 	again  request.Request // to begin anew
 	took   time.Duration
 	ready  bool   // the reply is whole
+	void   bool   // what the steps had written is gone, so no further one may follow
 	term   uint64 // of its slot when it began
 	unsafe bool   // replicas lacked a write of the slot when it began
 }
@@ -151,6 +152,9 @@ func (l *Loop) giveRead(rd *reading) {
 }
 
 func (l *Loop) step(rd *reading) (done, ok bool) {
+	if rd.void {
+		return false, false
+	}
 	began := time.Now()
 	l.readings.now = rd
 	done, ok = rd.rest.Step(&rd.ctx)
@@ -167,7 +171,7 @@ func (l *Loop) finish(rd *reading) bool {
 			if !l.view.Local(rd.ctx.Slot) {
 				return false
 			}
-			rd.ctx.Out.B, rd.ctx.Now = rd.ctx.Out.B[:0], l.Ctx.Now
+			rd.ctx.Out.B, rd.ctx.Now, rd.void = rd.ctx.Out.B[:0], l.Ctx.Now, true
 			l.readings.now = rd
 			rd.ctx.Run(rd.ctx.Row)
 			l.readings.now = nil

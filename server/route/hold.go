@@ -156,7 +156,7 @@ func (l *Loop) RetryHeld() {
 			h.to.(client).Withdrawn(h.tag)
 		case who == Awaited || !l.dispatchHeld(&r):
 			l.keep(h)
-			keep = append(keep, *h)
+			keep, l.held = append(append(keep, l.held...), *h), nil // a read that it has found unfinished may have been held, and came before it
 		case !r.Sent:
 			l.links.Over(h.to, h.id)
 		}

@@ -209,7 +209,7 @@ func (k *Link) send(r *request.Request, slot uint16, long *longcopy.Loan, size i
 		part: r.Part, cover: r.Cover, readOnly: reads, used: true, deadline: r.Deadline, waits: waits,
 		id: r.ID, noTouch: r.NoTouch,
 	}
-	if r.KeepsTurn || r.Hops > 0 && !waits && !r.Part {
+	if r.KeepsTurn || r.MayHaveFollowers() && !waits && !r.Part {
 		f.passage = k.l.pass(r, slot)
 	}
 	if waits {

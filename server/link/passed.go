@@ -10,10 +10,12 @@ import (
 //
 // A node passes on what another one has sent to it by an old map. A transaction of the same client takes another way to the same slots, so it must not begin before that has
 // been answered: see server/route/turns.go. Neither may any command of that client once this node has a newer map.
+//
+// The same holds for a request of this node's own client that has been held. Its session has sent later commands already, and so can't keep them back.
 
 // passage is what is kept of a flight that others may wait for.
 type passage struct {
-	slots []uint16 // of its keys, if another node has sent it
+	slots []uint16 // of its keys, if another node has sent it, or it has been held
 	turn  bool     // see request.Request.KeepsTurn
 }
 
@@ -26,7 +28,7 @@ type underWay struct {
 // pass notes a request that is sent. slot is that of its first key.
 func (l *Loop) pass(r *request.Request, slot uint16) *passage {
 	p := &passage{turn: r.KeepsTurn}
-	if r.Hops == 0 {
+	if !r.MayHaveFollowers() {
 		return p
 	}
 	if p.slots = slices.Clone(r.Slots); len(p.slots) == 0 {
@@ -63,7 +65,7 @@ func (l *Loop) landed(f *flight) {
 	}
 }
 
-// PassedOn reports whether a request of another node, for one of these slots and after so many hops, has been passed on and has no reply yet. The loop is woken when it has.
+// PassedOn reports whether such a request, for one of these slots and after so many hops, has been passed on and has no reply yet. The loop is woken when it has.
 func (l *Loop) PassedOn(slots []uint16, hops uint8) bool {
 	return len(l.passed) > 0 && slices.ContainsFunc(slots, func(slot uint16) bool { return l.passed[request.Line{Slot: slot, Hops: hops}].count > 0 })
 }

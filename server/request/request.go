@@ -128,3 +128,7 @@ const (
 // SeesKeys reports whether a command's reply may tell of keys: such replies wait for replicas, and others never do. A node that has lost
 // its peers must still say so.
 func SeesKeys(row *command.Row) bool { return row.Route != command.Here || row.SlotArg != nil }
+
+// MayHaveFollowers reports whether later commands of the same client may be held at this node, where no session keeps their order: the request is another node's,
+// or has been held itself.
+func (r *Request) MayHaveFollowers() bool { return r.Hops > 0 || r.Deadline != 0 }

@@ -260,7 +260,7 @@ func (l *Loop) sendParts(r *request.Request, g *gather) {
 		if bySlot && owner == l.view.Self {
 			n := l.byPart.of(part)[0]
 			slots = slots[n : n+1 : n+1]
-		} else if r.Hops > 0 && owner != l.view.Self { // the link notes each slot of what it passes on
+		} else if r.MayHaveFollowers() && owner != l.view.Self { // the link notes each slot of what it passes on
 			slots = nil
 			for _, n := range l.byPart.of(part) {
 				slots = append(slots, all[n])

@@ -107,6 +107,9 @@ func (l *listener) hangUp() {
 // end gives the node up. The caller holds the lock.
 func (l *listener) end() {
 	l.gone.Store(true)
+	if tcp, ok := l.conn.(*net.TCPConn); ok {
+		_ = tcp.SetLinger(0) // else the system would deliver the rest when the network has healed, behind newer items of the next primary
+	}
 	l.hangUp()
 	l.ack(l.out.end)
 	l.n.Look() // which forgets its wishes

@@ -205,7 +205,9 @@ func (x *eventComparison) compareEvents(commands [][][]byte) {
 			break
 		}
 	}
-	if !x.exact || bytes.HasPrefix(bytes.ToLower(commands[0][0]), []byte("sort")) { // it looks for other keys in the order of a set, which is chance
+	// Only the events of each key have an order, as differences.md says. SORT looks for other keys in the order of a set, which is chance. In Redis, XREADGROUP may
+	// make its consumer in a later stream first.
+	if name := strings.ToLower(string(commands[0][0])); !x.exact || strings.HasPrefix(name, "sort") || name == "xreadgroup" {
 		for _, list := range [][]message{want, got} {
 			slices.SortStableFunc(list, func(a, b message) int {
 				_, first := a.event()

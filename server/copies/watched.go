@@ -1,6 +1,7 @@
 package copies
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/ringcache/ringcache/server/command"
@@ -12,11 +13,14 @@ import (
 // A key counts as changed if this node is not the primary of its slot in the same term as at the time of the mark: the slot has been elsewhere, or lost. It has not changed
 // if the slot had no effect since. In between, a table says when each watched key had its last effect. The table may forget keys at any time. All that follows is that a
 // change of another key of the slot counts as one of the watched key.
+//
+// A key leaves the table when its last client has asked about it. But a transaction that has the slot may begin again, and then asks again. So such a key stays for a while.
 
 // watchedKeys are the watched keys of a shard, under its lock.
 type watchedKeys struct {
-	of   map[watchedKey]*lastChange
-	idle int // changes in the shard since a client last watched a key
+	of    map[watchedKey]*lastChange
+	idle  int    // changes in the shard since a client last watched a key
+	marks uint64 // counts the marks that were given out
 }
 
 type watchedKey struct {
@@ -29,7 +33,9 @@ type lastChange struct {
 	term    uint64 // of this node as the slot's primary
 	since   uint64 // effects of the slot when the key came into the table
 	at      uint64 // effects of the slot when the key changed last; 0 = not since then
-	clients int    // that watch it, at most
+	clients int    // that watch it, at most; or fewer, if it stays
+	marked  uint64 // the number of its last mark
+	stays   bool   // a transaction has asked about it, and may ask again
 }
 
 const (
@@ -38,6 +44,8 @@ const (
 	// maxIdle is after how many changes in a shard its table is dropped if nobody has watched a key there meanwhile. Clients that went away may have left something, and it would
 	// make writes slower for good.
 	maxIdle = 1 << 20
+	// stayMarks is for how many later marks in its shard a key stays at least.
+	stayMarks = 256
 )
 
 func keyOf(r store.Ref) watchedKey { return watchedKey{r.Hash, r.Slot, uint8(r.DB)} } //nolint:gosec // there are 16
@@ -52,6 +60,9 @@ func (c *Copies) Mark(r store.Ref) command.Mark {
 		c.watched[shard] = w
 	}
 	w.idle = 0
+	if w.marks++; w.marks%stayMarks == 0 {
+		maps.DeleteFunc(w.of, func(_ watchedKey, last *lastChange) bool { return last.clients == 0 && w.marks-last.marked > stayMarks })
+	}
 	key := keyOf(r)
 	last := w.of[key]
 	if last == nil || last.term != now.Term {
@@ -59,6 +70,7 @@ func (c *Copies) Mark(r store.Ref) command.Mark {
 		w.of[key] = last
 	}
 	last.clients++
+	last.marked = w.marks
 	return now
 }
 
@@ -75,6 +87,9 @@ func (c *Copies) stampAsPrimary(slot uint16) command.Mark {
 func (c *Copies) Unchanged(r store.Ref, m command.Mark) bool {
 	now := c.stampAsPrimary(r.Slot)
 	last := c.lastChange(r)
+	if last != nil && c.positions.Busy(r.Slot) {
+		last.stays = true
+	}
 	c.Unwatch(r)
 	held := c.logAt(r.Slot) // what the transaction that has the slot has changed is not counted yet, be it only that a key has expired
 	switch {
@@ -104,7 +119,7 @@ func (c *Copies) Unwatch(r store.Ref) {
 	if last == nil {
 		return
 	}
-	if last.clients--; last.clients > 0 {
+	if last.clients = max(0, last.clients-1); last.clients > 0 || last.stays {
 		return
 	}
 	shard := r.Slot % store.Shards

@@ -229,6 +229,9 @@ func redisACL(c *lua.Call) lua.Value {
 	return lua.Bool(allowed)
 }
 
+// maxLogLine is how many bytes of its arguments redis.log takes. They may be one long string thousands of times.
+const maxLogLine = 16 << 10
+
 func redisLog(c *lua.Call) lua.Value {
 	if len(c.Args) < 2 {
 		fail(c, "redis.log() requires two arguments or more.")
@@ -242,9 +245,12 @@ func redisLog(c *lua.Call) lua.Value {
 		fail(c, "Invalid debug level.")
 	}
 	var parts []string
+	room := maxLogLine
 	for i := 2; i <= len(c.Args); i++ {
 		if v := c.Arg(i); v.Kind() == lua.KindString || v.IsNumber() {
-			parts = append(parts, c.CheckString(i))
+			s := c.CheckString(i)
+			s = s[:min(len(s), room)]
+			parts, room = append(parts, s), room-len(s)
 		}
 	}
 	of(c).engine.options.Log(int(level), strings.Join(parts, " "))

@@ -135,7 +135,7 @@ func (r *jsonReader) text() {
 	r.at++
 	// Most strings have nothing to translate.
 	if n := strings.IndexAny(r.src[r.at:], "\"\\\x00"); n >= 0 && r.src[r.at+n] == '"' {
-		r.token, r.value = jsonString, r.c.Text(r.src[r.at:r.at+n])
+		r.token, r.value = jsonString, r.c.Part(r.src[r.at:r.at+n])
 		r.at += n + 1
 		return
 	}

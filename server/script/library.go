@@ -15,6 +15,7 @@ type Library struct {
 	Source    string
 	Functions []*Function // in the order in which they were registered
 	code      *lua.Code
+	room      int // while it is loading: bytes that further names and descriptions may have
 }
 
 // Function is a function of a library.
@@ -71,9 +72,12 @@ func registerText(e *lua.Error) string {
 	return "ERR " + e.Error()
 }
 
+// keptFactor is how many bytes of names and descriptions a library may have for each byte of its source. They outlast the run, and its limit.
+const keptFactor = 100
+
 // register runs a library, and returns the functions that it registers.
 func (st *state) register(c *lua.Call, l *Library) ([]*Function, *lua.Error) {
-	st.loading = &Library{Name: l.Name}
+	st.loading = &Library{Name: l.Name, room: keptFactor * len(l.Source)}
 	st.Enter(st.engine.load)
 	_, err := c.Try(st.NewMain(l.code).Value())
 	st.Enter(st.engine.call)
@@ -160,6 +164,9 @@ func redisRegister(c *lua.Call) lua.Value {
 		}
 	default:
 		fail(c, "wrong number of arguments to redis.register_function")
+	}
+	if st.loading.room -= len(fn.Name) + len(fn.Description); st.loading.room < 0 {
+		fail(c, "the names and descriptions of the functions are too long")
 	}
 	if !validName(fn.Name) {
 		fail(c, "Library names can only contain letters, numbers, or underscores(_) and must be at least one character long")

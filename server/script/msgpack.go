@@ -226,7 +226,7 @@ func (u *unpacker) read(depth int) lua.Value {
 	case kind < 0xa0:
 		return u.table(int(kind&15), false, depth)
 	case kind < 0xc0:
-		return u.c.Text(u.take(int(kind & 31)))
+		return u.c.Part(u.take(int(kind & 31)))
 	}
 	switch kind {
 	case 0xc0:
@@ -250,7 +250,7 @@ func (u *unpacker) read(depth int) lua.Value {
 	case 0xd3:
 		return lua.Number(float64(int64(u.uint(8))))
 	case 0xd9, 0xda, 0xdb:
-		return u.c.Text(u.take(int(u.uint(1 << (kind - 0xd9)))))
+		return u.c.Part(u.take(int(u.uint(1 << (kind - 0xd9)))))
 	case 0xdc, 0xdd:
 		return u.table(int(u.uint(2<<(kind-0xdc))), false, depth)
 	case 0xde, 0xdf:

@@ -215,13 +215,13 @@ func structUnpack(c *lua.Call) lua.Value {
 				}
 				need(size)
 			}
-			vs = append(vs, c.Text(data[at:at+size]))
+			vs = append(vs, c.Part(data[at:at+size]))
 		case 's':
 			n := strings.IndexByte(data[at:], 0)
 			if n < 0 {
 				c.Errorf("unfinished string in data")
 			}
-			vs = append(vs, c.Text(data[at:at+n]))
+			vs = append(vs, c.Part(data[at:at+n]))
 			size = n + 1
 		default:
 			l.control(option)

@@ -93,5 +93,5 @@ func (c *Call) CheckOption(i int, otherwise string, options ...string) int {
 	return 0
 }
 
-// Text makes a string that the function returns.
+// Text makes a string that the function returns. For a part of another string there is [Call.Part].
 func (c *Call) Text(s string) Value { return c.st.String(s) }

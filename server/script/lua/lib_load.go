@@ -8,18 +8,19 @@ const codeFactor = 100
 // maxLoaded is how many bytes load takes from its reader.
 const maxLoaded = 1 << 20
 
-// load compiles a source that a script has made.
 // binaryMark begins compiled code, which scripts must not load.
 const binaryMark = "\x1bLua"
 
+// load compiles a source that a script has made.
 func (c *Call) load(source, name string) Value {
 	if strings.HasPrefix(source, binaryMark) {
 		return c.Return(Nil, c.Text(chunkName(name, 60)+": bad header in precompiled chunk"))
 	}
-	size := len(source) * codeFactor
+	size := len(source)*codeFactor + len(name)
 	c.st.mem.charge(size)
 	c.Hold(size)
 	defer c.Hold(-size)
+	name = strings.Clone(name) // it may be a part of a longer string
 	ch := &chunk{source: name, short: chunkName(name, 60), errors: chunkName(name, 80), size: size}
 	if strings.HasPrefix(source, "#") { // a first line for other programs
 		if end := strings.IndexByte(source, '\n'); end >= 0 {

@@ -30,7 +30,7 @@ func stringSub(c *Call) Value {
 	if from > to {
 		return textEmpty
 	}
-	return c.Text(s[from-1 : to])
+	return c.Part(s[from-1 : to])
 }
 
 var textEmpty = Constant("")

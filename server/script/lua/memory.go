@@ -1,5 +1,7 @@
 package lua
 
+import "github.com/ringcache/ringcache/internal/longcopy"
+
 // The sizes in bytes that memory is counted by, beside those of tables.
 const (
 	textBytes     = 48
@@ -219,4 +221,10 @@ func (st *State) NewTable(array, others int) *Table {
 		t.resize(&st.mem, array, others)
 	}
 	return t
+}
+
+// Part makes a string of a part of another one. It is a copy: else it would keep all of the other one, which nobody counts.
+func (c *Call) Part(s string) Value {
+	c.st.mem.charge(textBytes + len(s))
+	return made(longcopy.Text(longcopy.View(s)))
 }

@@ -329,7 +329,7 @@ func (m *matcher) capture(i, s, end int) Value {
 		if i != 0 {
 			m.c.Errorf("invalid capture index")
 		}
-		return m.c.Text(m.src[s:end])
+		return m.c.Part(m.src[s:end])
 	}
 	switch found := m.captures[i]; found.len {
 	case unfinished:
@@ -338,7 +338,7 @@ func (m *matcher) capture(i, s, end int) Value {
 	case position:
 		return Int(found.from + 1)
 	default:
-		return m.c.Text(m.src[found.from : found.from+found.len])
+		return m.c.Part(m.src[found.from : found.from+found.len])
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 	"testing"
+	"time"
 )
 
 // TestPartsHideNothing: a short value that is made of a long one does not keep that one. The limit would not count it.
@@ -50,4 +51,56 @@ func TestLibrariesKeepLittle(t *testing.T) {
 			t.Errorf("%s: %v", source, err)
 		}
 	}
+}
+
+// TestBudgetCoversAll has scripts do in one step, or in their reply, what takes minutes. An event loop would stand still meanwhile.
+func TestBudgetCoversAll(t *testing.T) {
+	const budget = 50 * time.Millisecond // they come to that step in time
+	e := New(Options{})
+	long := []byte(strings.Repeat("\n", 16<<20))
+	for _, source := range []string{
+		`local t = {err = ARGV[1]} for i = 1, 20 do t = {t, t} end return t`,
+		`local t = {} for i = 1, 2^15 do t[i] = i end for i = 1, 2^15 do t[i] = nil end t = {set = t} for i = 1, 22 do t = {t, t} end return t`,
+		`local t = {} for i = 1, 2^16 do t[i] = ARGV[1 + i % 2] end table.sort(t)`,
+	} {
+		s, err := e.Compile([]byte(source))
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+		r := &Request{Proto: 2, Caller: few{}, Budget: budget, Args: [][]byte{long, long}}
+		if e.Run(ctx, nil, s, r); !r.Over || ctx.Err() != nil {
+			t.Errorf("%s: it went on", source)
+		}
+		cancel()
+	}
+}
+
+// TestLongValuesMakeLongSteps: a run that has long values looks at the clock after each step, since one may take milliseconds.
+func TestLongValuesMakeLongSteps(t *testing.T) {
+	const budget = 50 * time.Millisecond
+	e := New(Options{})
+	s, err := e.Compile([]byte(`for i = 1, 1000 do redis.acl_check_cmd("x") end`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	steps := 0
+	r := &Request{Proto: 2, Caller: slowStep{steps: &steps, takes: budget}, Budget: budget, Args: [][]byte{make([]byte, 1<<20)}}
+	if e.Run(context.Background(), nil, s, r); !r.Over || steps > 1 {
+		t.Errorf("over: %v, after %d steps", r.Over, steps)
+	}
+}
+
+// slowStep makes redis.acl_check_cmd stand for a library function that works on a long value.
+type slowStep struct {
+	few
+	steps *int
+	takes time.Duration
+}
+
+func (s slowStep) Allowed([][]byte) (allowed, known bool) {
+	if *s.steps++; *s.steps == 1 {
+		<-time.After(s.takes)
+	}
+	return true, true
 }

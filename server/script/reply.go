@@ -17,15 +17,15 @@ const maxReplyDepth = 7994
 const shortReply = 4 << 20
 
 // reply appends what a script returned to w, as a reply.
-func (st *state) reply(w resp.Writer, v lua.Value) []byte {
+func (st *state) reply(c *lua.Call, w resp.Writer, v lua.Value) []byte {
 	start := len(w.B)
 	limit := st.engine.options.Memory
 	if most := st.request.Memory; most > 0 {
 		limit = min(limit, most)
 	}
-	r := &replier{Writer: w, st: st, limit: start + min(limit, shortReply)}
+	r := &replier{Writer: w, st: st, c: c, limit: start + min(limit, shortReply)}
 	if r.add(v, 0); r.fault == faultLong && limit > shortReply {
-		size := replier{Writer: resp.Writer{Proto: w.Proto}, st: st, limit: limit, measures: true}
+		size := replier{Writer: resp.Writer{Proto: w.Proto}, st: st, c: c, limit: limit, measures: true}
 		if size.add(v, 0); size.fault == "" {
 			r.B, r.limit = append(longcopy.Room(start+size.passed+len(size.B)), r.B[:start]...), start+limit
 			r.fault = ""
@@ -46,9 +46,9 @@ func (st *state) reply(w resp.Writer, v lua.Value) []byte {
 type replier struct {
 	resp.Writer
 	st    *state
+	c     *lua.Call
 	limit int    // how long B may get
 	fault string // why nothing more is written
-	count int
 
 	measures bool // B keeps only the last value
 	passed   int  // bytes that it has not kept
@@ -66,12 +66,7 @@ func (r *replier) add(v lua.Value, depth int) {
 		r.fault = faultLong
 		return
 	}
-	if r.count++; r.count&1023 == 0 {
-		if why, stopped := r.st.Stopped(); stopped {
-			r.fault = "ERR " + why
-			return
-		}
-	}
+	r.c.Check()
 	if depth > maxReplyDepth {
 		r.Error("ERR reached lua stack limit")
 		return

@@ -132,14 +132,17 @@ func (e *Engine) run(ctx context.Context, dst []byte, r *Request, name string, f
 		stopper.attach(st.State)
 		defer stopper.attach(nil)
 	}
-	v, err := st.Run(func(c *lua.Call) lua.Value { return f(st, c) })
+	_, err = st.Run(func(c *lua.Call) lua.Value {
+		reply = st.reply(c, w, f(st, c)) // a few tables can make a reply that takes long, so that is a part of the run
+		return lua.Nil
+	})
 	if err != nil {
 		var e *lua.Error
 		r.Over = errors.As(err, &e) && e.Over
 		w.Error(errorText(name, err))
 		return w.B
 	}
-	return st.reply(w, v)
+	return reply
 }
 
 // errorText is the reply to an error that ended a script.

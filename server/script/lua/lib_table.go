@@ -130,6 +130,7 @@ func tableSort(c *Call) Value {
 
 func (s *sorter) before(a, b Value) bool {
 	if s.less.IsNil() {
+		s.c.st.check()
 		return s.c.less(a, b, 0)
 	}
 	return s.c.Invoke(s.less, a, b).Truth()

@@ -23,6 +23,7 @@ type memory struct {
 	limit int
 	most  int // that this run may use; limit, or less
 	used  int // at least what is reachable
+	piece int // the most that was allocated at once
 	held  int // by library functions, outside of values
 	epoch uint32
 	work  []*object
@@ -32,6 +33,7 @@ type memory struct {
 // charge counts n more bytes, before they are allocated.
 func (m *memory) charge(n int) {
 	m.st.steps -= n / stepBytes
+	m.piece = max(m.piece, n)
 	if m.used += n; m.used > m.most {
 		m.recount(n)
 	}
@@ -55,7 +57,7 @@ func (m *memory) recount(n int) {
 }
 
 func (m *memory) reset() {
-	m.used, m.held, m.epoch = 0, 0, 0
+	m.used, m.held, m.piece, m.epoch = 0, 0, 0, 0
 	m.work = nil
 }
 

@@ -160,6 +160,8 @@ func (st *State) Ready(budget time.Duration, memory int) {
 const (
 	// stepsBetweenLooks is after how many steps a run looks at the clock. A step is a turn of a loop, a call, or stepBytes of new values.
 	stepsBetweenLooks = 256
+	// bytesBetweenLooks makes these fewer for a run that has long values: each step may go through the longest one.
+	bytesBetweenLooks = 256 << 10
 	// stepsBetweenTurns is after how many steps a run without a budget lets others have the processor. Go would do so after 10 ms, and event loops would wait for that.
 	stepsBetweenTurns = 4096
 	stepBytes         = 256
@@ -218,14 +220,6 @@ func (st *State) reserve() *Call {
 // id tells objects apart. They do not move.
 func (o *object) id() uintptr { return uintptr(unsafe.Pointer(o)) >> 4 }
 
-// Stopped reports whether [State.Stop] was called, and why.
-func (st *State) Stopped() (why string, stopped bool) {
-	if p := st.stopped.Load(); p != nil {
-		return *p, true
-	}
-	return "", false
-}
-
 // check ends the run if it was stopped, or has used up its budget. All loops and calls call it.
 func (st *State) check() {
 	if st.steps--; st.steps < 0 || st.stopped.Load() != nil {
@@ -246,7 +240,7 @@ func (st *State) look() {
 	if time.Since(st.began) > st.budget {
 		st.Over()
 	}
-	st.steps = stepsBetweenLooks
+	st.steps = min(stepsBetweenLooks, bytesBetweenLooks/(st.mem.piece+1))
 }
 
 // Over ends the run that calls it as if it had used up its budget.

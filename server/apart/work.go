@@ -3,7 +3,6 @@ package apart
 import (
 	"bytes"
 	"errors"
-	"slices"
 	"sync"
 	"time"
 
@@ -128,7 +127,9 @@ type run struct {
 
 	sync.Mutex          // guards what follows
 	call       txn.Work // what the script has called
+	scripted   bool     // a script has called it: it is not a command of the transaction itself
 	begun      bool
+	written    int  // bytes of the steps by which scripts have written
 	steps      int  // of the call
 	writes     bool // a step of the call may change something
 	wrote      bool // so may an earlier call that was not refused
@@ -172,8 +173,11 @@ func (r *run) next(results [][]byte) []txn.Step {
 	}
 	steps := r.call.Next(results)
 	if r.steps += len(steps); len(steps) > 0 {
-		r.writes = r.writes || slices.ContainsFunc(steps, func(s txn.Step) bool { return len(s.Slots) > 0 && !s.Reads })
-		return steps
+		if r.noteWrites(steps) {
+			return steps
+		}
+		r.call = nil
+		return r.takeBack(failed(r.w.row.Refusal(errWritten)))
 	}
 	reply, undo := r.call.Reply()
 	r.call = nil
@@ -183,13 +187,41 @@ func (r *run) next(results [][]byte) []txn.Step {
 		reply = failed(r.w.row.Refusal(resp.ErrOOM))
 	}
 	if full || undo && r.steps > 1 { // a part of the command may have been done
-		r.ended, r.undo, r.reply = true, true, reply
-		r.stopper.Stop(errOver)
-		return nil
+		return r.takeBack(reply)
 	}
 	r.wrote = r.wrote || r.writes && !undo
 	r.replies <- reply // there is room: the script waits for it
 	return txn.Later
+}
+
+// maxWritten is after how many bytes of writes scripts may begin no further one. Owners keep each write until the end, also if the next one replaces its value, and
+// maxmemory does not count that.
+const maxWritten = 256 << 20
+
+const errWritten = "ERR the script has written more than 256 MB, and all that it has done was taken back"
+
+// noteWrites counts the steps that write. It answers false if the call must not write.
+func (r *run) noteWrites(steps []txn.Step) bool {
+	for _, s := range steps {
+		if len(s.Slots) == 0 || s.Reads {
+			continue
+		}
+		if r.scripted {
+			if !r.writes && r.written > maxWritten {
+				return false
+			}
+			r.written += len(s.Command)
+		}
+		r.writes = true
+	}
+	return true
+}
+
+// takeBack ends the attempt so that nothing of it remains. There are no further steps.
+func (r *run) takeBack(reply []byte) []txn.Step {
+	r.ended, r.undo, r.reply = true, true, reply
+	r.stopper.Stop(errOver)
+	return nil
 }
 
 // do runs the script, or the commands of the transaction.
@@ -241,6 +273,8 @@ func (r *run) all() (reply []byte, undo bool) {
 			continue
 		case p.Row.Has(command.ReadOnly) && command.IsLongReply(len(out.B)):
 			out.Error(command.ErrLongTransaction)
+		case p.Row.RunsScript() && command.IsLongReply(len(out.B)): // it may write, and make a reply of any length
+			return failed(w.row.Refusal(command.ErrLongTransaction)), true
 		default:
 			out.Raw(r.one(p))
 		}
@@ -253,7 +287,7 @@ func (r *run) all() (reply []byte, undo bool) {
 // one runs a command.
 func (r *run) one(p *command.Planned) []byte {
 	if !p.Row.RunsScript() {
-		return r.ask(p.Row, p.Args, int(p.DB), int(p.Proto))
+		return r.ask(p.Row, p.Args, int(p.DB), int(p.Proto), false)
 	}
 	m := r.w.m
 	ctx := command.Ctx{
@@ -264,7 +298,7 @@ func (r *run) one(p *command.Planned) []byte {
 		return failed(err.Error())
 	}
 	ctx.RunApart(&r.stopper, r.w.slots, &r.shown, func(row *command.Row, args [][]byte, db, proto int) []byte {
-		return r.ask(row, row.CalledByScript(args), db, proto)
+		return r.ask(row, row.CalledByScript(args), db, proto, true)
 	})
 	return ctx.Out.B
 }
@@ -277,11 +311,11 @@ func (r *run) look(marks []byte) []byte {
 	if !ok || err != nil {
 		return failed(resp.ErrInternal)
 	}
-	return r.ask(r.w.m.Works.Table.LookupInner(cmd.Args), cmd.Args, 0, int(r.w.proto))
+	return r.ask(r.w.m.Works.Table.LookupInner(cmd.Args), cmd.Args, 0, int(r.w.proto), false)
 }
 
-// ask has a command done that the script calls.
-func (r *run) ask(row *command.Row, args [][]byte, db, proto int) []byte {
+// ask has a command done that a script calls, or else one of the transaction.
+func (r *run) ask(row *command.Row, args [][]byte, db, proto int, scripted bool) []byte {
 	select {
 	case <-r.over: // nobody would take the reply, and the driver would wait to hand it over
 		return failed(errOver.Error())
@@ -296,7 +330,7 @@ func (r *run) ask(row *command.Row, args [][]byte, db, proto int) []byte {
 		across.HasAll(call)
 	}
 	r.Lock()
-	r.call, r.begun = call, false
+	r.call, r.scripted, r.begun = call, scripted, false
 	r.Unlock()
 	m.GoOn(r.w.id)
 	select {

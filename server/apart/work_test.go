@@ -2,6 +2,7 @@ package apart
 
 import (
 	"context"
+	"strings"
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/writeid"
@@ -75,5 +76,58 @@ func TestKilledAtItsEnd(t *testing.T) {
 	defer m.Scripts.End(w.running)
 	if reply, undo := w.Reply(); !undo || reply[0] != '-' {
 		t.Errorf("got %q, and undo is %v", reply, undo)
+	}
+}
+
+// drive runs a work as the driver would, with owners that answer each step with OK. It calls step before each.
+func drive(t *testing.T, n *scripts.Node, step func(), lines ...[]string) (reply string, undo bool) {
+	t.Helper()
+	table, more := command.NewTable(), make(chan struct{}, 1)
+	m := &Maker{Works: &across.Maker{Table: table}, Scripts: n, Owner: func(uint16) int { return 0 }, Go: func(do func()) { go do() }}
+	m.GoOn = func(writeid.ID) {
+		select {
+		case more <- struct{}{}:
+		default:
+		}
+	}
+	w := &Work{m: m, exec: len(lines) > 1, slots: []uint16{0}}
+	for _, line := range lines {
+		var args [][]byte
+		for _, arg := range line {
+			args = append(args, []byte(arg))
+		}
+		w.list = append(w.list, command.Planned{Row: table.Lookup(args), Args: args, Proto: 2})
+	}
+	w.Begin()
+	defer m.Scripts.End(w.running)
+	defer w.run.giveUp(errOver)
+	for results := [][]byte(nil); ; {
+		switch steps := w.Next(results); {
+		case len(steps) == 0:
+			reply, undo := w.Reply()
+			return string(reply), undo
+		case &steps[0] == &txn.Later[0]:
+			<-more
+		default:
+			step()
+			results = [][]byte{[]byte("*1\r\n+OK\r\n")}
+		}
+	}
+}
+
+// TestEndlessWrites: owners keep all that a script writes until it ends, even if it is always the same key.
+func TestEndlessWrites(t *testing.T) {
+	source := `local s = ("x"):rep(2^20) for i = 1, 300 do redis.pcall("set", "k", s) end`
+	if reply, undo := drive(t, scripts.New(scripts.Options{}), func() {}, []string{"EVAL", source, "0"}); !undo || !strings.Contains(reply, "written more") {
+		t.Errorf("got %q, and undo is %v", reply, undo)
+	}
+}
+
+// TestLongRepliesAddUp: each script of a transaction may have a long reply, but not all of them.
+func TestLongRepliesAddUp(t *testing.T) {
+	defer command.SetLongReply(1000)()
+	long := []string{"EVAL", `return ("x"):rep(600)`, "0"}
+	if reply, undo := drive(t, scripts.New(scripts.Options{}), func() {}, long, long, long, long); !undo || !strings.Contains(reply, command.ErrLongTransaction) {
+		t.Errorf("got %.30q, and undo is %v", reply, undo)
 	}
 }

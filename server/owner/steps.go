@@ -27,8 +27,9 @@ type reading struct {
 	took   time.Duration
 	ready  bool   // the reply is whole
 	void   bool   // what the steps had written is gone, so no further one may follow
-	term   uint64 // of its slot when it began
-	unsafe bool   // replicas lacked a write of the slot when it began
+	owed   bool   // a gate has the reply
+	term   uint64 // of its slot when it was read
+	unsafe bool   // it may show a write that replicas lack
 }
 
 // readings are a loop's replies in steps.
@@ -74,8 +75,7 @@ func (l *Loop) readInSteps(to request.Taker, tag uint32, rest *command.Rest) {
 	if c.Conn == nil {
 		rd.again.Hops = l.asker.hops
 	}
-	rd.term = l.view.Map.Slots[c.Slot].Epoch
-	rd.unsafe = c.Row.OneKey() && !l.view.NoReplicas && !l.view.Settings.AcksPrimary && !l.n.Serving.Copies.Quiet(c.Slot)
+	l.noteRead(rd)
 	rest.HoldRoom(&rd.ctx)
 	if c, ok := to.(farClient); ok {
 		c.Stop() // its next command waits
@@ -84,6 +84,19 @@ func (l *Loop) readInSteps(to request.Taker, tag uint32, rest *command.Rest) {
 		l.readings.since = time.Now()
 	}
 	l.readings.list = append(l.readings.list, rd)
+}
+
+// noteRead is called when the command of a reading has run.
+func (l *Loop) noteRead(rd *reading) {
+	c := &rd.ctx
+	rd.term = l.view.Map.Slots[c.Slot].Epoch
+	rd.unsafe = c.Row.OneKey() && !l.view.NoReplicas && !l.view.Settings.AcksPrimary && !l.n.Serving.Copies.Quiet(c.Slot)
+}
+
+// mayGive reports whether a whole reply may be given. If it shows what replicas may lack, this node must still be the one that waits for them.
+func (l *Loop) mayGive(rd *reading) bool {
+	slot := rd.ctx.Slot
+	return !rd.unsafe || l.view.Local(slot) && l.view.Map.Slots[slot].Epoch == rd.term
 }
 
 // ReadOn writes steps for as long as the requests of others have taken since the last time, but one at least.
@@ -107,7 +120,6 @@ func (l *Loop) readStep() {
 	r := &l.readings
 	rd := r.list[0]
 	r.list = slices.Delete(r.list, 0, 1) // it leaves nothing behind that would keep the reply in memory
-	overtaken := rd.ready
 	if !rd.ready && !rd.again.To.Gone() {
 		done, ok := l.step(rd)
 		switch {
@@ -119,15 +131,12 @@ func (l *Loop) readStep() {
 			return
 		}
 	}
-	switch slot := rd.ctx.Slot; {
-	case !rd.unsafe || l.view.Local(slot) && l.view.Map.Slots[slot].Epoch == rd.term:
-		l.endReading(rd)
-		l.giveRead(rd)
-	case overtaken && !rd.isLast(): // what it has seen may be lost, and it would see a later write now
-		l.endReading(rd)
-		request.Fail(rd.again.To, rd.again.Tag, request.ErrLostRead)
-	default:
+	if !l.mayGive(rd) {
 		l.askAgain(rd)
+		return
+	}
+	if l.endReading(rd); !rd.owed {
+		l.giveRead(rd)
 	}
 }
 
@@ -178,8 +187,26 @@ func (l *Loop) finish(rd *reading) bool {
 			if rd.ctx.MustWait() {
 				return false
 			}
+			l.noteRead(rd)
 		}
 		rd.ready = done || !ok
+	}
+	return true
+}
+
+// letPass finishes a reply, so that a later command may pass it. It returns false if the read has to be asked again first.
+//
+// Once it is passed, it can't be asked again. So from now on it waits for replicas in a gate, as a short reply does, and a handoff waits for that gate.
+func (l *Loop) letPass(rd *reading) bool {
+	if !l.finish(rd) || !l.mayGive(rd) {
+		return false
+	}
+	if rd.unsafe && !rd.isLast() {
+		rd.unsafe = false
+		if slot := rd.ctx.Slot; l.view.Copied(slot) && l.NeedsAcks(slot) {
+			l.Gate.owe(rd.again.To, rd.again.Tag, rd.ctx.Out.B)
+			rd.ctx.Out.B, rd.owed = nil, true
+		}
 	}
 	return true
 }
@@ -218,7 +245,7 @@ func (l *Loop) readBefore(row *command.Row, slot uint16) {
 	}
 	for _, rd := range l.readings.list {
 		if rd.ctx.Slot == slot && rd.precedes(row, l.Ctx.Args, to) {
-			l.finish(rd)
+			l.letPass(rd)
 		}
 	}
 }
@@ -247,7 +274,7 @@ func (l *Loop) readBeforeAll(r *request.Request) {
 	}
 	var moved []*reading
 	l.readings.list = slices.DeleteFunc(l.readings.list, func(rd *reading) bool {
-		if !rd.precedes(r.Row, r.Args, r.To) || r.Row.Keyed() && !slices.Contains(slots, rd.ctx.Slot) || l.finish(rd) {
+		if !rd.precedes(r.Row, r.Args, r.To) || r.Row.Keyed() && !slices.Contains(slots, rd.ctx.Slot) || l.letPass(rd) {
 			return false
 		}
 		moved = append(moved, rd)

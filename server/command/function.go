@@ -23,7 +23,7 @@ func callFunction(c *Ctx) {
 		c.Out.Error(errNoFunction)
 		return
 	}
-	if !c.inTransaction && fn.IsLong() {
+	if !c.inTransaction && fn.IsLong() || c.multi.isLong() {
 		c.rest = scriptLong
 		return
 	}

@@ -21,6 +21,8 @@ import (
 const (
 	scriptTime   = time.Millisecond
 	scriptMemory = 4 << 20 // bytes
+	// scriptsTime is for how long a transaction may begin scripts there.
+	scriptsTime = 50 * time.Millisecond
 )
 
 // scriptLong is what a run leaves whose script has to run beside the event loops.
@@ -76,12 +78,16 @@ func eval(c *Ctx) {
 		c.Out.Error(errTooLong)
 		return
 	}
+	if c.Row.bySum && c.Scripts.SlowSum(c.Args[1]) || !c.Row.bySum && c.Scripts.SlowSource(c.Args[1]) {
+		c.leaveLoop()
+		return
+	}
 	s, err := c.findScript()
 	if err != nil {
 		c.Out.Error(oneLine(err.Error()))
 		return
 	}
-	if !c.inTransaction && s.IsLong() {
+	if !c.inTransaction && s.IsLong() || c.multi.isLong() {
 		c.rest = scriptLong
 		return
 	}
@@ -170,6 +176,15 @@ func (c *Ctx) beginScript(flags script.Flags) *scriptRun {
 // errTooLong answers a script in a transaction that takes longer than an event loop may wait.
 const errTooLong = "ERR the script takes too long for a transaction"
 
+// leaveLoop has the request begin again beside the loops. Its script has done nothing.
+func (c *Ctx) leaveLoop() {
+	if c.inTransaction && !c.multi.on {
+		c.Out.Error(errTooLong)
+		return
+	}
+	c.rest = scriptLong
+}
+
 // endScript takes the reply of a script. It answers true if the script was too long: then nothing of it is left.
 func (c *Ctx) endScript(r *scriptRun, outer *outerRun, reply []byte) (long bool) {
 	start := len(outer.out.B)
@@ -186,12 +201,9 @@ func (c *Ctx) endScript(r *scriptRun, outer *outerRun, reply []byte) (long bool)
 		if c.Stats != nil {
 			c.Stats.passedOn = resp.IsError(r.out) && bytes.HasPrefix(reply[start:], bytes.TrimRight(r.out, "\r\n"))
 		}
-	case c.inTransaction && !c.multi.on:
-		c.Out.B = c.Out.B[:start]
-		c.Out.Error(errTooLong)
 	default:
 		c.Out.B = c.Out.B[:start]
-		c.rest = scriptLong
+		c.leaveLoop()
 	}
 	r.request = script.Request{}
 	if cap(r.out) > maxKeptCall {

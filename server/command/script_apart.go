@@ -1,6 +1,10 @@
 package command
 
-import "github.com/ringcache/ringcache/server/script"
+import (
+	"time"
+
+	"github.com/ringcache/ringcache/server/script"
+)
 
 // Scripts beside the loops.
 //
@@ -51,7 +55,11 @@ type scriptsNotes struct {
 	notes   Notes
 	on      bool
 	effects int
+	began   time.Time
 }
+
+// isLong reports whether the transaction has been on the event loop for too long to begin another script.
+func (m *scriptsNotes) isLong() bool { return m.on && time.Since(m.began) > scriptsTime }
 
 // HasScripts reports whether a transaction calls scripts.
 func (t *Table) HasScripts(args [][]byte) bool {
@@ -72,7 +80,7 @@ func (c *Ctx) noteScripts(p *planReader) bool {
 	if c.Notes != nil || len(p.plan) == 0 || p.plan[0]&planSorts == 0 || !c.Table.HasScripts(c.Args) {
 		return false
 	}
-	c.multi.on, c.Notes = true, &c.multi.notes
+	c.multi.on, c.multi.began, c.Notes = true, time.Now(), &c.multi.notes
 	if c.Once != nil {
 		c.multi.effects = c.Once.HeldBack()
 	}

@@ -1,8 +1,12 @@
 package command
 
 import (
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/ringcache/ringcache/server/resp"
+	"github.com/ringcache/ringcache/server/scripts"
 )
 
 // eval runs EVAL with a script, and answers its reply.
@@ -93,5 +97,58 @@ func TestScriptBudget(t *testing.T) {
 	}
 	if got := cl.evalHere("return redis.call('incr', KEYS[1])", "1", "a"); got != ":6\r\n" {
 		t.Errorf("after that: %q", got)
+	}
+}
+
+// execOf runs a transaction on an event loop, and answers its reply.
+func (cl *cluster) execOf(t *testing.T, lines ...[]string) string {
+	t.Helper()
+	var q Queue
+	for _, line := range lines {
+		var args [][]byte
+		var raw resp.Writer
+		raw.Array(len(line))
+		for _, arg := range line {
+			args = append(args, []byte(arg))
+			raw.BulkString(arg)
+		}
+		q.Add(testTable.Lookup(args), raw.B, len(args), 0, 2)
+	}
+	var rd resp.Reader
+	rd.Feed(q.Request())
+	cmd, ok, err := rd.Next()
+	if !ok || err != nil {
+		t.Fatal(err)
+	}
+	return string(cl.on(0, cmd.Args, func(c *Ctx) { c.Run(testTable.LookupInner(cmd.Args)) }))
+}
+
+// TestScriptsShareABudget: each script is short, but together they would hold up the loop for seconds, and their replies could fill the memory.
+func TestScriptsShareABudget(t *testing.T) {
+	cl := newCluster(1)
+	short := []string{"EVAL", "redis.call('incr', KEYS[1]) for i = 1, 1000 do end", "1", "a"}
+	lines := slices.Repeat([][]string{short}, 100_000)
+	if got := cl.execOf(t, lines...); got != "" || !cl.nodes[0].MustRunApart() || cl.text("EXISTS a") != ":0\r\n" {
+		t.Errorf("got %.30q", got)
+	}
+}
+
+// TestLoopsCompileNothingLong: that may take a second. A long script is not at hand if it has a fault, or if others have taken its place.
+func TestLoopsCompileNothingLong(t *testing.T) {
+	cl := newCluster(1)
+	c := cl.nodes[0]
+	c.Scripts = scripts.New(scripts.Options{})
+	long := "local x = 0 " + strings.Repeat("x = 1 ", 1000)
+	sum, err := c.Scripts.Load([]byte(long))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, line := range [][]string{{"EVAL", long + "}", "1", "a"}, {"EVALSHA", sum, "1", "a"}} {
+		if got := cl.do([]byte(line[0]), []byte(line[1]), []byte("0")); len(got) > 0 || !c.MustRunApart() {
+			t.Errorf("%s: got %q", line[0], got)
+		}
+		if got := cl.execOf(t, line); got != "" || !c.MustRunApart() {
+			t.Errorf("%s in a transaction: got %q", line[0], got)
+		}
 	}
 }

@@ -2,6 +2,7 @@ package script
 
 import (
 	"context"
+	"fmt"
 	"sync"
 
 	"github.com/ringcache/ringcache/server/script/lua"
@@ -96,6 +97,9 @@ func (e *Engine) lose() {
 // Compile returns the script with that source, which it compiles if it is not known yet. The error is a reply, without its
 // '-'.
 func (e *Engine) Compile(source []byte) (*Script, error) {
+	if len(source) > MaxSource {
+		return nil, fmt.Errorf("ERR Error compiling script (new function): it is longer than %d bytes", MaxSource)
+	}
 	e.mu.RLock()
 	s := e.mu.bySource[string(source)]
 	e.mu.RUnlock()

@@ -4,7 +4,6 @@ import (
 	"crypto/sha1" // names scripts, as clients expect
 	"encoding/hex"
 	"errors"
-	"fmt"
 	"strings"
 	"sync/atomic"
 
@@ -62,9 +61,6 @@ func newScript(source string) (*Script, error) {
 	flags, body, err := readHeader(source)
 	if err != nil {
 		return nil, err
-	}
-	if len(source) > MaxSource {
-		return nil, fmt.Errorf("ERR Error compiling script (new function): it is longer than %d bytes", MaxSource)
 	}
 	code, err := lua.Compile(body, "@user_script")
 	if err != nil {

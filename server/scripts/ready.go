@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/server/script"
 )
 
 // An event loop must neither compile a long script nor ask other nodes. So before it runs a command, it asks whether all is at hand. If not, somebody else sees to that, and
@@ -70,9 +71,23 @@ func (n *Node) ready(key string, waited bool, look func(ctx context.Context)) bo
 	return false
 }
 
+// SlowSource reports whether [Node.Compile] would take too long for an event loop. That may be so although the script has been ready: it has a fault, or was dropped since.
+func (n *Node) SlowSource(source []byte) bool {
+	return len(source) >= longSource && len(source) <= script.MaxSource && n.quick.Known(source) == nil
+}
+
+// SlowSum is SlowSource for [Node.Script].
+func (n *Node) SlowSum(sum []byte) bool {
+	if n.quick.Script(sum) != nil {
+		return false
+	}
+	src, known := n.sources.get(sum)
+	return known && len(src.text) >= longSource && n.quick.Known([]byte(src.text)) == nil
+}
+
 // ReadySource reports whether EVAL can run a script at once.
 func (n *Node) ReadySource(source []byte, waited bool) bool {
-	if len(source) < longSource || n.quick.Known(source) != nil {
+	if !n.SlowSource(source) {
 		return true
 	}
 	kept := append([]byte(nil), source...)

@@ -41,6 +41,9 @@ var errFull = errors.New("ERR too many scripts are loaded. SCRIPT FLUSH removes 
 
 // Compile returns the script with that source. The error is a reply, without its '-'.
 func (n *Node) Compile(text []byte) (*script.Script, error) {
+	if len(text) > script.MaxSource {
+		return n.quick.Compile(text) // which says so, and does not read it
+	}
 	if s := n.quick.Known(text); s != nil {
 		return s, nil
 	}

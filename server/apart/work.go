@@ -119,6 +119,7 @@ func (w *Work) called() (function bool, args [][]byte) {
 type run struct {
 	w       *Work
 	stopper script.Stopper
+	kept    *scripts.Kept // only the script looks at it
 	replies chan []byte   // to what the script has called
 	over    chan struct{} // closed when the attempt is given up
 	once    sync.Once
@@ -257,6 +258,7 @@ func (w *Work) killed(reply []byte, why error) []byte {
 
 func (r *run) all() (reply []byte, undo bool) {
 	w := r.w
+	r.kept = command.KeepScripts(w.m.Scripts, w.list)
 	if !w.exec {
 		return r.one(&w.list[0]), false
 	}
@@ -297,7 +299,7 @@ func (r *run) one(p *command.Planned) []byte {
 	if _, err := p.Row.KeyPositions(p.Args, nil); err != nil {
 		return failed(err.Error())
 	}
-	ctx.RunApart(&r.stopper, r.w.slots, &r.shown, func(row *command.Row, args [][]byte, db, proto int) []byte {
+	ctx.RunApart(r.kept, &r.stopper, r.w.slots, &r.shown, func(row *command.Row, args [][]byte, db, proto int) []byte {
 		return r.ask(row, row.CalledByScript(args), db, proto, true)
 	})
 	return ctx.Out.B

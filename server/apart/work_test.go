@@ -131,3 +131,24 @@ func TestLongRepliesAddUp(t *testing.T) {
 		t.Errorf("got %.30q, and undo is %v", reply, undo)
 	}
 }
+
+// TestTransactionKeepsItsScripts has somebody remove all scripts and functions in the middle of a transaction.
+func TestTransactionKeepsItsScripts(t *testing.T) {
+	n := scripts.New(scripts.Options{})
+	sum, err := n.Load([]byte("return 1"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := n.Change(&scripts.Change{Add: [][]byte{[]byte("#!lua name=l\nredis.register_function('f', function() return 2 end)")}}); err != nil {
+		t.Fatal(err)
+	}
+	remove := func() {
+		n.Flush()
+		if err := n.Change(&scripts.Change{Flush: true}); err != nil {
+			t.Error(err)
+		}
+	}
+	if reply, _ := drive(t, n, remove, []string{"SET", "k", "1"}, []string{"EVALSHA", sum, "0"}, []string{"FCALL", "f", "0"}); reply != "*3\r\n+OK\r\n:1\r\n:2\r\n" {
+		t.Errorf("got %q", reply)
+	}
+}

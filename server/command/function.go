@@ -18,7 +18,11 @@ func callFunction(c *Ctx) {
 		c.Out.Error(errTooLong)
 		return
 	}
-	fn := c.Scripts.Function(c.Args[1])
+	functions := c.Scripts.Functions()
+	if c.multi.on {
+		functions = c.multi.functions
+	}
+	fn := functions.Find(c.Args[1])
 	if fn == nil {
 		c.Out.Error(errNoFunction)
 		return

@@ -62,11 +62,14 @@ type scriptRun struct {
 var errNoScript = errors.New("NOSCRIPT No matching script. Please use EVAL.") //nolint:staticcheck // Redis's words
 
 // findScript finds the script that c.Args name, by its source or its sum. The error is a reply.
-func (c *Ctx) findScript() (*script.Script, error) {
+func (c *Ctx) findScript() (*script.Script, error) { return c.findScriptBy(c.Scripts.Script) }
+
+// findScriptBy is findScript with another way to look up a sum.
+func (c *Ctx) findScriptBy(bySum func([]byte) *script.Script) (*script.Script, error) {
 	if !c.Row.bySum {
 		return c.Scripts.Compile(c.Args[1])
 	}
-	if s := c.Scripts.Script(c.Args[1]); s != nil {
+	if s := bySum(c.Args[1]); s != nil {
 		return s, nil
 	}
 	return nil, errNoScript
@@ -83,6 +86,10 @@ func eval(c *Ctx) {
 		return
 	}
 	s, err := c.findScript()
+	if c.multi.on && errors.Is(err, errNoScript) { // it may have been removed since the transaction began: beside the loops, that cannot happen
+		c.leaveLoop()
+		return
+	}
 	if err != nil {
 		c.Out.Error(oneLine(err.Error()))
 		return

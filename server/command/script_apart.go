@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/server/script"
+	"github.com/ringcache/ringcache/server/scripts"
 )
 
 // Scripts beside the loops.
@@ -14,15 +15,26 @@ import (
 // Caller runs commands with keys for a script, and returns the raw reply.
 type Caller func(row *Row, args [][]byte, db, proto int) []byte
 
+// KeepScripts keeps what these commands call, so that a transaction does not lose it in its middle.
+func KeepScripts(n *scripts.Node, list []Planned) *scripts.Kept {
+	var sums [][]byte
+	for _, p := range list {
+		if p.Row != nil && p.Row.bySum {
+			sums = append(sums, p.Args[1])
+		}
+	}
+	return n.Keep(sums)
+}
+
 // RunApart runs the script that c.Args call, by c.Row, on this goroutine. c.Good is asked about the slots of its keys. What the script calls is added to shown, while
 // somebody monitors.
-func (c *Ctx) RunApart(stopper *script.Stopper, slots []uint16, shown *Lines, call Caller) {
+func (c *Ctx) RunApart(kept *scripts.Kept, stopper *script.Stopper, slots []uint16, shown *Lines, call Caller) {
 	c.locked = slots
 	var flags script.Flags
 	var run func(dst []byte, r *script.Request) []byte
 	switch {
 	case c.Row.CallsFunction():
-		fn := c.Scripts.Function(c.Args[1])
+		fn := kept.Find(c.Args[1])
 		if fn == nil {
 			c.Out.Error(errNoFunction)
 			return
@@ -30,7 +42,7 @@ func (c *Ctx) RunApart(stopper *script.Stopper, slots []uint16, shown *Lines, ca
 		flags = fn.Flags
 		run = func(dst []byte, r *script.Request) []byte { return c.Scripts.CallApart(dst, fn, r) }
 	default:
-		s, err := c.findScript()
+		s, err := c.findScriptBy(kept.Script)
 		if err != nil {
 			c.Out.Error(oneLine(err.Error()))
 			return
@@ -56,6 +68,8 @@ type scriptsNotes struct {
 	on      bool
 	effects int
 	began   time.Time
+
+	functions *scripts.Functions // as they were then
 }
 
 // isLong reports whether the transaction has been on the event loop for too long to begin another script.
@@ -81,6 +95,9 @@ func (c *Ctx) noteScripts(p *planReader) bool {
 		return false
 	}
 	c.multi.on, c.multi.began, c.Notes = true, time.Now(), &c.multi.notes
+	if c.Scripts != nil {
+		c.multi.functions = c.Scripts.Functions()
+	}
 	if c.Once != nil {
 		c.multi.effects = c.Once.HeldBack()
 	}
@@ -90,7 +107,7 @@ func (c *Ctx) noteScripts(p *planReader) bool {
 // settleScripts has what was noted stay, or takes it back if a script was too long. The reply begins at start.
 func (c *Ctx) settleScripts(start int) {
 	undo := c.rest == scriptLong
-	c.multi.on, c.Notes = false, nil
+	c.multi.on, c.multi.functions, c.Notes = false, nil, nil
 	c.multi.notes.settle(c, undo)
 	if undo {
 		c.Out.B = c.Out.B[:start]

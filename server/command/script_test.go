@@ -4,9 +4,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ringcache/ringcache/server/resp"
 	"github.com/ringcache/ringcache/server/scripts"
+	"github.com/ringcache/ringcache/server/store"
 )
 
 // eval runs EVAL with a script, and answers its reply.
@@ -123,13 +125,19 @@ func (cl *cluster) execOf(t *testing.T, lines ...[]string) string {
 	return string(cl.on(0, cmd.Args, func(c *Ctx) { c.Run(testTable.LookupInner(cmd.Args)) }))
 }
 
-// TestScriptsShareABudget: each script is short, but together they would hold up the loop for seconds, and their replies could fill the memory.
+// slowSink makes each write take longer than a transaction may begin scripts.
+type slowSink struct{}
+
+func (slowSink) Effect(uint16, int, [][]byte) { <-time.After(scriptsTime + time.Millisecond) }
+
+// TestScriptsShareABudget: each script of a transaction may be short, but together they would hold up the loop for seconds.
 func TestScriptsShareABudget(t *testing.T) {
 	cl := newCluster(1)
-	short := []string{"EVAL", "redis.call('incr', KEYS[1]) for i = 1, 1000 do end", "1", "a"}
-	lines := slices.Repeat([][]string{short}, 100_000)
-	if got := cl.execOf(t, lines...); got != "" || !cl.nodes[0].MustRunApart() || cl.text("EXISTS a") != ":0\r\n" {
-		t.Errorf("got %.30q", got)
+	c := cl.nodes[0]
+	c.KS = store.New(store.Options{Hash: testHash, Sink: slowSink{}})
+	cl.evalHere("return 1", "0")
+	if got := cl.execOf(t, []string{"INCR", "a"}, []string{"EVAL", "return 1", "1", "a"}); got != "" || !c.MustRunApart() || cl.text("EXISTS a") != ":0\r\n" {
+		t.Errorf("got %q", got)
 	}
 }
 
@@ -149,6 +157,31 @@ func TestLoopsCompileNothingLong(t *testing.T) {
 		}
 		if got := cl.execOf(t, line); got != "" || !c.MustRunApart() {
 			t.Errorf("%s in a transaction: got %q", line[0], got)
+		}
+	}
+}
+
+// TestTransactionKeepsItsScripts has somebody remove all scripts and functions in the middle of a transaction.
+func TestTransactionKeepsItsScripts(t *testing.T) {
+	const body = "return redis.call('incr', 'undeclared')"
+	for _, name := range slices.Repeat([]string{"EVALSHA", "FCALL"}, 20) { // some runs pass their budget
+		cl := newCluster(1)
+		c, n := cl.nodes[0], scripts.New(scripts.Options{})
+		called, err := n.Load([]byte(body))
+		if name == "FCALL" {
+			called, err = "f", n.Change(&scripts.Change{Add: [][]byte{[]byte("#!lua name=l\nredis.register_function('f', function() " + body + " end)")}})
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.Scripts, c.Serves = n, func(uint16) bool {
+			n.Flush()
+			return n.Change(&scripts.Change{Flush: true}) == nil
+		}
+		call := []string{name, called, "1", "a"}
+		got := cl.execOf(t, call, call)
+		if got != "*2\r\n:1\r\n:2\r\n" && (!c.MustRunApart() || cl.text("EXISTS undeclared") != ":0\r\n") {
+			t.Fatalf("%s: got %q", name, got)
 		}
 	}
 }

@@ -106,7 +106,7 @@ func (e *Engine) Compile(source []byte) (*Script, error) {
 	if s != nil {
 		return s, nil
 	}
-	s, err := newScript(string(source))
+	s, err := Compile(string(source))
 	if err != nil {
 		return nil, err
 	}

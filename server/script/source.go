@@ -57,7 +57,8 @@ func (p *Pace) WasLong() { p.left.Store(longRuns) }
 // IsLong reports whether the next run had better not be on an event loop.
 func (p *Pace) IsLong() bool { return p.left.Load() > 0 && p.left.Add(-1) >= 0 }
 
-func newScript(source string) (*Script, error) {
+// Compile compiles a source of [MaxSource] bytes at most, and keeps nothing. The error is a reply, without its '-'.
+func Compile(source string) (*Script, error) {
 	flags, body, err := readHeader(source)
 	if err != nil {
 		return nil, err

@@ -51,13 +51,18 @@ func (n *Node) Newest() *Functions {
 	return n.functions.Load()
 }
 
-// Function finds a function by its name, whatever its case, or returns nil.
-func (n *Node) Function(name []byte) *script.Function {
-	byName := n.functions.Load().byName
-	if fn := byName[string(name)]; fn != nil {
+// Functions are the libraries that this node has now.
+func (n *Node) Functions() *Functions { return n.functions.Load() }
+
+// Function is [Functions.Find] in these.
+func (n *Node) Function(name []byte) *script.Function { return n.Functions().Find(name) }
+
+// Find finds a function by its name, whatever its case, or returns nil.
+func (f *Functions) Find(name []byte) *script.Function {
+	if fn := f.byName[string(name)]; fn != nil {
 		return fn
 	}
-	return byName[strings.ToLower(string(name))]
+	return f.byName[strings.ToLower(string(name))]
 }
 
 // with returns the libraries after some have been added. Each takes the place of one of its name if replace is true.

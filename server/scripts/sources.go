@@ -7,6 +7,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/ringcache/ringcache/server/script"
@@ -71,6 +72,35 @@ func (n *Node) Script(sum []byte) *script.Script {
 func (n *Node) Source(sum []byte) (text string, ok bool) {
 	src, ok := n.sources.get(sum)
 	return src.text, ok
+}
+
+// Kept are scripts and functions as they were at one moment, whatever is removed or replaced later.
+type Kept struct {
+	*Functions
+	n     *Node
+	texts map[string]string // by the sum, as it was asked for
+}
+
+// Keep keeps all functions, and the scripts with these sums.
+func (n *Node) Keep(sums [][]byte) *Kept {
+	k := &Kept{Functions: n.Functions(), n: n, texts: map[string]string{}}
+	n.sources.RLock()
+	defer n.sources.RUnlock()
+	for _, sum := range sums {
+		if src, ok := n.sources.list[strings.ToLower(string(sum))]; ok {
+			k.texts[string(sum)] = src.text
+		}
+	}
+	return k
+}
+
+// Script is [Node.Script], but also finds what was kept. It may take long.
+func (k *Kept) Script(sum []byte) *script.Script {
+	s := k.n.Script(sum)
+	if text, ok := k.texts[string(sum)]; s == nil && ok {
+		s, _ = script.Compile(text) // the node must not know it again
+	}
+	return s
 }
 
 // put reports whether a script is there now.

@@ -41,6 +41,7 @@ var (
 	errNoLibrary = errors.New("ERR Library not found")
 	errLibraries = fmt.Errorf("ERR all libraries together must not be longer than %d bytes", maxLibraries)
 	errNoHome    = errors.New("CLUSTERDOWN no node can change functions now")
+	errNoAnswer  = errors.New("ERR the node that changes functions has not answered: the write may or may not have been done")
 )
 
 // Newest are all libraries, also if this node has missed a change. It may ask other nodes.
@@ -172,6 +173,13 @@ const retryAfter = 50 * time.Millisecond
 
 // Change changes the libraries of the whole cluster. It returns when all nodes have the new ones. The error is a reply, without its '-'.
 func (n *Node) Change(c *Change) error {
+	size := 0
+	for _, source := range c.Add {
+		size += len(source)
+	}
+	if size > maxLibraries {
+		return errLibraries
+	}
 	ctx, cancel := context.WithTimeout(n.opt.Context, changeWithin)
 	defer cancel()
 	for {
@@ -188,11 +196,15 @@ func (n *Node) Change(c *Change) error {
 				return nil
 			} else if errors.Is(err, ErrOldNodes) {
 				return err
+			} else if err != nil {
+				c.Again = true
 			}
-			c.Again = true
 		}
 		select {
 		case <-ctx.Done():
+			if c.Again {
+				return errNoAnswer
+			}
 			return errNoHome
 		case <-time.After(retryAfter):
 		}
@@ -209,16 +221,27 @@ func (n *Node) changeHere(ctx context.Context, term uint64, c *Change) (err erro
 		}
 		n.order.term = term
 	}
+	next, err := n.commit(ctx, term, c)
+	if next == nil {
+		return err, err != nil
+	}
+	n.others(n.opt.Context, &Question{Functions: next.state()}, func(*Answer) {}) // also if whoever wants the change has given up
+	return nil, true
+}
+
+// commit makes a change in the libraries of this node. It returns nothing at all if this node is not the home any more.
+func (n *Node) commit(ctx context.Context, term uint64, c *Change) (*Functions, error) {
+	n.installing.Lock()
+	defer n.installing.Unlock()
 	old := n.functions.Load()
 	next, err := n.apply(ctx, old, c)
 	if err != nil {
-		return err, true
+		return nil, err
 	}
 	next.Version = Version{Term: max(term, old.Version.Term), Change: old.Version.Change + 1}
 	if _, now, self := n.home(); !self || now != term {
-		return nil, false
+		return nil, nil
 	}
 	n.functions.Store(next)
-	n.others(ctx, &Question{Functions: next.state()}, func(*Answer) {})
-	return nil, true
+	return next, nil
 }

@@ -4,13 +4,16 @@
 //     others before it says so (ready.go).
 //   - Libraries of functions change. The primary of slot 0 makes all changes, one after the other, and gives each node the new state before it answers (functions.go).
 //   - A node that has started, or has been without a lease, may have missed something. It asks the others before it runs functions (sync.go).
+//     Each node also compares its state with that of another one every few seconds.
 //
 // A [Node] also runs scripts. It has two engines, so that scripts that take long never keep event loops from running theirs.
 package scripts
 
 import (
 	"context"
+	"errors"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -55,6 +58,7 @@ type Node struct {
 	syncing    atomic.Bool
 	behind     atomic.Bool  // something may have been missed
 	leased     atomic.Int64 // on the clock of clock.Mono: until when the node had its lease when it last got one
+	compared   atomic.Int64 // on the clock of clock.Mono: when it has begun last to compare its state with that of another node
 }
 
 // Places is how many scripts may run beside the event loops at a time. Each may take 256 MB.
@@ -143,7 +147,7 @@ func (n *Node) others(ctx context.Context, q *Question, take func(*Answer)) (ans
 	answers := make(chan *Answer, len(nodes))
 	for _, id := range nodes {
 		go func() {
-			a, err := n.opt.Cluster.Ask(ctx, id, q)
+			a, err := n.ask(ctx, id, q)
 			if err != nil {
 				a = nil
 			}
@@ -157,4 +161,19 @@ func (n *Node) others(ctx context.Context, q *Question, take func(*Answer)) (ans
 		}
 	}
 	return answered, len(nodes)
+}
+
+// ask asks one node. What that node would not ask for by itself is sent until it answers, is down, or ctx ends.
+func (n *Node) ask(ctx context.Context, to ring.NodeID, q *Question) (*Answer, error) {
+	for {
+		a, err := n.opt.Cluster.Ask(ctx, to, q)
+		if err == nil || q.Functions == nil && q.Flushes == 0 || errors.Is(err, ErrOldNodes) || !slices.Contains(n.opt.Cluster.Others(), to) {
+			return a, err
+		}
+		select {
+		case <-ctx.Done():
+			return nil, err
+		case <-time.After(retryAfter):
+		}
+	}
 }

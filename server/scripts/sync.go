@@ -3,6 +3,7 @@ package scripts
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
 	"time"
 
 	"github.com/ringcache/ringcache/internal/clock"
@@ -204,8 +205,12 @@ func (n *Node) Leased(until time.Duration) {
 	if before := time.Duration(n.leased.Swap(int64(until))); before < clock.Mono() {
 		n.behind.Store(true)
 	}
-	if n.opt.Cluster != nil && n.behind.Load() {
+	switch {
+	case n.opt.Cluster == nil:
+	case n.behind.Load():
 		n.catchUp()
+	default:
+		n.compare()
 	}
 }
 
@@ -226,5 +231,33 @@ func (n *Node) catchUp() {
 		}
 		n.syncing.Store(false)
 		n.opt.Wake()
+	})
+}
+
+// compareEvery is how often a node compares its state with that of another one.
+const compareEvery = 5 * time.Second
+
+// compare asks some other node for what is newer there, if that is due. A node may miss a change and keep its lease: if only the sender cannot reach it, or does not know it yet.
+func (n *Node) compare() {
+	last, now := n.compared.Load(), clock.Mono()
+	if now-time.Duration(last) < compareEvery || !n.compared.CompareAndSwap(last, int64(now)) {
+		return
+	}
+	n.opt.Go(func() {
+		nodes := n.opt.Cluster.Others()
+		if len(nodes) == 0 {
+			return
+		}
+		ctx, cancel := context.WithTimeout(n.opt.Context, compareEvery)
+		defer cancel()
+		version := n.functions.Load().Version
+		a, err := n.opt.Cluster.Ask(ctx, nodes[rand.IntN(len(nodes))], &Question{Newer: &version})
+		if err != nil {
+			return
+		}
+		if n.flush(a.Flushes); a.Functions != nil {
+			_ = n.install(n.opt.Context, a.Functions) // else next time
+			n.opt.Wake()
+		}
 	})
 }

@@ -1,0 +1,113 @@
+package scripts
+
+import (
+	"context"
+	"errors"
+	"math"
+	"runtime"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/ring"
+)
+
+// shaky is a cluster in which all nodes have their leases, but calls may fail.
+type shaky struct {
+	Cluster
+	ask func(ctx context.Context, to ring.NodeID, q *Question) (*Answer, error)
+}
+
+func (s shaky) Ask(ctx context.Context, to ring.NodeID, q *Question) (*Answer, error) {
+	return s.ask(ctx, to, q)
+}
+
+var errBroken = errors.New("the connection broke")
+
+// TestBrokenCall: a node whose connection breaks once has a change all the same when the client is answered.
+func TestBrokenCall(t *testing.T) {
+	s := newNodes(t, "a", "b")
+	a, b := s.list["a"], s.list["b"]
+	var calls atomic.Int32
+	sound := a.opt.Cluster
+	a.opt.Cluster = shaky{sound, func(ctx context.Context, to ring.NodeID, q *Question) (*Answer, error) {
+		if (q.Functions != nil || q.Flushes > 0) && calls.Add(1)%2 == 1 {
+			return nil, errBroken
+		}
+		return sound.Ask(ctx, to, q)
+	}}
+	if err := a.Change(&Change{Add: [][]byte{library("one", "f")}}); err != nil || names(b) != "one" {
+		t.Errorf("b has %q after %v", names(b), err)
+	}
+	calls.Store(0)
+	sum, _ := b.Load([]byte("return 1"))
+	if a.Flush(); b.Script([]byte(sum)) != nil {
+		t.Error("b has missed a flush")
+	}
+}
+
+// TestMissedWithALease: a node that keeps its lease misses a change, since the home cannot reach it, or does not know it yet. It must not call old functions for ever.
+func TestMissedWithALease(t *testing.T) {
+	s := newNodes(t, "a", "b")
+	a, b := s.list["a"], s.list["b"]
+	b.Leased(math.MaxInt64)
+	s.await(t, "catching up", b.CaughtUp)
+	sum, _ := a.Load([]byte("return 1"))
+	s.down["b"] = true
+	if err := a.Change(&Change{Add: [][]byte{library("one", "f")}}); err != nil {
+		t.Fatal(err)
+	}
+	a.Flush()
+	s.down["b"] = false
+	b.compared.Add(-int64(compareEvery + time.Second)) // time passes
+	b.Leased(math.MaxInt64)
+	s.await(t, "finding it out", func() bool { return names(b) == "one" && b.Script([]byte(sum)) == nil })
+}
+
+// TestLateStateOfOldHome: the new home makes a change while it still compiles what the old one has sent. That must not take the place of the change.
+func TestLateStateOfOldHome(t *testing.T) {
+	s := newNodes(t, "a")
+	s.term = 2
+	n := s.list["a"]
+	slow := append(library("old", "g"), "for i = 1, 5e6 do end"...)
+	installed := make(chan error, 1)
+	go func() { installed <- n.install(t.Context(), &State{Version: Version{1, 1}, Sources: [][]byte{slow}}) }()
+	for len(installed) == 0 && n.installing.TryLock() {
+		n.installing.Unlock()
+		runtime.Gosched()
+	}
+	if err := errors.Join(n.Change(&Change{Add: [][]byte{library("new", "f")}}), <-installed); err != nil || n.Function([]byte("f")) == nil {
+		t.Errorf("it has %q after %v", names(n), err)
+	}
+}
+
+// TestLostAnswer: the home makes a change, but its answer never comes. CLUSTERDOWN would say that nothing was done.
+func TestLostAnswer(t *testing.T) {
+	s := newNodes(t, "a", "b")
+	b := s.list["b"]
+	ctx, giveUp := context.WithCancel(t.Context())
+	defer giveUp()
+	sound := b.opt.Cluster
+	b.opt.Context, b.opt.Cluster = ctx, shaky{sound, func(ctx context.Context, to ring.NodeID, q *Question) (*Answer, error) {
+		_, _ = sound.Ask(ctx, to, q)
+		giveUp()
+		return nil, errBroken
+	}}
+	err := b.Change(&Change{Add: [][]byte{library("one", "f")}})
+	if names(s.list["a"]) != "one" || err == nil || !strings.Contains(err.Error(), "may or may not") {
+		t.Errorf("the home has %q after %v", names(s.list["a"]), err)
+	}
+}
+
+// TestTooMuchAtOnce: a change that is too long is refused before it is compiled, or sent to a home that could not read it.
+func TestTooMuchAtOnce(t *testing.T) {
+	s := newNodes(t, "a", "b")
+	b := s.list["b"]
+	b.opt.Cluster = shaky{b.opt.Cluster, func(context.Context, ring.NodeID, *Question) (*Answer, error) {
+		return &Answer{Changed: true, Refused: "it was sent"}, nil
+	}}
+	if err := b.Change(&Change{Add: [][]byte{long("x"), long("y"), long("z")}}); !errors.Is(err, errLibraries) {
+		t.Errorf("got %v", err)
+	}
+}

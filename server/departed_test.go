@@ -263,3 +263,25 @@ func TestDepartedIsNoError(t *testing.T) {
 }
 
 var someFailed = regexp.MustCompile(`failed_calls=[1-9]`)
+
+// TestCutWriteOutlivesItsClient: the owner of an MSET's keys has died, perhaps amid it, and the client is closed while a later command makes its session wait. That cancels
+// no command but one that waits for a key: the MSET is finished.
+func TestCutWriteOutlivesItsClient(t *testing.T) {
+	nd, links, nodes := played(t, testSettings)
+	peer := awaitLink(t, nd, links, nodes[1])
+	c, admin := nd.client(t), nd.client(t)
+	id := strings.Trim(c.do("CLIENT ID"), ":|")
+	a, b := keyOn(1, 2, "a"), keyOn(1, 2, "b")
+	mset, store := "MSET "+a+" 1 "+b+" 2", "SUNIONSTORE {"+a+"}to {"+a+"}from"
+	c.send(cmd(mset) + cmd(store))
+	peer.expect(mset)
+	peer.expect(store)
+	nodes[1].bus.Close()
+	peer.nc.Close()
+	waitHeld(t, nd, 2, 0)
+	admin.want("CLIENT KILL ID "+id, ":1|")
+	waitFor(t, "the session to end", func() bool { return nd.sessions.Clients() == 1 })
+	failover(nodes, 0)
+	waitSettled(t, nd)
+	admin.want("MGET "+a+" "+b, "*2|$1|1|$1|2|")
+}

@@ -272,6 +272,9 @@ func (l *Loop) cancelHeld(id request.ID, why request.Ending) bool {
 		return false
 	}
 	h := l.held[i]
+	if l.req.Heir(h.to, h.id, h.raw) != h.to {
+		return false // its client has gone, but it may be half done
+	}
 	l.release(&h)
 	if request.Insists(h.to, h.id) {
 		h.raw = l.req.Shortest(h.raw)

@@ -2,10 +2,12 @@ package server
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/server/usage"
 )
 
 // TestManyKeys: commands about a hundred thousand keys of two nodes take no longer than their work, at the client's node and at the other, where each slot is
@@ -39,5 +41,25 @@ func TestManyKeys(t *testing.T) {
 			t.Errorf("%s of %d keys: got %q, want %q", step.args[0], n, got, step.reply)
 		}
 		t.Logf("%s: %v", step.args[0], time.Since(began))
+	}
+}
+
+// TestRepeatedKeyIsFetchedOnce: a short PFCOUNT may name a long value thousands of times. The client's node must not collect a copy for each time.
+func TestRepeatedKeyIsFetchedOnce(t *testing.T) {
+	nodes := startNodes(t, 2, 1)
+	nd, near, far := nodes[0], keyOn(0, 2, "near"), keyOn(1, 2, "far")
+	c := nd.client(t)
+	c.want("PFADD "+near+" a b", ":1|")
+	c.want("PFADD "+far+" b c", ":1|")
+	forwarded := func() (n int64) {
+		l := nd.loops[0]
+		onLoop(t, l, func() { n = l.usage.Count[usage.Forwarded] })
+		return n
+	}
+	before := forwarded()
+	c.send(encode(append([]string{"PFCOUNT"}, slices.Repeat([]string{far, far, near}, 1000)...)...))
+	c.wantReply(":3|")
+	if n := forwarded() - before; n != 1 {
+		t.Errorf("the value was fetched %d times", n)
 	}
 }

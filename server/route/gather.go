@@ -139,6 +139,9 @@ func (l *Loop) split(r *request.Request) request.Verdict {
 	if l.refused(r, slices.Values(l.slots)) {
 		return request.Finished
 	}
+	if r.Row.Split == command.SplitGet {
+		l.dropRepeats(r.Args)
+	}
 	// Which part each key belongs to: one part an owner, one a key for SplitGet.
 	order := make([]int, len(l.slots))
 	owners := l.owners[:0]
@@ -176,6 +179,20 @@ func (l *Loop) split(r *request.Request) request.Verdict {
 	}
 	l.sendParts(r, g)
 	return request.Finished
+}
+
+// dropRepeats leaves each key once in l.pos and l.slots. Else a short request could have a long value fetched until the memory is full. PFCOUNT counts the same
+// without repeats, and an LCS that is cut has none.
+func (l *Loop) dropRepeats(args [][]byte) {
+	seen, kept := map[string]bool{}, 0
+	for n, at := range l.pos {
+		if !seen[string(args[at])] {
+			seen[string(args[at])] = true
+			l.pos[kept], l.slots[kept] = at, l.slots[n]
+			kept++
+		}
+	}
+	l.pos, l.slots = l.pos[:kept], l.slots[:kept]
 }
 
 // allReachable reports whether the owners of all keys can be asked now.
@@ -269,7 +286,14 @@ func (l *Loop) sendParts(r *request.Request, g *gather) {
 		l.sendPart(r, g, part, owner, slots)
 	}
 	clear(l.whole)
+	if cap(l.partRaw) > maxKeptPart {
+		l.partRaw = nil
+		l.parts.Release()
+	}
 }
+
+// maxKeptPart is the size, in bytes, up to which a loop keeps its buffer for parts.
+const maxKeptPart = 1 << 20
 
 // partKeys are the places of a request's keys, those of each part side by side: there may be a hundred thousand of both.
 type partKeys struct {

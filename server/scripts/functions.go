@@ -41,7 +41,7 @@ var (
 	errNoLibrary = errors.New("ERR Library not found")
 	errLibraries = fmt.Errorf("ERR all libraries together must not be longer than %d bytes", maxLibraries)
 	errNoHome    = errors.New("CLUSTERDOWN no node can change functions now")
-	errNoAnswer  = errors.New("ERR the node that changes functions has not answered: the write may or may not have been done")
+	errNoAnswer  = errors.New("ERR the node that changes functions has failed: the write may or may not have been done")
 )
 
 // Newest are all libraries, also if this node has missed a change. It may ask other nodes.
@@ -225,7 +225,10 @@ func (n *Node) changeHere(ctx context.Context, term uint64, c *Change) (err erro
 	if next == nil {
 		return err, err != nil
 	}
-	n.others(n.opt.Context, &Question{Functions: next.state()}, func(*Answer) {}) // also if whoever wants the change has given up
+	answered, of := n.others(n.opt.Context, &Question{Functions: next.state()}, func(*Answer) {}) // also if whoever wants the change has given up
+	if _, _, self := n.home(); answered == 0 && of > 0 && !self {
+		return errNoAnswer, true // this node is cut off, and the next home may never learn of the change
+	}
 	return nil, true
 }
 

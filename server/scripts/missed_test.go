@@ -53,16 +53,14 @@ func TestMissedWithALease(t *testing.T) {
 	a, b := s.list["a"], s.list["b"]
 	b.Leased(math.MaxInt64)
 	s.await(t, "catching up", b.CaughtUp)
-	sum, _ := a.Load([]byte("return 1"))
 	s.down["b"] = true
 	if err := a.Change(&Change{Add: [][]byte{library("one", "f")}}); err != nil {
 		t.Fatal(err)
 	}
-	a.Flush()
 	s.down["b"] = false
 	b.compared.Add(-int64(compareEvery + time.Second)) // time passes
 	b.Leased(math.MaxInt64)
-	s.await(t, "finding it out", func() bool { return names(b) == "one" && b.Script([]byte(sum)) == nil })
+	s.await(t, "finding it out", func() bool { return names(b) == "one" })
 }
 
 // TestLateStateOfOldHome: the new home makes a change while it still compiles what the old one has sent. That must not take the place of the change.
@@ -109,5 +107,39 @@ func TestTooMuchAtOnce(t *testing.T) {
 	}}
 	if err := b.Change(&Change{Add: [][]byte{long("x"), long("y"), long("z")}}); !errors.Is(err, errLibraries) {
 		t.Errorf("got %v", err)
+	}
+}
+
+// TestHomeIsCutOff: the home has its lease when it makes a change, but reaches nobody. The next home will not know the change, so it must not be acknowledged.
+func TestHomeIsCutOff(t *testing.T) {
+	s := newNodes(t, "a", "b", "c")
+	a := s.list["a"]
+	sound := a.opt.Cluster
+	a.opt.Patience, a.opt.Cluster = time.Millisecond, shaky{sound, func(ctx context.Context, to ring.NodeID, q *Question) (*Answer, error) {
+		if q.Functions == nil {
+			return sound.Ask(ctx, to, q)
+		}
+		s.Lock()
+		defer s.Unlock()
+		s.home = "" // as it looks to a home without a lease
+		return nil, errBroken
+	}}
+	if err := a.Change(&Change{Add: [][]byte{library("one", "f")}}); !errors.Is(err, errNoAnswer) {
+		t.Errorf("got %v", err)
+	}
+}
+
+// TestLateFlush: a node that was cut off has flushed its scripts. Comparing states does not remove what others have loaded since.
+func TestLateFlush(t *testing.T) {
+	s := newNodes(t, "a", "b")
+	a, b := s.list["a"], s.list["b"]
+	b.flush(1)
+	s.down["b"] = true
+	sum, _ := a.Load([]byte("return 1"))
+	s.down["b"] = false
+	a.opt.Go = func(f func()) { f() }
+	a.compared.Store(-int64(compareEvery))
+	if a.compare(); a.Script([]byte(sum)) == nil {
+		t.Error("the script is gone")
 	}
 }

@@ -237,7 +237,7 @@ func (n *Node) catchUp() {
 // compareEvery is how often a node compares its state with that of another one.
 const compareEvery = 5 * time.Second
 
-// compare asks some other node for what is newer there, if that is due. A node may miss a change and keep its lease: if only the sender cannot reach it, or does not know it yet.
+// compare asks some other node for newer libraries, if that is due. A node may miss a change and keep its lease: if only the sender cannot reach it, or does not know it yet.
 func (n *Node) compare() {
 	last, now := n.compared.Load(), clock.Mono()
 	if now-time.Duration(last) < compareEvery || !n.compared.CompareAndSwap(last, int64(now)) {
@@ -252,10 +252,7 @@ func (n *Node) compare() {
 		defer cancel()
 		version := n.functions.Load().Version
 		a, err := n.opt.Cluster.Ask(ctx, nodes[rand.IntN(len(nodes))], &Question{Newer: &version})
-		if err != nil {
-			return
-		}
-		if n.flush(a.Flushes); a.Functions != nil {
+		if err == nil && a.Functions != nil { // a missed flush of scripts does no harm, but a late one would
 			_ = n.install(n.opt.Context, a.Functions) // else next time
 			n.opt.Wake()
 		}

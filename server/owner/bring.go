@@ -184,11 +184,15 @@ func (b *Bringing) run() {
 // runInPlace runs the write with the value where it is, if this node can run it now.
 func (b *Bringing) runInPlace(args [][]byte) bool {
 	l, r := b.l, &b.r
-	if !r.Row.ArityOK(len(args)) || !l.view.Local(b.slot) || l.onward.HoldsUp(r.Row, b.slot, r.Hops, b.came) {
+	if !r.Row.ArityOK(len(args)) || !l.view.Local(b.slot) {
 		return false
 	}
-	args[b.at], r.Args = b.draft.Bytes(), args
-	l.ReadBefore(r)
+	r.Args = args
+	if l.ReadBefore(r); l.onward.HoldsUp(r.Row, b.slot, r.Hops, b.came) {
+		return false
+	}
+	args = r.Args // they may have been copied
+	args[b.at] = b.draft.Bytes()
 	l.copies.LendPlace(args[b.at])
 	defer l.copies.LendPlace(nil)
 	l.usage.Commands.Placed(r.Row, args)

@@ -237,7 +237,17 @@ func (rd *reading) precedes(row *command.Row, args [][]byte, to request.Taker) b
 	return !row.Has(command.ReadOnly) || rd.again.To == to
 }
 
-// readBefore is called before a command with keys runs here, of which one is in that slot.
+// IsBehindSteps reports whether a command of that slot has to come after a reply in steps. Then it must be dispatched, because the read may have to be held first.
+func (l *Loop) IsBehindSteps(row *command.Row, args [][]byte, slot uint16, to request.Taker) bool {
+	for _, rd := range l.readings.list {
+		if rd.ctx.Slot == slot && rd.precedes(row, args, to) {
+			return true
+		}
+	}
+	return false
+}
+
+// readBefore is called before a command with keys runs here, of which one is in that slot. A reply that can't be finished now is another client's, and may see the command.
 func (l *Loop) readBefore(row *command.Row, slot uint16) {
 	to := l.asker.To
 	if l.Ctx.Conn != nil {
@@ -250,7 +260,7 @@ func (l *Loop) readBefore(row *command.Row, slot uint16) {
 	}
 }
 
-// ReadBefore is called before a request is dispatched, which may go on to another node.
+// ReadBefore is called before a request is dispatched, which may go on to another node. It may hold a read, behind which the request then has to be held.
 func (l *Loop) ReadBefore(r *request.Request) {
 	if !l.readings.none() && r.Row != nil && r.Row.ArityOK(len(r.Args)) {
 		l.readBeforeAll(r)
@@ -280,14 +290,16 @@ func (l *Loop) readBeforeAll(r *request.Request) {
 		moved = append(moved, rd)
 		return true
 	})
-	if len(moved) > 0 { // they may be parsed again, where r's arguments are
-		args := make([][]byte, len(r.Args))
-		for i := range args {
-			args[i] = slices.Clone(r.Args[i])
-		}
-		r.Args = args
+	if len(moved) == 0 {
+		return
 	}
+	args := make([][]byte, len(r.Args)) // the reads may be parsed again, where r's arguments are
+	for i := range args {
+		args[i] = slices.Clone(r.Args[i])
+	}
+	r.Args = args
 	for _, rd := range moved {
 		l.askAgain(rd)
 	}
+	l.ReadBefore(r) // if the transaction has ended meanwhile, they have begun anew here
 }

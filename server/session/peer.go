@@ -167,7 +167,7 @@ func (b *Peer) run(h *bus.Header, payload []byte, long *owner.Bringing) error {
 	}
 	if long == nil && row != nil && row.OneKey() && row.Route == command.ByKey && row.ArityOK(len(args)) {
 		if slot := ring.SlotOf(args[row.FirstKey]); l.view.Local(slot) && !l.router.HeldBefore(slot, h.Hops) && !l.router.Tight(row, len(payload)) {
-			if b.runLocal(row, args, slot, h, id, proto, payload) {
+			if !l.own.IsBehindSteps(row, args, slot, b) && b.runLocal(row, args, slot, h, id, proto, payload) {
 				return nil
 			}
 		}

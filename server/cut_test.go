@@ -65,7 +65,7 @@ func (r *running) Wait() {
 const framePing = 11
 
 // serve passes on what comes by a connection, frame by frame. It returns the replica's end.
-func (c *cutter) serve(t *testing.T, from net.Conn) net.Conn {
+func (c *cutter) serve(t testing.TB, from net.Conn) net.Conn {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Error(err)
@@ -242,12 +242,12 @@ func TestCutBetweenFrames(t *testing.T) {
 const askAgain = 400 * time.Millisecond
 
 // startCut starts three nodes, and answers the cutters in the streams of both keys. timeout is that of node 0.
-func startCut(t *testing.T, l layout, keys [2]string, timeout time.Duration) (nodes []*testNode, cutters [2]*cutter) {
+func startCut(t testing.TB, l layout, keys [2]string, timeout time.Duration) (nodes []*testNode, cutters [2]*cutter) {
 	return startCutWith(t, l, keys, timeout, askAgain)
 }
 
 // startCutWith is startCut with a node timeout for the other nodes.
-func startCutWith(t *testing.T, l layout, keys [2]string, timeout, others time.Duration) (nodes []*testNode, cutters [2]*cutter) {
+func startCutWith(t testing.TB, l layout, keys [2]string, timeout, others time.Duration) (nodes []*testNode, cutters [2]*cutter) {
 	nodes = startSomeWith(t, 3, 3, 1, testSettings, func(nodes []*testNode) {
 		for _, nd := range nodes {
 			nd.copying, nd.timeout = true, others

@@ -86,7 +86,7 @@ func (n *testNode) Level() int {
 	case n.level > 0:
 		return n.level
 	}
-	return 8
+	return 9
 }
 
 // speak has the node take the cluster for one of a protocol level.

@@ -135,7 +135,9 @@ func (w *work) awaitTransfers(cl *redis.Client) {
 func TestTransfers(t *testing.T) { transfer(t, accountsDuty) }
 
 // TestSpreadTransfers does the same with accounts of all nodes, beside the other duties that have keys in several slots.
-func TestSpreadTransfers(t *testing.T) { transfer(t, spreadDuty, bankDuty, movesDuty, historyDuty) }
+func TestSpreadTransfers(t *testing.T) {
+	transfer(t, spreadDuty, bankDuty, movesDuty, historyDuty, pairsDuty)
+}
 
 func transfer(t *testing.T, d duty, others ...duty) {
 	t.Helper()

@@ -29,7 +29,7 @@ func TestAllOrNothing(t *testing.T) {
 		opt.Args = []string{"--replicas", "2"}
 	}
 	f := startFaultyWith(t, opt, why == "", seed)
-	f.busy, f.duties = true, []duty{bankDuty, movesDuty, historyDuty, spreadDuty}
+	f.busy, f.duties = true, []duty{bankDuty, movesDuty, historyDuty, spreadDuty, pairsDuty}
 	f.schedule(faults, seed, randomLasting)
 }
 

@@ -228,13 +228,11 @@ func (w *work) Reply() (reply []byte, undo bool) {
 // end ends the work with a reply, so that nothing remains of it.
 func (w *work) end(reply []byte) { w.ended, w.reply, w.steps = true, reply, nil }
 
-const aborted = "EXECABORT Transaction discarded because of: "
-
 // refuse ends the work because an owner has refused a part of it.
 func (w *work) refuse(reply []byte) {
-	text := strings.TrimPrefix(strings.TrimSuffix(string(reply[1:]), "\r\n"), aborted)
+	text := strings.TrimPrefix(strings.TrimSuffix(string(reply[1:]), "\r\n"), command.ExecAborted)
 	if w.exec {
-		text = aborted + text
+		text = command.ExecAborted + text
 	}
 	out := resp.Writer{}
 	out.Error(text)

@@ -55,7 +55,7 @@ func newTable(rows []*Row) *Table {
 	t.index = newIndex(t.rows)
 	t.inner = t.index
 	if t.index.find([]byte("exec")) != nil { // else it is a table of a test
-		t.inner = newIndex(append(append(t.innerRows(), t.lookoutRow(), t.trackRow()), t.rows...))
+		t.inner = newIndex(append(append(t.innerRows(), t.lookoutRow(), t.trackRow(), t.convoyRow()), t.rows...))
 	}
 	return t
 }

@@ -335,9 +335,10 @@ func (c *Ctx) refuse(row *Row, text string) { c.Out.Error(row.Refusal(text)) }
 // Refusal is the error for a call of the row that cannot run, for a reason. For EXEC, Redis says so in other words. The row may be nil.
 func (r *Row) Refusal(reason string) string {
 	if r != nil && r.IsTransaction() {
-		return execAborted + reason
+		return ExecAborted + reason
 	}
 	return reason
 }
 
-const execAborted = "EXECABORT Transaction discarded because of: "
+// ExecAborted begins the error for a transaction that cannot run. The reason follows.
+const ExecAborted = "EXECABORT Transaction discarded because of: "

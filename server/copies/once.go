@@ -36,7 +36,7 @@ func (c *Copies) Once(by *Caller) *Once { return &Once{copies: c, By: by} }
 // What a peer is told whose request is not run, or not again.
 const (
 	ErrOldCopy    = "ERR this is an old copy of a request that has been answered"
-	ErrLostReply  = "ERR the write has been done, but its reply was too long to be kept"
+	ErrLostReply  = request.ErrLostReply
 	ErrDoneInPart = "ERR the node that owned these keys failed amid this write: it may have been done in some of their slots only"
 )
 

@@ -95,6 +95,7 @@ type Request struct {
 	Sent  bool              // it is on its way, or others in its place: its id is settled there
 	Alone bool              // what the same client asks next must wait for the reply, or it might be done before
 
+	Leads     bool // it comes from its session now, which may make a convoy of it
 	KeepsTurn bool // later requests for its slots are held here until it is answered; if it is held itself, it comes before them
 
 	Held     bool          // it has been held in its session
@@ -122,6 +123,7 @@ const (
 	ErrTooLarge      = "ERR the request is too large to be forwarded to the node that owns its keys"
 	ErrReplyTooLarge = "ERR the reply is too large to be forwarded"
 	ErrLostWrite     = "ERR the node that owns this key failed before it answered: the write may or may not have been done"
+	ErrLostReply     = "ERR the write has been done, but its reply was too long to be kept"
 	ErrLostRead      = "ERR the node that owns this key failed before it answered, and a later write of the same client may have been done"
 )
 

@@ -67,3 +67,11 @@ func (r *Reader) Ahead(keys [][]byte) (n int) {
 	}
 	return n
 }
+
+// Unread returns bytes with which the next request begins. More may have been fed. They are valid as long as the last request is.
+func (r *Reader) Unread() []byte {
+	if r.start < len(r.in) {
+		return r.in[r.start:]
+	}
+	return r.rest
+}

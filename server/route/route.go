@@ -318,6 +318,8 @@ type client interface {
 	OfShard() bool
 	// MaySpread reports whether the request of the tag, with keys in these slots, may begin on several nodes: else it could overtake what the client has asked before.
 	MaySpread(tag uint32, slots []uint16) bool
+	// TakeAlong may make a convoy of a request, of so many bytes at most, with the next ones that have the same slots.
+	TakeAlong(r *request.Request, slots []uint16, most int)
 	// WakeAtReply has the loop try what it holds when the client's next reply has come.
 	WakeAtReply()
 	// Held asks whether a request that was held is still to be run.

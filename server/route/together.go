@@ -8,6 +8,7 @@ import (
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/across"
+	"github.com/ringcache/ringcache/server/command"
 	"github.com/ringcache/ringcache/server/request"
 	"github.com/ringcache/ringcache/server/resp"
 	"github.com/ringcache/ringcache/server/together"
@@ -15,6 +16,10 @@ import (
 
 // together has the home of r, whose keys have several owners or which needs parts, run it as a transaction: the primary of the first key's slot. l.slots are those of its keys.
 func (l *Loop) together(r *request.Request) request.Verdict {
+	if r.Row.IsConvoy() && !r.ID.Repeat && r.Deadline != 0 { // its client may have left while it was held
+		r.To.Complete(r.Tag, command.NoneRun)
+		return request.Finished
+	}
 	if c, ok := r.To.(client); ok && !c.MaySpread(r.Tag, l.slots) {
 		return request.MustDrain
 	}
@@ -35,6 +40,7 @@ func (l *Loop) together(r *request.Request) request.Verdict {
 		if l.links.At(to).Full(len(r.Raw)) {
 			return request.LinkFull
 		}
+		l.lead(r)
 		r.Alone, r.KeepsTurn = true, l.mayBePassed(r) && !r.Row.Waits(r.Args)
 		if l.links.At(to).Send(r, home); r.Sent && r.KeepsTurn {
 			l.keepTurn(r)
@@ -51,12 +57,15 @@ func (l *Loop) together(r *request.Request) request.Verdict {
 		return request.MustHold
 	}
 	if l.mayJoin(r) {
+		l.lead(r)
 		return l.join(r)
 	}
 	var work txn.Work
 	switch {
+	case r.Row.IsConvoy():
+		work = l.decline(command.NoneRun)
 	case r.ID.Repeat && l.lacksReplicas(r):
-		work = tooFewReplicas(slices.Clone(l.slots))
+		work = l.decline([]byte("-" + resp.ErrNoReplicas + "\r\n"))
 	case r.Row.RunsScript() || r.Row.IsTransaction() && l.n.Table.HasScripts(r.Args):
 		if !l.n.Apart.Scripts.TakePlace() {
 			return request.LinkFull
@@ -92,18 +101,6 @@ func (l *Loop) lacksReplicas(r *request.Request) bool {
 		}
 	}
 	return !l.allGood(slices.Values(l.slots))
-}
-
-// tooFewReplicas is the txn.Work of a repeat that may not write. It only reserves these slots: if the request has been done, they answer with its reply.
-type tooFewReplicas []uint16
-
-func (w tooFewReplicas) Slots() []uint16        { return w }
-func (tooFewReplicas) Begin()                   {}
-func (tooFewReplicas) Next([][]byte) []txn.Step { return nil }
-
-// Reply does not ask for an undo, which would not wait for the slots.
-func (tooFewReplicas) Reply() (reply []byte, undo bool) {
-	return []byte("-" + resp.ErrNoReplicas + "\r\n"), false
 }
 
 // toDriver readies r for being run by the driver of transactions.

@@ -23,8 +23,15 @@ type apartRequest struct {
 // maxApart is how many there may be, so that it does not take long to look through them.
 const maxApart = 64
 
-// goesOn notes a transaction that others may pass.
+// goesOn notes a transaction that others may pass, unless it has been answered already. Nothing passes a convoy.
 func (s *Session) goesOn(r *request.Request) {
+	if !r.Sent {
+		return
+	}
+	if r.Row.IsConvoy() {
+		s.barrier = true
+		return
+	}
 	s.places.at(r.Tag).apart = true
 	s.apart = append(s.apart, apartRequest{r.Tag, slices.Clone(r.Slots)})
 }

@@ -51,13 +51,19 @@ func (m *multi) hasWork() bool { return !m.broken && (!m.queue.Empty() || len(m.
 // transaction answers the session's transaction, which it begins if there is none.
 func (s *Session) transaction() *multi {
 	if s.multi == nil {
-		if n := len(s.l.spareMulti); n > 0 {
-			s.multi, s.l.spareMulti = s.l.spareMulti[n-1], s.l.spareMulti[:n-1]
-		} else {
-			s.multi = new(multi)
-		}
+		s.multi = s.l.newMulti()
 	}
 	return s.multi
+}
+
+// newMulti is an empty transaction, which goes to recycle in the end.
+func (l *Loop) newMulti() (m *multi) {
+	n := len(l.spareMulti)
+	if n == 0 {
+		return new(multi)
+	}
+	m, l.spareMulti = l.spareMulti[n-1], l.spareMulti[:n-1]
+	return m
 }
 
 // endMulti ends the transaction, and the watching of keys.
@@ -255,7 +261,7 @@ func (s *Session) execute(row *command.Row) parkReason {
 	if roams && !s.places.allRun() || len(s.apart) > 0 && s.overtakes(r.Row, r.Args) {
 		return parkDrain
 	}
-	r.To, r.Tag = s, s.Owe()
+	r.To, r.Tag, r.Leads = s, s.Owe(), true
 	why := s.dispatched(s.l.router.Dispatch(&r))
 	if why == notParked {
 		if roams {

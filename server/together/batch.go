@@ -102,7 +102,9 @@ func (b *batch) run(k *keys) {
 		m.reply = slices.Clip(c.Out.B[start:])
 		kept := m.reply
 		if len(kept) > keptReply {
-			kept = nil
+			if kept = nil; m.r.Row.IsConvoy() {
+				kept = withoutLast(m.reply)
+			}
 		}
 		b.list = txn.AppendReply(b.list, m.r.ID.ID, m.slots, kept)
 	}
@@ -123,15 +125,22 @@ func (k *keys) changed(slots []uint16) int {
 
 // runMember runs a request as an event loop would.
 func (k *keys) runMember(m *begun) {
-	c, r, stats := &k.inBatch, &m.r, k.n.opt.Stats
-	k.rd.Feed(r.Raw)
-	cmd, ok, err := k.rd.Next()
-	if !ok || err != nil {
+	k.rd.Feed(m.r.Raw)
+	switch cmd, ok, err := k.rd.Next(); {
+	case !ok || err != nil:
 		k.rd.Release()
-		c.Out.Error(resp.ErrInternal)
-		return
+		k.inBatch.Out.Error(resp.ErrInternal)
+	case m.r.Row.IsConvoy():
+		k.runConvoy(m, cmd.Args[len(cmd.Args)-1])
+	default:
+		k.runCall(m, m.r.Row, cmd.Args)
 	}
-	c.Args, c.DB, c.Slot, c.NoTouch, c.Out.Proto = cmd.Args, int(r.DB), m.slots[0], r.NoTouch, int(r.Proto)
+}
+
+// runCall runs what a member asks for.
+func (k *keys) runCall(m *begun, row *command.Row, args [][]byte) {
+	c, r, stats := &k.inBatch, &m.r, k.n.opt.Stats
+	c.Args, c.DB, c.Slot, c.NoTouch, c.Out.Proto = args, int(r.DB), m.slots[0], r.NoTouch, int(r.Proto)
 	if c.Good = nil; m.lacksReplicas {
 		c.Good = noSlot
 	}
@@ -143,14 +152,14 @@ func (k *keys) runMember(m *begun) {
 	}()
 	start := len(c.Out.B)
 	stats.Quiet(false)
-	stats.Begin(r.Row)
+	stats.Begin(row)
 	began := clock.Tick()
-	c.Run(r.Row)
+	c.Run(row)
 	done = true
 	if took := clock.Tick().Since(began); c.HasLeft() {
-		stats.Again(r.Row)
-	} else if stats.End(r.Row, c.Out.B[start:]) {
-		stats.Took(r.Row, cmd.Args, took)
+		stats.Again(row)
+	} else if stats.End(row, c.Out.B[start:]) {
+		stats.Took(row, args, took)
 	}
 	stats.Quiet(true)
 	if by := stats.TakeSlow(); by != nil {

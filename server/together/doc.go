@@ -6,6 +6,7 @@
 //	keys.go     the keyspace, as the protocol sees it
 //	lanes.go    requests whose slots are all this node's wait for each other, and are put into batches
 //	batch.go    one transaction that does several such requests
+//	convoy.go   requests of one pipeline that come as one
 //	loop.go     an event loop's part: it gives requests away, and gets their replies
 //	long.go     commands and messages that take long
 //	map.go      maps, and slots that come and go

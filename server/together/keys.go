@@ -181,9 +181,11 @@ func (k *keys) cover(row *command.Row, slots []uint16) (end func()) {
 
 // within reports whether a command is a part of a transaction that has these slots.
 func (k *keys) within(row *command.Row, args [][]byte, slots []uint16) bool {
-	if !row.IsTransaction() || !row.ArityOK(len(args)) {
-		return false
-	}
+	return row.IsTransaction() && row.ArityOK(len(args)) && k.keysWithin(row, args, slots)
+}
+
+// keysWithin reports whether all keys of a call are in these slots.
+func (k *keys) keysWithin(row *command.Row, args [][]byte, slots []uint16) bool {
 	pos, err := row.KeyPositions(args, k.pos[:0])
 	k.pos = pos
 	if !slices.IsSorted(slots) {

@@ -1,0 +1,74 @@
+package clustertest
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// Sizes of the pairs.
+const (
+	pairsClients = 2
+	pairsEach    = 6 // so many that some have one primary from the beginning
+	pairsDepth   = 8 // of a pipeline
+)
+
+// pair is two counters that one client increments together.
+type pair struct {
+	a, b    string
+	last    int64 // the value in the last reply
+	unknown int64 // increments that have got no reply, and have not shown since
+}
+
+// pairsDuty sends pipelines of transactions that have the same two keys. Where these have one primary, they travel as convoys. Only one client has a pair, so it knows what each
+// reply must be.
+var pairsDuty = duty{name: "pairs", spread: true, start: func(w *work) func() {
+	var tried attempts
+	pairs := make([]pair, pairsClients*pairsEach)
+	for i := range pairs {
+		pairs[i] = pair{a: fmt.Sprint(w.key, i, "a"), b: fmt.Sprint(w.key, i, "b")}
+	}
+	for id := range pairsClients {
+		w.client(id, func(rng *rand.Rand, cl *redis.Client) bool {
+			return pairs[id*pairsEach+rng.IntN(pairsEach)].increment(w, cl, &tried)
+		})
+	}
+	return func() {
+		_, cl := w.last()
+		for i := range pairs {
+			if !pairs[i].increment(w, cl, &tried) {
+				w.t.Errorf("%s can't be incremented at the end", pairs[i].a)
+			}
+		}
+		w.t.Logf("%s: %d transactions, %d not known", w.key, tried.done.Load(), tried.unknown.Load())
+	}
+}}
+
+// increment sends one pipeline, and reports whether all of it was answered.
+func (p *pair) increment(w *work, cl *redis.Client, tried *attempts) (answered bool) {
+	ctx, line := context.Background(), cl.Pipeline()
+	var execs []*redis.Cmd
+	for range pairsDepth {
+		line.Do(ctx, "MULTI")
+		line.Do(ctx, "INCR", p.a)
+		line.Do(ctx, "INCR", p.b)
+		execs = append(execs, line.Do(ctx, "EXEC"))
+	}
+	_, _ = line.Exec(ctx) // each command has its own error
+	answered = true
+	for _, exec := range execs {
+		got, err := exec.Int64Slice()
+		if !tried.note(err) {
+			p.unknown, answered = p.unknown+1, false
+			continue
+		}
+		if len(got) != 2 || got[0] != got[1] || got[0] <= p.last || got[0] > p.last+1+p.unknown {
+			w.t.Errorf("%s: %v has followed %d, with %d increments that are not known", p.a, got, p.last, p.unknown)
+			return false
+		}
+		p.last, p.unknown = got[0], p.unknown-(got[0]-p.last-1) // one that is not known may still be done later
+	}
+	return answered
+}

@@ -1,0 +1,41 @@
+package together
+
+import (
+	"slices"
+
+	"github.com/ringcache/ringcache/server/request"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// runConvoy runs members of a convoy, until their replies are long: see server/command/convoy.go.
+func (k *keys) runConvoy(m *begun, members []byte) {
+	c := &k.inBatch
+	var rd resp.Reader
+	defer rd.Release()
+	rd.Feed(members)
+	start, ran := len(c.Out.B), 0
+	for ; len(c.Out.B)-start <= batchReplies && !c.HasLeft(); ran++ {
+		cmd, ok, _ := rd.Next() // after an error, nothing more is run
+		if !ok {
+			break
+		}
+		row := c.Table.LookupInner(cmd.Args)
+		if !c.Table.IsMember(row, cmd.Args) || !k.keysWithin(row, cmd.Args, m.slots) {
+			break
+		}
+		k.runCall(m, row, cmd.Args)
+	}
+	c.Out.InsertArray(start, ran)
+}
+
+// withoutLast is the reply to a convoy with an error in the place of its last member's. That one has made it too long to be kept, and the other members must not suffer for it.
+func withoutLast(reply []byte) []byte {
+	n, rest, _ := resp.ParseArray(reply)
+	for range n - 1 {
+		size, _, _ := resp.ReplyLen(rest)
+		rest = rest[size:]
+	}
+	w := resp.Writer{B: slices.Clone(reply[:len(reply)-len(rest)])}
+	w.Error(request.ErrLostReply)
+	return w.B
+}

@@ -9,6 +9,7 @@ import (
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/command"
+	"github.com/ringcache/ringcache/server/request"
 	"github.com/ringcache/ringcache/server/store"
 )
 
@@ -248,7 +249,9 @@ func (l *Log) Answered(slot uint16, id writeid.ID) (reply []byte, ok bool) {
 	switch {
 	case a == replication.Settled:
 		return errorReply(ErrOldCopy), true
-	case a == replication.Forgotten, a == replication.Applied && len(reply) == 0:
+	case a == replication.Forgotten: // it may never have run, and only have waited for long
+		return errorReply(request.ErrLostWrite), true
+	case a == replication.Applied && len(reply) == 0:
 		return errorReply(ErrLostReply), true
 	}
 	return reply, a == replication.Applied

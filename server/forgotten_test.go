@@ -1,0 +1,42 @@
+package server
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/ringcache/ringcache/server/request"
+)
+
+// TestForgottenIsNotDone: a transaction waits behind a script, while its node passes on more writes than the owner can remember. The transaction has never run. So its client must
+// not be told that it has been done.
+func TestForgottenIsNotDone(t *testing.T) {
+	nodes := startNodes(t, 2, 1)
+	a, b := keyOn(0, 2, "a"), keyOn(1, 2, "b")
+	runner, waiter, loader := nodes[1].client(t), nodes[0].client(t), nodes[0].client(t)
+	runner.send(eval("redis.call('set', KEYS[1], 1) while true do redis.call('get', KEYS[1]) end", b, keyOn(0, 2, "other")))
+	waitFor(t, "the script to have its slot", nodes[1].ks.AnyTaken)
+	waiter.sendMulti("INCR "+a, "INCR "+b)
+
+	const slots = 4096
+	var line strings.Builder
+	seen := map[uint16]bool{slotOf(b): true}
+	for i := 0; len(seen) <= slots; i++ {
+		if key := fmt.Sprint(i); slotOf(key)%2 == 1 && !seen[slotOf(key)] {
+			seen[slotOf(key)] = true
+			fmt.Fprint(&line, " ", key, " v")
+		}
+	}
+	for range 1<<18/slots + 2 { // a write is remembered in each of its slots
+		loader.want("MSET"+line.String(), "+OK|")
+	}
+	nodes[1].client(t).want("SCRIPT KILL", "+OK|")
+	runner.reply()
+
+	switch reply, now := waiter.reply(), loader.do("MGET "+a+" "+b); {
+	case reply == "*2|:1|:1|" && now == "*2|$1|1|$1|1|":
+	case reply == "-"+request.ErrLostWrite+"|":
+	default:
+		t.Errorf("the reply is %q, and the keys are %q", reply, now)
+	}
+}

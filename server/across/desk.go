@@ -81,10 +81,13 @@ func (d *desk) put(slot uint16, db uint8, args [][]byte) bool {
 	return d.ctx.Apply(slot, int(db), args)
 }
 
+// deskTime is the time on a desk, in unix milliseconds. No key has expired by then: only its owner says whether it has, by the time that the transaction has there.
+const deskTime = 1
+
 // run runs a command as a client would have it run, and returns the reply.
-func (d *desk) run(c *call, now int64) []byte {
+func (d *desk) run(c *call) []byte {
 	d.ctx.KS.SetThresholds(*d.like.Thresholds())
-	d.ctx.Args, d.ctx.DB, d.ctx.Now, d.ctx.Out = c.Args, int(c.DB), now, resp.Writer{Proto: int(c.Proto)}
+	d.ctx.Args, d.ctx.DB, d.ctx.Now, d.ctx.Out = c.Args, int(c.DB), deskTime, resp.Writer{Proto: int(c.Proto)}
 	if len(c.slots) > 0 {
 		d.ctx.Slot = c.slots[0]
 	}
@@ -96,5 +99,5 @@ func (d *desk) run(c *call, now int64) []byte {
 func (w *work) dry(c *call) []byte {
 	d := w.m.desk()
 	defer w.m.leave(d)
-	return d.run(c, 1)
+	return d.run(c)
 }

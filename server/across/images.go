@@ -12,7 +12,6 @@ import (
 type imaged struct {
 	w      *work
 	c      *call
-	now    int64
 	want   []wanted // whose images there are, or are asked for
 	known  map[wantedName]struct{}
 	images [][][][]byte // the effects of each
@@ -115,11 +114,10 @@ func (x *imaged) run(replies [][]byte) stage {
 		if resp.IsError(reply) {
 			return over(reply)
 		}
-		now, effects, ok := command.ParseImage(reply)
+		_, effects, ok := command.ParseImage(reply)
 		if !ok {
 			return over(internal)
 		}
-		x.now = max(x.now, now)
 		x.images = append(x.images, effects)
 	}
 	d := x.w.m.desk()
@@ -136,7 +134,7 @@ func (x *imaged) run(replies [][]byte) stage {
 	}
 	from := len(x.want)
 	d.ctx.Imaged = func(key, field []byte) bool { return x.add(wanted{slices.Clone(key), slices.Clone(field)}) }
-	reply := d.run(x.c, x.now)
+	reply := d.run(x.c)
 	if len(x.want) > from {
 		return x.ask(from)
 	}

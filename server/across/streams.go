@@ -101,5 +101,5 @@ func (w *work) tryRead(p piece, c *call) []byte {
 	key := p.args[len(p.args)-2]
 	d.put(p.slots[0], c.DB, [][]byte{[]byte("XGROUP"), []byte("CREATE"), key, command.GroupOf(c.Args), []byte("0"), []byte("MKSTREAM")})
 	one := call{Planned: command.Planned{Row: c.Row, Args: p.args, DB: c.DB, Proto: c.Proto}, slots: p.slots}
-	return d.run(&one, 1)
+	return d.run(&one)
 }

@@ -255,3 +255,15 @@ func TestNoKeys(t *testing.T) {
 		t.Errorf("%d steps, %q", len(steps), reply)
 	}
 }
+
+// TestSortReadsItsTarget: a pattern of SORT leads to a field of the hash that the result replaces.
+func TestSortReadsItsTarget(t *testing.T) {
+	s := three(t)
+	s.want("RPUSH l 1 2", ":2|")
+	s.want("HSET h1 f x", ":1|")
+	s.want("HSET h2 f y", ":1|")
+	s.want("SORT l GET h*->f STORE h1", ":2|")
+	s.want("LRANGE h1 0 -1", "*2|$1|x|$1|y|")
+	s.want("SORT l BY h*->f ALPHA LIMIT 2 1 STORE h2", ":0|")
+	s.want("EXISTS h2", ":0|")
+}

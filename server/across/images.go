@@ -1,6 +1,7 @@
 package across
 
 import (
+	"bytes"
 	"slices"
 
 	"github.com/ringcache/ringcache/ring"
@@ -141,9 +142,14 @@ func (x *imaged) run(replies [][]byte) stage {
 	return x.w.apply(x.c, d.changes, reply)
 }
 
+// has reports whether the images say if a key exists: it was asked for as a whole, or one of its fields has been found.
 func (x *imaged) has(key []byte) bool {
-	_, ok := x.known[wanted{key: key}.name()]
-	return ok
+	for i, w := range x.want {
+		if bytes.Equal(w.key, key) && (w.field == nil || len(x.images[i]) > 0) {
+			return true
+		}
+	}
+	return false
 }
 
 // apply has the owners change what a command has changed elsewhere.

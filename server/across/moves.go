@@ -112,16 +112,38 @@ func moveKey(w *work, c *call) stage {
 		if c.Row.Name == "rename" {
 			reply = []byte("+OK\r\n")
 		}
-		s := both(reply, w.moved(c, db)...)
+		var arrive []piece
 		for _, args := range effects {
 			args[1] = c.Args[2] // the key of each effect of an image
 			p := c.change(2, "")
 			p.args, p.db, p.made = args, db, true
-			s.ask = append(s.ask, p)
+			arrive = append(arrive, p)
 		}
+		s := both(reply, append(w.moved(c, db), arrive[0])...)
 		if !copies {
 			s.ask = append(s.ask, c.change(1, "DEL"))
 		}
+		if len(effects) > 1 && len(effects[0]) > plainSet {
+			return ifAlive(s, there, both(reply, arrive[1:]...))
+		}
+		s.ask = append(s.ask, arrive[1:]...)
 		return s
 	}}
+}
+
+// plainSet is how many arguments the first effect has in the image of a string that does not expire. A further effect gives a string its encoding.
+const plainSet = 3
+
+// ifAlive has the next stage follow a first one only if a key exists by then. A string may have expired by the time of its new owner. The effect that gives it its encoding
+// would then make a new key, which never expires.
+func ifAlive(first stage, exists piece, next stage) stage {
+	end := first.then
+	first.ask, first.last = append(first.ask, exists), false
+	first.then = func(replies [][]byte) stage {
+		if bytes.Equal(replies[len(replies)-1], number(0)) {
+			return end(replies)
+		}
+		return next
+	}
+	return first
 }

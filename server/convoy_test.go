@@ -3,6 +3,7 @@ package server
 import (
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"strings"
 	"testing"
 
@@ -148,6 +149,26 @@ func TestWatchOutlastsConvoy(t *testing.T) {
 			t.Errorf("EXEC has got %q", got)
 		}
 	}
+}
+
+// TestConvoyOfShutClient: a client has sent all, and waits for the replies. Its convoy comes back unrun, because it was held at the owner for a moment.
+func TestConvoyOfShutClient(t *testing.T) {
+	j := startJam(t, func(j *jam) { j.first.want("RPUSH {from}l a b c", ":3|") })
+	held := func(n int64) {
+		waitFor(t, "the owner to hold a request", func() bool { return j.nodes[0].count(usage.Held) >= n })
+	}
+	before, c := j.nodes[0].count(usage.Held), j.nodes[1].client(t)
+	j.nodes[1].client(t).send(cmd("GET from"))
+	held(before + 1)
+	c.send(atOnce(3, "LMPOP 2 {from}l {to}l LEFT"))
+	held(before + 2)
+	c.nc.(*net.TCPConn).CloseWrite()
+	c.silent() // its node sees the end meanwhile
+	j.cutters[0].allow(-1)
+	for _, element := range []string{"a", "b", "c"} {
+		c.wantReply("*2|$7|{from}l|*1|$1|" + element + "|")
+	}
+	c.wantEnd()
 }
 
 // convoyLines is a random pipeline, mostly of writes in the slots of two keys.

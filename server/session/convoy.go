@@ -156,8 +156,7 @@ func (v *convoy) Complete(tag uint32, reply []byte) {
 	}
 	replies := v.split(reply)
 	if len(replies) == 0 {
-		s.l.router.Hold(&v.first, s.l.view.HoldFor(s.l.ev.Mono(), 0))
-		s.l.req.Wake = true
+		v.sendFirst()
 		return
 	}
 	out := append(s.l.req.Buffers.Get(), replies[0]...)
@@ -166,6 +165,16 @@ func (v *convoy) Complete(tag uint32, reply []byte) {
 	}
 	s.Complete(tag, out)
 	s.l.req.Buffers.Put(out)
+}
+
+// sendFirst sends the first member alone, because none has run. It is held only if it has to wait, or is late: what is held may be withdrawn from a client that sends no more.
+func (v *convoy) sendFirst() {
+	l, r := v.s.l, &v.first
+	r.Args, _ = l.req.Parse(r.Raw)
+	if v.s.late() || l.router.Dispatch(r) != request.Finished {
+		l.router.Hold(r, l.view.HoldFor(l.ev.Mono(), 0))
+		l.req.Wake = true
+	}
 }
 
 // split returns the replies of the members that have had their turn. An error is that of each member: nobody knows which of them have run.

@@ -171,6 +171,42 @@ func TestConvoyOfShutClient(t *testing.T) {
 	c.wantEnd()
 }
 
+// TestConvoyLeavesWaitersTheirTurn: a member pushes what a client waits for. That client is served before a later member can take the element away.
+func TestConvoyLeavesWaitersTheirTurn(t *testing.T) {
+	nodes, _ := startCut(t, layouts[0], [2]string{"from", "to"}, 100*patience)
+	push := []string{"MULTI", "INCR from", "RPUSH {to}l x", "EXEC"}
+	for _, lines := range [][]string{
+		{"LMOVE {from}l {to}l LEFT RIGHT", "LMOVE {to}l {from}l LEFT RIGHT"},
+		append(push, "MULTI", "INCR from", "DEL {to}l", "EXEC"),
+		append(push, "MULTI", "INCR from", "INCR to", "EXEC", "LMPOP 2 {to}l {from}l LEFT"),
+	} {
+		for _, nd := range nodes[:2] {
+			c, waiter := nd.client(t), nodes[2].client(t)
+			c.do("RPUSH {from}l x")
+			waiter.block(t, nodes[0], 1, "BLPOP {to}l 0")
+			c.send(atOnce(1, lines...))
+			for range lines {
+				c.reply()
+			}
+			waiter.wantReply("*2|$5|{to}l|$1|x|")
+		}
+	}
+}
+
+// TestPushesStayInConvoy: a pipeline that only fills a queue is one request, even if a worker waits.
+func TestPushesStayInConvoy(t *testing.T) {
+	nodes, _ := startCut(t, layouts[0], [2]string{"from", "to"}, 100*patience)
+	c := nodes[1].client(t)
+	nodes[0].client(t).block(t, nodes[0], 1, "BRPOP to 0")
+	c.send(atOnce(20, "MULTI", "INCR from", "LPUSH to job", "EXEC"))
+	for range 20 {
+		c.execReply(2)
+	}
+	if n := nodes[1].count(usage.Forwarded); n != 1 {
+		t.Errorf("%d requests were passed on", n)
+	}
+}
+
 // convoyLines is a random pipeline, mostly of writes in the slots of two keys.
 func convoyLines(rng *rand.Rand) (lines []string) {
 	pick := func(list ...string) string { return list[rng.IntN(len(list))] }

@@ -1,6 +1,9 @@
 package command
 
-import "github.com/ringcache/ringcache/server/resp"
+import (
+	"github.com/ringcache/ringcache/server/resp"
+	"github.com/ringcache/ringcache/server/store"
+)
 
 // Convoys.
 //
@@ -59,4 +62,46 @@ func (t *Table) IsMember(row *Row, args [][]byte) bool {
 		}
 	}
 	return !p.bad
+}
+
+// MeetsWaiters says what a member does with keys that commands wait for: whether it adds elements to one, and whether it does anything else with one. No lock may be held.
+func (c *Ctx) MeetsWaiters(row *Row, args [][]byte, db int) (feeds, uses bool) {
+	if c.Waiters == nil || c.Waiters.Len() == 0 {
+		return false, false
+	}
+	if row.IsTransaction() {
+		for p := readPlan(args); p.next(); {
+			f, u := c.MeetsWaiters(c.Table.Lookup(p.args), p.args, int(p.info&planDB))
+			feeds, uses = feeds || f, uses || u
+		}
+		return feeds, uses
+	}
+	pos, _ := row.KeyPositions(args, c.pos[:0]) // after an error, the call does nothing
+	for _, i := range pos {
+		if c.isAwaited(db, args[i]) {
+			adds := i == row.addsAt()
+			feeds, uses = feeds || adds, uses || !adds
+		}
+	}
+	return feeds, uses
+}
+
+// addsAt is the position of the key to which a call adds elements that others may wait for, or 0.
+func (r *Row) addsAt() int {
+	switch r.Name {
+	case "lpush", "rpush", "zadd", "zincrby", "xadd":
+		return 1
+	case "lmove", "rpoplpush":
+		return 2
+	}
+	return 0
+}
+
+// isAwaited reports whether a command waits for a key.
+func (c *Ctx) isAwaited(db int, key []byte) bool {
+	slot := c.SlotOf(key)
+	c.KS.LockSlot(slot)
+	defer c.KS.UnlockSlot(slot)
+	q := c.Waiters.shards[slot%store.Shards].queues[waitKey{db, string(key)}]
+	return q != nil && q.head != nil
 }

@@ -7,13 +7,14 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// runConvoy runs members of a convoy, until their replies are long: see server/command/convoy.go.
+// runConvoy runs members of a convoy, until their replies are long: see server/command/convoy.go. Those who wait for a key are served only after the batch. So it also stops
+// before a member that could take away what an earlier one has added for them.
 func (k *keys) runConvoy(m *begun, members []byte) {
 	c := &k.inBatch
 	var rd resp.Reader
 	defer rd.Release()
 	rd.Feed(members)
-	start, ran := len(c.Out.B), 0
+	start, ran, fed := len(c.Out.B), 0, false
 	for ; len(c.Out.B)-start <= batchReplies && !c.HasLeft(); ran++ {
 		cmd, ok, _ := rd.Next() // after an error, nothing more is run
 		if !ok {
@@ -23,6 +24,11 @@ func (k *keys) runConvoy(m *begun, members []byte) {
 		if !c.Table.IsMember(row, cmd.Args) || !k.keysWithin(row, cmd.Args, m.slots) {
 			break
 		}
+		feeds, uses := c.MeetsWaiters(row, cmd.Args, int(m.r.DB))
+		if fed && uses {
+			break
+		}
+		fed = fed || feeds
 		k.runCall(m, row, cmd.Args)
 	}
 	c.Out.InsertArray(start, ran)

@@ -207,6 +207,21 @@ func TestPushesStayInConvoy(t *testing.T) {
 	}
 }
 
+// TestConvoyWithoutItsReply: the owner knows only that it has answered a convoy. Some members may not have run, so none is told that it has been done.
+func TestConvoyWithoutItsReply(t *testing.T) {
+	nd, links, nodes := played(t, testSettings)
+	owner := awaitLink(t, nd, links, nodes[1])
+	from, to := keyOn(1, 2, "from"), keyOn(1, 2, "to")
+	change(nodes[:1], func(m *ring.Map) { giveCopy(m, slotOf(to), 1, 0) })
+	c := nd.client(t)
+	c.send(atOnce(2, "SMOVE "+from+" "+to+" a"))
+	h, _ := owner.request()
+	owner.answer(h.ID, "-"+request.ErrLostReply+"\r\n")
+	for range 2 {
+		c.wantReply("-" + request.ErrLostWrite + "|")
+	}
+}
+
 // convoyLines is a random pipeline, mostly of writes in the slots of two keys.
 func convoyLines(rng *rand.Rand) (lines []string) {
 	pick := func(list ...string) string { return list[rng.IntN(len(list))] }

@@ -195,6 +195,9 @@ func (v *convoy) split(reply []byte) (replies [][]byte) {
 
 // errorOf is what a member is told of the error of its convoy.
 func errorOf(transaction bool, reply []byte) []byte {
+	if bytes.HasPrefix(reply, []byte("-"+request.ErrLostReply)) { // the reply would have said which members have run
+		return []byte("-" + request.ErrLostWrite + "\r\n")
+	}
 	if transaction && bytes.HasPrefix(reply, []byte("-BUSY ")) {
 		return append([]byte("-"+command.ExecAborted), reply[1:]...)
 	}

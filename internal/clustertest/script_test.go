@@ -40,6 +40,7 @@ func TestScriptsAsRedis(t *testing.T) {
 				for _, proto := range []string{"2", "3"} {
 					compareScripts(t, redis, n.Addr(), proto)
 				}
+				compareMissing(t, redis, n.Addr())
 			})
 		}
 	}
@@ -98,5 +99,26 @@ func (x *transactions) scripted(called [][][]byte, args [][]byte) {
 			x.compare(command, wants[:i], gots[:j])
 		}
 		wants, gots = wants[i:], gots[j:]
+	}
+}
+
+// compareMissing calls scripts and functions that are not there: alone and in transactions, with keys of no, one and several owners. Clients load a script when they get that error.
+func compareMissing(t *testing.T, redisAddr, addr string) {
+	t.Helper()
+	x := &transactions{t: t, want: connect(t, redisAddr, "2"), got: connect(t, addr, "2")}
+	x.same(words("FLUSHALL"))
+	for _, name := range []string{"EVALSHA", "EVALSHA_RO", "FCALL"} {
+		for _, keys := range [][]string{nil, {"a"}, {"b"}, {"c"}, {"d"}, {"a", "b", "c", "d"}} {
+			for _, around := range []string{"", "PING", "INCR a"} {
+				call := words(append([]string{name, fmt.Sprintf("%040x", rand.Uint64()), strconv.Itoa(len(keys))}, keys...)...)
+				if around == "" {
+					x.same(call)
+					continue
+				}
+				for _, args := range [][][]byte{words("MULTI"), words(strings.Fields(around)...), call, words("EXEC")} {
+					x.same(args)
+				}
+			}
+		}
 	}
 }

@@ -1,0 +1,33 @@
+package server
+
+import (
+	"crypto/sha1" // names scripts, as clients expect
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+)
+
+// TestExecWaitsForOneSearch: EXEC calls a script that is not at hand after the node has looked for it. It must run then, and not wait for one search after the other.
+func TestExecWaitsForOneSearch(t *testing.T) {
+	long := "--" + strings.Repeat("x", 3000) + "\n"
+	settings := testSettings
+	settings.Hold = 2 * time.Second
+	for name, test := range map[string]struct{ call, reply string }{
+		"syntax error":    {encode("EVAL", long+"no Lua", "1", "k"), "-ERR Error compiling script"},
+		"sum in capitals": {encode("EVALSHA", fmt.Sprintf("%X", sha1.Sum([]byte(long+"return 7"))), "1", "k"), ":7|"},
+	} {
+		for _, first := range []string{"GET k", "PING"} { // the session runs PING itself
+			t.Run(name+"/"+first, func(t *testing.T) {
+				c := startSome(t, 1, 1, 1, settings)[0].client(t)
+				c.send(encode("SCRIPT", "LOAD", long+"return 7"), cmd("MULTI"), cmd(first), test.call)
+				for range 4 {
+					c.reply()
+				}
+				if got := c.do("EXEC"); !strings.HasPrefix(got, "*2|") || !strings.Contains(got, test.reply) {
+					t.Errorf("got %q, want %q in it", got, test.reply)
+				}
+			})
+		}
+	}
+}

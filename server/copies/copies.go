@@ -137,7 +137,7 @@ func (c *Copies) Effect(slot uint16, db int, args [][]byte) {
 	}
 	by := c.stages[slot%store.Shards]
 	if w := c.watched[slot%store.Shards]; w != nil && (by == nil || !by.restates) {
-		c.noteChange(w, slot, db, args)
+		c.noteChange(w, by, slot, db, args)
 	}
 	set := o.sets[o.of[slot]]
 	for _, f := range set {

@@ -110,6 +110,7 @@ func (o *Once) TakeBack(n int) {
 		o.copies.positions.Back(p.slot, p.before)
 		o.copies.undone(p.slot)
 	}
+	o.run.forgetChanges(n)
 	clear(o.run.list[n:])
 	o.run.list = o.run.list[:n]
 }

@@ -16,6 +16,8 @@ type run struct {
 	list   []piece // one an effect
 	joined []byte  // scratch: the effects of one slot, where those of others stand between them
 
+	earlier []earlierChange // of watched keys, in the order of the effects
+
 	restates bool   // the effects that come say what is so already: they change no watched key
 	by       writer // zero if that is not known
 }
@@ -90,7 +92,7 @@ const maxKeptPieces = 1024
 
 // reset forgets the run, and keeps room for the next one.
 func (r *run) reset() {
-	r.by = writer{}
+	r.by, r.earlier = writer{}, nil
 	if r.bytes = r.bytes[:0]; cap(r.bytes) > maxKeptEffect {
 		r.bytes = nil
 	}

@@ -38,6 +38,13 @@ type lastChange struct {
 	stays   bool   // a transaction has asked about it, and may ask again
 }
 
+// earlierChange is what the table had of a key before an effect that may be taken back.
+type earlierChange struct {
+	effect int // its place in the run
+	last   *lastChange
+	at     uint64
+}
+
 const (
 	// maxWatched is how many keys of a shard are in the table.
 	maxWatched = 4096
@@ -129,14 +136,30 @@ func (c *Copies) Unwatch(r store.Ref) {
 	}
 }
 
-// noteChange notes the effect that a slot has just had. Under the slot's lock.
-func (c *Copies) noteChange(w *watchedKeys, slot uint16, db int, args [][]byte) {
+// noteChange notes the effect that a slot has just had, which the run will hold back if there is one. Under the slot's lock.
+func (c *Copies) noteChange(w *watchedKeys, by *run, slot uint16, db int, args [][]byte) {
 	if w.idle++; w.idle > maxIdle {
 		c.watched[slot%store.Shards] = nil
 		return
 	}
 	at := c.positions.Get(slot).Seq
-	c.eachWatched(w, slot, db, args, func(last *lastChange) { last.at = at })
+	c.eachWatched(w, slot, db, args, func(last *lastChange) {
+		if by != nil {
+			by.earlier = append(by.earlier, earlierChange{len(by.list), last, last.at})
+		}
+		last.at = at
+	})
+}
+
+// forgetChanges has the effects of a run, from the nth on, count as no change of watched keys.
+func (r *run) forgetChanges(n int) {
+	for len(r.earlier) > 0 {
+		e := r.earlier[len(r.earlier)-1]
+		if e.effect < n {
+			return
+		}
+		e.last.at, r.earlier = e.at, r.earlier[:len(r.earlier)-1]
+	}
 }
 
 // eachWatched calls fn for the watched keys that an effect is about. Under the slot's lock.

@@ -267,3 +267,15 @@ func TestSortReadsItsTarget(t *testing.T) {
 	s.want("SORT l BY h*->f ALPHA LIMIT 2 1 STORE h2", ":0|")
 	s.want("EXISTS h2", ":0|")
 }
+
+// TestSortMissesExpiredField: one pattern of SORT leads to a whole hash, and another one to a field of it that has expired.
+func TestSortMissesExpiredField(t *testing.T) {
+	s := three(t)
+	s.want("RPUSH l 1 2", ":2|")
+	s.want("HSET h1 f x g y", ":2|")
+	s.want("HPEXPIRE h1 100 FIELDS 1 f", "*1|:1|")
+	s.want("SET h2 z", "+OK|")
+	s.now += 200
+	s.want("SORT l GET h* GET h*->f GET h*->g", "*6|$-1|$-1|$1|y|$1|z|$-1|$-1|")
+	s.want("SORT l GET h*->f GET h*->g GET h*", "*6|$-1|$1|y|$-1|$-1|$-1|$1|z|")
+}

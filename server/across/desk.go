@@ -82,7 +82,10 @@ func (d *desk) put(slot uint16, db uint8, args [][]byte) bool {
 }
 
 // deskTime is the time on a desk, in unix milliseconds. No key has expired by then: only its owner says whether it has, by the time that the transaction has there.
-const deskTime = 1
+const deskTime = 2
+
+// beforeDesk is a time that has passed on a desk.
+const beforeDesk = "1"
 
 // run runs a command as a client would have it run, and returns the reply.
 func (d *desk) run(c *call) []byte {

@@ -130,6 +130,7 @@ func (x *imaged) run(replies [][]byte) stage {
 			}
 		}
 	}
+	x.hideExpired(d)
 	if key := x.c.Args[x.target]; x.target > 0 && !x.has(key) { // so that it is deleted if there is nothing to store
 		d.put(ring.SlotOf(key), x.c.DB, [][]byte{[]byte("SET"), key, nil})
 	}
@@ -140,6 +141,15 @@ func (x *imaged) run(replies [][]byte) stage {
 		return x.ask(from)
 	}
 	return x.w.apply(x.c, d.changes, reply)
+}
+
+// hideExpired has the fields count as expired on a desk that their owners have not found. The image of a whole hash also has those that have expired, and are not removed yet.
+func (x *imaged) hideExpired(d *desk) {
+	for i, w := range x.want {
+		if _, whole := x.known[wanted{key: w.key}.name()]; whole && w.field != nil && len(x.images[i]) == 0 {
+			d.put(ring.SlotOf(w.key), x.c.DB, [][]byte{[]byte("HPEXPIREAT"), w.key, []byte(beforeDesk), []byte("FIELDS"), []byte("1"), w.field})
+		}
+	}
 }
 
 // has reports whether the images say if a key exists: it was asked for as a whole, or one of its fields has been found.

@@ -8,7 +8,7 @@ TOOLS    := bin/tools
 LINTERS  := $(TOOLS)/golangci-lint $(TOOLS)/gofumpt $(TOOLS)/foreign
 
 .DEFAULT_GOAL := help
-.PHONY: help build test race raced pointers fuzz ahead cover bench pgo microbench bench-compare check soak clients lint fmt docs clean
+.PHONY: help build test race raced pointers fuzz ahead cover bench pgo microbench bench-compare check soak clients bullmq lint fmt docs clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -130,6 +130,9 @@ soak: ## run the random tests with all their repetitions, the schedules of fault
 clients: ## have client libraries of other languages find each key once, subscribe and cache: .ci/clients installs them under bin
 	.ci/clients
 	RINGCACHE_CLIENTS="$(CURDIR)/bin/clients" go test -count=1 -v -run '^(TestEachKeyOnce|TestClientLibraries|TestLibrariesSubscribe|TestLibrariesCache)$$' ./internal/clustertest
+
+bullmq: ## run BullMQ's own tests against three nodes, or only those in FILES: .ci/bullmq installs them under bin
+	.ci/bullmq $(FILES)
 
 lint: $(LINTERS) ## formatting, linters (vet among them), whether macOS can compile it, and the types of the page
 	@unformatted=$$($(TOOLS)/gofumpt -l $$(git ls-files -co --exclude-standard '*.go')); \

@@ -8,7 +8,7 @@ TOOLS    := bin/tools
 LINTERS  := $(TOOLS)/golangci-lint $(TOOLS)/gofumpt $(TOOLS)/foreign
 
 .DEFAULT_GOAL := help
-.PHONY: help build test race raced pointers fuzz ahead cover bench pgo microbench bench-compare check soak clients bullmq lint fmt docs clean
+.PHONY: help build test race raced pointers fuzz ahead cover bench pgo microbench bench-compare check soak clients bullmq redis-tests lint fmt docs clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -133,6 +133,9 @@ clients: ## have client libraries of other languages find each key once, subscri
 
 bullmq: ## run BullMQ's own tests against three nodes, or only those in FILES: .ci/bullmq installs them under bin
 	.ci/bullmq $(FILES)
+
+redis-tests: ## run Redis's own tests against one node and through one of three: .ci/redis-tests installs them under bin
+	.ci/redis-tests
 
 lint: $(LINTERS) ## formatting, linters (vet among them), whether macOS can compile it, and the types of the page
 	@unformatted=$$($(TOOLS)/gofumpt -l $$(git ls-files -co --exclude-standard '*.go')); \

@@ -85,7 +85,7 @@ func (r *Row) DeclaresNoWrites(n *scripts.Node, args [][]byte, lost time.Duratio
 	if !r.scripted || !r.bySum && !r.CallsFunction() && !bytes.HasPrefix(args[1], []byte("#!")) {
 		return false, true
 	}
-	if !r.ScriptReady(n, args, true, lost) {
+	if !r.ScriptReady(n, args, scripts.Always, lost) {
 		return false, false
 	}
 	if r.CallsFunction() {

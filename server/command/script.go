@@ -266,14 +266,14 @@ func (r *scriptRun) lacksMemory() bool {
 	return r.full
 }
 
-// ScriptReady reports whether what a call of the row runs is at hand. If not, it is being looked for. waited: the call has waited for that. lost is when the node's
+// ScriptReady reports whether what a call of the row runs is at hand. If not, it is being looked for. The call has waited since then; 0 = not so far. lost is when the node's
 // lease was lost last: see scripts.Node.ReadyFunctions.
-func (r *Row) ScriptReady(n *scripts.Node, args [][]byte, waited bool, lost time.Duration) bool {
+func (r *Row) ScriptReady(n *scripts.Node, args [][]byte, since, lost time.Duration) bool {
 	switch {
 	case r.bySum:
-		return n.ReadySum(args[1], waited)
+		return n.ReadySum(args[1], since)
 	case r.CallsFunction():
 		return n.ReadyFunctions(lost)
 	}
-	return n.ReadySource(args[1], waited)
+	return n.ReadySource(args[1], since)
 }

@@ -98,7 +98,7 @@ type Request struct {
 	Leads     bool // it comes from its session now, which may make a convoy of it
 	KeepsTurn bool // later requests for its slots are held here until it is answered; if it is held itself, it comes before them
 
-	Held     bool          // it has been held in its session
+	HeldAt   time.Duration // monotonic: since when it has been held, in its session or by the router; 0 = it is not
 	Deadline time.Duration // monotonic: until when it is held, set once it has been; 0 = it never was
 }
 

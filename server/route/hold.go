@@ -141,7 +141,7 @@ func (l *Loop) RetryHeld() {
 		}
 		r := request.Request{
 			Row: l.req.Lookup(args), Args: args, Raw: h.raw, DB: h.db, Proto: h.proto, Hops: h.hops, NoTouch: h.noTouch, Part: h.part,
-			Cover: h.cover, Epoch: h.epoch, To: h.to, Tag: h.tag, ID: h.id, Deadline: h.deadline,
+			Cover: h.cover, Epoch: h.epoch, To: h.to, Tag: h.tag, ID: h.id, HeldAt: h.since, Deadline: h.deadline,
 		}
 		if r.Row != nil && r.Row.Has(command.Blocking) {
 			r.Args, r.Raw = l.WithTimeLeft(r.Row, args, h.raw, h.since)

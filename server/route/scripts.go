@@ -25,18 +25,20 @@ func (l *Loop) ready(r *request.Request) bool {
 
 // hasScripts reports whether this node has the scripts that r runs. If not, they are being looked for.
 func (l *Loop) hasScripts(r *request.Request) bool {
-	n, waited := l.own.Ctx.Scripts, r.Held || r.Deadline != 0
+	n := l.own.Ctx.Scripts
 	switch {
 	case n == nil:
 		return true
 	case r.Row.RunsScript():
-		return r.Row.ScriptReady(n, r.Args, waited, l.view.LostLease)
+		return r.Row.ScriptReady(n, r.Args, r.HeldAt, l.view.LostLease)
 	case !r.Row.IsTransaction() || !l.n.Table.HasScripts(r.Args):
 		return true
 	}
 	list, ok := l.n.Table.Plan(nil, r.Args)
-	for _, p := range list {
-		ok = ok && (p.Row == nil || !p.Row.RunsScript() || p.Row.ScriptReady(n, p.Args, waited, l.view.LostLease))
+	for _, p := range list { // all searches begin at once
+		if p.Row != nil && p.Row.RunsScript() && !p.Row.ScriptReady(n, p.Args, r.HeldAt, l.view.LostLease) {
+			ok = false
+		}
 	}
 	return ok
 }

@@ -143,10 +143,10 @@ func TestScriptsAreEverywhere(t *testing.T) {
 	if n.Script([]byte(sum)) != nil {
 		t.Fatal("a new node knows it already")
 	}
-	if n.ReadySum([]byte(sum), false) {
+	if n.ReadySum([]byte(sum), 0) {
 		t.Error("the new node has not asked the others")
 	}
-	s.await(t, "finding the script", func() bool { return n.ReadySum([]byte(sum), true) })
+	s.await(t, "finding the script", func() bool { return n.ReadySum([]byte(sum), Always) })
 	if n.Script([]byte(sum)) == nil {
 		t.Error("the new node has not found it")
 	}

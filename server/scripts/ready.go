@@ -2,6 +2,7 @@ package scripts
 
 import (
 	"context"
+	"maps"
 	"sync"
 	"time"
 
@@ -14,14 +15,16 @@ import (
 
 // search is the work for commands that wait.
 type search struct {
-	busy bool
-	done time.Duration // when it has ended last; 0 = never
+	busy        bool
+	began, done time.Duration // of the last one that has ended; 0 = there was none
 }
 
 // asked are searches, by what is searched.
 type asked struct {
 	sync.Mutex
-	list map[string]*search
+	list  map[string]*search
+	busy  int           // how many are under way
+	swept time.Duration // when the old ones were removed last
 }
 
 const (
@@ -33,38 +36,39 @@ const (
 	longSource = 2 << 10
 )
 
-// ready reports whether a command need not wait for a search. waited: it has waited before.
-func (n *Node) ready(key string, waited bool, look func(ctx context.Context)) bool {
+// Always is since when a caller waits to whom any recent search will do.
+const Always time.Duration = 1
+
+// ready reports whether a command need not wait for a search. It has waited since then, on the clock of clock.Mono; 0 = not so far. A search that has begun earlier
+// does not count: the script may have come between the two.
+func (n *Node) ready(key string, since time.Duration, look func(ctx context.Context)) bool {
 	a := &n.asked
 	a.Lock()
 	defer a.Unlock()
 	now := clock.Mono()
+	if now-a.swept > searchLasts {
+		a.swept = now
+		maps.DeleteFunc(a.list, func(_ string, s *search) bool { return !s.busy && now-s.done > searchLasts })
+	}
 	s := a.list[key]
 	switch {
-	case s == nil && len(a.list) >= maxSearches:
-		for key, old := range a.list {
-			if !old.busy && now-old.done > searchLasts {
-				delete(a.list, key)
-			}
-		}
-		if len(a.list) >= maxSearches {
-			return true
-		}
-		fallthrough
+	case s != nil && since > 0 && s.began >= since && now-s.done < searchLasts:
+		return true
+	case s != nil && s.busy:
+		return false
+	case a.busy >= maxSearches:
+		return true
 	case s == nil:
 		s = &search{}
 		a.list[key] = s
-	case waited && s.done > 0 && now-s.done < searchLasts:
-		return true
-	}
-	if s.busy {
-		return false
 	}
 	s.busy = true
+	a.busy++
 	n.opt.Go(func() {
 		look(n.opt.Context)
 		a.Lock()
-		s.busy, s.done = false, clock.Mono()
+		*s = search{began: now, done: clock.Mono()}
+		a.busy--
 		a.Unlock()
 		n.opt.Wake()
 	})
@@ -85,17 +89,17 @@ func (n *Node) SlowSum(sum []byte) bool {
 	return known && len(src.text) >= longSource && n.quick.Known([]byte(src.text)) == nil
 }
 
-// ReadySource reports whether EVAL can run a script at once.
-func (n *Node) ReadySource(source []byte, waited bool) bool {
+// ReadySource reports whether EVAL can run a script at once. It has waited since then, on the clock of clock.Mono; 0 = not so far.
+func (n *Node) ReadySource(source []byte, since time.Duration) bool {
 	if !n.SlowSource(source) {
 		return true
 	}
 	kept := append([]byte(nil), source...)
-	return n.ready(sumOf(source), waited, func(context.Context) { _, _ = n.Compile(kept) }) // the command says what is wrong with it
+	return n.ready(sumOf(source), since, func(context.Context) { _, _ = n.Compile(kept) }) // the command says what is wrong with it
 }
 
-// ReadySum reports whether EVALSHA can run a script at once, or all nodes have been asked for it.
-func (n *Node) ReadySum(sum []byte, waited bool) bool {
+// ReadySum reports whether EVALSHA can run a script at once, or all nodes have been asked for it. since is as for ReadySource.
+func (n *Node) ReadySum(sum []byte, since time.Duration) bool {
 	if len(sum) != sumLen || n.quick.Script(sum) != nil {
 		return true
 	}
@@ -104,7 +108,7 @@ func (n *Node) ReadySum(sum []byte, waited bool) bool {
 		return true
 	}
 	name := string(sum)
-	return n.ready(name, waited, func(ctx context.Context) {
+	return n.ready(name, since, func(ctx context.Context) {
 		if !known {
 			n.find(ctx, []string{name})
 		}

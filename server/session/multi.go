@@ -278,7 +278,7 @@ func (s *Session) execute(row *command.Row) parkReason {
 func (s *Session) transactionRequest(m *multi) request.Request {
 	raw := m.queue.Request()
 	args, _ := s.l.req.Parse(raw)
-	return request.Request{Row: s.l.req.Lookup(args), Args: args, Raw: raw, DB: s.db, Proto: s.proto, NoTouch: s.flags&flagNoTouch != 0, Held: s.park == parkHold}
+	return request.Request{Row: s.l.req.Lookup(args), Args: args, Raw: raw, DB: s.db, Proto: s.proto, NoTouch: s.flags&flagNoTouch != 0, HeldAt: s.heldSince()}
 }
 
 // wanted is the request that a command of the session stands for: EXEC for the whole transaction.

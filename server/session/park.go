@@ -45,6 +45,14 @@ func (s *Session) parkWith(raw []byte, why parkReason) {
 	}
 }
 
+// heldSince is since when the command that is being tried has been held; 0 = it has not.
+func (s *Session) heldSince() time.Duration {
+	if s.park == notParked || s.parkUntil == 0 {
+		return 0
+	}
+	return s.heldAt
+}
+
 // list appends a session to a list of parked ones, unless it belongs in that of the paused.
 func (l *Loop) list(parked []*Session, s *Session) []*Session {
 	if s.sitsOut() {

@@ -145,7 +145,7 @@ func (s *Session) publish(row *command.Row, args [][]byte, raw []byte) parkReaso
 	if !s.follows(way) {
 		return parkDrain
 	}
-	r := request.Request{Row: row, Args: args, Raw: raw, DB: s.db, Proto: s.proto, To: s, Tag: s.Owe(), Held: s.park == parkHold}
+	r := request.Request{Row: row, Args: args, Raw: raw, DB: s.db, Proto: s.proto, To: s, Tag: s.Owe(), HeldAt: s.heldSince()}
 	why := s.dispatched(s.l.router.Dispatch(&r))
 	if why == notParked && !s.places.empty() {
 		s.listener().series = series{way, s.places.tail}

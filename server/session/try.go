@@ -85,7 +85,7 @@ func (s *Session) try(args [][]byte, raw []byte) parkReason {
 	if alone {
 		s.opens(before, args)
 	}
-	r := request.Request{Row: row, Args: args, Raw: raw, DB: s.db, Proto: s.proto, NoTouch: s.flags&flagNoTouch != 0, To: s, Tag: s.Owe(), Held: s.park == parkHold, Leads: true}
+	r := request.Request{Row: row, Args: args, Raw: raw, DB: s.db, Proto: s.proto, NoTouch: s.flags&flagNoTouch != 0, To: s, Tag: s.Owe(), HeldAt: s.heldSince(), Leads: true}
 	s.barrier = alone
 	stores := row.Has(command.Stores) && !row.Reads(args)
 	if why := s.dispatched(l.router.Dispatch(&r)); why != notParked {

@@ -224,7 +224,7 @@ func (l *Loop) toOwner(r *request.Request, slot uint16) request.Verdict {
 		return l.notAmongOld(r, errOldNodes)
 	case r.Row.RunsScript() && l.own.Level() < scriptsLevel:
 		return l.notAmongOld(r, errOldScripts)
-	case k == nil:
+	case k == nil || r.Row.Has(command.MovableKeys) && !l.learned(r):
 		return request.MustHold
 	case k.Full(len(r.Raw)):
 		return request.LinkFull

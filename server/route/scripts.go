@@ -25,18 +25,36 @@ func (l *Loop) ready(r *request.Request) bool {
 
 // hasScripts reports whether this node has the scripts that r runs. If not, they are being looked for.
 func (l *Loop) hasScripts(r *request.Request) bool {
-	n := l.own.Ctx.Scripts
+	return l.allScripts(r, func(row *command.Row, args [][]byte) bool {
+		return row.ScriptReady(l.own.Ctx.Scripts, args, r.HeldAt, l.view.LostLease)
+	})
+}
+
+// learned reports whether this node knows the scripts whose text r takes to another node. If not, r must wait. Its client may send only their sums from now on,
+// and does not notice if that node goes.
+func (l *Loop) learned(r *request.Request) bool {
+	ok := l.allScripts(r, func(row *command.Row, args [][]byte) bool {
+		return !row.HasSource() || l.own.Ctx.Scripts.Learn(args[1], r.HeldAt)
+	})
+	if !ok {
+		l.since = 0
+	}
+	return ok
+}
+
+// allScripts reports whether something is so for each call of a script in r. It asks about all, so that their searches begin at once.
+func (l *Loop) allScripts(r *request.Request, is func(*command.Row, [][]byte) bool) bool {
 	switch {
-	case n == nil:
+	case l.own.Ctx.Scripts == nil:
 		return true
 	case r.Row.RunsScript():
-		return r.Row.ScriptReady(n, r.Args, r.HeldAt, l.view.LostLease)
+		return is(r.Row, r.Args)
 	case !r.Row.IsTransaction() || !l.n.Table.HasScripts(r.Args):
 		return true
 	}
 	list, ok := l.n.Table.Plan(nil, r.Args)
-	for _, p := range list { // all searches begin at once
-		if p.Row != nil && p.Row.RunsScript() && !p.Row.ScriptReady(n, p.Args, r.HeldAt, l.view.LostLease) {
+	for _, p := range list {
+		if p.Row != nil && p.Row.RunsScript() && !is(p.Row, p.Args) {
 			ok = false
 		}
 	}

@@ -37,6 +37,9 @@ func (l *Loop) together(r *request.Request) request.Verdict {
 		return v
 	}
 	if to != l.view.Self {
+		if !l.learned(r) {
+			return request.MustHold
+		}
 		if l.links.At(to).Full(len(r.Raw)) {
 			return request.LinkFull
 		}

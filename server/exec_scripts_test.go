@@ -31,3 +31,23 @@ func TestExecWaitsForOneSearch(t *testing.T) {
 		}
 	}
 }
+
+// sumOf is the name of a script.
+func sumOf(source string) string { return fmt.Sprintf("%x", sha1.Sum([]byte(source))) }
+
+// TestExecCallsWhatItLoads: a transaction loads a script and calls it, although the session runs SCRIPT LOAD after the commands with keys.
+func TestExecCallsWhatItLoads(t *testing.T) {
+	c := startNodes(t, 2, 1)[0].client(t)
+	here, there := keyOn(0, 2, "k"), keyOn(1, 2, "k")
+	for _, name := range []string{"EVALSHA", "EVALSHA_RO"} {
+		for _, keys := range []string{"0", "1 " + here, "1 " + there, "2 " + here + " " + there} {
+			source := "return 7 --" + name + keys
+			call := cmd(name + " " + sumOf(source) + " " + keys)
+			c.send(cmd("MULTI"), call, encode("SCRIPT", "LOAD", source), call, call)
+			for range 5 {
+				c.reply()
+			}
+			c.want("EXEC", "*4|-NOSCRIPT No matching script. Please use EVAL.|$40|"+sumOf(source)+"|:7|:7|")
+		}
+	}
+}

@@ -37,6 +37,7 @@ type multi struct {
 	watched    []watchedKey
 	names      map[string]struct{} // of the watched keys, each behind its database
 	nameBytes  int
+	loaded     map[string][]byte // the texts of scripts that it loads and has not called yet, by their sums
 }
 
 // maxSpareMulti is how many a loop keeps for later transactions.
@@ -114,8 +115,10 @@ func (s *Session) enqueue(row *command.Row, args [][]byte, raw []byte) {
 	case row.Name == "ssubscribe":
 		m.setAnswered([]byte(errShardInMulti))
 	case row.Queueable() || row.Route == command.Everywhere:
+		row, raw = m.withSource(s.l.node.Table, row, args, raw)
 		m.queue.Add(row, raw, len(args), m.db, m.proto)
 	default:
+		m.noteLoad(row, args)
 		m.setApart(row, args, raw)
 	}
 	s.answerQueued()

@@ -143,3 +143,25 @@ func TestLateFlush(t *testing.T) {
 		t.Error("the script is gone")
 	}
 }
+
+// TestFunctionsBeforeScripts: a node that has started calls functions while it still copies scripts, which may take seconds.
+func TestFunctionsBeforeScripts(t *testing.T) {
+	s := newNodes(t, "a", "b")
+	if err := s.list["a"].Change(&Change{Add: [][]byte{library("one", "f")}}); err != nil {
+		t.Fatal(err)
+	}
+	b := s.start(t, "b")
+	sound, copying := b.opt.Cluster, make(chan struct{})
+	b.opt.Cluster = shaky{sound, func(ctx context.Context, to ring.NodeID, q *Question) (*Answer, error) {
+		if q.Pages {
+			close(copying)
+			<-ctx.Done()
+			return nil, errBroken
+		}
+		return sound.Ask(ctx, to, q)
+	}}
+	b.ReadyFunctions(0)
+	if <-copying; !b.ReadyFunctions(0) || names(b) != "one" {
+		t.Errorf("it has %q, and is ready: %v", names(b), b.ReadyFunctions(0))
+	}
+}

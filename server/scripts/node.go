@@ -55,6 +55,7 @@ type Node struct {
 	order      order
 	installing sync.Mutex   // one state of the libraries after the other
 	synced     atomic.Int64 // on the clock of clock.Mono: when the last sync began that has succeeded; 0 = none
+	gathered   atomic.Int64 // the same for the first part of a sync, which is about functions
 	syncing    atomic.Bool
 	behind     atomic.Bool  // something may have been missed
 	leased     atomic.Int64 // on the clock of clock.Mono: until when the node had its lease when it last got one

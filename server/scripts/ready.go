@@ -127,7 +127,7 @@ func (n *Node) ReadySum(sum []byte, since time.Duration) bool {
 
 // ReadyFunctions reports whether this node knows all functions. lost is when its lease was lost last, on the clock of clock.Mono; 0 = never. Since then, it may have missed a change.
 func (n *Node) ReadyFunctions(lost time.Duration) bool {
-	if n.opt.Cluster == nil || time.Duration(n.synced.Load()) > lost {
+	if n.opt.Cluster == nil || time.Duration(n.gathered.Load()) > lost {
 		return true
 	}
 	n.catchUp()

@@ -175,6 +175,8 @@ func (n *Node) Sync(ctx context.Context) bool {
 	if !n.gather(ctx) {
 		return false
 	}
+	n.gathered.Store(int64(began))
+	n.opt.Wake() // calls of functions need not wait for the scripts
 	for _, id := range n.opt.Cluster.Others() {
 		if n.copyFrom(ctx, id) {
 			break

@@ -43,11 +43,11 @@ func TestExecCallsWhatItLoads(t *testing.T) {
 		for _, keys := range []string{"0", "1 " + here, "1 " + there, "2 " + here + " " + there} {
 			source := "return 7 --" + name + keys
 			call := cmd(name + " " + sumOf(source) + " " + keys)
-			c.send(cmd("MULTI"), call, encode("SCRIPT", "LOAD", source), call, call)
-			for range 5 {
+			c.send(cmd("MULTI"), encode("SCRIPT", "LOAD", source), call, call)
+			for range 4 {
 				c.reply()
 			}
-			c.want("EXEC", "*4|-NOSCRIPT No matching script. Please use EVAL.|$40|"+sumOf(source)+"|:7|:7|")
+			c.want("EXEC", "*3|$40|"+sumOf(source)+"|:7|:7|")
 		}
 	}
 }

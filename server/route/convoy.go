@@ -16,7 +16,9 @@ const convoyLevel = 9
 func (l *Loop) lead(r *request.Request) {
 	if c, ok := r.To.(client); ok && r.Leads && l.own.Level() >= convoyLevel && len(l.slots) <= together.BatchSlots &&
 		l.hasOneOwner() && l.own.NeedsParts(r.Row, r.Args, l.slots) {
-		c.TakeAlong(r, l.slots, together.BatchRequest)
+		led := *r // an interface must not get r, or every request would be put on the heap
+		c.TakeAlong(&led, l.slots, together.BatchRequest)
+		*r = led
 	}
 }
 

@@ -224,13 +224,16 @@ func (l *Loop) toOwner(r *request.Request, slot uint16) request.Verdict {
 		return l.notAmongOld(r, errOldNodes)
 	case r.Row.RunsScript() && l.own.Level() < scriptsLevel:
 		return l.notAmongOld(r, errOldScripts)
-	case k == nil || r.Row.Has(command.MovableKeys) && !l.learned(r):
+	case k == nil:
 		return request.MustHold
 	case k.Full(len(r.Raw)):
 		return request.LinkFull
 	case r.Row.Waits(r.Args) && k.Crowded():
 		request.Fail(r.To, r.Tag, command.ErrTooManyWait)
 		return request.Finished
+	}
+	if r.Row.Has(command.MovableKeys) {
+		l.learn(r)
 	}
 	k.Send(r, slot)
 	return request.Finished

@@ -30,16 +30,14 @@ func (l *Loop) hasScripts(r *request.Request) bool {
 	})
 }
 
-// learned reports whether this node knows the scripts whose text r takes to another node. If not, r must wait. Its client may send only their sums from now on,
-// and does not notice if that node goes.
-func (l *Loop) learned(r *request.Request) bool {
-	ok := l.allScripts(r, func(row *command.Row, args [][]byte) bool {
-		return !row.HasSource() || l.own.Ctx.Scripts.Learn(args[1], r.HeldAt)
+// learn has this node know the scripts whose text r takes to another node. Its client may send only their sums from now on, and does not notice if that node goes.
+func (l *Loop) learn(r *request.Request) {
+	l.allScripts(r, func(row *command.Row, args [][]byte) bool {
+		if row.HasSource() {
+			l.own.Ctx.Scripts.Learn(args[1])
+		}
+		return true
 	})
-	if !ok {
-		l.since = 0
-	}
-	return ok
 }
 
 // allScripts reports whether something is so for each call of a script in r. It asks about all, so that their searches begin at once.

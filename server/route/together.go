@@ -37,12 +37,10 @@ func (l *Loop) together(r *request.Request) request.Verdict {
 		return v
 	}
 	if to != l.view.Self {
-		if !l.learned(r) {
-			return request.MustHold
-		}
 		if l.links.At(to).Full(len(r.Raw)) {
 			return request.LinkFull
 		}
+		l.learn(r)
 		l.lead(r)
 		r.Alone, r.KeepsTurn = true, l.mayBePassed(r) && !r.Row.Waits(r.Args)
 		if l.links.At(to).Send(r, home); r.Sent && r.KeepsTurn {

@@ -98,15 +98,6 @@ func (n *Node) ReadySource(source []byte, since time.Duration) bool {
 	return n.ready(sumOf(source), since, func(context.Context) { _, _ = n.Compile(kept) }) // the command says what is wrong with it
 }
 
-// Learn has this node know a script that another one is to run, and reports whether that is done. since is as for ReadySource.
-func (n *Node) Learn(source []byte, since time.Duration) bool {
-	if len(source) >= longSource {
-		return n.ReadySource(source, since)
-	}
-	_, _ = n.Compile(source) // the other node says what is wrong with it
-	return true
-}
-
 // ReadySum reports whether EVALSHA can run a script at once, or all nodes have been asked for it. since is as for ReadySource.
 func (n *Node) ReadySum(sum []byte, since time.Duration) bool {
 	if len(sum) != sumLen || n.quick.Script(sum) != nil {

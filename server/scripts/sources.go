@@ -55,6 +55,20 @@ func (n *Node) Compile(text []byte) (*script.Script, error) {
 	return s, err
 }
 
+// Learn has this node know a script that another one is to run. It compiles nothing, so an event loop may call it for any number of scripts.
+// Therefore a source that is not loaded may have a fault. Then [Node.Script] does not find it.
+func (n *Node) Learn(text []byte) {
+	if len(text) > script.MaxSource || n.quick.Known(text) != nil {
+		return
+	}
+	var sum [sumLen]byte
+	digest := sha1.Sum(text)
+	hex.Encode(sum[:], digest[:])
+	if _, known := n.sources.get(sum[:]); !known {
+		n.sources.put(string(sum[:]), source{text: string(text)})
+	}
+}
+
 // Script returns the script with that SHA1 sum, or nil if this node does not know it.
 func (n *Node) Script(sum []byte) *script.Script {
 	if s := n.quick.Script(sum); s != nil {
@@ -211,9 +225,9 @@ func (n *Node) Load(text []byte) (sum string, err error) {
 
 // Exist reports which scripts the cluster knows. It may ask the other nodes.
 func (n *Node) Exist(sums [][]byte) []bool {
-	known, lacks := make([]bool, len(sums)), []string(nil)
-	for i, sum := range sums {
-		if _, known[i] = n.sources.get(sum); !known[i] && len(sum) == sumLen {
+	var lacks []string
+	for _, sum := range sums {
+		if _, known := n.sources.get(sum); !known && len(sum) == sumLen {
 			lacks = append(lacks, string(sum))
 		}
 	}
@@ -222,12 +236,12 @@ func (n *Node) Exist(sums [][]byte) []bool {
 		lacks = lacks[len(now):]
 		n.find(n.opt.Context, now)
 	}
+	exist := make([]bool, len(sums))
 	for i, sum := range sums {
-		if !known[i] {
-			_, known[i] = n.sources.get(sum)
-		}
+		src, known := n.sources.get(sum)
+		exist[i] = known && (src.loaded || n.Script(sum) != nil) // see Learn
 	}
-	return known
+	return exist
 }
 
 // Flush removes all scripts from all nodes.

@@ -3,6 +3,7 @@ package scripts
 import (
 	"context"
 	"maps"
+	"math/bits"
 	"sync"
 	"time"
 
@@ -25,6 +26,8 @@ type asked struct {
 	list  map[string]*search
 	busy  int           // how many are under way
 	swept time.Duration // when the old ones were removed last
+
+	huge [hugeClasses]sync.Mutex // see inTurn
 }
 
 const (
@@ -34,6 +37,9 @@ const (
 	searchLasts = 10 * time.Second
 	// longSource is the length in bytes from which a script is not compiled on an event loop.
 	longSource = 2 << 10
+	// hugeSource is the length in bytes from which scripts take turns in being compiled. Each doubling of it is another one of hugeClasses.
+	hugeSource  = 32 << 10
+	hugeClasses = 6
 )
 
 // Always is since when a caller waits to whom any recent search will do.
@@ -75,6 +81,19 @@ func (n *Node) ready(key string, since time.Duration, look func(ctx context.Cont
 	return false
 }
 
+// inTurn has a script of so many bytes compiled, which takes up to a hundred times as much memory. A transaction may ask for hundreds at once, so huge ones of about
+// the same length wait for each other. No script waits for a much longer one.
+func (a *asked) inTurn(ctx context.Context, size int, compile func()) {
+	if size >= hugeSource {
+		turn := &a.huge[min(bits.Len(uint(size/hugeSource)), hugeClasses)-1] //nolint:gosec // a length
+		turn.Lock()
+		defer turn.Unlock()
+	}
+	if ctx.Err() == nil {
+		compile()
+	}
+}
+
 // SlowSource reports whether [Node.Compile] would take too long for an event loop. That may be so although the script has been ready: it has a fault, or was dropped since.
 func (n *Node) SlowSource(source []byte) bool {
 	return len(source) >= longSource && len(source) <= script.MaxSource && n.quick.Known(source) == nil
@@ -95,7 +114,9 @@ func (n *Node) ReadySource(source []byte, since time.Duration) bool {
 		return true
 	}
 	kept := append([]byte(nil), source...)
-	return n.ready(sumOf(source), since, func(context.Context) { _, _ = n.Compile(kept) }) // the command says what is wrong with it
+	return n.ready(sumOf(source), since, func(ctx context.Context) {
+		n.asked.inTurn(ctx, len(kept), func() { _, _ = n.Compile(kept) }) // the command says what is wrong with it
+	})
 }
 
 // ReadySum reports whether EVALSHA can run a script at once, or all nodes have been asked for it. since is as for ReadySource.
@@ -112,7 +133,8 @@ func (n *Node) ReadySum(sum []byte, since time.Duration) bool {
 		if !known {
 			n.find(ctx, []string{name})
 		}
-		n.Script([]byte(name))
+		text, _ := n.Source([]byte(name))
+		n.asked.inTurn(ctx, len(text), func() { n.Script([]byte(name)) })
 	})
 }
 

@@ -3,6 +3,7 @@ package server
 import (
 	"fmt"
 	"math/rand/v2"
+	"regexp"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -138,6 +139,9 @@ func TestBacklogLetsTransactionsRest(t *testing.T) {
 	c.wantReply("+OK|")
 }
 
+// scanGoesOn matches a reply to SCAN that has no keys, and is not the last. SCAN may stop at a slot that is being handed over.
+var scanGoesOn = regexp.MustCompile(`^\*2\|\$\d+\|([1-9]\d*)\|\*0\|$`)
+
 // TestBacklogIsWaitedFor: whatever reaches a slot with a backlog on its new primary finds all acknowledged writes, also after the lease or the term has changed.
 func TestBacklogIsWaitedFor(t *testing.T) {
 	slot := slotOf("{a}")
@@ -174,8 +178,14 @@ func TestBacklogIsWaitedFor(t *testing.T) {
 				waitFor(t, "the handoff to be refused", func() bool { _, refused := nd.decided(slot); return refused })
 				change([]*testNode{nd}, func(m *ring.Map) { m.Slots[slot].Next = ring.None })
 			}
-			for c, reply := range replies {
-				c.wantReply(reply)
+			for c, want := range replies {
+				got := c.reply()
+				for m := scanGoesOn.FindStringSubmatch(got); m != nil; m = scanGoesOn.FindStringSubmatch(got) {
+					got = c.do("SCAN " + m[1] + " COUNT 100 MATCH *gone")
+				}
+				if got != want {
+					t.Errorf("got %q, want %q", got, want)
+				}
 			}
 			waitFor(t, "the slot to be free", func() bool { return !nd.ks.AnyTaken() })
 		})

@@ -87,7 +87,7 @@ func TestLostAnswer(t *testing.T) {
 	ctx, giveUp := context.WithCancel(t.Context())
 	defer giveUp()
 	sound := b.opt.Cluster
-	b.opt.Context, b.opt.Cluster = ctx, shaky{sound, func(ctx context.Context, to ring.NodeID, q *Question) (*Answer, error) {
+	b.opt.Context, b.opt.Cluster = ctx, shaky{sound, func(ctx context.Context, to ring.NodeID, q *Question) (*Answer, error) { //nolint:fatcontext // it is set once
 		_, _ = sound.Ask(ctx, to, q)
 		giveUp()
 		return nil, errBroken

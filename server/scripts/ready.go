@@ -25,6 +25,7 @@ type asked struct {
 	sync.Mutex
 	list  map[string]*search
 	busy  int           // how many are under way
+	ended time.Duration // when the last one ended
 	swept time.Duration // when the old ones were removed last
 
 	huge [hugeClasses]sync.Mutex // see inTurn
@@ -33,7 +34,9 @@ type asked struct {
 const (
 	// maxSearches is how many things may be searched at a time. Further commands do without.
 	maxSearches = 1000
-	// searchLasts is for how long commands that have waited may rely on a search.
+	// maxKept is how many searches are remembered. Further commands do without, too.
+	maxKept = 1 << 16
+	// searchLasts is for how long a search is remembered at least.
 	searchLasts = 10 * time.Second
 	// longSource is the length in bytes from which a script is not compiled on an event loop.
 	longSource = 2 << 10
@@ -52,17 +55,14 @@ func (n *Node) ready(key string, since time.Duration, look func(ctx context.Cont
 	a.Lock()
 	defer a.Unlock()
 	now := clock.Mono()
-	if now-a.swept > searchLasts {
-		a.swept = now
-		maps.DeleteFunc(a.list, func(_ string, s *search) bool { return !s.busy && now-s.done > searchLasts })
-	}
+	a.forget(now)
 	s := a.list[key]
 	switch {
-	case s != nil && since > 0 && s.began >= since && now-s.done < searchLasts:
+	case s != nil && since > 0 && s.began >= since:
 		return true
 	case s != nil && s.busy:
 		return false
-	case a.busy >= maxSearches:
+	case a.busy >= maxSearches, s == nil && len(a.list) >= maxKept:
 		return true
 	case s == nil:
 		s = &search{}
@@ -73,12 +73,25 @@ func (n *Node) ready(key string, since time.Duration, look func(ctx context.Cont
 	n.opt.Go(func() {
 		look(n.opt.Context)
 		a.Lock()
-		*s = search{began: now, done: clock.Mono()}
+		a.ended = clock.Mono()
+		*s = search{began: now, done: a.ended}
 		a.busy--
 		a.Unlock()
 		n.opt.Wake()
 	})
 	return false
+}
+
+// forget removes old searches. A transaction needs its first search until its last one has ended, however long that takes. So while searches go on, only a lack
+// of room removes any.
+func (a *asked) forget(now time.Duration) {
+	switch {
+	case a.busy == 0 && now-a.ended > searchLasts && len(a.list) > 0:
+		a.list = map[string]*search{}
+	case len(a.list) >= maxKept && now-a.swept > time.Second:
+		a.swept = now
+		maps.DeleteFunc(a.list, func(_ string, s *search) bool { return !s.busy && now-s.done > searchLasts })
+	}
 }
 
 // inTurn has a script of so many bytes compiled, which takes up to a hundred times as much memory. A transaction may ask for hundreds at once, so huge ones of about
@@ -133,9 +146,17 @@ func (n *Node) ReadySum(sum []byte, since time.Duration) bool {
 		if !known {
 			n.find(ctx, []string{name})
 		}
-		text, _ := n.Source([]byte(name))
-		n.asked.inTurn(ctx, len(text), func() { n.Script([]byte(name)) })
+		n.scriptInTurn(ctx, []byte(name))
 	})
+}
+
+// scriptInTurn is [Node.Script] for those who can wait for their turn.
+func (n *Node) scriptInTurn(ctx context.Context, sum []byte) *script.Script {
+	s := n.quick.Script(sum)
+	if text, known := n.Source(sum); s == nil && known {
+		n.asked.inTurn(ctx, len(text), func() { s = n.Script(sum) })
+	}
+	return s
 }
 
 // ReadyFunctions reports whether this node knows all functions. lost is when its lease was lost last, on the clock of clock.Mono; 0 = never. Since then, it may have missed a change.

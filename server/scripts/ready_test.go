@@ -3,8 +3,10 @@ package scripts
 import (
 	"fmt"
 	"runtime"
+	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ringcache/ringcache/internal/clock"
 )
@@ -32,5 +34,46 @@ func TestOneHugeScriptAtATime(t *testing.T) {
 				t.Fatalf("by sum %v: %d scripts are compiled at a time", bySum, at)
 			}
 		}
+	}
+}
+
+// TestFirstSearchOutlastsTheLast: a transaction is ready when all its searches have ended, however long ago the first one did.
+func TestFirstSearchOutlastsTheLast(t *testing.T) {
+	n := newNodes(t, "a").list["a"]
+	a, looks := &n.asked, 0
+	n.opt.Go = func(func()) { looks++ }
+	long := clock.Mono() - 3*searchLasts
+	a.swept, a.ended, a.busy = long, long, 1
+	a.list["first"], a.list["last"] = &search{began: Always, done: long}, &search{busy: true}
+	if !n.ready("first", Always, nil) || n.ready("last", Always, nil) {
+		t.Error("while the last search goes on, the first one does not count")
+	}
+	a.ended, a.busy = clock.Mono(), 0
+	*a.list["last"] = search{began: Always, done: a.ended}
+	if !n.ready("first", Always, nil) || !n.ready("last", Always, nil) || looks > 0 {
+		t.Errorf("the transaction is not ready, and %d searches began again", looks)
+	}
+	a.ended = long
+	if n.ready("first", Always, nil) || len(a.list) != 1 {
+		t.Errorf("%d searches are kept long after the last one", len(a.list))
+	}
+}
+
+// TestSearchesAreBounded: a client may ask for new sums all the time.
+func TestSearchesAreBounded(t *testing.T) {
+	n := newNodes(t, "a").list["a"]
+	a := &n.asked
+	n.opt.Go = func(func()) {}
+	a.ended, a.swept = clock.Mono(), clock.Mono()+time.Hour
+	for i := range maxKept {
+		a.list[strconv.Itoa(i)] = &search{began: Always, done: a.ended - time.Duration(i%2)*2*searchLasts}
+	}
+	a.busy = 1
+	if !n.ready("new", 0, nil) || len(a.list) > maxKept {
+		t.Errorf("%d searches are kept", len(a.list))
+	}
+	a.swept = clock.Mono() - time.Hour
+	if n.ready("new", 0, nil) || len(a.list) > maxKept/2+1 {
+		t.Errorf("old searches make no room: %d are kept", len(a.list))
 	}
 }

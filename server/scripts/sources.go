@@ -239,7 +239,7 @@ func (n *Node) Exist(sums [][]byte) []bool {
 	exist := make([]bool, len(sums))
 	for i, sum := range sums {
 		src, known := n.sources.get(sum)
-		exist[i] = known && (src.loaded || n.Script(sum) != nil) // see Learn
+		exist[i] = known && (src.loaded || n.scriptInTurn(n.opt.Context, sum) != nil) // see Learn
 	}
 	return exist
 }

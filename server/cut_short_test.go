@@ -70,9 +70,7 @@ func TestOwnerWithoutMemory(t *testing.T) {
 	a, b := keyOn(0, 2, "a"), keyOn(1, 2, "b")
 	c := nodes[0].client(t)
 	c.want("SET "+b+" 10", "+OK|")
-	full := testSettings
-	full.MaxMemory, full.Policy = 1, "noeviction"
-	nodes[1].Apply(full)
+	fillNode(nodes[1])
 	check := func(what, reply string) {
 		t.Helper()
 		if got := c.reply(); !strings.HasPrefix(got, reply) {

@@ -128,12 +128,9 @@ type run struct {
 
 	sync.Mutex          // guards what follows
 	call       txn.Work // what the script has called
-	scripted   bool     // a script has called it: it is not a command of the transaction itself
 	begun      bool
-	written    int  // bytes of the steps by which scripts have written
-	steps      int  // of the call
-	writes     bool // a step of the call may change something
-	wrote      bool // so may an earlier call that was not refused
+	steps      int // of the call
+	writes     writes
 	ended      bool
 	done       bool // its goroutine is through
 	reply      []byte
@@ -169,12 +166,12 @@ func (r *run) next(results [][]byte) []txn.Step {
 	case r.call == nil:
 		return txn.Later
 	case !r.begun:
-		r.begun, r.steps, r.writes, results = true, 0, false, nil
+		r.begun, r.steps, results = true, 0, nil
 		r.call.Begin()
 	}
 	steps := r.call.Next(results)
 	if r.steps += len(steps); len(steps) > 0 {
-		if r.noteWrites(steps) {
+		if r.writes.admit(steps, r.w.m.Owner) {
 			return steps
 		}
 		r.call = nil
@@ -182,40 +179,17 @@ func (r *run) next(results [][]byte) []txn.Step {
 	}
 	reply, undo := r.call.Reply()
 	r.call = nil
-	// Redis asks for memory before a transaction, and before the first write of a script. Owners ask at each command, so a later refusal would leave a part done.
-	full := undo && bytes.Equal(reply, noMemory) && (r.wrote || r.w.exec)
+	// Redis asks for memory before a transaction, and before the first write of a script. An owner may refuse a later write, and that would leave a part done.
+	full := undo && bytes.Equal(reply, noMemory) && (r.writes.any() || r.w.exec)
 	if full {
 		reply = failed(r.w.row.Refusal(resp.ErrOOM))
 	}
 	if full || undo && r.steps > 1 { // a part of the command may have been done
 		return r.takeBack(reply)
 	}
-	r.wrote = r.wrote || r.writes && !undo
+	r.writes.endCall(!undo)
 	r.replies <- reply // there is room: the script waits for it
 	return txn.Later
-}
-
-// maxWritten is after how many bytes of writes scripts may begin no further one. Owners keep each write until the end, also if the next one replaces its value, and
-// maxmemory does not count that.
-const maxWritten = 256 << 20
-
-const errWritten = "ERR the script has written more than 256 MB, and all that it has done was taken back"
-
-// noteWrites counts the steps that write. It answers false if the call must not write.
-func (r *run) noteWrites(steps []txn.Step) bool {
-	for _, s := range steps {
-		if len(s.Slots) == 0 || s.Reads {
-			continue
-		}
-		if r.scripted {
-			if !r.writes && r.written > maxWritten {
-				return false
-			}
-			r.written += len(s.Command)
-		}
-		r.writes = true
-	}
-	return true
 }
 
 // takeBack ends the attempt so that nothing of it remains. There are no further steps.
@@ -289,7 +263,7 @@ func (r *run) all() (reply []byte, undo bool) {
 // one runs a command.
 func (r *run) one(p *command.Planned) []byte {
 	if !p.Row.RunsScript() {
-		return r.ask(p.Row, p.Args, int(p.DB), int(p.Proto), false)
+		return r.ask(p.Row, p.Args, int(p.DB), int(p.Proto), byTransaction)
 	}
 	m := r.w.m
 	ctx := command.Ctx{
@@ -300,7 +274,11 @@ func (r *run) one(p *command.Planned) []byte {
 		return failed(err.Error())
 	}
 	ctx.RunApart(r.kept, &r.stopper, r.w.slots, &r.shown, func(row *command.Row, args [][]byte, db, proto int) []byte {
-		return r.ask(row, row.CalledByScript(args), db, proto, true)
+		by := byScript
+		if ctx.AllowsOOM() {
+			by = byScriptWithOOM
+		}
+		return r.ask(row, row.CalledByScript(args), db, proto, by)
 	})
 	return ctx.Out.B
 }
@@ -313,11 +291,11 @@ func (r *run) look(marks []byte) []byte {
 	if !ok || err != nil {
 		return failed(resp.ErrInternal)
 	}
-	return r.ask(r.w.m.Works.Table.LookupInner(cmd.Args), cmd.Args, 0, int(r.w.proto), false)
+	return r.ask(r.w.m.Works.Table.LookupInner(cmd.Args), cmd.Args, 0, int(r.w.proto), byTransaction)
 }
 
 // ask has a command done that a script calls, or else one of the transaction.
-func (r *run) ask(row *command.Row, args [][]byte, db, proto int, scripted bool) []byte {
+func (r *run) ask(row *command.Row, args [][]byte, db, proto int, by caller) []byte {
 	select {
 	case <-r.over: // nobody would take the reply, and the driver would wait to hand it over
 		return failed(errOver.Error())
@@ -332,7 +310,8 @@ func (r *run) ask(row *command.Row, args [][]byte, db, proto int, scripted bool)
 		across.HasAll(call)
 	}
 	r.Lock()
-	r.call, r.scripted, r.begun = call, scripted, false
+	r.call, r.begun = call, false
+	r.writes.beginCall(row, by)
 	r.Unlock()
 	m.GoOn(r.w.id)
 	select {

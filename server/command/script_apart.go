@@ -1,8 +1,11 @@
 package command
 
 import (
+	"bytes"
+	"slices"
 	"time"
 
+	"github.com/ringcache/ringcache/server/resp"
 	"github.com/ringcache/ringcache/server/script"
 	"github.com/ringcache/ringcache/server/scripts"
 )
@@ -60,6 +63,36 @@ func (c *Ctx) RunApart(kept *scripts.Kept, stopper *script.Stopper, slots []uint
 	outer := c.beginInner()
 	c.endScript(r, &outer, run(outer.out.B, &r.request))
 	*shown = r.shown
+}
+
+// AllowsOOM reports whether the script that runs has the flag allow-oom.
+func (c *Ctx) AllowsOOM() bool { return c.script.allowOOM }
+
+// DespiteMaxMemory returns a transaction of [Queue.Request] in a form that an owner at maxmemory does not refuse. It does not change its argument.
+func DespiteMaxMemory(request []byte) []byte {
+	args := withoutCount(request)
+	rest, fills := bytes.CutPrefix(args, fillsName)
+	if !fills {
+		return request
+	}
+	return slices.Concat(request[:len(request)-len(args)], writesName, rest)
+}
+
+var fillsName, writesName = encodedName(execFills), encodedName(execWrites)
+
+func encodedName(kind innerKind) []byte {
+	w := resp.Writer{}
+	w.BulkString(innerNames[kind])
+	return w.B
+}
+
+// OutgrowsArgs reports whether a short call of the row can take any amount of memory.
+func (r *Row) OutgrowsArgs() bool {
+	switch r.Name {
+	case "setrange", "setbit", "bitfield", "restore":
+		return true
+	}
+	return r.Has(DenyOOM) && (r.Room != nil || r.Has(Stores))
 }
 
 // scriptsNotes are what a transaction changes on an event loop that has scripts: if one of them is too long, the whole transaction begins again beside the loops.

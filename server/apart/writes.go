@@ -38,7 +38,8 @@ const (
 type writes struct {
 	bytes   int   // of the steps by which scripts have written
 	charged int   // see maxBeyond
-	owners  []int // that have taken a write of a call that is over
+	wrote   bool  // a call that is over may have changed something
+	owners  []int // that need not look at maxmemory again: see settlesMemory
 
 	// Of the call that is under way.
 	row    *command.Row
@@ -86,13 +87,30 @@ func (w *writes) endCall(done bool) {
 	if !done {
 		return
 	}
+	w.wrote = w.wrote || len(w.asked) > 0
+	if !w.settlesMemory() {
+		return
+	}
 	for _, owner := range w.asked {
 		w.owners = with(w.owners, owner)
 	}
 }
 
+// settlesMemory reports whether the owners that have done the call let scripts write from now on. They do if they had memory for it, or if a script without
+// allow-oom has written. A message is no write, and a DEL of the transaction itself says nothing about memory.
+func (w *writes) settlesMemory() bool {
+	switch w.by {
+	case byTransaction:
+		return w.row.Has(command.DenyOOM)
+	case byScript:
+		return w.row.Has(command.Write)
+	default: // nobody has looked, and the flag is not for the next script
+		return false
+	}
+}
+
 // any reports whether a call that is over may have changed something.
-func (w *writes) any() bool { return len(w.owners) > 0 }
+func (w *writes) any() bool { return w.wrote }
 
 func with(owners []int, owner int) []int {
 	if slices.Contains(owners, owner) {

@@ -24,7 +24,10 @@ func TestOnlyOwnWriteLetsScriptBeyondMaxMemory(t *testing.T) {
 			c.send(eval(pause+"redis.call('"+name+"', KEYS[1], 1) "+set, "k"))
 			check(name)
 		}
-		for _, first := range []string{cmd("DEL other"), cmd("PUBLISH k 1"), eval("#!lua flags=allow-oom\nreturn redis.call('set', KEYS[1], 1)", "other")} {
+		for _, first := range []string{
+			cmd("DEL other"), cmd("PUBLISH k 1"), eval("return redis.call('del', KEYS[1])", "other"),
+			eval("#!lua flags=allow-oom\nreturn redis.call('set', KEYS[1], 1)", "other"),
+		} {
 			c.want("MULTI", "+OK|")
 			for _, queued := range []string{first, eval(pause+set, "k")} {
 				c.send(queued)
@@ -52,4 +55,18 @@ func TestOwnerLooksOnceInTransaction(t *testing.T) {
 			t.Errorf("the node is not full: %q", got)
 		}
 	}
+}
+
+// TestScriptWithFlagsAtFullOwner: Redis refuses such a script at its start. Here only the second owner is full, and a DEL must not let the script add to it.
+func TestScriptWithFlagsAtFullOwner(t *testing.T) {
+	nodes := startNodes(t, 2, 1)
+	a, b := keyOn(0, 2, "a"), keyOn(1, 2, "b")
+	c := nodes[0].client(t)
+	c.want("MSET "+b+" old "+keyOn(1, 2, "filler")+" 1", "+OK|")
+	fillNode(nodes[1])
+	c.send(eval("#!lua\nredis.call('del', KEYS[2]) return redis.call('set', KEYS[2], 'new')", a, b))
+	if got := c.reply(); !strings.HasPrefix(got, "-OOM") {
+		t.Errorf("got %q", got)
+	}
+	c.want("GET "+b, "$3|old|")
 }

@@ -277,9 +277,14 @@ func (r *run) one(p *command.Planned) []byte {
 		by := byScript
 		if ctx.AllowsOOM() {
 			by = byScriptWithOOM
+		} else if ctx.HasFlags() {
+			by = byScriptWithFlags
 		}
 		return r.ask(row, row.CalledByScript(args), db, proto, by)
 	})
+	r.Lock()
+	r.writes.endScript()
+	r.Unlock()
 	return ctx.Out.B
 }
 

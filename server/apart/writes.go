@@ -29,9 +29,10 @@ const errWritten = "ERR the script has written more than 256 MB, and all that it
 type caller uint8
 
 const (
-	byTransaction caller = iota // it is a command of the transaction itself
-	byScript
-	byScriptWithOOM // which has the flag allow-oom
+	byTransaction     caller = iota // it is a command of the transaction itself
+	byScript                        // which has no flags
+	byScriptWithFlags               // which has flags, but not allow-oom
+	byScriptWithOOM                 // which has the flag allow-oom
 )
 
 // writes is the account of what an attempt has written.
@@ -39,7 +40,8 @@ type writes struct {
 	bytes   int   // of the steps by which scripts have written
 	charged int   // see maxBeyond
 	wrote   bool  // a call that is over may have changed something
-	owners  []int // that need not look at maxmemory again: see settlesMemory
+	owners  []int // that had memory for a write
+	dirty   []int // where the running script, which has no flags, has written although they may have no memory
 
 	// Of the call that is under way.
 	row    *command.Row
@@ -65,13 +67,18 @@ func (w *writes) admit(steps []txn.Step, ownerOf func(slot uint16) int) bool {
 				return false
 			}
 			w.charge(len(s.Command))
-			if w.beyond && len(s.Command) < maxBeyond && (w.by == byScriptWithOOM || slices.Contains(w.owners, owner)) {
+			if w.beyond && len(s.Command) < maxBeyond && w.needNotLook(owner) {
 				s.Command = command.DespiteMaxMemory(s.Command)
 			}
 		}
 		w.asked = with(w.asked, owner)
 	}
 	return true
+}
+
+// needNotLook reports whether an owner would do the call without a look at maxmemory, if it were Redis.
+func (w *writes) needNotLook(owner int) bool {
+	return w.by == byScriptWithOOM || slices.Contains(w.owners, owner) || slices.Contains(w.dirty, owner)
 }
 
 func (w *writes) charge(bytes int) {
@@ -88,26 +95,19 @@ func (w *writes) endCall(done bool) {
 		return
 	}
 	w.wrote = w.wrote || len(w.asked) > 0
-	if !w.settlesMemory() {
-		return
-	}
 	for _, owner := range w.asked {
-		w.owners = with(w.owners, owner)
+		switch {
+		case w.by == byScriptWithOOM: // nobody has looked
+		case w.row.Has(command.DenyOOM) && !slices.Contains(w.dirty, owner):
+			w.owners = with(w.owners, owner)
+		case w.by == byScript && w.row.Has(command.Write):
+			w.dirty = with(w.dirty, owner)
+		}
 	}
 }
 
-// settlesMemory reports whether the owners that have done the call let scripts write from now on. They do if they had memory for it, or if a script without
-// allow-oom has written. A message is no write, and a DEL of the transaction itself says nothing about memory.
-func (w *writes) settlesMemory() bool {
-	switch w.by {
-	case byTransaction:
-		return w.row.Has(command.DenyOOM)
-	case byScript:
-		return w.row.Has(command.Write)
-	default: // nobody has looked, and the flag is not for the next script
-		return false
-	}
-}
+// endScript forgets where a script has written. That says nothing about the next command of its transaction.
+func (w *writes) endScript() { w.dirty = w.dirty[:0] }
 
 // any reports whether a call that is over may have changed something.
 func (w *writes) any() bool { return w.wrote }

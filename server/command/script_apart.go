@@ -68,6 +68,9 @@ func (c *Ctx) RunApart(kept *scripts.Kept, stopper *script.Stopper, slots []uint
 // AllowsOOM reports whether the script that runs has the flag allow-oom.
 func (c *Ctx) AllowsOOM() bool { return c.script.allowOOM }
 
+// HasFlags reports whether the script that runs declares flags, as one with a shebang or a function does.
+func (c *Ctx) HasFlags() bool { return !c.script.compat }
+
 // DespiteMaxMemory returns a transaction of [Queue.Request] in a form that an owner at maxmemory does not refuse. It does not change its argument.
 func DespiteMaxMemory(request []byte) []byte {
 	args := withoutCount(request)

@@ -229,34 +229,6 @@ func redisACL(c *lua.Call) lua.Value {
 	return lua.Bool(allowed)
 }
 
-// maxLogLine is how many bytes of its arguments redis.log takes. They may be one long string thousands of times.
-const maxLogLine = 16 << 10
-
-func redisLog(c *lua.Call) lua.Value {
-	if len(c.Args) < 2 {
-		fail(c, "redis.log() requires two arguments or more.")
-	}
-	f, ok := lua.ToNumber(c.Arg(1))
-	if !ok {
-		fail(c, "First argument must be a number (log level).")
-	}
-	level := int32(lua.ToInt64(f))
-	if level < 0 || level > 3 {
-		fail(c, "Invalid debug level.")
-	}
-	var parts []string
-	room := maxLogLine
-	for i := 2; i <= len(c.Args); i++ {
-		if v := c.Arg(i); v.Kind() == lua.KindString || v.IsNumber() {
-			s := c.CheckString(i)
-			s = s[:min(len(s), room)]
-			parts, room = append(parts, s), room-len(s)
-		}
-	}
-	of(c).engine.options.Log(int(level), strings.Join(parts, " "))
-	return c.Return()
-}
-
 func redisSetresp(c *lua.Call) lua.Value {
 	if len(c.Args) != 1 {
 		fail(c, "redis.setresp() requires one argument.")

@@ -78,6 +78,7 @@ type state struct {
 	argv    [][]byte
 	bytes   []byte // what argv lies in
 	loading *Library
+	held    []logLine // see log
 }
 
 func newState(e *Engine) *state {
@@ -140,7 +141,10 @@ func (e *Engine) run(ctx context.Context, dst []byte, r *Request, name string, f
 		var e *lua.Error
 		r.Over = errors.As(err, &e) && e.Over
 		w.Error(errorText(name, err))
-		return w.B
+		reply = w.B
+	}
+	if st.held != nil {
+		st.logHeld()
 	}
 	return reply
 }

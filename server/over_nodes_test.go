@@ -145,7 +145,7 @@ func TestInfoOfScripts(t *testing.T) {
 		c.want("CONFIG RESETSTAT", "+OK|")
 		c.send(eval("return redis.call('lpop', KEYS[1])", "k"))
 		c.reply()
-		if strings.Contains(c.do("INFO commandstats"), "cmdstat_eval:calls=1") { // else a busy machine has made it run beside the loop
+		if strings.Contains(c.do("INFO commandstats"), "cmdstat_lpop:calls=1,") { // else a busy machine has made it begin again beside the loop
 			break
 		}
 	}

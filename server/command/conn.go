@@ -97,7 +97,7 @@ func connRows() []*Row {
 			Group: "cluster", Since: "3.0.0", Complexity: "O(1)",
 			Summary: "Lets the connection read from copies.",
 			Note: "Reads are answered from the copies of this node if it has all the keys, and if the copies are at most three " +
-				"quarters of `--node-timeout` old. All other requests go to the primary.",
+				"quarters of `--node-timeout` old. All other requests, and all scripts, go to the primary.",
 			Route: Here, Fn: session(func(c *Ctx) { c.Conn.SetReadOnly(true); c.Out.OK() }),
 		},
 		{

@@ -2,8 +2,8 @@ package command
 
 // RunOnCopies executes a ReadOnly row on keys of which this node may have only copies. It changes nothing: expired keys
 // are not seen, and stay until their primary removes them. live is called under the locks of all keys, and says whether
-// the copy of a slot may be read. If one may not, there is no reply, and the result is false. The row must neither wait
-// nor be Slow.
+// the copy of a slot may be read. If one may not, there is no reply, and the result is false. The row must not wait,
+// be Slow, or run a script.
 func (c *Ctx) RunOnCopies(row *Row, live func(slot uint16) bool) bool {
 	c.Row = row
 	c.begin(row)

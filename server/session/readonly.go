@@ -20,9 +20,9 @@ import (
 // So what is read is older than what the primary has by that time at most, and a node that was stopped, or cut off, answers nothing from what
 // it had before. The clock is read after the request.
 
-// readsHere reports whether a row's call may be answered from copies.
+// readsHere reports whether a row's call may be answered from copies. That of a script may not: it could need other keys, or have to begin again beside the loops.
 func readsHere(row *command.Row, args [][]byte) bool {
-	return row.Has(command.ReadOnly) && row.Route == command.ByKey && row.SlotArg == nil && !row.IsSlow(args) && !row.Waits(args)
+	return row.Has(command.ReadOnly) && !row.RunsScript() && row.Route == command.ByKey && row.SlotArg == nil && !row.IsSlow(args) && !row.Waits(args)
 }
 
 // tryCopies answers a read of the session from copies, or reports false: then nothing has happened.

@@ -1,0 +1,40 @@
+package server
+
+import (
+	"testing"
+
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/usage"
+)
+
+// TestScriptsAfterReadOnly calls scripts at a node that has only a copy of their key. They are answered as without READONLY, and do no harm to the next command.
+func TestScriptsAfterReadOnly(t *testing.T) {
+	key, near, far := keyOn(0, 2, "k"), keyOn(1, 2, "near"), keyOn(0, 2, "far")
+	nodes := startSomeWith(t, 2, 2, 1, testSettings, func(nodes []*testNode) {
+		for _, nd := range nodes {
+			nd.copying, nd.timeout = true, askAgain // a copy is read once its primary has confirmed it, which goes by that time
+		}
+	})
+	change(nodes, func(m *ring.Map) { giveCopy(m, slotOf(key), 0, 1) })
+	primary, replica := nodes[0], nodes[1]
+	waitFor(t, "the copy to be equal", func() bool { return primary.copyIsLive(replica, slotOf(key)) })
+	primary.client(t).want("MSET "+key+" 1 "+near+" 2 "+far+" 3", "+OK|")
+	c := replica.client(t)
+	c.want("READONLY", "+OK|")
+	waitFor(t, "the copy to be read", func() bool {
+		before := replica.count(usage.Executed)
+		return c.do("GET "+key) == "$1|1|" && replica.count(usage.Executed) > before
+	})
+	for source, reply := range map[string]string{
+		"return redis.call('get', KEYS[1])":                  "$1|1|",
+		tooLongForLoop + "return redis.call('get', KEYS[1])": "$1|1|",
+		"return redis.call('get', '" + near + "')":           "$1|2|",
+		"return redis.call('get', '" + far + "')":            "$1|3|",
+		"return redis.call('dbsize')":                        ":3|",
+	} {
+		c.send(encode("EVAL_RO", source, "1", key), cmd("PING"))
+		c.wantReply(reply)
+		c.wantReply("+PONG|")
+		replica.client(t).want("SET "+near+" 2", "+OK|")
+	}
+}

@@ -1,7 +1,9 @@
 package server
 
 import (
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/usage"
@@ -37,4 +39,35 @@ func TestScriptsAfterReadOnly(t *testing.T) {
 		c.wantReply("+PONG|")
 		replica.client(t).want("SET "+near+" 2", "+OK|")
 	}
+}
+
+// TestUndeclaredKeyWaitsForReplica has a script use a key that it has not declared, while the replica of that key acknowledges nothing. No reply may show the write.
+func TestUndeclaredKeyWaitsForReplica(t *testing.T) {
+	key := keyOn(0, 2, "k")
+	slot := slotOf(key)
+	write, read := eval("return redis.call('incr', '"+key+"')"), encode("EVAL_RO", "return redis.call('get', '"+key+"')", "0")
+	primary, replica := startCopying(t, testSettings, key)
+	release := sync.OnceFunc(func() { replica.ks.UnlockSlot(slot) })
+	replica.ks.LockSlot(slot)
+	t.Cleanup(release)
+	inMulti := func(script string) *tclient {
+		c := primary.client(t)
+		c.want("MULTI", "+OK|")
+		c.send(script)
+		c.wantReply("+QUEUED|")
+		c.send(cmd("EXEC"))
+		return c
+	}
+	writer := inMulti(write)
+	waitFor(t, "the write", func() bool { return primary.ks.SlotKeys(slot) == 1 })
+	reader := inMulti(read)
+	for name, c := range map[string]*tclient{"writer": writer, "reader": reader} {
+		c.nc.SetReadDeadline(time.Now().Add(50 * time.Millisecond))
+		if _, err := c.rd.Peek(1); err == nil {
+			t.Errorf("the %s has its reply before the replica has the write", name)
+		}
+	}
+	release()
+	writer.wantReply("*1|:1|")
+	reader.wantReply("*1|$1|1|")
 }

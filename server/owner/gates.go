@@ -199,7 +199,7 @@ func (l *Loop) needsAcksFor(r *request.Request, slot uint16) bool {
 			wait = l.NeedsAcks(other) || wait
 		}
 	}
-	if more := l.Ctx.More(); more != nil && r.Row.RunsScript() {
+	if more := l.Ctx.More(); more != nil && (r.Row.RunsScript() || r.Row.IsTransaction()) {
 		for other := range more.All() {
 			if l.view.Copied(other) {
 				wait = l.NeedsAcks(other) || wait

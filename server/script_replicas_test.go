@@ -71,3 +71,27 @@ func TestUndeclaredKeyWaitsForReplica(t *testing.T) {
 	writer.wantReply("*1|:1|")
 	reader.wantReply("*1|$1|1|")
 }
+
+// TestWaitCountsUndeclaredKeys has a script write a key that it has not declared, and that has no replica. WAIT must not count the replica of the client's other key.
+func TestWaitCountsUndeclaredKeys(t *testing.T) {
+	nodes := startSome(t, 2, 2, 1, primarySettings())
+	copied, key := keyOn(0, 2, "copied"), keyOn(0, 2, "k")
+	copyGroups(t, nodes, 1, map[int]*fakeFollower{0: newFake(5, 5)}, copied)
+	script := eval("return redis.call('incr', '" + key + "')")
+	for name, requests := range map[string][]string{
+		"alone":                       {script},
+		"in a transaction":            {cmd("MULTI"), script, cmd("EXEC")},
+		"with a command without keys": {cmd("MULTI"), script, cmd("PING"), cmd("EXEC")},
+	} {
+		c := nodes[0].client(t)
+		c.want("SET "+copied+" 1", "+OK|")
+		c.want("WAIT 1 0", ":1|")
+		c.send(requests...)
+		for range requests {
+			c.reply()
+		}
+		if got := c.do("WAIT 1 30"); got != ":0|" {
+			t.Errorf("%s: WAIT answers %q", name, got)
+		}
+	}
+}

@@ -108,7 +108,7 @@ func (x *mixed) request() request.Request {
 	s := x.s
 	r := s.transactionRequest(s.multi)
 	r.To, r.Tag = x, mixedTheirs
-	if r.Row.AllSlots() && s.multi.queue.Writes() {
+	if s.multi.queue.Writes() && (r.Row.AllSlots() || s.l.roams(r.Row, r.Args)) {
 		s.WroteAny()
 	} else if r.Row.Has(command.Write) {
 		pos, _ := r.Row.KeyPositions(r.Args, s.l.pos[:0])

@@ -23,6 +23,9 @@ func (l *Loop) roams(row *command.Row, args [][]byte) bool {
 
 // roamed follows the dispatch of such a request.
 func (s *Session) roamed(r *request.Request) {
+	if r.Row.Has(command.Write) && (r.Row.RunsScript() || r.Row.IsTransaction()) {
+		s.WroteAny() // WAIT can't know where
+	}
 	switch {
 	case s.places.empty():
 	case r.Sent:

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/resp"
 	"github.com/ringcache/ringcache/server/usage"
 )
 
@@ -94,4 +95,24 @@ func TestWaitCountsUndeclaredKeys(t *testing.T) {
 			t.Errorf("%s: WAIT answers %q", name, got)
 		}
 	}
+}
+
+// TestUndeclaredKeyNeedsReplicas: min-replicas-to-write holds for a key that a script has not declared, however long the script takes.
+func TestUndeclaredKeyNeedsReplicas(t *testing.T) {
+	settings := testSettings
+	settings.MinReplicas = 1
+	copied, key := keyOn(0, 2, "copied"), keyOn(0, 2, "k")
+	primary, _ := startCopying(t, settings, copied)
+	c := primary.client(t)
+	for _, pause := range []string{"", tooLongForLoop} {
+		for _, call := range []string{"'set', '" + key + "', 1", "'flushall'"} {
+			source := pause + "return redis.pcall(" + call + ")"
+			c.send(eval(source), eval(source, copied))
+			c.wantReply("-" + resp.ErrNoReplicas + "|")
+			c.wantReply("-" + resp.ErrNoReplicas + "|")
+		}
+		c.send(eval(pause+"return redis.call('set', KEYS[1], 1)", copied))
+		c.wantReply("+OK|")
+	}
+	c.want("EXISTS "+key, ":0|")
 }

@@ -62,12 +62,30 @@ func (r *scriptRun) refuse(row *Row) string {
 		return ErrOldNodes
 	case r.wrote || row.Flags&Write == 0:
 		return ""
-	case r.compat && !c.scriptGood():
+	case r.compat && !c.scriptGood(), !c.callGood(row):
 		return resp.ErrNoReplicas
 	case row.Has(DenyOOM) && !r.allowOOM && r.lacksMemory():
 		return resp.ErrOOM
 	}
 	return ""
+}
+
+// callGood reports whether the slots of a command that a script calls have enough replicas. The script need not have declared its keys.
+func (c *Ctx) callGood(row *Row) bool {
+	if c.Good == nil {
+		return true
+	}
+	if row.Route == Everywhere {
+		for slot := range uint16(store.Slots) {
+			if !c.Good(slot) {
+				return false
+			}
+		}
+		return true
+	}
+	var room [8]int
+	pos, err := row.KeyPositions(c.Args, room[:0])
+	return err != nil || !slices.ContainsFunc(pos, func(i int) bool { return !c.Good(c.SlotOf(c.Args[i])) })
 }
 
 // run runs a command that the script may call.

@@ -222,6 +222,15 @@ func (l *Loop) leaveSlot(slot uint16) {
 	l.cover.Remove(slot)
 }
 
+// GoodNow is Ctx.Good for any goroutine. It goes by the map and the settings of this moment.
+func (l *Loop) GoodNow() func(slot uint16) bool {
+	if l.Ctx.Good == nil {
+		return nil
+	}
+	m, least := l.view.Map, l.view.Settings.MinReplicas
+	return func(slot uint16) bool { return enough(m, slot, least) }
+}
+
 // enough reports whether a slot has so many replicas in sync.
 func enough(m *ring.Map, slot uint16, n int) bool { return bits.OnesCount8(m.Slots[slot].InSync) >= n }
 

@@ -72,10 +72,7 @@ func (l *Loop) together(r *request.Request) request.Verdict {
 			return request.LinkFull
 		}
 		script := l.n.Apart.New(r.Row, cloneArgs(r.Args), r.DB, r.Proto, slices.Clone(l.slots))
-		if good := l.own.Ctx.Good; good != nil { // for a repeat, too: if it has been done, its slots have its reply
-			all := !slices.ContainsFunc(l.slots, func(slot uint16) bool { return !good(slot) })
-			script.Good = func(uint16) bool { return all }
-		}
+		script.Good = l.own.GoodNow() // for a repeat, too: if it has been done, its slots have its reply
 		work = script
 	default:
 		var err error

@@ -157,6 +157,21 @@ func TestInfoOfScripts(t *testing.T) {
 	}
 }
 
+// TestErrorsOfScriptOverNodes: the errors of a script beside the event loops count once each, too.
+func TestErrorsOfScriptOverNodes(t *testing.T) {
+	nodes := startNodes(t, 2, 1)
+	a, b := keyOn(0, 2, "a"), keyOn(1, 2, "b")
+	c := nodes[0].client(t)
+	c.want("SET "+a+" x", "+OK|")
+	for _, source := range []string{"return redis.call('lpop', KEYS[1])", "return redis.error_reply('MINE no')", "return redis.call('nothing')"} {
+		c.send(eval(source, a, b))
+		c.reply()
+	}
+	waitFor(t, "the errors to be counted", func() bool {
+		return strings.Contains(c.do("INFO errorstats"), "errorstat_ERR:count=1|errorstat_MINE:count=1|errorstat_WRONGTYPE:count=1|")
+	})
+}
+
 // TestSortROWithPatterns has SORT_RO find keys of any owner, as SORT does.
 func TestSortROWithPatterns(t *testing.T) {
 	for _, nd := range append(startNodes(t, 1, 1), startNodes(t, 2, 1)...) {

@@ -125,6 +125,7 @@ type run struct {
 	once    sync.Once
 	hasAll  bool          // the transaction has all slots; only the script looks at it
 	shown   command.Lines // what scripts have called; the same, until done is set
+	errors  [][]byte      // replies of scripts that no owner has counted; the same
 
 	sync.Mutex          // guards what follows
 	call       txn.Work // what the script has called
@@ -145,12 +146,18 @@ func (r *run) giveUp(why error) {
 	})
 }
 
-// show gives the monitors what the scripts of the last attempt have called.
+// show gives the monitors what the scripts of the last attempt have called, and counts their errors.
 func (r *run) show() {
 	r.Lock()
 	defer r.Unlock()
-	if r.done {
-		r.shown.Show(r.w.m.Node.News())
+	if !r.done {
+		return
+	}
+	r.shown.Show(r.w.m.Node.News())
+	if stats := r.w.m.Works.Stats; stats != nil && !r.undo {
+		for _, reply := range r.errors {
+			stats.Reject(nil, reply)
+		}
 	}
 }
 
@@ -273,6 +280,7 @@ func (r *run) one(p *command.Planned) []byte {
 	if _, err := p.Row.KeyPositions(p.Args, nil); err != nil {
 		return failed(err.Error())
 	}
+	var last []byte // of an owner
 	ctx.RunApart(r.kept, &r.stopper, r.w.slots, &r.shown, func(row *command.Row, args [][]byte, db, proto int) []byte {
 		by := byScript
 		if ctx.AllowsOOM() {
@@ -280,8 +288,12 @@ func (r *run) one(p *command.Planned) []byte {
 		} else if ctx.HasFlags() {
 			by = byScriptWithFlags
 		}
-		return r.ask(row, row.CalledByScript(args), db, proto, by)
+		last = r.ask(row, row.CalledByScript(args), db, proto, by)
+		return last
 	})
+	if resp.IsError(ctx.Out.B) && !command.PassesOn(ctx.Out.B, last) {
+		r.errors = append(r.errors, ctx.Out.B)
+	}
 	r.Lock()
 	r.writes.endScript()
 	r.Unlock()

@@ -1,7 +1,6 @@
 package command
 
 import (
-	"bytes"
 	"errors"
 	"time"
 
@@ -206,7 +205,7 @@ func (c *Ctx) endScript(r *scriptRun, outer *outerRun, reply []byte) (long bool)
 	switch {
 	case !long:
 		if c.Stats != nil {
-			c.Stats.passedOn = resp.IsError(r.out) && bytes.HasPrefix(reply[start:], bytes.TrimRight(r.out, "\r\n"))
+			c.Stats.passedOn = PassesOn(reply[start:], r.out)
 		}
 	default:
 		c.Out.B = c.Out.B[:start]

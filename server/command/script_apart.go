@@ -65,6 +65,11 @@ func (c *Ctx) RunApart(kept *scripts.Kept, stopper *script.Stopper, slots []uint
 	*shown = r.shown
 }
 
+// PassesOn reports whether the reply of a script is the error of a command that it has called.
+func PassesOn(reply, called []byte) bool {
+	return resp.IsError(called) && bytes.HasPrefix(reply, bytes.TrimRight(called, "\r\n"))
+}
+
 // AllowsOOM reports whether the script that runs has the flag allow-oom.
 func (c *Ctx) AllowsOOM() bool { return c.script.allowOOM }
 

@@ -55,21 +55,35 @@ func (j *jam) queue(c *tclient, lines ...string) *tclient {
 
 var transferLines = []string{"MULTI", "DECR from", "INCR to", "EXEC"}
 
+// sendBatch has six clients send transfers that become one batch. One replica gets so many frames, and acknowledges none of the batch.
+func sendBatch(t *testing.T, frames int) (j *jam, clients []*tclient) {
+	j = startJam(t, func(*jam) {})
+	for i := range 6 {
+		lines := [][]string{transferLines, {"EVAL " + moveScript + " 2 from to"}}[i%2]
+		clients = append(clients, j.queue(j.nodes[1+i%2].client(t), lines...))
+	}
+	j.cutters[0].deafAfter(3)
+	j.cutters[0].allow(frames)
+	j.first.wantReply(":0|")
+	waitFor(t, "the batch to leave", func() bool {
+		return j.cutters[0].passed() == frames && j.cutters[1].passed() >= 5
+	})
+	return j, clients
+}
+
+// wasLong reports whether a script has passed its budget at the owner.
+func (j *jam) wasLong(source string) bool {
+	s, err := j.nodes[0].owner.Scripts.Compile([]byte(source))
+	return err == nil && s.IsLong()
+}
+
 // TestBatchIsOneTransaction: requests that have waited for the same slots cost one exchange with the replicas. When the owner dies before it answers, each is done once.
 func TestBatchIsOneTransaction(t *testing.T) {
 	for _, frames := range []int{4, 5} { // of the first transaction three; then the name of the batch, and its part
-		j := startJam(t, func(*jam) {})
-		var clients []*tclient
-		for i := range 6 {
-			lines := [][]string{transferLines, {"EVAL " + moveScript + " 2 from to"}}[i%2]
-			clients = append(clients, j.queue(j.nodes[1+i%2].client(t), lines...))
+		j, clients := sendBatch(t, frames)
+		for try := 0; try < 20 && j.wasLong(moveScript); try++ { // a busy machine has made a script leave the batch
+			j, clients = sendBatch(t, frames)
 		}
-		j.cutters[0].deafAfter(3)
-		j.cutters[0].allow(frames)
-		j.first.wantReply(":0|")
-		waitFor(t, "the batch to leave", func() bool {
-			return j.cutters[0].passed() == frames && j.cutters[1].passed() >= 5
-		})
 		killFirst(j.nodes, j.cutters, layouts[0], [2]string{"from", "to"})
 		seen := map[string]bool{}
 		for i, c := range clients {

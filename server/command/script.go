@@ -138,8 +138,13 @@ const (
 	errFlagOOM    = "OOM allow-oom flag is not set on the script, can not run it when used memory > 'maxmemory'"
 )
 
-// beginScript readies a run by the flags of the script. It returns nil after an error reply.
+// beginScript readies a run by the flags of the script. It returns nil after an error reply, or if the script has to begin beside the loops.
 func (c *Ctx) beginScript(flags script.Flags) *scriptRun {
+	// A request that may come twice is looked up in the slots of its keys. Without any, only a transaction finds out that it has been done: that asks each slot which it reserves.
+	if c.Request.Origin != 0 && len(c.locked) == 0 {
+		c.leaveLoop()
+		return nil
+	}
 	if c.script == nil {
 		c.script = &scriptRun{c: c}
 	}

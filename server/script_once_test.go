@@ -1,0 +1,50 @@
+package server
+
+import (
+	"testing"
+
+	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/writeid"
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/command"
+)
+
+// wantRaw sends a request, as RESP, with an id, and checks its reply. No earlier request is open.
+func (o *testOrigin) wantRaw(number uint64, flags uint8, raw, want string) {
+	o.tb.Helper()
+	o.next++
+	o.numbered(bus.Header{ID: o.next, Hops: 1, Epoch: 1, Conn: o.conn, Flags: flags}, writeid.ID{Origin: 7, Number: number, Low: number}, raw)
+	if _, got := o.answered(); got != want {
+		o.tb.Errorf("%q with flags %#x: got %q, want %q", raw, flags, got, want)
+	}
+}
+
+// startWithAllSlots starts a node that has all slots, and plays one without any, which passes its clients' requests on.
+func startWithAllSlots(t *testing.T) (*tclient, *testOrigin) {
+	t.Helper()
+	nodes := startSome(t, 2, 2, 1, testSettings)
+	change(nodes, func(m *ring.Map) {
+		for i := range m.Slots {
+			m.Slots[i].Primary, m.Slots[i].Epoch = 0, m.Epoch
+		}
+	})
+	c := nodes[0].client(t)
+	c.want("DBSIZE", ":0|")
+	return c, &testOrigin{peerLink: nodes[1].dialAs(t, nodes[0]), conn: 1}
+}
+
+// TestScriptWithoutKeysIsDoneOnce repeats a script that declares no key, as a node without slots does when its link breaks.
+func TestScriptWithoutKeysIsDoneOnce(t *testing.T) {
+	c, o := startWithAllSlots(t)
+	var q command.Queue
+	q.Add(command.NewTable().Lookup([][]byte{[]byte("eval")}), []byte(eval("return redis.call('incr', 'queued')")), 3, 0, 2)
+	for i, test := range []struct{ request, key, reply string }{
+		{eval("return redis.call('incr', 'short')"), "short", ":1\r\n"},
+		{eval(tooLongForLoop + "return redis.call('incr', 'long')"), "long", ":1\r\n"},
+		{string(q.Request()), "queued", "*1\r\n:1\r\n"},
+	} {
+		o.wantRaw(uint64(i+1), 0, test.request, test.reply)
+		o.wantRaw(uint64(i+1), bus.FlagRepeat, test.request, test.reply)
+		c.want("GET "+test.key, "$1|1|")
+	}
+}

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/bus"
@@ -46,5 +47,24 @@ func TestScriptWithoutKeysIsDoneOnce(t *testing.T) {
 		o.wantRaw(uint64(i+1), 0, test.request, test.reply)
 		o.wantRaw(uint64(i+1), bus.FlagRepeat, test.request, test.reply)
 		c.want("GET "+test.key, "$1|1|")
+	}
+}
+
+// TestRepeatedScriptAboutAllKeys repeats scripts that write in all slots. Each is done once, with its own reply, whether the first copy has come or not.
+func TestRepeatedScriptAboutAllKeys(t *testing.T) {
+	c, o := startWithAllSlots(t)
+	number := uint64(0)
+	for _, call := range []string{"'flushdb'", "'swapdb', 0, 1"} {
+		for _, first := range []uint8{0, bus.FlagRepeat} {
+			number++
+			script := eval(fmt.Sprintf("redis.call(%s) return %d", call, number), "a")
+			reply := fmt.Sprintf(":%d\r\n", number)
+			c.want("FLUSHALL", "+OK|")
+			c.want("SET a 1", "+OK|")
+			o.wantRaw(number, first, script, reply)
+			c.want("SETNX a 2", ":1|")
+			o.wantRaw(number, bus.FlagRepeat, script, reply)
+			c.want("GET a", "$1|2|")
+		}
 	}
 }

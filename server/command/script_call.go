@@ -187,6 +187,10 @@ func (r *scriptRun) reachSlot(slot uint16) bool {
 // reachAll is reach for all keys.
 func (r *scriptRun) reachAll(row *Row) bool {
 	c := r.c
+	// If the request may come twice, such a write would take the locks again, and be remembered with its own reply in place of that of the script: see eachSlot.
+	if c.Request.Origin != 0 && row.Has(Write) {
+		return false
+	}
 	keys, slow := 0, row.IsSlow(c.Args)
 	for slot := range uint16(store.Slots) {
 		if keys += c.KS.SlotLen(slot, c.DB); slow && keys > maxWideKeys || !r.reachSlot(slot) {

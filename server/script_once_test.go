@@ -68,3 +68,57 @@ func TestRepeatedScriptAboutAllKeys(t *testing.T) {
 		}
 	}
 }
+
+// TestRepeatedScriptUsesOtherKeys repeats a script without keys that would write to another key the second time.
+func TestRepeatedScriptUsesOtherKeys(t *testing.T) {
+	c, o := startWithAllSlots(t)
+	script := eval("redis.call('set', 'event:' .. table.concat(redis.call('time')), 1) return 1")
+	o.wantRaw(1, 0, script, ":1\r\n")
+	o.wantRaw(1, bus.FlagRepeat, script, ":1\r\n")
+	c.want("DBSIZE", ":1|")
+}
+
+// TestHeirRepeatsScriptWithoutKeys has a node without slots pass such a script on, and get all slots before the reply comes. It has what the script has done by then.
+func TestHeirRepeatsScriptWithoutKeys(t *testing.T) {
+	patiently(t)
+	var links <-chan *peerLink
+	nodes := startSomeWith(t, 2, 1, 1, testSettings, func(nodes []*testNode) { links = nodes[1].play(t) })
+	nd := nodes[0]
+	owner := awaitLink(t, nd, links, nodes[1])
+	giveAll := func(to ring.Index) {
+		change(nodes, func(m *ring.Map) {
+			for i := range m.Slots {
+				m.Slots[i].Primary, m.Slots[i].Epoch = to, m.Epoch
+			}
+		})
+	}
+	giveAll(1)
+	c := nd.client(t)
+	c.send(eval("return redis.call('incr', 'k')"))
+	owner.request()
+	nd.copies.Remember(owner.id, uint16((owner.id.Origin+owner.id.Number)*0x9e3779b97f4a7c15>>50), []byte(":7\r\n"))
+	giveAll(0)
+	owner.nc.Close()
+	c.wantReply(":7|")
+	c.want("EXISTS k", ":0|")
+}
+
+// TestScriptsWithoutKeysThroughNodeWithoutSlots: the node that gets such a script first is not always its home.
+func TestScriptsWithoutKeysThroughNodeWithoutSlots(t *testing.T) {
+	patiently(t)
+	nodes := startNodes(t, 4, 1)
+	change(nodes, func(m *ring.Map) {
+		for i := range m.Slots {
+			if m.Slots[i].Primary == 0 {
+				m.Slots[i].Primary, m.Slots[i].Epoch = 1, m.Epoch
+			}
+		}
+	})
+	c := nodes[0].client(t)
+	for i := range 30 {
+		c.send(eval("return redis.call('incr', 'k')"))
+		c.wantReply(fmt.Sprintf(":%d|", 2*i+1))
+		c.sendEncoded(eval("return redis.call('incr', 'k')"))
+		c.wantReply(fmt.Sprintf("*1|:%d|", 2*i+2))
+	}
+}

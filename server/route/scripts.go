@@ -65,10 +65,27 @@ func (l *Loop) runApart(r *request.Request) request.Verdict {
 		return l.notAmongOld(r, errOldScripts)
 	}
 	if len(r.Slots) == 0 {
-		l.slots = append(l.slots[:0], homeWithoutKeys(r.Raw, r.Tag, l.view.Local))
+		l.slots = l.slotsWithoutKeys(l.slots[:0], r)
 		r.Slots = l.slots
 	}
 	return l.together(r)
+}
+
+// slotsWithoutKeys appends the slots that a script without keys begins with. A repeat needs one that the first copy had, because the script may use other keys this time.
+func (l *Loop) slotsWithoutKeys(dst []uint16, r *request.Request) []uint16 {
+	if r.ID.Origin != 0 && request.PeerOf(r.To) != nil {
+		return append(dst, homeOfID(r.ID))
+	}
+	dst = append(dst, homeWithoutKeys(r.Raw, r.Tag, l.view.Local))
+	if r.ID.Repeat { // this node may have passed the first copy on
+		dst = append(dst, homeOfID(r.ID))
+	}
+	return dst
+}
+
+// homeOfID is the slot of a script without keys that a node has passed on. All nodes find the same one.
+func homeOfID(id command.RequestID) uint16 {
+	return uint16((id.Origin + id.Number) * 0x9e3779b97f4a7c15 >> 50) //nolint:gosec // 14 bits
 }
 
 // homeSeed differs from process to process.

@@ -120,7 +120,8 @@ func (l *Loop) HoldUntil(from time.Duration) time.Duration { return l.view.HoldF
 func (l *Loop) RetryHeld() {
 	list := l.held
 	inTurn(list)
-	l.held, l.heldBytes, l.retrying = nil, [2]int{}, true
+	l.held, l.heldBytes = nil, [2]int{}
+	l.retrying.begin()
 	clear(l.heldSlots) // each waits only behind those before it
 	for _, t := range l.turns {
 		l.holdSlots(t.slots, t.hops)
@@ -164,7 +165,7 @@ func (l *Loop) RetryHeld() {
 	clear(list)
 	l.spareHeld = list[:0]
 	missed := l.missed
-	l.held, l.retrying, l.missed = append(keep, l.held...), false, nil
+	l.held, l.retrying.on, l.missed = append(keep, l.held...), false, nil
 	for _, c := range missed {
 		l.Cancel(c.id, c.why)
 	}
@@ -266,7 +267,7 @@ func (l *Loop) Cancel(id request.ID, why request.Ending) bool {
 func (l *Loop) cancelHeld(id request.ID, why request.Ending) bool {
 	i := slices.IndexFunc(l.held, func(h held) bool { return h.to == id.To && h.tag == id.Tag })
 	if i < 0 {
-		if l.retrying { // it may be among those that RetryHeld has taken out
+		if l.retrying.on { // it may be among those that RetryHeld has taken out
 			l.missed = append(l.missed, missedCancel{id, why})
 		}
 		return false

@@ -77,8 +77,8 @@ type Loop struct {
 	spareHeld []held               // empty: room for those that RetryHeld keeps
 	heldBytes [2]int               // by link.KindBySize
 	heldSlots map[request.Line]int // how many of them, and of the turns, have a key in the slot
-	retrying  bool                 // RetryHeld is under way
-	missed    []missedCancel       // meanwhile
+	retrying  retrying
+	missed    []missedCancel // meanwhile
 	turns     turns
 	since     time.Duration // when the cause began for which the last request could not be served; 0 = now
 	busyAt    time.Duration // monotonic: when a request last got BUSY

@@ -68,7 +68,7 @@ func (l *Loop) together(r *request.Request) request.Verdict {
 	case r.ID.Repeat && l.lacksReplicas(r):
 		work = l.decline([]byte("-" + resp.ErrNoReplicas + "\r\n"))
 	case r.Row.RunsScript() || r.Row.IsTransaction() && l.n.Table.HasScripts(r.Args):
-		if !l.n.Apart.Scripts.TakePlace() {
+		if !l.takePlace(r) {
 			return request.LinkFull
 		}
 		script := l.n.Apart.New(r.Row, cloneArgs(r.Args), r.DB, r.Proto, slices.Clone(l.slots))

@@ -65,6 +65,7 @@ const (
 type relief struct {
 	state atomic.Int32
 	wake  chan struct{}
+	owed  atomic.Pointer[owedRelief] // to the node that has asked last; nil = nothing
 
 	shed    int64 // of the keyspace, at the last round
 	freed   int64 // bytes that others freed in the last round
@@ -280,8 +281,11 @@ func (k *Keeper) Relieve(from ring.NodeID, req *ReliefRequest) (ReliefReply, err
 	}
 	ks, limit := k.opt.Keyspace, k.opt.Limit()
 	room := limit <= 0 || ks.MemoryUsed() < limit-limit/reliefRoom
-	got := ks.Relieve(time.Now().UnixMilli(), &r, reliefBudget, func(slot uint16) bool {
-		return own(slot) && m.Slots[slot].ReplicaAt(at) >= 0
-	})
+	copied := func(slot uint16) bool { return own(slot) && m.Slots[slot].ReplicaAt(at) >= 0 }
+	misses := ks.Misses()
+	got := ks.Relieve(time.Now().UnixMilli(), &r, reliefBudget, copied)
+	if ks.Misses() != misses && k.owe(r, got, copied) {
+		got.More = true
+	}
 	return ReliefReply{Freed: got.Freed, Older: got.Older, More: got.More, Room: room}, nil
 }

@@ -198,6 +198,28 @@ func (ks *Keyspace) ExpireSlice(now int64, budget time.Duration, owned func(slot
 	return ks.expireRound(x, now, budget, owned)
 }
 
+// ExpireIn is ExpireSlice for one slot. If another call is under way, it does nothing and answers that there is more to do.
+func (ks *Keyspace) ExpireIn(slot uint16, now int64, budget time.Duration) (more bool) {
+	x := &ks.expirer
+	if !x.TryLock() {
+		return true
+	}
+	defer x.Unlock()
+	sh, start := ks.shardOf(slot), time.Now()
+	for sh.fieldsDue.Load() < now && time.Since(start) < budget/reapShare {
+		sh.mu.Lock()
+		ks.reapShard(sh, now, nil)
+		sh.mu.Unlock()
+	}
+	more = sh.fieldsDue.Load() <= now+reapAgain // a hash that was passed over has been put off for so long
+	if due := ks.dueAt(x, int(slot)); due == 0 || due >= now {
+		return more
+	}
+	x.slot = int(slot)
+	_, done := ks.expireSlot(x, now, start, budget)
+	return more || !done
+}
+
 // expireRound goes once through the slots in which there is something to do, for about as long as budget.
 func (ks *Keyspace) expireRound(x *expirer, now int64, budget time.Duration, owned func(slot uint16) bool) (expired int, more bool) {
 	start := time.Now()

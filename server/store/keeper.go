@@ -12,5 +12,11 @@ type Keeper interface {
 // mayDrop reports whether the keyspace may remove something of a slot on its own account. Under the lock.
 func (ks *Keyspace) mayDrop(slot uint16) bool {
 	k, ok := ks.sink.(Keeper)
-	return !ok || k.MayDrop(slot)
+	if !ok || k.MayDrop(slot) {
+		return true
+	}
+	if ks.IsTaken(slot) {
+		ks.Miss(slot)
+	}
+	return false
 }

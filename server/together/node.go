@@ -53,6 +53,7 @@ type Options struct {
 	Waiters     func() *command.Waiters                      // commands that wait for keys; asked for by Start
 	Scripts     func() *scripts.Node                         // what clients have loaded; asked for by Start
 	Relief      func() bool                                  // see command.Ctx.Relief
+	CatchUp     func(slot uint16) (more bool)                // does what expiry and eviction could not do while the slot was taken
 
 	ErrPanicked string                              // the reply to a command over which the node panics
 	Panicked    func(c *command.Ctx, by request.ID) // logs it, and answers a client of this node; by is zero if there is none

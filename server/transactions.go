@@ -29,7 +29,7 @@ func (s *Server) newTogether() *together.Node {
 		Leased: s.leased, Newest: s.opt.Cluster.Map, Level: s.level, Hold: func() time.Duration { return s.settings.Load().Hold }, Dial: together.Dialer(dial), WakeAll: s.serving.WakeAll,
 		BusyAfter: func() int64 { return s.settings.Load().BusyAfter },
 		Waiters:   func() *command.Waiters { return s.owner.Waiters },
-		Scripts:   func() *scripts.Node { return s.owner.Scripts }, Relief: s.memory.Relieved, CatchUp: s.memory.CatchUp,
+		Scripts:   func() *scripts.Node { return s.owner.Scripts }, Relief: s.memory.Relieved, CatchUp: s.catchUp,
 		Unreachable: func(id ring.NodeID, addr string, err error) {
 			w := control.Witness{Context: s.ctx, Log: s.log, View: s.opt.Cluster.View, NodeTimeout: s.copies.Options().NodeTimeout}
 			w.Warn("cannot reach a node for transactions", id, err, "addr", addr)

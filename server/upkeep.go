@@ -73,6 +73,11 @@ func (s *Server) slice(now int64) (more bool) {
 	return s.memory.Tidy(s.opt.Cluster.Map().Rebalance.Running()) || more
 }
 
+// catchUp is the background work on a slot between two of its transactions. It reports whether there is more to do.
+func (s *Server) catchUp(slot uint16) (more bool) {
+	return s.overview.Paused() != command.NoPause || s.memory.CatchUp(slot)
+}
+
 // Relieve evicts keys of which another node has copies, as that node asks.
 func (s *Server) Relieve(from ring.NodeID, req *memory.ReliefRequest) (memory.ReliefReply, error) {
 	return s.memory.Relieve(from, req)

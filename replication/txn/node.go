@@ -56,6 +56,9 @@ type Options struct {
 	// Idle, where it is not nil, lets the Node forget slots in which nothing goes on. It answers whether this node is primary of
 	// such a slot, and its Copy.Born.
 	Idle func(slot uint16) (born uint64, ok bool)
+
+	// BeforeGrant may change a slot in which nothing is undecided, just before a transaction gets it. It may be nil.
+	BeforeGrant func(slot uint16)
 }
 
 // Parts of NodeTimeout.

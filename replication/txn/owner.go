@@ -174,6 +174,9 @@ func (n *Node) reserve(s *slot, m *Message) {
 
 // grant reserves a free slot.
 func (n *Node) grant(s *slot, m *Message, waited bool) {
+	if n.opt.BeforeGrant != nil {
+		n.opt.BeforeGrant(s.number)
+	}
 	s.by = &s.room
 	s.room = part{id: m.ID, home: m.By, place: Place{s.number, s.term, n.number()}, mark: n.opt.Store.Mark(s.number), heard: n.now}
 	n.send(Message{Kind: Granted, To: m.From, ID: m.ID, Slot: s.number, Place: s.by.place, Wait: waited})

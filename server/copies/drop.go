@@ -13,7 +13,7 @@ var _ store.Keeper = (*Copies)(nil)
 // under the same lock, and so after the removal. Nor may the copies be about to be compared with this node's: see comparing.
 func (c *Copies) MayDrop(slot uint16) bool {
 	o := c.out.Load()
-	if o == nil || o.term[slot] == 0 || c.node.Keyspace.IsTaken(slot) {
+	if o == nil || o.term[slot] == 0 || c.node.Keyspace.Keeps(slot) {
 		return false
 	}
 	cluster := c.node.Cluster

@@ -35,7 +35,7 @@ func (k *Keeper) owe(r store.Relief, got store.Relieved, copied func(slot uint16
 	return true
 }
 
-// CatchUp removes keys while a slot is free that was passed over: see [store.Keyspace.Miss]. It takes some milliseconds at most, and reports whether the slot needs another turn.
+// CatchUp removes keys while a slot is lent that was passed over: see [store.Keyspace.LendIfMissed]. It takes some milliseconds at most, and reports whether the slot needs another turn.
 // The caller holds no lock.
 func (k *Keeper) CatchUp(slot uint16) (more bool) {
 	ks, now := k.opt.Keyspace, time.Now().UnixMilli()

@@ -15,8 +15,8 @@ func (ks *Keyspace) mayDrop(slot uint16) bool {
 	if !ok || k.MayDrop(slot) {
 		return true
 	}
-	if ks.IsTaken(slot) {
-		ks.Miss(slot)
+	if ks.Keeps(slot) {
+		ks.taken.missed.miss(slot)
 	}
 	return false
 }

@@ -17,8 +17,7 @@ type taken struct {
 	of     [Slots]takenState // guarded by the slot's shard
 	holder [Slots]uint8      // see SetHolder; guarded as of
 	held   atomic.Int64      // slots whose holder is not 0
-	missed [Slots]bool       // see Miss; guarded as of
-	misses atomic.Int64      // calls of Miss
+	missed missed
 }
 
 type takenState uint8
@@ -47,24 +46,6 @@ func (ks *Keyspace) GiveBack(slot uint16) (awaited bool) {
 	}
 	return was == isAwaited
 }
-
-// Miss notes that expiry or eviction has something left to do in a slot that transactions use. Under the slot's lock.
-func (ks *Keyspace) Miss(slot uint16) {
-	ks.taken.missed[slot] = true
-	ks.taken.misses.Add(1)
-}
-
-// Missed reports whether Miss has been called for a slot since this was last asked. Under the slot's lock.
-func (ks *Keyspace) Missed(slot uint16) bool {
-	if !ks.taken.missed[slot] {
-		return false
-	}
-	ks.taken.missed[slot] = false
-	return true
-}
-
-// Misses is how often Miss has been called. No lock is needed.
-func (ks *Keyspace) Misses() int64 { return ks.taken.misses.Load() }
 
 // SetHolder notes what kind of transaction has a slot, for those who wait for it. 0 is the usual kind. Under the slot's lock.
 func (ks *Keyspace) SetHolder(slot uint16, kind uint8) {

@@ -54,40 +54,23 @@ func (k *keys) under(slot uint16, fn func()) {
 
 // Mark implements txn.Store.
 func (k *keys) Mark(slot uint16) uint64 {
-	missed := false
 	k.under(slot, func() {
-		if missed = k.ctx.KS.Missed(slot) && k.n.adopted == k.n.m; !missed {
-			k.hold(slot)
-		}
+		k.ctx.KS.Take(slot)
+		k.n.opt.Log.Hold(slot)
 	})
-	if missed {
-		k.catchUpAndHold(slot)
-	}
 	k.taken.Put(slot, true)
 	k.marks++
 	return k.marks
 }
 
-// hold takes a slot, and keeps its changes from the replicas. The caller holds its lock.
-func (k *keys) hold(slot uint16) {
-	k.ctx.KS.Take(slot)
-	k.n.opt.Log.Hold(slot)
-}
-
-// catchUpAndHold gives expiry and eviction their turn in a slot before a transaction gets it. The one before is decided, but may have ended in this round: then the slot
-// is still taken.
-func (k *keys) catchUpAndHold(slot uint16) {
-	ks, awaited := k.ctx.KS, false
-	k.under(slot, func() { awaited = ks.GiveBack(slot) })
-	more := k.n.opt.CatchUp(slot)
-	k.under(slot, func() {
-		if k.hold(slot); awaited {
-			ks.AwaitTaken(slot)
-		}
-		if more {
-			ks.Miss(slot)
-		}
-	})
+// catchUp gives expiry and eviction their turn in a slot that they have passed over. Nothing in it is undecided, and a transaction gets it next.
+func (k *keys) catchUp(slot uint16) {
+	ks, lent := k.ctx.KS, false
+	k.under(slot, func() { lent = ks.LendIfMissed(slot) })
+	if lent {
+		more := k.n.opt.CatchUp(slot)
+		k.under(slot, func() { ks.EndLoan(slot, more) })
+	}
 }
 
 // take has event loops keep off a slot, of whose copy it is not known yet what counts.

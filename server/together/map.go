@@ -19,8 +19,9 @@ func (n *Node) begin() {
 	n.keys.init(n)
 	n.txn = txn.NewNode(txn.Options{
 		Self: n.opt.Self, Origin: rand.Uint64() | 1, NodeTimeout: n.opt.NodeTimeout, Store: &n.keys, Scripts: (*holders)(n),
-		HoldsList: func() bool { return n.opt.Level() >= listsLevel },
-		Idle:      func(slot uint16) (uint64, bool) { return n.born[slot], n.own.Has(slot) },
+		HoldsList:   func() bool { return n.opt.Level() >= listsLevel },
+		BeforeGrant: n.keys.catchUp,
+		Idle:        func(slot uint16) (uint64, bool) { return n.born[slot], n.own.Has(slot) },
 	})
 }
 

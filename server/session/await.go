@@ -213,6 +213,15 @@ func leastCopies(m *ring.Map) int {
 	return least
 }
 
+// surelyAcked is how many replicas are known to have the writes of the session without asking anybody, which WAIT in a transaction can't do. With --acks primary the reply to a write
+// says nothing about replicas.
+func (s *Session) surelyAcked() int64 {
+	if s.l.view.Settings.AcksPrimary && !s.wrote.empty() {
+		return 0
+	}
+	return int64(leastCopies(s.l.view.Map))
+}
+
 func (r *round) askPrimaries(l *Loop) {
 	a := r.a
 	asked := make([]bool, len(l.view.Map.Nodes))

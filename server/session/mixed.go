@@ -248,7 +248,7 @@ func (x *mixed) run(raw []byte) {
 	s.modeSet = false
 	l.own.Run(row, false, 0)
 	if a := c.Awaiting(); a != nil {
-		c.Out.B = a.AppendReply(c.Out.B, int(s.proto), int64(leastCopies(l.view.Map))) // what was written before has been acknowledged
+		c.Out.B = a.AppendReply(c.Out.B, int(s.proto), s.surelyAcked())
 	}
 	if s.modeSet && s.mode != command.ReplySkip { // which is about the command behind EXEC
 		x.mute = s.mode == command.ReplyOff

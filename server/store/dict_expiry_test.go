@@ -212,7 +212,7 @@ func TestFieldsExpireInSteps(t *testing.T) {
 	steps := 0
 	for before := len(fields); sh.fieldsDue.Load() < now+2; steps++ {
 		sh.mu.Lock()
-		ks.reapShard(sh, now+2, nil)
+		ks.reapShard(sh, now+2, nil, nil)
 		sh.mu.Unlock()
 		h := ks.Hash(r, ks.Lookup(r, now, 0), now, true)
 		if n := before - h.Stored(); n > reapStep {

@@ -55,19 +55,46 @@ type expirer struct {
 	sync.Mutex     // guards the rest; a shard's lock is taken while it is held, never the other way round
 	slot       int // at which to go on
 
-	pass    uint16  // slot of the pass under way
+	pass uint16 // slot of the pass under way
+	progress
+	aside map[uint16]*progress // passes that were cut short before it, by their slots
+
+	fields int // shard at which to go on with fields of hashes
+	looked int // items that passes have looked at since the beginning: what they cost
+
+	limit    int64 // of memory that a hunt is to reach; 0 = none is under way
+	patience int64 // ms
+	weighed  int64 // unix ms at which the patience was worked out
+}
+
+// progress is how far a pass has come.
+type progress struct {
 	db      int     // its database
 	begun   bool    // there is one
 	from    uint64  // where it goes on
 	since   int64   // unix ms at which it began
 	seen    [64]int // keys that it left, which expire within 2^i ms of its beginning, by i
 	soonest int64   // of them
-	fields  int     // shard at which to go on with fields of hashes
-	looked  int     // items that passes have looked at since the beginning: what they cost
+}
 
-	limit    int64 // of memory that a hunt is to reach; 0 = none is under way
-	patience int64 // ms
-	weighed  int64 // unix ms at which the patience was worked out
+// turnTo makes the pass through a slot the one under way. Another that was cut short is put aside, and goes on at its next turn. If it began anew, it would never
+// get to the end of a large slot while a slot with many transactions has turns in between.
+func (x *expirer) turnTo(slot uint16) {
+	if x.pass == slot {
+		return
+	}
+	if x.begun {
+		if x.aside == nil {
+			x.aside = map[uint16]*progress{}
+		}
+		cut := x.progress
+		x.aside[x.pass] = &cut
+	}
+	x.pass, x.db, x.begun = slot, 0, false
+	if cut := x.aside[slot]; cut != nil {
+		x.progress = *cut
+		delete(x.aside, slot)
+	}
 }
 
 // bePatient updates the patience about once a second. Whoever sets an expiry reads it without a lock.
@@ -206,17 +233,12 @@ func (ks *Keyspace) ExpireIn(slot uint16, now int64, budget time.Duration) (more
 	}
 	defer x.Unlock()
 	sh, start := ks.shardOf(slot), time.Now()
-	for sh.fieldsDue.Load() < now && time.Since(start) < budget/reapShare {
-		sh.mu.Lock()
-		ks.reapShard(sh, now, nil)
-		sh.mu.Unlock()
-	}
+	ks.reapLent(sh, now, budget/reapShare)
 	more = sh.fieldsDue.Load() <= now+reapAgain // a hash that was passed over has been put off for so long
 	if due := ks.dueAt(x, int(slot)); due == 0 || due >= now {
 		return more
 	}
-	x.slot = int(slot)
-	_, done := ks.expireSlot(x, now, start, budget)
+	_, done := ks.expireSlot(x, slot, now, start, budget)
 	return more || !done
 }
 
@@ -237,7 +259,7 @@ func (ks *Keyspace) expireRound(x *expirer, now int64, budget time.Duration, own
 			return expired, again
 		}
 		if due := ks.dueAt(x, x.slot); due != 0 && due < now && (owned == nil || owned(uint16(x.slot))) {
-			n, done := ks.expireSlot(x, now, start, budget)
+			n, done := ks.expireSlot(x, uint16(x.slot), now, start, budget)
 			if expired += n; !done || x.limit > 0 && !ks.OverMemory(x.limit) {
 				return expired, true
 			}
@@ -261,7 +283,7 @@ func (ks *Keyspace) expireRound(x *expirer, now int64, budget time.Duration, own
 // on at once: what the slot's due says meanwhile is of other keys.
 func (ks *Keyspace) dueAt(x *expirer, slot int) int64 {
 	switch {
-	case x.begun && int(x.pass) == slot:
+	case x.begun && int(x.pass) == slot, x.aside[uint16(slot)] != nil:
 		return 1
 	case x.limit > 0:
 		return ks.first[slot].Load()
@@ -270,12 +292,8 @@ func (ks *Keyspace) dueAt(x *expirer, slot int) int64 {
 }
 
 // expireSlot goes on with the passes through a slot. It reports whether they are through, not cut short by the budget.
-func (ks *Keyspace) expireSlot(x *expirer, now int64, start time.Time, budget time.Duration) (expired int, done bool) {
-	slot := uint16(x.slot)
-	if x.pass != slot {
-		ks.abandon(x)
-		x.pass = slot
-	}
+func (ks *Keyspace) expireSlot(x *expirer, slot uint16, now int64, start time.Time, budget time.Duration) (expired int, done bool) {
+	x.turnTo(slot)
 	for ; x.db < Databases; x.db, x.begun = x.db+1, false {
 		if ks.dbs[x.db].Load() == nil {
 			continue
@@ -288,8 +306,10 @@ func (ks *Keyspace) expireSlot(x *expirer, now int64, start time.Time, budget ti
 				n, through = ks.expireStep(x, slot, now)
 			}
 			ks.UnlockSlot(slot)
-			if !ours {
-				ks.abandon(x)
+			if !ours { // a pass that has begun goes on when the slot is ours again
+				if !x.begun {
+					x.db = 0
+				}
 				return expired, true
 			}
 			if expired += n; time.Since(start) >= budget && !through {
@@ -299,19 +319,6 @@ func (ks *Keyspace) expireSlot(x *expirer, now int64, start time.Time, budget ti
 	}
 	x.db = 0
 	return expired, true
-}
-
-// abandon gives up a pass that was cut short, in a slot where it can't go on: the slot may belong to another node now.
-func (ks *Keyspace) abandon(x *expirer) {
-	if x.begun {
-		ks.LockSlot(x.pass)
-		if info := &ks.dbs[x.db].Load().info[x.pass]; info.volatile > 0 {
-			info.due, info.first = 1, 1
-			ks.refreshDue(x.pass)
-		}
-		ks.UnlockSlot(x.pass)
-	}
-	x.db, x.begun = 0, false
 }
 
 // expireStep goes a step further through the table of slot and x.db, and reports whether that was the last of a pass, or there is

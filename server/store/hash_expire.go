@@ -1,6 +1,7 @@
 package store
 
 import (
+	"slices"
 	"time"
 )
 
@@ -191,7 +192,7 @@ func (ks *Keyspace) reapSlice(now int64, budget time.Duration, owned func(slot u
 		sh := &ks.shards[x.fields]
 		for sh.fieldsDue.Load() < now {
 			sh.mu.Lock()
-			ks.reapShard(sh, now, owned)
+			ks.reapShard(sh, now, owned, nil)
 			sh.mu.Unlock()
 			if time.Since(start) >= budget {
 				x.fields = (x.fields + 1) % Shards // each has its turn
@@ -203,8 +204,28 @@ func (ks *Keyspace) reapSlice(now int64, budget time.Duration, owned func(slot u
 	return false
 }
 
-// reapShard goes a step further in a shard. Under its lock.
-func (ks *Keyspace) reapShard(sh *shard, now int64, owned func(slot uint16) bool) {
+// reapLent is reapSlice for the shard of a slot that is lent. Hashes of slots that transactions have are put off only until it returns. Their slot may be lent next,
+// and would never find them due if it always came second.
+func (ks *Keyspace) reapLent(sh *shard, now int64, budget time.Duration) {
+	var kept []uint32
+	for start := time.Now(); sh.fieldsDue.Load() < now && time.Since(start) < budget; {
+		sh.mu.Lock()
+		ks.reapShard(sh, now, nil, &kept)
+		sh.mu.Unlock()
+	}
+	for some := range slices.Chunk(kept, reapLook) {
+		sh.mu.Lock()
+		for _, object := range some {
+			if t, ok := sh.mu.objects.get(object).(*hashTable); ok && t.place != 0 { // it may be another one by now, which does no harm
+				t.index()
+			}
+		}
+		sh.mu.Unlock()
+	}
+}
+
+// reapShard goes a step further in a shard. If kept is not nil, it gets the hashes that are put off because a transaction has their slot. Under the shard's lock.
+func (ks *Keyspace) reapShard(sh *shard, now int64, owned func(slot uint16) bool, kept *[]uint32) {
 	x := &sh.mu.dueHashes
 	for look := 0; look < reapLook && len(x.heap) > 0 && x.heap[0].at < now; look++ {
 		t := sh.mu.objects.get(x.heap[0].object).(*hashTable) //nolint:forcetypeassert // hashes alone are here
@@ -213,6 +234,9 @@ func (ks *Keyspace) reapShard(sh *shard, now int64, owned func(slot uint16) bool
 			continue
 		}
 		if owned != nil && !owned(t.slot) || !ks.mayDrop(t.slot) {
+			if kept != nil && ks.Keeps(t.slot) {
+				*kept = append(*kept, t.object)
+			}
 			x.settle(sh, 0, dueHash{now + reapAgain, t.object})
 			continue
 		}

@@ -115,6 +115,9 @@ func (c *Ctx) nextSlot(from int) int {
 
 // share is this node's part of n, at least 1. It is estimated from a sample of all slots, so that no node needs to know
 // what the others have.
+//
+// A part with too few slots for the sample gets all of n. As a rule, these are slots that transactions had when the call
+// began. If one transaction follows another, that is so in every call, and each would get on by one key only.
 func (c *Ctx) share(n int64) int {
 	n = min(n, math.MaxInt32)
 	if c.Alone {
@@ -125,6 +128,9 @@ func (c *Ctx) share(n int64) int {
 		if c.owns(i * scanStride % store.Slots) {
 			owned++
 		}
+	}
+	if owned <= 1 {
+		return int(n)
 	}
 	return int(max(1, (n*owned+scanSamples-1)/scanSamples))
 }

@@ -53,7 +53,8 @@ type farClient interface {
 type asker struct {
 	request.ID
 	hops    uint8
-	brought bool // the request has a long argument and its bytes for itself, and its client waits for the reply: see Brings
+	inVain  uint8 // see request.Request.InVain
+	brought bool  // the request has a long argument and its bytes for itself, and its client waits for the reply: see Brings
 }
 
 // isLast reports whether a client of this node has asked for nothing behind the request. One that has gone has not.
@@ -97,13 +98,17 @@ func (l *Loop) mayOvertake(reads bool) bool {
 	return l.n.Level() >= besideLevel && (reads && l.asker.hops == 1 || !reads && row.Has(command.Stores))
 }
 
+// maxInVain is how often the work of a request leaves the loop, only to find that a transaction has taken its slot meanwhile. Then the loop does all of it at once. Where one
+// transaction follows another, commands have the slot for one batch only, so the work would begin again for ever.
+const maxInVain = 2
+
 // mayBeside takes a place and room for the rest of the run in l.Ctx, or answers false. It does where replicas lack a write that a read may have seen: by the
 // time of the reply the node may have been deposed, and the write be lost. A write that has been prepared is done only by who is primary still, and so is a
 // reply in steps given: see readStep.
 func (l *Loop) mayBeside(room int64) bool {
 	n, row := l.n, l.Ctx.Row
 	reads := row.Reads(l.Ctx.Args)
-	if !l.mayOvertake(reads) {
+	if !l.mayOvertake(reads) || l.Ctx.Conn == nil && l.asker.inVain >= maxInVain {
 		return false
 	}
 	if inSteps := row.OneKey() && l.Ctx.WantsSteps(); reads && !inSteps && !l.view.NoReplicas && !l.view.Settings.AcksPrimary {
@@ -203,6 +208,7 @@ func (l *Loop) RunPrepared(r *request.Request, p *command.Prepared) {
 	l.Ctx.Prepared = nil // it may not have run here
 	switch {
 	case v != request.Finished:
+		r.InVain++
 		l.onward.Hold(r, l.view.HoldFor(l.ev.Mono(), 0)) // it is prepared anew
 	case !r.Sent:
 		l.links.Over(r.To, r.ID)

@@ -140,7 +140,7 @@ func (l *Loop) RunNow(r *request.Request, slot uint16) request.Verdict {
 		c.Request, l.once.By = r.ID, callerOf(r.To)
 		c.Request.Own = l.once.By == nil
 	}
-	l.asker = asker{request.ID{To: r.To, Tag: r.Tag}, r.Hops, r.Kept && l.Brings(r.Row, len(r.Raw))}
+	l.asker = asker{request.ID{To: r.To, Tag: r.Tag}, r.Hops, r.InVain, r.Kept && l.Brings(r.Row, len(r.Raw))}
 	l.Run(r.Row, r.Part, len(r.Raw))
 	c.Request = command.RequestID{}
 	if c.Prepared != nil {

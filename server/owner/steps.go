@@ -73,7 +73,7 @@ func (l *Loop) readInSteps(to request.Taker, tag uint32, rest *command.Rest) {
 		NoTouch: c.NoTouch,
 	}
 	if c.Conn == nil {
-		rd.again.Hops = l.asker.hops
+		rd.again.Hops, rd.again.InVain = l.asker.hops, l.asker.inVain
 	}
 	l.noteRead(rd)
 	rest.HoldRoom(&rd.ctx)
@@ -223,6 +223,7 @@ func (l *Loop) endReading(rd *reading) {
 // askAgain has a reading begin anew, wherever its slot is now.
 func (l *Loop) askAgain(rd *reading) {
 	l.endReading(rd)
+	rd.again.InVain++
 	if r := &rd.again; l.onward.Dispatch(r) != request.Finished {
 		l.onward.Hold(r, l.view.HoldFor(l.ev.Mono(), 0))
 	}

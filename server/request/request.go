@@ -83,6 +83,7 @@ type Request struct {
 	Proto   uint8
 	Hops    uint8
 	NoTouch bool          // the client has set CLIENT NO-TOUCH
+	InVain  uint8         // how often its work beside the loop has been thrown away, because the request had to be held
 	Part    bool          // run one node's own part of a cluster-wide command
 	Cover   *ring.SlotSet // what a part is for, or what is left of a cluster-wide command that has begun
 	Epoch   uint64        // the requester's map, 0 for a client's own request

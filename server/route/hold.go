@@ -26,6 +26,7 @@ type held struct {
 	proto    uint8
 	hops     uint8
 	noTouch  bool
+	inVain   uint8
 	part     bool
 	first    bool // it has come back, and others may have been held because of it
 	cover    *ring.SlotSet
@@ -54,7 +55,7 @@ func (l *Loop) Hold(r *request.Request, deadline time.Duration) {
 	l.usage.Count[usage.Held]++
 	h := held{
 		raw: longcopy.Append(nil, r.Raw), db: r.DB, proto: r.Proto, hops: r.Hops, noTouch: r.NoTouch, part: r.Part, cover: r.Cover,
-		epoch: r.Epoch, to: r.To, tag: r.Tag, id: r.ID, deadline: deadline, since: l.ev.Mono(), first: r.KeepsTurn,
+		epoch: r.Epoch, to: r.To, tag: r.Tag, id: r.ID, deadline: deadline, since: l.ev.Mono(), first: r.KeepsTurn, inVain: r.InVain,
 	}
 	h.slots = l.req.Slots(h.raw)
 	l.keep(&h)
@@ -142,7 +143,7 @@ func (l *Loop) RetryHeld() {
 		}
 		r := request.Request{
 			Row: l.req.Lookup(args), Args: args, Raw: h.raw, DB: h.db, Proto: h.proto, Hops: h.hops, NoTouch: h.noTouch, Part: h.part,
-			Cover: h.cover, Epoch: h.epoch, To: h.to, Tag: h.tag, ID: h.id, HeldAt: h.since, Deadline: h.deadline,
+			Cover: h.cover, Epoch: h.epoch, To: h.to, Tag: h.tag, ID: h.id, HeldAt: h.since, Deadline: h.deadline, InVain: h.inVain,
 		}
 		if r.Row != nil && r.Row.Has(command.Blocking) {
 			r.Args, r.Raw = l.WithTimeLeft(r.Row, args, h.raw, h.since)

@@ -12,7 +12,13 @@ import (
 // Commands about whole databases. Each node replies about the slots of which it is primary.
 
 // dbsizePart is one node's part of DBSIZE: https://redis.io/docs/latest/commands/dbsize/
-func dbsizePart(c *Ctx) { c.Out.Int(c.KS.CountIn(c.DB, c.cover())) }
+func dbsizePart(c *Ctx) {
+	if c.shunsTaken() {
+		c.Out.Int(c.KS.CountUntaken(c.DB, c.cover(), c.Leave))
+	} else {
+		c.Out.Int(c.KS.CountIn(c.DB, c.cover()))
+	}
+}
 
 // randomSlots is how many slots RANDOMKEY tries before it takes the first key that is alive. So many are needed only if
 // nearly all keys have expired and are not deleted yet.
@@ -63,6 +69,9 @@ func (c *Ctx) randomKey(slot int) (key []byte) {
 	}
 	c.lockSlot(uint16(slot))
 	defer c.unlockSlot(uint16(slot))
+	if c.leaves(uint16(slot)) {
+		return nil
+	}
 	if it := c.KS.Random(uint16(slot), c.DB, c.Now); it.Exists() {
 		key = append([]byte{}, it.Key()...)
 	}
@@ -153,7 +162,8 @@ func (c *Ctx) eachSlot(fn func(slot uint16)) {
 	if numbered && c.Once.BeginPart(c) {
 		return
 	}
-	for slot := c.KS.NextNonEmpty(0); slot < store.Slots; slot = c.KS.NextNonEmpty(slot + 1) {
+	next := func(from int) int { return c.KS.NextUsed(from, store.AnyDB, c.shunsTaken()) }
+	for slot := next(0); slot < store.Slots; slot = next(slot + 1) {
 		if !c.owns(slot) {
 			continue
 		}

@@ -27,7 +27,6 @@ const (
 
 	scanCount   = 10    // COUNT where it is not given
 	scanSlow    = 1000  // COUNT above which a call is not for a loop: 100 us
-	scanStep    = 256   // keys looked at under one hold of a lock
 	scanSamples = 128   // slots asked to guess which share of all this node has
 	scanStride  = 10127 // from one such slot to the next, round the ring: no divisor of it, and near the golden section
 )
@@ -99,20 +98,6 @@ func (o *scanOptions) wants(it store.Item) bool {
 // owns reports whether this node is the primary of slot.
 func (c *Ctx) owns(slot int) bool { return c.Owned == nil || c.Owned(uint16(slot)) }
 
-// keeps reports whether the command may use what it has found in a slot. If the slot has moved meanwhile, its new owner
-// does it again.
-func (c *Ctx) keeps(slot int) bool { return c.Still == nil || c.Still(uint16(slot)) }
-
-// nextSlot returns the first slot from `from` on that is this node's and has keys in the database, or store.Slots.
-func (c *Ctx) nextSlot(from int) int {
-	for slot := c.KS.NextNonEmpty(from); slot < store.Slots; slot = c.KS.NextNonEmpty(slot + 1) {
-		if c.KS.SlotLen(uint16(slot), c.DB) > 0 && c.owns(slot) {
-			return slot
-		}
-	}
-	return store.Slots
-}
-
 // share is this node's part of n, at least 1. It is estimated from a sample of all slots, so that no node needs to know
 // what the others have.
 //
@@ -146,7 +131,7 @@ func scanPart(c *Ctx) {
 	body := c.Out
 	body.B = nil
 	if o.cursor < scanEnd {
-		want := c.share(o.count)
+		want, w := c.share(o.count), slotWalk{c: c}
 		slot, from := c.nextSlot(int(o.cursor>>scanHashBits)), uint64(0)
 		if slot == int(o.cursor>>scanHashBits) {
 			from = o.cursor << (64 - scanHashBits)
@@ -154,14 +139,14 @@ func scanPart(c *Ctx) {
 		for ; slot < store.Slots && want > 0; slot, from = c.nextSlot(slot+1), 0 {
 			frontier = uint64(slot+1) << scanHashBits
 			bytes, before := len(body.B), elements
-			next, seen, done := c.scanSlot(uint16(slot), from, want, func(it store.Item) {
+			next, seen, done := w.walk(uint16(slot), from, want, func(it store.Item) {
 				if o.wants(it) {
 					body.Int(int64(position(slot, c.KS.HashOf(it))))
 					body.Bulk(it.Key())
 					elements += 2
 				}
 			})
-			if !c.keeps(slot) {
+			if !w.keeps(slot) {
 				body.B, elements = body.B[:bytes], before
 			}
 			if want -= seen; !done {
@@ -183,21 +168,6 @@ func scanPart(c *Ctx) {
 
 func position(slot int, hash uint64) uint64 {
 	return uint64(slot)<<scanHashBits | hash>>(64-scanHashBits)
-}
-
-// scanSlot walks one slot from a hash on until it has seen about `want` keys, in small steps. Where it is not done, next is the
-// hash to go on from.
-func (c *Ctx) scanSlot(slot uint16, from uint64, want int, fn func(store.Item)) (next uint64, seen int, done bool) {
-	for seen < want && !done {
-		step := min(scanStep, want-seen)
-		c.lockSlot(slot)
-		from, done = c.KS.Walk(slot, c.DB, from, step, c.Now, func(it store.Item) {
-			fn(it)
-			seen++
-		})
-		c.unlockSlot(slot)
-	}
-	return from, seen, done
 }
 
 // scanJoin joins the parts of SCAN: https://redis.io/docs/latest/commands/scan/
@@ -294,17 +264,17 @@ func (c *Ctx) keysWithin() bool {
 	if string(o.pattern) == "*" {
 		o.pattern = nil
 	}
-	body, n := c.Out, 0
+	body, n, w := c.Out, 0, slotWalk{c: c}
 	body.B = nil
 	for slot := c.nextSlot(0); slot < store.Slots; slot = c.nextSlot(slot + 1) {
 		bytes, before := len(body.B), n
-		c.scanSlot(uint16(slot), 0, math.MaxInt, func(it store.Item) {
+		w.walk(uint16(slot), 0, math.MaxInt, func(it store.Item) {
 			if o.wants(it) {
 				body.Bulk(it.Key())
 				n++
 			}
 		})
-		if !c.keeps(slot) {
+		if !w.keeps(slot) {
 			body.B, n = body.B[:bytes], before
 		}
 		if !c.growRoom(replyRoom * len(body.B)) {

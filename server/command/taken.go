@@ -51,9 +51,12 @@ func (c *Ctx) meetsAny(row *Row) bool {
 	return false
 }
 
+// shunsTaken reports whether this is a command about all keys that does not belong to a transaction.
+func (c *Ctx) shunsTaken() bool { return !c.Takes && c.Leave != nil }
+
 // leaves reports whether a command about all keys has to leave out a slot for now. Under the slot's lock.
 func (c *Ctx) leaves(slot uint16) bool {
-	if c.Takes || c.Leave == nil || !c.KS.IsTaken(slot) {
+	if !c.shunsTaken() || !c.KS.IsTaken(slot) {
 		return false
 	}
 	c.Leave(slot)

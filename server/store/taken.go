@@ -13,11 +13,13 @@ import (
 type taken struct {
 	_      [128]byte
 	number atomic.Int64
-	_      [120]byte
+	takes  atomic.Int64 // how often a slot has been taken; it grows after number does
+	_      [112]byte
 	of     [Slots]takenState // guarded by the slot's shard
 	holder [Slots]uint8      // see SetHolder; guarded as of
 	held   atomic.Int64      // slots whose holder is not 0
 	missed missed
+	visits visits
 }
 
 type takenState uint8
@@ -33,6 +35,7 @@ func (ks *Keyspace) Take(slot uint16) {
 	if ks.taken.of[slot] == notTaken {
 		ks.taken.of[slot] = isTaken
 		ks.taken.number.Add(1)
+		ks.taken.takes.Add(1)
 	}
 }
 
@@ -43,6 +46,9 @@ func (ks *Keyspace) GiveBack(slot uint16) (awaited bool) {
 	if was != notTaken {
 		ks.taken.of[slot] = notTaken
 		ks.taken.number.Add(-1)
+	}
+	if was == isAwaited {
+		ks.taken.visits.admit(slot)
 	}
 	return was == isAwaited
 }

@@ -1,0 +1,57 @@
+package store
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/slots"
+)
+
+// TestTakenSlotIsNotEmpty: the transaction that has it may have removed its keys only for the moment.
+func TestTakenSlotIsNotEmpty(t *testing.T) {
+	ks := New(Options{})
+	ks.Set(ks.Ref(9, 0, []byte("k")), Item{}, []byte("v"), 0, 0)
+	ks.Take(5)
+	for _, c := range []struct {
+		from, db int
+		orTaken  bool
+		want     int
+	}{{0, 0, false, 9}, {0, 0, true, 5}, {0, AnyDB, true, 5}, {6, AnyDB, true, 9}, {6, 1, true, Slots}, {0, 1, false, Slots}, {Slots, 0, true, Slots}} {
+		if got := ks.NextUsed(c.from, c.db, c.orTaken); got != c.want {
+			t.Errorf("%+v: got %d", c, got)
+		}
+	}
+	var set slots.Set
+	set.Add(5)
+	set.Add(9)
+	var left []uint16
+	if n := ks.CountUntaken(0, &set, func(slot uint16) { left = append(left, slot) }); n != 1 || !slices.Equal(left, []uint16{5}) {
+		t.Errorf("%d keys, and %v are left out", n, left)
+	}
+}
+
+// TestVisit: a read is done between two transactions that have no gap, and never once it has been given up.
+func TestVisit(t *testing.T) {
+	ks, reads := New(Options{}), 0
+	next := func() {
+		ks.LockSlot(5)
+		defer ks.UnlockSlot(5)
+		ks.GiveBack(5)
+		ks.Take(5)
+	}
+	visit := func(within time.Duration) bool {
+		ks.LockSlot(5)
+		defer ks.UnlockSlot(5)
+		return ks.Visit(5, within, func() { reads++ })
+	}
+	next()
+	if visit(time.Millisecond) {
+		t.Error("the slot was visited while it was taken")
+	}
+	next()
+	ks.OnAwaited(func(uint16) { go next() })
+	if !visit(time.Minute) || reads != 1 {
+		t.Errorf("%d reads", reads)
+	}
+}

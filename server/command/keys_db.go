@@ -35,7 +35,8 @@ func randomkeyPart(c *Ctx) {
 		}
 		key = c.randomKey(c.KS.NthIn(c.DB, cover, rand.Int64N(total)))
 	}
-	for slot := c.nextSlot(0); key == nil && slot < store.Slots; slot = c.nextSlot(slot + 1) {
+	for slot := 0; key == nil && slot < store.Slots; slot++ {
+		slot = c.nextSlot(slot)
 		key = c.randomKey(slot)
 	}
 	c.Out.Array(2)

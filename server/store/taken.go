@@ -13,8 +13,7 @@ import (
 type taken struct {
 	_      [128]byte
 	number atomic.Int64
-	takes  atomic.Int64 // how often a slot has been taken; it grows after number does
-	_      [112]byte
+	_      [120]byte
 	of     [Slots]takenState // guarded by the slot's shard
 	holder [Slots]uint8      // see SetHolder; guarded as of
 	held   atomic.Int64      // slots whose holder is not 0
@@ -35,7 +34,6 @@ func (ks *Keyspace) Take(slot uint16) {
 	if ks.taken.of[slot] == notTaken {
 		ks.taken.of[slot] = isTaken
 		ks.taken.number.Add(1)
-		ks.taken.takes.Add(1)
 	}
 }
 

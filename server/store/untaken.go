@@ -8,56 +8,36 @@ import (
 	"github.com/ringcache/ringcache/internal/slots"
 )
 
-// Commands about all keys must not see a slot in the middle of a transaction, which may yet be undone. Even that a slot is empty means nothing then. Counts are read
-// without locks, so they hold only if no slot was taken meanwhile. Else they are read again, under the locks.
-
-// untaken calls read, and reports whether no slot was taken at any time during that.
-func (ks *Keyspace) untaken(read func()) bool {
-	takes := ks.taken.takes.Load()
-	if ks.AnyTaken() {
-		return false
-	}
-	read()
-	return ks.taken.takes.Load() == takes
-}
+// Commands about all keys must not see a slot in the middle of a transaction, which may yet be undone. Even that a slot is empty means nothing then. A transaction
+// has either taken the slot, or holds its lock while an event loop runs it at once. So a count holds only if it is read under the lock, and the slot is not taken.
 
 // AnyDB stands for all databases in [Keyspace.NextUsed].
 const AnyDB = -1
 
-// NextUsed returns the first slot from `from` on that has keys in a database, or Slots. With orTaken, a taken slot counts too. Then no lock may be held.
-func (ks *Keyspace) NextUsed(from, db int, orTaken bool) (slot int) {
+// NextUsed returns the first slot from `from` on that has keys in a database, or Slots. With orTaken, a taken slot counts too, and each slot that it passes over was
+// empty under its lock. Then no lock may be held.
+func (ks *Keyspace) NextUsed(from, db int, orTaken bool) int {
 	hasKeys := func(slot int) bool {
-		return db == AnyDB && ks.SlotKeys(uint16(slot)) > 0 || db != AnyDB && ks.SlotLen(uint16(slot), db) > 0
+		return ks.nonEmpty[slot/64].Load()>>(slot%64)&1 != 0 && (db == AnyDB || ks.SlotLen(uint16(slot), db) > 0)
 	}
-	search := func() {
-		for slot = ks.NextNonEmpty(from); slot < Slots && db != AnyDB && !hasKeys(slot); {
-			slot = ks.NextNonEmpty(slot + 1)
+	next := ks.NextNonEmpty(from)
+	for next < Slots && !hasKeys(next) {
+		next = ks.NextNonEmpty(next + 1)
+	}
+	for first := from; orTaken && first < min(next, from+Shards); first++ { // the slots before it, a shard at a time
+		ks.LockSlot(uint16(first))
+		for slot := first; slot < next; slot += Shards {
+			if ks.IsTaken(uint16(slot)) || hasKeys(slot) {
+				next = slot
+			}
 		}
+		ks.UnlockSlot(uint16(first))
 	}
-	if !orTaken {
-		search()
-		return slot
-	}
-	if ks.untaken(search) {
-		return slot
-	}
-	for slot = from; slot < Slots; slot++ {
-		ks.LockSlot(uint16(slot))
-		used := ks.IsTaken(uint16(slot)) || hasKeys(slot)
-		ks.UnlockSlot(uint16(slot))
-		if used {
-			break
-		}
-	}
-	return slot
+	return next
 }
 
 // CountUntaken is CountIn for those slots of a set that are not taken. leave is called for the others, under their locks. No lock may be held.
 func (ks *Keyspace) CountUntaken(db int, in *slots.Set, leave func(slot uint16)) (n int64) {
-	if ks.untaken(func() { n = ks.CountIn(db, in) }) {
-		return n
-	}
-	n = 0
 	for shard := range uint16(Shards) {
 		ks.LockSlot(shard)
 		for slot := shard; slot < Slots; slot += Shards {

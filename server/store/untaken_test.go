@@ -10,7 +10,7 @@ import (
 
 // TestTakenSlotIsNotEmpty: the transaction that has it may have removed its keys only for the moment.
 func TestTakenSlotIsNotEmpty(t *testing.T) {
-	ks := New(Options{})
+	ks := New(Options{Hash: goodHash})
 	ks.Set(ks.Ref(9, 0, []byte("k")), Item{}, []byte("v"), 0, 0)
 	ks.Take(5)
 	for _, c := range []struct {
@@ -33,7 +33,7 @@ func TestTakenSlotIsNotEmpty(t *testing.T) {
 
 // TestVisit: a read is done between two transactions that have no gap, and never once it has been given up.
 func TestVisit(t *testing.T) {
-	ks, reads := New(Options{}), 0
+	ks, reads := New(Options{Hash: goodHash}), 0
 	next := func() {
 		ks.LockSlot(5)
 		defer ks.UnlockSlot(5)
@@ -53,5 +53,31 @@ func TestVisit(t *testing.T) {
 	ks.OnAwaited(func(uint16) { go next() })
 	if !visit(time.Minute) || reads != 1 {
 		t.Errorf("%d reads", reads)
+	}
+}
+
+// TestLockedSlotIsNotEmpty: a script that an event loop runs at once takes no slot. It only holds the lock while its key is gone.
+func TestLockedSlotIsNotEmpty(t *testing.T) {
+	const slot = 200
+	var set slots.Set
+	set.Add(slot)
+	for name, finds := range map[string]func(ks *Keyspace) bool{
+		"KEYS":     func(ks *Keyspace) bool { return ks.NextUsed(0, 0, true) == slot },
+		"FLUSHALL": func(ks *Keyspace) bool { return ks.NextUsed(slot, AnyDB, true) == slot },
+		"DBSIZE":   func(ks *Keyspace) bool { return ks.CountUntaken(0, &set, nil) == 1 },
+	} {
+		ks, found := New(Options{Hash: goodHash}), make(chan bool, 1)
+		ks.LockSlot(slot)
+		go func() { found <- finds(ks) }()
+		select {
+		case early := <-found:
+			found <- early
+		case <-time.After(20 * time.Millisecond): // only a wrong answer can come sooner
+		}
+		ks.Set(ks.Ref(slot, 0, []byte("k")), Item{}, []byte("v"), 0, 0)
+		ks.UnlockSlot(slot)
+		if !<-found {
+			t.Errorf("%s passes over the slot", name)
+		}
 	}
 }

@@ -61,6 +61,9 @@ func (ks *Keyspace) SetHolder(slot uint16, kind uint8) {
 	ks.taken.holder[slot] = kind
 }
 
+// BusyHolder is the least kind of holder for which nobody is to wait any more.
+const BusyHolder = 2
+
 // Holder is what SetHolder has noted. Under the slot's lock.
 func (ks *Keyspace) Holder(slot uint16) uint8 { return ks.taken.holder[slot] }
 

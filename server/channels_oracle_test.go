@@ -143,7 +143,7 @@ func TestChannelsAsRedis(t *testing.T) {
 var monitorTalks = map[string]talk{
 	"commands": {
 		"a MONITOR", "b SET $a a~\"\\\x00\x01\a\b\x1b\x7f\xff", "a", "c mget $a $b _", "a", "b SELECT 3", "a", "b GET $b", "a", "b DEL $a $b", "a", "c DEL $a", "a",
-		"b NOSUCH", "b GET", "b SLOWLOG LEN", "b AUTH default secret", "a", "b HELLO 2 AUTH nobody secret", "a", "b BLPOP $c 0.01", "a", "b PUBLISH $a 1", "a",
+		"b NOSUCH", "b GET", "b SLOWLOG RESET", "b AUTH default secret", "a", "b HELLO 2 AUTH nobody secret", "a", "b BLPOP $c 0.01", "a", "b PUBLISH $a 1", "a",
 		"c SUBSCRIBE $a", "a", "c GET x", "c PING", "a", "a PING", "a", "a GET x", "a SET x y", "a PUBLISH x y", "a RESET", "a GET x",
 	},
 	"transactions": {

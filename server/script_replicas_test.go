@@ -15,7 +15,7 @@ func TestScriptsAfterReadOnly(t *testing.T) {
 	key, near, far := keyOn(0, 2, "k"), keyOn(1, 2, "near"), keyOn(0, 2, "far")
 	nodes := startSomeWith(t, 2, 2, 1, testSettings, func(nodes []*testNode) {
 		for _, nd := range nodes {
-			nd.copying, nd.timeout = true, askAgain // a copy is read once its primary has confirmed it, which goes by that time
+			nd.copying, nd.timeout = true, 20*askAgain // a copy is confirmed after a part of that time, and DBSIZE has to get all slots within it
 		}
 	})
 	change(nodes, func(m *ring.Map) { giveCopy(m, slotOf(key), 0, 1) })

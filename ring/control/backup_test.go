@@ -192,6 +192,7 @@ func TestMapTakenBack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	wait(t, "the map to have the last entry", func() bool { return disk.inMap() >= last })
 	if err := disk.DeleteRange(last, last); err != nil {
 		t.Fatal(err)
 	}

@@ -10,10 +10,9 @@ import (
 
 // Errors of LCS.
 const (
-	errLCSType    = "ERR The specified keys must contain string values"
-	errLCSBoth    = "ERR If you want both the length and indexes, please just use IDX."
-	errLCSInMulti = "ERR the strings are too long for LCS inside a transaction"
-	errLCSMemory  = "ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len"
+	errLCSType   = "ERR The specified keys must contain string values"
+	errLCSBoth   = "ERR If you want both the length and indexes, please just use IDX."
+	errLCSMemory = "ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len"
 )
 
 // stringLcs is LCS: https://redis.io/docs/latest/commands/lcs/
@@ -68,7 +67,7 @@ func stringLcs(c *Ctx) {
 	}
 }
 
-// lcsAmongOthers is LCS in a transaction: its keys are locked, and others wait. So the strings must be short.
+// lcsAmongOthers is LCS in a transaction: its keys are locked, and others wait. The limit of lcsTooLong bounds that time.
 func (c *Ctx) lcsAmongOthers() {
 	var values [2][]byte
 	for i, it := range [...]store.Item{c.read(c.ref(1)), c.read(c.ref(2))} {
@@ -80,15 +79,8 @@ func (c *Ctx) lcsAmongOthers() {
 			values[i] = bytes.Clone(it.Value()) // a number is written anew for each call
 		}
 	}
-	if len(values[0])/64*len(values[1]) > lcsAmongOthersMost {
-		c.Out.Error(errLCSInMulti)
-		return
-	}
 	c.lcs(values[0], values[1])
 }
-
-// lcsAmongOthersMost bounds the work of LCS in a transaction, in steps of about a nanosecond.
-const lcsAmongOthersMost = 1 << 21
 
 // gatherLcs is LCS of two keys with different owners.
 func gatherLcs(c *Ctx, replies [][]byte) {

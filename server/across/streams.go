@@ -73,6 +73,9 @@ func (r *reading) join(replies [][]byte) stage {
 // readGroups is the way of XREADGROUP. It changes what groups know. So nothing is read before it is certain that each stream has the group, and that each id is
 // valid.
 func readGroups(w *work, c *call) stage {
+	if command.GroupOf(c.Args) == nil { // the call for one stream might have too few arguments
+		return over(w.dry(c))
+	}
 	r := newReading(c)
 	var s stage
 	for n, at := range r.pos {

@@ -152,3 +152,19 @@ func TestTransactionKeepsItsScripts(t *testing.T) {
 		t.Errorf("got %q", reply)
 	}
 }
+
+// TestMistakeBeforeBlock: a script must not wait for streams. But options are read in their order, so a mistake before BLOCK is named first, as on an event loop.
+func TestMistakeBeforeBlock(t *testing.T) {
+	for line, want := range map[string]string{
+		"XREAD COUNT x BLOCK 1 STREAMS k 0":                "ERR value is not an integer or out of range",
+		"XREAD WHAT BLOCK 1 STREAMS k 0":                   "ERR syntax error",
+		"XREAD BLOCK x COUNT x STREAMS k 0":                "ERR XREAD command is not allowed with BLOCK option from scripts",
+		"XREADGROUP GROUP g c COUNT x BLOCK 1 STREAMS k >": "ERR value is not an integer or out of range",
+		"XREADGROUP GROUP g c NOACK BLOCK 1 STREAMS k >":   "ERR XREADGROUP command is not allowed with BLOCK option from scripts",
+	} {
+		eval := append([]string{"EVAL", "return redis.pcall(unpack(ARGV))", "0"}, strings.Fields(line)...)
+		if got, _ := drive(t, scripts.New(scripts.Options{}), func() {}, eval); got != "-"+want+"\r\n" {
+			t.Errorf("%s: got %q, want %q", line, got, want)
+		}
+	}
+}

@@ -102,7 +102,7 @@ func (r *scriptRun) run(row *Row) {
 	r.wrote = r.wrote || row.Has(Write)
 	switch {
 	case r.apart != nil && row.TimeoutMillis && row.TimeoutAt(c.Args) > 0:
-		c.Out.Error(errNoBlock(c.Args[0]))
+		c.readArgs(row.Has(Write)) // it refuses BLOCK, or a mistake before it
 	case r.apart != nil && (row.Route == Everywhere || hasKeys(row, c.Args)):
 		c.Out.B = append(c.Out.B, r.apart(row, c.Args, c.DB, c.Out.Proto)...)
 	case r.apart != nil: // the handler says what is wrong

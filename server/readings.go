@@ -65,3 +65,8 @@ func (s *Server) AwaitLoops() { s.onLoops(func(*loop) {}) }
 
 // KeyRateShare is [usage.Node.KeyRateShare].
 func (s *Server) KeyRateShare(slot int) float64 { return s.usage.KeyRateShare(slot) }
+
+// KeySamples is [usage.Node.KeySamples].
+func (s *Server) KeySamples(slot int, opsPerSec float64) float64 {
+	return s.usage.KeySamples(slot, opsPerSec)
+}

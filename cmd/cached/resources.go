@@ -23,7 +23,8 @@ func recordResources(w watched) (stop func()) {
 	}
 	resources.Offer(w.survey, recorder, capacity)
 	advice.Offer(w.survey, advice.Self{
-		Node: w.server.Node(), Recorder: recorder, Capacity: capacity, AwaitLoops: w.server.AwaitLoops, KeyRateShare: w.server.KeyRateShare,
+		Node: w.server.Node(), Recorder: recorder, Capacity: capacity, AwaitLoops: w.server.AwaitLoops,
+		KeyRateShare: w.server.KeyRateShare, KeySamples: w.server.KeySamples,
 	})
 	doctor.Offer(w.survey, doctor.Self{
 		Node: w.server.Node(), Root: root, OpenFiles: w.server.OpenFiles(), Capacity: capacity,

@@ -86,6 +86,8 @@ type Slot struct {
 	Key      string  // its most used key, as quoted text; "" = none stands out
 	KeyOps   float64 // at least
 	KeyError float64 // so many more at most, as nodes only sample the keys
+
+	FewSamples bool // the slot is so new at its node that the samples cannot show whether one key stands out
 }
 
 // Judge applies all rules. The most urgent advice comes first. The list is never nil.

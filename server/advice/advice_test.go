@@ -57,6 +57,7 @@ func TestNoFalseAlarm(t *testing.T) {
 		"no nodes":     func(c *Cluster, _, _ *Node) { c.Nodes = nil },
 		"one node":     func(c *Cluster, _, _ *Node) { c.Nodes = c.Nodes[:1] },
 		"no figures":   everywhere(func(n *Node) { n.Figures = Figures{} }),
+		"few samples":  func(_ *Cluster, _, b *Node) { hot(b, Slot{Slot: 7, Ops: 30000, FewSamples: true}) },
 		"no maxmemory": everywhere(func(n *Node) { n.MemoryLimit = 0 }),
 		"a full cache": everywhere(func(n *Node) {
 			n.Evicts, n.Now.MemoryUsed, n.Now.MemoryResident, n.Now.Evicted, n.Growth.Memory = true, gb-100, gb+50*mb, 5000, Trend{10, time.Minute}

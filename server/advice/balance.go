@@ -59,6 +59,9 @@ func hotSpots(c *Cluster) (list []Advice) {
 	for i := range c.Nodes {
 		n := &c.Nodes[i]
 		for _, s := range c.hot(n) {
+			if s.FewSamples { // the two causes ask for different actions
+				continue
+			}
 			a := Advice{Severity: Warning, Node: n.Addr}
 			if s.Ops < leastLoad || nodes == 1 {
 				a.Severity = Info

@@ -25,6 +25,9 @@ const (
 	hotSlots = 3   // of a node that are looked at
 	hotKeys  = 256 // among which the most used keys of those slots are looked for
 
+	// leastSamples is how many samples of a slot's keys show whether one of them gets most requests. A slot with leastHot requests a second has 31 in the long run.
+	leastSamples = 25
+
 	probeFor   = 600 * time.Millisecond // how long a node watches whether its loops get to run
 	probeEvery = 10 * time.Millisecond
 	stall      = 10 * time.Millisecond // a delay that clients notice
@@ -45,6 +48,8 @@ type Self struct {
 	AwaitLoops func() // returns when each event loop has had a turn
 	// KeyRateShare is the share of their true rate that HotKeys tells of the keys of a slot that has just come to this node.
 	KeyRateShare func(slot int) float64
+	// KeySamples is about how many samples HotKeys has of the keys of a slot with so many requests a second.
+	KeySamples func(slot int, opsPerSec float64) float64
 }
 
 // Offer has this node tell others its figures, and offers the view. The view takes about a second, as nodes watch their loops meanwhile.
@@ -145,6 +150,7 @@ func (s Self) figures() Figures {
 	keys := s.Node.HotKeys(hotKeys)
 	for i := range f.HotSlots {
 		slot := &f.HotSlots[i]
+		slot.FewSamples = s.KeySamples(slot.Slot, slot.Ops) < leastSamples
 		if at := slices.IndexFunc(keys, func(k command.HotKey) bool { return int(k.Slot) == slot.Slot }); at >= 0 {
 			k, share := &keys[at], s.KeyRateShare(slot.Slot)
 			slot.Key, slot.KeyOps, slot.KeyError = keyText(k), min(slot.Ops, k.OpsPerSec/share), k.Error/share

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/internal/testenv"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/command"
@@ -121,5 +122,15 @@ func TestHotKeysLong(t *testing.T) {
 	h.count([]byte(long+"1"), 4)
 	if h.used != 3 {
 		t.Error("a key of another database is the same")
+	}
+}
+
+// TestKeySamples: a rate stands for few samples while its slot is new, and for those of rateTau in the long run.
+func TestKeySamples(t *testing.T) {
+	n := &Node{began: clock.Mono() - time.Hour}
+	n.tenure.since[1] = n.began
+	n.tenure.since[2] = clock.Mono() + time.Hour // it stays new, however slowly the test runs
+	if old, fresh := n.KeySamples(1, 200), n.KeySamples(2, 200); math.Round(old) != 31 || fresh <= 0 || fresh >= 1 {
+		t.Errorf("%.2f samples of an old slot and %.2f of a new one, want 31 and less than 1", old, fresh)
 	}
 }

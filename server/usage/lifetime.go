@@ -13,3 +13,11 @@ func (n *Node) KeyRateShare(slot int) float64 {
 	defer n.tenure.Unlock()
 	return fullness(now-max(n.began, n.tenure.since[slot])) / fullness(now-n.began)
 }
+
+// KeySamples is about how many samples [Node.Keys] has of the keys of a slot with so many requests a second. They are few while the slot is new here.
+func (n *Node) KeySamples(slot int, opsPerSec float64) float64 {
+	now := clock.Mono()
+	n.tenure.Lock()
+	defer n.tenure.Unlock()
+	return opsPerSec * rateTau.Seconds() * fullness(now-max(n.began, n.tenure.since[slot])) / hotEvery
+}

@@ -8,7 +8,7 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { goleak.VerifyTestMain(testenv.AfterProbes{M: m}) }
 
 // plainly leaves a test to the run without the race detector, under which each cluster takes a processor for half a minute.
 func plainly(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { goleak.VerifyTestMain(testenv.AfterProbes{M: m}) }
 
 const (
 	testTimeout = time.Second

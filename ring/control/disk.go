@@ -1,6 +1,7 @@
 package control
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -184,17 +185,30 @@ func clipDisk(err error) string {
 	return text[:min(len(text), maxDiskText)]
 }
 
-// reserve makes the file at least as large as diskReserve, with bytes that are really on the disk. The database ignores
-// what follows its end.
+// reserve allocates the first diskReserve bytes of the file on the disk, so that a full disk does not stop the log.
+// The database must be closed. It grows by truncation, which leaves holes, and it ignores what follows its last page.
 func reserve(path string) error {
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND, 0)
+	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		return err
 	}
-	st, err := f.Stat()
-	if err == nil && st.Size() < diskReserve {
-		_, err = f.Write(make([]byte, diskReserve-st.Size()))
-		err = errors.Join(err, f.Sync())
+	return errors.Join(fillHoles(f), f.Close())
+}
+
+// fillHoles overwrites with zeros each block below diskReserve that reads as zeros. It never rewrites data.
+func fillHoles(f *os.File) error {
+	const blockBytes = 4 << 10
+	content, zeros := make([]byte, diskReserve), make([]byte, blockBytes)
+	if _, err := f.ReadAt(content, 0); err != nil && !errors.Is(err, io.EOF) {
+		return err
 	}
-	return errors.Join(err, f.Close())
+	for at := 0; at < diskReserve; at += blockBytes {
+		if !bytes.Equal(content[at:at+blockBytes], zeros) {
+			continue
+		}
+		if _, err := f.WriteAt(zeros, int64(at)); err != nil {
+			return err
+		}
+	}
+	return f.Sync()
 }

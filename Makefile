@@ -1,14 +1,11 @@
 # ringcache. `make` lists the targets; `make check` is what CI runs. Needed: Go and make; the linters build from source.
 
-FUZZTIME ?= 3000x
-# Of one package's tests: those of whole clusters take six minutes on a quiet machine.
-TIMEOUT  ?= 25m
 VERSION  ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 TOOLS    := bin/tools
 LINTERS  := $(TOOLS)/golangci-lint $(TOOLS)/gofumpt $(TOOLS)/foreign
 
 .DEFAULT_GOAL := help
-.PHONY: help build test race raced pointers fuzz ahead cover bench pgo microbench bench-compare check soak clients bullmq redis-tests lint fmt docs clean
+.PHONY: help build test race fuzz cover bench pgo microbench bench-compare check soak clients lint fmt docs clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -17,70 +14,46 @@ help: ## list the targets
 build: ## build bin/cached and bin/cachectl
 	CGO_ENABLED=0 go build -trimpath -pgo=cmd/cached/default.pgo -ldflags "-s -w -X main.version=$(VERSION)" -o bin/ ./cmd/...
 
-# With the redis-server that replies are compared with in front, where the system's own is another version.
-WITH_REDIS := PATH="$$(.ci/redis)"
+# Tests and linters compile alike, so they share the build cache, also between clones. They need no C compiler, no
+# profile and no debug information; vet is one of the linters.
+test race fuzz cover lint soak: export CGO_ENABLED := 0
+test race fuzz cover lint soak: export GOFLAGS += -trimpath -vet=off -pgo=off -gcflags=all=-dwarf=false
 
-test: ## run the tests
-	$(WITH_REDIS) go test -timeout $(TIMEOUT) ./...
+# Runs `go test` once for each list of arguments after a `--`, and prints one report.
+REPORT := go run ./internal/testenv/report
 
-# A race detector finds nothing where there are no goroutines. So packages that start some are run whole; where only tests do, those files' tests. The
-# benchmarks start processes, one at a time.
-RACY     := grep -rlE --include='*.go' --exclude-dir=bin --exclude-dir=tools '^[[:space:]]*go [a-z]|[.]Go[(][^)]*' .
-RACED     = $(shell $(RACY) --exclude='*_test.go' | sed 's|/[^/]*$$||' | grep -v '^./bench$$' | sort -u)
-RACED_IN  = $(foreach file,$(filter %_test.go,$(shell $(RACY))),$(if $(filter $(patsubst %/,%,$(dir $(file))),$(RACED) ./bench),,$(file)))
+# Further flags of `go test`, such as -count=1; and the time after which `make test` warns.
+TESTFLAGS ?=
+BUDGET    ?= 4m
 
-# It checks pointers as well. Packages that make memory of their own into slices, and start no goroutines, have that checked without it, ten times as fast.
-UNSAFE    = $(filter-out $(RACED),$(shell grep -rl --include='*.go' --exclude-dir=bin --exclude-dir=tools --exclude='*_test.go' 'unsafe[.]Slice' . | sed 's|/[^/]*$$||' | sort -u))
+# The longest packages start first. Four run at a time, because tests of clusters mostly wait.
+ALL     := -timeout 20m -p 4 ./internal/clustertest ./server ./...
+VIRTUAL := -tags front_portable -run '^TestVirtual' ./server
 
-# Nodes are ten times slower under it, so tests of clusters run alone.
-CLUSTERS := ./internal/clustertest
+test: ## run the tests that every change must pass
+	@$(REPORT) -budget $(BUDGET) -- $(TESTFLAGS) $(ALL) -- $(TESTFLAGS) $(VIRTUAL)
 
-# They begin first, so that no processor is idle while the last of them runs.
-LONGEST := ./server ./ring/control
-
-# Without -pgo=off, all that cmd/cached consists of would be compiled a second time, with its profile.
-RACE := CGO_ENABLED=1 go test -race -pgo=off -short -timeout $(TIMEOUT)
-
-race: raced pointers ## run the tests under the race detector, in their short form, where there are goroutines; check pointers elsewhere
-
-raced:
-	$(RACE) $(CLUSTERS)
-	$(RACE) $(LONGEST) $(filter-out $(CLUSTERS) $(LONGEST),$(RACED))
-	$(RACE) $(sort $(dir $(RACED_IN))) \
-		-run "^($$(sed -n 's/^func \(Test[A-Za-z0-9_]*\)(.*/\1/p' $(RACED_IN) | paste -sd '|'))$$"
-
-pointers:
-	go test -short -gcflags=-d=checkptr -timeout $(TIMEOUT) $(UNSAFE)
-
-# Our packages are instrumented, so that inputs which reach new code of them are built upon; `go test -fuzz` would compile all libraries, and Go's
-# own, anew for it. What only debuggers read takes an eighth of the compiling. What fails is under the package's testdata.
-FUZZ_FLAGS := -gcflags='github.com/ringcache/ringcache/...=-dwarf=false -d=libfuzzer'
-FUZZED = $(shell grep -rl --include='*_test.go' --exclude-dir=bin --exclude-dir=tools '^func Fuzz' . | sed 's|/[^/]*$$||' | sort -u)
-
-fuzz: ## run every fuzz target for FUZZTIME: 3000x is a number of inputs, 30s a time
-	@mkdir -p bin/fuzz
-	@go test -c $(FUZZ_FLAGS) -o bin/fuzz/ $(FUZZED)
-	@set -e; for pkg in $(FUZZED); do \
-		sed -n 's/^func \(Fuzz[A-Za-z0-9_]*\)(.*/\1/p' "$$pkg"/*_test.go | while read -r name; do \
-			echo "$$pkg $$name"; \
-			out=$$(cd "$$pkg" && "$(CURDIR)/bin/fuzz/$${pkg##*/}.test" -test.run '^$$' -test.fuzz "^$$name$$" -test.fuzztime $(FUZZTIME) \
-				-test.fuzzcachedir "$(CURDIR)/bin/fuzz/cache" 2>&1) || { echo "$$out"; exit 1; }; \
-			case $$out in *"without coverage guidance"*) echo "$$out"; exit 1;; esac; \
-		done; \
-	done
-
-# `go list` compiles as the tests do, and links nothing.
-AHEAD := go list -export -test -deps
-
-ahead: $(LINTERS) ## compile what lint, race and fuzz need, for CI, which does so while other tests wait
-	@CGO_ENABLED=1 $(AHEAD) -race -pgo=off $(sort $(RACED) $(dir $(RACED_IN))) >/dev/null
-	@$(AHEAD) $(FUZZ_FLAGS) $(FUZZED) >/dev/null
-
-cover: ## test coverage of the whole tree by every test, and its page bin/cover.html
+cover: ## statement coverage by `make test`, and its page bin/cover.html
 	@mkdir -p bin
-	go test -coverpkg ./... -coverprofile bin/cover.out ./...
-	go tool cover -html bin/cover.out -o bin/cover.html
+	@$(REPORT) -- -coverpkg ./... -coverprofile bin/cover.out $(ALL) -- -coverpkg ./... -coverprofile bin/virtual.out $(VIRTUAL)
+	@grep -v -e '^mode:' -e poll_portable.go bin/virtual.out >>bin/cover.out
+	@go tool cover -html bin/cover.out -o bin/cover.html
 	@go tool cover -func bin/cover.out | tail -1
+
+# Most tests of these packages compute on one goroutine, so only those named TestConcurrent... run under the race
+# detector. The store manages its own memory, so all its tests run with the cheaper pointer checks.
+SEQUENTIAL := ./replication ./server/command ./server/script ./server/store
+RACED       = $(filter-out $(shell go list $(SEQUENTIAL) ./bench ./ring ./replication/txn ./internal/tidy),$(shell go list ./...))
+
+race: ## run the tests under the race detector, which needs a C compiler
+	@CGO_ENABLED=1 $(REPORT) -- $(TESTFLAGS) -race -timeout 20m -p 3 ./internal/clustertest ./server $(RACED) \
+		-- $(TESTFLAGS) -race -run '^TestConcurrent' $(SEQUENTIAL) -- $(TESTFLAGS) -race $(VIRTUAL) \
+		-- $(TESTFLAGS) -gcflags=-d=checkptr ./server/store
+
+FUZZTIME ?= 500x
+
+fuzz: ## run every fuzz target for FUZZTIME: 500x is a number of inputs, 30s a time
+	@.ci/fuzz $(FUZZTIME)
 
 bench: ## compare ringcache with its peers, and write docs/benchmarks/peers.md and its charts; BENCH holds further flags
 	go run ./bench -report docs/benchmarks -size 32,1024,16384 -clients 50,1,1000 $(BENCH)
@@ -119,23 +92,17 @@ bench-compare: $(TOOLS)/benchstat ## compare the stages of a request with those 
 	done; done; done
 	@$(TOOLS)/benchstat base=$(COMPARE)/base.txt now=$(COMPARE)/now.txt
 
-check: ## all that CI runs: lint, build, test, race, fuzz; prints how long each takes
-	@bash .ci/check
+check: ## all that CI runs: build, test, lint, race, fuzz; prints the time of each
+	@.ci/check
 
-soak: ## run the random tests with all their repetitions, the schedules of faults, and each fuzz target for a minute: for a night
-	$(WITH_REDIS) RINGCACHE_SOAK=yes RAPID_CHECKS=1000 go test -count=1 -timeout 2h ./...
-	$(WITH_REDIS) RINGCACHE_SOAK=yes go test -count=1 -race -short -timeout 2h ./...
-	$(MAKE) fuzz FUZZTIME=60s
+soak: export RINGCACHE_TEST_TIER := soak
+soak: ## the long, random and timed runs: for a night on a quiet machine
+	$(REPORT) -- -count=1 -timeout 3h -p 1 ./... -- -count=1 $(VIRTUAL) -- -count=1 -tags front_portable ./server/front
+	CGO_ENABLED=1 $(REPORT) -- -count=1 -timeout 3h -p 1 -race ./...
+	.ci/fuzz 60s
 
-clients: ## have client libraries of other languages find each key once, subscribe and cache: .ci/clients installs them under bin
+clients: ## install client libraries of other languages under bin, for `make check`
 	.ci/clients
-	RINGCACHE_CLIENTS="$(CURDIR)/bin/clients" go test -count=1 -v -run '^(TestEachKeyOnce|TestClientLibraries|TestLibrariesSubscribe|TestLibrariesCache)$$' ./internal/clustertest
-
-bullmq: ## run BullMQ's own tests against three nodes, or only those in FILES: .ci/bullmq installs them under bin
-	.ci/bullmq $(FILES)
-
-redis-tests: ## run Redis's own tests against one node and through one of three: .ci/redis-tests installs them under bin
-	.ci/redis-tests
 
 lint: $(LINTERS) ## formatting, linters (vet among them), whether macOS can compile it, and the types of the page
 	@unformatted=$$($(TOOLS)/gofumpt -l $$(git ls-files -co --exclude-standard '*.go')); \

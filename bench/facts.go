@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"runtime"
 	"strings"
 )
@@ -66,7 +65,7 @@ func field(text, name string) string {
 
 // firstOutput is the first line that a program prints.
 func firstOutput(ctx context.Context, program string, args ...string) string {
-	out, _ := exec.CommandContext(ctx, program, args...).CombinedOutput() // some answer their version with a status that is not 0
+	out, _ := newCommand(ctx, program, args...).CombinedOutput() // some answer their version with a status that is not 0
 	line, _, _ := bytes.Cut(bytes.TrimSpace(out), []byte("\n"))
 	if len(line) == 0 {
 		return program + ", version unknown"

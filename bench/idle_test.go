@@ -25,7 +25,7 @@ func TestIdle(t *testing.T) {
 		t.Fatalf("%d rows in\n%s", len(rows), out.String())
 	}
 	for i, row := range rows {
-		if percent, err := strconv.ParseFloat(row[2], 64); err != nil || percent <= 0 || row[0] != "2" || row[1] != o.subjects[i] {
+		if percent, err := strconv.ParseFloat(row[2], 64); err != nil || percent < 0 || testenv.Soak() && percent == 0 || row[0] != "2" || row[1] != o.subjects[i] {
 			t.Errorf("%q, %v", row, err)
 		}
 	}

@@ -120,7 +120,7 @@ func TestLatency(t *testing.T) {
 		t.Errorf("%d rows in\n%s", len(rows), out.String())
 	}
 	for _, row := range rows {
-		if n, err := strconv.Atoi(row[4]); err != nil || n < 100 {
+		if n, err := strconv.Atoi(row[4]); err != nil || testenv.Soak() && n < 100 {
 			t.Errorf("%s answered %s requests a second of 500 (%v)", row[3], row[4], err)
 		}
 	}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"math"
 	"os"
-	"os/exec"
 	"runtime"
 	"strconv"
 	"strings"
@@ -81,7 +80,7 @@ func patience(requests int) time.Duration {
 func redisBenchmark(ctx context.Context, limit time.Duration, args []string) (string, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("the server did not answer all requests within %v", limit))
 	defer cancel()
-	out, err := exec.CommandContext(ctx, "redis-benchmark", args...).CombinedOutput()
+	out, err := newCommand(ctx, "redis-benchmark", args...).CombinedOutput()
 	if err != nil {
 		return "", fmt.Errorf("redis-benchmark: %w\n%s", cmp.Or(context.Cause(ctx), err), out)
 	}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -10,6 +11,9 @@ import (
 	"syscall"
 	"time"
 )
+
+// newCommand prepares every child process. Tests replace it, so that no child outlives them.
+var newCommand = exec.CommandContext
 
 // process is one of a subject's.
 type process struct {
@@ -20,7 +24,7 @@ type process struct {
 
 func (s *subject) start(path string, args ...string) error {
 	p := &process{
-		Cmd: exec.Command(path, args...), log: filepath.Join(s.dir, fmt.Sprintf("%d-%d.log", s.port, len(s.procs))), ended: make(chan struct{}),
+		Cmd: newCommand(context.Background(), path, args...), log: filepath.Join(s.dir, fmt.Sprintf("%d-%d.log", s.port, len(s.procs))), ended: make(chan struct{}),
 	}
 	log, err := os.Create(p.log)
 	if err != nil {

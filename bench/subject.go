@@ -8,7 +8,6 @@ import (
 	"math/rand/v2"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -88,7 +87,12 @@ func buildCached(ctx context.Context, dir string, subjects []string) error {
 	if !slices.ContainsFunc(subjects, func(s string) bool { _, cached := cutBuild(s); return ours(s) && cached == "" }) {
 		return nil
 	}
-	out, err := exec.CommandContext(ctx, "go", "build", "-o", dir, "github.com/ringcache/ringcache/cmd/cached").CombinedOutput()
+	return goBuild(ctx, dir)
+}
+
+// goBuild writes this tree's cached into dir. Tests replace it, so that they build only once.
+var goBuild = func(ctx context.Context, dir string) error {
+	out, err := newCommand(ctx, "go", "build", "-o", dir, "github.com/ringcache/ringcache/cmd/cached").CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("go build: %w\n%s", err, out)
 	}
@@ -280,8 +284,9 @@ func addr(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(p
 
 // Ports of nodes, with the shard ports 5500 and the bus ports 10000 above, are below those that systems give to outgoing connections: a load has thousands of
 // these, and one could take the port of a node that is about to start. By their range no node's shard port is another one's client port or bus port.
+// They are above those of internal/testenv, as tests of both run at the same time.
 const (
-	lowestPort  = 12_000
+	lowestPort  = 15_500
 	highestPort = 16_500
 )
 

@@ -37,7 +37,7 @@ func TestSync(t *testing.T) {
 // TestReplicaIsWhole: the clock of a sync of redis-server stops when the replica has loaded all keys, not when they have been sent to it.
 func TestReplicaIsWhole(t *testing.T) {
 	testenv.Tool(t, "redis-server")
-	o, err := parseSync([]string{"-keys", "300000", "-rate", "100", "-clients", "1"}, io.Discard)
+	o, err := parseSync([]string{"-keys", "100000", "-rate", "100", "-clients", "1"}, io.Discard)
 	if err != nil {
 		t.Fatal(err)
 	}

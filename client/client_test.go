@@ -29,6 +29,9 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
+// TestServerOfExamples reports that TestMain has skipped the examples.
+func TestServerOfExamples(t *testing.T) { testenv.Tool(t, "redis-server") }
+
 func reader(text string) *replyReader {
 	return &replyReader{r: bufio.NewReaderSize(strings.NewReader(text), 16), max: 1 << 20}
 }

@@ -3,11 +3,11 @@ package client_test
 import (
 	"context"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"time"
 
 	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // startCluster starts a server for an example. A redis-server stands in for the nodes, because it need not be built.
@@ -15,7 +15,7 @@ func startCluster() (addresses []string, stop func()) {
 	dir, err := os.MkdirTemp("", "example")
 	check(err)
 	socket := filepath.Join(dir, "s")
-	server := exec.Command("redis-server", "--port", "0", "--unixsocket", socket, "--save", "", "--dir", dir)
+	server := testenv.Command("redis-server", "--port", "0", "--unixsocket", socket, "--save", "", "--dir", dir)
 	check(server.Start())
 	stop = func() {
 		server.Process.Kill()

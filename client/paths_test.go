@@ -2,7 +2,6 @@ package client
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -15,7 +14,7 @@ const modulePath = "github.com/ringcache/ringcache"
 // goIn runs the go command in dir with more of an environment.
 func goIn(t *testing.T, dir string, env []string, args ...string) string {
 	t.Helper()
-	cmd := exec.Command(testenv.Tool(t, "go"), args...)
+	cmd := testenv.Command(testenv.Tool(t, "go"), args...)
 	cmd.Dir, cmd.Env = dir, append(os.Environ(), env...)
 	out, err := cmd.CombinedOutput()
 	if err != nil {
@@ -49,13 +48,9 @@ func TestUsersOfOtherPaths(t *testing.T) {
 func TestInstallByPath(t *testing.T) {
 	t.Parallel()
 	git := func(args ...string) string {
-		out, err := exec.Command(testenv.Tool(t, "git"), args...).Output()
-		switch {
-		case err == nil:
-		case os.Getenv("CI") != "":
-			t.Fatalf("git %s: %v, and CI is set", strings.Join(args, " "), err)
-		default:
-			t.Skip("these files are not in a git repository, as in an unpacked archive")
+		out, err := testenv.Command(testenv.Tool(t, "git"), args...).Output()
+		if err != nil {
+			testenv.Missing(t, "a git clone of ringcache")
 		}
 		return strings.TrimSpace(string(out))
 	}

@@ -456,8 +456,8 @@ func TestSecondConnection(t *testing.T) {
 	c.equal(7, p, r)
 }
 
-// TestHelloBesideALongEffect: who takes a new connection of a primary does not wait for an effect that came by the one before.
-func TestHelloBesideALongEffect(t *testing.T) {
+// TestConcurrentHelloBesideALongEffect: who takes a new connection of a primary does not wait for an effect that came by the one before.
+func TestConcurrentHelloBesideALongEffect(t *testing.T) {
 	c, p, r, l := pair(t, 7)
 	p.run(7, 0, writeid.ID{}, "SET", "k", "v")
 	c.take(l, 1<<20)

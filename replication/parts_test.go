@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/testenv"
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/ring"
 )
@@ -109,7 +110,7 @@ func TestRecordsOutliveARestart(t *testing.T) {
 }
 
 func TestBuffer(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 0))
 	random := rand.NewChaCha8([32]byte{byte(seed)})
 	var b buffer

@@ -7,14 +7,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/testenv"
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/ring"
 )
 
 // TestRecall compares what is known of repeated requests with all that was ever noted, while records come and go.
 func TestRecall(t *testing.T) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := testenv.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 1))
 	var q Requests
 	type key struct {
@@ -90,13 +90,14 @@ func TestNewRequestsNeedNoMap(t *testing.T) {
 
 // TestRecordsBySlot: those of each slot are found while others come and go.
 func TestRecordsBySlot(t *testing.T) {
+	rng := testenv.Rand(t)
 	var q Requests
 	o := func() *origin { return q.shards[1].mu.origins[1] }
 	low := uint64(1)
 	for number := uint64(1); number < 3*recallUnused; number++ {
 		q.Done(writeid.ID{Origin: 1, Number: number, Low: low}, uint16(number*7%100), nil)
 		if number%1000 == 0 {
-			low = number - uint64(rand.IntN(500))
+			low = number - uint64(rng.IntN(500))
 		}
 		pause := number > recallUnused && number < 2*recallUnused+5000 // nobody looks for so long that the index is dropped
 		if pause || number != 10 && number%5000 != 0 {

@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
 
+	"github.com/ringcache/ringcache/internal/testenv"
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/ring"
@@ -436,24 +436,8 @@ func simulate(t *testing.T, seed uint64, steps int) {
 	})
 }
 
-// TestSimulation runs fixed and random seeds. RINGCACHE_SEED=n runs that seed alone.
 func TestSimulation(t *testing.T) {
-	if text := os.Getenv("RINGCACHE_SEED"); text != "" {
-		seed, err := strconv.ParseUint(text, 10, 64)
-		if err != nil {
-			t.Fatal(err)
-		}
+	for seed := range testenv.Seeds(t, testenv.Often(20, 6)) {
 		simulate(t, seed, 4000)
-		return
-	}
-	seeds, steps := 20, 4000
-	if testing.Short() {
-		seeds, steps = 3, 2000
-	}
-	for seed := range uint64(seeds) {
-		simulate(t, seed, steps)
-	}
-	for range seeds / 3 {
-		simulate(t, rand.Uint64(), steps)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/testenv"
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/ring"
 )
@@ -233,7 +234,7 @@ func BenchmarkAttach(b *testing.B) {
 
 // Loops append to slots, each under its lock, while another has the connection, a third changes maps and reports, and replies are looked
 // at: what the race detector watches.
-func TestManyLoops(t *testing.T) {
+func TestConcurrentManyLoops(t *testing.T) {
 	c, p, r, l := pair(t, 1, 2, 3, 4)
 	const writes = 2000
 	var loops, rest sync.WaitGroup
@@ -285,7 +286,7 @@ func TestManyLoops(t *testing.T) {
 		loops.Wait()
 		close(done)
 	}()
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	for running := true; running; {
 		select {

@@ -5,6 +5,8 @@ import (
 	"math"
 	"math/rand/v2"
 	"testing"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // spread is how uneven primaries are: the largest distances from the share, as fractions, in each dimension, and of all bytes.
@@ -202,7 +204,7 @@ func TestBalance(t *testing.T) {
 		{"Zipf 1", zipf(1, 1), 6, 1.05, 0},
 	}
 	for _, c := range clusters {
-		if testing.Short() && c.name != "three to four" && c.name != "five to six in zones" {
+		if !testenv.Soak() && c.name != "three to four" && c.name != "five to six in zones" {
 			continue
 		}
 		m := c.make(t)
@@ -233,7 +235,7 @@ func TestBalance(t *testing.T) {
 // themselves, and that all have their share of slots and bytes nevertheless.
 func TestBalanceHot(t *testing.T) {
 	for _, c := range clusters {
-		if testing.Short() && c.before > 5 || c.name == "three to four of different weights" {
+		if !testenv.Soak() && c.before > 5 || c.name == "three to four of different weights" {
 			continue
 		}
 		t.Run(c.name, func(t *testing.T) {
@@ -307,6 +309,7 @@ func TestBalanceFree(t *testing.T) {
 
 // TestBalanceStrange holds that costs which cannot be do no harm, and that pinned slots stay whatever they carry.
 func TestBalanceStrange(t *testing.T) {
+	testenv.CheckOnly(t, "it computes for seconds")
 	m := clusters[1].make(t)
 	costs := costsBy(func(slot int) (float64, float64) { return float64(slot), math.Inf(1) })
 	costs[1] = Cost{Keys: -1, Bytes: math.MinInt64, Ops: math.NaN()}

@@ -7,6 +7,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // three is a formed cluster of three nodes; the first is primary of all slots with the second as replica in sync.
@@ -206,7 +208,7 @@ func TestNodeChanges(t *testing.T) {
 
 // TestNodesComeAndGo holds that a node's place in the list means nothing: slots follow their nodes by id.
 func TestNodesComeAndGo(t *testing.T) {
-	rapid.Check(t, func(r *rapid.T) {
+	testenv.Property(t, 30, func(r *rapid.T) {
 		seed := rapid.Uint64().Draw(r, "seed")
 		members := testMembers(seed, 6)
 		m := withNodes(t, NewMap(), members[:4]...)

@@ -7,6 +7,8 @@ import (
 	"reflect"
 	"slices"
 	"testing"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // testID is the i-th node id of a seed: random digits, so that the order of ids is not that of the calls.
@@ -24,9 +26,9 @@ func testMembers(seed uint64, n int) []Member {
 	return members
 }
 
-// sizes are the clusters that the promises are held on: 3 to 20 nodes, with -short a few of them, which is enough for -race.
+// sizes are the clusters that the promises are held on: 3 to 20 nodes, and outside `make soak` a few of them.
 func sizes() []int {
-	if testing.Short() {
+	if !testenv.Soak() {
 		return []int{3, 10, 20}
 	}
 	all := make([]int, 18)

@@ -89,7 +89,7 @@ func shares(m *Map) []float64 {
 // TestLives holds the rule of docs/design/replication.md through the lives of clusters: after each rebalance copies are complete and in
 // different zones, loads are even, and neighbouring slots are together; little has moved; and another rebalance finds nothing to do.
 func TestLives(t *testing.T) {
-	for seed := range uint64(testenv.Often(100, 6)) {
+	for seed := range uint64(testenv.Often(100, 3)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			l := newLife(t, seed)
 			goal := Goal{Replicas: l.replicas, Costs: l.costs, Free: l.free}

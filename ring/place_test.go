@@ -4,11 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"math/rand/v2"
 	"slices"
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 func TestPlaceRefuses(t *testing.T) {
@@ -60,7 +61,8 @@ func TestFreshIsFair(t *testing.T) {
 }
 
 func TestPlaceIgnoresOrder(t *testing.T) {
-	rapid.Check(t, func(r *rapid.T) {
+	rng := testenv.Rand(t)
+	testenv.Property(t, 30, func(r *rapid.T) {
 		members := testMembers(rapid.Uint64().Draw(r, "seed"), rapid.IntRange(1, 8).Draw(r, "nodes"))
 		for i := range members {
 			members[i].Weight = rapid.IntRange(0, 3).Draw(r, "weight")
@@ -68,7 +70,7 @@ func TestPlaceIgnoresOrder(t *testing.T) {
 		}
 		a := must(Place(members))(t)
 		shuffled := slices.Clone(members)
-		rand.Shuffle(len(members), func(i, j int) { shuffled[i], shuffled[j] = shuffled[j], shuffled[i] })
+		rng.Shuffle(len(members), func(i, j int) { shuffled[i], shuffled[j] = shuffled[j], shuffled[i] })
 		b := must(Place(shuffled))(t)
 		if !slices.Equal(a.Members, b.Members) || a.Primary != b.Primary {
 			r.Fatal("another order, another placement")

@@ -4,11 +4,13 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // TestSince has maps change at random, and compares what the last one says of its past with the maps that there were.
 func TestSince(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	past := []*Map{settledMap(t, testMembers(3, 4), 1)}
 	known := 0

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // checkTarget holds everything that Target promises of its result on a map, for the nodes that may hold slots, where it is not known
@@ -183,7 +185,7 @@ func TestHeirs(t *testing.T) {
 
 // TestTargetHoldsAlways walks through random lives of clusters: nodes join, drain, change weight, die and are replaced.
 func TestTargetHoldsAlways(t *testing.T) {
-	rapid.Check(t, func(r *rapid.T) {
+	testenv.Property(t, 4, func(r *rapid.T) {
 		seed := rapid.Uint64().Draw(r, "seed")
 		replicas := rapid.IntRange(0, 3).Draw(r, "replicas")
 		zones := rapid.SampledFrom([][]string{{""}, {"a", "b"}, {"a", "b", "c"}}).Draw(r, "zones")

@@ -76,19 +76,21 @@ func TestMovedRequestKeepsItsName(t *testing.T) {
 	}
 }
 
-// TestMovedAtOnce: an owner that cannot serve yet sends waiting requests back as fast as they come. They are not sent again at once.
-func TestMovedAtOnce(t *testing.T) {
-	nd, links, nodes := played(t, testSettings)
-	owner, asker := awaitLink(t, nd, links, nodes[1]), nodes[1].dialAs(t, nd)
-	line := "TAKE " + keyOn(1, 2, "far") + " 0"
-	asker.numbered(bus.Header{ID: 1, Hops: 1, Epoch: 1, Conn: 1}, writeid.ID{Origin: 7, Number: 1, Low: 1}, cmd(line))
-	began := time.Now()
-	for range 10 {
-		owner.moved(owner.expect(line).ID, cmd(line))
-	}
-	if took := time.Since(began); took < 200*time.Millisecond {
-		t.Errorf("it was sent ten times in %v", took)
-	}
+// TestVirtualMovedAtOnce: an owner that cannot serve yet sends waiting requests back as fast as they come. They are not sent again at once.
+func TestVirtualMovedAtOnce(t *testing.T) {
+	virtually(t, func(t *testing.T) {
+		nd, links, nodes := played(t, testSettings)
+		owner, asker := awaitLink(t, nd, links, nodes[1]), nodes[1].dialAs(t, nd)
+		line := "TAKE " + keyOn(1, 2, "far") + " 0"
+		asker.numbered(bus.Header{ID: 1, Hops: 1, Epoch: 1, Conn: 1}, writeid.ID{Origin: 7, Number: 1, Low: 1}, cmd(line))
+		began := time.Now()
+		for range 10 {
+			owner.moved(owner.expect(line).ID, cmd(line))
+		}
+		if took := time.Since(began); took < 200*time.Millisecond {
+			t.Errorf("it was sent ten times in %v", took)
+		}
+	})
 }
 
 // TestRepeatIsPrepared: a write comes back to its client's own node, which has its keys by then, and has a worker prepare it. It is not over before it is done.
@@ -129,7 +131,6 @@ func TestRepeatIsPrepared(t *testing.T) {
 
 // TestRepeatHasTwoOwners: the keys of a write that is not cut have two owners when it is sent again. It may have been done.
 func TestRepeatHasTwoOwners(t *testing.T) {
-	patiently(t)
 	var links <-chan *peerLink
 	nodes := startSomeWith(t, 2, 1, 1, testSettings, func(nodes []*testNode) { nodes[0].old, links = true, nodes[1].play(t) })
 	nd := nodes[0]
@@ -302,32 +303,34 @@ func TestWaiterOfDownNode(t *testing.T) {
 	c.want("EXISTS "+key, ":1|")
 }
 
-// TestMovedInVain: an owner that cannot serve sends a waiting request back again and again. It is given up when it has been held for as long as others are.
-func TestMovedInVain(t *testing.T) {
-	nd, links, nodes := played(t, testSettings)
-	nd.setHold(300 * time.Millisecond)
-	owner, asker := awaitLink(t, nd, links, nodes[1]), nodes[1].dialAs(t, nd)
-	line := "TAKE " + keyOn(1, 2, "far") + " 0"
-	asker.numbered(bus.Header{ID: 1, Hops: 1, Epoch: 1, Conn: 1}, writeid.ID{Origin: 7, Number: 1, Low: 1}, cmd(line))
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		for {
-			h, raw, err := owner.tryRequest()
-			if err != nil {
-				return
+// TestVirtualMovedInVain: an owner that cannot serve sends a waiting request back again and again. It is given up when it has been held for as long as others are.
+func TestVirtualMovedInVain(t *testing.T) {
+	virtually(t, func(t *testing.T) {
+		nd, links, nodes := played(t, testSettings)
+		nd.setHold(300 * time.Millisecond)
+		owner, asker := awaitLink(t, nd, links, nodes[1]), nodes[1].dialAs(t, nd)
+		line := "TAKE " + keyOn(1, 2, "far") + " 0"
+		asker.numbered(bus.Header{ID: 1, Hops: 1, Epoch: 1, Conn: 1}, writeid.ID{Origin: 7, Number: 1, Low: 1}, cmd(line))
+		ended := make(chan struct{})
+		go func() {
+			defer close(ended)
+			for {
+				h, raw, err := owner.tryRequest()
+				if err != nil {
+					return
+				}
+				b := bus.AppendHeader(nil, bus.Header{Bytes: uint32(len(raw)), ID: h.ID, Type: bus.FrameReply, Flags: bus.FlagMoved})
+				if _, err := owner.nc.Write(append(b, raw...)); err != nil {
+					return
+				}
 			}
-			b := bus.AppendHeader(nil, bus.Header{Bytes: uint32(len(raw)), ID: h.ID, Type: bus.FrameReply, Flags: bus.FlagMoved})
-			if _, err := owner.nc.Write(append(b, raw...)); err != nil {
-				return
-			}
+		}()
+		if _, reply := asker.answered(); !strings.HasPrefix(reply, "-CLUSTERDOWN ") {
+			t.Errorf("got %q", reply)
 		}
-	}()
-	if _, reply := asker.answered(); !strings.HasPrefix(reply, "-CLUSTERDOWN ") {
-		t.Errorf("got %q", reply)
-	}
-	owner.nc.Close()
-	<-ended
+		owner.nc.Close()
+		<-ended
+	})
 }
 
 // TestWaitsTwiceAtHome: a request has come back to its client's own node by way of another, which has fallen silent, and waits there in its own right as well. That one
@@ -352,7 +355,6 @@ func TestWaitsTwiceAtHome(t *testing.T) {
 
 // TestPassedOnForDownNode: what was passed on for a client of a node that is down waits at the third node no more.
 func TestPassedOnForDownNode(t *testing.T) {
-	patiently(t)
 	var links <-chan *peerLink
 	nodes := startSomeWith(t, 3, 1, 1, testSettings, func(nodes []*testNode) { links = nodes[1].play(t) })
 	nd := nodes[0]
@@ -392,7 +394,6 @@ func TestComesHomeLate(t *testing.T) {
 
 // TestComesLateToNextOwner: the same where the keys have gone on to a replica of the client's own node by then.
 func TestComesLateToNextOwner(t *testing.T) {
-	patiently(t)
 	var links <-chan *peerLink
 	nodes := startSomeWith(t, 3, 2, 1, testSettings, func(nodes []*testNode) {
 		links = nodes[2].play(t)
@@ -430,7 +431,6 @@ func TestComesLateToNextOwner(t *testing.T) {
 
 // TestComesHomeByNextOwner: the same where the request had gone to another owner before, which has sent it back.
 func TestComesHomeByNextOwner(t *testing.T) {
-	patiently(t)
 	var first, second <-chan *peerLink
 	nodes := startSomeWith(t, 3, 1, 1, testSettings, func(nodes []*testNode) { first, second = nodes[1].play(t), nodes[2].play(t) })
 	nd := nodes[0]

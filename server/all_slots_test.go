@@ -133,7 +133,7 @@ func endless(t *testing.T, nd *testNode, key string) (kill func()) {
 
 // TestAllSlotsBehindScript: a transaction needs all slots, and a script has one of them. Others go on meanwhile.
 func TestAllSlotsBehindScript(t *testing.T) {
-	nodes := startNodes(t, 2, 1)
+	nodes := startImpatient(t, 2, 2, 1, testSettings)
 	kill := endless(t, nodes[0], keyIn(1000, 2000, 2))
 	wide, other := nodes[1].client(t), nodes[1].client(t)
 	wide.sendMulti("DBSIZE")
@@ -147,30 +147,34 @@ func TestAllSlotsBehindScript(t *testing.T) {
 	wide.wantReply("*1|:1|")
 }
 
-// TestAllSlotsWithoutOwner: a transaction needs all slots, and the owner of some is silent. The slots of the other nodes are served meanwhile.
-func TestAllSlotsWithoutOwner(t *testing.T) {
-	nodes := startSome(t, 3, 2, 1, testSettings)
-	wide, other := nodes[0].client(t), nodes[0].client(t)
-	wide.sendMulti("DBSIZE")
-	for range 3 {
-		if !wide.silent() {
-			t.Fatal("the transaction has not waited for the owner")
+// TestVirtualAllSlotsWithoutOwner: a transaction needs all slots, and the owner of some is silent. The slots of the other nodes are served meanwhile.
+func TestVirtualAllSlotsWithoutOwner(t *testing.T) {
+	virtually(t, func(t *testing.T) {
+		nodes := startImpatient(t, 3, 2, 1, testSettings)
+		wide, other := nodes[0].client(t), nodes[0].client(t)
+		wide.sendMulti("DBSIZE")
+		for range 3 {
+			if !wide.silent() {
+				t.Fatal("the transaction has not waited for the owner")
+			}
+			other.want("SET "+keyOn(1, 3, "k")+" 1", "+OK|")
 		}
-		other.want("SET "+keyOn(1, 3, "k")+" 1", "+OK|")
-	}
-	change(nodes, func(m *ring.Map) {
-		for slot := 2; slot < ring.Slots; slot += 3 {
-			m.Slots[slot] = ring.Slot{Primary: 0, Next: ring.None, Epoch: m.Epoch}
-		}
+		change(nodes, func(m *ring.Map) {
+			for slot := 2; slot < ring.Slots; slot += 3 {
+				m.Slots[slot] = ring.Slot{Primary: 0, Next: ring.None, Epoch: m.Epoch}
+			}
+		})
+		wide.wantReply("*1|:1|")
 	})
-	wide.wantReply("*1|:1|")
 }
 
 // TestScriptEndsBeforeItHasItsSlots: a script with many keys calls nothing. All its slots are free afterwards, without a time-out.
 func TestScriptEndsBeforeItHasItsSlots(t *testing.T) {
-	patiently(t)
-	testNodeTimeout *= 100
-	nodes := startNodes(t, 3, 1)
+	nodes := startSomeWith(t, 3, 3, 1, testSettings, func(nodes []*testNode) {
+		for _, nd := range nodes {
+			nd.timeout = 100 * patience
+		}
+	})
 	keys := make([]string, 2000)
 	for i := range keys {
 		keys[i] = fmt.Sprint("k", i)
@@ -204,7 +208,7 @@ func TestAllKeysNeedReplicas(t *testing.T) {
 func TestNeverBusy(t *testing.T) {
 	settings := testSettings
 	settings.BusyAfter = 0
-	nd := startSome(t, 1, 1, 1, settings)[0]
+	nd := startImpatient(t, 1, 1, 1, settings)[0]
 	defer endless(t, nd, "k")()
 	nd.ks.LockSlot(slotOf("k"))
 	defer nd.ks.UnlockSlot(slotOf("k"))

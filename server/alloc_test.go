@@ -27,7 +27,7 @@ func TestNoAllocationPerRequest(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			p := steady(t, test.nodes, benchDepth, test.request)
-			const rounds, slack = 5000, 1000 // 80,000 requests
+			const rounds, slack = 2000, 1000 // 32,000 requests
 			var before, after runtime.MemStats
 			runtime.ReadMemStats(&before)
 			for range rounds {

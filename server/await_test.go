@@ -127,18 +127,20 @@ func TestWait(t *testing.T) {
 	other.want("WAIT 1 0", ":1|")
 }
 
-// TestWaitIsExact: the time-out is kept, whatever else the loop does and whoever does not answer.
-func TestWaitIsExact(t *testing.T) {
-	nodes := startSome(t, 2, 1, 1, primarySettings())
-	c := nodes[0].client(t)
-	c.want("SET "+keyOn(0, 2, "k")+" v", "+OK|")
-	for _, millis := range []int{1, 20, 150} {
-		began := time.Now()
-		c.want("WAIT 1 "+strconv.Itoa(millis), ":0|")
-		if took := time.Since(began); took.Milliseconds() < int64(millis) {
-			t.Errorf("WAIT of %d ms ended after %v", millis, took)
+// TestVirtualWaitIsExact: the time-out is kept, whatever else the loop does and whoever does not answer.
+func TestVirtualWaitIsExact(t *testing.T) {
+	virtually(t, func(t *testing.T) {
+		nodes := startSome(t, 2, 1, 1, primarySettings())
+		c := nodes[0].client(t)
+		c.want("SET "+keyOn(0, 2, "k")+" v", "+OK|")
+		for _, millis := range []int{1, 20, 150} {
+			began := time.Now()
+			c.want("WAIT 1 "+strconv.Itoa(millis), ":0|")
+			if took := time.Since(began); took.Milliseconds() < int64(millis) {
+				t.Errorf("WAIT of %d ms ended after %v", millis, took)
+			}
 		}
-	}
+	})
 }
 
 // TestWaitWithAPeerThatIsSilent: what a peer does not say counts as nothing, and holds up nobody.

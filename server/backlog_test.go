@@ -2,7 +2,6 @@ package server
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"regexp"
 	"strings"
 	"sync"
@@ -10,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/testenv"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/copies"
 	"github.com/ringcache/ringcache/server/together"
@@ -29,6 +29,7 @@ func startBehind(t *testing.T) (nd *testNode, goOn func()) {
 // startBehindAfter is startBehind with something that happens just before the first primary dies.
 func startBehindAfter(t *testing.T, before func(nodes []*testNode)) (nd *testNode, goOn func()) {
 	t.Helper()
+	rng := testenv.Rand(t)
 	nodes := startSomeWith(t, 2, 2, 1, testSettings, func(nodes []*testNode) {
 		for _, nd := range nodes {
 			nd.copying = true
@@ -59,7 +60,7 @@ func startBehindAfter(t *testing.T, before func(nodes []*testNode)) (nd *testNod
 	waitFor(t, "the copy to be equal", func() bool { return nodes[0].copyIsLive(nd, slot) })
 	var members strings.Builder
 	for range bigMembers {
-		fmt.Fprintf(&members, " %x%x%x%x", rand.Uint64(), rand.Uint64(), rand.Uint64(), rand.Uint64())
+		fmt.Fprintf(&members, " %x%x%x%x", rng.Uint64(), rng.Uint64(), rng.Uint64(), rng.Uint64())
 	}
 	c := nodes[0].client(t)
 	c.want("SADD {a}big"+members.String(), fmt.Sprintf(":%d|", bigMembers))
@@ -105,16 +106,18 @@ func TestBacklogHoldsCommandsOnItsSlot(t *testing.T) {
 	}
 }
 
-// TestBacklogOutlastsHold: a client that has waited for a backlog for longer than --hold gets its reply, since the work goes on.
-func TestBacklogOutlastsHold(t *testing.T) {
-	nd, goOn := startBehind(t)
-	nd.setHold(400 * time.Millisecond)
-	c := nd.client(t)
-	c.send(cmd("GET {a}k"))
-	for i := 0; i < 20 && c.silent(); i++ {
-	}
-	goOn()
-	c.wantReply("$1|v|")
+// TestVirtualBacklogOutlastsHold: a client that has waited for a backlog for longer than --hold gets its reply, since the work goes on.
+func TestVirtualBacklogOutlastsHold(t *testing.T) {
+	virtually(t, func(t *testing.T) {
+		nd, goOn := startBehind(t)
+		nd.setHold(400 * time.Millisecond)
+		c := nd.client(t)
+		c.send(cmd("GET {a}k"))
+		for i := 0; i < 20 && c.silent(); i++ {
+		}
+		goOn()
+		c.wantReply("$1|v|")
+	})
 }
 
 // TestBacklogLetsTransactionsRest: a transaction whose first key is in a slot with a backlog waits. It does not go back and forth between its loop and the driver.

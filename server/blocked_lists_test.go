@@ -98,43 +98,47 @@ func TestBlockedListsGone(t *testing.T) {
 	})
 }
 
-// TestBlockedListMoves: BLPOP goes with its slot.
-func TestBlockedListMoves(t *testing.T) {
-	nodes := startNodes(t, 3, 1)
-	key := keyOn(2, 3, "k")
-	c, out, w := nodes[0].client(t), nodes[2].client(t), nodes[1].client(t)
-	c.block(t, nodes[2], 1, "BLMPOP 100 1 "+key+" LEFT")
-	start := time.Now()
-	out.block(t, nodes[2], 2, "BLPOP "+key+" 1")
-	change(nodes, func(m *ring.Map) { m.Slots[slotOf(key)].Primary = 1 })
-	out.wantReply("*-1|")
-	if took := time.Since(start); took < time.Second {
-		t.Errorf("timed out after %v", took)
-	}
-	waitWaiters(t, nodes[1], 1)
-	w.want("RPUSH "+key+" v", ":1|")
-	c.wantReply(fmt.Sprintf("*2|$%d|%s|*1|$1|v|", len(key), key))
+// TestVirtualBlockedListMoves: BLPOP goes with its slot.
+func TestVirtualBlockedListMoves(t *testing.T) {
+	virtually(t, func(t *testing.T) {
+		nodes := startNodes(t, 3, 1)
+		key := keyOn(2, 3, "k")
+		c, out, w := nodes[0].client(t), nodes[2].client(t), nodes[1].client(t)
+		c.block(t, nodes[2], 1, "BLMPOP 100 1 "+key+" LEFT")
+		start := time.Now()
+		out.block(t, nodes[2], 2, "BLPOP "+key+" 1")
+		change(nodes, func(m *ring.Map) { m.Slots[slotOf(key)].Primary = 1 })
+		out.wantReply("*-1|")
+		if took := time.Since(start); took < time.Second {
+			t.Errorf("timed out after %v", took)
+		}
+		waitWaiters(t, nodes[1], 1)
+		w.want("RPUSH "+key+" v", ":1|")
+		c.wantReply(fmt.Sprintf("*2|$%d|%s|*1|$1|v|", len(key), key))
+	})
 }
 
-// TestBlockedMoveToASlotThatLeaves: the target of a command that waits is in a slot that its node has released. Nothing is written there any more: whoever gets the slot
+// TestVirtualBlockedMoveToASlotThatLeaves: the target of a command that waits is in a slot that its node has released. Nothing is written there any more: whoever gets the slot
 // would not have it.
-func TestBlockedMoveToASlotThatLeaves(t *testing.T) {
-	nodes := startNodes(t, 2, 1)
-	keys := owned(2)
-	from, to := keys[0], keys[1]
-	c, w := nodes[0].client(t), nodes[0].client(t)
-	c.block(t, nodes[0], 1, "BLMOVE "+from+" "+to+" LEFT LEFT 0")
-	change(nodes, func(m *ring.Map) { m.Slots[slotOf(to)].Next = 1 })
-	if released, _ := nodes[0].decided(slotOf(to)); !released {
-		t.Fatal("an empty slot is not released")
-	}
-	w.want("RPUSH "+from+" job", ":1|")
-	change(nodes, func(m *ring.Map) {
-		s := &m.Slots[slotOf(to)]
-		s.Primary, s.Next, s.Epoch, s.Fresh = 1, ring.None, m.Epoch, true // as ring.SetSlots: the new primary was not in sync
+func TestVirtualBlockedMoveToASlotThatLeaves(t *testing.T) {
+	virtually(t, func(t *testing.T) {
+		nodes := startImpatient(t, 2, 2, 1, testSettings)
+		keys := owned(2)
+		from, to := keys[0], keys[1]
+		c, w := nodes[0].client(t), nodes[0].client(t)
+		c.block(t, nodes[0], 1, "BLMOVE "+from+" "+to+" LEFT LEFT 0")
+		change(nodes, func(m *ring.Map) { m.Slots[slotOf(to)].Next = 1 })
+		if released, _ := nodes[0].decided(slotOf(to)); !released {
+			t.Fatal("an empty slot is not released")
+		}
+		w.want("RPUSH "+from+" job", ":1|")
+		change(nodes, func(m *ring.Map) {
+			s := &m.Slots[slotOf(to)]
+			s.Primary, s.Next, s.Epoch, s.Fresh = 1, ring.None, m.Epoch, true // as ring.SetSlots: the new primary was not in sync
+		})
+		got := c.reply()
+		if lists := w.do("LLEN "+from) + w.do("LLEN "+to); lists != ":1|:0|" && lists != ":0|:1|" {
+			t.Errorf("the client was told %q, and the lists have %s elements", got, lists)
+		}
 	})
-	got := c.reply()
-	if lists := w.do("LLEN "+from) + w.do("LLEN "+to); lists != ":1|:0|" && lists != ":0|:1|" {
-		t.Errorf("the client was told %q, and the lists have %s elements", got, lists)
-	}
 }

@@ -10,7 +10,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/ringcache/ringcache/internal/testenv"
 	"github.com/ringcache/ringcache/ring"
@@ -26,12 +25,8 @@ func TestBlockedStress(t *testing.T) {
 }
 
 func stressBlocked(t *testing.T, moving bool) {
-	rounds := 300
-	if testing.Short() {
-		rounds = testenv.Often(80, 80)
-	}
-	seed := uint64(time.Now().UnixNano())
-	t.Logf("seed %d", seed)
+	rounds := testenv.Often(300, 120)
+	seed := testenv.Seed(t)
 	nodes := startNodes(t, 3, 2)
 	keys := []string{keyOn(0, 3, "a"), keyOn(1, 3, "b"), keyOn(2, 3, "c")}
 	var mu sync.Mutex
@@ -147,10 +142,7 @@ func stressBlocked(t *testing.T, moving bool) {
 // TestBlockedWakesUp has clients wait without a time-out, three for each key, on three nodes, while others make the keys: none stays,
 // though each is made only when it is not there, and slots change their owners.
 func TestBlockedWakesUp(t *testing.T) {
-	rounds := 400
-	if testing.Short() {
-		rounds = testenv.Often(100, 100)
-	}
+	rounds := testenv.Often(400, 100)
 	nodes := startNodes(t, 3, 2)
 	keys := []string{keyOn(0, 3, "a"), keyOn(1, 3, "b"), keyOn(2, 3, "c")}
 	var over atomic.Bool

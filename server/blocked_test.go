@@ -9,7 +9,6 @@ import (
 
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/clock"
-	"github.com/ringcache/ringcache/internal/testenv"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/owner"
 	"github.com/ringcache/ringcache/server/request"
@@ -169,48 +168,55 @@ func TestBlockedByWhateverMakesTheKey(t *testing.T) {
 	})
 }
 
-func TestBlockedTimeouts(t *testing.T) {
-	clusters(t, func(t *testing.T, nodes []*testNode, at func(int) *testNode) {
-		owner, key := nodes[len(nodes)-1], lastKey(nodes, "k")
-		const want = 50 * time.Millisecond
-		best := time.Hour
-		for i := range 12 { // the machine may be busy: one in time will do
-			c := at(i).client(t)
-			null := "*-1|"
-			if i%2 == 1 {
-				c.do("HELLO 3")
-				null = "_|"
-			}
-			start := time.Now()
-			c.want("TAKE "+key+" 0.05", null)
-			took := time.Since(start)
-			if took < want {
-				t.Errorf("timed out after %v", took)
-			}
-			best = min(best, took-want)
-			c.want("PING", "+PONG|")
+func TestVirtualBlockedTimeouts(t *testing.T) {
+	for _, size := range []int{1, 3} {
+		t.Run(fmt.Sprint(size, " nodes"), func(t *testing.T) {
+			virtually(t, func(t *testing.T) { checkBlockedTimeouts(t, startNodes(t, size, 2)) })
+		})
+	}
+}
+
+func checkBlockedTimeouts(t *testing.T, nodes []*testNode) {
+	at := func(i int) *testNode { return nodes[i%len(nodes)] }
+	owner, key := nodes[len(nodes)-1], lastKey(nodes, "k")
+	const want = 50 * time.Millisecond
+	best := time.Hour
+	for i := range 12 { // the machine may be busy: one in time will do
+		c := at(i).client(t)
+		null := "*-1|"
+		if i%2 == 1 {
+			c.do("HELLO 3")
+			null = "_|"
 		}
-		if testenv.Soak() && best > 20*time.Millisecond {
-			t.Errorf("timed out late by %v at best", best)
+		start := time.Now()
+		c.want("TAKE "+key+" 0.05", null)
+		took := time.Since(start)
+		if took < want {
+			t.Errorf("timed out after %v", took)
 		}
-		c := at(0).client(t)
-		c.want("TAKE "+key+" x", "-ERR timeout is not a float or out of range|")
-		// Many time-outs at once, and those of waiters that have been served are gone.
-		w := at(1).client(t)
-		var all []*tclient
-		for i := range 20 {
-			c := at(i).client(t)
-			c.send(cmd(fmt.Sprintf("TAKE %s%d 0.%03d", key, 0, 10+i)))
-			all = append(all, c)
-		}
-		for _, c := range all {
-			c.wantReply("*-1|")
-		}
-		c.block(t, owner, 1, "TAKE "+key+" 0.2")
-		w.want("SET "+key+" v", "+OK|")
-		c.wantReply(taken(key, "v"))
-		c.want("TAKE "+key+" 0.25", "*-1|")
-	})
+		best = min(best, took-want)
+		c.want("PING", "+PONG|")
+	}
+	if best > 20*time.Millisecond {
+		t.Errorf("timed out late by %v at best", best)
+	}
+	c := at(0).client(t)
+	c.want("TAKE "+key+" x", "-ERR timeout is not a float or out of range|")
+	// Many time-outs at once, and those of waiters that have been served are gone.
+	w := at(1).client(t)
+	var all []*tclient
+	for i := range 20 {
+		c := at(i).client(t)
+		c.send(cmd(fmt.Sprintf("TAKE %s%d 0.%03d", key, 0, 10+i)))
+		all = append(all, c)
+	}
+	for _, c := range all {
+		c.wantReply("*-1|")
+	}
+	c.block(t, owner, 1, "TAKE "+key+" 0.2")
+	w.want("SET "+key+" v", "+OK|")
+	c.wantReply(taken(key, "v"))
+	c.want("TAKE "+key+" 0.25", "*-1|")
 }
 
 func TestBlockedClientsPipelineWaits(t *testing.T) {
@@ -337,91 +343,97 @@ func TestBlockedStatistics(t *testing.T) {
 	})
 }
 
-// TestBlockedMoves: a slot gets another owner while commands wait for its keys; they go there, in their order, with what is left of
+// TestVirtualBlockedMoves: a slot gets another owner while commands wait for its keys; they go there, in their order, with what is left of
 // their time.
-func TestBlockedMoves(t *testing.T) {
-	nodes := startNodes(t, 3, 1)
-	key := keyOn(2, 3, "k")
-	var all []*tclient
-	for i := range 3 {
-		c := nodes[i].client(t)
-		c.block(t, nodes[2], i+1, "TAKE "+key+" 0")
-		all = append(all, c)
-	}
-	short := nodes[0].client(t)
-	start := time.Now()
-	short.block(t, nodes[2], 4, "TAKE "+key+" 2")
-	for _, owner := range []int{1, 0, 2, 1} { // more often than a request may be forwarded
-		change(nodes, func(m *ring.Map) { m.Slots[slotOf(key)].Primary = ring.Index(owner) })
-		waitFor(t, "the waiters to move", func() bool {
-			n := nodes[owner].owner.Waiters.Len()
-			return n == 4 || n == 3 && time.Since(start) > 2*time.Second
-		})
-	}
-	short.wantReply("*-1|")
-	if took := time.Since(start); took < 2*time.Second || took > patience/2 {
-		t.Errorf("timed out after %v", took)
-	}
-	w := nodes[0].client(t)
-	got := map[string]bool{}
-	for i := range all {
-		w.want(fmt.Sprintf("SET %s %d", key, i), "+OK|")
-	}
-	for _, c := range all {
-		got[c.reply()] = true
-	}
-	for i := range all {
-		if !got[taken(key, fmt.Sprint(i))] {
-			t.Errorf("%d was not taken: %v", i, got)
+func TestVirtualBlockedMoves(t *testing.T) {
+	virtually(t, func(t *testing.T) {
+		nodes := startNodes(t, 3, 1)
+		key := keyOn(2, 3, "k")
+		var all []*tclient
+		for i := range 3 {
+			c := nodes[i].client(t)
+			c.block(t, nodes[2], i+1, "TAKE "+key+" 0")
+			all = append(all, c)
 		}
-	}
-	for i, nd := range nodes {
-		if n := nd.owner.Waiters.Len(); n > 0 {
-			t.Errorf("node %d keeps %d waiters", i, n)
+		short := nodes[0].client(t)
+		start := time.Now()
+		short.block(t, nodes[2], 4, "TAKE "+key+" 2")
+		for _, owner := range []int{1, 0, 2, 1} { // more often than a request may be forwarded
+			change(nodes, func(m *ring.Map) { m.Slots[slotOf(key)].Primary = ring.Index(owner) })
+			waitFor(t, "the waiters to move", func() bool {
+				n := nodes[owner].owner.Waiters.Len()
+				return n == 4 || n == 3 && time.Since(start) > 2*time.Second
+			})
 		}
-	}
-}
-
-// TestBlockedTimeoutWhileHeld: the time for which a command could not begin to wait, as nobody served its key, is a part of its time-out.
-func TestBlockedTimeoutWhileHeld(t *testing.T) {
-	nd := startNodes(t, 1, 1)[0]
-	const timeout, held = 100 * time.Second, 50 * time.Millisecond
-	c := nd.client(t)
-	nd.setLease(0)
-	c.send(cmd("TAKE k 100"))
-	waitFor(t, "the command to be held", func() bool { return nd.count(usage.Parked) == 1 })
-	began := clock.Mono()
-	waitFor(t, "time to pass", func() bool { return clock.Mono() > began+held })
-	nd.setLease(1 << 62)
-	waitWaiters(t, nd, 1)
-	onLoop(t, nd.loops[0], func() {
-		for p := range nd.loops[0].req.Waits.All() {
-			if late := p.(*owner.Waiter).Alarm() - began - timeout; late > held/2 {
-				t.Errorf("it times out %v late", late)
+		short.wantReply("*-1|")
+		if took := time.Since(start); took < 2*time.Second || took > patience/2 {
+			t.Errorf("timed out after %v", took)
+		}
+		w := nodes[0].client(t)
+		got := map[string]bool{}
+		for i := range all {
+			w.want(fmt.Sprintf("SET %s %d", key, i), "+OK|")
+		}
+		for _, c := range all {
+			got[c.reply()] = true
+		}
+		for i := range all {
+			if !got[taken(key, fmt.Sprint(i))] {
+				t.Errorf("%d was not taken: %v", i, got)
+			}
+		}
+		for i, nd := range nodes {
+			if n := nd.owner.Waiters.Len(); n > 0 {
+				t.Errorf("node %d keeps %d waiters", i, n)
 			}
 		}
 	})
 }
 
-// TestBlockedWithoutLease: waiting outlasts a short loss of the lease, and not one longer than requests are held.
-func TestBlockedWithoutLease(t *testing.T) {
-	nd := startNodes(t, 1, 1)[0]
-	c, w := nd.client(t), nd.client(t)
-	c.block(t, nd, 1, "TAKE k 0")
-	nd.setLease(0)
-	nd.setLease(1 << 62)
-	w.want("SET k v", "+OK|")
-	c.wantReply(taken("k", "v"))
-	c.block(t, nd, 1, "TAKE k 0")
-	nd.setHold(100 * time.Millisecond)
-	nd.setLease(0)
-	if got := c.reply(); !strings.HasPrefix(got, "-CLUSTERDOWN") {
-		t.Errorf("got %q", got)
-	}
-	waitWaiters(t, nd, 0)
-	nd.setLease(1 << 62)
-	w.want("SET k v", "+OK|")
-	w.want("GET k", "$1|v|")
+// TestVirtualBlockedTimeoutWhileHeld: the time for which a command could not begin to wait, as nobody served its key, is a part of its time-out.
+func TestVirtualBlockedTimeoutWhileHeld(t *testing.T) {
+	virtually(t, func(t *testing.T) {
+		nd := startNodes(t, 1, 1)[0]
+		const timeout, held = 100 * time.Second, 50 * time.Millisecond
+		c := nd.client(t)
+		nd.setLease(0)
+		c.send(cmd("TAKE k 100"))
+		waitFor(t, "the command to be held", func() bool { return nd.count(usage.Parked) == 1 })
+		began := clock.Mono()
+		waitFor(t, "time to pass", func() bool { return clock.Mono() > began+held })
+		nd.setLease(1 << 62)
+		waitWaiters(t, nd, 1)
+		onLoop(t, nd.loops[0], func() {
+			for p := range nd.loops[0].req.Waits.All() {
+				if late := p.(*owner.Waiter).Alarm() - began - timeout; late > held/2 {
+					t.Errorf("it times out %v late", late)
+				}
+			}
+		})
+	})
+}
+
+// TestVirtualBlockedWithoutLease: waiting outlasts a short loss of the lease, and not one longer than requests are held.
+func TestVirtualBlockedWithoutLease(t *testing.T) {
+	virtually(t, func(t *testing.T) {
+		nd := startNodes(t, 1, 1)[0]
+		c, w := nd.client(t), nd.client(t)
+		c.block(t, nd, 1, "TAKE k 0")
+		nd.setLease(0)
+		nd.setLease(1 << 62)
+		w.want("SET k v", "+OK|")
+		c.wantReply(taken("k", "v"))
+		c.block(t, nd, 1, "TAKE k 0")
+		nd.setHold(100 * time.Millisecond)
+		nd.setLease(0)
+		if got := c.reply(); !strings.HasPrefix(got, "-CLUSTERDOWN") {
+			t.Errorf("got %q", got)
+		}
+		waitWaiters(t, nd, 0)
+		nd.setLease(1 << 62)
+		w.want("SET k v", "+OK|")
+		w.want("GET k", "$1|v|")
+	})
 }
 
 // TestBlockedOverALink plays the owner: what the node with the client sends, and what it makes of the answers.

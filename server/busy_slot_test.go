@@ -18,7 +18,7 @@ func TestKeysGoBetweenTransactions(t *testing.T) {
 			if why == "eviction" {
 				settings.MaxMemory, settings.Policy, expireAt = 1<<20, "volatile-lru", time.Now().Add(time.Hour).UnixMilli()
 			}
-			nd := startSome(t, 2, 2, 1, settings)[0]
+			nd := startImpatient(t, 2, 2, 1, settings)[0]
 			nd.ks.SetEviction(store.VolatileLRU, 5)
 			tag := "{" + keyOn(0, 2, "busy") + "}"
 			slot := ring.SlotOf([]byte(tag))

@@ -11,7 +11,6 @@ import (
 // subscribers send commands meanwhile. Each must get all messages and all replies in their order. Nothing follows the last message, so the loop has to wake for it by itself.
 func TestCrowdOfSubscribers(t *testing.T) {
 	const subscribers, messages, long = 24, 300, 100
-	patiently(t)
 	nodes := startTogether(t)
 	channel := keyOn(1, 3, "ch")
 	body := func(n int) string {

@@ -132,7 +132,6 @@ func sameAsRedis(t *testing.T, redis string, nodes []*testNode, steps talk, same
 
 func TestChannelsAsRedis(t *testing.T) {
 	redis := oracle.StartRedis(t)
-	patiently(t)
 	for kind, nodes := range map[string][]*testNode{"without replicas": startNodes(t, 3, 2), "with replicas": startTogether(t)} {
 		for name, steps := range channelTalks {
 			t.Run(kind+"/"+name, func(t *testing.T) { sameAsRedis(t, redis, nodes, steps, func(s string) string { return s }) })
@@ -166,7 +165,6 @@ func plainLine(s string) string {
 
 func TestMonitorAsRedis(t *testing.T) {
 	redis := oracle.StartRedis(t)
-	patiently(t)
 	nodes := startNodes(t, 3, 2)
 	for name, steps := range monitorTalks {
 		t.Run(name, func(t *testing.T) { sameAsRedis(t, redis, nodes, steps, plainLine) })

@@ -108,7 +108,6 @@ func TestMessagesOfConflictsComeOnce(t *testing.T) {
 
 // TestSubscribeInMultiMissesNothing reads a counter and subscribes in one transaction, while another client counts and publishes.
 func TestSubscribeInMultiMissesNothing(t *testing.T) {
-	patiently(t)
 	nodes := startNodes(t, 3, 2)
 	key, done := keyOn(1, 3, "n"), make(chan struct{})
 	writer := nodes[1].client(t)
@@ -146,7 +145,6 @@ func TestSubscribeInMultiMissesNothing(t *testing.T) {
 
 // TestSubscriberInRESP3 has a subscriber call other commands. Replies come before the messages that they cause, and CLIENT REPLY silences only replies.
 func TestSubscriberInRESP3(t *testing.T) {
-	patiently(t)
 	for _, nd := range startNodes(t, 3, 2) {
 		c := nd.client(t)
 		c.do("HELLO 3")
@@ -170,7 +168,6 @@ func TestSubscriberInRESP3(t *testing.T) {
 
 // TestSubscriberLeaves has PUBLISH count a client no longer once RESET or QUIT is answered, and soon after it has shut its side.
 func TestSubscriberLeaves(t *testing.T) {
-	patiently(t)
 	nodes := startNodes(t, 3, 2)
 	channel, publisher := keyOn(0, 3, "ch"), nodes[0].client(t)
 	for i := range 30 {
@@ -194,7 +191,6 @@ func TestSubscriberLeaves(t *testing.T) {
 
 // TestCommandWithManyChannels subscribes to more names than one batch takes. The commands behind it wait, and a client may go in the middle.
 func TestCommandWithManyChannels(t *testing.T) {
-	patiently(t)
 	nodes := startNodes(t, 3, 2)
 	var names []string
 	for i := range 20 * news.StepsAtOnce {
@@ -283,7 +279,6 @@ func TestScriptPublishesTooMuch(t *testing.T) {
 }
 
 func TestKilledScriptPublishesNothing(t *testing.T) {
-	patiently(t)
 	nodes := startNodes(t, 3, 2)
 	near, far := keyOn(0, 3, "near"), keyOn(1, 3, "far")
 	sub, c, admin := nodes[2].subscriber(t, near, far), nodes[0].client(t), nodes[0].client(t)

@@ -19,9 +19,8 @@ import (
 
 var heldClient = regexp.MustCompile(`flags=x?b`)
 
-// TestTransactionsWaitForSubscribers has a client subscribe while the primary of its channel is away. What that primary runs first when it is back must reach the client.
-func TestTransactionsWaitForSubscribers(t *testing.T) {
-	patiently(t)
+// TestVirtualTransactionsWaitForSubscribers has a client subscribe while the primary of its channel is away. What that primary runs first when it is back must reach the client.
+func TestVirtualTransactionsWaitForSubscribers(t *testing.T) {
 	const script = "redis.call('set', KEYS[1], 1) return redis.call('publish', KEYS[1], 'x')"
 	key, far := keyOn(0, 2, "ch"), keyOn(1, 2, "far")
 	for name, lines := range map[string][]string{
@@ -33,49 +32,50 @@ func TestTransactionsWaitForSubscribers(t *testing.T) {
 		"function":      {cmd("FCALL tell 1 " + key)},
 	} {
 		t.Run(name, func(t *testing.T) {
-			nodes := startNodes(t, 2, 1)
-			away, c, admin := nodes[0], nodes[0].client(t), nodes[0].client(t)
-			c.send(encode("SCRIPT", "LOAD", script), encode("FUNCTION", "LOAD", "#!lua name=l\nredis.register_function('tell', function(KEYS) "+script+" end)"))
-			c.reply()
-			c.wantReply("$1|l|")
-			c.want("PUBLISH "+key+" x", ":0|")
+			virtually(t, func(t *testing.T) {
+				nodes := startNodes(t, 2, 1)
+				away, c, admin := nodes[0], nodes[0].client(t), nodes[0].client(t)
+				c.send(encode("SCRIPT", "LOAD", script), encode("FUNCTION", "LOAD", "#!lua name=l\nredis.register_function('tell', function(KEYS) "+script+" end)"))
+				c.reply()
+				c.wantReply("$1|l|")
+				c.want("PUBLISH "+key+" x", ":0|")
 
-			gate := make(chan struct{})
-			back := sync.OnceFunc(func() { close(gate) })
-			defer back()
-			away.bus.Handle(bus.KindNews, func(nc net.Conn, from bus.Peer) {
-				<-gate
-				away.AcceptNews(nc, from)
-			})
-			away.news.Leased(clock.Mono()) // a lease that has run out, and a new one
-			away.news.Leased(0)
-			away.news.Leased(clock.Mono() + patience)
-			nodes[1].setView(func(v *control.View) { v.Nodes[away.id] = control.NodeView{State: control.StateDown} })
-			sub := nodes[1].subscriber(t, key)
-			admin.wantMulti("*1|$-1|", "GET "+key) // what publishes nothing need not wait
-			admin.want("EVAL return 0", "$-1|")
+				gate := make(chan struct{})
+				back := sync.OnceFunc(func() { close(gate) })
+				defer back()
+				away.bus.Handle(bus.KindNews, func(nc net.Conn, from bus.Peer) {
+					<-gate
+					away.AcceptNews(nc, from)
+				})
+				away.news.Leased(clock.Mono()) // a lease that has run out, and a new one
+				away.news.Leased(0)
+				away.news.Leased(clock.Mono() + patience)
+				nodes[1].setView(func(v *control.View) { v.Nodes[away.id] = control.NodeView{State: control.StateDown} })
+				sub := nodes[1].subscriber(t, key)
+				admin.wantMulti("*1|$-1|", "GET "+key) // what publishes nothing need not wait
+				admin.want("EVAL return 0", "$-1|")
 
-			c.send(lines...)
-			waitFor(t, "the request to wait, or to have run", func() bool {
-				return heldClient.MatchString(admin.do("CLIENT LIST")) || away.ks.SlotKeys(slotOf(key)) > 0
+				c.send(lines...)
+				waitFor(t, "the request to wait, or to have run", func() bool {
+					return heldClient.MatchString(admin.do("CLIENT LIST")) || away.ks.SlotKeys(slotOf(key)) > 0
+				})
+				nodes[1].setView(func(v *control.View) { v.Nodes[away.id] = control.NodeView{State: control.StateUp} })
+				back()
+				var last string
+				for range lines {
+					last = c.reply()
+				}
+				if !strings.HasSuffix(last, ":1|") {
+					t.Fatalf("the reply is %q", last)
+				}
+				sub.wantReply(pushed("*", "message", key, "x"))
 			})
-			nodes[1].setView(func(v *control.View) { v.Nodes[away.id] = control.NodeView{State: control.StateUp} })
-			back()
-			var last string
-			for range lines {
-				last = c.reply()
-			}
-			if !strings.HasSuffix(last, ":1|") {
-				t.Fatalf("the reply is %q", last)
-			}
-			sub.wantReply(pushed("*", "message", key, "x"))
 		})
 	}
 }
 
 // TestResetEndsManySubscriptions has more subscriptions than one batch ends. None may count when RESET is answered.
 func TestResetEndsManySubscriptions(t *testing.T) {
-	patiently(t)
 	nodes := startNodes(t, 2, 1)
 	var names []string
 	for i := range 100 * news.StepsAtOnce {
@@ -93,7 +93,6 @@ func TestResetEndsManySubscriptions(t *testing.T) {
 
 // TestNoMessageInPlaceOfReply has a transaction subscribe and unsubscribe. A client that speaks RESP2 would take a message behind it for the reply to its next command.
 func TestNoMessageInPlaceOfReply(t *testing.T) {
-	patiently(t)
 	c := startNodes(t, 2, 1)[0].client(t)
 	c.wantMulti("*3|*3|$9|subscribe|$2|ch|:1|:1|*3|$11|unsubscribe|$2|ch|:0|", "SUBSCRIBE ch", "PUBLISH ch x", "UNSUBSCRIBE ch")
 	c.want("PING", "+PONG|")
@@ -101,7 +100,6 @@ func TestNoMessageInPlaceOfReply(t *testing.T) {
 
 // TestNoReplyPassesPush has a push wait behind late replies, and then the client goes back to RESP2. It would take a push behind that for the reply to its next command.
 func TestNoReplyPassesPush(t *testing.T) {
-	patiently(t)
 	for line, reply := range map[string]string{"RESET": "+RESET|", "HELLO 2": "*14|"} {
 		t.Run(line, func(t *testing.T) {
 			nodes := hearing(t, startNodes(t, 2, 1))

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/testenv"
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/request"
@@ -264,15 +265,16 @@ func TestConvoysChangeNoReply(t *testing.T) {
 	for i := range clusters {
 		clusters[i], _ = startCut(t, layouts[0], [2]string{"from", "to"}, 100*patience)
 	}
-	for seed := range 150 {
+	sixth := testenv.Often(25, 8)
+	for seed := range 6 * sixth {
 		rng := rand.New(rand.NewPCG(uint64(seed), 0))
 		var clients [2]*tclient
 		for i, nodes := range clusters {
 			for _, nd := range nodes {
 				switch seed {
-				case 100:
+				case 4 * sixth:
 					nd.Apply(full)
-				case 125:
+				case 5 * sixth:
 					nd.Apply(lacking)
 				}
 			}

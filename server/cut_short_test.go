@@ -49,7 +49,7 @@ func TestKillInTransaction(t *testing.T) {
 
 // TestKillWhileScriptWaits kills a script that waits for an owner, and has nothing else left to do.
 func TestKillWhileScriptWaits(t *testing.T) {
-	nodes := startNodes(t, 2, 1)
+	nodes := startImpatient(t, 2, 2, 1, testSettings)
 	a, b := keyOn(0, 2, "a"), keyOn(1, 2, "b")
 	c, admin := nodes[0].client(t), nodes[0].client(t)
 	for _, source := range []string{"return redis.call('incr', KEYS[2])", "redis.pcall('incr', KEYS[2]) return 1", "return 1"} {
@@ -99,7 +99,7 @@ func TestNothingGoesOnAfterLostLease(t *testing.T) {
 		"script":      func(c *tclient) { c.send(eval("while true do redis.call('incr', KEYS[2]) end", a, b)) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			nodes := startNodes(t, 2, 1)
+			nodes := startImpatient(t, 2, 2, 1, testSettings)
 			c := nodes[0].client(t)
 			nodes[1].setLease(0) // it does not answer
 			send(c)
@@ -119,31 +119,33 @@ func TestNothingGoesOnAfterLostLease(t *testing.T) {
 	}
 }
 
-// TestRepeatWaitsInVain: the home dies when all parts are made, and the other owner is silent for longer than --hold. The client must not be told that nothing was done.
+// TestVirtualRepeatWaitsInVain: the home dies when all parts are made, and the other owner is silent for longer than --hold. The client must not be told that nothing was done.
 // Many send a request again after CLUSTERDOWN.
-func TestRepeatWaitsInVain(t *testing.T) {
-	l, keys := layout{primary: [2]ring.Index{0, 2}, replica: [2]ring.Index{1, 0}}, [2]string{"from", "to"}
-	nodes, cutters := startCut(t, l, keys, askAgain)
-	c := nodes[1].client(t)
-	c.want("MSET from 5 to 5", "+OK|")
-	cutters[0].allow(-1)
-	cutters[1].allow(0)
-	c.sendEncoded(cmd("DECR from"), cmd("INCR to"))
-	waitFor(t, "the parts to be made", func() bool { return cutters[0].passed() >= 2 && cutters[1].isCut() })
-	nodes[2].setLease(0)
-	killFirst(nodes, cutters, l, keys)
-	change(nodes[1:], func(m *ring.Map) { e := &m.Slots[slotOf("to")]; e.ReplicaCount, e.InSync = 0, 0 })
-	waitFor(t, "the request to be at its new home", func() (is bool) {
-		onLoop(t, nodes[1].loops[0], func() { is = nodes[1].loops[0].txns.UnderWay() > 0 })
-		return is
+func TestVirtualRepeatWaitsInVain(t *testing.T) {
+	virtually(t, func(t *testing.T) {
+		l, keys := layout{primary: [2]ring.Index{0, 2}, replica: [2]ring.Index{1, 0}}, [2]string{"from", "to"}
+		nodes, cutters := startCut(t, l, keys, askAgain)
+		c := nodes[1].client(t)
+		c.want("MSET from 5 to 5", "+OK|")
+		cutters[0].allow(-1)
+		cutters[1].allow(0)
+		c.sendEncoded(cmd("DECR from"), cmd("INCR to"))
+		waitFor(t, "the parts to be made", func() bool { return cutters[0].passed() >= 2 && cutters[1].isCut() })
+		nodes[2].setLease(0)
+		killFirst(nodes, cutters, l, keys)
+		change(nodes[1:], func(m *ring.Map) { e := &m.Slots[slotOf("to")]; e.ReplicaCount, e.InSync = 0, 0 })
+		waitFor(t, "the request to be at its new home", func() (is bool) {
+			onLoop(t, nodes[1].loops[0], func() { is = nodes[1].loops[0].txns.UnderWay() > 0 })
+			return is
+		})
+		nodes[1].setHold(50 * time.Millisecond)
+		c.wantReply("-" + request.ErrLostWrite + "|")
+		nodes[1].setHold(testSettings.Hold)
+		nodes[2].setLease(1 << 62)
+		if got := c.multi("GET from", "GET to"); got != "*2|$1|4|$1|6|" && got != "*2|$1|5|$1|5|" {
+			t.Errorf("the keys are %q", got)
+		}
 	})
-	nodes[1].setHold(50 * time.Millisecond)
-	c.wantReply("-" + request.ErrLostWrite + "|")
-	nodes[1].setHold(testSettings.Hold)
-	nodes[2].setLease(1 << 62)
-	if got := c.multi("GET from", "GET to"); got != "*2|$1|4|$1|6|" && got != "*2|$1|5|$1|5|" {
-		t.Errorf("the keys are %q", got)
-	}
 }
 
 // homeDies has a client of node 1 send a request about the keys "from" and "to", which hold 5. Its home dies when all parts are made, or else before any is. Both slots

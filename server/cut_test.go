@@ -2,6 +2,7 @@ package server
 
 import (
 	"bufio"
+	"context"
 	"encoding/binary"
 	"fmt"
 	"io"
@@ -66,13 +67,13 @@ const framePing = 11
 
 // serve passes on what comes by a connection, frame by frame. It returns the replica's end.
 func (c *cutter) serve(t testing.TB, from net.Conn) net.Conn {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	ln, err := testNetwork().Listen(anyPort)
 	if err != nil {
 		t.Error(err)
 		return from
 	}
 	defer ln.Close()
-	to, err := net.Dial("tcp", ln.Addr().String())
+	to, err := testNetwork().Dial(context.Background(), ln.Addr().String())
 	if err != nil {
 		t.Error(err)
 		return from
@@ -83,7 +84,7 @@ func (c *cutter) serve(t testing.TB, from net.Conn) net.Conn {
 		return from
 	}
 	c.open.Go(func() {
-		defer to.(*net.TCPConn).CloseWrite()
+		defer to.(interface{ CloseWrite() error }).CloseWrite()
 		for rd := bufio.NewReader(from); ; {
 			head, err := rd.Peek(8)
 			if err != nil {

@@ -80,29 +80,31 @@ func TestSlotsThatAPartLeaves(t *testing.T) {
 	}
 }
 
-// TestPartThatIsNeverDone: a peer that leaves the same slots for ever is not asked for ever.
-func TestPartThatIsNeverDone(t *testing.T) {
-	settings := testSettings
-	settings.Hold = 100 * time.Millisecond
-	nd, links, nodes := played(t, settings)
-	peer := awaitLink(t, nd, links, nodes[1])
-	c := nd.client(t)
-	c.send(cmd("DBSIZE"))
-	go func() {
-		for {
-			h, _, err := peer.tryRequest()
-			if err != nil {
-				return
+// TestVirtualPartThatIsNeverDone: a peer that leaves the same slots for ever is not asked for ever.
+func TestVirtualPartThatIsNeverDone(t *testing.T) {
+	virtually(t, func(t *testing.T) {
+		settings := testSettings
+		settings.Hold = 100 * time.Millisecond
+		nd, links, nodes := played(t, settings)
+		peer := awaitLink(t, nd, links, nodes[1])
+		c := nd.client(t)
+		c.send(cmd("DBSIZE"))
+		go func() {
+			for {
+				h, _, err := peer.tryRequest()
+				if err != nil {
+					return
+				}
+				answer := string(owner.AppendLeft([]byte(":1\r\n"), slotsOn(1, 2), still(0)))
+				if _, err := peer.nc.Write([]byte(frame(bus.Header{ID: h.ID, Type: bus.FrameReply}, answer))); err != nil {
+					return
+				}
 			}
-			answer := string(owner.AppendLeft([]byte(":1\r\n"), slotsOn(1, 2), still(0)))
-			if _, err := peer.nc.Write([]byte(frame(bus.Header{ID: h.ID, Type: bus.FrameReply}, answer))); err != nil {
-				return
-			}
+		}()
+		if got := c.reply(); !strings.HasPrefix(got, "-CLUSTERDOWN") {
+			t.Errorf("the reply is %.60q", got)
 		}
-	}()
-	if got := c.reply(); !strings.HasPrefix(got, "-CLUSTERDOWN") {
-		t.Errorf("the reply is %.60q", got)
-	}
+	})
 }
 
 // TestPartNamesItsSlots: a node does its part for the slots named that it serves, and says which it leaves, and which map it takes to go on with them.

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// TestExecWaitsForOneSearch: EXEC calls a script that is not at hand after the node has looked for it. It must run then, and not wait for one search after the other.
-func TestExecWaitsForOneSearch(t *testing.T) {
+// TestVirtualExecWaitsForOneSearch: EXEC calls a script that is not at hand after the node has looked for it. It must run then, and not wait for one search after the other.
+func TestVirtualExecWaitsForOneSearch(t *testing.T) {
 	long := "--" + strings.Repeat("x", 3000) + "\n"
 	settings := testSettings
 	settings.Hold = 2 * time.Second
@@ -19,14 +19,16 @@ func TestExecWaitsForOneSearch(t *testing.T) {
 	} {
 		for _, first := range []string{"GET k", "PING"} { // the session runs PING itself
 			t.Run(name+"/"+first, func(t *testing.T) {
-				c := startSome(t, 1, 1, 1, settings)[0].client(t)
-				c.send(encode("SCRIPT", "LOAD", long+"return 7"), cmd("MULTI"), cmd(first), test.call)
-				for range 4 {
-					c.reply()
-				}
-				if got := c.do("EXEC"); !strings.HasPrefix(got, "*2|") || !strings.Contains(got, test.reply) {
-					t.Errorf("got %q, want %q in it", got, test.reply)
-				}
+				virtually(t, func(t *testing.T) {
+					c := startSome(t, 1, 1, 1, settings)[0].client(t)
+					c.send(encode("SCRIPT", "LOAD", long+"return 7"), cmd("MULTI"), cmd(first), test.call)
+					for range 4 {
+						c.reply()
+					}
+					if got := c.do("EXEC"); !strings.HasPrefix(got, "*2|") || !strings.Contains(got, test.reply) {
+						t.Errorf("got %q, want %q in it", got, test.reply)
+					}
+				})
 			})
 		}
 	}

@@ -20,7 +20,6 @@ import (
 // gets the key.
 func passingOn(t *testing.T, key string) (nodes []*testNode, third *peerLink, die func()) {
 	t.Helper()
-	patiently(t)
 	var links <-chan *peerLink
 	nodes = startSomeWith(t, 3, 2, 1, testSettings, func(nodes []*testNode) {
 		links = nodes[2].play(t)
@@ -174,13 +173,15 @@ func TestNothingPassesReadThatIsAskedAgain(t *testing.T) {
 	}
 }
 
-// TestReadIsNotAskedForEver: a read that is given up each time ends with an error after --hold.
-func TestReadIsNotAskedForEver(t *testing.T) {
-	nodes := startNodes(t, 2, 1)
-	nodes[0].setHold(50 * time.Millisecond)
-	c := nodes[0].client(t)
-	c.send(encode("EVAL_RO", "return redis.error_reply(ARGV[1])", "1", keyOn(1, 2, "key"), request.ErrLostRead))
-	if got := c.reply(); got[0] != '-' {
-		t.Errorf("got %q, want an error", got)
-	}
+// TestVirtualReadIsNotAskedForEver: a read that is given up each time ends with an error after --hold.
+func TestVirtualReadIsNotAskedForEver(t *testing.T) {
+	virtually(t, func(t *testing.T) {
+		nodes := startNodes(t, 2, 1)
+		nodes[0].setHold(50 * time.Millisecond)
+		c := nodes[0].client(t)
+		c.send(encode("EVAL_RO", "return redis.error_reply(ARGV[1])", "1", keyOn(1, 2, "key"), request.ErrLostRead))
+		if got := c.reply(); got[0] != '-' {
+			t.Errorf("got %q, want an error", got)
+		}
+	})
 }

@@ -121,69 +121,72 @@ func TestLateEmptying(t *testing.T) {
 	waitFor(t, "the slot to be empty, which is another node's", func() bool { return nd.ks.SlotKeys(slotOf(key)) == 0 })
 }
 
-func TestLostLease(t *testing.T) {
-	nodes := startNodes(t, 2, 2)
-	key, other := keyOn(0, 2, "k"), keyOn(0, 2, "other")
-	near, far := nodes[0].client(t), nodes[1].client(t)
-	near.want("SET "+key+" v", "+OK|")
+func TestVirtualLostLease(t *testing.T) {
+	virtually(t, func(t *testing.T) {
+		nodes := startNodes(t, 2, 2)
+		key, other := keyOn(0, 2, "k"), keyOn(0, 2, "other")
+		near, far := nodes[0].client(t), nodes[1].client(t)
+		near.want("SET "+key+" v", "+OK|")
 
-	nodes[0].setLease(0)
-	near.send(cmd("GET "+key), cmd("PING"))
-	far.send(cmd("GET "+key), cmd("MGET "+key+" "+other), cmd("DBSIZE"), cmd("PING"))
-	waitFor(t, "them to wait", func() bool { return nodes[0].count(usage.Parked) == 1 && nodes[0].count(usage.Holding) == 2 })
-	nodes[0].setLease(1 << 62)
-	near.wantReply("$1|v|")
-	near.wantReply("+PONG|")
-	for _, want := range []string{"$1|v|", "*2|$1|v|$-1|", ":1|", "+PONG|"} {
-		far.wantReply(want)
-	}
-
-	const hold = 2 * time.Second // the third of three that waited one after the other would come after three times as long
-	for _, nd := range nodes {
-		nd.setHold(hold)
-	}
-	nodes[0].setLease(0)
-	began := time.Now()
-	near.send(cmd("GET "+key), cmd("MSET "+key+" 1 "+other+" 2"), cmd("DBSIZE"), cmd("PING"))
-	far.send(cmd("GET "+key), cmd("DBSIZE"), cmd("PING"))
-	for _, c := range []*tclient{near, near, near, far, far} {
-		if got := c.reply(); !strings.HasPrefix(got, "-CLUSTERDOWN ") {
-			t.Errorf("got %q", got)
+		nodes[0].setLease(0)
+		near.send(cmd("GET "+key), cmd("PING"))
+		far.send(cmd("GET "+key), cmd("MGET "+key+" "+other), cmd("DBSIZE"), cmd("PING"))
+		waitFor(t, "them to wait", func() bool { return nodes[0].count(usage.Parked) == 1 && nodes[0].count(usage.Holding) == 2 })
+		nodes[0].setLease(1 << 62)
+		near.wantReply("$1|v|")
+		near.wantReply("+PONG|")
+		for _, want := range []string{"$1|v|", "*2|$1|v|$-1|", ":1|", "+PONG|"} {
+			far.wantReply(want)
 		}
-	}
-	near.wantReply("+PONG|")
-	far.wantReply("+PONG|")
-	// Here the lease had been gone for --hold by the second command, so that was told at once.
-	if took := time.Since(began); took < hold || took > 3*hold {
-		t.Errorf("it took %v", took)
-	}
-	nodes[0].setLease(1 << 62)
-	near.want("GET "+key, "$1|v|")
+
+		const hold = 2 * time.Second // the third of three that waited one after the other would come after three times as long
+		for _, nd := range nodes {
+			nd.setHold(hold)
+		}
+		nodes[0].setLease(0)
+		began := time.Now()
+		near.send(cmd("GET "+key), cmd("MSET "+key+" 1 "+other+" 2"), cmd("DBSIZE"), cmd("PING"))
+		far.send(cmd("GET "+key), cmd("DBSIZE"), cmd("PING"))
+		for _, c := range []*tclient{near, near, near, far, far} {
+			if got := c.reply(); !strings.HasPrefix(got, "-CLUSTERDOWN ") {
+				t.Errorf("got %q", got)
+			}
+		}
+		near.wantReply("+PONG|")
+		far.wantReply("+PONG|")
+		// Here the lease had been gone for --hold by the second command, so that was told at once.
+		if took := time.Since(began); took < hold || took > 3*hold {
+			t.Errorf("it took %v", took)
+		}
+		nodes[0].setLease(1 << 62)
+		near.want("GET "+key, "$1|v|")
+	})
 }
 
-// TestNoMember: a node that is no member of the map serves nothing, though its lease may still run and slots without a primary
+// TestVirtualNoMember: a node that is no member of the map serves nothing, though its lease may still run and slots without a primary
 // look like its own.
-func TestNoMember(t *testing.T) {
-	settings := testSettings
-	settings.Hold = 100 * time.Millisecond
-	nd := startSome(t, 1, 1, 1, settings)[0]
-	m := ring.NewMap()
-	m.Epoch, m.ClusterID = 2, "test"
-	nd.setMap(m)
-	c := nd.client(t)
-	c.send(cmd("SET k v"), cmd("MSET a 1 b 2"), cmd("DBSIZE"), cmd("PING"))
-	for range 3 {
-		if got := c.reply(); !strings.HasPrefix(got, "-CLUSTERDOWN ") {
-			t.Errorf("got %q", got)
+func TestVirtualNoMember(t *testing.T) {
+	virtually(t, func(t *testing.T) {
+		settings := testSettings
+		settings.Hold = 100 * time.Millisecond
+		nd := startSome(t, 1, 1, 1, settings)[0]
+		m := ring.NewMap()
+		m.Epoch, m.ClusterID = 2, "test"
+		nd.setMap(m)
+		c := nd.client(t)
+		c.send(cmd("SET k v"), cmd("MSET a 1 b 2"), cmd("DBSIZE"), cmd("PING"))
+		for range 3 {
+			if got := c.reply(); !strings.HasPrefix(got, "-CLUSTERDOWN ") {
+				t.Errorf("got %q", got)
+			}
 		}
-	}
-	c.wantReply("+PONG|")
+		c.wantReply("+PONG|")
+	})
 }
 
 // TestMapsChangeUnderLoad moves empty slots, as the cluster does, between three nodes while clients pipeline through each of them:
 // each counts with INCR and must never see a number twice, nor miss one, nor get an error.
 func TestMapsChangeUnderLoad(t *testing.T) {
-	patiently(t)
 	nodes := startNodes(t, 3, 2)
 	stop := make(chan struct{})
 	var load sync.WaitGroup

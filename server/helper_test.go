@@ -2,6 +2,7 @@ package server
 
 import (
 	"bufio"
+	"context"
 	"fmt"
 	"net"
 	"strconv"
@@ -41,7 +42,7 @@ type tclient struct {
 
 func dialClient(tb testing.TB, addr string) *tclient {
 	tb.Helper()
-	nc, err := net.Dial("tcp", addr)
+	nc, err := testNetwork().Dial(context.Background(), addr)
 	if err != nil {
 		tb.Fatal(err)
 	}

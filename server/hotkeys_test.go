@@ -14,14 +14,14 @@ import (
 // TestHotKeysOfCluster: under a load of a Zipf distribution that goes through all nodes, the nodes together name the keys that are truly
 // used most, and their rates are as true as they say.
 func TestHotKeysOfCluster(t *testing.T) {
-	testenv.Plainly(t, "what it measures has no more goroutines than other tests")
+	testenv.SkipUnderRace(t, "what it measures has no more goroutines than other tests")
 	const nodes, top, pipeline, rounds, population = 3, 5, 64, 600, 10000
 	list := startNodes(t, nodes, 2)
 	clients := make([]*tclient, nodes)
 	for i := range clients {
 		clients[i] = list[i].client(t)
 	}
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	zipf := rand.NewZipf(rand.New(rand.NewPCG(seed, 2)), 1.3, 1, population)
 	truth := map[string]float64{}
 	began := time.Now()

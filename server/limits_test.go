@@ -36,14 +36,16 @@ func TestOutputSoftLimit(t *testing.T) {
 	waitFor(t, "the client to be cut off", func() bool { return nd.sessions.Clients() == 0 })
 }
 
-func TestIdleTimeout(t *testing.T) {
-	settings := testSettings
-	settings.Timeout = 50 * time.Millisecond
-	nd := startSome(t, 1, 1, 1, settings)[0]
-	c := nd.client(t)
-	c.want("PING", "+PONG|")
-	c.wantEnd()
-	waitFor(t, "the session to end", func() bool { return nd.sessions.Clients() == 0 })
+func TestVirtualIdleTimeout(t *testing.T) {
+	virtually(t, func(t *testing.T) {
+		settings := testSettings
+		settings.Timeout = 50 * time.Millisecond
+		nd := startSome(t, 1, 1, 1, settings)[0]
+		c := nd.client(t)
+		c.want("PING", "+PONG|")
+		c.wantEnd()
+		waitFor(t, "the session to end", func() bool { return nd.sessions.Clients() == 0 })
+	})
 }
 
 // TestSlowReaderIsNotIdle: a client that takes a long reply for longer than the time-out is there.

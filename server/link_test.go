@@ -202,28 +202,30 @@ func TestLostWaitAtHome(t *testing.T) {
 	}
 }
 
-// TestPoisonousReadIsGivenUp: a read that costs a node its life each time is not tried for ever.
-func TestPoisonousReadIsGivenUp(t *testing.T) {
-	settings := testSettings
-	settings.Hold = 300 * time.Millisecond
-	nd, links, nodes := played(t, settings)
-	_ = nodes
-	go func() {
-		for {
-			select {
-			case p := <-links:
-				_, _, _ = p.tryRequest()
-				p.nc.Close()
-			case <-t.Context().Done():
-				return
+// TestVirtualPoisonousReadIsGivenUp: a read that costs a node its life each time is not tried for ever.
+func TestVirtualPoisonousReadIsGivenUp(t *testing.T) {
+	virtually(t, func(t *testing.T) {
+		settings := testSettings
+		settings.Hold = 300 * time.Millisecond
+		nd, links, nodes := played(t, settings)
+		_ = nodes
+		go func() {
+			for {
+				select {
+				case p := <-links:
+					_, _, _ = p.tryRequest()
+					p.nc.Close()
+				case <-t.Context().Done():
+					return
+				}
 			}
+		}()
+		c := nd.client(t)
+		c.send(cmd("GET " + keyOn(1, 2, "far")))
+		if got := c.reply(); !strings.HasPrefix(got, "-CLUSTERDOWN ") {
+			t.Errorf("got %q", got)
 		}
-	}()
-	c := nd.client(t)
-	c.send(cmd("GET " + keyOn(1, 2, "far")))
-	if got := c.reply(); !strings.HasPrefix(got, "-CLUSTERDOWN ") {
-		t.Errorf("got %q", got)
-	}
+	})
 }
 
 // TestHeldRequestsAreNotOvertaken has a request held, and the next for its key arrive in the very batch in which the node may
@@ -368,86 +370,90 @@ func TestFullLinkByBytes(t *testing.T) {
 	})
 }
 
-// TestNodeHeldForDown: the cluster's word cuts a link that hangs.
-func TestNodeHeldForDown(t *testing.T) {
-	nd, links, nodes := playedBriefly(t, testSettings)
-	peer := awaitLink(t, nd, links, nodes[1])
-	c := nd.client(t)
-	far := keyOn(1, 2, "far")
-	c.send(cmd("GET "+far), cmd("SET "+keyOn(1, 2, "other")+" v"))
-	peer.expect("GET " + far)
-	nodes[1].bus.Handle(bus.KindProxy, nil)
-	nd.setHold(100 * time.Millisecond)
-	nd.setView(func(v *control.View) { v.Nodes[nodes[1].id] = control.NodeView{State: control.StateDown} })
-	if got := c.reply(); !strings.HasPrefix(got, "-CLUSTERDOWN ") {
-		t.Errorf("the read: %q", got)
-	}
-	c.wantReply("-" + request.ErrLostWrite + "|")
-	if got := c.do("GET " + far); !strings.HasPrefix(got, "-CLUSTERDOWN ") {
-		t.Errorf("another read: %q", got)
-	}
-}
-
-// TestNodeLosesItsSlots: the link to a node that has been silent for a while is cut once others have its slots, whatever the leader says of it. What it was sent
-// goes to them. One that was asked just now is waited for.
-func TestNodeLosesItsSlots(t *testing.T) {
-	testNodeTimeout = 6 * time.Second // so that a busy machine changes the map before the peer counts as silent
-	t.Cleanup(func() { testNodeTimeout = control.DefaultNodeTimeout })
-	nd, links, nodes := playedBriefly(t, testSettings)
-	peer := awaitLink(t, nd, links, nodes[1])
-	c := nd.client(t)
-	far, silence := keyOn(1, 2, "far"), nd.copies.Options().NodeTimeout/link.FallenSilence
-	l := nd.loops[0]
-	waitOnLoop := func(what string, cond func() bool) {
-		waitFor(t, what, func() (ok bool) {
-			onLoop(t, l, func() { ok = cond() })
-			return ok
-		})
-	}
-	take := func(primary ring.Index) {
-		m := change(nodes, func(m *ring.Map) {
-			for s := range m.Slots {
-				m.Slots[s].Primary, m.Slots[s].Epoch = primary, m.Epoch
-			}
-		})
-		waitOnLoop("the loop to have the map", func() bool { return l.view.Map.Epoch == m.Epoch })
-	}
-	c.send(cmd("GET " + far))
-	get := peer.expect("GET " + far)
-	take(0)
-	peer.answer(get.ID, "$1\r\nv\r\n")
-	c.wantReply("$1|v|")
-
-	take(1)
-	c.send(cmd("GET " + far))
-	peer.expect("GET " + far)
-	asked := clock.Mono()
-	waitOnLoop("the peer to have been silent for long", func() bool { return l.ev.Mono()-asked > silence })
-	take(0)
-	onLoop(t, l, func() { // in a later batch than the one that brought the map
-		if requests, _, _ := l.links.At(1).InFlight(); requests != 0 {
-			t.Error("the request still waits for the silent node")
+// TestVirtualNodeHeldForDown: the cluster's word cuts a link that hangs.
+func TestVirtualNodeHeldForDown(t *testing.T) {
+	virtually(t, func(t *testing.T) {
+		nd, links, nodes := playedWith(t, control.DefaultNodeTimeout, testSettings)
+		peer := awaitLink(t, nd, links, nodes[1])
+		c := nd.client(t)
+		far := keyOn(1, 2, "far")
+		c.send(cmd("GET "+far), cmd("SET "+keyOn(1, 2, "other")+" v"))
+		peer.expect("GET " + far)
+		nodes[1].bus.Handle(bus.KindProxy, nil)
+		nd.setHold(100 * time.Millisecond)
+		nd.setView(func(v *control.View) { v.Nodes[nodes[1].id] = control.NodeView{State: control.StateDown} })
+		if got := c.reply(); !strings.HasPrefix(got, "-CLUSTERDOWN ") {
+			t.Errorf("the read: %q", got)
+		}
+		c.wantReply("-" + request.ErrLostWrite + "|")
+		if got := c.do("GET " + far); !strings.HasPrefix(got, "-CLUSTERDOWN ") {
+			t.Errorf("another read: %q", got)
 		}
 	})
-	c.wantReply("$-1|")
 }
 
-// TestLostDial: a connection that could not be taken over, as where descriptors have run out, is dialled anew.
-func TestLostDial(t *testing.T) {
-	var dials atomic.Int32
-	nodes := startSomeWith(t, 2, 0, 1, testSettings, func([]*testNode) {})
-	links := nodes[1].play(t)
-	nodes[0].dial = func(ctx context.Context, addr string, id ring.NodeID) (net.Conn, error) {
-		if dials.Add(1) == 1 {
-			a, b := net.Pipe()
-			b.Close()
-			return a, nil
+// TestVirtualNodeLosesItsSlots: the link to a node that has been silent for a while is cut once others have its slots, whatever the leader says of it. What it was sent
+// goes to them. One that was asked just now is waited for.
+func TestVirtualNodeLosesItsSlots(t *testing.T) {
+	virtually(t, func(t *testing.T) {
+		nd, links, nodes := playedWith(t, control.DefaultNodeTimeout, testSettings)
+		peer := awaitLink(t, nd, links, nodes[1])
+		c := nd.client(t)
+		far, silence := keyOn(1, 2, "far"), nd.copies.Options().NodeTimeout/link.FallenSilence
+		l := nd.loops[0]
+		waitOnLoop := func(what string, cond func() bool) {
+			waitFor(t, what, func() (ok bool) {
+				onLoop(t, l, func() { ok = cond() })
+				return ok
+			})
 		}
-		nc, _, err := bus.Dial(ctx, addr, bus.KindProxy, nodes[0].bus.Identity(), string(id))
-		return nc, err
-	}
-	nodes[0].serve(t, 1, testSettings)
-	awaitLink(t, nodes[0], links, nodes[1])
+		take := func(primary ring.Index) {
+			m := change(nodes, func(m *ring.Map) {
+				for s := range m.Slots {
+					m.Slots[s].Primary, m.Slots[s].Epoch = primary, m.Epoch
+				}
+			})
+			waitOnLoop("the loop to have the map", func() bool { return l.view.Map.Epoch == m.Epoch })
+		}
+		c.send(cmd("GET " + far))
+		get := peer.expect("GET " + far)
+		take(0)
+		peer.answer(get.ID, "$1\r\nv\r\n")
+		c.wantReply("$1|v|")
+
+		take(1)
+		c.send(cmd("GET " + far))
+		peer.expect("GET " + far)
+		asked := clock.Mono()
+		waitOnLoop("the peer to have been silent for long", func() bool { return l.ev.Mono()-asked > silence })
+		take(0)
+		onLoop(t, l, func() { // in a later batch than the one that brought the map
+			if requests, _, _ := l.links.At(1).InFlight(); requests != 0 {
+				t.Error("the request still waits for the silent node")
+			}
+		})
+		c.wantReply("$-1|")
+	})
+}
+
+// TestVirtualLostDial: a connection that could not be taken over, as where descriptors have run out, is dialled anew.
+func TestVirtualLostDial(t *testing.T) {
+	virtually(t, func(t *testing.T) {
+		var dials atomic.Int32
+		nodes := startSomeWith(t, 2, 0, 1, testSettings, func([]*testNode) {})
+		links := nodes[1].play(t)
+		nodes[0].dial = func(ctx context.Context, addr string, id ring.NodeID) (net.Conn, error) {
+			if dials.Add(1) == 1 {
+				a, b := net.Pipe()
+				b.Close()
+				return a, nil
+			}
+			nc, _, err := bus.Dial(ctx, addr, bus.KindProxy, nodes[0].bus.Identity(), string(id))
+			return nc, err
+		}
+		nodes[0].serve(t, 1, testSettings)
+		awaitLink(t, nodes[0], links, nodes[1])
+	})
 }
 
 // TestNodeLeaves: the link to a node that left the cluster goes, and what was on it goes to the new owner.

@@ -7,7 +7,6 @@ import (
 
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/clock"
-	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/usage"
 )
 
@@ -119,16 +118,15 @@ func TestReplyBeforeRequest(t *testing.T) {
 
 // TestFullWindowKeepsLink: a peer that reads nothing for long keeps its link, as long as its system answers: it may have much to send first.
 func TestFullWindowKeepsLink(t *testing.T) {
-	testNodeTimeout = 200 * time.Millisecond
-	t.Cleanup(func() { testNodeTimeout = control.DefaultNodeTimeout })
-	nd, links, nodes := playedBriefly(t, testSettings)
+	const nodeTimeout = 200 * time.Millisecond
+	nd, links, nodes := playedWith(t, nodeTimeout, testSettings)
 	peer := awaitLink(t, nd, links, nodes[1])
 	c := nd.client(t)
 	set := encode("SET", keyOn(1, 2, "large"), strings.Repeat("v", longerThanBuffers))
 	c.send(set)
 	waitFor(t, "it to be on its way", func() bool { return nd.count(usage.InFlight) == 1 })
 	began := clock.Mono()
-	waitFor(t, "the link to be full for long", func() bool { return clock.Mono()-began > 10*testNodeTimeout })
+	waitFor(t, "the link to be full for long", func() bool { return clock.Mono()-began > 10*nodeTimeout })
 	h, body := peer.request()
 	if body != set || h.Flags&bus.FlagRepeat != 0 {
 		t.Errorf("%d bytes came, flags %b", len(body), h.Flags)

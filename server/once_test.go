@@ -121,7 +121,6 @@ func TestAppliedOnce(t *testing.T) {
 // TestRepeatIsCutAnew: the slots of a DEL whose owner has failed have two heirs, of which one is the client's own node. What was done in some slots there counts for each,
 // and the others are done.
 func TestRepeatIsCutAnew(t *testing.T) {
-	patiently(t)
 	var links [3]<-chan *peerLink
 	nodes := startSomeWith(t, 3, 1, 1, testSettings, func(nodes []*testNode) { links[1], links[2] = nodes[1].play(t), nodes[2].play(t) })
 	nd := nodes[0]

@@ -49,7 +49,6 @@ func TestMultiAllKeys(t *testing.T) {
 // TestMultiSeesAllKeysAtOnce has others move keys from node to node meanwhile. A transaction always counts the same number.
 func TestMultiSeesAllKeysAtOnce(t *testing.T) {
 	const movers = 4
-	patiently(t)
 	nodes := startNodes(t, 3, 2)
 	var wg sync.WaitGroup
 	var over atomic.Bool
@@ -74,7 +73,7 @@ func TestMultiSeesAllKeysAtOnce(t *testing.T) {
 func TestBusy(t *testing.T) {
 	settings := testSettings
 	settings.BusyAfter = 10
-	nodes := startSome(t, 2, 2, 2, settings)
+	nodes := startImpatient(t, 2, 2, 2, settings)
 	a, b, free := keyOn(0, 2, "a"), keyOn(1, 2, "b"), keyOn(1, 2, "free")
 	runner := nodes[0].client(t)
 	runner.want("SET "+free+" 1", "+OK|")
@@ -105,7 +104,7 @@ func TestBusy(t *testing.T) {
 func TestNotBusyBeforeThreshold(t *testing.T) {
 	settings := testSettings
 	settings.Hold = time.Second
-	nodes := startSome(t, 2, 2, 2, settings)
+	nodes := startImpatient(t, 2, 2, 2, settings)
 	a, b := keyOn(0, 2, "a"), keyOn(1, 2, "b")
 	runner, single, multi := nodes[0].client(t), nodes[0].client(t), nodes[0].client(t)
 	runner.send(eval(`local time = redis.call('time')
@@ -202,7 +201,7 @@ func TestWatchWithLongScript(t *testing.T) {
 func TestScriptWithoutLease(t *testing.T) {
 	settings := testSettings
 	settings.Hold = 200 * time.Millisecond
-	nd := startSome(t, 1, 1, 1, settings)[0]
+	nd := startImpatient(t, 1, 1, 1, settings)[0]
 	c, other := nd.client(t), nd.client(t)
 	c.send(eval("redis.call('set', KEYS[1], 1) while true do end", "k"))
 	waitFor(t, "the script to write", func() bool { return nd.ks.AnyHolder() && nd.ks.Keys() == 1 })

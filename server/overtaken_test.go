@@ -11,7 +11,6 @@ import (
 // TestOvertakenByPart: a read is not asked for again where a part of a later write to several nodes has been answered, though the write as a whole has not. One of other
 // slots is.
 func TestOvertakenByPart(t *testing.T) {
-	patiently(t)
 	var links [3]<-chan *peerLink
 	nodes := startSomeWith(t, 3, 1, 1, testSettings, func(nodes []*testNode) { links[1], links[2] = nodes[1].play(t), nodes[2].play(t) })
 	nd := nodes[0]

@@ -7,11 +7,11 @@ import (
 	"io"
 	"log/slog"
 	"os"
-	"os/exec"
 	"strings"
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/testenv"
 	"github.com/ringcache/ringcache/server/command"
 )
 
@@ -44,7 +44,7 @@ func panicking(t *testing.T) (client, peer, id string, log *bytes.Buffer, wait f
 	if err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.Command(exe, "-test.run=^TestPanicChild$")
+	cmd := testenv.Command(exe, "-test.run=^TestPanicChild$")
 	cmd.Env = append(os.Environ(), panicEnv+"=1")
 	log = new(bytes.Buffer)
 	cmd.Stderr = log

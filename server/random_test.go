@@ -9,26 +9,20 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/testenv"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/link"
 	"github.com/ringcache/ringcache/server/request"
 	"github.com/ringcache/ringcache/server/usage"
 )
 
-var (
-	randomSeed = flag.Uint64("random.seed", 0, "seed of TestRandomPipelines; 0 = a new one")
-	randomFor  = flag.Duration("random.for", 1500*time.Millisecond, "how long TestRandomPipelines runs")
-)
+var randomFor = flag.Duration("random.for", 1500*time.Millisecond, "how long TestRandomPipelines runs")
 
 // TestRandomPipelines has clients send random pipelines of all kinds of commands through all nodes while maps change and links are
 // cut. Each client knows what its own keys hold, so each reply must be the one to its own request: a reply that is lost, doubled,
 // or in another's place shows at once, and so does a write that is done twice or not at all.
 func TestRandomPipelines(t *testing.T) {
-	seed := *randomSeed
-	if seed == 0 {
-		seed = uint64(time.Now().UnixNano())
-	}
-	t.Logf("seed %d (go test -run TestRandomPipelines -random.seed %d)", seed, seed)
+	seed := testenv.Seed(t)
 	nodes := startNodes(t, 3, 2)
 	stop := make(chan struct{})
 	var load sync.WaitGroup

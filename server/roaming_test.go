@@ -130,7 +130,7 @@ func TestLongScriptKeepsItsTurn(t *testing.T) {
 
 // TestCloseWhileScriptWaits: a node ends though a script waits for another node.
 func TestCloseWhileScriptWaits(t *testing.T) {
-	nodes := startNodes(t, 2, 1)
+	nodes := startImpatient(t, 2, 2, 1, testSettings)
 	nodes[1].setLease(0)
 	nodes[0].client(t).send(cmd(farScript(keyOn(0, 2, "key"), keyOn(1, 2, "far"))))
 	waitFor(t, "the script to have its slot", nodes[0].ks.AnyHolder)

@@ -42,7 +42,7 @@ func startFull(t *testing.T, limit int64, policy store.Policy) (*testNode, *tcli
 // TestLargeAfterSmall: when memory full of small values is written over with large ones, neither keys nor what the system has given for
 // them go far beyond the limit, no write fails, and other clients go on.
 func TestLargeAfterSmall(t *testing.T) {
-	testenv.Plainly(t, "what it measures has no more goroutines than other tests")
+	testenv.SkipUnderRace(t, "what it measures has no more goroutines than other tests")
 	const limit, size = 64 << 20, 400_000
 	nd, c := startFull(t, limit, store.AllKeysLRU)
 	other := nd.client(t)

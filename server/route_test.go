@@ -226,7 +226,7 @@ func TestClusterWideCommandsSeeAllOfOnePipeline(t *testing.T) {
 	for i, nd := range nodes {
 		c := nd.client(t)
 		var want []string
-		for k := range testenv.Raced(200, 8) {
+		for k := range testenv.Often(200, 32) {
 			key := fmt.Sprintf("k%d:%d", i, k)
 			c.send(cmd("SET "+key+" v"), cmd("DBSIZE"), cmd("DEL "+key+" "+key+"x"), cmd("KEYS *"), cmd("SET "+key+" v"), cmd("FLUSHALL"), cmd("GET "+key))
 			want = append(want, "+OK|", ":1|", ":1|", "*0|", "+OK|", "+OK|", "$-1|")
@@ -266,41 +266,43 @@ func TestClientListOnAllLoops(t *testing.T) {
 	}
 }
 
-// TestHops: a request that comes to a node which does not own its slot is forwarded, but not for ever; and nothing is answered
+// TestVirtualHops: a request that comes to a node which does not own its slot is forwarded, but not for ever; and nothing is answered
 // by an older map than it was sent by.
-func TestHops(t *testing.T) {
-	const short = 100 * time.Millisecond
-	nodes := startSome(t, 3, 2, 1, testSettings)
-	in := nodes[2].dialAs(t, nodes[0])
-	key := keyOn(1, 3, "k")
-	in.ask(bus.Header{ID: 1, Hops: 1, Epoch: 1}, cmd("SET "+key+" v"))
-	if id, reply := in.answered(); id != 1 || reply != "+OK\r\n" {
-		t.Errorf("one hop: %d %q", id, reply)
-	}
-	nodes[0].setHold(short)
-	for _, h := range []bus.Header{{ID: 2, Hops: 2, Epoch: 1}, {ID: 3, Hops: 255, Epoch: 1}, {ID: 4, Hops: 1, Epoch: 2}} {
-		in.ask(h, cmd("GET "+key))
-		if id, reply := in.answered(); id != h.ID || !strings.HasPrefix(reply, "-CLUSTERDOWN ") {
-			t.Errorf("%+v: %d %q", h, id, reply)
+func TestVirtualHops(t *testing.T) {
+	virtually(t, func(t *testing.T) {
+		const short = 100 * time.Millisecond
+		nodes := startSome(t, 3, 2, 1, testSettings)
+		in := nodes[2].dialAs(t, nodes[0])
+		key := keyOn(1, 3, "k")
+		in.ask(bus.Header{ID: 1, Hops: 1, Epoch: 1}, cmd("SET "+key+" v"))
+		if id, reply := in.answered(); id != 1 || reply != "+OK\r\n" {
+			t.Errorf("one hop: %d %q", id, reply)
 		}
-	}
-	nodes[0].setHold(testSettings.Hold)
-	in.ask(bus.Header{ID: 5, Hops: 1, Epoch: 2}, cmd("GET "+key)) // it waits for the map of epoch 2
-	waitFor(t, "it to be held", func() bool { return nodes[0].count(usage.Holding) == 1 })
-	change(nodes, func(*ring.Map) {})
-	if id, reply := in.answered(); id != 5 || reply != "$1\r\nv\r\n" {
-		t.Errorf("after the map has come: %d %q", id, reply)
-	}
-	// By a newer map than it has come by it goes on, however far it has come.
-	in.ask(bus.Header{ID: 6, Hops: 2, Epoch: 1}, cmd("GET "+key))
-	if id, reply := in.answered(); id != 6 || reply != "$1\r\nv\r\n" {
-		t.Errorf("a request by an old map: %d %q", id, reply)
-	}
-	nodes[0].setHold(short)
-	in.ask(bus.Header{ID: 7, Hops: 255, Epoch: 1}, cmd("GET "+key))
-	if id, reply := in.answered(); id != 7 || !strings.HasPrefix(reply, "-CLUSTERDOWN ") {
-		t.Errorf("a request that has come 255 times: %d %q", id, reply)
-	}
+		nodes[0].setHold(short)
+		for _, h := range []bus.Header{{ID: 2, Hops: 2, Epoch: 1}, {ID: 3, Hops: 255, Epoch: 1}, {ID: 4, Hops: 1, Epoch: 2}} {
+			in.ask(h, cmd("GET "+key))
+			if id, reply := in.answered(); id != h.ID || !strings.HasPrefix(reply, "-CLUSTERDOWN ") {
+				t.Errorf("%+v: %d %q", h, id, reply)
+			}
+		}
+		nodes[0].setHold(testSettings.Hold)
+		in.ask(bus.Header{ID: 5, Hops: 1, Epoch: 2}, cmd("GET "+key)) // it waits for the map of epoch 2
+		waitFor(t, "it to be held", func() bool { return nodes[0].count(usage.Holding) == 1 })
+		change(nodes, func(*ring.Map) {})
+		if id, reply := in.answered(); id != 5 || reply != "$1\r\nv\r\n" {
+			t.Errorf("after the map has come: %d %q", id, reply)
+		}
+		// By a newer map than it has come by it goes on, however far it has come.
+		in.ask(bus.Header{ID: 6, Hops: 2, Epoch: 1}, cmd("GET "+key))
+		if id, reply := in.answered(); id != 6 || reply != "$1\r\nv\r\n" {
+			t.Errorf("a request by an old map: %d %q", id, reply)
+		}
+		nodes[0].setHold(short)
+		in.ask(bus.Header{ID: 7, Hops: 255, Epoch: 1}, cmd("GET "+key))
+		if id, reply := in.answered(); id != 7 || !strings.HasPrefix(reply, "-CLUSTERDOWN ") {
+			t.Errorf("a request that has come 255 times: %d %q", id, reply)
+		}
+	})
 }
 
 // TestNotForAnotherNode: what a node answers by itself never comes over a link, and would run without a session there.
@@ -337,36 +339,40 @@ func TestNotForAnotherNode(t *testing.T) {
 	}
 }
 
-// TestPipelineWhenNobodyServes: what is refused since the cluster has been down for long is refused at once, be it a whole pipeline.
-func TestPipelineWhenNobodyServes(t *testing.T) {
-	nd := startNodes(t, 1, 1)[0]
-	nd.setHold(time.Millisecond)
-	nd.setLease(0)
-	c := nd.client(t)
-	const down = "-" + resp.ErrClusterDown + "|"
-	c.want("GET a", down)
-	const n = 1000 // with one reply a tick this takes more than a minute
-	began := time.Now()
-	c.send(strings.Repeat(cmd("GET a")+cmd("MGET a b"), n/2), cmd("PING"))
-	for range n {
-		c.wantReply(down)
-	}
-	c.wantReply("+PONG|")
-	if took := time.Since(began); took > time.Minute {
-		t.Errorf("%d commands were refused in %v", n, took)
-	}
+// TestVirtualPipelineWhenNobodyServes: what is refused since the cluster has been down for long is refused at once, be it a whole pipeline.
+func TestVirtualPipelineWhenNobodyServes(t *testing.T) {
+	virtually(t, func(t *testing.T) {
+		nd := startNodes(t, 1, 1)[0]
+		nd.setHold(time.Millisecond)
+		nd.setLease(0)
+		c := nd.client(t)
+		const down = "-" + resp.ErrClusterDown + "|"
+		c.want("GET a", down)
+		const n = 1000 // with one reply a tick this takes more than a minute
+		began := time.Now()
+		c.send(strings.Repeat(cmd("GET a")+cmd("MGET a b"), n/2), cmd("PING"))
+		for range n {
+			c.wantReply(down)
+		}
+		c.wantReply("+PONG|")
+		if took := time.Since(began); took > time.Minute {
+			t.Errorf("%d commands were refused in %v", n, took)
+		}
+	})
 }
 
-// TestNobodyServesAndNoRoom: a command for a slot that nobody serves is refused for that, whatever memory there is.
-func TestNobodyServesAndNoRoom(t *testing.T) {
-	nd, links, nodes := played(t, testSettings)
-	peer := awaitLink(t, nd, links, nodes[1])
-	nd.client(t).want("SET "+keyOn(0, 2, "near")+" v", "+OK|")
-	nodes[1].bus.Close()
-	peer.nc.Close()
-	waitFor(t, "the link to be lost", func() bool { return nd.links.Peer(nodes[1].id).Links.Load() == 0 })
-	full := testSettings
-	full.MaxMemory, full.Hold = 1, time.Millisecond
-	nd.Apply(full)
-	nd.client(t).want("SET "+keyOn(1, 2, "far")+" v", "-"+resp.ErrSlotNotServed+"|")
+// TestVirtualNobodyServesAndNoRoom: a command for a slot that nobody serves is refused for that, whatever memory there is.
+func TestVirtualNobodyServesAndNoRoom(t *testing.T) {
+	virtually(t, func(t *testing.T) {
+		nd, links, nodes := played(t, testSettings)
+		peer := awaitLink(t, nd, links, nodes[1])
+		nd.client(t).want("SET "+keyOn(0, 2, "near")+" v", "+OK|")
+		nodes[1].bus.Close()
+		peer.nc.Close()
+		waitFor(t, "the link to be lost", func() bool { return nd.links.Peer(nodes[1].id).Links.Load() == 0 })
+		full := testSettings
+		full.MaxMemory, full.Hold = 1, time.Millisecond
+		nd.Apply(full)
+		nd.client(t).want("SET "+keyOn(1, 2, "far")+" v", "-"+resp.ErrSlotNotServed+"|")
+	})
 }

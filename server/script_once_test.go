@@ -80,7 +80,6 @@ func TestRepeatedScriptUsesOtherKeys(t *testing.T) {
 
 // TestHeirRepeatsScriptWithoutKeys has a node without slots pass such a script on, and get all slots before the reply comes. It has what the script has done by then.
 func TestHeirRepeatsScriptWithoutKeys(t *testing.T) {
-	patiently(t)
 	var links <-chan *peerLink
 	nodes := startSomeWith(t, 2, 1, 1, testSettings, func(nodes []*testNode) { links = nodes[1].play(t) })
 	nd := nodes[0]
@@ -105,7 +104,6 @@ func TestHeirRepeatsScriptWithoutKeys(t *testing.T) {
 
 // TestScriptsWithoutKeysThroughNodeWithoutSlots: the node that gets such a script first is not always its home.
 func TestScriptsWithoutKeysThroughNodeWithoutSlots(t *testing.T) {
-	patiently(t)
 	nodes := startNodes(t, 4, 1)
 	change(nodes, func(m *ring.Map) {
 		for i := range m.Slots {

@@ -21,15 +21,14 @@ import (
 // link.
 func played(t *testing.T, settings Settings) (nd *testNode, links <-chan *peerLink, nodes []*testNode) {
 	t.Helper()
-	patiently(t) // the test answers as fast as the machine lets it
-	return playedBriefly(t, settings)
+	return playedWith(t, 0, settings)
 }
 
-// playedBriefly is played where the node soon takes silence for a sign.
-func playedBriefly(t *testing.T, settings Settings) (nd *testNode, links <-chan *peerLink, nodes []*testNode) {
+// playedWith is played with a node timeout; 0 is longer than any test waits.
+func playedWith(t *testing.T, nodeTimeout time.Duration, settings Settings) (nd *testNode, links <-chan *peerLink, nodes []*testNode) {
 	t.Helper()
 	var ready <-chan *peerLink
-	nodes = startSomeWith(t, 2, 1, 1, settings, func(nodes []*testNode) { ready = nodes[1].play(t) })
+	nodes = startSomeWith(t, 2, 1, 1, settings, func(nodes []*testNode) { ready, nodes[0].timeout = nodes[1].play(t), nodeTimeout })
 	return nodes[0], ready, nodes
 }
 
@@ -185,25 +184,27 @@ func TestReplyModes(t *testing.T) {
 	}
 }
 
-// TestSkipOutlivesNoWait: the command that CLIENT REPLY SKIP silences may have to wait; the next one is answered nevertheless.
-func TestSkipOutlivesNoWait(t *testing.T) {
-	nd := startNodes(t, 1, 1)[0]
-	c := nd.client(t)
-	c.want("SET k v", "+OK|")
-	for _, back := range []bool{true, false} { // the lease comes back in time, or too late
-		if !back {
-			nd.setHold(time.Second) // long enough to be seen waiting
-		}
-		nd.setLease(0)
-		c.send(cmd("CLIENT REPLY SKIP"), cmd("GET k"))
-		waitFor(t, "the command to wait", func() bool { return nd.count(usage.Parked) == 1 })
-		if back {
+// TestVirtualSkipOutlivesNoWait: the command that CLIENT REPLY SKIP silences may have to wait; the next one is answered nevertheless.
+func TestVirtualSkipOutlivesNoWait(t *testing.T) {
+	virtually(t, func(t *testing.T) {
+		nd := startNodes(t, 1, 1)[0]
+		c := nd.client(t)
+		c.want("SET k v", "+OK|")
+		for _, back := range []bool{true, false} { // the lease comes back in time, or too late
+			if !back {
+				nd.setHold(time.Second) // long enough to be seen waiting
+			}
+			nd.setLease(0)
+			c.send(cmd("CLIENT REPLY SKIP"), cmd("GET k"))
+			waitFor(t, "the command to wait", func() bool { return nd.count(usage.Parked) == 1 })
+			if back {
+				nd.setLease(1 << 62)
+			}
+			waitFor(t, "the command to end", func() bool { return nd.count(usage.Parked) == 0 })
 			nd.setLease(1 << 62)
+			c.want("PING end", "$3|end|")
 		}
-		waitFor(t, "the command to end", func() bool { return nd.count(usage.Parked) == 0 })
-		nd.setLease(1 << 62)
-		c.want("PING end", "$3|end|")
-	}
+	})
 }
 
 // TestFullPlacesAreResumed fills a session's places again and again, and has them leave in jumps: the replies that come first are those behind.

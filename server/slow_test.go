@@ -92,17 +92,19 @@ func TestSleepersTakeNoPlace(t *testing.T) {
 	other.want("DEBUG SLEEP 0.001", "+OK|")
 }
 
-// TestSleepHoldsItsClientBack has a client sleep for longer than it is looked after at a time.
-func TestSleepHoldsItsClientBack(t *testing.T) {
-	nd := startNodes(t, 1, 1)[0]
-	a := nd.client(t)
-	began := time.Now()
-	a.send(cmd("DEBUG SLEEP 1.2"), cmd("PING"))
-	a.wantReply("+OK|")
-	a.wantReply("+PONG|")
-	if took := time.Since(began); took < 1200*time.Millisecond {
-		t.Errorf("it slept for %v", took)
-	}
+// TestVirtualSleepHoldsItsClientBack has a client sleep for longer than it is looked after at a time.
+func TestVirtualSleepHoldsItsClientBack(t *testing.T) {
+	virtually(t, func(t *testing.T) {
+		nd := startNodes(t, 1, 1)[0]
+		a := nd.client(t)
+		began := time.Now()
+		a.send(cmd("DEBUG SLEEP 1.2"), cmd("PING"))
+		a.wantReply("+OK|")
+		a.wantReply("+PONG|")
+		if took := time.Since(began); took < 1200*time.Millisecond {
+			t.Errorf("it slept for %v", took)
+		}
+	})
 }
 
 func TestWhoMayDebug(t *testing.T) {

@@ -53,19 +53,21 @@ func TestOldNodesAreNotAskedForClients(t *testing.T) {
 	}
 }
 
-func TestPauseKeepsKeysThatExpire(t *testing.T) {
-	nd := startNodes(t, 1, 1)[0]
-	c := nd.client(t)
-	c.send(cmd("SET k v PX 2000"), cmd("CLIENT PAUSE 3600000 WRITE"))
-	c.wantReply("+OK|")
-	c.wantReply("+OK|")
-	later := time.Now().Add(2*time.Second + 5*roundEvery)
-	waitFor(t, "some rounds of expiry after the key's time", func() bool { return time.Now().After(later) })
-	if n := nd.ks.Stats().Expired; n != 0 {
-		t.Errorf("%d keys have expired during the pause", n)
-	}
-	c.want("CLIENT UNPAUSE", "+OK|")
-	waitFor(t, "the key to expire", func() bool { return nd.ks.Stats().Expired == 1 })
+func TestVirtualPauseKeepsKeysThatExpire(t *testing.T) {
+	virtually(t, func(t *testing.T) {
+		nd := startNodes(t, 1, 1)[0]
+		c := nd.client(t)
+		c.send(cmd("SET k v PX 2000"), cmd("CLIENT PAUSE 3600000 WRITE"))
+		c.wantReply("+OK|")
+		c.wantReply("+OK|")
+		later := time.Now().Add(2*time.Second + 5*roundEvery)
+		waitFor(t, "some rounds of expiry after the key's time", func() bool { return time.Now().After(later) })
+		if n := nd.ks.Stats().Expired; n != 0 {
+			t.Errorf("%d keys have expired during the pause", n)
+		}
+		c.want("CLIENT UNPAUSE", "+OK|")
+		waitFor(t, "the key to expire", func() bool { return nd.ks.Stats().Expired == 1 })
+	})
 }
 
 // TestPauseHoldsLongValues: these take a way of their own, also to another node.

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/testenv"
@@ -17,8 +16,7 @@ import (
 // there is an entry that the group has not given out.
 func TestSpreadGroups(t *testing.T) {
 	entries := testenv.Often(6000, 1000)
-	seed := uint64(time.Now().UnixNano())
-	t.Logf("seed %d", seed)
+	seed := testenv.Seed(t)
 	nodes, keys := spreadKeys(t)
 	w := nodes[0].client(t)
 	for _, key := range keys {

@@ -11,33 +11,35 @@ import (
 	"github.com/ringcache/ringcache/server/usage"
 )
 
-// TestSpreadIsHeldInVain: the owner of two keys dies, and nobody takes over. When the first request of a command is given up, the command withdraws the others, which are held too.
-func TestSpreadIsHeldInVain(t *testing.T) {
+// TestVirtualSpreadIsHeldInVain: the owner of two keys dies, and nobody takes over. When the first request of a command is given up, the command withdraws the others, which are held too.
+func TestVirtualSpreadIsHeldInVain(t *testing.T) {
 	keys := [3]string{keyOn(1, 2, "a"), keyOn(1, 2, "b"), keyOn(0, 2, "near")}
 	for _, line := range []string{"BLPOP KEYS 0", "XREAD BLOCK 0 STREAMS KEYS 0 0 0"} {
 		t.Run(line, func(t *testing.T) {
-			settings := testSettings
-			settings.Hold = 200 * time.Millisecond
-			nd, links, nodes := played(t, settings)
-			peer := awaitLink(t, nd, links, nodes[1])
-			clients := []*tclient{nd.client(t), nd.client(t)}
-			for _, c := range clients {
-				c.send(cmd(with(line, keys)))
-				peer.request()
-				peer.request()
-			}
-			nodes[1].bus.Close()
-			peer.nc.Close()
-			for _, c := range clients {
-				c.wantReply("-" + resp.ErrSlotNotServed + "|")
-				c.want("PING", "+PONG|")
-			}
-			waitWaiters(t, nd, 0)
-			l := nd.loops[0]
-			onLoop(t, l, func() {
-				if h := l.router.Holding(); h.Requests != 0 || h.Bytes != 0 || h.Slots != 0 {
-					t.Errorf("the loop holds %+v", h)
+			virtually(t, func(t *testing.T) {
+				settings := testSettings
+				settings.Hold = 200 * time.Millisecond
+				nd, links, nodes := played(t, settings)
+				peer := awaitLink(t, nd, links, nodes[1])
+				clients := []*tclient{nd.client(t), nd.client(t)}
+				for _, c := range clients {
+					c.send(cmd(with(line, keys)))
+					peer.request()
+					peer.request()
 				}
+				nodes[1].bus.Close()
+				peer.nc.Close()
+				for _, c := range clients {
+					c.wantReply("-" + resp.ErrSlotNotServed + "|")
+					c.want("PING", "+PONG|")
+				}
+				waitWaiters(t, nd, 0)
+				l := nd.loops[0]
+				onLoop(t, l, func() {
+					if h := l.router.Holding(); h.Requests != 0 || h.Bytes != 0 || h.Slots != 0 {
+						t.Errorf("the loop holds %+v", h)
+					}
+				})
 			})
 		})
 	}
@@ -103,8 +105,8 @@ func TestSpreadEndsWithItsClient(t *testing.T) {
 	}
 }
 
-// TestSpreadLooksBeforeItTimesOut: the time-out ends before the owners have said what they have. What has been there all the time is the reply, as it is with one owner.
-func TestSpreadLooksBeforeItTimesOut(t *testing.T) {
+// TestVirtualSpreadLooksBeforeItTimesOut: the time-out ends before the owners have said what they have. What has been there all the time is the reply, as it is with one owner.
+func TestVirtualSpreadLooksBeforeItTimesOut(t *testing.T) {
 	far, near := keyOn(1, 2, "far"), keyOn(0, 2, "near")
 	for _, test := range []struct{ name, popped, near, want string }{
 		{"the far key has something", "$1\r\nx\r\n", "", taken(far, "x")},
@@ -113,26 +115,28 @@ func TestSpreadLooksBeforeItTimesOut(t *testing.T) {
 		{"no key has anything", "", "", "*-1|"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			nd, links, nodes := played(t, testSettings)
-			peer := awaitLink(t, nd, links, nodes[1])
-			c, l := nd.client(t), nd.loops[0]
-			if test.near != "" {
-				c.do("RPUSH " + near + " " + test.near)
-			}
-			c.send(cmd("BLPOP " + far + " " + near + " 0.001"))
-			lookout := peer.expect("look-out " + far + " 1 0").ID
-			waitFor(t, "the time to be up", func() (up bool) {
-				onLoop(t, l, func() { up = l.req.Waits.NextAlarm() == 0 })
-				return up
+			virtually(t, func(t *testing.T) {
+				nd, links, nodes := played(t, testSettings)
+				peer := awaitLink(t, nd, links, nodes[1])
+				c, l := nd.client(t), nd.loops[0]
+				if test.near != "" {
+					c.do("RPUSH " + near + " " + test.near)
+				}
+				c.send(cmd("BLPOP " + far + " " + near + " 0.001"))
+				lookout := peer.expect("look-out " + far + " 1 0").ID
+				waitFor(t, "the time to be up", func() (up bool) {
+					onLoop(t, l, func() { up = l.req.Waits.NextAlarm() == 0 })
+					return up
+				})
+				if test.popped == "" {
+					peer.offer(lookout, 0)
+				} else {
+					peer.offer(lookout, 1)
+					peer.answer(peer.expect("LPOP "+far).ID, test.popped)
+				}
+				c.wantReply(test.want)
+				waitWaiters(t, nd, 0)
 			})
-			if test.popped == "" {
-				peer.offer(lookout, 0)
-			} else {
-				peer.offer(lookout, 1)
-				peer.answer(peer.expect("LPOP "+far).ID, test.popped)
-			}
-			c.wantReply(test.want)
-			waitWaiters(t, nd, 0)
 		})
 	}
 }

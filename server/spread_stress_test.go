@@ -10,7 +10,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/ringcache/ringcache/internal/testenv"
 )
@@ -25,12 +24,8 @@ func TestSpreadStress(t *testing.T) {
 }
 
 func stressSpread(t *testing.T, moving bool) {
-	rounds := 1500
-	if testing.Short() {
-		rounds = testenv.Often(400, 400)
-	}
-	seed := uint64(time.Now().UnixNano())
-	t.Logf("seed %d", seed)
+	rounds := testenv.Often(1500, 200)
+	seed := testenv.Seed(t)
 	nodes, keys := spreadKeys(t)
 	var mu sync.Mutex
 	times := map[string]int{} // taken, by element

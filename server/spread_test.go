@@ -149,43 +149,45 @@ func TestSpreadOrder(t *testing.T) {
 	w.want("EXISTS "+keys[1], ":0|")
 }
 
-// TestSpreadEnds: a client that times out, is unblocked or goes takes nothing.
-func TestSpreadEnds(t *testing.T) {
-	nodes, keys := spreadKeys(t)
-	w := nodes[0].client(t)
-	for i := range 3 {
-		c := nodes[i].client(t)
-		u := nodes[i].client(t)
-		pop := with("BLPOP KEYS 0", keys)
-		start := time.Now()
-		c.want(with("BLPOP KEYS 0.05", keys), "*-1|")
-		if took := time.Since(start); took < 50*time.Millisecond {
-			t.Errorf("timed out after %v", took)
-		}
-		id := strings.Trim(c.do("CLIENT ID"), ":|")
-		for reason, want := range map[string]string{"TIMEOUT": "*-1|", "ERROR": "-UNBLOCKED client unblocked via CLIENT UNBLOCK|"} {
+// TestVirtualSpreadEnds: a client that times out, is unblocked or goes takes nothing.
+func TestVirtualSpreadEnds(t *testing.T) {
+	virtually(t, func(t *testing.T) {
+		nodes, keys := spreadKeys(t)
+		w := nodes[0].client(t)
+		for i := range 3 {
+			c := nodes[i].client(t)
+			u := nodes[i].client(t)
+			pop := with("BLPOP KEYS 0", keys)
+			start := time.Now()
+			c.want(with("BLPOP KEYS 0.05", keys), "*-1|")
+			if took := time.Since(start); took < 50*time.Millisecond {
+				t.Errorf("timed out after %v", took)
+			}
+			id := strings.Trim(c.do("CLIENT ID"), ":|")
+			for reason, want := range map[string]string{"TIMEOUT": "*-1|", "ERROR": "-UNBLOCKED client unblocked via CLIENT UNBLOCK|"} {
+				c.send(cmd(pop))
+				waitAllWaiters(t, nodes, 3)
+				waitFor(t, "INFO to show it", func() bool { return strings.Contains(u.do("INFO clients"), "blocked_clients:1|") })
+				u.want("CLIENT UNBLOCK "+id+" "+reason, ":1|")
+				c.wantReply(want)
+				waitAllWaiters(t, nodes, 0)
+			}
 			c.send(cmd(pop))
 			waitAllWaiters(t, nodes, 3)
-			waitFor(t, "INFO to show it", func() bool { return strings.Contains(u.do("INFO clients"), "blocked_clients:1|") })
-			u.want("CLIENT UNBLOCK "+id+" "+reason, ":1|")
-			c.wantReply(want)
+			if i == 0 {
+				c.nc.Close()
+			} else {
+				c.nc.(interface{ CloseWrite() error }).CloseWrite()
+				c.wantEnd()
+			}
 			waitAllWaiters(t, nodes, 0)
+			for _, key := range keys {
+				w.do("RPUSH " + key + " v")
+				w.want("LLEN "+key, ":1|")
+				w.do("DEL " + key)
+			}
 		}
-		c.send(cmd(pop))
-		waitAllWaiters(t, nodes, 3)
-		if i == 0 {
-			c.nc.Close()
-		} else {
-			c.nc.(interface{ CloseWrite() error }).CloseWrite()
-			c.wantEnd()
-		}
-		waitAllWaiters(t, nodes, 0)
-		for _, key := range keys {
-			w.do("RPUSH " + key + " v")
-			w.want("LLEN "+key, ":1|")
-			w.do("DEL " + key)
-		}
-	}
+	})
 }
 
 // TestSpreadMoves: slots get other owners while a command waits, so that its keys have one owner, and then several again.

@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ringcache/ringcache/internal/testenv"
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/front"
 	"github.com/ringcache/ringcache/server/owner"
 )
 
@@ -51,7 +53,7 @@ func TestOthersAreServedBetweenSteps(t *testing.T) {
 
 // TestNothingLaterIsSeenBetweenSteps has clients change what they have read in the next command of a pipeline, and others change it meanwhile.
 func TestNothingLaterIsSeenBetweenSteps(t *testing.T) {
-	testenv.Plainly(t, "each loop does its steps by itself")
+	testenv.SkipUnderRace(t, "each loop does its steps by itself")
 	nodes := startNodes(t, 2, 2)
 	key, stranger := keyOn(0, 2, "h"), nodes[0].client(t)
 	const size = 20000
@@ -93,7 +95,7 @@ func TestNothingLaterIsSeenBetweenSteps(t *testing.T) {
 
 // TestSlotMovesBetweenSteps has a slot move, and leave nothing behind, while its hash is read: the reply is whole, or the next owner's.
 func TestSlotMovesBetweenSteps(t *testing.T) {
-	testenv.Plainly(t, "each loop does its steps by itself")
+	testenv.SkipUnderRace(t, "each loop does its steps by itself")
 	nodes := startNodes(t, 2, 1)
 	key, ks := keyOn(0, 2, "h"), nodes[0].opt.Keyspace
 	c := nodes[0].client(t)
@@ -116,30 +118,35 @@ func TestSlotMovesBetweenSteps(t *testing.T) {
 	}
 }
 
-// TestStepsHaveTheirShare has a loop be busy with others for long between two steps: then it writes several at a time. When the reply has left, the loop has nothing of it.
-func TestStepsHaveTheirShare(t *testing.T) {
-	nodes := startNodes(t, 1, 1)
-	c := nodes[0].client(t)
-	const size = 50000
-	fillHash(c, "h", size)
-	left := countBeside(nodes[0])
-	waitFor(t, "several steps in one batch", func() bool {
-		was, written := left.Load(), 0
-		c.send(cmd("HGETALL h"))
-		waitFor(t, "the reply to begin", func() bool { return left.Load() > was })
-		nodes[0].onLoops(func(l *loop) {
-			before := l.own.InSteps()
-			l.own.Backdate(owner.LongestTurn)
-			l.own.ReadOn()
-			written = l.own.InSteps() - before
-		})
-		c.reply()
+// TestVirtualStepsHaveTheirShare has a loop be busy with others for long between two steps: then it writes several at a time. When the reply has left, the loop has nothing of it.
+func TestVirtualStepsHaveTheirShare(t *testing.T) {
+	if !front.Portable {
+		t.Skip("only with -tags front_portable: it needs steps that take no time")
+	}
+	virtually(t, func(t *testing.T) {
+		nd := startNodes(t, 1, 1)[0]
+		c := nd.client(t)
+		fillHash(c, "h", 50000)
 		const step = 512 * len("$6||f12345||$1||v||")
-		return written > 3*step
-	})
-	nodes[0].onLoops(func(l *loop) {
-		if n := l.own.InSteps(); n > 0 {
-			t.Errorf("a reply of %d bytes is still there", n)
+		nd.onLoops(func(l *loop) {
+			take := l.own.Ctx.Beside
+			l.own.Ctx.Beside = func(room int64) bool { // the reply begins
+				l.own.Backdate(-time.Hour)
+				l.ev.Post(func() {
+					before := l.own.InSteps()
+					if l.own.ReadOn(); l.own.InSteps() <= before || l.own.InSteps() > before+2*step {
+						t.Errorf("others took no time, and the reply grew from %d to %d bytes", before, l.own.InSteps())
+					}
+					l.own.Backdate(owner.LongestTurn)
+					if l.own.ReadOn(); l.own.InSteps() > 0 {
+						t.Errorf("its share of the time is not used up, and the reply has only %d bytes", l.own.InSteps())
+					}
+				})
+				return take(room)
+			}
+		})
+		if reply := c.do("HGETALL h"); !strings.HasPrefix(reply, "*100000|") {
+			t.Errorf("got %.40q", reply)
 		}
 	})
 }

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,7 +36,7 @@ type testNode struct {
 
 	old     bool                     // it takes the others for nodes of protocol level 1
 	copying bool                     // streams to replicas are made
-	timeout time.Duration            // of a node, where copying; 0 = longer than any test waits
+	timeout time.Duration            // --node-timeout; 0 = longer than any test waits
 	depart  func() control.Departure // nil: it may end at once
 
 	mu    sync.Mutex // guards what follows
@@ -196,15 +197,6 @@ type noConfig struct{}
 func (noConfig) Get(string) [][2]string { return nil }
 func (noConfig) Set([][2]string) error  { return nil }
 
-// testNodeTimeout is that of nodes that are started from now on.
-var testNodeTimeout = control.DefaultNodeTimeout
-
-// patiently has nodes that this test starts wait long for each other: on a slow machine one may be silent for a while.
-func patiently(t testing.TB) {
-	testNodeTimeout = patience
-	t.Cleanup(func() { testNodeTimeout = control.DefaultNodeTimeout })
-}
-
 // testSettings hold requests for longer than any wait of a test: a machine that stalls for seconds makes no error of one, and a
 // wake-up that is lost shows as a wait that did not end. Tests of what happens after --hold set their own.
 var testSettings = Settings{
@@ -224,6 +216,17 @@ func startSome(tb testing.TB, n, real, loops int, settings Settings) []*testNode
 	return startSomeWith(tb, n, real, loops, settings, func([]*testNode) {})
 }
 
+// startImpatient is startSome with the default node timeout, for tests that wait for a retry or for a node to give up.
+// Other tests have one that never passes, so that a stall of the machine changes nothing.
+func startImpatient(tb testing.TB, n, real, loops int, settings Settings) []*testNode {
+	tb.Helper()
+	return startSomeWith(tb, n, real, loops, settings, func(nodes []*testNode) {
+		for _, nd := range nodes {
+			nd.timeout = control.DefaultNodeTimeout
+		}
+	})
+}
+
 // startSomeWith calls ready before any of the nodes runs.
 func startSomeWith(tb testing.TB, n, real, loops int, settings Settings, ready func([]*testNode)) []*testNode {
 	tb.Helper()
@@ -233,8 +236,8 @@ func startSomeWith(tb testing.TB, n, real, loops int, settings Settings, ready f
 	view := &control.View{Nodes: map[ring.NodeID]control.NodeView{}}
 	for i := range nodes {
 		id := ring.NodeID(fmt.Sprintf("%040x", i+1))
-		who := bus.Identity{ClusterID: func() string { return "test" }, NodeID: string(id)}
-		ln, err := bus.Listen("127.0.0.1:0", who, slog.New(slog.DiscardHandler))
+		who := bus.Identity{ClusterID: func() string { return "test" }, NodeID: string(id), Network: testNetwork()}
+		ln, err := bus.Listen(anyPort, who, slog.New(slog.DiscardHandler))
 		if err != nil {
 			tb.Fatal(err)
 		}
@@ -260,12 +263,9 @@ func startSomeWith(tb testing.TB, n, real, loops int, settings Settings, ready f
 // serve starts the server of a node.
 func (n *testNode) serve(tb testing.TB, loops int, settings Settings) {
 	tb.Helper()
-	streams := copies.Options{Self: n.id, NodeTimeout: testNodeTimeout}
+	streams := copies.Options{Self: n.id, NodeTimeout: cmp.Or(n.timeout, 2*patience)}
 	if n.copying {
-		streams.NodeTimeout, streams.Buffer = 2*patience, 64<<20
-		if n.timeout != 0 {
-			streams.NodeTimeout = n.timeout
-		}
+		streams.Buffer = 64 << 20
 		streams.Dial = func(ctx context.Context, addr string, id ring.NodeID) (net.Conn, error) {
 			nc, _, err := bus.Dial(ctx, addr, bus.KindReplication, n.bus.Identity(), string(id))
 			return nc, err
@@ -305,7 +305,7 @@ func (n *testNode) serve(tb testing.TB, loops int, settings Settings) {
 	if n.copying {
 		n.bus.Handle(bus.KindReplication, srv.AcceptStream)
 	}
-	addr, err := srv.ListenTCP("127.0.0.1:0")
+	addr, err := n.listen()
 	if err != nil {
 		tb.Fatal(err)
 	}

@@ -161,41 +161,43 @@ func TestTransactionIsPassedOnToItsHome(t *testing.T) {
 	nodes[2].client(t).wantMulti("*2|:1|:1|", "INCR "+a, "INCR "+b)
 }
 
-// TestHandoffWaitsForLateMessages: a transaction ends after the handoff of its slot has begun, and the node of a subscriber is behind for a while. The old primary stops as soon as
+// TestVirtualHandoffWaitsForLateMessages: a transaction ends after the handoff of its slot has begun, and the node of a subscriber is behind for a while. The old primary stops as soon as
 // it may. The subscriber must get all messages of the transaction, and before those of the next primary.
-func TestHandoffWaitsForLateMessages(t *testing.T) {
-	const timeout, messages = 8 * time.Second, 8
-	nodes, cutters := startCutWith(t, layouts[1], [2]string{"from", "to"}, timeout, patience)
-	old, slot, c := nodes[0], slotOf("from"), nodes[1].client(t)
-	sub := nodes[2].subscriber(t, "from")
-	waitFor(t, "the wishes to be known", old.news.Ready)
-	body := func(i int) string { return strconv.Itoa(i) + strings.Repeat("x", 256<<10) }
+func TestVirtualHandoffWaitsForLateMessages(t *testing.T) {
+	virtually(t, func(t *testing.T) {
+		const timeout, messages = 8 * time.Second, 8
+		nodes, cutters := startCutWith(t, layouts[1], [2]string{"from", "to"}, timeout, patience)
+		old, slot, c := nodes[0], slotOf("from"), nodes[1].client(t)
+		sub := nodes[2].subscriber(t, "from")
+		waitFor(t, "the wishes to be known", old.news.Ready)
+		body := func(i int) string { return strconv.Itoa(i) + strings.Repeat("x", 256<<10) }
 
-	cutters[0].allow(0)
-	c.send(cmd("MULTI"), cmd("INCR from"), cmd("INCR to"))
-	for i := range messages {
-		c.send(encode("PUBLISH", "from", body(i)))
-	}
-	c.send(cmd("EXEC"))
-	waitFor(t, "the parts to be on their way", cutters[0].isCut)
-	change(nodes, func(m *ring.Map) { m.Slots[slot].Next = 1 })
-
-	behind := make(chan struct{})
-	goOn := sync.OnceFunc(func() { close(behind) })
-	defer goOn()
-	nodes[2].loops[0].ev.Post(func() { <-behind })
-	cutters[0].allow(-1)
-	// That is twice as long as a node waits at the last moment of a handoff.
-	defer time.AfterFunc(timeout/4, goOn).Stop()
-	waitFor(t, "the slot to be released", func() bool { released, _ := old.decided(slot); return released })
-	change(nodes[:2], func(m *ring.Map) { m.Slots[slot] = ring.Slot{Primary: 1, Next: ring.None, Epoch: m.Epoch} })
-	old.Close()
-	nodes[1].client(t).send(cmd("PUBLISH from last"))
-	goOn()
-	for i := range messages {
-		if got := sub.reply(); got != pushed("*", "message", "from", body(i)) {
-			t.Fatalf("message %d is %.50q", i, got)
+		cutters[0].allow(0)
+		c.send(cmd("MULTI"), cmd("INCR from"), cmd("INCR to"))
+		for i := range messages {
+			c.send(encode("PUBLISH", "from", body(i)))
 		}
-	}
-	sub.wantReply(pushed("*", "message", "from", "last"))
+		c.send(cmd("EXEC"))
+		waitFor(t, "the parts to be on their way", cutters[0].isCut)
+		change(nodes, func(m *ring.Map) { m.Slots[slot].Next = 1 })
+
+		behind := make(chan struct{})
+		goOn := sync.OnceFunc(func() { close(behind) })
+		defer goOn()
+		nodes[2].loops[0].ev.Post(func() { <-behind })
+		cutters[0].allow(-1)
+		// That is twice as long as a node waits at the last moment of a handoff.
+		defer time.AfterFunc(timeout/4, goOn).Stop()
+		waitFor(t, "the slot to be released", func() bool { released, _ := old.decided(slot); return released })
+		change(nodes[:2], func(m *ring.Map) { m.Slots[slot] = ring.Slot{Primary: 1, Next: ring.None, Epoch: m.Epoch} })
+		old.Close()
+		nodes[1].client(t).send(cmd("PUBLISH from last"))
+		goOn()
+		for i := range messages {
+			if got := sub.reply(); got != pushed("*", "message", "from", body(i)) {
+				t.Fatalf("message %d is %.50q", i, got)
+			}
+		}
+		sub.wantReply(pushed("*", "message", "from", "last"))
+	})
 }

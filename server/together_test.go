@@ -140,20 +140,22 @@ func TestAllKeysDuringTransactions(t *testing.T) {
 	writers.Wait()
 }
 
-// TestTransactionWithoutLease: when a node loses its lease in the middle of a transaction, the client gets an error after as long as for any other command.
-func TestTransactionWithoutLease(t *testing.T) {
-	settings := testSettings
-	settings.Hold = time.Second
-	nodes := startSome(t, 2, 2, 2, settings)
-	c := nodes[0].client(t)
-	nodes[1].setLease(0) // it does not answer
-	c.send(cmd("MULTI"), cmd("INCR "+keyOn(0, 2, "a")), cmd("INCR "+keyOn(1, 2, "b")), cmd("EXEC"))
-	c.wantReply("+OK|")
-	c.wantReply("+QUEUED|")
-	c.wantReply("+QUEUED|")
-	waitFor(t, "the transaction to begin", nodes[0].ks.AnyTaken)
-	nodes[0].setLease(0)
-	if reply := c.reply(); reply[0] != '-' {
-		t.Errorf("got %q", reply)
-	}
+// TestVirtualTransactionWithoutLease: when a node loses its lease in the middle of a transaction, the client gets an error after as long as for any other command.
+func TestVirtualTransactionWithoutLease(t *testing.T) {
+	virtually(t, func(t *testing.T) {
+		settings := testSettings
+		settings.Hold = time.Second
+		nodes := startSome(t, 2, 2, 2, settings)
+		c := nodes[0].client(t)
+		nodes[1].setLease(0) // it does not answer
+		c.send(cmd("MULTI"), cmd("INCR "+keyOn(0, 2, "a")), cmd("INCR "+keyOn(1, 2, "b")), cmd("EXEC"))
+		c.wantReply("+OK|")
+		c.wantReply("+QUEUED|")
+		c.wantReply("+QUEUED|")
+		waitFor(t, "the transaction to begin", nodes[0].ks.AnyTaken)
+		nodes[0].setLease(0)
+		if reply := c.reply(); reply[0] != '-' {
+			t.Errorf("got %q", reply)
+		}
+	})
 }

@@ -33,7 +33,6 @@ func (c *tclient) wantEntries(t *testing.T, key string) {
 
 // TestParkedWaitingReadIsInvalidated ends the mark of an XREAD BLOCK that cannot leave yet. Nothing tracks its reply then, so the client must be told behind it.
 func TestParkedWaitingReadIsInvalidated(t *testing.T) {
-	patiently(t)
 	nodes := hearing(t, startNodes(t, 3, 1))
 	key, c := keyOn(1, 3, "s"), nodes[0].tracker(t, "")
 	goOn := stall(nodes[2])
@@ -53,7 +52,6 @@ func TestParkedWaitingReadIsInvalidated(t *testing.T) {
 
 // TestWaitingReadIsInvalidatedAtOnce has a late reply follow that of XREAD BLOCK. The invalidation of the stream must not wait for it.
 func TestWaitingReadIsInvalidatedAtOnce(t *testing.T) {
-	patiently(t)
 	nodes := hearing(t, startNodes(t, 3, 1))
 	key, c, w := keyOn(1, 3, "s"), nodes[0].tracker(t, ""), nodes[1].client(t)
 	w.do("XADD " + key + " 1-1 f v")
@@ -69,7 +67,6 @@ func TestWaitingReadIsInvalidatedAtOnce(t *testing.T) {
 
 // TestOldValueBetweenLateReplies has an invalidation pass a reply with the old value. The client must be told again behind that one, although a later reply is still owed.
 func TestOldValueBetweenLateReplies(t *testing.T) {
-	patiently(t)
 	nodes := hearing(t, startNodes(t, 4, 1))
 	key, c := keyOn(0, 4, "k"), nodes[0].tracker(t, "")
 	goOn := stall(nodes[1])
@@ -86,7 +83,6 @@ func TestOldValueBetweenLateReplies(t *testing.T) {
 
 // TestNoLoopTellsOfWhomItWakes: what a waiting client does is not the write of the client that has woken it.
 func TestNoLoopTellsOfWhomItWakes(t *testing.T) {
-	patiently(t)
 	nodes := hearing(t, startNodes(t, 2, 1))
 	for owner, nd := range nodes {
 		from := keyOn(owner, 2, "l")
@@ -129,7 +125,6 @@ func TestPrefixesOfDrainedNode(t *testing.T) {
 		c.wantReply(forgetAll)
 	})
 	t.Run("it is lost afterwards", func(t *testing.T) {
-		patiently(t)
 		nodes := hearing(t, startNodes(t, 2, 1))
 		c := nodes[0].tracker(t, "BCAST")
 		handOverAll(t, nodes, c)
@@ -141,7 +136,6 @@ func TestPrefixesOfDrainedNode(t *testing.T) {
 
 // TestPrefixesBeginInMulti: EXEC is answered before the owners know the prefixes, so reads that follow it may miss a change.
 func TestPrefixesBeginInMulti(t *testing.T) {
-	patiently(t)
 	c := hearing(t, startNodes(t, 2, 1))[0].client(t)
 	c.do("HELLO 3")
 	c.wantMulti("*1|+OK|", "CLIENT TRACKING ON BCAST")

@@ -84,7 +84,6 @@ var trackingTalks = map[string]talk{
 
 func TestTrackingAsRedis(t *testing.T) {
 	redis := oracle.StartRedis(t)
-	patiently(t)
 	withoutHello := func(s string) string {
 		if strings.HasPrefix(s, "a HELLO") {
 			return ""

@@ -107,31 +107,33 @@ func TestPassedOnCommandComesBackFirst(t *testing.T) {
 	}
 }
 
-// TestLongPipelineGoesOnAfterFailover: a pipeline is sent again, and its transactions have two owners now. Each begins as soon as the commands before it are answered. If
+// TestVirtualLongPipelineGoesOnAfterFailover: a pipeline is sent again, and its transactions have two owners now. Each begins as soon as the commands before it are answered. If
 // each waited for a tick of the loop, the last ones would be held for too long.
-func TestLongPipelineGoesOnAfterFailover(t *testing.T) {
-	const rounds = 80
-	settings := testSettings
-	settings.Hold = 5 * time.Second
-	nodes := startSome(t, 3, 3, 1, settings)
-	a, b, c := keyOn(2, 3, "a"), keyOn(2, 3, "b"), nodes[0].client(t)
-	var warm, p pipeline
-	for range 4000 { // so many replies let the client have the whole pipeline under way
-		warm.add(":0|", "EXISTS", a)
-	}
-	warm.check(t, c, "before")
-	nodes[2].setLease(0)
-	p.countUp(a, b, rounds)
-	c.send(p.commands...)
-	waitFor(t, "the requests to be held", func() bool { return nodes[2].count(usage.Holding) >= 4*rounds })
-	giveTo(nodes[:2], map[string]int{a: 0, b: 1})
-	nodes[2].bus.Close()
-	nodes[2].Close()
-	for i, want := range p.replies {
-		if got := c.reply(); got != want {
-			t.Fatalf("command %d: got %q, want %q", i, got, want)
+func TestVirtualLongPipelineGoesOnAfterFailover(t *testing.T) {
+	virtually(t, func(t *testing.T) {
+		const rounds = 80
+		settings := testSettings
+		settings.Hold = 5 * time.Second
+		nodes := startSome(t, 3, 3, 1, settings)
+		a, b, c := keyOn(2, 3, "a"), keyOn(2, 3, "b"), nodes[0].client(t)
+		var warm, p pipeline
+		for range 4000 { // so many replies let the client have the whole pipeline under way
+			warm.add(":0|", "EXISTS", a)
 		}
-	}
+		warm.check(t, c, "before")
+		nodes[2].setLease(0)
+		p.countUp(a, b, rounds)
+		c.send(p.commands...)
+		waitFor(t, "the requests to be held", func() bool { return nodes[2].count(usage.Holding) >= 4*rounds })
+		giveTo(nodes[:2], map[string]int{a: 0, b: 1})
+		nodes[2].bus.Close()
+		nodes[2].Close()
+		for i, want := range p.replies {
+			if got := c.reply(); got != want {
+				t.Fatalf("command %d: got %q, want %q", i, got, want)
+			}
+		}
+	})
 }
 
 // TestNewMapOnTheWayKeepsOrder: a node has passed on a command by its map, and gets a newer one. The next command of that client does not take the shorter way meanwhile.
@@ -173,59 +175,63 @@ func TestPassedOnPartNamesItsOwnSlots(t *testing.T) {
 	c.wantReply(":0|")
 }
 
-// TestTurnOutlastsHold: a command that is held behind one which another node has does not fail while that one may still be done.
-func TestTurnOutlastsHold(t *testing.T) {
-	nodes := startNodes(t, 4, 1)
-	nodes[0].setHold(20 * time.Millisecond)
-	key, c := keyOn(0, 4, "n"), nodes[3].client(t)
-	giveTo(nodes[:3], map[string]int{key: 1})
-	nodes[1].setLease(0)
-	c.send(cmd("INCR " + key))
-	waitHeld(t, nodes[1], 1, 0)
-	giveTo([]*testNode{nodes[0], nodes[2]}, map[string]int{key: 2})
-	served := nodes[0].count(usage.Served)
-	c.send(cmd("INCR " + key))
-	waitFor(t, "the second command to come", func() bool { return nodes[0].count(usage.Served) > served })
-	for range 6 { // more than two ticks
-		if !c.silent() {
-			t.Fatalf("it did not wait: %q", c.reply())
+// TestVirtualTurnOutlastsHold: a command that is held behind one which another node has does not fail while that one may still be done.
+func TestVirtualTurnOutlastsHold(t *testing.T) {
+	virtually(t, func(t *testing.T) {
+		nodes := startNodes(t, 4, 1)
+		nodes[0].setHold(20 * time.Millisecond)
+		key, c := keyOn(0, 4, "n"), nodes[3].client(t)
+		giveTo(nodes[:3], map[string]int{key: 1})
+		nodes[1].setLease(0)
+		c.send(cmd("INCR " + key))
+		waitHeld(t, nodes[1], 1, 0)
+		giveTo([]*testNode{nodes[0], nodes[2]}, map[string]int{key: 2})
+		served := nodes[0].count(usage.Served)
+		c.send(cmd("INCR " + key))
+		waitFor(t, "the second command to come", func() bool { return nodes[0].count(usage.Served) > served })
+		for range 6 { // more than two ticks
+			if !c.silent() {
+				t.Fatalf("it did not wait: %q", c.reply())
+			}
 		}
-	}
-	giveTo(nodes[1:2], map[string]int{key: 2})
-	nodes[1].setLease(1 << 62)
-	c.wantReply(":1|")
-	c.wantReply(":2|")
+		giveTo(nodes[1:2], map[string]int{key: 2})
+		nodes[1].setLease(1 << 62)
+		c.wantReply(":1|")
+		c.wantReply(":2|")
+	})
 }
 
-// TestMostTransactionsGoOnAfterFailover: a client has as many transactions over several nodes under way as it may, and their home fails.
-func TestMostTransactionsGoOnAfterFailover(t *testing.T) {
-	const most = 64
-	settings := testSettings
-	settings.Hold = 5 * time.Second
-	nodes := startSome(t, 3, 3, 1, settings)
-	c, heirs := nodes[0].client(t), map[string]int{}
-	var warm, p pipeline
-	for range 4000 { // so many replies let the client have the whole pipeline under way
-		warm.add(":0|", "EXISTS", keyOn(2, 3, "a"))
-	}
-	warm.check(t, c, "before")
-	for i, used := 0, map[uint16]bool{}; len(heirs) < most; i++ {
-		a, b := keyOn(2, 3, fmt.Sprint("a", i)), keyOn(1, 3, fmt.Sprint("b", i))
-		if used[slotOf(a)] || used[slotOf(b)] {
-			continue
+// TestVirtualMostTransactionsGoOnAfterFailover: a client has as many transactions over several nodes under way as it may, and their home fails.
+func TestVirtualMostTransactionsGoOnAfterFailover(t *testing.T) {
+	virtually(t, func(t *testing.T) {
+		const most = 64
+		settings := testSettings
+		settings.Hold = 5 * time.Second
+		nodes := startSome(t, 3, 3, 1, settings)
+		c, heirs := nodes[0].client(t), map[string]int{}
+		var warm, p pipeline
+		for range 4000 { // so many replies let the client have the whole pipeline under way
+			warm.add(":0|", "EXISTS", keyOn(2, 3, "a"))
 		}
-		heirs[a], used[slotOf(a)], used[slotOf(b)] = 0, true, true
-		p.addMulti("*2|:1|:1|", []string{"INCR", a}, []string{"INCR", b})
-	}
-	nodes[2].setLease(0)
-	c.send(p.commands...)
-	waitHeld(t, nodes[2], most, 0)
-	giveTo(nodes[:2], heirs)
-	nodes[2].bus.Close()
-	nodes[2].Close()
-	for i, want := range p.replies {
-		if got := c.reply(); got != want {
-			t.Fatalf("command %d: got %q, want %q", i, got, want)
+		warm.check(t, c, "before")
+		for i, used := 0, map[uint16]bool{}; len(heirs) < most; i++ {
+			a, b := keyOn(2, 3, fmt.Sprint("a", i)), keyOn(1, 3, fmt.Sprint("b", i))
+			if used[slotOf(a)] || used[slotOf(b)] {
+				continue
+			}
+			heirs[a], used[slotOf(a)], used[slotOf(b)] = 0, true, true
+			p.addMulti("*2|:1|:1|", []string{"INCR", a}, []string{"INCR", b})
 		}
-	}
+		nodes[2].setLease(0)
+		c.send(p.commands...)
+		waitHeld(t, nodes[2], most, 0)
+		giveTo(nodes[:2], heirs)
+		nodes[2].bus.Close()
+		nodes[2].Close()
+		for i, want := range p.replies {
+			if got := c.reply(); got != want {
+				t.Fatalf("command %d: got %q, want %q", i, got, want)
+			}
+		}
+	})
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -214,7 +213,7 @@ func TestCompletionScripts(t *testing.T) {
 		"fish": {"", "complete -C 'cachectl drain 10.0.0.1:7'", "10.0.0.1:7000"},
 	} {
 		t.Run(shell, func(t *testing.T) {
-			cmd := exec.Command(testenv.Tool(t, shell), "-c", test.before+completionScripts[shell]+test.after)
+			cmd := testenv.Command(testenv.Tool(t, shell), "-c", test.before+completionScripts[shell]+test.after)
 			cmd.Env = []string{"HOME=" + dir, "PATH=" + dir + ":" + os.Getenv("PATH")}
 			if out, err := cmd.CombinedOutput(); err != nil || strings.TrimSpace(string(out)) != test.want {
 				t.Errorf("%v: %s", err, out)

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // prepared is a local cluster that has not been started.
@@ -57,7 +59,7 @@ func TestLocalWrongHTTPPort(t *testing.T) {
 }
 
 func TestLocalHTTPPortTaken(t *testing.T) {
-	port := freePorts(t, 6)
+	port := testenv.FreePorts(t, 6)
 	l, err := net.Listen("tcp", "127.0.0.1:"+strconv.Itoa(port+4))
 	if err != nil {
 		t.Fatal(err)

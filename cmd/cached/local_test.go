@@ -22,6 +22,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/ringcache/ringcache/internal/config"
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // fakeNode in the environment makes this test binary a node: it knows CLUSTER STATUS, and counts the nodes that join it.
@@ -156,25 +157,6 @@ func (o *output) wait(t *testing.T, text string) {
 	}
 }
 
-// freePorts is a port from which on n are free, and n that are 10000 above. All are below those that systems give to
-// outgoing connections (from 32768), which could take one at any moment.
-func freePorts(t *testing.T, n int) int {
-	t.Helper()
-	for base := 20000 + os.Getpid()%2000; base < 22700; base += n {
-		free := true
-		for p := range n {
-			for _, port := range []int{base + p, base + p + config.BusPortOffset} {
-				free = free && addrFree("127.0.0.1:"+strconv.Itoa(port))
-			}
-		}
-		if free {
-			return base
-		}
-	}
-	t.Fatal("no free ports")
-	return 0
-}
-
 // cluster is a run of `cached local` in a test.
 type cluster struct {
 	port           int
@@ -223,7 +205,7 @@ func (c *cluster) ends(t *testing.T, want int) {
 }
 
 func TestLocal(t *testing.T) {
-	c := startLocal(t, "good", freePorts(t, 3), "--", "--weight", "7")
+	c := startLocal(t, "good", testenv.FreePorts(t, 3), "--", "--weight", "7")
 	c.stdout.wait(t, "ringcache is ready: 3 nodes")
 	first := c.port
 	for _, want := range []string{
@@ -249,7 +231,7 @@ func TestLocal(t *testing.T) {
 }
 
 func TestLocalKeepsState(t *testing.T) {
-	dir, port := t.TempDir(), freePorts(t, 4)
+	dir, port := t.TempDir(), testenv.FreePorts(t, 4)
 	c := startLocal(t, "good", port, "--dir", dir)
 	c.stdout.wait(t, "kept in "+dir)
 	c.interrupt()
@@ -267,7 +249,7 @@ func TestLocalKeepsState(t *testing.T) {
 
 // TestLocalEndedAtStart: a node that was ended before it had a cluster, or was removed from it, joins the others; it founds no cluster of its own.
 func TestLocalEndedAtStart(t *testing.T) {
-	dir, port := t.TempDir(), freePorts(t, 3)
+	dir, port := t.TempDir(), testenv.FreePorts(t, 3)
 	for i, file := range []string{"cluster.json", "node.json", "cluster.json"} {
 		node := filepath.Join(dir, fmt.Sprintf("node-%d", port+i))
 		if err := os.MkdirAll(node, 0o700); err != nil {
@@ -289,7 +271,7 @@ func TestLocalEndedAtStart(t *testing.T) {
 
 // TestLocalRemovedUnheard: a node that was ended before it heard that it was removed hears of it in the next start, and joins anew; also where it is the first.
 func TestLocalRemovedUnheard(t *testing.T) {
-	dir, port := t.TempDir(), freePorts(t, 3)
+	dir, port := t.TempDir(), testenv.FreePorts(t, 3)
 	for i, cluster := range []string{"removed", "x", "x"} {
 		node := filepath.Join(dir, fmt.Sprintf("node-%d", port+i))
 		if err := os.MkdirAll(node, 0o700); err != nil {
@@ -334,7 +316,7 @@ func TestLocalHint(t *testing.T) {
 }
 
 func TestLocalNodeDiesAtStart(t *testing.T) {
-	c := startLocal(t, "die", freePorts(t, 3))
+	c := startLocal(t, "die", testenv.FreePorts(t, 3))
 	c.ends(t, exitFailed)
 	want := "cached: node %d ended: exit status 1; its last lines: node %d, weight 1, join \"127.0.0.1:%d\", state false / cannot go on"
 	text := c.stderr.String()
@@ -344,7 +326,7 @@ func TestLocalNodeDiesAtStart(t *testing.T) {
 }
 
 func TestLocalNodeDiesLater(t *testing.T) {
-	c := startLocal(t, "good", freePorts(t, 2), "--nodes", "2", "--", "--requirepass=")
+	c := startLocal(t, "good", testenv.FreePorts(t, 2), "--nodes", "2", "--", "--requirepass=")
 	c.stdout.wait(t, "ringcache is ready: 2 nodes")
 	stopFake(t, c.port+1)
 	c.stderr.wait(t, fmt.Sprintf("local | node %d ended; its last lines:", c.port+1))
@@ -383,7 +365,7 @@ func stopFake(t *testing.T, port int) {
 }
 
 func TestLocalKillsTheDeaf(t *testing.T) {
-	c := startLocal(t, "deaf", freePorts(t, 2), "--nodes", "2")
+	c := startLocal(t, "deaf", testenv.FreePorts(t, 2), "--nodes", "2")
 	c.stdout.wait(t, "ringcache is ready")
 	c.interrupt()
 	c.ends(t, exitDone)
@@ -393,7 +375,7 @@ func TestLocalKillsTheDeaf(t *testing.T) {
 }
 
 func TestLocalPortTaken(t *testing.T) {
-	port := freePorts(t, 3)
+	port := testenv.FreePorts(t, 3)
 	for _, taken := range []int{port + 1, port + 2 + config.BusPortOffset} {
 		l, err := net.Listen("tcp", "127.0.0.1:"+strconv.Itoa(taken))
 		if err != nil {

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -47,10 +46,7 @@ func TestDebianConf(t *testing.T) {
 	redis := testenv.Tool(t, "redis-server")
 	conf := filepath.Join(filepath.Dir(redis), "..", "..", "etc", "redis", "redis.conf")
 	if _, err := os.ReadFile(conf); err != nil {
-		if os.Getenv("CI") != "" {
-			t.Fatalf("the redis.conf of the package cannot be read, and CI is set: %v", err)
-		}
-		t.Skipf("there is no redis.conf that this user may read: %v", err)
+		testenv.Missing(t, "a readable redis.conf of Debian's redis-server")
 	}
 	dir, err := os.MkdirTemp("", "cached-conf-") // the path of a socket is short
 	if err != nil {
@@ -59,7 +55,7 @@ func TestDebianConf(t *testing.T) {
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	variable, next := supervisor(t, dir)
 	port := strconv.Itoa(testenv.FreePort(t))
-	cmd := exec.Command(os.Args[0], "--config", conf, "--port", port, "--dir", filepath.Join(dir, "data"), "--logfile", "node.log", "--pidfile", "node.pid",
+	cmd := testenv.Command(os.Args[0], "--config", conf, "--port", port, "--dir", filepath.Join(dir, "data"), "--logfile", "node.log", "--pidfile", "node.pid",
 		"--supervised", "systemd")
 	cmd.Env = append(os.Environ(), realNode+"=yes", variable)
 	var stderr bytes.Buffer

@@ -27,7 +27,7 @@ func TestNodeOutlives(t *testing.T) {
 	bounded, cancel := context.WithTimeout(t.Context(), startTime)
 	defer cancel()
 	start := func(dataDir string) *exec.Cmd {
-		cmd := exec.CommandContext(bounded, os.Args[0], "--port", port, "--dir", filepath.Join(dir, dataDir), "--pidfile", pidFile)
+		cmd := testenv.CommandContext(bounded, os.Args[0], "--port", port, "--dir", filepath.Join(dir, dataDir), "--pidfile", pidFile)
 		cmd.Env = append(os.Environ(), realNode+"=yes")
 		return cmd
 	}
@@ -88,7 +88,7 @@ func TestLocalEndsWithItsTerminal(t *testing.T) {
 	signal.Notify(heard, syscall.SIGHUP) // or the cluster would ignore it where these tests run under nohup
 	defer signal.Stop(heard)
 	temp := t.TempDir()
-	cmd := exec.Command(os.Args[0], "local", "--nodes", "1", "--port", strconv.Itoa(freePorts(t, 1)))
+	cmd := testenv.Command(os.Args[0], "local", "--nodes", "1", "--port", strconv.Itoa(testenv.FreePorts(t, 1)))
 	cmd.Env = append(os.Environ(), realNode+"=yes", "TMPDIR="+temp)
 	stdout, err := cmd.StdoutPipe()
 	if err != nil {

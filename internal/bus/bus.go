@@ -54,18 +54,17 @@ const (
 	handshakeTimeout = 3 * time.Second
 	// acceptPause is how long the listener waits after a failed accept (no descriptors left) before it tries again.
 	acceptPause = 50 * time.Millisecond
-	// keepAlivePeriod is the TCP keepalive of bus connections: it ends those whose peer vanished without a word.
-	keepAlivePeriod = 5 * time.Second
 	// logEvery is the least time between two log lines about refused connections: a scanner must not fill the disk.
 	logEvery = time.Second
 )
 
-// Identity is what a node says about itself in a handshake.
+// Identity is what a node says about itself in a handshake, and the network that it is on.
 type Identity struct {
 	ClusterID func() string // "" while the node has no cluster
 	NodeID    string
-	Secret    []byte // the cluster secret; empty: Keys are proved
-	Keys      Keys   // nil: without a cluster secret, no proof is asked for or given
+	Secret    []byte  // the cluster secret; empty: Keys are proved
+	Keys      Keys    // nil: without a cluster secret, no proof is asked for or given
+	Network   Network // nil: the system's TCP and UDP
 }
 
 // Peer is the other side of a connection after the handshake.
@@ -103,8 +102,7 @@ func Listen(addr string, id Identity, log *slog.Logger) (*Listener, error) {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	lc := net.ListenConfig{KeepAlive: keepAlivePeriod}
-	ln, err := lc.Listen(context.Background(), "tcp", addr)
+	ln, err := id.Net().Listen(addr)
 	if err != nil {
 		return nil, fmt.Errorf("bus: %w", err)
 	}
@@ -277,8 +275,7 @@ func Dial(ctx context.Context, addr string, k Kind, id Identity, want string) (n
 
 // attempt is Dial with one secret to prove; nil for none.
 func attempt(ctx context.Context, addr string, k Kind, id Identity, secret []byte, want string) (net.Conn, Peer, error) {
-	d := net.Dialer{KeepAlive: keepAlivePeriod}
-	nc, err := d.DialContext(ctx, "tcp", addr)
+	nc, err := id.Net().Dial(ctx, addr)
 	if err != nil {
 		return nil, Peer{}, fmt.Errorf("bus: %w", err)
 	}

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // reader takes what a connection delivers, as nodes do.
@@ -87,7 +89,7 @@ func TestLanes(t *testing.T) {
 	for i := range noise {
 		noise[i] = byte(rnd.Uint32())
 	}
-	rapid.Check(t, func(t *rapid.T) {
+	testenv.Property(t, 100, func(t *rapid.T) {
 		type sent struct {
 			by, bytes int
 			body      []byte

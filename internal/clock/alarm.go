@@ -21,7 +21,10 @@ type Alarm struct {
 func NewAlarm(after time.Duration) *Alarm {
 	a := &Alarm{ring: make(chan struct{}, 1)}
 	a.C = a.ring
-	if a.own = newSystemTimer(a.fire); a.own == nil {
+	if !virtual {
+		a.own = newSystemTimer(a.fire)
+	}
+	if a.own == nil {
 		a.usual = time.AfterFunc(after, a.fire)
 	} else {
 		a.own.set(after)

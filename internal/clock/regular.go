@@ -26,15 +26,17 @@ const (
 	pacedFor = time.Second
 )
 
-// regulars are those that have not been stopped, and one timer for all of them. A timer for each, which Along would set again, is dear: the runtime also wakes
+// schedule is the regular work that has not been stopped, and one timer for all of it. A timer for each, which Along would set again, is dear: the runtime also wakes
 // up at the times for which timers were set before.
-var regulars struct {
+type schedule struct {
 	sync.Mutex
 	all   map[*Regular]struct{}
 	along time.Time   // when Along was called last
 	timer *time.Timer // nil until it is needed
 	at    time.Time   // when it fires; zero = it is not set
 }
+
+var regulars = &schedule{}
 
 // Regularly calls do again and again until Stop. The time from one call to the next is every, or up to half as long again. When what has called Along ceases to
 // do so, it is pacedFor once. do must be quick, and must not call Stop. Calls may overlap with the return of Stop, but not with each other.
@@ -52,7 +54,7 @@ func Regularly(every time.Duration, do func()) *Regular {
 		due = paced
 	}
 	if regulars.at.IsZero() || due.Before(regulars.at) {
-		setTimer(due)
+		regulars.setTimer(due)
 	}
 	return r
 }
@@ -60,46 +62,46 @@ func Regularly(every time.Duration, do func()) *Regular {
 // most is the longest time between two calls.
 func (r *Regular) most() time.Duration { return r.every + r.every/lateBy }
 
-// setTimer has the timer fire at that time. The caller holds the lock of regulars.
-func setTimer(at time.Time) {
-	regulars.at = at
-	if in := time.Until(at); regulars.timer == nil {
-		regulars.timer = time.AfterFunc(in, byItself)
+// setTimer has the timer fire at that time. The caller holds the lock.
+func (s *schedule) setTimer(at time.Time) {
+	s.at = at
+	if in := time.Until(at); s.timer == nil {
+		s.timer = time.AfterFunc(in, s.byItself)
 	} else {
-		regulars.timer.Reset(in)
+		s.timer.Reset(in)
 	}
 }
 
 // byItself does the work that is due where nobody calls Along.
-func byItself() {
-	regulars.Lock()
+func (s *schedule) byItself() {
+	s.Lock()
 	now := time.Now()
-	if next := regulars.along.Add(pacedFor); now.Before(next) {
-		setTimer(next)
-		regulars.Unlock()
+	if next := s.along.Add(pacedFor); now.Before(next) {
+		s.setTimer(next)
+		s.Unlock()
 		return
 	}
-	regulars.at = time.Time{}
-	regulars.Unlock()
+	s.at = time.Time{}
+	s.Unlock()
 	next := time.Duration(math.MaxInt64)
-	for _, r := range allRegulars() {
+	for _, r := range s.list() {
 		next = min(next, r.look(r.most()))
 	}
 	if next == math.MaxInt64 {
 		return // all have been stopped
 	}
-	regulars.Lock()
-	defer regulars.Unlock()
-	if at := time.Now().Add(next); regulars.at.IsZero() || at.Before(regulars.at) { // another may have come meanwhile
-		setTimer(at)
+	s.Lock()
+	defer s.Unlock()
+	if at := time.Now().Add(next); s.at.IsZero() || at.Before(s.at) { // another may have come meanwhile
+		s.setTimer(at)
 	}
 }
 
-func allRegulars() []*Regular {
-	regulars.Lock()
-	defer regulars.Unlock()
-	all := make([]*Regular, 0, len(regulars.all))
-	for r := range regulars.all {
+func (s *schedule) list() []*Regular {
+	s.Lock()
+	defer s.Unlock()
+	all := make([]*Regular, 0, len(s.all))
+	for r := range s.all {
 		all = append(all, r)
 	}
 	return all
@@ -122,7 +124,7 @@ func Along() {
 	regulars.Lock()
 	regulars.along = time.Now()
 	regulars.Unlock()
-	for _, r := range allRegulars() {
+	for _, r := range regulars.list() {
 		r.look(r.every)
 	}
 }

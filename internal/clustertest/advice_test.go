@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"os/exec"
 	"slices"
 	"strings"
 	"sync"
@@ -15,6 +14,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/internal/testenv"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -24,7 +24,7 @@ const adviceTimeout = 3 * time.Minute
 // viewAt runs a command of cachectl with -o json, and returns its exit code.
 func viewAt(t *testing.T, n *Node, view any, args ...string) (code int) {
 	t.Helper()
-	cmd := exec.Command(Tool(t, "cachectl"), append([]string{"-a", n.Addr(), "-o", "json"}, args...)...)
+	cmd := testenv.Command(Tool(t, "cachectl"), append([]string{"-a", n.Addr(), "-o", "json"}, args...)...)
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
 	out, _ := cmd.Output()
@@ -115,6 +115,7 @@ func adviceCluster(t *testing.T, args ...string) *Cluster {
 }
 
 func TestAdviceMemoryGrows(t *testing.T) {
+	inCheck(t)
 	c := adviceCluster(t, "--maxmemory", "256mb")
 	value := strings.Repeat("x", 1000)
 	sendEvenly(t, c.Nodes[0], 600, func(i int) []any { return []any{"SET", fmt.Sprint("key:", i), value} })
@@ -128,6 +129,7 @@ func TestAdviceMemoryGrows(t *testing.T) {
 // TestAdviceNothingWrong: there is no advice for nodes that have just started, nor for an even load on a cache that is full and evicts.
 // Meanwhile the counters are reset again and again, which the recorded rates must not show.
 func TestAdviceNothingWrong(t *testing.T) {
+	testenv.SoakOnly(t, "the advice depends on measured rates and latencies; server/advice tests its rules")
 	c := adviceCluster(t, "--maxmemory", "4mb", "--maxmemory-policy", "allkeys-lru")
 	for _, n := range c.Nodes {
 		awaitAdvice(t, n, "", nil)
@@ -161,6 +163,7 @@ func TestAdviceNothingWrong(t *testing.T) {
 }
 
 func TestAdviceHotKeyAndSlot(t *testing.T) {
+	testenv.SoakOnly(t, "the advice depends on measured rates and latencies; server/advice tests its rules")
 	beside(t)
 	for kind, key := range map[string]func(i int) string{
 		"hot-key":  func(int) string { return "hot\x1b[2J" },
@@ -181,6 +184,7 @@ func TestAdviceHotKeyAndSlot(t *testing.T) {
 }
 
 func TestAdviceSlowCommands(t *testing.T) {
+	testenv.SoakOnly(t, "the advice depends on measured rates and latencies; server/advice tests its rules")
 	c := adviceCluster(t)
 	sendEvenly(t, c.Nodes[0], 300, getAnyKey)
 	sendEvenly(t, c.Nodes[0], 10, func(int) []any {
@@ -194,6 +198,7 @@ func TestAdviceSlowCommands(t *testing.T) {
 
 // TestAdviceAboutOneNode: a node has all connections, then it hardly gets to run, then it hangs, and then it is dead. Advice ends with its cause.
 func TestAdviceAboutOneNode(t *testing.T) {
+	testenv.SoakOnly(t, "the advice depends on measured rates and latencies; server/advice tests its rules")
 	c := adviceCluster(t, "--node-timeout", FailoverTimeout)
 	through, n := c.Nodes[0], c.Nodes[2]
 

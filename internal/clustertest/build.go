@@ -3,12 +3,13 @@ package clustertest
 import (
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 var built struct {
@@ -34,11 +35,11 @@ func Binary(t testing.TB) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	args := []string{"build", "-o", dir}
-	if raceEnabled {
-		args = append(args, "-race", "-pgo=off") // as the tests' own packages are compiled, so that it happens once
+	args := []string{"build", "-pgo=off", "-ldflags=-s -w", "-o", dir} // with the profile, every package would be compiled again
+	if testenv.Race {
+		args = append(args, "-race")
 	}
-	out, err := exec.Command("go", append(args, "github.com/ringcache/ringcache/cmd/cached", "github.com/ringcache/ringcache/cmd/cachectl")...).CombinedOutput()
+	out, err := testenv.Command("go", append(args, "github.com/ringcache/ringcache/cmd/cached", "github.com/ringcache/ringcache/cmd/cachectl")...).CombinedOutput()
 	if err != nil {
 		built.failed = "go build: " + err.Error() + "\n" + string(out)
 		os.RemoveAll(dir)
@@ -53,7 +54,7 @@ func Binary(t testing.TB) string {
 // run their tests again.
 func noteSource(t testing.TB) {
 	t.Helper()
-	out, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}").Output()
+	out, err := testenv.Command("go", "list", "-m", "-f", "{{.Dir}}").Output()
 	if err != nil {
 		t.Fatalf("go list: %v", err)
 	}

@@ -156,6 +156,7 @@ func (u *cacheUsers) end() {
 
 // The node that the caches are connected to is killed, hangs, or stops. In the full form each node meets each fault.
 func TestCacheOutlivesNodes(t *testing.T) {
+	inCheck(t)
 	plainly(t)
 	beside(t)
 	c := Start(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})
@@ -259,8 +260,8 @@ type fetcher struct {
 
 func startFetcher(t *testing.T, via *Node) *fetcher {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*readyTimeout)
-	cmd := exec.CommandContext(ctx, os.Args[0], "-test.run=^"+t.Name()+"$")
-	cmd.Env, cmd.Stderr, cmd.SysProcAttr = append(os.Environ(), fetcherVariable+"="+via.Addr()), os.Stderr, sysProcAttr()
+	cmd := testenv.CommandContext(ctx, os.Args[0], "-test.run=^"+t.Name()+"$")
+	cmd.Env, cmd.Stderr = append(os.Environ(), fetcherVariable+"="+via.Addr()), os.Stderr
 	in, _ := cmd.StdinPipe()
 	out, _ := cmd.StdoutPipe()
 	if err := cmd.Start(); err != nil {
@@ -278,6 +279,7 @@ func (f *fetcher) expect(t *testing.T, line string) {
 }
 
 func TestFetchLoadsOnce(t *testing.T) {
+	inCheck(t)
 	if addr := os.Getenv(fetcherVariable); addr != "" {
 		runFetcher(t, addr)
 		return
@@ -383,7 +385,7 @@ func BenchmarkCacheCluster(b *testing.B) {
 }
 
 func TestHotValueIsFast(t *testing.T) {
-	testenv.AtLength(t, "it measures time")
+	testenv.SoakOnly(t, "it measures time")
 	hot, loopback := cacheReads(t)
 	near, far := testing.Benchmark(hot).NsPerOp(), testing.Benchmark(loopback).NsPerOp()
 	t.Logf("a read takes %d ns from the process, and %d ns over loopback", near, far)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -14,11 +13,15 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/rueidis"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // TestLibrariesCache has rueidis and go-redis keep values in their own memory. They must answer from there, and notice changes, also when the owner of a key has been killed.
 // With RINGCACHE_CLIENTS, as `make clients` runs it, so must redis-py.
 func TestLibrariesCache(t *testing.T) {
+	inCheck(t)
+	beside(t)
 	ctx := context.Background()
 	c := Start(t, Options{Nodes: 3, Args: []string{"--node-timeout", FailoverTimeout}})
 	writer := c.Nodes[0].Client()
@@ -76,7 +79,7 @@ func TestLibrariesCache(t *testing.T) {
 func cachingProgram(t *testing.T, program, mode string, n *Node) func(key string) (string, bool) {
 	t.Helper()
 	var log tail
-	cmd := exec.CommandContext(t.Context(), program, mode, n.host, strconv.Itoa(n.Port))
+	cmd := testenv.CommandContext(t.Context(), program, mode, n.host, strconv.Itoa(n.Port))
 	cmd.Stderr = &log
 	in, err := cmd.StdinPipe()
 	if err != nil {

@@ -8,13 +8,14 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // Jumps of a node's clock.
@@ -38,7 +39,7 @@ const wallShift = "time.wallShift"
 func settableClocks(t *testing.T) (program string) {
 	t.Helper()
 	noteSource(t)
-	root, err := exec.Command("go", "env", "GOROOT").Output()
+	root, err := testenv.Command("go", "env", "GOROOT").Output()
 	if err != nil {
 		t.Fatalf("go env: %v", err)
 	}
@@ -66,7 +67,7 @@ func settableClocks(t *testing.T) (program string) {
 			t.Fatal(err)
 		}
 	}
-	build := exec.Command("go", "build", "-overlay", overlay, "-o", program, "github.com/ringcache/ringcache/cmd/cached")
+	build := testenv.Command("go", "build", "-overlay", overlay, "-o", program, "github.com/ringcache/ringcache/cmd/cached")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("go build: %v\n%s", err, out)

@@ -29,12 +29,12 @@ import (
 
 // Bounds of every wait in this package.
 const (
-	readyTimeout = 2 * time.Minute       // until a cluster serves; generous: a test machine may be busy
-	stopTimeout  = time.Minute           // until a process that was asked to stop is killed; longer than it may take to hand its data over
-	replyTimeout = time.Minute           // for a reply; longer than hold, so that the node answers first
-	pollEvery    = 20 * time.Millisecond // between two looks at a condition
-	hold         = "30s"                 // of every node: a machine that stalls for seconds makes no error of one
-	keptLog      = 256 << 10             // bytes of a node's log kept for a failing test
+	readyTimeout = 2 * time.Minute        // until a cluster serves; generous: a test machine may be busy
+	stopTimeout  = time.Minute            // until a process that was asked to stop is killed; longer than it may take to hand its data over
+	replyTimeout = time.Minute            // for a reply; longer than hold, so that the node answers first
+	slowestPoll  = 100 * time.Millisecond // the longest pause between two looks at a condition
+	hold         = "30s"                  // of every node: a machine that stalls for seconds makes no error of one
+	keptLog      = 256 << 10              // bytes of a node's log kept for a failing test
 )
 
 // Node timeouts. All nodes of a cluster need the same.
@@ -111,7 +111,7 @@ func (c *Cluster) Add(args ...string) *Node {
 // NewNode prepares a node with a free port and a directory of its own; Start runs it. It is killed when the test ends.
 func NewNode(t testing.TB, args ...string) *Node {
 	t.Helper()
-	return prepare(t, &Node{t: t, Port: testenv.FreePort(t), Dir: filepath.Join(t.TempDir(), "node"), host: "127.0.0.1", args: args})
+	return prepare(t, &Node{t: t, Port: testenv.FreePort(t), Dir: filepath.Join(testenv.FastDir(t), "node"), host: "127.0.0.1", args: args})
 }
 
 func prepare(t testing.TB, n *Node) *Node {
@@ -144,8 +144,7 @@ func (n *Node) Start(extra ...string) {
 		program = Binary(n.t)
 	}
 	args := slices.Concat(n.launch, []string{program, "--port", strconv.Itoa(n.Port), "--dir", n.Dir, "--hold", hold, "--node-timeout", nodeTimeout}, n.httpArgs(), n.args, extra)
-	cmd := exec.Command(args[0], args[1:]...)
-	cmd.SysProcAttr = sysProcAttr()
+	cmd := testenv.Command(args[0], args[1:]...)
 	cmd.Env = append(os.Environ(), "GORACE=halt_on_error=1")
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -390,17 +389,14 @@ func Eventually(t testing.TB, timeout time.Duration, what string, ok func() bool
 	}
 }
 
+// poll looks often at first, and then ever more seldom: most conditions cost the nodes CPU time.
 func poll(timeout time.Duration, ok func() bool) bool {
-	tick := time.NewTicker(pollEvery)
-	defer tick.Stop()
-	for end := time.Now().Add(timeout); ; <-tick.C {
-		if ok() {
-			return true
-		}
-		if time.Now().After(end) {
+	for began := time.Now(); !ok(); time.Sleep(min(time.Since(began)/4, slowestPoll)) {
+		if time.Since(began) > timeout {
 			return false
 		}
 	}
+	return true
 }
 
 // tail keeps the end of what is written to it.

@@ -24,7 +24,7 @@ func members(t *testing.T) int {
 		}
 		return n
 	}
-	return scaled(200_000)
+	return 200_000
 }
 
 // adding is the command that adds member i to a collection, by type.

@@ -14,6 +14,8 @@ import (
 
 // TestMeetingSlotsComeTogether: the keys of a job queue, which transactions use together, get one primary within seconds.
 func TestMeetingSlotsComeTogether(t *testing.T) {
+	inCheck(t)
+	beside(t)
 	plainly(t)
 	c := Start(t, Options{})
 	ctx, cl := context.Background(), c.Nodes[0].Client()
@@ -62,7 +64,7 @@ func TestMeetingSlotsComeTogether(t *testing.T) {
 	for range 10 { // on a busy machine, a single one may be too slow to count
 		clients.Go(use)
 	}
-	for deadline := time.Now().Add(time.Minute); primaries() > 1 && !t.Failed(); <-time.After(100 * time.Millisecond) {
+	for deadline := time.Now().Add(readyTimeout); primaries() > 1 && !t.Failed(); <-time.After(100 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Errorf("%d transactions later, the keys have %d primaries", sent.Load(), primaries())
 			break

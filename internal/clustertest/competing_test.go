@@ -48,9 +48,11 @@ var (
 // TestPipelinesBesideTransactions: a pipeline gets the replies that redis-server gives, while transactions of other clients compete for its slots. Its commands, and
 // their parts, are then held and tried again all the time. In every fourth round a node also hands over its slots.
 func TestPipelinesBesideTransactions(t *testing.T) {
-	testenv.Plainly(t, "package server holds requests there")
+	inCheck(t)
+	beside(t)
+	testenv.SkipUnderRace(t, "package server holds requests there")
 	model := dialPiped(t, oracle.StartRedis(t))
-	seed := testenv.Seed(t, 1)
+	seed := testenv.Seed(t)
 	c := Start(t, Options{Args: []string{"--busy-reply-threshold", "60000"}}) // a machine that stalls is to make no script busy
 	c.WaitWhole()
 	var clients, rivals []*piped

@@ -8,6 +8,7 @@ import (
 
 // TestCopiedDirectory: a process on a copy of a node's directory ends with an error that names the cause, and the node does not notice.
 func TestCopiedDirectory(t *testing.T) {
+	inCheck(t)
 	plainly(t)
 	beside(t)
 	c := Start(t, Options{Nodes: 1})

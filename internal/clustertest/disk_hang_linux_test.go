@@ -2,9 +2,10 @@ package clustertest
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // hangBytes is the size of a disk that can hang.
@@ -21,7 +22,7 @@ var hang = fault{
 func TestFaultHangingDisk(t *testing.T) {
 	plainly(t)
 	atLength(t, "it needs disks of its own")
-	seed := scheduleSeed(t)
+	seed := testenv.Seed(t)
 	duties, opt := chooseDuties(seed)
 	f := newFaulty(t, seed)
 	f.c = &Cluster{t: t}
@@ -57,13 +58,13 @@ func mountFreezable(t *testing.T, dir string) {
 		t.Fatal(err)
 	}
 	for _, args := range [][]string{{"mkfs.ext4", "-q", image}, {"mount", "-o", "loop", image, dir}} {
-		if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
+		if out, err := testenv.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
 			t.Skipf("no disk can be mounted on this machine: %v: %v: %s", args, err, out)
 		}
 	}
 	t.Cleanup(func() {
-		_ = exec.Command("fsfreeze", "--unfreeze", dir).Run() // a test that failed may have left it so
-		if out, err := exec.Command("umount", "--lazy", dir).CombinedOutput(); err != nil {
+		_ = testenv.Command("fsfreeze", "--unfreeze", dir).Run() // a test that failed may have left it so
+		if out, err := testenv.Command("umount", "--lazy", dir).CombinedOutput(); err != nil {
 			t.Errorf("umount %s: %v: %s", dir, err, out)
 		}
 	})
@@ -71,7 +72,7 @@ func mountFreezable(t *testing.T, dir string) {
 
 func freeze(t *testing.T, dir, how string) {
 	t.Helper()
-	if out, err := exec.Command("fsfreeze", how, dir).CombinedOutput(); err != nil {
+	if out, err := testenv.Command("fsfreeze", how, dir).CombinedOutput(); err != nil {
 		t.Errorf("fsfreeze %s %s: %v: %s", how, dir, err, out)
 	}
 }

@@ -18,6 +18,8 @@ const diskBytes = "8m"
 // The node with the full disk may end, and must say why. It must not hold up others, even if it is the leader. When there
 // is room again, it is a normal member.
 func TestFaultFullDisk(t *testing.T) {
+	inCheck(t)
+	beside(t)
 	plainly(t)
 	if os.Geteuid() != 0 {
 		t.Skip("a small disk needs root, to mount it")

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // Sizes of the accounts.
@@ -136,14 +138,16 @@ func TestTransfers(t *testing.T) { transfer(t, accountsDuty) }
 
 // TestSpreadTransfers does the same with accounts of all nodes, beside the other duties that have keys in several slots.
 func TestSpreadTransfers(t *testing.T) {
+	inCheck(t)
 	transfer(t, spreadDuty, bankDuty, movesDuty, historyDuty, pairsDuty)
 }
 
 func transfer(t *testing.T, d duty, others ...duty) {
 	t.Helper()
+	beside(t)
 	plainly(t)
 	c := Start(t, faultOptions(Options{}))
-	f := &faulty{t: t, c: c, seed: rand.Uint64()}
+	f := &faulty{t: t, c: c, seed: testenv.Seed(t)}
 	w := startDuty(f, d)
 	for _, other := range others {
 		defer startDuty(f, other).finish()

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // Sizes of the work of workers.
@@ -94,9 +96,11 @@ var workersDuty = duty{name: "workers", spread: true, start: func(w *work) func(
 
 // TestWorkers has nodes killed, and slots moved, while workers wait for jobs of several nodes.
 func TestWorkers(t *testing.T) {
+	inCheck(t)
+	beside(t)
 	plainly(t)
 	c := Start(t, faultOptions(Options{}))
-	w := startDuty(&faulty{t: t, c: c, seed: rand.Uint64()}, workersDuty)
+	w := startDuty(&faulty{t: t, c: c, seed: testenv.Seed(t)}, workersDuty)
 	move := func(order string, n *Node) {
 		t.Helper()
 		id := n.Client().Do(context.Background(), "CLUSTER", "MYID").Val()

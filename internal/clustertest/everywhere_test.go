@@ -14,6 +14,7 @@ import (
 // TestWholeWhileSlotsMove: commands on the whole database see every key exactly once while its slots move and when a node
 // dies. It tests commands that count and list, and commands that write.
 func TestWholeWhileSlotsMove(t *testing.T) {
+	inCheck(t)
 	plainly(t)
 	beside(t)
 	const keys = 3000

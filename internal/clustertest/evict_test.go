@@ -31,6 +31,7 @@ func infoInt(t *testing.T, c *redis.Client, name string) int64 {
 
 // TestMaxMemorySettings: what CONFIG SET says of memory holds at once, on a real node.
 func TestMaxMemorySettings(t *testing.T) {
+	inCheck(t)
 	plainly(t)
 	beside(t)
 	const limit = 1 << 20

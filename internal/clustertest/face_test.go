@@ -56,6 +56,7 @@ var slaveLine = regexp.MustCompile(`^ip=127\.0\.0\.1,port=(\d+),state=online,off
 
 // TestReplicationShown: INFO replication, ROLE and the CLUSTER views tell of the streams and the copies that there are.
 func TestReplicationShown(t *testing.T) {
+	inCheck(t)
 	plainly(t)
 	beside(t)
 	c := standby(t)
@@ -177,6 +178,7 @@ func TestReplicationShown(t *testing.T) {
 
 // TestWaitForReplicas: WAIT through any node, with each --acks; a replica that hangs is not counted, and the time-out is kept.
 func TestWaitForReplicas(t *testing.T) {
+	inCheck(t)
 	plainly(t)
 	beside(t)
 	for _, acks := range []string{"in-sync", "primary"} {
@@ -269,6 +271,7 @@ func replicaOf(t *testing.T, c *Cluster, key string) *Node {
 
 // TestMinReplicas: where no replica is in sync writes are refused, and go on once there is one.
 func TestMinReplicas(t *testing.T) {
+	inCheck(t)
 	plainly(t)
 	beside(t)
 	c := &Cluster{t: t}
@@ -317,6 +320,7 @@ func forwarded(t *testing.T, cl *redis.Client) int {
 
 // TestReadOnly: a connection that asked for READONLY gets reads of keys that its node has copies of answered there; they change nothing.
 func TestReadOnly(t *testing.T) {
+	inCheck(t)
 	plainly(t)
 	beside(t)
 	c := Start(t, Options{})
@@ -403,6 +407,7 @@ func TestReadOnly(t *testing.T) {
 
 // TestReadOnlyAfterAStop: a replica that was stopped, while its primary wrote on, answers nothing from the copy that it had.
 func TestReadOnlyAfterAStop(t *testing.T) {
+	inCheck(t)
 	plainly(t)
 	beside(t)
 	c := Start(t, Options{})

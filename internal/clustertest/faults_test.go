@@ -376,7 +376,7 @@ func (f *faulty) finish() {
 }
 
 // timed reports whether pauses are held against the nodes: the race detector makes them ten times slower.
-func (f *faulty) timed() bool { return measured() && !raceEnabled && !f.busy && !shared() }
+func (f *faulty) timed() bool { return measured() && !testenv.Race && !f.busy && !shared() }
 
 // measured reports whether the machine is quiet enough for nodes that wait for each other as briefly as is promised.
 func measured() bool { return inFull() || testenv.Soak() || shared() }

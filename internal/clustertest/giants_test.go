@@ -21,7 +21,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// giants is a cluster of three nodes with very large collections: 10 million members and the default --node-timeout with RINGCACHE_SOAK. Otherwise they are just
+// giants is a cluster of three nodes with very large collections: 10 million members and the default --node-timeout with RINGCACHE_TEST_TIER=soak. Otherwise they are just
 // large enough to take the same ways.
 type giants struct {
 	*Cluster
@@ -36,7 +36,7 @@ func startGiants(t *testing.T, kind string) *giants {
 	t.Helper()
 	plainly(t)
 	if kind != "set" && kind != "list" {
-		testenv.AtLength(t, "sets and lists take the same ways")
+		testenv.SoakOnly(t, "sets and lists take the same ways")
 	}
 	g := &giants{t: t, members: 100_000}
 	args := []string{"--auto-colocate", "no"}
@@ -178,6 +178,7 @@ var sizeCommands = map[string]string{"set": "SCARD", "hash": "HLEN", "zset": "ZC
 // TestGiantCollections: commands that make a very large collection cost no node its lease, its slots or its place among the replicas in sync, through
 // whichever node they come and whoever has their keys. Other clients go on, and the replica has the collection when its primary dies right afterwards.
 func TestGiantCollections(t *testing.T) {
+	inCheck(t)
 	for _, kind := range adding[:4] {
 		t.Run(kind.name, func(t *testing.T) {
 			g, ctx := startGiants(t, kind.name), context.Background()
@@ -267,6 +268,7 @@ func (g *giants) awaitCopy(key string) {
 
 // TestGiantCollectionsAreSynced: a node that has started anew gets a very large collection while clients change it, and nobody else loses a lease or a stream.
 func TestGiantCollectionsAreSynced(t *testing.T) {
+	inCheck(t)
 	removes := map[string]string{"set": "SREM", "hash": "HDEL", "zset": "ZREM"}
 	for _, kind := range adding[:4] {
 		t.Run(kind.name, func(t *testing.T) {

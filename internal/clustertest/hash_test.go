@@ -18,6 +18,7 @@ const (
 // TestHashOfCluster: the hash of keys depends on a secret of the cluster. The secret is the same on every node and after
 // restarts, so that any node can go on with a cursor of SCAN. Another cluster has another secret.
 func TestHashOfCluster(t *testing.T) {
+	inCheck(t)
 	plainly(t)
 	beside(t)
 	ctx := context.Background()

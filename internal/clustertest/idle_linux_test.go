@@ -13,7 +13,10 @@ import (
 
 // TestIdleNodesSleep: nodes without clients and keys hardly ever wake up. What is counted is how often a thread goes to sleep.
 func TestIdleNodesSleep(t *testing.T) {
-	testenv.Plainly(t, "it counts how often threads sleep")
+	testenv.SoakOnly(t, "it measures wake-ups per second")
+	if testenv.Race {
+		t.Skip("the race detector has threads of its own")
+	}
 	const span, most = 3 * time.Second, 2800 // for each second of all nodes; 4400 if each timer wakes a node
 	c := Start(t, Options{Args: []string{"--node-timeout", promisedTimeout}})
 	c.WaitEven()

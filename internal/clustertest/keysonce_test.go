@@ -64,6 +64,7 @@ func findsOnce(t *testing.T, who string, want []string, ask func() (counted, err
 
 // TestEachKeyOnce: clients that know the cluster ask each primary for its keys, and find every key once. Those that do not find all of them at any node.
 func TestEachKeyOnce(t *testing.T) {
+	inCheck(t)
 	plainly(t)
 	beside(t)
 	c, want := startWithKeys(t)
@@ -156,6 +157,8 @@ func keysAt(ctx context.Context, cl *redis.Client) (counted, error) {
 
 // TestClientLibraries is TestEachKeyOnce for libraries of other languages. Each also reads all keys, as a cluster-aware client from their owners.
 func TestClientLibraries(t *testing.T) {
+	inCheck(t)
+	beside(t)
 	dir := testenv.Clients(t)
 	c, want := startWithKeys(t)
 	for _, library := range []string{"ioredis", "node-redis", "redis-py", "phpredis"} {
@@ -176,7 +179,7 @@ func TestClientLibraries(t *testing.T) {
 func runLibrary(program, mode string, n *Node) (counted, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), toolTimeout)
 	defer cancel()
-	out, err := exec.CommandContext(ctx, program, mode, n.host, strconv.Itoa(n.Port)).Output()
+	out, err := testenv.CommandContext(ctx, program, mode, n.host, strconv.Itoa(n.Port)).Output()
 	if failed := (*exec.ExitError)(nil); errors.As(err, &failed) {
 		err = fmt.Errorf("%w: %s", err, failed.Stderr)
 	}

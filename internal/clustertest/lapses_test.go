@@ -15,6 +15,7 @@ import (
 // TestNodeThatKeepsFailing: a node that is stopped and continued again and again does not get slots back each time, and the log says so. No key is lost, and a
 // new start ends the waiting.
 func TestNodeThatKeepsFailing(t *testing.T) {
+	inCheck(t)
 	plainly(t)
 	beside(t)
 	c := Start(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})

@@ -37,6 +37,7 @@ func TestLoneNode(t *testing.T) {
 
 // TestRestart: a node comes back with its id, also on another address, and serves its slots again; then all stop and start.
 func TestRestart(t *testing.T) {
+	inCheck(t)
 	plainly(t)
 	beside(t)
 	c := Start(t, Options{})
@@ -96,6 +97,7 @@ func writeThroughAll(ctx context.Context, t *testing.T, c *Cluster, prefix strin
 
 // TestMinority: of three nodes two are gone; the third serves nothing and says so.
 func TestMinority(t *testing.T) {
+	inCheck(t)
 	plainly(t)
 	beside(t)
 	c := Start(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})
@@ -210,6 +212,7 @@ func TestReplicaTakesOver(t *testing.T) {
 // TestPeerDies: a node without replicas dies while requests are on their way to it. They are held, and answered when it is
 // back, without its old data.
 func TestPeerDies(t *testing.T) {
+	inCheck(t)
 	plainly(t)
 	beside(t)
 	c := Start(t, Options{Args: []string{"--replicas", "0", "--node-timeout", FailoverTimeout}})
@@ -285,6 +288,7 @@ func ownedBy(t *testing.T, c *Cluster, n *Node) string {
 
 // TestTwoClustersNeverMerge: a node with the state of one cluster refuses to join another.
 func TestTwoClustersNeverMerge(t *testing.T) {
+	inCheck(t)
 	plainly(t)
 	beside(t)
 	a := Start(t, Options{Nodes: 1})
@@ -302,6 +306,7 @@ func TestTwoClustersNeverMerge(t *testing.T) {
 
 // TestStranger: who does not know the secret, or talks nonsense, is refused on the bus, with a line in the log.
 func TestStranger(t *testing.T) {
+	inCheck(t)
 	plainly(t)
 	beside(t)
 	c := Start(t, Options{Nodes: 2, Args: []string{"--cluster-secret", "the right one"}})

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 func startLone(t *testing.T, args ...string) (*Node, *redis.Client) {
@@ -48,7 +50,9 @@ const (
 
 // TestIdleConnections: 10,000 connections that have each been used once cost less than 4 KB each.
 func TestIdleConnections(t *testing.T) {
-	if raceEnabled {
+	inCheck(t)
+	beside(t)
+	if testenv.Race {
 		t.Skip("the race detector's shadow memory is not what is measured")
 	}
 	raiseFileLimit(t, idleConns+1000)
@@ -95,6 +99,7 @@ func TestMaxClients(t *testing.T) {
 }
 
 func TestIdleTimeout(t *testing.T) {
+	inCheck(t)
 	plainly(t)
 	beside(t)
 	n, _ := startLone(t, "--timeout", "1")
@@ -113,6 +118,7 @@ func TestIdleTimeout(t *testing.T) {
 
 // TestOutputLimit: a client that asks and never reads is cut off; others do not notice.
 func TestOutputLimit(t *testing.T) {
+	inCheck(t)
 	plainly(t)
 	beside(t)
 	n, c := startLone(t)

@@ -39,7 +39,7 @@ type lives struct {
 // few ranges and even loads. No acknowledged write may be lost.
 func TestFaultLives(t *testing.T) {
 	atLength(t, "ring/control has the same in simulation")
-	seed := scheduleSeed(t)
+	seed := testenv.Seed(t)
 	l := &lives{rng: rand.New(rand.NewPCG(seed, 4)), most: min(livesMost, livesPerProcessor*runtime.NumCPU())}
 	l.copies = l.rng.IntN(livesCopies + 1)
 	l.faulty = startFaultyWith(t, Options{Nodes: 1 + l.rng.IntN(3), Args: []string{"--replicas", strconv.Itoa(l.copies)}}, false, seed)

@@ -42,8 +42,11 @@ func anonymousKB(t *testing.T, n *Node) (kb int) {
 // TestLogFloodKeepsMemory: a million warnings grow neither their node nor its keeper, and do not push out the warning before them.
 // Each node is measured after the first tenth, when its bounded memory for lines is full.
 func TestLogFloodKeepsMemory(t *testing.T) {
+	inCheck(t)
+	beside(t)
 	plainly(t)
-	const lines, each, mostKB = 1_000_000, 200, 8 << 10 // keeping all lines would take 150 MB
+	const each, mostKB = 200, 8 << 10
+	lines := testenv.Often(1_000_000, 200_000) // keeping a line would take 150 bytes
 	c := Start(t, Options{Nodes: 2})
 	n, keeper := c.Nodes[1], c.Nodes[0]
 	client := n.Client()
@@ -76,7 +79,7 @@ func TestLogFloodKeepsMemory(t *testing.T) {
 // TestLogFloodLeavesClientsAlone: a client's requests take as long while its node logs a million warnings a minute as while the same
 // script logs at a level that is turned off. The two take turns, for a minute each.
 func TestLogFloodLeavesClientsAlone(t *testing.T) {
-	testenv.AtLength(t, "it measures times")
+	testenv.SoakOnly(t, "it measures times")
 	const each, every, turn, turns = 17, time.Millisecond, time.Second, 60
 	c := Start(t, Options{})
 	n := c.Nodes[0]

@@ -16,6 +16,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // scriptWarns has a node log a warning.
@@ -28,7 +29,7 @@ func scriptWarns(t *testing.T, c *redis.Client, text string) {
 
 // logsCommand is `cachectl logs` at a node.
 func logsCommand(t *testing.T, at *Node, args ...string) *exec.Cmd {
-	return exec.CommandContext(t.Context(), Tool(t, "cachectl"), append([]string{"-a", at.Addr(), "--pass", at.password(), "logs"}, args...)...)
+	return testenv.CommandContext(t.Context(), Tool(t, "cachectl"), append([]string{"-a", at.Addr(), "--pass", at.password(), "logs"}, args...)...)
 }
 
 // mergedLog is what `cachectl logs` prints.
@@ -108,6 +109,7 @@ func TestLogsOfKilledNode(t *testing.T) {
 
 // TestLogsTellWhyNodeEnds: a node that is stopped after the majority has died ends with an error. The last node has that error.
 func TestLogsTellWhyNodeEnds(t *testing.T) {
+	inCheck(t)
 	plainly(t)
 	beside(t)
 	// A node that ends waits only a moment for the others, which is too short on a busy machine now and then.
@@ -132,6 +134,7 @@ func TestLogsTellWhyNodeEnds(t *testing.T) {
 
 // TestLogsTellOfCrash: what Go prints when a process crashes is in the merged log once the node runs again.
 func TestLogsTellOfCrash(t *testing.T) {
+	inCheck(t)
 	plainly(t)
 	beside(t)
 	c := Start(t, Options{Nodes: 1})
@@ -147,6 +150,7 @@ func TestLogsTellOfCrash(t *testing.T) {
 
 // TestFailoverIsOneStory: when a node is killed, the logs of all nodes together have a few lines, which say what has happened in its order.
 func TestFailoverIsOneStory(t *testing.T) {
+	inCheck(t)
 	plainly(t)
 	for _, leader := range []bool{true, false} {
 		t.Run(fmt.Sprint("leader=", leader), func(t *testing.T) {

@@ -24,24 +24,19 @@ func TestMain(m *testing.M) {
 	Main(m)
 }
 
-// scaled is n, or a quarter of it in the short form of the tests, which the race detector runs.
-func scaled(n int) int {
-	if testing.Short() {
-		return n / 4
-	}
-	return n
-}
-
-// beside lets a test run at the same time as others that call it, after all tests that do not. It is for tests of what
-// clusters answer, which wait for most of their time. Tests that measure times, or load a cluster, need the machine for
-// themselves.
-//
-// Under the race detector each cluster wants the machine for itself.
+// beside runs a test in parallel with others. Tests run one at a time where pauses are measured, and under the race
+// detector, where one cluster takes all CPU time.
 func beside(t *testing.T) {
 	t.Helper()
-	if !testenv.Race {
+	if !testenv.Race && !measured() {
 		t.Parallel()
 	}
+}
+
+// inCheck leaves a test to `make check`. `make test` keeps a few quick tests of processes for each area.
+func inCheck(t *testing.T) {
+	t.Helper()
+	testenv.CheckOnly(t, "real processes make it take seconds")
 }
 
 // plainly leaves a test to the run without the race detector, which makes a cluster ten times slower. The tests that
@@ -49,5 +44,5 @@ func beside(t *testing.T) {
 // that move. The tests of package server run under it too, in one process.
 func plainly(t *testing.T) {
 	t.Helper()
-	testenv.Plainly(t, "the random schedule and server's own tests look for races in clusters")
+	testenv.SkipUnderRace(t, "the random schedule and server's own tests look for races in clusters")
 }

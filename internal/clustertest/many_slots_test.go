@@ -14,6 +14,8 @@ import (
 
 // TestManySlotsTogether: a transaction may change keys in any number of slots, while others use the same ones. Nobody sees a part of it.
 func TestManySlotsTogether(t *testing.T) {
+	inCheck(t)
+	beside(t)
 	plainly(t)
 	c := Start(t, Options{})
 	ctx := context.Background()

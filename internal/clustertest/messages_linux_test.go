@@ -33,6 +33,7 @@ func bytesReceived(t *testing.T, n *Node) (sum int) {
 
 // TestMessagesOnTheNetwork counts bytes: a message goes once to the node that has all its subscribers, and not to the third. Then that node is cut off in one direction.
 func TestMessagesOnTheNetwork(t *testing.T) {
+	inCheck(t)
 	plainly(t)
 	beside(t)
 	c, w := StartApart(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})
@@ -76,6 +77,7 @@ func TestMessagesOnTheNetwork(t *testing.T) {
 // TestSubscriberThatDoesNotRead: it is closed at the hard limit, or after a time over the soft one. The node's memory grows by little more than the limit, and another
 // subscriber gets everything.
 func TestSubscriberThatDoesNotRead(t *testing.T) {
+	inCheck(t)
 	plainly(t)
 	const limit = 24 << 20
 	for name, limits := range map[string]string{"hard": fmt.Sprint("pubsub ", limit, " 0 0"), "soft": fmt.Sprint("pubsub 0 ", limit/2, " 1")} {
@@ -107,7 +109,7 @@ func TestSubscriberThatDoesNotRead(t *testing.T) {
 
 // TestDelayBesideDeafSubscribers: while subscribers that do not read fill their buffers and are closed, messages reach another one as fast as before.
 func TestDelayBesideDeafSubscribers(t *testing.T) {
-	testenv.AtLength(t, "it compares delays")
+	testenv.SoakOnly(t, "it compares delays")
 	c := Start(t, Options{})
 	channel := ownedBy(t, c, c.Nodes[0])
 	cl, good, body := c.Nodes[0].Client(), newRawClient(t, c.Nodes[1]), strings.Repeat("x", 2000)
@@ -138,6 +140,7 @@ func TestDelayBesideDeafSubscribers(t *testing.T) {
 
 // TestManyChannels has one client subscribe to very many channels, and one to very many patterns. It states their memory, and what a PUBLISH takes among them.
 func TestManyChannels(t *testing.T) {
+	inCheck(t)
 	plainly(t)
 	channels, patterns := 30_000, 10_000
 	if testenv.Soak() {
@@ -204,6 +207,7 @@ func TestManyChannels(t *testing.T) {
 
 // TestLongMessages: long and short messages of one pipeline keep their order through other nodes, and subscribers share the memory of a long one.
 func TestLongMessages(t *testing.T) {
+	inCheck(t)
 	plainly(t)
 	beside(t)
 	c := Start(t, Options{Nodes: 2})
@@ -240,7 +244,7 @@ func TestLongMessages(t *testing.T) {
 
 // TestIdleSubscribers: nodes whose subscribers get nothing take little processor time.
 func TestIdleSubscribers(t *testing.T) {
-	testenv.AtLength(t, "it measures processor time")
+	testenv.SoakOnly(t, "it measures processor time")
 	c := Start(t, Options{Args: []string{"--node-timeout", "1s"}})
 	c.WaitEven()
 	percent := func() float64 {

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/oracle"
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // rawClient speaks to a node without a library, which would subscribe or publish again by itself.
@@ -119,13 +120,14 @@ func (h *hearer) note(channel, body string, gaps bool) {
 func (b *broadcast) send(n *Node, mayDie bool) {
 	c, s, id := newRawClient(b.t, n), &sender{mayDie: mayDie}, len(b.senders)
 	b.senders = append(b.senders, s)
+	rng := rand.New(rand.NewPCG(testenv.Seed(b.t), uint64(id)))
 	b.sending.Go(func() {
 		for !b.ending.Load() {
 			var raw []byte
-			count, channel := 1+rand.Int64N(16), ""
+			count, channel := 1+rng.Int64N(16), ""
 			for i := range count {
-				if i == 0 || rand.IntN(2) == 0 {
-					channel = b.channels[rand.IntN(len(b.channels))]
+				if i == 0 || rng.IntN(2) == 0 {
+					channel = b.channels[rng.IntN(len(b.channels))]
 				}
 				raw = appendCommand(raw, []string{"PUBLISH", channel, fmt.Sprint(id, s.answered.Load()+1+i)})
 			}
@@ -216,6 +218,7 @@ func awaitSubscribers(t *testing.T, nodes []*Node, channel string, want int64) {
 
 // TestMessagesInRollingRestart: each node stops and starts in turn. The clients of the others lose nothing, and keep the order.
 func TestMessagesInRollingRestart(t *testing.T) {
+	inCheck(t)
 	plainly(t)
 	beside(t)
 	c := Start(t, Options{})
@@ -234,6 +237,7 @@ func TestMessagesInRollingRestart(t *testing.T) {
 
 // TestMessagesWhileSlotsMove: a node joins, gets slots with keys in a rebalance, and is drained and removed. Nodes have several loops.
 func TestMessagesWhileSlotsMove(t *testing.T) {
+	inCheck(t)
 	beside(t)
 	c := Start(t, Options{Args: []string{"--threads", "4"}})
 	fillKeys(t, c.Nodes[0])
@@ -252,6 +256,7 @@ func TestMessagesWhileSlotsMove(t *testing.T) {
 // TestMessagesInFailover: a node dies or hangs. What the clients of the others publish is sent again, and nobody gets it twice. Of the clients of a dead node, only messages
 // without a reply may be lost. Those of a hung node go on when it does.
 func TestMessagesInFailover(t *testing.T) {
+	inCheck(t)
 	plainly(t)
 	beside(t)
 	c := Start(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})

@@ -177,6 +177,7 @@ func TestHTTPPortTaken(t *testing.T) {
 // TestSilentHTTPClients: more silent connections come to the HTTP port than the node may have open files. It still takes as many clients as it
 // says it can, and answers a health check.
 func TestSilentHTTPClients(t *testing.T) {
+	inCheck(t)
 	plainly(t)
 	beside(t)
 	const files = 512
@@ -269,7 +270,7 @@ func startFull(t *testing.T) *Node {
 }
 
 func TestScrapeTime(t *testing.T) {
-	testenv.AtLength(t, "it measures time")
+	testenv.SoakOnly(t, "it measures time")
 	n := startFull(t)
 	const scrapes = 101
 	var times []time.Duration
@@ -292,7 +293,7 @@ func TestScrapeTime(t *testing.T) {
 
 // TestScrapeThroughput compares the processor time of requests at pipeline 16 with and without a scrape each second, which is 15 times as often as usual.
 func TestScrapeThroughput(t *testing.T) {
-	testenv.AtLength(t, "it measures time")
+	testenv.SoakOnly(t, "it measures time")
 	n := startFull(t)
 	const rounds, requests = 9, 2_000_000
 	var cost [2][]time.Duration // for each request: without scrapes, and with them

@@ -9,14 +9,13 @@ import (
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/oracle"
+	"github.com/ringcache/ringcache/internal/testenv"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// transactionSteps is how many random transactions each connection of the comparison sends.
-const transactionSteps = 400
-
 // TestTransactionsAsRedis sends the same random transactions to a node, or to each of three, and to a real redis-server, and compares the replies byte for byte.
 func TestTransactionsAsRedis(t *testing.T) {
+	inCheck(t)
 	plainly(t)
 	beside(t)
 	redis := oracle.StartRedis(t)
@@ -80,7 +79,7 @@ func words(list ...string) (args [][]byte) {
 
 func compareTransactions(t *testing.T, redisAddr, addr, proto string) {
 	t.Helper()
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	t.Logf("RESP%s seed %d", proto, seed)
 	x := &transactions{t: t, seed: seed, want: connect(t, redisAddr, proto), got: connect(t, addr, proto)}
 	others := &transactions{t: t, seed: seed, want: connect(t, redisAddr, proto), got: connect(t, addr, proto)}
@@ -95,7 +94,7 @@ func compareTransactions(t *testing.T, redisAddr, addr, proto string) {
 	}
 	gen := oracle.NewGen(seed, oracle.Options{Families: families, CrossSlot: true})
 	rnd := rand.New(rand.NewPCG(seed, 1))
-	for x.step = range scaled(transactionSteps) {
+	for x.step = range testenv.Often(400, 60) {
 		key := func() string { return []string{"{a}", "{b}", "{s}"}[rnd.IntN(3)] + strconv.Itoa(1+rnd.IntN(4)) }
 		if rnd.IntN(3) == 0 {
 			x.same(words("WATCH", key(), key()))

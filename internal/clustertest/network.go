@@ -11,10 +11,13 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // Network is a switch with a node at each port, made of Linux network namespaces. The bridge is in a namespace of its own,
@@ -45,6 +48,9 @@ var subnets = netip.MustParsePrefix("198.18.0.0/15")
 
 var networks atomic.Int64 // made so far by this process
 
+// choosing is held from the search for a free subnet until an interface has it.
+var choosing sync.Mutex
+
 // NewNetwork makes a network for nodes, removed when the test ends. Where the machine cannot have one the test is skipped; it
 // fails if CI is set and a tool is missing that could be there.
 func NewNetwork(t testing.TB, nodes int) *Network {
@@ -53,6 +59,8 @@ func NewNetwork(t testing.TB, nodes int) *Network {
 	if nodes > maxHosts {
 		t.Fatalf("%d nodes in one network; at most %d", nodes, maxHosts)
 	}
+	choosing.Lock()
+	defer choosing.Unlock()
 	removeLeftOvers()
 	w := &Network{t: t, name: fmt.Sprintf("%s%d-%d", spacePrefix, os.Getpid(), networks.Add(1)), prefix: freeSubnet(t)}
 	t.Cleanup(w.remove)
@@ -95,7 +103,7 @@ func (w *Network) NewNode(args ...string) *Node {
 		}
 		addr := w.addr(i).String()
 		w.hosts[i] = prepare(w.t, &Node{
-			t: w.t, Port: nodePort, Dir: filepath.Join(w.t.TempDir(), "node"), host: addr, launch: []string{"ip", "netns", "exec", w.spaceOf(i)},
+			t: w.t, Port: nodePort, Dir: filepath.Join(testenv.FastDir(w.t), "node"), host: addr, launch: []string{"ip", "netns", "exec", w.spaceOf(i)},
 			args: append([]string{"--bind", addr, "--cluster-secret", "of the test"}, args...),
 		})
 		return w.hosts[i]
@@ -197,7 +205,7 @@ func (w *Network) Slow(n *Node, megabytes int) {
 func (w *Network) shape(n *Node, kind string, how ...string) {
 	w.t.Helper()
 	args := append([]string{"-n", w.spaceOf(w.index(n)), "qdisc", "replace", "dev", "eth0", "root", kind}, how...)
-	if out, err := exec.Command("tc", args...).CombinedOutput(); err != nil {
+	if out, err := testenv.Command("tc", args...).CombinedOutput(); err != nil {
 		if strings.Contains(string(out), "qdisc kind is unknown") {
 			w.t.Skipf("this kernel has no %s, which slows packets down", kind)
 		}
@@ -253,7 +261,7 @@ func (w *Network) ip(args ...string) {
 
 func (w *Network) run(name string, args ...string) {
 	w.t.Helper()
-	if out, err := exec.Command(name, args...).CombinedOutput(); err != nil {
+	if out, err := testenv.Command(name, args...).CombinedOutput(); err != nil {
 		w.t.Fatalf("%s %s: %v\n%s", name, strings.Join(args, " "), err, out)
 	}
 }
@@ -261,9 +269,9 @@ func (w *Network) run(name string, args ...string) {
 // remove takes everything away; the nodes have been killed before.
 func (w *Network) remove() {
 	// The pair's end goes with it. It is not there when making it has failed.
-	_ = exec.Command("ip", "link", "del", w.name).Run()
+	_ = testenv.Command("ip", "link", "del", w.name).Run()
 	for _, space := range w.spaces {
-		if out, err := exec.Command("ip", "netns", "del", space).CombinedOutput(); err != nil {
+		if out, err := testenv.Command("ip", "netns", "del", space).CombinedOutput(); err != nil {
 			w.t.Errorf("remove the namespace %s: %v\n%s", space, err, out)
 		}
 	}
@@ -271,7 +279,7 @@ func (w *Network) remove() {
 
 // removeLeftOvers removes the networks of processes that are gone: a test that is killed cannot clean up after itself.
 func removeLeftOvers() {
-	out, err := exec.Command("ip", "netns", "list").Output()
+	out, err := testenv.Command("ip", "netns", "list").Output()
 	if err != nil {
 		return
 	}
@@ -281,8 +289,8 @@ func removeLeftOvers() {
 		number, _, dash := strings.Cut(rest, "-")
 		pid, err := strconv.Atoi(number)
 		if ours && dash && err == nil && errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) {
-			_ = exec.Command("ip", "link", "del", name[:len(name)-1]).Run() // the first of its namespaces takes it along
-			_ = exec.Command("ip", "netns", "del", name).Run()              // another process may do the same just now
+			_ = testenv.Command("ip", "link", "del", name[:len(name)-1]).Run() // the first of its namespaces takes it along
+			_ = testenv.Command("ip", "netns", "del", name).Run()              // another process may do the same just now
 		}
 	}
 }
@@ -337,11 +345,11 @@ func noNetworks(t testing.TB) string {
 		return why
 	}
 	// What a container forbids, installing nothing helps.
-	probe := fmt.Sprintf("%s%d-probe", spacePrefix, os.Getpid())
-	if out, err := exec.Command("ip", "netns", "add", probe).CombinedOutput(); err != nil {
+	probe := fmt.Sprintf("%s%d-%dp", spacePrefix, os.Getpid(), networks.Add(1))
+	if out, err := testenv.Command("ip", "netns", "add", probe).CombinedOutput(); err != nil {
 		return fmt.Sprintf("no network namespaces on this machine: %v: %s", err, out)
 	}
-	if out, err := exec.Command("ip", "netns", "del", probe).CombinedOutput(); err != nil {
+	if out, err := testenv.Command("ip", "netns", "del", probe).CombinedOutput(); err != nil {
 		t.Fatalf("ip netns del: %v: %s", err, out)
 	}
 	return ""
@@ -353,8 +361,8 @@ func noTool(t testing.TB, name string) string {
 	if _, err := exec.LookPath(name); err == nil {
 		return ""
 	}
-	if os.Getenv("CI") == "true" {
-		t.Fatalf("%s is not installed, and CI is set: it is in the package iproute2", name)
+	if os.Getenv("CI") != "" {
+		testenv.Missing(t, name)
 	}
 	return name + " is not installed: on Debian, apt-get install iproute2"
 }

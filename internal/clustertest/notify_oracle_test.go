@@ -11,15 +11,14 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/oracle"
+	"github.com/ringcache/ringcache/internal/testenv"
 	"github.com/ringcache/ringcache/server/resp"
 )
-
-// eventSteps is how many random requests each comparison of events sends.
-const eventSteps = 1500
 
 // TestEventsAsRedis sends the same random commands to ringcache and to a real redis-server, and compares the keyspace notifications of each. The commands come alone, in
 // transactions and in scripts, and the subscriber is at another node than the sender.
 func TestEventsAsRedis(t *testing.T) {
+	inCheck(t)
 	plainly(t)
 	beside(t)
 	redis := oracle.StartRedis(t, "--notify-keyspace-events", "KEAmn")
@@ -31,11 +30,11 @@ func TestEventsAsRedis(t *testing.T) {
 			for _, way := range []string{"alone", "multi", "eval"} {
 				t.Run(fmt.Sprintf("node-%d-of-%d/%s", i+1, nodes, way), func(t *testing.T) {
 					x := &eventComparison{
-						transactions: transactions{t: t, seed: rand.Uint64(), want: connect(t, redis, "2"), got: connect(t, n.Addr(), "2")},
+						transactions: transactions{t: t, seed: testenv.Seed(t), want: connect(t, redis, "2"), got: connect(t, n.Addr(), "2")},
 						wanted:       hear(t, redis, "__key*"), heard: hear(t, c.Nodes[(i+1)%nodes].Addr(), "__key*"),
 						way: way, exact: nodes == 1 && way == "alone",
 					}
-					x.run(scaled(eventSteps) / nodes)
+					x.run(testenv.Often(1500, 300) / nodes)
 				})
 			}
 		}

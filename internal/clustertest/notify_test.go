@@ -53,6 +53,7 @@ func anyWords(line string) (args []any) {
 
 // TestEventsOfCommands has the events that a comparison with redis-server 7.0 does not show.
 func TestEventsOfCommands(t *testing.T) {
+	inCheck(t)
 	plainly(t)
 	beside(t)
 	for _, nodes := range []int{1, 3} {
@@ -131,6 +132,7 @@ func TestEventsOfCommands(t *testing.T) {
 
 // TestEventsOfEviction holds that each key is either there or has been told as evicted, once.
 func TestEventsOfEviction(t *testing.T) {
+	inCheck(t)
 	plainly(t)
 	beside(t)
 	c := Start(t, Options{Args: []string{"--" + notifySetting, "Ee$", "--maxmemory", "8mb", "--maxmemory-policy", "allkeys-lru"}})
@@ -157,6 +159,7 @@ func TestEventsOfEviction(t *testing.T) {
 
 // TestEventsWhileSlotsMove holds that copies and moves of keys tell nothing, and that each new primary tells what happens to its keys, once.
 func TestEventsWhileSlotsMove(t *testing.T) {
+	inCheck(t)
 	plainly(t)
 	beside(t)
 	c := Start(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})
@@ -193,6 +196,7 @@ func TestEventsWhileSlotsMove(t *testing.T) {
 
 // TestEventsSetting holds that notify-keyspace-events is one setting of the whole cluster.
 func TestEventsSetting(t *testing.T) {
+	inCheck(t)
 	plainly(t)
 	beside(t)
 	c := Start(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})

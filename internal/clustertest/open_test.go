@@ -21,6 +21,7 @@ import (
 // in the cluster's status. A cluster secret does not change that, but a password does, even if it is set while the node
 // runs.
 func TestOpenDoor(t *testing.T) {
+	inCheck(t)
 	plainly(t)
 	beside(t)
 	n := NewNode(t, "--bind", "0.0.0.0", "--cluster-announce-ip", "127.0.0.1", "--cluster-secret", "s")

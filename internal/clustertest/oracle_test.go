@@ -3,14 +3,11 @@ package clustertest
 import (
 	"bytes"
 	"fmt"
-	"math/rand/v2"
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/oracle"
+	"github.com/ringcache/ringcache/internal/testenv"
 )
-
-// oracleSteps is how many random commands each connection of the comparison sends.
-const oracleSteps = 10_000
 
 // TestOracleOneNode and TestOracleCluster send the same random commands to ringcache and to a real redis-server, in RESP2 and
 // RESP3, and compare the replies byte for byte. What may differ (the order of KEYS and SCAN, the time that has gone by) is
@@ -50,8 +47,9 @@ func asRedis70(t *testing.T, c *Cluster) {
 
 func compareThrough(t *testing.T, redisAddr, addr string) {
 	t.Helper()
+	seed := testenv.Seed(t)
 	for _, proto := range []string{"2", "3"} {
-		seed := rand.Uint64()
+		seed++
 		t.Logf("RESP%s seed %d", proto, seed)
 		want, got := connect(t, redisAddr, proto), connect(t, addr, proto)
 		for _, c := range []*oracle.Conn{want, got} {
@@ -61,7 +59,7 @@ func compareThrough(t *testing.T, redisAddr, addr string) {
 			oracle.Strings, oracle.Keys, oracle.Database, oracle.Hashes, oracle.Lists, oracle.Sets, oracle.Zsets, oracle.Bits, oracle.Geo, oracle.Streams,
 			oracle.Sort, oracle.Select,
 		}})
-		for step := range scaled(oracleSteps) {
+		for step := range testenv.Often(10_000, 1000) {
 			args := gen.Next()
 			w, err := want.Do(args...)
 			if err != nil {

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // TestReplyOrder sends random pipelines that mix local, remote, split, cluster-wide and local-only commands through one
@@ -16,8 +18,7 @@ import (
 func TestReplyOrder(t *testing.T) {
 	beside(t)
 	c := Start(t, Options{})
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := testenv.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 1))
 	ctx := context.Background()
 	for _, n := range c.Nodes {
@@ -26,7 +27,7 @@ func TestReplyOrder(t *testing.T) {
 			t.Fatal(err)
 		}
 		model := map[string]string{}
-		for round := range scaled(60) {
+		for round := range testenv.Often(60, 20) {
 			pipe := cl.Pipeline()
 			var want []string
 			for range 1 + rng.IntN(300) {

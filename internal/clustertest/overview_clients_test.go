@@ -27,7 +27,9 @@ func meanwhile(t *testing.T, n *Node, watch *redis.Client, args ...any) (id int6
 }
 
 func TestClientsOfCluster(t *testing.T) {
-	c := oversee(t)
+	inCheck(t)
+	beside(t)
+	c := oversee(t, "--node-timeout", FailoverTimeout)
 	ctx := t.Context()
 
 	t.Run("list", func(t *testing.T) {
@@ -169,7 +171,9 @@ func TestClientsOfCluster(t *testing.T) {
 
 // TestPauseReachesNodeThatWasDown: nobody tells a node that is down, so it has to ask when it is back.
 func TestPauseReachesNodeThatWasDown(t *testing.T) {
-	c := oversee(t)
+	inCheck(t)
+	beside(t)
+	c := oversee(t, "--node-timeout", FailoverTimeout)
 	without := func(args ...any) {
 		c.Nodes[2].Signal(syscall.SIGSTOP)
 		defer c.Nodes[2].Signal(syscall.SIGCONT)

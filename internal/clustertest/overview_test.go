@@ -74,6 +74,8 @@ func slowEntries(t *testing.T, cl *redis.Client, prefix string) []redis.SlowLog 
 }
 
 func TestSlowLogOfCluster(t *testing.T) {
+	inCheck(t)
+	beside(t)
 	c := oversee(t)
 	ctx, a, b := t.Context(), c.keys[1], c.keys[2]
 	done(t, c.via[1], "config", "set", "slowlog-log-slower-than", 0, "slowlog-max-len", 100000)
@@ -230,6 +232,8 @@ func TestSlowLogOfCluster(t *testing.T) {
 
 // TestScriptAsksNoOtherNode: it would keep its slots while it waits for one that hangs. A transaction has given them back by then.
 func TestScriptAsksNoOtherNode(t *testing.T) {
+	inCheck(t)
+	beside(t)
 	c := oversee(t)
 	const call = "cmdstat_strlen:"
 	done(t, c.own[1], "strlen", c.keys[1])

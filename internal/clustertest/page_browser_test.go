@@ -2,14 +2,13 @@ package clustertest
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
 	"os"
-	"os/exec"
 	"strconv"
-	"syscall"
 	"testing"
 	"time"
 
@@ -38,18 +37,10 @@ type browser struct {
 // startBrowser starts Chromium until the test ends. Names that end in .test lead to 127.0.0.1, and no other name leads anywhere.
 func startBrowser(t *testing.T) *browser {
 	t.Helper()
-	for _, name := range []string{"chromium", "chromedriver"} {
-		if _, err := exec.LookPath(name); err != nil && os.Getenv("CI") == "" {
-			t.Skipf("%s is not installed: on Debian, apt-get install chromium chromium-driver", name)
-		}
-	}
+	testenv.CheckOnly(t, "it needs a browser")
 	chromium, port, dir := testenv.Tool(t, "chromium"), strconv.Itoa(testenv.FreePort(t)), t.TempDir()
-	driver := exec.Command(testenv.Tool(t, "chromedriver"), "--port="+port)
-	driver.SysProcAttr = sysProcAttr()
-	if driver.SysProcAttr == nil {
-		driver.SysProcAttr = &syscall.SysProcAttr{}
-	}
-	driver.SysProcAttr.Setpgid = true
+	path, group := testenv.Tool(t, "chromedriver"), testenv.NewGroup()
+	driver := group.CommandContext(context.Background(), path, "--port="+port)
 	driver.Env = append(os.Environ(), "XDG_CONFIG_HOME="+dir, "XDG_CACHE_HOME="+dir)
 	if err := driver.Start(); err != nil {
 		t.Fatal(err)
@@ -57,7 +48,7 @@ func startBrowser(t *testing.T) *browser {
 	b := &browser{t, "http://127.0.0.1:" + port}
 	t.Cleanup(func() {
 		b.try(http.MethodDelete, "", nil, nil)
-		syscall.Kill(-driver.Process.Pid, syscall.SIGKILL) // the driver, and what is left of its browser
+		group.Kill() // the driver, and what is left of its browser
 		driver.Wait()
 	})
 	Eventually(t, readyTimeout, "chromedriver", func() bool { return b.try(http.MethodGet, "/status", nil, nil) == nil })

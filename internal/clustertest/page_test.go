@@ -27,9 +27,8 @@ type watching struct {
 
 // TestPage uses the page as people do. The cases share the cluster and the browser, and each leaves both fit for the next.
 func TestPage(t *testing.T) {
-	if testing.Short() || testenv.Race {
-		t.Skip("a browser takes long to start, and has nothing for the race detector")
-	}
+	inCheck(t)
+	plainly(t)
 	beside(t)
 	w := watching{browser: startBrowser(t), c: &Cluster{t: t, args: []string{"--cluster-secret", "a secret of this test's nodes"}}}
 	for range 3 {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/oracle"
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // Sizes of the random pipelines.
@@ -35,7 +36,7 @@ func TestPipelines(t *testing.T) {
 	if os.Getenv("RINGCACHE_FAULTS_FOR") == "" {
 		atLength(t, "what it finds takes minutes")
 	}
-	seed := scheduleSeed(t)
+	seed := testenv.Seed(t)
 	f := newFaulty(t, seed)
 	f.c = Start(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})
 	talk := &talk{t: t, f: f, ill: map[*Node]int{}, stop: make(chan struct{})}

@@ -11,6 +11,8 @@ import (
 
 // TestPortBeforeCluster: a node whose port an outgoing connection has is in no cluster until it can serve clients.
 func TestPortBeforeCluster(t *testing.T) {
+	inCheck(t)
+	beside(t)
 	c := Start(t, Options{Nodes: 1})
 	n := NewNode(t, "--join", c.Nodes[0].Addr())
 	server, err := net.Listen("tcp", "127.0.0.1:"+strconv.Itoa(testenv.FreePort(t)))

@@ -2,13 +2,9 @@ package clustertest
 
 import (
 	"errors"
-	"syscall"
 
 	"golang.org/x/sys/unix"
 )
-
-// sysProcAttr makes a node end with the test process, however that ends.
-func sysProcAttr() *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} }
 
 // awaitStopped returns when all threads of a child have stopped, or it has ended. On a busy machine they go on for a while after SIGSTOP has been sent.
 func awaitStopped(pid int) {

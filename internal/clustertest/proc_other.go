@@ -2,8 +2,4 @@
 
 package clustertest
 
-import "syscall"
-
-func sysProcAttr() *syscall.SysProcAttr { return nil }
-
 func awaitStopped(int) {}

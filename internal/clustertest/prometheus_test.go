@@ -36,6 +36,7 @@ func textOf(t *testing.T, path string) string {
 }
 
 func TestAlertRules(t *testing.T) {
+	inCheck(t)
 	plainly(t)
 	beside(t)
 	textOf(t, sampleConfig) // so that go test knows that the result depends on it
@@ -97,6 +98,7 @@ func panelQueries(t *testing.T) (queries []string) {
 // TestPrometheus: a real Prometheus scrapes three nodes that have a password. Each query of the dashboard finds numbers, each metric of the
 // alerts is there, and the alerts notice a node that is killed.
 func TestPrometheus(t *testing.T) {
+	inCheck(t)
 	plainly(t)
 	beside(t)
 	testenv.Tool(t, "prometheus")

@@ -11,7 +11,9 @@ import (
 // TestHealthyStartWarnsOfNothing starts a cluster, stops it as a whole, and starts it again. No node logs a warning while
 // it starts, and the lines name nodes by their addresses.
 func TestHealthyStartWarnsOfNothing(t *testing.T) {
-	testenv.Plainly(t, "nodes that start ten times as slowly may say that they wait for each other")
+	inCheck(t)
+	beside(t)
+	testenv.SkipUnderRace(t, "nodes that start ten times as slowly may say that they wait for each other")
 	c := Start(t, Options{})
 	quiet := func(when string) {
 		t.Helper()

@@ -27,6 +27,7 @@ func awaitHTTP(t *testing.T, n *Node, path string, want int, text string) {
 // nodes are also killed, so that they can hand nothing over: then only the copies in sync keep the keys. Either the node that was
 // restarted is asked, or another one, whose map is out of date at first.
 func TestRollingRestartByReadyz(t *testing.T) {
+	inCheck(t)
 	plainly(t)
 	beside(t)
 	c := Start(t, Options{HTTP: true, Args: []string{"--node-timeout", FailoverTimeout}})
@@ -57,6 +58,7 @@ func TestRollingRestartByReadyz(t *testing.T) {
 
 // TestReadyzSaysWhy follows a cluster that loses one node after the other.
 func TestReadyzSaysWhy(t *testing.T) {
+	inCheck(t)
 	plainly(t)
 	beside(t)
 	const no = http.StatusServiceUnavailable
@@ -91,6 +93,7 @@ func TestReadyzSaysWhy(t *testing.T) {
 
 // TestReadyzOutsideACluster: a node that has not joined yet, and one that has been removed, are healthy and can be scraped, but are not ready.
 func TestReadyzOutsideACluster(t *testing.T) {
+	inCheck(t)
 	plainly(t)
 	beside(t)
 	first := NewNode(t)

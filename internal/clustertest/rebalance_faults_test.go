@@ -7,6 +7,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // Sizes of the tests of rebalances that meet with troubles.
@@ -66,7 +68,7 @@ func TestRebalanceFaults(t *testing.T) {
 	} else {
 		t.Logf("without cuts: %s", why)
 	}
-	seed := scheduleSeed(t)
+	seed := testenv.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 1))
 	const whose = 3 // the target, the leader, a source
 	meetings := rng.Perm(whose * len(faults))
@@ -142,7 +144,7 @@ func TestGrowAndShrink(t *testing.T) {
 		times, most = growFull, growTo
 	}
 	for i := range times {
-		seed := scheduleSeed(t) + uint64(i)
+		seed := testenv.Seed(t) + uint64(i)
 		rng := rand.New(rand.NewPCG(seed, 2))
 		if !growAndShrink(t, seed, rng, most) {
 			return

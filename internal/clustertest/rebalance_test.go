@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math"
 	"os"
-	"os/exec"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,6 +13,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // Sizes of the tests of rebalances. RINGCACHE_KEYS=2000000 is what is promised of.
@@ -37,7 +38,7 @@ func keysToMove(t *testing.T) int {
 		}
 		return n
 	}
-	if testing.Short() {
+	if !testenv.Soak() {
 		return moveKeysShort
 	}
 	return moveKeys
@@ -120,7 +121,7 @@ func cachectl(t *testing.T, n *Node, args ...string) (string, error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
-	out, err := exec.CommandContext(ctx, Tool(t, "cachectl"), append([]string{"-a", n.Addr()}, args...)...).CombinedOutput()
+	out, err := testenv.CommandContext(ctx, Tool(t, "cachectl"), append([]string{"-a", n.Addr()}, args...)...).CombinedOutput()
 	return string(out), err
 }
 
@@ -144,7 +145,9 @@ func outputBytes(t *testing.T, c *Cluster) (n int64) {
 
 // TestRebalanceUnderLoad has a fourth node join three that hold keys, and slots move to it while clients read and write everywhere.
 func TestRebalanceUnderLoad(t *testing.T) {
-	if raceEnabled {
+	inCheck(t)
+	beside(t)
+	if testenv.Race {
 		t.Skip("planning takes longer under the race detector, with four nodes and their clients on one machine, than is waited for; TestRebalanceBlocked moves slots there")
 	}
 	f := startFaulty(t, false, 1)
@@ -157,9 +160,6 @@ func TestRebalanceUnderLoad(t *testing.T) {
 	f.c.Add()
 	f.c.WaitWhole()
 	out, err := cachectl(t, f.c.Nodes[3], "-o", "json", "rebalance", "--dry-run")
-	for late := 0; err != nil && strings.Contains(out, "deadline exceeded") && late < 20; late++ { // other processes have the processors
-		out, err = cachectl(t, f.c.Nodes[3], "-o", "json", "rebalance", "--dry-run")
-	}
 	if err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
@@ -224,6 +224,7 @@ func (f *faulty) even() {
 
 // TestRebalanceBlocked: clients that wait for a list go along with its slot.
 func TestRebalanceBlocked(t *testing.T) {
+	inCheck(t)
 	beside(t)
 	c := Start(t, Options{})
 	ctx := context.Background()

@@ -2,13 +2,16 @@ package clustertest
 
 import (
 	"context"
-	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // TestRecover: three of five nodes are gone for good. The other two, which have a copy of everything, go on as one cluster with all keys, and take new ones.
 func TestRecover(t *testing.T) {
+	inCheck(t)
+	beside(t)
 	plainly(t)
 	c := Start(t, Options{Nodes: 5, Args: []string{"--replicas", "3", "--node-timeout", FailoverTimeout}})
 	fillKeys(t, c.Nodes[0])
@@ -18,7 +21,7 @@ func TestRecover(t *testing.T) {
 	}
 	c.Nodes = c.Nodes[3:]
 	Eventually(t, readyTimeout, "the survivors to go on", func() bool { // it is refused while the majority may still answer
-		out, err := exec.CommandContext(t.Context(), Tool(t, "cachectl"), "-a", c.Nodes[0].Addr(), "recover", "--yes").CombinedOutput()
+		out, err := testenv.CommandContext(t.Context(), Tool(t, "cachectl"), "-a", c.Nodes[0].Addr(), "recover", "--yes").CombinedOutput()
 		if err == nil && !strings.Contains(string(out), "16384 kept, 0 lost") {
 			t.Errorf("it says:\n%s", out)
 		}

@@ -15,6 +15,7 @@ import (
 // belong to one node, and are not used any more. Later, maxmemory is lowered at one node after the other. No write may be
 // refused.
 func TestNodesEvictTogether(t *testing.T) {
+	inCheck(t)
 	plainly(t)
 	beside(t)
 	cluster := Start(t, Options{Nodes: 2, Args: []string{"--replicas", "1", "--maxmemory", "8mb", "--maxmemory-policy", "allkeys-lru"}})

@@ -49,9 +49,9 @@ const shortly = 3 * time.Second
 
 // TestFaults has nodes get into each kind of trouble, one after the other, the leader among them.
 func TestFaults(t *testing.T) {
-	if testing.Short() {
-		t.Skip("the random schedule has all of these, in less time")
-	}
+	inCheck(t)
+	beside(t)
+	testenv.SkipUnderRace(t, "TestFaultSchedule runs there")
 	faults := []*fault{&kill, &restart, &stop}
 	if why := noNetworks(t); why == "" {
 		faults = append(faults, &isolate, &mute, &deaf)
@@ -71,7 +71,7 @@ func TestFaults(t *testing.T) {
 func atLength(t *testing.T, why string) {
 	t.Helper()
 	if !inFull() && !shared() {
-		testenv.AtLength(t, why)
+		testenv.SoakOnly(t, why)
 	}
 }
 

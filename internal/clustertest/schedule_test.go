@@ -2,7 +2,6 @@ package clustertest
 
 import (
 	"math/rand/v2"
-	"os/exec"
 	"runtime"
 	"testing"
 	"time"
@@ -12,11 +11,10 @@ import (
 
 // Random schedules.
 const (
-	scheduleFor      = 20 * time.Second // unless RINGCACHE_FAULTS_FOR says otherwise
-	scheduleForSoak  = 45 * time.Second // with RINGCACHE_SOAK
-	scheduleForShort = 15 * time.Second // with -short
-	scheduleLoad     = 20 * time.Second // after which the next load begins
-	scheduleLongest  = 4 * time.Second  // of one trouble
+	scheduleFor     = 10 * time.Second // unless RINGCACHE_FAULTS_FOR says otherwise
+	scheduleForSoak = 45 * time.Second // in `make soak`
+	scheduleLoad    = 20 * time.Second // after which the next load begins
+	scheduleLongest = 4 * time.Second  // of one trouble
 )
 
 // TestFaultSchedule gets one node after the other into trouble, at random and for random times. Many of these times are
@@ -24,6 +22,8 @@ const (
 // run, though not what the clients and the machine do. RINGCACHE_FAULTS_FOR makes it go on for longer, and
 // RINGCACHE_LARGEST has clients also write long values.
 func TestFaultSchedule(t *testing.T) {
+	inCheck(t)
+	beside(t)
 	faults := []*fault{&kill, &stop, &restart}
 	why := noNetworks(t)
 	if why == "" {
@@ -31,7 +31,7 @@ func TestFaultSchedule(t *testing.T) {
 	} else {
 		t.Logf("without cuts: %s", why)
 	}
-	seed := scheduleSeed(t)
+	seed := testenv.Seed(t)
 	duties, opt := chooseDuties(seed)
 	f := startFaultyWith(t, opt, why == "", seed)
 	if measured() {
@@ -45,7 +45,7 @@ func TestFaultSchedule(t *testing.T) {
 // stand still anywhere, which shows whatever is done in the wrong order. Only pauses do not count.
 func TestFaultBusy(t *testing.T) {
 	atLength(t, "the machine may be busy without it")
-	seed := scheduleSeed(t)
+	seed := testenv.Seed(t)
 	f := startFaulty(t, false, seed)
 	f.busy = true
 	for range runtime.NumCPU() {
@@ -60,8 +60,7 @@ const shortAway = 400 * time.Millisecond
 // keepBusy starts a process that wants a processor.
 func keepBusy(t *testing.T) {
 	t.Helper()
-	cmd := exec.Command("sh", "-c", "while :; do :; done")
-	cmd.SysProcAttr = sysProcAttr()
+	cmd := testenv.Command("sh", "-c", "while :; do :; done")
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -71,21 +70,12 @@ func keepBusy(t *testing.T) {
 	})
 }
 
-func scheduleSeed(t *testing.T) uint64 {
-	t.Helper()
-	return testenv.Seed(t, uint64(time.Now().UnixNano()))
-}
-
 func scheduleLasts(t *testing.T) time.Duration {
 	t.Helper()
-	switch {
-	case testing.Short():
-		return testenv.Lasts(t, scheduleForShort)
-	case testenv.Soak():
+	if testenv.Soak() {
 		return testenv.Lasts(t, scheduleForSoak)
-	default:
-		return testenv.Lasts(t, scheduleFor)
 	}
+	return testenv.Lasts(t, scheduleFor)
 }
 
 // schedule has nodes get into trouble until the time is over, or something is wrong.

@@ -9,6 +9,7 @@ import (
 
 // TestSearchForScripts: a node finds a script that another one has run, whatever it has looked for before.
 func TestSearchForScripts(t *testing.T) {
+	inCheck(t)
 	beside(t)
 	c := Start(t, Options{Nodes: 3})
 	ctx, client, other := t.Context(), c.Nodes[0].Client(), c.Nodes[1].Client()

@@ -8,11 +8,9 @@ import (
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/oracle"
+	"github.com/ringcache/ringcache/internal/testenv"
 	"github.com/ringcache/ringcache/server/resp"
 )
-
-// scriptSteps is how many random scripts each connection of the comparison sends.
-const scriptSteps = 600
 
 // anyCommands is a script that calls the commands which stand in its arguments, each behind the number of its own.
 const anyCommands = `
@@ -29,6 +27,7 @@ return replies`
 
 // TestScriptsAsRedis sends the same random scripts to a node, or to each of three, and to a real redis-server, and compares the replies byte for byte.
 func TestScriptsAsRedis(t *testing.T) {
+	inCheck(t)
 	plainly(t)
 	beside(t)
 	redis := oracle.StartRedis(t)
@@ -48,7 +47,7 @@ func TestScriptsAsRedis(t *testing.T) {
 
 func compareScripts(t *testing.T, redisAddr, addr, proto string) {
 	t.Helper()
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	t.Logf("RESP%s seed %d", proto, seed)
 	x := &transactions{t: t, seed: seed, want: connect(t, redisAddr, proto), got: connect(t, addr, proto)}
 	for _, c := range []*oracle.Conn{x.want, x.got} {
@@ -62,7 +61,7 @@ func compareScripts(t *testing.T, redisAddr, addr, proto string) {
 	}
 	gen := oracle.NewGen(seed, oracle.Options{Families: families, CrossSlot: true})
 	rnd := rand.New(rand.NewPCG(seed, 1))
-	for x.step = range scaled(scriptSteps) {
+	for x.step = range testenv.Often(600, 100) {
 		script := anyCommands
 		if proto == "3" && rnd.IntN(2) == 0 {
 			script = "redis.setresp(3)" + script
@@ -105,12 +104,13 @@ func (x *transactions) scripted(called [][][]byte, args [][]byte) {
 // compareMissing calls scripts and functions that are not there: alone and in transactions, with keys of no, one and several owners. Clients load a script when they get that error.
 func compareMissing(t *testing.T, redisAddr, addr string) {
 	t.Helper()
+	rng := testenv.Rand(t)
 	x := &transactions{t: t, want: connect(t, redisAddr, "2"), got: connect(t, addr, "2")}
 	x.same(words("FLUSHALL"))
 	for _, name := range []string{"EVALSHA", "EVALSHA_RO", "FCALL"} {
 		for _, keys := range [][]string{nil, {"a"}, {"b"}, {"c"}, {"d"}, {"a", "b", "c", "d"}} {
 			for _, around := range []string{"", "PING", "INCR a"} {
-				call := words(append([]string{name, fmt.Sprintf("%040x", rand.Uint64()), strconv.Itoa(len(keys))}, keys...)...)
+				call := words(append([]string{name, fmt.Sprintf("%040x", rng.Uint64()), strconv.Itoa(len(keys))}, keys...)...)
 				if around == "" {
 					x.same(call)
 					continue

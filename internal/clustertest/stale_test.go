@@ -31,9 +31,13 @@ const (
 //
 // RINGCACHE_FAULTS_FOR says for how long it runs.
 func TestNoStaleRead(t *testing.T) {
+	inCheck(t)
+	beside(t)
+	seed := testenv.Seed(t)
+	rng := rand.New(rand.NewPCG(seed, 0))
 	faults, lasts := []*fault{&kill, &kill, &stop, &restart, &handover}, testenv.Lasts(t, staleFor)
 	if lasts > staleFor {
-		faults = append(faults, amidRebalance(&kill), amidRebalance(&stop))
+		faults = append(faults, amidRebalance(&kill, rng), amidRebalance(&stop, rng))
 	}
 	why := noNetworks(t)
 	if why == "" {
@@ -41,11 +45,10 @@ func TestNoStaleRead(t *testing.T) {
 	} else {
 		t.Logf("without cuts: %s", why)
 	}
-	seed := scheduleSeed(t)
 	f := startFaultyWith(t, Options{Nodes: 4, Args: []string{"--threads", "2"}}, why == "", seed)
 	s := startCaches(t, f.c.Nodes, seed)
 	s.audit("before any trouble", nil)
-	rng, troubles := rand.New(rand.NewPCG(seed, 0)), 0
+	troubles := 0
 	for end := time.Now().Add(lasts); time.Now().Before(end) && !t.Failed(); troubles++ {
 		victim := f.c.Nodes[rng.IntN(len(f.c.Nodes))]
 		if rng.IntN(leaderEvery) == 0 {

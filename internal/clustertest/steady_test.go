@@ -14,7 +14,7 @@ import (
 // and the map does not change.
 func TestSteadyUnderLoad(t *testing.T) {
 	atLength(t, "a busy machine costs nodes their leases, too")
-	if raceEnabled {
+	if testenv.Race {
 		t.Skip("the race detector makes the loops ten times slower, which is not what is measured")
 	}
 	bench := testenv.Tool(t, "redis-benchmark")
@@ -23,8 +23,7 @@ func TestSteadyUnderLoad(t *testing.T) {
 	before := c.WaitEven() // from then on the map stands still
 	var runs []*exec.Cmd
 	for _, n := range c.Nodes {
-		cmd := exec.Command(bench, "-p", strconv.Itoa(n.Port), "-t", "set,get", "-n", "1000000", "-c", "50", "-P", "100", "-r", "100000", "--csv")
-		cmd.SysProcAttr = sysProcAttr()
+		cmd := testenv.Command(bench, "-p", strconv.Itoa(n.Port), "-t", "set,get", "-n", "1000000", "-c", "50", "-P", "100", "-r", "100000", "--csv")
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}

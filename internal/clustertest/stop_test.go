@@ -59,6 +59,8 @@ func checkKeys(t *testing.T, n *Node) {
 // TestRollingRestart: each node is told to stop, and is started again. The next one is told to stop as soon as that one
 // answers PING, although it has no copies yet. No data may be lost, even if slots have no copies.
 func TestRollingRestart(t *testing.T) {
+	inCheck(t)
+	beside(t)
 	plainly(t)
 	for _, replicas := range []string{"0", "1"} {
 		t.Run("replicas "+replicas, func(t *testing.T) {
@@ -78,6 +80,7 @@ func TestRollingRestart(t *testing.T) {
 // TestTwoStopAtOnce: two of three nodes are told to stop at the same time. The third one gets all data, including what
 // only those two have. When it is told to stop too, no node can take its data, and it does not wait.
 func TestTwoStopAtOnce(t *testing.T) {
+	beside(t)
 	plainly(t)
 	c := Start(t, Options{})
 	c.WaitWhole()
@@ -104,6 +107,8 @@ func TestTwoStopAtOnce(t *testing.T) {
 // TestRestartWithoutALook: the second of two nodes is told to stop while the first one is starting again and does not
 // listen yet. The second one waits, and its data is not lost.
 func TestRestartWithoutALook(t *testing.T) {
+	inCheck(t)
+	beside(t)
 	plainly(t)
 	c := Start(t, Options{Nodes: 2})
 	c.WaitWhole()

@@ -6,7 +6,6 @@ import (
 	"io"
 	"net"
 	"os"
-	"os/exec"
 	"slices"
 	"strconv"
 	"strings"
@@ -68,12 +67,11 @@ func gather(t *testing.T, n *Node, strangers int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.Command(exe, "-test.run=^TestCrowd$")
+	cmd := testenv.Command(exe, "-test.run=^TestCrowd$")
 	if testenv.Soak() {
-		cmd = exec.Command("chrt", "--idle", "0", exe, "-test.run=^TestCrowd$")
+		cmd = testenv.Command("chrt", "--idle", "0", exe, "-test.run=^TestCrowd$")
 	}
 	cmd.Env = append(os.Environ(), fmt.Sprintf("%s=%s %d", crowdEnv, n.Addr(), strangers))
-	cmd.SysProcAttr = sysProcAttr()
 	in, err := cmd.StdinPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -255,6 +253,8 @@ func waitsOf(t *testing.T, n *Node, look time.Duration) time.Duration {
 // TestStrangers: clients without the password come in larger numbers than there may be connections. They must keep out
 // neither clients that have the password nor other nodes, and must take little memory.
 func TestStrangers(t *testing.T) {
+	inCheck(t)
+	beside(t)
 	plainly(t)
 	c := honest(t, 700)
 	amongStrangers(t, c, 400, time.Second/2)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -172,16 +171,20 @@ func rueidisSubscribes(ctx context.Context, h *hearing, cluster bool, subscriber
 }
 
 func TestGoLibrariesSubscribe(t *testing.T) {
+	inCheck(t)
+	beside(t)
 	hearAcrossRestarts(t, map[string]subscribingLibrary{"go-redis": goRedisSubscribes, "rueidis": rueidisSubscribes})
 }
 
 // TestLibrariesSubscribe runs the programs in testdata/clients, as .ci/clients has made them. Each prints a line for a message: its kind of subscription, and its text.
 func TestLibrariesSubscribe(t *testing.T) {
+	inCheck(t)
+	beside(t)
 	dir := testenv.Clients(t)
 	libraries := map[string]subscribingLibrary{}
 	for _, name := range []string{"ioredis", "node-redis", "redis-py"} {
 		libraries[name] = func(ctx context.Context, h *hearing, cluster bool, subscriber, publisher *Node) error {
-			cmd := exec.CommandContext(ctx, filepath.Join(dir, name+"-channels"), modeOf(cluster), h.name, subscriber.host, strconv.Itoa(subscriber.Port), strconv.Itoa(publisher.Port))
+			cmd := testenv.CommandContext(ctx, filepath.Join(dir, name+"-channels"), modeOf(cluster), h.name, subscriber.host, strconv.Itoa(subscriber.Port), strconv.Itoa(publisher.Port))
 			cmd.Stderr = &h.log
 			out, err := cmd.StdoutPipe()
 			if err == nil {

@@ -14,7 +14,7 @@ import (
 // TestTimingIsCheap compares what a loop does to time a command with the processor time of a whole request, at 16 requests in a pipeline. Comparing two whole nodes would
 // show less than their noise.
 func TestTimingIsCheap(t *testing.T) {
-	testenv.AtLength(t, "it measures processor time")
+	testenv.SoakOnly(t, "it measures processor time")
 	const depth, requests, mostPercent = 16, 1_000_000, 2
 	n := Start(t, Options{Nodes: 1, Args: []string{"--threads", "1"}}).Nodes[0]
 	cl := n.Client()

@@ -16,14 +16,15 @@ func TestAllOrNothing(t *testing.T) {
 	if testenv.Lasts(t, 0) == 0 {
 		atLength(t, "nodes die under the same duties in TestSpreadTransfers")
 	}
-	faults := []*fault{&kill, &kill, &stop, &restart, &handover, amidRebalance(&kill), amidRebalance(&stop)}
+	seed := testenv.Seed(t)
+	rng := rand.New(rand.NewPCG(seed, 1))
+	faults := []*fault{&kill, &kill, &stop, &restart, &handover, amidRebalance(&kill, rng), amidRebalance(&stop, rng)}
 	why := noNetworks(t)
 	if why == "" {
-		faults = append(faults, &isolate, &mute, &deaf, amidRebalance(&isolate))
+		faults = append(faults, &isolate, &mute, &deaf, amidRebalance(&isolate, rng))
 	} else {
 		t.Logf("without cuts: %s", why)
 	}
-	seed := scheduleSeed(t)
 	opt := Options{Nodes: 4}
 	if seed%3 == 0 { // then the slots of a dead node have a choice of heirs
 		opt.Args = []string{"--replicas", "2"}
@@ -34,7 +35,7 @@ func TestAllOrNothing(t *testing.T) {
 }
 
 // amidRebalance is a fault that comes while another node is drained. That node gets its share back afterwards.
-func amidRebalance(what *fault) *fault {
+func amidRebalance(what *fault, rng *rand.Rand) *fault {
 	var drained *Node
 	order := func(f *faulty, name string) {
 		ctx, cl := context.Background(), drained.Client()
@@ -47,9 +48,9 @@ func amidRebalance(what *fault) *fault {
 		name: what.name + " amid a rebalance", cut: what.cut,
 		begin: func(f *faulty, n *Node) {
 			others := f.others(n)
-			drained = others[rand.IntN(len(others))]
+			drained = others[rng.IntN(len(others))]
 			order(f, "DRAIN")
-			time.Sleep(rand.N(shortAway))
+			time.Sleep(time.Duration(rng.Int64N(int64(shortAway))))
 			what.begin(f, n)
 		},
 		end: func(f *faulty, n *Node) {

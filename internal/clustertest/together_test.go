@@ -10,10 +10,13 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // TestTransactionOverNodes runs a transaction with keys of all nodes through each of them.
 func TestTransactionOverNodes(t *testing.T) {
+	beside(t)
 	plainly(t)
 	c := Start(t, Options{})
 	ctx := context.Background()
@@ -64,10 +67,10 @@ func newTransfers(t *testing.T, n int) *transfersOverNodes {
 
 // run has clients of all nodes work until stop is called.
 func (x *transfersOverNodes) run(c *Cluster, perNode int) {
-	ctx := context.Background()
-	for _, n := range c.Nodes {
+	ctx, seed := context.Background(), testenv.Seed(x.t)
+	for at, n := range c.Nodes {
 		for i := range perNode {
-			cl, rng := n.Client(), rand.New(rand.NewPCG(rand.Uint64(), uint64(i)))
+			cl, rng := n.Client(), rand.New(rand.NewPCG(seed, uint64(at*perNode+i)))
 			x.wg.Go(func() {
 				for !x.stopped.Load() {
 					from, to := x.keys[rng.IntN(len(x.keys))], x.keys[rng.IntN(len(x.keys))]
@@ -119,6 +122,8 @@ func (x *transfersOverNodes) stop() {
 
 // TestTransfersOverNodes moves amounts between accounts of different nodes while a node is drained and comes back.
 func TestTransfersOverNodes(t *testing.T) {
+	inCheck(t)
+	beside(t)
 	plainly(t)
 	c := Start(t, Options{})
 	x := newTransfers(t, 30)

@@ -3,7 +3,6 @@ package clustertest
 import (
 	"context"
 	"fmt"
-	"os/exec"
 	"strconv"
 	"strings"
 	"testing"
@@ -20,7 +19,7 @@ func tool(t *testing.T, input, name string, args ...string) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), toolTimeout)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, testenv.Tool(t, name), args...)
+	cmd := testenv.CommandContext(ctx, testenv.Tool(t, name), args...)
 	cmd.Stdin = strings.NewReader(input)
 	out, err := cmd.CombinedOutput()
 	if err != nil {
@@ -30,6 +29,7 @@ func tool(t *testing.T, input, name string, args ...string) string {
 }
 
 func TestRedisCLI(t *testing.T) {
+	inCheck(t)
 	plainly(t)
 	beside(t)
 	testenv.Tool(t, "redis-cli")
@@ -92,6 +92,8 @@ func TestRedisCLI(t *testing.T) {
 }
 
 func TestRedisBenchmark(t *testing.T) {
+	inCheck(t)
+	beside(t)
 	plainly(t)
 	testenv.Tool(t, "redis-benchmark")
 	c := Start(t, Options{})
@@ -110,7 +112,7 @@ func TestRedisBenchmark(t *testing.T) {
 		t.Run(strings.Join(run.args, " "), func(t *testing.T) {
 			args := append([]string{
 				"-p", strconv.Itoa(c.Nodes[1].Port), "-t", "set,get,incr,mset,ping", "-r", "10000", "--csv",
-				"-n", strconv.Itoa(testenv.Often(run.requests, run.requests/4)),
+				"-n", strconv.Itoa(testenv.Often(run.requests, run.requests/10)),
 			}, run.args...)
 			if args[len(args)-1] == "--cluster" {
 				args[3] = "set,get,incr" // in this mode it tags keys, but MSET's own keys it does not

@@ -3,6 +3,8 @@ package clustertest
 import (
 	"context"
 	"testing"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 var (
@@ -28,7 +30,7 @@ var (
 // TestFaultFullMemory has slots move and nodes end while all nodes evict keys.
 func TestFaultFullMemory(t *testing.T) {
 	atLength(t, "usual runs do fewer duties")
-	seed := scheduleSeed(t)
+	seed := testenv.Seed(t)
 	f := startFaultyWith(t, Options{Args: []string{"--maxmemory", fullMemory, "--maxmemory-policy", fullPolicy}}, false, seed)
 	f.full, f.duties = true, []duty{memoryDuty}
 	f.schedule([]*fault{&handover, &handover, &kill, &restart}, seed, randomLasting)

@@ -2,49 +2,40 @@ package clustertest
 
 import (
 	"fmt"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // upgradeKeys are written before the upgrade, beside those of the load.
 const upgradeKeys = 3000
 
-// upgradeFile has the commit that nodes are upgraded from, below the source's directory.
-const upgradeFile = ".ci/upgrade-from"
+// releases are the commits that nodes must be able to upgrade from.
+var releases = []string{"36bd10875f8f42feade4f6c41cd836b9a4eeb10a", "12e384e5a6aedcd8c84a45b5ba92b89f4d9d8641"}
 
-// formerProgram builds cached as it was at the commit of [upgradeFile].
-func formerProgram(t *testing.T) string {
+// buildRelease builds cached as it was at a commit, and returns its path.
+func buildRelease(t *testing.T, commit string) string {
 	t.Helper()
-	out, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}").Output()
+	out, err := testenv.Command("go", "list", "-m", "-f", "{{.Dir}}").Output()
 	if err != nil {
 		t.Fatalf("go list: %v", err)
 	}
 	root := strings.TrimSpace(string(out))
-	text, err := os.ReadFile(filepath.Join(root, upgradeFile))
-	if err != nil {
-		t.Fatal(err)
-	}
-	commit := strings.TrimSpace(string(text))
-	if out, err := exec.Command("git", "-C", root, "cat-file", "-e", commit+"^{commit}").CombinedOutput(); err != nil {
-		if os.Getenv("CI") != "" {
-			t.Fatalf("git's history has no %s, the version to upgrade from, and CI is set: %v: %s", commit, err, out)
-		}
-		t.Skipf("this copy of the source has no history with the version to upgrade from: %v: %s", err, out)
+	if testenv.Command(testenv.Tool(t, "git"), "-C", root, "cat-file", "-e", commit+"^{commit}").Run() != nil {
+		testenv.Missing(t, "a clone with the commit "+commit)
 	}
 	source := t.TempDir()
 	archive := filepath.Join(source, "source.tar")
 	for _, args := range [][]string{
 		{"git", "-C", root, "archive", "--output", archive, commit},
 		{"tar", "-x", "-f", archive, "-C", source},
-		// With the profile of today's nodes, so that the libraries that both have are not compiled anew.
-		{"go", "build", "-C", source, "-pgo=" + filepath.Join(root, "cmd", "cached", "default.pgo"), "-o", "former", "./cmd/cached"},
+		{"go", "build", "-C", source, "-pgo=off", "-trimpath", "-o", "former", "./cmd/cached"},
 	} {
-		if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
+		if out, err := testenv.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
 			t.Fatalf("%s: %v\n%s", strings.Join(args, " "), err, out)
 		}
 	}
@@ -65,12 +56,19 @@ func slowLogAmongOld(t *testing.T, n *Node) {
 
 var upgrade = fault{name: "upgrade", orderly: true}
 
-// TestUpgrade replaces the nodes of a cluster by nodes of this version, one after the other, under a load. Each is
-// replaced as soon as `cachectl wait` has found the cluster whole. No data may be lost, and no client that leaves its node
-// in time may see an error.
+// TestUpgrade does a rolling upgrade from each release, under load. Each node restarts on the data directory that the
+// release wrote, as soon as `cachectl wait` has found the cluster whole. No data may be lost, and no client that leaves
+// its node in time may see an error.
 func TestUpgrade(t *testing.T) {
+	inCheck(t)
 	plainly(t)
-	former := formerProgram(t)
+	beside(t)
+	for _, commit := range releases {
+		t.Run(commit[:8], func(t *testing.T) { upgradeFrom(t, buildRelease(t, commit)) })
+	}
+}
+
+func upgradeFrom(t *testing.T, former string) {
 	f := newFaulty(t, 1)
 	f.c = &Cluster{t: t}
 	for range 3 {

@@ -3,11 +3,11 @@ package clustertest
 import (
 	"bytes"
 	"fmt"
-	"math/rand/v2"
 	"strings"
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/oracle"
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // waitClients is how many clients wait or serve in the comparison, over all nodes.
@@ -16,6 +16,7 @@ const waitClients = 12
 // TestWaitsOracle makes clients of three nodes wait for lists, sorted sets and streams on all nodes, and compares with a
 // redis-server which client is served, when, and with what. It sends one command at a time, so that the order is the same.
 func TestWaitsOracle(t *testing.T) {
+	inCheck(t)
 	beside(t)
 	compareWaits(t, func(seed uint64) (waitCommands, []string) {
 		return oracle.NewWaits(seed, "{a}", "{b}", "{c}", "{d}"), nil
@@ -24,6 +25,7 @@ func TestWaitsOracle(t *testing.T) {
 
 // TestWaitsApartOracle is the same for commands that wait for keys of several nodes.
 func TestWaitsApartOracle(t *testing.T) {
+	inCheck(t)
 	beside(t)
 	compareWaits(t, func(seed uint64) (waitCommands, []string) {
 		gen := oracle.NewApart(seed, "{a}", "{b}", "{c}", "{d}")
@@ -43,8 +45,7 @@ func compareWaits(t *testing.T, commands func(seed uint64) (waitCommands, []stri
 	c := Start(t, Options{Args: []string{"--threads", "1"}}) // one loop, so that requests of a node reach an owner in their order
 	for _, proto := range []int{2, 3} {
 		t.Run(fmt.Sprint("RESP", proto), func(t *testing.T) {
-			seed := rand.Uint64()
-			t.Logf("seed %d", seed)
+			seed := testenv.Seed(t)
 			crowd, err := oracle.NewCrowd(redis, waitClients, proto)
 			if err != nil {
 				t.Fatal(err)
@@ -70,10 +71,11 @@ func compareWaits(t *testing.T, commands func(seed uint64) (waitCommands, []stri
 				must(t, w.watches[0], strings.Fields(line)...)
 				must(t, model, strings.Fields(line)...)
 			}
-			for range scaled(10_000) {
+			steps := testenv.Often(10_000, 1000)
+			for range steps {
 				w.step()
 			}
-			if least := scaled(10_000) / 200; w.served < least {
+			if least := steps / 200; w.served < least {
 				t.Errorf("seed %d: only %d of those that waited were served", seed, w.served)
 			}
 			for crowd.Waiting() > 0 {

@@ -11,6 +11,7 @@ import (
 // TestJobsOutliveTheirWorkers: workers wait for jobs, the owner of their queues is killed, and the workers leave. Jobs
 // that are pushed after that must be there for others, whether or not the workers' commands had reached that node.
 func TestJobsOutliveTheirWorkers(t *testing.T) {
+	inCheck(t)
 	plainly(t)
 	beside(t)
 	const jobs, patience = 40, time.Minute

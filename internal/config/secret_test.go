@@ -4,13 +4,14 @@ import (
 	"bytes"
 	"errors"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"runtime"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // TestErrorsHideSecrets: whatever is wrong with how a secret is given, no error repeats it, nor does the help.
@@ -145,7 +146,7 @@ func TestProcessList(t *testing.T) {
 	}
 	const again = "RINGCACHE_TEST_PROCESS_LIST"
 	if os.Getenv(again) == "" {
-		cmd := exec.Command(os.Args[0], "-test.run=TestProcessList$", "-test.v", "--", "--requirepass", "hunter2", "--port=1", "--cluster-secret=hunter3", "--pass", "hunter4")
+		cmd := testenv.Command(os.Args[0], "-test.run=TestProcessList$", "-test.v", "--", "--requirepass", "hunter2", "--port=1", "--cluster-secret=hunter3", "--pass", "hunter4")
 		cmd.Env = append(os.Environ(), again+"=1")
 		out, err := cmd.CombinedOutput()
 		if err != nil {

@@ -78,7 +78,7 @@ func TestMatch(t *testing.T) {
 
 // TestWork: the worst pattern takes a bounded time.
 func TestWork(t *testing.T) {
-	testenv.Plainly(t, "arithmetic of one goroutine")
+	testenv.SkipUnderRace(t, "arithmetic of one goroutine")
 	start := time.Now()
 	pattern := []byte(strings.Repeat("*a", 20) + strings.Repeat("a", 100_000) + "b")
 	if Match(pattern, []byte(strings.Repeat("a", 10_000_000))) {

@@ -11,9 +11,7 @@ import (
 	"io"
 	"net"
 	"os"
-	"os/exec"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -31,44 +29,10 @@ const (
 // where CI is set.
 func StartRedis(t testing.TB, options ...string) (addr string) {
 	t.Helper()
-	path, version := testenv.ModelRedis(t)
-	port := strconv.Itoa(testenv.FreePort(t))
-	addr = net.JoinHostPort("127.0.0.1", port)
-	args := []string{"--port", port, "--bind", "127.0.0.1", "--save", "", "--appendonly", "no", "--dir", t.TempDir()}
-	cmd := exec.Command(path, append(args, options...)...)
-	var log strings.Builder
-	cmd.Stdout, cmd.Stderr = &log, &log
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	exited := make(chan struct{})
-	go func() {
-		_ = cmd.Wait()
-		close(exited)
-	}()
-	t.Cleanup(func() {
-		_ = cmd.Process.Kill()
-		<-exited
-	})
-	for deadline := time.Now().Add(startTimeout); ; time.Sleep(10 * time.Millisecond) {
-		c, err := Dial(addr)
-		if err == nil {
-			reply, err := c.Do([]byte("PING"))
-			c.Close()
-			if err == nil && string(reply) == "+PONG\r\n" {
-				noteVersion(addr, version)
-				return addr
-			}
-		}
-		select {
-		case <-exited:
-			t.Fatalf("redis-server stopped: %s", log.String())
-		default:
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("redis-server does not answer within %v: %v", startTimeout, err)
-		}
-	}
+	_, version := testenv.ModelRedis(t)
+	addr = testenv.RedisServer(t, options...)
+	noteVersion(addr, version)
+	return addr
 }
 
 // Conn is a client connection that shows replies as the bytes they are. It is for one goroutine.

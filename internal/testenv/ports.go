@@ -7,34 +7,47 @@ import (
 	"testing"
 )
 
-// A node has three ports: its client port, the shard port 5500 above and the bus port 10000 above. They are below those that systems give to outgoing connections
-// (from 32768 on Linux, from 49152 elsewhere): a node that is restarted must find its ports free, however many connections were made meanwhile. Client ports are
-// from a range of 4500, so that none is another node's shard port or bus port.
+// A node has three ports: its client port, the shard port 5500 above, and the bus port 10000 above. All are below the
+// ephemeral range (from 32768 on Linux), so a restarted node finds its ports free. Client ports span less than 4500, so
+// none is another node's shard or bus port. The 1000 ports above them are left to bench, whose tests run at the same time.
 const (
 	lowestPort = 12_000
-	ports      = 4500
+	ports      = 3500
 	shard, bus = 5500, 10_000 // above the client port
 	portTries  = 500          // random ports to look at
 )
 
-// FreePort finds a port whose shard port and bus port, TCP and UDP, are free as well. Until the test ends, no process gives it to another
-// test, even while its node is down. The UDP port with the number of the shard port, which nobody uses, is held as the sign of that.
+// FreePort returns a client port whose shard port and bus port are free as well. Until the test ends, no process gives
+// it to another test, even while its node is down.
 func FreePort(t testing.TB) int {
 	t.Helper()
+	return FreePorts(t, 1)
+}
+
+// FreePorts is [FreePort] for n consecutive ports, and returns the first.
+func FreePorts(t testing.TB, n int) int {
+	t.Helper()
 	for range portTries {
-		port := lowestPort + rand.IntN(ports)
-		sign, err := net.ListenPacket("udp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port+shard)))
-		if err != nil {
-			continue
+		first, got := lowestPort+rand.IntN(ports-n+1), 0
+		for got < n && reserve(t, first+got) {
+			got++
 		}
-		if isFree("tcp", port) && isFree("tcp", port+shard) && isFree("tcp", port+bus) && isFree("udp", port+bus) {
-			t.Cleanup(func() { sign.Close() })
-			return port
+		if got == n {
+			return first
 		}
-		sign.Close()
 	}
 	t.Fatal("no free ports")
 	return 0
+}
+
+// reserve claims a port until the test ends. The claim is a UDP socket on the shard port, which nodes use for TCP only.
+func reserve(t testing.TB, port int) bool {
+	claim, err := net.ListenPacket("udp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port+shard)))
+	if err != nil {
+		return false
+	}
+	t.Cleanup(func() { claim.Close() })
+	return isFree("tcp", port) && isFree("tcp", port+shard) && isFree("tcp", port+bus) && isFree("udp", port+bus)
 }
 
 func isFree(network string, port int) bool {

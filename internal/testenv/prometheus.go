@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"os/exec"
 	"strconv"
 	"testing"
 )
@@ -21,7 +20,7 @@ type Prometheus struct {
 func StartPrometheus(t testing.TB, configFile string) *Prometheus {
 	t.Helper()
 	path, addr := Tool(t, "prometheus"), net.JoinHostPort("127.0.0.1", strconv.Itoa(FreePort(t)))
-	p, err := start(exec.Command(path, "--config.file", configFile, "--web.listen-address", addr, "--storage.tsdb.path", t.TempDir()))
+	p, err := start(path, "--config.file", configFile, "--web.listen-address", addr, "--storage.tsdb.path", t.TempDir())
 	if err != nil {
 		t.Fatalf("prometheus: %v", err)
 	}

@@ -2,7 +2,6 @@ package testenv
 
 import (
 	"net"
-	"os/exec"
 	"strings"
 	"testing"
 )
@@ -44,7 +43,7 @@ func TestTool(t *testing.T) {
 }
 
 func TestStartFails(t *testing.T) {
-	if _, err := start(exec.Command("/no/such/program")); err == nil {
+	if _, err := start("/no/such/program"); err == nil {
 		t.Error("what does not exist was started")
 	}
 	if _, err := startRedis(t, Tool(t, "redis-server"), []string{"--no-such-flag", "1"}); err == nil || !strings.Contains(err.Error(), "no-such-flag") {

@@ -194,3 +194,9 @@ func TestRead(t *testing.T) {
 		t.Error("what is not Go is read")
 	}
 }
+
+func TestRepeatable(t *testing.T) {
+	const body = "func f() {\nrand.IntN(1)\ntime.Now().UnixNano()\nrapid.Check()\nexec.Command()\nrand.New(rand.NewPCG(1, 2)).IntN(1)\n}\n"
+	want(t, Repeatable(tree(t, map[string]string{"ring/a.go": body, "ring/a_test.go": body, "internal/testenv/a_test.go": body})),
+		"ring/a_test.go:5: rand.IntN is not seeded", "ring/a_test.go:6: the clock is no seed", "ring/a_test.go:7: rapid.Check", "ring/a_test.go:8: exec.Command")
+}

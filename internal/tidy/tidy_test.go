@@ -43,6 +43,7 @@ func TestSource(t *testing.T) {
 		"comments":         Documented,
 		"links":            Links,
 		"quoted errors":    QuotedErrors,
+		"repeatable":       Repeatable,
 		"sleeps":           func(t *Tree) []Problem { return Sleeps(t, maySleep) },
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -4,9 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"os"
 	"slices"
-	"strconv"
 	"testing"
 	"time"
 
@@ -343,23 +341,8 @@ func simulate(t *testing.T, seed uint64, steps int) {
 	})
 }
 
-// TestSimulation runs fixed and random seeds. RINGCACHE_SEED=n runs that seed alone, and RINGCACHE_FAULTS_FOR=1h random ones for
-// so long.
 func TestSimulation(t *testing.T) {
-	const steps = 6000
-	if text := os.Getenv("RINGCACHE_SEED"); text != "" {
-		seed, err := strconv.ParseUint(text, 10, 64)
-		if err != nil {
-			t.Fatal(err)
-		}
-		simulate(t, seed, steps)
-		return
-	}
-	seeds := uint64(testenv.Often(120, 8))
-	for seed := range seeds {
-		simulate(t, seed, steps)
-	}
-	for began, lasts := time.Now(), testenv.Lasts(t, 0); time.Since(began) < lasts && !t.Failed(); {
-		simulate(t, rand.Uint64(), steps)
+	for seed := range testenv.Seeds(t, testenv.Often(120, 20)) {
+		simulate(t, seed, 6000)
 	}
 }

@@ -9,32 +9,33 @@ import (
 // TestLeasesNeedNoHeartbeat: a request is answered by what the leader knows already of its quorum, and the lease is so much shorter. The leader repeats its word
 // on the cluster only where it has changed.
 func TestLeasesNeedNoHeartbeat(t *testing.T) {
-	t.Parallel()
-	nodes := form(t, 3)
-	ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
-	defer cancel()
-	leader := leading(nodes...)
-	x := newOldNode(ctx, t, leader)
-	x.req.Ages, x.req.Level = true, ownLevel
-	aged, views, same := 0, 0, 0
-	var known uint64
-	wait(t, "leases that count from the last heartbeat, and a view that is not repeated", func() bool {
-		x.req.Viewed = known
-		if !x.ask(ctx, leader) {
-			return false
-		}
-		switch r := x.reply; {
-		case r.Age < 0 || r.Age > testTimeout*agesFor/16 || !r.OnBeat:
-			t.Fatalf("a lease counts from %v before it was asked for; with heartbeats: %v", r.Age, r.OnBeat)
-		case r.Age > 0:
-			aged++
-		}
-		if x.reply.View != nil {
-			views, known = views+1, x.reply.View.Number
-		} else if same++; !x.reply.SameView || known == 0 {
-			t.Fatal("the leader says nothing of the cluster")
-		}
-		return aged > 0 && same > 0 && views > 0
+	virtually(t, func(t *testing.T) {
+		nodes := form(t, 3)
+		ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
+		defer cancel()
+		leader := leading(nodes...)
+		x := newOldNode(ctx, t, leader)
+		x.req.Ages, x.req.Level = true, ownLevel
+		aged, views, same := 0, 0, 0
+		var known uint64
+		wait(t, "leases that count from the last heartbeat, and a view that is not repeated", func() bool {
+			x.req.Viewed = known
+			if !x.ask(ctx, leader) {
+				return false
+			}
+			switch r := x.reply; {
+			case r.Age < 0 || r.Age > testTimeout*agesFor/16 || !r.OnBeat:
+				t.Fatalf("a lease counts from %v before it was asked for; with heartbeats: %v", r.Age, r.OnBeat)
+			case r.Age > 0:
+				aged++
+			}
+			if x.reply.View != nil {
+				views, known = views+1, x.reply.View.Number
+			} else if same++; !x.reply.SameView || known == 0 {
+				t.Fatal("the leader says nothing of the cluster")
+			}
+			return aged > 0 && same > 0 && views > 0
+		})
 	})
 }
 

@@ -13,7 +13,7 @@ import (
 // living is a simulated cluster, for the run without the race detector.
 func living(t *testing.T, replicas int, nodes ...string) *sim {
 	t.Helper()
-	testenv.Plainly(t, "it is pure, and on one goroutine")
+	testenv.SkipUnderRace(t, "it is pure, and on one goroutine")
 	s, err := newSim(replicas, nodes...)
 	if err != nil {
 		t.Fatal(err)
@@ -24,6 +24,7 @@ func living(t *testing.T, replicas int, nodes ...string) *sim {
 // TestRebalanceOfOtherReplicas holds that a rebalance ends also where its goals have another number of copies than slots should have by now, and that the map
 // is at rest after it.
 func TestRebalanceOfOtherReplicas(t *testing.T) {
+	testenv.CheckOnly(t, "it computes for seconds")
 	plainly(t)
 	t.Parallel()
 	run := func(t *testing.T, s *sim, d time.Duration) {
@@ -163,31 +164,32 @@ func TestReplicasAreOneSetting(t *testing.T) {
 
 // TestSetReplicas holds that any node changes how many copies there are for all, and that a node with another setting takes none away.
 func TestSetReplicas(t *testing.T) {
-	t.Parallel()
-	with := func(x *testNode, replicas int) *testNode {
-		x.tune = func(cfg *Config) { cfg.Replicas = replicas }
-		return x.mustStart()
-	}
-	a := with(newTestNode(t), 1)
-	b := with(newTestNode(t, a.addr()), 0)
-	ready(t, a, b)
-	all := func(want int) func() bool {
-		return func() bool { return a.node.Replicas() == want && b.node.Replicas() == want }
-	}
-	wait(t, "one copy by both nodes", all(1))
-	ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
-	defer cancel()
-	wait(t, "both nodes to speak this level", func() bool { return leading(a, b) != nil && leading(a, b).node.Level() >= levelAgreed })
-	if err := b.node.SetReplicas(ctx, 2); err != nil {
-		t.Fatal(err)
-	}
-	if n := b.node.Replicas(); n != 2 {
-		t.Errorf("%d copies where 2 were asked for", n)
-	}
-	wait(t, "two copies by both nodes", all(2))
-	if err := a.node.SetReplicas(ctx, ring.MaxReplicas+1); err == nil {
-		t.Error("too many copies are taken")
-	}
+	virtually(t, func(t *testing.T) {
+		with := func(x *testNode, replicas int) *testNode {
+			x.tune = func(cfg *Config) { cfg.Replicas = replicas }
+			return x.mustStart()
+		}
+		a := with(newTestNode(t), 1)
+		b := with(newTestNode(t, a.addr()), 0)
+		ready(t, a, b)
+		all := func(want int) func() bool {
+			return func() bool { return a.node.Replicas() == want && b.node.Replicas() == want }
+		}
+		wait(t, "one copy by both nodes", all(1))
+		ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
+		defer cancel()
+		wait(t, "both nodes to speak this level", func() bool { return leading(a, b) != nil && leading(a, b).node.Level() >= levelAgreed })
+		if err := b.node.SetReplicas(ctx, 2); err != nil {
+			t.Fatal(err)
+		}
+		if n := b.node.Replicas(); n != 2 {
+			t.Errorf("%d copies where 2 were asked for", n)
+		}
+		wait(t, "two copies by both nodes", all(2))
+		if err := a.node.SetReplicas(ctx, ring.MaxReplicas+1); err == nil {
+			t.Error("too many copies are taken")
+		}
+	})
 }
 
 // TestNothingYet holds that a leader without a map decides nothing: the node may be stopped while it founds its cluster.

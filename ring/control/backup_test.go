@@ -34,54 +34,56 @@ func change(t *testing.T, nodes []*testNode, times int) {
 // TestBackupsInTurn: directories that were copied one after the other, while the cluster changed, are a cluster again, with one map. The newest copy comes last:
 // it knows of changes that the others have never heard of, and which have not been made.
 func TestBackupsInTurn(t *testing.T) {
-	t.Parallel()
-	nodes := form(t, 3)
-	var backups []string
-	for _, x := range nodes {
-		x.stop()
-		backups = append(backups, copyOf(t, x).dir)
-		x.mustStart()
-		ready(t, x)
-		change(t, nodes, testenv.Raced(2*snapshotEvery, 3))
-	}
-	for _, x := range nodes {
-		x.stop()
-	}
-	for i, x := range nodes {
-		x.dir = backups[i]
-	}
-	for _, x := range nodes[:2] {
-		x.mustStart()
-	}
-	ready(t, nodes[:2]...)
-	change(t, nodes[:2], 3)
-	nodes[2].mustStart()
-	settledAnew(t, nodes...)
-	change(t, nodes, 3)
-	oneMap(t, nodes...)
+	virtually(t, func(t *testing.T) {
+		nodes := form(t, 3)
+		var backups []string
+		for _, x := range nodes {
+			x.stop()
+			backups = append(backups, copyOf(t, x).dir)
+			x.mustStart()
+			ready(t, x)
+			change(t, nodes, testenv.Raced(2*snapshotEvery, 3))
+		}
+		for _, x := range nodes {
+			x.stop()
+		}
+		for i, x := range nodes {
+			x.dir = backups[i]
+		}
+		for _, x := range nodes[:2] {
+			x.mustStart()
+		}
+		ready(t, nodes[:2]...)
+		change(t, nodes[:2], 3)
+		nodes[2].mustStart()
+		settledAnew(t, nodes...)
+		change(t, nodes, 3)
+		oneMap(t, nodes...)
+	})
 }
 
 // TestBackupOfTheVoter: of two nodes one votes. When it comes back as an older copy of itself, it goes through a term once more that the other one knows already:
 // what that one has of it is not taken for what the leader has.
 func TestBackupOfTheVoter(t *testing.T) {
-	t.Parallel()
-	nodes := form(t, 2)
-	x := nodes[0]
-	x.kill()
-	backup := copyOf(t, x).dir
-	x.mustStart()
-	ready(t, x)
-	settled(t, nodes...)
-	change(t, nodes, 5)
-	settled(t, nodes...)
-	x.kill()
-	wait(t, "the end of the other one's lease", func() bool { return !nodes[1].leased() })
-	x.dir = backup
-	x.mustStart()
-	change(t, nodes[:1], 3)
-	settledAnew(t, nodes...)
-	change(t, nodes, 3)
-	oneMap(t, nodes...)
+	virtually(t, func(t *testing.T) {
+		nodes := form(t, 2)
+		x := nodes[0]
+		x.kill()
+		backup := copyOf(t, x).dir
+		x.mustStart()
+		ready(t, x)
+		settled(t, nodes...)
+		change(t, nodes, 5)
+		settled(t, nodes...)
+		x.kill()
+		wait(t, "the end of the other one's lease", func() bool { return !nodes[1].leased() })
+		x.dir = backup
+		x.mustStart()
+		change(t, nodes[:1], 3)
+		settledAnew(t, nodes...)
+		change(t, nodes, 3)
+		oneMap(t, nodes...)
+	})
 }
 
 // oneMap waits until all nodes have the same map, and the same entries in Raft's log.
@@ -183,20 +185,21 @@ func startAnew(t *testing.T, nodes ...*testNode) {
 
 // TestMapTakenBack: a node that lives starts anew when changes are taken out of its log that its map has already.
 func TestMapTakenBack(t *testing.T) {
-	t.Parallel()
-	x := newTestNode(t).mustStart()
-	ready(t, x)
-	change(t, []*testNode{x}, 3)
-	disk := x.node.cons.Load().disk
-	last, err := disk.LastIndex()
-	if err != nil {
-		t.Fatal(err)
-	}
-	wait(t, "the map to have the last entry", func() bool { return disk.inMap() >= last })
-	if err := disk.DeleteRange(last, last); err != nil {
-		t.Fatal(err)
-	}
-	if err := x.node.Err(); !errors.Is(err, ErrStartAnew) {
-		t.Fatalf("the node goes on by the map that it has: %v", err)
-	}
+	virtually(t, func(t *testing.T) {
+		x := newTestNode(t).mustStart()
+		ready(t, x)
+		change(t, []*testNode{x}, 3)
+		disk := x.node.cons.Load().disk
+		last, err := disk.LastIndex()
+		if err != nil {
+			t.Fatal(err)
+		}
+		wait(t, "the map to have the last entry", func() bool { return disk.inMap() >= last })
+		if err := disk.DeleteRange(last, last); err != nil {
+			t.Fatal(err)
+		}
+		if err := x.node.Err(); !errors.Is(err, ErrStartAnew) {
+			t.Fatalf("the node goes on by the map that it has: %v", err)
+		}
+	})
 }

@@ -28,80 +28,59 @@ func TestBeats(t *testing.T) {
 
 // TestHeartbeatsOfIdleNodes: a leader sends its followers few heartbeats, and the same number to all.
 func TestHeartbeatsOfIdleNodes(t *testing.T) {
-	testenv.Plainly(t, "it counts messages in a time")
-	nodes := form(t, 3)
-	const seconds, most = 2, 12 // Raft alone sends some thirty a second
-	heard := map[raft.ServerID]int{}
-	leader := leading(nodes...).node.cons.Load()
-	last := map[raft.ServerID]time.Duration{}
-	tick := time.NewTicker(time.Millisecond)
-	defer tick.Stop()
-	for began := Mono(); Mono()-began < seconds*time.Second; <-tick.C {
-		leader.trans.mu.Lock()
-		for id, a := range leader.trans.mu.acks {
-			if a.sent != last[id] {
-				last[id] = a.sent
-				heard[id]++
+	virtually(t, func(t *testing.T) {
+		testenv.SkipUnderRace(t, "it counts messages in a time")
+		nodes := form(t, 3)
+		const seconds, most = 2, 12 // Raft alone sends some thirty a second
+		heard := map[raft.ServerID]int{}
+		leader := leading(nodes...).node.cons.Load()
+		last := map[raft.ServerID]time.Duration{}
+		tick := time.NewTicker(time.Millisecond)
+		defer tick.Stop()
+		for began := Mono(); Mono()-began < seconds*time.Second; <-tick.C {
+			leader.trans.mu.Lock()
+			for id, a := range leader.trans.mu.acks {
+				if a.sent != last[id] {
+					last[id] = a.sent
+					heard[id]++
+				}
+			}
+			leader.trans.mu.Unlock()
+		}
+		if leading(nodes...) == nil || leading(nodes...).node.cons.Load() != leader {
+			t.Fatal("an idle cluster has changed its leader")
+		}
+		for id, n := range heard {
+			if n > seconds*most {
+				t.Errorf("%s got %d heartbeats in %d seconds", id, n, seconds)
 			}
 		}
-		leader.trans.mu.Unlock()
-	}
-	if leading(nodes...) == nil || leading(nodes...).node.cons.Load() != leader {
-		t.Skip("another node leads: the machine is busy")
-	}
-	for id, n := range heard {
-		if n > seconds*most {
-			t.Errorf("%s got %d heartbeats in %d seconds", id, n, seconds)
+		if len(heard) != len(nodes)-1 {
+			t.Errorf("%d followers answered", len(heard))
 		}
-	}
-	if len(heard) != len(nodes)-1 {
-		t.Errorf("%d followers answered", len(heard))
-	}
+	})
 }
 
 // TestLeaseWithoutHeartbeats: a node that reaches the leader keeps its lease, though no heartbeat of the leader reaches it.
-//
-// The leader's quorum then hangs on its one other follower. If a busy machine holds that one up, all nodes lose their leases. Such an attempt shows nothing, and is made again.
 func TestLeaseWithoutHeartbeats(t *testing.T) {
-	t.Parallel()
-	nodes := form(t, 3)
-	const attempts = 4
-	for range attempts {
-		if staysLeasedUnheard(t, nodes) {
-			return
+	virtually(t, func(t *testing.T) {
+		nodes := form(t, 3)
+		x := without(nodes, leading(nodes...))[0]
+		beats := &x.node.cons.Load().trans.beats
+		refuse := func(all bool) {
+			beats.Lock()
+			defer beats.Unlock()
+			beats.over = all // as at its end
 		}
-		settled(t, nodes...)
-	}
-	t.Errorf("the cluster was disturbed in each of %d attempts", attempts)
-}
+		refuse(true)
+		defer refuse(false)
 
-// staysLeasedUnheard has a follower refuse heartbeats for a while. It fails the test if that node alone loses its lease, and answers false if all nodes were in trouble.
-func staysLeasedUnheard(t *testing.T, nodes []*testNode) (ok bool) {
-	t.Helper()
-	var leader *testNode
-	wait(t, "a leader", func() bool { leader = leading(nodes...); return leader != nil })
-	followers, led := without(nodes, leader), leader.node.lead.Load()
-	x, other := followers[0], followers[1]
-	beats := &x.node.cons.Load().trans.beats
-	refuse := func(all bool) {
-		beats.Lock()
-		defer beats.Unlock()
-		beats.over = all // as at its end
-	}
-	refuse(true)
-	defer refuse(false)
-
-	looked := Mono()
-	end, disturbed := looked+4*testTimeout, false
-	wait(t, "the time to pass", func() bool {
-		ok = x.leased()
-		// The other follower may have asked one turn later than x. So its lease is in trouble if less than that is left.
-		disturbed = disturbed || Mono()-looked > leaseEvery(testTimeout) || leader.node.lead.Load() != led || other.node.LeaseUntil() < Mono()+leaseEvery(testTimeout)
-		looked = Mono()
-		return !ok || looked > end
+		end := Mono() + 4*testTimeout
+		wait(t, "the time to pass", func() bool {
+			if !x.leased() {
+				t.Fatal("it has no lease")
+			}
+			return Mono() > end
+		})
 	})
-	if !ok && !disturbed {
-		t.Fatal("it has no lease")
-	}
-	return ok
 }

@@ -18,64 +18,65 @@ import (
 type echoRequest struct{ Text string }
 
 func TestCalls(t *testing.T) {
-	t.Parallel()
-	nodes := form(t, 3)
-	for _, x := range nodes {
-		HandleCall(x.node, "echo", func(_ context.Context, from bus.Peer, req echoRequest) (string, error) {
-			switch req.Text {
-			case "fail":
-				return "", errors.New("told to")
-			case "leader only":
-				if x.node.lead.Load() == nil {
-					return "", &notLeaderError{x.node.leader()}
+	virtually(t, func(t *testing.T) {
+		nodes := form(t, 3)
+		for _, x := range nodes {
+			HandleCall(x.node, "echo", func(_ context.Context, from bus.Peer, req echoRequest) (string, error) {
+				switch req.Text {
+				case "fail":
+					return "", errors.New("told to")
+				case "leader only":
+					if x.node.lead.Load() == nil {
+						return "", &notLeaderError{x.node.leader()}
+					}
 				}
+				return from.NodeID[:8] + " " + req.Text, nil
+			})
+		}
+		ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
+		defer cancel()
+		self := string(nodes[0].node.Self())[:8]
+		for _, x := range nodes { // itself too
+			got, err := Call[string](ctx, nodes[0].node, x.node.Self(), "echo", echoRequest{"hello"})
+			if err != nil || got != self+" hello" {
+				t.Errorf("a call answers %q, %v", got, err)
 			}
-			return from.NodeID[:8] + " " + req.Text, nil
-		})
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
-	defer cancel()
-	self := string(nodes[0].node.Self())[:8]
-	for _, x := range nodes { // itself too
-		got, err := Call[string](ctx, nodes[0].node, x.node.Self(), "echo", echoRequest{"hello"})
-		if err != nil || got != self+" hello" {
-			t.Errorf("a call answers %q, %v", got, err)
 		}
-	}
-	var remote *RemoteError
-	if _, err := Call[string](ctx, nodes[0].node, nodes[1].node.Self(), "echo", echoRequest{"fail"}); !errors.As(err, &remote) || remote.Text != "told to" {
-		t.Errorf("a failing call answers %v", err)
-	}
-	if _, err := Call[string](ctx, nodes[0].node, nodes[1].node.Self(), "none", echoRequest{}); !errors.Is(err, ErrUnknownCall) {
-		t.Errorf("an unknown call answers %v", err)
-	}
-	for _, x := range nodes {
-		if _, err := CallLeader[string](ctx, x.node, "echo", echoRequest{"leader only"}); err != nil {
-			t.Errorf("a call of the leader answers %v", err)
+		var remote *RemoteError
+		if _, err := Call[string](ctx, nodes[0].node, nodes[1].node.Self(), "echo", echoRequest{"fail"}); !errors.As(err, &remote) || remote.Text != "told to" {
+			t.Errorf("a failing call answers %v", err)
 		}
-	}
-	follower := without(nodes, leading(nodes...))[0]
-	other := without(nodes, follower)[0]
-	if _, err := Call[string](ctx, other.node, follower.node.Self(), "echo", echoRequest{"leader only"}); !errors.Is(err, ErrNotLeader) {
-		t.Errorf("a follower answers %v", err)
-	}
-	// A kept connection that has died is no failure: the call is made again on a new one.
-	nodes[1].node.calls.mu.Lock()
-	for nc := range nodes[1].node.calls.mu.served {
-		_ = nc.Close()
-	}
-	nodes[1].node.calls.mu.Unlock()
-	if _, err := Call[string](ctx, nodes[0].node, nodes[1].node.Self(), "echo", echoRequest{"again"}); err != nil {
-		t.Errorf("a call after the connection died answers %v", err)
-	}
-	// Nobody who is no member gets more than the question to join.
-	stranger := bus.Identity{ClusterID: func() string { return "" }, NodeID: string(ring.NewNodeID()), Secret: testSecret}
-	c := newCalls(ctx, stranger, nodes[0].node.log)
-	defer c.stop()
-	var reply string
-	if err := c.call(ctx, nodes[0].node.cfg.Self.Bus, "", "echo", echoRequest{"x"}, &reply); !errors.As(err, &remote) {
-		t.Errorf("a stranger's call answers %v", err)
-	}
+		if _, err := Call[string](ctx, nodes[0].node, nodes[1].node.Self(), "none", echoRequest{}); !errors.Is(err, ErrUnknownCall) {
+			t.Errorf("an unknown call answers %v", err)
+		}
+		for _, x := range nodes {
+			if _, err := CallLeader[string](ctx, x.node, "echo", echoRequest{"leader only"}); err != nil {
+				t.Errorf("a call of the leader answers %v", err)
+			}
+		}
+		follower := without(nodes, leading(nodes...))[0]
+		other := without(nodes, follower)[0]
+		if _, err := Call[string](ctx, other.node, follower.node.Self(), "echo", echoRequest{"leader only"}); !errors.Is(err, ErrNotLeader) {
+			t.Errorf("a follower answers %v", err)
+		}
+		// A kept connection that has died is no failure: the call is made again on a new one.
+		nodes[1].node.calls.mu.Lock()
+		for nc := range nodes[1].node.calls.mu.served {
+			_ = nc.Close()
+		}
+		nodes[1].node.calls.mu.Unlock()
+		if _, err := Call[string](ctx, nodes[0].node, nodes[1].node.Self(), "echo", echoRequest{"again"}); err != nil {
+			t.Errorf("a call after the connection died answers %v", err)
+		}
+		// Nobody who is no member gets more than the question to join.
+		stranger := bus.Identity{ClusterID: func() string { return "" }, NodeID: string(ring.NewNodeID()), Network: testNet, Secret: testSecret}
+		c := newCalls(ctx, stranger, nodes[0].node.log)
+		defer c.stop()
+		var reply string
+		if err := c.call(ctx, nodes[0].node.cfg.Self.Bus, "", "echo", echoRequest{"x"}, &reply); !errors.As(err, &remote) {
+			t.Errorf("a stranger's call answers %v", err)
+		}
+	})
 }
 
 func FuzzReadCall(f *testing.F) {

@@ -46,7 +46,7 @@ var update = flag.Bool("update", false, "rewrite the golden files with what happ
 //
 // Commands that let a cluster live by itself are at simScript.
 func TestDecide(t *testing.T) {
-	testenv.Plainly(t, "it is pure, and on one goroutine")
+	testenv.SkipUnderRace(t, "it is pure, and on one goroutine")
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no scripts: %v", err)

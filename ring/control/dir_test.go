@@ -75,55 +75,56 @@ func TestDirRefusesDamage(t *testing.T) {
 
 // TestLostStateIsRefused: a member whose Raft state has vanished must not vote or found anything.
 func TestLostStateIsRefused(t *testing.T) {
-	t.Parallel()
-	x := newTestNode(t).mustStart()
-	ready(t, x)
-	wait(t, "the membership is noted", func() bool { return x.node.dir.phase() == phaseMember })
-	x.stop()
-	if err := os.Remove(filepath.Join(x.dir, raftFile)); err != nil {
-		t.Fatal(err)
-	}
-	if err := x.start(); !errors.Is(err, ErrDirState) {
-		t.Errorf("it answers %v", err)
-	}
-	if err := os.Remove(filepath.Join(x.dir, clusterFile)); err != nil {
-		t.Fatal(err)
-	}
+	virtually(t, func(t *testing.T) {
+		x := newTestNode(t).mustStart()
+		ready(t, x)
+		wait(t, "the membership is noted", func() bool { return x.node.dir.phase() == phaseMember })
+		x.stop()
+		if err := os.Remove(filepath.Join(x.dir, raftFile)); err != nil {
+			t.Fatal(err)
+		}
+		if err := x.start(); !errors.Is(err, ErrDirState) {
+			t.Errorf("it answers %v", err)
+		}
+		if err := os.Remove(filepath.Join(x.dir, clusterFile)); err != nil {
+			t.Fatal(err)
+		}
+	})
 }
 
 // TestInterruptedFounding: a crash between choosing the cluster id and Raft's first entry is repaired by the next start, also where Raft has saved its
 // first term already.
 func TestInterruptedFounding(t *testing.T) {
-	t.Parallel()
 	for name, term := range map[string]uint64{"before the term": 0, "after the term": 1} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			x := newTestNode(t)
-			d, err := OpenDir(x.dir)
-			if err != nil {
-				t.Fatal(err)
-			}
-			cluster := newClusterID()
-			if err := d.enter(cluster, phaseBootstrapping); err != nil {
-				t.Fatal(err)
-			}
-			if term > 0 {
-				store, err := openStore(x.dir)
+			virtually(t, func(t *testing.T) {
+				x := newTestNode(t)
+				d, err := OpenDir(x.dir)
 				if err != nil {
 					t.Fatal(err)
 				}
-				if err := errors.Join(store.SetUint64(termKey, term), store.Close()); err != nil {
+				cluster := newClusterID()
+				if err := d.enter(cluster, phaseBootstrapping); err != nil {
 					t.Fatal(err)
 				}
-			}
-			if err := d.Close(); err != nil {
-				t.Fatal(err)
-			}
-			x.mustStart()
-			ready(t, x)
-			if got := x.node.Map().ClusterID; got != cluster {
-				t.Errorf("cluster %s became %s", cluster, got)
-			}
+				if term > 0 {
+					store, err := openStore(x.dir)
+					if err != nil {
+						t.Fatal(err)
+					}
+					if err := errors.Join(store.SetUint64(termKey, term), store.Close()); err != nil {
+						t.Fatal(err)
+					}
+				}
+				if err := d.Close(); err != nil {
+					t.Fatal(err)
+				}
+				x.mustStart()
+				ready(t, x)
+				if got := x.node.Map().ClusterID; got != cluster {
+					t.Errorf("cluster %s became %s", cluster, got)
+				}
+			})
 		})
 	}
 }

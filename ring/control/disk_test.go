@@ -83,52 +83,53 @@ func onBadDisk(t *testing.T, join ...string) (*testNode, *badDisk) {
 
 // TestLeaderWithBadDisk: a leader whose log hangs, or whose disk is full, is followed by another one, by which all have leases, and itself goes on as a node.
 func TestLeaderWithBadDisk(t *testing.T) {
-	t.Parallel()
 	for name, err := range map[string]error{"hangs": nil, "full": syscall.ENOSPC} {
 		t.Run(name, func(t *testing.T) {
-			x, disk := onBadDisk(t)
-			nodes := []*testNode{x, newTestNode(t, x.addr()).mustStart(), newTestNode(t, x.addr()).mustStart()}
-			ready(t, nodes...)
-			settled(t, nodes...)
-			wait(t, "the node with the disk to lead", func() bool {
-				if now := leading(nodes...); now != nil && now != x {
-					now.node.Resign(context.Background())
-				}
-				return leading(nodes...) == x
-			})
-			others := without(nodes, x)
-			mend := disk.fail(err)
-			defer mend()
-			defer func() { tellState(t, nodes) }()
-
-			// A change of the map finds out.
-			joining := newTestNode(t, others[0].addr()).mustStart()
-			nodes = append(nodes, joining)
-			wait(t, "another leader, a new member, and leases for all", func() bool {
-				l := leading(others...)
-				ok := l != nil && leading(x) == nil
-				for _, x := range nodes {
-					ok = ok && x.leased() && x.node.View().Leader == l.node.Self() && len(x.node.Map().Nodes) == len(nodes)
-				}
-				return ok
-			})
-			wait(t, "all to hear of the disk", func() bool {
-				for _, y := range nodes {
-					if y.node.View().Nodes[x.node.Self()].Disk == "" {
-						return false
+			virtually(t, func(t *testing.T) {
+				x, disk := onBadDisk(t)
+				nodes := []*testNode{x, newTestNode(t, x.addr()).mustStart(), newTestNode(t, x.addr()).mustStart()}
+				ready(t, nodes...)
+				settled(t, nodes...)
+				wait(t, "the node with the disk to lead", func() bool {
+					if now := leading(nodes...); now != nil && now != x {
+						now.node.Resign(context.Background())
 					}
-				}
-				return true
-			})
+					return leading(nodes...) == x
+				})
+				others := without(nodes, x)
+				mend := disk.fail(err)
+				defer mend()
+				defer func() { tellState(t, nodes) }()
 
-			// Had it heard too late that another was elected, it would have gone on in its old term, which nobody follows.
-			if silent := &x.node.cons.Load().trans.silent; silent.Load() {
-				silent.Store(false)
-				wait(t, "the old leader to give up its term again", func() bool { return silent.Load() && x.leased() })
-			}
-			mend()
-			settled(t, nodes...)
-			wait(t, "all to hear that it is well", func() bool { return others[0].node.View().Nodes[x.node.Self()].Disk == "" })
+				// A change of the map finds out.
+				joining := newTestNode(t, others[0].addr()).mustStart()
+				nodes = append(nodes, joining)
+				wait(t, "another leader, a new member, and leases for all", func() bool {
+					l := leading(others...)
+					ok := l != nil && leading(x) == nil
+					for _, x := range nodes {
+						ok = ok && x.leased() && x.node.View().Leader == l.node.Self() && len(x.node.Map().Nodes) == len(nodes)
+					}
+					return ok
+				})
+				wait(t, "all to hear of the disk", func() bool {
+					for _, y := range nodes {
+						if y.node.View().Nodes[x.node.Self()].Disk == "" {
+							return false
+						}
+					}
+					return true
+				})
+
+				// Had it heard too late that another was elected, it would have gone on in its old term, which nobody follows.
+				if silent := &x.node.cons.Load().trans.silent; silent.Load() {
+					silent.Store(false)
+					wait(t, "the old leader to give up its term again", func() bool { return silent.Load() && x.leased() })
+				}
+				mend()
+				settled(t, nodes...)
+				wait(t, "all to hear that it is well", func() bool { return others[0].node.View().Nodes[x.node.Self()].Disk == "" })
+			})
 		})
 	}
 }
@@ -169,128 +170,131 @@ func (f *firstEntry) StoreLogs(l []*raft.Log) error {
 
 // TestDiskHangsAtElection: a leader that cannot write the first entry of its term is followed by another one, too.
 func TestDiskHangsAtElection(t *testing.T) {
-	t.Parallel()
-	x := newTestNode(t)
-	var armed atomic.Bool
-	disk := &firstEntry{badDisk: &badDisk{}, hung: make(chan func(), 1)}
-	disk.leads = func() bool { return armed.Load() && x.node.cons.Load().State() == raft.Leader }
-	x.tune = func(c *Config) {
-		c.onDisk = func(s raftStore) raftStore {
-			disk.raftStore = s
-			return disk
+	virtually(t, func(t *testing.T) {
+		x := newTestNode(t)
+		var armed atomic.Bool
+		disk := &firstEntry{badDisk: &badDisk{}, hung: make(chan func(), 1)}
+		disk.leads = func() bool { return armed.Load() && x.node.cons.Load().State() == raft.Leader }
+		x.tune = func(c *Config) {
+			c.onDisk = func(s raftStore) raftStore {
+				disk.raftStore = s
+				return disk
+			}
 		}
-	}
-	nodes := []*testNode{x.mustStart(), newTestNode(t, x.addr()).mustStart(), newTestNode(t, x.addr()).mustStart()}
-	ready(t, nodes...)
-	settled(t, nodes...)
-	defer func() { tellState(t, nodes) }()
-	wait(t, "another node to lead", func() bool {
-		if leading(x) != nil {
-			x.node.Resign(context.Background())
-		}
-		return leading(x) == nil && leading(nodes...) != nil
+		nodes := []*testNode{x.mustStart(), newTestNode(t, x.addr()).mustStart(), newTestNode(t, x.addr()).mustStart()}
+		ready(t, nodes...)
+		settled(t, nodes...)
+		defer func() { tellState(t, nodes) }()
+		wait(t, "another node to lead", func() bool {
+			if leading(x) != nil {
+				x.node.Resign(context.Background())
+			}
+			return leading(x) == nil && leading(nodes...) != nil
+		})
+		armed.Store(true)
+		defer armed.Store(false)
+		var mend func()
+		wait(t, "the node with the disk to be elected", func() bool {
+			if l := leading(without(nodes, x)...); l != nil {
+				c, id := l.node.cons.Load(), raft.ServerID(x.node.Self())
+				_ = c.waits.ask(context.Background(), func() raft.Future { return c.LeadershipTransferToServer(id, raft.ServerAddress(id)) })
+			}
+			select {
+			case mend = <-disk.hung:
+				return true
+			default:
+				return false
+			}
+		})
+		defer mend()
+		wait(t, "another leader, and leases for all", func() bool {
+			l := leading(without(nodes, x)...)
+			ok := l != nil && leading(x) == nil
+			for _, y := range nodes {
+				ok = ok && y.leased() && y.node.View().Leader == l.node.Self()
+			}
+			return ok
+		})
+		armed.Store(false)
+		mend()
+		settled(t, nodes...)
 	})
-	armed.Store(true)
-	defer armed.Store(false)
-	var mend func()
-	wait(t, "the node with the disk to be elected", func() bool {
-		if l := leading(without(nodes, x)...); l != nil {
-			c, id := l.node.cons.Load(), raft.ServerID(x.node.Self())
-			_ = c.waits.ask(context.Background(), func() raft.Future { return c.LeadershipTransferToServer(id, raft.ServerAddress(id)) })
-		}
-		select {
-		case mend = <-disk.hung:
-			return true
-		default:
-			return false
-		}
-	})
-	defer mend()
-	wait(t, "another leader, and leases for all", func() bool {
-		l := leading(without(nodes, x)...)
-		ok := l != nil && leading(x) == nil
-		for _, y := range nodes {
-			ok = ok && y.leased() && y.node.View().Leader == l.node.Self()
-		}
-		return ok
-	})
-	armed.Store(false)
-	mend()
-	settled(t, nodes...)
 }
 
 // TestLoneNodeWithBadDisk: where nobody else could lead, leases go on while the disk hangs and nothing changes; and the node can stop.
 func TestLoneNodeWithBadDisk(t *testing.T) {
-	t.Parallel()
-	x, disk := onBadDisk(t)
-	ready(t, x)
-	mend := disk.fail(nil)
-	defer mend()
-	id := x.node.cons.Load()
-	go func() { _ = id.disk.StoreLog(&raft.Log{Index: 1 << 40}) }() // as a snapshot does, which changes nothing
-	wait(t, "the disk to be in trouble", func() bool { return x.node.diskTrouble() != "" })
-	began := Mono()
-	wait(t, "leases to go on", func() bool { return x.node.LeaseUntil() > began+3*testTimeout })
+	virtually(t, func(t *testing.T) {
+		x, disk := onBadDisk(t)
+		ready(t, x)
+		mend := disk.fail(nil)
+		defer mend()
+		id := x.node.cons.Load()
+		go func() { _ = id.disk.StoreLog(&raft.Log{Index: 1 << 40}) }() // as a snapshot does, which changes nothing
+		wait(t, "the disk to be in trouble", func() bool { return x.node.diskTrouble() != "" })
+		began := Mono()
+		wait(t, "leases to go on", func() bool { return x.node.LeaseUntil() > began+3*testTimeout })
 
-	// A change hangs, and then there is nobody to wait for.
-	proposed, lead := make(chan error, 1), x.node.lead.Load()
-	go func() {
-		_, err := lead.propose(ring.SetDraining{ID: x.node.Self(), Draining: true})
-		proposed <- err
-	}()
-	stopped := make(chan struct{})
-	go func() {
-		defer close(stopped)
-		x.node.end()
-		x.node.cons.Load().close(x.node.log)
-	}()
-	select {
-	case <-stopped:
-	case <-time.After(patience):
-		t.Fatal("the node does not stop while its disk hangs")
-	}
-	select {
-	case err := <-proposed:
-		if err == nil {
-			t.Error("a change was made that no disk has")
+		// A change hangs, and then there is nobody to wait for.
+		proposed, lead := make(chan error, 1), x.node.lead.Load()
+		go func() {
+			_, err := lead.propose(ring.SetDraining{ID: x.node.Self(), Draining: true})
+			proposed <- err
+		}()
+		stopped := make(chan struct{})
+		go func() {
+			defer close(stopped)
+			x.node.end()
+			x.node.cons.Load().close(x.node.log)
+		}()
+		select {
+		case <-stopped:
+		case <-time.After(patience):
+			t.Fatal("the node does not stop while its disk hangs")
 		}
-	case <-time.After(patience):
-		t.Fatal("a change is waited for after the end of Raft")
-	}
+		select {
+		case err := <-proposed:
+			if err == nil {
+				t.Error("a change was made that no disk has")
+			}
+		case <-time.After(patience):
+			t.Fatal("a change is waited for after the end of Raft")
+		}
+	})
 }
 
 // TestLeaveWithBadDisk: the one of two nodes that votes is told to stop while a change of the map waits for its disk. It does not wait for longer than it was told.
 func TestLeaveWithBadDisk(t *testing.T) {
-	t.Parallel()
-	x, disk := onBadDisk(t)
-	nodes := []*testNode{x, newTestNode(t, x.addr()).mustStart()}
-	ready(t, nodes...)
-	settled(t, nodes...)
-	wait(t, "the node with the disk to lead", func() bool { return leading(x) != nil })
-	lead, proposed := x.node.lead.Load(), make(chan struct{})
-	mend := disk.fail(nil)
-	defer func() {
-		x.node.Stay()
-		mend()
-		<-proposed
-	}()
-	go func() {
-		defer close(proposed)
-		_, _ = lead.propose(ring.SetDraining{ID: x.node.Self()}) // which changes nothing, but is written
-	}()
-	wait(t, "the change to wait for the disk", func() bool { return x.node.diskTrouble() != "" })
-	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
-	defer cancel()
-	left := make(chan Departure, 1)
-	go func() { left <- x.node.Depart(ctx, Mono()) }()
-	select {
-	case d := <-left:
-		if d.Safe || d.Alone {
-			t.Errorf("%+v, though another node stays, and nothing was handed over", d)
+	virtually(t, func(t *testing.T) {
+		x, disk := onBadDisk(t)
+		nodes := []*testNode{x, newTestNode(t, x.addr()).mustStart()}
+		ready(t, nodes...)
+		settled(t, nodes...)
+		wait(t, "the node with the disk to lead", func() bool { return leading(x) != nil })
+		lead, proposed := x.node.lead.Load(), make(chan struct{})
+		mend := disk.fail(nil)
+		defer func() {
+			x.node.Stay()
+			mend()
+			<-proposed
+		}()
+		go func() {
+			defer close(proposed)
+			_, _ = lead.propose(ring.SetDraining{ID: x.node.Self()}) // which changes nothing, but is written
+		}()
+		wait(t, "the change to wait for the disk", func() bool { return x.node.diskTrouble() != "" })
+		ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
+		defer cancel()
+		left := make(chan Departure, 1)
+		go func() { left <- x.node.Depart(ctx, Mono()) }()
+		select {
+		case d := <-left:
+			if d.Safe || d.Alone {
+				t.Errorf("%+v, though another node stays, and nothing was handed over", d)
+			}
+		case <-time.After(patience):
+			t.Error("the node waits for its disk")
 		}
-	case <-time.After(patience):
-		t.Error("the node waits for its disk")
-	}
+	})
 }
 
 // TestFutures: nobody waits for an answer that Raft does not give.

@@ -11,35 +11,37 @@ import (
 // TestJoinsItself: a node that is told to join itself says so and ends, and has founded nothing. Started without it founds a cluster.
 func TestJoinsItself(t *testing.T) {
 	plainly(t)
-	t.Parallel()
-	x := newTestNode(t)
-	x.join = []string{x.addr(), addrOf(x.port)}
-	x.mustStart()
-	select {
-	case <-x.node.Failed():
-	case <-time.After(patience):
-		t.Fatal("it waits for itself")
-	}
-	if err := x.node.Err(); !errors.Is(err, ErrJoinsItself) || x.node.dir.phase() != phaseNone {
-		t.Fatalf("%v, and its directory is of a %s", err, x.node.dir.phase())
-	}
-	x.stop()
-	x.join = nil
-	x.mustStart()
-	ready(t, x)
+	virtually(t, func(t *testing.T) {
+		x := newTestNode(t)
+		x.join = []string{x.addr(), addrOf(x.port)}
+		x.mustStart()
+		select {
+		case <-x.node.Failed():
+		case <-time.After(patience):
+			t.Fatal("it waits for itself")
+		}
+		if err := x.node.Err(); !errors.Is(err, ErrJoinsItself) || x.node.dir.phase() != phaseNone {
+			t.Fatalf("%v, and its directory is of a %s", err, x.node.dir.phase())
+		}
+		x.stop()
+		x.join = nil
+		x.mustStart()
+		ready(t, x)
+	})
 }
 
 // TestJoinsAJoiner: nodes that all wait for each other are told that somebody has to found the cluster.
 func TestJoinsAJoiner(t *testing.T) {
-	t.Parallel()
-	a, b := newTestNode(t), newTestNode(t)
-	a.join, b.join = []string{b.addr(), a.addr()}, []string{a.addr(), b.addr()}
-	a.mustStart()
-	b.mustStart()
-	ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
-	defer cancel()
-	wait(t, "a node that waits itself to say so", func() bool {
-		err := a.node.joinBy(ctx, b.addr())
-		return err != nil && strings.Contains(err.Error(), errNotFounded.Error())
+	virtually(t, func(t *testing.T) {
+		a, b := newTestNode(t), newTestNode(t)
+		a.join, b.join = []string{b.addr(), a.addr()}, []string{a.addr(), b.addr()}
+		a.mustStart()
+		b.mustStart()
+		ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
+		defer cancel()
+		wait(t, "a node that waits itself to say so", func() bool {
+			err := a.node.joinBy(ctx, b.addr())
+			return err != nil && strings.Contains(err.Error(), errNotFounded.Error())
+		})
 	})
 }

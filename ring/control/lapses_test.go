@@ -41,7 +41,7 @@ type lapsing struct {
 
 func newLapsing(t *testing.T) *lapsing {
 	t.Helper()
-	testenv.Plainly(t, "it is pure, and on one goroutine")
+	testenv.SkipUnderRace(t, "it is pure, and on one goroutine")
 	s, err := newSim(1, "a", "b", "c")
 	if err != nil {
 		t.Fatal(err)

@@ -40,7 +40,7 @@ type leadership struct {
 	view    atomic.Pointer[View]
 
 	// proposing serialises proposals, so that at most one batch is on its way. Taken before mu.
-	proposing sync.Mutex
+	proposing slowLock
 
 	// mu guards what the controller goes by.
 	mu struct {
@@ -83,11 +83,12 @@ func (n *Node) beginLeading(ctx context.Context, c *consensus) (l *leadership, e
 	ctx, cancel := context.WithCancel(ctx)
 	l = &leadership{
 		n: n, cons: c, term: c.CurrentTerm(), since: Mono(), ctx: ctx,
-		events:  make(chan struct{}, 1),
-		claims:  make(chan struct{}, 1),
-		answers: make(chan struct{}, 1),
-		asks:    make(chan *leaseAsk, askQueue),
-		want:    newWanted(),
+		proposing: make(slowLock, 1),
+		events:    make(chan struct{}, 1),
+		claims:    make(chan struct{}, 1),
+		answers:   make(chan struct{}, 1),
+		asks:      make(chan *leaseAsk, askQueue),
+		want:      newWanted(),
 
 		probes: map[ring.NodeID]nodeProbe{},
 		probed: make(chan probeResult),

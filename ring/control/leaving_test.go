@@ -119,89 +119,92 @@ func TestLastAt(t *testing.T) {
 
 // TestDepart: the leader lets a node go once others have all of it, and when all leave each knows that nobody stays.
 func TestDepart(t *testing.T) {
-	t.Parallel()
-	nodes, _ := formSyncing(t, 3)
-	ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
-	defer cancel()
-	// The leader goes first: it is to find out of itself what it says to others.
-	first := leading(nodes...)
-	since := Mono()
-	wait(t, "a node to be safe to end", func() bool { return first.node.Depart(ctx, since).Safe })
-	if n := first.slots(); n != 0 {
-		t.Errorf("it is primary of %d slots", n)
-	}
-	first.node.Stay()
-	wait(t, "it to stay", func() bool { return !nodes[0].node.View().Nodes[first.node.Self()].Leaving })
-
-	since = Mono()
-	// On a busy machine the first one may have handed over all it has before the others leave.
-	wait(t, "all to know that nobody stays, or that they have nothing", func() bool {
-		alone, safe := 0, 0
-		for _, x := range nodes {
-			switch d := x.node.Depart(ctx, since); {
-			case d.Alone:
-				alone++
-			case d.Safe:
-				safe++
-			}
+	virtually(t, func(t *testing.T) {
+		nodes, _ := formSyncing(t, 3)
+		ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
+		defer cancel()
+		// The leader goes first: it is to find out of itself what it says to others.
+		first := leading(nodes...)
+		since := Mono()
+		wait(t, "a node to be safe to end", func() bool { return first.node.Depart(ctx, since).Safe })
+		if n := first.slots(); n != 0 {
+			t.Errorf("it is primary of %d slots", n)
 		}
-		return alone > 0 && alone+safe == len(nodes)
+		first.node.Stay()
+		wait(t, "it to stay", func() bool { return !nodes[0].node.View().Nodes[first.node.Self()].Leaving })
+
+		since = Mono()
+		// On a busy machine the first one may have handed over all it has before the others leave.
+		wait(t, "all to know that nobody stays, or that they have nothing", func() bool {
+			alone, safe := 0, 0
+			for _, x := range nodes {
+				switch d := x.node.Depart(ctx, since); {
+				case d.Alone:
+					alone++
+				case d.Safe:
+					safe++
+				}
+			}
+			return alone > 0 && alone+safe == len(nodes)
+		})
 	})
 }
 
 // TestLeavingWithoutQuorum: a leader that nobody follows any more lets no node end, whatever its Raft says: another may have given that node slots.
 func TestLeavingWithoutQuorum(t *testing.T) {
-	t.Parallel()
 	plainly(t)
-	nodes, _ := formSyncing(t, 3)
-	ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
-	defer cancel()
-	var x *Node
-	wait(t, "a leader", func() bool {
-		now := leading(nodes...)
-		if now != nil {
-			x = now.node
+	virtually(t, func(t *testing.T) {
+		nodes, _ := formSyncing(t, 3)
+		ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
+		defer cancel()
+		var x *Node
+		wait(t, "a leader", func() bool {
+			now := leading(nodes...)
+			if now != nil {
+				x = now.node
+			}
+			return now != nil
+		})
+		l := &leadership{n: x, cons: x.cons.Load(), term: 1 << 40, ctx: ctx, proposing: make(slowLock, 1), events: make(chan struct{}, 1), asks: make(chan *leaseAsk, 1)}
+		l.mu.nodes = map[ring.NodeID]*Liveness{}
+		go l.verify()
+		if err := l.followed(ctx, Mono()); !errors.Is(err, errNoQuorum) {
+			t.Errorf("a leader of a term that nobody knows: %v", err)
 		}
-		return now != nil
+		was := x.lead.Swap(l)
+		defer x.lead.CompareAndSwap(l, was)
+		if r, err := x.handleLeaving(ctx, bus.Peer{NodeID: string(x.Self())}, leavingRequest{Node: x.Self()}); !errors.Is(err, ErrNotLeader) {
+			t.Errorf("it answers %+v, %v", r, err)
+		}
 	})
-	l := &leadership{n: x, cons: x.cons.Load(), term: 1 << 40, ctx: ctx, events: make(chan struct{}, 1), asks: make(chan *leaseAsk, 1)}
-	l.mu.nodes = map[ring.NodeID]*Liveness{}
-	go l.verify()
-	if err := l.followed(ctx, Mono()); !errors.Is(err, errNoQuorum) {
-		t.Errorf("a leader of a term that nobody knows: %v", err)
-	}
-	was := x.lead.Swap(l)
-	defer x.lead.CompareAndSwap(l, was)
-	if r, err := x.handleLeaving(ctx, bus.Peer{NodeID: string(x.Self())}, leavingRequest{Node: x.Self()}); !errors.Is(err, ErrNotLeader) {
-		t.Errorf("it answers %+v, %v", r, err)
-	}
 }
 
 // TestDrainAfterElection: a leader that has just been elected has heard of nobody yet, and does not say so to who asks it to drain a node.
 func TestDrainAfterElection(t *testing.T) {
-	t.Parallel()
 	plainly(t)
-	nodes, _ := formSyncing(t, 3)
-	ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
-	defer cancel()
-	for range 3 {
-		was := leading(nodes...)
-		if err := was.node.cons.Load().LeadershipTransfer().Error(); err != nil {
-			t.Fatal(err)
+	virtually(t, func(t *testing.T) {
+		nodes, _ := formSyncing(t, 3)
+		ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
+		defer cancel()
+		for range 3 {
+			was := leading(nodes...)
+			if err := was.node.cons.Load().LeadershipTransfer().Error(); err != nil {
+				t.Fatal(err)
+			}
+			other := nodes[(slices.Index(nodes, was)+1)%len(nodes)]
+			if _, err := other.node.Failover(ctx, was.node.Self()); err != nil {
+				t.Errorf("a failover: %v", err)
+			}
+			if _, err := other.node.Drain(ctx, was.node.Self(), true); err != nil {
+				t.Errorf("a drain: %v", err)
+			}
+			if _, err := was.node.Drain(ctx, was.node.Self(), false); err != nil {
+				t.Errorf("its end: %v", err)
+			}
+			if _, err := other.node.Rebalance(ctx, RebalanceRequest{DryRun: true}); err != nil && !errors.Is(err, ring.ErrRebalance) {
+				t.Errorf("a rebalance: %v", err)
+			}
+			wait(t, "complete copies", func() bool { return complete(nodes[0].node.Map()) })
 		}
-		other := nodes[(slices.Index(nodes, was)+1)%len(nodes)]
-		if _, err := other.node.Failover(ctx, was.node.Self()); err != nil {
-			t.Errorf("a failover: %v", err)
-		}
-		if _, err := other.node.Drain(ctx, was.node.Self(), true); err != nil {
-			t.Errorf("a drain: %v", err)
-		}
-		if _, err := was.node.Drain(ctx, was.node.Self(), false); err != nil {
-			t.Errorf("its end: %v", err)
-		}
-		if _, err := other.node.Rebalance(ctx, RebalanceRequest{DryRun: true}); err != nil && !errors.Is(err, ring.ErrRebalance) {
-			t.Errorf("a rebalance: %v", err)
-		}
-		wait(t, "complete copies", func() bool { return complete(nodes[0].node.Map()) })
-	}
+	})
 }

@@ -19,10 +19,10 @@ type oldNode struct {
 // newOldNode is such a node, which has joined.
 func newOldNode(ctx context.Context, t *testing.T, via *testNode) *oldNode {
 	t.Helper()
-	port := freePort(t)
+	port := testNet.FreePort()
 	o := &oldNode{node: ring.Node{ID: ring.NewNodeID(), Addr: addrOf(port), Bus: addrOf(port + BusOffset), Incarnation: 1}}
 	cluster := ""
-	o.calls = newCalls(ctx, bus.Identity{ClusterID: func() string { return cluster }, NodeID: string(o.node.ID), Secret: testSecret}, via.node.log)
+	o.calls = newCalls(ctx, bus.Identity{ClusterID: func() string { return cluster }, NodeID: string(o.node.ID), Network: testNet, Secret: testSecret}, via.node.log)
 	t.Cleanup(o.calls.stop)
 	var joined joinReply
 	if err := o.calls.call(ctx, via.node.cfg.Self.Bus, "", "join", joinRequest{Node: o.node, Timeout: testTimeout}, &joined); err != nil {
@@ -47,60 +47,61 @@ func (o *oldNode) ask(ctx context.Context, leader *testNode) bool {
 
 // TestLevel: all members speak this version's level, until one joins that is older. It has no lease while anybody with one goes by a level that it does not speak.
 func TestLevel(t *testing.T) {
-	t.Parallel()
-	nodes := form(t, 3)
-	ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
-	defer cancel()
-	level := func(nodes []*testNode, want int) func() bool {
-		return func() bool {
+	virtually(t, func(t *testing.T) {
+		nodes := form(t, 3)
+		ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
+		defer cancel()
+		level := func(nodes []*testNode, want int) func() bool {
+			return func() bool {
+				for _, x := range nodes {
+					if x.node.Level() != want {
+						return false
+					}
+				}
+				return true
+			}
+		}
+		wait(t, "the own level everywhere", level(nodes, ownLevel))
+
+		leader := leading(nodes...)
+		old := newOldNode(ctx, t, leader)
+		wait(t, "a lease for the old node", func() bool {
+			granted := old.ask(ctx, leader)
 			for _, x := range nodes {
-				if x.node.Level() != want {
-					return false
+				if granted && x.leased() && x.node.Level() != levelOfSilent {
+					t.Fatal("an old node has a lease, and another with a lease does not know that it is old")
 				}
 			}
-			return true
+			return granted
+		})
+		if err := leader.node.Remove(ctx, old.node.ID); err != nil {
+			wait(t, "the old node down, and removed", func() bool { return leader.node.Remove(ctx, old.node.ID) == nil })
 		}
-	}
-	wait(t, "the own level everywhere", level(nodes, ownLevel))
+		wait(t, "the own level again", level(nodes, ownLevel))
 
-	leader := leading(nodes...)
-	old := newOldNode(ctx, t, leader)
-	wait(t, "a lease for the old node", func() bool {
-		granted := old.ask(ctx, leader)
-		for _, x := range nodes {
-			if granted && x.leased() && x.node.Level() != levelOfSilent {
-				t.Fatal("an old node has a lease, and another with a lease does not know that it is old")
+		// A member that is down counts with what it spoke last: for the next leader, and after all have been off.
+		down := without(nodes, leader)[0]
+		rest := without(nodes, down)
+		down.kill()
+		wait(t, "the word of another leader everywhere", func() bool {
+			leader.node.Resign(ctx) // to the one that is down it can't hand over
+			heard := true
+			for _, x := range rest {
+				v := x.node.View()
+				heard = heard && v.Leader != "" && v.Leader != leader.node.Self() && v.Nodes[v.Leader].State == StateUp
 			}
-		}
-		return granted
-	})
-	if err := leader.node.Remove(ctx, old.node.ID); err != nil {
-		wait(t, "the old node down, and removed", func() bool { return leader.node.Remove(ctx, old.node.ID) == nil })
-	}
-	wait(t, "the own level again", level(nodes, ownLevel))
-
-	// A member that is down counts with what it spoke last: for the next leader, and after all have been off.
-	down := without(nodes, leader)[0]
-	rest := without(nodes, down)
-	down.kill()
-	wait(t, "the word of another leader everywhere", func() bool {
-		leader.node.Resign(ctx) // to the one that is down it can't hand over
-		heard := true
+			if !level(rest, ownLevel)() {
+				t.Fatal("the level went down with a node")
+			}
+			return heard
+		})
 		for _, x := range rest {
-			v := x.node.View()
-			heard = heard && v.Leader != "" && v.Leader != leader.node.Self() && v.Nodes[v.Leader].State == StateUp
+			x.stop()
 		}
-		if !level(rest, ownLevel)() {
-			t.Fatal("the level went down with a node")
+		for _, x := range rest {
+			x.mustStart()
 		}
-		return heard
+		ready(t, rest...)
+		wait(t, "the own level after all nodes were off", level(rest, ownLevel))
 	})
-	for _, x := range rest {
-		x.stop()
-	}
-	for _, x := range rest {
-		x.mustStart()
-	}
-	ready(t, rest...)
-	wait(t, "the own level after all nodes were off", level(rest, ownLevel))
 }

@@ -30,7 +30,6 @@ const (
 	lifeSlotsKB  = 20              // and how long it is for each after a rebalance
 	lifeCopies   = 2               // of each slot, at most, where that holds; with more it does after a rebalance
 	lifeUneven   = 0.06            // by which a node may be away from its share after a rebalance
-	lifeSeed     = 1               // of the first life of a usual run
 	lifeLog      = 5000            // lines that are shown of a life that went wrong
 )
 
@@ -399,17 +398,12 @@ func astray(m *ring.Map, nodes int) (list []int) {
 	return list
 }
 
-// TestLives has clusters of 1 to 10 nodes live through all that people and machines do to them. A usual run has the same lives each time.
+// TestLives has clusters of 1 to 10 nodes live through all that people and machines do to them.
 func TestLives(t *testing.T) {
-	testenv.Plainly(t, "it is pure, and on one goroutine")
-	seed, end := testenv.Seed(t, lifeSeed), time.Now().Add(testenv.Lasts(t, 0))
-	for i := range uint64(math.MaxInt) {
-		if i >= uint64(testenv.Often(12, 1)) && time.Now().After(end) {
-			break
-		}
-		if !t.Run(fmt.Sprint(seed+i), func(t *testing.T) { live(t, seed+i) }) && testenv.Lasts(t, 0) == 0 {
-			break
-		}
+	testenv.CheckOnly(t, "it computes for seconds")
+	testenv.SkipUnderRace(t, "it is pure, and on one goroutine")
+	for seed := range testenv.Seeds(t, testenv.Often(12, 1)) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { live(t, seed) })
 	}
 }
 

@@ -1,24 +1,26 @@
 package control
 
 import (
-	"math/rand/v2"
 	"testing"
 	"time"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // TestLeasesMeet: nodes that have begun at any time soon ask together, so that the number of heartbeats does not grow with
 // the number of nodes.
 func TestLeasesMeet(t *testing.T) {
+	rng := testenv.Rand(t)
 	const nodes, way = 20, 500 * time.Microsecond // how long a message takes at most
 	m, every := meeting(time.Second), leaseEvery(time.Second)
 	var due [nodes]time.Duration
 	for i := range due {
-		due[i] = rand.N(every)
+		due[i] = time.Duration(rng.Int64N(int64(every)))
 	}
 	rounds := map[time.Duration]bool{} // when heartbeats were sent for requests, in the last second
 	for i := range due {
 		for at := due[i]; at < 5*time.Second; {
-			came := at + rand.N(way)
+			came := at + time.Duration(rng.Int64N(int64(way)))
 			sent := came + m.wait(came)
 			if came > 4*time.Second {
 				rounds[sent] = true

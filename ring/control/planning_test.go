@@ -3,6 +3,7 @@ package control
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
 	"reflect"
 	"slices"
 	"sync/atomic"
@@ -16,81 +17,82 @@ import (
 // TestRebalance: a drained node is emptied, and after that a rebalance brings slots back to it, which no other way does as they hold keys. Then
 // the cluster forgets it.
 func TestRebalance(t *testing.T) {
-	t.Parallel()
-	nodes, _ := formSyncing(t, 3)
-	for _, x := range nodes {
-		x.mu.Lock()
-		for slot := range uint16(ring.Slots) {
-			x.keys[slot] = true
+	virtually(t, func(t *testing.T) {
+		nodes, _ := formSyncing(t, 3)
+		for _, x := range nodes {
+			x.mu.Lock()
+			for slot := range uint16(ring.Slots) {
+				x.keys[slot] = true
+			}
+			x.mu.Unlock()
+			x.node.Kick()
 		}
-		x.mu.Unlock()
-		x.node.Kick()
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
-	defer cancel()
-	id := nodes[1].node.Self()
-	if _, err := nodes[2].node.Drain(ctx, id, true); err != nil {
-		t.Fatal(err)
-	}
-	empty := func() bool {
-		m := nodes[0].node.Map()
-		at := m.IndexOf(id)
-		return complete(m) && m.Counts()[at] == (ring.Count{})
-	}
-	wait(t, "the drained node to be empty", empty)
-	if _, err := nodes[2].node.Drain(ctx, id, false); err != nil {
-		t.Fatal(err)
-	}
-	plan, err := nodes[1].node.Rebalance(ctx, RebalanceRequest{DryRun: true})
-	if err != nil || plan.ID != 0 || plan.Primaries != ring.Slots/3 || len(plan.Nodes) != 3 {
-		t.Fatalf("a plan of %+v, %v", plan, err)
-	}
-	for _, n := range plan.Nodes {
-		if n.After.Slots < ring.Slots/3 || n.After.Slots > ring.Slots/3+1 || n.Node == id && n.Before.Slots != 0 {
-			t.Errorf("%+v", n)
+		ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
+		defer cancel()
+		id := nodes[1].node.Self()
+		if _, err := nodes[2].node.Drain(ctx, id, true); err != nil {
+			t.Fatal(err)
 		}
-	}
-	if !empty() {
-		t.Error("a plan that is only shown moves slots")
-	}
-	if _, err := nodes[0].node.Rebalance(ctx, RebalanceRequest{Rate: -1}); err == nil {
-		t.Error("a negative rate is taken")
-	}
-	if err := nodes[0].node.CancelRebalance(ctx); err == nil {
-		t.Error("what does not run is cancelled")
-	}
-	if plan, err = nodes[2].node.Rebalance(ctx, RebalanceRequest{}); err != nil || plan.ID == 0 {
-		t.Fatalf("a rebalance of %+v, %v", plan, err)
-	}
-	if _, err := nodes[1].node.Rebalance(ctx, RebalanceRequest{}); err == nil {
-		t.Error("a second one begins")
-	}
-	took := wait(t, "the rebalance to end", func() bool {
-		r := nodes[0].node.Map().Rebalance
-		return r.State == RebalanceDone && r.SlotsDone == plan.Slots
-	})
-	t.Logf("%d slots took %v", plan.Slots, took)
-	if n := nodes[1].slots(); n < ring.Slots/3 {
-		t.Errorf("the node has %d slots", n)
-	}
-	if !complete(nodes[0].node.Map()) {
-		t.Error("some slots have not their copies")
-	}
+		empty := func() bool {
+			m := nodes[0].node.Map()
+			at := m.IndexOf(id)
+			return complete(m) && m.Counts()[at] == (ring.Count{})
+		}
+		wait(t, "the drained node to be empty", empty)
+		if _, err := nodes[2].node.Drain(ctx, id, false); err != nil {
+			t.Fatal(err)
+		}
+		plan, err := nodes[1].node.Rebalance(ctx, RebalanceRequest{DryRun: true})
+		if err != nil || plan.ID != 0 || plan.Primaries != ring.Slots/3 || len(plan.Nodes) != 3 {
+			t.Fatalf("a plan of %+v, %v", plan, err)
+		}
+		for _, n := range plan.Nodes {
+			if n.After.Slots < ring.Slots/3 || n.After.Slots > ring.Slots/3+1 || n.Node == id && n.Before.Slots != 0 {
+				t.Errorf("%+v", n)
+			}
+		}
+		if !empty() {
+			t.Error("a plan that is only shown moves slots")
+		}
+		if _, err := nodes[0].node.Rebalance(ctx, RebalanceRequest{Rate: -1}); err == nil {
+			t.Error("a negative rate is taken")
+		}
+		if err := nodes[0].node.CancelRebalance(ctx); err == nil {
+			t.Error("what does not run is cancelled")
+		}
+		if plan, err = nodes[2].node.Rebalance(ctx, RebalanceRequest{}); err != nil || plan.ID == 0 {
+			t.Fatalf("a rebalance of %+v, %v", plan, err)
+		}
+		if _, err := nodes[1].node.Rebalance(ctx, RebalanceRequest{}); err == nil {
+			t.Error("a second one begins")
+		}
+		took := wait(t, "the rebalance to end", func() bool {
+			r := nodes[0].node.Map().Rebalance
+			return r.State == RebalanceDone && r.SlotsDone == plan.Slots
+		})
+		t.Logf("%d slots took %v", plan.Slots, took)
+		if n := nodes[1].slots(); n < ring.Slots/3 {
+			t.Errorf("the node has %d slots", n)
+		}
+		if !complete(nodes[0].node.Map()) {
+			t.Error("some slots have not their copies")
+		}
 
-	if err := nodes[0].node.Remove(ctx, id); !errors.As(err, new(*RemoteError)) && err == nil {
-		t.Error("a node that holds slots is forgotten")
-	}
-	if _, err := nodes[2].node.Drain(ctx, id, true); err != nil {
-		t.Fatal(err)
-	}
-	wait(t, "the drained node to be empty again", empty)
-	if err := nodes[0].node.Remove(ctx, id); err != nil {
-		t.Fatal(err)
-	}
-	wait(t, "the node to be forgotten", func() bool { return nodes[2].node.Map().IndexOf(id) == ring.None })
-	if err := nodes[0].node.Remove(ctx, id); err == nil {
-		t.Error("a node is forgotten twice")
-	}
+		if err := nodes[0].node.Remove(ctx, id); !errors.As(err, new(*RemoteError)) && err == nil {
+			t.Error("a node that holds slots is forgotten")
+		}
+		if _, err := nodes[2].node.Drain(ctx, id, true); err != nil {
+			t.Fatal(err)
+		}
+		wait(t, "the drained node to be empty again", empty)
+		if err := nodes[0].node.Remove(ctx, id); err != nil {
+			t.Fatal(err)
+		}
+		wait(t, "the node to be forgotten", func() bool { return nodes[2].node.Map().IndexOf(id) == ring.None })
+		if err := nodes[0].node.Remove(ctx, id); err == nil {
+			t.Error("a node is forgotten twice")
+		}
+	})
 }
 
 // RebalanceDone shortens what follows.
@@ -98,35 +100,36 @@ const RebalanceDone = ring.RebalanceDone
 
 // TestRemoveLeader: the leader is asked to forget itself: another does.
 func TestRemoveLeader(t *testing.T) {
-	t.Parallel()
 	plainly(t)
-	nodes, _ := formSyncing(t, 3)
-	lead := leading(nodes...)
-	other := without(nodes, lead)[0]
-	ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
-	defer cancel()
-	id := lead.node.Self()
-	if _, err := other.node.Drain(ctx, id, true); err != nil {
-		t.Fatal(err)
-	}
-	wait(t, "the leader to be empty", func() bool {
-		m := other.node.Map()
-		return complete(m) && m.Counts()[m.IndexOf(id)] == (ring.Count{})
-	})
-	began := Mono()
-	if err := other.node.Remove(ctx, id); err != nil {
-		t.Fatal(err)
-	}
-	took := Mono() - began
-	if next := leading(without(nodes, lead)...); next != nil {
-		// The same one has led all the time, and has not waited in vain.
-		if l := next.node.lead.Load(); l != nil && l.since < began && took < removeFor {
-			if _, in := l.servers()[id]; in {
-				t.Error("Raft still counts on the node, and people may stop it now")
+	virtually(t, func(t *testing.T) {
+		nodes, _ := formSyncing(t, 3)
+		lead := leading(nodes...)
+		other := without(nodes, lead)[0]
+		ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
+		defer cancel()
+		id := lead.node.Self()
+		if _, err := other.node.Drain(ctx, id, true); err != nil {
+			t.Fatal(err)
+		}
+		wait(t, "the leader to be empty", func() bool {
+			m := other.node.Map()
+			return complete(m) && m.Counts()[m.IndexOf(id)] == (ring.Count{})
+		})
+		began := Mono()
+		if err := other.node.Remove(ctx, id); err != nil {
+			t.Fatal(err)
+		}
+		took := Mono() - began
+		if next := leading(without(nodes, lead)...); next != nil {
+			// The same one has led all the time, and has not waited in vain.
+			if l := next.node.lead.Load(); l != nil && l.since < began && took < removeFor {
+				if _, in := l.servers()[id]; in {
+					t.Error("Raft still counts on the node, and people may stop it now")
+				}
 			}
 		}
-	}
-	wait(t, "it to be forgotten", func() bool { return other.node.Map().IndexOf(id) == ring.None })
+		wait(t, "it to be forgotten", func() bool { return other.node.Map().IndexOf(id) == ring.None })
+	})
 }
 
 // removable is a cluster of three whose slots a is primary of; b has copies in sync; c has out of sync ones.
@@ -364,78 +367,81 @@ func TestAutoRebalanceAroundNodes(t *testing.T) {
 // TestRebalanceByCosts: slots are even in number and not in what they carry; a rebalance evens that out as its plan has said, and then there is
 // nothing to do.
 func TestRebalanceByCosts(t *testing.T) {
-	testenv.Plainly(t, "the plan by costs is pure; with the detector it takes longer than a call may")
-	var costs atomic.Pointer[[ring.Slots]ring.Cost]
-	var nodes []*testNode
-	for len(nodes) < 3 {
-		x, y := newTestNode(t), &syncing{}
-		if len(nodes) > 0 {
-			x.join = []string{nodes[0].addr()}
-		}
-		nodes = append(nodes, y.with(x))
-		tune := x.tune
-		x.tune = func(cfg *Config) {
-			if tune != nil {
-				tune(cfg)
+	virtually(t, func(t *testing.T) {
+		testenv.SkipUnderRace(t, "the plan by costs is pure; with the detector it takes longer than a call may")
+		testIDs = rand.New(rand.NewPCG(1, 0)) // with other ids, the search for a plan takes up to 15 times as long
+		var costs atomic.Pointer[[ring.Slots]ring.Cost]
+		var nodes []*testNode
+		for len(nodes) < 3 {
+			x, y := newTestNode(t), &syncing{}
+			if len(nodes) > 0 {
+				x.join = []string{nodes[0].addr()}
 			}
-			cfg.Costs = func() *[ring.Slots]ring.Cost { return costs.Load() }
+			nodes = append(nodes, y.with(x))
+			tune := x.tune
+			x.tune = func(cfg *Config) {
+				if tune != nil {
+					tune(cfg)
+				}
+				cfg.Costs = func() *[ring.Slots]ring.Cost { return costs.Load() }
+			}
+			for slot := range uint16(ring.Slots) {
+				x.keys[slot] = true
+			}
+			y.start(x)
 		}
-		for slot := range uint16(ring.Slots) {
-			x.keys[slot] = true
+		ready(t, nodes...)
+		settled(t, nodes...)
+		wait(t, "a complete copy of every slot", func() bool { return complete(nodes[0].node.Map()) })
+		ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
+		defer cancel()
+		plain := new([ring.Slots]ring.Cost)
+		costs.Store(plain)
+		// All slots may still be with the first node, as they have keys.
+		if _, err := nodes[0].node.Rebalance(ctx, RebalanceRequest{}); err != nil {
+			t.Fatal(err)
 		}
-		y.start(x)
-	}
-	ready(t, nodes...)
-	settled(t, nodes...)
-	wait(t, "a complete copy of every slot", func() bool { return complete(nodes[0].node.Map()) })
-	ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
-	defer cancel()
-	plain := new([ring.Slots]ring.Cost)
-	costs.Store(plain)
-	// All slots may still be with the first node, as they have keys.
-	if _, err := nodes[0].node.Rebalance(ctx, RebalanceRequest{}); err != nil {
-		t.Fatal(err)
-	}
-	done := func() bool {
-		r := nodes[0].node.Map().Rebalance
-		return !r.Running() && complete(nodes[0].node.Map())
-	}
-	wait(t, "the first rebalance to end", done)
+		done := func() bool {
+			r := nodes[0].node.Map().Rebalance
+			return !r.Running() && complete(nodes[0].node.Map())
+		}
+		wait(t, "the first rebalance to end", done)
 
-	carried := new([ring.Slots]ring.Cost)
-	m := nodes[0].node.Map()
-	for slot := range carried {
-		carried[slot] = ring.Cost{Keys: 1, Bytes: 100, Ops: 1}
-		if m.Slots[slot].Primary == 0 {
-			carried[slot] = ring.Cost{Keys: 3, Bytes: 300, Ops: 1}
-		}
-	}
-	costs.Store(carried)
-	even := func(plan RebalancePlan, before bool) bool {
-		for _, n := range plan.Nodes {
-			has := n.After
-			if before {
-				has = n.Before
-			}
-			if all := int64(ring.Slots) * 500 / 3; has.Bytes < all/3*95/100 || has.Bytes > all/3*105/100 || has.Total < all*2/3*95/100 {
-				return false
+		carried := new([ring.Slots]ring.Cost)
+		m := nodes[0].node.Map()
+		for slot := range carried {
+			carried[slot] = ring.Cost{Keys: 1, Bytes: 100, Ops: 1}
+			if m.Slots[slot].Primary == 0 {
+				carried[slot] = ring.Cost{Keys: 3, Bytes: 300, Ops: 1}
 			}
 		}
-		return true
-	}
-	shown, err := nodes[1].node.Rebalance(ctx, RebalanceRequest{DryRun: true})
-	if err != nil || even(shown, true) || !even(shown, false) {
-		t.Fatalf("the plan is %+v, %v", shown, err)
-	}
-	begun, err := nodes[2].node.Rebalance(ctx, RebalanceRequest{})
-	if err != nil || begun.ID == 0 {
-		t.Fatalf("a rebalance of %+v, %v", begun, err)
-	}
-	if begun.ID = 0; !reflect.DeepEqual(begun, shown) {
-		t.Errorf("it was to be %+v, it is %+v", shown, begun)
-	}
-	wait(t, "the second rebalance to end", done)
-	if again, err := nodes[0].node.Rebalance(ctx, RebalanceRequest{DryRun: true}); err != nil || again.Slots != 0 || !even(again, true) {
-		t.Errorf("then there is more to do: %+v, %v", again, err)
-	}
+		costs.Store(carried)
+		even := func(plan RebalancePlan, before bool) bool {
+			for _, n := range plan.Nodes {
+				has := n.After
+				if before {
+					has = n.Before
+				}
+				if all := int64(ring.Slots) * 500 / 3; has.Bytes < all/3*95/100 || has.Bytes > all/3*105/100 || has.Total < all*2/3*95/100 {
+					return false
+				}
+			}
+			return true
+		}
+		shown, err := nodes[1].node.Rebalance(ctx, RebalanceRequest{DryRun: true})
+		if err != nil || even(shown, true) || !even(shown, false) {
+			t.Fatalf("the plan is %+v, %v", shown, err)
+		}
+		begun, err := nodes[2].node.Rebalance(ctx, RebalanceRequest{})
+		if err != nil || begun.ID == 0 {
+			t.Fatalf("a rebalance of %+v, %v", begun, err)
+		}
+		if begun.ID = 0; !reflect.DeepEqual(begun, shown) {
+			t.Errorf("it was to be %+v, it is %+v", shown, begun)
+		}
+		wait(t, "the second rebalance to end", done)
+		if again, err := nodes[0].node.Rebalance(ctx, RebalanceRequest{DryRun: true}); err != nil || again.Slots != 0 || !even(again, true) {
+			t.Errorf("then there is more to do: %+v, %v", again, err)
+		}
+	})
 }

@@ -38,7 +38,7 @@ func (l *leadership) probe(s *State, beside func(func())) {
 		l.probes[n.ID] = nodeProbe{true, s.Now}
 		id, addr, asked, timeout := n.ID, n.Bus, known.LastAsked, s.NodeTimeout*probeTimeout/8
 		beside(func() {
-			r := probeResult{id, asked, unreached(l.ctx, addr, timeout)}
+			r := probeResult{id, asked, unreached(l.ctx, l.n.bus.Identity().Net(), addr, timeout)}
 			select {
 			case l.probed <- r:
 			case <-l.ctx.Done():
@@ -95,9 +95,10 @@ func (l *leadership) isThere(id ring.NodeID) bool {
 }
 
 // unreached reports whether nobody listens at addr, or nothing comes back from there. A probe that the end of the leadership cut short says nothing.
-func unreached(ctx context.Context, addr string, timeout time.Duration) bool {
-	d := net.Dialer{Timeout: timeout}
-	nc, err := d.DialContext(ctx, "tcp", addr)
+func unreached(ctx context.Context, network bus.Network, addr string, timeout time.Duration) bool {
+	limited, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	nc, err := network.Dial(limited, addr)
 	if err == nil {
 		_ = nc.Close()
 		return false

@@ -6,6 +6,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/ringcache/ringcache/internal/bus"
 )
 
 // TestUnreached: a port where nobody listens is not reached; one where nobody accepts, as at a process that hangs, is.
@@ -15,13 +17,13 @@ func TestUnreached(t *testing.T) {
 		t.Fatal(err)
 	}
 	addr := ln.Addr().String()
-	if unreached(t.Context(), addr, time.Minute) {
+	if unreached(t.Context(), bus.Identity{}.Net(), addr, time.Minute) {
 		t.Error("a port that is listened at is not reached")
 	}
 	if err := ln.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if !unreached(t.Context(), addr, time.Minute) {
+	if !unreached(t.Context(), bus.Identity{}.Net(), addr, time.Minute) {
 		t.Error("a port that nobody listens at is reached")
 	}
 }
@@ -50,7 +52,7 @@ func TestUnreachedWithoutAnswer(t *testing.T) {
 		d := net.Dialer{Timeout: 100 * time.Millisecond}
 		nc, err := d.Dial("tcp", addr)
 		if err != nil {
-			if !unreached(t.Context(), addr, 100*time.Millisecond) {
+			if !unreached(t.Context(), bus.Identity{}.Net(), addr, 100*time.Millisecond) {
 				t.Error("a port that does not answer is reached")
 			}
 			return
@@ -62,33 +64,35 @@ func TestUnreachedWithoutAnswer(t *testing.T) {
 
 // TestNoVoteForTheDead holds that a node which has just died gets no vote beside the only voter: the two would need each other to decide anything.
 func TestNoVoteForTheDead(t *testing.T) {
-	t.Parallel()
-	nodes := form(t, 2)
-	leader := leading(nodes...)
-	other := without(nodes, leader)[0]
-	l, dead := leader.node.lead.Load(), other.node.Self()
-	other.kill()
-	l.changeVoter(VoterChange{AddVoter, dead})
-	if l.servers()[dead] {
-		t.Error("it has a vote")
-	}
+	virtually(t, func(t *testing.T) {
+		nodes := form(t, 2)
+		leader := leading(nodes...)
+		other := without(nodes, leader)[0]
+		l, dead := leader.node.lead.Load(), other.node.Self()
+		other.kill()
+		l.changeVoter(VoterChange{AddVoter, dead})
+		if l.servers()[dead] {
+			t.Error("it has a vote")
+		}
+	})
 }
 
 // TestNoVoteForAnothersAddress holds that a node which has died gets no vote where another process listens at its address by now, such as a new node with an empty directory.
 func TestNoVoteForAnothersAddress(t *testing.T) {
-	t.Parallel()
-	nodes := form(t, 2)
-	leader := leading(nodes...)
-	other := without(nodes, leader)[0]
-	l, dead := leader.node.lead.Load(), other.node.Self()
-	other.kill()
-	ln, err := net.Listen("tcp", addrOf(other.port+BusOffset))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
-	l.changeVoter(VoterChange{AddVoter, dead})
-	if l.servers()[dead] {
-		t.Error("it has a vote")
-	}
+	virtually(t, func(t *testing.T) {
+		nodes := form(t, 2)
+		leader := leading(nodes...)
+		other := without(nodes, leader)[0]
+		l, dead := leader.node.lead.Load(), other.node.Self()
+		other.kill()
+		ln, err := testNet.Listen(addrOf(other.port + BusOffset))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer ln.Close()
+		l.changeVoter(VoterChange{AddVoter, dead})
+		if l.servers()[dead] {
+			t.Error("it has a vote")
+		}
+	})
 }

@@ -8,6 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/ringcache/ringcache/internal/testenv"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -15,10 +16,8 @@ import (
 // slot, a primary that lacks acknowledged writes, a slot given up that might have come back. In the end, with all nodes up, every slot
 // is served and has its copies.
 func TestRandomLives(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it is pure, and on one goroutine: nothing for a race detector to find")
-	}
-	rapid.Check(t, func(r *rapid.T) {
+	testenv.SkipUnderRace(t, "it is pure, and on one goroutine")
+	testenv.Property(t, 8, func(r *rapid.T) {
 		zones := rapid.SampledFrom([][]string{{""}, {"x", "y"}}).Draw(r, "zones")
 		var specs []string
 		for i := range rapid.SampledFrom([]int{1, 2, 3, 4, 5, 5, 5}).Draw(r, "nodes") {

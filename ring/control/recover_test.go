@@ -57,104 +57,106 @@ func two(t *testing.T) (first, second *testNode) {
 // TestRecoverTheLastOfTwo: the node without a vote goes on alone, and the one that had died starts anew as an empty member.
 func TestRecoverTheLastOfTwo(t *testing.T) {
 	plainly(t)
-	t.Parallel()
-	first, second := two(t)
-	wait(t, "slots at both", func() bool { return spread([]*testNode{first, second}) })
-	wait(t, "a recovery to be refused while all is well", func() bool {
-		_, err := second.node.PlanRecovery(context.Background())
-		return errors.Is(err, errLed)
-	})
-	cluster, key, id := second.node.Map().ClusterID, second.node.Map().HashKey, first.node.Self()
-	first.kill()
-	plan := lostMajority(t, second)
-	if len(plan.Nodes) != 2 {
-		t.Fatalf("the plan has %d nodes", len(plan.Nodes))
-	}
-	for _, n := range plan.Nodes {
-		if n.Answers != (n.ID == second.node.Self()) || n.Answers && n.PrimarySlots != ring.Slots {
-			t.Errorf("the plan says of %s: %+v", n.ID.Short(), n)
+	virtually(t, func(t *testing.T) {
+		first, second := two(t)
+		wait(t, "slots at both", func() bool { return spread([]*testNode{first, second}) })
+		wait(t, "a recovery to be refused while all is well", func() bool {
+			_, err := second.node.PlanRecovery(context.Background())
+			return errors.Is(err, errLed)
+		})
+		cluster, key, id := second.node.Map().ClusterID, second.node.Map().HashKey, first.node.Self()
+		first.kill()
+		plan := lostMajority(t, second)
+		if len(plan.Nodes) != 2 {
+			t.Fatalf("the plan has %d nodes", len(plan.Nodes))
 		}
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
-	defer cancel()
-	late, end := context.WithCancel(ctx)
-	end()
-	if _, err := second.node.PlanRecovery(late); !errors.Is(err, errSlow) {
-		t.Errorf("a plan for which there is no time answers %v", err)
-	}
-	wait(t, "another plan to be refused", func() bool {
-		_, err := second.node.Recover(ctx, "another")
-		return errors.Is(err, errOtherPlan)
-	})
-	goOn(t, second)
-	m := second.node.Map()
-	if m.ClusterID == cluster || m.HashKey != key || len(m.Nodes) != 1 || second.slots() != ring.Slots {
-		t.Fatalf("cluster %s, was %s; %d nodes, %d slots", m.ClusterID, cluster, len(m.Nodes), second.slots())
-	}
-	settled(t, second)
+		for _, n := range plan.Nodes {
+			if n.Answers != (n.ID == second.node.Self()) || n.Answers && n.PrimarySlots != ring.Slots {
+				t.Errorf("the plan says of %s: %+v", n.ID.Short(), n)
+			}
+		}
+		ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
+		defer cancel()
+		late, end := context.WithCancel(ctx)
+		end()
+		if _, err := second.node.PlanRecovery(late); !errors.Is(err, errSlow) {
+			t.Errorf("a plan for which there is no time answers %v", err)
+		}
+		wait(t, "another plan to be refused", func() bool {
+			_, err := second.node.Recover(ctx, "another")
+			return errors.Is(err, errOtherPlan)
+		})
+		goOn(t, second)
+		m := second.node.Map()
+		if m.ClusterID == cluster || m.HashKey != key || len(m.Nodes) != 1 || second.slots() != ring.Slots {
+			t.Fatalf("cluster %s, was %s; %d nodes, %d slots", m.ClusterID, cluster, len(m.Nodes), second.slots())
+		}
+		settled(t, second)
 
-	// The dead one is back, and nobody names an address to join: it must not go on as the old cluster, of which it is the majority.
-	first.join = nil
-	first.mustStart()
-	forgotten(t, first)
-	first.stop()
-	comesBack(t, first, second)
-	if first.node.Self() == id {
-		t.Error("it came back as the node that it was")
-	}
-	second.stop()
-	second.mustStart()
-	ready(t, second)
-	settled(t, first, second)
+		// The dead one is back, and nobody names an address to join: it must not go on as the old cluster, of which it is the majority.
+		first.join = nil
+		first.mustStart()
+		forgotten(t, first)
+		first.stop()
+		comesBack(t, first, second)
+		if first.node.Self() == id {
+			t.Error("it came back as the node that it was")
+		}
+		second.stop()
+		second.mustStart()
+		ready(t, second)
+		settled(t, first, second)
+	})
 }
 
 // TestRecoverSurvivorsTogether: two of five are left, and both are asked at once, again and again. They end in one cluster, with the slots that either has.
 func TestRecoverSurvivorsTogether(t *testing.T) {
-	t.Parallel()
-	nodes := form(t, 5)
-	for _, x := range nodes[:3] {
-		x.kill()
-	}
-	left := nodes[3:]
-	lostMajority(t, left[0])
-	ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
-	defer cancel()
-	var wg sync.WaitGroup
-	for _, x := range left {
-		wg.Add(1)
-		go func() {
-			defer wg.Done()
-			again := time.NewTicker(testTimeout / 10)
-			defer again.Stop()
-			for ctx.Err() == nil && len(x.node.Map().Nodes) != 2 {
-				if plan, err := x.node.PlanRecovery(ctx); err == nil {
-					_, err = x.node.Recover(ctx, plan.Plan)
-					t.Logf("%s: %v", x.addr(), err)
-				}
-				<-again.C
-			}
-		}()
-	}
-	wg.Wait()
-	settled(t, left...)
-	if a, b := left[0].node.Map().ClusterID, left[1].node.Map().ClusterID; a != b {
-		t.Fatalf("two clusters: %s and %s", a, b)
-	}
-	m := left[0].node.Map()
-	for slot := range uint16(ring.Slots) {
-		if m.PrimaryOf(slot) == nil {
-			t.Fatalf("slot %d has no primary", slot)
+	virtually(t, func(t *testing.T) {
+		nodes := form(t, 5)
+		for _, x := range nodes[:3] {
+			x.kill()
 		}
-	}
+		left := nodes[3:]
+		lostMajority(t, left[0])
+		ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
+		defer cancel()
+		var wg sync.WaitGroup
+		for _, x := range left {
+			wg.Add(1)
+			go func() {
+				defer wg.Done()
+				again := time.NewTicker(testTimeout / 10)
+				defer again.Stop()
+				for ctx.Err() == nil && len(x.node.Map().Nodes) != 2 {
+					if plan, err := x.node.PlanRecovery(ctx); err == nil {
+						_, err = x.node.Recover(ctx, plan.Plan)
+						t.Logf("%s: %v", x.addr(), err)
+					}
+					<-again.C
+				}
+			}()
+		}
+		wg.Wait()
+		settled(t, left...)
+		if a, b := left[0].node.Map().ClusterID, left[1].node.Map().ClusterID; a != b {
+			t.Fatalf("two clusters: %s and %s", a, b)
+		}
+		m := left[0].node.Map()
+		for slot := range uint16(ring.Slots) {
+			if m.PrimaryOf(slot) == nil {
+				t.Fatalf("slot %d has no primary", slot)
+			}
+		}
 
-	// Those that were given up come back together, and are more than half of the old cluster.
-	for _, x := range nodes[:3] {
-		x.join = nil
-		x.mustStart()
-	}
-	for _, x := range nodes[:3] {
-		forgotten(t, x)
-	}
+		// Those that were given up come back together, and are more than half of the old cluster.
+		for _, x := range nodes[:3] {
+			x.join = nil
+			x.mustStart()
+		}
+		for _, x := range nodes[:3] {
+			forgotten(t, x)
+		}
+	})
 }
 
 // TestProspect: who has a slot in sync keeps it; what nobody has begins anew; a process that has started anew has nothing.
@@ -233,55 +235,56 @@ func TestVotersOfTheNewestMap(t *testing.T) {
 
 // TestRecoverAcrossACrash: a node that crashes on its way into the new cluster is in the old one or in the new one when it is back, with the map that was chosen.
 func TestRecoverAcrossACrash(t *testing.T) {
-	t.Parallel()
-	first, second := two(t)
-	first.kill()
-	wait(t, "the majority to be missed", func() bool { return !second.leased() })
-	p, err := newProspect(second.node.Map(), map[ring.NodeID]uint64{second.node.Self(): second.node.dir.Incarnation()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	cluster := newClusterID()
-	m, err := p.next.Apply(ring.Form{ClusterID: cluster, HashKey: p.next.HashKey})
-	if err != nil {
-		t.Fatal(err)
-	}
-	b, err := m.MarshalBinary()
-	if err != nil {
-		t.Fatal(err)
-	}
-	second.kill()
-	steps := []func(d *Dir) error{
-		func(d *Dir) error { return d.write(anewFile, anew{cluster, b}) },
-		func(d *Dir) error { return d.enter(cluster, phaseBootstrapping) },
-		func(d *Dir) error { return errors.Join(beginRaftAnew(d), d.write(anewFile, anew{cluster, b})) },
-	}
-	for done := range steps {
-		x := copyOf(t, second)
-		d, err := OpenDir(x.dir)
+	virtually(t, func(t *testing.T) {
+		first, second := two(t)
+		first.kill()
+		wait(t, "the majority to be missed", func() bool { return !second.leased() })
+		p, err := newProspect(second.node.Map(), map[ring.NodeID]uint64{second.node.Self(): second.node.dir.Incarnation()})
 		if err != nil {
 			t.Fatal(err)
 		}
-		for k := 0; k <= done && err == nil; k++ {
-			err = steps[k](d)
-		}
-		if err = errors.Join(err, d.Close()); err != nil {
+		cluster := newClusterID()
+		m, err := p.next.Apply(ring.Form{ClusterID: cluster, HashKey: p.next.HashKey})
+		if err != nil {
 			t.Fatal(err)
 		}
-		x.mustStart()
-		if done == 0 {
-			if got := x.node.dir.ClusterID(); got == cluster || x.node.dir.phase() == phaseBootstrapping {
-				t.Fatalf("it is a %s of %s before it has entered that", x.node.dir.phase(), got)
-			}
-		} else {
-			ready(t, x)
-			settled(t, x)
-			if now := x.node.Map(); now.ClusterID != cluster || now.Epoch < m.Epoch || x.slots() != ring.Slots {
-				t.Errorf("after step %d it goes by epoch %d of %s, and has %d slots", done, now.Epoch, now.ClusterID, x.slots())
-			}
+		b, err := m.MarshalBinary()
+		if err != nil {
+			t.Fatal(err)
 		}
-		x.kill()
-	}
+		second.kill()
+		steps := []func(d *Dir) error{
+			func(d *Dir) error { return d.write(anewFile, anew{cluster, b}) },
+			func(d *Dir) error { return d.enter(cluster, phaseBootstrapping) },
+			func(d *Dir) error { return errors.Join(beginRaftAnew(d), d.write(anewFile, anew{cluster, b})) },
+		}
+		for done := range steps {
+			x := copyOf(t, second)
+			d, err := OpenDir(x.dir)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for k := 0; k <= done && err == nil; k++ {
+				err = steps[k](d)
+			}
+			if err = errors.Join(err, d.Close()); err != nil {
+				t.Fatal(err)
+			}
+			x.mustStart()
+			if done == 0 {
+				if got := x.node.dir.ClusterID(); got == cluster || x.node.dir.phase() == phaseBootstrapping {
+					t.Fatalf("it is a %s of %s before it has entered that", x.node.dir.phase(), got)
+				}
+			} else {
+				ready(t, x)
+				settled(t, x)
+				if now := x.node.Map(); now.ClusterID != cluster || now.Epoch < m.Epoch || x.slots() != ring.Slots {
+					t.Errorf("after step %d it goes by epoch %d of %s, and has %d slots", done, now.Epoch, now.ClusterID, x.slots())
+				}
+			}
+			x.kill()
+		}
+	})
 }
 
 // beginRaftAnew does what a node does with Raft's state when it is about to begin a cluster.
@@ -305,23 +308,24 @@ func beginRaftAnew(d *Dir) error {
 // TestRecoveredOnTheWrongSide: a majority that served when others went on without it keeps what it has, also when its nodes restart one by one, and when it is lost
 // later. One that was gone then gives up.
 func TestRecoveredOnTheWrongSide(t *testing.T) {
-	t.Parallel()
-	other, nodes := newTestNode(t).mustStart(), form(t, 3)
-	ready(t, other)
-	x := nodes[0]
-	claimPlace(t, other, x)
-	nodes[1].stop()
-	nodes[1].mustStart()
-	ready(t, nodes[1])
-	keepsPlace(t, nodes[1], other, nodes[1].node.successor) // the others remember for it
-	settled(t, nodes...)
+	virtually(t, func(t *testing.T) {
+		other, nodes := newTestNode(t).mustStart(), form(t, 3)
+		ready(t, other)
+		x := nodes[0]
+		claimPlace(t, other, x)
+		nodes[1].stop()
+		nodes[1].mustStart()
+		ready(t, nodes[1])
+		keepsPlace(t, nodes[1], other, nodes[1].node.successor) // the others remember for it
+		settled(t, nodes...)
 
-	nodes[1].kill()
-	nodes[2].kill()
-	wait(t, "the majority to be missed", func() bool { return x.node.View().Since != 0 })
-	keepsPlace(t, x, other, x.node.seek)
-	x.node.follow(context.Background(), losesPlace(t, x, other))
-	forgotten(t, x)
+		nodes[1].kill()
+		nodes[2].kill()
+		wait(t, "the majority to be missed", func() bool { return x.node.View().Since != 0 })
+		keepsPlace(t, x, other, x.node.seek)
+		x.node.follow(context.Background(), losesPlace(t, x, other))
+		forgotten(t, x)
+	})
 }
 
 // claimPlace has the cluster of a node say that it has taken the place of another one, just now, which serves.
@@ -363,129 +367,136 @@ func losesPlace(t *testing.T, x, other *testNode) (r successorReply) {
 
 // TestRecoveredTwice: two clusters that have taken the place of one tell of each other.
 func TestRecoveredTwice(t *testing.T) {
-	t.Parallel()
-	nodes := []*testNode{newTestNode(t).mustStart(), newTestNode(t).mustStart()}
-	ready(t, nodes...)
-	was := newClusterID()
-	for i, x := range nodes {
-		if err := x.node.dir.succeed(forerunner{ID: was, At: time.Now().UnixMilli(), Left: []string{addrOf(nodes[1-i].port + BusOffset)}}); err != nil {
-			t.Fatal(err)
+	virtually(t, func(t *testing.T) {
+		nodes := []*testNode{newTestNode(t).mustStart(), newTestNode(t).mustStart()}
+		ready(t, nodes...)
+		was := newClusterID()
+		for i, x := range nodes {
+			if err := x.node.dir.succeed(forerunner{ID: was, At: time.Now().UnixMilli(), Left: []string{addrOf(nodes[1-i].port + BusOffset)}}); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	wait(t, "both to know of each other", func() bool {
-		return nodes[0].node.heritage.warned.Load() != 0 && nodes[1].node.heritage.warned.Load() != 0
+		wait(t, "both to know of each other", func() bool {
+			return nodes[0].node.heritage.warned.Load() != 0 && nodes[1].node.heritage.warned.Load() != 0
+		})
+		if !nodes[0].leased() || !nodes[1].leased() {
+			t.Error("one of them has ended")
+		}
 	})
-	if !nodes[0].leased() || !nodes[1].leased() {
-		t.Error("one of them has ended")
-	}
 }
 
 // TestRecoverAfterAllWereOff: who was given up is back first, finds nobody, and leads the old cluster. It ends when the new one is back, whose node is started with
 // the address of the old one.
 func TestRecoverAfterAllWereOff(t *testing.T) {
 	plainly(t)
-	t.Parallel()
-	first, second := two(t)
-	first.kill()
-	goOn(t, second)
-	second.kill()
-	first.mustStart()
-	ready(t, first)
-	second.mustStart()
-	forgotten(t, first)
-	ready(t, second)
-	settled(t, second)
+	virtually(t, func(t *testing.T) {
+		first, second := two(t)
+		first.kill()
+		goOn(t, second)
+		second.kill()
+		first.mustStart()
+		ready(t, first)
+		second.mustStart()
+		forgotten(t, first)
+		ready(t, second)
+		settled(t, second)
+	})
 }
 
 // TestRecoverWithAPassword: the new cluster has the members' key of the old one, and those that were given up hear of it though their password is another by now.
 func TestRecoverWithAPassword(t *testing.T) {
 	plainly(t)
-	t.Parallel()
-	first := newGuardedNode(t, "p").begin()
-	ready(t, first.testNode)
-	second := newGuardedNode(t, "p", first.addr()).begin()
-	ready(t, second.testNode)
-	settled(t, first.testNode, second.testNode)
-	key := second.key()
-	first.kill()
-	goOn(t, second.testNode)
-	if second.key() != key || key == "" {
-		t.Errorf("the members' key is %q, and was %q", second.key(), key)
-	}
-	refusesStrangers(t, second)
-	second.password.Store("q")
-	first.join = nil
-	first.mustStart()
-	forgotten(t, first.testNode)
+	virtually(t, func(t *testing.T) {
+		first := newGuardedNode(t, "p").begin()
+		ready(t, first.testNode)
+		second := newGuardedNode(t, "p", first.addr()).begin()
+		ready(t, second.testNode)
+		settled(t, first.testNode, second.testNode)
+		key := second.key()
+		first.kill()
+		goOn(t, second.testNode)
+		if second.key() != key || key == "" {
+			t.Errorf("the members' key is %q, and was %q", second.key(), key)
+		}
+		refusesStrangers(t, second)
+		second.password.Store("q")
+		first.join = nil
+		first.mustStart()
+		forgotten(t, first.testNode)
+	})
 }
 
 // TestRecoverAfterTheFirstOfTheNew: who begins the new cluster dies before the others have its map. They still have their memory, and the old map, and go on.
 func TestRecoverAfterTheFirstOfTheNew(t *testing.T) {
 	plainly(t)
-	t.Parallel()
-	first, second := two(t)
-	id := first.node.Self()
-	first.kill()
-	wait(t, "the majority to be missed", func() bool { return second.node.View().Since != 0 })
-	promised := newClusterID() // by another node, which was gone as soon
-	if _, err := second.node.handlePromise(context.Background(), bus.Peer{NodeID: string(id)}, promiseRequest{By: id, Cluster: promised}); err != nil {
-		t.Fatal(err)
-	}
-	second.node.follow(context.Background(), successorReply{Cluster: newClusterID(), Stays: true})
-	if !second.node.dir.tookPlaceOf(promised) {
-		t.Error("it does not know the cluster that it had promised to follow into")
-	}
-	goOn(t, second)
-	if got := second.slots(); got != ring.Slots {
-		t.Errorf("it is primary of %d slots", got)
-	}
-	third := newTestNode(t, second.addr()).mustStart() // is sent the map, and not only what has changed since
-	ready(t, third)
-	settled(t, second, third)
+	virtually(t, func(t *testing.T) {
+		first, second := two(t)
+		id := first.node.Self()
+		first.kill()
+		wait(t, "the majority to be missed", func() bool { return second.node.View().Since != 0 })
+		promised := newClusterID() // by another node, which was gone as soon
+		if _, err := second.node.handlePromise(context.Background(), bus.Peer{NodeID: string(id)}, promiseRequest{By: id, Cluster: promised}); err != nil {
+			t.Fatal(err)
+		}
+		second.node.follow(context.Background(), successorReply{Cluster: newClusterID(), Stays: true})
+		if !second.node.dir.tookPlaceOf(promised) {
+			t.Error("it does not know the cluster that it had promised to follow into")
+		}
+		goOn(t, second)
+		if got := second.slots(); got != ring.Slots {
+			t.Errorf("it is primary of %d slots", got)
+		}
+		third := newTestNode(t, second.addr()).mustStart() // is sent the map, and not only what has changed since
+		ready(t, third)
+		settled(t, second, third)
 
-	// The dead one is of a cluster whose place was taken twice.
-	first.join = nil
-	first.mustStart()
-	forgotten(t, first)
+		// The dead one is of a cluster whose place was taken twice.
+		first.join = nil
+		first.mustStart()
+		forgotten(t, first)
+	})
 }
 
 // TestJoinTellsTheAgeOfClusters: who joins is told how long ago its cluster has taken the place of another, as clocks differ.
 func TestJoinTellsTheAgeOfClusters(t *testing.T) {
-	t.Parallel()
-	x := newTestNode(t).mustStart()
-	ready(t, x)
-	if err := x.node.dir.succeed(forerunner{ID: newClusterID(), At: time.Now().Add(-time.Hour).UnixMilli()}); err != nil {
-		t.Fatal(err)
-	}
-	id := ring.NewNodeID()
-	reply, err := x.node.accept(t.Context(), bus.Peer{NodeID: string(id)}, joinRequest{
-		Node: ring.Node{ID: id, Addr: "127.0.0.1:1", Bus: "127.0.0.1:10001", Weight: 1, Incarnation: 1}, Timeout: testTimeout, Level: ownLevel,
+	virtually(t, func(t *testing.T) {
+		x := newTestNode(t).mustStart()
+		ready(t, x)
+		if err := x.node.dir.succeed(forerunner{ID: newClusterID(), At: time.Now().Add(-time.Hour).UnixMilli()}); err != nil {
+			t.Fatal(err)
+		}
+		id := ring.NewNodeID()
+		reply, err := x.node.accept(t.Context(), bus.Peer{NodeID: string(id)}, joinRequest{
+			Node: ring.Node{ID: id, Addr: "127.0.0.1:1", Bus: "127.0.0.1:10001", Weight: 1, Incarnation: 1}, Timeout: testTimeout, Level: ownLevel,
+		})
+		if err != nil || len(reply.Former) != 1 {
+			t.Fatalf("%+v, %v", reply.Former, err)
+		}
+		if age := time.Duration(reply.Former[0].At) * time.Millisecond; age < time.Hour || age > 2*time.Hour {
+			t.Errorf("it took that place %v ago", age)
+		}
 	})
-	if err != nil || len(reply.Former) != 1 {
-		t.Fatalf("%+v, %v", reply.Former, err)
-	}
-	if age := time.Duration(reply.Former[0].At) * time.Millisecond; age < time.Hour || age > 2*time.Hour {
-		t.Errorf("it took that place %v ago", age)
-	}
 }
 
 // TestJoinAfterTheWrongSide: who joins a cluster that lives knows that it served when others went on without it, and does not give up for them.
 func TestJoinAfterTheWrongSide(t *testing.T) {
-	t.Parallel()
-	other, x := newTestNode(t).mustStart(), newTestNode(t).mustStart()
-	ready(t, other, x)
-	claimPlace(t, other, x)
-	late := newTestNode(t, x.addr()).mustStart()
-	ready(t, late)
-	keepsPlace(t, late, other, late.node.seek)
+	virtually(t, func(t *testing.T) {
+		other, x := newTestNode(t).mustStart(), newTestNode(t).mustStart()
+		ready(t, other, x)
+		claimPlace(t, other, x)
+		late := newTestNode(t, x.addr()).mustStart()
+		ready(t, late)
+		keepsPlace(t, late, other, late.node.seek)
+	})
 }
 
 // TestServedLongSince: who was given up, and has served for long while the new cluster was off, keeps what has been written meanwhile.
 func TestServedLongSince(t *testing.T) {
-	t.Parallel()
-	other, x := newTestNode(t).mustStart(), newTestNode(t).mustStart()
-	ready(t, other, x)
-	losesPlace(t, x, other) // it is back for a moment
-	x.node.heritage.served.add(testTimeout, period{Mono() - 2*keepsAfter, Mono()})
-	keepsPlace(t, x, other, x.node.seek)
+	virtually(t, func(t *testing.T) {
+		other, x := newTestNode(t).mustStart(), newTestNode(t).mustStart()
+		ready(t, other, x)
+		losesPlace(t, x, other) // it is back for a moment
+		x.node.heritage.served.add(testTimeout, period{Mono() - 2*keepsAfter, Mono()})
+		keepsPlace(t, x, other, x.node.seek)
+	})
 }

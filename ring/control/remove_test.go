@@ -53,76 +53,81 @@ func standbys(t *testing.T) (one *testNode, others []*testNode) {
 
 // TestRemovedWhileUp: a node that is removed learns of it, whether it led or not.
 func TestRemovedWhileUp(t *testing.T) {
-	ctx, cancel := context.WithTimeout(context.Background(), 4*patience)
-	defer cancel()
-	one, others := standbys(t)
-	all := append(others, one)
-	for _, leads := range []bool{false, true} {
-		wait(t, "the leader that is wanted", func() bool {
-			x := leading(all...)
-			if x != nil && leads == (x == one) {
-				_ = x.node.cons.Load().LeadershipTransfer().Error() // asked again where it fails
+	virtually(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(context.Background(), 4*patience)
+		defer cancel()
+		one, others := standbys(t)
+		all := append(others, one)
+		for _, leads := range []bool{false, true} {
+			wait(t, "the leader that is wanted", func() bool {
+				x := leading(all...)
+				if x != nil && leads == (x == one) {
+					_ = x.node.cons.Load().LeadershipTransfer().Error() // asked again where it fails
+				}
+				return x != nil && leads != (x == one)
+			})
+			x := others[0]
+			if leads {
+				x = leading(all...)
 			}
-			return x != nil && leads != (x == one)
-		})
-		x := others[0]
-		if leads {
-			x = leading(all...)
+			rest, id := without(all, x), x.node.Self()
+			wait(t, "the node to be removed", func() bool { return rest[0].node.Remove(ctx, id) == nil })
+			forgotten(t, x)
+			x.stop()
+			comesBack(t, x, rest...)
+			if x.node.Self() == id {
+				t.Error("Raft takes it for the server that it was, whose votes it has forgotten")
+			}
 		}
-		rest, id := without(all, x), x.node.Self()
-		wait(t, "the node to be removed", func() bool { return rest[0].node.Remove(ctx, id) == nil })
-		forgotten(t, x)
-		x.stop()
-		comesBack(t, x, rest...)
-		if x.node.Self() == id {
-			t.Error("Raft takes it for the server that it was, whose votes it has forgotten")
-		}
-	}
+	})
 }
 
 // TestRemovedWhileDown: a node that was down when it was removed learns of it when it is back, also where its own map does not say so.
 func TestRemovedWhileDown(t *testing.T) {
-	ctx, cancel := context.WithTimeout(context.Background(), 4*patience)
-	defer cancel()
-	one, others := standbys(t)
-	x := others[0]
-	rest, id := append(without(others, x), one), x.node.Self()
-	x.kill()
-	wait(t, "the node to be removed", func() bool { return rest[0].node.Remove(ctx, id) == nil })
-	x.join = []string{one.addr()}
-	x.mustStart()
-	forgotten(t, x)
-	x.stop()
-	comesBack(t, x, rest...)
+	virtually(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(context.Background(), 4*patience)
+		defer cancel()
+		one, others := standbys(t)
+		x := others[0]
+		rest, id := append(without(others, x), one), x.node.Self()
+		x.kill()
+		wait(t, "the node to be removed", func() bool { return rest[0].node.Remove(ctx, id) == nil })
+		x.join = []string{one.addr()}
+		x.mustStart()
+		forgotten(t, x)
+		x.stop()
+		comesBack(t, x, rest...)
+	})
 }
 
 // TestDrainAndRemove: of two nodes each can be drained and removed at once, also the one that leads and alone has a vote.
 func TestDrainAndRemove(t *testing.T) {
-	t.Parallel()
-	ctx, cancel := context.WithTimeout(context.Background(), 4*patience)
-	defer cancel()
-	for _, leads := range []bool{true, false} {
-		nodes, _ := formSyncing(t, 2)
-		x := leading(nodes...)
-		if !leads {
-			x = without(nodes, x)[0]
+	virtually(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(context.Background(), 4*patience)
+		defer cancel()
+		for _, leads := range []bool{true, false} {
+			nodes, _ := formSyncing(t, 2)
+			x := leading(nodes...)
+			if !leads {
+				x = without(nodes, x)[0]
+			}
+			other, id := without(nodes, x)[0], x.node.Self()
+			if _, err := other.node.Drain(ctx, id, true); err != nil {
+				t.Fatal(err)
+			}
+			wait(t, "the node to be primary of nothing", func() bool {
+				m := other.node.Map()
+				return m.Counts()[m.IndexOf(id)].Primaries == 0
+			})
+			err := other.node.Remove(ctx, id)
+			for err != nil && later(err) { // on a busy machine
+				err = other.node.Remove(ctx, id)
+			}
+			if err != nil {
+				t.Errorf("the node, which leads: %v, is not removed: %v", leads, err)
+			}
 		}
-		other, id := without(nodes, x)[0], x.node.Self()
-		if _, err := other.node.Drain(ctx, id, true); err != nil {
-			t.Fatal(err)
-		}
-		wait(t, "the node to be primary of nothing", func() bool {
-			m := other.node.Map()
-			return m.Counts()[m.IndexOf(id)].Primaries == 0
-		})
-		err := other.node.Remove(ctx, id)
-		for err != nil && later(err) { // on a busy machine
-			err = other.node.Remove(ctx, id)
-		}
-		if err != nil {
-			t.Errorf("the node, which leads: %v, is not removed: %v", leads, err)
-		}
-	}
+	})
 }
 
 // later reports whether a node was not removed for what others are still about to do.

@@ -78,10 +78,6 @@ func addTo(sets map[ring.NodeID]SlotSet, id ring.NodeID, slot uint16) {
 	sets[id] = set
 }
 
-// syncingTimeout is the NodeTimeout of clusters whose slots get copies. With the race detector, the leader needs many times as long to look at all slots, and gives no lease
-// meanwhile. On a slow machine, nodes that are well would count as down by testTimeout. Their slots would go to others, and their probation would outlast the test.
-const syncingTimeout = time.Second * syncingFactor
-
 // formSyncing is a cluster whose nodes have even shares of the slots, with a complete copy of each.
 func formSyncing(t *testing.T, n int) ([]*testNode, []*syncing) {
 	t.Helper()
@@ -94,11 +90,6 @@ func formSyncing(t *testing.T, n int) ([]*testNode, []*syncing) {
 		}
 		y := &syncing{}
 		nodes, says = append(nodes, y.with(x)), append(says, y)
-		tune := x.tune
-		x.tune = func(cfg *Config) {
-			tune(cfg)
-			cfg.NodeTimeout = syncingTimeout
-		}
 		y.start(x)
 	}
 	ready(t, nodes...)
@@ -131,144 +122,148 @@ func complete(m *ring.Map) bool {
 // TestFailover: the slots of a node that dies have another primary within about a NodeTimeout, and those of a node that starts anew at
 // once; both have complete copies again afterwards.
 func TestFailover(t *testing.T) {
-	t.Parallel()
-	nodes, says := formSyncing(t, 3)
-	dead := without(nodes, leading(nodes...))[0]
-	rest, deads := without(nodes, dead), says[slices.Index(nodes, dead)]
-	id := dead.node.Self()
-	before := dead.node.Map()
-	took := func(what string) {
-		t.Logf("%s after %v", what, wait(t, what, func() bool {
-			m := rest[0].node.Map()
-			for i := range m.Slots {
-				if m.ID(m.Slots[i].Primary) == id {
-					return false
+	virtually(t, func(t *testing.T) {
+		nodes, says := formSyncing(t, 3)
+		dead := without(nodes, leading(nodes...))[0]
+		rest, deads := without(nodes, dead), says[slices.Index(nodes, dead)]
+		id := dead.node.Self()
+		before := dead.node.Map()
+		took := func(what string) {
+			t.Logf("%s after %v", what, wait(t, what, func() bool {
+				m := rest[0].node.Map()
+				for i := range m.Slots {
+					if m.ID(m.Slots[i].Primary) == id {
+						return false
+					}
 				}
+				return true
+			}))
+		}
+		dead.kill()
+		took("other primaries than a dead node")
+		after := rest[0].node.Map()
+		for i := range after.Slots {
+			old, now := &before.Slots[i], &after.Slots[i]
+			if before.ID(old.Primary) == id && after.ID(now.Primary) != before.ID(old.Replicas[0]) && now.Fresh {
+				t.Fatalf("slot %d begins anew, and %s had a complete copy", i, before.ID(old.Replicas[0]).Short())
 			}
-			return true
-		}))
-	}
-	dead.kill()
-	took("other primaries than a dead node")
-	after := rest[0].node.Map()
-	for i := range after.Slots {
-		old, now := &before.Slots[i], &after.Slots[i]
-		if before.ID(old.Primary) == id && after.ID(now.Primary) != before.ID(old.Replicas[0]) && now.Fresh {
-			t.Fatalf("slot %d begins anew, and %s had a complete copy", i, before.ID(old.Replicas[0]).Short())
 		}
-	}
-	deads.start(dead)
-	ready(t, dead)
-	wait(t, "complete copies", func() bool { return complete(rest[0].node.Map()) })
-	if got := rest[0].node.Map(); got.Nodes[got.IndexOf(id)].Incarnation != dead.node.dir.Incarnation() {
-		t.Errorf("the map has incarnation %d", got.Nodes[got.IndexOf(id)].Incarnation)
-	}
+		deads.start(dead)
+		ready(t, dead)
+		wait(t, "complete copies", func() bool { return complete(rest[0].node.Map()) })
+		if got := rest[0].node.Map(); got.Nodes[got.IndexOf(id)].Incarnation != dead.node.dir.Incarnation() {
+			t.Errorf("the map has incarnation %d", got.Nodes[got.IndexOf(id)].Incarnation)
+		}
 
-	// Now its process ends, and the next one is there before anybody has missed it.
-	had := dead.node.Map().Epoch
-	dead.kill()
-	deads.start(dead)
-	ready(t, dead)
-	m := rest[0].node.Map()
-	if m.Nodes[m.IndexOf(id)].Incarnation != dead.node.dir.Incarnation() {
-		t.Errorf("the node has a lease, and the map has incarnation %d", m.Nodes[m.IndexOf(id)].Incarnation)
-	}
-	for i := range m.Slots {
-		if s := &m.Slots[i]; m.ID(s.Primary) == id && s.Epoch <= had && !s.Fresh {
-			t.Fatalf("slot %d is still served by the node, which has lost it", i)
+		// Now its process ends, and the next one is there before anybody has missed it.
+		had := dead.node.Map().Epoch
+		dead.kill()
+		deads.start(dead)
+		ready(t, dead)
+		m := rest[0].node.Map()
+		if m.Nodes[m.IndexOf(id)].Incarnation != dead.node.dir.Incarnation() {
+			t.Errorf("the node has a lease, and the map has incarnation %d", m.Nodes[m.IndexOf(id)].Incarnation)
 		}
-	}
-	wait(t, "complete copies again", func() bool { return complete(rest[0].node.Map()) })
+		for i := range m.Slots {
+			if s := &m.Slots[i]; m.ID(s.Primary) == id && s.Epoch <= had && !s.Fresh {
+				t.Fatalf("slot %d is still served by the node, which has lost it", i)
+			}
+		}
+		wait(t, "complete copies again", func() bool { return complete(rest[0].node.Map()) })
+	})
 }
 
 // TestHeard: a node is told of its reports, in order, once each, and only with a lease.
 func TestHeard(t *testing.T) {
-	t.Parallel()
-	_, says := formSyncing(t, 2)
-	for _, y := range says {
-		wait(t, "several reports heard", func() bool {
+	virtually(t, func(t *testing.T) {
+		_, says := formSyncing(t, 2)
+		for _, y := range says {
+			wait(t, "several reports heard", func() bool {
+				y.mu.Lock()
+				defer y.mu.Unlock()
+				return len(y.reports) > 5
+			})
 			y.mu.Lock()
-			defer y.mu.Unlock()
-			return len(y.reports) > 5
-		})
-		y.mu.Lock()
-		last := uint64(0)
-		for _, r := range y.reports {
-			for _, n := range r.Numbers {
-				if n <= last {
-					t.Errorf("report %d is heard after report %d", n, last)
+			last := uint64(0)
+			for _, r := range y.reports {
+				for _, n := range r.Numbers {
+					if n <= last {
+						t.Errorf("report %d is heard after report %d", n, last)
+					}
+					last = n
 				}
-				last = n
 			}
+			y.mu.Unlock()
 		}
-		y.mu.Unlock()
-	}
+	})
 }
 
 // TestLeaving: a node that says so hands over what others have, and the view tells it when nothing is left; Failover does the same for
 // a node that stays.
 func TestLeaving(t *testing.T) {
-	t.Parallel()
-	nodes, says := formSyncing(t, 3)
-	for _, x := range nodes {
-		x.mu.Lock()
-		clear(x.keys)
-		x.mu.Unlock()
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
-	defer cancel()
-	id := nodes[1].node.Self()
-	if n, err := nodes[2].node.Failover(ctx, id); err != nil || n.Slots < 5000 || n.Stuck != 0 {
-		t.Errorf("a failover of %d slots, %v", n, err)
-	}
-	if n, err := nodes[0].node.Failover(ctx, ring.NewNodeID()); err == nil {
-		t.Errorf("a failover of no node: %d slots", n)
-	}
-	says[1].mu.Lock()
-	says[1].leaving = true
-	says[1].mu.Unlock()
-	nodes[1].node.Kick()
-	took := wait(t, "nothing left to hand over", func() bool {
-		v := nodes[1].node.View().Nodes[id]
-		return v.Leaving && v.ToHandOver == 0
+	virtually(t, func(t *testing.T) {
+		nodes, says := formSyncing(t, 3)
+		for _, x := range nodes {
+			x.mu.Lock()
+			clear(x.keys)
+			x.mu.Unlock()
+		}
+		ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
+		defer cancel()
+		id := nodes[1].node.Self()
+		if n, err := nodes[2].node.Failover(ctx, id); err != nil || n.Slots < 5000 || n.Stuck != 0 {
+			t.Errorf("a failover of %d slots, %v", n, err)
+		}
+		if n, err := nodes[0].node.Failover(ctx, ring.NewNodeID()); err == nil {
+			t.Errorf("a failover of no node: %d slots", n)
+		}
+		says[1].mu.Lock()
+		says[1].leaving = true
+		says[1].mu.Unlock()
+		nodes[1].node.Kick()
+		took := wait(t, "nothing left to hand over", func() bool {
+			v := nodes[1].node.View().Nodes[id]
+			return v.Leaving && v.ToHandOver == 0
+		})
+		t.Logf("handed over after %v", took)
+		wait(t, "all slots elsewhere", func() bool { return nodes[1].slots() == 0 })
 	})
-	t.Logf("handed over after %v", took)
-	wait(t, "all slots elsewhere", func() bool { return nodes[1].slots() == 0 })
 }
 
 // TestDrain: a node that is drained hands over all that it is primary of, keys or none, and stays so until the mark is taken away.
 func TestDrain(t *testing.T) {
-	t.Parallel()
-	nodes, _ := formSyncing(t, 3)
-	ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
-	defer cancel()
-	id := nodes[1].node.Self()
-	h, err := nodes[2].node.Drain(ctx, id, true)
-	if err != nil || h.Slots < 5000 || h.Stuck != 0 {
-		t.Fatalf("a drain of %+v, %v", h, err)
-	}
-	done := func() bool {
-		v := nodes[0].node.View().Nodes[id]
-		return v.State == StateDraining && v.ToHandOver == 0 && nodes[1].slots() == 0 && complete(nodes[0].node.Map())
-	}
-	wait(t, "all slots elsewhere, each with a copy", done)
-	if h, err = nodes[1].node.Drain(ctx, id, true); err != nil || h != (Handover{}) {
-		t.Errorf("again: %+v, %v", h, err)
-	}
-	if _, err := nodes[0].node.Drain(ctx, ring.NewNodeID(), true); err == nil {
-		t.Error("a drain of no node")
-	}
-	wait(t, "it to stay so", done)
-	for _, x := range nodes {
-		x.mu.Lock()
-		clear(x.keys)
-		x.mu.Unlock()
-	}
-	if _, err := nodes[2].node.Drain(ctx, id, false); err != nil {
-		t.Fatal(err)
-	}
-	wait(t, "empty slots to come back", func() bool {
-		return nodes[2].node.View().Nodes[id].State == StateUp && nodes[1].slots() > 5000
+	virtually(t, func(t *testing.T) {
+		nodes, _ := formSyncing(t, 3)
+		ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
+		defer cancel()
+		id := nodes[1].node.Self()
+		h, err := nodes[2].node.Drain(ctx, id, true)
+		if err != nil || h.Slots < 5000 || h.Stuck != 0 {
+			t.Fatalf("a drain of %+v, %v", h, err)
+		}
+		done := func() bool {
+			v := nodes[0].node.View().Nodes[id]
+			return v.State == StateDraining && v.ToHandOver == 0 && nodes[1].slots() == 0 && complete(nodes[0].node.Map())
+		}
+		wait(t, "all slots elsewhere, each with a copy", done)
+		if h, err = nodes[1].node.Drain(ctx, id, true); err != nil || h != (Handover{}) {
+			t.Errorf("again: %+v, %v", h, err)
+		}
+		if _, err := nodes[0].node.Drain(ctx, ring.NewNodeID(), true); err == nil {
+			t.Error("a drain of no node")
+		}
+		wait(t, "it to stay so", done)
+		for _, x := range nodes {
+			x.mu.Lock()
+			clear(x.keys)
+			x.mu.Unlock()
+		}
+		if _, err := nodes[2].node.Drain(ctx, id, false); err != nil {
+			t.Fatal(err)
+		}
+		wait(t, "empty slots to come back", func() bool {
+			return nodes[2].node.View().Nodes[id].State == StateUp && nodes[1].slots() > 5000
+		})
 	})
 }
 

@@ -24,43 +24,43 @@ func (x *testNode) assumes() *testNode {
 
 // TestShardPortsOfOldClusters: a firewall may let the clients of a cluster that is older than shard ports through to the ports alone that they know.
 func TestShardPortsOfOldClusters(t *testing.T) {
-	t.Parallel()
 	for name, old := range map[string]bool{"with shard ports": false, "without": true} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			a := newTestNode(t).assumes()
-			ready(t, a)
-			if old {
-				a.stop()
-				asBefore(t, a)
-				a.mustStart()
+			virtually(t, func(t *testing.T) {
+				a := newTestNode(t).assumes()
 				ready(t, a)
-			}
-			b := newTestNode(t, a.addr()).assumes()
-			ready(t, b)
-			view := a.node.View()
-			wait(t, "both nodes to report", func() bool {
-				view = a.node.View()
-				return view.Nodes[a.node.Self()].PID == a.port && view.Nodes[b.node.Self()].PID == b.port
-			})
-			for _, x := range []*testNode{a, b} {
-				want := x.port + 1
 				if old {
-					want = 0
+					a.stop()
+					asBefore(t, a)
+					a.mustStart()
+					ready(t, a)
 				}
-				if got := view.Nodes[x.node.Self()].ShardPort; got != want {
-					t.Errorf("the shard port of port %d is %d, want %d", x.port, got, want)
+				b := newTestNode(t, a.addr()).assumes()
+				ready(t, b)
+				view := a.node.View()
+				wait(t, "both nodes to report", func() bool {
+					view = a.node.View()
+					return view.Nodes[a.node.Self()].PID == a.port && view.Nodes[b.node.Self()].PID == b.port
+				})
+				for _, x := range []*testNode{a, b} {
+					want := x.port + 1
+					if old {
+						want = 0
+					}
+					if got := view.Nodes[x.node.Self()].ShardPort; got != want {
+						t.Errorf("the shard port of port %d is %d, want %d", x.port, got, want)
+					}
 				}
-			}
-			if old {
-				return
-			}
-			// It may have joined before it was upgraded.
-			b.stop()
-			asBefore(t, b)
-			b.mustStart()
-			wait(t, "the node to learn of the others' shard ports", func() bool {
-				return b.node.dir.NamesShardPorts() && a.node.View().Nodes[b.node.Self()].ShardPort == b.port+1
+				if old {
+					return
+				}
+				// It may have joined before it was upgraded.
+				b.stop()
+				asBefore(t, b)
+				b.mustStart()
+				wait(t, "the node to learn of the others' shard ports", func() bool {
+					return b.node.dir.NamesShardPorts() && a.node.View().Nodes[b.node.Self()].ShardPort == b.port+1
+				})
 			})
 		})
 	}
@@ -112,17 +112,18 @@ func TestShardPortsOutliveTheirLeader(t *testing.T) {
 
 // TestShardPortsAtTheStart: a node names the shard ports that it knew before any leader has answered it.
 func TestShardPortsAtTheStart(t *testing.T) {
-	t.Parallel()
-	a := newTestNode(t).assumes()
-	ready(t, a)
-	b := newTestNode(t, a.addr()).assumes()
-	ready(t, b)
-	want := map[ring.NodeID]int{a.node.Self(): a.port + 1, b.node.Self(): b.port + 1}
-	wait(t, "the second node to know both shard ports", func() bool { return maps.Equal(b.node.View().shardPorts(), want) })
-	a.stop()
-	b.stop()
-	b.mustStart()
-	if got := b.node.View().shardPorts(); !maps.Equal(got, want) {
-		t.Errorf("the node names %v, want %v", got, want)
-	}
+	virtually(t, func(t *testing.T) {
+		a := newTestNode(t).assumes()
+		ready(t, a)
+		b := newTestNode(t, a.addr()).assumes()
+		ready(t, b)
+		want := map[ring.NodeID]int{a.node.Self(): a.port + 1, b.node.Self(): b.port + 1}
+		wait(t, "the second node to know both shard ports", func() bool { return maps.Equal(b.node.View().shardPorts(), want) })
+		a.stop()
+		b.stop()
+		b.mustStart()
+		if got := b.node.View().shardPorts(); !maps.Equal(got, want) {
+			t.Errorf("the node names %v, want %v", got, want)
+		}
+	})
 }

@@ -32,25 +32,27 @@ func TestTurns(t *testing.T) {
 // TestElectionsAreSoon: a leader that dies has a successor once the others have missed it for a heartbeat timeout, by turns. Where each looks for it at a
 // random time that takes twice as long.
 func TestElectionsAreSoon(t *testing.T) {
-	testenv.Plainly(t, "it is about times")
-	nodes := form(t, 3)
-	var took []time.Duration
-	for range testenv.Often(5, 1) {
-		old := leading(nodes...)
-		rest := without(nodes, old)
-		old.kill()
-		took = append(took, wait(t, "a new leader", func() bool { return leading(rest...) != nil }))
-		if err := old.start(); err != nil {
-			t.Fatal(err)
+	virtually(t, func(t *testing.T) {
+		testenv.SkipUnderRace(t, "it is about times")
+		nodes := form(t, 3)
+		var took []time.Duration
+		for range 5 {
+			old := leading(nodes...)
+			rest := without(nodes, old)
+			old.kill()
+			took = append(took, wait(t, "a new leader", func() bool { return leading(rest...) != nil }))
+			if err := old.start(); err != nil {
+				t.Fatal(err)
+			}
+			ready(t, old)
+			settled(t, nodes...)
 		}
-		ready(t, old)
-		settled(t, nodes...)
-	}
-	slices.Sort(took)
-	t.Logf("elections took %v", took)
-	if median := took[len(took)/2]; testenv.Soak() && median > testTimeout*2/5 {
-		t.Errorf("the median of elections' times is %v", median)
-	}
+		slices.Sort(took)
+		t.Logf("elections took %v", took)
+		if median := took[len(took)/2]; median > testTimeout*2/5 {
+			t.Errorf("the median of elections' times is %v", median)
+		}
+	})
 }
 
 // causer wraps an error as the decoder of Raft's replies does.

@@ -23,121 +23,124 @@ func copyOf(t *testing.T, x *testNode, join ...string) *testNode {
 
 // TestTwinIsRefused: of two processes on copies of one directory the second is refused while the first lives, wherever the first leads, follows or is alone.
 func TestTwinIsRefused(t *testing.T) {
-	t.Parallel()
-	lone := newTestNode(t).mustStart()
-	ready(t, lone)
-	lone.stop()
-	twin := copyOf(t, lone)
-	lone.mustStart()
-	if err := twin.start(); !errors.Is(err, ErrTwin) {
-		t.Fatalf("the copy of a lone node answers %v", err)
-	}
-
-	nodes := form(t, 3)
-	for _, leads := range []bool{true, false} {
-		x := leading(nodes...)
-		if !leads {
-			x = without(nodes, x)[0]
-		}
-		others := without(nodes, x)
-		x.stop()
-		twin := copyOf(t, x, others[0].addr())
-		x.port = freePort(t) // the directory does not know where the node is now
-		x.mustStart()
-		ready(t, x)
-		settled(t, nodes...)
+	virtually(t, func(t *testing.T) {
+		lone := newTestNode(t).mustStart()
+		ready(t, lone)
+		lone.stop()
+		twin := copyOf(t, lone)
+		lone.mustStart()
 		if err := twin.start(); !errors.Is(err, ErrTwin) {
-			t.Fatalf("a copy answers %v while the node lives", err)
+			t.Fatalf("the copy of a lone node answers %v", err)
 		}
-		settled(t, nodes...)
 
-		// Once the node is gone, the copy may be it, at once.
-		x.kill()
-		twin.mustStart()
-		nodes = append(others, twin)
-		settledAnew(t, nodes...)
-	}
+		nodes := form(t, 3)
+		for _, leads := range []bool{true, false} {
+			x := leading(nodes...)
+			if !leads {
+				x = without(nodes, x)[0]
+			}
+			others := without(nodes, x)
+			x.stop()
+			twin := copyOf(t, x, others[0].addr())
+			x.port = testNet.FreePort() // the directory does not know where the node is now
+			x.mustStart()
+			ready(t, x)
+			settled(t, nodes...)
+			if err := twin.start(); !errors.Is(err, ErrTwin) {
+				t.Fatalf("a copy answers %v while the node lives", err)
+			}
+			settled(t, nodes...)
+
+			// Once the node is gone, the copy may be it, at once.
+			x.kill()
+			twin.mustStart()
+			nodes = append(others, twin)
+			settledAnew(t, nodes...)
+		}
+	})
 }
 
 // TestTwinGetsNoLease: a copy that could not see that its node lives ends when it asks for a lease, and the node does not notice.
 func TestTwinGetsNoLease(t *testing.T) {
-	t.Parallel()
-	nodes := form(t, 3)
-	for _, leads := range []bool{false, true} {
-		x := leading(nodes...)
-		if !leads {
-			x = without(nodes, x)[0]
-		}
-		others := without(nodes, x)
-		x.stop()
-		twin := copyOf(t, x, others[0].addr())
-		x.mustStart()
-		ready(t, x)
-		settled(t, nodes...)
-		wait(t, "the leader that is wanted", func() bool {
-			now := leading(nodes...)
-			if now != nil && leads != (now == x) {
-				_ = now.node.cons.Load().LeadershipTransfer().Error()
+	virtually(t, func(t *testing.T) {
+		nodes := form(t, 3)
+		for _, leads := range []bool{false, true} {
+			x := leading(nodes...)
+			if !leads {
+				x = without(nodes, x)[0]
 			}
-			return now != nil && leads == (now == x)
-		})
-		// The copy has a vote. Together with a node whose log lags, that would be a majority, which only RefuseTwin prevents.
-		wait(t, "all logs to be ahead of the copy's", func() bool {
-			last := x.node.cons.Load().LastIndex()
-			return !slices.ContainsFunc(others, func(o *testNode) bool { return o.node.cons.Load().LastIndex() != last })
-		})
-		incarnation, self := x.node.dir.Incarnation(), x.node.Self()
-		twin.blind = true
-		twin.mustStart()
-		wait(t, "the copy to give up", func() bool { return twin.node.Err() != nil })
-		if err := twin.node.Err(); !errors.Is(err, ErrTwin) {
-			t.Fatalf("the copy gives up as %v", err)
+			others := without(nodes, x)
+			x.stop()
+			twin := copyOf(t, x, others[0].addr())
+			x.mustStart()
+			ready(t, x)
+			settled(t, nodes...)
+			wait(t, "the leader that is wanted", func() bool {
+				now := leading(nodes...)
+				if now != nil && leads != (now == x) {
+					_ = now.node.cons.Load().LeadershipTransfer().Error()
+				}
+				return now != nil && leads == (now == x)
+			})
+			// The copy has a vote. Together with a node whose log lags, that would be a majority, which only RefuseTwin prevents.
+			wait(t, "all logs to be ahead of the copy's", func() bool {
+				last := x.node.cons.Load().LastIndex()
+				return !slices.ContainsFunc(others, func(o *testNode) bool { return o.node.cons.Load().LastIndex() != last })
+			})
+			incarnation, self := x.node.dir.Incarnation(), x.node.Self()
+			twin.blind = true
+			twin.mustStart()
+			wait(t, "the copy to give up", func() bool { return twin.node.Err() != nil })
+			if err := twin.node.Err(); !errors.Is(err, ErrTwin) {
+				t.Fatalf("the copy gives up as %v", err)
+			}
+			twin.kill()
+			if !x.leased() || x.node.Err() != nil {
+				t.Errorf("the node has a lease: %v; it fails as %v", x.leased(), x.node.Err())
+			}
+			m := others[0].node.Map()
+			if n := m.Node(m.IndexOf(self)); n.Incarnation != incarnation || n.Addr != x.addr() {
+				t.Errorf("the map has the node at %s, start %d; it is at %s, start %d", n.Addr, n.Incarnation, x.addr(), incarnation)
+			}
+			settled(t, nodes...)
 		}
-		twin.kill()
-		if !x.leased() || x.node.Err() != nil {
-			t.Errorf("the node has a lease: %v; it fails as %v", x.leased(), x.node.Err())
-		}
-		m := others[0].node.Map()
-		if n := m.Node(m.IndexOf(self)); n.Incarnation != incarnation || n.Addr != x.addr() {
-			t.Errorf("the map has the node at %s, start %d; it is at %s, start %d", n.Addr, n.Incarnation, x.addr(), incarnation)
-		}
-		settled(t, nodes...)
-	}
+	})
 }
 
 // TestReturnedBackup: a node whose directory knows nothing of its latest start is a member again, though its clock is wrong.
 func TestReturnedBackup(t *testing.T) {
-	t.Parallel()
-	nodes := form(t, 3)
-	x := without(nodes, leading(nodes...))[0]
-	x.stop()
-	backup := copyOf(t, x)
-	d, err := OpenDir(x.dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	later := nextIncarnation(0, time.Now().Add(time.Hour))
-	if err := errors.Join(d.outgrow(later), d.Close()); err != nil {
-		t.Fatal(err)
-	}
-	x.mustStart()
-	ready(t, x)
-	settled(t, nodes...)
-	x.kill()
+	virtually(t, func(t *testing.T) {
+		nodes := form(t, 3)
+		x := without(nodes, leading(nodes...))[0]
+		x.stop()
+		backup := copyOf(t, x)
+		d, err := OpenDir(x.dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		later := nextIncarnation(0, time.Now().Add(time.Hour))
+		if err := errors.Join(d.outgrow(later), d.Close()); err != nil {
+			t.Fatal(err)
+		}
+		x.mustStart()
+		ready(t, x)
+		settled(t, nodes...)
+		x.kill()
 
-	x.dir = backup.dir
-	x.mustStart()
-	wait(t, "the node to learn of the later start", func() bool { return x.node.Err() != nil })
-	if err := x.node.Err(); !errors.Is(err, ErrStartAnew) {
-		t.Fatalf("it ends as %v", err)
-	}
-	x.stop()
-	x.mustStart()
-	ready(t, x)
-	settled(t, nodes...)
-	if x.node.dir.Incarnation() <= later {
-		t.Error("it is an earlier start than the one that it learnt of")
-	}
+		x.dir = backup.dir
+		x.mustStart()
+		wait(t, "the node to learn of the later start", func() bool { return x.node.Err() != nil })
+		if err := x.node.Err(); !errors.Is(err, ErrStartAnew) {
+			t.Fatalf("it ends as %v", err)
+		}
+		x.stop()
+		x.mustStart()
+		ready(t, x)
+		settled(t, nodes...)
+		if x.node.dir.Incarnation() <= later {
+			t.Error("it is an earlier start than the one that it learnt of")
+		}
+	})
 }
 
 // TestIncarnations: each start has a larger one, whatever the clock does, and two copies that start at the same moment differ.
@@ -161,69 +164,71 @@ func TestIncarnations(t *testing.T) {
 
 // TestMistakenForLeader: a node that led before it was killed is no twin of itself, though others take it for the leader for as long as nobody leads.
 func TestMistakenForLeader(t *testing.T) {
-	t.Parallel()
-	x := newTestNode(t).mustStart()
-	y, disk := onBadDisk(t, x.addr())
-	z := newTestNode(t, x.addr()).mustStart()
-	nodes := []*testNode{x, y, z}
-	ready(t, nodes...)
-	settled(t, nodes...)
-	wait(t, "the first node to lead", func() bool {
-		if now := leading(nodes...); now != nil && now != x {
-			now.node.Resign(t.Context())
+	virtually(t, func(t *testing.T) {
+		x := newTestNode(t).mustStart()
+		y, disk := onBadDisk(t, x.addr())
+		z := newTestNode(t, x.addr()).mustStart()
+		nodes := []*testNode{x, y, z}
+		ready(t, nodes...)
+		settled(t, nodes...)
+		wait(t, "the first node to lead", func() bool {
+			if now := leading(nodes...); now != nil && now != x {
+				now.node.Resign(t.Context())
+			}
+			return leading(nodes...) == x
+		})
+		z.kill()
+		mend := disk.fail(nil)
+		defer mend()
+		x.kill()
+		x.mustStart()
+		began := Mono()
+		wait(t, "a time without a leader", func() bool { return x.node.Err() != nil || Mono()-began > 2*mistakenFor*testTimeout })
+		if err := x.node.Err(); err != nil {
+			t.Fatalf("the node gives up as %v", err)
 		}
-		return leading(nodes...) == x
+		mend()
+		ready(t, x)
 	})
-	z.kill()
-	mend := disk.fail(nil)
-	defer mend()
-	x.kill()
-	x.mustStart()
-	began := Mono()
-	wait(t, "a time without a leader", func() bool { return x.node.Err() != nil || Mono()-began > 2*mistakenFor*testTimeout })
-	if err := x.node.Err(); err != nil {
-		t.Fatalf("the node gives up as %v", err)
-	}
-	mend()
-	ready(t, x)
 }
 
 // TestOtherNodeTimeout: a node with another node timeout than those that serve is told so before it opens a port, whether it is a member or is to join.
 // Where nobody serves any more it may start.
 func TestOtherNodeTimeout(t *testing.T) {
-	t.Parallel()
-	nodes := form(t, 3)
-	member, rest := nodes[2], nodes[:2]
-	wait(t, "the node to know where the others are", func() bool {
-		peers := map[ring.NodeID]string{}
-		_, err := member.node.dir.read(peersFile, &peers)
-		return err == nil && len(peers) == 2
-	})
-	member.stop()
-	ask := func(dir string, timeout time.Duration, join ...string) error {
-		d, err := OpenDir(dir)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer d.Close()
-		id := bus.Identity{ClusterID: d.ClusterID, NodeID: string(d.NodeID()), Secret: testSecret}
-		return d.RefuseTwin(t.Context(), id, join, timeout)
-	}
-	for name, c := range map[string]struct {
-		dir  string
-		join []string
-	}{"a member": {member.dir, nil}, "a new node": {t.TempDir(), []string{rest[0].addr()}}} {
-		if err := ask(c.dir, testTimeout, c.join...); err != nil {
-			t.Errorf("%s with the same timeout: %v", name, err)
-		}
-		wait(t, name+" with another timeout to be told so", func() bool {
-			return errors.Is(ask(c.dir, 2*testTimeout, c.join...), ErrNodeTimeout) // the others may be without a leader for a moment
+	virtually(t, func(t *testing.T) {
+		nodes := form(t, 3)
+		member, rest := nodes[2], nodes[:2]
+		wait(t, "the node to know where the others are", func() bool {
+			peers := map[ring.NodeID]string{}
+			_, err := member.node.dir.read(peersFile, &peers)
+			return err == nil && len(peers) == 2
 		})
-	}
-	for _, x := range rest {
-		x.stop()
-	}
-	if err := ask(member.dir, 2*testTimeout); err != nil {
-		t.Errorf("it may not start after the others have ended: %v", err)
-	}
+		member.stop()
+		ask := func(dir string, timeout time.Duration, join ...string) error {
+			d, err := OpenDir(dir)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer d.Close()
+			id := bus.Identity{ClusterID: d.ClusterID, NodeID: string(d.NodeID()), Network: testNet, Secret: testSecret}
+			return d.RefuseTwin(t.Context(), id, join, timeout)
+		}
+		for name, c := range map[string]struct {
+			dir  string
+			join []string
+		}{"a member": {member.dir, nil}, "a new node": {t.TempDir(), []string{rest[0].addr()}}} {
+			if err := ask(c.dir, testTimeout, c.join...); err != nil {
+				t.Errorf("%s with the same timeout: %v", name, err)
+			}
+			wait(t, name+" with another timeout to be told so", func() bool {
+				return errors.Is(ask(c.dir, 2*testTimeout, c.join...), ErrNodeTimeout) // the others may be without a leader for a moment
+			})
+		}
+		for _, x := range rest {
+			x.stop()
+		}
+		if err := ask(member.dir, 2*testTimeout); err != nil {
+			t.Errorf("it may not start after the others have ended: %v", err)
+		}
+	})
 }

@@ -14,7 +14,8 @@ import (
 
 // TestVotesOfLeavers holds that nodes which leave can end, and that the others can decide then: whoever else leaves, is drained or is down.
 func TestVotesOfLeavers(t *testing.T) {
-	testenv.Plainly(t, "it is pure, and on one goroutine")
+	testenv.CheckOnly(t, "it computes for seconds")
+	testenv.SkipUnderRace(t, "it is pure, and on one goroutine")
 	rng := rand.New(rand.NewPCG(23, 1))
 	for nodes := 1; nodes <= 6; nodes++ {
 		for range 5000 {

@@ -13,11 +13,11 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/ringcache/ringcache/internal/bus"
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/testenv/memnet"
 	"github.com/ringcache/ringcache/ring"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(testenv.AfterProbes{M: m}) }
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const (
 	testTimeout = time.Second
@@ -32,11 +32,19 @@ type peer struct {
 	list *List
 }
 
-// freeAddr finds an address that is free for TCP and UDP.
-func freeAddr(t *testing.T) string {
+// testNet is the network of the test that runs in [virtually].
+var testNet *memnet.Network
+
+// virtually runs a test of whole nodes in virtual time, on a network in memory. Such tests are not parallel.
+func virtually(t *testing.T, fn func(*testing.T)) {
 	t.Helper()
-	return net.JoinHostPort("127.0.0.1", strconv.Itoa(testenv.FreePort(t)))
+	memnet.Test(t, func(t *testing.T, n *memnet.Network) {
+		testNet = n
+		fn(t)
+	})
 }
+
+func freeAddr() string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(testNet.FreePort())) }
 
 // refusals fails the test when the sieve keeps back what a node has sent.
 type refusals struct{ t *testing.T }
@@ -50,7 +58,7 @@ func (r refusals) Write(p []byte) (int, error) {
 
 func start(t *testing.T, id ring.NodeID, addr, cluster, secret string, peers ...string) *peer {
 	t.Helper()
-	b, err := bus.Listen(addr, bus.Identity{ClusterID: func() string { return cluster }, NodeID: string(id), Secret: []byte(secret)}, nil)
+	b, err := bus.Listen(addr, bus.Identity{ClusterID: func() string { return cluster }, NodeID: string(id), Secret: []byte(secret), Network: testNet}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -105,9 +113,9 @@ func wait(t *testing.T, what string, cond func() bool) time.Duration {
 func trio(t *testing.T, secret string) [3]*peer {
 	t.Helper()
 	var p [3]*peer
-	p[0] = start(t, ring.NewNodeID(), freeAddr(t), "c1", secret)
-	p[1] = start(t, ring.NewNodeID(), freeAddr(t), "c1", secret, p[0].addr)
-	p[2] = start(t, ring.NewNodeID(), freeAddr(t), "c1", secret, p[0].addr)
+	p[0] = start(t, ring.NewNodeID(), freeAddr(), "c1", secret)
+	p[1] = start(t, ring.NewNodeID(), freeAddr(), "c1", secret, p[0].addr)
+	p[2] = start(t, ring.NewNodeID(), freeAddr(), "c1", secret, p[0].addr)
 	wait(t, "all know all", func() bool {
 		for _, a := range p {
 			for _, b := range p {
@@ -122,85 +130,92 @@ func trio(t *testing.T, secret string) [3]*peer {
 }
 
 func TestDeathIsNoticed(t *testing.T) {
-	p := trio(t, "s")
-	m, _ := p[0].list.Lookup(p[2].id)
-	if m.Addr != "client:7000" || m.Bus != p[2].addr || m.Weight != 2 || m.Zone != "z" || m.Incarnation != 3 {
-		t.Errorf("a node is described as %+v", m)
-	}
-	p[2].stop(false)
-	took := wait(t, "the death is noticed", func() bool { return p[0].sees(p[2].id, Dead) && p[1].sees(p[2].id, Dead) })
-	t.Logf("a death noticed by both others after %v", took)
-	if took > 3*testTimeout {
-		t.Errorf("it took %v", took)
-	}
+	virtually(t, func(t *testing.T) {
+		p := trio(t, "s")
+		m, _ := p[0].list.Lookup(p[2].id)
+		if m.Addr != "client:7000" || m.Bus != p[2].addr || m.Weight != 2 || m.Zone != "z" || m.Incarnation != 3 {
+			t.Errorf("a node is described as %+v", m)
+		}
+		p[2].stop(false)
+		took := wait(t, "the death is noticed", func() bool { return p[0].sees(p[2].id, Dead) && p[1].sees(p[2].id, Dead) })
+		t.Logf("a death noticed by both others after %v", took)
+		if took > 3*testTimeout {
+			t.Errorf("it took %v", took)
+		}
+	})
 }
 
 func TestLeavingIsToldAtOnce(t *testing.T) {
-	p := trio(t, "")
-	p[2].stop(true)
-	took := wait(t, "the leaving is known", func() bool { return p[0].sees(p[2].id, Dead) && p[1].sees(p[2].id, Dead) })
-	t.Logf("a leaving known after %v", took)
+	virtually(t, func(t *testing.T) {
+		p := trio(t, "")
+		p[2].stop(true)
+		took := wait(t, "the leaving is known", func() bool { return p[0].sees(p[2].id, Dead) && p[1].sees(p[2].id, Dead) })
+		t.Logf("a leaving known after %v", took)
+	})
 }
 
 // TestLeavingAwaitsNobody: a node that leaves does not wait for answers that can't arrive any more.
 func TestLeavingAwaitsNobody(t *testing.T) {
-	var took []time.Duration
-	for range 5 { // the machine may be busy
+	virtually(t, func(t *testing.T) {
 		p := trio(t, "")
 		began := time.Now()
 		p[2].stop(true)
-		took = append(took, time.Since(began))
-		if took[len(took)-1] < testTimeout/5 { // for so long a ping waits for its answer
-			return
+		if took := time.Since(began); took >= testTimeout/5 { // the timeout of a ping
+			t.Errorf("leaving took %v", took)
 		}
-	}
-	t.Errorf("leaving took %v", took)
+	})
 }
 
 // TestRejoin: a node that was counted dead and is reachable again is found again by the others, who still know its address.
 func TestRejoin(t *testing.T) {
-	p := [2]*peer{}
-	a1, a2 := freeAddr(t), freeAddr(t)
-	p[0] = start(t, ring.NewNodeID(), a1, "c1", "", a2)
-	id := ring.NewNodeID()
-	p[1] = start(t, id, a2, "c1", "")
-	wait(t, "they meet", func() bool { return p[0].sees(id, Alive) && p[1].sees(p[0].id, Alive) })
-	p[1].stop(false)
-	wait(t, "the death is noticed", func() bool { return p[0].sees(id, Dead) })
-	back := start(t, id, a2, "c1", "")
-	took := wait(t, "they meet again", func() bool { return p[0].sees(id, Alive) && back.sees(p[0].id, Alive) })
-	t.Logf("met again after %v", took)
+	virtually(t, func(t *testing.T) {
+		p := [2]*peer{}
+		a1, a2 := freeAddr(), freeAddr()
+		p[0] = start(t, ring.NewNodeID(), a1, "c1", "", a2)
+		id := ring.NewNodeID()
+		p[1] = start(t, id, a2, "c1", "")
+		wait(t, "they meet", func() bool { return p[0].sees(id, Alive) && p[1].sees(p[0].id, Alive) })
+		p[1].stop(false)
+		wait(t, "the death is noticed", func() bool { return p[0].sees(id, Dead) })
+		back := start(t, id, a2, "c1", "")
+		took := wait(t, "they meet again", func() bool { return p[0].sees(id, Alive) && back.sees(p[0].id, Alive) })
+		t.Logf("met again after %v", took)
+	})
 }
 
 func TestComesBackAtAnotherAddress(t *testing.T) {
-	p := trio(t, "")
-	id := p[2].id
-	p[2].stop(false)
-	addr := freeAddr(t)
-	start(t, id, addr, "c1", "", p[0].addr)
-	took := wait(t, "the new address is known", func() bool {
-		m, _ := p[1].list.Lookup(id)
-		return m.Bus == addr && m.State == Alive
+	virtually(t, func(t *testing.T) {
+		p := trio(t, "")
+		id := p[2].id
+		p[2].stop(false)
+		addr := freeAddr()
+		start(t, id, addr, "c1", "", p[0].addr)
+		took := wait(t, "the new address is known", func() bool {
+			m, _ := p[1].list.Lookup(id)
+			return m.Bus == addr && m.State == Alive
+		})
+		t.Logf("new address known after %v", took)
 	})
-	t.Logf("new address known after %v", took)
 }
 
 func TestClustersStayApart(t *testing.T) {
-	a := start(t, ring.NewNodeID(), freeAddr(t), "c1", "s")
-	b := start(t, ring.NewNodeID(), freeAddr(t), "c2", "s", a.addr)
-	over := time.After(testTimeout)
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		select {
-		case <-over:
-			return
-		case <-tick.C:
-			if len(a.list.Members()) != 1 || len(b.list.Members()) != 1 {
-				t.Fatal("nodes of two clusters know each other")
+	virtually(t, func(t *testing.T) {
+		a := start(t, ring.NewNodeID(), freeAddr(), "c1", "s")
+		b := start(t, ring.NewNodeID(), freeAddr(), "c2", "s", a.addr)
+		over := time.After(testTimeout)
+		tick := time.NewTicker(5 * time.Millisecond)
+		defer tick.Stop()
+		for {
+			select {
+			case <-over:
+				return
+			case <-tick.C:
+				if len(a.list.Members()) != 1 || len(b.list.Members()) != 1 {
+					t.Fatal("nodes of two clusters know each other")
+				}
 			}
 		}
-	}
+	})
 }
 
 func TestMetaLimits(t *testing.T) {

@@ -120,32 +120,34 @@ func TestSieve(t *testing.T) {
 
 // TestStrangersCannotEndANode: a node without a secret takes what strangers send on its port, and lives on.
 func TestStrangersCannotEndANode(t *testing.T) {
-	p := start(t, ring.NewNodeID(), freeAddr(t), "c1", "")
-	udp, err := net.Dial("udp", p.addr)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer udp.Close()
-	stranger := bus.Identity{ClusterID: func() string { return "c1" }, NodeID: "stranger"}
-	for name, bad := range badStreams {
-		nc, _, err := bus.Dial(t.Context(), p.addr, bus.KindGossip, stranger, "")
+	virtually(t, func(t *testing.T) {
+		p := start(t, ring.NewNodeID(), freeAddr(), "c1", "")
+		udp, err := testNet.ListenPacket(freeAddr())
 		if err != nil {
 			t.Fatal(err)
 		}
-		_ = nc.SetDeadline(time.Now().Add(patience))
-		if _, err := nc.Write(labelled(bad)); err != nil {
-			t.Fatal(err)
+		defer udp.Close()
+		stranger := bus.Identity{ClusterID: func() string { return "c1" }, NodeID: "stranger", Network: testNet}
+		for name, bad := range badStreams {
+			nc, _, err := bus.Dial(t.Context(), p.addr, bus.KindGossip, stranger, "")
+			if err != nil {
+				t.Fatal(err)
+			}
+			_ = nc.SetDeadline(time.Now().Add(patience))
+			if _, err := nc.Write(labelled(bad)); err != nil {
+				t.Fatal(err)
+			}
+			_, _ = io.Copy(io.Discard, nc) // until the node closes it
+			t.Log("sent", name)
+			_ = nc.Close()
 		}
-		_, _ = io.Copy(io.Discard, nc) // until the node closes it
-		t.Log("sent", name)
-		_ = nc.Close()
-	}
-	wait(t, "a good message comes through after all bad ones", func() bool {
-		for _, bad := range badPackets {
-			_, _ = udp.Write(labelled(bad))
-		}
-		_, _ = udp.Write(labelled(newcomer))
-		return p.list.ml.NumMembers() == 2
+		wait(t, "a good message comes through after all bad ones", func() bool {
+			for _, bad := range badPackets {
+				_, _ = udp.WriteTo(labelled(bad), p.bus.Addr())
+			}
+			_, _ = udp.WriteTo(labelled(newcomer), p.bus.Addr())
+			return p.list.ml.NumMembers() == 2
+		})
 	})
 }
 

@@ -22,8 +22,6 @@ const (
 	packetQueue = 256
 	// streamQueue bounds the accepted streams that memberlist has not yet taken; more are closed.
 	streamQueue = 16
-	// udpBuffer is the socket's receive buffer in bytes: a second of gossip of a large cluster.
-	udpBuffer = 2 << 20
 	// readPause is how long the reader waits after a failed read before it tries again.
 	readPause = 10 * time.Millisecond
 )
@@ -35,7 +33,7 @@ type transport struct {
 	label     string       // the cluster's id, where all that comes is read by a sieve first; "" if a secret proves it
 	refused   *log.Logger  // of what the sieve keeps back
 	unread    atomic.Int64 // see checkedConn
-	udp       *net.UDPConn
+	udp       net.PacketConn
 	packets   chan *memberlist.Packet
 	streams   chan net.Conn
 	done      chan struct{}
@@ -46,15 +44,10 @@ type transport struct {
 var _ memberlist.NodeAwareTransport = (*transport)(nil)
 
 func newTransport(l *bus.Listener, advertise, cluster string, log *log.Logger) (*transport, error) {
-	at, err := net.ResolveUDPAddr("udp", l.Addr().String())
+	udp, err := l.Identity().Net().ListenPacket(l.Addr().String())
 	if err != nil {
 		return nil, fmt.Errorf("gossip: %w", err)
 	}
-	udp, err := net.ListenUDP("udp", at)
-	if err != nil {
-		return nil, fmt.Errorf("gossip: %w", err)
-	}
-	_ = udp.SetReadBuffer(udpBuffer) // the system may allow less
 	t := &transport{
 		bus: l, advertise: advertise, udp: udp, refused: log,
 		packets: make(chan *memberlist.Packet, packetQueue),
@@ -86,7 +79,7 @@ func (t *transport) read() {
 	defer t.wg.Done()
 	buf := make([]byte, packetMax)
 	for {
-		n, from, err := t.udp.ReadFromUDP(buf)
+		n, from, err := t.udp.ReadFrom(buf)
 		if err != nil {
 			if errors.Is(err, net.ErrClosed) {
 				return

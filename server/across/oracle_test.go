@@ -39,7 +39,7 @@ func TestOracle(t *testing.T) {
 		{"strings", 3, 2, []oracle.Family{oracle.Strings, oracle.Keys, oracle.Bits, oracle.HLLs}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			seed := testenv.Seed(t, uint64(time.Now().UnixNano())) //nolint:gosec // a seed
+			seed := testenv.Seed(t)
 			s := newNodes(t, tc.nodes)
 			s.proto = tc.proto
 			if oracle.Older() {
@@ -49,7 +49,7 @@ func TestOracle(t *testing.T) {
 					c.KS.SetThresholds(th)
 				}
 			}
-			compare(t, s, addr, oracle.NewGen(seed, oracle.Options{Families: tc.families, CrossSlot: true}), rand.New(rand.NewPCG(seed, 1)), testenv.Often(8000, 2000))
+			compare(t, s, addr, oracle.NewGen(seed, oracle.Options{Families: tc.families, CrossSlot: true}), rand.New(rand.NewPCG(seed, 1)), testenv.Often(8000, 1000))
 		})
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/ringcache/ringcache/internal/testenv"
 	"github.com/ringcache/ringcache/server/store"
 )
 
@@ -76,7 +77,7 @@ func TestBitsGrowWithRoom(t *testing.T) {
 
 // TestBitsOfLongStrings counts and finds bits of strings of which most words are the same, against looking at each bit.
 func TestBitsOfLongStrings(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	for range 300 {
 		val := make([]byte, 1+rnd.IntN(400))

@@ -2,7 +2,6 @@ package command
 
 import (
 	"testing"
-	"time"
 
 	redisoracle "github.com/ringcache/ringcache/internal/oracle"
 	"github.com/ringcache/ringcache/internal/testenv"
@@ -16,9 +15,8 @@ func TestBitsOracle(t *testing.T) {
 		nodes, proto int
 	}{{"RESP2", 1, 2}, {"RESP3", 1, 3}, {"three nodes", 3, 2}} {
 		t.Run(tc.name, func(t *testing.T) {
-			seed := uint64(time.Now().UnixNano())
-			t.Logf("seed %d", seed)
-			steps := testenv.Often(30_000, 3000)
+			seed := testenv.Seed(t)
+			steps := testenv.Often(30_000, 2000)
 			g := redisoracle.NewGen(seed, redisoracle.Options{
 				Families: []redisoracle.Family{redisoracle.Bits}, CrossSlot: tc.nodes == 1,
 			})

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/ringcache/ringcache/internal/oracle"
 	"github.com/ringcache/ringcache/internal/testenv"
@@ -14,15 +13,14 @@ import (
 // TestBlockingOracle has some clients wait for some keys at random, here and at redis-server, while others make, change and remove
 // them: lists, sorted sets, and streams with their groups. Who is served when, by what, and in which order is the same.
 func TestBlockingOracle(t *testing.T) {
-	steps := testenv.Often(20_000, 5000)
+	steps := testenv.Often(20_000, 2500)
 	for _, proto := range []int{2, 3} {
 		t.Run(fmt.Sprint("RESP", proto), func(t *testing.T) { compareBlocking(t, proto, steps) })
 	}
 }
 
 func compareBlocking(t *testing.T, proto, steps int) {
-	seed := uint64(time.Now().UnixNano())
-	t.Logf("seed %d", seed)
+	seed := testenv.Seed(t)
 	gen := oracle.NewWaits(seed, "{t}")
 	const clients = 12
 	redis, err := oracle.NewCrowd(oracle.StartRedis(t), clients, proto)

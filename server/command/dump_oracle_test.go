@@ -12,6 +12,7 @@ import (
 	"time"
 
 	redisoracle "github.com/ringcache/ringcache/internal/oracle"
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // noise is n bytes that do not compress: the same for the same n.
@@ -133,7 +134,7 @@ func newer(payload []byte) []byte {
 // that goes on into its footer.)
 func TestSpoiltPayloadsAsRedis(t *testing.T) {
 	redis, cl := startRedis(t), newCluster(1)
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	taken, refused := 0, 0
 	for range 5000 {

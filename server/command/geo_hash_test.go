@@ -4,6 +4,8 @@ import (
 	"math"
 	"math/rand/v2"
 	"testing"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // The places of Redis's own documentation, and what redis-server 7.0.15 makes of them.
@@ -40,7 +42,7 @@ func TestGeoScores(t *testing.T) {
 
 // TestGeoCells: every place within a shape lies in one of the cells that are searched, and in no two of them.
 func TestGeoCells(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	near := func(x, limit, d float64) float64 { return max(-limit, min(limit, x+(rnd.Float64()-.5)*d)) }
 	inside := 0

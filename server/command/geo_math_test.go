@@ -30,9 +30,9 @@ func exactSinCos(x float64) (sin, cos *big.Float) {
 
 // TestGeoMathIsRounded: nearly all results are the floats next to the exact ones, and none is off by more than a hair.
 func TestGeoMathIsRounded(t *testing.T) {
-	testenv.Plainly(t, "arithmetic of one goroutine")
+	testenv.SkipUnderRace(t, "arithmetic of one goroutine")
 	const cases = 4000
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	wrong := map[string]int{}
 	check := func(name string, x, got float64, exact *big.Float) {

@@ -3,7 +3,6 @@ package command
 import (
 	"fmt"
 	"testing"
-	"time"
 
 	redisoracle "github.com/ringcache/ringcache/internal/oracle"
 	"github.com/ringcache/ringcache/internal/testenv"
@@ -18,7 +17,7 @@ func familyOracle(t *testing.T, family redisoracle.Family) {
 	for _, nodes := range []int{1, 3} {
 		for _, proto := range []int{2, 3} {
 			t.Run(fmt.Sprintf("%d nodes RESP%d", nodes, proto), func(t *testing.T) {
-				seed := uint64(time.Now().UnixNano())
+				seed := testenv.Seed(t)
 				steps := testenv.Often(20_000, 2_000)
 				t.Logf("seed %d", seed)
 				gen := redisoracle.NewGen(seed, redisoracle.Options{Families: []redisoracle.Family{family}})

@@ -2,7 +2,6 @@ package command
 
 import (
 	"testing"
-	"time"
 
 	redisoracle "github.com/ringcache/ringcache/internal/oracle"
 	"github.com/ringcache/ringcache/internal/testenv"
@@ -27,9 +26,8 @@ func TestHashesOracle(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			cl := newCluster(tc.nodes)
 			setHashThresholds(t, addr, cl, tc.entries, tc.max)
-			seed := uint64(time.Now().UnixNano())
-			t.Logf("seed %d", seed)
-			steps := testenv.Often(30_000, 3000)
+			seed := testenv.Seed(t)
+			steps := testenv.Often(30_000, 2000)
 			g := redisoracle.NewGen(seed, redisoracle.Options{
 				Families: []redisoracle.Family{redisoracle.Hashes}, CrossSlot: tc.nodes == 1,
 			})

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -16,7 +17,7 @@ func hashContents(it store.Item) string {
 	h := it.Hash()
 	fields := make([]string, 0, h.Stored())
 	h.EachExpiry(func(field, val store.Element, at int64) {
-		fields = append(fields, fmt.Sprintf("%q=%q until %d", field.Str, val.Str, at))
+		fields = append(fields, withLength(field.Str)+"="+withLength(val.Str)+" until "+strconv.FormatInt(at, 10))
 	})
 	slices.Sort(fields)
 	return strings.Join(fields, "\n")

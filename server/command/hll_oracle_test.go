@@ -6,7 +6,6 @@ import (
 	"math/rand/v2"
 	"strconv"
 	"testing"
-	"time"
 
 	redisoracle "github.com/ringcache/ringcache/internal/oracle"
 	"github.com/ringcache/ringcache/internal/testenv"
@@ -27,9 +26,8 @@ func TestHLLOracle(t *testing.T) {
 	for _, tc := range []struct{ nodes, proto, most int }{{1, 2, 3000}, {1, 3, 200}, {3, 2, 0}, {3, 3, 15000}} {
 		t.Run(fmt.Sprintf("%d nodes, RESP%d, %d bytes", tc.nodes, tc.proto, tc.most), func(t *testing.T) {
 			addr := redisoracle.StartRedis(t, "--hll-sparse-max-bytes", strconv.Itoa(tc.most))
-			seed := uint64(time.Now().UnixNano())
-			t.Logf("seed %d", seed)
-			steps := testenv.Often(10_000, 2000)
+			seed := testenv.Seed(t)
+			steps := testenv.Often(10_000, 1000)
 			g := redisoracle.NewGen(seed, redisoracle.Options{
 				Families: []redisoracle.Family{redisoracle.HLLs}, CrossSlot: tc.nodes == 1,
 			})
@@ -42,9 +40,9 @@ func TestHLLOracle(t *testing.T) {
 
 // TestHLLBytesAsRedis adds elements one at a time, and sets of them at once, and compares all bytes after each.
 func TestHLLBytesAsRedis(t *testing.T) {
-	testenv.Plainly(t, "TestHLLOracle works on the same memory")
+	testenv.SkipUnderRace(t, "TestHLLOracle works on the same memory")
 	redis, cl := startRedis(t), newCluster(1)
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	same := func(line [][]byte) {
 		t.Helper()

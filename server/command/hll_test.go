@@ -160,7 +160,7 @@ func FuzzHLL(f *testing.F) {
 // TestSparseAgainstRegisters changes sparse sketches in any order: they hold what plain registers hold, and searches that go on from the
 // last find what searches from the beginning find.
 func TestSparseAgainstRegisters(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	for range 300 {
 		var want registers
@@ -198,7 +198,7 @@ func TestSparseAgainstRegisters(t *testing.T) {
 }
 
 func TestDenseRegisters(t *testing.T) {
-	testenv.Plainly(t, "arithmetic of one goroutine")
+	testenv.SkipUnderRace(t, "arithmetic of one goroutine")
 	if msg := hllSelfTest(store.DefaultThresholds.HLLSparse); msg != "" {
 		t.Error(msg)
 	}
@@ -222,9 +222,7 @@ func TestDenseRegisters(t *testing.T) {
 
 // TestHLLDoesNotAllocate: elements that change nothing, those that change registers, and counting.
 func TestHLLDoesNotAllocate(t *testing.T) {
-	if testing.Short() {
-		t.Skip("many elements")
-	}
+	testenv.SkipUnderRace(t, "it counts allocations")
 	c := hllCtx(t, 1000, 100_000)
 	for _, key := range []string{"1000", "100000"} {
 		n := 0

@@ -4,6 +4,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // plainLCS works the table of lengths out number by number, and goes back through it as Redis does.
@@ -41,7 +43,7 @@ func plainLCS(a, b []byte) (length int, runs []lcsRange) {
 }
 
 func TestLCSByBits(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	text := func(letters int) []byte {
 		s := make([]byte, rnd.IntN(200))

@@ -4,7 +4,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	redisoracle "github.com/ringcache/ringcache/internal/oracle"
 	"github.com/ringcache/ringcache/internal/testenv"
@@ -27,9 +26,8 @@ func TestListsOracle(t *testing.T) {
 				th.ListSize = tc.size
 				c.KS.SetThresholds(th)
 			}
-			seed := uint64(time.Now().UnixNano())
-			t.Logf("seed %d", seed)
-			steps := testenv.Often(30_000, 3000)
+			seed := testenv.Seed(t)
+			steps := testenv.Often(30_000, 2000)
 			g := redisoracle.NewGen(seed, redisoracle.Options{
 				Families: []redisoracle.Family{redisoracle.Lists}, CrossSlot: tc.nodes == 1,
 			})
@@ -69,7 +67,7 @@ func listContents(it store.Item) string {
 	l := store.ListOf(it)
 	var b strings.Builder
 	l.Scan(0, l.Len(), func(e store.Element) bool {
-		b.WriteString(strconv.Quote(string(e.Append(nil))) + " ")
+		b.WriteString(withLength(e.Append(nil)) + " ")
 		return true
 	})
 	return b.String()

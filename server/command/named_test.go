@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	redisoracle "github.com/ringcache/ringcache/internal/oracle"
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // keywords are words that tell a row where its keys are, or look like it. As values and as keys they must not mislead it.
@@ -17,8 +18,7 @@ var keywords = strings.Fields("store STORE storedist streams STREAMS get by limi
 // TestOnlyNamedKeysAreTouched: a command looks up and changes no key but those that its row names, for which it is routed and locked, whatever
 // stands among its arguments.
 func TestOnlyNamedKeysAreTouched(t *testing.T) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := testenv.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 1))
 	gen := redisoracle.NewGen(seed, redisoracle.Options{CrossSlot: true, Families: []redisoracle.Family{
 		redisoracle.Strings, redisoracle.Keys, redisoracle.Hashes, redisoracle.Lists, redisoracle.Sets, redisoracle.Zsets, redisoracle.Geo,

@@ -6,9 +6,9 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	redisoracle "github.com/ringcache/ringcache/internal/oracle"
+	"github.com/ringcache/ringcache/internal/testenv"
 	"github.com/ringcache/ringcache/server/rdb"
 	"github.com/ringcache/ringcache/server/store"
 )
@@ -38,8 +38,7 @@ func newPackedPair(t *testing.T) *packedPair {
 		t.Fatal(err)
 	}
 	t.Cleanup(redis.Close)
-	seed := uint64(time.Now().UnixNano())
-	t.Logf("seed %d", seed)
+	seed := testenv.Seed(t)
 	return &packedPair{t: t, redis: redis, rnd: rand.New(rand.NewPCG(seed, 0)), p: store.NewPacked(nil)}
 }
 

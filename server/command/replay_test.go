@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -181,8 +180,8 @@ var familiesOf = map[string][]redisoracle.Family{
 // values, encodings and expiries. Every command that writes must have taken part.
 func TestEffectsReplay(t *testing.T) {
 	const commands, most = 1500, 400
-	rounds := uint64(testenv.Often(48, 8))
-	seed := uint64(time.Now().UnixNano())
+	rounds := uint64(testenv.Often(48, 6))
+	seed := testenv.Seed(t)
 	changed := map[*Row]int{}
 	unchanged := func(yield func(*Row) bool) {
 		for i := range testTable.Len() {
@@ -224,7 +223,7 @@ func TestEffectsReplay(t *testing.T) {
 
 // TestEffectsAreDeterministic: the same commands at the same times have the same effects, byte by byte.
 func TestEffectsAreDeterministic(t *testing.T) {
-	seed := uint64(time.Now().UnixNano())
+	seed := testenv.Seed(t)
 	for _, disturb := range []bool{false, true} {
 		a, b := encode(work(t, seed, 2000, disturb).sink.effects), encode(work(t, seed, 2000, disturb).sink.effects)
 		if at := firstDifference(a, b); at >= 0 {

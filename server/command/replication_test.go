@@ -61,10 +61,10 @@ func TestInfoReplication(t *testing.T) {
 // TestReplicationAsRedis compares with a redis-server that has a replica, and with that replica: the lines of INFO replication, and the
 // shape of ROLE. Numbers and addresses are their own.
 func TestReplicationAsRedis(t *testing.T) {
-	primary := startRedis(t)
+	primary := startRedis(t, "--repl-diskless-sync-delay", "0")
 	port := redisPort(t, primary)
-	replica := startRedis(t, "--replicaof", "127.0.0.1 "+port, "--repl-diskless-sync-delay", "0", "--repl-ping-replica-period", "1")
-	for end := time.Now().Add(20 * time.Second); ; {
+	replica := startRedis(t, "--replicaof", "127.0.0.1 "+port, "--repl-ping-replica-period", "1")
+	for end := time.Now().Add(time.Minute); ; {
 		primary.do("SET a b") // a replica acknowledges what is new
 		if strings.Contains(primary.do("INFO replication"), "state=online") && strings.Contains(primary.do("ROLE"), "*3\r\n$9") {
 			break

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	redisoracle "github.com/ringcache/ringcache/internal/oracle"
+	"github.com/ringcache/ringcache/internal/testenv"
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/server/rdb"
 	"github.com/ringcache/ringcache/server/resp"
@@ -123,8 +124,7 @@ func (f *fullShard) change() {
 // TestFullShardStandsAll: commands of all kinds in a shard that is full answer the error or do their work, and so does a replica that is full sooner. What
 // frees memory always works.
 func TestFullShardStandsAll(t *testing.T) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := testenv.Seed(t)
 	const arena, commands = 24 << 20, 40_000
 	f := newFullShard(t, seed, arena)
 	for !f.grow() {

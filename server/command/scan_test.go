@@ -2,12 +2,12 @@ package command
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"strconv"
 	"testing"
 
 	"pgregory.net/rapid"
 
+	"github.com/ringcache/ringcache/internal/testenv"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
@@ -43,7 +43,7 @@ func scanAll(t testing.TB, cl *cluster, options string, between func()) map[stri
 
 // TestScanGuarantee iterates over one to four nodes while keys come and go: what is there throughout comes exactly once.
 func TestScanGuarantee(t *testing.T) {
-	rapid.Check(t, func(rt *rapid.T) {
+	testenv.Property(t, 100, func(rt *rapid.T) {
 		cl := newCluster(rapid.IntRange(1, 4).Draw(rt, "nodes"))
 		stay := rapid.IntRange(0, 300).Draw(rt, "stay")
 		tag := rapid.SampledFrom([]string{"", "{t}"}).Draw(rt, "tag") // all over the cluster, or all in one slot
@@ -103,11 +103,12 @@ func TestScanCount(t *testing.T) {
 
 // TestScanCursors: any number is a cursor, and none does harm.
 func TestScanCursors(t *testing.T) {
+	rng := testenv.Rand(t)
 	cl := newCluster(2)
 	for i := range 100 {
 		cl.text(fmt.Sprintf("SET key%d v", i))
 	}
-	for _, cursor := range []uint64{1, scanEnd - 1, scanEnd, scanEnd + 1, 1 << 63, 1<<64 - 1, rand.Uint64(), rand.Uint64() >> 2} {
+	for _, cursor := range []uint64{1, scanEnd - 1, scanEnd, scanEnd + 1, 1 << 63, 1<<64 - 1, rng.Uint64(), rng.Uint64() >> 2} {
 		if reply := cl.text(fmt.Sprintf("SCAN %d COUNT 5", cursor)); reply[0] != '*' {
 			t.Errorf("SCAN %d: %q", cursor, reply)
 		}

@@ -46,8 +46,7 @@ func TestSetsAsRedis(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			steps := testenv.Often(6000, 800)
-			seed := uint64(time.Now().UnixNano())
-			t.Logf("seed %d", seed)
+			seed := testenv.Seed(t)
 			r := setRun{t: t, redis: startRedis(t), cl: newCluster(tc.nodes), packed: tc.entries > 0}
 			r.redis.run(args("CONFIG", "SET", "set-max-intset-entries", tc.ints)...)
 			if !redisoracle.Older() {

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // TestSortScores: what C's strtod makes of a text, all of it or nothing.
@@ -95,7 +97,7 @@ func TestSortedKeys(t *testing.T) {
 
 // TestPartialSort: the part that is asked for is that of the sorted whole, for many shapes of input.
 func TestPartialSort(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	for range 5000 {
 		a := make([]int, 1+rnd.IntN(200))

@@ -86,8 +86,8 @@ func TestCommandStatsFirstCall(t *testing.T) {
 	}
 }
 
-// TestCommandStatsConcurrent counts on several loops while others read and reset: nothing is lost that was counted after.
-func TestCommandStatsConcurrent(t *testing.T) {
+// TestConcurrentCommandStats counts on several loops while others read and reset: nothing is lost that was counted after.
+func TestConcurrentCommandStats(t *testing.T) {
 	g := NewStatsGroup(testTable)
 	ping := testTable.LookupName("ping")
 	stop := make(chan struct{})

@@ -11,7 +11,7 @@ import (
 
 // TestRandomRepliesInSteps has many random elements replied in steps: as many as are asked for, and different ones where that is wanted.
 func TestRandomRepliesInSteps(t *testing.T) {
-	testenv.Plainly(t, "one goroutine replies one at a time")
+	testenv.SkipUnderRace(t, "one goroutine replies one at a time")
 	const n = besideElements + 700
 	cl := newCluster(1)
 	var members, scored strings.Builder

@@ -3,7 +3,6 @@ package command
 import (
 	"bytes"
 	"fmt"
-	"math/rand/v2"
 	"regexp"
 	"strings"
 	"testing"
@@ -34,7 +33,7 @@ func TestStreamDumpAsRedis(t *testing.T) {
 		limits := *cl.nodes[0].KS.Thresholds()
 		limits.StreamLength = 4
 		cl.nodes[0].KS.SetThresholds(limits)
-		seed := rand.Uint64() + uint64(round)
+		seed := testenv.Seed(t) + uint64(round)
 		g := redisoracle.NewGen(seed, redisoracle.Options{Families: []redisoracle.Family{redisoracle.Streams}, CrossSlot: true})
 		for step := range 1500 {
 			line := g.Next()

@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 var lagOf = regexp.MustCompile(`\$3\r\nlag\r\n(:-?\d+|\$-1)\r\n`)
@@ -36,7 +38,7 @@ func TestLag(t *testing.T) {
 		})
 	}
 	t.Run("random", func(t *testing.T) {
-		seed := rand.Uint64()
+		seed := testenv.Seed(t)
 		rnd := rand.New(rand.NewPCG(seed, 0))
 		for round := range 100 {
 			cl, last, known := newCluster(1), 0, 0

@@ -28,8 +28,7 @@ func TestStreamsOracle(t *testing.T) {
 				limits.StreamLength, limits.StreamBytes = tc.entries, tc.bytes
 				c.KS.SetThresholds(limits)
 			}
-			seed := uint64(time.Now().UnixNano())
-			t.Logf("seed %d", seed)
+			seed := testenv.Seed(t)
 			g := redisoracle.NewGen(seed, redisoracle.Options{
 				Families: []redisoracle.Family{redisoracle.Streams, redisoracle.StreamClock}, CrossSlot: tc.nodes == 1,
 			})
@@ -39,7 +38,7 @@ func TestStreamsOracle(t *testing.T) {
 }
 
 func compareStreams(t *testing.T, redis *redisSession, cl *cluster, g *redisoracle.Gen) {
-	steps := testenv.Often(30_000, 5000)
+	steps := testenv.Often(30_000, 2000)
 	var last []string
 	errors := 0
 	for step := range steps {

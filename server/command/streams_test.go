@@ -3,7 +3,6 @@ package command
 import (
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -53,7 +52,7 @@ func TestStreamEffectsInSmallNodes(t *testing.T) {
 		limits.StreamLength = 3
 		c.KS.SetThresholds(limits)
 	}
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	g := redisoracle.NewGen(seed, redisoracle.Options{
 		Families: []redisoracle.Family{redisoracle.Streams, redisoracle.StreamClock}, CrossSlot: true,
 	})

@@ -30,7 +30,7 @@ func TestOracle(t *testing.T) {
 		{"strings", 1, 2, redisoracle.Options{Families: []redisoracle.Family{redisoracle.Strings}, CrossSlot: true}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			seed := uint64(time.Now().UnixNano())
+			seed := testenv.Seed(t)
 			steps := testenv.Often(20000, 2000)
 			t.Logf("seed %d", seed)
 			cl := newCluster(tc.nodes)

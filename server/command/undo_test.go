@@ -33,7 +33,7 @@ type undoing struct {
 func TestUndo(t *testing.T) {
 	const transactions, most = 50, 300
 	rounds := uint64(testenv.Often(48, 6))
-	seed := uint64(time.Now().UnixNano()) //nolint:gosec // any bits will do
+	seed := testenv.Seed(t)
 	changed := map[*Row]int{}
 	var missing []*Row
 	for round := uint64(0); round < rounds || round < most && len(missing) > 0; round++ {

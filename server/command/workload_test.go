@@ -59,6 +59,9 @@ func contents(it store.Item) string {
 	return objectContents[it.Type()](it)
 }
 
+// withLength makes text unambiguous in a list. It costs much less than quoting.
+func withLength(text []byte) string { return strconv.Itoa(len(text)) + ":" + string(text) }
+
 // objectContents are contents of large collections.
 var objectContents = map[store.Type]func(store.Item) string{
 	store.TypeList:   listContents,

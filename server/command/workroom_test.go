@@ -35,8 +35,8 @@ func TestWorkroom(t *testing.T) {
 	}
 }
 
-// TestWorkroomKeepsItsOrder has a large need wait before small ones: they do not pass it by for ever.
-func TestWorkroomKeepsItsOrder(t *testing.T) {
+// TestConcurrentWorkroomKeepsItsOrder has a large need wait before small ones: they do not pass it by for ever.
+func TestConcurrentWorkroomKeepsItsOrder(t *testing.T) {
 	w := testWorkroom(100, testPatience)
 	w.Try(50)
 	large := make(chan bool)
@@ -51,8 +51,8 @@ func TestWorkroomKeepsItsOrder(t *testing.T) {
 	}
 }
 
-// TestWorkroomDoesNotLockUp has many runs grow beyond what there is for all, each holding some and needing more.
-func TestWorkroomDoesNotLockUp(t *testing.T) {
+// TestConcurrentWorkroomDoesNotLockUp has many runs grow beyond what there is for all, each holding some and needing more.
+func TestConcurrentWorkroomDoesNotLockUp(t *testing.T) {
 	const runs, most = 50, 20 << 20 // each needs most of it in the end
 	w := testWorkroom(24<<20, testPatience)
 	var wg sync.WaitGroup
@@ -90,8 +90,8 @@ func waitUntil(t *testing.T, what string, ok func() bool) {
 	}
 }
 
-// TestLCSAndKeysWaitForRoom has them find the workroom used up, and go on when there is some.
-func TestLCSAndKeysWaitForRoom(t *testing.T) {
+// TestConcurrentLCSAndKeysWaitForRoom has them find the workroom used up, and go on when there is some.
+func TestConcurrentLCSAndKeysWaitForRoom(t *testing.T) {
 	cl := newCluster(1)
 	for _, line := range []string{"SET {s}a ohmytext", "SET {s}b mynewtext"} {
 		cl.text(line)

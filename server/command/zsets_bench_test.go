@@ -7,16 +7,18 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringcache/ringcache/internal/testenv"
 	"github.com/ringcache/ringcache/server/store"
 )
 
 // zsetCtx has sorted sets: "small" of a hundred members, "ten" of ten, and "large" of n, with random scores.
 func zsetCtx(n int) *Ctx {
+	rng := rand.New(rand.NewPCG(1, 0))
 	c := newCluster(1).nodes[0]
 	c.KS = newKeyspaceWithoutSink()
 	c.Now, c.Out.Proto = testNow, 2
 	for i := range n {
-		score := strconv.FormatFloat(rand.Float64()*1e6, 'f', 3, 64)
+		score := strconv.FormatFloat(rng.Float64()*1e6, 'f', 3, 64)
 		if i < 100 {
 			runSet(c, words(fmt.Sprintf("ZADD small %s member:%06d", score, i)))
 		}
@@ -97,11 +99,12 @@ func TestZsetsDoNotAllocate(t *testing.T) {
 
 // TestZsetMemoryAsRedis: sorted sets take less memory than in redis-server.
 func TestZsetMemoryAsRedis(t *testing.T) {
+	rng := testenv.Rand(t)
 	redis, c := startRedis(t), newCluster(1).nodes[0]
 	for _, n := range []int{10, 129, 1000, 10_000} {
 		key := fmt.Sprint("z", n)
 		for i := range n {
-			line := args("ZADD", key, strconv.FormatFloat(rand.Float64()*1e6, 'g', -1, 64), fmt.Sprintf("member:%06d", i))
+			line := args("ZADD", key, strconv.FormatFloat(rng.Float64()*1e6, 'g', -1, 64), fmt.Sprintf("member:%06d", i))
 			redis.run(line...)
 			runSet(c, line)
 		}

@@ -36,8 +36,7 @@ func TestZsetsAsRedis(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			steps := testenv.Often(6000, 800)
-			seed := uint64(time.Now().UnixNano())
-			t.Logf("seed %d", seed)
+			seed := testenv.Seed(t)
 			redis, cl := startRedis(t), newCluster(tc.nodes)
 			redis.run(args("CONFIG", "SET", "zset-max-listpack-entries", tc.entries, "zset-max-listpack-value", tc.valueBytes)...)
 			redis.run(args("HELLO", tc.proto)...)

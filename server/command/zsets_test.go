@@ -3,11 +3,11 @@ package command
 import (
 	"fmt"
 	"math"
-	"math/rand/v2"
 	"strings"
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/decimal"
+	"github.com/ringcache/ringcache/internal/testenv"
 	"github.com/ringcache/ringcache/server/store"
 )
 
@@ -65,6 +65,7 @@ func TestZsetReplies(t *testing.T) {
 // TestZremrangebylexReplays: what a range of names finds where scores differ depends on how the set came to be. A copy that came to be
 // otherwise loses the same members.
 func TestZremrangebylexReplays(t *testing.T) {
+	rng := testenv.Rand(t)
 	removed := false
 	for range 50 {
 		cl := newCluster(1)
@@ -72,14 +73,14 @@ func TestZremrangebylexReplays(t *testing.T) {
 		th.ZsetEntries = 0
 		cl.nodes[0].KS.SetThresholds(th)
 		for range 300 {
-			cl.text(fmt.Sprintf("ZADD k %d m%d", rand.IntN(5), rand.IntN(400)))
+			cl.text(fmt.Sprintf("ZADD k %d m%d", rng.IntN(5), rng.IntN(400)))
 		}
 		whole := newCluster(1) // of another shape: members came in order
 		payload := bulk(t, cl.do(args("DUMP", "k")...))
 		whole.do(args("RESTORE", "k", 0, payload)...)
 		mark := len(cl.sinks[0].effects)
-		low := rand.IntN(400)
-		if reply := cl.text(fmt.Sprintf("ZREMRANGEBYLEX k [m%d (m%d", low, low+rand.IntN(300))); reply != ":0\r\n" {
+		low := rng.IntN(400)
+		if reply := cl.text(fmt.Sprintf("ZREMRANGEBYLEX k [m%d (m%d", low, low+rng.IntN(300))); reply != ":0\r\n" {
 			removed = true
 		}
 		for _, e := range cl.sinks[0].effects[mark:] {

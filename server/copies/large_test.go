@@ -15,7 +15,7 @@ import (
 // TestLargeCollectionsThatChange: large collections whose members change all the time are sent in pieces, too, and never at once: their slot's lock would be held for
 // as long as that takes. One that is emptied meanwhile keeps its expiry.
 func TestLargeCollectionsThatChange(t *testing.T) {
-	testenv.Plainly(t, "one goroutine does it all")
+	testenv.SkipUnderRace(t, "one goroutine does it all")
 	defer func(was int) { largeFrom = was }(largeFrom)
 	largeFrom = 64 << 10
 	w := newWalked(t)
@@ -101,7 +101,7 @@ func TestLargeCollectionEmptied(t *testing.T) {
 
 // TestLargeListsThatChange: a list that is used as a queue, at either end, is sent in pieces, and never at once. Effects that are taken back leave no trace.
 func TestLargeListsThatChange(t *testing.T) {
-	testenv.Plainly(t, "one goroutine does it all")
+	testenv.SkipUnderRace(t, "one goroutine does it all")
 	defer func(was int) { largeFrom = was }(largeFrom)
 	largeFrom = 16 << 10
 	ends := []string{"LPUSH list a b c", "RPUSH list d e f", "LPOP list", "RPOP list", "LPOP list 2", "RPOP list 2", "LMOVE list list RIGHT LEFT", "PEXPIREAT list 5000000000000"}

@@ -7,13 +7,14 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/ringcache/ringcache/internal/testenv"
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/replication"
 )
 
 // TestLentEffects: replicas get the same bytes, whether a stream keeps the argument of a request or a copy of it.
 func TestLentEffects(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	testenv.Property(t, 100, func(t *rapid.T) {
 		var copied, lending run
 		var id writeid.ID
 		if rapid.Bool().Draw(t, "of another node") {

@@ -42,9 +42,8 @@ func (k *copiedKeyspace) slotsOf(args []string) (slots []uint16) {
 
 // TestRandomParts has transactions of random commands exist, or not. Replicas have nothing of them before that is known.
 func TestRandomParts(t *testing.T) {
-	testenv.Plainly(t, "one goroutine does it all")
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	testenv.SkipUnderRace(t, "one goroutine does it all")
+	seed := testenv.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 2))
 	gen := oracle.NewGen(seed, oracle.Options{Families: []oracle.Family{ // without hashes and sets: what is undone may leave their elements in another order
 		oracle.Strings, oracle.Keys, oracle.Lists, oracle.Zsets, oracle.HLLs, oracle.Bits, oracle.Geo, oracle.Streams,

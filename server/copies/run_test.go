@@ -3,7 +3,6 @@ package copies
 import (
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -274,9 +273,8 @@ func TestRunsAreWhole(t *testing.T) {
 
 // TestRandomRunsAreWhole is TestRunsAreWhole for random commands, over one slot and several.
 func TestRandomRunsAreWhole(t *testing.T) {
-	testenv.Plainly(t, "one goroutine does it all")
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	testenv.SkipUnderRace(t, "one goroutine does it all")
+	seed := testenv.Seed(t)
 	gen := oracle.NewGen(seed, oracle.Options{Families: []oracle.Family{
 		oracle.Strings, oracle.Keys, oracle.Hashes, oracle.HashTTL, oracle.Lists, oracle.Sets, oracle.Zsets, oracle.HLLs, oracle.Bits, oracle.Geo,
 		oracle.Streams, oracle.Sort,
@@ -300,7 +298,7 @@ func TestRandomRunsAreWhole(t *testing.T) {
 // TestUnchangedIsKnownAfterAReset: a write of another node that has changed nothing is known to every replica that counts as equal, whatever becomes
 // of the stream. Sent again to the next primary, it would meet what the same client has written since.
 func TestUnchangedIsKnownAfterAReset(t *testing.T) {
-	testenv.Plainly(t, "one goroutine does it all")
+	testenv.SkipUnderRace(t, "one goroutine does it all")
 	for _, line := range []string{"DEL {a}none", "SETNX {a}there v", "PERSIST {a}there", "EXPIRE {a}dies 10 NX", "SMOVE {a}none {a}other x"} {
 		k := newCopiedKeyspace(t, 1<<20)
 		k.run(false, "SET", "{a}there", "1")

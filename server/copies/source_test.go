@@ -224,7 +224,7 @@ func TestWritesDuringAWalk(t *testing.T) {
 }
 
 func testWritesDuringAWalk(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 1))
 	w := newWalked(t)
 	gen := oracle.NewGen(seed, oracle.Options{CrossSlot: true, Families: []oracle.Family{
@@ -383,7 +383,7 @@ func TestCopyThatRefuses(t *testing.T) {
 // TestLargeCollectionsInPieces: a collection that is too large for one effect is sent in many, with its slot's lock given back between them; changes meanwhile
 // count; and one that changes all the time is sent at last.
 func TestLargeCollectionsInPieces(t *testing.T) {
-	testenv.Plainly(t, "one goroutine does it all")
+	testenv.SkipUnderRace(t, "one goroutine does it all")
 	defer func(was int) { largeFrom = was }(largeFrom)
 	largeFrom = 64 << 10
 	w := newWalked(t)

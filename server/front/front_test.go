@@ -12,19 +12,20 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // TestEcho has a thousand and more clients send random bytes in random pieces and compare what comes back.
 func TestEcho(t *testing.T) {
 	clients, size := 2000, 20_000
-	if testing.Short() {
+	if !testenv.Soak() {
 		clients = 200
 	}
 	var open atomic.Int64
 	h := &funcs{data: echo, close: func(*Conn, error) { open.Add(-1) }}
 	g, addr := start(t, Options{NewConn: func(*Conn) Handler { open.Add(1); return h }})
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := testenv.Seed(t)
 	var wg sync.WaitGroup
 	limit := make(chan struct{}, 64) // clients at work at once; the others stay connected
 	conns := make([]net.Conn, clients)
@@ -435,6 +436,7 @@ func TestCloseEverywhere(t *testing.T) {
 
 // TestReuse churns through descriptors: bytes for one connection must never reach the next one with its number.
 func TestReuse(t *testing.T) {
+	rng := testenv.Rand(t)
 	var wrong atomic.Int64
 	h := &funcs{data: func(c *Conn, p []byte) {
 		if c.User == nil {
@@ -446,7 +448,7 @@ func TestReuse(t *testing.T) {
 			}
 		}
 		echo(c, p)
-		if rand.IntN(3) == 0 {
+		if rng.IntN(3) == 0 {
 			c.Close(nil)
 		}
 	}}

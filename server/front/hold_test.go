@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // TestHold: output is written up to what is held, and goes on once it is released, byte for byte.
@@ -66,8 +68,7 @@ func expectNothing(t *testing.T, nc net.Conn) {
 
 // TestHoldAtRandom holds and releases in any order of sizes, with a peer that reads slowly.
 func TestHoldAtRandom(t *testing.T) {
-	seed := uint64(time.Now().UnixNano())
-	t.Logf("seed %d", seed)
+	seed := testenv.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	conns := make(chan *Conn, 1)
 	g, addr := start(t, Options{Loops: 1, NewConn: func(c *Conn) Handler {
@@ -77,7 +78,7 @@ func TestHoldAtRandom(t *testing.T) {
 	nc := dial(t, addr)
 	c, l := wait(t, conns), g.Loops()[0]
 	steps := 2000
-	if testing.Short() {
+	if !testenv.Soak() {
 		steps = 300
 	}
 	var want strings.Builder

@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"os/exec"
 	"runtime"
 	"strings"
 	"sync"
@@ -19,6 +18,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 const portable = false
@@ -38,7 +39,7 @@ func childMain() bool {
 
 // TestDescriptorsRunOut runs a server out of descriptors, in a process of its own.
 func TestDescriptorsRunOut(t *testing.T) {
-	cmd := exec.Command(os.Args[0])
+	cmd := testenv.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), "FRONT_TEST_CHILD=descriptors")
 	out, err := cmd.CombinedOutput()
 	if err != nil || !strings.Contains(string(out), "child: fine") {

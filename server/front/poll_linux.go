@@ -30,6 +30,9 @@ import (
 // Rejected: to yield the processor before each wait (sched_yield), and threads that do not interrupt others (SCHED_BATCH). Both answer some more requests where
 // all processors are busy, but the slowest replies take longer. Whoever prefers that can start a node with "chrt --batch 0".
 
+// Portable reports whether the portable transport is compiled in. This one serves only the system's sockets.
+const Portable = false
+
 const (
 	wakeEvent   = -1 // EpollEvent.Fd of the eventfd
 	asideEvent  = -2 // that of the set of connections that are served behind others; see aside_linux.go

@@ -32,6 +32,9 @@ const (
 	lastWriteTime = TickInterval
 )
 
+// Portable reports whether the portable transport is compiled in. It serves any net.Conn with a TCP or unix address.
+const Portable = true
+
 type poller struct {
 	woken chan struct{}
 	timer *time.Timer
@@ -126,8 +129,8 @@ type sock struct {
 }
 
 func detach(nc net.Conn) (sock, error) {
-	switch nc.(type) {
-	case *net.TCPConn, *net.UnixConn:
+	switch nc.LocalAddr().(type) {
+	case *net.TCPAddr, *net.UnixAddr:
 		return sock{nc: nc}, nil
 	}
 	return sock{}, errors.New("neither a TCP nor a unix connection")

@@ -4,12 +4,13 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // TestNumbering compares the bitmap of what is open with a set.
 func TestNumbering(t *testing.T) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := testenv.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 1))
 	n := numbering{origin: 7}
 	var open []uint64

@@ -1,15 +1,17 @@
 package logs
 
 import (
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"runtime"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 func newLog() (*Book, *slog.Logger) {
@@ -53,8 +55,19 @@ func TestHandler(t *testing.T) {
 	}
 }
 
+// randomText returns 26 characters of base 32.
+func randomText(rng *rand.Rand) string {
+	const alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"
+	text := make([]byte, 26)
+	for i := range text {
+		text[i] = alphabet[rng.IntN(len(alphabet))]
+	}
+	return string(text)
+}
+
 // TestFloods: whatever a flood looks like, the book keeps its last line and the rare lines before and in it, and takes no more memory.
 func TestFloods(t *testing.T) {
+	rng := testenv.Rand(t)
 	heap := func() int {
 		var m runtime.MemStats
 		runtime.GC()
@@ -63,7 +76,7 @@ func TestFloods(t *testing.T) {
 	}
 	for name, text := range map[string]func(i int) string{
 		"counted": func(i int) string { return fmt.Sprint("a script logs: line ", i) },
-		"random":  func(int) string { return "a script logs: " + rand.Text() },
+		"random":  func(int) string { return "a script logs: " + randomText(rng) },
 		"long":    func(i int) string { return fmt.Sprint("a script logs: ", i, strings.Repeat("x", maxText)) },
 	} {
 		before := heap()
@@ -101,9 +114,10 @@ func TestFloods(t *testing.T) {
 
 // TestEndlessKinds: a shelf stays within its bounds if each line is of a new kind.
 func TestEndlessKinds(t *testing.T) {
+	rng := testenv.Rand(t)
 	b, log := newLog()
 	for range 10_000 {
-		log.Warn(rand.Text())
+		log.Warn(randomText(rng))
 	}
 	for _, s := range []*shelf{b.mu.all, b.mu.warnings} {
 		if s.size > s.most || len(s.kinds) > maxKinds+int(levels) || len(s.families) > len(s.kinds) {

@@ -47,7 +47,7 @@ func TestQueries(t *testing.T) {
 // TestFollow: nodes log, flood, hang, die and start at random, and a reader goes from node to node. It sees no line twice, and is told the
 // exact number of those that it does not see.
 func TestFollow(t *testing.T) {
-	seed := testenv.Seed(t, 1)
+	seed := testenv.Seed(t)
 	for _, least := range []level{levelDebug, levelWarn} {
 		inCluster(t, 4, func(t *testing.T, c *cluster) {
 			random := rand.New(rand.NewPCG(seed, uint64(least)))

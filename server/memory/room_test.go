@@ -13,7 +13,7 @@ import (
 // TestMemoryFallsWhileWritesGoOn: maxmemory is lowered to a third. Until the keys have gone, writes of any size go on as room is made, and never more
 // than that: memory does not grow, and comes within its bound.
 func TestMemoryFallsWhileWritesGoOn(t *testing.T) {
-	testenv.Plainly(t, "one goroutine does it all")
+	testenv.SkipUnderRace(t, "one goroutine does it all")
 	for _, size := range []int{10, 16_000, 200_000} {
 		ks := store.New(store.Options{Hash: ring.NewHashKey().Func()})
 		defer ks.Close()

@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/ringcache/ringcache/internal/glob"
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // TestPatternsAgainstAll: the index finds just those patterns that are found by trying each.
@@ -19,7 +20,7 @@ func TestPatternsAgainstAll(t *testing.T) {
 		return rapid.Map(rapid.SliceOfN(rapid.SampledFrom(parts), 0, 5), func(p []string) string { return strings.Join(p, "") })
 	}
 	patterns, names := text("a", "a", "b", "*", "*", "?", "[", "]", "^", "-", `\`, long), text("a", "a", "b", "*", "]", `\`, long)
-	rapid.Check(t, func(t *rapid.T) {
+	testenv.Property(t, 100, func(t *rapid.T) {
 		var p Patterns[string]
 		all := map[string]bool{}
 		for _, pattern := range rapid.SliceOfN(patterns, 0, 100).Draw(t, "patterns") {

@@ -8,6 +8,8 @@ import (
 	"testing/iotest"
 
 	"pgregory.net/rapid"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 func someItem(t *rapid.T) *Item {
@@ -20,7 +22,7 @@ func someItem(t *rapid.T) *Item {
 
 // TestQueue: a queue has the bytes that were added and not dropped, never changes what it has shown, and keeps little when it is empty.
 func TestQueue(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	testenv.Property(t, 100, func(t *rapid.T) {
 		var q queue
 		var all, shown []byte
 		var shownAt uint64
@@ -51,7 +53,7 @@ func TestQueue(t *testing.T) {
 
 // TestReader: frames come out whole and as they were, however the bytes arrive.
 func TestReader(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	testenv.Property(t, 100, func(t *rapid.T) {
 		var all, got []byte
 		for _, it := range rapid.SliceOfN(rapid.Custom(someItem), 0, 8).Draw(t, "items") {
 			all = it.appendTo(all)

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"runtime"
 	"slices"
 	"strconv"
@@ -55,6 +54,7 @@ func TestOnceToEachNode(t *testing.T) {
 // TestBrokenConnections: while connections break all the time, a confirmed wish gets each item once, and a reply to a publisher orders what is published after it at
 // another node. Lost and Back alternate.
 func TestBrokenConnections(t *testing.T) {
+	rng := testenv.Rand(t)
 	c := newTestCluster(t, calm, "a", "b", "c")
 	nodes := c.startAll()
 	var ended atomic.Bool
@@ -63,7 +63,7 @@ func TestBrokenConnections(t *testing.T) {
 	defer ended.Store(true)
 	breaker.Go(func() {
 		for !ended.Load() {
-			time.Sleep(rand.N(8 * redialLeast))
+			time.Sleep(time.Duration(rng.Int64N(int64(8 * redialLeast))))
 			c.breakAll()
 			for _, n := range nodes { // so that the waits between dials do not grow
 				for _, s := range *n.sources.Load() {
@@ -83,11 +83,11 @@ func TestBrokenConnections(t *testing.T) {
 			l.want(t, Channel, channel, 1)
 		}
 		for range 4 {
-			bodies := make([]string, 1+rand.IntN(20))
+			bodies := make([]string, 1+rng.IntN(20))
 			for i := range bodies {
-				bodies[i] = fmt.Sprint(len(want)+i, strings.Repeat(".", rand.IntN(1+rand.IntN(2)*rand.IntN(5000))))
+				bodies[i] = fmt.Sprint(len(want)+i, strings.Repeat(".", rng.IntN(1+rng.IntN(2)*rng.IntN(5000))))
 			}
-			if n := nodes[rand.IntN(3)].loops[rand.IntN(2)].publish(t, channel, bodies...); n != len(hearers) {
+			if n := nodes[rng.IntN(3)].loops[rng.IntN(2)].publish(t, channel, bodies...); n != len(hearers) {
 				t.Fatalf("%d clients in round %d", n, round)
 			}
 			want = append(want, bodies...)

@@ -13,6 +13,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/ringcache/ringcache/internal/glob"
+	"github.com/ringcache/ringcache/internal/testenv"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/news"
 )
@@ -90,7 +91,7 @@ func TestAgainstModel(t *testing.T) {
 	}
 	// No channel matches two of these patterns, whose messages would have no certain order.
 	subscriptions := rapid.SampledFrom([]subscription{{news.Channel, "a"}, {news.Channel, "b"}, {news.Channel, ""}, {news.Shard, "a"}, {news.Pattern, "a*"}, {news.Pattern, "[b]"}})
-	rapid.Check(t, func(t *rapid.T) {
+	testenv.Property(t, 100, func(t *rapid.T) {
 		a, members, number := newAlone(), make([]*member, 4), 0
 		join := func(i int) {
 			members[i] = &member{client: client{proto: 2 + i%2}, has: map[subscription]bool{}}

@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // samples are strings that compress in different ways, or do not.
@@ -42,7 +44,7 @@ func samples(seed uint64) [][]byte {
 }
 
 func TestCompress(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	for i, s := range samples(seed) {
 		packed, ok := compress([]byte("head"), s, len(s)+len(s)/32+1)
 		if !ok || !bytes.HasPrefix(packed, []byte("head")) {

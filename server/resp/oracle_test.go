@@ -8,7 +8,6 @@ import (
 	"math/rand/v2"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -34,7 +33,7 @@ func startOracle(t *testing.T, flags ...string) *oracle {
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	o := &oracle{socket: filepath.Join(dir, "s"), older: version != testenv.Model}
-	cmd := exec.Command(path, append([]string{"--port", "0", "--unixsocket", o.socket, "--save", "", "--dir", dir}, flags...)...)
+	cmd := testenv.Command(path, append([]string{"--port", "0", "--unixsocket", o.socket, "--save", "", "--dir", dir}, flags...)...)
 	var log bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &log, &log
 	if err := cmd.Start(); err != nil {
@@ -143,7 +142,7 @@ func TestReaderLikeRedis(t *testing.T) {
 
 func TestReaderLikeRedisRandom(t *testing.T) {
 	o := startOracle(t)
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	defer func() {
 		if t.Failed() {
@@ -191,7 +190,7 @@ func TestReaderLikeRedisRandom(t *testing.T) {
 
 func TestDoubleLikeRedis(t *testing.T) {
 	o := startOracle(t)
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	var in []byte
 	want := map[int]*Writer{2: {Proto: 2}, 3: {Proto: 3}}

@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // collect feeds input in pieces that end at cuts and returns what Next answered. Each piece lies in memory of its own, which
@@ -185,7 +187,7 @@ func upTo(n int) []int {
 }
 
 func TestReaderRandom(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 1))
 	defer func() {
 		if t.Failed() {

@@ -34,8 +34,8 @@ func TestNothingRemains(t *testing.T) {
 	}
 }
 
-// TestManyAtOnce runs the same scripts on many goroutines, which share compiled code and libraries.
-func TestManyAtOnce(t *testing.T) {
+// TestConcurrentManyAtOnce runs the same scripts on many goroutines, which share compiled code and libraries.
+func TestConcurrentManyAtOnce(t *testing.T) {
 	e := New(Options{States: 4})
 	sources := []string{
 		`local t = {} for i = 1, 50 do t["k" .. i] = i end local n = 0 for k, v in pairs(t) do n = n + v end return n`,
@@ -132,8 +132,8 @@ func (s signals) Call([][]byte, int) []byte {
 
 func (signals) Allowed([][]byte) (allowed, known bool) { return false, false }
 
-// TestWaitingForAState has a run wait for another one, until its own context ends.
-func TestWaitingForAState(t *testing.T) {
+// TestConcurrentWaitingForAState has a run wait for another one, until its own context ends.
+func TestConcurrentWaitingForAState(t *testing.T) {
 	e := New(Options{States: 1})
 	running := make(signals)
 	busy, err := e.Compile([]byte("redis.call('x') while true do end"))

@@ -111,8 +111,8 @@ var endless = map[string]string{
 	"comparisons": `local mt = {} mt.__lt = function() while true do end end return setmetatable({}, mt) < setmetatable({}, mt)`,
 }
 
-// TestEndlessScripts stops scripts while they run, by a Stopper and by a context.
-func TestEndlessScripts(t *testing.T) {
+// TestConcurrentEndlessScripts stops scripts while they run, by a Stopper and by a context.
+func TestConcurrentEndlessScripts(t *testing.T) {
 	e := New(Options{Memory: 1 << 30})
 	for name, source := range endless {
 		t.Run(name, func(t *testing.T) {
@@ -199,8 +199,8 @@ func TestSlowCommands(t *testing.T) {
 	}
 }
 
-// TestOthersTurn counts how often others get the only processor while a long script runs.
-func TestOthersTurn(t *testing.T) {
+// TestConcurrentOthersTurn counts how often others get the only processor while a long script runs.
+func TestConcurrentOthersTurn(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	e := New(Options{})
 	s, err := e.Compile([]byte(`for i = 1, 1e6 do end`))

@@ -134,7 +134,7 @@ func TestRandomScripts(t *testing.T) {
 	}
 	defer c.Close()
 	e := New(Options{})
-	seed := testenv.Seed(t, 1)
+	seed := testenv.Seed(t)
 	failed := 0
 	for i := range testenv.Often(12000, 500) {
 		w := &writer{Rand: rand.New(rand.NewPCG(seed, uint64(i)))}

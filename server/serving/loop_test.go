@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/testenv"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/copies"
 	"github.com/ringcache/ringcache/server/front"
@@ -28,8 +29,7 @@ func (noEvents) Adopt(net.Conn, func(*front.Conn) front.Handler) {}
 
 // TestFollowsChangesOnly: a loop that has looked only at what each map changes has come to the same as one that has seen nothing but the last map.
 func TestFollowsChangesOnly(t *testing.T) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := testenv.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 1))
 	m := ring.NewMap()
 	m.Epoch, m.HashKey = 1, ring.NewHashKey()

@@ -1,9 +1,6 @@
 package store
 
-import (
-	"math"
-	"math/rand/v2"
-)
+import "math"
 
 // What is known about the use of a key serves OBJECT IDLETIME, OBJECT FREQ and eviction. It takes 24 bits of the entry
 // and, as in Redis, means one of two things at a time:
@@ -82,7 +79,7 @@ func (ks *Keyspace) touch(e entry, now int64) {
 		n := ks.decayed(was, now)
 		if n < 255 {
 			base := max(0, int64(n)-lfuInit)
-			if rand.Int64N(base*ks.lfuFactor.Load()+1) == 0 {
+			if ks.chance.below64(uint64(base*ks.lfuFactor.Load()+1)) == 0 {
 				n++
 			}
 		}

@@ -59,9 +59,9 @@ func setCompact(ks *Keyspace, i int) {
 // TestCompactionGivesMemoryBack: after nine tenths of the keys are deleted at random, maintenance leaves hardly more pages in use
 // than the rest would need in a new keyspace, the others are not resident, and no value has changed.
 func TestCompactionGivesMemoryBack(t *testing.T) {
-	testenv.Plainly(t, "one goroutine does it all")
+	testenv.SkipUnderRace(t, "one goroutine does it all")
 	keys := 300_000
-	if testing.Short() || raceEnabled {
+	if !testenv.Soak() || raceEnabled {
 		keys = 100_000
 	}
 	// Without poison, which would touch every page.
@@ -111,11 +111,11 @@ func TestCompactionGivesMemoryBack(t *testing.T) {
 	}
 }
 
-// TestMaintenanceBesideOthers: readers, writers, walks and expiry go on while maintenance moves what they use, and holds no lock
+// TestConcurrentMaintenanceBesideOthers: readers, writers, walks and expiry go on while maintenance moves what they use, and holds no lock
 // for long.
-func TestMaintenanceBesideOthers(t *testing.T) {
+func TestConcurrentMaintenanceBesideOthers(t *testing.T) {
 	keys, rounds := 60_000, 3
-	if testing.Short() || raceEnabled {
+	if !testenv.Soak() || raceEnabled {
 		keys, rounds = 10_000, 2
 	}
 	ks := New(Options{Hash: goodHash, Poison: true})
@@ -228,7 +228,7 @@ func holdBound() time.Duration {
 
 // TestMaintenanceStepsAreShort: no step of maintenance takes a time that a request would notice, though a slot be large.
 func TestMaintenanceStepsAreShort(t *testing.T) {
-	testenv.Plainly(t, "one goroutine does it all")
+	testenv.SkipUnderRace(t, "one goroutine does it all")
 	keys := 200_000
 	if raceEnabled {
 		keys /= 4

@@ -135,7 +135,7 @@ func (m *dictModel) compare() {
 // while its blocks are moved.
 func TestDictModel(t *testing.T) {
 	rounds := testenv.Often(60, 10)
-	m := newDictModel(t, modelSeed(t))
+	m := newDictModel(t, testenv.Seed(t))
 	for range rounds {
 		for range 1000 {
 			m.step()
@@ -181,7 +181,7 @@ func TestDictReleasesInSteps(t *testing.T) {
 
 // TestHashReleasesInSteps: a large hash whose fields expire goes a little at a time.
 func TestHashReleasesInSteps(t *testing.T) {
-	testenv.Plainly(t, "one goroutine does it all")
+	testenv.SkipUnderRace(t, "one goroutine does it all")
 	ks, r, fields := benchHash(100_000)
 	defer ks.Close()
 	for i, field := range fields {
@@ -201,7 +201,7 @@ func TestHashReleasesInSteps(t *testing.T) {
 // TestFieldsExpireInSteps: a hash of which many fields expire at once is emptied a little at a time, and all of it at once where none is
 // left.
 func TestFieldsExpireInSteps(t *testing.T) {
-	testenv.Plainly(t, "one goroutine does it all")
+	testenv.SkipUnderRace(t, "one goroutine does it all")
 	ks, r, fields := benchHash(100_000)
 	defer ks.Close()
 	for _, field := range fields[1:] {

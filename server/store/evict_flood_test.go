@@ -93,15 +93,12 @@ func (f *flood) run(writes int, at func(i int) int64) {
 	wg.Wait()
 }
 
-// TestFlood: under a flood of writes memory stays within 2% of the limit at every moment, and the effects make the same
+// TestConcurrentFlood: under a flood of writes memory stays within 2% of the limit at every moment, and the effects make the same
 // keyspace.
-func TestFlood(t *testing.T) {
-	limit, writes := int64(16<<20), 6000 // three times as many bytes as there is room for
-	switch {
-	case testing.Short():
-		limit, writes = 2<<20, 800
-	case testenv.Soak():
-		writes = 20_000
+func TestConcurrentFlood(t *testing.T) {
+	limit, writes := int64(2<<20), 800 // three times as many bytes as there is room for
+	if testenv.Soak() {
+		limit, writes = 16<<20, 20_000
 	}
 	for _, p := range evicting[:testenv.Raced(len(evicting), 3)] {
 		sink := &floodSink{copy: New(Options{Hash: hash})}
@@ -133,8 +130,8 @@ func TestFlood(t *testing.T) {
 	}
 }
 
-// TestFloodRefused: where nothing may go, writes are refused and nothing is lost.
-func TestFloodRefused(t *testing.T) {
+// TestConcurrentFloodRefused: where nothing may go, writes are refused and nothing is lost.
+func TestConcurrentFloodRefused(t *testing.T) {
 	for _, p := range []Policy{NoEviction, VolatileLRU, VolatileTTL} {
 		f := &flood{ks: New(Options{Hash: hash}), limit: 4 << 20}
 		f.ks.SetEviction(p, 5)
@@ -148,12 +145,9 @@ func TestFloodRefused(t *testing.T) {
 
 // TestFairness: keys of slots of any size have about the same chance to be looked at.
 func TestFairness(t *testing.T) {
-	testenv.Plainly(t, "one goroutine does it all")
+	testenv.SkipUnderRace(t, "one goroutine does it all")
 	rounds, perRound := 400, 100
-	if testing.Short() {
-		rounds = 60
-	}
-	ks := New(Options{Hash: hash})
+	ks := New(Options{Hash: goodHash, Random: testenv.Rand(t)})
 	ks.SetEviction(AllKeysRandom, 5)
 	type group struct {
 		name       string

@@ -41,7 +41,7 @@ func setLong(ks *Keyspace, slot uint16, key string, at int64) {
 // TestExpiredBeforeOthers: over the limit what has expired goes at once, however little it is, and no other key; where no key may
 // give way, too. What expired in the slots of others stays.
 func TestExpiredBeforeOthers(t *testing.T) {
-	testenv.Plainly(t, "one goroutine does it all")
+	testenv.SkipUnderRace(t, "one goroutine does it all")
 	even := func(slot uint16) bool { return slot%2 == 0 }
 	for p := NoEviction; p <= VolatileTTL; p++ {
 		ks := New(Options{Hash: hash})

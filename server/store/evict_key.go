@@ -1,15 +1,12 @@
 package store
 
-import (
-	"math"
-	"math/rand/v2"
-)
+import "math"
 
 // visit looks at a run of items from a random place of a slot on.
 func (e *evictor) visit(slot uint16, db int) {
 	e.slot, e.db = slot, db
 	e.ks.LockSlot(slot)
-	e.ks.sample(slot, db, rand.Uint64(), e.picks.run, e.lookFn)
+	e.ks.sample(slot, db, e.ks.chance.uint64(), e.picks.run, e.lookFn)
 	e.ks.UnlockSlot(slot)
 }
 
@@ -36,7 +33,7 @@ func (e *evictor) rank(it Item) (rank int64, ok bool) {
 	case e.policy == VolatileTTL:
 		return at, true
 	case e.policy.random():
-		return rand.Int64(), true
+		return int64(e.ks.chance.uint64() >> 1), true
 	}
 	used := e.ks.lastUse(it, e.now)
 	if e.policy.LFU() {

@@ -1,7 +1,6 @@
 package store
 
 import (
-	"math/rand/v2"
 	"sort"
 	"time"
 )
@@ -93,7 +92,7 @@ func (p *picks) weight(ks *Keyspace, slot uint16, db int) uint64 {
 // draw returns a slot and database with keys, or false where those it hit upon are gone.
 func (p *picks) draw(ks *Keyspace) (slot uint16, db int, ok bool) {
 	p.left--
-	r := rand.Uint64N(p.total())
+	r := ks.chance.below64(p.total())
 	slot = p.slots[sort.Search(len(p.ends)-1, func(i int) bool { return p.ends[i] > r })]
 	if len(p.dbs) == 1 {
 		return slot, p.dbs[0], ks.SlotLen(slot, p.dbs[0]) > 0
@@ -105,7 +104,7 @@ func (p *picks) draw(ks *Keyspace) (slot uint16, db int, ok bool) {
 	if sum == 0 {
 		return slot, 0, false
 	}
-	r = rand.Uint64N(sum)
+	r = ks.chance.below64(sum)
 	for _, db := range p.dbs {
 		w := p.weight(ks, slot, db)
 		if r < w {

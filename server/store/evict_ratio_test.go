@@ -46,12 +46,12 @@ type storeCache struct {
 }
 
 func newStoreCache(p Policy, decayMinutes, keys, size int) *storeCache {
-	c := &storeCache{ks: New(Options{Hash: hash}), size: int64(size), refs: make([]Ref, keys)}
+	c := &storeCache{ks: New(Options{Hash: goodHash, Random: rand.New(rand.NewPCG(1, 4))}), size: int64(size), refs: make([]Ref, keys)}
 	c.ks.SetEviction(p, defaultSamples)
 	c.ks.SetLFU(lfuLogFactor, decayMinutes)
 	for i := range c.refs {
 		key := fmt.Appendf(nil, "key:%d", i)
-		c.refs[i] = c.ks.Ref(uint16(hash(append([]byte("s"), key...))%Slots), 0, key)
+		c.refs[i] = c.ks.Ref(uint16(goodHash(append([]byte("s"), key...))%Slots), 0, key)
 	}
 	return c
 }
@@ -96,6 +96,7 @@ func (c *exactLRU) access(key int, _ int64) bool {
 type exactLFU struct {
 	size  int
 	decay bool
+	rng   *rand.Rand // of the counters that decay
 	at    map[int]*lfuKey
 	heap  lfuHeap
 }
@@ -135,7 +136,7 @@ func (c *exactLFU) access(key int, now int64) bool {
 	}
 	if c.decay {
 		k.count = max(0, k.count-(minute-k.minute))
-		if base := max(0, k.count-lfuInit); k.count < 255 && rand.IntN(base*lfuLogFactor+1) == 0 {
+		if base := max(0, k.count-lfuInit); k.count < 255 && c.rng.IntN(base*lfuLogFactor+1) == 0 {
 			k.count++
 		}
 	} else {
@@ -159,12 +160,12 @@ func hitRatio(c cache, trace []int, msEach int64) float64 {
 
 // TestHitRatios compares sampling with the exact algorithms on Zipf traces, and prints the table with -v.
 func TestHitRatios(t *testing.T) {
-	testenv.Plainly(t, "one goroutine does it all")
+	testenv.SkipUnderRace(t, "one goroutine does it all")
 	keys, exponents, sizes, accesses := 10_000, []float64{0.7, 0.9, 1.0, 1.2}, []int{1, 5, 10, 20}, 40_000
-	if testing.Short() {
+	if !testenv.Soak() {
 		keys, exponents, sizes, accesses = 4000, []float64{0.9}, []int{10}, 12_000
 	}
-	seed := uint64(time.Now().UnixNano())
+	seed := testenv.Seed(t)
 	// The time between accesses decides how far LFU's decay goes: here a minute is 6000 accesses, for 10,000 keys.
 	const lruMilli, lfuMilli = 1000, 10
 	var table strings.Builder
@@ -182,7 +183,7 @@ func TestHitRatios(t *testing.T) {
 			random := hitRatio(newStoreCache(AllKeysRandom, 0, keys, size), trace, lruMilli)
 			lru, exactLRU := hitRatio(newStoreCache(AllKeysLRU, 0, keys, size), trace, lruMilli), hitRatio(newExactLRU(size), trace, 1)
 			lfu := hitRatio(newStoreCache(AllKeysLFU, 1, keys, size), trace, lfuMilli)
-			exact := hitRatio(&exactLFU{size: size, decay: true, at: map[int]*lfuKey{}}, trace, lfuMilli)
+			exact := hitRatio(&exactLFU{size: size, decay: true, rng: rand.New(rand.NewPCG(seed, 3)), at: map[int]*lfuKey{}}, trace, lfuMilli)
 			still := hitRatio(newStoreCache(AllKeysLFU, 0, keys, size), trace, lfuMilli)
 			counts := hitRatio(&exactLFU{size: size, at: map[int]*lfuKey{}}, trace, lfuMilli)
 			fmt.Fprintf(&table, "%5.1f %4d%% | %6.2f | %6.2f %6.2f | %6.2f %6.2f | %6.2f %6.2f\n", s, percent, random, lru, exactLRU,

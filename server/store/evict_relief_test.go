@@ -59,7 +59,7 @@ func (w *twins) relieve() {
 
 // TestRelief: two keyspaces that copy each other evict what is used least in both, though all that is old belongs to one.
 func TestRelief(t *testing.T) {
-	testenv.Plainly(t, "one goroutine does it all")
+	testenv.SkipUnderRace(t, "one goroutine does it all")
 	w := newTwins(AllKeysLRU, 2<<20)
 	for i := range 10_000 {
 		w.set(2, fmt.Sprint("old", i))
@@ -91,7 +91,7 @@ func TestRelief(t *testing.T) {
 
 // TestReliefBounds: no key goes for another keyspace that is used more than that one's own, or of slots that do not count.
 func TestReliefBounds(t *testing.T) {
-	testenv.Plainly(t, "one goroutine does it all")
+	testenv.SkipUnderRace(t, "one goroutine does it all")
 	for _, p := range evicting {
 		ks := New(Options{Hash: hash})
 		ks.SetEviction(p, 5)
@@ -160,7 +160,7 @@ func TestReliefKnowsItsEnd(t *testing.T) {
 // TestSearchesAreApart: of few keys with an expiry most are copies. A search in vain for one asker has no write refused here, nor another asker sent away; and where
 // no key may go, the next that may is found before a write is refused.
 func TestSearchesAreApart(t *testing.T) {
-	testenv.Plainly(t, "one goroutine does it all")
+	testenv.SkipUnderRace(t, "one goroutine does it all")
 	ks := New(Options{Hash: hash, Sink: keeper(twinOwned(0))})
 	defer ks.Close()
 	ks.SetEviction(VolatileLRU, 5)

@@ -145,7 +145,7 @@ func TestNothingToEvict(t *testing.T) {
 
 // TestEvictAll: every policy evicts every key it may, in all databases, also the one that came late, and no other.
 func TestEvictAll(t *testing.T) {
-	testenv.Plainly(t, "one goroutine does it all")
+	testenv.SkipUnderRace(t, "one goroutine does it all")
 	for _, p := range evicting {
 		var gone []string
 		ks := New(Options{Hash: hash, Sink: sinkFunc(func(slot uint16, db int, args [][]byte) {
@@ -191,14 +191,15 @@ func TestEvictAll(t *testing.T) {
 
 // TestEvictOrder: what the policy would have go is gone first, about.
 func TestEvictOrder(t *testing.T) {
-	testenv.Plainly(t, "one goroutine does it all")
+	rng := testenv.Rand(t)
+	testenv.SkipUnderRace(t, "one goroutine does it all")
 	const n = 2000
 	for _, p := range []Policy{AllKeysLRU, VolatileLRU, AllKeysLFU, VolatileLFU, VolatileTTL} {
 		ks := New(Options{Hash: hash})
 		ks.SetEviction(p, 10)
 		ks.SetLFU(0, 0) // an exact counter, up to 255
 		refs := make([]Ref, n)
-		for i, place := range rand.Perm(n) {
+		for i, place := range rng.Perm(n) {
 			refs[i] = put(ks, spread(place), 0, fmt.Sprint("k", place), now+1e9+int64(i))
 			ks.LockSlot(refs[i].Slot)
 			it := ks.Lookup(refs[i], now, 0)
@@ -276,9 +277,9 @@ func TestExpiredGoFirst(t *testing.T) {
 // TestRareVolatile: the only keys with an expiry among very many are found, wherever they are, and only then is there
 // nothing to evict.
 func TestRareVolatile(t *testing.T) {
-	testenv.Plainly(t, "one goroutine does it all")
+	testenv.SkipUnderRace(t, "one goroutine does it all")
 	n := 100_000
-	if testing.Short() {
+	if !testenv.Soak() {
 		n = 20_000
 	}
 	for _, p := range []Policy{VolatileLRU, VolatileTTL, VolatileRandom} {
@@ -317,7 +318,7 @@ func TestRareVolatile(t *testing.T) {
 
 // TestVolatileOfOthers: keys with an expiry that are copies of other nodes' are no reason to search at every call.
 func TestVolatileOfOthers(t *testing.T) {
-	testenv.Plainly(t, "one goroutine does it all")
+	testenv.SkipUnderRace(t, "one goroutine does it all")
 	ks := New(Options{Hash: hash})
 	ks.SetEviction(VolatileLRU, 5)
 	for i := range 50_000 {

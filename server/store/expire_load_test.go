@@ -63,14 +63,8 @@ func (l *expireLoad) tick(ms int64) {
 // TestExpiredKeysGoSoon: of keys that expire all the time few are there beyond their end, be they in large slots or small ones,
 // alone or among others; and the looks at others that this costs are bounded.
 func TestExpiredKeysGoSoon(t *testing.T) {
-	testenv.Plainly(t, "one goroutine does it all")
-	keys := 50_000
-	switch {
-	case testing.Short() || raceEnabled:
-		keys = 10_000
-	case testenv.Soak():
-		keys = 200_000
-	}
+	testenv.SkipUnderRace(t, "one goroutine does it all")
+	keys := testenv.Often(200_000, 50_000)
 	for _, l := range []*expireLoad{
 		{slots: Slots, looks: 20},
 		{slots: Slots, forever: 8, looks: 40},
@@ -78,9 +72,6 @@ func TestExpiredKeysGoSoon(t *testing.T) {
 		{slots: 2, looks: 90},
 		{slots: 2, forever: 8, looks: 2000}, // the last keys cost a pass each through all that do not expire
 	} {
-		if keys < 50_000 && l.slots == Slots && l.forever == 0 {
-			continue // slow under the race detector, and much like the next
-		}
 		t.Run(fmt.Sprintf("%d slots, %d0%% forever", l.slots, l.forever), func(t *testing.T) {
 			runtime.LockOSThread()
 			defer runtime.UnlockOSThread()
@@ -131,7 +122,7 @@ func TestExpiredKeysGoSoon(t *testing.T) {
 // TestOneKeyAmongMany: one key that expires among a hundred thousand that do not, or not soon, is gone soon after its end, and
 // costs one pass.
 func TestOneKeyAmongMany(t *testing.T) {
-	testenv.Plainly(t, "one goroutine does it all")
+	testenv.SkipUnderRace(t, "one goroutine does it all")
 	const keys = 100_000
 	l := &expireLoad{ks: New(Options{Hash: goodHash}), slots: 1}
 	defer l.ks.Close()
@@ -187,7 +178,7 @@ func TestPassEndsWithTheLastExpiry(t *testing.T) {
 // that expire are gone when their time is past.
 func TestNoExpiryIsForgotten(t *testing.T) {
 	rounds := testenv.Often(2000, 200)
-	seed := modelSeed(t)
+	seed := testenv.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 3))
 	ks := New(Options{Hash: goodHash})
 	defer ks.Close()

@@ -35,7 +35,7 @@ func TestLazyExpiry(t *testing.T) {
 }
 
 func TestExpireSlice(t *testing.T) {
-	testenv.Plainly(t, "one goroutine does it all")
+	testenv.SkipUnderRace(t, "one goroutine does it all")
 	deleted := 0
 	ks := New(Options{Hash: hash, Sink: sinkFunc(func(uint16, int, [][]byte) { deleted++ })})
 	const n = 50_000
@@ -101,7 +101,7 @@ func TestExpiryAtTheEndOfTime(t *testing.T) {
 
 // TestExpireSliceBudget: a slice stops soon after its budget, and the next goes on.
 func TestExpireSliceBudget(t *testing.T) {
-	testenv.Plainly(t, "one goroutine does it all")
+	testenv.SkipUnderRace(t, "one goroutine does it all")
 	ks := New(Options{Hash: hash})
 	const n = 200_000
 	for i := range n {

@@ -8,9 +8,9 @@ import (
 	"github.com/ringcache/ringcache/server/store"
 )
 
-// TestFetch: what is fetched may be anything, there or not, in small tables and those with a directory, while others change them. Nothing comes of
+// TestConcurrentFetch: what is fetched may be anything, there or not, in small tables and those with a directory, while others change them. Nothing comes of
 // it but speed, which is measured by BenchmarkLookupFetched.
-func TestFetch(t *testing.T) {
+func TestConcurrentFetch(t *testing.T) {
 	ks := newEngine()
 	defer release(ks)
 	const keys = 20_000

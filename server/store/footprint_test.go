@@ -4,13 +4,15 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"testing"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // TestFootprint: what the system has given for strings is known at every moment, whatever their sizes do, and falls when they go.
 func TestFootprint(t *testing.T) {
 	ks := New(Options{Hash: hash})
 	defer ks.Close()
-	rnd := rand.New(rand.NewPCG(modelSeed(t), 9))
+	rnd := rand.New(rand.NewPCG(testenv.Seed(t), 9))
 	check := func(when string) {
 		t.Helper()
 		if got, want := ks.Footprint(), ks.Memory().Resident; got != want {

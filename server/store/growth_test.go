@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/testenv"
 	"github.com/ringcache/ringcache/server/store"
 )
 
@@ -32,7 +33,7 @@ type plan struct {
 	bounded bool          // the bounds are checked: the machine is said to be quiet, and the size worth it
 }
 
-// planned returns the plan: usual keys, short with -short, or the share of what sizeVariable says.
+// planned returns the plan: usual keys in `make soak`, otherwise short, or the share of what sizeVariable says.
 func planned(t *testing.T, usual, short, share uint64) plan {
 	t.Helper()
 	if text := os.Getenv(sizeVariable); text != "" {
@@ -42,7 +43,7 @@ func planned(t *testing.T, usual, short, share uint64) plan {
 		}
 		return plan{keys: n / share, window: 5 * time.Second, bounded: true}
 	}
-	if testing.Short() {
+	if !testenv.Soak() {
 		return plan{keys: short, window: 50 * time.Millisecond}
 	}
 	return plan{keys: usual, window: 500 * time.Millisecond}

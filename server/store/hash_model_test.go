@@ -262,7 +262,7 @@ func (m *hashModel) beside() {
 // TestHashModel: random changes of hashes lead to what they lead to in maps, while keys go, databases are exchanged and memory is compacted.
 func TestHashModel(t *testing.T) {
 	steps := testenv.Often(120_000, 15_000)
-	first := modelSeed(t)
+	first := testenv.Seed(t)
 	for round := range uint64(4) {
 		m := &hashModel{
 			t: t, rnd: rand.New(rand.NewPCG(first+round, 3)), ks: New(Options{Hash: goodHash, Poison: true}),

@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // intsetBorders are integers about the borders between widths.
@@ -16,7 +18,7 @@ var intsetBorders = []int64{
 
 // TestIntset: random integers of all widths come and go as in a sorted slice, and the bytes are right at any time.
 func TestIntset(t *testing.T) {
-	seed := modelSeed(t)
+	seed := testenv.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	for range 300 {
 		s, want := newIntset(nil), []int64{}

@@ -42,11 +42,11 @@ func numbered(i, size int) []byte {
 
 // TestListGroups: lists of very many chunks, cut at both ends and in the middle.
 func TestListGroups(t *testing.T) {
-	testenv.Plainly(t, "one goroutine does it all")
+	testenv.SkipUnderRace(t, "one goroutine does it all")
 	const n, size = 3000, 12
 	for _, limit := range []int{1, 3, 100} {
 		t.Run(fmt.Sprint(limit), func(t *testing.T) {
-			seed := modelSeed(t)
+			seed := testenv.Seed(t)
 			rnd := rand.New(rand.NewPCG(seed, 0))
 			ks, r := listOf(t, n, size, limit)
 			m := &listModel{t: t, ks: ks, r: r}
@@ -150,7 +150,7 @@ func TestListCrumbs(t *testing.T) {
 // TestListReleaseSteps: no step of deleting or cutting a list of a million elements takes a time that a request would notice.
 func TestListReleaseSteps(t *testing.T) {
 	n := 1_000_000
-	if testing.Short() || raceEnabled {
+	if !testenv.Soak() || raceEnabled {
 		n /= 10
 	}
 	for _, cut := range []bool{false, true} {
@@ -179,7 +179,7 @@ func TestListReleaseSteps(t *testing.T) {
 func BenchmarkListMiddle(b *testing.B) {
 	for _, c := range []struct{ n, size int }{{10_000_000, 8}, {10_000_000, 100}} {
 		n := c.n
-		if testing.Short() {
+		if !testenv.Soak() {
 			n /= 100
 		}
 		ks, r := listOf(b, n, c.size, -2)

@@ -199,7 +199,7 @@ func without(list []string, count int, e string) (out []string) {
 func TestListModel(t *testing.T) {
 	for _, size := range []int{-5, -2, -1, 1, 4, 128} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
-			seed := modelSeed(t)
+			seed := testenv.Seed(t)
 			rnd := rand.New(rand.NewPCG(seed, 0))
 			ks := New(Options{Hash: goodHash, Poison: true})
 			defer ks.Close()

@@ -32,6 +32,14 @@ func (c chance) below(n int) int {
 	return rand.IntN(n)
 }
 
+// below64 is below for a larger range.
+func (c chance) below64(n uint64) uint64 {
+	if c.r != nil {
+		return c.r.Uint64N(n)
+	}
+	return rand.Uint64N(n)
+}
+
 // RandomMember draws a member uniformly. There must be one.
 func (ks *Keyspace) RandomMember(m *Members) Element {
 	switch m.enc {

@@ -1,7 +1,6 @@
 package store
 
 import (
-	"math/rand/v2"
 	"os"
 	"strconv"
 	"testing"
@@ -21,12 +20,6 @@ func modelSize(t *testing.T) int {
 	return envInt(t, "RINGCACHE_MODEL_OPS", n)
 }
 
-func modelSeed(t *testing.T) uint64 {
-	seed := uint64(envInt(t, "RINGCACHE_SEED", int(rand.Uint64()>>16)))
-	t.Logf("RINGCACHE_SEED=%d repeats this run", seed)
-	return seed
-}
-
 func envInt(t *testing.T, name string, otherwise int) int {
 	s := os.Getenv(name)
 	if s == "" {
@@ -41,7 +34,7 @@ func envInt(t *testing.T, name string, otherwise int) int {
 
 // TestOracle: millions of random operations lead to what they lead to on a plain map, and leave nothing behind.
 func TestOracle(t *testing.T) {
-	o := newOracle(t, modelSeed(t), oracleKeys, goodHash)
+	o := newOracle(t, testenv.Seed(t), oracleKeys, goodHash)
 	defer o.ks.Close()
 	o.run(modelSize(t) * 8 / 10)
 	o.end()
@@ -50,7 +43,7 @@ func TestOracle(t *testing.T) {
 // TestOracleEvicts is the same with eviction among the operations. What is evicted is a matter of chance and of time, so a seed
 // does not repeat it exactly.
 func TestOracleEvicts(t *testing.T) {
-	o := newOracle(t, modelSeed(t), 20_000, goodHash)
+	o := newOracle(t, testenv.Seed(t), 20_000, goodHash)
 	defer o.ks.Close()
 	o.evicts = true
 	o.run(modelSize(t) / 10)
@@ -66,7 +59,7 @@ func TestOracleEvicts(t *testing.T) {
 
 // TestOraclePoorHash is the same with hashes of which many are equal, or begin alike.
 func TestOraclePoorHash(t *testing.T) {
-	o := newOracle(t, modelSeed(t), 2000, poorHash)
+	o := newOracle(t, testenv.Seed(t), 2000, poorHash)
 	defer o.ks.Close()
 	o.run(modelSize(t) / 10)
 	o.end()

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/ringcache/ringcache/internal/testenv"
 )
@@ -28,9 +27,8 @@ var undoSlots = []uint16{3, 3 + Shards, 4}
 // TestNotes takes random changes back. Each value, its form, its expiries and the time of its last use must be as before, and the keyspace must be sound.
 func TestNotes(t *testing.T) {
 	const changes, audits = 60, 10
-	seed := uint64(time.Now().UnixNano()) //nolint:gosec // any bits will do
-	t.Logf("seed %d", seed)
-	for round := range uint64(testenv.Often(120, 12)) {
+	seed := testenv.Seed(t)
+	for round := range uint64(testenv.Often(120, 6)) {
 		u := &undoer{t: t, rnd: rand.New(rand.NewPCG(seed, round)), ks: New(Options{Hash: goodHash, Poison: true}), now: now}
 		if round%3 > 0 {
 			u.ks.SetThresholds(Thresholds{

@@ -3,13 +3,14 @@ package store
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"strconv"
 	"sync"
 	"testing"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // Systems with larger pages, simulated: with RINGCACHE_PAGE=65536 in the environment all tests of this package run as on a system whose pages have
@@ -37,6 +38,7 @@ const ofPages = "^(TestPool.*|TestLarge.*|TestCompaction.*|TestMaintenanceGivesA
 
 // TestPagesOfOtherSystems holds that the engine works where the system has pages of 16 and of 64 KB, too.
 func TestPagesOfOtherSystems(t *testing.T) {
+	testenv.CheckOnly(t, "it repeats other tests with larger memory pages")
 	exe, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
@@ -45,8 +47,8 @@ func TestPagesOfOtherSystems(t *testing.T) {
 		if page <= osPage {
 			continue // this run is one of those
 		}
-		cmd := exec.CommandContext(t.Context(), exe, "-test.short", "-test.run="+ofPages)
-		cmd.Env = append(os.Environ(), fmt.Sprintf("%s=%d", pageVariable, page))
+		cmd := testenv.CommandContext(t.Context(), exe, "-test.run="+ofPages)
+		cmd.Env = append(os.Environ(), "RINGCACHE_TEST_TIER=test", fmt.Sprintf("%s=%d", pageVariable, page))
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Errorf("with pages of %d bytes: %v\n%s", page, err, out)
 		}

@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // texts are the elements of p from the first to the last.
@@ -237,7 +239,7 @@ func (m *packedModel) find(t *testing.T, i int, pos Pos, elem []byte) {
 }
 
 func TestPackedModel(t *testing.T) {
-	seed := modelSeed(t)
+	seed := testenv.Seed(t)
 	m := packedModel{rnd: rand.New(rand.NewPCG(seed, 0))}
 	m.p = NewPacked([]byte("what was here before"))
 	for range modelSize(t) / 100 {

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"testing"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // auditPool checks a large sorted set: its dictionary, its tree, and that both hold the same.
@@ -305,7 +307,7 @@ func TestZsetModel(t *testing.T) {
 		{3, 40, 128, 20_000}, {3, 400, 8, 20_000}, {2, 3000, 128, 40_000}, {3, 20, 0, 20_000},
 	} {
 		t.Run(fmt.Sprintf("%d names, %d packed", tc.names, tc.entries), func(t *testing.T) {
-			seed := modelSeed(t)
+			seed := testenv.Seed(t)
 			m := &zsetModel{
 				t: t, ks: New(Options{Hash: goodHash, Poison: true}), rnd: rand.New(rand.NewPCG(seed, 3)), names: tc.names,
 			}
@@ -317,7 +319,7 @@ func TestZsetModel(t *testing.T) {
 				m.sets = append(m.sets, map[string]float64{})
 			}
 			ops := tc.ops
-			if testing.Short() || raceEnabled {
+			if !testenv.Soak() || raceEnabled {
 				ops /= 8
 			}
 			for op := range ops {
@@ -378,6 +380,7 @@ func (m *zsetModel) compactSome() {
 
 // TestRanksFill: leaves are well filled, in whatever order members come and go.
 func TestRanksFill(t *testing.T) {
+	rng := testenv.Rand(t)
 	const n = 20_000
 	for name, tc := range map[string]struct {
 		order func(i int) float64
@@ -386,9 +389,9 @@ func TestRanksFill(t *testing.T) {
 	}{
 		"ascending":   {func(i int) float64 { return float64(i) }, nil, 0.95},
 		"descending":  {func(i int) float64 { return float64(-i) }, nil, 0.95},
-		"random":      {func(int) float64 { return rand.Float64() }, nil, 0.75},
+		"random":      {func(int) float64 { return rng.Float64() }, nil, 0.75},
 		"all equal":   {func(int) float64 { return 0 }, nil, 0.6},
-		"thinned out": {func(int) float64 { return rand.Float64() }, func(int) bool { return rand.IntN(10) > 0 }, 0.6},
+		"thinned out": {func(int) float64 { return rng.Float64() }, func(int) bool { return rng.IntN(10) > 0 }, 0.6},
 	} {
 		t.Run(name, func(t *testing.T) {
 			ks := New(Options{Hash: goodHash, Poison: true})
@@ -423,8 +426,9 @@ func TestRanksFill(t *testing.T) {
 
 // TestRankedGoesQuickly: no step of giving a large sorted set back, or of compacting it, takes long.
 func TestRankedGoesQuickly(t *testing.T) {
+	rng := testenv.Rand(t)
 	n := 200_000
-	if raceEnabled || testing.Short() {
+	if !testenv.Soak() || raceEnabled {
 		n /= 4
 	}
 	ks := New(Options{Hash: goodHash})
@@ -432,7 +436,7 @@ func TestRankedGoesQuickly(t *testing.T) {
 	r := ks.Ref(7, 0, []byte("key"))
 	z := ks.OpenZset(r, Item{}, now)
 	for i := range n {
-		z.Add(fmt.Appendf(nil, "member:%d", i), rand.Float64(), 0)
+		z.Add(fmt.Appendf(nil, "member:%d", i), rng.Float64(), 0)
 	}
 	z.RemoveRange(n/4, n/2)
 	worst, steps := worstHold(ks)

@@ -46,13 +46,13 @@ func unevenly(counts map[string]int, members, draws int) float64 {
 // TestRandomMembersAreFair draws from sets of all forms and from dictionaries of uneven shape: half of the hashes' range nearly empty
 // after deletes, segments of very different depth, few members left of many.
 func TestRandomMembersAreFair(t *testing.T) {
-	seed := modelSeed(t)
+	seed := testenv.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	ks := New(Options{Hash: goodHash, Random: rnd})
 	defer ks.Close()
-	most := 20_000
-	if raceEnabled {
-		most = 3000
+	most := 3000
+	if testenv.Soak() && !raceEnabled {
+		most = 20_000
 	}
 	shapes := map[string]func(h uint64, i int) bool{
 		"all of 1":               func(_ uint64, i int) bool { return i < 1 },
@@ -124,7 +124,7 @@ func TestRandomMembersAreFair(t *testing.T) {
 
 // TestPopIsFair: of a set in each form every member is popped equally often, whether few are popped or nearly all.
 func TestPopIsFair(t *testing.T) {
-	seed := modelSeed(t)
+	seed := testenv.Seed(t)
 	ks := New(Options{Hash: goodHash, Random: rand.New(rand.NewPCG(seed, 0))})
 	defer ks.Close()
 	const members = 40
@@ -162,7 +162,7 @@ func TestPopIsFair(t *testing.T) {
 // TestSetScanGuarantee scans a large set in steps while members come and go, the dictionary grows and shrinks and its memory moves:
 // every member that is there throughout is seen exactly once.
 func TestSetScanGuarantee(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	testenv.Property(t, 100, func(t *rapid.T) {
 		ks := New(Options{Hash: hash, Poison: true})
 		defer ks.Close()
 		r := ks.Ref(0, 0, []byte("set"))
@@ -210,7 +210,7 @@ func TestSetIsReleasedInSteps(t *testing.T) {
 	defer runtime.UnlockOSThread()
 	members := 1_000_000 // to release them at once takes thirty times as long as a step may
 	switch {
-	case testing.Short() || raceEnabled:
+	case !testenv.Soak() || raceEnabled:
 		members = 300_000
 	case testenv.Soak():
 		members = 10_000_000

@@ -39,7 +39,7 @@ type setModel struct {
 // TestSetsModel: tens of thousands of random changes of sets, in all forms and over all borders between them, with compaction and
 // expiry in between, lead to what they lead to on plain maps; the keyspace is whole at any time, and nothing is left in the end.
 func TestSetsModel(t *testing.T) {
-	seed := modelSeed(t)
+	seed := testenv.Seed(t)
 	steps := testenv.Often(30_000, 4000)
 	for i, th := range []Thresholds{
 		{SetIntset: 512, SetEntries: 128, SetValue: 64},

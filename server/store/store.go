@@ -36,7 +36,7 @@ type Options struct {
 	// Arena is how many bytes of small blocks a shard may have: 4 GB where it is 0. For tests.
 	Arena int
 
-	// Random has what is drawn from sets repeat. For tests: it is used under any lock. nil = the runtime's numbers.
+	// Random makes random members, eviction samples and LFU counters repeatable. For tests: it is used under any lock. nil = the runtime's numbers.
 	Random *rand.Rand
 }
 

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 var hashSeed = maphash.MakeSeed()
@@ -28,7 +30,7 @@ type modelKey struct {
 // TestWalkGuarantee walks a slot in steps while others come and go and the table grows and shrinks: every key that is present
 // throughout is seen exactly once.
 func TestWalkGuarantee(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	testenv.Property(t, 100, func(t *rapid.T) {
 		ks := New(Options{Hash: hash, Poison: true})
 		lock, unlock := func() { ks.LockSlot(5) }, func() { ks.UnlockSlot(5) }
 		put := func(name string) {
@@ -234,9 +236,9 @@ func TestNoAllocations(t *testing.T) {
 	}
 }
 
-// TestLockSets has many goroutines move one unit between two slots' keys under sets of locks, while others walk, count and
+// TestConcurrentLockSets has many goroutines move one unit between two slots' keys under sets of locks, while others walk, count and
 // expire: the sum never changes.
-func TestLockSets(t *testing.T) {
+func TestConcurrentLockSets(t *testing.T) {
 	ks := New(Options{Hash: hash, Poison: true})
 	slots := []uint16{3, 67, 4, 131, 9000, 16383} // 3, 67 and 131 share a shard
 	for _, s := range slots {

@@ -237,10 +237,9 @@ func (m *streamModel) compare(s *Stream, w *modelStream) {
 // TestStreamModel runs random operations beside a model, with compaction and audits in between.
 func TestStreamModel(t *testing.T) {
 	steps := testenv.Often(30_000, 6000)
-	for range 3 {
+	for seed := range testenv.Seeds(t, 3) {
 		ks := New(Options{Hash: goodHash, Poison: true})
 		limits := *ks.Thresholds()
-		seed := rand.Uint64()
 		m := &streamModel{t: t, ks: ks, seed: seed, rnd: rand.New(rand.NewPCG(seed, 0)), has: map[string]*modelStream{}}
 		limits.StreamLength = []int{0, 5, 100}[m.rnd.IntN(3)]
 		limits.StreamBytes = []int{200, 4096, 0}[m.rnd.IntN(3)]

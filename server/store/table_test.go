@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"strconv"
 	"testing"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // degenerate are hashes that a table must survive, if not love.
@@ -24,7 +26,7 @@ var degenerate = map[string]func([]byte) uint64{
 // nothing is left of it in the end, be it deleted or flushed.
 func TestDegenerateHashes(t *testing.T) {
 	n := 5000
-	if testing.Short() || raceEnabled {
+	if !testenv.Soak() || raceEnabled {
 		n = 500
 	}
 	for name, hash := range degenerate {

@@ -56,8 +56,8 @@ func TestVisit(t *testing.T) {
 	}
 }
 
-// TestLockedSlotIsNotEmpty: a script that an event loop runs at once takes no slot. It only holds the lock while its key is gone.
-func TestLockedSlotIsNotEmpty(t *testing.T) {
+// TestConcurrentLockedSlotIsNotEmpty: a script that an event loop runs at once takes no slot. It only holds the lock while its key is gone.
+func TestConcurrentLockedSlotIsNotEmpty(t *testing.T) {
 	const slot = 200
 	var set slots.Set
 	set.Add(slot)

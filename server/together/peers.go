@@ -49,7 +49,7 @@ type peer struct {
 		writing bool // a goroutine takes what is there
 		redial  bus.Redial
 		nc      net.Conn
-		raw     syscall.RawConn // of nc
+		raw     syscall.RawConn // of nc; nil if it has no descriptor
 		half    net.Conn        // has got the beginning of what is unsent: no other may get the rest; nil = nobody has
 	}
 }
@@ -96,7 +96,7 @@ func (p *peer) flush(all bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	sent := 0
-	if !p.mu.writing && p.mu.nc != nil {
+	if !p.mu.writing && p.mu.nc != nil && p.mu.raw != nil {
 		if sent = writeNow(p.mu.raw, p.round); sent > 0 && sent < len(p.round) {
 			p.mu.half = p.mu.nc
 		}
@@ -161,10 +161,9 @@ func (p *peer) dial(addr string) net.Conn {
 		}
 		return nil
 	}
-	raw, err := nc.(syscall.Conn).SyscallConn()
-	if err != nil {
-		_ = nc.Close()
-		return nil
+	var raw syscall.RawConn
+	if sc, ok := nc.(syscall.Conn); ok {
+		raw, _ = sc.SyscallConn() // without it, all writes are left to a goroutine
 	}
 	p.mu.redial.Opened()
 	p.mu.nc, p.mu.raw = nc, raw

@@ -44,10 +44,10 @@ func (h *hotKeys) check(tb testing.TB) {
 // TestHotSketch compares a sketch with true counts, under random keys of several distributions and decay: no count is too low, and none
 // is too high by more than it says.
 func TestHotSketch(t *testing.T) {
-	testenv.Plainly(t, "one goroutine does it all")
+	testenv.SkipUnderRace(t, "one goroutine does it all")
 	for _, skew := range []float64{1.01, 1.2, 2, 5} {
 		h, now := newHotKeys(maphash.MakeSeed(), 0), time.Duration(0)
-		seed := rand.Uint64()
+		seed := testenv.Seed(t)
 		rnd := rand.New(rand.NewPCG(seed, 1))
 		zipf := rand.NewZipf(rnd, skew, 1, 5000)
 		truth := map[string]float64{}

@@ -2,10 +2,10 @@ package usage
 
 import (
 	"math"
-	"math/rand/v2"
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/testenv"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/command"
 )
@@ -56,15 +56,16 @@ func TestSlotCountsDoNotOverflow(t *testing.T) {
 
 // TestDivide: the parts of what is divided are the whole, and each slot has one.
 func TestDivide(t *testing.T) {
+	rng := testenv.Rand(t)
 	s := newSlotStats(0)
 	for range 200 {
-		slots := make([]uint16, 1+rand.IntN(50))
+		slots := make([]uint16, 1+rng.IntN(50))
 		distinct := map[uint16]bool{}
 		for i := range slots {
-			slots[i] = uint16(rand.IntN(60))
+			slots[i] = uint16(rng.IntN(60))
 			distinct[slots[i]] = true
 		}
-		in, out, nanos := rand.IntN(10000), rand.IntN(10000), uint32(rand.IntN(10000))
+		in, out, nanos := rng.IntN(10000), rng.IntN(10000), uint32(rng.IntN(10000))
 		gotIn, gotOut, gotNanos := 0, 0, uint32(0)
 		s.divide(slots, in, out, nanos, func(e slotCharge) {
 			if !distinct[e.slot] {
@@ -81,13 +82,14 @@ func TestDivide(t *testing.T) {
 
 // BenchmarkRan is what counting costs a request that comes with fifteen others, each on any slot: the reading of the clock included.
 func BenchmarkRan(b *testing.B) {
+	rng := testenv.Rand(b)
 	const together = 16
 	table := command.NewTable()
 	row, u := table.LookupName("get"), new(Loop)
 	NewNode(table).Add(u)
 	slots := make([]uint16, 1<<14)
 	for i := range slots {
-		slots[i] = uint16(rand.IntN(ring.Slots))
+		slots[i] = uint16(rng.IntN(ring.Slots))
 	}
 	c := command.Ctx{Args: [][]byte{[]byte("GET"), []byte("key:12345")}}
 	b.ReportAllocs()

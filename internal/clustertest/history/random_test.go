@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // simulate makes a history of three keys by clients of one cache that does each operation at one moment between its call and its
@@ -82,8 +84,8 @@ func run(ops []Op, at map[int]time.Duration) {
 // TestRandomHistories: what one cache answered is accepted; the same with one answer made wrong is refused.
 func TestRandomHistories(t *testing.T) {
 	refusals := map[string]int{}
-	for range 300 {
-		seed := rand.Uint64()
+	first := testenv.Seed(t)
+	for seed := first; seed != first+300; seed++ {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		ops := simulate(rng, 2+rng.IntN(8), 5+rng.IntN(20))
 		for _, v := range Check(ops, testBudget) {

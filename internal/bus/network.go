@@ -1,0 +1,55 @@
+package bus
+
+import (
+	"context"
+	"net"
+	"time"
+)
+
+const (
+	// keepAlivePeriod is the TCP keepalive of bus connections: it ends those whose peer vanished without a word.
+	keepAlivePeriod = 5 * time.Second
+	// udpBufferBytes is the receive buffer of the packet socket: a second of gossip of a large cluster.
+	udpBufferBytes = 2 << 20
+)
+
+// Network opens the sockets between nodes. Tests in virtual time replace the system's with one in memory.
+type Network interface {
+	Listen(addr string) (net.Listener, error)
+	Dial(ctx context.Context, addr string) (net.Conn, error)
+	ListenPacket(addr string) (net.PacketConn, error)
+}
+
+// Net returns the network that the node is on.
+func (id Identity) Net() Network {
+	if id.Network == nil {
+		return systemNetwork{}
+	}
+	return id.Network
+}
+
+// systemNetwork is TCP and UDP.
+type systemNetwork struct{}
+
+func (systemNetwork) Listen(addr string) (net.Listener, error) {
+	lc := net.ListenConfig{KeepAlive: keepAlivePeriod}
+	return lc.Listen(context.Background(), "tcp", addr)
+}
+
+func (systemNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	d := net.Dialer{KeepAlive: keepAlivePeriod}
+	return d.DialContext(ctx, "tcp", addr)
+}
+
+func (systemNetwork) ListenPacket(addr string) (net.PacketConn, error) {
+	at, err := net.ResolveUDPAddr("udp", addr)
+	if err != nil {
+		return nil, err
+	}
+	udp, err := net.ListenUDP("udp", at)
+	if err != nil {
+		return nil, err
+	}
+	_ = udp.SetReadBuffer(udpBufferBytes) // the system may allow less
+	return udp, nil
+}

@@ -1,0 +1,117 @@
+package testenv
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+)
+
+const (
+	startTimeout = time.Minute          // for redis-server to answer PING, which takes about 20 ms on a quiet machine
+	pollInterval = 5 * time.Millisecond // between two attempts
+	starts       = 3                    // attempts, as another process may take the free port first
+)
+
+// Model is the version of Redis whose replies ringcache's are to equal. OlderModel is the one that Debian 12 has, and that tests compare with:
+// internal/oracle knows in what the two differ.
+const (
+	Model      = "7.2"
+	OlderModel = "7.0"
+)
+
+// modelVariable names another version to compare with: Model.
+const modelVariable = "RINGCACHE_MODEL"
+
+// ModelRedis is the path of a redis-server that replies are compared with, and its version: OlderModel, or Model where RINGCACHE_MODEL says so. Where there
+// is none, or only another version, the test is skipped, or fails if CI is set.
+func ModelRedis(t testing.TB) (path, version string) {
+	t.Helper()
+	path, version = Tool(t, "redis-server"), OlderModel
+	if os.Getenv(modelVariable) == Model {
+		version = Model
+	}
+	out, err := Command(path, "--version").Output()
+	if err != nil {
+		t.Fatalf("%s --version: %v", path, err)
+	}
+	if !strings.Contains(string(out), " v="+version+".") {
+		Missing(t, "redis-server "+version)
+	}
+	return path, version
+}
+
+// RedisServer starts a redis-server for the test on a free port of 127.0.0.1, keeping nothing on disk, and returns its
+// address (host:port). It is stopped when the test ends. args are added to its command line, such as "--maxmemory", "1mb".
+func RedisServer(t testing.TB, args ...string) (addr string) {
+	t.Helper()
+	path := Tool(t, "redis-server")
+	var err error
+	for range starts {
+		if addr, err = startRedis(t, path, args); err == nil {
+			return addr
+		}
+	}
+	t.Fatalf("redis-server: %v", err)
+	return ""
+}
+
+func startRedis(t testing.TB, path string, args []string) (string, error) {
+	t.Helper()
+	port := strconv.Itoa(FreePort(t))
+	addr := net.JoinHostPort("127.0.0.1", port)
+	base := []string{"--port", port, "--bind", "127.0.0.1", "--save", "", "--appendonly", "no", "--dir", t.TempDir(), "--daemonize", "no"}
+	p, err := start(path, append(base, args...)...)
+	if err != nil {
+		return "", err
+	}
+	if err := p.answers(addr); err != nil {
+		p.stop()
+		return "", fmt.Errorf("%w; its output:\n%s", err, p.output.String())
+	}
+	t.Cleanup(p.stop)
+	return addr, nil
+}
+
+// answers waits until PING gets a reply.
+func (p *process) answers(addr string) error {
+	tick := time.NewTicker(pollInterval)
+	defer tick.Stop()
+	deadline := time.After(startTimeout)
+	for {
+		if ping(addr) == nil {
+			return nil
+		}
+		select {
+		case <-p.done:
+			return errors.New("it ended at once")
+		case <-deadline:
+			return fmt.Errorf("no answer at %s within %s", addr, startTimeout)
+		case <-tick.C:
+		}
+	}
+}
+
+func ping(addr string) error {
+	c, err := net.DialTimeout("tcp", addr, time.Second)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	if err := c.SetDeadline(time.Now().Add(time.Second)); err != nil {
+		return err
+	}
+	if _, err := c.Write([]byte("PING\r\n")); err != nil {
+		return err
+	}
+	line, err := bufio.NewReader(c).ReadString('\n')
+	if err == nil && !strings.HasPrefix(line, "+PONG") && !strings.HasPrefix(line, "-NOAUTH") {
+		return fmt.Errorf("PING is answered %q", line)
+	}
+	return err
+}

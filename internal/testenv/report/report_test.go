@@ -1,0 +1,60 @@
+package main
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+func TestReport(t *testing.T) {
+	const events = `{"Action":"output","Package":"a","Test":"TestGood","Output":"a log line\n"}
+{"Action":"pass","Package":"a","Test":"TestGood","Elapsed":1}
+{"Action":"output","Package":"a","Test":"TestTool/zsh","Output":"    a_test.go:1: this machine lacks zsh\n"}
+{"Action":"skip","Package":"a","Test":"TestTool/zsh"}
+{"Action":"pass","Package":"a","Test":"TestTool","Elapsed":3}
+{"Action":"output","Package":"a","Test":"TestSoak","Output":"    a_test.go:2: only in another tier\n"}
+{"Action":"skip","Package":"a","Test":"TestSoak"}
+{"Action":"output","Package":"a","Output":"PASS\n"}
+{"Action":"output","Package":"a","Output":"ok a\n"}
+{"Action":"pass","Package":"a"}
+{"Action":"output","Package":"b","Test":"TestBad","Output":"=== RUN TestBad\n"}
+{"Action":"output","Package":"b","Test":"TestBad","Output":"got 1, want 2\n"}
+{"Action":"fail","Package":"b","Test":"TestBad","Elapsed":2}
+{"Action":"fail","Package":"b"}
+{"Action":"output","Package":"c","Test":"TestHangs","Output":"panic: test timed out\n"}
+{"Action":"output","Package":"c","Output":"FAIL c\n"}
+{"Action":"fail","Package":"c"}
+{"Action":"build-output","Output":"d.go:1: syntax error\n"}
+no event
+`
+	const want = `ok a
+got 1, want 2
+panic: test timed out
+FAIL c
+d.go:1: syntax error
+no event
+
+Slowest tests:
+    3.0 s  a TestTool
+    2.0 s  b TestBad
+    1.0 s  a TestGood
+    0.0 s  a TestSoak
+
+Wall time 5m0s, CPU time 9m0s
+Warning: over the budget of 4m0s, which is for two idle cores and a warm build cache
+FAILED: b TestBad
+FAILED: c` + " " + `
+2 passed, 2 failed, 1 skipped
+Skipped, because this machine lacks zsh:
+  a: TestTool
+`
+	var out strings.Builder
+	r := newReport(&out)
+	r.read(strings.NewReader(events))
+	r.summarize(5*time.Minute, 9*time.Minute, 4*time.Minute)
+	if diff := cmp.Diff(want, out.String()); diff != "" {
+		t.Error(diff)
+	}
+}

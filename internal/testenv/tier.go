@@ -1,0 +1,99 @@
+package testenv
+
+import (
+	"os"
+	"testing"
+	"time"
+)
+
+// tierVariable selects the tests that run in addition to those of `make test`. CONTRIBUTING.md describes the tiers.
+const tierVariable = "RINGCACHE_TEST_TIER"
+
+// tier is a set of tests. Each tier includes the tiers before it.
+type tier int
+
+const (
+	tierTest tier = iota
+	tierCheck
+	tierSoak
+)
+
+// currentTier reads the environment on each call, so that the go command knows that cached results depend on it.
+func currentTier() tier {
+	switch name := os.Getenv(tierVariable); name {
+	case "", "test":
+		return tierTest
+	case "check":
+		return tierCheck
+	case "soak":
+		return tierSoak
+	default:
+		panic(tierVariable + "=" + name + ": want test, check or soak")
+	}
+}
+
+// Soak reports whether this is a run of `make soak`: the machine is quiet, and tests may take long.
+func Soak() bool { return currentTier() == tierSoak }
+
+// SoakOnly skips the test outside `make soak`. Use it for tests that assert on elapsed time or run for minutes.
+func SoakOnly(t testing.TB, why string) {
+	t.Helper()
+	if !Soak() {
+		t.Skipf("only with %s=soak: %s", tierVariable, why)
+	}
+}
+
+// CheckOnly skips the test in `make test`, and leaves it to `make check` and `make soak`.
+func CheckOnly(t testing.TB, why string) {
+	t.Helper()
+	if currentTier() < tierCheck {
+		t.Skipf("only with %s=check: %s", tierVariable, why)
+	}
+}
+
+// SkipUnderRace skips a test that is slow under the race detector and shares no memory that other tests do not.
+// `make soak` runs it there all the same.
+func SkipUnderRace(t testing.TB, why string) {
+	t.Helper()
+	if Race && !Soak() {
+		t.Skip("not under the race detector: " + why)
+	}
+}
+
+// raceDivisor shortens repetitions under the race detector, which makes code about ten times slower.
+const raceDivisor = 4
+
+// Often returns the number of repetitions of a randomized test: soak in `make soak`, and otherwise usual. Under the
+// race detector, `make soak` does the usual number, and other runs a quarter of it.
+func Often(soak, usual int) int {
+	switch {
+	case Race && !Soak():
+		return max(1, usual/raceDivisor)
+	case Soak() && !Race:
+		return soak
+	default:
+		return usual
+	}
+}
+
+// Raced returns n, or short under the race detector outside `make soak`.
+func Raced(n, short int) int {
+	if Race && !Soak() {
+		return short
+	}
+	return n
+}
+
+// Lasts returns the duration of a randomized test: RINGCACHE_FAULTS_FOR if that is set, and otherwise usual.
+func Lasts(t testing.TB, usual time.Duration) time.Duration {
+	t.Helper()
+	text := os.Getenv("RINGCACHE_FAULTS_FOR")
+	if text == "" {
+		return usual
+	}
+	lasts, err := time.ParseDuration(text)
+	if err != nil {
+		t.Fatalf("RINGCACHE_FAULTS_FOR: %v", err)
+	}
+	return lasts
+}

@@ -36,6 +36,7 @@ func TestMedians(t *testing.T) {
 
 // TestOfferToStalled: a server stands still from before the window's end until after it. What was due meanwhile counts with all its time.
 func TestOfferToStalled(t *testing.T) {
+	testenv.SoakOnly(t, "it asserts on latencies; package load tests the same by counts")
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

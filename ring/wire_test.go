@@ -204,7 +204,7 @@ func TestEncodeRefuses(t *testing.T) {
 // TestLargestFit holds that the largest honest values stay within the bounds: every slot different, all names long.
 func TestLargestFit(t *testing.T) {
 	m := NewMap()
-	m.Epoch, m.ClusterID, m.HashKey = 1<<63, strings.Repeat("c", MaxClusterID), NewHashKey()
+	m.Epoch, m.ClusterID, m.HashKey = 1<<63, strings.Repeat("c", MaxClusterID), HashKey{1, 2}
 	var nodes []Change
 	for _, member := range testMembers(4, MaxNodes) {
 		n := Node{member.ID, strings.Repeat("a", MaxAddr), strings.Repeat("b", MaxAddr), MaxWeight, strings.Repeat("z", MaxZone), true, 1 << 63}

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/testenv"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
@@ -102,8 +103,9 @@ func TestBusy(t *testing.T) {
 // TestNotBusyBeforeThreshold has a script take longer than --hold and --node-timeout, while it uses only one of its slots. Time stands still for it.
 // It ends, and others get their turn.
 func TestNotBusyBeforeThreshold(t *testing.T) {
+	testenv.CheckOnly(t, "a script spins for longer than the timeouts")
 	settings := testSettings
-	settings.Hold = time.Second
+	settings.Hold = 3 * time.Second
 	nodes := startImpatient(t, 2, 2, 2, settings)
 	a, b := keyOn(0, 2, "a"), keyOn(1, 2, "b")
 	runner, single, multi := nodes[0].client(t), nodes[0].client(t), nodes[0].client(t)

@@ -252,7 +252,7 @@ func TestClientListOnAllLoops(t *testing.T) {
 	if n := strings.Count(list, "name=client-"); n != 9 {
 		t.Errorf("%d clients are listed: %s", n, list)
 	}
-	if took := time.Since(began); took >= collectTimeout {
+	if took := time.Since(began); testenv.Soak() && took >= collectTimeout {
 		t.Errorf("it took %v: a loop was asked on itself", took)
 	}
 	ids := []string{}

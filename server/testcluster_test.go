@@ -232,7 +232,7 @@ func startSomeWith(tb testing.TB, n, real, loops int, settings Settings, ready f
 	tb.Helper()
 	nodes := make([]*testNode, n)
 	m := ring.NewMap()
-	m.Epoch, m.ClusterID, m.HashKey = 1, "test", ring.NewHashKey()
+	m.Epoch, m.ClusterID, m.HashKey = 1, "test", ring.HashKey{1, 2}
 	view := &control.View{Nodes: map[ring.NodeID]control.NodeView{}}
 	for i := range nodes {
 		id := ring.NodeID(fmt.Sprintf("%040x", i+1))

@@ -47,7 +47,6 @@ var trackingTalks = map[string]talk{
 		"a HELLO 3", "a CLIENT TRACKING on", "a GET $a", "a MGET $b $c", "b SET $a 1", "a", "b SET $a 2", "c SET $b 1", "a", "b INCR $c", "a",
 		"a GET $a", "a+2 DEL $a", "a EXISTS $b", "b SETNX $b 2", "b RENAME $b $a", "a", "a STRLEN $c", "c EXPIRE $c 1000", "a", "b DEL $a $c",
 	},
-	"expiry":    {"a HELLO 3", "a CLIENT TRACKING on", "b SET $b 1 PX 700", "a EXISTS $b", "a"},
 	"databases": {"a HELLO 3", "a CLIENT TRACKING on", "a GET $b", "b SELECT 1", "b SET $b 1", "a", "b DEL $b"},
 	"transactions": {
 		"a HELLO 3", "a CLIENT TRACKING on", "a MULTI", "a GET $a", "a GET $b", "a EXEC", "b MULTI", "b SET $b 1", "b SET $c 1", "b EXEC", "a", "b SET $a 1", "a",
@@ -94,6 +93,29 @@ func TestTrackingAsRedis(t *testing.T) {
 		for name, steps := range trackingTalks {
 			t.Run(kind+"/"+name, func(t *testing.T) { sameAsRedis(t, redis, hearing(t, nodes), steps, withoutHello) })
 		}
+	}
+}
+
+// TestVirtualTrackingOfExpiry: a client is told when a key that it has read expires, through whichever node it reads.
+func TestVirtualTrackingOfExpiry(t *testing.T) {
+	for kind, start := range map[string]func(*testing.T) []*testNode{
+		"without replicas": func(t *testing.T) []*testNode { return startNodes(t, 3, 2) },
+		"with replicas":    func(t *testing.T) []*testNode { return startTogether(t) },
+	} {
+		t.Run(kind, func(t *testing.T) {
+			virtually(t, func(t *testing.T) {
+				nodes, key := hearing(t, start(t)), keyOn(1, 3, "k")
+				for _, nd := range nodes {
+					c := nd.client(t)
+					c.do("HELLO 3")
+					c.want("CLIENT TRACKING on", "+OK|")
+					nodes[0].client(t).want("SET "+key+" 1 PX 700", "+OK|")
+					c.want("EXISTS "+key, ":1|")
+					c.wantReply(fmt.Sprintf(">2|$10|invalidate|*1|$%d|%s|", len(key), key))
+					c.want("EXISTS "+key, ":0|")
+				}
+			})
+		})
 	}
 }
 

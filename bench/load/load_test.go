@@ -142,12 +142,12 @@ func TestNeverAnswered(t *testing.T) {
 	})
 	o := Options{Addrs: []string{addr}, Conns: 1, Rate: rate, Patience: 50 * time.Millisecond}
 	o.Request = func(b []byte, _ uint64) []byte { return append(append(b, make([]byte, size)...), '\n') }
-	began := time.Now()
 	l, err := Start(t.Context(), o)
 	if err != nil {
 		t.Fatal(err)
 	}
 	<-stalled
+	began := time.Now()
 	<-time.After(time.Second) // what sockets hold is full long before
 	due := int(time.Since(began).Seconds() * rate)
 	err = l.Stop()

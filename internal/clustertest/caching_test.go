@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"context"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -18,7 +17,7 @@ import (
 )
 
 // TestLibrariesCache has rueidis and go-redis keep values in their own memory. They must answer from there, and notice changes, also when the owner of a key has been killed.
-// With RINGCACHE_CLIENTS, as `make clients` runs it, so must redis-py.
+// So must redis-py, where `make clients` has installed it.
 func TestLibrariesCache(t *testing.T) {
 	inCheck(t)
 	beside(t)
@@ -53,7 +52,7 @@ func TestLibrariesCache(t *testing.T) {
 		hits := g.CSCStats().Hits
 		return g.Get(ctx, key).Val(), g.CSCStats().Hits > hits
 	}
-	if dir := os.Getenv("RINGCACHE_CLIENTS"); dir != "" {
+	if dir := testenv.InstalledClients(); dir != "" {
 		for _, mode := range []string{"plain", "cluster"} {
 			libraries["redis-py ("+mode+")"] = cachingProgram(t, filepath.Join(dir, "redis-py-cache"), mode, c.Nodes[1])
 		}

@@ -102,12 +102,13 @@ func TestIdleTimeout(t *testing.T) {
 	inCheck(t)
 	plainly(t)
 	beside(t)
-	n, _ := startLone(t, "--timeout", "1")
+	n, admin := startLone(t)
 	nc := dial(t, n)
 	fmt.Fprint(nc, "PING\r\n")
 	expectLine(t, nc, "+PONG")
 	half := dial(t, n)
-	fmt.Fprint(half, "*2\r\n$3\r\nGE") // a request that never ends
+	fmt.Fprint(half, "*2\r\n$3\r\nGE")           // a request that never ends
+	admin.ConfigSet(t.Context(), "timeout", "1") // its own connection may be closed before the reply is read
 	for _, c := range []net.Conn{nc, half} {
 		c.SetReadDeadline(time.Now().Add(readyTimeout))
 		if _, err := c.Read(make([]byte, 1)); err != io.EOF {

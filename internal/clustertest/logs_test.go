@@ -150,28 +150,21 @@ func TestLogsTellOfCrash(t *testing.T) {
 
 // TestFailoverIsOneStory: when a node is killed, the logs of all nodes together have a few lines, which say what has happened in its order.
 func TestFailoverIsOneStory(t *testing.T) {
+	beside(t)
 	inCheck(t)
 	plainly(t)
 	for _, leader := range []bool{true, false} {
 		t.Run(fmt.Sprint("leader=", leader), func(t *testing.T) {
-			t.Parallel()
-			// On a busy machine, a node or a replica may be late by itself, and the log rightly says so. A story that is too long is so each time.
-			const tries, most = 3, 5
-			for try := 1; ; try++ {
-				story, want := failoverStory(t, leader)
-				rest := want
-				for _, message := range story {
-					if len(rest) > 0 && message == rest[0] {
-						rest = rest[1:]
-					}
+			story, want := failoverStory(t, leader)
+			rest := want
+			for _, message := range story {
+				if len(rest) > 0 && message == rest[0] {
+					rest = rest[1:]
 				}
-				t.Logf("%d lines:\n%s", len(story), strings.Join(story, "\n"))
-				if len(rest) == 0 && len(story) <= most {
-					return
-				}
-				if try == tries {
-					t.Fatalf("want %d lines at most, among them %q", most, want)
-				}
+			}
+			const most = 5 // on a busy machine, a node or a replica may be late, and the log rightly says so
+			if len(rest) > 0 || testenv.Soak() && len(story) > most {
+				t.Errorf("want %d lines at most, among them %q; got:\n%s", most, want, strings.Join(story, "\n"))
 			}
 		})
 	}

@@ -6,7 +6,6 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"runtime"
 	"strconv"
@@ -181,9 +180,7 @@ func (w *Network) Heal() {
 // Delay has everything that a node sends arrive so much later; 0 ends it. The test is skipped where the kernel cannot delay.
 func (w *Network) Delay(n *Node, d time.Duration) {
 	w.t.Helper()
-	if why := noTool(w.t, "tc"); why != "" {
-		w.t.Skip(why)
-	}
+	testenv.Tool(w.t, "tc")
 	space := w.spaceOf(w.index(n))
 	if d == 0 {
 		w.run("tc", "-n", space, "qdisc", "del", "dev", "eth0", "root")
@@ -195,9 +192,7 @@ func (w *Network) Delay(n *Node, d time.Duration) {
 // Slow has a node send so many MB a second at most, to nodes and clients together. The test is skipped where the kernel cannot do that.
 func (w *Network) Slow(n *Node, megabytes int) {
 	w.t.Helper()
-	if why := noTool(w.t, "tc"); why != "" {
-		w.t.Skip(why)
-	}
+	testenv.Tool(w.t, "tc")
 	w.shape(n, "tbf", "rate", strconv.Itoa(8*megabytes)+"mbit", "burst", "256kb", "latency", "50ms")
 }
 
@@ -332,7 +327,7 @@ func needNetworks(t testing.TB) {
 	}
 }
 
-// noNetworks says why this machine can have no networks, or "". If CI is set, and a tool is missing that could be there, the test fails.
+// noNetworks says why this machine can have no networks, or "". Where only ip is missing, it ends the test.
 func noNetworks(t testing.TB) string {
 	t.Helper()
 	if runtime.GOOS != "linux" {
@@ -341,9 +336,7 @@ func noNetworks(t testing.TB) string {
 	if os.Geteuid() != 0 {
 		return "network namespaces need root"
 	}
-	if why := noTool(t, "ip"); why != "" {
-		return why
-	}
+	testenv.Tool(t, "ip")
 	// What a container forbids, installing nothing helps.
 	probe := fmt.Sprintf("%s%d-%dp", spacePrefix, os.Getpid(), networks.Add(1))
 	if out, err := testenv.Command("ip", "netns", "add", probe).CombinedOutput(); err != nil {
@@ -353,16 +346,4 @@ func noNetworks(t testing.TB) string {
 		t.Fatalf("ip netns del: %v: %s", err, out)
 	}
 	return ""
-}
-
-// noTool says that a tool of iproute2 is missing, or nothing. The test fails then if CI is set.
-func noTool(t testing.TB, name string) string {
-	t.Helper()
-	if _, err := exec.LookPath(name); err == nil {
-		return ""
-	}
-	if os.Getenv("CI") != "" {
-		testenv.Missing(t, name)
-	}
-	return name + " is not installed: on Debian, apt-get install iproute2"
 }

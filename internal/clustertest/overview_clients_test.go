@@ -29,7 +29,7 @@ func meanwhile(t *testing.T, n *Node, watch *redis.Client, args ...any) (id int6
 func TestClientsOfCluster(t *testing.T) {
 	inCheck(t)
 	beside(t)
-	c := oversee(t, "--node-timeout", FailoverTimeout)
+	c := oversee(t)
 	ctx := t.Context()
 
 	t.Run("list", func(t *testing.T) {
@@ -47,9 +47,10 @@ func TestClientsOfCluster(t *testing.T) {
 			ids[id] = true
 		}
 		for i, cl := range c.via {
-			if list := done(t, cl, "client", "list").(string); strings.Count(list, " name=via-") != 3 || strings.Count(list, " name="+long+" ") != crowd {
-				t.Errorf("node %d lists %d clients", i, strings.Count(list, "\n"))
-			}
+			Eventually(t, readyTimeout, "a list of all clients", func() bool { // a node that answers late is left out
+				list := done(t, cl, "client", "list").(string)
+				return strings.Count(list, " name=via-") == 3 && strings.Count(list, " name="+long+" ") == crowd
+			})
 			if list := done(t, c.own[i], "client", "list").(string); strings.Count(list, " name=via-") != 1 {
 				t.Errorf("the shard port of node %d lists %d of via", i, strings.Count(list, " name=via-"))
 			}

@@ -1,9 +1,11 @@
 package clustertest
 
 import (
+	"errors"
 	"net"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/testenv"
@@ -14,13 +16,17 @@ func TestPortBeforeCluster(t *testing.T) {
 	inCheck(t)
 	beside(t)
 	c := Start(t, Options{Nodes: 1})
-	n := NewNode(t, "--join", c.Nodes[0].Addr())
 	server, err := net.Listen("tcp", "127.0.0.1:"+strconv.Itoa(testenv.FreePort(t)))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer server.Close()
-	out, err := (&net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: n.Port}}).Dial("tcp", server.Addr().String())
+	var n *Node
+	var out net.Conn
+	for err = syscall.EADDRINUSE; errors.Is(err, syscall.EADDRINUSE); { // a port in TIME_WAIT is free only for listeners
+		n = NewNode(t, "--join", c.Nodes[0].Addr())
+		out, err = (&net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: n.Port}}).Dial("tcp", server.Addr().String())
+	}
 	if err != nil {
 		t.Fatal(err)
 	}

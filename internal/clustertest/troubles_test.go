@@ -29,7 +29,9 @@ var (
 
 // TestFaultFullMemory has slots move and nodes end while all nodes evict keys.
 func TestFaultFullMemory(t *testing.T) {
-	atLength(t, "usual runs do fewer duties")
+	inCheck(t)
+	plainly(t)
+	beside(t)
 	seed := testenv.Seed(t)
 	f := startFaultyWith(t, Options{Args: []string{"--maxmemory", fullMemory, "--maxmemory-policy", fullPolicy}}, false, seed)
 	f.full, f.duties = true, []duty{memoryDuty}

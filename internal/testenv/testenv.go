@@ -8,6 +8,7 @@ package testenv
 import (
 	"os"
 	"os/exec"
+	"path/filepath"
 	"testing"
 )
 
@@ -36,9 +37,19 @@ func Tool(t testing.TB, name string) string {
 func Clients(t testing.TB) string {
 	t.Helper()
 	CheckOnly(t, "it needs Node.js, Python and PHP")
-	dir := os.Getenv("RINGCACHE_CLIENTS")
+	dir := InstalledClients()
 	if dir == "" {
 		Missing(t, "the client libraries that `make clients` installs")
+	}
+	return dir
+}
+
+// InstalledClients is [Clients] for a test that also runs without them, and returns "" if they are missing. It expects
+// the working directory of a package two levels below the root.
+func InstalledClients() string {
+	dir, err := filepath.Abs("../../bin/clients")
+	if _, missing := os.Stat(dir); err != nil || missing != nil {
+		return ""
 	}
 	return dir
 }

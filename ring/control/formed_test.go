@@ -25,7 +25,7 @@ func TestFormedComesFirst(t *testing.T) {
 	m := ring.NewMap()
 	for _, change := range []ring.Change{
 		ring.AddNode{Node: node},
-		ring.Form{ClusterID: "c", HashKey: ring.NewHashKey()},
+		ring.Form{ClusterID: "c", HashKey: ring.HashKey{1, 2}},
 		ring.SetDraining{ID: node.ID, Draining: true},
 	} {
 		next, err := m.Apply(change)

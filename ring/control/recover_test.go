@@ -165,7 +165,7 @@ func TestProspect(t *testing.T) {
 		return ring.NodeID(string(rune('a'+k)) + "000000000000000000000000000000000000000")
 	}
 	m := ring.NewMap()
-	changes := []ring.Change{ring.Form{ClusterID: "old", HashKey: ring.NewHashKey()}}
+	changes := []ring.Change{ring.Form{ClusterID: "old", HashKey: ring.HashKey{1, 2}}}
 	for k := range 4 {
 		changes = append(changes, ring.AddNode{Node: ring.Node{ID: id(k), Addr: "127.0.0.1:7000", Bus: "127.0.0.1:17000", Weight: 1, Incarnation: 5}})
 	}
@@ -203,7 +203,7 @@ func TestProspect(t *testing.T) {
 
 // TestVotersOfTheNewestMap: a node that was away for long counts on votes that others have by now. Where these are gone, no leader is waited for.
 func TestVotersOfTheNewestMap(t *testing.T) {
-	old, err := ring.NewMap().Apply(ring.Form{ClusterID: "old", HashKey: ring.NewHashKey()})
+	old, err := ring.NewMap().Apply(ring.Form{ClusterID: "old", HashKey: ring.HashKey{1, 2}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -3,11 +3,12 @@ package command
 import (
 	"errors"
 	"fmt"
-	"hash/maphash"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/cespare/xxhash/v2"
 
 	"github.com/ringcache/ringcache/server/news"
 	"github.com/ringcache/ringcache/server/resp"
@@ -248,10 +249,9 @@ func newAdmin(tb testing.TB) *admin {
 			},
 		},
 	}
-	seed := maphash.MakeSeed()
 	a := &admin{tb: tb, conn: conn, node: node, now: 1_700_000_000_123}
 	a.ctx = Ctx{
-		KS: store.New(store.Options{Hash: func(k []byte) uint64 { return maphash.Bytes(seed, k) }}),
+		KS: store.New(store.Options{Hash: xxhash.Sum64}),
 		SlotOf: func(k []byte) uint16 {
 			if i := strings.IndexByte(string(k), ':'); i >= 0 { // "12:name" lives in slot 12
 				if n, err := strconv.Atoi(string(k[:i])); err == nil {

@@ -52,7 +52,7 @@ func TestHrandfieldIsFair(t *testing.T) {
 					t.Errorf("%s of %d fields: %s %d times of %d", line, fields, f, n, all)
 				}
 			}
-			if len(count) != fields {
+			if len(count) != fields && all > 50*fields { // fewer draws may miss a field by chance
 				t.Errorf("%s of %d fields meets %d", line, fields, len(count))
 			}
 		}

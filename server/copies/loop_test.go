@@ -40,7 +40,7 @@ func (n *member) Kick()                     {}
 func startPair(t *testing.T, loops int, dial func(next Dialer) Dialer) (primary, replica *member) {
 	t.Helper()
 	m := ring.NewMap()
-	m.Epoch, m.HashKey = 1, ring.NewHashKey()
+	m.Epoch, m.HashKey = 1, ring.HashKey{1, 2}
 	var listeners [2]net.Listener
 	for i := range listeners {
 		ln, err := net.Listen("tcp", "127.0.0.1:0")

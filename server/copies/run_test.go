@@ -37,7 +37,7 @@ type copiedKeyspace struct {
 func newCopiedKeyspace(tb testing.TB, buffer int) *copiedKeyspace {
 	tb.Helper()
 	m := ring.NewMap()
-	m.Epoch, m.HashKey = 1, ring.NewHashKey()
+	m.Epoch, m.HashKey = 1, ring.HashKey{1, 2}
 	for i := range 2 {
 		m.Nodes = append(m.Nodes, ring.Node{ID: ring.NodeID(fmt.Sprintf("%040x", i+1)), Incarnation: 1, Weight: 1})
 	}

@@ -52,7 +52,7 @@ func walkedFrom(t testing.TB, before *walked) *walked {
 	const slot = 7
 	w := &walked{t: t, slot: slot, now: time.Hour}
 	m := ring.NewMap()
-	m.Epoch, m.HashKey = 1, ring.NewHashKey()
+	m.Epoch, m.HashKey = 1, ring.HashKey{1, 2}
 	if before != nil {
 		old, _ := before.from.Map()
 		m.HashKey = old.HashKey

@@ -17,7 +17,10 @@ import (
 // TestIdleLoopsSleep: a loop that only ticks costs a few switches of threads for each tick, and does not keep the scheduler's
 // monitor awake. That one begins to look after the loop when other goroutines run now and then, as in every node.
 func TestIdleLoopsSleep(t *testing.T) {
-	testenv.SkipUnderRace(t, "it counts how often threads wake")
+	testenv.SoakOnly(t, "it measures wake-ups per second")
+	if testenv.Race {
+		t.Skip("the race detector has threads of its own")
+	}
 	const ticks, each = 10, 40 // about 33 switches for each tick, and over 45 if the monitor stays awake
 	g, err := New(Options{Loops: 1})
 	if err != nil {

@@ -19,7 +19,7 @@ func TestReliefBetweenTransactions(t *testing.T) {
 	const slot, keys = 0, 100
 	limit, sink := int64(0), &takenKept{}
 	k := startKeeper(t, &limit, store.AllKeysLRU)
-	ks := store.New(store.Options{Hash: ring.NewHashKey().Func(), Sink: sink})
+	ks := store.New(store.Options{Hash: ring.HashKey{1, 2}.Func(), Sink: sink})
 	t.Cleanup(ks.Close)
 	ks.SetEviction(store.AllKeysLRU, 5)
 	sink.ks, k.opt.Keyspace = ks, ks

@@ -12,7 +12,7 @@ import (
 // by a policy. Its limit may be changed.
 func startKeeper(tb testing.TB, limit *int64, p store.Policy) *Keeper {
 	tb.Helper()
-	ks := store.New(store.Options{Hash: ring.NewHashKey().Func()})
+	ks := store.New(store.Options{Hash: ring.HashKey{1, 2}.Func()})
 	tb.Cleanup(ks.Close)
 	ks.SetEviction(p, 5)
 	m := ring.NewMap()

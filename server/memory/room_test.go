@@ -15,7 +15,7 @@ import (
 func TestMemoryFallsWhileWritesGoOn(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine does it all")
 	for _, size := range []int{10, 16_000, 200_000} {
-		ks := store.New(store.Options{Hash: ring.NewHashKey().Func()})
+		ks := store.New(store.Options{Hash: ring.HashKey{1, 2}.Func()})
 		defer ks.Close()
 		ks.SetEviction(store.AllKeysLRU, 5)
 		set := func(i, size int) {

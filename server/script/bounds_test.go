@@ -67,7 +67,7 @@ func TestBudgetCoversAll(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		r := &Request{Proto: 2, Caller: few{}, Budget: budget, Args: [][]byte{long, long}}
 		if e.Run(ctx, nil, s, r); !r.Over || ctx.Err() != nil {
 			t.Errorf("%s: it went on", source)

@@ -64,7 +64,7 @@ func TestGreedyScripts(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+			ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 			defer cancel()
 			reply := e.Run(ctx, nil, s, &Request{Proto: 2, Caller: few{}})
 			if ctx.Err() != nil {

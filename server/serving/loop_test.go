@@ -32,7 +32,7 @@ func TestFollowsChangesOnly(t *testing.T) {
 	seed := testenv.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 1))
 	m := ring.NewMap()
-	m.Epoch, m.HashKey = 1, ring.NewHashKey()
+	m.Epoch, m.HashKey = 1, ring.HashKey{1, 2}
 	ids := make([]ring.NodeID, 4)
 	for i := range ids {
 		ids[i] = ring.NodeID(fmt.Sprintf("%040x", i+1))

@@ -218,8 +218,12 @@ func worstHold(ks *Keyspace) (worst time.Duration, steps int) {
 	return all.worst(), steps
 }
 
-// holdBound is generous: a step takes some 100 us.
+// holdBound is the CPU time that a step may take; some 100 us are usual. A shared machine inflates single samples, so
+// only `make soak` checks it. Other runs check the number of steps.
 func holdBound() time.Duration {
+	if !testenv.Soak() {
+		return time.Minute
+	}
 	if raceEnabled {
 		return 100 * time.Millisecond
 	}

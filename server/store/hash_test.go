@@ -1,7 +1,6 @@
 package store
 
 import (
-	"hash/maphash"
 	"strconv"
 	"testing"
 )
@@ -9,8 +8,7 @@ import (
 // TestSetHash: an empty keyspace takes another hash, and from then on goes by it; one with keys refuses.
 func TestSetHash(t *testing.T) {
 	ks := New(Options{Hash: hash})
-	seed := maphash.MakeSeed()
-	other := func(key []byte) uint64 { return maphash.Bytes(seed, key) }
+	other := goodHash
 	ks.SetHash(other)
 	const keys = 100
 	for i := range keys {

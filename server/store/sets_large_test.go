@@ -274,7 +274,7 @@ func TestRandomMemberIsQuick(t *testing.T) {
 	for range draws {
 		ks.RandomMember(&s.Members)
 	}
-	if took := (cpuTime() - begin) / draws; took > 20*time.Microsecond && !raceEnabled {
+	if took := (cpuTime() - begin) / draws; took > 20*time.Microsecond && testenv.Soak() && !raceEnabled {
 		t.Errorf("a draw takes %v", took)
 	} else {
 		t.Logf("a draw takes %v", took)

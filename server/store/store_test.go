@@ -2,21 +2,19 @@ package store
 
 import (
 	"fmt"
-	"hash/maphash"
 	"math/rand/v2"
 	"strconv"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/cespare/xxhash/v2"
 	"pgregory.net/rapid"
 
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-var hashSeed = maphash.MakeSeed()
-
-func hash(key []byte) uint64 { return maphash.Bytes(hashSeed, key) }
+func hash(key []byte) uint64 { return xxhash.Sum64(key) }
 
 const now = 1_750_000_000_000
 

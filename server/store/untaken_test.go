@@ -31,8 +31,8 @@ func TestTakenSlotIsNotEmpty(t *testing.T) {
 	}
 }
 
-// TestVisit: a read is done between two transactions that have no gap, and never once it has been given up.
-func TestVisit(t *testing.T) {
+// TestConcurrentVisit: a read is done between two transactions that have no gap, and never once it has been given up.
+func TestConcurrentVisit(t *testing.T) {
 	ks, reads := New(Options{Hash: goodHash}), 0
 	next := func() {
 		ks.LockSlot(5)

@@ -136,7 +136,10 @@ func TestTornMessageEndsWithItsConnection(t *testing.T) {
 	say([]byte("last"))
 	nc = accept()
 	defer nc.Close()
-	nc.SetReadDeadline(time.Now().Add(time.Second))
+	await(idle)
+	p.mu.Lock()
+	p.mu.nc.(*net.TCPConn).CloseWrite() // all is written
+	p.mu.Unlock()
 	other := &Node{}
 	other.queue.wake = make(chan struct{}, 1)
 	_ = other.read(nc, "self")

@@ -46,7 +46,7 @@ SEQUENTIAL := ./replication ./server/command ./server/script ./server/store
 RACED       = $(filter-out $(shell go list $(SEQUENTIAL) ./bench ./ring ./replication/txn ./internal/tidy),$(shell go list ./...))
 
 race: ## run the tests under the race detector, which needs a C compiler
-	@CGO_ENABLED=1 $(REPORT) -- $(TESTFLAGS) -race -timeout 20m -p 3 ./internal/clustertest ./server $(RACED) \
+	@CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(REPORT) -- $(TESTFLAGS) -race -timeout 20m -p 3 ./internal/clustertest ./server $(RACED) \
 		-- $(TESTFLAGS) -race -run '^TestConcurrent' $(SEQUENTIAL) -- $(TESTFLAGS) -race $(VIRTUAL) \
 		-- $(TESTFLAGS) -gcflags=-d=checkptr ./server/store
 

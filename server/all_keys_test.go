@@ -14,6 +14,7 @@ import (
 
 // TestManyKeysCommandsInOneTransaction: each KEYS finds each key once, whether an owner has few keys or so many that it goes through them in pieces.
 func TestManyKeysCommandsInOneTransaction(t *testing.T) {
+	slowUnderRace(t)
 	c := startNodes(t, 2, 1)[1].client(t)
 	for _, n := range []struct{ keys, times int }{{100, 100}, {40_000, 2}} {
 		set, want := []string{"MSET"}, []string{}
@@ -35,6 +36,7 @@ func TestManyKeysCommandsInOneTransaction(t *testing.T) {
 
 // TestLongReplyBesideScript: a transaction with a script gets no more reads either when its reply is too long. Its writes are done.
 func TestLongReplyBesideScript(t *testing.T) {
+	slowUnderRace(t)
 	t.Cleanup(command.SetLongReply(1500))
 	c := startNodes(t, 2, 1)[0].client(t)
 	c.want("SET "+strings.Repeat("k", 1000)+" 1", "+OK|")
@@ -46,6 +48,7 @@ func TestLongReplyBesideScript(t *testing.T) {
 
 // TestKeysBetweenWrites: commands about all keys that share a step see the writes before them, and not those behind them.
 func TestKeysBetweenWrites(t *testing.T) {
+	slowUnderRace(t)
 	c := startNodes(t, 3, 1)[1].client(t)
 	c.wantMulti("*13|*0|*0|+OK|*1|$1|a|:1|$1|a|*1|$1|a|+OK|*0|:0|+OK|:1|:0|",
 		"KEYS *", "KEYS *", "SET a 1", "KEYS *", "DBSIZE", "RANDOMKEY", "KEYS a", "SELECT 1", "KEYS *", "DBSIZE", "SELECT 0", "DEL a", "DBSIZE")

@@ -78,6 +78,7 @@ func (c *tclient) sendMulti(lines ...string) {
 
 // TestAllKeysOfOneOwner: one node has all slots, and dies while the parts of FLUSHALL are on their way to its replica. The transaction is whole or absent.
 func TestAllKeysOfOneOwner(t *testing.T) {
+	slowUnderRace(t)
 	between := 1 + int(slotOf("from")+slotOf("to"))/2 // the name of the transaction comes first
 	for frames, want := range map[int]string{between: "*2|$1|1|$1|1|", 1 + ring.Slots: "*2|$-1|$-1|"} {
 		p := startPair(t)
@@ -133,6 +134,7 @@ func endless(t *testing.T, nd *testNode, key string) (kill func()) {
 
 // TestAllSlotsBehindScript: a transaction needs all slots, and a script has one of them. Others go on meanwhile.
 func TestAllSlotsBehindScript(t *testing.T) {
+	slowUnderRace(t)
 	nodes := startImpatient(t, 2, 2, 1, testSettings)
 	kill := endless(t, nodes[0], keyIn(1000, 2000, 2))
 	wide, other := nodes[1].client(t), nodes[1].client(t)
@@ -170,6 +172,7 @@ func TestVirtualAllSlotsWithoutOwner(t *testing.T) {
 
 // TestScriptEndsBeforeItHasItsSlots: a script with many keys calls nothing. All its slots are free afterwards, without a time-out.
 func TestScriptEndsBeforeItHasItsSlots(t *testing.T) {
+	slowUnderRace(t)
 	nodes := startSomeWith(t, 3, 3, 1, testSettings, func(nodes []*testNode) {
 		for _, nd := range nodes {
 			nd.timeout = 100 * patience

@@ -122,6 +122,7 @@ func TestVirtualBacklogOutlastsHold(t *testing.T) {
 
 // TestBacklogLetsTransactionsRest: a transaction whose first key is in a slot with a backlog waits. It does not go back and forth between its loop and the driver.
 func TestBacklogLetsTransactionsRest(t *testing.T) {
+	slowUnderRace(t)
 	nd, goOn := startBehind(t)
 	change([]*testNode{nd}, func(m *ring.Map) { // a cluster with replicas
 		e := &m.Slots[slotOf("{c}")]
@@ -147,6 +148,7 @@ var scanGoesOn = regexp.MustCompile(`^\*2\|\$\d+\|([1-9]\d*)\|\*0\|$`)
 
 // TestBacklogIsWaitedFor: whatever reaches a slot with a backlog on its new primary finds all acknowledged writes, also after the lease or the term has changed.
 func TestBacklogIsWaitedFor(t *testing.T) {
+	slowUnderRace(t)
 	slot := slotOf("{a}")
 	anew := func(nd *testNode) { change([]*testNode{nd}, func(m *ring.Map) { m.Slots[slot].Epoch = m.Epoch }) }
 	for name, meanwhile := range map[string]func(nd *testNode){

@@ -175,6 +175,7 @@ func TestBatchLosesSlot(t *testing.T) {
 
 // TestBatchesLeaveTurns: clients keep two slots busy with batches. Others write to one of them, and wait for its elements. Nothing waits for a tick or a time-out.
 func TestBatchesLeaveTurns(t *testing.T) {
+	slowUnderRace(t)
 	nodes := startTogether(t)
 	from, to := keyOn(0, 3, "from"), keyOn(0, 3, "to")
 	over := make(chan struct{})

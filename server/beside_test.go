@@ -30,6 +30,7 @@ func countBeside(nd *testNode) *atomic.Int64 {
 
 // TestLargeWorkIsDoneBeside has clients of the owner and of another node sort and search what is large, and change it in the next command of the pipeline.
 func TestLargeWorkIsDoneBeside(t *testing.T) {
+	slowUnderRace(t)
 	nodes := startNodes(t, 2, 1)
 	key, other := "", "" // of the first node, and of the second
 	for i := 0; key == "" || other == ""; i++ {

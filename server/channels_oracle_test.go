@@ -131,6 +131,7 @@ func sameAsRedis(t *testing.T, redis string, nodes []*testNode, steps talk, same
 }
 
 func TestChannelsAsRedis(t *testing.T) {
+	slowUnderRace(t)
 	redis := oracle.StartRedis(t)
 	for kind, nodes := range map[string][]*testNode{"without replicas": startNodes(t, 3, 2), "with replicas": startTogether(t)} {
 		for name, steps := range channelTalks {

@@ -58,6 +58,7 @@ func TestTransactionKeepsOrderOfMessages(t *testing.T) {
 
 // TestMessagesOfConflictsComeOnce has transactions and scripts of all nodes want the same slots, so that they begin again and again. Each publishes the number that it has counted.
 func TestMessagesOfConflictsComeOnce(t *testing.T) {
+	slowUnderRace(t)
 	const each = 30
 	nodes := startTogether(t)
 	counter, beside, far, channel := keyOn(0, 3, "n"), keyOn(0, 3, "m"), keyOn(1, 3, "far"), keyOn(2, 3, "ch")
@@ -267,6 +268,7 @@ func TestLimitsOfChannelCommands(t *testing.T) {
 
 // TestScriptPublishesTooMuch has a script publish until it is refused. Its messages would take all memory otherwise.
 func TestScriptPublishesTooMuch(t *testing.T) {
+	slowUnderRace(t)
 	set := testSettings
 	set.Subscribers.Hard = 1 << 20
 	nd := startSome(t, 1, 1, 1, set)[0]
@@ -363,6 +365,7 @@ func TestMonitorShowsHeldCommandOnce(t *testing.T) {
 }
 
 func TestMonitorCutsWhatIsLong(t *testing.T) {
+	slowUnderRace(t)
 	nd := startNodes(t, 1, 1)[0]
 	m, c := nd.monitor(t), nd.client(t)
 	long := strings.Repeat("v", command.MaxShownCall+100)
@@ -391,6 +394,7 @@ func TestMonitorCutsWhatIsLong(t *testing.T) {
 
 // TestMonitorThatDoesNotRead is disconnected at its limit.
 func TestMonitorThatDoesNotRead(t *testing.T) {
+	slowUnderRace(t)
 	set := testSettings
 	set.OutputHard, set.Subscribers.Hard = 1<<20, 1<<20
 	nd := startSome(t, 1, 1, 2, set)[0]

@@ -132,6 +132,7 @@ func TestNoReplyPassesPush(t *testing.T) {
 
 // TestMonitorsLeaveNothing has monitors come and go, each of which has seen a long line.
 func TestMonitorsLeaveNothing(t *testing.T) {
+	slowUnderRace(t)
 	nd := startNodes(t, 1, 1)[0]
 	m, c, line := nd.client(t), nd.client(t), "EXISTS "+strings.Repeat("k", 50_000)
 	const monitors = 400
@@ -165,6 +166,7 @@ func TestMonitorHidesPasswords(t *testing.T) {
 
 // TestPublishBehindTransaction has the owner of two channels in one slot get a PUBLISH, maybe before it knows that the transaction with the earlier message exists.
 func TestPublishBehindTransaction(t *testing.T) {
+	slowUnderRace(t)
 	nodes := startTogether(t)
 	a := keyOn(1, 3, "a")
 	b := "{" + a + "}b"

@@ -125,6 +125,7 @@ func TestLongRepliesInConvoy(t *testing.T) {
 
 // TestConvoyLosesSlot: a slot gets another primary while a convoy waits for its batch.
 func TestConvoyLosesSlot(t *testing.T) {
+	slowUnderRace(t)
 	for via := range 3 {
 		j := startJam(t, func(*jam) {})
 		c := j.sendInJam(via, atOnce(10, transferLines...))
@@ -258,6 +259,7 @@ func convoyLines(rng *rand.Rand) (lines []string) {
 
 // TestConvoysChangeNoReply: random pipelines get the replies that their commands get one by one, also when writes are refused.
 func TestConvoysChangeNoReply(t *testing.T) {
+	slowUnderRace(t)
 	full, lacking := testSettings, testSettings
 	full.MaxMemory, full.Policy = 1, "noeviction"
 	lacking.MinReplicas = 2

@@ -198,6 +198,7 @@ func TestKillOfRepeat(t *testing.T) {
 
 // TestRepeatLacksReplicas: the death of the home leaves too few replicas for min-replicas-to-write. A transaction that has been done gets its reply. Of any other, nothing is done.
 func TestRepeatLacksReplicas(t *testing.T) {
+	slowUnderRace(t)
 	for name, second := range map[string]string{"commands": cmd("INCR to"), "script": eval("return redis.call('incr', KEYS[1])", "to")} {
 		for _, made := range []bool{false, true} {
 			t.Run(fmt.Sprint(name, " ", made), func(t *testing.T) {

@@ -69,6 +69,7 @@ var goes = map[string]func(c *tclient){
 // TestJobsOfDepartedWorkers: a worker goes while the owner of its key is being failed over, and then a job is pushed. The job stays, wherever the
 // worker's command was when the worker went.
 func TestJobsOfDepartedWorkers(t *testing.T) {
+	slowUnderRace(t)
 	for how, leave := range goes {
 		for _, sent := range []bool{true, false} { // the command was at the owner when that died; or came later
 			for _, take := range []string{"TAKE far 0", "TAKE far 100", "TAKEMOVE far far2 0", "GETDEL far", "DBSIZE; GETDEL far", "DBSIZE; TAKE far 0"} {
@@ -116,6 +117,7 @@ func TestJobsOfDepartedWorkers(t *testing.T) {
 // TestBegunWritesAreFinished: a write to several slots is sent again after its link was lost though its client has gone, so that no slot is left out. What
 // concerns one slot is done or not, and is not asked for again.
 func TestBegunWritesAreFinished(t *testing.T) {
+	slowUnderRace(t)
 	far, near := keyOn(1, 2, "far"), keyOn(0, 2, "near")
 	far2 := keyOn(1, 2, "more")
 	for _, test := range []struct {

@@ -42,6 +42,7 @@ func passingOn(t *testing.T, key string) (nodes []*testNode, third *peerLink, di
 
 // TestReadBeforeWriteOfAnother: a node has passed on a read, and a write of another client of the same node, and the owner dies. The reader has no pipeline, and gets no error.
 func TestReadBeforeWriteOfAnother(t *testing.T) {
+	slowUnderRace(t)
 	key, other, near := keyOn(1, 3, "key"), keyOn(1, 3, "other"), keyOn(0, 3, "near")
 	for _, tc := range []struct {
 		name string

@@ -11,6 +11,7 @@ import (
 // TestLongWritesHoldNobodyUp has one client sort a list into itself and combine long strings, while another one of the same loop says PING again and again: it has
 // many answers before the first client has one.
 func TestLongWritesHoldNobodyUp(t *testing.T) {
+	slowUnderRace(t)
 	nd := startNodes(t, 1, 1)[0]
 	c, other := nd.client(t), nd.client(t)
 	const step = 10_000

@@ -13,6 +13,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/testenv"
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/request"
@@ -22,6 +23,13 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // patience bounds every wait of these tests; it is never what they wait for.
 const patience = 60 * time.Second
+
+// slowUnderRace leaves the raced run of a test to `make soak`. It marks tests with long values or with all slots, which
+// take seconds under the race detector. The stress tests and one test of each family are raced in `make check`.
+func slowUnderRace(t *testing.T) {
+	t.Helper()
+	testenv.SkipUnderRace(t, "it takes seconds there")
+}
 
 // waitFor returns once cond holds.
 func waitFor(tb testing.TB, what string, cond func() bool) {

@@ -8,6 +8,7 @@ import (
 
 // TestLongReplyInManySlotsIsKept: the owner dies before it answers a transaction, which runs in a batch or by itself. The client gets the whole reply all the same.
 func TestLongReplyInManySlotsIsKept(t *testing.T) {
+	slowUnderRace(t)
 	for _, n := range []int{60, 200} {
 		p := startPair(t)
 		c, long := p.nodes[1].client(t), strings.Repeat("x", 400<<10)

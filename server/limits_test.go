@@ -50,6 +50,7 @@ func TestVirtualIdleTimeout(t *testing.T) {
 
 // TestSlowReaderIsNotIdle: a client that takes a long reply for longer than the time-out is there.
 func TestSlowReaderIsNotIdle(t *testing.T) {
+	slowUnderRace(t)
 	settings := testSettings
 	settings.OutputHard, settings.Timeout = 0, time.Hour
 	nd := startSome(t, 1, 1, 1, settings)[0]

@@ -79,6 +79,7 @@ func TestLostLink(t *testing.T) {
 // TestWritesAreTriedAgain: what a peer has not answered when its link is lost is sent by the next one, in its order; what the peer may have
 // read, as a repeat.
 func TestWritesAreTriedAgain(t *testing.T) {
+	slowUnderRace(t)
 	nd, links, nodes := played(t, testSettings)
 	peer := awaitLink(t, nd, links, nodes[1])
 	nd.speak(5) // clients send on behind long writes
@@ -275,6 +276,7 @@ func unread(*testing.T, *testNode, *loop) bool {
 }
 
 func TestLargeFramesCostTheirSenderAlone(t *testing.T) {
+	slowUnderRace(t)
 	whole := request.MaxFrame
 	t.Cleanup(func() { request.MaxFrame = whole }) // after the nodes have stopped
 	request.MaxFrame = 64 << 10
@@ -305,6 +307,7 @@ func TestLargeFramesCostTheirSenderAlone(t *testing.T) {
 
 // TestFullLink fills a link: sessions wait, none is lost, and what is in flight stays bounded.
 func TestFullLink(t *testing.T) {
+	slowUnderRace(t)
 	nd, links, nodes := played(t, testSettings)
 	peer := awaitLink(t, nd, links, nodes[1])
 	far := keyOn(1, 2, "far")
@@ -344,6 +347,7 @@ func TestFullLink(t *testing.T) {
 
 // TestFullLinkByBytes does the same with a few large values, and has the node keep no memory of them.
 func TestFullLinkByBytes(t *testing.T) {
+	slowUnderRace(t)
 	nd, links, nodes := played(t, testSettings)
 	peer := awaitLink(t, nd, links, nodes[1])
 	far := keyOn(1, 2, "far")

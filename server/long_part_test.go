@@ -7,6 +7,7 @@ import (
 
 // TestLongPartIsNotKept: a loop writes the parts of an MSET into a buffer. It must not keep one of hundreds of megabytes, of which maxmemory knows nothing.
 func TestLongPartIsNotKept(t *testing.T) {
+	slowUnderRace(t)
 	const size = 32 << 20
 	nodes := startNodes(t, 2, 1)
 	c, near, far := nodes[0].client(t), keyOn(0, 2, "near"), keyOn(1, 2, "far")

@@ -16,6 +16,7 @@ const longerThanBuffers = 80 << 20
 // TestRequestsPassLongOnes: a request does not wait until the long one of another client is through, though that is more than a link has room for. One of
 // the same client comes when that has been answered.
 func TestRequestsPassLongOnes(t *testing.T) {
+	slowUnderRace(t)
 	nd, links, nodes := played(t, testSettings)
 	peer := awaitLink(t, nd, links, nodes[1])
 	key, other := keyOn(1, 2, "large"), keyOn(1, 2, "other")
@@ -41,6 +42,7 @@ func TestRequestsPassLongOnes(t *testing.T) {
 
 // TestRepliesPassLongOnes is the same for replies.
 func TestRepliesPassLongOnes(t *testing.T) {
+	slowUnderRace(t)
 	nodes := startSome(t, 2, 1, 1, testSettings)
 	key, other := keyOn(0, 2, "large"), keyOn(0, 2, "other")
 	value := strings.Repeat("v", longerThanBuffers)
@@ -63,6 +65,7 @@ func TestRepliesPassLongOnes(t *testing.T) {
 
 // TestLongRequestOutlivesItsLink: a long request whose link breaks is sent again, and so are the short ones beside it.
 func TestLongRequestOutlivesItsLink(t *testing.T) {
+	slowUnderRace(t)
 	nd, links, nodes := played(t, testSettings)
 	peer := awaitLink(t, nd, links, nodes[1])
 	sender, passer := nd.client(t), nd.client(t)
@@ -86,6 +89,7 @@ func TestLongRequestOutlivesItsLink(t *testing.T) {
 
 // TestLongWritesAreCountedApart: other nodes need not remember what has been answered since a long write began to leave.
 func TestLongWritesAreCountedApart(t *testing.T) {
+	slowUnderRace(t)
 	nd, links, nodes := played(t, testSettings)
 	peer := awaitLink(t, nd, links, nodes[1])
 	sender, passer := nd.client(t), nd.client(t)
@@ -100,6 +104,7 @@ func TestLongWritesAreCountedApart(t *testing.T) {
 
 // TestReplyBeforeRequest: a node that answers a request before it has all of it is not believed, and the request is sent again.
 func TestReplyBeforeRequest(t *testing.T) {
+	slowUnderRace(t)
 	nd, links, nodes := played(t, testSettings)
 	peer := awaitLink(t, nd, links, nodes[1])
 	c := nd.client(t)
@@ -118,6 +123,7 @@ func TestReplyBeforeRequest(t *testing.T) {
 
 // TestFullWindowKeepsLink: a peer that reads nothing for long keeps its link, as long as its system answers: it may have much to send first.
 func TestFullWindowKeepsLink(t *testing.T) {
+	slowUnderRace(t)
 	const nodeTimeout = 200 * time.Millisecond
 	nd, links, nodes := playedWith(t, nodeTimeout, testSettings)
 	peer := awaitLink(t, nd, links, nodes[1])

@@ -29,6 +29,7 @@ func (n *testNode) holdsValue(key, letter string) (size int, same bool) {
 
 // TestLongValues: commands with long values do what they do with short ones, through each node, and replicas get the same. What a client asks next finds it done.
 func TestLongValues(t *testing.T) {
+	slowUnderRace(t)
 	key := keyOn(0, 2, "large")
 	primary, replica := startCopying(t, testSettings, key)
 	for _, through := range []*testNode{primary, replica} {
@@ -73,6 +74,7 @@ func TestLongValues(t *testing.T) {
 
 // TestLongValueArrives: while a value arrives, others see the old one, and nobody waits. If the rest never comes, nothing has happened.
 func TestLongValueArrives(t *testing.T) {
+	slowUnderRace(t)
 	key := keyOn(0, 2, "large")
 	primary, replica := startCopying(t, testSettings, key)
 	slow, other := primary.client(t), primary.client(t)
@@ -97,6 +99,7 @@ func TestLongValueArrives(t *testing.T) {
 
 // TestLongValueOfAnotherNodeArrives: a value that another node passes on goes to its place, and to the replica, while the rest is on its way. If its link breaks, nothing has happened.
 func TestLongValueOfAnotherNodeArrives(t *testing.T) {
+	slowUnderRace(t)
 	key := keyOn(0, 2, "large")
 	primary, replica := startCopying(t, testSettings, key)
 	pieces := func(request string) (out []byte) {
@@ -141,6 +144,7 @@ func TestLongValueOfAnotherNodeArrives(t *testing.T) {
 
 // TestLongNames: a long argument is no value if it stands where a command or its key does.
 func TestLongNames(t *testing.T) {
+	slowUnderRace(t)
 	primary, replica := startCopying(t, testSettings, keyOn(0, 2, "large"))
 	for _, through := range []*testNode{primary, replica} {
 		c := through.client(t)
@@ -153,6 +157,7 @@ func TestLongNames(t *testing.T) {
 
 // TestLongValuesThatNeverCome: clients that announce long values and send little take no memory for the rest, here or at replicas, and no places of others.
 func TestLongValuesThatNeverCome(t *testing.T) {
+	slowUnderRace(t)
 	key := keyOn(0, 2, "large")
 	primary, replica := startCopying(t, testSettings, key)
 	const announced, sent = 100 << 20, 512 << 10
@@ -172,6 +177,7 @@ func TestLongValuesThatNeverCome(t *testing.T) {
 
 // TestLongValueBehindATransaction: a long value does not pass a transaction over several nodes that the client has sent before it.
 func TestLongValueBehindATransaction(t *testing.T) {
+	slowUnderRace(t)
 	nd, _, _ := played(t, testSettings) // the other node never answers
 	far, near := keyOn(1, 2, "far"), keyOn(0, 2, "near")
 	c := nd.client(t)
@@ -186,6 +192,7 @@ func TestLongValueBehindATransaction(t *testing.T) {
 
 // TestLongValueWithinMaxmemory: a long value needs room once, be it on its way or a key's.
 func TestLongValueWithinMaxmemory(t *testing.T) {
+	slowUnderRace(t)
 	settings := testSettings
 	settings.MaxMemory, settings.Policy = 64<<20, store.AllKeysLRU.String()
 	key := keyOn(0, 2, "large")

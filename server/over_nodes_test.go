@@ -24,6 +24,7 @@ func eval(script string, keys ...string) string {
 
 // TestMultiAllKeys has commands about all keys in transactions and scripts, through a single node and through one of three with replicas.
 func TestMultiAllKeys(t *testing.T) {
+	slowUnderRace(t)
 	for _, nd := range []*testNode{startNodes(t, 1, 2)[0], startTogether(t)[1]} {
 		c := nd.client(t)
 		a, b := keyOn(0, 3, "a"), keyOn(2, 3, "b")
@@ -49,6 +50,7 @@ func TestMultiAllKeys(t *testing.T) {
 
 // TestMultiSeesAllKeysAtOnce has others move keys from node to node meanwhile. A transaction always counts the same number.
 func TestMultiSeesAllKeysAtOnce(t *testing.T) {
+	slowUnderRace(t)
 	const movers = 4
 	nodes := startNodes(t, 3, 2)
 	var wg sync.WaitGroup

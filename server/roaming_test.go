@@ -36,6 +36,7 @@ func (p *pipeline) check(t *testing.T, c *tclient, what string) {
 // TestUndeclaredKeysKeepOrder counts one key up in a pipeline, in turn by a command that names it and by a script that does not. The client, the declared key and the
 // counter are at any nodes.
 func TestUndeclaredKeysKeepOrder(t *testing.T) {
+	slowUnderRace(t)
 	const source = "return redis.call('INCR', ARGV[1])"
 	for _, nodes := range [][]*testNode{startNodes(t, 3, 1), startTogether(t)} {
 		var sum string
@@ -118,6 +119,7 @@ func TestConfinedScriptsShareTheWay(t *testing.T) {
 
 // TestLongScriptKeepsItsTurn: only the owner finds out that a script is too long for its event loop. The next commands are on their way by then.
 func TestLongScriptKeepsItsTurn(t *testing.T) {
+	slowUnderRace(t)
 	nodes := startNodes(t, 2, 1)
 	key := keyOn(1, 2, "n")
 	var p pipeline

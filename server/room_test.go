@@ -64,6 +64,7 @@ func TestLargeAfterSmall(t *testing.T) {
 // TestLargerThanAllRoom: a value that no eviction makes room for is written all the same, as long as keys may give way; where none may,
 // writes are refused, and none waits for ever.
 func TestLargerThanAllRoom(t *testing.T) {
+	slowUnderRace(t)
 	const limit = 8 << 20
 	nd, c := startFull(t, limit, store.AllKeysLRU)
 	c.send(encode("SET", "huge", strings.Repeat("z", limit)))
@@ -83,6 +84,7 @@ func TestLargerThanAllRoom(t *testing.T) {
 
 // TestLargeBesideCopies: where memory is full of copies, room for a large write is made by their primary. If that cannot help, the write does not wait for it.
 func TestLargeBesideCopies(t *testing.T) {
+	slowUnderRace(t)
 	const limit, size = 16 << 20, 4 << 20
 	var helps atomic.Bool
 	settings := testSettings
@@ -118,6 +120,7 @@ func TestLargeBesideCopies(t *testing.T) {
 
 // TestLargeFromAnotherNode: a write that is larger than all that is kept of requests which wait goes on without room, as a client's own does.
 func TestLargeFromAnotherNode(t *testing.T) {
+	slowUnderRace(t)
 	const limit = 2 * route.MaxHeldBytes
 	settings := testSettings
 	settings.MaxMemory, settings.Policy = limit, store.AllKeysLRU.String()

@@ -36,6 +36,7 @@ func each(t *testing.T, fn func(t *testing.T, c *tclient, proto int)) {
 // TestRoutes runs tables of commands through each node. a, b and c are keys of the three nodes, A is another of the first; where
 // the first node's slots are the same the words are {a} and so on.
 func TestRoutes(t *testing.T) {
+	slowUnderRace(t)
 	a, b, c2, a2 := keyOn(0, 3, "a"), keyOn(1, 3, "b"), keyOn(2, 3, "c"), keyOn(0, 3, "A")
 	words := strings.NewReplacer("@a", a, "@b", b, "@c", c2, "@A", a2)
 	each(t, func(t *testing.T, c *tclient, proto int) {
@@ -222,6 +223,7 @@ func TestScan(t *testing.T) {
 // TestClusterWideCommandsSeeAllOfOnePipeline: a cluster-wide command comes after what was sent before it, and before what is sent
 // after it.
 func TestClusterWideCommandsSeeAllOfOnePipeline(t *testing.T) {
+	slowUnderRace(t)
 	nodes := startNodes(t, 3, 2)
 	for i, nd := range nodes {
 		c := nd.client(t)

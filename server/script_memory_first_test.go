@@ -7,6 +7,7 @@ import (
 
 // TestOnlyOwnWriteLetsScriptBeyondMaxMemory: a full owner refuses the first write of a script, also after a message, or after what others in its transaction have done.
 func TestOnlyOwnWriteLetsScriptBeyondMaxMemory(t *testing.T) {
+	slowUnderRace(t)
 	const set = "return redis.call('set', KEYS[1], 'new')"
 	nd := startNodes(t, 1, 1)[0]
 	c := nd.client(t)
@@ -41,6 +42,7 @@ func TestOnlyOwnWriteLetsScriptBeyondMaxMemory(t *testing.T) {
 
 // TestOwnerLooksOnceInTransaction: an owner that had memory for a command of a transaction does not refuse a later script of it.
 func TestOwnerLooksOnceInTransaction(t *testing.T) {
+	slowUnderRace(t)
 	for _, pause := range []string{"", tooLongForLoop} {
 		settings := testSettings
 		settings.MaxMemory, settings.Policy = 8<<20, "noeviction"

@@ -12,6 +12,7 @@ import (
 
 // TestScriptsAfterReadOnly calls scripts at a node that has only a copy of their key. They are answered as without READONLY, and do no harm to the next command.
 func TestScriptsAfterReadOnly(t *testing.T) {
+	slowUnderRace(t)
 	key, near, far := keyOn(0, 2, "k"), keyOn(1, 2, "near"), keyOn(0, 2, "far")
 	nodes := startSomeWith(t, 2, 2, 1, testSettings, func(nodes []*testNode) {
 		for _, nd := range nodes {
@@ -99,6 +100,7 @@ func TestWaitCountsUndeclaredKeys(t *testing.T) {
 
 // TestUndeclaredKeyNeedsReplicas: min-replicas-to-write holds for a key that a script has not declared, however long the script takes.
 func TestUndeclaredKeyNeedsReplicas(t *testing.T) {
+	slowUnderRace(t)
 	settings := testSettings
 	settings.MinReplicas = 1
 	copied, key := keyOn(0, 2, "copied"), keyOn(0, 2, "k")

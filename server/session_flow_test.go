@@ -26,6 +26,7 @@ func backlog(t *testing.T, nd *testNode) (n int) {
 // TestPipelineKeepsPaceWithItsClient: replies are made as fast as the client takes them. So one that reads is not cut off by its limit, nor does the node's memory grow; also where its
 // sending side is shut, and where the replies have waited for one of another node.
 func TestPipelineKeepsPaceWithItsClient(t *testing.T) {
+	slowUnderRace(t)
 	settings := testSettings
 	settings.OutputHard = 16 << 20
 	nd, links, nodes := played(t, settings)
@@ -66,6 +67,7 @@ func TestPipelineKeepsPaceWithItsClient(t *testing.T) {
 
 // TestPipelineToAnotherNodeKeepsPace: no more replies of another node are asked for than the client's limit has room for, however slowly it takes them.
 func TestPipelineToAnotherNodeKeepsPace(t *testing.T) {
+	slowUnderRace(t)
 	settings := testSettings
 	settings.OutputHard = 64 << 20
 	nd, links, nodes := played(t, settings)
@@ -98,6 +100,7 @@ func TestPipelineToAnotherNodeKeepsPace(t *testing.T) {
 
 // TestClientThatSendsAllFirst reads nothing before it has sent everything, and must not wait for ever.
 func TestClientThatSendsAllFirst(t *testing.T) {
+	slowUnderRace(t)
 	nd := startSome(t, 1, 1, 1, testSettings)[0]
 	c := nd.client(t)
 	const n, size = 40, 1 << 20
@@ -118,6 +121,7 @@ func TestClientThatSendsAllFirst(t *testing.T) {
 
 // TestClientThatHangs has sent a short pipeline and reads none of its long replies: no more of them are made than for one that reads.
 func TestClientThatHangs(t *testing.T) {
+	slowUnderRace(t)
 	nd := startSome(t, 1, 1, 1, testSettings)[0]
 	c := nd.client(t)
 	const n, size = 200, 1 << 20

@@ -78,6 +78,7 @@ func TestShardPort(t *testing.T) {
 
 // TestClusterManager: a connection that begins as those of redis-cli --cluster do is asked for the node's own keys. Others that look at the cluster are not.
 func TestClusterManager(t *testing.T) {
+	slowUnderRace(t)
 	nodes := startNodes(t, 2, 1)
 	nodes[0].client(t).want("SET "+keyOn(1, 2, "there")+" v", "+OK|")
 	c := nodes[0].client(t)

@@ -83,6 +83,7 @@ func TestSlotStatsOfSeveralSlots(t *testing.T) {
 // TestSlotStatsTime: the time of dear commands is their slot's, though they come in one read with cheap ones of another. What a command
 // takes is estimated from some of its calls, which the system may interrupt: in one node of five or two, not in most.
 func TestSlotStatsTime(t *testing.T) {
+	slowUnderRace(t)
 	const nodes, elements, rounds, least = 5, 2000, 100, 5
 	ratios := make([]float64, nodes)
 	for i := range ratios {

@@ -9,6 +9,7 @@ import (
 // TestLargeWorkEndsBetweenTransactions: a transaction has the slot again whenever work that has left the loop comes back. The command must still end, in one of the turns
 // that commands get between transactions.
 func TestLargeWorkEndsBetweenTransactions(t *testing.T) {
+	slowUnderRace(t)
 	const turns = 3
 	for _, line := range []string{"LRANGE {t}list 0 -1", "COPY {t}list {t}copy", "SORT {t}list ALPHA STORE {t}sorted", "BITOP NOT {t}not {t}long"} {
 		t.Run(strings.Fields(line)[0], func(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 
 // TestSpreadLimit: a command may wait for so many keys of several owners, and gets an error for more. Keys of one slot are not limited in this way.
 func TestSpreadLimit(t *testing.T) {
+	slowUnderRace(t)
 	nodes, _ := spreadKeys(t)
 	c := nodes[0].client(t)
 	names := func(prefix string, n int) string {

@@ -11,6 +11,7 @@ import (
 // TestSpreadMoveKeepsItsPlace: the element goes to its destination by a transaction, which takes another way than the commands before it in the pipeline.
 // It must not come there before them.
 func TestSpreadMoveKeepsItsPlace(t *testing.T) {
+	slowUnderRace(t)
 	const pushes = 2000
 	nodes, keys := spreadKeys(t)
 	c, src, dst := nodes[0].client(t), keys[0], keys[1]

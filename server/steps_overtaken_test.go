@@ -40,6 +40,7 @@ func peerOf(t *testing.T, nd *testNode, p *peerLink) (peer *session.Peer) {
 
 // TestWriteOfPeerStaysBehindSteps: another node sends a long read and a write. A transaction has the slot when the read is to be finished, but not when the write runs.
 func TestWriteOfPeerStaysBehindSteps(t *testing.T) {
+	slowUnderRace(t)
 	for looks := 1; looks <= 3; looks++ {
 		t.Run(fmt.Sprint(looks), func(t *testing.T) {
 			nodes, key := startSome(t, 2, 1, 1, testSettings), keyOn(0, 2, "list")
@@ -66,6 +67,7 @@ func TestWriteOfPeerStaysBehindSteps(t *testing.T) {
 
 // TestLongValueStaysBehindSteps is the same for a write whose value has come to its place.
 func TestLongValueStaysBehindSteps(t *testing.T) {
+	slowUnderRace(t)
 	for looks := 1; looks <= 3; looks++ {
 		t.Run(fmt.Sprint(looks), func(t *testing.T) {
 			nd := startNodes(t, 1, 1)[0]
@@ -89,6 +91,7 @@ func TestLongValueStaysBehindSteps(t *testing.T) {
 // TestStepsOutliveHandoff: a long read has seen a write that the replica lacks, and the next write comes behind it. Before that, or right after it, a handoff begins. No
 // request may fail for that.
 func TestStepsOutliveHandoff(t *testing.T) {
+	slowUnderRace(t)
 	for _, early := range []bool{true, false} {
 		t.Run(fmt.Sprint("early=", early), func(t *testing.T) {
 			key := keyOn(0, 2, "list")

@@ -26,6 +26,7 @@ func fillHash(c *tclient, key string, n int) {
 
 // TestOthersAreServedBetweenSteps has clients of the owner and of another node read a large hash, and another client ask something meanwhile.
 func TestOthersAreServedBetweenSteps(t *testing.T) {
+	slowUnderRace(t)
 	nodes := startNodes(t, 2, 1)
 	key, other := keyOn(0, 2, "h"), nodes[0].client(t)
 	const size = 50000
@@ -153,6 +154,7 @@ func TestVirtualStepsHaveTheirShare(t *testing.T) {
 
 // TestReadsDoNotGoBack has a client read a large hash and its length behind that, while others add fields: the second reply is no older than the first.
 func TestReadsDoNotGoBack(t *testing.T) {
+	slowUnderRace(t)
 	nodes := startNodes(t, 2, 2)
 	key := keyOn(0, 2, "h")
 	fillHash(nodes[0].client(t), key, 20000)

@@ -14,6 +14,7 @@ func farScript(key, far string) string {
 
 // TestScriptThatGoesApartKeepsItsTurn: only the owner finds out that a script has to run as a transaction. The node of the client has sent the next commands by then.
 func TestScriptThatGoesApartKeepsItsTurn(t *testing.T) {
+	slowUnderRace(t)
 	nodes := startTogether(t)
 	for via := range nodes {
 		for owner := range 2 {

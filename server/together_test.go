@@ -68,6 +68,7 @@ func startTogether(t *testing.T) []*testNode {
 
 // TestTransactionsNeedNoTime has clients of three nodes, whose slots have replicas, change the same keys. No transaction may wait for a tick or a time-out to go on.
 func TestTransactionsNeedNoTime(t *testing.T) {
+	slowUnderRace(t)
 	nodes := startTogether(t)
 	var wg sync.WaitGroup
 	for i := range 6 {

@@ -82,6 +82,7 @@ var trackingTalks = map[string]talk{
 }
 
 func TestTrackingAsRedis(t *testing.T) {
+	slowUnderRace(t)
 	redis := oracle.StartRedis(t)
 	withoutHello := func(s string) string {
 		if strings.HasPrefix(s, "a HELLO") {

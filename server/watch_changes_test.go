@@ -118,6 +118,7 @@ func (w *watching) remove(work func(nd *testNode)) {
 // TestWatchMissesNothing changes a watched key in all ways in which no client writes to it, and in some in which one does. The transaction has its keys in one slot, at one
 // owner, or at several. It writes, only reads, or calls a script.
 func TestWatchMissesNothing(t *testing.T) {
+	slowUnderRace(t)
 	nodes := startTogether(t)
 	key := keyOn(0, 3, "watched")
 	turn := 0

@@ -28,6 +28,7 @@ func TestWatchUnchangedFromAfar(t *testing.T) {
 
 // TestWatchAmongRivals has transactions compete for a counter, so that they begin again. The watched keys have one slot. Each is changed only by its client, so none may fail.
 func TestWatchAmongRivals(t *testing.T) {
+	slowUnderRace(t)
 	nodes := startTogether(t)
 	tag, counter := "{"+keyOn(0, 3, "own")+"}", keyOn(1, 3, "counter")
 	clients := make([]*tclient, 9)

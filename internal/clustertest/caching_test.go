@@ -19,6 +19,7 @@ import (
 // TestLibrariesCache has rueidis and go-redis keep values in their own memory. They must answer from there, and notice changes, also when the owner of a key has been killed.
 // So must redis-py, where `make clients` has installed it.
 func TestLibrariesCache(t *testing.T) {
+	plainly(t)
 	inCheck(t)
 	beside(t)
 	ctx := context.Background()

@@ -255,13 +255,22 @@ func (n *Node) wait() {
 
 // Client is a client of this node, closed when the test ends.
 func (n *Node) Client(opt ...func(*redis.Options)) *redis.Client {
-	o := &redis.Options{Addr: n.Addr(), MaxRetries: -1, DialTimeout: replyTimeout, ReadTimeout: replyTimeout, PoolTimeout: replyTimeout}
+	o := &redis.Options{Addr: n.Addr(), Dialer: n.dial, MaxRetries: -1, DialTimeout: replyTimeout, ReadTimeout: replyTimeout, PoolTimeout: replyTimeout}
 	for _, f := range opt {
 		f(o)
 	}
 	c := redis.NewClient(o)
 	n.t.Cleanup(func() { c.Close() })
 	return c
+}
+
+// dial connects to the node. Start does not wait for the process to listen, so dial does, for as long as the process runs.
+func (n *Node) dial(ctx context.Context, network, addr string) (nc net.Conn, err error) {
+	poll(replyTimeout, func() bool {
+		nc, err = new(net.Dialer).DialContext(ctx, network, addr)
+		return !errors.Is(err, syscall.ECONNREFUSED) || !n.running()
+	})
+	return nc, err
 }
 
 // Status is what CLUSTER STATUS answers.

@@ -175,10 +175,19 @@ func (f *faulty) begin() {
 	f.loads++
 	f.load = StartLoad(f.t, LoadOptions{
 		Clients: faultClients + faultClients/perVictim, Prefix: fmt.Sprintf("load%d", f.loads), Seed: f.seed + uint64(f.loads), Via: f.c.Nodes,
+		Pace: loadPace(),
 	})
 	for _, d := range f.duties {
 		f.works = append(f.works, startDuty(f, d))
 	}
+}
+
+// loadPace is the pause between two requests of a client. Where pauses are not measured, a lighter load does.
+func loadPace() time.Duration {
+	if measured() {
+		return 10 * time.Millisecond
+	}
+	return 30 * time.Millisecond
 }
 
 // victim chooses who gets into trouble: the leader, or of the others the one with most primaries.

@@ -178,6 +178,7 @@ var sizeCommands = map[string]string{"set": "SCARD", "hash": "HLEN", "zset": "ZC
 // TestGiantCollections: commands that make a very large collection cost no node its lease, its slots or its place among the replicas in sync, through
 // whichever node they come and whoever has their keys. Other clients go on, and the replica has the collection when its primary dies right afterwards.
 func TestGiantCollections(t *testing.T) {
+	plainly(t)
 	inCheck(t)
 	for _, kind := range adding[:4] {
 		t.Run(kind.name, func(t *testing.T) {
@@ -268,6 +269,7 @@ func (g *giants) awaitCopy(key string) {
 
 // TestGiantCollectionsAreSynced: a node that has started anew gets a very large collection while clients change it, and nobody else loses a lease or a stream.
 func TestGiantCollectionsAreSynced(t *testing.T) {
+	plainly(t)
 	inCheck(t)
 	removes := map[string]string{"set": "SREM", "hash": "HDEL", "zset": "ZREM"}
 	for _, kind := range adding[:4] {

@@ -40,8 +40,8 @@ func inCheck(t *testing.T) {
 }
 
 // plainly leaves a test to the run without the race detector, which makes a cluster ten times slower. The tests that
-// remain are those in which most goroutines meet: the random schedule, the order of replies, clients that wait, and slots
-// that move. The tests of package server run under it too, in one process.
+// remain are those in which most goroutines meet: the random schedule, the order of replies, and slots that move.
+// The tests of package server run under it too, in one process.
 func plainly(t *testing.T) {
 	t.Helper()
 	testenv.SkipUnderRace(t, "the random schedule and server's own tests look for races in clusters")

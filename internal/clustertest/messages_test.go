@@ -237,6 +237,7 @@ func TestMessagesInRollingRestart(t *testing.T) {
 
 // TestMessagesWhileSlotsMove: a node joins, gets slots with keys in a rebalance, and is drained and removed. Nodes have several loops.
 func TestMessagesWhileSlotsMove(t *testing.T) {
+	plainly(t)
 	inCheck(t)
 	beside(t)
 	c := Start(t, Options{Args: []string{"--threads", "4"}})

@@ -27,6 +27,7 @@ func meanwhile(t *testing.T, n *Node, watch *redis.Client, args ...any) (id int6
 }
 
 func TestClientsOfCluster(t *testing.T) {
+	plainly(t)
 	inCheck(t)
 	beside(t)
 	c := oversee(t)
@@ -172,6 +173,7 @@ func TestClientsOfCluster(t *testing.T) {
 
 // TestPauseReachesNodeThatWasDown: nobody tells a node that is down, so it has to ask when it is back.
 func TestPauseReachesNodeThatWasDown(t *testing.T) {
+	plainly(t)
 	inCheck(t)
 	beside(t)
 	c := oversee(t, "--node-timeout", FailoverTimeout)

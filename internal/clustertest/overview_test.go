@@ -74,6 +74,7 @@ func slowEntries(t *testing.T, cl *redis.Client, prefix string) []redis.SlowLog 
 }
 
 func TestSlowLogOfCluster(t *testing.T) {
+	plainly(t)
 	inCheck(t)
 	beside(t)
 	c := oversee(t)
@@ -232,6 +233,7 @@ func TestSlowLogOfCluster(t *testing.T) {
 
 // TestScriptAsksNoOtherNode: it would keep its slots while it waits for one that hangs. A transaction has given them back by then.
 func TestScriptAsksNoOtherNode(t *testing.T) {
+	plainly(t)
 	inCheck(t)
 	beside(t)
 	c := oversee(t)

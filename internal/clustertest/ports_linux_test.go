@@ -13,6 +13,7 @@ import (
 
 // TestPortBeforeCluster: a node whose port an outgoing connection has is in no cluster until it can serve clients.
 func TestPortBeforeCluster(t *testing.T) {
+	plainly(t)
 	inCheck(t)
 	beside(t)
 	c := Start(t, Options{Nodes: 1})

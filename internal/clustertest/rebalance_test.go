@@ -224,6 +224,7 @@ func (f *faulty) even() {
 
 // TestRebalanceBlocked: clients that wait for a list go along with its slot.
 func TestRebalanceBlocked(t *testing.T) {
+	plainly(t)
 	inCheck(t)
 	beside(t)
 	c := Start(t, Options{})

@@ -7,6 +7,7 @@ import (
 
 // TestReplicasOfTheCluster: CONFIG SET replicas through one node changes how many copies all slots have, and every node shows it.
 func TestReplicasOfTheCluster(t *testing.T) {
+	plainly(t)
 	inCheck(t)
 	beside(t)
 	c := Start(t, Options{})

@@ -22,7 +22,9 @@ const (
 // run, though not what the clients and the machine do. RINGCACHE_FAULTS_FOR makes it go on for longer, and
 // RINGCACHE_LARGEST has clients also write long values.
 func TestFaultSchedule(t *testing.T) {
-	inCheck(t)
+	if !testenv.Race && testenv.Lasts(t, 0) == 0 {
+		atLength(t, "TestFaults has each of its faults; `make check` runs this one under the race detector")
+	}
 	beside(t)
 	faults := []*fault{&kill, &stop, &restart}
 	why := noNetworks(t)

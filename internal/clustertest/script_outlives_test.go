@@ -10,6 +10,7 @@ import (
 
 // TestScriptOutlivesOwner: some clients send a script once on each connection, and only its sum from then on. That must work when the node that has run it is gone.
 func TestScriptOutlivesOwner(t *testing.T) {
+	plainly(t)
 	inCheck(t)
 	beside(t)
 	c := Start(t, Options{Nodes: 3})

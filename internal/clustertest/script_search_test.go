@@ -9,6 +9,7 @@ import (
 
 // TestSearchForScripts: a node finds a script that another one has run, whatever it has looked for before.
 func TestSearchForScripts(t *testing.T) {
+	plainly(t)
 	inCheck(t)
 	beside(t)
 	c := Start(t, Options{Nodes: 3})

@@ -31,6 +31,7 @@ const (
 //
 // RINGCACHE_FAULTS_FOR says for how long it runs.
 func TestNoStaleRead(t *testing.T) {
+	plainly(t)
 	inCheck(t)
 	beside(t)
 	seed := testenv.Seed(t)

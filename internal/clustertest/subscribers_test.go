@@ -171,6 +171,7 @@ func rueidisSubscribes(ctx context.Context, h *hearing, cluster bool, subscriber
 }
 
 func TestGoLibrariesSubscribe(t *testing.T) {
+	plainly(t)
 	inCheck(t)
 	beside(t)
 	hearAcrossRestarts(t, map[string]subscribingLibrary{"go-redis": goRedisSubscribes, "rueidis": rueidisSubscribes})

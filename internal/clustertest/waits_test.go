@@ -16,6 +16,7 @@ const waitClients = 12
 // TestWaitsOracle makes clients of three nodes wait for lists, sorted sets and streams on all nodes, and compares with a
 // redis-server which client is served, when, and with what. It sends one command at a time, so that the order is the same.
 func TestWaitsOracle(t *testing.T) {
+	plainly(t)
 	inCheck(t)
 	beside(t)
 	compareWaits(t, func(seed uint64) (waitCommands, []string) {
@@ -25,6 +26,7 @@ func TestWaitsOracle(t *testing.T) {
 
 // TestWaitsApartOracle is the same for commands that wait for keys of several nodes.
 func TestWaitsApartOracle(t *testing.T) {
+	plainly(t)
 	inCheck(t)
 	beside(t)
 	compareWaits(t, func(seed uint64) (waitCommands, []string) {

@@ -204,6 +204,7 @@ func TestNothingYet(t *testing.T) {
 
 // TestFewerCopiesRest holds that the map comes to rest where slots are to have fewer copies, also while the ring can't be asked again: the last answer has places for more.
 func TestFewerCopiesRest(t *testing.T) {
+	sequential(t)
 	t.Parallel()
 	s := living(t, 2, "a", "b", "c", "d:weight=5", "e")
 	s.slots = nil

@@ -63,6 +63,7 @@ func TestClaimsOfEarlierCopies(t *testing.T) {
 // TestDropsWhatIsBehind: a primary is silent until the node with the only copy has long been gone. Then it says that the copy is behind, which is dropped at once: it is
 // no complete one that others have to take the place of first.
 func TestDropsWhatIsBehind(t *testing.T) {
+	sequential(t)
 	t.Parallel()
 	s := living(t, 1, "a", "b", "c", "d", "e")
 	s.gossip = 3 * time.Second
@@ -85,6 +86,7 @@ func TestDropsWhatIsBehind(t *testing.T) {
 
 // TestCopiesBesideRelieved holds that slots get all their copies where the ring would have a node as primary that was relieved.
 func TestCopiesBesideRelieved(t *testing.T) {
+	sequential(t)
 	t.Parallel()
 	s := living(t, 2, "a", "b", "c", "d", "e")
 	run := func(d time.Duration) {
@@ -116,6 +118,7 @@ func TestCopiesBesideRelieved(t *testing.T) {
 
 // TestThreeCopiesMove holds that a rebalance which brings a slot to other nodes altogether drops no complete copy too early, also where one step makes room for several new ones.
 func TestThreeCopiesMove(t *testing.T) {
+	sequential(t)
 	t.Parallel()
 	s := living(t, 3, "a", "b", "c", "d", "e", "f", "0", "1")
 	s.live(t, 15*time.Second)
@@ -145,6 +148,7 @@ func TestThreeCopiesMove(t *testing.T) {
 
 // TestFourCopiesMove holds that a rebalance ends where all copies of a slot stay, as many as it may have, and another node is to be its primary.
 func TestFourCopiesMove(t *testing.T) {
+	sequential(t)
 	t.Parallel()
 	s := living(t, 4, "a", "b", "c", "d", "e", "f")
 	s.live(t, 15*time.Second)
@@ -168,6 +172,7 @@ func TestFourCopiesMove(t *testing.T) {
 
 // TestDrainedMakeRoom holds that nodes can be drained and removed where slots have as many copies as they may, with those of the drained nodes: these make room for others.
 func TestDrainedMakeRoom(t *testing.T) {
+	sequential(t)
 	t.Parallel()
 	for _, c := range []struct {
 		copies  int
@@ -199,6 +204,7 @@ func TestDrainedMakeRoom(t *testing.T) {
 // TestInvitesWait holds that no complete copy of an empty slot goes to make room for the node that is to be its primary while another copy is on its way, nor where a dead node has one that
 // can go.
 func TestInvitesWait(t *testing.T) {
+	sequential(t)
 	t.Parallel()
 	s := living(t, 3, "a", "b", "c", "d", "e", "f")
 	s.slots = nil

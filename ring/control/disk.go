@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-	"go.etcd.io/bbolt"
+	bolterrors "go.etcd.io/bbolt/errors"
 )
 
 const (
@@ -95,7 +95,7 @@ func (d *disk) write(fn func() error) error {
 	slow := time.AfterFunc(d.hangs, func() { d.complain(w, nil) })
 	defer slow.Stop()
 	err := fn()
-	for ; err != nil && !errors.Is(err, bbolt.ErrDatabaseNotOpen); err = fn() {
+	for ; err != nil && !errors.Is(err, bolterrors.ErrDatabaseNotOpen); err = fn() {
 		d.complain(w, err)
 		select {
 		case <-d.over:

@@ -83,6 +83,7 @@ func (x *lapsing) lapse() (took time.Duration) {
 
 // TestLapsesBackOff: a node gets slots back at once after its first lapse, and later and later after further ones, whoever leads. Its failovers stay as quick.
 func TestLapsesBackOff(t *testing.T) {
+	sequential(t)
 	x := newLapsing(t)
 	first := x.lapse()
 	if x.pass(5*time.Second) == 0 || len(x.probations) > 0 {
@@ -112,6 +113,7 @@ func TestLapsesBackOff(t *testing.T) {
 
 // TestProbationEnds: a node on probation takes over where nobody else can, and gets slots as soon as it has started anew.
 func TestProbationEnds(t *testing.T) {
+	sequential(t)
 	for _, event := range [][2]string{{"crash", "b"}, {"restart", "c"}} {
 		x := newLapsing(t)
 		x.lapse()
@@ -131,6 +133,7 @@ func TestProbationEnds(t *testing.T) {
 
 // TestLapsesAreForgotten: lapses that are far apart do not add up, and a leader that stands still blames nobody else.
 func TestLapsesAreForgotten(t *testing.T) {
+	sequential(t)
 	x := newLapsing(t)
 	x.lapse()
 	x.pass(time.Second)

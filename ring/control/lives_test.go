@@ -435,6 +435,7 @@ func live(t *testing.T, seed uint64) {
 // TestNeighboursStay holds that a node which ends and comes back does not cut the map to pieces where keys lie here and there: empty slots stay with the keys
 // beside them.
 func TestNeighboursStay(t *testing.T) {
+	sequential(t)
 	t.Parallel()
 	s := living(t, 2, "a", "b", "c", "d", "e")
 	s.live(t, 10*time.Second)

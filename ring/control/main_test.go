@@ -10,7 +10,13 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// plainly leaves a test to the run without the race detector, under which each cluster takes a processor for half a minute.
+// sequential skips a simulation under the race detector.
+func sequential(t *testing.T) {
+	t.Helper()
+	testenv.SkipUnderRace(t, "it runs on one goroutine")
+}
+
+// plainly leaves a test of whole clusters to the run without the race detector.
 func plainly(t *testing.T) {
 	t.Helper()
 	testenv.SkipUnderRace(t, "tests of failovers, drains, backups and leaders have the same goroutines meet")

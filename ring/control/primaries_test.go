@@ -18,6 +18,7 @@ func (s *sim) keyed() []int {
 
 // TestPrimariesSpread holds that a node that comes back is primary again of its part, by itself, and one that was relieved only after it has started anew.
 func TestPrimariesSpread(t *testing.T) {
+	sequential(t)
 	t.Parallel()
 	s := living(t, 1, "a", "b", "c")
 	run := func(d time.Duration) {
@@ -87,6 +88,7 @@ func (s *sim) live(t *testing.T, d time.Duration) {
 
 // TestRelievedGives holds that a node that was relieved, and has got all slots since, gives the others their part.
 func TestRelievedGives(t *testing.T) {
+	sequential(t)
 	t.Parallel()
 	s := living(t, 1, "a", "b")
 	s.live(t, 20*time.Second)
@@ -102,6 +104,7 @@ func TestRelievedGives(t *testing.T) {
 
 // TestRebalancedStays holds that primaries stay where a rebalance has brought them, however uneven that is, until nodes come or go.
 func TestRebalancedStays(t *testing.T) {
+	sequential(t)
 	t.Parallel()
 	s := living(t, 1, "a", "b", "c")
 	s.live(t, 20*time.Second)
@@ -120,6 +123,7 @@ func TestRebalancedStays(t *testing.T) {
 
 // TestPrimariesSpreadBesideDead holds that nodes which are gone for good, and still in the map, take no part of the others' slots.
 func TestPrimariesSpreadBesideDead(t *testing.T) {
+	sequential(t)
 	t.Parallel()
 	s := living(t, 2, "a", "b", "c")
 	s.live(t, 20*time.Second)

@@ -10,6 +10,7 @@ import (
 // TestCopiesAfterShortCut holds that all slots get their copies back after a failover, in a map that is in so many pieces that no empty slot may leave its
 // neighbours. The node that was cut off gets slots back only then.
 func TestCopiesAfterShortCut(t *testing.T) {
+	sequential(t)
 	t.Parallel()
 	s := living(t, 1, "a", "b", "c")
 	s.live(t, 5*time.Second)

@@ -40,6 +40,7 @@ func liveTogether(t *testing.T, s *sim, d time.Duration) {
 
 // TestKeysComeWhileSlotsMove holds that CLUSTER SLOTS stays short where keys come to scattered slots just when a new node gets its part of the empty ones.
 func TestKeysComeWhileSlotsMove(t *testing.T) {
+	sequential(t)
 	t.Parallel()
 	for replicas := range 2 {
 		s := living(t, replicas, "a", "b")
@@ -53,6 +54,7 @@ func TestKeysComeWhileSlotsMove(t *testing.T) {
 
 // TestLeaderChangesWhileSlotsMove holds the same where another node leads before the slots have moved: it has not asked the ring yet.
 func TestLeaderChangesWhileSlotsMove(t *testing.T) {
+	sequential(t)
 	t.Parallel()
 	s := living(t, 0, "a", "b")
 	keysComeWhileSlotsMove(t, s)
@@ -64,6 +66,7 @@ func TestLeaderChangesWhileSlotsMove(t *testing.T) {
 // TestNoSlotWaitsForNeighbours holds that slots which must go do so as soon as another node has them, though many between them can't go yet: their copies may
 // never be complete, and a node that leaves has little time. All have gone in the end.
 func TestNoSlotWaitsForNeighbours(t *testing.T) {
+	sequential(t)
 	t.Parallel()
 	for what, begin := range map[string]func(*sim) error{
 		"leave": func(s *sim) error { return s.event("leave", s.nodes[id("a")]) },
@@ -102,6 +105,7 @@ func TestNoSlotWaitsForNeighbours(t *testing.T) {
 
 // TestDeadSlotsAreNamedElsewhere holds that CLUSTER SLOTS stays short where a node dies that alone had slots here and there, without hiding who serves the others.
 func TestDeadSlotsAreNamedElsewhere(t *testing.T) {
+	sequential(t)
 	t.Parallel()
 	s := living(t, 1, "a", "b")
 	keysHereAndThere(s)
@@ -128,6 +132,7 @@ func TestDeadSlotsAreNamedElsewhere(t *testing.T) {
 // TestLostSlotsStayTogether holds the same where a node starts anew, and some of its slots have no copy elsewhere: these are lost, and begin
 // anew where their neighbours go.
 func TestLostSlotsStayTogether(t *testing.T) {
+	sequential(t)
 	t.Parallel()
 	s := living(t, 1, "a", "b")
 	keysHereAndThere(s)
@@ -143,6 +148,7 @@ func TestLostSlotsStayTogether(t *testing.T) {
 
 // TestFailoverWaitsForNeighbours holds the same where a node is to hand over its slots, and others have some of them only later: the command is given again then.
 func TestFailoverWaitsForNeighbours(t *testing.T) {
+	sequential(t)
 	t.Parallel()
 	s := living(t, 1, "a", "b")
 	keysHereAndThere(s)

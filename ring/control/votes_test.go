@@ -142,6 +142,7 @@ func (v *votes) majority() bool {
 // TestRemovedVotersGoInTurn holds that a node which is well is not removed while one that was removed before still votes: Raft might forget the first of them before the second, which
 // is down, and the others could decide nothing.
 func TestRemovedVotersGoInTurn(t *testing.T) {
+	sequential(t)
 	t.Parallel()
 	s := living(t, 0, "a", "b", "c")
 	s.slots = nil

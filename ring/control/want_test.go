@@ -153,6 +153,7 @@ func TestWantByTheNewMap(t *testing.T) {
 // TestRebalanceRests: what a rebalance has moved stays, whoever leads, and another one finds nothing to do. The ring alone would have empty slots go elsewhere, as it does not know what slots
 // carry; then slots with keys would have to follow.
 func TestRebalanceRests(t *testing.T) {
+	sequential(t)
 	t.Parallel()
 	s := living(t, 1, "a", "b:weight=2", "c", "d")
 	l := &life{sim: s}

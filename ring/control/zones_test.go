@@ -37,12 +37,14 @@ func zonesWithLateKeys(t *testing.T, slow int) {
 
 // TestZoneOfSlotThatStays: the ring wants an empty slot in the other zone, and so its copy in this one. The slot has got keys before the answer is used.
 func TestZoneOfSlotThatStays(t *testing.T) {
+	sequential(t)
 	t.Parallel()
 	zonesWithLateKeys(t, 4)
 }
 
 // TestZoneOfInvitedCopy: the ring wants an empty slot at another node of its zone. The leader hears of its keys when that node has got a copy.
 func TestZoneOfInvitedCopy(t *testing.T) {
+	sequential(t)
 	t.Parallel()
 	zonesWithLateKeys(t, 0)
 }

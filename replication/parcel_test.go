@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringcache/ringcache/internal/testenv"
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/ring"
@@ -114,6 +115,7 @@ func TestParcelGrows(t *testing.T) {
 
 // TestParcelsAndCuts: wherever a connection breaks, the copy becomes equal, and nobody waits for a parcel in vain.
 func TestParcelsAndCuts(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or more")
 	for _, reset := range []bool{false, true} {
 		for pieces := range 3*parcelWindow/parcelTurn + 2 {
 			c, p, r, l := pair(t, 7)

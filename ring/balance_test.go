@@ -260,6 +260,7 @@ func TestBalanceHot(t *testing.T) {
 
 // TestBalanceTags holds that slots of which few carry anything are spread as far as they go.
 func TestBalanceTags(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or more")
 	for _, c := range []struct {
 		cluster
 		most float64 // what a node may have; 25 is all, one slot is 10

@@ -220,6 +220,7 @@ func TestShortStretchesJoin(t *testing.T) {
 
 // TestPiecesStayFew holds that a map stays in few pieces where keys come here and there, and empty slots go elsewhere, time and again, with no rebalance.
 func TestPiecesStayFew(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or more")
 	for replicas := range 3 {
 		r, members := rand.New(rand.NewPCG(20, uint64(replicas))), testMembers(20, 4)
 		m, free := settledMap(t, members, replicas), allSlots()
@@ -239,6 +240,7 @@ func TestPiecesStayFew(t *testing.T) {
 
 // TestPiecesStayFewAmongMany is the same for more nodes, which join one after the other while keys come.
 func TestPiecesStayFewAmongMany(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or more")
 	for replicas := range 3 {
 		r, members := rand.New(rand.NewPCG(21, uint64(replicas))), testMembers(21, 10)
 		m, free := settledMap(t, members[:2], replicas), allSlots()

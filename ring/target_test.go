@@ -71,6 +71,7 @@ func least(cur, want *Map) int {
 
 // TestJoinAndLeave holds the figures that the page on placement gives, for 3 to 20 equal nodes with one copy.
 func TestJoinAndLeave(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or more")
 	for _, n := range sizes() {
 		members := testMembers(uint64(n), n+1)
 		goal := Goal{Replicas: 1}

@@ -14,7 +14,7 @@ import (
 
 // TestManyKeysCommandsInOneTransaction: each KEYS finds each key once, whether an owner has few keys or so many that it goes through them in pieces.
 func TestManyKeysCommandsInOneTransaction(t *testing.T) {
-	slowUnderRace(t)
+	heavy(t)
 	c := startNodes(t, 2, 1)[1].client(t)
 	for _, n := range []struct{ keys, times int }{{100, 100}, {40_000, 2}} {
 		set, want := []string{"MSET"}, []string{}

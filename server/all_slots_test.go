@@ -78,7 +78,7 @@ func (c *tclient) sendMulti(lines ...string) {
 
 // TestAllKeysOfOneOwner: one node has all slots, and dies while the parts of FLUSHALL are on their way to its replica. The transaction is whole or absent.
 func TestAllKeysOfOneOwner(t *testing.T) {
-	slowUnderRace(t)
+	heavy(t)
 	between := 1 + int(slotOf("from")+slotOf("to"))/2 // the name of the transaction comes first
 	for frames, want := range map[int]string{between: "*2|$1|1|$1|1|", 1 + ring.Slots: "*2|$-1|$-1|"} {
 		p := startPair(t)

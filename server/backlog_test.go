@@ -148,7 +148,7 @@ var scanGoesOn = regexp.MustCompile(`^\*2\|\$\d+\|([1-9]\d*)\|\*0\|$`)
 
 // TestBacklogIsWaitedFor: whatever reaches a slot with a backlog on its new primary finds all acknowledged writes, also after the lease or the term has changed.
 func TestBacklogIsWaitedFor(t *testing.T) {
-	slowUnderRace(t)
+	heavy(t)
 	slot := slotOf("{a}")
 	anew := func(nd *testNode) { change([]*testNode{nd}, func(m *ring.Map) { m.Slots[slot].Epoch = m.Epoch }) }
 	for name, meanwhile := range map[string]func(nd *testNode){

@@ -10,7 +10,7 @@ import (
 // TestCrowdOfSubscribers has so many subscribers of one channel on one loop that their writes wait for each other. Messages come in quick succession, and two thirds of the
 // subscribers send commands meanwhile. Each must get all messages and all replies in their order. Nothing follows the last message, so the loop has to wake for it by itself.
 func TestCrowdOfSubscribers(t *testing.T) {
-	slowUnderRace(t)
+	heavy(t)
 	const subscribers, messages, long = 24, 300, 100
 	nodes := startTogether(t)
 	channel := keyOn(1, 3, "ch")

@@ -132,7 +132,7 @@ func TestNoReplyPassesPush(t *testing.T) {
 
 // TestMonitorsLeaveNothing has monitors come and go, each of which has seen a long line.
 func TestMonitorsLeaveNothing(t *testing.T) {
-	slowUnderRace(t)
+	heavy(t)
 	nd := startNodes(t, 1, 1)[0]
 	m, c, line := nd.client(t), nd.client(t), "EXISTS "+strings.Repeat("k", 50_000)
 	const monitors = 400

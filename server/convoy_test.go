@@ -259,7 +259,7 @@ func convoyLines(rng *rand.Rand) (lines []string) {
 
 // TestConvoysChangeNoReply: random pipelines get the replies that their commands get one by one, also when writes are refused.
 func TestConvoysChangeNoReply(t *testing.T) {
-	slowUnderRace(t)
+	heavy(t)
 	full, lacking := testSettings, testSettings
 	full.MaxMemory, full.Policy = 1, "noeviction"
 	lacking.MinReplicas = 2

@@ -213,7 +213,7 @@ var writesInTwoSlots = []twoSlots{
 // TestCutBetweenFrames cuts the streams between any two frames of a write in two slots, and has a primary die. If the client has died with it, the write is whole or absent.
 // If the client has asked another node, it gets its reply, and the write is done once.
 func TestCutBetweenFrames(t *testing.T) {
-	slowUnderRace(t)
+	heavy(t)
 	const frames = 3     // of one slot: the name of the transaction, the part, and the outcome
 	turn, every := 0, 29 // a prime, so that usual runs have cases of each kind
 	if testenv.Soak() {

@@ -11,7 +11,7 @@ import (
 // TestForgottenIsNotDone: a transaction waits behind a script, while its node passes on more writes than the owner can remember. The transaction has never run. So its client must
 // not be told that it has been done.
 func TestForgottenIsNotDone(t *testing.T) {
-	slowUnderRace(t)
+	heavy(t)
 	nodes := startNodes(t, 2, 1)
 	a, b := keyOn(0, 2, "a"), keyOn(1, 2, "b")
 	runner, waiter, loader := nodes[1].client(t), nodes[0].client(t), nodes[0].client(t)

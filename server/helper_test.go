@@ -31,6 +31,13 @@ func slowUnderRace(t *testing.T) {
 	testenv.SkipUnderRace(t, "it takes seconds there")
 }
 
+// heavy leaves a test that takes a second or more to `make check`, and its raced run to `make soak`.
+func heavy(t *testing.T) {
+	t.Helper()
+	testenv.CheckOnly(t, "it takes a second or more")
+	slowUnderRace(t)
+}
+
 // waitFor returns once cond holds.
 func waitFor(tb testing.TB, what string, cond func() bool) {
 	tb.Helper()

@@ -10,7 +10,7 @@ import (
 
 // TestPeerAsksForMoreThanFits: many short requests of a peer come in one read. They are run only while there is room for their replies, and all are answered in the end.
 func TestPeerAsksForMoreThanFits(t *testing.T) {
-	slowUnderRace(t)
+	heavy(t)
 	nd, _, nodes := played(t, testSettings)
 	key, c, in := keyOn(0, 2, "big"), nd.client(t), nodes[1].dialAs(t, nd)
 	const n, size = 40, 5 << 20

@@ -16,7 +16,7 @@ import (
 // TestLargeValuesTakeLittleMemory counts the bytes that the nodes allocate together for a large value, in lengths of the value. What the keyspaces keep
 // is not among them.
 func TestLargeValuesTakeLittleMemory(t *testing.T) {
-	slowUnderRace(t)
+	heavy(t)
 	const size = 32 << 20
 	key := keyOn(0, 2, "large")
 	primary, replica := startCopying(t, testSettings, key)

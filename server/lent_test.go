@@ -16,7 +16,7 @@ import (
 // TestLongReplyStaysAsItWas: a long string is sent from where it lies. Whatever becomes of its key meanwhile, the client gets the value that it has read, others do not
 // wait for that client, and the memory is free afterwards.
 func TestLongReplyStaysAsItWas(t *testing.T) {
-	slowUnderRace(t)
+	heavy(t)
 	key := keyOn(0, 2, "large")
 	primary, replica := startCopying(t, testSettings, key)
 	value := strings.Repeat("v", longerThanBuffers/2) + "end"
@@ -59,7 +59,7 @@ func TestLongReplyStaysAsItWas(t *testing.T) {
 
 // TestLongRepliesKeepTheirOrder: long replies that are lent, short ones, those of other nodes and those that wait for replicas come in the order of their requests.
 func TestLongRepliesKeepTheirOrder(t *testing.T) {
-	slowUnderRace(t)
+	heavy(t)
 	near, far := keyOn(0, 2, "near"), keyOn(1, 2, "far")
 	primary, replica := startCopying(t, testSettings, near)
 	value := strings.Repeat("v", 300<<10)

@@ -307,7 +307,7 @@ func TestLargeFramesCostTheirSenderAlone(t *testing.T) {
 
 // TestFullLink fills a link: sessions wait, none is lost, and what is in flight stays bounded.
 func TestFullLink(t *testing.T) {
-	slowUnderRace(t)
+	heavy(t)
 	nd, links, nodes := played(t, testSettings)
 	peer := awaitLink(t, nd, links, nodes[1])
 	far := keyOn(1, 2, "far")

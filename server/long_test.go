@@ -42,7 +42,7 @@ func TestRequestsPassLongOnes(t *testing.T) {
 
 // TestRepliesPassLongOnes is the same for replies.
 func TestRepliesPassLongOnes(t *testing.T) {
-	slowUnderRace(t)
+	heavy(t)
 	nodes := startSome(t, 2, 1, 1, testSettings)
 	key, other := keyOn(0, 2, "large"), keyOn(0, 2, "other")
 	value := strings.Repeat("v", longerThanBuffers)
@@ -104,7 +104,7 @@ func TestLongWritesAreCountedApart(t *testing.T) {
 
 // TestReplyBeforeRequest: a node that answers a request before it has all of it is not believed, and the request is sent again.
 func TestReplyBeforeRequest(t *testing.T) {
-	slowUnderRace(t)
+	heavy(t)
 	nd, links, nodes := played(t, testSettings)
 	peer := awaitLink(t, nd, links, nodes[1])
 	c := nd.client(t)
@@ -123,7 +123,7 @@ func TestReplyBeforeRequest(t *testing.T) {
 
 // TestFullWindowKeepsLink: a peer that reads nothing for long keeps its link, as long as its system answers: it may have much to send first.
 func TestFullWindowKeepsLink(t *testing.T) {
-	slowUnderRace(t)
+	heavy(t)
 	const nodeTimeout = 200 * time.Millisecond
 	nd, links, nodes := playedWith(t, nodeTimeout, testSettings)
 	peer := awaitLink(t, nd, links, nodes[1])

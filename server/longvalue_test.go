@@ -192,7 +192,7 @@ func TestLongValueBehindATransaction(t *testing.T) {
 
 // TestLongValueWithinMaxmemory: a long value needs room once, be it on its way or a key's.
 func TestLongValueWithinMaxmemory(t *testing.T) {
-	slowUnderRace(t)
+	heavy(t)
 	settings := testSettings
 	settings.MaxMemory, settings.Policy = 64<<20, store.AllKeysLRU.String()
 	key := keyOn(0, 2, "large")

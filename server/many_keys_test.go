@@ -13,7 +13,7 @@ import (
 // TestManyKeys: commands about a hundred thousand keys of two nodes take no longer than their work, at the client's node and at the other, where each slot is
 // a part of its own. All other clients wait meanwhile: were it quadratic, that would be for tens of seconds.
 func TestManyKeys(t *testing.T) {
-	slowUnderRace(t)
+	heavy(t)
 	n := 100_000
 	if testenv.Race { // where they would take half a minute
 		n /= 10

@@ -42,6 +42,7 @@ func startFull(t *testing.T, limit int64, policy store.Policy) (*testNode, *tcli
 // TestLargeAfterSmall: when memory full of small values is written over with large ones, neither keys nor what the system has given for
 // them go far beyond the limit, no write fails, and other clients go on.
 func TestLargeAfterSmall(t *testing.T) {
+	heavy(t)
 	testenv.SkipUnderRace(t, "what it measures has no more goroutines than other tests")
 	const limit, size = 64 << 20, 400_000
 	nd, c := startFull(t, limit, store.AllKeysLRU)
@@ -120,7 +121,7 @@ func TestLargeBesideCopies(t *testing.T) {
 
 // TestLargeFromAnotherNode: a write that is larger than all that is kept of requests which wait goes on without room, as a client's own does.
 func TestLargeFromAnotherNode(t *testing.T) {
-	slowUnderRace(t)
+	heavy(t)
 	const limit = 2 * route.MaxHeldBytes
 	settings := testSettings
 	settings.MaxMemory, settings.Policy = limit, store.AllKeysLRU.String()

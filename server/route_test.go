@@ -166,6 +166,7 @@ func TestErrorInOnePart(t *testing.T) {
 
 // TestScan goes through the keyspace while keys come and go: what is there throughout is answered exactly once.
 func TestScan(t *testing.T) {
+	heavy(t)
 	nodes := startNodes(t, 3, 2)
 	c := nodes[0].client(t)
 	stay := testenv.Raced(3000, 1200)

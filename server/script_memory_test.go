@@ -67,7 +67,7 @@ func TestFullOwnerAnswersLongScriptsAlike(t *testing.T) {
 
 // TestScriptBeyondMaxMemory: allow-oom holds at each owner, but does not let a script fill one.
 func TestScriptBeyondMaxMemory(t *testing.T) {
-	slowUnderRace(t)
+	heavy(t)
 	const allowOOM = "#!lua flags=allow-oom\n"
 	nodes := startNodes(t, 2, 1)
 	a, b := keyOn(0, 2, "a"), keyOn(1, 2, "b")

@@ -52,7 +52,7 @@ func TestScriptWithoutKeysIsDoneOnce(t *testing.T) {
 
 // TestRepeatedScriptAboutAllKeys repeats scripts that write in all slots. Each is done once, with its own reply, whether the first copy has come or not.
 func TestRepeatedScriptAboutAllKeys(t *testing.T) {
-	slowUnderRace(t)
+	heavy(t)
 	c, o := startWithAllSlots(t)
 	number := uint64(0)
 	for _, call := range []string{"'flushdb'", "'swapdb', 0, 1"} {

@@ -12,7 +12,7 @@ import (
 
 // TestScriptsAfterReadOnly calls scripts at a node that has only a copy of their key. They are answered as without READONLY, and do no harm to the next command.
 func TestScriptsAfterReadOnly(t *testing.T) {
-	slowUnderRace(t)
+	heavy(t)
 	key, near, far := keyOn(0, 2, "k"), keyOn(1, 2, "near"), keyOn(0, 2, "far")
 	nodes := startSomeWith(t, 2, 2, 1, testSettings, func(nodes []*testNode) {
 		for _, nd := range nodes {

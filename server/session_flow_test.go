@@ -26,7 +26,7 @@ func backlog(t *testing.T, nd *testNode) (n int) {
 // TestPipelineKeepsPaceWithItsClient: replies are made as fast as the client takes them. So one that reads is not cut off by its limit, nor does the node's memory grow; also where its
 // sending side is shut, and where the replies have waited for one of another node.
 func TestPipelineKeepsPaceWithItsClient(t *testing.T) {
-	slowUnderRace(t)
+	heavy(t)
 	settings := testSettings
 	settings.OutputHard = 16 << 20
 	nd, links, nodes := played(t, settings)
@@ -100,7 +100,7 @@ func TestPipelineToAnotherNodeKeepsPace(t *testing.T) {
 
 // TestClientThatSendsAllFirst reads nothing before it has sent everything, and must not wait for ever.
 func TestClientThatSendsAllFirst(t *testing.T) {
-	slowUnderRace(t)
+	heavy(t)
 	nd := startSome(t, 1, 1, 1, testSettings)[0]
 	c := nd.client(t)
 	const n, size = 40, 1 << 20

@@ -294,7 +294,7 @@ func TestRepliesBehindALateOneAreBounded(t *testing.T) {
 // TestBarriersDoNotGatherTheirPipeline: a client that sends many commands each of which makes the next one wait is read no
 // faster than they run.
 func TestBarriersDoNotGatherTheirPipeline(t *testing.T) {
-	slowUnderRace(t)
+	heavy(t)
 	nd, links, nodes := played(t, testSettings)
 	peer := awaitLink(t, nd, links, nodes[1])
 	c := nd.client(t)

@@ -127,7 +127,7 @@ func TestPauseAwaitsTransactions(t *testing.T) {
 
 // TestSlowLogOfValueThatIsGone: a long value is an argument while it lies in the keyspace, and the command itself may free it.
 func TestSlowLogOfValueThatIsGone(t *testing.T) {
-	slowUnderRace(t)
+	heavy(t)
 	nodes := startNodes(t, 2, 1)
 	logAll(nodes)
 	c := nodes[0].client(t)

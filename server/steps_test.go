@@ -54,6 +54,7 @@ func TestOthersAreServedBetweenSteps(t *testing.T) {
 
 // TestNothingLaterIsSeenBetweenSteps has clients change what they have read in the next command of a pipeline, and others change it meanwhile.
 func TestNothingLaterIsSeenBetweenSteps(t *testing.T) {
+	heavy(t)
 	testenv.SkipUnderRace(t, "each loop does its steps by itself")
 	nodes := startNodes(t, 2, 2)
 	key, stranger := keyOn(0, 2, "h"), nodes[0].client(t)

@@ -10,6 +10,7 @@ import (
 
 // TestAllKeysBetweenTransactions: scripts without a gap remove a key and put it back, and make one and remove it. No command about all keys may notice, and each must end.
 func TestAllKeysBetweenTransactions(t *testing.T) {
+	heavy(t)
 	const (
 		fillers = 5000
 		swap    = "redis.call('del', KEYS[1]) redis.call('set', KEYS[2], 1) redis.call('get', KEYS[3]) redis.call('del', KEYS[2]) redis.call('set', KEYS[1], 1) return 1"

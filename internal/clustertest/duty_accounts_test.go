@@ -134,7 +134,10 @@ func (w *work) awaitTransfers(cl *redis.Client) {
 }
 
 // TestTransfers has nodes killed while clients move amounts between accounts.
-func TestTransfers(t *testing.T) { transfer(t, accountsDuty) }
+func TestTransfers(t *testing.T) {
+	inCheck(t)
+	transfer(t, accountsDuty)
+}
 
 // TestSpreadTransfers does the same with accounts of all nodes, beside the other duties that have keys in several slots.
 func TestSpreadTransfers(t *testing.T) {

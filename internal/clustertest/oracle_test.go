@@ -22,6 +22,7 @@ func TestOracleOneNode(t *testing.T) {
 }
 
 func TestOracleCluster(t *testing.T) {
+	inCheck(t)
 	plainly(t)
 	beside(t)
 	redis := oracle.StartRedis(t)

@@ -49,7 +49,6 @@ const shortly = 3 * time.Second
 
 // TestFaults has nodes get into each kind of trouble, one after the other, the leader among them.
 func TestFaults(t *testing.T) {
-	inCheck(t)
 	beside(t)
 	testenv.SkipUnderRace(t, "TestFaultSchedule runs there")
 	faults := []*fault{&kill, &restart, &stop}

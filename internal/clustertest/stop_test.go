@@ -80,6 +80,7 @@ func TestRollingRestart(t *testing.T) {
 // TestTwoStopAtOnce: two of three nodes are told to stop at the same time. The third one gets all data, including what
 // only those two have. When it is told to stop too, no node can take its data, and it does not wait.
 func TestTwoStopAtOnce(t *testing.T) {
+	inCheck(t)
 	beside(t)
 	plainly(t)
 	c := Start(t, Options{})

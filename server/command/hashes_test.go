@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringcache/ringcache/internal/testenv"
 	"github.com/ringcache/ringcache/server/resp"
 	"github.com/ringcache/ringcache/server/store"
 )
@@ -25,6 +26,7 @@ func hashContents(it store.Item) string {
 
 // TestHrandfieldIsFair draws from a small and a large hash, some fields of which have expired, in each of its ways.
 func TestHrandfieldIsFair(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or more")
 	for _, fields := range []int{10, 600} {
 		cl := newCluster(1)
 		for i := range fields {
@@ -131,6 +133,7 @@ func TestHscanSeesAll(t *testing.T) {
 
 // TestHashMemory: a hash takes no more memory than in Redis.
 func TestHashMemory(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or more")
 	redis := startRedis(t)
 	for _, fields := range []int{10, 12, 513, 10_000} {
 		cl := newCluster(1)

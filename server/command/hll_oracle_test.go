@@ -40,6 +40,7 @@ func TestHLLOracle(t *testing.T) {
 
 // TestHLLBytesAsRedis adds elements one at a time, and sets of them at once, and compares all bytes after each.
 func TestHLLBytesAsRedis(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or more")
 	testenv.SkipUnderRace(t, "TestHLLOracle works on the same memory")
 	redis, cl := startRedis(t), newCluster(1)
 	seed := testenv.Seed(t)

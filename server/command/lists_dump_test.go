@@ -152,6 +152,7 @@ func FuzzRestoreList(f *testing.F) {
 
 // TestListsReplayLarge: effects lead replicas to lists of the same form, whatever their chunks, where nearly all are large.
 func TestListsReplayLarge(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or more")
 	steps := testenv.Often(4000, 1000)
 	for _, size := range []int{1, 2, 4, 9} {
 		th := store.DefaultThresholds

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringcache/ringcache/internal/testenv"
 	"github.com/ringcache/ringcache/server/store"
 )
 
@@ -75,6 +76,7 @@ func TestSetsDoNotAllocate(t *testing.T) {
 
 // TestSetMemory: sets take no more memory than in redis-server.
 func TestSetMemory(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or more")
 	redis, cl := startRedis(t), newCluster(1)
 	for _, tc := range []struct {
 		member  string

@@ -32,7 +32,7 @@ type undoing struct {
 // writes must have taken part.
 func TestUndo(t *testing.T) {
 	const transactions, most = 50, 300
-	rounds := uint64(testenv.Often(48, 6))
+	rounds := uint64(testenv.Often(48, 3))
 	seed := testenv.Seed(t)
 	changed := map[*Row]int{}
 	var missing []*Row

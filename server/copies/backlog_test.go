@@ -8,6 +8,7 @@ import (
 	"testing"
 	"weak"
 
+	"github.com/ringcache/ringcache/internal/testenv"
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/replication"
 	"github.com/ringcache/ringcache/replication/txn"
@@ -237,6 +238,7 @@ func TestBacklogKeepsWhatIsAcknowledged(t *testing.T) {
 // TestLongPartIsNotCopied: a replica keeps a part with a large collection where it has gathered it, first in its tail and then in its backlog. A copy of
 // some hundred megabytes would keep its loop from answering for a second. Bytes that are used again for the next read are copied, once.
 func TestLongPartIsNotCopied(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or more")
 	for _, gathered := range []bool{true, false} {
 		w, work := behind(t)
 		w.from.node.Cluster, w.from.node.Transactions = levelled{level: 6}, 6

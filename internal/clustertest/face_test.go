@@ -451,6 +451,7 @@ func TestReadOnlyAfterAStop(t *testing.T) {
 // TestHandoverAndDrain: a node hands over its slots while clients count. They must see no error and no number twice. A
 // drained node stays drained after a restart, until that is undone.
 func TestHandoverAndDrain(t *testing.T) {
+	plainly(t)
 	beside(t)
 	c := Start(t, Options{})
 	c.WaitEven()

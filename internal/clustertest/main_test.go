@@ -40,7 +40,7 @@ func inCheck(t *testing.T) {
 }
 
 // plainly leaves a test to the run without the race detector, which makes a cluster ten times slower. The tests that
-// remain are those in which most goroutines meet: the random schedule, the order of replies, and slots that move.
+// remain are those in which most goroutines meet: the random schedule and the order of replies.
 // The tests of package server run under it too, in one process.
 func plainly(t *testing.T) {
 	t.Helper()

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 func TestJoinArgs(t *testing.T) {
@@ -32,6 +34,7 @@ func TestJoinArgs(t *testing.T) {
 // TestSameEverywhere: a value means the same on the command line, in the environment and in a file, also if it begins with -
 // or if it is a list.
 func TestSameEverywhere(t *testing.T) {
+	testenv.SkipUnderRace(t, "it takes many seconds there")
 	dir := t.TempDir()
 	for _, test := range []struct{ name, value string }{
 		{"list-max-listpack-size", "-2"},

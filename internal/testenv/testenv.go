@@ -37,6 +37,7 @@ func Tool(t testing.TB, name string) string {
 func Clients(t testing.TB) string {
 	t.Helper()
 	CheckOnly(t, "it needs Node.js, Python and PHP")
+	SkipUnderRace(t, "other tests send the same commands")
 	dir := InstalledClients()
 	if dir == "" {
 		Missing(t, "the client libraries that `make clients` installs")

@@ -389,6 +389,7 @@ func TestRebalanceByCosts(t *testing.T) {
 				x.keys[slot] = true
 			}
 			y.start(x)
+			ready(t, x) // the order of the nodes in the map matters as their ids do
 		}
 		ready(t, nodes...)
 		settled(t, nodes...)

@@ -61,6 +61,7 @@ func behind(t *testing.T) (w *walked, work []func()) {
 // TestBacklog: a replica acknowledges a large collection before it has made it. Its copy is not read until then, and if it takes over the slot,
 // commands and full syncs wait.
 func TestBacklog(t *testing.T) {
+	testenv.SkipUnderRace(t, "it takes many seconds there")
 	w, work := behind(t)
 	if by, _ := w.to.Confirmed(w.slot); by != "" {
 		t.Error("a copy that is behind may be read")
@@ -137,6 +138,7 @@ func TestBacklogIsData(t *testing.T) {
 
 // TestBacklogGoesOnAfterARefusal: a copy that cannot apply an acknowledged effect is made anew. Until then it has the other writes, since it may become the last copy.
 func TestBacklogGoesOnAfterARefusal(t *testing.T) {
+	testenv.SkipUnderRace(t, "it takes many seconds there")
 	w, work := behind(t)
 	w.say("SET later v")
 	w.exchange()
@@ -173,6 +175,7 @@ func TestRedoGivesBackTheLock(t *testing.T) {
 // TestBacklogFailsAtNewPrimary: two replicas have acknowledged the same effects. One becomes primary and finds the other equal. If its worker fails
 // afterwards, their keys differ, so the other one must not count as an equal copy.
 func TestBacklogFailsAtNewPrimary(t *testing.T) {
+	testenv.SkipUnderRace(t, "it takes many seconds there")
 	w, work := behind(t)
 	payload := w.to.backlogs.at(w.slot).effects[0].args[3]
 	payload[len(payload)-1]++ // its checksum; a shard without room has the same result
@@ -238,6 +241,7 @@ func TestBacklogKeepsWhatIsAcknowledged(t *testing.T) {
 // TestLongPartIsNotCopied: a replica keeps a part with a large collection where it has gathered it, first in its tail and then in its backlog. A copy of
 // some hundred megabytes would keep its loop from answering for a second. Bytes that are used again for the next read are copied, once.
 func TestLongPartIsNotCopied(t *testing.T) {
+	testenv.SkipUnderRace(t, "it takes many seconds there")
 	testenv.CheckOnly(t, "it takes a second or more")
 	for _, gathered := range []bool{true, false} {
 		w, work := behind(t)

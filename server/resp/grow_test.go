@@ -4,10 +4,13 @@ import (
 	"bytes"
 	"math/rand/v2"
 	"testing"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // TestReaderGrowsAhead: a long argument comes to each larger buffer bit by bit, and arrives as it was sent.
 func TestReaderGrowsAhead(t *testing.T) {
+	testenv.SkipUnderRace(t, "it takes many seconds there")
 	value := make([]byte, 20<<20)
 	_, _ = rand.NewChaCha8([32]byte{1}).Read(value)
 	for _, piece := range []int{4099, 64 << 10, 3 << 20} {

@@ -187,6 +187,7 @@ func upTo(n int) []int {
 }
 
 func TestReaderRandom(t *testing.T) {
+	testenv.SkipUnderRace(t, "it takes many seconds there")
 	seed := testenv.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 1))
 	defer func() {

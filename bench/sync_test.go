@@ -15,7 +15,8 @@ import (
 // TestSync measures small ones of each kind: each new node gets everything, and the table has a line for each subject.
 func TestSync(t *testing.T) {
 	testenv.ModelRedis(t) // or the test is skipped; later versions count less of what they send
-	o, err := parseSync([]string{"-keys", "20000", "-rounds", "1", "-rate", "500", "-clients", "5", "-span", "200ms"}, io.Discard)
+	// Enough keys to leave almost no slot empty: a new node takes empty slots first, and nothing is sent for those.
+	o, err := parseSync([]string{"-keys", "60000", "-rounds", "1", "-rate", "500", "-clients", "5", "-span", "200ms"}, io.Discard)
 	if err != nil {
 		t.Fatal(err)
 	}

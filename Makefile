@@ -5,7 +5,7 @@ TOOLS    := bin/tools
 LINTERS  := $(TOOLS)/golangci-lint $(TOOLS)/gofumpt $(TOOLS)/foreign
 
 .DEFAULT_GOAL := help
-.PHONY: help build test race fuzz cover bench pgo microbench bench-compare check soak clients lint fmt docs clean
+.PHONY: help build test race checkptr fuzz cover bench pgo microbench bench-compare check soak clients lint fmt docs clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -16,8 +16,8 @@ build: ## build bin/cached and bin/cachectl
 
 # Tests and linters compile alike, so they share the build cache, also between clones. They need no C compiler, no
 # profile and no debug information; vet is one of the linters.
-test race fuzz cover lint soak: export CGO_ENABLED := 0
-test race fuzz cover lint soak: export GOFLAGS += -trimpath -vet=off -pgo=off -gcflags=all=-dwarf=false
+test race checkptr fuzz cover lint soak: export CGO_ENABLED := 0
+test race checkptr fuzz cover lint soak: export GOFLAGS += -trimpath -vet=off -pgo=off -gcflags=all=-dwarf=false
 
 # Runs `go test` once for each list of arguments after a `--`, and prints one report.
 REPORT := go run ./internal/testenv/report
@@ -27,7 +27,7 @@ TESTFLAGS ?=
 BUDGET    ?= 4m
 
 # The longest packages start first. Four run at a time, because tests of clusters mostly wait.
-ALL     := -timeout 20m -p 4 ./internal/clustertest ./server ./...
+ALL     := -timeout 20m -p 4 ./internal/clustertest ./server ./server/command ./...
 VIRTUAL := -tags front_portable -run '^TestVirtual' ./server
 
 test: ## run the tests that every change must pass
@@ -41,14 +41,16 @@ cover: ## statement coverage by `make test`, and its page bin/cover.html
 	@go tool cover -func bin/cover.out | tail -1
 
 # Most tests of these packages compute on one goroutine, so only those named TestConcurrent... run under the race
-# detector. The store manages its own memory, so all its tests run with the cheaper pointer checks.
+# detector.
 SEQUENTIAL := ./replication ./server/command ./server/script ./server/store
 RACED       = $(filter-out $(shell go list $(SEQUENTIAL) ./bench ./ring ./replication/txn ./internal/tidy),$(shell go list ./...))
 
 race: ## run the tests under the race detector, which needs a C compiler
 	@CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(REPORT) -- $(TESTFLAGS) -race -timeout 20m -p 3 ./internal/clustertest ./server $(RACED) \
-		-- $(TESTFLAGS) -race -run '^TestConcurrent' $(SEQUENTIAL) -- $(TESTFLAGS) -race $(VIRTUAL) \
-		-- $(TESTFLAGS) -gcflags=-d=checkptr ./server/store
+		-- $(TESTFLAGS) -race -run '^TestConcurrent' $(SEQUENTIAL) -- $(TESTFLAGS) -race $(VIRTUAL)
+
+checkptr: ## run the tests of the store, which manages its own memory, with the compiler's pointer checks
+	@$(REPORT) -- $(TESTFLAGS) -gcflags=-d=checkptr ./server/store
 
 FUZZTIME ?= 500x
 
@@ -92,7 +94,7 @@ bench-compare: $(TOOLS)/benchstat ## compare the stages of a request with those 
 	done; done; done
 	@$(TOOLS)/benchstat base=$(COMPARE)/base.txt now=$(COMPARE)/now.txt
 
-check: ## all that CI runs: build, test, lint, race, fuzz; prints the time of each
+check: ## all that CI runs: build, test, lint, race, checkptr, fuzz; prints the time of each
 	@.ci/check
 
 soak: export RINGCACHE_TEST_TIER := soak

@@ -94,6 +94,7 @@ func TestAllKeysOfOneOwner(t *testing.T) {
 
 // TestBatchWithLongReplyInManySlots: the owner dies before it answers a batch. The request is done once. A node need not keep so many copies of its reply.
 func TestBatchWithLongReplyInManySlots(t *testing.T) {
+	slowUnderRace(t)
 	p := startPair(t)
 	c, long := p.nodes[1].client(t), strings.Repeat("x", 400<<10)
 	c.want("SET long "+long, "+OK|")

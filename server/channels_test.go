@@ -322,6 +322,7 @@ func (c *tclient) wantLines(want ...string) {
 
 // TestMonitorShowsScriptsOnce runs scripts on an event loop, in a batch, and beside the loops after they have begun in vain.
 func TestMonitorShowsScriptsOnce(t *testing.T) {
+	slowUnderRace(t)
 	nodes := startTogether(t)
 	a, near, far := keyOn(0, 3, "a"), keyOn(0, 3, "near"), keyOn(1, 3, "far")
 	monitors := []*tclient{nodes[0].monitor(t), nodes[2].monitor(t), nodes[2].monitor(t), nodes[2].monitor(t)}

@@ -105,6 +105,7 @@ func TestBusy(t *testing.T) {
 // TestNotBusyBeforeThreshold has a script take longer than --hold and --node-timeout, while it uses only one of its slots. Time stands still for it.
 // It ends, and others get their turn.
 func TestNotBusyBeforeThreshold(t *testing.T) {
+	slowUnderRace(t)
 	testenv.CheckOnly(t, "a script spins for longer than the timeouts")
 	settings := testSettings
 	settings.Hold = 3 * time.Second

@@ -40,6 +40,7 @@ const tooLongForLoop = "for i = 1, 3000000 do end "
 
 // TestFullOwnerAnswersLongScriptsAlike: on a busy machine, any script may be too long for an event loop. Its reply must not depend on that.
 func TestFullOwnerAnswersLongScriptsAlike(t *testing.T) {
+	slowUnderRace(t)
 	const allowOOM = "#!lua flags=allow-oom\n"
 	nodes := startNodes(t, 2, 1)
 	k := keyOn(1, 2, "k")

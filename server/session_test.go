@@ -258,6 +258,7 @@ func onSession(tb testing.TB, nd *testNode, fn func(*session.Session)) {
 
 // TestRepliesBehindALateOneAreBounded: what is ready and waits for another node's reply takes little memory.
 func TestRepliesBehindALateOneAreBounded(t *testing.T) {
+	slowUnderRace(t)
 	nd, links, nodes := played(t, testSettings)
 	peer := awaitLink(t, nd, links, nodes[1])
 	far, near := keyOn(1, 2, "far"), keyOn(0, 2, "near")

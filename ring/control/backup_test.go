@@ -34,6 +34,7 @@ func change(t *testing.T, nodes []*testNode, times int) {
 // TestBackupsInTurn: directories that were copied one after the other, while the cluster changed, are a cluster again, with one map. The newest copy comes last:
 // it knows of changes that the others have never heard of, and which have not been made.
 func TestBackupsInTurn(t *testing.T) {
+	plainly(t)
 	virtually(t, func(t *testing.T) {
 		nodes := form(t, 3)
 		var backups []string

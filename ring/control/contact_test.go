@@ -11,6 +11,7 @@ import (
 
 // TestMinorityKnowsOfItselfAlone: what a node cannot know without a majority is unknown, from when its last lease ended until a majority answers again.
 func TestMinorityKnowsOfItselfAlone(t *testing.T) {
+	plainly(t)
 	virtually(t, func(t *testing.T) {
 		nodes := form(t, 3)
 		survivor, began := nodes[0].node, time.Now()

@@ -83,6 +83,7 @@ func onBadDisk(t *testing.T, join ...string) (*testNode, *badDisk) {
 
 // TestLeaderWithBadDisk: a leader whose log hangs, or whose disk is full, is followed by another one, by which all have leases, and itself goes on as a node.
 func TestLeaderWithBadDisk(t *testing.T) {
+	plainly(t)
 	for name, err := range map[string]error{"hangs": nil, "full": syscall.ENOSPC} {
 		t.Run(name, func(t *testing.T) {
 			virtually(t, func(t *testing.T) {

@@ -86,6 +86,7 @@ func refusesStrangers(t *testing.T, nodes ...*guardedNode) {
 // TestPasswordGuardsTheBus: of a cluster that begins with a password, whoever does not know it reaches nothing, and whoever does may join. Members need it
 // no more: it may change, at one node after the other, and while a node is down.
 func TestPasswordGuardsTheBus(t *testing.T) {
+	plainly(t)
 	virtually(t, func(t *testing.T) {
 		a := newGuardedNode(t, "p").begin()
 		if a.key() == "" {

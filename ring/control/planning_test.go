@@ -17,6 +17,7 @@ import (
 // TestRebalance: a drained node is emptied, and after that a rebalance brings slots back to it, which no other way does as they hold keys. Then
 // the cluster forgets it.
 func TestRebalance(t *testing.T) {
+	plainly(t)
 	virtually(t, func(t *testing.T) {
 		nodes, _ := formSyncing(t, 3)
 		for _, x := range nodes {
@@ -311,6 +312,7 @@ func TestAutoRebalanceOnce(t *testing.T) {
 
 // TestAutoRebalanceAroundNodes: nodes that may be gone for good, and those that are drained, keep nobody from a rebalance, and have no share of the slots.
 func TestAutoRebalanceAroundNodes(t *testing.T) {
+	plainly(t)
 	for name, test := range map[string]struct {
 		others []string // beside a and b
 		asks   []string
@@ -389,7 +391,9 @@ func TestRebalanceByCosts(t *testing.T) {
 				x.keys[slot] = true
 			}
 			y.start(x)
-			ready(t, x) // the order of the nodes in the map matters as their ids do
+			// The map depends on the order of the nodes, and on how far slots have moved when the next one joins.
+			ready(t, x)
+			settled(t, nodes...)
 		}
 		ready(t, nodes...)
 		settled(t, nodes...)

@@ -111,6 +111,7 @@ func TestRecoverTheLastOfTwo(t *testing.T) {
 
 // TestRecoverSurvivorsTogether: two of five are left, and both are asked at once, again and again. They end in one cluster, with the slots that either has.
 func TestRecoverSurvivorsTogether(t *testing.T) {
+	plainly(t)
 	virtually(t, func(t *testing.T) {
 		nodes := form(t, 5)
 		for _, x := range nodes[:3] {

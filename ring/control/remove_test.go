@@ -53,6 +53,7 @@ func standbys(t *testing.T) (one *testNode, others []*testNode) {
 
 // TestRemovedWhileUp: a node that is removed learns of it, whether it led or not.
 func TestRemovedWhileUp(t *testing.T) {
+	plainly(t)
 	virtually(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(context.Background(), 4*patience)
 		defer cancel()
@@ -102,6 +103,7 @@ func TestRemovedWhileDown(t *testing.T) {
 
 // TestDrainAndRemove: of two nodes each can be drained and removed at once, also the one that leads and alone has a vote.
 func TestDrainAndRemove(t *testing.T) {
+	plainly(t)
 	virtually(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(context.Background(), 4*patience)
 		defer cancel()

@@ -201,6 +201,7 @@ func TestHeard(t *testing.T) {
 // TestLeaving: a node that says so hands over what others have, and the view tells it when nothing is left; Failover does the same for
 // a node that stays.
 func TestLeaving(t *testing.T) {
+	plainly(t)
 	virtually(t, func(t *testing.T) {
 		nodes, says := formSyncing(t, 3)
 		for _, x := range nodes {

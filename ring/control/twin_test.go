@@ -62,6 +62,7 @@ func TestTwinIsRefused(t *testing.T) {
 
 // TestTwinGetsNoLease: a copy that could not see that its node lives ends when it asks for a lease, and the node does not notice.
 func TestTwinGetsNoLease(t *testing.T) {
+	plainly(t)
 	virtually(t, func(t *testing.T) {
 		nodes := form(t, 3)
 		for _, leads := range []bool{false, true} {
@@ -164,6 +165,7 @@ func TestIncarnations(t *testing.T) {
 
 // TestMistakenForLeader: a node that led before it was killed is no twin of itself, though others take it for the leader for as long as nobody leads.
 func TestMistakenForLeader(t *testing.T) {
+	plainly(t)
 	virtually(t, func(t *testing.T) {
 		x := newTestNode(t).mustStart()
 		y, disk := onBadDisk(t, x.addr())

@@ -18,6 +18,7 @@ import (
 
 // TestOracle runs random commands, alone and in transactions, whose keys have one to three owners, and compares each reply with that of redis-server.
 func TestOracle(t *testing.T) {
+	testenv.SkipUnderRace(t, "it runs on one goroutine")
 	addr := oracle.StartRedis(t)
 	families := []oracle.Family{
 		oracle.Strings, oracle.Keys, oracle.Hashes, oracle.Lists, oracle.Sets, oracle.Zsets, oracle.HLLs, oracle.Bits, oracle.Geo, oracle.Streams, oracle.Sort,

@@ -91,6 +91,7 @@ func TestBacklog(t *testing.T) {
 
 // TestBacklogEnds: nothing of a backlog comes to a copy that has been emptied, and a copy whose backlog grows too long is given up.
 func TestBacklogEnds(t *testing.T) {
+	testenv.SkipUnderRace(t, "it runs on one goroutine")
 	w, work := behind(t)
 	w.to.backlogs.bytes.Add(maxBacklogs)
 	w.say("SET k v")
@@ -108,6 +109,7 @@ func TestBacklogEnds(t *testing.T) {
 // TestBacklogTakesOnlyKnownEffects: a replica that cannot apply an effect says so before it acknowledges it, even if the effect would have to wait. Otherwise it
 // might become primary without that write, and without all that follow.
 func TestBacklogTakesOnlyKnownEffects(t *testing.T) {
+	testenv.SkipUnderRace(t, "it runs on one goroutine")
 	w, _ := behind(t)
 	w.from.node.Keyspace.LockSlot(w.slot)
 	w.from.Effect(w.slot, 0, [][]byte{[]byte("OF-A-LATER-VERSION"), []byte("k")})
@@ -197,6 +199,7 @@ func TestBacklogFailsAtNewPrimary(t *testing.T) {
 
 // TestBacklogIsBounded: a copy keeps no more of what follows a large collection than its primary would keep for it. Then it is given up.
 func TestBacklogIsBounded(t *testing.T) {
+	testenv.SkipUnderRace(t, "it runs on one goroutine")
 	w, _ := behind(t)
 	const size = 128 << 10
 	w.to.opt.Buffer = 20 * size
@@ -212,6 +215,7 @@ func TestBacklogIsBounded(t *testing.T) {
 
 // TestBacklogKeepsWhatIsAcknowledged: the bound refuses a part of a transaction when it comes, and never after it has been acknowledged.
 func TestBacklogKeepsWhatIsAcknowledged(t *testing.T) {
+	testenv.SkipUnderRace(t, "it runs on one goroutine")
 	w, work := behind(t)
 	w.from.node.Cluster, w.from.node.Transactions = levelled{level: 6}, 6
 	log := w.from.Log()

@@ -139,6 +139,7 @@ func (l *lockedBuffer) String() string {
 // TestIdleMemory measures what an idle connection costs, after it was used once. The clients are bare descriptors, so
 // they add nothing to the heap.
 func TestIdleMemory(t *testing.T) {
+	testenv.SkipUnderRace(t, "it only measures memory")
 	clients := 10_000
 	var rl syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &rl); err != nil {

@@ -157,6 +157,7 @@ func inputs() map[string]string {
 }
 
 func TestReaderCuts(t *testing.T) {
+	testenv.SkipUnderRace(t, "it runs on one goroutine")
 	small := Limits{Bulk: 1000, Args: 50, Inline: 100, Buffer: 2000}
 	for name, input := range inputs() {
 		t.Run(name, func(t *testing.T) {
@@ -282,6 +283,7 @@ func TestReaderMovesManyArgumentsSeldom(t *testing.T) {
 
 // TestReaderKeepsBehindAnyLength: what is kept of a request that was cut off does not depend on how long the requests before it were.
 func TestReaderKeepsBehindAnyLength(t *testing.T) {
+	testenv.SkipUnderRace(t, "it runs on one goroutine")
 	const waited = 5000 // bytes of the argument that is cut off
 	value := strings.Repeat("v", 2*(waited+growSlack))
 	for n := range len(value) {

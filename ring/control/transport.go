@@ -176,12 +176,15 @@ func (t *ackTransport) AppendEntriesPipeline(id raft.ServerID, at raft.ServerAdd
 // pipeline keeps back what its follower has just been told. Raft repeats again and again what is committed, although
 // nothing is new. One repetition in each repeatEvery remains, because it shows whether the connection still works, and
 // whether the follower has a later term.
+//
+// The first message after new entries is always sent, and so waits for their answer. During a leadership transfer Raft
+// sends in a loop until it has that answer, and would spin if the messages returned at once.
 type pipeline struct {
 	raft.AppendPipeline
 	t *ackTransport
 
 	at     time.Duration // Mono when something was sent last
-	end    uint64        // the entry behind which the next one goes
+	prev   uint64        // the PrevLogEntry of that message
 	commit uint64        // what the follower was told to be committed
 }
 
@@ -196,11 +199,11 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 	if p.t.isMute() || p.t.silent.Load() {
 		return nil, errMute
 	}
-	now, end := Mono(), args.PrevLogEntry+uint64(len(args.Entries))
-	if len(args.Entries) == 0 && end == p.end && args.LeaderCommitIndex == p.commit && now-p.at < p.t.repeatEvery() {
+	now := Mono()
+	if len(args.Entries) == 0 && args.PrevLogEntry == p.prev && args.LeaderCommitIndex == p.commit && now-p.at < p.t.repeatEvery() {
 		return nil, nil //nolint:nilnil // Raft has no use for the future: it reads answers from Consumer
 	}
-	p.at, p.end, p.commit = now, end, args.LeaderCommitIndex
+	p.at, p.prev, p.commit = now, args.PrevLogEntry, args.LeaderCommitIndex
 	return p.AppendPipeline.AppendEntries(args, resp)
 }
 

@@ -32,10 +32,13 @@ func TestNothingIsToldTwice(t *testing.T) {
 	}
 	began := Mono()
 	send(6, 6, &raft.Log{Index: 7})
+	if send(7, 6); to.sent != 2 {
+		t.Error("the message after an entry does not wait for the entry's answer: a leadership transfer would spin")
+	}
 	for range 100 {
 		send(7, 6)
 	}
-	if to.sent != 1 && Mono()-began < repeatMost {
+	if to.sent != 2 && Mono()-began < repeatMost {
 		t.Errorf("an entry took %d messages", to.sent)
 	}
 	before := to.sent
@@ -44,6 +47,8 @@ func TestNothingIsToldTwice(t *testing.T) {
 	if to.sent != before+2 {
 		t.Errorf("%d of 2 news were told", to.sent-before)
 	}
+	send(8, 7)
+	before++
 	p.at -= repeatMost
 	if send(8, 7); to.sent != before+3 {
 		t.Error("a connection that says nothing is never tried")

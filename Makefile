@@ -43,7 +43,8 @@ cover: ## statement coverage by `make test`, and its page bin/cover.html
 # Most tests of these packages compute on one goroutine, so only those named TestConcurrent... run under the race
 # detector.
 SEQUENTIAL := ./replication ./server/command ./server/script ./server/store
-RACED       = $(filter-out $(shell go list $(SEQUENTIAL) ./bench ./ring ./replication/txn ./internal/tidy),$(shell go list ./...))
+UNRACED    := ./bench ./internal/tidy ./replication/txn ./ring
+RACED       = $(filter-out $(shell go list $(SEQUENTIAL) $(UNRACED)),$(shell go list ./...))
 
 race: ## run the tests under the race detector, which needs a C compiler
 	@CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(REPORT) -- $(TESTFLAGS) -race -timeout 20m -p 3 ./internal/clustertest ./server $(RACED) \

@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // diskBytes is the size of the disk that gets full; a node's directory takes about a tenth of it.
@@ -22,7 +24,7 @@ func TestFaultFullDisk(t *testing.T) {
 	beside(t)
 	plainly(t)
 	if os.Geteuid() != 0 {
-		t.Skip("a small disk needs root, to mount it")
+		testenv.Forbidden(t, "root, to mount a small disk")
 	}
 	for name, leader := range map[string]bool{"leader": true, "follower": false} {
 		t.Run(name, func(t *testing.T) {
@@ -105,7 +107,8 @@ func mountDisk(t *testing.T, dir string) {
 		t.Fatal(err)
 	}
 	if err := syscall.Mount("ringcache-test", dir, "tmpfs", 0, "mode=700,size="+diskBytes); err != nil {
-		t.Skipf("no disk can be mounted on this machine: %v", err)
+		t.Logf("mount: %v", err)
+		testenv.Forbidden(t, "the right to mount a disk")
 	}
 	t.Cleanup(func() {
 		// Detached at once, since the node ends after this; it is gone when nobody has it open.

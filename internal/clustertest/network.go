@@ -47,6 +47,10 @@ var subnets = netip.MustParsePrefix("198.18.0.0/15")
 
 var networks atomic.Int64 // made so far by this process
 
+// hostInterfaces is read-locked by each Network, which adds an interface to the machine and removes it. A test that needs
+// the machine's addresses to stay the same locks it.
+var hostInterfaces sync.RWMutex
+
 // choosing is held from the search for a free subnet until an interface has it.
 var choosing sync.Mutex
 
@@ -58,6 +62,8 @@ func NewNetwork(t testing.TB, nodes int) *Network {
 	if nodes > maxHosts {
 		t.Fatalf("%d nodes in one network; at most %d", nodes, maxHosts)
 	}
+	hostInterfaces.RLock()
+	t.Cleanup(hostInterfaces.RUnlock)
 	choosing.Lock()
 	defer choosing.Unlock()
 	removeLeftOvers()
@@ -322,28 +328,16 @@ func overlaps(p netip.Prefix, used []net.Addr) bool {
 // needNetworks skips the test where there can be no networks.
 func needNetworks(t testing.TB) {
 	t.Helper()
-	if why := noNetworks(t); why != "" {
-		t.Skip(why)
-	}
-}
-
-// noNetworks says why this machine can have no networks, or "". Where only ip is missing, it ends the test.
-func noNetworks(t testing.TB) string {
-	t.Helper()
-	if runtime.GOOS != "linux" {
-		return "network namespaces are of Linux"
-	}
-	if os.Geteuid() != 0 {
-		return "network namespaces need root"
+	if runtime.GOOS != "linux" || os.Geteuid() != 0 {
+		testenv.Forbidden(t, "root on Linux, for network namespaces")
 	}
 	testenv.Tool(t, "ip")
-	// What a container forbids, installing nothing helps.
 	probe := fmt.Sprintf("%s%d-%dp", spacePrefix, os.Getpid(), networks.Add(1))
 	if out, err := testenv.Command("ip", "netns", "add", probe).CombinedOutput(); err != nil {
-		return fmt.Sprintf("no network namespaces on this machine: %v: %s", err, out)
+		t.Logf("ip netns add: %v: %s", err, out)
+		testenv.Forbidden(t, "the right to create network namespaces")
 	}
 	if out, err := testenv.Command("ip", "netns", "del", probe).CombinedOutput(); err != nil {
 		t.Fatalf("ip netns del: %v: %s", err, out)
 	}
-	return ""
 }

@@ -40,6 +40,9 @@ func startBrowser(t *testing.T) *browser {
 	testenv.CheckOnly(t, "it needs a browser")
 	chromium, port, dir := testenv.Tool(t, "chromium"), strconv.Itoa(testenv.FreePort(t)), t.TempDir()
 	path, group := testenv.Tool(t, "chromedriver"), testenv.NewGroup()
+	// Chromium aborts its requests when an address of the machine comes or goes, even those to loopback.
+	hostInterfaces.Lock()
+	t.Cleanup(hostInterfaces.Unlock)
 	driver := group.CommandContext(context.Background(), path, "--port="+port)
 	driver.Env = append(os.Environ(), "XDG_CONFIG_HOME="+dir, "XDG_CACHE_HOME="+dir)
 	if err := driver.Start(); err != nil {
@@ -153,7 +156,7 @@ func (b *browser) fail(what, condition string, args []any) {
 	b.t.Helper()
 	var page string
 	b.eval(&page, `text("body")`)
-	b.t.Fatalf("%s %s %q\nthe console has %q\nthe page shows:\n%.4000s", what, condition, args, b.complaints(), page)
+	b.t.Fatalf("%s %s %q\nthe console has %q\nthe page shows:\n%.4000s", what, condition, args, b.console(), page)
 }
 
 // click clicks with the mouse on the first element of a selector that has a text, once there is one and it is enabled.
@@ -209,12 +212,17 @@ func (b *browser) devtools(command string, params object) {
 // complaints are the errors in the console since the last call, but for requests that have failed. Exceptions and breaches of the policy are among them.
 func (b *browser) complaints() (all []string) {
 	b.t.Helper()
-	var entries []struct{ Source, Message string }
-	b.call(http.MethodPost, "/se/log", object{"type": "browser"}, &entries)
-	for _, e := range entries {
+	for _, e := range b.console() {
 		if e.Source != "network" {
 			all = append(all, e.Message)
 		}
 	}
 	return all
+}
+
+// console returns the errors that the browser has logged since the last call.
+func (b *browser) console() (entries []struct{ Source, Message string }) {
+	b.t.Helper()
+	b.call(http.MethodPost, "/se/log", object{"type": "browser"}, &entries)
+	return entries
 }

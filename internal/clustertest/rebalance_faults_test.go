@@ -62,11 +62,9 @@ func (f *faulty) rebalanced(n *Node) {
 func TestRebalanceFaults(t *testing.T) {
 	atLength(t, "slots move under a load in TestRebalanceUnderLoad, and nodes die in TestFaults")
 	faults := []*fault{&kill, &stop, &restart}
-	why := noNetworks(t)
-	if why == "" {
+	partitions := canPartition(t)
+	if partitions {
 		faults = append(faults, &isolate, &mute, &deaf)
-	} else {
-		t.Logf("without cuts: %s", why)
 	}
 	seed := testenv.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 1))
@@ -75,7 +73,7 @@ func TestRebalanceFaults(t *testing.T) {
 	if !inFull() {
 		meetings = meetings[:troubledRounds]
 	}
-	f := startFaultyWith(t, Options{Nodes: 4}, why == "", seed)
+	f := startFaultyWith(t, Options{Nodes: 4}, partitions, seed)
 	fill := filler{troubledKeys}
 	fill.fill(t, f.c.Nodes[0])
 	during := 0

@@ -52,18 +52,27 @@ func TestFaults(t *testing.T) {
 	beside(t)
 	testenv.SkipUnderRace(t, "TestFaultSchedule runs there")
 	faults := []*fault{&kill, &restart, &stop}
-	if why := noNetworks(t); why == "" {
+	partitions := canPartition(t)
+	if partitions {
 		faults = append(faults, &isolate, &mute, &deaf)
-	} else {
-		t.Logf("without cuts: %s", why)
 	}
-	f := startFaulty(t, len(faults) > 3, 1)
+	f := startFaulty(t, partitions, 1)
 	f.begin()
 	for i, what := range faults {
 		f.suffer(what, f.victim(i%2 == 0), shortly)
 	}
 	f.judge()
 	f.finish()
+}
+
+// canPartition reports whether a test can add partitions to its faults. If not, a skipped subtest says why.
+func canPartition(t *testing.T) (can bool) {
+	t.Helper()
+	t.Run("partitions", func(t *testing.T) {
+		needNetworks(t)
+		can = true
+	})
+	return can
 }
 
 // atLength leaves a test to the runs that take their time: make soak, and RINGCACHE_FAULTS=full.

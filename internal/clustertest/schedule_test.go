@@ -27,15 +27,13 @@ func TestFaultSchedule(t *testing.T) {
 	}
 	beside(t)
 	faults := []*fault{&kill, &stop, &restart}
-	why := noNetworks(t)
-	if why == "" {
+	partitions := canPartition(t)
+	if partitions {
 		faults = append(faults, &isolate, &mute, &deaf)
-	} else {
-		t.Logf("without cuts: %s", why)
 	}
 	seed := testenv.Seed(t)
 	duties, opt := chooseDuties(seed)
-	f := startFaultyWith(t, opt, why == "", seed)
+	f := startFaultyWith(t, opt, partitions, seed)
 	if measured() {
 		faults = append(faults, &rolling)
 	}

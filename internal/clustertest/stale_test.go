@@ -40,13 +40,11 @@ func TestNoStaleRead(t *testing.T) {
 	if lasts > staleFor {
 		faults = append(faults, amidRebalance(&kill, rng), amidRebalance(&stop, rng))
 	}
-	why := noNetworks(t)
-	if why == "" {
+	partitions := canPartition(t)
+	if partitions {
 		faults = append(faults, &isolate, &mute, &deaf)
-	} else {
-		t.Logf("without cuts: %s", why)
 	}
-	f := startFaultyWith(t, Options{Nodes: 4, Args: []string{"--threads", "2"}}, why == "", seed)
+	f := startFaultyWith(t, Options{Nodes: 4, Args: []string{"--threads", "2"}}, partitions, seed)
 	s := startCaches(t, f.c.Nodes, seed)
 	s.audit("before any trouble", nil)
 	troubles := 0

@@ -19,17 +19,15 @@ func TestAllOrNothing(t *testing.T) {
 	seed := testenv.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 1))
 	faults := []*fault{&kill, &kill, &stop, &restart, &handover, amidRebalance(&kill, rng), amidRebalance(&stop, rng)}
-	why := noNetworks(t)
-	if why == "" {
+	partitions := canPartition(t)
+	if partitions {
 		faults = append(faults, &isolate, &mute, &deaf, amidRebalance(&isolate, rng))
-	} else {
-		t.Logf("without cuts: %s", why)
 	}
 	opt := Options{Nodes: 4}
 	if seed%3 == 0 { // then the slots of a dead node have a choice of heirs
 		opt.Args = []string{"--replicas", "2"}
 	}
-	f := startFaultyWith(t, opt, why == "", seed)
+	f := startFaultyWith(t, opt, partitions, seed)
 	f.busy, f.duties = true, []duty{bankDuty, movesDuty, historyDuty, spreadDuty, pairsDuty}
 	f.schedule(faults, seed, randomLasting)
 }

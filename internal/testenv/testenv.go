@@ -19,7 +19,7 @@ func Missing(t testing.TB, what string) {
 	if os.Getenv("CI") != "" {
 		t.Fatalf("CI is set, and this machine lacks %s", what)
 	} else {
-		t.Skipf("this machine lacks %s", what)
+		Forbidden(t, what)
 	}
 }
 
@@ -53,4 +53,10 @@ func InstalledClients() string {
 		return ""
 	}
 	return dir
+}
+
+// Forbidden skips a test that needs a privilege, which cannot be installed. The report names the test, also in CI.
+func Forbidden(t testing.TB, what string) {
+	t.Helper()
+	t.Skipf("this machine lacks %s", what)
 }

@@ -184,7 +184,11 @@ func (g *Gen) streams(key string, id func() string) []string {
 		}
 	}
 	for range n + 1 {
-		words = append(words, id())
+		next := id()
+		if next == "+" { // valid from Redis 7.4 on, which is newer than the oracle
+			next = "-"
+		}
+		words = append(words, next)
 	}
 	if g.chance(30) {
 		words = words[:len(words)-1]

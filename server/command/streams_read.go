@@ -22,6 +22,8 @@ const (
 	errReadNoGroup     = "ERR Missing GROUP option for XREADGROUP"
 	errReadDollar      = "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by " +
 		"specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set."
+	errReadPlus = "ERR The + ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by " +
+		"specifying a proper ID, or use the > ID to get new messages. The + ID would just return an empty result set."
 	errReadNew = "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option."
 )
 
@@ -177,6 +179,12 @@ func (c *Ctx) readID(o *readArgs, i int, s *store.Stream) (id store.StreamID, ok
 			id = s.LastID()
 		}
 		return id, true
+	case isLastEntryID(arg):
+		if o.ofGroup {
+			c.Out.Error(errReadPlus)
+			return id, false
+		}
+		return beforeLastEntry(s), true
 	case bytes.Equal(arg, []byte(">")):
 		if !o.ofGroup {
 			c.Out.Error(errReadNew)
@@ -185,6 +193,20 @@ func (c *Ctx) readID(o *readArgs, i int, s *store.Stream) (id store.StreamID, ok
 		return store.MaxStreamID, true
 	}
 	return c.idArg(i)
+}
+
+// isLastEntryID reports whether an id of XREAD is "+", which asks for the last entry of a stream.
+func isLastEntryID(arg []byte) bool { return string(text(arg)) == "+" }
+
+// beforeLastEntry returns the id after which s has only its last entry, or 0-0 if s is nil or empty.
+func beforeLastEntry(s *store.Stream) (id store.StreamID) {
+	if s == nil {
+		return id
+	}
+	if last, filled := s.LastEntry(); filled {
+		id, _ = last.Prev() // no entry has the id 0-0
+	}
+	return id
 }
 
 // streamRead is XREAD: https://redis.io/docs/latest/commands/xread/
@@ -251,7 +273,8 @@ func hasNew(s *store.Stream, after store.StreamID) bool {
 	return filled && after.Less(last)
 }
 
-// blockRead has a call wait for what comes after the ids: "$" is what it was at first.
+// blockRead has a call wait for what comes after the ids: "$" is what it was at first. "+" stays as it is,
+// so that the call gets the entry that is the last one when it is served, as in Redis.
 func (c *Ctx) blockRead(o *readArgs, ids []store.StreamID) {
 	if !c.mayBlock() || c.waited() {
 		c.Block(Wait{}) // no more of it is looked at
@@ -263,7 +286,7 @@ func (c *Ctx) blockRead(o *readArgs, ids []store.StreamID) {
 	}
 	for i := range w.Keys {
 		w.Keys[i] = o.keyAt + i
-		if at := o.keyAt + o.keys + i; !o.ofGroup {
+		if at := o.keyAt + o.keys + i; !o.ofGroup && !isLastEntryID(c.Args[at]) {
 			w.Args[at] = ids[i].Append(nil)
 		}
 	}

@@ -269,21 +269,10 @@ func (l *Loop) apart(order []int, owners []ring.Index) []ring.Index {
 
 // sendParts runs the parts of r, whose owners are in l.owners.
 func (l *Loop) sendParts(r *request.Request, g *gather) {
-	l.byPart.sort(g.order, len(l.owners))
+	l.byPart.sort(g.order, l.slots, len(l.owners))
 	l.whole = append(l.whole[:0], r.Args...) // r.Args may be those of the loop's reader, which also reads a part that has to be held
-	all, bySlot := l.slots, knownBySlot(r)
 	for part, owner := range l.owners {
-		slots := all
-		if bySlot && owner == l.view.Self {
-			n := l.byPart.of(part)[0]
-			slots = slots[n : n+1 : n+1]
-		} else if r.MayHaveFollowers() && owner != l.view.Self { // the link notes each slot of what it passes on
-			slots = nil
-			for _, n := range l.byPart.of(part) {
-				slots = append(slots, all[n])
-			}
-		}
-		l.sendPart(r, g, part, owner, slots)
+		l.sendPart(r, g, part, owner)
 	}
 	clear(l.whole)
 	if cap(l.partRaw) > maxKeptPart {
@@ -298,11 +287,12 @@ const maxKeptPart = 1 << 20
 // partKeys are the places of a request's keys, those of each part side by side: there may be a hundred thousand of both.
 type partKeys struct {
 	keys   []int
-	starts []int // by part
+	slots  []uint16 // of keys
+	starts []int    // by part
 }
 
-// sort takes for each key the part that it belongs to.
-func (k *partKeys) sort(order []int, parts int) {
+// sort takes for each key the part that it belongs to, and its slot.
+func (k *partKeys) sort(order []int, slots []uint16, parts int) {
 	k.starts = append(k.starts[:0], make([]int, parts+1)...)
 	for _, part := range order {
 		k.starts[part]++
@@ -312,19 +302,25 @@ func (k *partKeys) sort(order []int, parts int) {
 		end += n
 		k.starts[part] = end
 	}
-	k.keys = append(k.keys[:0], order...)
+	k.keys, k.slots = append(k.keys[:0], order...), append(k.slots[:0], slots...)
 	for n := len(order) - 1; n >= 0; n-- {
 		k.starts[order[n]]--
-		k.keys[k.starts[order[n]]] = n
+		at := k.starts[order[n]]
+		k.keys[at], k.slots[at] = n, slots[n]
 	}
 }
 
-func (k *partKeys) of(part int) []int { return k.keys[k.starts[part]:k.starts[part+1]] }
+// of returns the keys of a part, and their slots.
+func (k *partKeys) of(part int) (keys []int, slots []uint16) {
+	from, to := k.starts[part], k.starts[part+1]
+	return k.keys[from:to], k.slots[from:to:to]
+}
 
 var nameGet = []byte("GET")
 
-// sendPart writes the command of one part and runs it at its owner. If that is this node, the reply waits for the replicas of slots.
-func (l *Loop) sendPart(r *request.Request, g *gather, part int, owner ring.Index, slots []uint16) {
+// sendPart writes the command of one part and runs it at its owner. A part names only the slots of its own keys: the
+// replication barrier and the link visit each slot, and there may be as many parts as keys.
+func (l *Loop) sendPart(r *request.Request, g *gather, part int, owner ring.Index) {
 	w := resp.Writer{B: l.partRaw[:0]}
 	name, row, width := l.whole[0], r.Row, 1
 	switch r.Row.Split {
@@ -334,8 +330,8 @@ func (l *Loop) sendPart(r *request.Request, g *gather, part int, owner ring.Inde
 		name = nameGet
 		row = l.n.get
 	}
-	keys := l.byPart.of(part)
-	slot := ring.SlotOf(l.whole[l.pos[keys[0]]])
+	keys, slots := l.byPart.of(part)
+	slot := slots[0]
 	w.Array(1 + len(keys)*width)
 	w.Bulk(name)
 	for _, n := range keys {

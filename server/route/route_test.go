@@ -8,23 +8,24 @@ import (
 	"github.com/ringcache/ringcache/server/serving"
 )
 
-// TestKeysOfParts sorts keys by the part that they belong to.
+// TestKeysOfParts sorts keys and their slots by the part that they belong to.
 func TestKeysOfParts(t *testing.T) {
-	order := make([]int, 1000)
+	order, slots := make([]int, 1000), make([]uint16, 1000)
 	for i := range order {
-		order[i] = i * 7 % 10
+		order[i], slots[i] = i*7%10, uint16(3*i)
 	}
 	var k partKeys
-	k.sort(order, 11)
+	k.sort(order, slots, 11)
 	for part := range 11 {
 		var want []int
+		var wantSlots []uint16
 		for i, p := range order {
 			if p == part {
-				want = append(want, i)
+				want, wantSlots = append(want, i), append(wantSlots, slots[i])
 			}
 		}
-		if !slices.Equal(k.of(part), want) {
-			t.Errorf("part %d has the keys %v, want %v", part, k.of(part), want)
+		if keys, slots := k.of(part); !slices.Equal(keys, want) || !slices.Equal(slots, wantSlots) {
+			t.Errorf("part %d has the keys %v in the slots %v, want %v in %v", part, keys, slots, want, wantSlots)
 		}
 	}
 }

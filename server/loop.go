@@ -112,7 +112,7 @@ func (l *loop) batchEnd() {
 // showUsage shows what this loop has done, and what waits in it.
 func (l *loop) showUsage() {
 	n := &l.usage.Count
-	n[usage.Parked], n[usage.Holding], n[usage.InFlight] = int64(l.sessions.Parked()), int64(l.router.Holding().Requests), int64(l.links.InFlight())
+	n[usage.Parked], n[usage.Holding], n[usage.InFlight] = int64(l.sessions.Parked()), int64(l.router.Held()), int64(l.links.InFlight())
 	blocked, timed := l.req.Waits.Clients()
 	n[usage.Blocked], n[usage.BlockedTimed] = int64(blocked+l.sessions.Paused()), int64(timed)
 	l.usage.Publish()
@@ -148,7 +148,7 @@ func (l *loop) tick() {
 	if !l.view.Leased && l.view.LostLease > 0 && now > l.view.LostLease+l.view.Settings.Hold {
 		l.own.MoveWaiting(true)
 	}
-	if l.sessions.Parked() > 0 || l.router.Holding().Requests > 0 || l.own.HasLater() {
+	if l.sessions.Parked() > 0 || l.router.Held() > 0 || l.own.HasLater() {
 		l.req.Wake = true
 	}
 }

@@ -4,7 +4,7 @@ import "github.com/ringcache/ringcache/server/front"
 
 // rests reports whether nothing on this loop needs to be looked at soon: it serves its slots, nobody waits for anything, and all connections to other nodes stand.
 func (l *loop) rests() bool {
-	return l.view.Leased && l.view.Settled() && l.sessions.Parked() == 0 && l.router.Holding().Requests == 0 && l.own.Gates() == 0 && !l.own.HasLater() &&
+	return l.view.Leased && l.view.Settled() && l.sessions.Parked() == 0 && l.router.Held() == 0 && l.own.Gates() == 0 && !l.own.HasLater() &&
 		l.links.Rest() && l.copies.Rest() && !l.tracking.Hurries()
 }
 

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringcache/ringcache/server/command"
 	"github.com/ringcache/ringcache/server/route"
 )
 
@@ -41,4 +42,20 @@ func TestSpreadLimit(t *testing.T) {
 		}
 	}
 	waitAllWaiters(t, nodes, 0)
+}
+
+// TestLinkCarriesAllWaiters: the documented number of commands can wait at one primary, even if all come over one link.
+func TestLinkCarriesAllWaiters(t *testing.T) {
+	heavy(t)
+	nodes := startNodes(t, 2, 1)
+	args := []string{"BLPOP", keyOn(0, 2, "near")}
+	const far = 2048
+	for i := range far {
+		args = append(args, keyOn(1, 2, fmt.Sprint(i)))
+	}
+	request := encode(append(args, "0")...)
+	for waiting := far; waiting <= int(command.DefaultWaitLimits.Number); waiting += far {
+		nodes[0].client(t).send(request)
+		waitWaiters(t, nodes[1], waiting)
+	}
 }

@@ -31,8 +31,6 @@ import (
 const (
 	MaxInflight      = 64 << 10    // requests without a reply
 	maxInflightBytes = 64 << 20    // bytes of them, and of the long ones again; a single larger request may pass it
-	maxWaiting       = 64 << 10    // requests that may wait for a key at the peer, besides those
-	maxWaitingBytes  = 64 << 20    // bytes of them; a single larger one may pass it
 	redialMax        = time.Second // the longest wait between two dials
 	linkPatience     = 2           // node timeouts for which the peer's system may say nothing to what it was sent
 )
@@ -138,8 +136,13 @@ func KindBySize(size int) int {
 	return 0
 }
 
-// Crowded reports whether too many requests wait for keys at the peer.
-func (k *Link) Crowded() bool { return k.waiting >= maxWaiting || k.waitingBytes >= maxWaitingBytes }
+// Crowded reports whether the link takes no further blocking request. The peer enforces the limits that users see, so
+// this bound must not be reached first: it only matters when the peer does not answer. A cancelled request counts until
+// its reply arrives, and its client may have sent the next one by then, hence twice the number.
+func (k *Link) Crowded() bool {
+	limit := command.DefaultWaitLimits
+	return int64(k.waiting) >= 2*limit.Number || int64(k.waitingBytes) >= limit.Bytes
+}
 
 // Send forwards r to the peer. The link must be up.
 func (k *Link) Send(r *request.Request, slot uint16) { k.send(r, slot, nil, len(r.Raw)) }

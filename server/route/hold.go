@@ -59,7 +59,7 @@ func (l *Loop) Hold(r *request.Request, deadline time.Duration) {
 	}
 	h.slots = l.req.Slots(h.raw)
 	l.keep(&h)
-	l.held = append(l.held, h)
+	l.held.push(h)
 }
 
 // keep counts a held request, and release no longer does.
@@ -107,21 +107,25 @@ type Holding struct {
 
 // Holding says what is held.
 func (l *Loop) Holding() Holding {
-	h := Holding{Requests: len(l.held), Bytes: l.heldBytes[0] + l.heldBytes[1], Slots: len(l.heldSlots)}
-	if len(l.held) > 0 {
-		h.Until = l.held[0].deadline
+	h := Holding{Requests: l.held.len(), Bytes: l.heldBytes[0] + l.heldBytes[1], Slots: len(l.heldSlots)}
+	for first := range l.held.all() {
+		h.Until = first.deadline
+		break
 	}
 	return h
 }
+
+// Held returns how many requests are held.
+func (l *Loop) Held() int { return l.held.len() }
 
 // HoldUntil answers until when a request is held, from a time on, that could not be served just now.
 func (l *Loop) HoldUntil(from time.Duration) time.Duration { return l.view.HoldFor(from, l.since) }
 
 // RetryHeld tries the held requests again in the order they came. One may be cut into parts, which are held in their turn. These take its place in the order.
 func (l *Loop) RetryHeld() {
-	list := l.held
+	list := l.held.drain()
 	inTurn(list)
-	l.held, l.heldBytes = nil, [2]int{}
+	l.heldBytes = [2]int{}
 	l.retrying.begin()
 	clear(l.heldSlots) // each waits only behind those before it
 	for _, t := range l.turns {
@@ -129,7 +133,7 @@ func (l *Loop) RetryHeld() {
 	}
 	keep := l.spareHeld
 	for i := range list {
-		keep, l.held = append(keep, l.held...), nil // the parts of the request before
+		keep = append(keep, l.held.drain()...) // the parts of the request before
 		h := &list[i]
 		if h.to = l.req.Heir(h.to, h.id, h.raw); h.to.Gone() {
 			l.links.Settled(h.to, h.id)
@@ -158,7 +162,7 @@ func (l *Loop) RetryHeld() {
 			h.to.(client).Withdrawn(h.tag)
 		case who == Awaited || !l.dispatchHeld(&r):
 			l.keep(h)
-			keep, l.held = append(append(keep, l.held...), *h), nil // a read that it has found unfinished may have been held, and came before it
+			keep = append(append(keep, l.held.drain()...), *h) // a read that it has found unfinished may have been held, and came before it
 		case !r.Sent:
 			l.links.Over(h.to, h.id)
 		}
@@ -166,7 +170,8 @@ func (l *Loop) RetryHeld() {
 	clear(list)
 	l.spareHeld = list[:0]
 	missed := l.missed
-	l.held, l.retrying.on, l.missed = append(keep, l.held...), false, nil
+	l.held.refill(append(keep, l.held.drain()...))
+	l.retrying.on, l.missed = false, nil
 	for _, c := range missed {
 		l.Cancel(c.id, c.why)
 	}
@@ -190,8 +195,9 @@ func (l *Loop) dispatchHeld(r *request.Request) bool {
 // ExpireHeld answers the held requests whose wait has been too long.
 func (l *Loop) ExpireHeld(now time.Duration) {
 	var over []held
-	keep := l.held[:0]
-	for _, h := range l.held {
+	list := l.held.drain()
+	keep := list[:0]
+	for _, h := range list {
 		if now >= h.deadline && l.waitsItsTurn(&h) {
 			h.deadline = now + afterScript
 		}
@@ -202,8 +208,8 @@ func (l *Loop) ExpireHeld(now time.Duration) {
 		l.release(&h)
 		over = append(over, h)
 	}
-	clear(l.held[len(keep):])
-	l.held = keep
+	clear(list[len(keep):])
+	l.held.refill(keep)
 	for _, h := range over { // only now, because who gets an error may cancel or add held requests
 		l.links.Over(h.to, h.id)
 		request.Fail(h.to, h.tag, l.notDone(h.id, h.raw, h.cover))
@@ -266,39 +272,37 @@ func (l *Loop) Cancel(id request.ID, why request.Ending) bool {
 
 // cancelHeld is cancel for a request that is held: it waits for its slot to be served, and would wait for its key then.
 func (l *Loop) cancelHeld(id request.ID, why request.Ending) bool {
-	i := slices.IndexFunc(l.held, func(h held) bool { return h.to == id.To && h.tag == id.Tag })
-	if i < 0 {
+	h := l.held.find(id)
+	if h == nil {
 		if l.retrying.on { // it may be among those that RetryHeld has taken out
 			l.missed = append(l.missed, missedCancel{id, why})
 		}
 		return false
 	}
-	h := l.held[i]
 	if l.req.Heir(h.to, h.id, h.raw) != h.to {
 		return false // its client has gone, but it may be half done
 	}
-	l.release(&h)
+	l.release(h)
 	if request.Insists(h.to, h.id) {
 		h.raw = l.req.Shortest(h.raw)
-		l.keep(&h)
-		l.held[i] = h
+		l.keep(h)
 		return true
 	}
-	l.held = slices.Delete(l.held, i, i+1)
-	l.links.Over(h.to, h.id)
-	id.End(h.proto, why, h.id)
+	was := l.held.remove(h)
+	l.links.Over(was.to, was.id)
+	id.End(was.proto, why, was.id)
 	return true
 }
 
 // withdraw takes back a request that is held, unless it has been sent before and may have been done.
 func (l *Loop) withdraw(id request.ID) bool {
-	i := slices.IndexFunc(l.held, func(h held) bool { return h.to == id.To && h.tag == id.Tag && !h.id.Repeat })
-	if i < 0 {
+	h := l.held.find(id)
+	if h == nil || h.id.Repeat {
 		return false
 	}
-	l.release(&l.held[i])
-	l.links.Over(l.held[i].to, l.held[i].id)
-	l.held = slices.Delete(l.held, i, i+1)
+	l.release(h)
+	l.links.Over(h.to, h.id)
+	l.held.remove(h)
 	return true
 }
 
@@ -318,12 +322,12 @@ func (l *Loop) SendBack(id ring.NodeID) {
 			}
 		}
 	}
-	for i := range l.held {
-		peer := from(l.held[i].to)
+	for h := range l.held.all() {
+		peer := from(h.to)
 		if peer == nil {
 			continue
 		}
-		if args, ok := l.req.Parse(l.held[i].raw); ok && l.req.MayWait(args) {
+		if args, ok := l.req.Parse(h.raw); ok && l.req.MayWait(args) {
 			peer.Cut(link.ErrPeerDown) // so is what would wait here once its slot is served: sent back, it would lose its id, and may have been served elsewhere
 		}
 	}

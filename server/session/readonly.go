@@ -29,7 +29,7 @@ func readsHere(row *command.Row, args [][]byte) bool {
 func (s *Session) tryCopies(row *command.Row, args [][]byte) bool {
 	l := s.l
 	now := clock.Mono()
-	if l.view.Self == ring.None || now >= l.node.LeaseUntil() || l.router.Holding().Requests > 0 || l.node.Table.NeedsOthers(row, args, ring.SlotOf) {
+	if l.view.Self == ring.None || now >= l.node.LeaseUntil() || l.router.Held() > 0 || l.node.Table.NeedsOthers(row, args, ring.SlotOf) {
 		return false
 	}
 	pos, err := row.KeyPositions(args, l.pos[:0])

@@ -62,7 +62,7 @@ func functionLoad(c *Ctx) {
 		}
 		change.Replace = true
 	}
-	l, err := c.Scripts.Parse(c.Args[last])
+	name, err := script.LibraryName(c.Args[last])
 	if err == nil {
 		err = c.Scripts.Change(&change)
 	}
@@ -70,7 +70,7 @@ func functionLoad(c *Ctx) {
 		c.Out.Error(oneLine(err.Error()))
 		return
 	}
-	c.Out.BulkString(l.Name)
+	c.Out.BulkString(name)
 }
 
 func functionDelete(c *Ctx) { c.changed(&scripts.Change{Remove: string(c.Args[2])}) }

@@ -121,6 +121,7 @@ func (st *state) command(c *lua.Call) (fault string) {
 	if size > cap(st.bytes) {
 		c.Hold(size)
 		c.Hold(-size)
+		clear(st.argv[:cap(st.argv)]) // they would keep the old buffer
 		st.bytes = longcopy.Room(size)
 	}
 	for _, v := range c.Args {
@@ -138,6 +139,13 @@ func (st *state) command(c *lua.Call) (fault string) {
 // idleBytes is how much memory a state keeps for the arguments of commands.
 const idleBytes = 64 << 10
 
+// trim frees the arguments of the last command if they are large.
+func (st *state) trim() {
+	if cap(st.bytes) > idleBytes {
+		st.argv, st.bytes = nil, nil
+	}
+}
+
 // do calls a command, and returns its reply as a value.
 func (st *state) do(c *lua.Call) (v lua.Value, failed bool) {
 	if fault := st.command(c); fault != "" {
@@ -145,9 +153,7 @@ func (st *state) do(c *lua.Call) (v lua.Value, failed bool) {
 	}
 	c.Check()
 	reply := st.request.Caller.Call(st.argv, st.proto)
-	if cap(st.bytes) > idleBytes {
-		st.bytes = nil
-	}
+	st.trim()
 	if st.request.Over {
 		st.Over()
 	}
@@ -223,6 +229,7 @@ func redisACL(c *lua.Call) lua.Value {
 		fail(c, fault)
 	}
 	allowed, known := st.request.Caller.Allowed(st.argv)
+	st.trim()
 	if !known {
 		fail(c, "Invalid command passed to redis.acl_check_cmd()")
 	}

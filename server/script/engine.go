@@ -1,6 +1,7 @@
 package script
 
 import (
+	"container/list"
 	"context"
 	"fmt"
 	"sync"
@@ -34,6 +35,7 @@ type Engine struct {
 	call    *lua.World // what functions of libraries see
 	load    *lua.World // what libraries see while they register their functions
 	idle    chan *state
+	pool    pool // of the libraries that this engine has loaded
 
 	mu struct {
 		sync.RWMutex
@@ -59,6 +61,7 @@ func New(options Options) *Engine {
 	}
 	e := &Engine{options: options, idle: make(chan *state, options.States)}
 	e.eval, e.call, e.load = newWorlds()
+	e.pool.idle = map[*Library][]*list.Element{}
 	e.mu.bySource, e.mu.bySHA = map[string]*Script{}, map[string]*Script{}
 	return e
 }

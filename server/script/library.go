@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/server/script/lua"
 )
 
@@ -14,8 +15,16 @@ type Library struct {
 	Name      string
 	Source    string
 	Functions []*Function // in the order in which they were registered
+	LoadID    uint64      // for the caller of [Engine.Load], to tell two loads of the same source apart
 	code      *lua.Code
-	room      int // while it is loading: bytes that further names and descriptions may have
+	loader    *Engine // has the library's idle states
+}
+
+// registration collects the functions that the body of a library registers.
+type registration struct {
+	functions []*Function
+	callbacks map[string]lua.Value
+	budget    int // bytes that further names and descriptions may have
 }
 
 // Function is a function of a library.
@@ -25,12 +34,11 @@ type Function struct {
 	Described   bool // whether there is a description, which may be empty
 	Flags       Flags
 	Library     *Library
-	callback    lua.Value // while the library is loading
 	Pace
 }
 
 // Load compiles a library and runs it, so that it registers its functions. The run ends when ctx does. The error is a reply,
-// without its '-'.
+// without its '-'. The library keeps Lua states in e until [Engine.Retain] leaves it out.
 func (e *Engine) Load(ctx context.Context, source []byte) (*Library, error) {
 	name, body, err := readLibraryHeader(string(source))
 	if err != nil {
@@ -39,17 +47,15 @@ func (e *Engine) Load(ctx context.Context, source []byte) (*Library, error) {
 	if len(source) > MaxSource {
 		return nil, fmt.Errorf("ERR Error compiling function: it is longer than %d bytes", MaxSource)
 	}
-	l := &Library{Name: name, Source: string(source)}
+	l := &Library{Name: name, Source: string(source), loader: e}
 	if l.code, err = lua.Compile(body, "@user_function"); err != nil {
 		return nil, errors.New("ERR Error compiling function: " + err.Error())
 	}
-	reply := e.run(ctx, nil, &Request{Proto: 2}, name, func(st *state, c *lua.Call) lua.Value {
-		functions, err := st.register(c, l)
+	e.pool.admit(l)
+	reply := e.run(ctx, nil, &Request{Proto: 2}, name, l, func(st *state, c *lua.Call) lua.Value {
+		functions, err := st.register(c)
 		if err != nil {
 			return st.errorValue(c, "-ERR Error registering functions: "+registerText(err))
-		}
-		for _, fn := range functions {
-			fn.callback, fn.Library = lua.Nil, l
 		}
 		l.Functions = functions
 		return lua.Nil
@@ -61,6 +67,12 @@ func (e *Engine) Load(ctx context.Context, source []byte) (*Library, error) {
 		return nil, errors.New("ERR No functions registered")
 	}
 	return l, nil
+}
+
+// LibraryName returns the name in the first line of a library. The error is a reply, without its '-'.
+func LibraryName(source []byte) (string, error) {
+	name, _, err := readLibraryHeader(string(source))
+	return name, err
 }
 
 // registerText is the text of an error that ended a library's registration.
@@ -75,33 +87,45 @@ func registerText(e *lua.Error) string {
 // keptFactor is how many bytes of names and descriptions a library may have for each byte of its source. They outlast the run, and its limit.
 const keptFactor = 100
 
-// register runs a library, and returns the functions that it registers.
-func (st *state) register(c *lua.Call, l *Library) ([]*Function, *lua.Error) {
-	st.loading = &Library{Name: l.Name, room: keptFactor * len(l.Source)}
-	st.Enter(st.engine.load)
+// register runs the body of the state's library, and returns the functions that it registers.
+func (st *state) register(c *lua.Call) ([]*Function, *lua.Error) {
+	l := st.library
+	r := &registration{callbacks: map[string]lua.Value{}, budget: keptFactor * len(l.Source)}
+	st.loading = r
+	st.Enter(l.loader.load)
 	_, err := c.Try(st.NewMain(l.code).Value())
-	st.Enter(st.engine.call)
-	functions := st.loading.Functions
-	st.loading = nil
-	return functions, err
+	if st.loading = nil; err == nil {
+		st.callbacks = r.callbacks
+	}
+	return r.functions, err
 }
 
-// Call calls a function, and appends its reply to dst. The library runs anew each time, so that no call sees what an earlier
-// one has left in its variables.
+// Call calls a function, and appends its reply to dst. Any engine may call it, whichever has loaded the library. The
+// library's body runs first only if the library has no idle state.
 func (e *Engine) Call(ctx context.Context, dst []byte, fn *Function, r *Request) []byte {
-	return e.run(ctx, dst, r, fn.Name, func(st *state, c *lua.Call) lua.Value {
-		functions, err := st.register(c, fn.Library)
-		if err != nil {
-			panic(err)
-		}
-		for _, registered := range functions {
-			if registered.Name == fn.Name {
-				return c.Invoke(registered.callback, st.Strings(nil, r.Keys).Value(), st.Strings(nil, r.Args).Value())
+	return e.run(ctx, dst, r, fn.Name, fn.Library, func(st *state, c *lua.Call) lua.Value {
+		if st.callbacks == nil {
+			if _, err := st.register(c); err != nil {
+				panic(err)
 			}
 		}
-		fail(c, "Function not found")
-		return lua.Nil
+		st.Enter(fn.Library.loader.call)
+		callback, ok := st.callbacks[fn.Name]
+		if !ok {
+			fail(c, "Function not found")
+		}
+		return c.Invoke(callback, st.copies(c, r.Keys), st.copies(c, r.Args))
 	})
+}
+
+// copies makes a table of strings that share no memory, since a library may retain any one of them.
+func (st *state) copies(c *lua.Call, list [][]byte) lua.Value {
+	t := st.NewTable(len(list), 0)
+	c.Keep(t.Value())
+	for i, b := range list {
+		t.Fill(i+1, c.Text(longcopy.Text(b)))
+	}
+	return t.Value()
 }
 
 // readLibraryHeader reads the first line of a library, such as "#!lua name=mylib".
@@ -150,39 +174,38 @@ func redisRegister(c *lua.Call) lua.Value {
 	if st.loading == nil {
 		fail(c, "redis.register_function can only be called on FUNCTION LOAD command")
 	}
-	fn := &Function{}
+	fn := &Function{Library: st.library}
+	var callback lua.Value
 	switch len(c.Args) {
 	case 1:
-		fn.readNamed(c)
+		callback = fn.readNamed(c)
 	case 2:
 		if v := c.Arg(1); v.Kind() != lua.KindString && !v.IsNumber() {
 			fail(c, "first argument to redis.register_function must be a string")
 		}
-		fn.Name, fn.callback = c.CheckString(1), c.Arg(2)
-		if fn.callback.Function() == nil {
+		fn.Name, callback = c.CheckString(1), c.Arg(2)
+		if callback.Function() == nil {
 			fail(c, "second argument to redis.register_function must be a function")
 		}
 	default:
 		fail(c, "wrong number of arguments to redis.register_function")
 	}
-	if st.loading.room -= len(fn.Name) + len(fn.Description); st.loading.room < 0 {
+	if st.loading.budget -= len(fn.Name) + len(fn.Description); st.loading.budget < 0 {
 		fail(c, "the names and descriptions of the functions are too long")
 	}
 	if !validName(fn.Name) {
 		fail(c, "Library names can only contain letters, numbers, or underscores(_) and must be at least one character long")
 	}
-	for _, known := range st.loading.Functions {
-		if known.Name == fn.Name {
-			fail(c, "Function already exists in the library")
-		}
+	if _, known := st.loading.callbacks[fn.Name]; known {
+		fail(c, "Function already exists in the library")
 	}
-	c.Pin(fn.callback)
-	st.loading.Functions = append(st.loading.Functions, fn)
+	c.Pin(callback)
+	st.loading.functions, st.loading.callbacks[fn.Name] = append(st.loading.functions, fn), callback
 	return c.Return()
 }
 
-// readNamed reads the arguments from a table.
-func (fn *Function) readNamed(c *lua.Call) {
+// readNamed reads the arguments from a table, and returns the callback.
+func (fn *Function) readNamed(c *lua.Call) (callback lua.Value) {
 	t := c.Arg(1).Table()
 	if t == nil {
 		fail(c, "calling redis.register_function with a single argument is only applicable to Lua table (representing named arguments).")
@@ -211,7 +234,7 @@ func (fn *Function) readNamed(c *lua.Call) {
 			if v.Function() == nil {
 				fail(c, "callback argument given to redis.register_function must be a function")
 			}
-			fn.callback = v
+			callback = v
 		case "flags":
 			if v.Table() == nil {
 				fail(c, "flags argument to redis.register_function must be a table representing function flags")
@@ -224,9 +247,10 @@ func (fn *Function) readNamed(c *lua.Call) {
 	if fn.Name == "" {
 		fail(c, "redis.register_function must get a function name argument")
 	}
-	if fn.callback.IsNil() {
+	if callback.IsNil() {
 		fail(c, "redis.register_function must get a callback argument")
 	}
+	return callback
 }
 
 func readFlags(c *lua.Call, t *lua.Table) (flags Flags) {

@@ -76,13 +76,18 @@ type state struct {
 	keys    *lua.Table // KEYS
 	args    *lua.Table // ARGV
 	argv    [][]byte
-	bytes   []byte // what argv lies in
-	loading *Library
+	bytes   []byte    // what argv lies in
 	held    []logLine // see log
+
+	// These are set in the state of a library.
+	library   *Library
+	loading   *registration        // while the library's body runs
+	callbacks map[string]lua.Value // by the function's name; nil until the body has run
+	size      int                  // bytes that the pool counts for the state
 }
 
 func newState(e *Engine) *state {
-	return &state{State: e.eval.NewState(e.options.Memory), engine: e}
+	return &state{State: e.eval.NewState(e.options.Memory), engine: e, json: defaultJSON}
 }
 
 var (
@@ -92,7 +97,8 @@ var (
 
 // Run runs a script, and appends its reply to dst. When ctx ends, so does the run, with the text of [context.Cause].
 func (e *Engine) Run(ctx context.Context, dst []byte, s *Script, r *Request) []byte {
-	return e.run(ctx, dst, r, s.SHA, func(st *state, c *lua.Call) lua.Value {
+	return e.run(ctx, dst, r, s.SHA, nil, func(st *state, c *lua.Call) lua.Value {
+		st.json = defaultJSON
 		st.keys, st.args = st.Strings(st.keys, r.Keys), st.Strings(st.args, r.Args)
 		st.SetGlobal(textKeys, st.keys.Value())
 		st.SetGlobal(textArgv, st.args.Value())
@@ -100,13 +106,18 @@ func (e *Engine) Run(ctx context.Context, dst []byte, s *Script, r *Request) []b
 	})
 }
 
-// run lends a state to f, and makes a reply of what it returns. name is what errors call the script.
-func (e *Engine) run(ctx context.Context, dst []byte, r *Request, name string, f func(*state, *lua.Call) lua.Value) (reply []byte) {
+// run lends a state to f, and makes a reply of what it returns. name is what errors call the script. If l is not
+// nil, the state is one of that library.
+func (e *Engine) run(ctx context.Context, dst []byte, r *Request, name string, l *Library, f func(*state, *lua.Call) lua.Value) (reply []byte) {
 	w := resp.Writer{B: dst, Proto: r.Proto}
-	st, err := e.take(ctx)
+	own, err := e.take(ctx) // also for a library: it bounds how many runs there are
 	if err != nil {
 		w.Error("ERR " + err.Error())
 		return w.B
+	}
+	st, reusable := own, false
+	if l != nil {
+		st = l.borrow(e)
 	}
 	defer func() {
 		if p := recover(); p != nil { // a fault of ours costs the script its reply, and the engine the state
@@ -117,10 +128,13 @@ func (e *Engine) run(ctx context.Context, dst []byte, r *Request, name string, f
 			reply = w.B
 			return
 		}
-		e.idle <- st
+		if reusable {
+			l.loader.pool.put(st)
+		}
+		e.idle <- own
 	}()
 	defer st.Clean()
-	st.request, st.proto, st.json, st.Host = r, 2, defaultJSON, st
+	st.request, st.proto, st.Host = r, 2, st
 	st.Ready(r.Budget, r.Memory)
 	stopper := r.Stopper
 	if ctx.Done() != nil {
@@ -137,15 +151,19 @@ func (e *Engine) run(ctx context.Context, dst []byte, r *Request, name string, f
 		reply = st.reply(c, w, f(st, c)) // a few tables can make a reply that takes long, so that is a part of the run
 		return lua.Nil
 	})
+	interrupted := false
 	if err != nil {
 		var e *lua.Error
-		r.Over = errors.As(err, &e) && e.Over
+		interrupted = errors.As(err, &e) && e.Stopped
+		r.Over = interrupted && e.Over
 		w.Error(errorText(name, err))
 		reply = w.B
 	}
 	if st.held != nil {
 		st.logHeld()
 	}
+	// Code that was cut off at an arbitrary point may have left the library's variables half updated.
+	reusable = l != nil && !interrupted && st.park()
 	return reply
 }
 

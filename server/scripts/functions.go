@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -119,9 +120,7 @@ const loadTime = 500 * time.Millisecond
 
 var errLoadTime = errors.New("FUNCTION LOAD timeout")
 
-// Parse compiles a library, and has it register its functions. The error is a reply, without its '-'.
-func (n *Node) Parse(source []byte) (*script.Library, error) { return n.parse(n.opt.Context, source) }
-
+// parse compiles a library, and has it register its functions. The error is a reply, without its '-'.
 func (n *Node) parse(ctx context.Context, source []byte) (*script.Library, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, loadTime, errLoadTime)
 	defer cancel()
@@ -150,6 +149,7 @@ func (n *Node) apply(ctx context.Context, f *Functions, c *Change) (*Functions, 
 		if c.Again && slices.ContainsFunc(next.Libraries, func(old *script.Library) bool { return old.Source == l.Source }) {
 			continue
 		}
+		l.LoadID = rand.Uint64()
 		added = append(added, l)
 	}
 	next, err := next.with(added, c.Replace)
@@ -236,6 +236,7 @@ func (n *Node) changeHere(ctx context.Context, term uint64, c *Change) (err erro
 func (n *Node) commit(ctx context.Context, term uint64, c *Change) (*Functions, error) {
 	n.installing.Lock()
 	defer n.installing.Unlock()
+	defer n.freeUnloaded()
 	old := n.functions.Load()
 	next, err := n.apply(ctx, old, c)
 	if err != nil {
@@ -248,3 +249,6 @@ func (n *Node) commit(ctx context.Context, term uint64, c *Change) (*Functions, 
 	n.functions.Store(next)
 	return next, nil
 }
+
+// freeUnloaded frees the Lua states of libraries that were removed, replaced or refused. n.installing must be locked.
+func (n *Node) freeUnloaded() { n.patient.Retain(n.functions.Load().Libraries) }

@@ -53,6 +53,7 @@ var ErrOldNodes = errors.New("ERR functions are possible when all nodes have thi
 type State struct {
 	Version Version  `json:"version"`
 	Sources [][]byte `json:"sources"`
+	LoadIDs []uint64 `json:"load_ids,omitempty"` // of each source; optional, and ignored by older nodes
 }
 
 // pageBytes is how many bytes of sources an answer holds at most, unless a single one is longer.
@@ -61,7 +62,7 @@ const pageBytes = 1 << 20
 func (f *Functions) state() *State {
 	s := &State{Version: f.Version}
 	for _, l := range f.Libraries {
-		s.Sources = append(s.Sources, []byte(l.Source))
+		s.Sources, s.LoadIDs = append(s.Sources, []byte(l.Source)), append(s.LoadIDs, l.LoadID)
 	}
 	return s
 }
@@ -130,18 +131,24 @@ func (n *Node) install(ctx context.Context, s *State) error {
 	if !s.Version.newer(old.Version) {
 		return nil
 	}
+	defer n.freeUnloaded()
 	known := map[string]*script.Library{}
 	for _, l := range old.Libraries {
 		known[l.Source] = l
 	}
 	var list []*script.Library
-	for _, source := range s.Sources {
+	for i, source := range s.Sources {
+		var id uint64
+		if i < len(s.LoadIDs) {
+			id = s.LoadIDs[i]
+		}
 		l := known[string(source)]
-		if l == nil {
+		if l == nil || id != 0 && id != l.LoadID { // loading the same source again resets its variables
 			var err error
 			if l, err = n.patient.Load(ctx, source); err != nil {
 				return err
 			}
+			l.LoadID = id
 		}
 		list = append(list, l)
 	}

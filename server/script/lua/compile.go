@@ -56,10 +56,10 @@ func compile(source string, ch *chunk, check func()) (*Code, error) {
 	return &Code{k.function(fn)}, nil
 }
 
-// NewMain makes a function of this run that runs code.
+// NewMain makes a function that runs code.
 func (st *State) NewMain(code *Code) *Function {
-	fn := &st.main // it can be used again after each run, as nothing refers to it any more
-	if fn.proto != nil {
+	fn := &st.main // it can be used again after each run, unless a pinned value may refer to it
+	if fn.proto != nil || len(st.pins) > 0 {
 		st.mem.charge(functionBytes)
 		fn = &Function{}
 	}

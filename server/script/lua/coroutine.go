@@ -80,11 +80,17 @@ func (st *State) resume(t *thread, args []Value) ([]Value, error) {
 	if from != nil {
 		from.status = running
 	}
+	values, err := t.values, t.err
 	if !alive {
-		t.status = dead
-		delete(st.threads, t)
+		t.end()
 	}
-	return t.values, t.err
+	return values, err
+}
+
+// end marks a coroutine as dead, and drops its stack: a script may keep the coroutine, and no walk would count that.
+func (t *thread) end() {
+	delete(t.st.threads, t)
+	*t = thread{object: t.object, status: dead}
 }
 
 // pause ends a turn of the running coroutine, and returns what it is resumed with.
@@ -106,11 +112,10 @@ func (st *State) endThreads(pick func(*thread) bool) {
 		if t.status != suspended || !pick(t) {
 			continue
 		}
-		delete(st.threads, t)
 		st.swap(&t.turn)
 		t.stop()
 		st.swap(&t.turn)
-		t.status = dead
+		t.end()
 	}
 }
 

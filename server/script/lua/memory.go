@@ -28,6 +28,13 @@ type memory struct {
 	epoch uint32
 	work  []*object
 	sum   int
+
+	exhausted bool // a run has been refused memory
+	measured  int  // bytes that the pinned values could reach at the last walk of [State.Retained]
+	grown     int  // bytes that runs have allocated since
+	largest   int  // bytes of the largest string or table that the last walk has found
+
+	retainedPiece int // what piece begins with: a run may work on long values that earlier ones have allocated
 }
 
 // charge counts n more bytes, before they are allocated.
@@ -51,21 +58,45 @@ func (m *memory) recount(n int) {
 		live = m.live()
 	}
 	if live+n > m.limit/5*4 || n >= m.limit {
+		m.exhausted = true
 		panic(&Error{Value: notEnoughMemory})
 	}
 	m.used = live + n
 }
 
 func (m *memory) reset() {
-	m.used, m.held, m.piece, m.epoch = 0, 0, 0, 0
+	m.used, m.held, m.piece = 0, 0, m.retainedPiece
 	m.work = nil
+}
+
+// minGrowth is how many bytes runs may allocate between two walks of [State.Retained], however little is pinned.
+const minGrowth = 64 << 10
+
+// Retained returns an upper bound of the bytes that the pinned values hold. It belongs between each run and
+// [State.Clean]. It walks the values only when the bound has doubled, so its cost is proportional to what runs allocate.
+//
+// ok is false if the State must not be used again: a walk has found more than limit bytes or a suspended coroutine, or
+// the run was refused memory, which may have left the values half updated.
+func (st *State) Retained(limit int) (bytes int, ok bool) {
+	m := &st.mem
+	if m.exhausted {
+		return 0, false
+	}
+	m.grown += m.used
+	m.retainedPiece = m.piece
+	if m.grown > max(m.measured, minGrowth) || len(st.threads) > 0 {
+		st.more, st.temps = forget(st.more), forget(st.temps)
+		m.measured, m.grown = m.live(), 0
+		m.retainedPiece = m.largest
+	}
+	return m.measured + m.grown, m.measured <= limit && len(st.threads) == 0
 }
 
 // live is the number of bytes that the run can reach.
 func (m *memory) live() int {
 	st := m.st
-	m.epoch++
-	m.sum = m.held
+	m.epoch = max(m.epoch+1, 1) // new objects have the mark 0
+	m.sum, m.largest = m.held, 0
 	m.reach(&st.globals.object)
 	m.values(st.more)
 	m.values(st.pins)
@@ -135,7 +166,8 @@ func (m *memory) reach(o *object) {
 	}
 	o.mark = m.epoch
 	if o.kind == KindString {
-		m.sum += textBytes + len((Value{ref: o}).text().s)
+		n := len((Value{ref: o}).text().s)
+		m.sum, m.largest = m.sum+textBytes+n, max(m.largest, n)
 		return
 	}
 	m.work = append(m.work, o)
@@ -146,6 +178,7 @@ func (m *memory) visit(o *object) {
 	case KindTable:
 		t := v.table()
 		m.sum += tableBytes + len(t.nodes)*nodeBytes
+		m.largest = max(m.largest, len(t.array)*valueBytes+len(t.nodes)*nodeBytes)
 		m.values(t.array)
 		for i := range t.nodes {
 			m.value(t.nodes[i].key)

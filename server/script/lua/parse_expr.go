@@ -1,5 +1,7 @@
 package lua
 
+import "strings"
+
 // priorities say how strongly the operators with two operands bind, to the left and to the right.
 var priorities = map[token][2]int{
 	'+': {6, 6}, '-': {6, 6}, '*': {7, 7}, '/': {7, 7}, '%': {7, 7}, '^': {10, 9}, tokenConcat: {5, 4},
@@ -15,10 +17,15 @@ var operators = map[token]operator{'+': opAdd, '-': opSub, '*': opMul, '/': opDi
 // constant is a string of the source. Equal ones are one object, which makes them quick to find in tables.
 func (p *parser) constant(s string) Value {
 	v, ok := p.constants[s]
-	if !ok {
-		v = Constant(s)
-		p.constants[s] = v
+	if ok {
+		return v
 	}
+	if p.chunk.size > 0 { // a script has made the source, and may keep the string longer than the code
+		v = made(strings.Clone(s))
+	} else {
+		v = Constant(s)
+	}
+	p.constants[s] = v
 	return v
 }
 

@@ -23,7 +23,7 @@ const (
 	idleCalls = 256
 )
 
-// State runs scripts, one at a time. What a script leaves behind in it, the next one cannot see.
+// State runs scripts, one at a time. Of what a run leaves behind, the next one sees only what [Call.Pin] holds.
 type State struct {
 	// Host belongs to whoever runs the script. Library functions find it by [Call.State].
 	Host any
@@ -42,7 +42,7 @@ type State struct {
 	temps []Value // what expressions hold while they call functions: the count of memory must find it
 
 	main    Function // of the script
-	pins    []Value  // what library functions keep until the run ends
+	pins    []Value  // what outlives the runs
 	own     Table    // the globals that a run begins with
 	weight  int      // of the calls that are open
 	room    int      // how great weight may be
@@ -122,6 +122,9 @@ func (w *World) NewState(limit int) *State {
 	return st
 }
 
+// SetLimit changes the limit of [World.NewState], between two runs.
+func (st *State) SetLimit(limit int) { st.mem.limit = limit }
+
 var textG = Constant("_G")
 
 // SetGlobal sets a global variable. Scripts themselves cannot.
@@ -135,7 +138,7 @@ func (st *State) Enter(w *World) {
 	st.globals.nodes, st.globals.free, st.globals.meta = w.Globals.nodes, w.Globals.free, w.Globals.meta
 }
 
-// Pin holds a value until the run ends.
+// Pin holds a value for the life of the State: see [State.Retained].
 func (c *Call) Pin(v Value) { c.st.pins = append(c.st.pins, v) }
 
 // Stop ends the run that is under way with an error that no script can catch, within about a millisecond. Any goroutine may
@@ -176,7 +179,7 @@ func (st *State) Run(f func(*Call) Value) (Value, error) {
 	return st.protect(func() Value { return f(&st.root) })
 }
 
-// Clean forgets everything of a run.
+// Clean forgets everything of a run but the pinned values.
 func (st *State) Clean() {
 	st.endThreads(func(*thread) bool { return true })
 	kept := 0
@@ -189,7 +192,7 @@ func (st *State) Clean() {
 		}
 	}
 	st.free = st.first
-	st.more, st.temps, st.pins = forget(st.more), forget(st.temps), forget(st.pins)
+	st.more, st.temps = forget(st.more), forget(st.temps)
 	st.main = Function{}
 	*st.globals = st.own
 	st.n, st.weight, st.room, st.depth, st.native, st.resumes = 0, 0, maxWeight, 0, 0, 0

@@ -3,6 +3,7 @@ package ring
 import (
 	"errors"
 	"fmt"
+	"math/bits"
 	"slices"
 	"strings"
 )
@@ -76,6 +77,15 @@ func (m *Map) ID(i Index) NodeID {
 
 // PrimaryOf is the node that executes commands on slot, or nil when it is unassigned.
 func (m *Map) PrimaryOf(slot uint16) *Node { return m.Node(m.Slots[slot].Primary) }
+
+// MinInSync is the number of in-sync replicas of the slot that has fewest.
+func (m *Map) MinInSync() int {
+	least := MaxReplicas
+	for slot := range m.Slots {
+		least = min(least, bits.OnesCount8(m.Slots[slot].InSync))
+	}
+	return least
+}
 
 // Members lists the nodes that should have slots: all that are not being drained, or all nodes if every one of them is.
 func (m *Map) Members() []Member {

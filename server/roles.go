@@ -17,7 +17,7 @@ import (
 func (s *Server) replicationStats() command.ReplicationStats {
 	m, now := s.opt.Cluster.Map(), clock.Mono()
 	r := command.ReplicationStats{KeptAtMost: int64(s.copies.Options().Buffer), MinReplicas: s.settings.Load().MinReplicas, Good: s.leastInSync(m)}
-	r.Offset = int64(s.copies.Offset())
+	r.Offset, r.MinInSync = int64(s.copies.Offset()), m.MinInSync()
 	for id, state := range s.copies.Feeds() {
 		r.Kept += int64(state.LagBytes)
 		n := m.Node(m.IndexOf(id))

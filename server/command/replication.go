@@ -14,6 +14,7 @@ type ReplicationStats struct {
 	Sources     []SourceStats
 	MinReplicas int // min-replicas-to-write
 	Good        int // replicas in sync of the slot that has fewest, of those that this node is primary of
+	MinInSync   int // the same of all slots of the cluster
 }
 
 // ReplicaStats is a node that gets this one's effects over a connection that stands.
@@ -118,7 +119,9 @@ func infoReplication(w *infoWriter, c *Ctx, s *Stats) {
 	} else {
 		infoSource(w, &t.Nodes[from], r.source(t.Nodes[from].ID))
 	}
-	w.int("connected_slaves", int64(len(r.Replicas)))
+	// Clients pass connected_slaves to WAIT, so it counts the replicas that every write reaches. The lines below list
+	// more nodes where different slots have different replicas.
+	w.int("connected_slaves", int64(min(len(r.Replicas), r.MinInSync)))
 	if r.MinReplicas > 0 {
 		w.int("min_slaves_good_slaves", int64(r.Good))
 	}

@@ -33,7 +33,7 @@ func TestRole(t *testing.T) {
 func TestInfoReplication(t *testing.T) {
 	a := newAdmin(t)
 	a.node.stats.RunID = strings.Repeat("1", 40)
-	a.node.stats.Replication = ReplicationStats{Offset: 500, Kept: 20, KeptAtMost: 1 << 20, MinReplicas: 1, Good: 2, Replicas: []ReplicaStats{
+	a.node.stats.Replication = ReplicationStats{Offset: 500, Kept: 20, KeptAtMost: 1 << 20, MinReplicas: 1, Good: 2, MinInSync: 2, Replicas: []ReplicaStats{
 		{Host: "10.0.0.2", Port: 7001, State: ReplicaOnline, Offset: 480, LagSec: 1},
 		{Host: "10.0.0.3", Port: 7002, State: ReplicaWaits, Offset: 500},
 	}}
@@ -50,6 +50,8 @@ func TestInfoReplication(t *testing.T) {
 		}
 	}
 	check(want)
+	a.node.stats.Replication.MinInSync = 1 // each of the two has half of the slots
+	check(strings.Replace(want, "connected_slaves:2", "connected_slaves:1", 1))
 	a.node.stats.Replication = ReplicationStats{}
 	asReplica(a)
 	check("# Replication|role:slave|master_host:10.0.0.1|master_port:7000|master_link_status:up|master_last_io_seconds_ago:1|" +

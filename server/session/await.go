@@ -197,20 +197,11 @@ func (a *await) ask() {
 	case a.Disk:
 		r.least = 0
 	case a.s.wrote.empty():
-		r.least = int64(leastCopies(l.view.Map)) // whoever has nothing has all that it wrote
+		r.least = int64(l.view.Map.MinInSync()) // whoever has nothing has all that it wrote
 	default:
 		r.askPrimaries(l)
 	}
 	r.answered(r.least)
-}
-
-// leastCopies is how many replicas are in sync of the slot that has fewest.
-func leastCopies(m *ring.Map) int {
-	least := ring.MaxReplicas
-	for slot := range m.Slots {
-		least = min(least, bits.OnesCount8(m.Slots[slot].InSync))
-	}
-	return least
 }
 
 // surelyAcked is how many replicas are known to have the writes of the session without asking anybody, which WAIT in a transaction can't do. With --acks primary the reply to a write
@@ -219,7 +210,7 @@ func (s *Session) surelyAcked() int64 {
 	if s.l.view.Settings.AcksPrimary && !s.wrote.empty() {
 		return 0
 	}
-	return int64(leastCopies(s.l.view.Map))
+	return int64(s.l.view.Map.MinInSync())
 }
 
 func (r *round) askPrimaries(l *Loop) {

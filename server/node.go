@@ -17,7 +17,6 @@ import (
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/command"
 	"github.com/ringcache/ringcache/server/front"
-	"github.com/ringcache/ringcache/server/news"
 	"github.com/ringcache/ringcache/server/request"
 	"github.com/ringcache/ringcache/server/session"
 	"github.com/ringcache/ringcache/server/usage"
@@ -325,7 +324,7 @@ func (n *node) Stats() command.Stats {
 		CPUSys: process.CPUSystem, CPUUser: process.CPUUser, LeaseMilli: max(0, left.Milliseconds()), Term: s.opt.Cluster.View().Term,
 		PerCommand: commands, Latency: s.usage.Commands.Latencies(), PerError: s.usage.Commands.Errors.Counts(), Replication: s.replicationStats(),
 	}
-	st.Tracking, st.Channels, st.Patterns, st.ShardChannels = s.tracking.Counts(), s.news.Names(news.Channel), s.news.Names(news.Pattern), s.news.Names(news.Shard)
+	st.Tracking = s.tracking.Counts()
 	st.BlockingKeys, st.BlockingKeysOnGone = s.owner.Waiters.Keys()
 	own := s.ownSlots() // copies are counted where their primary is
 	for db := range st.Databases {

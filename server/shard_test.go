@@ -1,12 +1,14 @@
 package server
 
 import (
+	"fmt"
 	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
+	"github.com/ringcache/ringcache/server/command"
 )
 
 // TestShardPort: at its shard port a node counts and finds the keys of the slots that it is primary of, and serves everything else as ever.
@@ -122,5 +124,85 @@ func TestClusterManager(t *testing.T) {
 	c.do("CLUSTER NODES")
 	if reply := c.do("SCAN 0 COUNT 100"); !strings.HasPrefix(reply, "*2|$1|0|*1|") {
 		t.Errorf("SCAN after INFO and CLUSTER NODES: %s", reply)
+	}
+}
+
+// shardClient is a new client of the node's shard port.
+func (n *testNode) shardClient(t *testing.T) *tclient {
+	t.Helper()
+	addr, err := n.ListenShard("127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return dialClient(t, addr.String())
+}
+
+// TestShardPortCountsOwnSubscribers: PUBSUB counts a subscriber at the shard port of its node, and at every client port.
+func TestShardPortCountsOwnSubscribers(t *testing.T) {
+	nodes := startNodes(t, 2, 1)
+	sub := nodes[0].subscriber(t, "a")
+	sub.do("PSUBSCRIBE p*")
+	sub.do("SSUBSCRIBE s")
+	own, other, plain := nodes[0].shardClient(t), nodes[1].shardClient(t), nodes[1].client(t)
+	for line, want := range map[string][2]string{
+		"PUBSUB NUMSUB a":      {"*2|$1|a|:1|", "*2|$1|a|:0|"},
+		"PUBSUB SHARDNUMSUB s": {"*2|$1|s|:1|", "*2|$1|s|:0|"},
+		"PUBSUB NUMPAT":        {":1|", ":0|"},
+		"PUBSUB CHANNELS":      {"*1|$1|a|", "*0|"},
+		"PUBSUB SHARDCHANNELS": {"*1|$1|s|", "*0|"},
+	} {
+		own.want(line, want[0])
+		plain.want(line, want[0])
+		other.want(line, want[1])
+	}
+	sub.want("RESET", "+RESET|")
+	own.want("PUBSUB NUMPAT", ":0|")
+}
+
+// TestShardPortSendsOwnEvents: a subscriber at the shard port gets the keyspace events of that node, also those of a
+// transaction, and every message that a client publishes. One at the client port gets everything.
+func TestShardPortSendsOwnEvents(t *testing.T) {
+	const channel = "__keyevent@0__:set"
+	nodes := startNodes(t, 2, 1)
+	var subs []*tclient
+	for _, n := range nodes {
+		command.SetNotifications(n.ks, n.news, n.log, "E$")
+		c := n.shardClient(t)
+		c.do("SUBSCRIBE " + channel)
+		subs = append(subs, c)
+	}
+	plain, c := nodes[0].subscriber(t, channel), nodes[0].client(t)
+	message := func(body string) string { return fmt.Sprintf("*3|$7|message|$18|%s|$%d|%s|", channel, len(body), body) }
+	for i, sub := range subs {
+		key := keyOn(i, 2, "k")
+		c.want("SET "+key+" v", "+OK|")
+		c.want("MULTI", "+OK|")
+		c.want("SET "+key+" w", "+QUEUED|")
+		c.want("EXEC", "*1|+OK|")
+		for range 2 {
+			plain.wantReply(message(key))
+			sub.wantReply(message(key))
+		}
+	}
+	c.want("PUBLISH "+channel+" end", ":3|")
+	for _, sub := range append(subs, plain) {
+		sub.wantReply(message("end"))
+	}
+}
+
+// TestShardPortMonitorsOwnNode: MONITOR at the shard port shows the clients and scripts of that node.
+func TestShardPortMonitorsOwnNode(t *testing.T) {
+	nodes := startNodes(t, 2, 1)
+	own := nodes[0].shardClient(t)
+	own.want("MONITOR", "+OK|")
+	all := nodes[0].monitor(t)
+	other := nodes[1].client(t)
+	other.send(encode("EVAL", "return redis.call('get', KEYS[1])", "1", keyOn(1, 2, "k")))
+	other.wantReply("$-1|")
+	all.reply() // EVAL
+	all.reply() // its GET
+	nodes[0].client(t).want("ECHO here", "$4|here|")
+	if got := own.reply(); !strings.Contains(got, `"ECHO" "here"`) {
+		t.Errorf("the monitor at the shard port got %q", got)
 	}
 }

@@ -42,9 +42,17 @@ func callFunction(c *Ctx) {
 	}
 }
 
+// changeLibraries changes the libraries of the whole cluster.
+func (c *Ctx) changeLibraries(change *scripts.Change) error {
+	if c.atShardPort() {
+		return c.Scripts.ChangeAtShard(change)
+	}
+	return c.Scripts.Change(change)
+}
+
 // changed answers a change of the libraries.
 func (c *Ctx) changed(change *scripts.Change) {
-	if err := c.Scripts.Change(change); err != nil {
+	if err := c.changeLibraries(change); err != nil {
 		c.Out.Error(oneLine(err.Error()))
 		return
 	}
@@ -64,7 +72,7 @@ func functionLoad(c *Ctx) {
 	}
 	name, err := script.LibraryName(c.Args[last])
 	if err == nil {
-		err = c.Scripts.Change(&change)
+		err = c.changeLibraries(&change)
 	}
 	if err != nil {
 		c.Out.Error(oneLine(err.Error()))
@@ -164,7 +172,11 @@ func functionStats(c *Ctx) {
 	f, w := c.Scripts.Newest(), &c.Out
 	w.Map(2)
 	w.BulkString("running_script")
-	if run := c.Scripts.Longest(); run == nil {
+	longest := c.Scripts.Longest
+	if c.atShardPort() {
+		longest = c.Scripts.LongestLocal
+	}
+	if run := longest(); run == nil {
 		w.Null()
 	} else {
 		w.Map(3)

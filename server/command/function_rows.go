@@ -7,7 +7,8 @@ func functionRow() *Row {
 	primaries := []string{"request_policy:all_shards", "response_policy:all_succeeded"}
 	return helpSince(container(&Row{
 		Name: "function", Arity: -2, Group: "scripting", Since: "7.0.0", Complexity: "Depends on the subcommand",
-		Summary: "Shows and controls the libraries of functions.", Note: "About the whole cluster.",
+		Summary: "Shows and controls the libraries of functions.",
+		Note:    "About the whole cluster. At the shard port, `KILL` and `STATS` see only what runs on that node.",
 	}, []string{"scripting"}, functionHelp, []*Row{
 		{
 			Name: "load", Arity: -3, Flags: NoScript | Write | DenyOOM | Slow, Since: "7.0.0", Complexity: "O(1)", Tips: primaries,
@@ -37,7 +38,7 @@ func functionRow() *Row {
 			Name: "kill", Arity: 2, Flags: NoScript | AllowBusy | Slow, Since: "7.0.0", Complexity: "O(1)",
 			Tips:    []string{"request_policy:all_shards", "response_policy:one_succeeded"},
 			Summary: "Ends the function that has run longest.", Note: "See `SCRIPT KILL`.",
-			Fn: func(c *Ctx) { c.done(c.Scripts.Kill(scripts.KindFunction)) },
+			Fn: func(c *Ctx) { c.killScript(scripts.KindFunction) },
 		},
 		{
 			Name: "dump", Arity: 2, Flags: NoScript | Slow, Since: "7.0.0", Complexity: "O(N), N being the functions",

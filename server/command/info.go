@@ -271,7 +271,7 @@ func infoPersistence(w *infoWriter, _ *Ctx, s *Stats) {
 	w.str("aof_last_write_status", "ok")
 }
 
-func infoStats(w *infoWriter, _ *Ctx, s *Stats) {
+func infoStats(w *infoWriter, c *Ctx, s *Stats) {
 	w.title("Stats")
 	w.uint("total_connections_received", s.Connections)
 	w.uint("total_commands_processed", s.Commands)
@@ -296,9 +296,7 @@ func infoStats(w *infoWriter, _ *Ctx, s *Stats) {
 	w.int("current_eviction_exceeded_time", s.OverLimitNowMilli)
 	w.uint("keyspace_hits", s.Hits)
 	w.uint("keyspace_misses", s.Misses)
-	w.int("pubsub_channels", int64(s.Channels))
-	w.int("pubsub_patterns", int64(s.Patterns))
-	w.int("pubsubshard_channels", int64(s.ShardChannels))
+	infoSubscriptions(w, c.subscriptions())
 	w.zeros("latest_fork_usec", "total_forks",
 		"migrate_cached_sockets", "slave_expires_tracked_keys", "active_defrag_hits", "active_defrag_misses")
 	w.int("tracking_total_keys", s.Tracking.Keys)

@@ -15,7 +15,7 @@ import (
 func monitorRow() *Row {
 	return &Row{
 		Name: "monitor", Arity: 1, Flags: Admin | NoScript | Loading | Stale | Unqueued, Route: Here, Group: "server", Since: "1.0.0",
-		Summary: "Has the client see the commands of all clients.", Note: "About all nodes. See [MONITOR](pubsub.md#monitor).",
+		Summary: "Has the client see the commands of all clients.", Note: scopeNote + " See [MONITOR](pubsub.md#monitor).",
 	}
 }
 
@@ -101,6 +101,7 @@ func appendEscaped(b, text []byte) []byte {
 func (l *Lines) Show(to *news.Node) {
 	if len(l.b) > 0 {
 		it := l.take()
+		it.Stamp = to.LocalStamp()
 		to.Publish(&it)
 	}
 }
@@ -129,6 +130,7 @@ func (r *scriptRun) showCall(row *Row) {
 func (r *scriptRun) showCalls() {
 	if len(r.shown.b) > 0 {
 		it := r.shown.take()
+		it.Stamp = r.c.Node.News().LocalStamp()
 		r.c.announce(r.c.Slot, &it)
 	}
 }

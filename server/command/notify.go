@@ -84,7 +84,7 @@ func appendChannel(dst []byte, prefix string, db int) []byte {
 
 // publish is [Ctx.announce] for those who have no Ctx.
 func (n *notifier) publish(slot uint16, channel, message []byte, notes *store.Notes) {
-	it := news.Item{Kind: news.Channel, Name: channel, Body: message}
+	it := news.Item{Kind: news.Channel, Stamp: n.to.LocalStamp(), Name: channel, Body: message}
 	if notes == nil {
 		n.to.Publish(&it)
 		return

@@ -167,7 +167,8 @@ func (u *untold) add(to *news.Node, slot uint16, it *news.Item) {
 	}
 	u.count++
 	u.bytes += len(it.Name) + len(it.Body) + untoldBytes
-	u.of[slot] = append(u.of[slot], untoldItem{news.Item{Kind: it.Kind, Name: bytes.Clone(it.Name), Body: bytes.Clone(it.Body)}, u.count})
+	kept := news.Item{Kind: it.Kind, Stamp: it.Stamp, Name: bytes.Clone(it.Name), Body: bytes.Clone(it.Body)}
+	u.of[slot] = append(u.of[slot], untoldItem{kept, u.count})
 }
 
 // end publishes the items of a slot, or with undo drops them.

@@ -42,7 +42,7 @@ func pubsubRow() *Row {
 	}
 	return helpSince(container(&Row{
 		Name: "pubsub", Arity: -2, Group: "pubsub", Since: "2.8.0", Complexity: "Depends on the subcommand",
-		Summary: "Shows what has subscribers.", Note: "About all nodes, also at the shard port. See [publish and subscribe](pubsub.md).",
+		Summary: "Shows what has subscribers.", Note: scopeNote + " See [publish and subscribe](pubsub.md).",
 	}, nil, pubsubHelp, []*Row{
 		list("channels", "2.8.0", "channels", news.Channel),
 		list("shardchannels", "7.0.0", "sharded channels", news.Shard),
@@ -50,9 +50,17 @@ func pubsubRow() *Row {
 		count("shardnumsub", "7.0.0", "sharded channels", "shardchannel", news.Shard),
 		{
 			Name: "numpat", Arity: 2, Flags: flags, Since: "2.8.0", Complexity: "O(1)", Summary: "Counts the patterns that have subscribers.",
-			Fn: func(c *Ctx) { c.Out.Int(int64(c.Node.News().Names(news.Pattern))) },
+			Fn: func(c *Ctx) { c.Out.Int(int64(c.subscriptions().Names(news.Pattern))) },
 		},
 	}), "6.2.0")
+}
+
+// subscriptions are those of the whole cluster, or at the shard port those of this node's clients.
+func (c *Ctx) subscriptions() news.Subscriptions {
+	if c.atShardPort() {
+		return c.Node.News().Local()
+	}
+	return c.Node.News()
 }
 
 func (c *Ctx) listChannels(kind news.Kind) {
@@ -67,7 +75,7 @@ func (c *Ctx) listChannels(kind news.Kind) {
 	}
 	var raw []byte
 	start, count := len(c.Out.B), 0
-	c.Node.News().EachName(kind, func(name string) {
+	c.subscriptions().EachName(kind, func(name string) {
 		if raw = append(raw[:0], name...); all || glob.Match(c.Args[2], raw) {
 			c.Out.BulkString(name)
 			count++
@@ -77,9 +85,17 @@ func (c *Ctx) listChannels(kind news.Kind) {
 }
 
 func (c *Ctx) countSubscribers(kind news.Kind) {
+	subs := c.subscriptions()
 	c.Out.Array(2 * len(c.Args[2:]))
 	for _, name := range c.Args[2:] {
 		c.Out.Bulk(name)
-		c.Out.Int(int64(c.Node.News().Clients(kind, name)))
+		c.Out.Int(int64(subs.Clients(kind, name)))
 	}
+}
+
+// infoSubscriptions writes the lines of INFO stats that count what PUBSUB lists.
+func infoSubscriptions(w *infoWriter, subs news.Subscriptions) {
+	w.int("pubsub_channels", int64(subs.Names(news.Channel)))
+	w.int("pubsub_patterns", int64(subs.Names(news.Pattern)))
+	w.int("pubsubshard_channels", int64(subs.Names(news.Shard)))
 }

@@ -46,8 +46,9 @@ func scriptRow() *Row {
 			Name: "kill", Arity: 2, Flags: NoScript | AllowBusy | Slow, Since: "2.6.0", Complexity: "O(1)",
 			Tips:    []string{"request_policy:all_shards", "response_policy:one_succeeded"},
 			Summary: "Ends the script that has run longest.",
-			Note:    "Also if the script has written: all that it has done is taken back. If scripts run on several nodes, one is ended on each.",
-			Fn:      func(c *Ctx) { c.done(c.Scripts.Kill(scripts.KindScript)) },
+			Note: "Also if the script has written: all that it has done is taken back. If scripts run on several nodes, one is ended on each. " +
+				"At the shard port it is about the node that answers.",
+			Fn: func(c *Ctx) { c.killScript(scripts.KindScript) },
 		},
 		{
 			Name: "debug", Arity: 3, Flags: NoScript, Since: "3.2.0", Complexity: "O(1)",
@@ -65,6 +66,15 @@ func scriptRow() *Row {
 			},
 		},
 	})
+}
+
+// killScript is SCRIPT KILL and FUNCTION KILL.
+func (c *Ctx) killScript(kind scripts.Kind) {
+	if c.atShardPort() {
+		c.done(c.Scripts.KillLocal(kind))
+		return
+	}
+	c.done(c.Scripts.Kill(kind))
 }
 
 // scriptLoad is SCRIPT LOAD.

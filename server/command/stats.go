@@ -26,8 +26,7 @@ type Stats struct {
 
 	Rebalance RebalanceStatus
 
-	Tracking                          tracking.Counts // of this node's clients
-	Channels, Patterns, ShardChannels int             // that have subscribers, in the whole cluster
+	Tracking tracking.Counts // of this node's clients
 
 	Clients        int // open client connections
 	PeerLinks      int // bus connections to other nodes

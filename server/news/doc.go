@@ -10,6 +10,7 @@
 //	node.go      what the rest of a node calls
 //	item.go      items, and their frames
 //	wishes.go    who wants what
+//	local.go     what the shard port shows: this node's subscribers and events
 //	patterns.go  finds the patterns that match a name
 //	queue.go     frames that wait
 //	outlet.go    how they are written

@@ -37,6 +37,7 @@ type Node struct {
 	wishes table
 	inbox  inbox
 	self   *listener // stands for this node among those that want something
+	local  Stamp     // see LocalStamp
 	loops  []*Loop   // all are added before Start
 
 	listeners atomic.Pointer[[]*listener] // those of mu, for whoever does not have the lock
@@ -58,7 +59,7 @@ type Node struct {
 
 // New makes a node's part in news. It meets other nodes after [Node.Start].
 func New(opt Options) *Node {
-	n := &Node{opt: opt, kick: make(chan struct{}, 1)}
+	n := &Node{opt: opt, local: newLocalStamp(), kick: make(chan struct{}, 1)}
 	n.self = &listener{n: n, id: opt.Self}
 	n.wishes.init()
 	n.wishes.costly, n.inbox.n = n.tooCostly, n

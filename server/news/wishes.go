@@ -12,6 +12,7 @@ type table struct {
 	seed  maphash.Seed
 	parts [kinds][]part       // nil for kinds of which there are no wishes
 	names [kinds]atomic.Int64 // that somebody wants
+	local [kinds]atomic.Int64 // of these, those that a client of this node wants
 	bytes atomic.Int64        // of all names
 
 	costly func(patterns, nameBytes int) // is told of patterns that a search has given up
@@ -75,7 +76,7 @@ func (t *table) set(kind Kind, p *part, name string, to wish) {
 	case i >= 0 && to.clients > 0:
 		w.wishes[i] = to
 	case i >= 0:
-		to.of.wishes.Add(-1)
+		t.count(kind, to.of, -1)
 		if w.wishes = slices.Delete(w.wishes, i, i+1); len(w.wishes) == 0 {
 			t.remove(kind, p, name)
 		}
@@ -83,8 +84,15 @@ func (t *table) set(kind Kind, p *part, name string, to wish) {
 		if w == nil {
 			w = t.add(kind, p, name)
 		}
-		to.of.wishes.Add(1)
+		t.count(kind, to.of, 1)
 		w.wishes = append(w.wishes, to)
+	}
+}
+
+// count notes that a node wants one name more, or one less.
+func (t *table) count(kind Kind, of *listener, delta int64) {
+	if of.wishes.Add(delta); of == of.n.self {
+		t.local[kind].Add(delta)
 	}
 }
 

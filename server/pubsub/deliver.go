@@ -11,6 +11,7 @@ import (
 // run is messages that have followed each other in one channel. They are written once, and then copied to each subscriber in one piece.
 type run struct {
 	kind    news.Kind
+	remote  bool // they are keyspace events of other nodes
 	channel []byte
 	bodies  [][]byte
 	bytes   int
@@ -46,7 +47,7 @@ const (
 
 // Hear implements news.Audience.
 func (l *Loop) Hear(it *news.Item, budget *int) bool {
-	r := &l.run
+	r, remote := &l.run, l.news.Node().IsRemote(it)
 	switch {
 	case it.Kind != news.Channel && it.Kind != news.Shard:
 		return true
@@ -54,8 +55,9 @@ func (l *Loop) Hear(it *news.Item, budget *int) bool {
 		if r.groups = l.groupsOf(r.groups[:0], it, budget); len(r.groups) == 0 {
 			return true
 		}
-		r.kind, r.channel = it.Kind, it.Name
-	case len(r.groups) > 1 || r.seat > 0 || r.bytes+len(it.Body) >= runBytes || r.kind != it.Kind || !bytes.Equal(r.channel, it.Name):
+		r.kind, r.remote, r.channel = it.Kind, remote, it.Name
+	case len(r.groups) > 1 || r.seat > 0 || r.bytes+len(it.Body) >= runBytes,
+		r.kind != it.Kind || r.remote != remote || !bytes.Equal(r.channel, it.Name):
 		return false
 	}
 	if l.seen.first(it.Stamp) {
@@ -88,7 +90,11 @@ func (l *Loop) Flush(budget *int) bool {
 			if *budget <= 0 {
 				return false
 			}
-			if c := g.seats[r.seat].of.client; c != nil {
+			switch c := g.seats[r.seat].of.client; {
+			case c == nil:
+			case r.remote && c.AtShardPort():
+				*budget -= lookupCost
+			default:
 				*budget -= clientCost + r.give(c, g)/bytesPerNano
 			}
 		}

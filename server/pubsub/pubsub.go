@@ -15,6 +15,8 @@ import (
 type Client interface {
 	// Proto is the version of RESP that it speaks now.
 	Proto() int
+	// AtShardPort reports whether it gets only the keyspace events of this node.
+	AtShardPort() bool
 	// Push gives it whole messages, which are valid during the call only.
 	Push(p []byte)
 	// PushSoon is Push for messages that many clients get. They may wait a moment for the next ones.

@@ -61,6 +61,7 @@ type client struct {
 }
 
 func (c *client) Proto() int        { return c.proto }
+func (c *client) AtShardPort() bool { return false }
 func (c *client) Push(p []byte)     { c.got = append(c.got, p...) }
 func (c *client) PushSoon(p []byte) { c.Push(p) }
 
@@ -240,6 +241,7 @@ func heap() uint64 {
 type deaf struct{ kept [][]byte }
 
 func (d *deaf) Proto() int              { return 2 }
+func (*deaf) AtShardPort() bool         { return false }
 func (d *deaf) Push(p []byte)           { d.kept = append(d.kept, slices.Clone(p)) }
 func (d *deaf) PushSoon(p []byte)       { d.Push(p) }
 func (d *deaf) PushLong(_, body []byte) { d.kept = append(d.kept, body) }

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/script"
 )
 
@@ -113,6 +114,9 @@ type Change struct {
 	Replace bool     `json:"replace,omitempty"` // Add takes the places of libraries with these names
 	Load    bool     `json:"load,omitempty"`    // it is FUNCTION LOAD, which has other words for an error
 	Again   bool     `json:"again,omitempty"`   // it may have been made already
+
+	// Shard is the node at whose shard port the change was asked for, if any: see fanout.go.
+	Shard ring.NodeID `json:"shard,omitempty"`
 }
 
 // loadTime is how long a library may take to register its functions.
@@ -162,7 +166,8 @@ func (n *Node) apply(ctx context.Context, f *Functions, c *Change) (*Functions, 
 // order is what the home needs to make changes one after the other.
 type order struct {
 	sync.Mutex
-	term uint64 // for which the home has the newest libraries
+	term    uint64 // for which the home has the newest libraries
+	fanOuts fanOuts
 }
 
 // changeWithin is for how long somebody is looked for who can change functions.
@@ -221,7 +226,7 @@ func (n *Node) changeHere(ctx context.Context, term uint64, c *Change) (err erro
 		}
 		n.order.term = term
 	}
-	next, err := n.commit(ctx, term, c)
+	next, err := n.commitFanOut(ctx, term, c)
 	if next == nil {
 		return err, err != nil
 	}

@@ -147,6 +147,16 @@ func (n *Node) Kill(kind Kind) error {
 	n.others(n.opt.Context, &Question{Kill: kind}, func(a *Answer) {
 		killed, other = killed || a.Killed, other || a.Others
 	})
+	return killResult(kind, killed, other)
+}
+
+// KillLocal is Kill for this node alone.
+func (n *Node) KillLocal(kind Kind) error {
+	killed, other := n.killHere(kind)
+	return killResult(kind, killed, other)
+}
+
+func killResult(kind Kind, killed, other bool) error {
 	switch {
 	case killed:
 		return nil
@@ -165,12 +175,13 @@ func (n *Node) Longest() (longest *Run) {
 			longest = r
 		}
 	}
-	take(n.longestHere())
+	take(n.LongestLocal())
 	n.others(n.opt.Context, &Question{Running: true}, func(a *Answer) { take(a.Running) })
 	return longest
 }
 
-func (n *Node) longestHere() (longest *Run) {
+// LongestLocal is Longest for this node alone.
+func (n *Node) LongestLocal() (longest *Run) {
 	n.running.Lock()
 	defer n.running.Unlock()
 	for r := range n.running.list {

@@ -93,7 +93,7 @@ func (n *Node) Answer(ctx context.Context, q *Question) (*Answer, error) {
 		a.Killed, a.Others = n.killHere(q.Kill)
 	}
 	if q.Running {
-		a.Running = n.longestHere()
+		a.Running = n.LongestLocal()
 	}
 	n.sources.RLock()
 	a.Flushes = n.sources.flushes

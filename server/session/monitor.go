@@ -43,6 +43,7 @@ func (s *Session) monitor(row *command.Row) parkReason {
 	}
 	s.listener() // so that listen sees its commands
 	all := &s.l.monitors
+	all.node = s.l.news.Node()
 	s.l.news.SetAudience(all, news.Monitor)
 	s.monitoring, s.barrier = all, true
 	s.counted(row)
@@ -67,8 +68,10 @@ func (s *Session) endMonitor() {
 
 // monitorList gives lines to the monitors of one loop. It is a news.Audience.
 type monitorList struct {
+	node     *news.Node
 	sessions []*Session
 	lines    []byte     // that have been collected
+	local    []byte     // those of them that this node has produced, for monitors at the shard port
 	left     []*Session // that have yet to get them; nil = no session has got them
 }
 
@@ -86,7 +89,9 @@ func (m *monitorList) Hear(it *news.Item, budget *int) bool {
 	case m.left != nil || len(m.lines) >= collectedLines:
 		return false
 	default:
-		m.lines = append(m.lines, it.Body...)
+		if m.lines = append(m.lines, it.Body...); !m.node.IsRemote(it) {
+			m.local = append(m.local, it.Body...)
+		}
 		*budget -= len(it.Body) / 2
 	}
 	return true
@@ -101,13 +106,17 @@ func (m *monitorList) Flush(budget *int) bool {
 		if *budget <= 0 {
 			return false
 		}
-		if s := m.left[0]; s.monitors() {
-			s.Push(m.lines)
+		s, lines := m.left[0], m.lines
+		if s.AtShardPort() {
+			lines = m.local
+		}
+		if s.monitors() && len(lines) > 0 {
+			s.Push(lines)
 		}
 		*budget -= monitorCost + len(m.lines)/2
 	}
-	if m.left, m.lines = nil, m.lines[:0]; cap(m.lines) > 2*collectedLines {
-		m.lines = nil
+	if m.left, m.lines, m.local = nil, m.lines[:0], m.local[:0]; cap(m.lines) > 2*collectedLines {
+		m.lines, m.local = nil, nil
 	}
 	return true
 }

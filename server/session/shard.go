@@ -2,6 +2,9 @@ package session
 
 import "github.com/ringcache/ringcache/server/command"
 
+// AtShardPort reports whether the client has connected to the shard port. Unlike OfShard, it never changes.
+func (s *Session) AtShardPort() bool { return s.c.Side() }
+
 // opens looks at how a connection begins. redis-cli --cluster connects to the address that its user gave, asks INFO, then CLUSTER NODES, and then on the same
 // connection for what it adds up, with all other nodes' at their shard ports. No other client begins so, as a rule: those that ask INFO first write it otherwise,
 // or introduce themselves before. So that a program which does begin so goes on seeing one cache, it is for the next question only, and redis-cli asks no more.

@@ -1,6 +1,7 @@
 package owner
 
 import (
+	"iter"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -42,6 +43,16 @@ type waiting struct {
 	ctx     command.Ctx          // runs commands again that have waited
 	toServe []*command.WaitQueue // whose keys this loop's commands have made ready
 	box     box
+
+	// These two tell MoveWaiting whether a new map can concern any waiter.
+	slots ring.SlotSet // of the waiters' keys, and of waiters that have ended since it last visited them
+	parts bool         // hasParts at its last call
+}
+
+func (x *waiting) addSlots(slots []uint16) {
+	for _, slot := range slots {
+		x.slots.Add(slot)
+	}
 }
 
 // box takes served waiters from other loops.
@@ -85,6 +96,7 @@ func (l *Loop) wait(r *request.Request, w *command.Waiter) {
 		l:    l, w: w, took: l.timing.left,
 	}
 	w.User = b
+	l.waiting.addSlots(w.Slots)
 	l.req.Waits.Put(b)
 	if now := clock.Mono(); w.Millis > 0 && w.Millis < int64(request.Never-now)/int64(time.Millisecond) {
 		b.deadline = now + time.Duration(w.Millis)*time.Millisecond
@@ -260,11 +272,32 @@ func (l *Loop) HasLater() bool { return l.waiting.ctx.Later() }
 
 // MoveWaiting sends those on that wait for keys of slots which are not this node's any more; all of them where the node has been
 // without a lease for so long that it holds no requests. So it does with those that need parts, because the cluster has got replicas.
+//
+// A drain publishes hundreds of maps, and a visit of all waiters can take 50 ms. So it visits them only if some may move.
 func (l *Loop) MoveWaiting(all bool) {
+	x, hadParts := &l.waiting, l.waiting.parts
+	x.parts = l.hasParts()
+	all = all || l.view.Self == ring.None
+	if !all && x.parts == hadParts && l.ownsAll(x.slots.All()) {
+		return
+	}
+	x.slots = ring.SlotSet{}
 	l.sendOn(func(b *Waiter) bool {
-		return all || l.view.Self == ring.None || slices.ContainsFunc(b.w.Slots, func(slot uint16) bool { return !l.view.Owned(slot) }) ||
-			l.NeedsParts(b.w.Row, b.w.Args, b.w.Slots)
+		moves := all || !l.ownsAll(slices.Values(b.w.Slots)) || l.NeedsParts(b.w.Row, b.w.Args, b.w.Slots)
+		if !moves {
+			x.addSlots(b.w.Slots)
+		}
+		return moves
 	})
+}
+
+func (l *Loop) ownsAll(slots iter.Seq[uint16]) bool {
+	for slot := range slots {
+		if !l.view.Owned(slot) {
+			return false
+		}
+	}
+	return true
 }
 
 // SendBack sends those back that wait here for whom the answer is yes.

@@ -240,10 +240,10 @@ func TestRequests(t *testing.T) {
 		t.Error("more is forgotten than must be")
 	}
 	for n := range uint64(maxOrigins) {
-		q.Done(id(17+16*(n+1), 1, 1), 5, []byte("+OK"))
+		q.Done(id(1+32*(n+1), 1, 1), 5, []byte("+OK"))
 	}
 	check(id(1, 110, 1), 5, "", false) // the quietest of its shard
-	check(id(17+16*maxOrigins, 1, 1), 5, "+OK", true)
+	check(id(1+32*maxOrigins, 1, 1), 5, "+OK", true)
 	var none *Requests
 	none.Done(id(1, 1, 1), 1, nil)
 	if _, a := none.Reply(id(1, 1, 1), 1); a == Applied || none.appendRecords(nil, 1) != nil {

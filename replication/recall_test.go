@@ -49,7 +49,7 @@ func TestRecall(t *testing.T) {
 			model[key{number, slot}] = reply
 		}
 	}
-	o := q.shards[7].mu.origins[7]
+	o := q.shard(7).mu.origins[7]
 	if o.recall.places == nil {
 		t.Fatal("the records were looked through one by one")
 	}
@@ -77,7 +77,7 @@ func TestNewRequestsNeedNoMap(t *testing.T) {
 			}
 			q.Done(writeid.ID{Origin: 7, Number: number, Low: 1}, 3, []byte("+OK"))
 		}
-		if stride <= 64 && q.shards[7].mu.origins[7].recall.places != nil {
+		if stride <= 64 && q.shard(7).mu.origins[7].recall.places != nil {
 			t.Errorf("stride %d: there is a map", stride)
 		}
 		for i := range uint64(requests) {
@@ -92,7 +92,7 @@ func TestNewRequestsNeedNoMap(t *testing.T) {
 func TestRecordsBySlot(t *testing.T) {
 	rng := testenv.Rand(t)
 	var q Requests
-	o := func() *origin { return q.shards[1].mu.origins[1] }
+	o := func() *origin { return q.shard(1).mu.origins[1] }
 	low := uint64(1)
 	for number := uint64(1); number < 3*recallUnused; number++ {
 		q.Done(writeid.ID{Origin: 1, Number: number, Low: low}, uint16(number*7%100), nil)

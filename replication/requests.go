@@ -12,9 +12,9 @@ import (
 // Bounds of what Requests remembers.
 const (
 	requestShards = 16
-	// maxOrigins is how many origins a shard has: a hundred nodes of some loops, each started a few times, in sixteen shards. Beyond
-	// that the one that has been quiet for longest is forgotten.
-	maxOrigins = 256
+	// maxOrigins is how many origins a shard has. All shards together have twice the origins of 1,000 nodes with 16
+	// loops. Beyond that, the origin that has been quiet for longest is replaced by a tombstone.
+	maxOrigins = 1 << 12
 	// maxRecords is how many writes of one origin are remembered. While a node is being failed over the oldest requests to it have no
 	// reply, and the later ones to others all count: it is what a loop can send in two seconds.
 	maxRecords = 1 << 18
@@ -33,14 +33,20 @@ const (
 // it also forgets the oldest others. The zero value is empty. Several goroutines may use it. Its locks are taken last.
 type Requests struct {
 	lives  [ring.Slots]atomic.Uint32 // how often the slot's copy was given up
-	shards [requestShards]struct {
-		mu struct {
-			sync.Mutex
-			origins map[uint64]*origin
-			clock   uint64 // counts uses
-		}
+	shards [requestShards]requestShard
+}
+
+type requestShard struct {
+	mu struct {
+		sync.Mutex
+		origins map[uint64]*origin
+		evicted tombstones
+		clock   uint64 // counts uses
 	}
 }
+
+// shard ignores the lowest bit of an origin, which nodes always set.
+func (q *Requests) shard(origin uint64) *requestShard { return &q.shards[origin>>1%requestShards] }
 
 // origin is a queue of records in the order in which they came, which is roughly the order of their numbers. Every write
 // of another node adds one, without an allocation if the reply is short. Repeated requests come only after a failover, but
@@ -54,7 +60,7 @@ type origin struct {
 	bare   int // so many of the first records have no such reply
 	used   uint64
 	low    uint64 // the highest Low seen: what is below has its reply
-	lost   uint64 // the highest number whose record was dropped because there was no room
+	lost   dropped
 }
 
 type record struct {
@@ -104,7 +110,7 @@ func (q *Requests) Done(id writeid.ID, slot uint16, reply []byte) {
 	if q == nil || id.Origin == 0 {
 		return
 	}
-	s := &q.shards[id.Origin%requestShards]
+	s := q.shard(id.Origin)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.clock++
@@ -114,9 +120,9 @@ func (q *Requests) Done(id writeid.ID, slot uint16, reply []byte) {
 			s.mu.origins = make(map[uint64]*origin)
 		}
 		if len(s.mu.origins) >= maxOrigins {
-			forgetQuietest(s.mu.origins)
+			s.evictQuietest()
 		}
-		o = new(origin)
+		o = &origin{lost: dropped{below: s.mu.evicted.get(id.Origin)}}
 		s.mu.origins[id.Origin] = o
 	}
 	o.used = s.mu.clock
@@ -129,14 +135,21 @@ func (q *Requests) Done(id writeid.ID, slot uint16, reply []byte) {
 	}
 }
 
-func forgetQuietest(origins map[uint64]*origin) {
+// evictQuietest replaces the least recently used origin by a tombstone. The caller holds the lock.
+func (s *requestShard) evictQuietest() {
 	quietest, least := uint64(0), ^uint64(0)
-	for id, o := range origins {
+	for id, o := range s.mu.origins {
 		if o.used <= least {
 			quietest, least = id, o.used
 		}
 	}
-	delete(origins, quietest)
+	o := s.mu.origins[quietest]
+	end := max(o.low, o.lost.end())
+	for i := range o.n {
+		end = max(end, o.at(i).number+1)
+	}
+	s.mu.evicted.put(quietest, end)
+	delete(s.mu.origins, quietest)
 }
 
 // prune removes the records whose replies have arrived. A record behind one that is still wanted stays until that one
@@ -147,6 +160,9 @@ func (o *origin) prune(low uint64) {
 	}
 	if o.n == 0 && len(o.ring) > keptRecords {
 		o.ring, o.first = nil, 0
+	}
+	if o.lost.words != nil {
+		o.lost.prune(low)
 	}
 }
 
@@ -177,7 +193,7 @@ func (o *origin) add(number uint64, slot uint16, life uint32, reply []byte) {
 		reply = nil
 	}
 	for o.n >= maxRecords {
-		o.lost = max(o.lost, o.at(0).number)
+		o.lost.add(o.at(0).number, o.low)
 		o.pop()
 	}
 	long := o.share(number, reply)
@@ -230,11 +246,14 @@ func (q *Requests) Reply(id writeid.ID, slot uint16) (reply []byte, a Answered) 
 	if q == nil || id.Origin == 0 {
 		return nil, Unknown
 	}
-	s := &q.shards[id.Origin%requestShards]
+	s := q.shard(id.Origin)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	o := s.mu.origins[id.Origin]
 	if o == nil {
+		if id.Number < s.mu.evicted.get(id.Origin) {
+			return nil, Forgotten
+		}
 		return nil, Unknown
 	}
 	if r := o.find(id.Number, slot); r != nil && r.life == q.lives[slot].Load() {
@@ -243,7 +262,7 @@ func (q *Requests) Reply(id writeid.ID, slot uint16) (reply []byte, a Answered) 
 	switch {
 	case id.Number < o.low:
 		return nil, Settled
-	case id.Number <= o.lost:
+	case o.lost.has(id.Number):
 		return nil, Forgotten
 	}
 	return nil, Unknown
@@ -257,12 +276,12 @@ func (q *Requests) Slots(id writeid.ID) (slots *ring.SlotSet, forgotten bool) {
 	if q == nil || id.Origin == 0 {
 		return nil, false
 	}
-	s := &q.shards[id.Origin%requestShards]
+	s := q.shard(id.Origin)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	o := s.mu.origins[id.Origin]
 	if o == nil {
-		return nil, false
+		return nil, id.Number < s.mu.evicted.get(id.Origin)
 	}
 	if id.Number < o.low {
 		return ring.EverySlot(), false
@@ -275,7 +294,7 @@ func (q *Requests) Slots(id writeid.ID) (slots *ring.SlotSet, forgotten bool) {
 			slots.Add(r.slot)
 		}
 	}
-	return slots, id.Number <= o.lost
+	return slots, o.lost.has(id.Number)
 }
 
 // appendRecords appends the records of a slot as frames. Their Low is 0: what is too much is forgotten with the next effect.

@@ -26,7 +26,7 @@ func TestRecordsShareReply(t *testing.T) {
 			t.Fatalf("slot %d has %.10q", slot, reply)
 		}
 	}
-	o := q.shards[1].mu.origins[1]
+	o := q.shard(1).mu.origins[1]
 	kept := o.bytes
 	q.Done(writeid.ID{Origin: 1, Number: 200, Low: 200}, 0, nil)
 	if kept != 2*MaxReply || o.bytes != 0 {

@@ -4,13 +4,11 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-
-	"github.com/ringcache/ringcache/server/request"
 )
 
-// TestForgottenIsNotDone: a transaction waits behind a script, while its node passes on more writes than the owner can remember. The transaction has never run. So its client must
-// not be told that it has been done.
-func TestForgottenIsNotDone(t *testing.T) {
+// TestWaitingWriteIsNotForgotten: a transaction waits behind a script, while its node forwards more writes than the
+// primary can remember. The transaction has never run, so it runs when the script has ended.
+func TestWaitingWriteIsNotForgotten(t *testing.T) {
 	heavy(t)
 	nodes := startNodes(t, 2, 1)
 	a, b := keyOn(0, 2, "a"), keyOn(1, 2, "b")
@@ -34,10 +32,6 @@ func TestForgottenIsNotDone(t *testing.T) {
 	nodes[1].client(t).want("SCRIPT KILL", "+OK|")
 	runner.reply()
 
-	switch reply, now := waiter.reply(), loader.do("MGET "+a+" "+b); {
-	case reply == "*2|:1|:1|" && now == "*2|$1|1|$1|1|":
-	case reply == "-"+request.ErrLostWrite+"|":
-	default:
-		t.Errorf("the reply is %q, and the keys are %q", reply, now)
-	}
+	waiter.wantReply("*2|:1|:1|")
+	loader.want("MGET "+a+" "+b, "*2|$1|1|$1|1|")
 }

@@ -249,7 +249,7 @@ func (l *Log) Answered(slot uint16, id writeid.ID) (reply []byte, ok bool) {
 	switch {
 	case a == replication.Settled:
 		return errorReply(ErrOldCopy), true
-	case a == replication.Forgotten: // it may never have run, and only have waited for long
+	case a == replication.Forgotten:
 		return errorReply(request.ErrLostWrite), true
 	case a == replication.Applied && len(reply) == 0:
 		return errorReply(ErrLostReply), true

@@ -121,3 +121,40 @@ func TestScriptsWithoutKeysThroughNodeWithoutSlots(t *testing.T) {
 		c.wantReply(fmt.Sprintf("*1|:%d|", 2*i+2))
 	}
 }
+
+// TestRetriedScriptKeepsItsHome: a node coordinates a script without keys, and loses the script's home slot before it
+// knows the outcome. The retry finds the record at the slot's new primary, whichever slots the node still has.
+func TestRetriedScriptKeepsItsHome(t *testing.T) {
+	script := eval("return redis.call('incr', '" + keyOn(1, 2, "k") + "')")
+	for name, send := range map[string]func(*tclient){
+		"EVAL":  func(c *tclient) { c.send(script) },
+		"MULTI": func(c *tclient) { c.sendEncoded(script) },
+	} {
+		for _, losesAll := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, "/losesAll=", losesAll), func(t *testing.T) {
+				nodes := startNodes(t, 2, 1)
+				nd, c := nodes[0], nodes[0].client(t)
+				nodes[1].setLease(0) // it does not answer
+				send(c)
+				waitFor(t, "the script to have its home slot", nd.ks.AnyTaken)
+				var id writeid.ID
+				onLoop(t, nd.loops[0], func() {
+					id = writeid.ID{Origin: nd.loops[0].links.Origin(), Number: nd.loops[0].links.NextNumber() - 1}
+				})
+				all, home := *ring.EverySlot(), uint16(0)
+				nd.ks.EachTaken(&all, func(slot uint16) { home = slot })
+				nodes[1].copies.Remember(id, home, []byte(":7\r\n")) // as a replica of the slot would
+				change(nodes, func(m *ring.Map) {
+					for i := range m.Slots {
+						if e := &m.Slots[i]; e.Primary == 0 && (losesAll || i == int(home)) {
+							e.Primary, e.Epoch = 1, m.Epoch
+						}
+					}
+				})
+				nodes[1].setLease(1 << 62)
+				c.wantReply(":7|")
+				c.want("DBSIZE", ":0|")
+			})
+		}
+	}
+}

@@ -119,6 +119,27 @@ func (l *Loop) Settled(to request.Taker, id command.RequestID) {
 // NewID gives an id to a write that several nodes take part in. Whoever joins their replies has it settled.
 func (l *Loop) NewID(waits bool) command.RequestID { return l.numbers[kindOf(waits)].id() }
 
+// maxSkipped bounds how many numbers PreferID skips, because they count towards maxOpenNumbers.
+const maxSkipped = 64
+
+// PreferID skips to the next id that suits the caller, if one is near. It returns the id that NewID(false) gives next,
+// without its Low. The id is not allocated, so it need not be settled.
+func (l *Loop) PreferID(suits func(command.RequestID) bool) command.RequestID {
+	n, next := &l.numbers[kindOf(false)], l.NextNumber()
+	after := func(skipped uint64) command.RequestID {
+		return command.RequestID{ID: writeid.ID{Origin: n.origin, Number: next + skipped}}
+	}
+	for skipped := range uint64(maxSkipped) {
+		if suits(after(skipped)) {
+			for range skipped {
+				n.done(n.id().Number)
+			}
+			return after(skipped)
+		}
+	}
+	return after(0)
+}
+
 // identify gives a write on its way to a peer its id, unless it has one. Those that may wait for long, or are long on their way, are counted apart: the others
 // would be remembered for as long.
 func (l *Loop) identify(r *request.Request, waits bool) {

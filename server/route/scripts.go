@@ -65,25 +65,27 @@ func (l *Loop) runApart(r *request.Request) request.Verdict {
 		return l.notAmongOld(r, errOldScripts)
 	}
 	if len(r.Slots) == 0 {
-		l.slots = l.slotsWithoutKeys(l.slots[:0], r)
+		l.slots = append(l.slots[:0], l.keylessHome(r))
 		r.Slots = l.slots
 	}
 	return l.together(r)
 }
 
-// slotsWithoutKeys appends the slots that a script without keys begins with. A repeat needs one that the first copy had, because the script may use other keys this time.
-func (l *Loop) slotsWithoutKeys(dst []uint16, r *request.Request) []uint16 {
-	if r.ID.Origin != 0 && request.PeerOf(r.To) != nil {
-		return append(dst, homeOfID(r.ID))
+// keylessHome is the slot that coordinates a script without keys, and keeps its deduplication record.
+//
+// A retried script may use other keys than its first attempt, and its node may have other slots by then. So the home of
+// a write depends on nothing but the request's id. A write without an id is about to get one with a local home.
+func (l *Loop) keylessHome(r *request.Request) uint16 {
+	switch {
+	case r.ID.Origin != 0:
+		return homeOfID(r.ID)
+	case needsID(r):
+		return homeOfID(l.links.PreferID(func(id command.RequestID) bool { return l.view.Local(homeOfID(id)) }))
 	}
-	dst = append(dst, homeWithoutKeys(r.Raw, r.Tag, l.view.Local))
-	if r.ID.Repeat { // this node may have passed the first copy on
-		dst = append(dst, homeOfID(r.ID))
-	}
-	return dst
+	return homeWithoutKeys(r.Raw, r.Tag, l.view.Local)
 }
 
-// homeOfID is the slot of a script without keys that a node has passed on. All nodes find the same one.
+// homeOfID is the home of a write without keys. All nodes find the same one.
 func homeOfID(id command.RequestID) uint16 {
 	return uint16((id.Origin + id.Number) * 0x9e3779b97f4a7c15 >> 50) //nolint:gosec // 14 bits
 }
@@ -91,8 +93,8 @@ func homeOfID(id command.RequestID) uint16 {
 // homeSeed differs from process to process.
 var homeSeed = maphash.MakeSeed()
 
-// homeWithoutKeys chooses the slot that a script without keys has for itself. Scripts get different ones, so that they need not wait for each other. A request that is
-// tried again gets the same one, since that knows whether the script has run.
+// homeWithoutKeys chooses a local slot for a read-only script without keys. Scripts get different slots, so that they
+// need not wait for each other.
 func homeWithoutKeys(raw []byte, tag uint32, local func(uint16) bool) uint16 {
 	from := uint16((maphash.Bytes(homeSeed, raw) + uint64(tag)*0x9e3779b97f4a7c15) >> 50) //nolint:gosec // 14 bits
 	for i := range uint16(ring.Slots) {

@@ -101,9 +101,14 @@ func (l *Loop) lacksReplicas(r *request.Request) bool {
 	return !l.allGood(slices.Values(l.slots))
 }
 
+// needsID reports whether r is a write of this node's own client that has no id yet.
+func needsID(r *request.Request) bool {
+	return r.ID.Origin == 0 && !r.Row.Reads(r.Args) && request.PeerOf(r.To) == nil
+}
+
 // toDriver readies r for being run by the driver of transactions.
 func (l *Loop) toDriver(r *request.Request) {
-	if r.ID.Origin == 0 && !r.Row.Reads(r.Args) && request.PeerOf(r.To) == nil {
+	if needsID(r) {
 		r.ID = l.links.NewID(false)
 	}
 	r.Alone = true

@@ -39,7 +39,7 @@ func (s *Server) Leave(ctx context.Context, since time.Duration, quick func() bo
 			d.Safe = s.empty()
 			return d
 		case d.Safe, v.Leaving && v.ToHandOver == 0 && quick():
-			if s.linger(ctx); quick() || !s.copies.Forsaken(s.opt.Cluster.Map()) {
+			if s.linger(ctx); quick() || !s.copies.Forsaken(s.opt.Cluster.Map()) && s.handOverFunctions(ctx) {
 				return d
 			}
 			last = control.Departure{Left: -1} // that word may be older than the end of the stream
@@ -55,8 +55,10 @@ func (s *Server) Leave(ctx context.Context, since time.Duration, quick func() bo
 // Stay has a node that was leaving stay after all.
 func (s *Server) Stay() { s.opt.Cluster.Stay() }
 
-// empty reports whether there is no key here, not even in a copy.
-func (s *Server) empty() bool { return s.copies.HasNothing() }
+// empty reports whether there is no key here, not even in a copy, and no function.
+func (s *Server) empty() bool {
+	return s.copies.HasNothing() && s.owner.Scripts.Functions().Count() == 0
+}
 
 // Bounds of how long a node that has handed everything over goes on passing on what still comes.
 const (

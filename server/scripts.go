@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"slices"
 
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
@@ -51,6 +52,14 @@ func (s *Server) AnswerScripts(ctx context.Context, q *scripts.Question) (*scrip
 
 // HasScripts reports whether the node has the scripts and functions of the cluster.
 func (s *Server) HasScripts() bool { return s.owner.Scripts.CaughtUp() }
+
+// handOverFunctions reports whether a node that stays has this node's functions, or no node stays. A node that has just
+// restarted can take slots before it has copied the functions, so the leader's permission to stop does not cover them.
+func (s *Server) handOverFunctions(ctx context.Context) bool {
+	view := s.opt.Cluster.View()
+	staying := slices.DeleteFunc((*scriptPeers)(s).Others(), func(id ring.NodeID) bool { return view.Nodes[id].Leaving })
+	return len(staying) == 0 || s.owner.Scripts.HandOver(ctx, staying)
+}
 
 // newScripts makes what the node knows of scripts.
 func (s *Server) newScripts() *scripts.Node {

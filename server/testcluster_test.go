@@ -18,6 +18,7 @@ import (
 	"github.com/ringcache/ringcache/server/command"
 	"github.com/ringcache/ringcache/server/copies"
 	"github.com/ringcache/ringcache/server/memory"
+	"github.com/ringcache/ringcache/server/scripts"
 	"github.com/ringcache/ringcache/server/store"
 	"github.com/ringcache/ringcache/server/usage"
 )
@@ -33,6 +34,8 @@ type testNode struct {
 	logger *slog.Logger
 
 	askRelief func(context.Context, ring.NodeID, memory.ReliefRequest) (memory.ReliefReply, error) // nil: nobody is asked
+
+	askScripts func(context.Context, ring.NodeID, *scripts.Question) (*scripts.Answer, error) // nil: scripts stay at this node
 
 	old     bool                     // it takes the others for nodes of protocol level 1
 	copying bool                     // streams to replicas are made
@@ -291,7 +294,7 @@ func (n *testNode) serve(tb testing.TB, loops int, settings Settings) {
 			nc, _, err := bus.Dial(ctx, addr, bus.KindNews, n.bus.Identity(), string(id))
 			return nc, err
 		},
-		AskRelief: n.askRelief, Logger: n.logger,
+		AskRelief: n.askRelief, AskScripts: n.askScripts, Logger: n.logger,
 	})
 	if err != nil {
 		tb.Fatal(err)

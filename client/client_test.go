@@ -270,14 +270,15 @@ func TestSlotRanges(t *testing.T) {
 }
 
 func TestSettled(t *testing.T) {
-	up := NodeStatus{State: StateUp}
+	up := NodeStatus{State: StateUp, PID: 1}
 	full := SlotCounts{Assigned: TotalSlots}
 	for _, test := range []struct {
 		s     Status
 		nodes int
 		want  bool
 	}{
-		{Status{Slots: full, Nodes: []NodeStatus{up, up, {State: StateStandby}}}, 0, true},
+		{Status{Slots: full, Nodes: []NodeStatus{up, up, {State: StateStandby, PID: 1}}}, 0, true},
+		{Status{Slots: full, Nodes: []NodeStatus{up, up, {State: StateUp}}}, 3, false}, // it has not reported yet
 		{Status{Slots: full, Nodes: []NodeStatus{up, up}}, 3, false},
 		{Status{Slots: full, Nodes: []NodeStatus{up, {State: StateDown}}}, 0, false},
 		{Status{Slots: full, Nodes: []NodeStatus{up, {State: StateDown}}}, 1, true},

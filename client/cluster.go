@@ -94,8 +94,13 @@ func (s *Status) Settled(nodes int) bool {
 	if nodes == 0 {
 		nodes = max(len(s.Nodes), 1)
 	}
-	c := s.Slots
-	return s.Alive() >= nodes && c.Assigned == TotalSlots && c.Unserved == 0 && c.UnderReplicated == 0 && c.Migrating == 0
+	c, alive := s.Slots, s.Alive()
+	for _, n := range s.Nodes {
+		if n.Alive() && n.PID == 0 && n.PrimarySlots+n.ReplicaSlots == 0 {
+			alive-- // it has just been accepted, has not reported yet, and does not accept clients
+		}
+	}
+	return alive >= nodes && c.Assigned == TotalSlots && c.Unserved == 0 && c.UnderReplicated == 0 && c.Migrating == 0
 }
 
 // Status asks for the state of the whole cluster: any node answers for all.

@@ -115,7 +115,7 @@ func answerFake(c net.Conn, nodes *atomic.Int32) {
 		case "JOIN":
 			nodes.Add(1)
 		case "STATUS":
-			list := strings.TrimSuffix(strings.Repeat(`{"state":"up"},`, int(nodes.Load())), ",")
+			list := strings.TrimSuffix(strings.Repeat(`{"state":"up","pid":1},`, int(nodes.Load())), ",")
 			body := `{"epoch":1,"leader":"x","slots":{"assigned":16384},"nodes":[` + list + `]}`
 			fmt.Fprintf(c, "$%d\r\n%s\r\n", len(body), body)
 		}

@@ -37,7 +37,7 @@ func again(err error) bool { return errors.Is(err, errRejoin) || errors.Is(err, 
 //  4. the control plane, which begins to look for the cluster; without a lease nothing is served yet
 //  5. the server, which follows the control plane's map, and then the bus's proxy links
 //  6. what shows the node to people: logs, resources, the HTTP port
-//  7. the clients' sockets last: who can connect finds everything behind them
+//  7. the clients' sockets last, once the node has joined or has found its cluster down: see admission.go
 //
 // The stop runs the other way.
 func runNode(ctx context.Context, cfg config.Config, log *slog.Logger) error {
@@ -161,13 +161,16 @@ func runNode(ctx context.Context, cfg config.Config, log *slog.Logger) error {
 
 	stopShowing, err := watched{server: s, control: ctl, survey: all, settings: settings, log: log}.show(ctx)
 	defer stopShowing()
-	if err == nil {
+	admitted := err == nil && ctl.AwaitAdmission(ctx) // else the node ends, and stops.await finds the reason
+	if admitted {
 		err = listenForClients(ctx, s, &cfg, log.With("loops", threads, "version", version))
 	}
 	if err == nil {
-		defer supervise(ctx, &cfg, log)()
 		looking, end := context.WithCancel(ctx)
-		go shard.listen(looking, s.ListenShard)
+		if admitted {
+			defer supervise(ctx, &cfg, log)()
+			go shard.listen(looking, s.ListenShard)
+		}
 		err = stops.await(ctx, s, ctl, settings, log)
 		end()
 	} else {
@@ -193,29 +196,6 @@ func dialer(identity bus.Identity, kind bus.Kind) func(context.Context, string, 
 	return func(ctx context.Context, addr string, id ring.NodeID) (net.Conn, error) {
 		nc, _, err := bus.Dial(ctx, addr, kind, identity, string(id))
 		return nc, err
-	}
-}
-
-// othersRetry is the wait before a node asks again whether those of its cluster have the same --node-timeout.
-const othersRetry = time.Second
-
-// awaitOthers returns when this node may start. A node whose --node-timeout differs from that of the nodes that serve
-// can't join them, so it waits until they have ended. It opens no port meanwhile. So somebody who restarts one node after
-// the other sees that this one does not answer, and does not stop the others, which have the data.
-func awaitOthers(ctx context.Context, log *slog.Logger, dir *control.Dir, id bus.Identity, cfg *config.Config) error {
-	for told := false; ; told = true {
-		err := dir.RefuseTwin(ctx, id, cfg.Join, cfg.NodeTimeout.Of())
-		if !errors.Is(err, control.ErrNodeTimeout) {
-			return err
-		}
-		if !told {
-			log.Error("waiting until the nodes with another --node-timeout have ended", "err", err)
-		}
-		select {
-		case <-ctx.Done():
-			return err
-		case <-time.After(othersRetry):
-		}
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -54,7 +55,8 @@ var ErrNodeTimeout = errors.New("the node timeout must be the same on all nodes"
 // RefuseTwin returns ErrTwin if another process lives that has the same node id. It must be called before this process
 // listens on the bus, so that whoever answers for the id is another one. It asks where the node was last, and asks nodes
 // of the cluster where they know it to be. If nobody answers, the node may start, because it may be the first. The error
-// is ErrNodeTimeout if a node of its cluster serves with another nodeTimeout; 0 stands for any.
+// is ErrNodeTimeout if a node of its cluster serves with another nodeTimeout; 0 stands for any. It is ErrRefused if
+// none serves that accepts this node, and most of the other members refuse its secret.
 func (d *Dir) RefuseTwin(ctx context.Context, id bus.Identity, join []string, nodeTimeout time.Duration) error {
 	var addrs []string
 	peers := map[ring.NodeID]string{}
@@ -66,6 +68,7 @@ func (d *Dir) RefuseTwin(ctx context.Context, id bus.Identity, join []string, no
 	}
 	rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
 	addrs = addrs[:min(len(addrs), maxTwinAsked)]
+	members := slices.Clone(addrs)
 	for _, client := range join[:min(len(join), maxTwinAsked)] {
 		if addr, err := busOf(client); err == nil {
 			addrs = append(addrs, addr)
@@ -75,33 +78,28 @@ func (d *Dir) RefuseTwin(ctx context.Context, id bus.Identity, join []string, no
 		addrs = append(addrs, d.node.Bus)
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, twinTimeout)
-	defer cancel()
 	c := newCalls(ctx, id, slog.New(slog.DiscardHandler))
 	defer c.stop()
-	found := make(chan answersReply, len(addrs))
-	for _, addr := range addrs {
-		go func() {
-			var reply answersReply
-			if err := c.call(ctx, addr, "", "answers", answersRequest{d.NodeID()}, &reply); errors.Is(err, bus.ErrSelf) {
-				reply.Bus = addr
-			}
-			if addr == d.node.Bus {
-				reply.Timeout = 0 // who is there now may be of any cluster
-			}
-			found <- reply
-		}()
-	}
 	var other error
-	for range addrs {
-		reply := <-found
-		if reply.Bus != "" {
-			return d.twinAt(reply.Bus)
+	served, refusals := false, 0
+	for _, p := range c.probePeers(ctx, addrs, d.NodeID()) {
+		switch {
+		case errors.Is(p.err, bus.ErrSelf):
+			return d.twinAt(p.addr)
+		case p.Bus != "":
+			return d.twinAt(p.Bus)
+		case p.addr == d.node.Bus: // who is there now may be of any cluster
+		case p.refused() && slices.Contains(members, p.addr):
+			refusals++
+		case p.serves(d.ClusterID()):
+			served = true
+			if nodeTimeout != 0 && p.Timeout != nodeTimeout {
+				other = fmt.Errorf("%w: %v here, %v in the cluster", ErrNodeTimeout, nodeTimeout, p.Timeout)
+			}
 		}
-		ours := d.ClusterID() == "" || reply.Cluster == d.ClusterID()
-		if ours && nodeTimeout != 0 && reply.Timeout != 0 && reply.Timeout != nodeTimeout {
-			other = fmt.Errorf("%w: %v here, %v in the cluster", ErrNodeTimeout, nodeTimeout, reply.Timeout)
-		}
+	}
+	if d.ClusterID() != "" && !served && 2*refusals > len(members) {
+		return fmt.Errorf("%w: %d of %d", ErrRefused, refusals, len(members))
 	}
 	return other
 }

@@ -41,10 +41,10 @@ func (s *State) NotServing() string {
 		return "this node has been removed from the cluster"
 	case s.Stopping:
 		return "this node is stopping"
-	case !s.Listening:
-		return "this node is starting"
 	case !slices.ContainsFunc(s.Status.Nodes, func(n client.NodeStatus) bool { return n.ID == s.Self }):
 		return "this node has not joined a cluster yet"
+	case !s.Listening:
+		return "this node is starting"
 	case !s.Leased:
 		return "this node has no lease: it does not reach a leader that has a majority"
 	}

@@ -52,6 +52,14 @@ func (n *node) Usage() *command.Usage {
 	return command.UsageOf(n.opt.Table, g.Totals(), g.Times(), g.Errors.Counts())
 }
 
+// ConfigSetCluster implements overview.Local.
+func (n *node) ConfigSetCluster(pairs [][2]string) (localOnly bool, err error) {
+	if n.opt.SetCluster == nil {
+		return true, n.ConfigSet(pairs)
+	}
+	return n.opt.SetCluster(pairs)
+}
+
 // FollowPause implements overview.Local.
 func (n *node) FollowPause() {
 	n.srv().onLoops(func(l *loop) { l.sessions.SetPause(n.overview.Paused()) })

@@ -107,6 +107,8 @@ type Options struct {
 	DialNews Dialer
 	Settings Settings
 	Config   Config
+	// SetCluster is Config.Set for the client port: see [overview.Local.ConfigSetCluster]. nil: this node is alone.
+	SetCluster func(pairs [][2]string) (localOnly bool, err error)
 	// AskRelief has another node evict: it brings a request to [Server.Relieve] there. nil: nobody is asked.
 	AskRelief func(ctx context.Context, to ring.NodeID, req memory.ReliefRequest) (memory.ReliefReply, error)
 	// AskScripts has another node answer a question about scripts, by [Server.AnswerScripts]. nil: this node is alone.

@@ -89,7 +89,8 @@ func runNode(ctx context.Context, cfg config.Config, log *slog.Logger) error {
 	var srv atomic.Pointer[server.Server]
 	var warn busWarning
 	ctl, err := control.Start(control.Config{
-		Self: self, Dir: dir, Join: cfg.Join, Replicas: cfg.Replicas, Settings: sharedFlags(&cfg), NodeTimeout: cfg.NodeTimeout.Of(), Bus: listener, Logger: log,
+		Self: self, Dir: dir, Join: cfg.Join, Replicas: cfg.Replicas, Settings: sharedFlags(&cfg), NodeFlags: nodeFlags(&cfg),
+		NodeTimeout: cfg.NodeTimeout.Of(), Bus: listener, Logger: log,
 		LostSlotsAfter: cfg.LostAfter.Of(), AutoRebalance: cfg.AutoRebalance == config.Yes,
 		AutoColocate: cfg.AutoColocate == config.Yes,
 		Report: func() control.Report {
@@ -115,7 +116,8 @@ func runNode(ctx context.Context, cfg config.Config, log *slog.Logger) error {
 		return err
 	}
 	nodeNames.follow(ctl.Map)
-	shared{settings, ctl}.follow(log)
+	conf := shared{settings, ctl, log}
+	conf.follow()
 	defer func() {
 		bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveTimeout)
 		defer cancel()
@@ -132,7 +134,8 @@ func runNode(ctx context.Context, cfg config.Config, log *slog.Logger) error {
 	s, err := server.New(server.Options{
 		Self: self, Loops: threads, Table: table, Keyspace: keyspace, Copies: sink, Cluster: ctl,
 		Dial: dialer(identity, bus.KindProxy), DialTogether: dialer(identity, bus.KindTogether), DialNews: dialer(identity, bus.KindNews),
-		Settings: clientSettings(settings.Load()), Config: shared{settings, ctl}, Stop: stops.ask, CallOff: stops.callOff, Logger: log, AskRelief: askRelief(ctl),
+		Settings: clientSettings(settings.Load()), Config: conf, SetCluster: conf.SetCluster,
+		Stop: stops.ask, CallOff: stops.callOff, Logger: log, AskRelief: askRelief(ctl),
 		AskScripts: askScripts(ctl), Survey: all,
 		Info: server.Info{Version: version, ConfigFile: cfg.File, Executable: exe, Port: cfg.Port},
 	})
@@ -141,7 +144,13 @@ func runNode(ctx context.Context, cfg config.Config, log *slog.Logger) error {
 	}
 	defer s.Close()
 	srv.Store(s)
-	notifyAsSet(s, settings)
+	settings.Follow(func(now *config.Config) { // the map may have changed them already
+		if err := tune(keyspace, now); err != nil {
+			log.Error("CONFIG SET", "err", err)
+		}
+		s.Apply(clientSettings(now))
+		s.SetNotifications(string(now.Notify))
+	})
 	giveRelief(ctl, s)
 	answerScripts(ctl, s)
 	warnOpen(log, new(config.Config), &cfg)
@@ -149,10 +158,6 @@ func runNode(ctx context.Context, cfg config.Config, log *slog.Logger) error {
 		now.Log(log)
 		warnOpen(log, old, now)
 		logLevel.Set(now.SlogLevel())
-		if err := tune(keyspace, now); err != nil {
-			log.Error("CONFIG SET", "err", err)
-		}
-		s.Apply(clientSettings(now))
 	})
 	listener.Handle(bus.KindProxy, s.AcceptLink)
 	listener.Handle(bus.KindReplication, s.AcceptStream)

@@ -11,6 +11,7 @@
 //	conf:"fixed"       any valid value is accepted, and the setting keeps its default
 //	conf:"flagonly"    has no meaning in a config file
 //	conf:"shared"      has one value in the whole cluster: see shared.go
+//	conf:"clusterwide" CONFIG SET at the client port changes it on all nodes: see shared.go
 //	conf:"words"       the words of the value may be arguments of their own on the command line, as in Redis
 //	range:"1 100"      smallest and largest value, in the units of CONFIG GET; sizes may have suffixes
 //	only:"no"          the one value that is accepted, and only-why says why
@@ -71,27 +72,27 @@ type Config struct {
 	AutoRebalance YesNo    `name:"auto-rebalance" group:"cluster" default:"no" conf:"immutable" placeholder:"yes|no" help:"When nodes come or go, move slots that have keys without being asked. The leader's setting counts."`
 	AutoColocate  YesNo    `name:"auto-colocate" group:"cluster" default:"yes" conf:"immutable" placeholder:"yes|no" help:"Give slots one primary that often meet in transactions, which then are faster. The leader's setting counts."`
 	ReplicaBuffer Size     `name:"replica-buffer" group:"cluster" default:"256mb" range:"1mb 64gb" conf:"immutable" help:"Bytes that a replica may be behind before it is out of sync and gets its slots anew."`
-	MinReplicas   int      `name:"min-replicas-to-write" older:"min-slaves-to-write" group:"cluster" default:"0" range:"0 2147483647" help:"Writes to a slot are refused while it has fewer copies in sync."`
+	MinReplicas   int      `name:"min-replicas-to-write" older:"min-slaves-to-write" group:"cluster" default:"0" range:"0 2147483647" conf:"clusterwide" help:"Writes to a slot are refused while it has fewer copies in sync."`
 	Weight        int      `name:"weight" group:"cluster" default:"1" range:"0 100" conf:"immutable" help:"Share of the slots compared with other nodes: 2 gets twice as many as 1. With 0 the node only has copies."`
 	Zone          string   `name:"zone" group:"cluster" default:"" conf:"immutable" placeholder:"NAME" help:"Failure domain; copies of a slot are kept in different zones."`
 
 	MaxMemory        Size   `name:"maxmemory" group:"memory" default:"0" help:"Memory for the keys of this node and its copies of others, such as 512mb; 0: no limit."`
-	MaxMemoryPolicy  string `name:"maxmemory-policy" group:"memory" default:"noeviction" enum:"volatile-lru,volatile-lfu,volatile-random,volatile-ttl,allkeys-lru,allkeys-lfu,allkeys-random,noeviction" placeholder:"POLICY" help:"What gives way at --maxmemory: noeviction (writes fail), allkeys- or volatile- with lru, lfu or random, or volatile-ttl."`
-	MaxMemorySamples int    `name:"maxmemory-samples" group:"memory" default:"5" range:"1 2147483647" help:"Keys that are compared for each eviction."`
-	LFULogFactor     int    `name:"lfu-log-factor" group:"memory" default:"10" range:"0 2147483647" help:"How slowly the LFU counter grows."`
-	LFUDecayTime     int    `name:"lfu-decay-time" group:"memory" default:"1" range:"0 2147483647" help:"Minutes after which the LFU counter falls by one; 0: never."`
+	MaxMemoryPolicy  string `name:"maxmemory-policy" group:"memory" default:"noeviction" enum:"volatile-lru,volatile-lfu,volatile-random,volatile-ttl,allkeys-lru,allkeys-lfu,allkeys-random,noeviction" conf:"clusterwide" placeholder:"POLICY" help:"What gives way at --maxmemory: noeviction (writes fail), allkeys- or volatile- with lru, lfu or random, or volatile-ttl."`
+	MaxMemorySamples int    `name:"maxmemory-samples" group:"memory" default:"5" range:"1 2147483647" conf:"clusterwide" help:"Keys that are compared for each eviction."`
+	LFULogFactor     int    `name:"lfu-log-factor" group:"memory" default:"10" range:"0 2147483647" conf:"clusterwide" help:"How slowly the LFU counter grows."`
+	LFUDecayTime     int    `name:"lfu-decay-time" group:"memory" default:"1" range:"0 2147483647" conf:"clusterwide" help:"Minutes after which the LFU counter falls by one; 0: never."`
 
-	HashEntries   int  `name:"hash-max-listpack-entries" older:"hash-max-ziplist-entries" group:"encodings" default:"512" range:"0 2147483647" help:"Most fields of a packed hash. Packed collections take less memory."`
-	HashValue     Size `name:"hash-max-listpack-value" older:"hash-max-ziplist-value" group:"encodings" default:"64" range:"0 1gb" help:"Longest field or value of a packed hash, in bytes."`
-	ListSize      int  `name:"list-max-listpack-size" older:"list-max-ziplist-size" group:"encodings" default:"-2" range:"-2147483648 2147483647" help:"Most elements of one chunk of a list. From -1 to -5 it is the size of a chunk: 4kb to 64kb. Less counts as -5."`
-	SetIntset     int  `name:"set-max-intset-entries" group:"encodings" default:"512" range:"0 2147483647" help:"Most members of a packed set of integers."`
-	SetEntries    int  `name:"set-max-listpack-entries" group:"encodings" default:"128" range:"0 2147483647" help:"Most members of any other packed set."`
-	SetValue      Size `name:"set-max-listpack-value" group:"encodings" default:"64" range:"0 1gb" help:"Longest member of a packed set, in bytes."`
-	ZsetEntries   int  `name:"zset-max-listpack-entries" older:"zset-max-ziplist-entries" group:"encodings" default:"128" range:"0 2147483647" help:"Most members of a packed sorted set."`
-	ZsetValue     Size `name:"zset-max-listpack-value" older:"zset-max-ziplist-value" group:"encodings" default:"64" range:"0 1gb" help:"Longest member of a packed sorted set, in bytes."`
-	StreamBytes   Size `name:"stream-node-max-bytes" group:"encodings" default:"4096" range:"0 1gb" help:"Most bytes of one node of a stream; 0: no limit."`
-	StreamEntries int  `name:"stream-node-max-entries" group:"encodings" default:"100" range:"0 2147483647" help:"Most entries of one node of a stream; 0: no limit."`
-	HLLSparse     Size `name:"hll-sparse-max-bytes" group:"encodings" default:"3000" range:"0 16mb" help:"Largest sparse form of a HyperLogLog, in bytes."`
+	HashEntries   int  `name:"hash-max-listpack-entries" older:"hash-max-ziplist-entries" group:"encodings" default:"512" range:"0 2147483647" conf:"clusterwide" help:"Most fields of a packed hash. Packed collections take less memory."`
+	HashValue     Size `name:"hash-max-listpack-value" older:"hash-max-ziplist-value" group:"encodings" default:"64" range:"0 1gb" conf:"clusterwide" help:"Longest field or value of a packed hash, in bytes."`
+	ListSize      int  `name:"list-max-listpack-size" older:"list-max-ziplist-size" group:"encodings" default:"-2" range:"-2147483648 2147483647" conf:"clusterwide" help:"Most elements of one chunk of a list. From -1 to -5 it is the size of a chunk: 4kb to 64kb. Less counts as -5."`
+	SetIntset     int  `name:"set-max-intset-entries" group:"encodings" default:"512" range:"0 2147483647" conf:"clusterwide" help:"Most members of a packed set of integers."`
+	SetEntries    int  `name:"set-max-listpack-entries" group:"encodings" default:"128" range:"0 2147483647" conf:"clusterwide" help:"Most members of any other packed set."`
+	SetValue      Size `name:"set-max-listpack-value" group:"encodings" default:"64" range:"0 1gb" conf:"clusterwide" help:"Longest member of a packed set, in bytes."`
+	ZsetEntries   int  `name:"zset-max-listpack-entries" older:"zset-max-ziplist-entries" group:"encodings" default:"128" range:"0 2147483647" conf:"clusterwide" help:"Most members of a packed sorted set."`
+	ZsetValue     Size `name:"zset-max-listpack-value" older:"zset-max-ziplist-value" group:"encodings" default:"64" range:"0 1gb" conf:"clusterwide" help:"Longest member of a packed sorted set, in bytes."`
+	StreamBytes   Size `name:"stream-node-max-bytes" group:"encodings" default:"4096" range:"0 1gb" conf:"clusterwide" help:"Most bytes of one node of a stream; 0: no limit."`
+	StreamEntries int  `name:"stream-node-max-entries" group:"encodings" default:"100" range:"0 2147483647" conf:"clusterwide" help:"Most entries of one node of a stream; 0: no limit."`
+	HLLSparse     Size `name:"hll-sparse-max-bytes" group:"encodings" default:"3000" range:"0 16mb" conf:"clusterwide" help:"Largest sparse form of a HyperLogLog, in bytes."`
 
 	RequirePass       string `name:"requirepass" group:"security" default:"" conf:"secret" placeholder:"PASSWORD" help:"Password that clients give with AUTH or HELLO; better in a file."`
 	RequirePassFile   string `name:"requirepass-file" group:"security" default:"" conf:"immutable" placeholder:"FILE" help:"Read the password from FILE, at start."`
@@ -104,17 +105,17 @@ type Config struct {
 	Timeout          Duration     `name:"timeout" group:"clients" default:"0" range:"0 2147483647" unit:"s" help:"Close a connection that is idle for so long; 0: never."`
 	TCPKeepAlive     Duration     `name:"tcp-keepalive" group:"clients" default:"300" range:"0 2147483647" unit:"s" help:"Seconds between TCP keepalives to clients; 0: off."`
 	OutputLimits     OutputLimits `name:"client-output-buffer-limit" group:"clients" default:"normal 0 0 0 slave 268435456 67108864 60 pubsub 33554432 8388608 60" conf:"words" placeholder:"'CLASS HARD SOFT SECONDS'" help:"Close a client whose unread replies outgrow this; classes: normal, replica, pubsub."`
-	BusyAfter        int          `name:"busy-reply-threshold" older:"lua-time-limit" group:"clients" default:"5000" placeholder:"MS" help:"Milliseconds that a script of this node may run before others who need its slots get BUSY; 0: never."`
-	TrackedKeys      int          `name:"tracking-table-max-keys" group:"clients" default:"1000000" help:"Keys that this node remembers for CLIENT TRACKING. Beyond it, clients are told to forget some; 0: no limit."`
+	BusyAfter        int          `name:"busy-reply-threshold" older:"lua-time-limit" group:"clients" default:"5000" conf:"clusterwide" placeholder:"MS" help:"Milliseconds that a script of this node may run before others who need its slots get BUSY; 0: never."`
+	TrackedKeys      int          `name:"tracking-table-max-keys" group:"clients" default:"1000000" conf:"clusterwide" help:"Keys that this node remembers for CLIENT TRACKING. Beyond it, clients are told to forget some; 0: no limit."`
 	Notify           Events       `name:"notify-keyspace-events" group:"clients" default:"" conf:"shared" placeholder:"LETTERS" help:"Which events of keys are published, such as Ex for keys that expire. It is one setting of the whole cluster: it counts when all nodes have the same, and CONFIG SET changes it for all."`
 	QueryBufferLimit Size         `name:"client-query-buffer-limit" group:"clients" default:"1gb" range:"1mb 9223372036854775807" help:"Largest unparsed input of one client."`
-	ProtoMaxBulkLen  Size         `name:"proto-max-bulk-len" group:"clients" default:"512mb" range:"1mb 9223372036854775807" help:"Largest single argument."`
+	ProtoMaxBulkLen  Size         `name:"proto-max-bulk-len" group:"clients" default:"512mb" range:"1mb 9223372036854775807" conf:"clusterwide" help:"Largest single argument."`
 
-	SlowLogSlowerThan              int    `name:"slowlog-log-slower-than" group:"latency" default:"10000" range:"-1 9223372036854775807" placeholder:"MICROSECONDS" help:"A command that takes so long gets into the slow log; 0: each one, -1: none. CONFIG SET changes the settings of this group on all nodes."`
-	SlowLogMaxLen                  int    `name:"slowlog-max-len" group:"latency" default:"128" help:"Most entries of the slow log."`
-	LatencyMonitorThreshold        int    `name:"latency-monitor-threshold" group:"latency" default:"0" placeholder:"MS" help:"LATENCY keeps a history of what takes so many milliseconds; 0: off."`
-	LatencyTracking                YesNo  `name:"latency-tracking" group:"latency" default:"yes" placeholder:"yes|no" help:"Count how long commands take, for LATENCY HISTOGRAM, INFO latencystats, metrics and charts."`
-	LatencyTrackingInfoPercentiles string `name:"latency-tracking-info-percentiles" group:"latency" default:"50 99 99.9" shape:"^([0-9.]+( [0-9.]+)*)?$" conf:"words" placeholder:"'P ...'" help:"Percentiles from 0 to 100 that INFO latencystats shows."`
+	SlowLogSlowerThan              int    `name:"slowlog-log-slower-than" group:"latency" default:"10000" range:"-1 9223372036854775807" conf:"clusterwide" placeholder:"MICROSECONDS" help:"A command that takes so long gets into the slow log; 0: each one, -1: none."`
+	SlowLogMaxLen                  int    `name:"slowlog-max-len" group:"latency" default:"128" conf:"clusterwide" help:"Most entries of the slow log."`
+	LatencyMonitorThreshold        int    `name:"latency-monitor-threshold" group:"latency" default:"0" conf:"clusterwide" placeholder:"MS" help:"LATENCY keeps a history of what takes so many milliseconds; 0: off."`
+	LatencyTracking                YesNo  `name:"latency-tracking" group:"latency" default:"yes" conf:"clusterwide" placeholder:"yes|no" help:"Count how long commands take, for LATENCY HISTOGRAM, INFO latencystats, metrics and charts."`
+	LatencyTrackingInfoPercentiles string `name:"latency-tracking-info-percentiles" group:"latency" default:"50 99 99.9" shape:"^([0-9.]+( [0-9.]+)*)?$" conf:"clusterwide,words" placeholder:"'P ...'" help:"Percentiles from 0 to 100 that INFO latencystats shows."`
 
 	ShutdownTimeout Duration `name:"shutdown-timeout" group:"cluster" default:"25" range:"0 2147483647" unit:"s" help:"How long a node that is told to stop waits until others have all its data; 0: no copies are made."`
 

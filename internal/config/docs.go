@@ -23,8 +23,8 @@ Each setting of a node has one name, which can be given in three places:
 | in the environment | ` + "`RINGCACHE_MAXMEMORY=1gb cached`" + ` |
 | in a file that ` + "`--config`" + ` names, one setting a line, as in redis.conf | ` + "`maxmemory 1gb`" + ` |
 
-The command line wins over the environment, and the environment over the file. ` + "`CONFIG GET`" + ` shows the settings of the node that is asked. ` + "`CONFIG SET`" + `
-changes those that have "yes" under "at run time". A node forgets such a change when it ends, since it never writes its file; only ` + "`replicas` and `notify-keyspace-events`" + ` are kept, by the cluster.
+The command line wins over the environment, and the environment over the file. ` + "`CONFIG GET`" + ` shows the settings of the node that is asked.
+The column "CONFIG SET" says [where a change at run time applies](#changes-at-run-time).
 
 The file may be a redis.conf. Its name may also come first, as in ` + "`cached /etc/redis/redis.conf --port 7001`" + `. A node refuses it only if it asks for protection that a node can't give, such as ` + "`appendonly yes`" + ` or ` + "`tls-port`" + `, or if a name is misspelt.
 A comment stands on a line of its own. If a setting is there twice, the last line counts; ` + "`join`, `save` and `client-output-buffer-limit`" + ` add up, and so does ` + "`--bind`" + ` on
@@ -33,8 +33,26 @@ the command line. ` + "`include FILE`" + ` reads another file in its place.
 A size is a number of bytes, or has a unit: ` + "`1k`" + ` is 1000 bytes, ` + "`1kb`" + ` is 1024; ` + "`m`, `mb`, `g` and `gb`" + ` follow the same rule. A time has a unit, as in ` + "`500ms`, `5s` or `1m30s`" + `.
 `
 
+const docsScopes = "\n## Changes at run time\n\n" +
+	"| CONFIG SET | at the client port | at the [shard port](network.md#ports) |\n|---|---|---|\n" +
+	"| all nodes | changes all nodes, and the cluster stores the value | changes that node, until it restarts or the client port sets the value |\n" +
+	"| one node | changes that node, until it restarts | the same |\n" +
+	"| shared | changes the one value that the cluster has | the same |\n" +
+	"| no | is refused | the same |\n" + `
+For the settings marked "all nodes":
+
+- Each node uses its own flag, environment or file until the first ` + "`CONFIG SET`" + `. When that returns, every node that is up has the new value.
+  It needs a quorum, and fails without one.
+- The stored value also applies to nodes that join or restart, and after a restart of the whole cluster. A node whose flag differs logs a warning.
+- The flags apply again once all nodes have been restarted with the same new value for the setting.
+- During an upgrade from a version without this feature, ` + "`CONFIG SET`" + ` changes only the node that is asked, and that node logs a warning.
+  The settings of the slow log and of latency still reach the other nodes. Nothing is stored. An older node that joins later ignores stored values.
+
+If one value in a ` + "`CONFIG SET`" + ` is invalid, nothing changes. A node never writes its config file, so ` + "`CONFIG REWRITE`" + ` is refused.
+`
+
 const (
-	docsColumns = "\n| setting | default | values | at run time | meaning |\n|---|---|---|---|---|\n"
+	docsColumns = "\n| setting | default | values | CONFIG SET | meaning |\n|---|---|---|---|---|\n"
 	docsFixed   = "\n## Settings with one value\n\nTools that know Redis ask for these, or set them. A node takes the one value that is true of it, and refuses any other.\n\n" +
 		"| setting | value | why |\n|---|---|---|\n"
 	docsIdle = `
@@ -61,7 +79,7 @@ func GenerateDocs(w io.Writer) error {
 			}
 		}
 	}
-	_, _ = b.WriteString(docsFixed)
+	_, _ = b.WriteString(docsScopes + docsFixed)
 	for _, s := range settings() {
 		if s.only != nil {
 			fmt.Fprintf(b, "| `%s` | %s | %s |\n", s.name, code(*s.only), sentence(s.onlyWhy))
@@ -91,9 +109,14 @@ func writeDocsRow(b *bufio.Writer, s *setting, f *reflect.StructField) {
 	if s.seconds && deflt != "0" {
 		deflt += "s"
 	}
-	changes := "yes"
-	if s.immutable || s.atStart {
+	changes := "one node"
+	switch {
+	case s.immutable || s.atStart:
 		changes = "no"
+	case s.clusterWide:
+		changes = "all nodes"
+	case s.shared || s.name == ReplicasSetting:
+		changes = "shared"
 	}
 	meaning := sentence(f.Tag.Get("help"))
 	if s.older != "" {

@@ -21,28 +21,29 @@ const notInText = "\x00\r\n"
 
 // setting is one field of Config and what its tags say.
 type setting struct {
-	name      string
-	older     string // another name, or ""
-	field     []int  // index in Config
-	deflt     string
-	enum      []string
-	shape     *regexp.Regexp // that a text must have, or nil
-	only      *string        // the one accepted value, or nil
-	onlyWhy   string
-	idle      string // why it has no effect, or ""
-	instead   string // the setting that has the effect, if there is one
-	tell      string // what the log says if it is not the default
-	seconds   bool
-	clamp     bool
-	fixed     bool
-	immutable bool
-	atStart   bool
-	secret    bool
-	flagOnly  bool
-	shared    bool  // see shared.go
-	unlisted  bool  // only its full name finds it in CONFIG GET
-	words     bool  // a command line may have the words of its value one by one
-	min, max  int64 // of numbers, in the units of CONFIG GET (bytes, seconds); durations in nanoseconds
+	name        string
+	older       string // another name, or ""
+	field       []int  // index in Config
+	deflt       string
+	enum        []string
+	shape       *regexp.Regexp // that a text must have, or nil
+	only        *string        // the one accepted value, or nil
+	onlyWhy     string
+	idle        string // why it has no effect, or ""
+	instead     string // the setting that has the effect, if there is one
+	tell        string // what the log says if it is not the default
+	seconds     bool
+	clamp       bool
+	fixed       bool
+	immutable   bool
+	atStart     bool
+	secret      bool
+	flagOnly    bool
+	shared      bool  // see shared.go
+	clusterWide bool  // see shared.go
+	unlisted    bool  // only its full name finds it in CONFIG GET
+	words       bool  // a command line may have the words of its value one by one
+	min, max    int64 // of numbers, in the units of CONFIG GET (bytes, seconds); durations in nanoseconds
 }
 
 // settings are all settings in the order of Config's fields, derived once.
@@ -112,6 +113,8 @@ func newSetting(f reflect.StructField) *setting {
 			s.unlisted = true
 		case "shared":
 			s.shared = true
+		case "clusterwide":
+			s.clusterWide = true
 		case "flagonly":
 			s.flagOnly = true
 		default:

@@ -43,6 +43,14 @@ func (st *Store) OnSet(fn func(old, now *Config)) {
 	st.hooks = append(st.hooks, fn)
 }
 
+// Follow calls fn with the present snapshot, and then as OnSet does. No Set can come between the two.
+func (st *Store) Follow(fn func(now *Config)) {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	st.hooks = append(st.hooks, func(_, now *Config) { fn(now) })
+	fn(st.cur.Load())
+}
+
 // Get returns name and value of every setting whose name matches a glob pattern (* ? [a-z] [^a] \), in the order of names
 // and without regard to case: CONFIG GET. Settings for those who test Redis itself need their full name, as there.
 func (st *Store) Get(pattern string) [][2]string {

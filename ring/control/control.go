@@ -79,6 +79,7 @@ type Config struct {
 	Join        []string          // client addresses of nodes of the cluster; empty and no state: a new cluster
 	Replicas    int               // copies of a slot beside its primary, 0..ring.MaxReplicas: they count where all nodes say the same, see Node.Replicas
 	Settings    map[string]string // the flags of this node for settings of the whole cluster, without empty ones: see Node.Setting
+	NodeFlags   map[string]string // the flags of this node that SetOverrides can override, without defaults
 	NodeTimeout time.Duration     // 0: DefaultNodeTimeout
 	Bus         *bus.Listener     // with the data directory's identity (Dir.NodeID, Dir.ClusterID); closed by its owner after Stop
 	Logger      *slog.Logger
@@ -307,6 +308,7 @@ func (n *Node) start() error {
 	n.calls.handle("costs", false, decoding(n.handleCosts))
 	n.calls.handle("replicas", false, decoding(n.handleReplicas))
 	n.calls.handle("setting", false, decoding(n.handleSetting))
+	n.calls.handle("overrides", false, decoding(n.handleOverrides))
 	n.calls.handle("followed", false, decoding(n.handleFollowed))
 	n.calls.handle("relieved", false, decoding(n.handleRelieved))
 	n.calls.handle("successor", true, decoding(n.handleSuccessor))

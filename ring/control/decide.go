@@ -73,11 +73,12 @@ type State struct {
 	// LostSlotsAfter is how long a slot waits for the last node that may have its data; below 0: for ever.
 	LostSlotsAfter time.Duration
 
-	Self   ring.NodeID
-	Flags  map[string]string // of Self: see settings.go
-	Map    *ring.Map
-	Nodes  map[ring.NodeID]Liveness
-	Voters map[ring.NodeID]bool // Raft's servers: true for voters
+	Self      ring.NodeID
+	Flags     map[string]string // of Self: see settings.go
+	NodeFlags map[string]string // of Self: see overrides.go
+	Map       *ring.Map
+	Nodes     map[ring.NodeID]Liveness
+	Voters    map[ring.NodeID]bool // Raft's servers: true for voters
 
 	// Want is the primary that each slot should have, as places in Map.Nodes, ring.None for no opinion; nil for none at all: then no
 	// slot moves by the ring's wish.
@@ -130,6 +131,7 @@ func Decide(s State) Decision {
 	d := Decision{Changes: append(s.updates(), p.slots()...), Voter: s.voter(), Yield: s.stepsDown()}
 	d.Changes = append(append(d.Changes, p.endRebalance()...), s.agree()...)
 	d.Changes = append(d.Changes, s.agreeSettings()...)
+	d.Changes = append(d.Changes, s.endOverrides()...)
 	d.unsettled, d.lacking = p.unsettled, p.lacking
 	if len(d.Changes) == 0 && !d.unsettled {
 		d.Changes, d.spread = p.spread()

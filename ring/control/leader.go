@@ -293,7 +293,8 @@ func (l *leadership) survey() State {
 	s := State{
 		Wall:        time.Now().UnixMilli(),
 		LeaderSince: l.since, NodeTimeout: l.n.cfg.NodeTimeout, Self: l.n.Self(),
-		Setting: l.n.cfg.Replicas, Flags: l.n.cfg.Settings, Level: l.n.levels.lowest(l.n.Map()), FewestGiven: fewestGiven, LostSlotsAfter: l.n.cfg.LostSlotsAfter,
+		Setting: l.n.cfg.Replicas, Flags: l.n.cfg.Settings, NodeFlags: l.n.cfg.NodeFlags,
+		Level: l.n.levels.lowest(l.n.Map()), FewestGiven: fewestGiven, LostSlotsAfter: l.n.cfg.LostSlotsAfter,
 		Map: l.n.Map(), Voters: l.servers(),
 		HandoffSince: func(slot int) uint64 { return l.mu.since[slot] },
 		CopiesSince:  func(slot int) uint64 { return l.mu.copies[slot] },

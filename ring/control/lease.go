@@ -300,7 +300,7 @@ func (n *Node) report() Report {
 		r.ShardPort = 0
 	}
 	r.Disk = n.diskTrouble()
-	r.Replicas, r.Settings = &n.cfg.Replicas, n.cfg.Settings
+	r.Replicas, r.Settings, r.NodeFlags = &n.cfg.Replicas, n.cfg.Settings, n.cfg.NodeFlags
 	r.Leaving = r.Leaving || n.farewells.leaving.Load()
 	r.MayEnd = n.farewells.mayEnd.Load()
 	r.Relieved = n.relieved.Load()

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -72,7 +73,9 @@ func (s *State) agreeSettings() (changes []ring.Change) {
 		names = slices.AppendSeq(names, maps.Keys(flags))
 	}
 	for _, set := range s.Map.Settings {
-		names = append(names, set.Name)
+		if !strings.HasPrefix(set.Name, overridePrefix) {
+			names = append(names, set.Name)
+		}
 	}
 	slices.Sort(names)
 	room := ring.MaxSettings - len(s.Map.Settings)
@@ -119,6 +122,11 @@ func (n *Node) SetSetting(ctx context.Context, name, value string) error {
 	if err != nil {
 		return err
 	}
+	return n.awaitAllFollowed(ctx, agreed)
+}
+
+// awaitAllFollowed returns when the subscribers of all nodes have had a map, within the limits that SetSetting names.
+func (n *Node) awaitAllFollowed(ctx context.Context, agreed mapOf) error {
 	if _, err := n.handleFollowed(ctx, bus.Peer{}, agreed); err != nil {
 		return err
 	}

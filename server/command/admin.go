@@ -3,11 +3,9 @@ package command
 import (
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/ringcache/ringcache/server/resp"
-	"github.com/ringcache/ringcache/server/slowlog"
 	"github.com/ringcache/ringcache/server/store"
 )
 
@@ -141,8 +139,8 @@ func configRow() *Row {
 	return container(&Row{
 		Name: "config", Arity: -2, Group: "server", Since: "2.0.0", Complexity: "Depends on the subcommand",
 		Summary: "Reads and changes the settings of a node.",
-		Note: "About the node that answers. But `replicas` is one setting of the whole cluster, and `SET` changes the settings of the slow log and of latency on all nodes. " +
-			"[settings.md](settings.md) lists all settings.",
+		Note: "At the client port, `SET` changes the settings that govern data or replies on all nodes. " +
+			"[settings.md](settings.md#changes-at-run-time) says which these are. `GET` is about the node that answers.",
 	}, nil, configHelp, []*Row{
 		{
 			Name: "get", Arity: -3, Flags: admin, Since: "2.0.0", Summary: "Shows the settings whose names match a pattern.",
@@ -153,7 +151,7 @@ func configRow() *Row {
 			Fn:         configGet,
 		},
 		{
-			Name: "set", Arity: -4, Flags: admin, Since: "2.0.0", Summary: "Changes settings while the node runs.",
+			Name: "set", Arity: -4, Flags: admin | Slow, Since: "2.0.0", Summary: "Changes settings while the node runs.",
 			Complexity: "O(N), N being the settings",
 			Tips:       []string{"request_policy:all_nodes", "response_policy:all_succeeded"},
 			History:    [][2]string{{"7.0.0", "Takes several settings."}},
@@ -161,17 +159,6 @@ func configRow() *Row {
 				Name: "data", Type: TypeBlock, Multiple: true,
 				Sub: []Param{strParam("parameter"), strParam("value")},
 			}},
-			SlowIf: func(args [][]byte) bool { // there are many settings, or the whole cluster is asked
-				if len(args) > 2+2*fewSettings {
-					return true
-				}
-				for i := 2; i < len(args); i += 2 {
-					if name := string(args[i][:min(len(args[i]), shortPatternSize)]); isOfCluster(name) || slowlog.IsSetting(name) {
-						return true
-					}
-				}
-				return false
-			},
 			Fn: configSet, secret: settingSecret,
 		},
 		{
@@ -202,9 +189,6 @@ const (
 	shortPatternSize = 256 // bytes; a name has less
 )
 
-// fewSettings is how many settings CONFIG SET changes on a loop.
-const fewSettings = 64
-
 func manyPatterns(args [][]byte) bool {
 	return len(args) > 2+fewPatterns || slices.ContainsFunc(args, func(a []byte) bool { return len(a) > shortPatternSize })
 }
@@ -222,16 +206,6 @@ func configGet(c *Ctx) {
 	}
 }
 
-// The settings that are one for the whole cluster.
-const (
-	ReplicasSetting = "replicas"
-	NotifySetting   = "notify-keyspace-events"
-)
-
-func isOfCluster(name string) bool {
-	return strings.EqualFold(name, ReplicasSetting) || strings.EqualFold(name, NotifySetting)
-}
-
 func configSet(c *Ctx) {
 	args := c.Args[2:]
 	if len(args)%2 != 0 {
@@ -242,11 +216,7 @@ func configSet(c *Ctx) {
 	for ; len(args) > 0; args = args[2:] {
 		pairs = append(pairs, [2]string{string(args[0]), string(args[1])})
 	}
-	err := c.Node.ConfigSet(pairs)
-	if err == nil && slices.ContainsFunc(pairs, func(p [2]string) bool { return slowlog.IsSetting(p[0]) }) {
-		c.scope().ShareSettings(pairs)
-	}
-	c.done(err)
+	c.done(c.scope().ConfigSet(pairs))
 }
 
 // debugRow is the container DEBUG, with what tests and tools use of it.

@@ -275,7 +275,7 @@ func TestWithoutSession(t *testing.T) {
 func TestManyArguments(t *testing.T) {
 	many := strings.Repeat(" x", 1000)
 	for text, want := range map[string]bool{
-		"CONFIG SET maxmemory 1":                   false,
+		"CONFIG SET maxmemory 1":                   true,
 		"CONFIG SET" + many:                        true,
 		"COMMAND":                                  true,
 		"COMMAND DOCS":                             true,

@@ -167,8 +167,7 @@ type Node interface {
 	Clients() []ClientInfo  // of this node, ascending by id
 	Scope(alone bool) Scope // all nodes, or this one alone
 	ConfigGet(patterns []string) [][2]string
-	ConfigSet(pairs [][2]string) error // all or none; the error's text is Redis's, without "-"
-	ConfigRewrite() error              // the error's text is Redis's, without "-"
+	ConfigRewrite() error // the error's text is Redis's, without "-"
 	CheckPassword(user, password string) bool
 	PasswordSet() bool
 	Stats() Stats

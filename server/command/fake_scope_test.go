@@ -15,7 +15,6 @@ func (s fakeScope) KillClients(f *KillFilter) int       { return s.fakeNode.Kill
 func (s fakeScope) Pause(Pause, time.Duration) error    { return nil }
 func (s fakeScope) Unpause() error                      { return nil }
 func (s fakeScope) SlowSettings() *slowlog.Settings     { return new(slowlog.Defaults()) }
-func (s fakeScope) ShareSettings([][2]string)           {}
 func (s fakeScope) SlowLog(int) []slowlog.Entry         { return nil }
 func (s fakeScope) SlowLen() int                        { return 0 }
 func (s fakeScope) ResetSlowLog()                       {}

@@ -17,15 +17,17 @@ type Scope interface {
 	Pause(what Pause, d time.Duration) error
 	Unpause() error
 
-	SlowSettings() *slowlog.Settings // of the node that is asked
-	// ShareSettings sets on the other nodes what this one has set of slowlog's settings.
-	ShareSettings(pairs [][2]string)
+	SlowSettings() *slowlog.Settings   // of the node that is asked
 	SlowLog(count int) []slowlog.Entry // the newest first
 	SlowLen() int
 	ResetSlowLog()
 	// Events are those of the latency monitor, and the addresses of the nodes that have not answered.
 	Events() (events []slowlog.Event, missing []string)
 	ResetEvents(names []string) int // no name means all; it answers how many there were
+
+	// ConfigSet changes settings. Those of one machine change only on the node that is asked, whatever the scope. The
+	// error's text is Redis's, without "-".
+	ConfigSet(pairs [][2]string) error
 
 	Usage() *Usage
 	ResetStats()

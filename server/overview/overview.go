@@ -22,6 +22,9 @@ type Local interface {
 	KillClients(match func(*command.ClientInfo) bool, self uint64) int
 	UnblockClient(id uint64, asError bool) bool
 	ConfigSet(pairs [][2]string) error
+	// ConfigSetCluster is ConfigSet with the cluster-wide settings changed on all nodes. localOnly reports that
+	// older nodes prevented this, so that only this node has changed.
+	ConfigSetCluster(pairs [][2]string) (localOnly bool, err error)
 	ConfigResetStat()
 	Usage() *command.Usage
 	// FollowPause has all event loops go by [Node.Paused], and returns when they do.
@@ -51,6 +54,7 @@ func New(opt Options) *Node {
 	n := &Node{opt: opt}
 	n.handleClients()
 	n.handlePause()
+	n.handleSettings()
 	n.handleSlow()
 	n.handleUsage()
 	survey.Offer(opt.Survey, "slowlog", n.slowView)

@@ -1,0 +1,125 @@
+package control
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/ring"
+)
+
+// Overrides are for settings whose flags may differ between nodes, unlike those in settings.go. Each node uses its own
+// flag (Config.NodeFlags) until SetOverrides replaces the flags of all nodes with one value. The override ends when all
+// nodes report the same flag, and that flag is not the one that the leader had when the override was first set.
+//
+// The map stores an override as a ring.Setting named overridePrefix + name. Its Value is "EPOCH:VALUE", or empty once
+// the override has ended. Nodes from levelSettings on can read such a map, and those below levelOverrides ignore the
+// override.
+const overridePrefix = "override:"
+
+// levelOverrides is the protocol level from which nodes apply overrides.
+const levelOverrides = 10
+
+// ErrNoOverrides means that a member runs a version that ignores overrides. Nothing was changed.
+var ErrNoOverrides = errors.New("control: some nodes run an older version, which has no cluster-wide CONFIG SET")
+
+// Override is a value that replaces the flags of all nodes.
+type Override struct {
+	Value string
+	// Epoch differs for each SetOverrides, even with the same Value. A node that has changed the setting locally
+	// learns from it that it must apply Value again.
+	Epoch uint64
+}
+
+// OverrideIn returns the override of a setting in m, or the zero Override if there is none.
+func OverrideIn(m *ring.Map, name string) Override {
+	s, _ := m.Setting(overridePrefix + name)
+	text, value, _ := strings.Cut(s.Value, ":")
+	epoch, err := strconv.ParseUint(text, 10, 64)
+	if err != nil {
+		return Override{}
+	}
+	return Override{value, epoch}
+}
+
+// SetOverrides overrides settings on all nodes, atomically. It may be called on any node, and waits as SetSetting does.
+func (n *Node) SetOverrides(ctx context.Context, values map[string]string) error {
+	agreed, err := callSoon[mapOf](ctx, n, "overrides", values)
+	switch {
+	case errors.Is(err, ErrUnknownCall), err == nil && agreed.Epoch == 0:
+		return ErrNoOverrides
+	case err != nil:
+		return err
+	}
+	return n.awaitAllFollowed(ctx, agreed)
+}
+
+// handleOverrides serves SetOverrides on the leader. It returns epoch 0 if a member is below levelOverrides.
+func (n *Node) handleOverrides(ctx context.Context, _ bus.Peer, values map[string]string) (mapOf, error) {
+	if len(values) == 0 || len(values) > ring.MaxSettings {
+		return mapOf{}, fmt.Errorf("control: %d settings, want 1 to %d", len(values), ring.MaxSettings)
+	}
+	l := n.lead.Load()
+	if l == nil {
+		return mapOf{}, &notLeaderError{n.leader()}
+	}
+	l.proposing.Lock()
+	defer l.proposing.Unlock()
+	if err := ctx.Err(); err != nil {
+		return mapOf{}, err
+	}
+	if n.levels.lowest(n.Map()) < levelOverrides {
+		return mapOf{}, nil
+	}
+	changes, err := overrideChanges(n.Map(), values, n.cfg.NodeFlags)
+	if err != nil {
+		return mapOf{}, fmt.Errorf("control: %w", err)
+	}
+	m, err := l.proposeLocked(changes)
+	if err != nil {
+		return mapOf{}, l.deposed(err)
+	}
+	return mapOf{m.Epoch}, nil
+}
+
+// overrideChanges returns the changes that add values to m as overrides. flags are the leader's.
+func overrideChanges(m *ring.Map, values, flags map[string]string) (changes []ring.Change, err error) {
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		s := ring.Setting{Name: overridePrefix + name, Own: flags[name]}
+		if old, _ := m.Setting(s.Name); old.Value != "" {
+			s.Own = old.Own
+		}
+		s.Value = fmt.Sprintf("%d:%s", m.Epoch+1, values[name])
+		if err := s.Validate(); err != nil {
+			return nil, err
+		}
+		changes = append(changes, ring.SetSetting{Setting: s})
+	}
+	return changes, nil
+}
+
+// endOverrides ends each override whose setting has the same new flag on all nodes.
+func (s *State) endOverrides() (changes []ring.Change) {
+	if s.Level < levelOverrides {
+		return nil // older nodes do not report their flags
+	}
+	for _, set := range s.Map.Settings {
+		name, isOverride := strings.CutPrefix(set.Name, overridePrefix)
+		if !isOverride || set.Value == "" || s.NodeFlags[name] == set.Own {
+			continue
+		}
+		differs := func(node ring.Node) bool {
+			r := s.Nodes[node.ID].Report
+			return node.ID != s.Self && (r == nil || r.NodeFlags[name] != s.NodeFlags[name])
+		}
+		if !slices.ContainsFunc(s.Map.Nodes, differs) {
+			changes = append(changes, ring.SetSetting{Setting: ring.Setting{Name: set.Name}})
+		}
+	}
+	return changes
+}

@@ -133,7 +133,11 @@ func FuzzLinkReplies(f *testing.F) {
 	moved := func(id uint32, body string) string {
 		return frame(bus.Header{ID: id, Type: bus.FrameReply, Flags: bus.FlagMoved}, body)
 	}
+	resolved := func(id uint32, line string) string {
+		return frame(bus.Header{ID: id, Type: bus.FrameReply, Flags: bus.FlagResolved}, cmd(line))
+	}
 	for _, seed := range []string{
+		resolved(1, "GET a"), resolved(8, "TAKE a 0"), resolved(8, "GET a b"), resolved(8, "TAKE"), resolved(9, "TAKE a 0"),
 		reply(3, string(owner.AppendLeft([]byte(":1\r\n"), slotsOn(1, 2), still(0)))) + reply(5, string(owner.AppendLeft(nil, slotsOn(0, 2), still(1<<60)))),
 		"", "x", reply(1, "$1\r\nv\r\n"), reply(1, "") + reply(2, "*2\r\n:1\r\n"), reply(9, "+OK\r\n"), reply(0, "+OK\r\n"),
 		reply(1, "$-1\r\n") + reply(2, "*1\r\n$1\r\nx\r\n") + reply(3, ":5\r\n") + reply(4, "$3\r\nabc\r\n"), reply(1, "a") + reply(1, "b"),

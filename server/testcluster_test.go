@@ -90,7 +90,7 @@ func (n *testNode) Level() int {
 	case n.level > 0:
 		return n.level
 	}
-	return 9
+	return 10
 }
 
 // speak has the node take the cluster for one of a protocol level.

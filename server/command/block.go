@@ -36,6 +36,8 @@ type Wait struct {
 	// Args is the command to run from now on, where it is not the one that was sent: XREAD's "$" means what it meant when the
 	// waiting began. It may be kept.
 	Args [][]byte
+	// Resolved says that Args means something else than the command that was sent would mean later.
+	Resolved bool
 	// Offered is for lookouts: the key has something for it already.
 	Offered bool
 	lookout bool

@@ -288,6 +288,7 @@ func (c *Ctx) blockRead(o *readArgs, ids []store.StreamID) {
 		w.Keys[i] = o.keyAt + i
 		if at := o.keyAt + o.keys + i; !o.ofGroup && !isLastEntryID(c.Args[at]) {
 			w.Args[at] = ids[i].Append(nil)
+			w.Resolved = w.Resolved || string(text(c.Args[at])) == "$"
 		}
 	}
 	c.Block(w)

@@ -94,8 +94,10 @@ type Waiter struct {
 	Reply  []byte   // once it is served
 	// Offered says of a lookout that the key had something for it when it came.
 	Offered bool
-	Took    time.Duration // that its runs have taken
-	User    any           // its loop's own
+	// Resolved is Wait.Resolved.
+	Resolved bool
+	Took     time.Duration // that its runs have taken
+	User     any           // its loop's own
 
 	request RequestID
 	other   *Waiter      // for another copy of the same request; nil = there is none, or it knows this one
@@ -213,7 +215,7 @@ func (c *Ctx) join(set store.LockSet) {
 	w := &Waiter{
 		Row: c.Row, Args: args, DB: c.DB, Proto: c.Out.Proto, Millis: wait.Millis,
 		request: request, home: c.Home, ws: ws, noTouch: c.NoTouch, typ: wait.Type, gone: wait.Gone, set: set, bytes: waiterBytes,
-		lookout: wait.lookout, Offered: wait.Offered, offered: wait.Offered,
+		lookout: wait.lookout, Offered: wait.Offered, Resolved: wait.Resolved, offered: wait.Offered,
 	}
 	for _, a := range args {
 		w.bytes += int64(len(a)) + argBytes

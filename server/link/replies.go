@@ -72,6 +72,13 @@ func (k *Link) replies(p []byte) ([]byte, error) {
 			p = p[end:]
 			continue
 		}
+		if h.Flags&bus.FlagResolved != 0 {
+			if err := k.resolved(f, p[bus.HeaderSize:end]); err != nil {
+				return nil, err
+			}
+			p = p[end:]
+			continue
+		}
 		if h.Flags&bus.FlagOffer != 0 {
 			to, ok := f.to.(request.Chooser)
 			if !ok || !f.waits || h.Bytes != 1 {

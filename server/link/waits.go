@@ -2,6 +2,7 @@ package link
 
 import (
 	"bytes"
+	"fmt"
 	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
@@ -48,6 +49,8 @@ func (b *Wait) send() {
 	switch b.why {
 	case request.TimedOut:
 		b.tell(bus.FlagTimedOut)
+	case request.Superseded:
+		b.tell(bus.FlagTimedOut | bus.FlagLook)
 	case request.ClientGone:
 		b.tell(bus.FlagGone)
 	case request.Unblocked:
@@ -89,6 +92,29 @@ func (k *Link) waitOf(f *flight) *Wait {
 	return b
 }
 
+// resolved replaces the request of a flight by the form in which it blocks at the peer. Only the peer knew what "$" of
+// XREAD stood for, and at its successor it would stand for a later entry.
+func (k *Link) resolved(f *flight, raw []byte) error {
+	req := k.l.req
+	f.ck.join()
+	args, ok := req.Parse(f.ck.buf[f.off : f.off+f.n])
+	if !ok || !f.waits {
+		return fmt.Errorf("%w: a request that does not block was resolved", bus.ErrFrame)
+	}
+	row, count := req.Lookup(args), len(args)
+	timeout := row.TimeoutLeft(args, 0) // the peer's may be shorter, if it has held the request
+	if args, ok = req.Parse(raw); !ok || len(args) != count || req.Lookup(args) != row || !row.Waits(args) {
+		return fmt.Errorf("%w: a request was resolved to another one", bus.ErrFrame)
+	}
+	raw = row.AppendWithTimeout(nil, args, timeout)
+	k.waitingBytes += len(raw) - f.n
+	f.ck.buf, f.off, f.n = raw, 0, len(raw) // a blocking request has a chunk of its own
+	if peer, ok := f.to.(request.Peer); ok {
+		peer.Resolved(f.tag, raw)
+	}
+	return nil
+}
+
 // moved takes back a request that has waited at the peer until its slot had another owner; raw is what is to be sent there.
 func (k *Link) moved(id uint32, raw []byte) {
 	f := &k.flights[id-1]
@@ -101,7 +127,7 @@ func (k *Link) moved(id uint32, raw []byte) {
 	k.drop(id)
 	args, ok := k.l.req.Parse(raw)
 	ok = ok && k.l.req.MayWait(args)
-	if ok && b.cancelled && request.Insists(b.ID.To, name) {
+	if ok && b.cancelled && (b.why == request.Superseded || request.Insists(b.ID.To, name)) {
 		b.cancelled, raw = false, k.l.req.Shortest(raw)
 	}
 	if !ok || b.ID.To.Gone() || b.cancelled || !passedOn && !name.Repeat {

@@ -105,6 +105,9 @@ func (l *Loop) wait(r *request.Request, w *command.Waiter) {
 	if w.IsLookout() {
 		b.tell(w.Offered)
 	}
+	if peer, ok := r.To.(request.Peer); ok && w.Resolved {
+		peer.Resolved(r.Tag, w.Row.AppendWithTimeout(nil, w.Args, w.Millis))
+	}
 }
 
 // offerLasts is how long an offer is kept for a lookout. A node that is silent for longer is soon held for down.

@@ -43,6 +43,8 @@ type Peer interface {
 	Node() ring.NodeID
 	// Moved answers a request that has waited here, in vain and without any change, with what is to be sent to the new owner.
 	Moved(tag uint32, raw []byte)
+	// Resolved says that a request blocks here, and that raw is to be sent in its place if this node fails.
+	Resolved(tag uint32, raw []byte)
 	// Cut closes the connection. The other node asks again elsewhere.
 	Cut(err error)
 }

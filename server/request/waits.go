@@ -214,6 +214,9 @@ const (
 	ClientGone Ending = iota
 	Unblocked         // CLIENT UNBLOCK ERROR
 	TimedOut          // the time-out, or CLIENT UNBLOCK TIMEOUT
+	// Superseded is TimedOut for one stream of an XREAD or XREADGROUP of which another stream has entries. A request
+	// that is only queued for its slot still reads its stream once.
+	Superseded
 )
 
 // ErrUnblocked is the reply to a request that waits no longer, but for one whose time is up.
@@ -222,7 +225,7 @@ const ErrUnblocked = "UNBLOCKED client unblocked via CLIENT UNBLOCK"
 // Reply is what a client is told whose request has not been served.
 func (why Ending) Reply(proto uint8) []byte {
 	w := resp.Writer{Proto: int(proto)}
-	if why == TimedOut {
+	if why == TimedOut || why == Superseded {
 		w.NullArray()
 	} else {
 		w.Error(ErrUnblocked)

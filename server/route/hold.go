@@ -253,6 +253,13 @@ func (l *Loop) reaches(slots []uint16) bool {
 	return !slices.ContainsFunc(slots, func(slot uint16) bool { return !l.view.Local(slot) && l.LinkTo(slot) == nil })
 }
 
+// hasPrimary is reaches, but also true while this node hands one of the slots over or is about to serve it.
+func (l *Loop) hasPrimary(slots []uint16) bool {
+	return !slices.ContainsFunc(slots, func(slot uint16) bool {
+		return (!l.view.Leased || l.view.Map.Slots[slot].Primary != l.view.Self) && l.LinkTo(slot) == nil
+	})
+}
+
 // notDone is what a client is told of a request that has been held in vain.
 func (l *Loop) notDone(id command.RequestID, raw []byte, cover *ring.SlotSet) string {
 	if id.Repeat {
@@ -283,7 +290,7 @@ func (l *Loop) cancelHeld(id request.ID, why request.Ending) bool {
 		return false // its client has gone, but it may be half done
 	}
 	l.release(h)
-	if request.Insists(h.to, h.id) {
+	if why == request.Superseded && l.hasPrimary(h.slots) || request.Insists(h.to, h.id) {
 		h.raw = l.req.Shortest(h.raw)
 		l.keep(h)
 		return true

@@ -10,8 +10,9 @@ import (
 
 // reading has XREAD or XREADGROUP wait for several streams.
 //
-// It asks for each stream with a request that waits at the owner. When the first reply has come, the other requests are withdrawn. Each of them has looked at its stream before
-// it learns of that, unless it is held, and what it has found belongs to the reply as well. So the client gets all that a group has given out to it.
+// It sends one blocking request for each stream. When the first reply has come, the other requests are withdrawn. Each
+// of them still reads its stream once, unless its primary has failed, and what it finds is part of the reply. So the
+// client gets every stream that has entries, and all that a group has delivered to it.
 type reading struct {
 	s       *spread
 	keys    []int    // positions among the arguments
@@ -68,10 +69,14 @@ func (x *reading) next() {
 }
 
 func (x *reading) leave() {
+	why := request.Superseded
+	if x.s.ending != nil {
+		why = request.TimedOut
+	}
 	x.busy, x.withdrawn = true, true
 	for i, reply := range x.replies {
 		if reply == nil {
-			x.s.l.Cancel(request.ID{To: x.s, Tag: uint32(i)}, request.TimedOut) //nolint:gosec // fewer than arguments
+			x.s.l.Cancel(request.ID{To: x.s, Tag: uint32(i)}, why) //nolint:gosec // fewer than arguments
 		}
 	}
 	x.busy = false

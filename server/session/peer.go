@@ -334,6 +334,8 @@ func (b *Peer) cancel(h *bus.Header) {
 	}
 	why := request.Unblocked
 	switch {
+	case h.Flags&bus.FlagLook != 0:
+		why = request.Superseded
 	case h.Flags&bus.FlagTimedOut != 0:
 		why = request.TimedOut
 	case h.Flags&bus.FlagGone != 0:
@@ -344,26 +346,33 @@ func (b *Peer) cancel(h *bus.Header) {
 
 // Moved implements request.Peer: it answers a request that has waited here, in vain and without any change, with what is to be sent to the new owner.
 func (b *Peer) Moved(id uint32, raw []byte) {
-	if b.closed {
-		return
+	b.signal(id, bus.FlagMoved, raw)
+}
+
+// Resolved implements request.Peer.
+func (b *Peer) Resolved(id uint32, raw []byte) {
+	if b.l.own.Level() >= bus.LevelResolved {
+		b.signal(id, bus.FlagResolved, raw)
 	}
-	b.c.Reserve(bus.HeaderSize + len(raw))
-	h := bus.Header{Bytes: uint32(len(raw)), ID: id, Type: bus.FrameReply, Flags: bus.FlagMoved}
-	b.c.Out = append(bus.AppendHeader(b.c.Out, h), raw...)
-	b.c.Dirty()
 }
 
 // Offered implements request.Chooser.
 func (b *Peer) Offered(id uint32, something bool) {
-	if b.closed {
-		return
-	}
 	payload := byte(0)
 	if something {
 		payload = 1
 	}
-	b.c.Reserve(bus.HeaderSize + 1)
-	b.c.Out = append(bus.AppendHeader(b.c.Out, bus.Header{Bytes: 1, ID: id, Type: bus.FrameReply, Flags: bus.FlagOffer}), payload)
+	b.signal(id, bus.FlagOffer, []byte{payload})
+}
+
+// signal sends a frame about a blocking request that is not a reply for the client.
+func (b *Peer) signal(id uint32, flag uint8, payload []byte) {
+	if b.closed {
+		return
+	}
+	b.c.Reserve(bus.HeaderSize + len(payload))
+	h := bus.Header{Bytes: uint32(len(payload)), ID: id, Type: bus.FrameReply, Flags: flag}
+	b.c.Out = append(bus.AppendHeader(b.c.Out, h), payload...)
 	b.c.Dirty()
 }
 

@@ -3,16 +3,12 @@ package server
 import (
 	"crypto/sha1" // names scripts
 	"fmt"
-	"net"
 	"regexp"
 	"runtime"
 	"strconv"
 	"strings"
-	"sync"
 	"testing"
 
-	"github.com/ringcache/ringcache/internal/bus"
-	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/news"
 )
@@ -40,16 +36,7 @@ func TestVirtualTransactionsWaitForSubscribers(t *testing.T) {
 				c.wantReply("$1|l|")
 				c.want("PUBLISH "+key+" x", ":0|")
 
-				gate := make(chan struct{})
-				back := sync.OnceFunc(func() { close(gate) })
-				defer back()
-				away.bus.Handle(bus.KindNews, func(nc net.Conn, from bus.Peer) {
-					<-gate
-					away.AcceptNews(nc, from)
-				})
-				away.news.Leased(clock.Mono()) // a lease that has run out, and a new one
-				away.news.Leased(0)
-				away.news.Leased(clock.Mono() + patience)
+				back := forgetSubscriptions(t, away)
 				nodes[1].setView(func(v *control.View) { v.Nodes[away.id] = control.NodeView{State: control.StateDown} })
 				sub := nodes[1].subscriber(t, key)
 				admin.wantMulti("*1|$-1|", "GET "+key) // what publishes nothing need not wait

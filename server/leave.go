@@ -92,3 +92,26 @@ func (s *Server) linger(ctx context.Context) {
 		}
 	}
 }
+
+// closeClientsTimeout bounds how long a node that stops waits for its clients to get their last replies.
+const closeClientsTimeout = 2 * time.Second
+
+// CloseClients refuses new clients, and closes each connection once it has the replies to the commands that have
+// begun. After that no request takes an element that Close would lose.
+func (s *Server) CloseClients() {
+	s.group.CloseListeners()
+	ctx, cancel := context.WithTimeout(s.ctx, closeClientsTimeout)
+	defer cancel()
+	for _, l := range s.loops {
+		l.ev.PostWait(ctx, l.sessions.EndSessions)
+	}
+	tick := time.NewTicker(leaveEvery)
+	defer tick.Stop()
+	for s.sessions.Clients() > 0 {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+	}
+}

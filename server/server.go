@@ -195,6 +195,7 @@ func New(opt Options) (*Server, error) {
 	s.sessions.Context, s.sessions.Logger, s.sessions.Table, s.sessions.Copies, s.sessions.Settings = s.ctx, s.log, opt.Table, s.copies, &s.settings
 	s.sessions.Loops, s.sessions.Files, s.sessions.LeaseUntil = opt.Loops, openFiles(), opt.Cluster.LeaseUntil
 	s.sessions.HasShard = func() bool { return opt.Cluster.View().Nodes[opt.Self.ID].ShardPort != 0 }
+	s.sessions.WakeAll = s.serving.WakeAll
 	s.sessions.LogMaxClients()
 	s.links.Context, s.links.Go, s.links.Dial, s.links.View = s.ctx, s.wg.Go, opt.Dial, opt.Cluster.View
 	s.links.Timeout, s.links.Logger, s.links.Level, s.sessions.Level = s.copies.Options().NodeTimeout, s.log, s.level, s.level
@@ -296,8 +297,11 @@ func (s *Server) Close() {
 	s.wg.Wait()
 }
 
-// Report adds to a node's report what it says of its replicas.
-func (s *Server) Report(r *control.Report) { s.copies.Report(r) }
+// Report adds to a node's report what it says of its replicas, and whether it can take over slots.
+func (s *Server) Report(r *control.Report) {
+	s.copies.Report(r)
+	r.Warming = s.news.Warming()
+}
 
 // Meetings says which slots are used together: see [usage.Node.Meetings].
 func (s *Server) Meetings() []ring.Meeting { return s.usage.Meetings() }

@@ -181,6 +181,7 @@ func runNode(ctx context.Context, cfg config.Config, log *slog.Logger) error {
 	} else {
 		err = errors.Join(err, stops.giveUp(s, ctl, cfg.ShutdownTimeout.Of(), log))
 	}
+	s.CloseClients()
 	switch {
 	case !errors.Is(err, control.ErrRemoved):
 	case len(cfg.Join) > 0:
@@ -240,7 +241,7 @@ func selfNode(cfg *config.Config, id ring.NodeID) (ring.Node, error) {
 // report is what the node tells the leader about itself; s is nil until the server is ready.
 func report(s *server.Server, c *config.Config) control.Report {
 	if s == nil {
-		return control.Report{PID: os.Getpid(), Open: c.Open(), MemoryLimit: int64(c.MaxMemory)}
+		return control.Report{PID: os.Getpid(), Open: c.Open(), MemoryLimit: int64(c.MaxMemory), Warming: true}
 	}
 	load := s.Load()
 	r := control.Report{

@@ -114,6 +114,7 @@ func (s *stops) await(ctx context.Context, srv *server.Server, ctl *control.Node
 				return control.ErrRemoved
 			}
 			// It has no place to go on from, and must not come back by itself, as it would if a supervisor saw it end. Clients find that nobody is here.
+			srv.CloseClients()
 			srv.Close()
 			log.Error("removed from the cluster: nothing is served here any more; stop this process")
 			<-ctx.Done()

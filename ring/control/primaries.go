@@ -77,7 +77,8 @@ func (p *pass) spread() (changes []ring.Change, done bool) {
 func (p *pass) quiet() bool {
 	for i := range p.nodes {
 		f := &p.nodes[i]
-		if drained := p.Map.Nodes[i].Draining && f.fit && !f.leaving; !p.placeable(ring.Index(i)) && !f.absent && !drained {
+		drained := p.Map.Nodes[i].Draining && f.fit && !f.leaving
+		if f.warming || !p.placeable(ring.Index(i)) && !f.absent && !drained {
 			return false
 		}
 	}

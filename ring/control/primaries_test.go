@@ -137,3 +137,25 @@ func TestPrimariesSpreadBesideDead(t *testing.T) {
 		t.Errorf("slots with keys are at %v", n)
 	}
 }
+
+// TestWarmingNodeGetsNoSlots: a restarted node becomes a primary again only once it knows the subscriptions.
+func TestWarmingNodeGetsNoSlots(t *testing.T) {
+	sequential(t)
+	t.Parallel()
+	s := living(t, 1, "a", "b", "c")
+	s.live(t, 10*time.Second)
+	b := s.nodes[id("b")]
+	if err := s.event("restart", b); err != nil {
+		t.Fatal(err)
+	}
+	b.warming = true
+	s.live(t, 10*time.Second)
+	if c := s.Map.Counts()[s.node("b")]; c.Primaries != 0 {
+		t.Errorf("a warming node is primary of %d slots", c.Primaries)
+	}
+	b.warming = false
+	s.live(t, 10*time.Second)
+	if n := s.keyed()[s.node("b")]; n < 2 {
+		t.Errorf("afterwards it is primary of %d slots with keys", n)
+	}
+}

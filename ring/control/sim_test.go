@@ -27,6 +27,7 @@ type simNode struct {
 	cut      bool // from everybody
 	leaving  bool
 	relieved bool
+	warming  bool
 	since    time.Duration // when it began to leave
 	ends     time.Duration // when it will end, as it has been told that it may; 0 = not at all
 	told     time.Duration // when that was
@@ -260,7 +261,7 @@ func (s *sim) asksFor(n *simNode) {
 // reportOf is what a node says, and makes its copies elsewhere complete where it may.
 func (s *sim) reportOf(n *simNode) *Report {
 	r := &Report{
-		Epoch: n.m.Epoch, CopiesEpoch: n.m.Epoch, Leaving: n.leaving, Relieved: n.relieved, MayEnd: n.ends > 0,
+		Epoch: n.m.Epoch, CopiesEpoch: n.m.Epoch, Leaving: n.leaving, Relieved: n.relieved, Warming: n.warming, MayEnd: n.ends > 0,
 		Synced: map[ring.NodeID]SlotSet{}, Behind: map[ring.NodeID]SlotSet{}, Incarnations: maps.Clone(n.links), Replicas: n.replicas,
 	}
 	for slot := range n.data {

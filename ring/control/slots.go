@@ -82,6 +82,7 @@ type nodeFacts struct {
 	yields    bool          // its slots should get other primaries, because it leaves or is being drained
 	failing   bool          // its slots must get other primaries: it can't serve them, neither now nor by a lease that still runs
 	relieved  bool          // it was told to hand over its slots and has done so; only a rebalance gives it some again
+	warming   bool          // see Report.Warming
 	probation bool          // it is down again and again; it counts as relieved meanwhile
 	absent    bool          // it has been silent for so long that its copies are made elsewhere
 
@@ -161,6 +162,7 @@ func (s *State) newFacts() *pass {
 		f.fit = f.present && f.state.Serving() && l.Describes.Incarnation == n.Incarnation
 		f.lives = f.fit && !l.Unreached && s.Now-l.LastAsked <= s.NodeTimeout*livesFor/8
 		f.leaving = f.present && l.Report.Leaving
+		f.warming = f.present && l.Report.Warming
 		f.letGo = f.present && l.letGo()
 		f.yields = f.present && (l.Report.Leaving || n.Draining)
 		f.failing = f.restarted || f.state == StateDown && s.MayPromote(n.ID)
@@ -242,6 +244,9 @@ func (p *pass) step(i int, slot *ring.Slot) slotStep {
 	case owner.leaving && p.rescue(i, slot, &step):
 	case p.goalOf(i) == nil || !p.advance(slot, p.goalOf(i), &step):
 		p.repair(i, slot, &step)
+	}
+	if step.next != ring.None && p.nodes[step.next].warming {
+		step.next, p.unsettled = ring.None, true
 	}
 	return step
 }

@@ -82,6 +82,9 @@ func (r *Row) Publishes() bool { return r.publishes }
 // Subscription says to which kind of names the row subscribes, or with ends unsubscribes. The kind is 0 for other rows.
 func (r *Row) Subscription() (kind news.Kind, ends bool) { return r.subscribes, r.Arity == -1 }
 
+// ChangesSubscriptions reports whether the row subscribes or unsubscribes.
+func (r *Row) ChangesSubscriptions() bool { return r.subscribes != 0 }
+
 // WaitsToPublish reports whether a transaction or a script has to wait as PUBLISH does: see [news.Node.Ready]. It cannot wait once it has begun.
 func (c *Ctx) WaitsToPublish(row *Row, args [][]byte) bool {
 	if !row.scripted && !row.IsTransaction() {

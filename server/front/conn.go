@@ -260,6 +260,9 @@ func (c *Conn) RemoteAddr() string {
 	return c.remote.String()
 }
 
+// RemoteIP returns the peer's IP address, or the zero Addr for a unix socket.
+func (c *Conn) RemoteIP() netip.Addr { return c.remote.Addr().Unmap() }
+
 // LocalAddr returns this side's "host:port", or what RemoteAddr returns for a unix socket. After the handler's Close
 // returned it is "".
 func (c *Conn) LocalAddr() string {

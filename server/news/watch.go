@@ -67,6 +67,14 @@ func (n *Node) Leased(until time.Duration) {
 	}
 }
 
+// Warming reports whether this node has yet to learn the subscriptions of other nodes. Before its first lease it does
+// not know the protocol level, and so not whether there can be any.
+func (n *Node) Warming() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return !n.informed.Load() && (n.mu.lease == 0 || n.Possible())
+}
+
 func (n *Node) watch() {
 	var next <-chan time.Time
 	for tick := false; ; {

@@ -2,6 +2,7 @@ package session
 
 import (
 	"bytes"
+	"slices"
 	"time"
 
 	"github.com/ringcache/ringcache/server/command"
@@ -112,6 +113,23 @@ func (s *Session) finish() {
 	}
 }
 
+// EndSessions begins a graceful shutdown. No further command is run, and blocked commands are withdrawn. A
+// connection closes once it has its outstanding replies, among them an element that was popped for it a moment ago.
+func (l *Loop) EndSessions() {
+	l.ending = true
+	for _, s := range slices.Concat(l.parked, l.paused) {
+		s.unparked()
+	}
+	l.parked, l.paused = nil, nil
+	l.eachSession(func(s *Session) {
+		s.finish()
+		if s.leaveWaiting(); s.barrier && s.standsBy() {
+			s.c.CloseAfterFlush() // SHUTDOWN, for one, is never answered
+		}
+	})
+	l.req.Wake = true // for held requests
+}
+
 // leaveWaiting withdraws the command that the session waits for: its client sends no more.
 func (s *Session) leaveWaiting() {
 	if !s.barrier {
@@ -175,7 +193,11 @@ var unservedReply, lostReply = []byte("-UNBLOCKED "), []byte("-" + request.ErrLo
 // is run where others have been sent behind it: those are run, and it must not be left out.
 func (s *Session) Held(row *command.Row, args [][]byte, tag uint32) route.Presence {
 	switch {
-	case !s.eof && !s.shut || row == nil:
+	case row == nil:
+		return route.Present
+	case s.ending && row.Waits(args):
+		return route.Absent // the node shuts down: see Loop.EndSessions
+	case !s.eof && !s.shut:
 		return route.Present
 	case row.Waits(args) || row.Takes(args) && tag+1 == s.places.tail:
 		if who := s.presence(); who != route.Awaited || tag != s.places.head || s.c.Produced() > s.endTo {

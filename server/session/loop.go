@@ -41,8 +41,9 @@ type Loop struct {
 	ready   []*Session // sessions to go on with at the end of the batch
 	flooded []*Session // sessions that wait, or did at the last tick, for their clients to read
 	pausing
-	lobby lobby
-	sweep sweep
+	lobby  lobby
+	ending bool // see EndSessions
+	sweep  sweep
 
 	monitors monitorList
 

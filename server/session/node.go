@@ -41,11 +41,13 @@ type Node struct {
 	Level      func() int           // the protocol level that all nodes speak
 	Place      func() int           // of this node in the map, for ids
 	Slow       *slowlog.Log
+	WakeAll    func() // has every loop retry its parked commands; it never waits
 
 	wait      *command.Row // WAIT, for questions about replicas
 	clients   atomic.Int64
 	ids       serial.Source
 	strangers strangers
+	fences    fences
 
 	// Log lines that clients can cause, each at its own limited rate.
 	broken, left, idle, unread, browser, denied, strange, full seldom.Line
@@ -105,6 +107,9 @@ func (d *Node) LogMaxClients() {
 // NewConn makes the session of an accepted connection, or refuses it.
 func (l *Loop) NewConn(c *front.Conn) front.Handler {
 	d := l.node
+	if l.ending {
+		return nil // it was accepted just before the listener closed
+	}
 	l.usage.Count[usage.Connections]++
 	if most := d.MaxClients(len(l.view.Map.Nodes)); d.clients.Add(1) > most && !d.strangers.makeRoom() {
 		d.clients.Add(-1)

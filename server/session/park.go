@@ -24,7 +24,7 @@ type parkReason uint8
 const (
 	notParked parkReason = iota
 	parkHold             // the map, a link or the lease
-	parkWait             // a link to drain
+	parkWait             // a link to drain, or a subscription fence
 	parkDrain            // its own outstanding replies
 	parkPause            // the end of CLIENT PAUSE
 )

@@ -16,6 +16,7 @@ import (
 // listening is a session's part in pushes.
 type listening struct {
 	listens *listener // nil for most clients
+	fence   uint64    // the newest fence that was raised when its input arrived; 0 = none: see fence.go
 }
 
 // listener is what a client has that subscribes, publishes, or gets other pushes.
@@ -24,6 +25,7 @@ type listener struct {
 	pushes     []push             // that wait for replies
 	pushBytes  int
 	series     series
+	fences     ownFences
 	tracker
 }
 

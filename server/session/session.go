@@ -106,8 +106,9 @@ func (s *Session) Data(_ *front.Conn, p []byte) {
 		}
 	}
 	s.rd.Feed(p)
+	s.noteInput(len(p))
 	if s.blocked() {
-		if n := s.rd.Buffered(); n >= maxBehindFlood || !s.flooded && (n >= maxBehindWait || !s.waits()) {
+		if n := s.rd.Buffered(); n >= maxBehindFlood || !s.flooded && (n >= maxBehindWait || !s.waits() && !s.changing()) {
 			s.c.Pause()
 		} // what has arrived is kept; the rest stays in the kernel until the session may go on
 	} else {
@@ -202,6 +203,7 @@ func (s *Session) resume() {
 	s.resuming = true
 	s.run()
 	s.resuming = false
+	s.settleFences()
 	s.rd.Keep()
 	if !s.blocked() && !s.queued {
 		s.c.Resume()
@@ -458,6 +460,7 @@ func (s *Session) Close(_ *front.Conn, err error) {
 	s.unwatch()
 	s.endMulti()
 	s.leaveChannels()
+	s.settleFences()
 	s.endTracking()
 	if n := s.held(); n > 0 && err != nil && !s.ending {
 		s.tell(&s.l.node.left, slog.LevelInfo, "a client went away in the middle of a request", slog.Int("bytes", n), slog.Any("err", err))

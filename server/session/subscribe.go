@@ -154,7 +154,7 @@ func (s *Session) publish(row *command.Row, args [][]byte, raw []byte) parkReaso
 }
 
 func (s *Session) subscribe(row *command.Row, names [][]byte) parkReason {
-	if !s.follows(waySubscribes) {
+	if s.raiseFence(); !s.follows(waySubscribes) {
 		return parkDrain
 	}
 	tag := s.oweConfirmation()
@@ -162,18 +162,35 @@ func (s *Session) subscribe(row *command.Row, names [][]byte) parkReason {
 	if len(names) >= news.StepsAtOnce {
 		s.barrier = true
 	}
-	s.beginChange(row, names, s.proto).finish(func(reply []byte) { s.Keep(tag, reply) })
+	s.runChange(row, names, tag)
 	return notParked
 }
 
 func (s *Session) unsubscribe(row *command.Row, names [][]byte) parkReason {
+	if s.listener(); s.rd.Buffered() > 0 { // a SUBSCRIBE may follow
+		s.raiseFence()
+	}
 	if !s.places.empty() {
 		return parkDrain
 	}
 	tag := s.oweConfirmation()
 	s.barrier = true // so that the last messages come before the confirmation
-	s.beginChange(row, names, s.proto).finish(func(reply []byte) { s.Keep(tag, reply) })
+	s.runChange(row, names, tag)
 	return notParked
+}
+
+// runChange subscribes or unsubscribes, and completes the pending reply tag when all nodes know of it.
+func (s *Session) runChange(row *command.Row, names [][]byte, tag uint32) {
+	own := &s.listener().fences
+	end := own.received - s.rd.Buffered()
+	own.changes++
+	s.beginChange(row, names, s.proto).finish(func(reply []byte) {
+		own.changes--
+		s.Keep(tag, reply)
+		if s.lowerFences(end); len(own.list) > 0 {
+			s.l.enqueue(s) // its remaining input may have no subscription
+		}
+	})
 }
 
 // oweConfirmation is Owe for confirmations. They are pushes, so CLIENT REPLY does not silence them.

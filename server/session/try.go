@@ -27,6 +27,9 @@ func (s *Session) try(args [][]byte, raw []byte) parkReason {
 		s.reject(row, resp.ErrNoAuth)
 		return notParked
 	}
+	if s.fence != 0 && s.fenced(row) {
+		return parkWait
+	}
 	if l.pause != command.NoPause {
 		if why := s.pauses(row, args); why != notParked {
 			return why

@@ -52,8 +52,9 @@ func (c *Ctx) runNoted(row *Row) {
 }
 
 // noteKeys notes the keys of a call, if it writes, and returns their shards. What a read removes because it has expired is noted by the store.
+// A script's keys are noted by the commands that it calls.
 func (c *Ctx) noteKeys(row *Row) (set store.LockSet) {
-	writes := row.Flags&(Write|MayReplicate) != 0 && !row.publishes
+	writes := row.Flags&(Write|MayReplicate) != 0 && !row.publishes && !row.scripted
 	if row.keyed == keyOne {
 		if writes {
 			c.Notes.store.Note(c.KS, c.ref(row.FirstKey))

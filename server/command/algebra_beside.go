@@ -15,15 +15,16 @@ func (o *operation) leaves(c *Ctx, first int) bool {
 	if !o.worthCopying(first, c.mayLeave) {
 		return false
 	}
+	var names texts
 	for i := range o.sources {
-		o.sources[i].keep()
+		o.sources[i].keep(&names)
 	}
 	return true
 }
 
 // prepare makes a worker prepare the result, with build; worthCopying must have returned true. The keys begin at position
 // first. The worker copies the sources itself, some members under each hold of the locks, and gives up if they
-// change.
+// change. A step checks only the source that it copies, or the work would be quadratic; the next run checks all.
 func (o *operation) prepare(c *Ctx, first int, build func(c *Ctx) any) {
 	row, args := c.Row, c.cloneArgs()
 	refs, sizes := make([]store.Ref, len(o.sources)), make([]int, len(o.sources))
@@ -34,10 +35,12 @@ func (o *operation) prepare(c *Ctx, first int, build func(c *Ctx) any) {
 		s.set, s.scores = store.Members{}, store.Scores{}
 	}
 	c.prepare(func(c *Ctx) any {
-		locks := c.again(row, args)
+		c.Row, c.Args = row, args
+		var names texts
 		for i := range o.sources {
-			step := func(fn func()) bool { return c.stillStamped(locks, fn) }
-			if !o.sources[i].keepInSteps(c.KS, refs[i], sizes[i], step) {
+			key, lock := c.Prepared.since.only(first+i), c.KS.SetOf(refs[i].Slot)
+			step := func(fn func()) bool { return c.whileUnchanged(key, lock, fn) }
+			if !o.sources[i].keepInSteps(c.KS, refs[i], sizes[i], &names, step) {
 				return nil
 			}
 		}
@@ -154,11 +157,10 @@ func (c *Ctx) replyMembers(o *operation) {
 	}
 }
 
-// keep makes a source a copy of its own, which needs no lock.
-func (s *source) keep() {
+// keep makes a source a copy of its own, which needs no lock. All sources share names, which allocates kilobytes at a time.
+func (s *source) keep(names *texts) {
 	t := &tally{}
 	t.members = make([]store.Scored, 0, s.size())
-	var names texts
 	s.each(func(e store.Element, f float64) bool {
 		t.members = append(t.members, store.Scored{Member: names.keep(e), Score: f})
 		return true
@@ -171,10 +173,9 @@ const keepStep = 1 << 10
 
 // keepInSteps is keep for a worker, of the key r, which had so many members in the run. It returns false where step does, which calls a function under the locks: the key may
 // have changed.
-func (s *source) keepInSteps(ks *store.Keyspace, r store.Ref, size int, step func(fn func()) bool) bool {
+func (s *source) keepInSteps(ks *store.Keyspace, r store.Ref, size int, names *texts, step func(fn func()) bool) bool {
 	t := &tally{}
 	t.members = make([]store.Scored, 0, size)
-	var names texts
 	keep := func(e store.Element, f float64) {
 		t.members = append(t.members, store.Scored{Member: names.keep(e), Score: f})
 	}
@@ -213,15 +214,23 @@ func (t *tally) each(fn func(store.Element, float64) bool) {
 
 // score is that of a member.
 func (t *tally) score(text []byte) (float64, bool) {
+	if at := t.index(text); at >= 0 {
+		return t.members[at].Score, true
+	}
+	return 0, false
+}
+
+// index returns the position of a member, or -1.
+func (t *tally) index(text []byte) int {
 	if t.places == nil {
 		t.grow()
 	}
 	for i := t.home(text); t.places[i] != 0; i = (i + 1) & (len(t.places) - 1) {
-		if m := &t.members[t.places[i]-1]; string(m.Member) == string(text) {
-			return m.Score, true
+		if at := int(t.places[i] - 1); string(t.members[at].Member) == string(text) {
+			return at
 		}
 	}
-	return 0, false
+	return -1
 }
 
 // tally is a list of members, each once: a hash table of places in it.

@@ -70,6 +70,7 @@ func TestWorkIsLeft(t *testing.T) {
 		{"SINTER {s}s {s}s2", false},
 		{"SDIFF {s}s {s}s2", false},
 		{"SDIFF {s}ints {s}s2", false},
+		{"SDIFF {s}s {s}s2" + strings.Repeat(" {s}none", 20), false},
 		{"SINTERCARD 2 {s}s {s}s2", true},
 		{"SINTERCARD 2 {s}s {s}s2 LIMIT 9000", true},
 		{"GEOSEARCH {s}g FROMLONLAT 5 5 BYRADIUS 20000 km ASC WITHDIST", true},
@@ -102,6 +103,45 @@ func TestWorkIsLeft(t *testing.T) {
 		if _, left := run(line, func(int64) bool { return true }); left {
 			t.Errorf("%s: little work, or what needs keys, was left", line)
 		}
+	}
+}
+
+// TestDifferenceOfManySources: with many small sources a difference subtracts their members, with the same result.
+func TestDifferenceOfManySources(t *testing.T) {
+	cl := newCluster(1)
+	cl.text("ZADD {s}z 1 a 2 b 3 7 4 8 5 c")
+	cl.text("ZADD {s}other 9 b 9 x")
+	cl.text("SADD {s}ints 7 9")
+	for _, sources := range []string{" {s}z {s}other {s}ints", " {s}ints {s}other {s}z"} {
+		want := cl.text("ZDIFF 3" + sources + " WITHSCORES")
+		if got := cl.text("ZDIFF 103" + sources + strings.Repeat(" {s}none", 100) + " WITHSCORES"); got != want {
+			t.Errorf("ZDIFF of%s and missing keys: %q, want %q", sources, got, want)
+		}
+	}
+}
+
+// TestPreparingChecksEachSourceOnce counts how often a worker that copies n sources asks whether one has changed.
+func TestPreparingChecksEachSourceOnce(t *testing.T) {
+	const sources, members = 200, besideElements/200 + 1
+	cl := newCluster(1)
+	line := "SUNIONSTORE {s}union"
+	for i := range sources {
+		key := fmt.Sprint(" {s}", i)
+		line += key
+		for m := range members {
+			cl.text(fmt.Sprint("SADD", key, " m", m))
+		}
+	}
+	c, checks := cl.nodes[0], 0
+	c.Args, c.Slot, c.Beside = words(line), testSlot([]byte("{s}")), func(int64) bool { return true }
+	c.StampOf = func(uint16) Stamp { checks++; return Stamp{} }
+	c.Run(testTable.Lookup(c.Args))
+	rest := c.TakeRest()
+	worker := Ctx{Workroom: testWorkroom(1<<30, testPatience), KS: c.KS, SlotOf: c.SlotOf, StampOf: c.StampOf}
+	worker.Workroom.Try(rest.room)
+	checks = 0
+	if worker.Finish(rest); worker.Prepared.value == nil || checks > 2*sources {
+		t.Errorf("%d checks for %d sources; prepared: %t", checks, sources, worker.Prepared.value != nil)
 	}
 }
 

@@ -92,9 +92,14 @@ func (c *Ctx) prepared() any {
 
 // stillStamped calls fn under the locks of the run's keys if these have not changed since; else it returns false. For workers.
 func (c *Ctx) stillStamped(set store.LockSet, fn func()) bool {
+	return c.whileUnchanged(c.Prepared.since, set, fn)
+}
+
+// whileUnchanged is stillStamped for some of the keys, whose locks are set.
+func (c *Ctx) whileUnchanged(keys stamped, set store.LockSet, fn func()) bool {
 	c.KS.Lock(set)
 	defer c.KS.Unlock(set)
-	if !c.Prepared.since.holds(c) {
+	if !keys.holds(c) {
 		return false
 	}
 	fn()

@@ -1,6 +1,10 @@
 package command
 
-import "github.com/ringcache/ringcache/server/store"
+import (
+	"slices"
+
+	"github.com/ringcache/ringcache/server/store"
+)
 
 // Work that takes seconds needs its keys to stay as they are. The stamps of their slots would do to tell, but in a busy cache each slot has a write every
 // second or so. So the keys are watched as well, as WATCH does it, and writes to other keys disturb nothing.
@@ -10,12 +14,13 @@ type Stamp struct{ Term, Seq uint64 }
 
 // stamped is how the keys of a run were. The zero value has no keys.
 type stamped struct {
-	keys    []stampedKey
-	watcher Watcher // that has given the marks; nil = each effect on a slot counts as a change of its keys
+	keys    []stampedKey // in the order of the arguments
+	watcher Watcher      // that has given the marks; nil = each effect on a slot counts as a change of its keys
 }
 
 type stampedKey struct {
 	ref   store.Ref // without the name
+	at    int       // position among the arguments
 	stamp Stamp
 	mark  Mark
 }
@@ -26,8 +31,9 @@ func (c *Ctx) stampKeys(bySlot bool) (s stamped) {
 		s.watcher = c.Watcher
 	}
 	pos, _ := c.Row.KeyPositions(c.Args, nil) // the run has found them
+	slices.Sort(pos)
 	for _, i := range pos {
-		k := stampedKey{ref: c.ref(i)}
+		k := stampedKey{ref: c.ref(i), at: i}
 		k.ref.Key, k.stamp = nil, c.StampOf(k.ref.Slot)
 		if s.watcher != nil {
 			k.mark = s.watcher.Mark(k.ref)
@@ -55,6 +61,15 @@ func (s *stamped) holds(c *Ctx) bool {
 		k.stamp = now
 	}
 	return true
+}
+
+// only returns the key at a position among the arguments, which shares its state with s. If s lacks that key, it returns s.
+func (s *stamped) only(at int) stamped {
+	i, found := slices.BinarySearchFunc(s.keys, at, func(k stampedKey, at int) int { return k.at - at })
+	if !found {
+		return *s
+	}
+	return stamped{s.keys[i : i+1], s.watcher}
 }
 
 // end ends the watch. The caller holds no lock.

@@ -204,12 +204,53 @@ func (o *operation) result() []store.Scored {
 		}
 		return t.members
 	}
+	if o.op == opDiff && o.subtracts() {
+		return o.subtract()
+	}
 	var list scoredList
 	o.common(func(e store.Element, f float64) bool {
 		list.add(e, f)
 		return true
 	})
 	return list.members
+}
+
+// subtracts reports whether a difference is less work by [operation.subtract] than by looking each member of the first
+// source up in all others. Lookups may stop early and need no copy, so they get an advantage.
+func (o *operation) subtracts() bool {
+	const advantage = 4
+	all := 0
+	for i := range o.sources {
+		all += o.sources[i].size()
+	}
+	return o.sources[0].size()*(len(o.sources)-1) > advantage*all
+}
+
+// subtract returns a difference by visiting each member of each source once.
+func (o *operation) subtract() []store.Scored {
+	var first tally
+	o.sources[0].each(func(e store.Element, f float64) bool {
+		first.add(e, f, o.aggregate)
+		return true
+	})
+	removed := make([]bool, len(first.members))
+	var text []byte
+	for i := 1; i < len(o.sources); i++ {
+		o.sources[i].each(func(e store.Element, _ float64) bool {
+			text = e.Append(text[:0])
+			if at := first.index(text); at >= 0 {
+				removed[at] = true
+			}
+			return true
+		})
+	}
+	left := first.members[:0]
+	for at, m := range first.members {
+		if !removed[at] {
+			left = append(left, m)
+		}
+	}
+	return left
 }
 
 // common calls fn with the members of the intersection or the difference, and their scores, until it answers false.

@@ -273,6 +273,9 @@ func (r *scriptRun) lacksMemory() bool {
 // HasSource reports whether the first argument of a call of the row is the text of a script.
 func (r *Row) HasSource() bool { return r.scripted && !r.bySum && !r.CallsFunction() }
 
+// HasSum reports whether the first argument of a call of the row is the SHA1 sum of a script.
+func (r *Row) HasSum() bool { return r.bySum }
+
 // ScriptReady reports whether what a call of the row runs is at hand. If not, it is being looked for. The call has waited since then; 0 = not so far. lost is when the node's
 // lease was lost last: see scripts.Node.ReadyFunctions.
 func (r *Row) ScriptReady(n *scripts.Node, args [][]byte, since, lost time.Duration) bool {

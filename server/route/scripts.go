@@ -25,9 +25,15 @@ func (l *Loop) ready(r *request.Request) bool {
 
 // hasScripts reports whether this node has the scripts that r runs. If not, they are being looked for.
 func (l *Loop) hasScripts(r *request.Request) bool {
-	return l.allScripts(r, func(row *command.Row, args [][]byte) bool {
+	var sums [][]byte // of a transaction, which gets one search for all of them
+	ready := l.allScripts(r, func(row *command.Row, args [][]byte) bool {
+		if row != r.Row && row.HasSum() {
+			sums = append(sums, args[1])
+			return true
+		}
 		return row.ScriptReady(l.own.Ctx.Scripts, args, r.HeldAt, l.view.LostLease)
 	})
+	return (sums == nil || l.own.Ctx.Scripts.ReadySums(sums, r.HeldAt)) && ready
 }
 
 // learn has this node know the scripts whose text r takes to another node. Its client may send only their sums from now on, and does not notice if that node goes.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"math/bits"
+	"slices"
 	"sync"
 	"time"
 
@@ -16,8 +17,8 @@ import (
 
 // search is the work for commands that wait.
 type search struct {
-	busy        bool
-	began, done time.Duration // of the last one that has ended; 0 = there was none
+	busy  bool
+	began time.Duration // of the last one that has ended; 0 = there was none
 }
 
 // asked are searches, by what is searched.
@@ -26,17 +27,19 @@ type asked struct {
 	list  map[string]*search
 	busy  int           // how many are under way
 	ended time.Duration // when the last one ended
-	swept time.Duration // when the old ones were removed last
 
 	huge [hugeClasses]sync.Mutex // see inTurn
 }
 
 const (
-	// maxSearches is how many things may be searched at a time. Further commands do without.
+	// maxSearches is how many searches may run at a time. Further commands wait. A request needs one search for all its
+	// sums, so a single client cannot take them all.
 	maxSearches = 1000
-	// maxKept is how many searches are remembered. Further commands do without, too.
+	// maxCompiles is the limit for searches that only compile. Further commands do without, and leave the event loop.
+	maxCompiles = maxSearches / 2
+	// maxKept is how many searches are remembered.
 	maxKept = 1 << 16
-	// searchLasts is for how long a search is remembered at least.
+	// searchLasts is for how long a search is remembered, unless there are more than maxKept.
 	searchLasts = 10 * time.Second
 	// longSource is the length in bytes from which a script is not compiled on an event loop.
 	longSource = 2 << 10
@@ -49,8 +52,9 @@ const (
 const Always time.Duration = 1
 
 // ready reports whether a command need not wait for a search. It has waited since then, on the clock of clock.Mono; 0 = not so far. A search that has begun earlier
-// does not count: the script may have come between the two.
-func (n *Node) ready(key string, since time.Duration, look func(ctx context.Context)) bool {
+// does not count: the script may have come between the two. asks says whether the search asks other nodes: without it,
+// the command would answer NOSCRIPT wrongly.
+func (n *Node) ready(key string, since time.Duration, asks bool, look func(ctx context.Context)) bool {
 	a := &n.asked
 	a.Lock()
 	defer a.Unlock()
@@ -62,8 +66,10 @@ func (n *Node) ready(key string, since time.Duration, look func(ctx context.Cont
 		return true
 	case s != nil && s.busy:
 		return false
-	case a.busy >= maxSearches, s == nil && len(a.list) >= maxKept:
+	case !asks && a.busy >= maxCompiles:
 		return true
+	case a.busy >= maxSearches:
+		return false // the end of each search wakes the event loops
 	case s == nil:
 		s = &search{}
 		a.list[key] = s
@@ -74,7 +80,7 @@ func (n *Node) ready(key string, since time.Duration, look func(ctx context.Cont
 		look(n.opt.Context)
 		a.Lock()
 		a.ended = clock.Mono()
-		*s = search{began: now, done: a.ended}
+		*s = search{began: now}
 		a.busy--
 		a.Unlock()
 		n.opt.Wake()
@@ -83,14 +89,13 @@ func (n *Node) ready(key string, since time.Duration, look func(ctx context.Cont
 }
 
 // forget removes old searches. A transaction needs its first search until its last one has ended, however long that takes. So while searches go on, only a lack
-// of room removes any.
+// of capacity removes any. A command that still needs one of those searches again.
 func (a *asked) forget(now time.Duration) {
 	switch {
 	case a.busy == 0 && now-a.ended > searchLasts && len(a.list) > 0:
 		a.list = map[string]*search{}
-	case len(a.list) >= maxKept && now-a.swept > time.Second:
-		a.swept = now
-		maps.DeleteFunc(a.list, func(_ string, s *search) bool { return !s.busy && now-s.done > searchLasts })
+	case len(a.list) >= maxKept:
+		maps.DeleteFunc(a.list, func(_ string, s *search) bool { return !s.busy })
 	}
 }
 
@@ -127,26 +132,41 @@ func (n *Node) ReadySource(source []byte, since time.Duration) bool {
 		return true
 	}
 	kept := append([]byte(nil), source...)
-	return n.ready(sumOf(source), since, func(ctx context.Context) {
+	return n.ready(sumOf(source), since, false, func(ctx context.Context) {
 		n.asked.inTurn(ctx, len(kept), func() { _, _ = n.Compile(kept) }) // the command says what is wrong with it
 	})
 }
 
 // ReadySum reports whether EVALSHA can run a script at once, or all nodes have been asked for it. since is as for ReadySource.
 func (n *Node) ReadySum(sum []byte, since time.Duration) bool {
-	if len(sum) != sumLen || n.quick.Script(sum) != nil {
-		return true
-	}
-	src, known := n.sources.get(sum)
-	if known && len(src.text) < longSource || !known && (n.opt.Cluster == nil || len(n.opt.Cluster.Others()) == 0) {
-		return true
-	}
-	name := string(sum)
-	return n.ready(name, since, func(ctx context.Context) {
-		if !known {
-			n.find(ctx, []string{name})
+	return n.quick.Script(sum) != nil || n.ReadySums([][]byte{sum}, since)
+}
+
+// ReadySums is ReadySum for all sums of a transaction.
+func (n *Node) ReadySums(sums [][]byte, since time.Duration) bool {
+	unknown, slow := false, false
+	for _, sum := range sums {
+		if len(sum) == sumLen && n.quick.Script(sum) == nil {
+			src, known := n.sources.get(sum)
+			unknown, slow = unknown || !known, slow || len(src.text) >= longSource
 		}
-		n.scriptInTurn(ctx, []byte(name))
+	}
+	asks := unknown && n.opt.Cluster != nil && len(n.opt.Cluster.Others()) > 0
+	if !asks && !slow {
+		return true
+	}
+	var all []byte // a copy, because the search outlives the request's buffer
+	for _, sum := range sums {
+		if len(sum) == sumLen {
+			all = append(all, sum...)
+		}
+	}
+	return n.ready(sumOf(all), since, asks, func(ctx context.Context) {
+		sums := slices.Collect(slices.Chunk(all, sumLen))
+		n.find(ctx, sums)
+		for _, sum := range sums {
+			n.scriptInTurn(ctx, sum)
+		}
 	})
 }
 

@@ -6,7 +6,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/ringcache/ringcache/internal/clock"
 )
@@ -43,37 +42,71 @@ func TestFirstSearchOutlastsTheLast(t *testing.T) {
 	a, looks := &n.asked, 0
 	n.opt.Go = func(func()) { looks++ }
 	long := clock.Mono() - 3*searchLasts
-	a.swept, a.ended, a.busy = long, long, 1
-	a.list["first"], a.list["last"] = &search{began: Always, done: long}, &search{busy: true}
-	if !n.ready("first", Always, nil) || n.ready("last", Always, nil) {
+	a.ended, a.busy = long, 1
+	a.list["first"], a.list["last"] = &search{began: Always}, &search{busy: true}
+	if !n.ready("first", Always, true, nil) || n.ready("last", Always, true, nil) {
 		t.Error("while the last search goes on, the first one does not count")
 	}
 	a.ended, a.busy = clock.Mono(), 0
-	*a.list["last"] = search{began: Always, done: a.ended}
-	if !n.ready("first", Always, nil) || !n.ready("last", Always, nil) || looks > 0 {
+	*a.list["last"] = search{began: Always}
+	if !n.ready("first", Always, true, nil) || !n.ready("last", Always, true, nil) || looks > 0 {
 		t.Errorf("the transaction is not ready, and %d searches began again", looks)
 	}
 	a.ended = long
-	if n.ready("first", Always, nil) || len(a.list) != 1 {
+	if n.ready("first", Always, true, nil) || len(a.list) != 1 {
 		t.Errorf("%d searches are kept long after the last one", len(a.list))
 	}
 }
 
-// TestSearchesAreBounded: a client may ask for new sums all the time.
+// TestSearchesAreBounded: clients may ask for new sums all the time. At a limit, a command waits for its search, and
+// never goes on without it.
 func TestSearchesAreBounded(t *testing.T) {
 	n := newNodes(t, "a").list["a"]
 	a := &n.asked
 	n.opt.Go = func(func()) {}
-	a.ended, a.swept = clock.Mono(), clock.Mono()+time.Hour
+	a.ended = clock.Mono()
 	for i := range maxKept {
-		a.list[strconv.Itoa(i)] = &search{began: Always, done: a.ended - time.Duration(i%2)*2*searchLasts}
+		a.list[strconv.Itoa(i)] = &search{began: Always}
 	}
 	a.busy = 1
-	if !n.ready("new", 0, nil) || len(a.list) > maxKept {
-		t.Errorf("%d searches are kept", len(a.list))
+	if n.ready("new", 0, true, nil) || len(a.list) > maxKept || a.busy != 2 {
+		t.Errorf("%d searches are kept, and %d run", len(a.list), a.busy)
 	}
-	a.swept = clock.Mono() - time.Hour
-	if n.ready("new", 0, nil) || len(a.list) > maxKept/2+1 {
-		t.Errorf("old searches make no room: %d are kept", len(a.list))
+	a.busy = maxSearches
+	if n.ready("unknown", 0, true, nil) || !n.ready("long", 0, false, nil) || a.busy != maxSearches {
+		t.Errorf("a lookup does not wait at the limit, or a compilation does; %d searches run", a.busy)
+	}
+}
+
+// TestUnknownSumsCostOneSearch: a transaction with any number of unknown sums does not keep others from finding a
+// script, and finds those of its own scripts that exist, even if one answer cannot hold them.
+func TestUnknownSumsCostOneSearch(t *testing.T) {
+	s := newNodes(t, "a", "b")
+	a, b, since := s.list["a"], s.list["b"], clock.Mono()
+	var searches []func()
+	a.opt.Go = func(f func()) { searches = append(searches, f) }
+	var exist, sums [][]byte
+	for i, padding := range []int{0, pageBytes/2 + 1, pageBytes/2 + 1} {
+		text := fmt.Appendf(nil, "return %d%s", i, strings.Repeat(" ", padding))
+		b.Learn(text)
+		exist = append(exist, []byte(sumOf(text)))
+	}
+	for i := range 2 * maxSearches {
+		sums = append(sums, fmt.Appendf(nil, "%040d", i))
+	}
+	sums = append(sums, exist[1:]...)
+	if a.ReadySums(sums, 0) || a.ReadySum(exist[0], 0) || len(searches) != 2 {
+		t.Fatalf("two requests have started %d searches", len(searches))
+	}
+	for _, search := range searches {
+		search()
+	}
+	if !a.ReadySums(sums, since) || !a.ReadySum(exist[0], since) {
+		t.Error("a request still waits after its search")
+	}
+	for i, sum := range exist {
+		if a.Script(sum) == nil {
+			t.Errorf("script %d was not found", i)
+		}
 	}
 }

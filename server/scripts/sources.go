@@ -225,17 +225,7 @@ func (n *Node) Load(text []byte) (sum string, err error) {
 
 // Exist reports which scripts the cluster knows. It may ask the other nodes.
 func (n *Node) Exist(sums [][]byte) []bool {
-	var lacks []string
-	for _, sum := range sums {
-		if _, known := n.sources.get(sum); !known && len(sum) == sumLen {
-			lacks = append(lacks, string(sum))
-		}
-	}
-	for len(lacks) > 0 {
-		now := lacks[:min(len(lacks), maxWanted)]
-		lacks = lacks[len(now):]
-		n.find(n.opt.Context, now)
-	}
+	n.find(n.opt.Context, sums)
 	exist := make([]bool, len(sums))
 	for i, sum := range sums {
 		src, known := n.sources.get(sum)
@@ -264,9 +254,24 @@ func (n *Node) Flush() {
 // maxWanted is how many sums a node asks for at a time.
 const maxWanted = 1000
 
-// find asks the other nodes for scripts, and keeps what they have.
-func (n *Node) find(ctx context.Context, sums []string) {
-	n.others(ctx, &Question{Want: sums}, func(a *Answer) { n.takeSources(a) })
+// find asks the other nodes for those of the scripts that this node does not know, and keeps what they have.
+func (n *Node) find(ctx context.Context, sums [][]byte) {
+	for batch := range slices.Chunk(sums, maxWanted) {
+		// An answer holds pageBytes at most, so the rest is asked for again as long as the answers bring any.
+		for before := len(batch) + 1; ; {
+			var want []string
+			for _, sum := range batch {
+				if _, known := n.sources.get(sum); !known && len(sum) == sumLen {
+					want = append(want, string(sum))
+				}
+			}
+			if len(want) == 0 || len(want) >= before {
+				break
+			}
+			before = len(want)
+			n.others(ctx, &Question{Want: want}, n.takeSources)
+		}
+	}
 }
 
 // takeSources keeps scripts that another node has given, unless they have been removed meanwhile.

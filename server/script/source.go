@@ -41,7 +41,9 @@ type Script struct {
 	SHA    string // the SHA1 sum of the source, in hex digits
 	Source string
 	Flags  Flags
-	code   *lua.Code
+	// LastUse is a logical time that the caller keeps for its eviction order.
+	LastUse atomic.Uint64
+	code    *lua.Code
 	Pace
 }
 

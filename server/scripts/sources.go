@@ -1,6 +1,7 @@
 package scripts
 
 import (
+	"container/list"
 	"context"
 	"crypto/sha1" // names scripts, as clients expect
 	"encoding/hex"
@@ -9,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/ringcache/ringcache/server/script"
 )
@@ -17,7 +19,8 @@ import (
 type sources struct {
 	sync.RWMutex
 	list    map[string]source // by the sum, in lower-case hex digits
-	seen    []string          // sums of those that are not loaded, the oldest first; some may be loaded by now
+	lru     list.List         // sums of those that are not loaded, the least recently used first
+	added   atomic.Uint64     // how many scripts have been added; see [Node.isStale]
 	bytes   int
 	flushes uint64 // grows with each SCRIPT FLUSH; nodes that have missed one learn it by this
 }
@@ -25,7 +28,8 @@ type sources struct {
 // source is the text of a script.
 type source struct {
 	text   string
-	loaded bool // by SCRIPT LOAD. The others are kept as long as there is room: a client may put its data into the text of each EVAL.
+	loaded bool          // by SCRIPT LOAD. The others are kept as long as there is room: a client may put its data into the text of each EVAL.
+	entry  *list.Element // in lru; nil if it is loaded
 }
 
 const (
@@ -42,43 +46,51 @@ var errFull = errors.New("ERR too many scripts are loaded. SCRIPT FLUSH removes 
 
 // Compile returns the script with that source. The error is a reply, without its '-'.
 func (n *Node) Compile(text []byte) (*script.Script, error) {
-	if len(text) > script.MaxSource {
-		return n.quick.Compile(text) // which says so, and does not read it
-	}
-	if s := n.quick.Known(text); s != nil {
-		return s, nil
-	}
 	s, err := n.quick.Compile(text)
-	if err == nil {
+	if err == nil && n.isStale(s) {
 		n.sources.put(s.SHA, source{text: s.Source}) // if there is no room, EVALSHA will not find it
 	}
 	return s, err
 }
 
+// isStale reports whether a use of a compiled script has to update the LRU order. That takes a lock, so it happens only
+// if other scripts were added since the script's last use.
+func (n *Node) isStale(s *script.Script) bool {
+	now := n.sources.added.Load() + 1 // a new Script has 0
+	return s.LastUse.Load() != now && s.LastUse.Swap(now) != now
+}
+
 // Learn has this node know a script that another one is to run. It compiles nothing, so an event loop may call it for any number of scripts.
 // Therefore a source that is not loaded may have a fault. Then [Node.Script] does not find it.
 func (n *Node) Learn(text []byte) {
-	if len(text) > script.MaxSource || n.quick.Known(text) != nil {
+	if len(text) > script.MaxSource {
+		return
+	}
+	if s := n.quick.Known(text); s != nil {
+		if n.isStale(s) {
+			n.sources.put(s.SHA, source{text: s.Source})
+		}
 		return
 	}
 	var sum [sumLen]byte
 	digest := sha1.Sum(text)
 	hex.Encode(sum[:], digest[:])
-	if _, known := n.sources.get(sum[:]); !known {
+	if !n.sources.touch(sum[:]) {
 		n.sources.put(string(sum[:]), source{text: string(text)})
 	}
 }
 
 // Script returns the script with that SHA1 sum, or nil if this node does not know it.
 func (n *Node) Script(sum []byte) *script.Script {
-	if s := n.quick.Script(sum); s != nil {
-		return s
+	s := n.quick.Script(sum)
+	if s == nil {
+		if src, ok := n.sources.get(sum); ok {
+			s, _ = n.quick.Compile([]byte(src.text))
+		}
 	}
-	src, ok := n.sources.get(sum)
-	if !ok {
-		return nil
+	if s != nil && n.isStale(s) {
+		n.sources.touch([]byte(s.SHA)) // put would undo a concurrent SCRIPT FLUSH
 	}
-	s, _ := n.quick.Compile([]byte(src.text))
 	return s
 }
 
@@ -117,39 +129,48 @@ func (k *Kept) Script(sum []byte) *script.Script {
 	return s
 }
 
-// put reports whether a script is there now.
+// put adds a script, or marks it as the most recently used one. It reports whether the script is there now.
 func (s *sources) put(sum string, src source) bool {
 	s.Lock()
 	defer s.Unlock()
 	if old, known := s.list[sum]; known {
-		if src.loaded && !old.loaded {
+		switch {
+		case old.loaded:
+		case src.loaded:
+			s.lru.Remove(old.entry)
 			s.list[sum] = src
+		default:
+			s.lru.MoveToBack(old.entry)
 		}
 		return true
 	}
 	size := len(src.text) + sourceBytes
-	for s.bytes+size > maxSources && len(s.seen) > 0 {
-		s.forgetOldest()
+	for s.bytes+size > maxSources && s.lru.Len() > 0 {
+		oldest := s.lru.Remove(s.lru.Front()).(string)
+		s.bytes -= len(s.list[oldest].text) + sourceBytes
+		delete(s.list, oldest)
 	}
 	if s.bytes+size > maxSources {
 		return false
 	}
+	if !src.loaded {
+		src.entry = s.lru.PushBack(sum)
+	}
 	s.list[sum] = src
 	s.bytes += size
-	if !src.loaded {
-		s.seen = append(s.seen, sum)
-	}
+	s.added.Add(1)
 	return true
 }
 
-// forgetOldest removes the oldest script that is not loaded.
-func (s *sources) forgetOldest() {
-	sum := s.seen[0]
-	s.seen = s.seen[1:]
-	if old, known := s.list[sum]; known && !old.loaded {
-		delete(s.list, sum)
-		s.bytes -= len(old.text) + sourceBytes
+// touch marks a script as the most recently used one, and reports whether it is there.
+func (s *sources) touch(sum []byte) bool {
+	s.Lock()
+	defer s.Unlock()
+	src, known := s.list[string(sum)]
+	if src.entry != nil {
+		s.lru.MoveToBack(src.entry)
 	}
+	return known
 }
 
 // get finds a script by its sum, whatever the case of the digits.
@@ -180,7 +201,8 @@ func (n *Node) flush(count uint64) {
 	}
 	s.flushes = count
 	clear(s.list)
-	s.seen, s.bytes = nil, 0
+	s.lru.Init()
+	s.bytes = 0
 	n.quick.Flush()
 	n.patient.Flush()
 }
@@ -216,7 +238,7 @@ func (n *Node) Load(text []byte) (sum string, err error) {
 	if err != nil {
 		return "", err
 	}
-	if !n.sources.put(s.SHA, source{s.Source, true}) {
+	if !n.sources.put(s.SHA, source{text: s.Source, loaded: true}) {
 		return "", errFull
 	}
 	n.others(n.opt.Context, &Question{Put: text}, func(*Answer) {})
@@ -285,7 +307,7 @@ func (n *Node) takeSources(a *Answer) {
 	}
 	for i, text := range a.Sources {
 		if len(text) <= script.MaxSource {
-			n.sources.put(sumOf(text), source{string(text), i < len(a.Loaded) && a.Loaded[i]})
+			n.sources.put(sumOf(text), source{text: string(text), loaded: i < len(a.Loaded) && a.Loaded[i]})
 		}
 	}
 }

@@ -63,3 +63,30 @@ func TestKillEach(t *testing.T) {
 		t.Error("one of them goes on")
 	}
 }
+
+// TestHotScriptStays: scripts of EVAL are evicted by their last use, however they are called.
+func TestHotScriptStays(t *testing.T) {
+	n := New(Options{})
+	bySum, byText, forwarded, cold := []byte("return 1"), []byte("return 2"), []byte("return 3"), []byte("return 4")
+	for _, text := range [][]byte{bySum, byText, cold} {
+		if _, err := n.Compile(text); err != nil {
+			t.Fatal(err)
+		}
+	}
+	n.Learn(forwarded)
+	padding := strings.Repeat(" ", 1<<20)
+	for i := range maxSources/len(padding) + 1 {
+		n.sources.put(fmt.Sprint(i), source{text: padding})
+		for _, text := range [][]byte{bySum, byText, forwarded} {
+			if _, known := n.Source([]byte(sumOf(text))); !known {
+				t.Fatalf("%q is evicted after %d other scripts", text, i+1)
+			}
+		}
+		n.Script([]byte(sumOf(bySum)))
+		n.Compile(byText)
+		n.Learn(forwarded)
+	}
+	if _, known := n.Source([]byte(sumOf(cold))); known {
+		t.Error("the unused script is still there")
+	}
+}

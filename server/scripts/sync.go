@@ -74,7 +74,7 @@ func (n *Node) Answer(ctx context.Context, q *Question) (*Answer, error) {
 		n.flush(q.Flushes)
 	}
 	if len(q.Put) > 0 && len(q.Put) <= script.MaxSource {
-		n.sources.put(sumOf(q.Put), source{string(q.Put), true})
+		n.sources.put(sumOf(q.Put), source{text: string(q.Put), loaded: true})
 	}
 	if q.Functions != nil {
 		if err := n.install(ctx, q.Functions); err != nil {

@@ -57,6 +57,7 @@ func newWorld(api map[string]func(*lua.Call) lua.Value) *lua.World {
 	w.Add("cmsgpack", newMsgpack().Value())
 	w.Add("struct", lua.NewLibrary(structFunctions).Value())
 	w.Add("bit", lua.NewLibrary(bitFunctions).Value())
+	w.Add("os", lua.NewLibrary(osFunctions).Value())
 	w.Globals.SetMeta(missing())
 	return w
 }

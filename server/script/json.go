@@ -6,7 +6,8 @@ import (
 	"github.com/ringcache/ringcache/server/script/lua"
 )
 
-// jsonConfig is what scripts can set of cjson. Each run begins with the defaults.
+// jsonConfig is what scripts can set of cjson. Each script begins with the defaults; a library keeps them
+// with its variables.
 type jsonConfig struct {
 	sparseConvert, keepBuffer    bool
 	sparseRatio, sparseSafe      int
@@ -22,46 +23,75 @@ var defaultJSON = jsonConfig{
 // maxStack is how many values PUC Rio's Lua holds in a call. It limits how deep JSON may be, whatever scripts set.
 const maxStack = 8000
 
-// newJSON makes the library cjson, which answers as Mark Pulford's does.
+// jsonFunctions are the functions of cjson, which answers as Mark Pulford's does. Each works with the settings of its
+// instance of the library.
+var jsonFunctions = []struct {
+	name string
+	args int // the most that a function which changes settings takes
+	call func(*lua.Call, *jsonConfig) lua.Value
+}{
+	{"encode", math.MaxInt, jsonEncode},
+	{"decode", math.MaxInt, jsonDecode},
+	{"encode_sparse_array", 3, func(c *lua.Call, cfg *jsonConfig) lua.Value {
+		convert := jsonSwitch(c, 1, &cfg.sparseConvert)
+		ratio := jsonInteger(c, 2, &cfg.sparseRatio, 0, math.MaxInt32)
+		return c.Return(convert, ratio, jsonInteger(c, 3, &cfg.sparseSafe, 0, math.MaxInt32))
+	}},
+	{"encode_max_depth", 1, func(c *lua.Call, cfg *jsonConfig) lua.Value {
+		return jsonInteger(c, 1, &cfg.encodeDepth, 1, math.MaxInt32)
+	}},
+	{"decode_max_depth", 1, func(c *lua.Call, cfg *jsonConfig) lua.Value {
+		return jsonInteger(c, 1, &cfg.decodeDepth, 1, math.MaxInt32)
+	}},
+	{"encode_number_precision", 1, func(c *lua.Call, cfg *jsonConfig) lua.Value {
+		return jsonInteger(c, 1, &cfg.precision, 1, 14)
+	}},
+	{"encode_keep_buffer", 1, func(c *lua.Call, cfg *jsonConfig) lua.Value { return jsonSwitch(c, 1, &cfg.keepBuffer) }},
+	{"encode_invalid_numbers", 1, func(c *lua.Call, cfg *jsonConfig) lua.Value {
+		return jsonOption(c, &cfg.encodeInvalid, "off", "on", "null")
+	}},
+	{"decode_invalid_numbers", 1, func(c *lua.Call, cfg *jsonConfig) lua.Value {
+		return jsonOption(c, &cfg.decodeInvalid, "off", "on")
+	}},
+}
+
+// newJSON makes the global cjson, whose settings are those of the Lua state.
 func newJSON() *lua.Table {
-	t := lua.NewLibrary(map[string]func(*lua.Call) lua.Value{
-		"encode": jsonEncode, "decode": jsonDecode,
-		"encode_sparse_array": func(c *lua.Call) lua.Value {
-			cfg := jsonOf(c, 3)
-			convert := jsonSwitch(c, 1, &cfg.sparseConvert)
-			ratio := jsonInteger(c, 2, &cfg.sparseRatio, 0, math.MaxInt32)
-			return c.Return(convert, ratio, jsonInteger(c, 3, &cfg.sparseSafe, 0, math.MaxInt32))
-		},
-		"encode_max_depth": func(c *lua.Call) lua.Value {
-			return jsonInteger(c, 1, &jsonOf(c, 1).encodeDepth, 1, math.MaxInt32)
-		},
-		"decode_max_depth": func(c *lua.Call) lua.Value {
-			return jsonInteger(c, 1, &jsonOf(c, 1).decodeDepth, 1, math.MaxInt32)
-		},
-		"encode_number_precision": func(c *lua.Call) lua.Value {
-			return jsonInteger(c, 1, &jsonOf(c, 1).precision, 1, 14)
-		},
-		"encode_keep_buffer": func(c *lua.Call) lua.Value { return jsonSwitch(c, 1, &jsonOf(c, 1).keepBuffer) },
-		"encode_invalid_numbers": func(c *lua.Call) lua.Value {
-			return jsonOption(c, &jsonOf(c, 1).encodeInvalid, "off", "on", "null")
-		},
-		"decode_invalid_numbers": func(c *lua.Call) lua.Value {
-			return jsonOption(c, &jsonOf(c, 1).decodeInvalid, "off", "on")
-		},
-	})
-	t.Put("new", lua.Library("new", func(*lua.Call) lua.Value { return t.Value() }))
-	t.Put("null", lua.Null)
-	t.Put("_NAME", lua.Constant("cjson"))
-	t.Put("_VERSION", lua.Constant("2.1.0"))
+	t := lua.NewLibrary(nil)
+	fillJSON(t.Put, lua.Library, func(c *lua.Call) *jsonConfig { return &of(c).json })
 	return t
 }
 
-// jsonOf is the configuration. A function that sets it takes so many arguments at most.
-func jsonOf(c *lua.Call, most int) *jsonConfig {
-	if len(c.Args) > most {
-		c.ArgError(most+1, "found too many arguments")
+// jsonNew is cjson.new: it makes an instance with settings of its own.
+func jsonNew(c *lua.Call) lua.Value {
+	st, cfg := of(c), defaultJSON
+	t := st.NewTable(0, 0)
+	c.Keep(t.Value())
+	fillJSON(
+		func(name string, v lua.Value) { c.RawSet(t, c.Text(name), v) },
+		func(name string, native func(*lua.Call) lua.Value) lua.Value { return st.NewFunction(name, native) },
+		func(*lua.Call) *jsonConfig { return &cfg })
+	return t.Value()
+}
+
+var jsonName, jsonVersion = lua.Constant("cjson"), lua.Constant("2.1.0")
+
+// fillJSON puts the fields into an instance of cjson. function makes a value of each of its functions.
+func fillJSON(
+	put func(string, lua.Value), function func(string, func(*lua.Call) lua.Value) lua.Value, config func(*lua.Call) *jsonConfig,
+) {
+	for _, f := range jsonFunctions {
+		put(f.name, function(f.name, func(c *lua.Call) lua.Value {
+			if len(c.Args) > f.args {
+				c.ArgError(f.args+1, "found too many arguments")
+			}
+			return f.call(c, config(c))
+		}))
 	}
-	return &of(c).json
+	put("new", function("new", jsonNew))
+	put("null", lua.Null)
+	put("_NAME", jsonName)
+	put("_VERSION", jsonVersion)
 }
 
 func jsonInteger(c *lua.Call, i int, setting *int, least, most int) lua.Value {
@@ -110,11 +140,11 @@ type jsonWriter struct {
 	cfg *jsonConfig
 }
 
-func jsonEncode(c *lua.Call) lua.Value {
+func jsonEncode(c *lua.Call, cfg *jsonConfig) lua.Value {
 	if len(c.Args) != 1 {
 		c.ArgError(1, "expected 1 argument")
 	}
-	w := &jsonWriter{c.NewBuffer(), c, &of(c).json}
+	w := &jsonWriter{c.NewBuffer(), c, cfg}
 	w.add(c.Arg(1), 0, 1)
 	return w.Value()
 }

@@ -33,6 +33,7 @@ var jsonSigns = map[byte]jsonToken{
 type jsonReader struct {
 	c     *lua.Call
 	st    *state
+	cfg   *jsonConfig
 	src   string
 	at    int
 	depth int
@@ -41,11 +42,11 @@ type jsonReader struct {
 	value lua.Value
 }
 
-func jsonDecode(c *lua.Call) lua.Value {
+func jsonDecode(c *lua.Call, cfg *jsonConfig) lua.Value {
 	if len(c.Args) != 1 {
 		c.ArgError(1, "expected 1 argument")
 	}
-	r := &jsonReader{c: c, st: of(c), src: c.CheckString(1)}
+	r := &jsonReader{c: c, st: of(c), cfg: cfg, src: c.CheckString(1)}
 	if len(r.src) >= 2 && (r.src[0] == 0 || r.src[1] == 0) {
 		c.Errorf("JSON parser does not support UTF-16 or UTF-32")
 	}
@@ -88,7 +89,7 @@ func (r *jsonReader) next() {
 	case ch == '"':
 		r.text()
 	case ch == '-' || ch-'0' <= 9:
-		if r.st.json.decodeInvalid == 0 && strangeNumber(rest) {
+		if r.cfg.decodeInvalid == 0 && strangeNumber(rest) {
 			r.token = "invalid number"
 			return
 		}
@@ -102,7 +103,7 @@ func (r *jsonReader) next() {
 	case strings.HasPrefix(rest, "null"):
 		r.token, r.value = jsonNull, lua.Null
 		r.at += 4
-	case strings.IndexByte("+iInN", ch) >= 0 && r.st.json.decodeInvalid != 0 && strangeNumber(rest):
+	case strings.IndexByte("+iInN", ch) >= 0 && r.cfg.decodeInvalid != 0 && strangeNumber(rest):
 		r.number(rest)
 	default:
 		r.token = "invalid token"
@@ -215,7 +216,7 @@ func (r *jsonReader) read(stack int) lua.Value {
 }
 
 func (r *jsonReader) descend(stack int) {
-	if r.depth++; r.depth > r.st.json.decodeDepth || stack > maxStack {
+	if r.depth++; r.depth > r.cfg.decodeDepth || stack > maxStack {
 		r.c.Errorf("Found too many nested data structures (%d) at character %d", r.depth, r.at)
 	}
 	r.c.Check()

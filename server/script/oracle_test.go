@@ -38,9 +38,9 @@ func eval(t testing.TB, e *Engine, proto int, source string) []byte {
 // address is part of texts that name an object.
 var address = regexp.MustCompile(`0x[0-9a-f]{6,}`)
 
-// notInOlder are scripts that 7.0 answers otherwise: it lacks these functions, has another text for redis.set_repl, and, as
-// Debian builds it, a Lua that allows [[ within [[ ]].
-var notInOlder = regexp.MustCompile(`[sg]etfenv|newproxy|set_repl\(\)|\[\[ \[\[`)
+// notInOlder are scripts that 7.0 answers otherwise: it lacks these functions, and has another text for
+// redis.set_repl.
+var notInOlder = regexp.MustCompile(`[sg]etfenv|newproxy|set_repl\(\)`)
 
 // sameReply compares a reply of redis-server with ours.
 func sameReply(want, got []byte) bool {

@@ -84,17 +84,6 @@ func (l *layout) control(option byte) {
 	}
 }
 
-// integer is f as C makes an integer of 64 bits of it.
-func integer(f float64) uint64 {
-	if f >= 1<<63 {
-		if f >= 1<<64 {
-			return 0
-		}
-		return uint64(f)
-	}
-	return uint64(lua.ToInt64(f))
-}
-
 func (l *layout) putInteger(b *lua.Buffer, n uint64, size int) {
 	for i := range size {
 		at := i
@@ -121,7 +110,7 @@ func structPack(c *lua.Call) lua.Value {
 		switch option {
 		case 'b', 'B', 'h', 'H', 'l', 'L', 'T', 'i', 'I':
 			arg++
-			l.putInteger(b, integer(c.CheckNumber(arg)), size)
+			l.putInteger(b, lua.ToUint64(c.CheckNumber(arg)), size)
 		case 'x':
 			b.AddByte(0)
 		case 'f':
@@ -196,7 +185,7 @@ func structUnpack(c *lua.Call) lua.Value {
 			vs = append(vs, lua.Number(l.getInteger(data[at:at+size], option >= 'a')))
 		case 'x':
 		case 'f':
-			vs = append(vs, lua.Number(float64(math.Float32frombits(l.order.Uint32([]byte(data[at:]))))))
+			vs = append(vs, lua.Number(float64(math.Float32frombits(l.order.Uint32([]byte(data[at:at+size]))))))
 		case 'd':
 			vs = append(vs, lua.Number(math.Float64frombits(l.order.Uint64([]byte(data[at:at+size])))))
 		case 'c':

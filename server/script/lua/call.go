@@ -1,5 +1,7 @@
 package lua
 
+import "math"
+
 // signal says how a statement ended.
 type signal uint8
 
@@ -13,7 +15,7 @@ const (
 // enter calls the function v for up. The arguments lie in c.r, or elsewhere if they are too many. It returns the first result;
 // st.n and st.more have the others.
 func (c *Call) enter(up *Call, at *site, v Value, args []Value) Value {
-	c.up, c.site = up, at
+	c.up, c.site, c.tails = up, at, 0
 	if v.ref == nil || v.ref.kind != KindFunction {
 		v, args = c.callable(v, args)
 	}
@@ -46,7 +48,7 @@ func (c *Call) enter(up *Call, at *site, v Value, args []Value) Value {
 			if len(args) <= registers {
 				args = c.r[:copy(c.r[:], args)]
 			}
-			c.site = t.site
+			c.tails = min(c.tails, math.MaxInt32-1) + 1
 			st.free = t
 			st.weight += fn.proto.weight - weight
 			weight = fn.proto.weight

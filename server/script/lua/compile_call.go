@@ -96,7 +96,7 @@ func (k *compiler) tailCall(e *expr) run {
 		callee := st.reserve()
 		fn, args := prepare(c, callee)
 		if f := fn.Function(); f != nil && f.proto != nil {
-			callee.fn, callee.Args, callee.site = f, args, at
+			callee.fn, callee.Args = f, args
 			c.tail = callee
 			return doTail
 		}

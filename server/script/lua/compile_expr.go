@@ -104,7 +104,10 @@ func (k *compiler) equal(e *expr) func(*Call) bool {
 		return func(c *Call) bool { return Equal(a(c), v) }
 	}
 	if e.a.late() {
-		a, b = b, a
+		return func(c *Call) bool {
+			y := b(c)
+			return c.equal(a(c), y, line)
+		}
 	}
 	return func(c *Call) bool {
 		x := a(c)

@@ -45,7 +45,7 @@ func (k *compiler) stat(s *stat) run {
 		return k.local(s)
 	case statLocalFunction:
 		k.place(s.vars[0])
-		declare, set := k.declare(s.vars[0]), k.assignTo(&expr{kind: exprLocal, local: s.vars[0]})
+		declare, set := k.declare(s.vars[0]), k.assignTo(&expr{kind: exprLocal, local: s.vars[0]}, s.line)
 		value := k.expr(s.exprs[0])
 		return func(c *Call) signal {
 			declare(c, Nil) // the function may call itself
@@ -200,13 +200,13 @@ func (k *compiler) local(s *stat) run {
 }
 
 // assignTo returns what gives a variable a value. Fields of tables are not variables.
-func (k *compiler) assignTo(e *expr) func(*Call, Value) {
+func (k *compiler) assignTo(e *expr, line int) func(*Call, Value) {
 	switch e.kind {
 	case exprUp:
 		up := e.up
 		return func(c *Call, to Value) { c.fn.cells[up].v = to }
 	case exprGlobal:
-		name, at := e.v, &site{line: e.line}
+		name, at := e.v, &site{line: line}
 		return func(c *Call, to Value) { c.setIndex(Value{ref: &c.fn.env.object}, name, to, at) }
 	}
 	if e.local.shared {
@@ -230,7 +230,7 @@ func (k *compiler) assign(s *stat) run {
 		}
 	}
 	if target.kind != exprIndex {
-		set := k.assignTo(target)
+		set := k.assignTo(target, s.line)
 		return func(c *Call) signal {
 			set(c, value(c))
 			return goOn
@@ -273,7 +273,7 @@ func (k *compiler) assignMany(s *stat) run {
 			parts = append(parts, one(target.a), one(target.b))
 			sites[i] = target.a.siteIn(s.line)
 		} else {
-			sets[i] = k.assignTo(target)
+			sets[i] = k.assignTo(target, s.line)
 		}
 	}
 	pushParts, pushValues := k.push(parts), k.pushN(s.exprs, len(s.targets))

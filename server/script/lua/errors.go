@@ -63,15 +63,26 @@ func (c *Call) Errorf(format string, args ...any) {
 	c.Throw(c.st.String(c.where(1) + fmt.Sprintf(format, args...)))
 }
 
+// caller returns the call that is so many levels above a library function, and where in its code it is. Each call that
+// a tail call has replaced counts as a level, for which replaced is true. Above the script, the call is nil.
+func (c *Call) caller(level int) (call *Call, at *site, replaced bool) {
+	for ; level > 0 && c != nil; level-- {
+		if level <= int(c.tails) {
+			return nil, nil, true
+		}
+		level -= int(c.tails)
+		c, at = c.up, c.site
+	}
+	return c, at, false
+}
+
 // where is the beginning of an error's text: where the function is that is so many levels above a library function.
 func (c *Call) where(level int) string {
-	for ; level > 1 && c != nil; level-- {
-		c = c.up
-	}
-	if c == nil || c.up == nil || c.site == nil || c.up.fn == nil || c.up.fn.proto == nil {
+	call, at, _ := c.caller(level)
+	if call == nil || at == nil || call.fn == nil || call.fn.proto == nil {
 		return ""
 	}
-	return fmt.Sprintf("%s:%d: ", c.up.fn.proto.chunk.short, c.site.line)
+	return fmt.Sprintf("%s:%d: ", call.fn.proto.chunk.short, at.line)
 }
 
 // ArgError says what is wrong with argument number i.

@@ -2,6 +2,7 @@ package lua
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 )
 
@@ -64,23 +65,18 @@ func (c *Call) format(b *Buffer, spec string, verb byte, arg int) {
 	switch verb {
 	case 'c':
 		width, _, left := sizes(spec)
-		b.pad(cString(string([]byte{byte(ToInt64(c.CheckNumber(arg)))})), width-1, left)
+		if s := cString(string([]byte{byte(ToInt64(c.CheckNumber(arg)))})); s != "" || !left { // a zero byte ends C's result
+			b.pad(s, width-1, left)
+		}
 	case 'd', 'i':
-		b.Add(fmt.Sprintf("%"+spec+"d", ToInt64(c.CheckNumber(arg))))
+		n := ToInt64(c.CheckNumber(arg))
+		sign, size := signOf(spec), uint64(n)
+		if n < 0 {
+			sign, size = "-", -size
+		}
+		b.integer(spec, 'd', sign, size)
 	case 'o', 'u', 'x', 'X':
-		f := c.CheckNumber(arg)
-		n := uint64(ToInt64(f))
-		if f >= 1<<63 {
-			n = uint64(f)
-		}
-		if verb == 'u' {
-			verb = 'd'
-		}
-		spec = strings.NewReplacer("+", "", " ", "").Replace(spec)
-		if n == 0 { // C writes no 0x before it
-			spec = strings.ReplaceAll(spec, "#", "")
-		}
-		b.Add(fmt.Sprintf("%"+spec+string(rune(verb)), n))
+		b.integer(spec, verb, "", ToUint64(c.CheckNumber(arg)))
 	case 'e', 'E', 'f', 'g', 'G':
 		b.Add(formatFloat(spec, verb, c.CheckNumber(arg)))
 	case 'q':
@@ -102,16 +98,55 @@ func (c *Call) format(b *Buffer, spec string, verb byte, arg int) {
 	}
 }
 
+// signOf is what the flags of a format put before a number that is not negative.
+func signOf(spec string) string {
+	switch {
+	case strings.Contains(spec, "+"):
+		return "+"
+	case strings.Contains(spec, " "):
+		return " "
+	}
+	return ""
+}
+
+// integer adds n as %d, %u, %o, %x or %X of C does. Package fmt combines the flags differently.
+func (b *Buffer) integer(spec string, verb byte, prefix string, n uint64) {
+	width, precision, left := sizes(spec)
+	alternate, base := strings.Contains(spec, "#"), 10
+	switch verb {
+	case 'o':
+		base = 8
+	case 'x', 'X':
+		if base = 16; alternate && n != 0 {
+			prefix = "0x"
+		}
+	}
+	digits := strconv.FormatUint(n, base)
+	if n == 0 && precision == 0 {
+		digits = ""
+	}
+	if precision < 0 && !left && strings.HasPrefix(strings.TrimLeft(spec, "+ #"), "0") {
+		precision = width - len(prefix)
+	}
+	digits = strings.Repeat("0", max(precision-len(digits), 0)) + digits
+	if alternate && base == 8 && !strings.HasPrefix(digits, "0") {
+		prefix = "0"
+	}
+	s := prefix + digits
+	if verb == 'X' {
+		s = strings.ToUpper(s)
+	}
+	b.pad(s, width-len(s), left)
+}
+
 // formatFloat is %e, %f or %g of C.
 func formatFloat(spec string, verb byte, f float64) string {
 	if s := notFinite(f); s != "" {
 		if verb == 'E' || verb == 'G' {
 			s = strings.ToUpper(s)
 		}
-		if strings.Contains(spec, "+") && s[0] != '-' {
-			s = "+" + s
-		} else if strings.Contains(spec, " ") && s[0] != '-' {
-			s = " " + s
+		if s[0] != '-' {
+			s = signOf(spec) + s
 		}
 		width, _, left := sizes(spec)
 		if left {

@@ -236,12 +236,6 @@ func (l *lexer) longText(level int, what string) string {
 			b.WriteByte('\n')
 			l.lineEnd()
 			from = l.at
-		case '[':
-			if level == 0 && l.byteAt(1) == '[' {
-				l.at++
-				l.failNear("[", "nesting of [[...]] is deprecated")
-			}
-			l.at++
 		case ']':
 			if l.bracket() == level {
 				b.WriteString(l.src[from:l.at])

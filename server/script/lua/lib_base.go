@@ -166,13 +166,11 @@ func baseTonumber(c *Call) Value {
 	if base == 16 && len(s) > 2 && s[0] == '0' && s[1]|0x20 == 'x' {
 		s = s[2:]
 	}
-	if s == "" || strings.ContainsAny(s, "_+-") {
+	inBase := func(b byte) bool { return isDigit(b) && int(b-'0') < base || isAlpha(b) && int(b|0x20-'a')+10 < base }
+	if s == "" || span(s, inBase) < len(s) {
 		return Nil
 	}
-	n, err := strconv.ParseUint(s, base, 64)
-	if err != nil && n == 0 { // what is too large is the largest number
-		return Nil
-	}
+	n, err := strconv.ParseUint(s, base, 64) // what is too large is the largest number
 	if negative && err == nil {
 		n = -n
 	}
@@ -259,7 +257,7 @@ func baseXpcall(c *Call) Value {
 		if err != nil {
 			return c.Return(False, c.Text("error in error handling"))
 		}
-		return c.Return(append([]Value{False}, results[:min(1, len(results))]...)...)
+		return c.Return(False, append(results, Nil)[0])
 	}
 	return c.Return(append([]Value{True}, results...)...)
 }

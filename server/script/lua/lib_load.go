@@ -45,13 +45,18 @@ func baseLoad(c *Call) Value {
 	name := cString(c.OptString(2, "=(load)"))
 	reader := c.CheckFunction(1)
 	var b strings.Builder
+	defer func() { c.Hold(-b.Len()) }()
 	for b.Len() <= maxLoaded {
-		piece := c.Invoke(reader)
+		results, err := c.Try(reader)
+		if err != nil {
+			return c.Return(Nil, err.Value)
+		}
+		piece := append(results, Nil)[0]
 		if piece.IsNil() {
 			break
 		}
 		if !isText(piece) {
-			return c.Return(Nil, c.Text("reader function must return a string"))
+			return c.Return(Nil, c.Text(c.where(1)+"reader function must return a string"))
 		}
 		s := c.textOf(piece)
 		if s == "" {
@@ -61,7 +66,6 @@ func baseLoad(c *Call) Value {
 		b.WriteString(s)
 	}
 	v := c.load(b.String(), name)
-	c.Hold(-b.Len())
 	if b.Len() > maxLoaded && !v.IsNil() { // otherwise it is wrong already
 		return c.Return(Nil, c.Text("chunk is too long"))
 	}
@@ -110,9 +114,9 @@ func (c *Call) environment(optional bool) *Function {
 	if level < 0 {
 		c.ArgError(1, "level must be non-negative")
 	}
-	at := c
-	for ; level > 0 && at != nil; level-- {
-		at = at.up
+	at, _, replaced := c.caller(level)
+	if replaced {
+		c.Errorf("no function environment for tail call at level %d", level)
 	}
 	if at == nil || at.fn == nil {
 		c.ArgError(1, "invalid level")

@@ -1,6 +1,11 @@
 package lua
 
-import "math"
+import (
+	"math"
+	"math/rand/v2"
+
+	"github.com/ringcache/ringcache/server/script/libm"
+)
 
 // PUC Rio's Lua computes with this constant.
 const radiansPerDegree = math.Pi / 180
@@ -17,10 +22,10 @@ func of2(f func(a, b float64) float64) func(*Call) Value {
 }
 
 var mathFunctions = map[string]func(*Call) Value{
-	"abs": of(math.Abs), "acos": of(math.Acos), "asin": of(math.Asin), "atan": of(math.Atan), "atan2": of2(math.Atan2),
-	"ceil": of(math.Ceil), "cos": of(math.Cos), "cosh": of(math.Cosh), "exp": of(math.Exp), "floor": of(math.Floor),
-	"fmod": of2(math.Mod), "mod": of2(math.Mod), "log": of(math.Log), "log10": of(math.Log10), "pow": of2(power),
-	"sin": of(math.Sin), "sinh": of(math.Sinh), "sqrt": of(math.Sqrt), "tan": of(math.Tan), "tanh": of(math.Tanh),
+	"abs": of(math.Abs), "acos": of(libm.Acos), "asin": of(libm.Asin), "atan": of(libm.Atan), "atan2": of2(libm.Atan2),
+	"ceil": of(math.Ceil), "cos": of(libm.Cos), "cosh": of(libm.Cosh), "exp": of(libm.Exp), "floor": of(math.Floor),
+	"fmod": of2(libm.Mod), "mod": of2(libm.Mod), "log": of(libm.Log), "log10": of(libm.Log10), "pow": of2(libm.Pow),
+	"sin": of(libm.Sin), "sinh": of(libm.Sinh), "sqrt": of(math.Sqrt), "tan": of(libm.Tan), "tanh": of(libm.Tanh),
 	"deg": of(func(f float64) float64 { return f / radiansPerDegree }),
 	"rad": of(func(f float64) float64 { return f * radiansPerDegree }),
 	"max": func(c *Call) Value { return c.extreme(func(a, b float64) bool { return a > b }) },
@@ -55,15 +60,23 @@ func (c *Call) extreme(before func(a, b float64) bool) Value {
 	return Number(best)
 }
 
-// random is the generator of drand48 in C, whose numbers Redis promises for a seed.
-type random uint64
+// random is the generator of math.random. After math.randomseed it is drand48 of C, whose numbers Redis promises for a
+// seed. Until then, and again in the next run, it draws from Go's generator: States that went on from the same seed
+// would hand out the same numbers.
+type random struct {
+	state  uint64
+	seeded bool
+}
 
-func (r *random) seed(n int32) { *r = random(uint64(uint32(n))<<16 | 0x330e) }
+func (r *random) seed(n int32) { *r = random{uint64(uint32(n))<<16 | 0x330e, true} }
 
 // next is a number below 2^31.
 func (r *random) next() int32 {
-	*r = (*r*0x5deece66d + 0xb) & (1<<48 - 1)
-	return int32(*r >> 17)
+	if !r.seeded {
+		return rand.Int32()
+	}
+	r.state = (r.state*0x5deece66d + 0xb) & (1<<48 - 1)
+	return int32(r.state >> 17)
 }
 
 func mathRandom(c *Call) Value {

@@ -5,6 +5,7 @@ import (
 	"unsafe"
 
 	"github.com/ringcache/ringcache/internal/longcopy"
+	"github.com/ringcache/ringcache/server/script/libm"
 )
 
 // The names of metamethods.
@@ -179,17 +180,9 @@ func compute(op operator, a, b float64) float64 {
 	case opMod:
 		return a - float64(math.Floor(a/b)*b)
 	case opPow:
-		return power(a, b)
+		return libm.Pow(a, b)
 	}
 	return -a
-}
-
-// power is exact where a square or a root is asked for.
-func power(a, b float64) float64 {
-	if b == 2 {
-		return a * a
-	}
-	return math.Pow(a, b)
 }
 
 // arith is a op b for values that are not both numbers.

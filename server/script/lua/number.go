@@ -9,14 +9,11 @@ import (
 // parseNumber reads a string as a number, as arithmetic on strings does: spaces around it are allowed, and a zero byte ends
 // it.
 func parseNumber(s string) (float64, bool) {
-	if zero := strings.IndexByte(s, 0); zero >= 0 {
-		s = s[:zero]
-	}
 	f, n := ScanNumber(s)
 	if n == 0 {
 		return 0, false
 	}
-	for ; n < len(s); n++ {
+	for ; n < len(s) && s[n] != 0; n++ {
 		if !isSpace(s[n]) {
 			return 0, false
 		}

@@ -250,6 +250,9 @@ func (p *parser) forStatement(line int) *stat {
 	}
 	p.declare("", "", "") // what the loop keeps for itself
 	p.take(tokenDo)
+	if s.kind == statFor {
+		s.line = p.last // errors name the line of the do
+	}
 	s.vars = p.declare(names...)
 	s.blocks = [][]*stat{p.loop(p.block)}
 	p.fn.active = p.fn.active[:outer]
@@ -307,5 +310,6 @@ func (p *parser) expressionStatement(line int) *stat {
 	}
 	p.take('=')
 	s.exprs = p.exprs()
+	s.line = p.last // errors name the line in which the values end
 	return s
 }

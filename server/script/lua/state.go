@@ -71,6 +71,7 @@ type Call struct {
 	site  *site // where in the code of up; nil if up is a library function
 	out   Value // what a return statement returns first
 	tail  *Call // the call that replaces this one
+	tails int32 // how many calls this one has replaced
 	many  bool  // a library function has set the number of its results
 	used  bool
 }
@@ -193,7 +194,7 @@ func (st *State) Clean() {
 	}
 	st.free = st.first
 	st.more, st.temps = forget(st.more), forget(st.temps)
-	st.main = Function{}
+	st.main, st.random.seeded = Function{}, false
 	*st.globals = st.own
 	st.n, st.weight, st.room, st.depth, st.native, st.resumes = 0, 0, maxWeight, 0, 0, 0
 	st.mem.reset()

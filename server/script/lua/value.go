@@ -155,15 +155,15 @@ func Equal(a, b Value) bool {
 	return a.ref != nil && b.ref != nil && a.ref.kind == KindString && b.ref.kind == KindString && a.text().s == b.text().s
 }
 
-// sum is the hash of a string. Lua 5.1 looks at 32 of its bytes at most. Tables are in the order of these sums, so scripts
-// that make JSON of a table see the same text as with Redis.
+// sum is the hash of a string. Redis's Lua hashes all bytes, unlike stock Lua 5.1. Tables are in the order of these
+// sums, so scripts that make JSON of a table see the same text as with Redis.
 func (t *text) sum() uint32 {
 	if t.hashed {
 		return t.hash
 	}
-	h, step := uint32(len(t.s)), len(t.s)>>5+1
-	for i := len(t.s); i >= step; i -= step {
-		h ^= h<<5 + h>>2 + uint32(t.s[i-1])
+	h := uint32(len(t.s))
+	for i := len(t.s) - 1; i >= 0; i-- {
+		h ^= h<<5 + h>>2 + uint32(t.s[i])
 	}
 	t.hash, t.hashed = h, true
 	return h
@@ -214,6 +214,17 @@ func ToInt64(f float64) int64 {
 		return int64(f)
 	}
 	return math.MinInt64
+}
+
+// ToUint64 makes an unsigned integer of f as C does on x86-64.
+func ToUint64(f float64) uint64 {
+	switch {
+	case f >= 1<<64:
+		return 0
+	case f >= 1<<63:
+		return uint64(f)
+	}
+	return uint64(ToInt64(f))
 }
 
 // AppendG appends f as %.*g does in C.

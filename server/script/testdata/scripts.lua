@@ -124,7 +124,6 @@ return #_G
 return _G[1]
 return _G[{}]
 return _G[true]
-return os
 return io
 return dofile
 return print
@@ -133,7 +132,6 @@ return require
 return module
 return loadfile
 return package
-return type(os)
 return _VERSION
 return type(_G)
 return _G == _G._G
@@ -1047,3 +1045,22 @@ local a <const> = 1
 return 5 // 2
 return 5 & 2
 return ~5
+return {8^(1/3), 27^(1/3), math.ceil(100^1.5), math.ceil(9^1.5), math.ceil(81^0.25), math.pow(8, 1/3), 10^33 == 1e33, math.exp(709.7) < math.huge}
+return {math.floor(math.log10(1e15)), math.log10(0.1) == -1, math.log10(0.0001) == -4}
+return {tostring(math.acos(1 - 1e-12)), tostring(math.asin(1 - 1e-9)), tostring(math.tan(math.pi / 2)), tostring(math.sinh(710))}
+local own = cjson.new() own.encode_number_precision(3) return {cjson.encode(3.14159), own.encode(3.14159), own.new().encode(3.14159)}
+local own = cjson.new() own.decode_max_depth(1) own.x = 1 return {own.x, cjson.decode("[[1]]"), pcall(own.decode, "[[1]]")}
+cjson.encode_number_precision(3) return cjson.new().encode(3.14159)
+--[[ a[[1]] return [[x [[y]]
+local mt = {__eq = function(l, r) return l.n == 1 end} local a, b = setmetatable({n = 1}, mt), setmetatable({n = 2}, mt) local function touch() a = a end return {a == b, b == a}
+return select("#", xpcall(error, function() end))
+local r = {} for spec in ("%#05x %#7.3X %#.0o %#5o %+.0d %+05d %-05d %05.3d %#x"):gmatch("%S+") do for _, n in ipairs{0, 255, -7} do r[#r + 1] = spec:format(n) end end return r
+return {("%-4c|"):format(0), ("%4c|"):format(0), ("%-4c|"):format(65)}
+return {type(tonumber("ffffffffffffffffffz", 16)), type(tonumber("8", 8)), tonumber("Z", 36), tonumber("12 \0x"), type(tonumber("\0 1"))}
+return {select("#", load(function() error("x") end)), type(load(function() error("x") end))}
+return {pcall(load, function() return {} end)}
+return {pcall(loadstring("local t\nt.x =\n1"))}
+return {pcall(loadstring("x =\n1\n+\n2"))}
+return {pcall(loadstring("local t = {} t.a.b,\nt.c = 1,\n2"))}
+return {pcall(loadstring("local a\nfor i = 1,\na\ndo\nend"))}
+local r = {} for level = 1, 5 do r[level] = select(2, pcall(loadstring("local level = ...\nlocal function f() error('x', level) end\nlocal function g() return f() end\nlocal function h() return g() end\nh()"), level)) end return r

@@ -398,7 +398,7 @@ func TestUsage(t *testing.T) {
 		"local -- --nosuch":             "cached: node 7000: unknown flag --nosuch\n",
 		"local -- --join a:1":           "cached: --join is not for nodes of a local cluster: they join each other\n",
 		"local -- -h":                   "cached: flags after -- are for nodes: for their help, cached -h\n",
-		"local --port 55535":            "cached: node 55536: --port: argument must be between 1 and 55535 inclusive\n",
+		"local --port 55535":            "cached: node 55536: --port: argument must be between 0 and 55535 inclusive\n",
 		"--port x":                      "cached: --port: argument couldn't be parsed into an integer (cached -h shows how)\n",
 		"--bind 0.0.0.0 --port=7000":    "cached: --bind 0.0.0.0 lets other machines reach this node: set --cluster-secret, or --protected-mode no (cached -h shows how)\n",
 		"locale":                        "cached: unexpected argument locale (cached -h shows how)\n",

@@ -31,6 +31,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"net"
@@ -51,7 +52,7 @@ const AcksPrimary = "primary"
 type Config struct {
 	Notes []Note `kong:"-"` // about how the settings were given, for the log
 
-	Port           int    `name:"port" group:"net" default:"7000" range:"1 55535" conf:"start" help:"Client port. The bus between nodes uses this port + 10000, TCP and UDP."`
+	Port           int    `name:"port" group:"net" default:"7000" range:"0 55535" conf:"start" help:"Client port. The bus between nodes uses this port + 10000, TCP and UDP. 0: a single node that serves --unixsocket only."`
 	Bind           Addrs  `name:"bind" group:"net" default:"127.0.0.1" conf:"start,words" placeholder:"ADDR,..." help:"Addresses to serve clients at; * is all of them. The bus between nodes uses the first."`
 	UnixSocket     string `name:"unixsocket" group:"net" default:"" conf:"immutable" placeholder:"PATH" help:"Listen for clients on this Unix socket too."`
 	UnixSocketPerm Perm   `name:"unixsocketperm" group:"net" default:"0" conf:"immutable" placeholder:"OCTAL" help:"Permissions of the Unix socket; 0 leaves them to the umask."`
@@ -177,11 +178,16 @@ func (c *Config) Path(name string) string {
 	return filepath.Join(c.Dir, name)
 }
 
-// ListenAddrs are the host:port addresses at which clients are served, one for each of Bind.
-func (c *Config) ListenAddrs() []string { return c.addrs(c.Port) }
+// ListenAddrs are the host:port addresses at which clients are served, one for each of Bind; none with port 0.
+func (c *Config) ListenAddrs() []string {
+	if c.Port == 0 {
+		return nil
+	}
+	return c.addrs(c.Port)
+}
 
 // BusAddrs are the host:port addresses of the node's bus, one for each of Bind.
-func (c *Config) BusAddrs() []string { return c.addrs(c.Port + BusPortOffset) }
+func (c *Config) BusAddrs() []string { return c.addrs(cmp.Or(c.Port, c.AnnouncePort) + BusPortOffset) }
 
 func (c *Config) addrs(port int) []string {
 	out := make([]string, len(c.Bind))

@@ -82,7 +82,9 @@ func TestParseErrors(t *testing.T) {
 	bad := filepath.Join(t.TempDir(), "bad.conf")
 	write(t, bad, "port 7000\n\nnosuch 1\n")
 	for _, test := range []struct{ args, want string }{
-		{"--port 0", "--port: argument must be between 1 and 55535 inclusive"},
+		{"--port 55536", "--port: argument must be between 0 and 55535 inclusive"},
+		{"--port 0", "--port 0 needs --unixsocket: clients could not connect"},
+		{"--port 0 --unixsocket s --join a:1", "--port 0 is for a single node: a node that joins a cluster needs a port"},
 		{"--port", "--port: needs a value"},
 		{"--port 70.5", "--port: argument couldn't be parsed into an integer"},
 		{"--hold 11m", "--hold: argument must be between 0s and 10m inclusive"},

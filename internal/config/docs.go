@@ -27,6 +27,7 @@ The command line wins over the environment, and the environment over the file. `
 The column "CONFIG SET" says [where a change at run time applies](#changes-at-run-time).
 
 The file may be a redis.conf. Its name may also come first, as in ` + "`cached /etc/redis/redis.conf --port 7001`" + `. A node refuses it only if it asks for protection that a node can't give, such as ` + "`appendonly yes`" + ` or ` + "`tls-port`" + `, or if a name is misspelt.
+It may come from Redis up to 8.8 or Valkey up to 9.1, also after ` + "`CONFIG REWRITE`" + `. A line ` + "`user default`" + ` must give that user all permissions, and no other password than ` + "`requirepass`" + `.
 A comment stands on a line of its own. If a setting is there twice, the last line counts; ` + "`join`, `save` and `client-output-buffer-limit`" + ` add up, and so does ` + "`--bind`" + ` on
 the command line. ` + "`include FILE`" + ` reads another file in its place.
 
@@ -64,6 +65,8 @@ else with it. The log lists those that are set.
 | why | settings |
 |---|---|
 `
+	docsNewer = "\nA file may also have these settings of Redis 7.4 and later, and of Valkey. They have no effect, and `CONFIG GET` does not show them: %s.\n\n" +
+		"In a file, a value that only other servers have becomes the nearest one, with a warning if clients can notice: `databases 50` is 16, and `allkeys-lrm` is `allkeys-lru`.\n"
 )
 
 // GenerateDocs writes docs/settings.md: every setting by group, in the order of the help.
@@ -101,6 +104,7 @@ func GenerateDocs(w io.Writer) error {
 			row = nil
 		}
 	}
+	fmt.Fprintf(b, docsNewer, code(newerIgnored...))
 	return b.Flush()
 }
 

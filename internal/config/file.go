@@ -1,9 +1,11 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -19,8 +21,8 @@ const (
 // Line is one setting of a config file.
 type Line struct {
 	Number int    // in the file, from 1
-	Name   string // of the setting, lower case, or include
-	Value  string // its arguments with single blanks between
+	Name   string // of the setting, lower case; or include, user, or one of newerIgnored
+	Value  string // its arguments with single blanks between; of a user, the hashes of its passwords
 }
 
 // include is the name of a line that has another file read in its place.
@@ -29,7 +31,6 @@ const include = "include"
 // refused are the lines of a redis.conf that are no settings, and that a node can't do. Each protects something, so the
 // node does not start without them.
 var refused = map[string]string{
-	"user":           "there are no users but default, whose password is requirepass",
 	"rename-command": "commands can't be renamed or removed",
 	"sentinel":       "this is no sentinel: nodes watch each other",
 }
@@ -100,8 +101,14 @@ func parseLine(row string, suggest bool) (l Line, warning string, err error) {
 	}
 	name := strings.ToLower(words[0].text)
 	value := joinWords(words[1:])
+	name = cmp.Or(newerNames[name], name)
 	s := lookup(name)
 	switch {
+	case name == userLine && len(words) > 1:
+		hashes, err := parseUser(words[1:])
+		return Line{Name: name, Value: strings.Join(hashes, " ")}, "", err
+	case s == nil && len(words) > 1 && slices.Contains(newerIgnored, name):
+		return Line{Name: name}, ignoredWarning(name, value), nil
 	case refused[name] != "" && len(words) > 1:
 		return l, "", fmt.Errorf("%s: %s", name, refused[name])
 	case s == nil && len(words) > 1 && name == include:
@@ -120,13 +127,14 @@ func parseLine(row string, suggest bool) (l Line, warning string, err error) {
 		return l, "", fmt.Errorf("%s has no value", s.name)
 	}
 	doubt := s.doubt(words[1:], value)
+	value, differs := nearestValue(s, value)
 	if err := s.check(value); err != nil {
 		if doubt != "" {
 			return l, "", fmt.Errorf("%s: %w (%s)", s.name, err, doubt)
 		}
 		return l, "", fmt.Errorf("%s: %w", s.name, err)
 	}
-	if doubt != "" {
+	if doubt = cmp.Or(doubt, differs); doubt != "" {
 		doubt = s.name + ": " + doubt
 	}
 	return Line{Name: s.name, Value: value}, doubt, nil

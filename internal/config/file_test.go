@@ -3,6 +3,7 @@ package config
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -76,6 +77,7 @@ func FuzzParseFile(f *testing.F) {
 		"", "port 7000\n", "bind 127.0.0.1 ::1\nsave \"\"", "zone \"\\x41\\n\\", "zone 'a\\'b'", "client-output-buffer-limit normal 1mb 0 0 pubsub 1 2 3",
 		"# x\n\tmaxmemory 1gb\r\n", "hold 1h\nnode-timeout 1s", "\x00 \xff", "timeout 1m",
 		"\xff\xfep\x00o\x00r\x00t\x00 \x007\x00", "include a*.conf", "prot=1", "dir /data # x", "save 900 1",
+		"user default on >p ~* &* +@all", "databases 50\nprimaryauth x\nlookahead 1\nnotify-keyspace-events KEo",
 	} {
 		f.Add(seed)
 	}
@@ -88,7 +90,7 @@ func FuzzParseFile(f *testing.F) {
 			t.Errorf("an error without its line: %v", err)
 		}
 		for _, l := range lines {
-			if l.Name == include {
+			if l.Name == include || l.Name == userLine || slices.Contains(newerIgnored, l.Name) {
 				continue
 			}
 			s := lookup(l.Name)

@@ -79,7 +79,9 @@ func (r *fileReader) read(path string, depth int) error {
 			if l.Name == "bind" {
 				r.notes = append(r.notes, Note{slog.LevelInfo, fmt.Sprintf("%s: line %d: bind replaces the addresses of an earlier line", path, l.Number)})
 			}
-			l.Value = lookup(l.Name).combine(had, l.Value, false)
+			if s := lookup(l.Name); s != nil {
+				l.Value = s.combine(had, l.Value, false)
+			}
 		}
 		r.values[l.Name] = l.Value
 	}

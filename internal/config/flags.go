@@ -74,6 +74,12 @@ func Parse(args []string, description, version string, stdout io.Writer) (c Conf
 		err = cli.readSecrets()
 	}
 	if err == nil {
+		err = checkUserPassword(strings.Fields(given.values[userLine]), given.filePassword, cli.RequirePass)
+	}
+	if err == nil {
+		err = cli.settleSocketOnly()
+	}
+	if err == nil {
 		err = cli.Check()
 	}
 	if err != nil {
@@ -114,6 +120,8 @@ var mapper = kong.MapperFunc(func(ctx *kong.DecodeContext, target reflect.Value)
 type sources struct {
 	values map[string]string
 	notes  []Note
+
+	filePassword string // the requirepass of the file, even if something overrides it
 }
 
 // readSources reads the environment, and the file that it or the command line names.
@@ -129,14 +137,15 @@ func readSources(args []string) (*sources, error) {
 		}
 	}
 	if path == "" {
-		return &sources{values, notes}, nil
+		return &sources{values: values, notes: notes}, nil
 	}
 	file, more, err := readFile(path)
 	if err != nil {
 		return new(sources), err
 	}
+	password := file["requirepass"]
 	maps.Copy(file, values)
-	return &sources{file, append(notes, more...)}, nil
+	return &sources{file, append(notes, more...), password}, nil
 }
 
 // names are the settings that have been given anywhere.

@@ -34,6 +34,11 @@ func (c *Config) idleNotes(names []string) (notes []Note) {
 			list = append(list, s.name)
 		}
 	}
+	for _, name := range newerIgnored {
+		if slices.Contains(names, name) {
+			list = append(list, name)
+		}
+	}
 	if len(list) > 0 {
 		notes = append(notes, Note{slog.LevelInfo, "settings of Redis that have no effect here: " + strings.Join(list, ", ")})
 	}

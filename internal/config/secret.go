@@ -29,22 +29,34 @@ type secretFile struct {
 // readSecrets reads the secrets that stand in files.
 func (c *Config) readSecrets() error {
 	for _, f := range c.secretFiles() {
-		if f.path == "" {
-			continue
+		name := f.name
+		if f.path != "" {
+			if *f.secret != "" {
+				return fmt.Errorf("--%s and --%s-file are both set: choose one", f.name, f.name)
+			}
+			text, err := ReadSecret(f.path)
+			if err != nil {
+				return fmt.Errorf("--%s-file: %w", f.name, err)
+			}
+			*f.secret, name = text, name+"-file"
 		}
-		if *f.secret != "" {
-			return fmt.Errorf("--%s and --%s-file are both set: choose one", f.name, f.name)
+		if why := invisiblePart(*f.secret); why != "" {
+			c.Notes = append(c.Notes, Note{slog.LevelWarn, name + ": the secret " + why})
 		}
-		text, err := ReadSecret(f.path)
-		if err != nil {
-			return fmt.Errorf("--%s-file: %w", f.name, err)
-		}
-		if strings.HasPrefix(text, byteOrderMark) { // nodes of the released version have it in their secret, and must understand this one
-			c.Notes = append(c.Notes, Note{slog.LevelWarn, f.name + "-file: the secret begins with a byte-order mark, which nobody can type: save the file without it"})
-		}
-		*f.secret = text
 	}
 	return nil
+}
+
+// invisiblePart describes a character at either end of a secret that people do not see, or returns "". The character
+// stays in the secret, because nodes of released versions and their clients use it.
+func invisiblePart(secret string) string {
+	switch {
+	case strings.HasPrefix(secret, byteOrderMark):
+		return "begins with a byte-order mark, which nobody can type: save the file without it"
+	case strings.TrimSpace(secret) != secret:
+		return "begins or ends with white space, which is part of it: remove that unless it is intended"
+	}
+	return ""
 }
 
 // ReadSecret is the one line that the file at path holds, without its end.

@@ -1,0 +1,98 @@
+package config
+
+import (
+	"slices"
+	"strings"
+)
+
+// A config file may come from a Redis newer than 7.2, or from Valkey. Their settings are translated while the file is
+// read. They do not become flags, and CONFIG GET does not show them.
+
+// newerNames maps the names that these servers use for a setting to its name here.
+var newerNames = map[string]string{
+	"aof-rewrite-cpulist":               "aof_rewrite_cpulist",
+	"bgsave-cpulist":                    "bgsave_cpulist",
+	"bio-cpulist":                       "bio_cpulist",
+	"server-cpulist":                    "server_cpulist",
+	"primaryauth":                       "masterauth",
+	"primaryuser":                       "masteruser",
+	"commandlog-execution-slower-than":  "slowlog-log-slower-than",
+	"commandlog-slow-execution-max-len": "slowlog-max-len",
+}
+
+// newerIgnored are the settings of Redis 7.4 to 8.8 and of Valkey up to 9.1 that have no effect, whatever their value.
+var newerIgnored = strings.Fields(`
+	active-defrag-cycle-us aof-load-corrupt-tail-max-size array-slice-size array-sparse-kmax array-sparse-kmin
+	availability-zone cluster-announce-client-ipv4 cluster-announce-client-ipv6 cluster-announce-client-port
+	cluster-announce-client-tls-port cluster-blacklist-ttl cluster-compatibility-sample-ratio
+	cluster-config-save-behavior cluster-databases cluster-manual-failover-timeout cluster-message-gossip-perc
+	cluster-slot-migration-handoff-max-lag-bytes cluster-slot-migration-log-max-len
+	cluster-slot-migration-max-archived-tasks cluster-slot-migration-sync-buffer-drain-timeout
+	cluster-slot-migration-write-pause-timeout commandlog-large-reply-max-len commandlog-large-request-max-len
+	commandlog-reply-larger-than commandlog-request-larger-than debug-context dual-channel-replication-enabled
+	enable-debug-assert events-per-io-thread extended-redis-compatibility hash-seed hide-user-data-from-log import-mode
+	io-threads-always-active key-memory-histograms lazyexpire-nested-arbitrary-keys log-timestamp-format lookahead
+	lua-enable-deprecated-api lua-enable-insecure-api max-new-connections-per-cycle max-new-tls-connections-per-cycle
+	min-io-threads-avoid-copy-reply min-string-size-avoid-copy-reply min-string-size-avoid-copy-reply-threaded mptcp
+	prefetch-batch-max-size rdb-version-check rdma-bind rdma-completion-vector rdma-port rdma-rx-size repl-mptcp
+	repl-rdb-channel replica-full-sync-buffer-limit slot-migration-max-failover-repl-bytes slowlog-entry-max-argc
+	slowlog-entry-max-string-len stream-idmp-duration stream-idmp-maxsize tls-auth-clients-user
+	tls-auto-reload-interval unixsocketgroup vset-force-single-threaded-execution`)
+
+// newerEventLetters are the classes of notify-keyspace-events that Redis 8 has added.
+const newerEventLetters = "aocSTIV"
+
+// ignoredWarning says what somebody who relies on a line of newerIgnored must know; "" for most lines.
+func ignoredWarning(name, value string) string {
+	switch {
+	case name == "hide-user-data-from-log" && strings.EqualFold(value, "yes"):
+		return name + " has no effect: the log may show a request that crashed the node, and what scripts log"
+	case name == "unixsocketgroup" && value != "":
+		return name + " has no effect: the socket gets the group of the process"
+	case name == "availability-zone" && value != "":
+		return name + " has no effect: see zone"
+	}
+	return ""
+}
+
+// nearestValue replaces a value that only other servers take by the nearest one that a node has. The warning is empty
+// unless clients can notice the difference.
+func nearestValue(s *setting, value string) (nearest, warning string) {
+	words := strings.Fields(strings.ToLower(value))
+	has := func(some ...string) bool {
+		return slices.ContainsFunc(words, func(w string) bool { return slices.Contains(some, w) })
+	}
+	switch s.name {
+	case "databases":
+		if n, err := parseInt(value); err == nil && n > s.max {
+			return s.deflt, "a node has " + s.deflt + " databases, and SELECT refuses the others"
+		}
+	case "io-threads":
+		if n, err := parseInt(value); err == nil && n > s.max {
+			return s.deflt, ""
+		}
+	case "maxmemory-policy":
+		if len(words) == 1 && has("allkeys-lrm", "volatile-lrm") {
+			nearest = strings.TrimSuffix(words[0], "lrm") + "lru"
+			return nearest, "a node uses " + nearest + " instead"
+		}
+	case "notify-keyspace-events":
+		if strings.ContainsAny(value, newerEventLetters) {
+			letters := slices.DeleteFunc([]byte(value), func(c byte) bool { return strings.IndexByte(newerEventLetters, c) >= 0 })
+			return string(letters), "the classes of Redis 8 (" + newerEventLetters + ") are not published"
+		}
+	}
+	if has(newerWords[s.name]...) {
+		return s.deflt, ""
+	}
+	return value, ""
+}
+
+// newerWords are the words in values of other servers that stand for the default here.
+var newerWords = map[string][]string{
+	"cluster-slot-stats-enabled": {"no", "cpu", "net", "mem"},
+	"log-format":                 {"legacy", "logfmt"},
+	"repl-diskless-load":         {"flushdb", "flush-before-load"},
+	"shutdown-on-sigint":         {"safe", "failover"},
+	"shutdown-on-sigterm":        {"safe", "failover"},
+}

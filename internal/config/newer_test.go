@@ -1,0 +1,130 @@
+package config
+
+import (
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func parseText(t *testing.T, text string, args ...string) (Config, error) {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "node.conf")
+	write(t, path, text)
+	c, _, err := Parse(append([]string{path}, args...), "", "", io.Discard)
+	return c, err
+}
+
+func warnings(c *Config) string {
+	var text strings.Builder
+	for _, n := range c.Notes {
+		if n.Level == slog.LevelWarn {
+			fmt.Fprintln(&text, n.Text)
+		}
+	}
+	return text.String()
+}
+
+// TestUserLine: the line that CONFIG REWRITE appends is accepted, unless it protects more than the node does.
+func TestUserLine(t *testing.T) {
+	withHash := "user default on sanitize-payload #" + passwordHash("s3cret") + " ~* &* +@all\n"
+	for _, tc := range []struct {
+		text string
+		args []string
+		want error
+	}{
+		{"user default on nopass ~* +@all", nil, nil},
+		{"user default on nopass ~* &* +@all", nil, nil},
+		{"user default on nopass sanitize-payload ~* &* alldbs +@all", nil, nil},
+		{"requirepass s3cret\n" + withHash, nil, nil},
+		{withHash + "requirepass s3cret", nil, nil},
+		{"requirepass s3cret\nuser default on >s3cret allkeys allchannels allcommands", nil, nil},
+		{"requirepass s3cret\n" + withHash, []string{"--requirepass", "newer"}, nil},
+		{withHash, []string{"--requirepass", "s3cret"}, nil},
+
+		{withHash, nil, errUserPass},
+		{"requirepass revoked\n" + withHash, nil, errUserPass},
+		{"requirepass s3cret\n" + withHash, []string{"--requirepass="}, errUserPass},
+		{"user default on >s3cret ~* &* +@all", nil, errUserPass},
+		{"user worker on nopass ~* &* +@all", nil, errOtherUser},
+		{"user default off nopass ~* &* +@all", nil, errUserRules},
+		{"user default on ~* &* +@all", nil, errUserRules},
+		{"user default on nopass ~app:* &* +@all", nil, errUserRules},
+		{"user default on nopass ~* resetchannels +@all", nil, errUserRules},
+		{"user default on nopass ~* &* +@all -flushall", nil, errUserRules},
+		{"user default on nopass ~* &* db=0 +@all", nil, errUserRules},
+		{"user default on nopass ~* &*", nil, errUserRules},
+	} {
+		_, err := parseText(t, tc.text, tc.args...)
+		if (err == nil) != (tc.want == nil) || err != nil && (!strings.HasSuffix(err.Error(), tc.want.Error()) || strings.Contains(err.Error(), "s3cret")) {
+			t.Errorf("%q %q: %v, want %v", tc.text, tc.args, err, tc.want)
+		}
+	}
+}
+
+// TestNewerSettings: names and values of newer servers are translated, with a warning where clients can notice.
+func TestNewerSettings(t *testing.T) {
+	for _, tc := range []struct{ line, name, value, warning string }{
+		{"server-cpulist 0", "server_cpulist", "0", ""},
+		{"primaryauth s3cret", "masterauth", masked, ""},
+		{"commandlog-execution-slower-than 5", "slowlog-log-slower-than", "5", ""},
+		{"lookahead 16\nlookahead 8", "port", "7000", ""},
+		{"log-format legacy", "log-format", "text", ""},
+		{`cluster-slot-stats-enabled "cpu net"`, "cluster-slot-stats-enabled", "yes", ""},
+		{"shutdown-on-sigterm nosave failover", "shutdown-on-sigterm", "default", ""},
+		{"databases 50", "databases", "16", "16 databases"},
+		{"maxmemory-policy allkeys-lrm", "maxmemory-policy", "allkeys-lru", "allkeys-lru instead"},
+		{"notify-keyspace-events xocE", "notify-keyspace-events", "xE", "not published"},
+		{"hide-user-data-from-log yes", "port", "7000", "has no effect"},
+	} {
+		c, err := parseText(t, tc.line)
+		if err != nil {
+			t.Errorf("%s: %v", tc.line, err)
+			continue
+		}
+		s, warned := lookup(tc.name), warnings(&c)
+		if got := s.show(s.of(&c)); got != tc.value || !strings.Contains(warned, tc.warning) || tc.warning == "" && warned != "" {
+			t.Errorf("%s: %s is %q, warnings %q", tc.line, tc.name, got, warned)
+		}
+	}
+	for name, ours := range newerNames {
+		if lookup(name) != nil || lookup(ours) == nil {
+			t.Errorf("%s is a setting, or %s is none", name, ours)
+		}
+	}
+	if i := slices.IndexFunc(newerIgnored, func(name string) bool { return lookup(name) != nil }); i >= 0 {
+		t.Errorf("%s is a setting", newerIgnored[i])
+	}
+}
+
+// TestSocketOnly: with port 0, no TCP port gives access to the keys.
+func TestSocketOnly(t *testing.T) {
+	c, err := parseText(t, "port 0\nbind *\nunixsocket /run/cache.sock")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(c.ListenAddrs()) > 0 || c.ShardPortFor(nil) != 0 || c.ClusterSecret == "" || c.Open() {
+		t.Errorf("clients at %v, shard port %s, open %v", c.ListenAddrs(), c.ShardPort, c.Open())
+	}
+	if want := fmt.Sprint("127.0.0.1:", c.AnnouncePort+BusPortOffset); !slices.Equal(c.BusAddrs(), []string{want}) {
+		t.Errorf("the bus is at %v, and is advertised at %s", c.BusAddrs(), want)
+	}
+}
+
+// TestSecretWithWhiteSpace: the white space stays in the secret, as in released versions, and the log says so.
+func TestSecretWithWhiteSpace(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "secret")
+	if err := os.WriteFile(file, []byte("s3cret \r\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv(variable("cluster-secret"), "\ts3cret")
+	c := parse(t, "--requirepass-file", file)
+	warned := warnings(&c)
+	if c.RequirePass != "s3cret " || strings.Count(warned, "white space") != 2 || strings.Contains(warned, "s3cret") {
+		t.Errorf("%q, %q", c.RequirePass, warned)
+	}
+}

@@ -1,0 +1,53 @@
+package config
+
+import (
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"net"
+)
+
+// With port 0, as in Redis, clients reach the node through its Unix socket only, whose permissions say who may. Such a
+// node is a cluster of its own. It still needs a bus, which must not become a way around those permissions: so the bus
+// listens on a free port of loopback, and has a secret that nobody knows.
+
+// freePortTries bounds the search for a port that is free for both TCP and UDP.
+const freePortTries = 20
+
+// settleSocketOnly derives the other settings of a node with port 0.
+func (c *Config) settleSocketOnly() error {
+	switch {
+	case c.Port != 0:
+		return nil
+	case c.UnixSocket == "":
+		return errors.New("--port 0 needs --unixsocket: clients could not connect")
+	case len(c.Join) > 0:
+		return errors.New("--port 0 is for a single node: a node that joins a cluster needs a port")
+	}
+	busPort, err := freeLoopbackPort()
+	if err != nil {
+		return fmt.Errorf("--port 0: a port for the bus: %w", err)
+	}
+	c.Bind, c.AnnounceIP, c.AnnouncePort, c.ShardPort = Addrs{"127.0.0.1"}, "", busPort-BusPortOffset, shardPortNone
+	c.ClusterSecret = rand.Text()
+	return nil
+}
+
+// freeLoopbackPort finds a port above BusPortOffset that is free for TCP and UDP.
+func freeLoopbackPort() (int, error) {
+	for range freePortTries {
+		tcp, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+		if err != nil {
+			return 0, err
+		}
+		addr, _ := tcp.Addr().(*net.TCPAddr)
+		udp, err := net.ListenPacket("udp", addr.String())
+		if err == nil {
+			err = udp.Close()
+		}
+		if errors.Join(err, tcp.Close()) == nil && addr.Port > BusPortOffset {
+			return addr.Port, nil
+		}
+	}
+	return 0, errors.New("none is free")
+}

@@ -43,36 +43,37 @@ func isLater(steps []Step) bool { return len(steps) == 1 && len(steps[0].Slots) 
 
 // run is a transaction at its home.
 type run struct {
-	id      ID
-	request writeid.ID
-	work    Work
-	home    uint16
-	term    uint64   // of that slot
-	slots   []uint16 // ascending
-	got     few[uint16, Place]
-	highest int                   // of the slots that it has, or -1
-	asked   few[uint16, struct{}] // reservations under way
-	at      int                   // the slots before this place are there, or under way
-	tries   int
-	stopped bool             // it begins again at the next reminder
-	unasked bool             // see Forsake
-	last    few[uint16, int] // number of the last command that needs a slot
-	first   int              // of the first command under way
-	batch   []Step
-	sent    []bool
-	results [][]byte // of them; nil = none yet
-	left    int      // so many have none
-	thinks  bool     // the work has said Later
-	writes  bool     // a command may have changed something
-	saved   bool
-	reply   []byte
-	checks  *few[uint16, struct{}] // slots that have not said yet that what was read is safe
-	next    time.Duration
-	ahead   ahead
-	aside   aside
-	held    time.Duration // when the owners were last told that it goes on
-	ran     time.Duration // when the work of this attempt began
-	alive   time.Duration // when its script last did something, or it heard that it waits for one; 0 = never
+	id       ID
+	request  writeid.ID
+	work     Work
+	home     uint16
+	term     uint64   // of that slot
+	slots    []uint16 // ascending
+	got      few[uint16, Place]
+	highest  int                   // of the slots that it has, or -1
+	asked    few[uint16, struct{}] // reservations under way
+	at       int                   // the slots before this place are there, or under way
+	tries    int
+	declared int              // so many slots were known in advance
+	stopped  bool             // it begins again at the next reminder
+	unasked  bool             // see Forsake
+	last     few[uint16, int] // number of the last command that needs a slot
+	first    int              // of the first command under way
+	batch    []Step
+	sent     []bool
+	results  [][]byte // of them; nil = none yet
+	left     int      // so many have none
+	thinks   bool     // the work has said Later
+	writes   bool     // a command may have changed something
+	saved    bool
+	reply    []byte
+	checks   *few[uint16, struct{}] // slots that have not said yet that what was read is safe
+	next     time.Duration
+	ahead    ahead
+	aside    aside
+	held     time.Duration // when the owners were last told that it goes on
+	ran      time.Duration // when the work of this attempt began
+	alive    time.Duration // when its script last did something, or it heard that it waits for one; 0 = never
 
 	room struct { // for the lists of a transaction over two slots
 		slots [4]uint16
@@ -82,9 +83,6 @@ type run struct {
 		sent  [2]bool
 	}
 }
-
-// allAfter is after how many attempts a transaction reserves all slots, because it has found new ones each time.
-const allAfter = 8
 
 // Begin runs a transaction of which this node is the home. Each request needs an id, which its repeats have as well. One that
 // is running already goes on. Begin answers false before Allow.
@@ -101,6 +99,9 @@ func (n *Node) Begin(request writeid.ID, work Work) bool {
 	r.slots = append(r.room.slots[:0], work.Slots()...)
 	slices.Sort(r.slots)
 	r.slots = slices.Compact(r.slots)
+	if r.declared = len(r.slots); n.expectsConflict(r) {
+		r.tries = 1
+	}
 	r.got.list, r.asked.list, r.last.list, r.sent = r.room.got[:0], r.room.asked[:0], r.room.last[:0], r.room.sent[:0]
 	n.begin(r)
 	n.work()
@@ -192,10 +193,7 @@ func (n *Node) giveBack(r *run) {
 // retry begins a new attempt: at once, or when the map may have changed.
 func (n *Node) retry(r *run, later bool) {
 	n.giveBack(r)
-	if r.tries++; r.tries == allAfter && n.opt.Every != nil {
-		r.slots = slices.Sorted(slices.Values(n.opt.Every))
-	}
-	if !later {
+	if r.tries++; !later {
 		n.begin(r)
 		return
 	}
@@ -386,7 +384,7 @@ func (n *Node) hear(r *run, m *Message) {
 		}
 		n.goOn(r)
 	case Taken:
-		n.retry(r, r.tries > 1) // at first, to wait for it
+		n.conflict(r)
 	case Moved, Gone:
 		n.retry(r, true)
 	case Answered:

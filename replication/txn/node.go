@@ -49,8 +49,8 @@ type Options struct {
 	Origin      uint64 // see ID
 	NodeTimeout time.Duration
 	Store       Store
-	Every       []uint16 // all slots, for transactions that find no other way
-	Scripts     Scripts  // nil = nobody is told of scripts
+	RetrySlot   uint16  // the lowest slot: see conflict
+	Scripts     Scripts // nil = nobody is told of scripts
 	// HoldsList reports whether all nodes understand a Hold that lists slots; nil = they do not. It is asked wherever Node.Holds is called.
 	HoldsList func() bool
 	// Idle, where it is not nil, lets the Node forget slots in which nothing goes on. It answers whether this node is primary of

@@ -185,7 +185,7 @@ func (s *sim) start(n *simNode) {
 		n.copies[slot] = newCopy()
 	}
 	origin := uint64(slices.Index(s.nodes, n)+1)<<32 | n.life
-	opt := Options{Self: n.id, Origin: origin, NodeTimeout: simTimeout, Store: n, Every: s.slots}
+	opt := Options{Self: n.id, Origin: origin, NodeTimeout: simTimeout, Store: n, RetrySlot: s.slots[0]}
 	if n.born = map[uint16]uint64{}; (origin>>32+n.life)%4 != 0 { // most forget idle slots, as a server does
 		opt.Idle = func(slot uint16) (born uint64, ok bool) {
 			born, ok = n.born[slot]

@@ -27,6 +27,7 @@ func (s *Server) newTogether() *together.Node {
 		Self: s.opt.Self.ID, NodeTimeout: s.copies.Options().NodeTimeout, Context: s.ctx, Go: s.wg.Go, Logger: s.log,
 		Keyspace: s.opt.Keyspace, Table: s.opt.Table, Commands: (*node)(s), Watcher: s.copies, Stats: s.usage.Commands.NewLoop(), Log: s.copies.Log(),
 		Leased: s.leased, Newest: s.opt.Cluster.Map, Level: s.level, Hold: func() time.Duration { return s.settings.Load().Hold }, Dial: together.Dialer(dial), WakeAll: s.serving.WakeAll,
+		Healthy:   s.primariesServe,
 		BusyAfter: func() int64 { return s.settings.Load().BusyAfter },
 		Waiters:   func() *command.Waiters { return s.owner.Waiters },
 		Scripts:   func() *scripts.Node { return s.owner.Scripts }, Relief: s.memory.Relieved, CatchUp: s.catchUp,
@@ -36,6 +37,18 @@ func (s *Server) newTogether() *together.Node {
 		},
 		ErrPanicked: errPanicked, Panicked: func(c *command.Ctx, by request.ID) { s.panickedOver(nil, c, by) },
 	})
+}
+
+// primariesServe reports whether every slot has a primary that has a lease, and to which this node has a link.
+func (s *Server) primariesServe() bool {
+	m, view, served := s.opt.Cluster.Map(), s.opt.Cluster.View(), 0
+	for i, count := range m.Counts() {
+		id := m.Nodes[i].ID
+		if view.Nodes[id].State.Serving() && (id == s.opt.Self.ID || s.links.Peer(id).Links.Load() > 0) {
+			served += count.Primaries
+		}
+	}
+	return served == ring.Slots
 }
 
 // AcceptTogether takes over a connection that a peer has opened for messages about transactions (bus kind 'T', handshake done).

@@ -77,6 +77,7 @@ func (w *Work) Begin() {
 	if w.running == nil {
 		w.running = w.m.Scripts.Begin(w.called())
 	}
+	w.running.Pause() // until Next: a later attempt first waits for its slots
 	w.running.Attempt(&r.stopper)
 	w.m.Go(r.do)
 }
@@ -94,7 +95,10 @@ func (w *Work) End() {
 }
 
 // Next implements txn.Work.
-func (w *Work) Next(results [][]byte) []txn.Step { return w.run.next(results) }
+func (w *Work) Next(results [][]byte) []txn.Step {
+	w.running.Resume()
+	return w.run.next(results)
+}
 
 // Reply implements txn.Work.
 func (w *Work) Reply() (reply []byte, undo bool) { return w.run.reply, w.run.undo }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/replication/txn"
@@ -57,6 +59,26 @@ func TestScriptEndsWithItsNode(t *testing.T) {
 	if reply, undo := w.Reply(); !undo {
 		t.Errorf("the script is not undone, and answers %q", reply)
 	}
+}
+
+// TestLockWaitIsNotRunTime: the time limit of a script counts what all attempts have run, but not their wait for locks.
+func TestLockWaitIsNotRunTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		table := command.NewTable()
+		m := &Maker{Works: &across.Maker{Table: table}, Scripts: scripts.New(scripts.Options{}), Go: func(func()) {}}
+		args := [][]byte{[]byte("EVAL"), []byte("return 1"), []byte("0")}
+		w := m.New(table.Lookup(args), args, 0, 2, []uint16{0})
+		for attempt, killed := range []bool{false, true} {
+			w.Begin()
+			<-time.After(time.Hour)
+			w.Next(nil)
+			<-time.After(40 * time.Second)
+			if err := w.running.Killed(); (err != nil) != killed {
+				t.Errorf("attempt %d: %v", attempt+1, err)
+			}
+		}
+		m.Scripts.End(w.running)
+	})
 }
 
 // TestKilledAtItsEnd kills a script too late to stop it. It is taken back, so its result is no reply.

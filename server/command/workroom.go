@@ -7,7 +7,7 @@ import (
 )
 
 // Workroom is the memory that the commands of a node share for their work: copies of what they read, tables, and results
-// that grow. If it is used up, a command waits for its turn, for a limited time.
+// that grow. If it is used up, a command waits for its turn, as long as the line moves.
 //
 // There can be no deadlock, because a run that waits holds no memory of the Workroom, and no lock. If a run needs more in
 // the middle of its work and there is no more, it gives everything back, waits for twice as much, and begins again. A run
@@ -19,6 +19,7 @@ type Workroom struct {
 		sync.Mutex // leaf
 		taken      int64
 		line       []*roomWait
+		moved      time.Time // when a waiting run last got its memory
 	}
 }
 
@@ -72,10 +73,19 @@ func (w *Workroom) take(n int64) bool {
 	w.mu.Unlock()
 	late := time.NewTimer(w.patience())
 	defer late.Stop()
-	select {
-	case <-me.ready:
-		return true
-	case <-late.C:
+	for {
+		select {
+		case <-me.ready:
+			return true
+		case <-late.C:
+		}
+		w.mu.Lock()
+		left := w.patience() - time.Since(w.mu.moved)
+		w.mu.Unlock()
+		if left <= 0 {
+			break
+		}
+		late.Reset(left)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -101,6 +111,7 @@ func (w *Workroom) serve() {
 	n := 0
 	for ; n < len(w.mu.line) && w.fits(w.mu.line[n].n, 0); n++ {
 		w.mu.taken += w.mu.line[n].n
+		w.mu.moved = time.Now()
 		close(w.mu.line[n].ready)
 	}
 	w.mu.line = slices.Delete(w.mu.line, 0, n)

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -33,6 +34,25 @@ func TestWorkroom(t *testing.T) {
 	if n, waiting := w.Taken(); n != 0 || waiting != 0 {
 		t.Fatalf("%d bytes are taken, %d wait", n, waiting)
 	}
+}
+
+// TestWorkroomLineThatMoves: the last of a line waits for longer than its patience, because those before it are served.
+func TestWorkroomLineThatMoves(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := testWorkroom(100, time.Second)
+		var wg sync.WaitGroup
+		for range 5 {
+			wg.Go(func() {
+				if !w.take(100) {
+					t.Error("it waited in vain")
+					return
+				}
+				<-time.After(600 * time.Millisecond)
+				w.Give(100)
+			})
+		}
+		wg.Wait()
+	})
 }
 
 // TestConcurrentWorkroomKeepsItsOrder has a large need wait before small ones: they do not pass it by for ever.

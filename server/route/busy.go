@@ -45,24 +45,6 @@ func (l *Loop) rowOf(raw []byte) *command.Row {
 	return nil
 }
 
-// afterScript is how long a request may at least wait for its turn when a script has ended.
-const afterScript = time.Second
-
-// Overdue reports whether a held request has waited in vain. A script puts off its deadline, and so does work on a very large collection. cover is nil unless it is about all keys.
-func (l *Loop) Overdue(raw []byte, cover *ring.SlotSet, deadline *time.Duration, now time.Duration) bool {
-	if h := l.holder(raw, cover); h != txn.Brief && l.view.Leased {
-		if h.IsBusy() {
-			l.busyAt = now
-		}
-		*deadline = max(*deadline, now+afterScript)
-		return h.IsBusy()
-	}
-	if until := l.txns.AtWork() + l.view.Settings.Hold; now >= *deadline && now < until && l.view.Leased && l.taken(l.wants(raw, cover)) {
-		*deadline = until
-	}
-	return now >= *deadline && !l.MakesRoom(raw, now)
-}
-
 // stillBusy is for how long after a BUSY the next requests get theirs at once: they are the rest of a pipeline. Others wait for a tick, because
 // the news that a script has ended may be on its way.
 const stillBusy = 10 * time.Millisecond

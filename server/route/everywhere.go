@@ -137,9 +137,9 @@ func (g *gather) goOn() {
 	if n := rest.Len(); g.fewest == 0 || n < g.fewest {
 		fewer = true
 		g.fewest, g.until = n, l.view.HoldFor(l.ev.Mono(), 0)
-	} else if l.ev.Mono() >= g.until {
+	} else if now := l.ev.Mono(); now >= g.until && l.overdue(g.raw, rest, 0, &g.until, now) {
 		w := resp.Writer{}
-		w.Error(l.DownError(g.raw))
+		w.Error(l.downError(g.raw, rest))
 		g.finish(w.B)
 		return
 	}

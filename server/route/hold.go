@@ -160,7 +160,7 @@ func (l *Loop) RetryHeld() {
 		case who == Absent: // the client has gone meanwhile
 			l.links.Settled(h.to, h.id)
 			h.to.(client).Withdrawn(h.tag)
-		case who == Awaited || !l.dispatchHeld(&r):
+		case who == Awaited || !l.dispatchHeld(&r, &h.deadline):
 			l.keep(h)
 			keep = append(append(keep, l.held.drain()...), *h) // a read that it has found unfinished may have been held, and came before it
 		case !r.Sent:
@@ -183,37 +183,17 @@ type missedCancel struct {
 	why request.Ending
 }
 
-// dispatchHeld tries a held request, and reports whether it need not be held any longer.
-func (l *Loop) dispatchHeld(r *request.Request) bool {
+// dispatchHeld tries a held request, and reports whether it need not be held any longer. One that waits for capacity
+// or for earlier replies has no deadline meanwhile, as in a session.
+func (l *Loop) dispatchHeld(r *request.Request, deadline *time.Duration) bool {
 	v := l.Dispatch(r)
+	if v == request.LinkFull || v == request.MustDrain {
+		*deadline = max(*deadline, l.ev.Mono()+max(l.view.Settings.Hold, afterScript))
+	}
 	if c, ok := r.To.(client); ok && v == request.MustDrain {
 		c.WakeAtReply()
 	}
 	return v == request.Finished
-}
-
-// ExpireHeld answers the held requests whose wait has been too long.
-func (l *Loop) ExpireHeld(now time.Duration) {
-	var over []held
-	list := l.held.drain()
-	keep := list[:0]
-	for _, h := range list {
-		if now >= h.deadline && l.waitsItsTurn(&h) {
-			h.deadline = now + afterScript
-		}
-		if !l.Overdue(h.raw, h.cover, &h.deadline, now) {
-			keep = append(keep, h)
-			continue
-		}
-		l.release(&h)
-		over = append(over, h)
-	}
-	clear(list[len(keep):])
-	l.held.refill(keep)
-	for _, h := range over { // only now, because who gets an error may cancel or add held requests
-		l.links.Over(h.to, h.id)
-		request.Fail(h.to, h.tag, l.notDone(h.id, h.raw, h.cover))
-	}
 }
 
 // DownError is what a client is told of a request, as RESP, whose slot nobody serves, or that there is no room for.
@@ -225,7 +205,7 @@ func (l *Loop) downError(raw []byte, cover *ring.SlotSet) string {
 		return resp.ErrClusterDown
 	case h.IsBusy():
 		return together.BusyError(l.rowOf(raw), h)
-	case l.reaches(l.req.Slots(raw)) && l.lacksRoom(raw):
+	case l.reaches(slices.Values(l.req.Slots(raw))) && l.lacksRoom(raw):
 		return resp.ErrOOM
 	}
 	return resp.ErrSlotNotServed
@@ -246,11 +226,6 @@ func (l *Loop) taken(slots iter.Seq[uint16]) bool {
 		}
 	}
 	return false
-}
-
-// reaches reports whether slots are served, here or by nodes whose links stand.
-func (l *Loop) reaches(slots []uint16) bool {
-	return !slices.ContainsFunc(slots, func(slot uint16) bool { return !l.view.Local(slot) && l.LinkTo(slot) == nil })
 }
 
 // hasPrimary is reaches, but also true while this node hands one of the slots over or is about to serve it.

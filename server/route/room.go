@@ -1,6 +1,7 @@
 package route
 
 import (
+	"slices"
 	"time"
 
 	"github.com/ringcache/ringcache/server/command"
@@ -39,5 +40,6 @@ func (l *Loop) needsRoom(raw []byte) bool {
 
 // MakesRoom reports whether a request that has been held for --hold waits on, as memory is still being freed for it. This tick has it tried again.
 func (l *Loop) MakesRoom(raw []byte, now time.Duration) bool {
-	return l.view.Settings.MaxMemory > 0 && l.n.Memory.FreedSince(now-l.view.Settings.Hold) && l.view.Leased && l.needsRoom(raw) && l.reaches(l.req.Slots(raw))
+	return l.view.Settings.MaxMemory > 0 && l.n.Memory.FreedSince(now-l.view.Settings.Hold) && l.view.Leased && l.needsRoom(raw) &&
+		l.reaches(slices.Values(l.req.Slots(raw)))
 }

@@ -73,10 +73,11 @@ type Loop struct {
 	own   *owner.Loop
 	txns  *together.Loop
 
-	held      heldQueue            // requests that wait, their place in the order kept by their taker
-	spareHeld []held               // empty: room for those that RetryHeld keeps
-	heldBytes [2]int               // by link.KindBySize
-	heldSlots map[request.Line]int // how many of them, and of the turns, have a key in the slot
+	held      heldQueue                      // requests that wait, their place in the order kept by their taker
+	spareHeld []held                         // empty: room for those that RetryHeld keeps
+	heldBytes [2]int                         // by link.KindBySize
+	heldSlots map[request.Line]int           // how many of them, and of the turns, have a key in the slot
+	extended  map[request.Line]time.Duration // see extend; as of the last tick
 	retrying  retrying
 	missed    []missedCancel // meanwhile
 	turns     turns

@@ -42,9 +42,6 @@ func (l *Loop) mayOvertake(r *request.Request) bool {
 	return r.Hops > 0 && r.Epoch != l.view.Map.Epoch && l.links.PassedOn(l.slots, r.Hops)
 }
 
-// waitsItsTurn reports whether a request is held behind one that is at another node. That may be a long script, and gets its reply or its error there.
-func (l *Loop) waitsItsTurn(h *held) bool { return l.view.Leased && l.links.PassedOn(h.slots, h.hops) }
-
 // hasOneOwner reports whether l.slots have one primary.
 func (l *Loop) hasOneOwner() bool {
 	of := &l.view.Map.Slots

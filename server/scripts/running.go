@@ -15,6 +15,10 @@ type Running struct {
 	since    time.Time
 	end      *time.Timer // ends it if it takes too long
 
+	// The driver of transactions owns these.
+	left    time.Duration // of longest, when it was last resumed or paused
+	resumed time.Time     // zero while it is paused
+
 	mu struct {
 		sync.Mutex
 		stopper *script.Stopper // of the attempt that is under way
@@ -50,7 +54,7 @@ func (n *Node) LeavePlace() {
 
 // Begin notes a script that begins to run. args are those of its command.
 func (n *Node) Begin(function bool, args [][]byte) *Running {
-	r := &Running{function: function, args: args, since: time.Now()}
+	r := &Running{function: function, args: args, since: time.Now(), left: longest, resumed: time.Now()}
 	r.end = time.AfterFunc(longest, func() { r.kill(errLongest) })
 	n.running.Lock()
 	defer n.running.Unlock()
@@ -64,6 +68,22 @@ func (n *Node) End(r *Running) {
 	defer n.running.Unlock()
 	r.end.Stop()
 	delete(n.running.list, r)
+}
+
+// Pause stops the clock of the time limit, while the script waits for its slot locks.
+func (r *Running) Pause() {
+	if !r.resumed.IsZero() {
+		r.end.Stop()
+		r.left, r.resumed = r.left-time.Since(r.resumed), time.Time{}
+	}
+}
+
+// Resume ends a pause, if there is one.
+func (r *Running) Resume() {
+	if r.resumed.IsZero() {
+		r.resumed = time.Now()
+		r.end.Reset(r.left)
+	}
 }
 
 // Attempt has a kill end an attempt.

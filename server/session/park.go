@@ -151,7 +151,7 @@ func (l *Loop) ExpireParked(now time.Duration) {
 		if s.closed {
 			continue
 		}
-		if s.park != parkHold || !l.router.Overdue(s.wanted(s.parkedCmd), nil, &s.parkUntil, now) {
+		if s.park != parkHold || !l.router.Overdue(s.wanted(s.parkedCmd), &s.parkUntil, now) {
 			keep = append(keep, s)
 			continue
 		}

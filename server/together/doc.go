@@ -9,6 +9,7 @@
 //	convoy.go   requests of one pipeline that come as one
 //	loop.go     an event loop's part: it gives requests away, and gets their replies
 //	long.go     commands and messages that take long
+//	progress.go when waiting for a slot lock does not count for --hold
 //	map.go      maps, and slots that come and go
 //	peers.go    connections to other nodes
 //	scripts.go  scripts that keep their slots for long

@@ -98,6 +98,7 @@ func (k *keys) Undo(slot uint16, _ uint64) {
 // Done implements txn.Store.
 func (k *keys) Done(slot uint16, _ uint64, t *txn.Txn) {
 	k.ended = append(k.ended, slot)
+	k.n.progress.made = true
 	k.tell(slot, t)
 	k.under(slot, func() { k.notes.Forget(slot) })
 }
@@ -139,6 +140,7 @@ const resultRoom = 64
 // Run implements txn.Store.
 func (k *keys) Run(slots []uint16, raw []byte) []byte {
 	defer k.noteNews(slots, k.notes.NewsMade())
+	k.n.progress.made = true
 	if k.runBatch(slots, raw) {
 		return nil
 	}

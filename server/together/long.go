@@ -60,7 +60,11 @@ type longSent struct {
 	step int
 }
 
-// AtWork is clock.Mono when this node or another one was last known to be at long work. Who waits for a taken slot counts --hold from then.
+// see moves AtWork forward to a time. The caller is the driver, or has borrowed its state.
+func (w *longWork) see(at time.Duration) { w.seen.Store(max(w.seen.Load(), int64(at))) }
+
+// AtWork is clock.Mono when this node or another one was last known to be at long work, or to make progress with
+// transactions. A request that waits for a slot lock counts --hold from then.
 func (n *Node) AtWork() time.Duration { return time.Duration(n.long.seen.Load()) }
 
 // AtWork is [Node.AtWork].
@@ -98,7 +102,7 @@ func (n *Node) stillRunning() {
 
 // tellAtWork tells other nodes that this one is at work. That is a Hold of no transaction.
 func (n *Node) tellAtWork(now time.Duration) {
-	n.long.seen.Store(int64(now))
+	n.long.see(now)
 	if !n.tellHolds(now) {
 		return
 	}
@@ -127,15 +131,6 @@ func (n *Node) noteLong(began, now time.Duration) {
 	if now-began >= n.opt.NodeTimeout/atWorkPart {
 		n.long.arriving.Store(int64(now))
 	}
-}
-
-// saysAtWork reports whether a message says no more than that its node is at work, and notes that.
-func (w *longWork) saysAtWork(m *txn.Message, now time.Duration) bool {
-	if m.Kind != txn.Hold || m.ID != (txn.ID{}) {
-		return false
-	}
-	w.seen.Store(int64(now))
-	return true
 }
 
 // protocolTime is the time on the protocol's clock at a tick that is now.

@@ -43,6 +43,7 @@ type Options struct {
 	Stats       *command.CommandStats // the driver's own
 	Log         Log
 	Leased      func() bool          // the node may serve now
+	Healthy     func() bool          // every slot has a primary that serves, and that this node reaches
 	Newest      func() *ring.Map     // the map that the lease is for
 	Level       func() int           // the protocol level that all nodes speak; 0 = not known
 	Hold        func() time.Duration // how long a request waits for slots that nobody serves
@@ -75,6 +76,7 @@ type driver struct {
 	txn       *txn.Node
 	keys      keys
 	lanes     lanes
+	progress  progress
 	m         *ring.Map
 	own       ring.SlotSet        // slots that this node is primary of
 	coming    ring.SlotSet        // the map gives them to this node, but their copies have not been compared yet
@@ -282,7 +284,7 @@ func (n *Node) do(w *round) {
 	}
 	n.lookAhead(w)
 	for i := range w.messages {
-		if !n.long.saysAtWork(&w.messages[i], now) {
+		if !n.takeHeartbeat(&w.messages[i], now) {
 			n.txn.Receive(w.messages[i])
 		}
 	}
@@ -309,6 +311,7 @@ func (n *Node) do(w *round) {
 	if n.lanes.due() { // a batch has ended since. Others have their turn before the next one
 		n.put(func(*round) {})
 	}
+	n.publishProgress()
 	n.finish()
 }
 

@@ -20,6 +20,7 @@ type Group struct {
 	log       *slog.Logger
 	loops     []*Loop
 	keepAlive atomic.Int64 // time.Duration
+	watched   watchSet
 
 	ticks *clock.Regular // has calm loops tick with all other regular work
 
@@ -54,12 +55,16 @@ func New(opts Options) (*Group, error) {
 	g := &Group{opts: opts, log: cmp.Or(opts.Logger, slog.Default())}
 	g.keepAlive.Store(int64(opts.KeepAlive))
 	g.listeners.Store(new([]*listener))
+	if err := g.watched.open(); err != nil {
+		return nil, fmt.Errorf("front: %w", err)
+	}
 	for i := range opts.Loops {
 		l, err := newLoop(g, i)
 		if err != nil {
 			for _, l := range g.loops {
 				l.poll.close()
 			}
+			g.watched.close()
 			return nil, fmt.Errorf("front: starting loop %d: %w", i, err)
 		}
 		g.loops = append(g.loops, l)
@@ -98,6 +103,7 @@ func (g *Group) Close() {
 		for _, l := range g.loops {
 			l.stop()
 		}
+		defer g.watched.close()
 	}
 	g.wg.Wait()
 }

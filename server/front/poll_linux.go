@@ -63,6 +63,8 @@ type poller struct {
 	many   many
 	aside  aside
 
+	watching watching
+
 	throttled []int // listeners out of the set until the next tick, as accepting from them failed
 }
 
@@ -154,8 +156,10 @@ func (p *poller) idle() bool { return p.ready == 0 }
 
 // dispatch handles the events of a batch.
 func (p *poller) dispatch(l *Loop) {
+	p.watching.begin(l, p.events[:p.ready])
 	p.many.deliverKept()
 	p.serve(l, p.events[:p.ready])
+	p.watching.end()
 	if p.aside.waits {
 		p.serve(l, p.aside.next(p.events[:], p.ready))
 	}
@@ -219,6 +223,9 @@ type sock struct {
 	halfShut bool   // EPOLLRDHUP has been seen, and is not worth seeing again
 	hungUp   bool   // EPOLLHUP has been, of a unix socket
 	gone     bool   // fd is closed
+
+	host                uint8 // see hostBit
+	watched, inWatchSet bool  // see Conn.Watch
 }
 
 func (s *sock) inFlight() int { return 0 }
@@ -248,6 +255,7 @@ func (s *sock) localAddr() string {
 
 // register puts the connection into its loop's epoll set.
 func (c *Conn) register() error {
+	c.sock.host = hostBit(c.RemoteIP())
 	return c.control(unix.EPOLL_CTL_ADD, unix.EPOLLIN)
 }
 
@@ -257,6 +265,7 @@ func (c *Conn) release() {
 	if c.sock.interest != 0 {
 		_ = unix.EpollCtl(c.set(), unix.EPOLL_CTL_DEL, int(c.sock.fd), nil) // it is in the set: this cannot fail
 	}
+	c.syncWatch(0)
 	c.sock.gone = true
 	unix.Close(int(c.sock.fd))
 }
@@ -292,6 +301,7 @@ func (c *Conn) control(op int, events uint32) error {
 		return os.NewSyscallError("epoll_ctl", err)
 	}
 	c.sock.interest = events
+	c.syncWatch(events)
 	return nil
 }
 

@@ -46,20 +46,36 @@ func (p *poller) open() error {
 	return nil
 }
 
-func (p *poller) close()                           { p.timer.Stop() }
-func (p *poller) start() func()                    { return func() {} }
-func (p *poller) idle() bool                       { return true }
-func (p *poller) dispatch(*Loop)                   {}
-func (p *poller) tick(*Loop)                       {}
-func (p *poller) calm() bool                       { return false }
-func (p *poller) stirs() bool                      { return false }
-func (s *sock) inFlight() int                      { return s.flying }
-func (s *sock) unread() int                        { return -int(s.flown.Load()) }
-func (s *sock) number() int                        { return -1 }
-func (s *sock) discard()                           { s.nc.Close() }
-func (s *listenSock) close()                       { s.nl.Close() }
-func (c *Conn) resumed()                           { c.loop.postAlways(c.arrived) }
-func (c *Conn) moveAside(bool)                     {}
+func (p *poller) close()         { p.timer.Stop() }
+func (p *poller) start() func()  { return func() {} }
+func (p *poller) idle() bool     { return true }
+func (p *poller) dispatch(*Loop) {}
+func (p *poller) tick(*Loop)     {}
+func (p *poller) calm() bool     { return false }
+func (p *poller) stirs() bool    { return false }
+func (s *sock) inFlight() int    { return s.flying }
+func (s *sock) unread() int      { return -int(s.flown.Load()) }
+func (s *sock) number() int      { return -1 }
+func (s *sock) discard()         { s.nc.Close() }
+func (s *listenSock) close()     { s.nl.Close() }
+func (c *Conn) resumed()         { c.loop.postAlways(c.arrived) }
+func (c *Conn) moveAside(bool)   {}
+
+// watchSet is empty: this transport cannot tell what another connection has received.
+type watchSet struct{}
+
+func (watchSet) open() error { return nil }
+func (watchSet) close()      {}
+
+// Watch does nothing on this transport.
+func (c *Conn) Watch(bool) {}
+
+// MayOvertake is always false on this transport.
+func (c *Conn) MayOvertake() bool { return false }
+
+// Overtakes finds nothing on this transport.
+func (c *Conn) Overtakes(func(*Loop)) {}
+
 func limitMode(syscall.RawConn, os.FileMode) error { return nil }
 
 // Lend adds long bytes to the output. Here they are copied.

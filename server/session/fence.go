@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/server/command"
+	"github.com/ringcache/ringcache/server/front"
 	"github.com/ringcache/ringcache/server/request"
 )
 
@@ -22,6 +23,10 @@ import (
 //
 // A fence holds only clients with the subscriber's IP address, which is the closest a server gets to "the same
 // program", and only for maxFence.
+//
+// A command can also overtake a SUBSCRIBE that no loop has read yet. So a connection that has subscribed is watched
+// (front.Conn.Watch) until it uses a key. While it has unread input, commands from its host wait for that to be read,
+// and then for the fences that it has raised.
 
 const (
 	// maxFence bounds how long a subscription delays other connections, should it be huge or a node not answer.
@@ -126,6 +131,9 @@ type ownFence struct {
 
 // noteInput follows the arrival of n bytes. They wait for the fences that are raised now, and may need one themselves.
 func (s *Session) noteInput(n int) {
+	if s.c.MayOvertake() {
+		s.c.Overtakes(s.awaitRead)
+	}
 	if f := &s.l.node.fences; f.raised.Load() > 0 {
 		s.fence = f.last.Load()
 	}
@@ -135,6 +143,18 @@ func (s *Session) noteInput(n int) {
 	if s.changing() {
 		s.raiseFence()
 	}
+}
+
+// awaitRead raises a fence until a loop has read its subscribers' input.
+func (s *Session) awaitRead(l *front.Loop) {
+	node, host := s.l.node, s.c.RemoteIP()
+	number := node.fences.raise(host, s.l.ev.Mono())
+	s.fenceAgain = true
+	l.PostAfterRead(func() {
+		if node.fences.lower(host, number) {
+			node.WakeAll()
+		}
+	})
 }
 
 // changing reports whether a command that subscribes or unsubscribes is under way, or parked.
@@ -181,9 +201,12 @@ func (s *Session) fenced(row *command.Row) bool {
 	if row.ChangesSubscriptions() || s.listens != nil && s.listens.subscriber != nil && !request.SeesKeys(row) {
 		return false
 	}
-	if s.l.node.fences.holds(s.c.RemoteIP(), s.fence, s.l.ev.Mono()) {
-		return true
+	for f := &s.l.node.fences; !f.holds(s.c.RemoteIP(), s.fence, s.l.ev.Mono()); {
+		if !s.fenceAgain {
+			s.fence = 0
+			return false
+		}
+		s.fence, s.fenceAgain = f.last.Load(), false
 	}
-	s.fence = 0
-	return false
+	return true
 }

@@ -15,8 +15,9 @@ import (
 
 // listening is a session's part in pushes.
 type listening struct {
-	listens *listener // nil for most clients
-	fence   uint64    // the newest fence that was raised when its input arrived; 0 = none: see fence.go
+	listens    *listener // nil for most clients
+	fence      uint64    // the newest fence that was raised when its input arrived; 0 = none: see fence.go
+	fenceAgain bool      // when that is lowered, it also waits for those raised meanwhile
 }
 
 // listener is what a client has that subscribes, publishes, or gets other pushes.

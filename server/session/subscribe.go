@@ -46,6 +46,9 @@ func (s *Session) listen(row *command.Row, args [][]byte, raw []byte) (why parkR
 		return notParked, true
 	}
 	kind, ends := row.Subscription()
+	if kind != 0 || request.SeesKeys(row) {
+		s.c.Watch(kind != 0) // see fence.go
+	}
 	switch {
 	case kind == 0 && s.listens != nil && s.listens.series.way == waySubscribes: // it may cause a message, which the client must get
 		return parkDrain, true

@@ -61,6 +61,8 @@ func (e *Engine) Load(ctx context.Context, source []byte) (*Library, error) {
 		return lua.Nil
 	})
 	switch {
+	case reply[0] == '-' && ctx.Err() != nil:
+		return nil, fmt.Errorf("ERR Error registering functions: ERR %w", context.Cause(ctx))
 	case reply[0] == '-':
 		return nil, errors.New(strings.TrimRight(string(reply[1:]), "\r\n"))
 	case len(l.Functions) == 0:

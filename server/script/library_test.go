@@ -2,6 +2,7 @@ package script
 
 import (
 	"context"
+	"errors"
 	"os"
 	"strings"
 	"testing"
@@ -74,5 +75,16 @@ redis.register_function('g', function() end)`))
 	f, g := l.Functions[0], l.Functions[1]
 	if f.Flags != NoWrites|AllowStale || f.Description != "what it does" || !f.Described || g.Flags != 0 || g.Described || g.Library != l {
 		t.Errorf("%+v, %+v", f, g)
+	}
+}
+
+// TestLoadTimeout: a library whose body is stopped gets Redis's error, and keeps no state.
+func TestLoadTimeout(t *testing.T) {
+	ctx, cancel := context.WithCancelCause(t.Context())
+	defer cancel(nil)
+	e := New(Options{Log: func(int, string) { cancel(errors.New("FUNCTION LOAD timeout")) }})
+	_, err := e.Load(ctx, []byte("#!lua name=l\nredis.log(0, 'began') while true do end"))
+	if err == nil || err.Error() != "ERR Error registering functions: ERR FUNCTION LOAD timeout" || e.pool.bytes != 0 {
+		t.Errorf("%v, with %d bytes in the pool", err, e.pool.bytes)
 	}
 }

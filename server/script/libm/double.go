@@ -1,8 +1,8 @@
 // Package libm has the elementary functions of Lua's math library, with the results that Redis gets from the C library.
 //
 // Package math can be several ulps off: its Pow(8, 1.0/3) is below 2, which floor or an integer reply turns into 1.
-// These functions compute with at least 60 bits and round once. So a result is exact if a float64 can hold it, and almost
-// always correctly rounded otherwise.
+// These functions compute with at least 60 bits and round once. So a result is exact if a float64 can hold it, and
+// almost always correctly rounded otherwise.
 package libm
 
 import "math"

@@ -65,7 +65,8 @@ func (c *Call) format(b *Buffer, spec string, verb byte, arg int) {
 	switch verb {
 	case 'c':
 		width, _, left := sizes(spec)
-		if s := cString(string([]byte{byte(ToInt64(c.CheckNumber(arg)))})); s != "" || !left { // a zero byte ends C's result
+		s := cString(string([]byte{byte(ToInt64(c.CheckNumber(arg)))}))
+		if s != "" || !left { // a zero byte ends C's result
 			b.pad(s, width-1, left)
 		}
 	case 'd', 'i':

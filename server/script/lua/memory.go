@@ -73,7 +73,7 @@ func (m *memory) reset() {
 const minGrowth = 64 << 10
 
 // Retained returns an upper bound of the bytes that the pinned values hold. It belongs between each run and
-// [State.Clean]. It walks the values only when the bound has doubled, so its cost is proportional to what runs allocate.
+// [State.Clean]. It walks the values only when the bound has doubled, so it costs in proportion to what runs allocate.
 //
 // ok is false if the State must not be used again: a walk has found more than limit bytes or a suspended coroutine, or
 // the run was refused memory, which may have left the values half updated.

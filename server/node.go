@@ -328,7 +328,10 @@ func (n *node) Stats() command.Stats {
 	st.BlockingKeys, st.BlockingKeysOnGone = s.owner.Waiters.Keys()
 	own := s.ownSlots() // copies are counted where their primary is
 	for db := range st.Databases {
-		st.Databases[db] = command.DatabaseStats{Keys: ks.CountIn(db, own), Expires: ks.VolatileIn(db, own)}
+		expires := ks.VolatileIn(db, own)
+		st.Databases[db] = command.DatabaseStats{
+			Keys: ks.CountIn(db, own), Expires: expires, AvgTTLMilli: ks.MeanTTL(db, own, expires, time.Now().UnixMilli()),
+		}
 	}
 	return st
 }

@@ -25,6 +25,7 @@ func serverRows() []*Row {
 		memoryRow(),
 		moduleRow(),
 		lastsaveRow(),
+		lolwutRow(),
 		debugRow(),
 		slowlogRow(),
 		latencyRow(),

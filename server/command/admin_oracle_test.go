@@ -153,6 +153,10 @@ MODULE LIST
 MODULE LIST x
 MODULE
 LASTSAVE x
+LOLWUT VERSION x
+MEMORY PURGE
+MEMORY PURGE x
+MEMORY MALLOC-STATS x
 MEMORY STATS x
 MEMORY DOCTOR x
 COMMAND FOO
@@ -196,6 +200,7 @@ ASKING
 CLUSTER
 CLUSTER FOO
 CLUSTER MYID x
+CLUSTER COUNT-FAILURE-REPORTS nosuch
 CLUSTER KEYSLOT
 CLUSTER COUNTKEYSINSLOT x
 CLUSTER COUNTKEYSINSLOT -1
@@ -296,7 +301,7 @@ func normalize(v any, keep func(name string) bool) any {
 	case []any:
 		out := make([]any, 0, len(v))
 		for _, e := range v {
-			if text, ok := e.(string); ok && oracle.Older() && oracle.OlderFlag(text) {
+			if text, ok := e.(string); ok && oracle.Older() && oracle.OlderFlag(text) || addedIn74(e) {
 				continue
 			}
 			if name := subName(e); name == "" || keep(name) {
@@ -320,6 +325,14 @@ func normalize(v any, keep func(name string) bool) any {
 		return out
 	}
 	return v
+}
+
+// addedIn74 reports whether v is an argument, or a version in a history, that is newer than every oracle.
+func addedIn74(v any) bool {
+	if arg, ok := v.(pairs); ok {
+		return slices.ContainsFunc(arg, func(p [2]any) bool { return p[0] == "since" && p[1] == "7.4.0" })
+	}
+	return v == "7.4.0"
 }
 
 // withoutText is the value of a field without what each server says in its own words. Of the history, the versions are left.

@@ -54,12 +54,12 @@ func TestAdminScripts(t *testing.T) {
 			{"CLIENT SETINFO lib-x y", "-ERR Unrecognized option 'lib-x'|"},
 			{"CLIENT SETINFO LIB-VER \"a b\"", "-ERR LIB-VER cannot contain spaces, newlines or special characters.|"},
 			{"CLIENT ID", ":7|"},
-			{"CLIENT INFO", "$289|id=7 addr=127.0.0.1:1000 laddr=127.0.0.1:7000 fd=9 name= age=5 idle=0 flags=eT db=5 sub=0 psub=0 " +
-				"ssub=0 multi=-1 qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=0 events=r " +
+			{"CLIENT INFO", "$297|id=7 addr=127.0.0.1:1000 laddr=127.0.0.1:7000 fd=9 name= age=5 idle=0 flags=eT db=5 sub=0 psub=0 " +
+				"ssub=0 multi=-1 watch=0 qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=0 events=r " +
 				"cmd=client|info user=default redir=-1 resp=2 lib-name=go-redis(,go1.26) lib-ver=9.1\n|"},
 			{"CLIENT SETINFO LIB-NAME \"\"", "+OK|"},
-			{"CLIENT INFO", "$272|id=7 addr=127.0.0.1:1000 laddr=127.0.0.1:7000 fd=9 name= age=5 idle=0 flags=eT db=5 sub=0 psub=0 " +
-				"ssub=0 multi=-1 qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=0 events=r " +
+			{"CLIENT INFO", "$280|id=7 addr=127.0.0.1:1000 laddr=127.0.0.1:7000 fd=9 name= age=5 idle=0 flags=eT db=5 sub=0 psub=0 " +
+				"ssub=0 multi=-1 watch=0 qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=0 events=r " +
 				"cmd=client|info user=default redir=-1 resp=2 lib-name= lib-ver=9.1\n|"},
 		}, check: func(t *testing.T, a *admin) {
 			if a.conn.info.DB != 5 || !a.conn.readOnly || !a.conn.asking {
@@ -79,12 +79,12 @@ func TestAdminScripts(t *testing.T) {
 		{name: "reply skip", steps: []step{{"CLIENT REPLY SKIP", ""}}, check: replyMode(ReplySkip)},
 		{name: "reply on", steps: []step{{"CLIENT REPLY OFF", ""}, {"CLIENT REPLY ON", "+OK|"}}, check: replyMode(ReplyOn)},
 		{name: "client list", steps: []step{
-			{"CLIENT LIST ID 8", "$263|id=8 ..."},
-			{"CLIENT LIST ID 9 100 8", "$524|id=9 addr=127.0.0.2:1001 laddr=127.0.0.9:7000 fd=0 name= age=50 idle=0 flags=r ..."},
+			{"CLIENT LIST ID 8", "$271|id=8 ..."},
+			{"CLIENT LIST ID 9 100 8", "$540|id=9 addr=127.0.0.2:1001 laddr=127.0.0.9:7000 fd=0 name= age=50 idle=0 flags=r ..."},
 			{"CLIENT LIST TYPE PUBSUB", "$0||"},
-			{"CLIENT LIST TYPE Normal", "$792|..."},
+			{"CLIENT LIST TYPE Normal", "$816|..."},
 		}},
-		{name: "client list asks once", steps: []step{{"CLIENT LIST ID 9 100 8 9", "$785|..."}}, check: func(t *testing.T, a *admin) {
+		{name: "client list asks once", steps: []step{{"CLIENT LIST ID 9 100 8 9", "$809|..."}}, check: func(t *testing.T, a *admin) {
 			if a.node.listed != 1 {
 				t.Errorf("all clients were asked for %d times", a.node.listed)
 			}

@@ -63,6 +63,19 @@ func clusterRows() []*Row {
 			Fn: func(c *Ctx) { c.Out.BulkString(c.Node.Topology().self().ID) },
 		},
 		{
+			Name: "myshardid", Arity: 2, Flags: Stale | Slow, Since: "7.2.0", Complexity: "O(1)",
+			Tips: []string{"nondeterministic_output"}, Summary: "Tells the id of a node's shard.",
+			Note: "The node's own id, or that of its primary if `CLUSTER NODES` lists it as a replica.",
+			Fn:   clusterMyShardID,
+		},
+		{
+			Name: "count-failure-reports", Arity: 3, Flags: Admin | Stale | Slow, Since: "3.0.0", Complexity: "O(N), N being the nodes",
+			Tips: []string{"nondeterministic_output"}, Summary: "Counts the reports that a node has failed.",
+			Params: []Param{strParam("node-id")},
+			Note:   "Only the leader reports failures, so the count is 1 for a node that is suspect or down, and otherwise 0.",
+			Fn:     clusterFailureReports,
+		},
+		{
 			Name: "nodes", Arity: 2, Flags: Stale | Slow, Since: "3.0.0",
 			Complexity: "O(N), N being the nodes", Tips: []string{"nondeterministic_output"},
 			Summary: "Lists the nodes, one a line, with their roles and slots.", Fn: clusterNodes,
@@ -374,6 +387,7 @@ func clusterInfo(c *Ctx) {
 }
 
 var clusterHelp = []string{
+	"COUNT-FAILURE-REPORTS <node-id>", "    Return 1 if the leader reports <node-id> as suspect or down, otherwise 0.",
 	"COUNTKEYSINSLOT <slot>", "    Return the number of keys in <slot>.",
 	"DRAIN <node-id>", "    Have a node hand over the slots that it is primary of, and get none from then on.",
 	"GETKEYSINSLOT <slot> <count>", "    Return key names stored in a slot, by whichever node owns it.",
@@ -385,6 +399,7 @@ var clusterHelp = []string{
 	"INFO", "    Return information about the cluster.",
 	"KEYSLOT <key>", "    Return the hash slot for <key>.",
 	"MYID", "    Return the node id.",
+	"MYSHARDID", "    Return the id of the node's shard.",
 	"REPLICAS <node-id>", "    Return the nodes that have copies of the slots of <node-id>, in the form of NODES.",
 	"SLAVES <node-id>", "    The older name of REPLICAS.",
 	"NODES", "    Return cluster configuration seen by node. Output format:",

@@ -335,3 +335,12 @@ func clusterSlotsIsShort(t *testing.T, together, least int) {
 		t.Errorf("it names %d slots, and copies of %d", seen, copies)
 	}
 }
+
+func TestFailureReports(t *testing.T) {
+	a := newAdmin(t)
+	for id, want := range map[string]string{idA: ":0\r\n", idB: ":1\r\n", idD: ":1\r\n"} {
+		if got := a.do("CLUSTER COUNT-FAILURE-REPORTS " + id); got != want {
+			t.Errorf("%s: %q, want %q", id, got, want)
+		}
+	}
+}

@@ -282,3 +282,29 @@ func clusterLinks(c *Ctx) {
 		w.Int(int64(n.SendBuffered))
 	}
 }
+
+// clusterMyShardID is CLUSTER MYSHARDID. A shard has the id of its primary.
+func clusterMyShardID(c *Ctx) {
+	t := c.Node.Topology()
+	id := t.self().ID
+	for i, primary := range mastersOf(t) {
+		if primary >= 0 && t.Nodes[i].ID == id {
+			id = t.Nodes[primary].ID
+			break
+		}
+	}
+	c.Out.BulkString(id)
+}
+
+// clusterFailureReports is CLUSTER COUNT-FAILURE-REPORTS.
+func clusterFailureReports(c *Ctx) {
+	t, id := c.Node.Topology(), string(c.Args[2])
+	switch at := slices.IndexFunc(t.Nodes, func(n TopologyNode) bool { return n.ID == id }); {
+	case at < 0:
+		c.Out.Error("ERR Unknown node " + id)
+	case t.Nodes[at].State == NodeSuspect, t.Nodes[at].State == NodeDown:
+		c.Out.Int(1)
+	default:
+		c.Out.Int(0)
+	}
+}

@@ -241,7 +241,7 @@ func (c *Ctx) clientsByID(args [][]byte) []ClientInfo {
 // clientLine is about how many bytes a line of CLIENT LIST has.
 const clientLine = 320
 
-// appendClient appends one line of CLIENT LIST: the fields of Redis 7.2, in its order. Those of features that this node does
+// appendClient appends one line of CLIENT LIST: the fields of Redis 7.4, in its order. Those of features that this node does
 // not have show what a session of Redis that uses none of them shows.
 func appendClient(b []byte, i *ClientInfo) []byte {
 	num := func(name string, v int64) {
@@ -267,6 +267,7 @@ func appendClient(b []byte, i *ClientInfo) []byte {
 		queued = i.Queued
 	}
 	num("multi=", int64(queued))
+	num("watch=", int64(i.Watched))
 	num("qbuf=", int64(i.QBuf))
 	num("qbuf-free=", int64(i.QBufFree))
 	str("argv-mem=0", "")
@@ -315,6 +316,7 @@ var clientListHistory = [][2]string{
 	{"6.2.0", "Takes `ID`. Shows `argv-mem`, `tot-mem`, `laddr` and `redir`."},
 	{"7.0.0", "Shows `resp`, `multi-mem`, `rbs` and `rbp`."},
 	{"7.0.3", "Shows `ssub`."},
+	{"7.4.0", "Shows `watch`."},
 }
 
 var clientHelp = []string{

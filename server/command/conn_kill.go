@@ -126,6 +126,7 @@ var clientKillHistory = [][2]string{
 	{"3.2.0", "Takes `TYPE master`."},
 	{"5.0.0", "Takes `TYPE replica`, which means the same as `TYPE slave`."},
 	{"6.2.0", "Takes `LADDR`."},
+	{"7.4.0", "Takes `MAXAGE`."},
 }
 
 func clientKillParams() []Param {
@@ -145,6 +146,7 @@ func clientKillParams() []Param {
 			strParam("addr").shownAs("ip:port").withToken("ADDR").optional(),
 			strParam("laddr").shownAs("ip:port").withToken("LADDR").since("6.2.0").optional(),
 			oneOf("skipme", tokenParam("yes", "YES"), tokenParam("no", "NO")).withToken("SKIPME").optional(),
+			intParam("maxage").withToken("MAXAGE").since("7.4.0").optional(),
 		},
 	})}
 }

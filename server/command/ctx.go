@@ -153,6 +153,7 @@ type ClientInfo struct {
 	Proto            int
 	InMulti          bool
 	Queued, MultiMem int // commands since MULTI, and bytes of them
+	Watched          int // keys of WATCH
 	NoEvict, NoTouch bool
 	Sub, PSub, SSub  int    // subscriptions
 	Redirect         int64  // what CLIENT GETREDIR answers, plus 1

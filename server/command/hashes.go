@@ -138,9 +138,9 @@ func hashLookRows() []*Row {
 			Summary:    "Goes through the fields of a hash, some at a time.", Specs: access,
 			Params: []Param{
 				keyParam("key", 0), intParam("cursor"), typedParam("pattern", TypePattern).withToken("MATCH").optional(),
-				intParam("count").withToken("COUNT").optional(),
+				intParam("count").withToken("COUNT").optional(), tokenParam("novalues", "NOVALUES").since("7.4.0").optional(),
 			},
-			Note: "Also knows `NOVALUES`, as Redis 7.4 does. A field that is there all the time is returned exactly once.",
+			Note: "A field that is there all the time is returned exactly once.",
 			Fn:   hashHscan,
 		},
 	}

@@ -129,6 +129,7 @@ func TestClientInfoAsRedis(t *testing.T) {
 	if oracle.Older() {
 		want = append(want, "lib-name", "lib-ver")
 	}
+	want = slices.Insert(want, slices.Index(want, "multi")+1, "watch") // of 7.4
 	if got := fields(newAdmin(t).do("CLIENT INFO")); !slices.Equal(got, want) {
 		t.Errorf("got %q\nwant %q", got, want)
 	}

@@ -1,13 +1,15 @@
 package command
 
 import (
+	"fmt"
+	"runtime/debug"
 	"strconv"
 
 	"github.com/ringcache/ringcache/server/resp"
 	"github.com/ringcache/ringcache/server/store"
 )
 
-// MEMORY, and what else tools ask a Redis about itself: MODULE LIST and LASTSAVE.
+// MEMORY, and what else tools ask a Redis about itself: MODULE LIST, LASTSAVE and LOLWUT.
 
 // memoryRow is the container MEMORY.
 func memoryRow() *Row {
@@ -15,7 +17,6 @@ func memoryRow() *Row {
 	return helpSince(container(&Row{
 		Name: "memory", Arity: -2, Group: "server", Since: "4.0.0", Complexity: "Depends on the subcommand",
 		Summary: "Tells how memory is used.",
-		Note:    "Has `USAGE`, `STATS` and `DOCTOR`.",
 	}, nil, memoryHelp, []*Row{
 		{
 			Name: "usage", Arity: -3, Flags: ReadOnly, Since: "4.0.0", Complexity: "O(N), N being the samples",
@@ -34,6 +35,21 @@ func memoryRow() *Row {
 			Name: "doctor", Arity: 2, Flags: Slow, Since: "4.0.0", Complexity: "O(1)", Tips: tips,
 			Summary: "Looks for trouble with the memory of a node.", Note: "About the node that answers.",
 			Fn: memoryDoctor,
+		},
+		{
+			Name: "malloc-stats", Arity: 2, Flags: Slow, Since: "4.0.0", Complexity: "O(1)", Tips: tips,
+			Summary: "Describes the allocators of a node.", Note: "About the node that answers. The text is not jemalloc's.",
+			Fn: memoryMallocStats,
+		},
+		{
+			Name: "purge", Arity: 2, Flags: Slow, Since: "4.0.0", Complexity: "O(N), N being the size of the Go heap",
+			Tips:    []string{"request_policy:all_shards", "response_policy:all_succeeded"},
+			Summary: "Returns free memory to the operating system.",
+			Note:    "Collects the garbage of the Go heap at the node that answers. The memory of deleted keys is returned in the background anyway.",
+			Fn: func(c *Ctx) {
+				debug.FreeOSMemory()
+				c.Out.OK()
+			},
 		},
 	}), "4.0.0")
 }
@@ -113,6 +129,13 @@ func memoryStats(c *Ctx) {
 	c.named("fragmentation.bytes").Int(s.MemoryRSS - s.MemoryUsed)
 }
 
+// memoryMallocStats is MEMORY MALLOC-STATS: https://redis.io/docs/latest/commands/memory-malloc-stats/
+func memoryMallocStats(c *Ctx) {
+	s := c.Node.Stats()
+	c.Out.Verbatim("txt", fmt.Sprintf("keyspace: allocated %d, active %d, resident %d\nGo heap: in use %d, reserved %d\n",
+		s.Memory.Used, s.Memory.Active, s.Memory.Resident, s.GoHeapInUse, s.GoHeapSys))
+}
+
 // fragmentation is how much memory the node's allocators, for keys and for all else, have given out, use in whole pages, and have of the system, in bytes.
 type fragmentation struct{ allocated, active, resident int64 }
 
@@ -157,6 +180,8 @@ func memoryDoctor(c *Ctx) {
 
 var memoryHelp = []string{
 	"DOCTOR", "    Return memory problems reports.",
+	"MALLOC-STATS", "    Return the figures of the memory allocators.",
+	"PURGE", "    Return free memory to the operating system.",
 	"STATS", "    Return information about the memory usage of the server.",
 	"USAGE <key> [SAMPLES <count>]", "    Return memory in bytes used by <key> and its value. Nested values are",
 	"    sampled up to <count> times (default: 5, 0 means sample all).",
@@ -181,5 +206,22 @@ func lastsaveRow() *Row {
 		Group: "server", Since: "1.0.0", Complexity: "O(1)", Summary: "Tells when the node started, as a Unix time in seconds.",
 		Note:  "Redis answers this, too, where nothing was saved.",
 		Route: Here, Fn: func(c *Ctx) { c.Out.Int(c.Node.Stats().StartMilli / 1000) },
+	}
+}
+
+// lolwutRow is LOLWUT: https://redis.io/docs/latest/commands/lolwut/
+func lolwutRow() *Row {
+	return &Row{
+		Name: "lolwut", Arity: -1, Flags: ReadOnly | Fast, Group: "server", Since: "5.0.0",
+		Params:  []Param{intParam("version").withToken("VERSION").optional()},
+		Summary: "Tells the version of Redis that the node is compatible with.", Note: "Draws no picture.",
+		Route: Here, Fn: func(c *Ctx) {
+			if len(c.Args) > 2 && is(c.Args[1], "version") {
+				if _, ok := c.intArg(2); !ok {
+					return
+				}
+			}
+			c.Out.Verbatim("txt", "Redis ver. "+CompatVersion+"\n")
+		},
 	}
 }

@@ -128,6 +128,9 @@ func (s *Session) Info() command.ClientInfo {
 	if s.c.Backlog() > 0 {
 		ci.Events = "rw"
 	}
+	if s.multi != nil {
+		ci.Watched = len(s.multi.names)
+	}
 	if s.inMulti() {
 		ci.InMulti, ci.Queued, ci.MultiMem = true, s.multi.queue.Len()+len(s.multi.apart), s.multi.bytes()
 	}

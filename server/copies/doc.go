@@ -20,6 +20,7 @@ package copies
 //   - a read, if a write of the same client to the same slot came behind it and may have been done: the read could see that write. While slots
 //     move, the write of another client of the same node can cause this too, but only for a read in a pipeline;
 //   - a write that finds no primary within --hold, or whose record had to be dropped for want of room: it may have been done;
+//   - a write that waits while its loop sends 2^24 later ones: its origin gives it up;
 //   - a write that cannot be cut, such as RENAME, if the new primary knows that it was done in some of its slots only;
 //   - an MSET that was done in some slots, and is refused in the others for want of memory or of replicas.
 //

@@ -3,7 +3,9 @@ package client
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"strings"
 )
 
 // TotalSlots is the number of slots of a cluster.
@@ -101,6 +103,25 @@ func (s *Status) Settled(nodes int) bool {
 		}
 	}
 	return alive >= nodes && c.Assigned == TotalSlots && c.Unserved == 0 && c.UnderReplicated == 0 && c.Migrating == 0
+}
+
+// cluster runs a subcommand that CLUSTER has in Redis too. A node with --client-mode standalone refuses those, and runs
+// them through CLUSTER ADMIN. Older nodes and Redis have only the plain form, so that comes first.
+func (c *Conn) cluster(ctx context.Context, args ...string) (Value, error) {
+	v, err := c.Do(ctx, append([]string{"CLUSTER"}, args...)...)
+	if !refusedWith(err, "cluster support disabled") {
+		return v, err
+	}
+	again, adminErr := c.Do(ctx, append([]string{"CLUSTER", "ADMIN"}, args...)...)
+	if refusedWith(adminErr, "unknown subcommand") { // a Redis without cluster support
+		return v, err
+	}
+	return again, adminErr
+}
+
+func refusedWith(err error, text string) bool {
+	refused := (*ServerError)(nil)
+	return errors.As(err, &refused) && strings.Contains(refused.Text, text)
 }
 
 // Status asks for the state of the whole cluster: any node answers for all.

@@ -66,7 +66,7 @@ func (c *Cache) dial(ctx context.Context, n node) (*Conn, error) {
 	if err != nil || n.id == "" {
 		return conn, err
 	}
-	id, err := conn.Do(ctx, "CLUSTER", "MYID")
+	id, err := conn.cluster(ctx, "MYID")
 	if err == nil && id.Str != n.id {
 		err = errors.New("this is not the node that the cluster has named")
 	}

@@ -79,7 +79,7 @@ func (c *Conn) RebalanceStatus(ctx context.Context) (*RebalanceStatus, error) {
 
 // Remove has the cluster forget a node, named by its id. One that is up must hold nothing.
 func (c *Conn) Remove(ctx context.Context, id string) error {
-	_, err := c.Do(ctx, "CLUSTER", "FORGET", id)
+	_, err := c.cluster(ctx, "FORGET", id)
 	return err
 }
 

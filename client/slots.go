@@ -15,7 +15,7 @@ import (
 // which a node answers for the whole cache. CLUSTER SLOTS itself names the shard ports, at which a node counts only its
 // own keys.
 func (c *Conn) Slots(ctx context.Context) ([]SlotRange, error) {
-	v, err := c.Do(ctx, "CLUSTER", "SLOTS")
+	v, err := c.cluster(ctx, "SLOTS")
 	if err != nil {
 		return nil, err
 	}

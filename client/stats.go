@@ -30,7 +30,7 @@ const (
 
 // SlotStats asks the connection's node for those slots of which it is primary that have most of a metric: up to limit, the most first.
 func (c *Conn) SlotStats(ctx context.Context, metric string, limit int) ([]SlotStat, error) {
-	v, err := c.Do(ctx, "CLUSTER", "SLOT-STATS", "ORDERBY", metric, "LIMIT", strconv.Itoa(limit), "DESC")
+	v, err := c.cluster(ctx, "SLOT-STATS", "ORDERBY", metric, "LIMIT", strconv.Itoa(limit), "DESC")
 	if err != nil {
 		return nil, err
 	}

@@ -125,6 +125,7 @@ func (n *node) UnblockClient(id uint64, asError bool) bool {
 
 func (n *node) ConfigSet(pairs [][2]string) error { return n.opt.Config.Set(pairs) }
 func (n *node) PasswordSet() bool                 { return n.settings.Load().RequirePass != "" }
+func (n *node) Standalone() bool                  { return n.settings.Load().Standalone }
 func (n *node) MaxMemory() int64                  { return n.settings.Load().MaxMemory }
 func (n *node) ShutdownAbort() bool               { return n.opt.CallOff() }
 func (n *node) StatusJSON() []byte                { return n.srv().statusJSON() }
@@ -327,6 +328,7 @@ func (n *node) Stats() command.Stats {
 	st.Tracking = s.tracking.Counts()
 	st.BlockingKeys, st.BlockingKeysOnGone = s.owner.Waiters.Keys()
 	own := s.ownSlots() // copies are counted where their primary is
+	st.PrimarySlots = *own
 	for db := range st.Databases {
 		expires := ks.VolatileIn(db, own)
 		st.Databases[db] = command.DatabaseStats{

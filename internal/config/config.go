@@ -48,6 +48,9 @@ const BusPortOffset = 10000
 // AcksPrimary is the value of Acks by which replies do not wait for replicas.
 const AcksPrimary = "primary"
 
+// ClientModeStandalone is the value of ClientMode with which the client port answers as a single server.
+const ClientModeStandalone = "standalone"
+
 // Config holds every setting of a node. A Config that others can see is never changed: Store publishes a new one.
 type Config struct {
 	Notes []Note `kong:"-"` // about how the settings were given, for the log
@@ -59,6 +62,7 @@ type Config struct {
 	AnnounceIP     string `name:"cluster-announce-ip" group:"net" default:"" conf:"start" placeholder:"IP" help:"Address that other nodes and clients are told; default: the first of --bind."`
 	AnnouncePort   int    `name:"cluster-announce-port" group:"net" default:"0" range:"0 55535" conf:"start" help:"Client port that others are told; 0: --port."`
 	ShardPort      string `name:"shard-port" group:"net" default:"auto" conf:"immutable" placeholder:"auto|no|PORT" help:"Second client port, which cluster-aware clients are told: there DBSIZE, KEYS and SCAN are about the keys of this node alone. auto: --port + 5500, unless the address that others are told is not this machine's, or the cluster is older than this port."`
+	ClientMode     string `name:"client-mode" group:"net" default:"cluster" enum:"cluster,standalone" conf:"immutable" help:"What the client port says it is: a cluster node, or with standalone a single server with the totals of all nodes. The shard port is a cluster node in both modes. Give all nodes the same mode."`
 	HTTPPort       int    `name:"http-port" group:"net" default:"0" range:"0 65535" conf:"immutable" help:"Port for HTTP: a page about the whole cluster, /metrics, /healthz and /readyz; 0: none."`
 	HTTPBind       Addrs  `name:"http-bind" group:"net" default:"" conf:"immutable,words" placeholder:"ADDR,..." help:"Addresses to serve HTTP at; * is all of them. Default: those of --bind."`
 	HTTPHosts      string `name:"http-hosts" group:"net" default:"" conf:"immutable" placeholder:"NAME,..." help:"Host names by which browsers may open the page, beside localhost and IP addresses."`

@@ -3,6 +3,7 @@ package command
 import (
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/ringcache/ringcache/server/resp"
@@ -202,6 +203,9 @@ func configGet(c *Ctx) {
 	pairs := c.Node.ConfigGet(patterns)
 	c.Out.Map(len(pairs))
 	for i := range pairs {
+		if strings.EqualFold(pairs[i][0], "cluster-enabled") && c.standalone() {
+			pairs[i][1] = "no"
+		}
 		c.Out.BulkString(pairs[i][0])
 		c.Out.BulkString(pairs[i][1])
 	}

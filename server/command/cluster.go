@@ -20,12 +20,13 @@ const (
 // node that is primary of a slot is a master, although it is also replica of other slots. SLOTS names the true replicas of
 // each range.
 func clusterRows() []*Row {
-	return []*Row{container(&Row{
+	return []*Row{clusterOnly(container(&Row{
 		Name: "cluster", Arity: -2, Group: "cluster", Since: "3.0.0", Complexity: "Depends on the subcommand",
 		Summary: "Shows and controls the cluster.",
 		Note: "Subcommands that change the cluster, such as `ADDSLOTS`, do not exist: the cluster does that itself, or `cachectl` " +
-			"does.",
+			"does. With `--client-mode standalone`, the client port answers only the subcommands that are only in ringcache.",
 	}, nil, clusterHelp, []*Row{
+		clusterAdminRow(),
 		{
 			Name: "countkeysinslot", Arity: 3, Flags: Stale, Since: "3.0.0", Complexity: "O(1)",
 			Summary: "Counts the keys in a slot.", Params: []Param{intParam("slot")},
@@ -158,7 +159,7 @@ func clusterRows() []*Row {
 			Note: "Only in ringcache.",
 			Fn:   func(c *Ctx) { c.Out.Bulk(c.Node.StatusJSON()) },
 		},
-	})}
+	}))}
 }
 
 // clusterRebalance is CLUSTER REBALANCE, ours.
@@ -387,6 +388,7 @@ func clusterInfo(c *Ctx) {
 }
 
 var clusterHelp = []string{
+	"ADMIN <subcommand> [<arg> ...]", "    Run a subcommand that --client-mode standalone refuses.",
 	"COUNT-FAILURE-REPORTS <node-id>", "    Return 1 if the leader reports <node-id> as suspect or down, otherwise 0.",
 	"COUNTKEYSINSLOT <slot>", "    Return the number of keys in <slot>.",
 	"DRAIN <node-id>", "    Have a node hand over the slots that it is primary of, and get none from then on.",

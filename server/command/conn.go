@@ -5,9 +5,6 @@ import (
 	"github.com/ringcache/ringcache/server/store"
 )
 
-// serverMode is what HELLO and INFO call this node: Redis's word for a node of a cluster. docs/design.md says why.
-const serverMode = "cluster"
-
 // helloVersion is the version that HELLO names. It is later than [CompatVersion], because redis-py keeps no values in a cache of its own with an earlier one.
 const helloVersion = "7.4.0"
 
@@ -93,7 +90,7 @@ func connRows() []*Row {
 		},
 		clientRow(),
 		{
-			Name: "readonly", Arity: 1, Flags: Loading | Stale | Fast, ACL: conn,
+			Name: "readonly", Arity: 1, Flags: Loading | Stale | Fast | ClusterOnly, ACL: conn,
 			Group: "cluster", Since: "3.0.0", Complexity: "O(1)",
 			Summary: "Lets the connection read from copies.",
 			Note: "Reads are answered from the copies of this node if it has all the keys, and if the copies are at most three " +
@@ -101,13 +98,13 @@ func connRows() []*Row {
 			Route: Here, Fn: session(func(c *Ctx) { c.Conn.SetReadOnly(true); c.Out.OK() }),
 		},
 		{
-			Name: "readwrite", Arity: 1, Flags: Loading | Stale | Fast, ACL: conn,
+			Name: "readwrite", Arity: 1, Flags: Loading | Stale | Fast | ClusterOnly, ACL: conn,
 			Group: "cluster", Since: "3.0.0", Complexity: "O(1)",
 			Summary: "Ends what `READONLY` has begun.",
 			Route:   Here, Fn: session(func(c *Ctx) { c.Conn.SetReadOnly(false); c.Out.OK() }),
 		},
 		{
-			Name: "asking", Arity: 1, Flags: Fast, ACL: conn,
+			Name: "asking", Arity: 1, Flags: Fast | ClusterOnly, ACL: conn,
 			Group: "cluster", Since: "3.0.0", Complexity: "O(1)", Summary: "Says that the next command follows an `-ASK` redirect.",
 			Note:  "Accepted, and changes nothing that you could notice, since no node answers `-ASK`.",
 			Route: Here, Fn: session(func(c *Ctx) { c.Conn.SetAsking(); c.Out.OK() }),
@@ -258,7 +255,7 @@ func (c *Ctx) writeHello() {
 	w.BulkString("id")
 	w.Int(int64(c.Conn.ID()))
 	w.BulkString("mode")
-	w.BulkString(serverMode)
+	w.BulkString(c.serverMode())
 	w.BulkString("role")
 	w.BulkString("master")
 	w.BulkString("modules")

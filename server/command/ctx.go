@@ -171,6 +171,7 @@ type Node interface {
 	ConfigRewrite() error // the error's text is Redis's, without "-"
 	CheckPassword(user, password string) bool
 	PasswordSet() bool
+	Standalone() bool // --client-mode standalone
 	Stats() Stats
 	News() *news.Node    // brings messages to subscribers
 	Topology() *Topology // not nil; it names at least this node

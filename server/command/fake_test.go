@@ -54,21 +54,22 @@ func (f *fakeConn) Reset() {
 
 // fakeNode is a node with other sessions beside fakeConn, two settings, and a topology.
 type fakeNode struct {
-	conn      *fakeConn
-	others    []ClientInfo
-	password  string
-	config    map[string]string
-	stats     Stats
-	topology  Topology
-	shutdown  string // "", "now" or "later"
-	calledOff error  // what becomes of a stop
-	mayWait   func() // fails where a row that is not Slow asks for what may wait for the loops
-	resets    int
-	listed    int // how often all clients were asked for
-	unblocked []string
-	drained   string
-	slotStats []SlotStat
-	hotKeys   []HotKey
+	conn       *fakeConn
+	others     []ClientInfo
+	password   string
+	standalone bool
+	config     map[string]string
+	stats      Stats
+	topology   Topology
+	shutdown   string // "", "now" or "later"
+	calledOff  error  // what becomes of a stop
+	mayWait    func() // fails where a row that is not Slow asks for what may wait for the loops
+	resets     int
+	listed     int // how often all clients were asked for
+	unblocked  []string
+	drained    string
+	slotStats  []SlotStat
+	hotKeys    []HotKey
 }
 
 func (n *fakeNode) Clients() []ClientInfo {
@@ -125,6 +126,7 @@ func (n *fakeNode) ConfigRewrite() error {
 func (n *fakeNode) CheckPassword(user, password string) bool {
 	return user == DefaultUser && password == n.password
 }
+func (n *fakeNode) Standalone() bool    { return n.standalone }
 func (n *fakeNode) PasswordSet() bool   { return n.password != "" }
 func (n *fakeNode) Stats() Stats        { n.mayWait(); return n.stats }
 func (n *fakeNode) Topology() *Topology { n.mayWait(); return &n.topology }

@@ -2,6 +2,7 @@ package command
 
 import (
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -16,45 +17,51 @@ const CompatVersion = "7.2.4"
 type infoSection struct {
 	name      string
 	byDefault bool // shown by INFO without arguments
+	totals    bool // has figures of all nodes in standalone mode
 	write     func(w *infoWriter, c *Ctx, s *Stats)
 }
 
 // infoSections lists the sections in the order shown. "all" and "everything" show every one of them: there are no modules
 // whose sections would make these two differ.
 var infoSections = []infoSection{
-	{"server", true, infoServer},
-	{"clients", true, infoClients},
-	{"memory", true, infoMemory},
-	{"persistence", true, infoPersistence},
-	{"stats", true, infoStats},
-	{"replication", true, infoReplication},
-	{"cpu", true, infoCPU},
-	{"modules", true, func(w *infoWriter, _ *Ctx, _ *Stats) { w.title("Modules") }},
-	{"commandstats", false, infoCommandStats},
-	{"errorstats", true, infoErrorStats},
-	{"latencystats", false, infoLatencyStats},
-	{"cluster", true, infoCluster},
-	{"keyspace", true, infoKeyspace},
-	{"ringcache", true, infoRingcache},
+	{"server", true, false, infoServer},
+	{"clients", true, true, infoClients},
+	{"memory", true, true, infoMemory},
+	{"persistence", true, true, infoPersistence},
+	{"stats", true, true, infoStats},
+	{"replication", true, false, infoReplication},
+	{"cpu", true, true, infoCPU},
+	{"modules", true, false, func(w *infoWriter, _ *Ctx, _ *Stats) { w.title("Modules") }},
+	{"commandstats", false, false, infoCommandStats},
+	{"errorstats", true, true, infoErrorStats},
+	{"latencystats", false, false, infoLatencyStats},
+	{"cluster", true, false, infoCluster},
+	{"keyspace", true, true, infoKeyspace},
+	{"ringcache", true, true, infoRingcache},
 }
 
 // infoRow is INFO: https://redis.io/docs/latest/commands/info/
 func infoRow() *Row {
 	return &Row{
-		Name: "info", Arity: -1, Flags: Loading | Stale | Slow, ACL: []string{"dangerous"},
+		Name: "info", Arity: -1, Flags: Loading | Stale | Slow | Totals, ACL: []string{"dangerous"},
 		Tips:  []string{"nondeterministic_output", "request_policy:all_shards", "response_policy:special"},
 		Group: "server", Since: "1.0.0", Complexity: "O(1)",
 		Summary: "Describes the state of a node, in sections.",
 		History: [][2]string{{"7.0.0", "Takes several sections."}},
 		Params:  []Param{strParam("section").optional().multiple()},
 		Note: "About the node that answers. `keyspace` counts the keys of which it is primary. The section `ringcache` exists " +
-			"only here. With `commandstats`, `latencystats`, `errorstats` or `all`, these three sections are about all nodes, except at the shard port.",
+			"only here. With `commandstats`, `latencystats`, `errorstats` or `all`, these three sections are about all nodes, except at the shard port. " +
+			"With `--client-mode standalone`, the client port gives [the totals of all nodes](differences.md#client-modes).",
 		Route: Here, Fn: info, surveys: infoSurveys,
 	}
 }
 
 func info(c *Ctx) {
-	stats := c.Node.Stats()
+	read := c.Node.Stats
+	if slices.ContainsFunc(infoSections, func(s infoSection) bool { return s.totals && infoWants(c.Args[1:], &s) }) {
+		read = c.stats
+	}
+	stats := read()
 	w := infoWriter{now: c.Now, usage: infoUsage(c, &stats)}
 	for i := range infoSections {
 		if s := &infoSections[i]; infoWants(c.Args[1:], s) {
@@ -160,7 +167,7 @@ func infoServer(w *infoWriter, c *Ctx, s *Stats) {
 	w.str("redis_git_sha1", "00000000")
 	w.int("redis_git_dirty", 0)
 	w.str("redis_build_id", "0")
-	w.str("redis_mode", serverMode)
+	w.str("redis_mode", c.serverMode())
 	w.str("os", runtime.GOOS+" "+runtime.GOARCH)
 	w.int("arch_bits", strconv.IntSize)
 	w.str("go_version", runtime.Version())
@@ -334,9 +341,9 @@ func infoCPU(w *infoWriter, _ *Ctx, s *Stats) {
 	w.float("used_cpu_user_main_thread", s.CPULoopUser, 6, "")
 }
 
-func infoCluster(w *infoWriter, _ *Ctx, _ *Stats) {
+func infoCluster(w *infoWriter, c *Ctx, _ *Stats) {
 	w.title("Cluster")
-	w.int("cluster_enabled", 1)
+	w.flag("cluster_enabled", !c.standalone())
 }
 
 func infoKeyspace(w *infoWriter, _ *Ctx, s *Stats) {
@@ -370,6 +377,9 @@ func infoRingcache(w *infoWriter, c *Ctx, s *Stats) {
 	w.str("state", t.self().State)
 	w.flag("cluster_ok", t.OK)
 	w.int("nodes", int64(len(t.Nodes)))
+	if c.standalone() {
+		w.int("nodes_missing_from_totals", int64(s.MissingNodes))
+	}
 	w.int("primary_slots", int64(count.primary[t.Self]))
 	w.int("replica_slots", int64(count.replica[t.Self]))
 	w.int("slots_assigned", int64(count.assigned))

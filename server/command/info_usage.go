@@ -10,6 +10,7 @@ import (
 // The sections of INFO that are about all nodes.
 //
 // Health checks and clients send a plain INFO all the time, and it must answer whatever other nodes do. So the other nodes are asked only if one of these sections is named, or all are.
+// Standalone mode is the exception: see [Ctx.stats].
 
 // usageWords are the arguments of INFO by which the other nodes are asked.
 var usageWords = []string{"commandstats", "latencystats", "errorstats", "all", "everything"}

@@ -13,6 +13,7 @@ import (
 
 // memoryRow is the container MEMORY.
 func memoryRow() *Row {
+	const note = "About the node that answers, or in standalone mode about all nodes."
 	tips := []string{"nondeterministic_output", "request_policy:all_shards", "response_policy:special"}
 	return helpSince(container(&Row{
 		Name: "memory", Arity: -2, Group: "server", Since: "4.0.0", Complexity: "Depends on the subcommand",
@@ -27,13 +28,13 @@ func memoryRow() *Row {
 			Fn:      memoryUsage,
 		},
 		{
-			Name: "stats", Arity: 2, Flags: Slow, Since: "4.0.0", Complexity: "O(1)", Tips: tips,
-			Summary: "Tells what a node needs its memory for.", Note: "About the node that answers.",
+			Name: "stats", Arity: 2, Flags: Slow | Totals, Since: "4.0.0", Complexity: "O(1)", Tips: tips,
+			Summary: "Tells what a node needs its memory for.", Note: note,
 			Fn: memoryStats,
 		},
 		{
-			Name: "doctor", Arity: 2, Flags: Slow, Since: "4.0.0", Complexity: "O(1)", Tips: tips,
-			Summary: "Looks for trouble with the memory of a node.", Note: "About the node that answers.",
+			Name: "doctor", Arity: 2, Flags: Slow | Totals, Since: "4.0.0", Complexity: "O(1)", Tips: tips,
+			Summary: "Looks for trouble with the memory of a node.", Note: note,
 			Fn: memoryDoctor,
 		},
 		{
@@ -80,7 +81,7 @@ func memoryUsage(c *Ctx) {
 
 // memoryStats is MEMORY STATS: https://redis.io/docs/latest/commands/memory-stats/
 func memoryStats(c *Ctx) {
-	s := c.Node.Stats()
+	s := c.stats()
 	keys, used := int64(0), 0
 	for i := range s.Databases {
 		if n := s.Databases[i].Keys; n > 0 {
@@ -154,7 +155,7 @@ const (
 
 // memoryDoctor is MEMORY DOCTOR: https://redis.io/docs/latest/commands/memory-doctor/
 func memoryDoctor(c *Ctx) {
-	s := c.Node.Stats()
+	s := c.stats()
 	report := ""
 	if ratio(s.MemoryPeak, s.MemoryUsed) > doctorPeak {
 		report += " * Peak memory: This node has used more than 150% of the memory that it uses now. It gives the difference back by and by.\n\n"

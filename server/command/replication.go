@@ -52,16 +52,15 @@ func roleRow() *Row {
 		Group: "server", Since: "2.8.12", Complexity: "O(1)",
 		Summary: "Tells whether a node is primary or replica, and of which nodes.",
 		Note: "`master` if the node is primary of any slot. A node that only has copies is `slave` of the primary of which it " +
-			"copies most.",
+			"copies most. In standalone mode, always `master` without replicas.",
 		Route: Here, Fn: role,
 	}
 }
 
 func role(c *Ctx) {
-	t, s := c.Node.Topology(), c.Node.Stats()
-	w, r := &c.Out, &s.Replication
-	from := mastersOf(t)[t.Self]
-	if from < 0 {
+	w := &c.Out
+	r, primary := c.replicationRole(new(c.Node.Stats()))
+	if primary == nil {
 		w.Array(3)
 		w.BulkString("master")
 		w.Int(r.Offset)
@@ -82,7 +81,7 @@ func role(c *Ctx) {
 		}
 		return
 	}
-	n, src := &t.Nodes[from], r.source(t.Nodes[from].ID)
+	src := r.source(primary.ID)
 	state := "connected"
 	switch {
 	case !src.Connected:
@@ -92,8 +91,8 @@ func role(c *Ctx) {
 	}
 	w.Array(5)
 	w.BulkString("slave")
-	w.BulkString(n.Host)
-	w.Int(int64(n.Port))
+	w.BulkString(primary.Host)
+	w.Int(int64(primary.Port))
 	w.BulkString(state)
 	w.Int(src.Offset)
 }
@@ -113,11 +112,11 @@ func (r *ReplicationStats) source(id string) SourceStats {
 // streams of the node.
 func infoReplication(w *infoWriter, c *Ctx, s *Stats) {
 	w.title("Replication")
-	t, r := c.Node.Topology(), &s.Replication
-	if from := mastersOf(t)[t.Self]; from < 0 {
+	r, primary := c.replicationRole(s)
+	if primary == nil {
 		w.str("role", "master")
 	} else {
-		infoSource(w, &t.Nodes[from], r.source(t.Nodes[from].ID))
+		infoSource(w, primary, r.source(primary.ID))
 	}
 	// Clients pass connected_slaves to WAIT, so it counts the replicas that every write reaches. The lines below list
 	// more nodes where different slots have different replicas.

@@ -58,6 +58,10 @@ const (
 	Unqueued
 	// Unpaused: CLIENT PAUSE does not hold it back. Nor does it hold back what is allowed before login.
 	Unpaused
+	// ClusterOnly commands are refused at the client port in standalone mode, as by a Redis without cluster support.
+	ClusterOnly
+	// Totals marks commands that may ask all nodes for their figures in standalone mode.
+	Totals
 )
 
 // Route says which node runs a command.

@@ -29,6 +29,7 @@ type Scope interface {
 	// error's text is Redis's, without "-".
 	ConfigSet(pairs [][2]string) error
 
+	Stats() Stats // the totals: see [Stats.Add]
 	Usage() *Usage
 	ResetStats()
 }
@@ -70,7 +71,7 @@ func UsageOf(t *Table, counts []CommandCount, times []*Times, errors []ErrorCoun
 		u.Commands[t.At(i).FullName()] = one
 	}
 	for _, e := range errors {
-		u.Errors[e.Prefix] = e.Count
+		u.Errors[e.Prefix] += e.Count
 	}
 	return u
 }

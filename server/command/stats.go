@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/slots"
 	"github.com/ringcache/ringcache/server/resp"
 	"github.com/ringcache/ringcache/server/slowlog"
 	"github.com/ringcache/ringcache/server/store"
@@ -25,6 +26,9 @@ type Stats struct {
 	StartMilli int64 // unix milliseconds
 
 	Rebalance RebalanceStatus
+
+	PrimarySlots slots.Set // whose keys Databases counts
+	MissingNodes int       // in totals, the nodes that have not answered
 
 	Tracking tracking.Counts // of this node's clients
 

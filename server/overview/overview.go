@@ -1,4 +1,4 @@
-// Package overview answers CLIENT, SLOWLOG, LATENCY and the statistics of INFO for the whole cluster, and offers the views "slowlog" and "clients".
+// Package overview answers CLIENT, SLOWLOG, LATENCY, CONFIG SET and the statistics of INFO for the whole cluster, and offers the views "slowlog" and "clients".
 //
 // Each node keeps its own clients, entries and counters. The node that a client asks has package survey ask all others, and joins their answers. It leaves out a node that is down,
 // hangs, or runs an older version. Nothing here may be called on an event loop.
@@ -26,6 +26,7 @@ type Local interface {
 	// older nodes prevented this, so that only this node has changed.
 	ConfigSetCluster(pairs [][2]string) (localOnly bool, err error)
 	ConfigResetStat()
+	Stats() command.Stats
 	Usage() *command.Usage
 	// FollowPause has all event loops go by [Node.Paused], and returns when they do.
 	FollowPause()
@@ -47,6 +48,7 @@ type Node struct {
 	opt    Options
 	orders orders
 	pause  pause
+	totals totals
 }
 
 // New has a node answer the topics, and offer the views, of this package.
@@ -56,6 +58,7 @@ func New(opt Options) *Node {
 	n.handlePause()
 	n.handleSettings()
 	n.handleSlow()
+	n.handleTotals()
 	n.handleUsage()
 	survey.Offer(opt.Survey, "slowlog", n.slowView)
 	survey.Offer(opt.Survey, "clients", n.clientsView)

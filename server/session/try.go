@@ -43,6 +43,9 @@ func (s *Session) try(args [][]byte, raw []byte) parkReason {
 	case row.Has(command.Guarded) && !s.mayDebug():
 		s.reject(row, ErrDebug)
 		return notParked
+	case row.Has(command.ClusterOnly) && s.Standalone():
+		s.refuseCluster(row)
+		return notParked
 	}
 	if s.listens != nil || row.Has(command.PubSub) {
 		if why, done := s.listen(row, args, raw); done {

@@ -18,6 +18,7 @@ type Set struct {
 	OutputSoftFor time.Duration
 	Subscribers   Limit  // the same three for clients that have subscribed
 	TrackedKeys   int    // that the node remembers for CLIENT TRACKING; 0 = no limit
+	Standalone    bool   // the client port answers as a single server: --client-mode standalone
 	AcksPrimary   bool   // replies do not wait for replicas: --acks primary
 	MinReplicas   int    // writes to slots with fewer replicas in sync are refused
 	MaxMemory     int64  // bytes; 0 = no limit

@@ -50,6 +50,10 @@ func OverrideIn(m *ring.Map, name string) Override {
 // SetOverrides overrides settings on all nodes, atomically. It may be called on any node, and waits as SetSetting does.
 func (n *Node) SetOverrides(ctx context.Context, values map[string]string) error {
 	agreed, err := callSoon[mapOf](ctx, n, "overrides", values)
+	for ctx.Err() == nil && (errors.Is(err, ErrNoLeader) || errors.Is(err, ErrNotLeader)) {
+		// Start scripts send CONFIG SET as soon as the port is open, which may be before the node has found its cluster.
+		agreed, err = callSoon[mapOf](ctx, n, "overrides", values)
+	}
 	switch {
 	case errors.Is(err, ErrUnknownCall), err == nil && agreed.Epoch == 0:
 		return ErrNoOverrides

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ringcache/ringcache/ring"
 )
@@ -74,6 +75,22 @@ func TestOverridesAmongOldNodes(t *testing.T) {
 		err := leader.node.SetOverrides(t.Context(), map[string]string{"a": "x"})
 		if got := leader.node.Map().Settings; !errors.Is(err, ErrNoOverrides) || len(got) > 0 {
 			t.Errorf("SetOverrides: %v, and the map has %v", err, got)
+		}
+	})
+}
+
+// TestOverridesWaitForCluster sets an override on a node that starts long before the node that it joins.
+func TestOverridesWaitForCluster(t *testing.T) {
+	virtually(t, func(t *testing.T) {
+		founder := newTestNode(t)
+		early := newTestNode(t, founder.addr())
+		early.mustStart()
+		result := make(chan error, 1)
+		go func() { result <- early.node.SetOverrides(t.Context(), map[string]string{"a": "x"}) }()
+		<-time.After((electionsFor + 1) * testTimeout)
+		founder.mustStart()
+		if err := <-result; err != nil || OverrideIn(founder.node.Map(), "a").Value != "x" {
+			t.Errorf("SetOverrides: %v, and the map has %v", err, founder.node.Map().Settings)
 		}
 	})
 }

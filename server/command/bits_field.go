@@ -2,6 +2,7 @@ package command
 
 import (
 	"math"
+	"slices"
 
 	"github.com/ringcache/ringcache/server/resp"
 	"github.com/ringcache/ringcache/server/store"
@@ -83,6 +84,9 @@ func (c *Ctx) fieldOps(room []fieldOp) (ops []fieldOp, need int, ok bool) {
 			}
 			i++
 			need = max(need, int((op.offset+int64(op.width)-1)>>3)+1)
+		}
+		if len(ops) == cap(ops) { // one allocation for the rest, each of which has three arguments or more
+			ops = slices.Grow(ops, 1+left/3)
 		}
 		ops = append(ops, op)
 	}

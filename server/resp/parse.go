@@ -187,8 +187,11 @@ func (r *Reader) longList(n int) [][]byte {
 // growArgs returns args with room for one more at least, of total that are to come.
 func (r *Reader) growArgs(args [][]byte, total int) [][]byte {
 	if cap(args) >= cap(r.list) { // else few is full, and the list is not in use
-		old := r.list
-		r.list = getArgs(max(1<<minArgsBits, min(2*cap(args), total)))
+		old, size := r.list, 2*cap(args)
+		if size > 1<<maxArgsBits { // no pool takes these lists back, so fewer steps leave less garbage
+			size *= 2
+		}
+		r.list = getArgs(max(1<<minArgsBits, min(size, total)))
 		copy(r.list[:len(args)], args)
 		if old != nil {
 			putArgs(old)

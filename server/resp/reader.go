@@ -265,9 +265,10 @@ func (r *Reader) growAhead(came int) {
 // room returns the size of the buffer in which to hold n bytes that have arrived: twice as much, but not beyond the argument
 // that is waited for, nor the limit. A header alone thus commits nothing: memory follows what has arrived. Where that argument ends
 // soon, others may follow, and it is a quarter more: a request of many arguments must not be copied for each of them.
+// A request of thousands of short arguments doubles its buffer, because each move also rewrites all of them.
 func (r *Reader) room(n int) int {
 	size := 2 * n
-	if r.need > 0 {
+	if manyShort := len(r.args) > 1<<maxArgsBits && r.need < growSlack; r.need > 0 && !manyShort {
 		size = min(size, max(r.pos-r.start+r.need+growSlack, n+n/4))
 	}
 	size = min(size, r.limits.Buffer+maxHeaderBytes+growSlack)

@@ -2,6 +2,7 @@ package clustertest
 
 import (
 	"fmt"
+	"net/http"
 	"strconv"
 	"strings"
 	"testing"
@@ -18,7 +19,7 @@ func TestStandaloneMode(t *testing.T) {
 	inCheck(t)
 	plainly(t)
 	beside(t)
-	c := Start(t, Options{Args: []string{"--client-mode", "standalone", "--maxmemory", "100mb"}})
+	c := Start(t, Options{HTTP: true, Args: []string{"--client-mode", "standalone", "--maxmemory", "100mb"}})
 	c.WaitEven()
 	ctx, cl := t.Context(), c.Nodes[0].Client()
 	keys := make([]string, 60)
@@ -84,6 +85,24 @@ func TestStandaloneMode(t *testing.T) {
 		for _, command := range []string{"slots", "slots --by keys", "hotkeys"} {
 			if out, err := cachectl(t, c.Nodes[0], strings.Fields(command)...); err != nil {
 				t.Errorf("%s: %v: %s", command, err, out)
+			}
+		}
+	})
+
+	t.Run("dashboard", func(t *testing.T) {
+		for _, view := range []string{"status", "slots", "slotload", "hotkeys", "clients"} {
+			req, err := http.NewRequestWithContext(ctx, http.MethodGet, c.Nodes[0].URL("/api/"+view), http.NoBody)
+			if err != nil {
+				t.Fatal(err)
+			}
+			req.Header.Set("X-Ringcache-Page", "none") // as the dashboard sends it without a login
+			req.Close = true
+			resp, err := http.DefaultClient.Do(req)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if resp.Body.Close(); resp.StatusCode != http.StatusOK {
+				t.Errorf("%s: %s", view, resp.Status)
 			}
 		}
 	})

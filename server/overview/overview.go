@@ -1,4 +1,5 @@
-// Package overview answers CLIENT, SLOWLOG, LATENCY, CONFIG SET and the statistics of INFO for the whole cluster, and offers the views "slowlog" and "clients".
+// Package overview answers CLIENT, SLOWLOG, LATENCY, CONFIG SET and the statistics of INFO for the whole cluster,
+// and offers the views "slowlog" and "clients".
 //
 // Each node keeps its own clients, entries and counters. The node that a client asks has package survey ask all others, and joins their answers. It leaves out a node that is down,
 // hangs, or runs an older version. Nothing here may be called on an event loop.

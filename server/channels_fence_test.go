@@ -4,10 +4,12 @@ import (
 	"net"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/ring/control"
+	"github.com/ringcache/ringcache/server/front"
 	"github.com/ringcache/ringcache/server/news"
 	"github.com/ringcache/ringcache/server/usage"
 )
@@ -61,6 +63,36 @@ func TestVirtualSubscribeIsNotAwaited(t *testing.T) {
 				reader.wantReply("$-1|")
 				if n := nodes[1].news.Audience(news.Channel, []byte("new")); n != 1 {
 					t.Errorf("when GET is answered, the other node knows of %d subscribers", n)
+				}
+			})
+		})
+	}
+}
+
+// TestVirtualFenceEndsWithConfirmation has a RESP3 client share one connection for subscriptions and other commands.
+// Once the subscription is confirmed, neither that client nor another one waits for a fence to expire.
+func TestVirtualFenceEndsWithConfirmation(t *testing.T) {
+	key := keyOn(0, 2, "key")
+	for name, writes := range map[string][]string{
+		"reads follow":           {cmd("SUBSCRIBE ch"), cmd("GET " + key), cmd("GET " + key)},
+		"a blocking pop follows": {cmd("SUBSCRIBE ch") + cmd("BLPOP "+key+" 0")},
+	} {
+		t.Run(name, func(t *testing.T) {
+			virtually(t, func(t *testing.T) {
+				nodes := hearing(t, startNodes(t, 2, 1))
+				sub, other := nodes[0].client(t), nodes[0].client(t)
+				sub.send(cmd("HELLO 3"))
+				sub.reply()
+				learn := forgetSubscriptions(t, nodes[1])
+				began := time.Now()
+				for _, raw := range writes {
+					sub.sendAndArrive(t, nodes[0], raw)
+				}
+				learn()
+				sub.reply()
+				other.want("PING", "+PONG|")
+				if took := time.Since(began); front.Portable && took >= 250*time.Millisecond {
+					t.Errorf("PING was answered after %v of virtual time", took)
 				}
 			})
 		})

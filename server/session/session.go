@@ -198,6 +198,7 @@ func (s *Session) ran(mode command.ReplyMode) {
 // else each command of a pipeline that makes the next one wait would let in another read of it, and all would gather here.
 func (s *Session) resume() {
 	if s.closed || s.park != notParked || s.barrier || s.places.halfFull() {
+		s.settleFences() // it may be parked behind its own fence, or blocked for long
 		return
 	}
 	s.resuming = true

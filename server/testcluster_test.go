@@ -90,7 +90,7 @@ func (n *testNode) Level() int {
 	case n.level > 0:
 		return n.level
 	}
-	return 10
+	return 11
 }
 
 // speak has the node take the cluster for one of a protocol level.

@@ -17,7 +17,7 @@ const HeaderSize = 24
 const MaxPayload = 1 << 30
 
 // LevelResolved is the protocol level from which on nodes understand FlagResolved.
-const LevelResolved = 10
+const LevelResolved = 11
 
 // FrameType says what a frame of a proxy link carries.
 type FrameType uint8

@@ -17,7 +17,7 @@ const (
 	levelOfSilent = 1
 	// ownLevel is what this version speaks, beside all lower ones. No level gets a second meaning once nodes can be built that speak it, released or not:
 	// those of level 2 cannot read a map that says how many copies there are, and a cluster of such nodes may be upgraded as well.
-	ownLevel = 10
+	ownLevel = 11
 )
 
 // Level is the protocol level that every member of the cluster speaks, 1 at least. It costs an atomic load.

@@ -267,6 +267,7 @@ func TestTroubles(t *testing.T) {
 	for _, text := range []string{
 		"CLUSTERDOWN The cluster is down", "CLUSTERDOWN Hash slot not served", "LOADING Redis is loading the dataset in memory",
 		"BUSY Redis is busy running a script.", "NOREPLICAS Not enough good replicas to write.", "ERR the write may or may not have been done",
+		"TRYAGAIN Too many requests are queued at the node that owns these keys",
 	} {
 		r.next("k", "-"+text+"\r\n")
 		must(t, c.Set(ctx, "k", text, 0))

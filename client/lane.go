@@ -215,6 +215,8 @@ func troubleOf(text string) trouble {
 	switch code, rest, _ := strings.Cut(text, " "); {
 	case code == "CLUSTERDOWN":
 		return trouble{passes: true, maybeDone: true, ofNode: rest == "The cluster is down"}
+	case code == "TRYAGAIN" && strings.HasPrefix(rest, "Too many requests are queued"): // other parts may be done
+		return trouble{passes: true, maybeDone: true}
 	case refusals[code] != "" && strings.Contains(rest, refusals[code]):
 		return trouble{passes: true, maybeDone: strings.Contains(rest, "script: "), ofNode: code == "LOADING"} // a script may have written before
 	case text == "ERR internal error":

@@ -123,6 +123,7 @@ var MaxFrame = bus.MaxPayload // a variable for tests
 const (
 	ErrTooLarge      = "ERR the request is too large to be forwarded to the node that owns its keys"
 	ErrReplyTooLarge = "ERR the reply is too large to be forwarded"
+	ErrQueueFull     = "TRYAGAIN Too many requests are queued at the node that owns these keys"
 	ErrLostWrite     = "ERR the node that owns this key failed before it answered: the write may or may not have been done"
 	ErrLostReply     = "ERR the write has been done, but its reply was too long to be kept"
 	ErrLostRead      = "ERR the node that owns this key failed before it answered, and a later write of the same client may have been done"

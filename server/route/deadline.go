@@ -14,6 +14,9 @@ import (
 //
 // --hold is for a request whose slot has no serving primary. It is not for one that only waits behind other requests:
 // behind a script, for a slot lock while transactions make progress, or behind a request that waits for one of these.
+//
+// The exception is a request that has lost its link, and must now wait for earlier requests of its client. If these
+// have lost their links too, they may be held behind it. Only its deadline breaks that cycle, so nothing extends it.
 
 // afterScript is how long a request may at least wait for its turn when a script has ended.
 const afterScript = time.Second
@@ -85,7 +88,7 @@ func (l *Loop) ExpireHeld(now time.Duration) {
 	list := l.held.drain()
 	keep := list[:0]
 	for _, h := range list {
-		if l.overdue(h.raw, h.cover, h.hops, &h.deadline, now) {
+		if h.drains && now >= h.since+l.view.Settings.Hold || l.overdue(h.raw, h.cover, h.hops, &h.deadline, now) {
 			l.release(&h)
 			over = append(over, h)
 			continue

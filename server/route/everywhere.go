@@ -70,7 +70,7 @@ func (l *Loop) everywhere(r *request.Request) request.Verdict {
 		return request.MustHold
 	}
 	for _, sh := range shares {
-		if v := l.reachable(sh.node); v != request.Finished {
+		if v := l.reachable(r, sh.node); v != request.Finished {
 			return v
 		}
 	}
@@ -157,7 +157,7 @@ func (g *gather) add(n int) {
 }
 
 // reachable reports whether a part can go to node i now.
-func (l *Loop) reachable(i ring.Index) request.Verdict {
+func (l *Loop) reachable(r *request.Request, i ring.Index) request.Verdict {
 	if i == l.view.Self {
 		if !l.view.Leased {
 			l.since = l.view.LostLease
@@ -170,7 +170,7 @@ func (l *Loop) reachable(i ring.Index) request.Verdict {
 		l.since = k.DownSince()
 		return request.MustHold
 	}
-	if k.Full(0) {
+	if waitsForLink(r, k, 0) {
 		return request.LinkFull
 	}
 	return request.Finished

@@ -151,7 +151,7 @@ func (l *Loop) split(r *request.Request) request.Verdict {
 			l.LinkTo(slot)
 			return request.MustHold
 		}
-		if v := l.reachable(owner); v != request.Finished {
+		if v := l.reachable(r, owner); v != request.Finished {
 			return v
 		}
 		part := -1
@@ -196,14 +196,14 @@ func (l *Loop) dropRepeats(args [][]byte) {
 }
 
 // allReachable reports whether the owners of all keys can be asked now.
-func (l *Loop) allReachable() request.Verdict {
+func (l *Loop) allReachable(r *request.Request) request.Verdict {
 	for _, slot := range l.slots {
 		owner := l.view.Map.Slots[slot].Primary
 		if owner == ring.None || owner == l.view.Self && !l.view.Local(slot) {
 			l.LinkTo(slot)
 			return request.MustHold
 		}
-		if v := l.reachable(owner); v != request.Finished {
+		if v := l.reachable(r, owner); v != request.Finished {
 			return v
 		}
 	}

@@ -15,9 +15,17 @@ import (
 	"github.com/ringcache/ringcache/server/usage"
 )
 
-// MaxHeldBytes bounds what a loop keeps of requests that wait in the middle of a pipeline, came over the bus, or have lost their link: of the short ones, and of the long ones
-// again. A single larger one may pass it, so there is room for all that a link had.
+// MaxHeldBytes bounds the held requests of a loop when a write is to wait for memory: the short ones, and the long ones
+// again. It is as much as one link has in flight.
 const MaxHeldBytes = 64 << 20
+
+// HeldLimit bounds all requests that a loop holds: those that wait in the middle of a pipeline, came over the bus, or
+// have lost their link. Short and long ones count separately, and a single request may pass the limit.
+//
+// The backpressure comes from the senders, whose clients wait when a link is full. So the limit has capacity for
+// several full links, and only protects the memory of a node that many others send to. To stop reading from the links
+// instead would stall the requests and cancels of all other clients.
+var HeldLimit = 4 * MaxHeldBytes // a variable for tests
 
 // held is a request that waits for the map, a link or the lease to change. It owns its bytes.
 type held struct {
@@ -29,6 +37,7 @@ type held struct {
 	inVain   uint8
 	part     bool
 	first    bool // it has come back, and others may have been held because of it
+	drains   bool // at the last try, it had to wait for earlier requests of its client
 	cover    *ring.SlotSet
 	epoch    uint64
 	to       request.Taker
@@ -42,14 +51,18 @@ type held struct {
 // InVain reports whether the cause for which the last request could not be served began so long ago that nothing is held for it any more. Such commands are refused at once, be it a whole pipeline.
 func (l *Loop) InVain() bool { return l.since > 0 && l.ev.Mono() >= l.since+l.view.Settings.Hold }
 
-// mayHold reports whether a request of n bytes can be kept within the bound.
+// mayHold reports whether a request of n bytes can be kept within MaxHeldBytes.
 func (l *Loop) mayHold(n int) bool { return l.heldBytes[link.KindBySize(n)]+n <= MaxHeldBytes }
 
 // Hold implements request.Later.
 func (l *Loop) Hold(r *request.Request, deadline time.Duration) {
-	if l.heldBytes[link.KindBySize(len(r.Raw))] >= MaxHeldBytes {
+	if l.heldBytes[link.KindBySize(len(r.Raw))] >= HeldLimit {
+		text := l.notDone(r.ID, r.Raw, r.Cover)
+		if text == resp.ErrSlotNotServed && l.hasPrimary(l.req.Slots(r.Raw)) {
+			text = request.ErrQueueFull
+		}
 		l.links.Over(r.To, r.ID)
-		request.Fail(r.To, r.Tag, l.notDone(r.ID, r.Raw, r.Cover))
+		request.Fail(r.To, r.Tag, text)
 		return
 	}
 	l.usage.Count[usage.Held]++
@@ -160,7 +173,7 @@ func (l *Loop) RetryHeld() {
 		case who == Absent: // the client has gone meanwhile
 			l.links.Settled(h.to, h.id)
 			h.to.(client).Withdrawn(h.tag)
-		case who == Awaited || !l.dispatchHeld(&r, &h.deadline):
+		case who == Awaited || !l.dispatchHeld(&r, h):
 			l.keep(h)
 			keep = append(append(keep, l.held.drain()...), *h) // a read that it has found unfinished may have been held, and came before it
 		case !r.Sent:
@@ -184,13 +197,14 @@ type missedCancel struct {
 }
 
 // dispatchHeld tries a held request, and reports whether it need not be held any longer. One that waits for capacity
-// or for earlier replies has no deadline meanwhile, as in a session.
-func (l *Loop) dispatchHeld(r *request.Request, deadline *time.Duration) bool {
+// has no deadline meanwhile, as in a session.
+func (l *Loop) dispatchHeld(r *request.Request, h *held) bool {
 	v := l.Dispatch(r)
-	if v == request.LinkFull || v == request.MustDrain {
-		*deadline = max(*deadline, l.ev.Mono()+max(l.view.Settings.Hold, afterScript))
+	if v == request.LinkFull {
+		h.deadline = max(h.deadline, l.ev.Mono()+max(l.view.Settings.Hold, afterScript))
 	}
-	if c, ok := r.To.(client); ok && v == request.MustDrain {
+	h.drains = v == request.MustDrain
+	if c, ok := r.To.(client); ok && h.drains {
 		c.WakeAtReply()
 	}
 	return v == request.Finished

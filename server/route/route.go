@@ -227,7 +227,7 @@ func (l *Loop) toOwner(r *request.Request, slot uint16) request.Verdict {
 		return l.notAmongOld(r, errOldScripts)
 	case k == nil:
 		return request.MustHold
-	case k.Full(len(r.Raw)):
+	case waitsForLink(r, k, len(r.Raw)):
 		return request.LinkFull
 	case r.Row.Waits(r.Args) && k.Crowded():
 		request.Fail(r.To, r.Tag, command.ErrTooManyWait)
@@ -238,6 +238,14 @@ func (l *Loop) toOwner(r *request.Request, slot uint16) request.Verdict {
 	}
 	k.Send(r, slot)
 	return request.Finished
+}
+
+// waitsForLink reports whether a request, or a part of so many bytes, must wait until a link has drained.
+//
+// A request of another node never does: it occupies that node's link, whose bound also limits what is forwarded here.
+// If it waited, two nodes that swap slots could each fill the link that the other one's requests need, and deadlock.
+func waitsForLink(r *request.Request, k *link.Link, size int) bool {
+	return r.Hops == 0 && k.Full(size)
 }
 
 // run has this node run r. While a transaction over several nodes has a slot of its keys, it has to be held.

@@ -63,7 +63,7 @@ func (l *Loop) spread(r *request.Request) request.Verdict {
 		request.Fail(r.To, r.Tag, errSpreadKeys)
 		return request.Finished
 	}
-	if v := l.allReachable(); v != request.Finished {
+	if v := l.allReachable(r); v != request.Finished {
 		return v
 	}
 	if l.refused(r, slices.Values(l.slots)) {

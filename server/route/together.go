@@ -33,11 +33,11 @@ func (l *Loop) together(r *request.Request) request.Verdict {
 		l.LinkTo(home) // for the cause
 		return request.MustHold
 	}
-	if v := l.reachable(to); v != request.Finished {
+	if v := l.reachable(r, to); v != request.Finished {
 		return v
 	}
 	if to != l.view.Self {
-		if l.links.At(to).Full(len(r.Raw)) {
+		if waitsForLink(r, l.links.At(to), len(r.Raw)) {
 			return request.LinkFull
 		}
 		l.learn(r)

@@ -83,7 +83,7 @@ func requestName(template string) string {
 // remoteTag returns a hash tag whose primary is not n, so that requests with it are also forwarded.
 func remoteTag(t *testing.T, n *Node) string {
 	t.Helper()
-	ranges, err := n.Client().ClusterSlots(context.Background()).Result()
+	ranges, err := n.Client().ClusterSlots(context.Background()).Result() //nolint:staticcheck // it has the ranges in the simplest form
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -101,7 +101,7 @@ func dialPrimaries(t *testing.T, addrs []string) *primaries {
 		})
 		p.conns = append(p.conns, cl)
 	}
-	ranges, err := p.conns[0].ClusterSlots(t.Context()).Result()
+	ranges, err := p.conns[0].ClusterSlots(t.Context()).Result() //nolint:staticcheck // it has the ranges in the simplest form
 	if err != nil {
 		t.Fatal(err)
 	}

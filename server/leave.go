@@ -103,6 +103,7 @@ func (s *Server) CloseClients() {
 	ctx, cancel := context.WithTimeout(s.ctx, closeClientsTimeout)
 	defer cancel()
 	for _, l := range s.loops {
+		l.ev.PostWait(ctx, l.ev.Linger)
 		l.ev.PostWait(ctx, l.sessions.EndSessions)
 	}
 	tick := time.NewTicker(leaveEvery)
@@ -112,6 +113,9 @@ func (s *Server) CloseClients() {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
+		}
+		for _, l := range s.loops {
+			l.ev.Post(l.ev.Linger)
 		}
 	}
 }

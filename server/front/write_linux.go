@@ -89,8 +89,9 @@ func (c *Conn) flushed(grown bool) {
 	case c.sent == len(c.Out):
 		c.written()
 		if c.closing {
-			c.discardInput()
-			c.Close(nil)
+			if c.discardInput(); !c.loop.linger || !c.accepted || c.sock.unread() == 0 {
+				c.Close(nil)
+			}
 			return
 		}
 		if c.tells {

@@ -3,6 +3,7 @@
 package front
 
 import (
+	"io"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -38,4 +39,31 @@ func TestLoansLeaveInTurns(t *testing.T) {
 	if most.Load() > 2*writeTurn || ended.Load() != 1 {
 		t.Errorf("%d bytes were written in one batch, and the loan has ended %d times", most.Load(), ended.Load())
 	}
+}
+
+// TestLinger has a peer send a request while its last reply is still in the socket's send buffer. A closed socket would
+// be reset by that, and drop the reply.
+func TestLinger(t *testing.T) {
+	conns, closed := make(chan *Conn, 1), make(chan error, 1)
+	h := &funcs{close: func(_ *Conn, err error) { closed <- err }}
+	_, addr := start(t, Options{NewConn: func(c *Conn) Handler { conns <- c; return h }})
+	nc := dial(t, addr)
+	c := wait(t, conns)
+	l, size := c.Loop(), 0
+	on(t, l, func() {
+		for piece := make([]byte, 1<<10); ; { // until both systems' buffers are full
+			n, _ := rawSend(c.sock.fd, piece)
+			if size += max(n, 0); n < len(piece) {
+				break
+			}
+		}
+		l.Linger()
+		c.CloseAfterFlush()
+	})
+	on(t, l, func() {})
+	send(t, nc, "more")
+	if n, err := io.CopyN(io.Discard, nc, int64(size)); err != nil {
+		t.Fatalf("got %d of %d bytes: %v", n, size, err)
+	}
+	eventually(t, "the connection to close", func() bool { on(t, l, l.Linger); return len(closed) == 1 })
 }

@@ -81,7 +81,13 @@ func functionLoad(c *Ctx) {
 	c.Out.BulkString(name)
 }
 
-func functionDelete(c *Ctx) { c.changed(&scripts.Change{Remove: string(c.Args[2])}) }
+func functionDelete(c *Ctx) {
+	if len(c.Args[2]) == 0 { // a Change with this name removes nothing, and succeeds
+		c.Out.Error("ERR Library not found")
+		return
+	}
+	c.changed(&scripts.Change{Remove: string(c.Args[2])})
+}
 
 func functionFlush(c *Ctx) {
 	switch {

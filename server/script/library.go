@@ -17,7 +17,8 @@ type Library struct {
 	Functions []*Function // in the order in which they were registered
 	LoadID    uint64      // for the caller of [Engine.Load], to tell two loads of the same source apart
 	code      *lua.Code
-	loader    *Engine // has the library's idle states
+	loader    *Engine       // has the library's idle states
+	log       func(logLine) // takes what the body logs; nil after its first run
 }
 
 // registration collects the functions that the body of a library registers.
@@ -40,19 +41,46 @@ type Function struct {
 // Load compiles a library and runs it, so that it registers its functions. The run ends when ctx does. The error is a reply,
 // without its '-'. The library keeps Lua states in e until [Engine.Retain] leaves it out.
 func (e *Engine) Load(ctx context.Context, source []byte) (*Library, error) {
-	name, body, err := readLibraryHeader(string(source))
-	if err != nil {
+	l := &Library{loader: e, log: func(line logLine) { e.options.Log(line.level, line.text) }}
+	e.pool.admit(l)
+	if err := l.load(ctx, source); err != nil {
 		return nil, err
 	}
+	return l, nil
+}
+
+// Check returns the error that [Engine.Load] would, and keeps nothing. The body's lines are logged only if it fails,
+// since no Load follows then.
+func (e *Engine) Check(ctx context.Context, source []byte) error {
+	var lines []logLine
+	l := &Library{loader: e, log: func(line logLine) {
+		if len(lines) < maxHeldLines {
+			lines = append(lines, line)
+		}
+	}}
+	err := l.load(ctx, source)
+	if err != nil {
+		for _, line := range lines {
+			e.options.Log(line.level, line.text)
+		}
+	}
+	return err
+}
+
+// load fills in a new library from its source.
+func (l *Library) load(ctx context.Context, source []byte) error {
+	name, body, err := readLibraryHeader(string(source))
+	if err != nil {
+		return err
+	}
 	if len(source) > MaxSource {
-		return nil, fmt.Errorf("ERR Error compiling function: it is longer than %d bytes", MaxSource)
+		return fmt.Errorf("ERR Error compiling function: it is longer than %d bytes", MaxSource)
 	}
-	l := &Library{Name: name, Source: string(source), loader: e}
+	l.Name, l.Source = name, string(source)
 	if l.code, err = lua.Compile(body, "@user_function"); err != nil {
-		return nil, errors.New("ERR Error compiling function: " + err.Error())
+		return errors.New("ERR Error compiling function: " + err.Error())
 	}
-	e.pool.admit(l)
-	reply := e.run(ctx, nil, &Request{Proto: 2}, name, l, func(st *state, c *lua.Call) lua.Value {
+	reply := l.loader.run(ctx, nil, &Request{Proto: 2}, name, l, func(st *state, c *lua.Call) lua.Value {
 		functions, err := st.register(c)
 		if err != nil {
 			return st.errorValue(c, "-ERR Error registering functions: "+registerText(err))
@@ -60,15 +88,16 @@ func (e *Engine) Load(ctx context.Context, source []byte) (*Library, error) {
 		l.Functions = functions
 		return lua.Nil
 	})
+	l.log = nil
 	switch {
 	case reply[0] == '-' && ctx.Err() != nil:
-		return nil, fmt.Errorf("ERR Error registering functions: ERR %w", context.Cause(ctx))
+		return fmt.Errorf("ERR Error registering functions: ERR %w", context.Cause(ctx))
 	case reply[0] == '-':
-		return nil, errors.New(strings.TrimRight(string(reply[1:]), "\r\n"))
+		return errors.New(strings.TrimRight(string(reply[1:]), "\r\n"))
 	case len(l.Functions) == 0:
-		return nil, errors.New("ERR No functions registered")
+		return errors.New("ERR No functions registered")
 	}
-	return l, nil
+	return nil
 }
 
 // LibraryName returns the name in the first line of a library. The error is a reply, without its '-'.

@@ -46,7 +46,10 @@ const maxHeldLines = 256
 // log logs a line. A run with a budget may have to begin again, so its lines wait for its end.
 func (st *state) log(line logLine) {
 	switch {
-	case st.loading != nil && st.library.Functions != nil: // the body has logged this when the library was loaded
+	case st.loading != nil:
+		if log := st.library.log; log != nil { // else the body has logged this when the library was loaded
+			log(line)
+		}
 	case st.request.Budget == 0:
 		st.engine.options.Log(line.level, line.text)
 	case len(st.held) == maxHeldLines:

@@ -131,6 +131,22 @@ func (n *Node) parse(ctx context.Context, source []byte) (*script.Library, error
 	return n.patient.Load(ctx, source)
 }
 
+// check returns the error of the first library that does not load. The home makes one change at a time, so an endless
+// body would delay all other clients there.
+func (n *Node) check(sources [][]byte) error {
+	for _, source := range sources {
+		n.checks <- struct{}{} // the wait does not count against loadTime
+		ctx, cancel := context.WithTimeoutCause(n.opt.Context, loadTime, errLoadTime)
+		err := n.patient.Check(ctx, source)
+		cancel()
+		<-n.checks
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // apply returns the libraries after a change.
 func (n *Node) apply(ctx context.Context, f *Functions, c *Change) (*Functions, error) {
 	next := f
@@ -184,6 +200,9 @@ func (n *Node) Change(c *Change) error {
 	}
 	if size > maxLibraries {
 		return errLibraries
+	}
+	if err := n.check(c.Add); err != nil {
+		return err
 	}
 	ctx, cancel := context.WithTimeout(n.opt.Context, changeWithin)
 	defer cancel()

@@ -1,8 +1,11 @@
 package scripts
 
 import (
+	"log/slog"
+	"strings"
 	"testing"
 
+	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/script"
 )
 
@@ -42,6 +45,34 @@ func TestLoadResetsVariables(t *testing.T) {
 	for n, fn := range removed {
 		if got := string(n.Call(nil, fn, &script.Request{Proto: 2})); got != ":1\r\n" {
 			t.Errorf("%s keeps the state of a deleted library: %q", n.opt.Self, got)
+		}
+	}
+}
+
+// TestBadLibraryStaysOnItsNode: the client's node refuses a library that does not load. At the home, its body would
+// delay the changes of all other clients, and its error might not fit into an answer.
+func TestBadLibraryStaysOnItsNode(t *testing.T) {
+	s := newNodes(t, "a", "b")
+	var logs [2]strings.Builder
+	for i, id := range []ring.NodeID{"a", "b"} {
+		s.list[id].opt.Logger = slog.New(slog.NewTextHandler(&logs[i], nil))
+	}
+	for _, c := range []struct {
+		body, text   string
+		refused      bool
+		home, client int // how often each logs the text
+	}{
+		{"return redis['\xff']", "bad", true, 0, 1},
+		{"redis.register_function('f', function() end)", "good", false, 1, 1},
+	} {
+		source := "#!lua name=l\nredis.log(redis.LOG_WARNING, '" + c.text + "') " + c.body
+		err := s.list["b"].Change(&Change{Add: [][]byte{[]byte(source)}})
+		if (err != nil) != c.refused || c.refused && !strings.HasSuffix(err.Error(), "'\xff'") {
+			t.Errorf("%s library: %v", c.text, err)
+		}
+		home, client := strings.Count(logs[0].String(), c.text), strings.Count(logs[1].String(), c.text)
+		if home != c.home || client != c.client {
+			t.Errorf("%s library: %d lines at the home, and %d at the client's node", c.text, home, client)
 		}
 	}
 }

@@ -53,9 +53,10 @@ type Node struct {
 	asked      asked
 	functions  atomic.Pointer[Functions]
 	order      order
-	installing sync.Mutex   // one state of the libraries after the other
-	synced     atomic.Int64 // on the clock of clock.Mono: when the last sync began that has succeeded; 0 = none
-	gathered   atomic.Int64 // the same for the first part of a sync, which is about functions
+	checks     chan struct{} // has an element for each library that is being checked
+	installing sync.Mutex    // one state of the libraries after the other
+	synced     atomic.Int64  // on the clock of clock.Mono: when the last sync began that has succeeded; 0 = none
+	gathered   atomic.Int64  // the same for the first part of a sync, which is about functions
 	syncing    atomic.Bool
 	behind     atomic.Bool  // something may have been missed
 	leased     atomic.Int64 // on the clock of clock.Mono: until when the node had its lease when it last got one
@@ -65,7 +66,7 @@ type Node struct {
 // Places is how many scripts may run beside the event loops at a time. Each may take 256 MB.
 const Places = 12
 
-// loadStates are for libraries that register their functions.
+// loadStates are for libraries that register their functions: one for installing them, and the others for checks.
 const loadStates = 4
 
 // quickMemory is how much memory a run on an event loop may take if it has no smaller limit, in bytes.
@@ -82,7 +83,7 @@ func New(opt Options) *Node {
 	if opt.Wake == nil {
 		opt.Wake = func() {}
 	}
-	n := &Node{opt: opt}
+	n := &Node{opt: opt, checks: make(chan struct{}, loadStates-1)}
 	n.quick = script.New(script.Options{States: max(1, opt.Loops), Memory: quickMemory, Log: n.log})
 	n.patient = script.New(script.Options{States: Places + loadStates, Log: n.log})
 	n.running.list = map[*Running]bool{}

@@ -27,7 +27,8 @@ func callFunction(c *Ctx) {
 		c.Out.Error(errNoFunction)
 		return
 	}
-	if !c.inTransaction && fn.IsLong() || c.multi.isLong() {
+	// Transactions heed IsLong, too: an attempt that is interrupted here costs the library its Lua state.
+	if (!c.inTransaction || c.multi.on) && fn.IsLong() || c.multi.isLong() {
 		c.rest = scriptLong
 		return
 	}

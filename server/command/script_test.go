@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/server/resp"
+	"github.com/ringcache/ringcache/server/script"
 	"github.com/ringcache/ringcache/server/scripts"
 	"github.com/ringcache/ringcache/server/store"
 )
@@ -183,5 +184,39 @@ func TestTransactionKeepsItsScripts(t *testing.T) {
 		if got != "*2\r\n:1\r\n:2\r\n" && (!c.MustRunApart() || cl.text("EXISTS undeclared") != ":0\r\n") {
 			t.Fatalf("%s: got %q", name, got)
 		}
+	}
+}
+
+// TestLongFunctionKeepsItsStateInTransactions: an attempt on the event loop is interrupted, which discards the
+// library's Lua state. If each transaction made one, each would run the library's body again.
+func TestLongFunctionKeepsItsStateInTransactions(t *testing.T) {
+	cl := newCluster(1)
+	c, n := cl.nodes[0], scripts.New(scripts.Options{})
+	c.Scripts = n
+	source := "#!lua name=l\nlocal n = 0 redis.register_function('f', function(_, a) while a[1] do end n = n + 1 return n end)"
+	if err := n.Change(&scripts.Change{Add: [][]byte{[]byte(source)}}); err != nil {
+		t.Fatal(err)
+	}
+	fn := n.Function([]byte("f"))
+	fn.WasLong()
+	for _, want := range []string{":1\r\n", ":2\r\n", ":3\r\n"} {
+		if got := cl.execOf(t, []string{"INCR", "a"}, []string{"FCALL", "f", "1", "a", "spin"}); got != "" || !c.MustRunApart() {
+			t.Fatalf("the transaction replies %q", got)
+		}
+		if got := string(n.CallApart(nil, fn, &script.Request{Proto: 2})); got != want {
+			t.Errorf("the offloaded call replies %q, want %q", got, want)
+		}
+	}
+	if got := cl.text("EXISTS a"); got != ":0\r\n" {
+		t.Errorf("the transactions were not rolled back: %q", got)
+	}
+}
+
+// TestDeleteLibraryWithoutName: no library has the empty name.
+func TestDeleteLibraryWithoutName(t *testing.T) {
+	cl := newCluster(1)
+	cl.nodes[0].Scripts = scripts.New(scripts.Options{})
+	if got := string(cl.do([]byte("FUNCTION"), []byte("DELETE"), []byte{})); got != "-ERR Library not found\r\n" {
+		t.Errorf("got %q", got)
 	}
 }

@@ -15,11 +15,11 @@ import (
 
 // Overrides are for settings whose flags may differ between nodes, unlike those in settings.go. Each node uses its own
 // flag (Config.NodeFlags) until SetOverrides replaces the flags of all nodes with one value. The override ends when all
-// nodes report the same flag, and that flag is not the one that the leader had when the override was first set.
+// nodes report the same flag, and no node had that flag when the override was set. So removing a node does not end it.
 //
 // The map stores an override as a ring.Setting named overridePrefix + name. Its Value is "EPOCH:VALUE", or empty once
-// the override has ended. Nodes from levelSettings on can read such a map, and those below levelOverrides ignore the
-// override.
+// the override has ended. Its Own lists the distinct flags of the nodes at that time, one per line. Nodes from
+// levelSettings on can read such a map, and those below levelOverrides ignore the override.
 const overridePrefix = "override:"
 
 // levelOverrides is the protocol level from which nodes apply overrides.
@@ -77,10 +77,11 @@ func (n *Node) handleOverrides(ctx context.Context, _ bus.Peer, values map[strin
 	if err := ctx.Err(); err != nil {
 		return mapOf{}, err
 	}
-	if n.levels.lowest(n.Map()) < levelOverrides {
+	s := l.survey()
+	if s.Level < levelOverrides {
 		return mapOf{}, nil
 	}
-	changes, err := overrideChanges(n.Map(), values, n.cfg.NodeFlags)
+	changes, err := s.overrideChanges(values)
 	if err != nil {
 		return mapOf{}, fmt.Errorf("control: %w", err)
 	}
@@ -91,20 +92,36 @@ func (n *Node) handleOverrides(ctx context.Context, _ bus.Peer, values map[strin
 	return mapOf{m.Epoch}, nil
 }
 
-// overrideChanges returns the changes that add values to m as overrides. flags are the leader's.
-func overrideChanges(m *ring.Map, values, flags map[string]string) (changes []ring.Change, err error) {
+// overrideChanges returns the changes that add values to the map as overrides.
+func (s *State) overrideChanges(values map[string]string) (changes []ring.Change, err error) {
 	for _, name := range slices.Sorted(maps.Keys(values)) {
-		s := ring.Setting{Name: overridePrefix + name, Own: flags[name]}
-		if old, _ := m.Setting(s.Name); old.Value != "" {
-			s.Own = old.Own
+		flags, _ := s.distinctFlags(name)
+		own := strings.Join(flags, "\n")
+		set := ring.Setting{
+			Name: overridePrefix + name, Value: fmt.Sprintf("%d:%s", s.Map.Epoch+1, values[name]),
+			Own: own[:min(len(own), ring.MaxSettingValue)],
 		}
-		s.Value = fmt.Sprintf("%d:%s", m.Epoch+1, values[name])
-		if err := s.Validate(); err != nil {
+		if err := set.Validate(); err != nil {
 			return nil, err
 		}
-		changes = append(changes, ring.SetSetting{Setting: s})
+		changes = append(changes, ring.SetSetting{Setting: set})
 	}
 	return changes, nil
+}
+
+// distinctFlags returns the sorted values that the nodes' flags have for a setting, and whether every node has reported.
+func (s *State) distinctFlags(name string) (flags []string, complete bool) {
+	for i := range s.Map.Nodes {
+		id := s.Map.Nodes[i].ID
+		if r := s.Nodes[id].Report; id == s.Self {
+			flags = append(flags, s.NodeFlags[name])
+		} else if r != nil {
+			flags = append(flags, r.NodeFlags[name])
+		}
+	}
+	complete = len(flags) == len(s.Map.Nodes)
+	slices.Sort(flags)
+	return slices.Compact(flags), complete
 }
 
 // endOverrides ends each override whose setting has the same new flag on all nodes.
@@ -114,14 +131,11 @@ func (s *State) endOverrides() (changes []ring.Change) {
 	}
 	for _, set := range s.Map.Settings {
 		name, isOverride := strings.CutPrefix(set.Name, overridePrefix)
-		if !isOverride || set.Value == "" || s.NodeFlags[name] == set.Own {
+		if !isOverride || set.Value == "" {
 			continue
 		}
-		differs := func(node ring.Node) bool {
-			r := s.Nodes[node.ID].Report
-			return node.ID != s.Self && (r == nil || r.NodeFlags[name] != s.NodeFlags[name])
-		}
-		if !slices.ContainsFunc(s.Map.Nodes, differs) {
+		flags, complete := s.distinctFlags(name)
+		if complete && len(flags) == 1 && !slices.Contains(strings.Split(set.Own, "\n"), flags[0]) {
 			changes = append(changes, ring.SetSetting{Setting: ring.Setting{Name: set.Name}})
 		}
 	}

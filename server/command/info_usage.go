@@ -23,7 +23,9 @@ func infoSurveys(args [][]byte) bool {
 }
 
 // Surveys reports whether a call may wait for other nodes, although its row is not one of an administrator.
-func (r *Row) Surveys(args [][]byte) bool { return r.surveys != nil && r.surveys(args) }
+func (r *Row) Surveys(args [][]byte, standalone bool) bool {
+	return r.surveys != nil && r.surveys(args) || standalone && r.totals != nil && r.totals(args)
+}
 
 // infoUsage is what these sections show.
 func infoUsage(c *Ctx, s *Stats) *Usage {

@@ -60,8 +60,6 @@ const (
 	Unpaused
 	// ClusterOnly commands are refused at the client port in standalone mode, as by a Redis without cluster support.
 	ClusterOnly
-	// Totals marks commands that may ask all nodes for their figures in standalone mode.
-	Totals
 )
 
 // Route says which node runs a command.
@@ -159,6 +157,7 @@ type Row struct {
 	takes      func(args [][]byte) bool        // Takes of a transaction
 	secret     func(args [][]byte, i int) bool // the slow log hides this argument
 	surveys    func(args [][]byte) bool        // see Surveys
+	totals     func(args [][]byte) bool        // the same in standalone mode only
 	allSlots   bool                            // it locks all slots, whatever its keys
 	scripted   bool                            // it runs a script
 	bySum      bool                            // which is named by its sum

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"bytes"
 	"strings"
 	"testing"
 )
@@ -48,5 +49,18 @@ func TestStatsAdd(t *testing.T) {
 	}
 	if sum.Add(node(0, 0, 0).Summary()); sum.MaxMemory != 0 {
 		t.Errorf("maxmemory is %d, although a node has no limit", sum.MaxMemory)
+	}
+}
+
+// TestStandaloneSurveys checks that health checks do not queue behind commands that wait for a node that hangs.
+func TestStandaloneSurveys(t *testing.T) {
+	for line, want := range map[string]bool{
+		"INFO": true, "INFO server keyspace": true, "MEMORY STATS": true, "MEMORY DOCTOR": true,
+		"INFO server": false, "INFO replication cluster": false, "ROLE": false,
+	} {
+		args := bytes.Fields([]byte(line))
+		if row := testTable.Lookup(args); row.Surveys(args, true) != want || row.Surveys(args, false) {
+			t.Errorf("%s: surveys %v in standalone mode, %v in cluster mode", line, row.Surveys(args, true), row.Surveys(args, false))
+		}
 	}
 }

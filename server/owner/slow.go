@@ -62,7 +62,7 @@ func (t *Tasks) Running() (n int64) {
 func (l *Loop) RunSlow(r *request.Request, part bool, slot uint16) request.Verdict {
 	n := l.n
 	kind := slowKind(r.Row)
-	if c, ok := r.To.(interface{ Standalone() bool }); r.Row.Surveys(r.Args) || ok && r.Row.Has(command.Totals) && c.Standalone() {
+	if c, ok := r.To.(interface{ Standalone() bool }); r.Row.Surveys(r.Args, ok && c.Standalone()) {
 		kind = slowSurveys
 	}
 	if !n.Tasks.beginKind(kind) {

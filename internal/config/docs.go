@@ -27,7 +27,7 @@ The command line wins over the environment, and the environment over the file. `
 The column "CONFIG SET" says [where a change at run time applies](#changes-at-run-time).
 
 The file may be a redis.conf. Its name may also come first, as in ` + "`cached /etc/redis/redis.conf --port 7001`" + `. A node refuses it only if it asks for protection that a node can't give, such as ` + "`appendonly yes`" + ` or ` + "`tls-port`" + `, or if a name is misspelt.
-It may come from Redis up to 8.8 or Valkey up to 9.1, also after ` + "`CONFIG REWRITE`" + `. A line ` + "`user default`" + ` must give that user all permissions, and no other password than ` + "`requirepass`" + `.
+It may come from Redis up to 8.8 or Valkey up to 9.1, also after ` + "`CONFIG REWRITE`" + `. A line ` + "`user default`" + ` must give that user all permissions, and no other password than ` + "`requirepass`" + `. ` + "`unixsocketgroup`" + ` must name the group of the process.
 A comment stands on a line of its own. If a setting is there twice, the last line counts; ` + "`join`, `save` and `client-output-buffer-limit`" + ` add up, and so does ` + "`--bind`" + ` on
 the command line. ` + "`include FILE`" + ` reads another file in its place.
 
@@ -43,9 +43,9 @@ const docsScopes = "\n## Changes at run time\n\n" +
 For the settings marked "all nodes":
 
 - Each node uses its own flag, environment or file until the first ` + "`CONFIG SET`" + `. When that returns, every node that is up has the new value.
-  It needs a quorum, and fails without one.
+  It needs a quorum. Without one it fails after 5 seconds, and the change may still take effect when the quorum is back.
 - The stored value also applies to nodes that join or restart, and after a restart of the whole cluster. A node whose flag differs logs a warning.
-- The flags apply again once all nodes have been restarted with the same new value for the setting.
+- The flags apply again once all nodes have been restarted with the same new value for the setting: one that no node had at the last ` + "`CONFIG SET`" + `.
 - During an upgrade from a version without this feature, ` + "`CONFIG SET`" + ` changes only the node that is asked, and that node logs a warning.
   The settings of the slow log and of latency still reach the other nodes. Nothing is stored. An older node that joins later ignores stored values.
 

@@ -59,7 +59,7 @@ func (f fileError) Error() string {
 // unknown names, bad values, quotes that do not end.
 func ParseFile(text string) (lines []Line, notes []Note, err error) {
 	var wrong fileError
-	number := 0
+	number, rewritten := 0, strings.Contains(text, rewriteMarker)
 	for row := range strings.Lines(text) {
 		number++
 		if number > maxFileLines {
@@ -70,7 +70,7 @@ func ParseFile(text string) (lines []Line, notes []Note, err error) {
 		if row == "" || row[0] == '#' {
 			continue
 		}
-		l, warning, err := parseLine(row, len(wrong) < maxFileFaults)
+		l, warning, err := parseLine(row, len(wrong) < maxFileFaults, rewritten)
 		if err != nil {
 			wrong = append(wrong, fmt.Sprintf("line %d: %s", number, err))
 			continue
@@ -91,7 +91,8 @@ func ParseFile(text string) (lines []Line, notes []Note, err error) {
 
 // parseLine reads a line that is neither blank nor a comment. The Name is empty if the line has no effect. An error about an
 // unknown name suggests others if suggest is true: that takes a millisecond, and the file may be none of settings at all.
-func parseLine(row string, suggest bool) (l Line, warning string, err error) {
+// rewritten says that the file has a rewriteMarker.
+func parseLine(row string, suggest, rewritten bool) (l Line, warning string, err error) {
 	if i := strings.IndexFunc(row, unicode.IsSpace); i > 0 { // editors and web pages have blanks of many kinds
 		row = row[:i] + " " + strings.TrimSpace(row[i:])
 	}
@@ -105,10 +106,10 @@ func parseLine(row string, suggest bool) (l Line, warning string, err error) {
 	s := lookup(name)
 	switch {
 	case name == userLine && len(words) > 1:
-		hashes, err := parseUser(words[1:])
+		hashes, err := parseUser(words[1:], rewritten)
 		return Line{Name: name, Value: strings.Join(hashes, " ")}, "", err
 	case s == nil && len(words) > 1 && slices.Contains(newerIgnored, name):
-		return Line{Name: name}, ignoredWarning(name, value), nil
+		return Line{Name: name, Value: value}, ignoredWarning(name, value), nil
 	case refused[name] != "" && len(words) > 1:
 		return l, "", fmt.Errorf("%s: %s", name, refused[name])
 	case s == nil && len(words) > 1 && name == include:

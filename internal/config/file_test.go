@@ -58,7 +58,7 @@ func TestParseFileErrors(t *testing.T) {
 		t.Errorf("many errors: %v", err)
 	}
 	for _, suggest := range []bool{true, false} { // which is slow, so a file of nothing but errors gets few suggestions
-		if _, _, err := parseLine("maxmemroy 1gb", suggest); err == nil || strings.HasSuffix(err.Error(), "did you mean maxmemory?") != suggest {
+		if _, _, err := parseLine("maxmemroy 1gb", suggest, false); err == nil || strings.HasSuffix(err.Error(), "did you mean maxmemory?") != suggest {
 			t.Errorf("suggest %v: %v", suggest, err)
 		}
 	}

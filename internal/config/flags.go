@@ -77,6 +77,9 @@ func Parse(args []string, description, version string, stdout io.Writer) (c Conf
 		err = checkUserPassword(strings.Fields(given.values[userLine]), given.filePassword, cli.RequirePass)
 	}
 	if err == nil {
+		err = cli.checkSocketGroup(given.values["unixsocketgroup"])
+	}
+	if err == nil {
 		err = cli.settleSocketOnly()
 	}
 	if err == nil {

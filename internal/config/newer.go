@@ -1,7 +1,11 @@
 package config
 
 import (
+	"fmt"
+	"os"
+	"os/user"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -47,12 +51,22 @@ func ignoredWarning(name, value string) string {
 	switch {
 	case name == "hide-user-data-from-log" && strings.EqualFold(value, "yes"):
 		return name + " has no effect: the log may show a request that crashed the node, and what scripts log"
-	case name == "unixsocketgroup" && value != "":
-		return name + " has no effect: the socket gets the group of the process"
 	case name == "availability-zone" && value != "":
 		return name + " has no effect: see zone"
 	}
 	return ""
+}
+
+// checkSocketGroup returns an error if Valkey's unixsocketgroup names another group than the one that the socket gets,
+// which is that of the process. unixsocketperm would then let in the wrong users.
+func (c *Config) checkSocketGroup(name string) error {
+	if name == "" || c.UnixSocket == "" {
+		return nil
+	}
+	if g, err := user.LookupGroup(name); err == nil && g.Gid == strconv.Itoa(os.Getegid()) {
+		return nil
+	}
+	return fmt.Errorf("unixsocketgroup %s: the socket gets the group of the process: run the node with that group, or remove the line", printable(name))
 }
 
 // nearestValue replaces a value that only other servers take by the nearest one that a node has. The warning is empty

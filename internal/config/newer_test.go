@@ -5,8 +5,10 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"os/user"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 )
@@ -37,7 +39,7 @@ func TestUserLine(t *testing.T) {
 		args []string
 		want error
 	}{
-		{"user default on nopass ~* +@all", nil, nil},
+		{"user default on nopass ~* +@all\n" + rewriteMarker, nil, nil},
 		{"user default on nopass ~* &* +@all", nil, nil},
 		{"user default on nopass sanitize-payload ~* &* alldbs +@all", nil, nil},
 		{"requirepass s3cret\n" + withHash, nil, nil},
@@ -54,6 +56,7 @@ func TestUserLine(t *testing.T) {
 		{"user default off nopass ~* &* +@all", nil, errUserRules},
 		{"user default on ~* &* +@all", nil, errUserRules},
 		{"user default on nopass ~app:* &* +@all", nil, errUserRules},
+		{"user default on nopass ~* +@all", nil, errUserRules},
 		{"user default on nopass ~* resetchannels +@all", nil, errUserRules},
 		{"user default on nopass ~* &* +@all -flushall", nil, errUserRules},
 		{"user default on nopass ~* &* db=0 +@all", nil, errUserRules},
@@ -98,6 +101,23 @@ func TestNewerSettings(t *testing.T) {
 	}
 	if i := slices.IndexFunc(newerIgnored, func(name string) bool { return lookup(name) != nil }); i >= 0 {
 		t.Errorf("%s is a setting", newerIgnored[i])
+	}
+}
+
+// TestSocketGroup: the permissions that a file gives to one group do not go to another.
+func TestSocketGroup(t *testing.T) {
+	const socket = "unixsocket /run/cache.sock\nunixsocketperm 770\n"
+	if _, err := parseText(t, socket+"unixsocketgroup another-group"); err == nil || !strings.Contains(err.Error(), "unixsocketgroup") {
+		t.Errorf("another group: %v", err)
+	}
+	accepted := []string{"unixsocketgroup another-group", socket + `unixsocketgroup ""`}
+	if own, err := user.LookupGroupId(strconv.Itoa(os.Getegid())); err == nil {
+		accepted = append(accepted, socket+"unixsocketgroup "+own.Name)
+	}
+	for _, text := range accepted {
+		if _, err := parseText(t, text); err != nil {
+			t.Errorf("%q: %v", text, err)
+		}
 	}
 }
 

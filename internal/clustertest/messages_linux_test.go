@@ -97,7 +97,8 @@ func TestSubscriberThatDoesNotRead(t *testing.T) {
 			}
 			awaitSubscribers(t, []*Node{n}, "c", 1)
 			t.Logf("%d MB were published, and the node has grown by %d MB", sent>>20, most>>10)
-			if sent < limit || most<<10 > 2*limit {
+			least := map[string]int{"hard": limit, "soft": limit / 2}[name] // a slow publisher stays near the soft limit
+			if sent < least || most<<10 > 2*limit {
 				t.Errorf("the limit is %d MB", limit>>20)
 			}
 			if got, err := io.Copy(io.Discard, deaf.r); got >= int64(sent) || os.IsTimeout(err) {

@@ -94,6 +94,7 @@ func streamAck(c *Ctx) {
 	if !ok {
 		return
 	}
+	slices.SortFunc(ids, store.StreamID.Compare) // so each chunk of pending entries is brought into the CPU cache once
 	n := 0
 	for _, id := range ids {
 		if g.Ack(id) {

@@ -5,7 +5,6 @@ import (
 
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/ring"
-	"github.com/ringcache/ringcache/server/store"
 	"github.com/ringcache/ringcache/server/usage"
 )
 
@@ -58,21 +57,15 @@ func TestDollarIsResolvedForPeers(t *testing.T) {
 
 // TestBlockingReadIncludesLockedStream: a stream whose slot a transaction has locked is in the reply all the same.
 func TestBlockingReadIncludesLockedStream(t *testing.T) {
-	const untilThere = "while redis.call('exists', KEYS[1]) == 0 do end return 1"
 	for client := range 3 {
 		nodes := startNodes(t, 3, 1)
 		calm, busy := keyOn(0, 3, "calm"), keyOn(1, 3, "busy")
-		slot, release := ring.SlotOf([]byte(busy)), "{"+busy+"}release"
-		c, script := nodes[client].client(t), nodes[1].client(t)
+		slot, ks, c := ring.SlotOf([]byte(busy)), nodes[1].ks, nodes[client].client(t)
 		c.want("XADD "+calm+" 1-1 f v", "$3|1-1|")
 		c.want("XADD "+busy+" 1-1 f v", "$3|1-1|")
-		script.send(eval(untilThere, release, keyOn(2, 3, "far")))
-		ks := nodes[1].ks
-		waitFor(t, "the script to lock the slot", func() bool {
-			ks.LockSlot(slot)
-			defer ks.UnlockSlot(slot)
-			return ks.Holder(slot) != 0
-		})
+		ks.LockSlot(slot)
+		ks.Take(slot)
+		ks.UnlockSlot(slot)
 
 		executed := nodes[0].count(usage.Executed)
 		c.send(cmd("XREAD BLOCK 0 STREAMS " + calm + " " + busy + " 0 0"))
@@ -81,7 +74,7 @@ func TestBlockingReadIncludesLockedStream(t *testing.T) {
 			nodes[client].client(t).want("GET "+keyOn(owner, 3, "other"), "$-1|")
 		}
 		ks.LockSlot(slot)
-		ks.Set(ks.Ref(slot, 0, []byte(release)), store.Item{}, []byte("1"), 0, 0)
+		ks.GiveBack(slot)
 		ks.UnlockSlot(slot)
 		entry := "*2|K|*1|*2|1-1|*2|f|v|"
 		c.wantReply("*2|" + spreadReply(entry, calm, "") + spreadReply(entry, busy, ""))

@@ -2,6 +2,7 @@ package server
 
 import (
 	"net"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -110,6 +111,30 @@ func TestVirtualFenceExpires(t *testing.T) {
 			t.Errorf("PING has waited for the subscription")
 		}
 	})
+}
+
+// TestVirtualFloodRaisesNoFence: nobody waits for a subscriber that is far behind.
+func TestVirtualFloodRaisesNoFence(t *testing.T) {
+	for name, raw := range map[string]string{
+		"names":    cmd("SUBSCRIBE" + strings.Repeat(" ch", 2000)),
+		"commands": strings.Repeat(cmd("UNSUBSCRIBE "+strings.Repeat("x", 1000)), 66) + cmd("SUBSCRIBE ch"),
+	} {
+		t.Run(name, func(t *testing.T) {
+			virtually(t, func(t *testing.T) {
+				nodes := hearing(t, startNodes(t, 2, 1))
+				sub, other := nodes[0].subscriber(t, "old"), nodes[0].client(t)
+				forgetSubscriptions(t, nodes[1])
+				before := nodes[0].count(usage.BytesIn)
+				sub.send(raw)
+				waitFor(t, "the flood to arrive", func() bool { return nodes[0].count(usage.BytesIn)-before >= int64(min(len(raw), 66_600)) })
+				other.sendAndArrive(t, nodes[0], cmd("PING"))
+				if nodes[0].count(usage.Parked) != 0 {
+					t.Error("PING waits for the flood")
+				}
+				other.wantReply("+PONG|")
+			})
+		})
+	}
 }
 
 // TestWarmingIsReported: a node asks for no slots while it would drop their keyspace events.

@@ -33,6 +33,12 @@ const (
 	maxFence = 250 * time.Millisecond
 	// maxSessionFences bounds the fences of one session. Its last one then covers more input.
 	maxSessionFences = 64
+	// maxFencedNames is how many unconfirmed channel names make a subscriber a flood, as does unread input of
+	// maxBehindWait bytes. It then holds nobody back until it has caught up.
+	maxFencedNames = 1024
+	// maxWatchedRead is the size of a read, in bytes, from which others no longer wait for a subscriber's unread input,
+	// until its next subscription. It may send PING without end.
+	maxWatchedRead = 4 << 10
 )
 
 // fences are the raised fences of a node. Any loop may use them.
@@ -120,7 +126,8 @@ func (f *fences) holds(host netip.Addr, newest uint64, now time.Duration) bool {
 type ownFences struct {
 	list     []ownFence // oldest first
 	received int        // bytes of input, counted from an arbitrary start
-	changes  int        // commands that subscribe or unsubscribe and are not confirmed yet
+	names    int        // in its commands that subscribe or unsubscribe and are not confirmed yet, one at least for each
+	flood    bool       // see maxFencedNames
 }
 
 // ownFence is lowered when the input up to end has been confirmed.
@@ -138,7 +145,9 @@ func (s *Session) noteInput(n int) {
 		s.fence = f.last.Load()
 	}
 	if s.listens != nil {
-		s.listens.fences.received += n
+		if s.listens.fences.received += n; n >= maxWatchedRead {
+			s.c.Watch(false)
+		}
 	}
 	if s.changing() {
 		s.raiseFence()
@@ -162,19 +171,30 @@ func (s *Session) changing() bool {
 	if s.listens == nil {
 		return false
 	}
-	return s.listens.fences.changes > 0 || s.park == parkDrain && s.row != nil && s.row.ChangesSubscriptions()
+	return s.listens.fences.names > 0 || s.park == parkDrain && s.row != nil && s.row.ChangesSubscriptions()
 }
 
 // raiseFence makes sure that a fence covers all input so far.
 func (s *Session) raiseFence() {
 	own := &s.listener().fences
 	switch n := len(own.list); {
-	case len(s.l.view.Map.Nodes) < 2:
+	case s.floods() || len(s.l.view.Map.Nodes) < 2:
 	case n == maxSessionFences || n > 0 && own.list[n-1].end == own.received:
 		own.list[n-1].end = own.received
 	default:
 		own.list = append(own.list, ownFence{s.l.node.fences.raise(s.c.RemoteIP(), s.l.ev.Mono()), own.received})
 	}
+}
+
+// floods reports whether a subscriber is too far behind for others to wait for it, and then lowers its fences.
+func (s *Session) floods() bool {
+	own := &s.listens.fences
+	if !own.flood && (own.names >= maxFencedNames || s.rd.Buffered() >= maxBehindWait) {
+		own.flood = true
+		s.c.Watch(false)
+		s.lowerFences(own.received)
+	}
+	return own.flood
 }
 
 // lowerFences lowers the fences that cover input up to an offset.
@@ -191,7 +211,9 @@ func (s *Session) lowerFences(upTo int) {
 // settleFences lowers all fences of a session that has closed, or has no subscription left to wait for.
 func (s *Session) settleFences() {
 	if s.listens != nil && (s.closed || !s.changing()) {
-		s.lowerFences(s.listens.fences.received)
+		own := &s.listens.fences
+		own.flood = own.flood && s.rd.Buffered() > 0
+		s.lowerFences(own.received)
 	}
 }
 

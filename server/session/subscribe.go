@@ -47,7 +47,7 @@ func (s *Session) listen(row *command.Row, args [][]byte, raw []byte) (why parkR
 	}
 	kind, ends := row.Subscription()
 	if kind != 0 || request.SeesKeys(row) {
-		s.c.Watch(kind != 0) // see fence.go
+		s.c.Watch(kind != 0 && !s.listener().fences.flood) // see fence.go
 	}
 	switch {
 	case kind == 0 && s.listens != nil && s.listens.series.way == waySubscribes: // it may cause a message, which the client must get
@@ -186,11 +186,13 @@ func (s *Session) unsubscribe(row *command.Row, names [][]byte) parkReason {
 func (s *Session) runChange(row *command.Row, names [][]byte, tag uint32) {
 	own := &s.listener().fences
 	end := own.received - s.rd.Buffered()
-	own.changes++
+	count := max(1, len(names))
+	own.names += count
+	s.floods()
 	s.beginChange(row, names, s.proto).finish(func(reply []byte) {
-		own.changes--
+		own.names -= count
 		s.Keep(tag, reply)
-		if s.lowerFences(end); len(own.list) > 0 {
+		if s.lowerFences(end); len(own.list) > 0 || own.flood {
 			s.l.enqueue(s) // its remaining input may have no subscription
 		}
 	})

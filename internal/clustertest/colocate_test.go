@@ -19,7 +19,7 @@ func TestMeetingSlotsComeTogether(t *testing.T) {
 	plainly(t)
 	c := Start(t, Options{})
 	ctx, cl := context.Background(), c.Nodes[0].Client()
-	keys := []string{"queue:wait", "queue:active", "queue:id", "queue:events", "queue:meta"}
+	keys := []string{ownedBy(t, c, c.Nodes[0]), ownedBy(t, c, c.Nodes[1]), "queue:id", "queue:events", "queue:meta"}
 	primaries := func() int {
 		shards, err := cl.ClusterShards(ctx).Result()
 		if err != nil {

@@ -18,7 +18,8 @@ func (s *Server) newNews() *news.Node {
 	}
 	n := news.New(news.Options{
 		Self: s.opt.Self.ID, NodeTimeout: s.copies.Options().NodeTimeout, Context: s.ctx, Go: s.wg.Go, Logger: s.log, Map: s.opt.Cluster.Map, Level: s.level, Dial: dial,
-		Down: func(id ring.NodeID) bool { return s.opt.Cluster.View().StateOf(id, s.opt.Self.ID) == control.StateDown },
+		Warmed: s.opt.Cluster.Kick,
+		Down:   func(id ring.NodeID) bool { return s.opt.Cluster.View().StateOf(id, s.opt.Self.ID) == control.StateDown },
 	})
 	s.serving.Sent = n.Sent
 	return n

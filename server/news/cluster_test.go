@@ -98,7 +98,8 @@ func options(id ring.NodeID, timeout time.Duration, m func() *ring.Map) (Options
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	return Options{
-		Self: id, NodeTimeout: timeout, Context: ctx, Go: wg.Go, Logger: slog.New(slog.DiscardHandler), Map: m,
+		Warmed: func() {},
+		Self:   id, NodeTimeout: timeout, Context: ctx, Go: wg.Go, Logger: slog.New(slog.DiscardHandler), Map: m,
 		Level: func() int { return Level }, Down: func(ring.NodeID) bool { return false },
 		Dial: func(context.Context, string, ring.NodeID) (net.Conn, error) { return nil, syscall.ECONNREFUSED },
 	}, func() { cancel(); wg.Wait() }

@@ -28,6 +28,7 @@ type Options struct {
 	Map         func() *ring.Map       // the newest
 	Level       func() int             // the protocol level that all nodes speak
 	Down        func(ring.NodeID) bool // whether the leader says so
+	Warmed      func()                 // is called when [Node.Warming] ends; it must not wait
 	Dial        func(ctx context.Context, addr string, id ring.NodeID) (net.Conn, error)
 }
 

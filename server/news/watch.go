@@ -117,6 +117,7 @@ func (n *Node) look(tick bool) (busy bool) {
 		}
 	}
 	if len(n.mu.awaited) == 0 && !n.informed.Swap(true) {
+		n.opt.Warmed()
 		n.wakeAll()
 	}
 	return busy || len(n.mu.awaited) > 0

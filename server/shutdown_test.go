@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/ring"
 )
 
 // TestVirtualShutdownDeliversWhatWasTaken stops a node while one worker is being served, another is only blocked, and a
@@ -56,9 +57,9 @@ func TestVirtualShutdownWithdrawsHeldCommands(t *testing.T) {
 		peer := awaitLink(t, nd, links, nodes[1])
 		far, held, parked := keyOn(1, 2, "far"), nd.client(t), nd.client(t)
 		held.send(cmd("BLPOP " + far + " 0"))
-		peer.request()
-		nodes[1].bus.Close()
-		peer.nc.Close()
+		h, raw := peer.request()
+		change(nodes, func(m *ring.Map) { m.Slots[slotOf(far)].Primary = ring.None })
+		peer.moved(h.ID, raw) // so it has not been served
 		waitHeld(t, nd, 1, 0)
 		parked.send(cmd("LPOP " + far))
 		waitHeld(t, nd, 1, 1)
@@ -68,4 +69,59 @@ func TestVirtualShutdownWithdrawsHeldCommands(t *testing.T) {
 		}
 		waitHeld(t, nd, 0, 0)
 	})
+}
+
+// TestVirtualShutdownRetriesWhatMayBeServed: a primary fails before it answers a blocking pop, which it may have
+// served. A node that shuts down meanwhile asks the successor for that reply, but waits for no new element.
+func TestVirtualShutdownRetriesWhatMayBeServed(t *testing.T) {
+	for name, failsFirst := range map[string]bool{"the retry is held": true, "the cancel is not answered": false} {
+		t.Run(name, func(t *testing.T) {
+			virtually(t, func(t *testing.T) {
+				nd, links, nodes := played(t, testSettings)
+				peer := awaitLink(t, nd, links, nodes[1])
+				far, served, unserved, idle := keyOn(1, 2, "far"), nd.client(t), nd.client(t), nd.client(t)
+				setPrimary := func(to ring.Index) {
+					change(nodes, func(m *ring.Map) { m.Slots[slotOf(far)].Primary = to })
+				}
+				fail := func() {
+					setPrimary(ring.None)
+					peer.nc.Close()
+				}
+				idle.want("PING", "+PONG|")
+				served.send(cmd("BLPOP " + far + " 0"))
+				peer.request()
+				unserved.send(cmd("BRPOP " + far + " 0"))
+				peer.request()
+				if failsFirst {
+					fail()
+					waitHeld(t, nd, 2, 0)
+				}
+				closed := make(chan struct{})
+				go func() {
+					nd.CloseClients()
+					close(closed)
+				}()
+				if idle.wantEnd(); !failsFirst {
+					fail()
+				}
+				peer = awaitLink(t, nd, links, nodes[1])
+				setPrimary(1)
+				replies := map[string]string{
+					cmd("BLPOP " + far + " 0.001"): "*2\r\n$1\r\nq\r\n$1\r\na\r\n",
+					cmd("BRPOP " + far + " 0.001"): "*-1\r\n",
+				}
+				for range replies {
+					h, raw := peer.request()
+					if h.Flags&bus.FlagRepeat == 0 || replies[raw] == "" {
+						t.Fatalf("got %q with %+v instead of a retry that does not block", raw, h)
+					}
+					peer.answer(h.ID, replies[raw])
+				}
+				served.wantReply("*2|$1|q|$1|a|")
+				served.wantEnd()
+				unserved.wantEnd() // it has no timeout, so it gets no null
+				<-closed
+			})
+		})
+	}
 }

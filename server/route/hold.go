@@ -169,6 +169,11 @@ func (l *Loop) RetryHeld() {
 		if c, ok := h.to.(client); ok {
 			who = c.Held(r.Row, r.Args, h.tag)
 		}
+		if who == Absent && request.Insists(h.to.(client).Leaving(), h.id) { // it may have been served
+			h.to, h.raw, who = h.to.(client).Leaving(), l.req.Shortest(h.raw), Present
+			r.To, r.Raw = h.to, h.raw
+			r.Args, _ = l.req.Parse(h.raw)
+		}
 		switch {
 		case who == Absent: // the client has gone meanwhile
 			l.links.Settled(h.to, h.id)

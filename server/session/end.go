@@ -172,10 +172,16 @@ func (v leaving) Complete(tag uint32, reply []byte) {
 	case v.s.closed:
 	case bytes.HasPrefix(reply, unservedReply), bytes.HasPrefix(reply, lostReply):
 		v.s.Withdrawn(tag)
+	case v.Insists() && bytes.Equal(reply, request.TimedOut.Reply(v.s.proto)): // the timeout may not be the client's
+		v.s.Withdrawn(tag)
 	default:
 		v.s.Complete(tag, reply)
 	}
 }
+
+// Insists implements request.Insister. In a graceful shutdown the client is still there, so it must get an element that
+// a failed primary has popped for it.
+func (v leaving) Insists() bool { return v.s.l.ending && !v.s.closed && !v.s.eof && !v.s.shut }
 
 // Gone implements request.Taker.
 func (v leaving) Gone() bool { return v.s.closed }

@@ -1,10 +1,14 @@
 package server
 
 import (
+	"context"
+	"errors"
+	"net"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/request"
 	"github.com/ringcache/ringcache/server/resp"
@@ -89,6 +93,13 @@ func TestHeldRequestsInCycle(t *testing.T) {
 	var links [4]<-chan *peerLink
 	nodes := startSomeWith(t, 4, 2, 1, testSettings, func(nodes []*testNode) {
 		links[2], links[3] = nodes[2].play(t), nodes[3].play(t)
+		nodes[1].dial = func(ctx context.Context, addr string, id ring.NodeID) (net.Conn, error) {
+			if id != nodes[0].id { // else awaitLink could return a link of this node
+				return nil, errors.New("out of reach")
+			}
+			nc, _, err := bus.Dial(ctx, addr, bus.KindProxy, nodes[1].bus.Identity(), string(id))
+			return nc, err
+		}
 	})
 	nd := nodes[0]
 	x, a, b := keyOn(2, 4, "x"), keyOn(3, 4, "a"), keyOn(3, 4, "b")

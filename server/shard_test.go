@@ -139,7 +139,7 @@ func (n *testNode) shardClient(t *testing.T) *tclient {
 
 // TestShardPortCountsOwnSubscribers: PUBSUB counts a subscriber at the shard port of its node, and at every client port.
 func TestShardPortCountsOwnSubscribers(t *testing.T) {
-	nodes := startNodes(t, 2, 1)
+	nodes := hearing(t, startNodes(t, 2, 1))
 	sub := nodes[0].subscriber(t, "a")
 	sub.do("PSUBSCRIBE p*")
 	sub.do("SSUBSCRIBE s")
@@ -163,7 +163,7 @@ func TestShardPortCountsOwnSubscribers(t *testing.T) {
 // transaction, and every message that a client publishes. One at the client port gets everything.
 func TestShardPortSendsOwnEvents(t *testing.T) {
 	const channel = "__keyevent@0__:set"
-	nodes := startNodes(t, 2, 1)
+	nodes := hearing(t, startNodes(t, 2, 1))
 	var subs []*tclient
 	for _, n := range nodes {
 		command.SetNotifications(n.ks, n.news, n.log, "E$")
@@ -192,7 +192,7 @@ func TestShardPortSendsOwnEvents(t *testing.T) {
 
 // TestShardPortMonitorsOwnNode: MONITOR at the shard port shows the clients and scripts of that node.
 func TestShardPortMonitorsOwnNode(t *testing.T) {
-	nodes := startNodes(t, 2, 1)
+	nodes := hearing(t, startNodes(t, 2, 1))
 	own := nodes[0].shardClient(t)
 	own.want("MONITOR", "+OK|")
 	all := nodes[0].monitor(t)

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"math"
 	"unsafe"
+
+	"github.com/ringcache/ringcache/internal/prefetch"
 )
 
 // ranks is the order of a large sorted set: a B+ tree of its members by score and, where scores are equal, by their names, which
@@ -178,12 +180,15 @@ func (z *ranked) node(r ref, level int) rankNode { return rankNode{z.at(r), stri
 // seek goes down to a bound, and returns how many members lie before it. There must be members. The way ends in the leaf of the last
 // member before the bound; to a member that is there, in its own.
 func (z *ranked) seek(b *bound, path *rankPath) (rank int) {
-	at := z.ranks.root
+	at, large := z.ranks.root, z.ranks.n >= prefetchMembers
 	for level := z.ranks.height; level > 0; level-- {
 		n := z.node(at, level)
 		low, high := 1, n.used() // of entry 0 it does not matter
 		for low < high {
 			mid := int(uint(low+high) >> 1)
+			if large && n.score(mid) == b.score {
+				z.prefetchNames(n, low, mid, high)
+			}
 			var goes bool
 			if b.kind == boundMember {
 				goes = z.compare(n.score(mid), n.member(mid), b) <= 0
@@ -206,6 +211,9 @@ func (z *ranked) seek(b *bound, path *rankPath) (rank int) {
 	low, high := 0, n.used()
 	for low < high {
 		mid := int(uint(low+high) >> 1)
+		if large && n.score(mid) == b.score {
+			z.prefetchNames(n, low, mid, high)
+		}
 		if z.before(n.score(mid), n.member(mid), b) {
 			low = mid + 1
 		} else {
@@ -214,6 +222,16 @@ func (z *ranked) seek(b *bound, path *rankPath) (rank int) {
 	}
 	path[0] = rankStep{at, low}
 	return rank + low
+}
+
+// prefetchMembers is the size of a set from which its names are unlikely to be in the CPU cache.
+const prefetchMembers = 1 << 15
+
+// prefetchNames fetches both names that a binary search may compare after that at mid. Where scores are equal, each
+// step would otherwise wait for a cache miss of its own.
+func (z *ranked) prefetchNames(n rankNode, low, mid, high int) {
+	prefetch.Line(z.at(n.member((low + mid) / 2)))
+	prefetch.Line(z.at(n.member((mid + high) / 2)))
 }
 
 // seekRank goes down to the member of a rank that is there.

@@ -1,5 +1,11 @@
 package store
 
+import (
+	"unsafe"
+
+	"github.com/ringcache/ringcache/internal/prefetch"
+)
+
 // StreamIter goes through the entries of a stream, deleted ones left out. It is good until the stream changes.
 type StreamIter struct {
 	s      *Stream
@@ -46,7 +52,9 @@ func (it *StreamIter) Next() bool {
 				return false
 			}
 			it.enter()
-			it.pos = it.head.entries
+			if it.pos = it.head.entries; it.s.nodes[it.node].id.Less(it.lo) {
+				it.prefetchNode()
+			}
 			if it.p.AtEnd(it.pos) {
 				continue
 			}
@@ -91,6 +99,15 @@ func (it *StreamIter) prev() bool {
 func (it *StreamIter) enter() {
 	it.p = it.s.packed(it.node)
 	it.head = it.p.nodeHead()
+}
+
+// prefetchNode fetches the start of a node whose first entries are about to be skipped. The length of each entry leads
+// to the next, so their cache misses would come one after the other.
+func (it *StreamIter) prefetchNode() {
+	const cacheLine, most = 64, 1024
+	for at := cacheLine; at < min(len(it.p), most); at += cacheLine {
+		prefetch.Line(unsafe.Pointer(&it.p[at]))
+	}
 }
 
 // read reads the entry at pos.

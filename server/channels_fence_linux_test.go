@@ -9,7 +9,8 @@ import (
 	"github.com/ringcache/ringcache/server/usage"
 )
 
-// TestUnreadSubscribeIsNotOvertaken has a SUBSCRIBE arrive while its loop is busy. A later PUBLISH on another loop waits.
+// TestUnreadSubscribeIsNotOvertaken has a SUBSCRIBE arrive while its loop is busy. A later PUBLISH on another loop
+// waits.
 func TestUnreadSubscribeIsNotOvertaken(t *testing.T) {
 	nd := startNodes(t, 1, 2)[0]
 	sub := nd.subscriber(t, "old")

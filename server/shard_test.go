@@ -137,7 +137,8 @@ func (n *testNode) shardClient(t *testing.T) *tclient {
 	return dialClient(t, addr.String())
 }
 
-// TestShardPortCountsOwnSubscribers: PUBSUB counts a subscriber at the shard port of its node, and at every client port.
+// TestShardPortCountsOwnSubscribers: PUBSUB counts a subscriber at the shard port of its node, and at every client
+// port.
 func TestShardPortCountsOwnSubscribers(t *testing.T) {
 	nodes := hearing(t, startNodes(t, 2, 1))
 	sub := nodes[0].subscriber(t, "a")

@@ -47,8 +47,8 @@ var subnets = netip.MustParsePrefix("198.18.0.0/15")
 
 var networks atomic.Int64 // made so far by this process
 
-// hostInterfaces is read-locked by each Network, which adds an interface to the machine and removes it. A test that needs
-// the machine's addresses to stay the same locks it.
+// hostInterfaces is read-locked by each Network, which adds an interface to the machine and removes it. A test
+// that needs the machine's addresses to stay the same locks it.
 var hostInterfaces sync.RWMutex
 
 // choosing is held from the search for a free subnet until an interface has it.

@@ -51,7 +51,8 @@ func OverrideIn(m *ring.Map, name string) Override {
 func (n *Node) SetOverrides(ctx context.Context, values map[string]string) error {
 	agreed, err := callSoon[mapOf](ctx, n, "overrides", values)
 	for ctx.Err() == nil && (errors.Is(err, ErrNoLeader) || errors.Is(err, ErrNotLeader)) {
-		// Start scripts send CONFIG SET as soon as the port is open, which may be before the node has found its cluster.
+		// Start scripts send CONFIG SET as soon as the port is open, which may be before the node has found its
+		// cluster.
 		agreed, err = callSoon[mapOf](ctx, n, "overrides", values)
 	}
 	switch {
@@ -109,7 +110,8 @@ func (s *State) overrideChanges(values map[string]string) (changes []ring.Change
 	return changes, nil
 }
 
-// distinctFlags returns the sorted values that the nodes' flags have for a setting, and whether every node has reported.
+// distinctFlags returns the sorted values that the nodes' flags have for a setting, and whether every node has
+// reported.
 func (s *State) distinctFlags(name string) (flags []string, complete bool) {
 	for i := range s.Map.Nodes {
 		id := s.Map.Nodes[i].ID

@@ -157,7 +157,8 @@ func (c *Ctx) replyMembers(o *operation) {
 	}
 }
 
-// keep makes a source a copy of its own, which needs no lock. All sources share names, which allocates kilobytes at a time.
+// keep makes a source a copy of its own, which needs no lock. All sources share names, which allocates kilobytes
+// at a time.
 func (s *source) keep(names *texts) {
 	t := &tally{}
 	t.members = make([]store.Scored, 0, s.size())

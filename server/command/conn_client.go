@@ -241,8 +241,8 @@ func (c *Ctx) clientsByID(args [][]byte) []ClientInfo {
 // clientLine is about how many bytes a line of CLIENT LIST has.
 const clientLine = 320
 
-// appendClient appends one line of CLIENT LIST: the fields of Redis 7.4, in its order. Those of features that this node does
-// not have show what a session of Redis that uses none of them shows.
+// appendClient appends one line of CLIENT LIST: the fields of Redis 7.4, in its order. Those of features that this
+// node does not have show what a session of Redis that uses none of them shows.
 func appendClient(b []byte, i *ClientInfo) []byte {
 	num := func(name string, v int64) {
 		b = strconv.AppendInt(append(append(b, ' '), name...), v, 10)

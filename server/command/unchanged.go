@@ -63,7 +63,8 @@ func (s *stamped) holds(c *Ctx) bool {
 	return true
 }
 
-// only returns the key at a position among the arguments, which shares its state with s. If s lacks that key, it returns s.
+// only returns the key at a position among the arguments, which shares its state with s. If s lacks that key, it
+// returns s.
 func (s *stamped) only(at int) stamped {
 	i, found := slices.BinarySearchFunc(s.keys, at, func(k stampedKey, at int) int { return k.at - at })
 	if !found {

@@ -17,8 +17,8 @@ import (
 // handler has not got yet. Such input is either in the kernel, which an epoll set of the whole group tells, or is being
 // read, which its loop announces before it reads.
 //
-// Hosts are hashed to the bits of a mask. A batch costs one system call if the group has several loops and the batch has
-// input from a host with a watched connection, and none otherwise.
+// Hosts are hashed to the bits of a mask. A batch costs one system call if the group has several loops and the
+// batch has input from a host with a watched connection, and none otherwise.
 
 // hostBits is the size of a mask of hosts.
 const hostBits = 64

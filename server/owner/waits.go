@@ -276,7 +276,8 @@ func (l *Loop) HasLater() bool { return l.waiting.ctx.Later() }
 // MoveWaiting sends those on that wait for keys of slots which are not this node's any more; all of them where the node has been
 // without a lease for so long that it holds no requests. So it does with those that need parts, because the cluster has got replicas.
 //
-// A drain publishes hundreds of maps, and a visit of all waiters can take 50 ms. So it visits them only if some may move.
+// A drain publishes hundreds of maps, and a visit of all waiters can take 50 ms. So it visits them only if some
+// may move.
 func (l *Loop) MoveWaiting(all bool) {
 	x, hadParts := &l.waiting, l.waiting.parts
 	x.parts = l.hasParts()

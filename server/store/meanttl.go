@@ -41,8 +41,8 @@ func (ks *Keyspace) MeanTTL(db int, in *slots.Set, volatile, now int64) int64 {
 	return int64(min(sum/float64(max(samples, 1)), never/2))
 }
 
-// sampleTTL is the mean TTL of the first keys with an expiry in a slot, in hash order. If they are too rare to be found,
-// it goes by earliest, the lower bound of the slot's expiries. The caller holds the slot's lock.
+// sampleTTL is the mean TTL of the first keys with an expiry in a slot, in hash order. If they are too rare to be
+// found, it goes by earliest, the lower bound of the slot's expiries. The caller holds the slot's lock.
 func (ks *Keyspace) sampleTTL(slot uint16, db int, earliest, now int64) float64 {
 	var sum float64
 	found, from := 0, uint64(0)

@@ -9,9 +9,10 @@ import (
 
 // Waiting for a slot lock is not a failure.
 //
-// Transactions never wait for each other in a cycle. So while every primary serves and transactions make progress, each
-// queue for a slot lock moves, and --hold starts anew for everything that waits: see [Node.AtWork]. The transaction that
-// a request waits for may itself wait at a third node, so nodes report their progress to their peers.
+// Transactions never wait for each other in a cycle. So while every primary serves and transactions make progress,
+// each queue for a slot lock moves, and --hold starts anew for everything that waits: see [Node.AtWork]. The
+// transaction that a request waits for may itself wait at a third node, so nodes report their progress to their
+// peers.
 //
 // While a primary is down, a lock may be held for good by a transaction that is in doubt. Progress elsewhere proves
 // nothing then, and does not count.
@@ -52,8 +53,8 @@ func (n *Node) publishProgress() {
 	}
 }
 
-// takeHeartbeat reports whether a message is a Hold of no transaction, and notes it. With Wait it reports progress. Else
-// its node is at long work, which is also what older versions make of the former.
+// takeHeartbeat reports whether a message is a Hold of no transaction, and notes it. With Wait it reports
+// progress. Else its node is at long work, which is also what older versions make of the former.
 func (n *Node) takeHeartbeat(m *txn.Message, now time.Duration) bool {
 	switch {
 	case m.Kind != txn.Hold || m.ID != (txn.ID{}):

@@ -27,8 +27,8 @@ TESTFLAGS ?=
 BUDGET    ?= 4m
 
 # The longest packages start first. Four run at a time, because tests of clusters mostly wait.
-ALL     := -timeout 20m -p 4 ./internal/clustertest ./server ./server/command ./...
-VIRTUAL := -tags front_portable -run '^TestVirtual' ./server
+ALL     := -timeout 20m -p 4 ./internal/clustertest ./server/internal/node ./server/internal/command ./...
+VIRTUAL := -tags front_portable -run '^TestVirtual' ./server/internal/node
 
 test: ## run the tests that every change must pass
 	@$(REPORT) -budget $(BUDGET) -- $(TESTFLAGS) $(ALL) -- $(TESTFLAGS) $(VIRTUAL)
@@ -42,16 +42,16 @@ cover: ## statement coverage by `make test`, and its page bin/cover.html
 
 # Most tests of these packages compute on one goroutine, so only those named TestConcurrent... run under the race
 # detector.
-SEQUENTIAL := ./replication ./server/command ./server/script ./server/store
+SEQUENTIAL := ./replication ./server/internal/command ./server/internal/scripting/engine ./server/internal/storage/store
 UNRACED    := ./bench ./internal/tidy ./replication/txn ./ring
 RACED       = $(filter-out $(shell go list $(SEQUENTIAL) $(UNRACED)),$(shell go list ./...))
 
 race: ## run the tests under the race detector, which needs a C compiler
-	@CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(REPORT) -- $(TESTFLAGS) -race -timeout 20m -p 3 ./internal/clustertest ./server $(RACED) \
+	@CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(REPORT) -- $(TESTFLAGS) -race -timeout 20m -p 3 ./internal/clustertest ./server/internal/node $(RACED) \
 		-- $(TESTFLAGS) -race -run '^TestConcurrent' $(SEQUENTIAL) -- $(TESTFLAGS) -race $(VIRTUAL)
 
 checkptr: ## run the tests of the store, which manages its own memory, with the compiler's pointer checks
-	@$(REPORT) -- $(TESTFLAGS) -gcflags=-d=checkptr ./server/store
+	@$(REPORT) -- $(TESTFLAGS) -gcflags=-d=checkptr ./server/internal/storage/store
 
 FUZZTIME ?= 500x
 
@@ -74,7 +74,7 @@ microbench: ## run the Go benchmarks
 	go test -run '^$$' -bench . -benchmem ./...
 
 # What a request goes through, a package each: parsing and replies, dispatch, lookup, links between nodes, replication.
-STAGES    := server/resp server/command server/store server replication
+STAGES    := server/resp server/internal/command server/internal/storage/store server/internal/node replication
 STAGE     ?= ^Benchmark(Reader|Writer|ReplyLen|Get|Set|Mget10|Route|Lookup|SetOverwrite|DeleteInsert|Local.et|Proxied.et|Effect|Append|Receive)$$
 COUNT     ?= 6
 BENCHTIME ?= 50ms
@@ -100,7 +100,7 @@ check: ## all that CI runs: build, test, lint, race, checkptr, fuzz; prints the 
 
 soak: export RINGCACHE_TEST_TIER := soak
 soak: ## the long, random and timed runs: for a night on a quiet machine
-	$(REPORT) -- -count=1 -timeout 3h -p 1 ./... -- -count=1 $(VIRTUAL) -- -count=1 -tags front_portable ./server/front
+	$(REPORT) -- -count=1 -timeout 3h -p 1 ./... -- -count=1 $(VIRTUAL) -- -count=1 -tags front_portable ./server/internal/netloop
 	CGO_ENABLED=1 $(REPORT) -- -count=1 -timeout 3h -p 1 -race ./...
 	.ci/fuzz 60s
 
@@ -112,7 +112,7 @@ lint: $(LINTERS) ## formatting, linters (vet among them), whether macOS can comp
 	if [ -n "$$unformatted" ]; then echo "not formatted (make fmt):"; echo "$$unformatted"; exit 1; fi
 	$(TOOLS)/golangci-lint run ./...
 	$(TOOLS)/foreign darwin
-	npx --yes --package typescript@5.9.3 tsc -p server/page
+	npx --yes --package typescript@5.9.3 tsc -p server/internal/observe/dashboard
 
 fmt: $(TOOLS)/gofumpt ## format the source
 	$(TOOLS)/gofumpt -w $$(git ls-files -co --exclude-standard '*.go')

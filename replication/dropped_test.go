@@ -10,7 +10,7 @@ import (
 // applied again.
 func TestRequestsOfManyLoops(t *testing.T) {
 	const origins = 1000 * 16 * 2
-	id := func(i uint64) writeid.ID { // odd, as server/link makes them
+	id := func(i uint64) writeid.ID { // odd, as server/internal/dispatch/proxy makes them
 		return writeid.ID{Origin: i*0x9e3779b97f4a7c15<<1 | 1, Number: 64, Low: 64}
 	}
 	var q Requests

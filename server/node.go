@@ -1,345 +1,283 @@
 package server
 
 import (
-	"cmp"
-	"crypto/sha256"
-	"crypto/subtle"
+	"context"
 	"errors"
-	"iter"
+	"fmt"
+	"log/slog"
 	"net"
-	"slices"
+	"os"
+	"runtime"
 	"strconv"
-	"strings"
+	"sync/atomic"
 	"time"
 
-	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/config"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
-	"github.com/ringcache/ringcache/server/command"
-	"github.com/ringcache/ringcache/server/front"
-	"github.com/ringcache/ringcache/server/request"
-	"github.com/ringcache/ringcache/server/session"
-	"github.com/ringcache/ringcache/server/usage"
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/node"
+	"github.com/ringcache/ringcache/server/internal/storage/replicator"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// node is the server as the connection, server and cluster families see it: command.Node.
-type node Server
+// errRejoin is returned by runNode if the cluster had removed the node before this start. If the node is started again, it
+// joins like a new one.
+var errRejoin = errors.New("the cluster has removed this node")
 
-var _ command.Node = (*node)(nil)
+// again reports whether a node that ended with err is to be started once more.
+func again(err error) bool { return errors.Is(err, errRejoin) || errors.Is(err, control.ErrStartAnew) }
 
-func (n *node) srv() *Server { return (*Server)(n) }
+// runNode runs one node until ctx ends, in this order:
+//
+//  1. the data directory: who this node is, before anybody is told; and no second process on it
+//  2. the bus, refusing every kind of connection until its handler stands
+//  3. the keyspace and the command table
+//  4. the control plane, which begins to look for the cluster; without a lease nothing is served yet
+//  5. the server, which follows the control plane's map, and then the bus's proxy links
+//  6. what shows the node to people: logs, resources, the HTTP port
+//  7. the clients' sockets last, once the node has joined or has found its cluster down: see admission.go
+//
+// The stop runs the other way.
+func runNode(ctx context.Context, cfg config.Config, log *slog.Logger) error {
+	stops := newStops(ctx)
+	threads := loops(&cfg, processors(os.DirFS("/")))
+	runtime.GOMAXPROCS(threads + spareProcs)
 
-// collectTimeout bounds how long a question to all loops waits for one of them.
-const collectTimeout = 2 * time.Second
-
-// onLoops runs fn on every loop and waits for all of them. It must not be called on a loop.
-func (s *Server) onLoops(fn func(*loop)) {
-	done := make(chan struct{}, len(s.loops))
-	timeout := time.NewTimer(collectTimeout)
-	defer timeout.Stop()
-	for _, l := range s.loops {
-		if !s.post(l.ev, func() { fn(l); done <- struct{}{} }) {
-			return
-		}
+	settings := config.NewStore(cfg)
+	dir, err := control.OpenDir(cfg.DataDir())
+	if err != nil {
+		return err
 	}
-	for range s.loops {
-		select {
-		case <-done:
-		case <-timeout.C:
-			return
-		case <-s.ctx.Done():
-			return
-		}
+	self, err := selfNode(&cfg, dir.NodeID())
+	if err != nil {
+		return errors.Join(err, dir.Close())
 	}
-}
+	log = log.With("self", self.Addr)
 
-// perLoop gathers one value a loop. It must not be called on a loop.
-func perLoop[T any](s *Server, pick func(*loop) T) iter.Seq[T] {
-	parts := make(chan T, len(s.loops))
-	s.onLoops(func(l *loop) { parts <- pick(l) })
-	return func(yield func(T) bool) {
-		for {
-			select {
-			case part := <-parts:
-				if !yield(part) {
-					return
-				}
-			default:
-				return
+	identity := bus.Identity{ClusterID: dir.ClusterID, NodeID: string(self.ID), Secret: []byte(cfg.ClusterSecret)}
+	identity.Keys = dir.Keys(func() string { return settings.Load().RequirePass })
+	if err := awaitOthers(ctx, log, dir, identity, &cfg); err != nil {
+		return errors.Join(err, dir.Close())
+	}
+	if err := awaitPorts(ctx, log, cfg.ListenAddrs()); err != nil {
+		return errors.Join(orShardPort(err, cfg.ListenAddrs()[0]), dir.Close())
+	}
+	if err := awaitHTTPPort(ctx, log, &cfg); err != nil {
+		return errors.Join(err, dir.Close())
+	}
+	shard := newShardPort(log, &cfg, dir, &self)
+	var listener *bus.Listener
+	busAddr := cfg.BusAddrs()[0]
+	if err := listenPatiently(ctx, log, busAddr, func() (err error) {
+		listener, err = bus.Listen(busAddr, identity, log)
+		return err
+	}); err != nil {
+		return errors.Join(orShardPort(err, busAddr), dir.Close())
+	}
+	defer listener.Close()
+	defer writePID(&cfg, log)() // no other process runs as this node, whose file it would be
+
+	sink := replicator.New(replicator.Options{
+		Self: self.ID, Incarnation: dir.Incarnation(), NodeTimeout: cfg.NodeTimeout.Of(), Buffer: int(cfg.ReplicaBuffer),
+		Dial: dialer(identity, bus.KindReplication),
+	})
+	keyspace := store.New(store.Options{Hash: ring.Hash, Sink: sink}) // the cluster's own hash replaces this one before the first key is stored
+	table := command.NewTable()
+
+	var srv atomic.Pointer[node.Server]
+	var warn busWarning
+	ctl, err := control.Start(control.Config{
+		Self: self, Dir: dir, Join: cfg.Join, Replicas: cfg.Replicas, Settings: sharedFlags(&cfg), NodeFlags: nodeFlags(&cfg),
+		NodeTimeout: cfg.NodeTimeout.Of(), Bus: listener, Logger: log,
+		LostSlotsAfter: cfg.LostAfter.Of(), AutoRebalance: cfg.AutoRebalance == config.Yes,
+		AutoColocate: cfg.AutoColocate == config.Yes,
+		Report: func() control.Report {
+			r := report(srv.Load(), settings.Load())
+			r.OpenBus, r.ShardPort, r.ShardPortAssumed = openBus(&identity), shard.told(), cfg.ShardPortAssumed()
+			warn.look(log, r.OpenBus, time.Now())
+			return r
+		},
+		Costs: func() *[ring.Slots]ring.Cost {
+			if s := srv.Load(); s != nil {
+				return s.Costs()
 			}
-		}
-	}
-}
-
-// collect gathers one value a session from every loop. It must not be called on a loop.
-func collect[T any](s *Server, pick func(*session.Session) (T, bool)) []T {
-	var all []T
-	for part := range perLoop(s, func(l *loop) (part []T) {
-		l.ev.Each(func(c *front.Conn) {
-			if ss, ok := c.User.(*session.Session); ok && !ss.Gone() {
-				if v, ok := pick(ss); ok {
-					part = append(part, v)
-				}
+			return new([ring.Slots]ring.Cost)
+		},
+		Heard: func(r control.Report) {
+			if s := srv.Load(); s != nil {
+				s.Heard(r)
 			}
-		})
-		return part
-	}) {
-		all = append(all, part...)
+		},
+		Formed: func(m *ring.Map) { keyspace.SetHash(m.HashKey.Func()) },
+	})
+	if err != nil {
+		return err
 	}
-	return all
-}
-
-// Clients lists the sessions of this node, ascending by id. The rows that call it run beside the loops.
-func (n *node) Clients() []command.ClientInfo {
-	list := collect(n.srv(), func(s *session.Session) (command.ClientInfo, bool) { return s.Info(), true })
-	slices.SortFunc(list, func(a, b command.ClientInfo) int { return cmp.Compare(a.ID, b.ID) })
-	return list
-}
-
-// KillClients closes the sessions that match picks, the asking one after its reply only.
-func (n *node) KillClients(match func(*command.ClientInfo) bool, self uint64) int {
-	return len(collect(n.srv(), func(s *session.Session) (bool, bool) {
-		ci := s.Info()
-		if !match(&ci) {
-			return false, false
+	nodeNames.follow(ctl.Map)
+	conf := shared{settings, ctl, log}
+	conf.follow()
+	defer func() {
+		bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveTimeout)
+		defer cancel()
+		if err := ctl.Stop(bounded); err != nil {
+			log.Warn("stopping the control plane", "err", err)
 		}
-		if s.ID() == self {
-			s.CloseAfterReply()
-		} else {
-			s.Cut(nil)
-		}
-		return true, true
-	}))
-}
+	}()
 
-// UnblockClient ends the waiting of a session.
-func (n *node) UnblockClient(id uint64, asError bool) bool {
-	why := request.TimedOut
-	if asError {
-		why = request.Unblocked
+	if err := tune(keyspace, &cfg); err != nil {
+		return err
 	}
-	return len(collect(n.srv(), func(s *session.Session) (bool, bool) {
-		return true, s.ID() == id && s.Unblock(why)
-	})) > 0
+	exe, _ := os.Executable()
+	all := newSurvey(ctl, &self)
+	s, err := node.New(node.Options{
+		Self: self, Loops: threads, Table: table, Keyspace: keyspace, Copies: sink, Cluster: ctl,
+		Dial: dialer(identity, bus.KindProxy), DialTogether: dialer(identity, bus.KindTogether), DialNews: dialer(identity, bus.KindNews),
+		Settings: clientSettings(settings.Load()), Config: conf, SetCluster: conf.SetCluster,
+		Stop: stops.ask, CallOff: stops.callOff, Logger: log, AskRelief: askRelief(ctl),
+		AskScripts: askScripts(ctl), Survey: all,
+		Info: node.Info{Version: version, ConfigFile: cfg.File, Executable: exe, Port: cfg.Port},
+	})
+	if err != nil {
+		return err
+	}
+	defer s.Close()
+	srv.Store(s)
+	settings.Follow(func(now *config.Config) { // the map may have changed them already
+		if err := tune(keyspace, now); err != nil {
+			log.Error("CONFIG SET", "err", err)
+		}
+		s.Apply(clientSettings(now))
+		s.SetNotifications(string(now.Notify))
+	})
+	giveRelief(ctl, s)
+	answerScripts(ctl, s)
+	warnOpen(log, new(config.Config), &cfg)
+	settings.OnSet(func(old, now *config.Config) {
+		now.Log(log)
+		warnOpen(log, old, now)
+		logLevel.Set(now.SlogLevel())
+	})
+	listener.Handle(bus.KindProxy, s.AcceptLink)
+	listener.Handle(bus.KindReplication, s.AcceptStream)
+	listener.Handle(bus.KindTogether, s.AcceptTogether)
+	listener.Handle(bus.KindNews, s.AcceptNews)
+
+	stopShowing, err := watched{server: s, control: ctl, survey: all, settings: settings, log: log}.show(ctx)
+	defer stopShowing()
+	admitted := err == nil && ctl.AwaitAdmission(ctx) // else the node ends, and stops.await finds the reason
+	if admitted {
+		err = listenForClients(ctx, s, &cfg, log.With("loops", threads, "version", version))
+	}
+	if err == nil {
+		looking, end := context.WithCancel(ctx)
+		if admitted {
+			defer supervise(ctx, &cfg, log)()
+			go shard.listen(looking, s.ListenShard)
+		}
+		err = stops.await(ctx, s, ctl, settings, log)
+		end()
+	} else {
+		err = errors.Join(err, stops.giveUp(s, ctl, cfg.ShutdownTimeout.Of(), log))
+	}
+	s.CloseClients()
+	switch {
+	case !errors.Is(err, control.ErrRemoved):
+	case len(cfg.Join) > 0:
+		err = errRejoin
+	default:
+		err = fmt.Errorf("%w %s", err, dir.ClusterID())
+	}
+	// From here on nobody is to come back: the listener stands until this node has left the control plane.
+	listener.Handle(bus.KindProxy, nil)
+	listener.Handle(bus.KindReplication, nil)
+	listener.Handle(bus.KindTogether, nil)
+	listener.Handle(bus.KindNews, nil)
+	return err
 }
 
-func (n *node) ConfigSet(pairs [][2]string) error { return n.opt.Config.Set(pairs) }
-func (n *node) PasswordSet() bool                 { return n.settings.Load().RequirePass != "" }
-func (n *node) Standalone() bool                  { return n.settings.Load().Standalone }
-func (n *node) MaxMemory() int64                  { return n.settings.Load().MaxMemory }
-func (n *node) ShutdownAbort() bool               { return n.opt.CallOff() }
-func (n *node) StatusJSON() []byte                { return n.srv().statusJSON() }
-
-// errStays is why SHUTDOWN fails that has been called off. Clients get Redis's text instead.
-var errStays = errors.New("the node stays")
-
-// Shutdown has the process stop, and returns when it does, or with an error if it is to stay after all.
-func (n *node) Shutdown(now bool) error {
-	select {
-	case <-n.opt.Stop(now):
-		return errStays
-	case <-n.ctx.Done():
-		return nil
+// dialer opens connections of one kind to other nodes.
+func dialer(identity bus.Identity, kind bus.Kind) func(context.Context, string, ring.NodeID) (net.Conn, error) {
+	return func(ctx context.Context, addr string, id ring.NodeID) (net.Conn, error) {
+		nc, _, err := bus.Dial(ctx, addr, kind, identity, string(id))
+		return nc, err
 	}
 }
 
-// ConfigGet answers the settings that any of the patterns names, each once. A full name comes back as it was written, because
-// clients look for it in the reply.
-func (n *node) ConfigGet(patterns []string) [][2]string {
-	var out [][2]string
-	asked, told := make(map[string]bool), make(map[string]bool)
-	for _, p := range patterns {
-		if asked[p] {
-			continue
-		}
-		asked[p] = true
-		for _, pair := range n.opt.Config.Get(p) {
-			if !told[pair[0]] {
-				told[pair[0]] = true
-				if strings.EqualFold(pair[0], p) {
-					pair[0] = p
-				}
-				out = append(out, pair)
-			}
-		}
+// spareProcs is how many goroutines may run in addition to busy loops. Leases, Raft and gossip must never wait until a
+// loop ends its batch. The operating system shares the processors fairly between the threads.
+const spareProcs = 2
+
+// loops is the number of event loops: --threads, or one for every two processors that the process may use. The other half
+// is for the kernel, which does most of the work of a request, for the control plane, and for clients and nodes on the
+// same machine. More loops would also mean smaller batches, and so more processor time for each request.
+func loops(cfg *config.Config, processors int) int {
+	if cfg.Threads > 0 {
+		return cfg.Threads
 	}
-	return out
+	return max(1, processors/2)
 }
 
-// ConfigRewrite refuses: a node's settings come from its flags, its environment and a file that it never writes.
-func (n *node) ConfigRewrite() error {
-	return errors.New("ERR The server is running without a config file that it may write")
-}
-
-// ConfigResetStat makes the counters of INFO start anew.
-func (n *node) ConfigResetStat() {
-	n.usage.Reset()
-	n.opt.Keyspace.ResetStats()
-}
-
-// CheckPassword compares in constant time; the only user is "default".
-func (n *node) CheckPassword(user, password string) bool {
-	want := n.settings.Load().RequirePass
-	return user == "default" && (want == "" || constantTimeEqual(want, password))
-}
-
-// Topology is the cluster by this node's current map.
-func (n *node) Topology() *command.Topology {
-	s := n.srv()
-	m, view := s.opt.Cluster.Map(), s.opt.Cluster.View()
-	self := m.IndexOf(s.opt.Self.ID)
-	t := &command.Topology{Epoch: m.Epoch, ClusterID: m.ClusterID, Self: int(self), OK: s.leased(), UnknownSince: view.Since}
-	nodes := m.Nodes
-	if self == ring.None { // not accepted yet, or removed: it speaks of itself alone
-		nodes, t.Self, t.OK = []ring.Node{s.opt.Self}, 0, false
+// selfNode describes this node as it will stand in the map.
+func selfNode(cfg *config.Config, id ring.NodeID) (ring.Node, error) {
+	addr, err := cfg.Advertised(net.InterfaceAddrs)
+	if err != nil {
+		return ring.Node{}, err
 	}
-	for i := range nodes {
-		nd := &nodes[i]
-		host, port := splitAddr(nd.Addr)
-		_, busPort := splitAddr(nd.Bus)
-		tn := command.TopologyNode{
-			ID: string(nd.ID), Host: host, Port: port, BusPort: busPort, State: string(view.StateOf(nd.ID, s.opt.Self.ID)), Zone: nd.Zone,
-			Weight: nd.Weight, Leader: view.Leads(nd.ID), Linked: ring.Index(i) == self, ShardPort: view.Nodes[nd.ID].ShardPort,
-		}
-		if p := s.links.Peer(nd.ID); p != nil && ring.Index(i) != self {
-			tn.Linked = p.Links.Load() > 0
-			tn.LinkSinceMilli = p.Since.Load()
-			tn.SendBuffered = int(p.Buffered.Load())
-		}
-		t.Nodes = append(t.Nodes, tn)
-	}
-	sent := int64(s.copies.Offset())
-	t.Nodes[t.Self].ReplOffset = sent
-	for id, state := range s.copies.Feeds() {
-		if i := m.IndexOf(id); i != ring.None && self != ring.None {
-			t.Nodes[i].ReplOffset = max(0, sent-int64(state.LagBytes))
-		}
-	}
-	if self == ring.None {
-		return t // what the map says of slots is about other nodes
-	}
-	ranges := slotRanges(m)
-	t.Slots = ranges[:0]
-	for i := range ranges {
-		r := &ranges[i]
-		if r.Primary < 0 {
-			t.OK = false
-			continue
-		}
-		t.OK = t.OK && view.Nodes[m.Nodes[r.Primary].ID].State != control.StateDown
-		t.Slots = append(t.Slots, *r)
-	}
-	return t
-}
-
-// slotRanges is the slots of a map, neighbours with the same primary and the same copies, in sync or not, as one.
-func slotRanges(m *ring.Map) (out []command.SlotRange) {
-	var last *ring.Slot
-	for slot := range m.Slots {
-		e := &m.Slots[slot]
-		if last != nil && e.Primary == last.Primary && e.InSync == last.InSync && slices.Equal(e.Copies(), last.Copies()) {
-			out[len(out)-1].End = uint16(slot)
-			continue
-		}
-		last = e
-		r := command.SlotRange{Start: uint16(slot), End: uint16(slot), Primary: int(e.Primary)}
-		for _, c := range e.Copies() {
-			if e.IsInSync(c) {
-				r.Replicas = append(r.Replicas, int(c))
-			} else {
-				r.Lagging = append(r.Lagging, int(c))
-			}
-		}
-		slices.Sort(r.Replicas)
-		slices.Sort(r.Lagging)
-		if n := len(out); n > 0 && out[n-1].Primary == r.Primary && slices.Equal(out[n-1].Replicas, r.Replicas) && slices.Equal(out[n-1].Lagging, r.Lagging) {
-			out[n-1].End = uint16(slot)
-			continue
-		}
-		out = append(out, r)
-	}
-	return out
-}
-
-func splitAddr(addr string) (string, int) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
-		return addr, 0
+		return ring.Node{}, fmt.Errorf("advertised address: %w", err)
 	}
-	p, _ := strconv.Atoi(port)
-	return host, p
+	p, err := strconv.Atoi(port)
+	if err != nil {
+		return ring.Node{}, fmt.Errorf("advertised address: %w", err)
+	}
+	return ring.Node{
+		ID: id, Addr: addr, Bus: net.JoinHostPort(host, strconv.Itoa(p+control.BusOffset)), Weight: cfg.Weight, Zone: cfg.Zone,
+	}, nil
 }
 
-// SlotStats answers what each slot holds and is used for, by slot, of those that this node is primary of; the others are zero. It asks every
-// loop, which takes about a millisecond, and must not be called on one.
-func (s *Server) SlotStats() []command.SlotStat {
-	sizes := s.opt.Keyspace.SlotSizes()
-	parts := perLoop(s, func(l *loop) usage.SlotPart { return l.usage.SlotPart(l.view.Map, l.view.Self) })
-	m := s.opt.Cluster.Map()
-	return s.usage.Slots(parts, sizes, m, m.IndexOf(s.opt.Self.ID))
+// report is what the node tells the leader about itself; s is nil until the server is ready.
+func report(s *node.Server, c *config.Config) control.Report {
+	if s == nil {
+		return control.Report{PID: os.Getpid(), Open: c.Open(), MemoryLimit: int64(c.MaxMemory), Warming: true}
+	}
+	load := s.Load()
+	r := control.Report{
+		PID: os.Getpid(), Keys: load.Keys, MemoryBytes: load.MemoryBytes, OpsPerSec: load.OpsPerSec, NonEmpty: s.NonEmpty(), Open: c.Open(),
+		MemoryLimit: int64(c.MaxMemory), Meetings: s.Meetings(),
+	}
+	s.Report(&r)
+	return r
 }
 
-// HotKeys answers up to most of the keys that this node's commands use most, the most used first. It asks every loop, and must not be called
-// on one.
-func (s *Server) HotKeys(most int) []command.HotKey {
-	return s.usage.Keys(perLoop(s, func(l *loop) usage.KeyPart { return l.usage.KeyPart() }), most)
+// clientSettings are the settings that the server goes by at run time.
+func clientSettings(c *config.Config) node.Settings {
+	normal, subscribers := c.OutputLimits[config.ClassNormal], c.OutputLimits[config.ClassPubSub]
+	return node.Settings{
+		RequirePass: c.RequirePass, MaxClients: c.MaxClients, Timeout: c.Timeout.Of(), KeepAlive: c.TCPKeepAlive.Of(), Hold: c.Hold.Of(),
+		QueryBuffer: int(c.QueryBufferLimit), MaxBulk: int(c.ProtoMaxBulkLen), OutputHard: int(normal.Hard), OutputSoft: int(normal.Soft),
+		OutputSoftFor: time.Duration(normal.SoftSeconds) * time.Second, MaxMemory: int64(c.MaxMemory),
+		AcksPrimary: c.Acks == config.AcksPrimary, Policy: c.MaxMemoryPolicy, MinReplicas: c.MinReplicas, Debug: c.EnableDebug, BusyAfter: int64(c.BusyAfter),
+		TrackedKeys: c.TrackedKeys, Standalone: c.ClientMode == config.ClientModeStandalone,
+		Subscribers: node.Limit{Hard: int(subscribers.Hard), Soft: int(subscribers.Soft), SoftFor: time.Duration(subscribers.SoftSeconds) * time.Second},
+	}
 }
 
-func (n *node) SlotStats() []command.SlotStat     { return n.srv().SlotStats() }
-func (n *node) HotKeys(most int) []command.HotKey { return n.srv().HotKeys(most) }
-
-// Stats fills in what INFO shows.
-func (n *node) Stats() command.Stats {
-	s := n.srv()
-	set := s.settings.Load()
-	ks := s.opt.Keyspace
-	stats := ks.Stats()
-	memory := ks.Memory()
-	process := usage.ReadProcess()
-	ops, in, out := s.usage.Rates()
-	commands := s.usage.Commands.Totals()
-	total := uint64(0)
-	for i := range commands {
-		total += commands[i].Calls
+// tune applies the settings of encodings and eviction to the keyspace. It fails only if config accepts a policy that store
+// does not know.
+func tune(ks *store.Keyspace, c *config.Config) error {
+	policy, err := store.ParsePolicy(c.MaxMemoryPolicy)
+	if err != nil {
+		return err
 	}
-	counts := s.usage.Totals()
-	sum := func(f usage.Figure) uint64 { return uint64(counts[f]) }
-	left := s.opt.Cluster.LeaseUntil() - clock.Mono()
-	st := command.Stats{
-		Version: s.opt.Info.Version, RunID: s.runID, Executable: s.opt.Info.Executable, ConfigFile: s.opt.Info.ConfigFile,
-		TCPPort: s.opt.Info.Port, PID: process.PID, Loops: len(s.loops), StartMilli: s.started.UnixMilli(),
-		Clients: int(s.sessions.Clients()), PeerLinks: int(sum(usage.Links)), MaxClients: int(s.sessions.MaxClients(len(s.opt.Cluster.Map().Nodes))),
-		MaxInput: int(sum(usage.MaxInput)), MaxOutput: int(sum(usage.MaxOutput)),
-		BlockedClients: int(sum(usage.Blocked)), TimedClients: int(sum(usage.BlockedTimed)), HeldRequests: int(sum(usage.Parked) + sum(usage.Holding)),
-		Memory: memory, MemoryUsed: memory.Used, MemoryPeak: s.usage.Peak(), MemoryRSS: process.Resident, MemorySystem: process.Machine,
-		GoHeapInUse: process.HeapUsed, GoHeapSys: process.HeapSize, ClientBuffers: counts[usage.ClientBytes], LinkBuffers: counts[usage.LinkBytes],
-		MaxMemory: set.MaxMemory, EvictionPolicy: set.Policy,
-		Connections: sum(usage.Connections), RejectedConnections: sum(usage.Rejected), DeniedLogins: sum(usage.Denied), Commands: total, OpsPerSec: ops,
-		NetIn: sum(usage.BytesIn), NetOut: sum(usage.BytesOut), InKBps: in, OutKBps: out, Reads: sum(usage.Reads), Writes: sum(usage.Writes),
-		Forwarded: sum(usage.Forwarded), Served: sum(usage.Served), Held: sum(usage.Held), InFlight: int(sum(usage.InFlight)), LeasesLost: sum(usage.LeasesLost),
-		Rebalance: rebalanceOf(n.opt.Cluster.Map(), time.Now().UnixMilli()),
-		ReplIn:    sum(usage.ReplIn), ReplOut: sum(usage.ReplOut), SyncFull: sum(usage.SyncFull), SyncPartial: sum(usage.SyncPartial),
-		Expired: stats.Expired, ExpiredFields: stats.Fields, Evicted: stats.Evicted, OverLimitMilli: stats.OverLimit.Milliseconds(),
-		OverLimitNowMilli: stats.OverLimitNow.Milliseconds(), Hits: stats.Hits, Misses: stats.Misses,
-		DirtyKeys: stats.Changes, Batches: sum(usage.Batches),
-		CPUSys: process.CPUSystem, CPUUser: process.CPUUser, LeaseMilli: max(0, left.Milliseconds()), Term: s.opt.Cluster.View().Term,
-		PerCommand: commands, Latency: s.usage.Commands.Latencies(), PerError: s.usage.Commands.Errors.Counts(), Replication: s.replicationStats(),
-	}
-	st.Tracking = s.tracking.Counts()
-	st.BlockingKeys, st.BlockingKeysOnGone = s.owner.Waiters.Keys()
-	own := s.ownSlots() // copies are counted where their primary is
-	st.PrimarySlots = *own
-	for db := range st.Databases {
-		expires := ks.VolatileIn(db, own)
-		st.Databases[db] = command.DatabaseStats{
-			Keys: ks.CountIn(db, own), Expires: expires, AvgTTLMilli: ks.MeanTTL(db, own, expires, time.Now().UnixMilli()),
-		}
-	}
-	return st
-}
-
-// constantTimeEqual compares two secrets without telling by its time where they differ, or their lengths.
-func constantTimeEqual(a, b string) bool {
-	x, y := sha256.Sum256([]byte(a)), sha256.Sum256([]byte(b))
-	return subtle.ConstantTimeCompare(x[:], y[:]) == 1
+	ks.SetThresholds(store.Thresholds{
+		HashEntries: c.HashEntries, HashValue: int(c.HashValue), SetIntset: c.SetIntset, SetEntries: c.SetEntries, SetValue: int(c.SetValue),
+		ZsetEntries: c.ZsetEntries, ZsetValue: int(c.ZsetValue), ListSize: c.ListSize, StreamBytes: int(c.StreamBytes),
+		StreamLength: c.StreamEntries, HLLSparse: int(c.HLLSparse),
+	})
+	ks.SetLFU(c.LFULogFactor, c.LFUDecayTime)
+	ks.SetEviction(policy, c.MaxMemorySamples)
+	return nil
 }

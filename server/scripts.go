@@ -2,77 +2,32 @@ package server
 
 import (
 	"context"
-	"slices"
 
+	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
-	"github.com/ringcache/ringcache/server/apart"
-	"github.com/ringcache/ringcache/server/scripts"
+	"github.com/ringcache/ringcache/server/internal/node"
+	"github.com/ringcache/ringcache/server/internal/scripting/registry"
 )
 
-// scriptPeers is the server as its scripts see the cluster.
-type scriptPeers Server
+const (
+	scriptsCall  = "scripts"
+	scriptsLevel = 6 // the protocol level from which on nodes know the call
+)
 
-// Others implements scripts.Cluster.
-func (p *scriptPeers) Others() (ids []ring.NodeID) {
-	m, view := p.opt.Cluster.Map(), p.opt.Cluster.View()
-	for i := range m.Nodes {
-		if id := m.Nodes[i].ID; id != p.opt.Self.ID && view.Nodes[id].State != control.StateDown {
-			ids = append(ids, id)
+// askScripts asks another node about scripts.
+func askScripts(ctl *control.Plane) func(context.Context, ring.NodeID, *registry.Question) (*registry.Answer, error) {
+	return func(ctx context.Context, to ring.NodeID, q *registry.Question) (*registry.Answer, error) {
+		if ctl.Level() < scriptsLevel {
+			return nil, registry.ErrOldNodes
 		}
+		return control.Call[*registry.Answer](ctx, ctl, to, scriptsCall, q)
 	}
-	return ids
 }
 
-// functionsSlot is the slot whose primary changes functions: so it is known to all who that is, also after a failover.
-const functionsSlot = 0
-
-// Home implements scripts.Cluster.
-func (p *scriptPeers) Home() (id ring.NodeID, term uint64) {
-	m := p.opt.Cluster.Map()
-	slot := &m.Slots[functionsSlot]
-	if slot.Primary == ring.None {
-		return "", 0
-	}
-	if id = m.ID(slot.Primary); id == p.opt.Self.ID && !(*Server)(p).leased() {
-		return "", 0
-	}
-	return id, slot.Epoch
-}
-
-// Ask implements scripts.Cluster.
-func (p *scriptPeers) Ask(ctx context.Context, to ring.NodeID, q *scripts.Question) (*scripts.Answer, error) {
-	return p.opt.AskScripts(ctx, to, q)
-}
-
-// AnswerScripts answers another node that asks about scripts.
-func (s *Server) AnswerScripts(ctx context.Context, q *scripts.Question) (*scripts.Answer, error) {
-	return s.owner.Scripts.Answer(ctx, q)
-}
-
-// HasScripts reports whether the node has the scripts and functions of the cluster.
-func (s *Server) HasScripts() bool { return s.owner.Scripts.CaughtUp() }
-
-// handOverFunctions reports whether a node that stays has this node's functions, or no node stays. A node that has just
-// restarted can take slots before it has copied the functions, so the leader's permission to stop does not cover them.
-func (s *Server) handOverFunctions(ctx context.Context) bool {
-	view := s.opt.Cluster.View()
-	staying := slices.DeleteFunc((*scriptPeers)(s).Others(), func(id ring.NodeID) bool { return view.Nodes[id].Leaving })
-	return len(staying) == 0 || s.owner.Scripts.HandOver(ctx, staying)
-}
-
-// newScripts makes what the node knows of scripts.
-func (s *Server) newScripts() *scripts.Node {
-	opt := scripts.Options{ // the driver of transactions runs short scripts, as an event loop does
-		Self: s.opt.Self.ID, Loops: s.opt.Loops + 1, Context: s.ctx, Go: s.wg.Go, Wake: s.serving.WakeAll, Patience: s.copies.Options().NodeTimeout, Logger: s.log,
-	}
-	if s.opt.AskScripts != nil {
-		opt.Cluster = (*scriptPeers)(s)
-	}
-	return scripts.New(opt)
-}
-
-// newApart makes what runs scripts beside the event loops.
-func (s *Server) newApart() *apart.Maker {
-	return &apart.Maker{Scripts: s.owner.Scripts, Node: (*node)(s), GoOn: s.together.GoOn, Owner: s.together.Owner, Go: s.wg.Go, Closed: s.ctx.Done()}
+// answerScripts answers such questions of others.
+func answerScripts(ctl *control.Plane, s *node.Server) {
+	control.HandleCall(ctl, scriptsCall, func(ctx context.Context, _ bus.Peer, q *registry.Question) (*registry.Answer, error) {
+		return s.AnswerScripts(ctx, q)
+	})
 }

@@ -129,7 +129,7 @@ func TestAdviceMemoryGrows(t *testing.T) {
 // TestAdviceNothingWrong: there is no advice for nodes that have just started, nor for an even load on a cache that is full and evicts.
 // Meanwhile the counters are reset again and again, which the recorded rates must not show.
 func TestAdviceNothingWrong(t *testing.T) {
-	testenv.SoakOnly(t, "the advice depends on measured rates and latencies; server/advice tests its rules")
+	testenv.SoakOnly(t, "the advice depends on measured rates and latencies; server/internal/observe/advice tests its rules")
 	c := adviceCluster(t, "--maxmemory", "4mb", "--maxmemory-policy", "allkeys-lru")
 	for _, n := range c.Nodes {
 		awaitAdvice(t, n, "", nil)
@@ -163,7 +163,7 @@ func TestAdviceNothingWrong(t *testing.T) {
 }
 
 func TestAdviceHotKeyAndSlot(t *testing.T) {
-	testenv.SoakOnly(t, "the advice depends on measured rates and latencies; server/advice tests its rules")
+	testenv.SoakOnly(t, "the advice depends on measured rates and latencies; server/internal/observe/advice tests its rules")
 	beside(t)
 	for kind, key := range map[string]func(i int) string{
 		"hot-key":  func(int) string { return "hot\x1b[2J" },
@@ -184,7 +184,7 @@ func TestAdviceHotKeyAndSlot(t *testing.T) {
 }
 
 func TestAdviceSlowCommands(t *testing.T) {
-	testenv.SoakOnly(t, "the advice depends on measured rates and latencies; server/advice tests its rules")
+	testenv.SoakOnly(t, "the advice depends on measured rates and latencies; server/internal/observe/advice tests its rules")
 	c := adviceCluster(t)
 	sendEvenly(t, c.Nodes[0], 300, getAnyKey)
 	sendEvenly(t, c.Nodes[0], 10, func(int) []any {
@@ -198,7 +198,7 @@ func TestAdviceSlowCommands(t *testing.T) {
 
 // TestAdviceAboutOneNode: a node has all connections, then it hardly gets to run, then it hangs, and then it is dead. Advice ends with its cause.
 func TestAdviceAboutOneNode(t *testing.T) {
-	testenv.SoakOnly(t, "the advice depends on measured rates and latencies; server/advice tests its rules")
+	testenv.SoakOnly(t, "the advice depends on measured rates and latencies; server/internal/observe/advice tests its rules")
 	c := adviceCluster(t, "--node-timeout", FailoverTimeout)
 	through, n := c.Nodes[0], c.Nodes[2]
 

@@ -5,6 +5,7 @@ package clustertest
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net"
 	"net/http"
 	"os"
@@ -19,7 +20,6 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/ringcache/ringcache/internal/testenv"
-	"github.com/ringcache/ringcache/server/command"
 )
 
 // scrape returns what /metrics answers, and the value of each series in it.
@@ -212,10 +212,9 @@ func TestSilentHTTPClients(t *testing.T) {
 // useAllCommands runs each command once on a node that is alone, with arguments that are mostly wrong. It leaves out those that stop or change the node.
 func useAllCommands(t *testing.T, n *Node) {
 	t.Helper()
-	table := command.NewTable()
-	for i := range table.Len() {
-		row := table.At(i)
-		name := row.FullName()
+	table := commandTable(t, n)
+	for _, name := range slices.Sorted(maps.Keys(table)) {
+		row := table[name]
 		if regexp.MustCompile(`^(shutdown|debug|config\|resetstat|client\|(pause|reply)|cluster\|(drain|failover|remove|recover|reset))`).MatchString(name) {
 			continue
 		}
@@ -223,7 +222,7 @@ func useAllCommands(t *testing.T, n *Node) {
 		for word := range strings.SplitSeq(name, "|") {
 			args = append(args, word)
 		}
-		for len(args) < max(row.Arity, -row.Arity) {
+		for len(args) < max(row.arity, -row.arity) {
 			args = append(args, "1")
 		}
 		cl := n.Client(func(o *redis.Options) { o.ContextTimeoutEnabled = true })

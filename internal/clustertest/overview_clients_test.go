@@ -9,9 +9,6 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
-
-	"github.com/ringcache/ringcache/server/overview"
-	"github.com/ringcache/ringcache/server/survey"
 )
 
 // meanwhile runs a command on a connection of its own, and returns when that waits. Its error comes later.
@@ -56,7 +53,10 @@ func TestClientsOfCluster(t *testing.T) {
 				t.Errorf("the shard port of node %d lists %d of via", i, strings.Count(list, " name=via-"))
 			}
 		}
-		var v overview.ClientsView
+		var v struct {
+			Total   int
+			Clients []struct{ Node, Lib string }
+		}
 		if err := json.Unmarshal([]byte(done(t, c.via[0], "cluster", "view", "clients", `{"count":5}`).(string)), &v); err != nil {
 			t.Fatal(err)
 		}
@@ -181,7 +181,7 @@ func TestPauseReachesNodeThatWasDown(t *testing.T) {
 		c.Nodes[2].Signal(syscall.SIGSTOP)
 		defer c.Nodes[2].Signal(syscall.SIGCONT)
 		Eventually(t, readyTimeout, "the node to be down", func() bool {
-			return strings.Contains(fmt.Sprint(c.via[0].Do(t.Context(), "cluster", "view", "clients").Val()), survey.ErrDown.Error())
+			return strings.Contains(fmt.Sprint(c.via[0].Do(t.Context(), "cluster", "view", "clients").Val()), "the node is down")
 		})
 		done(t, c.via[0], args...)
 	}

@@ -15,7 +15,6 @@ import (
 
 	"github.com/ringcache/ringcache/internal/config"
 	"github.com/ringcache/ringcache/ring"
-	"github.com/ringcache/ringcache/server/overview"
 )
 
 // overseen is a cluster of three nodes, with a client of each.
@@ -167,7 +166,7 @@ func TestSlowLogOfCluster(t *testing.T) {
 	})
 	t.Run("view", func(t *testing.T) {
 		done(t, c.via[0], "set", a, "<b>\xff\n")
-		var v overview.SlowView
+		var v slowView
 		if err := json.Unmarshal([]byte(done(t, c.via[2], "cluster", "view", "slowlog", `{"count":1}`).(string)), &v); err != nil {
 			t.Fatal(err)
 		}
@@ -221,7 +220,7 @@ func TestSlowLogOfCluster(t *testing.T) {
 		if info := done(t, c.via[0], "info").(string); !strings.Contains(info, "errorstat_WRONGTYPE:count=1\r") {
 			t.Errorf("a plain INFO is not about its node: %s", info)
 		}
-		var v overview.SlowView
+		var v slowView
 		if err := json.Unmarshal([]byte(done(t, c.via[0], "cluster", "view", "slowlog").(string)), &v); err != nil {
 			t.Fatal(err)
 		}
@@ -250,4 +249,14 @@ func TestScriptAsksNoOtherNode(t *testing.T) {
 	if !strings.Contains(info, "# Commandstats") || strings.Contains(info, call) {
 		t.Errorf("the script has got %s", info)
 	}
+}
+
+// slowView is the reply of CLUSTER VIEW SLOWLOG.
+type slowView struct {
+	Entries []struct {
+		Args       []string
+		Node       string
+		ClientName string `json:"client_name"`
+	}
+	Missing []any
 }

@@ -5,8 +5,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/ringcache/ringcache/server/command"
 )
 
 // scalingGroup is a set of requests of TestScaling that need the same data.
@@ -239,7 +237,7 @@ func expand(template string, n int, value func(word string, i int) string) (comm
 
 // TestScalingCoversCommands checks that TestScaling has a request for each command with a variable number of arguments.
 func TestScalingCoversCommands(t *testing.T) {
-	table := command.NewTable()
+	table := commandTable(t, Start(t, Options{Nodes: 1}).Nodes[0])
 	covered := map[string]bool{"quit": true} // it reads no argument, and closes the connection
 	templates := slices.Clone(scalingRejected)
 	for _, g := range scalingGroups {
@@ -253,19 +251,47 @@ func TestScalingCoversCommands(t *testing.T) {
 			}
 		}
 	}
-	for i := range table.Len() {
-		if row := table.At(i); row.Arity < 0 && len(row.Sub) == 0 && !covered[row.FullName()] {
-			t.Errorf("%s takes a variable number of arguments: add it to scalingGroups or scalingRejected", row.FullName())
+	for name, row := range table {
+		if row.arity < 0 && row.subcommands == 0 && !covered[name] {
+			t.Errorf("%s takes a variable number of arguments: add it to scalingGroups or scalingRejected", name)
 		}
 	}
 }
 
-// commandName returns the name under which the command table knows a call.
-func commandName(t *testing.T, table *command.Table, args []string) string {
+// commandRow is what COMMAND reports about a command or subcommand.
+type commandRow struct {
+	arity       int
+	subcommands int
+}
+
+// commandTable asks a node for its commands. A subcommand has a name such as "config|get".
+func commandTable(t *testing.T, n *Node) map[string]commandRow {
 	t.Helper()
-	row := table.Lookup([][]byte{[]byte(args[0]), []byte(args[1])})
-	if row == nil {
+	cl := n.Client()
+	defer cl.Close()
+	rows, err := cl.Do(t.Context(), "command").Slice()
+	if err != nil || len(rows) == 0 {
+		t.Fatalf("COMMAND returned %d rows: %v", len(rows), err)
+	}
+	table := map[string]commandRow{}
+	for i := 0; i < len(rows); i++ {
+		fields := rows[i].([]any)
+		subcommands := fields[9].([]any)
+		table[fields[0].(string)] = commandRow{int(fields[1].(int64)), len(subcommands)}
+		rows = append(rows, subcommands...)
+	}
+	return table
+}
+
+// commandName returns the name under which the command table knows a call.
+func commandName(t *testing.T, table map[string]commandRow, args []string) string {
+	t.Helper()
+	name := strings.ToLower(args[0])
+	if table[name].subcommands > 0 {
+		name += "|" + strings.ToLower(args[1])
+	}
+	if _, ok := table[name]; !ok {
 		t.Fatalf("no such command: %s", args[:2])
 	}
-	return row.FullName()
+	return name
 }

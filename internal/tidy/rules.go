@@ -49,7 +49,7 @@ func PackageComments(t *Tree) (problems []Problem) {
 }
 
 // noInit are the rooms in which everything is built by explicit calls.
-var noInit = []string{"server/command"}
+var noInit = []string{"server/internal/command"}
 
 // Inits checks that no init function registers anything in the rooms of noInit: what exists must not depend on imports.
 func Inits(t *Tree) (problems []Problem) {

@@ -108,15 +108,15 @@ func TestPackageComments(t *testing.T) {
 func TestInits(t *testing.T) {
 	want(
 		t, Inits(tree(t, map[string]string{
-			"ring/a.go":                  "func init() {}",
-			"server/command/a.go":        "func init() {}\nfunc Init() {}",
-			"server/command/sub/a.go":    "func init() {}",
-			"server/commandments/a.go":   "func init() {}",
-			"server/command/methods.go":  "type x struct{}\nfunc (x) init() {}",
-			"server/command/comments.go": "// init is not here",
+			"ring/a.go":                           "func init() {}",
+			"server/internal/command/a.go":        "func init() {}\nfunc Init() {}",
+			"server/internal/command/sub/a.go":    "func init() {}",
+			"server/internal/commandments/a.go":   "func init() {}",
+			"server/internal/command/methods.go":  "type x struct{}\nfunc (x) init() {}",
+			"server/internal/command/comments.go": "// init is not here",
 		})),
-		"server/command/a.go:4: init function",
-		"server/command/sub/a.go:4: init function",
+		"server/internal/command/a.go:4: init function",
+		"server/internal/command/sub/a.go:4: init function",
 	)
 }
 

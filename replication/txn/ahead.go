@@ -21,7 +21,7 @@ const (
 func (r *run) looksAhead() bool { return r.tries > 0 && r.batch == nil && len(r.slots) > fewSlots }
 
 // reserveAhead asks for the next row when the last one has its answers. It reports whether the transaction has all slots.
-func (n *Node) reserveAhead(r *run) bool {
+func (n *StateMachine) reserveAhead(r *run) bool {
 	a := &r.ahead
 	if len(a.open) == 0 {
 		next := a.from
@@ -58,7 +58,7 @@ func (n *Node) reserveAhead(r *run) bool {
 }
 
 // hearAhead takes what an owner says of a slot of the row. It answers false if the message needs more than that.
-func (n *Node) hearAhead(r *run, m *Message) bool {
+func (n *StateMachine) hearAhead(r *run, m *Message) bool {
 	a := &r.ahead
 	switch {
 	case m.Kind != Granted && m.Kind != Taken:

@@ -30,7 +30,7 @@ func (r *run) stalled() bool {
 }
 
 // stepAside has a transaction do so if it may, and reports whether it has.
-func (n *Node) stepAside(r *run) bool {
+func (n *StateMachine) stepAside(r *run) bool {
 	a := &r.aside
 	if !r.keepsMany() || a.times == maxAsides {
 		return false

@@ -18,7 +18,7 @@ func BenchmarkTransaction(b *testing.B) {
 	}{{"owners=1", []int{0, 0}}, {"owners=2", []int{0, 1}}} {
 		b.Run(test.name, func(b *testing.B) {
 			m := ring.NewMap()
-			var nodes [2]*Node
+			var nodes [2]*StateMachine
 			for i := range nodes {
 				m, _ = m.Apply(ring.AddNode{Node: ring.Node{ID: nodeID(i), Addr: "127.0.0.1:7000", Incarnation: 1}})
 			}
@@ -88,7 +88,7 @@ func (w *benchWork) Reply() ([]byte, bool) { return nil, false }
 // BenchmarkAllSlots measures a node timeout in which a transaction has all slots of two nodes, and waits.
 func BenchmarkAllSlots(b *testing.B) {
 	m, store, work := ring.NewMap(), &benchStore{}, &waitingWork{}
-	var nodes [2]*Node
+	var nodes [2]*StateMachine
 	for i := range nodes {
 		half := ring.SlotRange{Start: uint16(i * ring.Slots / 2), End: uint16((i+1)*ring.Slots/2 - 1)}
 		m, _ = m.Apply(ring.AddNode{Node: ring.Node{ID: nodeID(i), Addr: "127.0.0.1:7000", Incarnation: 1}}, ring.SetSlots{Slots: []ring.SlotRange{half}, Primary: nodeID(i)})

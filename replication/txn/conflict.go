@@ -10,7 +10,7 @@ const largeSlots = 128
 // expectsConflict reports whether a new transaction skips the optimistic first attempt, because it is large and so is
 // another one of this home. Each such attempt would lock and release thousands of slots in vain, and a burst of them
 // would overflow the queues between the nodes.
-func (n *Node) expectsConflict(r *run) bool {
+func (n *StateMachine) expectsConflict(r *run) bool {
 	if len(r.slots) < largeSlots {
 		return false
 	}
@@ -31,7 +31,7 @@ const manyUndeclared = 16
 // Scripts with hundreds of undeclared slots would still abort each other at the next new slot, again and again. So from
 // its second conflict on, such a script also locks RetrySlot. That is the first slot that it waits for, so these
 // scripts queue there without any lock, and run one at a time.
-func (n *Node) conflict(r *run) {
+func (n *StateMachine) conflict(r *run) {
 	running := r.batch != nil
 	if running && r.tries > 0 && len(r.slots) >= r.declared+manyUndeclared && r.slots[0] > n.opt.RetrySlot {
 		r.slots = slices.Insert(r.slots, 0, n.opt.RetrySlot)

@@ -56,7 +56,7 @@ func (k *kept) stand() Stand {
 func (s *slot) hasWork() bool { return len(s.parts)+len(s.asks)+len(s.due)+len(s.queue) > 0 }
 
 // look does what can be done in a slot now.
-func (n *Node) look(s *slot) {
+func (n *StateMachine) look(s *slot) {
 	for len(s.parts) > 0 {
 		p, left := s.parts[0], len(s.parts)
 		if !p.said && p.at <= n.opt.Store.Safe(s.number) {
@@ -79,7 +79,7 @@ func (n *Node) look(s *slot) {
 }
 
 // tell sends the slot at a place of a transaction a question or an answer of the slot s.
-func (n *Node) tell(s *slot, t *Txn, place int, kind MessageKind, stand Stand) {
+func (n *StateMachine) tell(s *slot, t *Txn, place int, kind MessageKind, stand Stand) {
 	m := Message{Kind: kind, Slot: t.Places[place].Slot, By: Place{Slot: s.number, Term: s.term}, ID: t.ID, Stand: stand}
 	if kind == Ask && stand != Everyone { // the others mean nothing to a slot that does not know the transaction, which may be long
 		m.Txn = t
@@ -88,7 +88,7 @@ func (n *Node) tell(s *slot, t *Txn, place int, kind MessageKind, stand Stand) {
 }
 
 // resolve decides about a part, if that is possible.
-func (n *Node) resolve(s *slot, p *part) {
+func (n *StateMachine) resolve(s *slot, p *part) {
 	if !p.votes.decisive() {
 		return
 	}
@@ -108,7 +108,7 @@ func (n *Node) resolve(s *slot, p *part) {
 }
 
 // exists ends the first part of a slot, whose transaction exists.
-func (n *Node) exists(s *slot) {
+func (n *StateMachine) exists(s *slot) {
 	p := s.parts[0]
 	s.parts = slices.Delete(s.parts, 0, 1)
 	if s.by == p {
@@ -122,7 +122,7 @@ func (n *Node) exists(s *slot) {
 }
 
 // never undoes a part and all that followed it in the slot.
-func (n *Node) never(s *slot, at int) {
+func (n *StateMachine) never(s *slot, at int) {
 	dropped := slices.Clone(s.parts[at:])
 	s.parts = s.parts[:at]
 	n.opt.Store.Undo(s.number, dropped[0].mark)
@@ -136,7 +136,7 @@ func (n *Node) never(s *slot, at int) {
 }
 
 // keep remembers an outcome. The slot of the home tells all others of it, and every slot tells them that there is nothing.
-func (n *Node) keep(s *slot, t *Txn, exists bool, at uint64) *kept {
+func (n *StateMachine) keep(s *slot, t *Txn, exists bool, at uint64) *kept {
 	v := n.votesOf(t, s.number)
 	k := &v.room.kept
 	if k.txn != nil {
@@ -157,7 +157,7 @@ func (n *Node) keep(s *slot, t *Txn, exists bool, at uint64) *kept {
 }
 
 // close tells the other slots of an outcome, and forgets it when all of them know it. It answers false if it has to be called again when the replicas have more.
-func (n *Node) close(s *slot, k *kept) (done bool) {
+func (n *StateMachine) close(s *slot, k *kept) (done bool) {
 	if n.now >= k.next {
 		k.next = n.now + n.linger() // nobody is in a hurry to forget
 		n.tellAll(s, k.votes, k.stand())
@@ -179,14 +179,14 @@ func (n *Node) close(s *slot, k *kept) (done bool) {
 	return true
 }
 
-func (n *Node) forget(s *slot, k *kept) {
+func (n *StateMachine) forget(s *slot, k *kept) {
 	s.kept.delete(k.txn.ID)
 	n.letGo(k.votes, s.number)
 	n.opt.Store.Append(s.number, Entry{Kind: Forget, Txn: k.txn})
 }
 
 // ask takes a question.
-func (n *Node) ask(s *slot, m *Message) {
+func (n *StateMachine) ask(s *slot, m *Message) {
 	if m.Stand == Everyone {
 		if k := s.kept.get(m.ID); k != nil {
 			n.forget(s, k)
@@ -200,7 +200,7 @@ func (n *Node) ask(s *slot, m *Message) {
 }
 
 // answerAsks answers what can be answered now.
-func (n *Node) answerAsks(s *slot) {
+func (n *StateMachine) answerAsks(s *slot) {
 	left := s.asks[:0]
 	for _, a := range s.asks {
 		if a.txn != nil && a.stand == Unknown {
@@ -220,7 +220,7 @@ func (n *Node) answerAsks(s *slot) {
 }
 
 // stand answers how a transaction stands here, and the end of the log that says so. Unknown: that is not clear yet.
-func (n *Node) stand(s *slot, a *ask) (Stand, uint64) {
+func (n *StateMachine) stand(s *slot, a *ask) (Stand, uint64) {
 	t, news := a.txn, a.said.stand != Unknown
 	if s.by != nil && s.by.id == t.ID && s.by.txn == nil {
 		n.drop(s, t.ID) // from now on the slot can't get a part
@@ -255,7 +255,7 @@ func (n *Node) stand(s *slot, a *ask) (Stand, uint64) {
 }
 
 // answered takes an answer.
-func (n *Node) answered(s *slot, m *Message) {
+func (n *StateMachine) answered(s *slot, m *Message) {
 	v := n.votes[m.ID]
 	if v == nil {
 		return

@@ -6,7 +6,7 @@ import "github.com/ringcache/ringcache/ring"
 // older version does not look at the list. So while there may be one, each slot gets a Hold of its own.
 
 // hold tells the owners that a transaction goes on.
-func (n *Node) hold(r *run) {
+func (n *StateMachine) hold(r *run) {
 	r.held = n.now
 	for _, m := range n.holdsOf(r, r.has) {
 		n.send(m)
@@ -14,7 +14,7 @@ func (n *Node) hold(r *run) {
 }
 
 // Holds returns the messages which tell other nodes that the transactions of this home go on. It changes nothing, so it may be called while Store.Run takes long.
-func (n *Node) Holds() (list []Message) {
+func (n *StateMachine) Holds() (list []Message) {
 	self := n.m.IndexOf(n.opt.Self)
 	for _, id := range n.sortedRuns() {
 		r := n.runs[id]
@@ -30,7 +30,7 @@ func (n *Node) Holds() (list []Message) {
 }
 
 // holdsOf makes the messages for some slots of a transaction.
-func (n *Node) holdsOf(r *run, some func(slot uint16) bool) (list []Message) {
+func (n *StateMachine) holdsOf(r *run, some func(slot uint16) bool) (list []Message) {
 	holder, lists := int(n.holder(r)), n.opt.HoldsList != nil && n.opt.HoldsList()
 	of := make([]int, len(n.m.Nodes)) // by owner: the place of its message, and 1
 	for _, slot := range r.slots {
@@ -50,7 +50,7 @@ func (n *Node) holdsOf(r *run, some func(slot uint16) bool) (list []Message) {
 }
 
 // keepFor takes a Hold. If slots are not reserved any more, the home is told of the first one: that ends its attempt.
-func (n *Node) keepFor(m *Message) {
+func (n *StateMachine) keepFor(m *Message) {
 	told := false
 	keep := func(slot uint16) {
 		switch s := n.slot(slot); {

@@ -23,7 +23,7 @@ type Work interface {
 	// Next is the commands that can run now, given the results of those before them; none = it is over. They may run in any
 	// order, and no two of them need the same slot. After none, it is none again.
 	//
-	// A work that does not know them yet returns [Later], and is asked again after [Node.Resume]: without results then.
+	// A work that does not know them yet returns [Later], and is asked again after [StateMachine.Resume]: without results then.
 	Next(results [][]byte) []Step
 	// Reply is asked for at the end. With undo, all is as if there had been no transaction: a watched key has changed, say.
 	Reply() (reply []byte, undo bool)
@@ -86,7 +86,7 @@ type run struct {
 
 // Begin runs a transaction of which this node is the home. Each request needs an id, which its repeats have as well. One that
 // is running already goes on. Begin answers false before Allow.
-func (n *Node) Begin(request writeid.ID, work Work) bool {
+func (n *StateMachine) Begin(request writeid.ID, work Work) bool {
 	if n.underWay(request) || !n.allowed {
 		return n.allowed
 	}
@@ -112,19 +112,19 @@ func (n *Node) Begin(request writeid.ID, work Work) bool {
 func name(request writeid.ID) ID { return ID{request.Origin, request.Number} }
 
 // underWay reports whether a request is running here. Its reply will come.
-func (n *Node) underWay(request writeid.ID) bool {
+func (n *StateMachine) underWay(request writeid.ID) bool {
 	return request.Origin != 0 && n.requests[name(request)] != nil
 }
 
 // GiveUp ends a transaction that waits for an owner, and answers false if there is none. Nothing of it remains, and nobody is answered. A script
 // that makes progress is not ended, and neither is a transaction that waits for a script.
-func (n *Node) GiveUp(request writeid.ID) bool {
+func (n *StateMachine) GiveUp(request writeid.ID) bool {
 	r := n.requests[name(request)]
 	return r != nil && (r.alive == 0 || n.now-r.alive >= n.opt.NodeTimeout) && n.Withdraw(request)
 }
 
 // Withdraw is GiveUp, also for a transaction that waits for a script.
-func (n *Node) Withdraw(request writeid.ID) bool {
+func (n *StateMachine) Withdraw(request writeid.ID) bool {
 	r := n.requests[name(request)]
 	if r == nil || r.saved || r.thinks {
 		return false
@@ -136,14 +136,14 @@ func (n *Node) Withdraw(request writeid.ID) bool {
 
 // Forsake says that the work of a request has been ended, and must not begin again. Unless it has been saved, its transaction is given back at the next tick. Forsake
 // sends nothing, so it may be called while the node has no lease.
-func (n *Node) Forsake(request writeid.ID) {
+func (n *StateMachine) Forsake(request writeid.ID) {
 	if r := n.requests[name(request)]; r != nil {
 		r.unasked = true
 	}
 }
 
 // Resume says that a work which has returned Later can tell more.
-func (n *Node) Resume(request writeid.ID) {
+func (n *StateMachine) Resume(request writeid.ID) {
 	if r := n.requests[name(request)]; r != nil && r.thinks && !r.stopped && !r.saved {
 		r.thinks = false
 		n.goOn(r)
@@ -152,18 +152,18 @@ func (n *Node) Resume(request writeid.ID) {
 }
 
 // add begins an attempt.
-func (n *Node) add(r *run) {
+func (n *StateMachine) add(r *run) {
 	r.id = ID{n.opt.Origin, n.number()}
 	n.runs[r.id], n.requests[name(r.request)] = r, r
 }
 
 // remove ends an attempt.
-func (n *Node) remove(r *run) {
+func (n *StateMachine) remove(r *run) {
 	delete(n.runs, r.id)
 	delete(n.requests, name(r.request))
 }
 
-func (n *Node) begin(r *run) {
+func (n *StateMachine) begin(r *run) {
 	if r.unasked {
 		n.opt.Store.Reply(r.request, nil, false) // a repeat may wait for it, which has a work of its own
 		return
@@ -180,7 +180,7 @@ func (n *Node) begin(r *run) {
 }
 
 // giveBack ends an attempt that was not saved.
-func (n *Node) giveBack(r *run) {
+func (n *StateMachine) giveBack(r *run) {
 	n.remove(r)
 	if r.saved {
 		return
@@ -191,7 +191,7 @@ func (n *Node) giveBack(r *run) {
 }
 
 // retry begins a new attempt: at once, or when the map may have changed.
-func (n *Node) retry(r *run, later bool) {
+func (n *StateMachine) retry(r *run, later bool) {
 	n.giveBack(r)
 	if r.tries++; !later {
 		n.begin(r)
@@ -202,13 +202,13 @@ func (n *Node) retry(r *run, later bool) {
 }
 
 // abandon ends a transaction whose home is another node by now, or that is forsaken. If it was saved, its slots decide.
-func (n *Node) abandon(r *run) {
+func (n *StateMachine) abandon(r *run) {
 	n.giveBack(r)
 	n.opt.Store.Reply(r.request, nil, false)
 }
 
 // goOn does the next thing. Commands are sent right behind the reservations that they need.
-func (n *Node) goOn(r *run) {
+func (n *StateMachine) goOn(r *run) {
 	r.next = n.now + n.again()
 	all := n.reserveAll(r)
 	if r.left == 0 {
@@ -258,7 +258,7 @@ func (n *Node) goOn(r *run) {
 func (r *run) has(slot uint16) bool { return r.got.has(slot) }
 
 // reserveAll asks for slots that are missing, and reports whether there are none.
-func (n *Node) reserveAll(r *run) bool {
+func (n *StateMachine) reserveAll(r *run) bool {
 	if r.aside.waits {
 		if !r.asked.has(r.aside.slot) {
 			n.askFor(r, r.aside.slot, true)
@@ -283,7 +283,7 @@ func (n *Node) reserveAll(r *run) bool {
 }
 
 // reserveMore asks for the slots that commands have added behind the known ones, and puts them in order.
-func (n *Node) reserveMore(r *run, known int) {
+func (n *StateMachine) reserveMore(r *run, known int) {
 	switch {
 	case len(r.slots) == known:
 	case len(r.slots) == known+1 && r.got.len() == known: // a script may add thousands, one by one
@@ -299,7 +299,7 @@ func (n *Node) reserveMore(r *run, known int) {
 }
 
 // askFor asks for a slot.
-func (n *Node) askFor(r *run, slot uint16, wait bool) {
+func (n *StateMachine) askFor(r *run, slot uint16, wait bool) {
 	r.asked.put(slot, struct{}{})
 	n.send(Message{Kind: Reserve, ID: r.id, Slot: slot, By: Place{Slot: r.home, Term: r.term}, Request: r.request, Wait: wait})
 }
@@ -310,7 +310,7 @@ const maxReplies = 256 << 20
 
 // end has all slots save their parts. If nothing was changed, there is nothing to save: the reply is right if all slots are
 // still reserved, and what was read is safe.
-func (n *Node) end(r *run) {
+func (n *StateMachine) end(r *run) {
 	reply, undo := r.work.Reply()
 	switch {
 	case undo:
@@ -348,14 +348,14 @@ func (n *Node) end(r *run) {
 	}
 }
 
-func (n *Node) check(r *run) {
+func (n *StateMachine) check(r *run) {
 	for _, slot := range ascending(r.checks) {
 		n.send(Message{Kind: Check, ID: r.id, Slot: slot, Place: r.got.get(slot), Step: r.last.get(slot)})
 	}
 }
 
 // hear takes what an owner says.
-func (n *Node) hear(r *run, m *Message) {
+func (n *StateMachine) hear(r *run, m *Message) {
 	switch {
 	case r.saved || r.stopped:
 		return
@@ -415,7 +415,7 @@ func (n *Node) hear(r *run, m *Message) {
 }
 
 // remind sends again what has no answer, and says that the transaction goes on.
-func (n *Node) remind(r *run) {
+func (n *StateMachine) remind(r *run) {
 	r.next = n.now + n.again()
 	switch {
 	case r.saved: // the slots see to the rest
@@ -435,7 +435,7 @@ func (n *Node) remind(r *run) {
 }
 
 // ended is told what has become of a transaction whose home's slot is here.
-func (n *Node) ended(t *Txn, exists bool) {
+func (n *StateMachine) ended(t *Txn, exists bool) {
 	r := n.runs[t.ID]
 	switch {
 	case r == nil:

@@ -10,7 +10,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// Store is what a [Node] orders of the process around it. Its methods are called under the same lock as those of the Node,
+// Store is what a [StateMachine] orders of the process around it. Its methods are called under the same lock as those of the Node,
 // and call none of these, except Open.
 type Store interface {
 	// Mark notes the old state of all that changes in a slot from now on, until Undo or Done.
@@ -43,7 +43,7 @@ type Store interface {
 	Send(m Message)
 }
 
-// Options configure a [Node].
+// Options configure a [StateMachine].
 type Options struct {
 	Self        ring.NodeID
 	Origin      uint64 // see ID
@@ -69,9 +69,9 @@ const (
 	lingerPart = 2 // an outcome is kept so long before its owner asks whether it is needed
 )
 
-// Node is a node's part in transactions: as the home of some, and as an owner of slots. It has no clock, no goroutine and
+// StateMachine is a node's part in transactions: as the home of some, and as an owner of slots. It has no clock, no goroutine and
 // no lock. Its methods are called while the node has a lease.
-type Node struct {
+type StateMachine struct {
 	opt      Options
 	m        *ring.Map
 	now      time.Duration
@@ -90,15 +90,15 @@ type Node struct {
 }
 
 // NewNode is a node without slots.
-func NewNode(opt Options) *Node {
-	return &Node{opt: opt, m: ring.NewMap(), runs: map[ID]*run{}, requests: map[ID]*run{}, votes: map[ID]*votes{}}
+func NewNode(opt Options) *StateMachine {
+	return &StateMachine{opt: opt, m: ring.NewMap(), runs: map[ID]*run{}, requests: map[ID]*run{}, votes: map[ID]*votes{}}
 }
 
-func (n *Node) again() time.Duration  { return n.opt.NodeTimeout / againPart }
-func (n *Node) linger() time.Duration { return n.opt.NodeTimeout / lingerPart }
+func (n *StateMachine) again() time.Duration  { return n.opt.NodeTimeout / againPart }
+func (n *StateMachine) linger() time.Duration { return n.opt.NodeTimeout / lingerPart }
 
 // slot is what this node knows of a slot of which it is primary, or nil.
-func (n *Node) slot(number uint16) *slot {
+func (n *StateMachine) slot(number uint16) *slot {
 	s := n.slots.Get(number)
 	if s == nil && n.opt.Idle != nil {
 		if born, ok := n.opt.Idle(number); ok {
@@ -109,7 +109,7 @@ func (n *Node) slot(number uint16) *slot {
 }
 
 // primary begins what is known of a slot.
-func (n *Node) primary(number uint16, born uint64) *slot {
+func (n *StateMachine) primary(number uint16, born uint64) *slot {
 	at := &n.m.Slots[number]
 	var s *slot
 	if last := len(n.unused) - 1; last >= 0 {
@@ -127,7 +127,7 @@ func (n *Node) primary(number uint16, born uint64) *slot {
 const maxUnused = 1 << 11
 
 // tidy forgets a slot in which nothing goes on, if Options.Idle allows that.
-func (n *Node) tidy(s *slot) {
+func (n *StateMachine) tidy(s *slot) {
 	if n.opt.Idle == nil || s.dirty || s.busy() {
 		return
 	}
@@ -139,15 +139,15 @@ func (n *Node) tidy(s *slot) {
 }
 
 // Busy reports whether anything goes on, so that time matters.
-func (n *Node) Busy() bool { return len(n.runs)+n.slots.Len()+len(n.unused) > 0 }
+func (n *StateMachine) Busy() bool { return len(n.runs)+n.slots.Len()+len(n.unused) > 0 }
 
-func (n *Node) number() uint64 {
+func (n *StateMachine) number() uint64 {
 	n.last++
 	return n.last
 }
 
 // send sends a message to whoever is primary of its slot, if it has no receiver yet.
-func (n *Node) send(m Message) {
+func (n *StateMachine) send(m Message) {
 	m.From, m.Epoch = n.opt.Self, n.m.Epoch
 	if m.To == "" {
 		m.To = n.m.ID(n.m.Slots[m.Slot].Primary)
@@ -162,7 +162,7 @@ func (n *Node) send(m Message) {
 }
 
 // touch has a slot looked at.
-func (n *Node) touch(number uint16) {
+func (n *StateMachine) touch(number uint16) {
 	if s := n.slots.Get(number); s != nil && !s.dirty {
 		s.dirty = true
 		n.dirty = append(n.dirty, s)
@@ -173,7 +173,7 @@ func (n *Node) touch(number uint16) {
 const maxKeptInbox = 1 << 10
 
 // work goes on until nothing is left to do.
-func (n *Node) work() {
+func (n *StateMachine) work() {
 	for len(n.inbox)+len(n.dirty) > 0 {
 		for i := 0; i < len(n.inbox); i++ { //nolint:intrange // it grows meanwhile
 			n.take(&n.inbox[i])
@@ -196,14 +196,14 @@ func (n *Node) work() {
 }
 
 // Receive takes a message. One that makes no sense is dropped.
-func (n *Node) Receive(m Message) {
+func (n *StateMachine) Receive(m Message) {
 	if m.makesSense() {
 		n.take(&m)
 	}
 	n.work()
 }
 
-func (n *Node) take(m *Message) {
+func (n *StateMachine) take(m *Message) {
 	switch m.Kind {
 	case Granted, Taken, Moved, Answered, Result, Fine, Gone:
 		if r := n.runs[m.ID]; r != nil {
@@ -242,13 +242,13 @@ func (n *Node) take(m *Message) {
 }
 
 // Acked says that replicas have more of a slot's log, or that fewer are waited for.
-func (n *Node) Acked(slot uint16) {
+func (n *StateMachine) Acked(slot uint16) {
 	n.touch(slot)
 	n.work()
 }
 
 // Tick has time pass.
-func (n *Node) Tick(now time.Duration) {
+func (n *StateMachine) Tick(now time.Duration) {
 	if n.now = now; n.slots.Len() == 0 {
 		n.unused = nil
 	}
@@ -279,16 +279,16 @@ func (n *Node) Tick(now time.Duration) {
 
 // Allow says that all nodes know the messages and entries of this package, and always will. Before, a node begins no
 // transaction. It understands those of others, who may have heard of it earlier.
-func (n *Node) Allow() { n.allowed = true }
+func (n *StateMachine) Allow() { n.allowed = true }
 
 // sortedRuns has an order, so that simulations can be repeated.
-func (n *Node) sortedRuns() []ID {
+func (n *StateMachine) sortedRuns() []ID {
 	return slices.SortedFunc(maps.Keys(n.runs), ID.compare)
 }
 
 // Follow goes by a map. Before it, Lose is called with each slot of which this node is not the primary any more, or is in
 // another term; and after it Gain with each new one.
-func (n *Node) Follow(m *ring.Map) {
+func (n *StateMachine) Follow(m *ring.Map) {
 	n.m = m
 	for i := range n.slots.Len() {
 		_, s := n.slots.At(i)
@@ -311,7 +311,7 @@ func (n *Node) Follow(m *ring.Map) {
 
 // Gain makes this node the primary of a slot, whose copy it has. fresh: the slot begins anew, and c is empty. The node may
 // serve the slot when it is Free.
-func (n *Node) Gain(number uint16, c Copy, fresh bool) {
+func (n *StateMachine) Gain(number uint16, c Copy, fresh bool) {
 	s := n.primary(number, c.Born)
 	if fresh {
 		s.born = s.term
@@ -337,7 +337,7 @@ func (n *Node) Gain(number uint16, c Copy, fresh bool) {
 
 // Lose ends this node's time as primary of a slot. With ok the copy is as that of a replica. Else it has something that may
 // never have been, and equals no other copy.
-func (n *Node) Lose(slot uint16) (c Copy, ok bool) {
+func (n *StateMachine) Lose(slot uint16) (c Copy, ok bool) {
 	s := n.slots.Get(slot)
 	if s == nil { // see Options.Idle
 		return Copy{}, true

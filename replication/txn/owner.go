@@ -81,13 +81,13 @@ func (s *slot) busy() bool {
 }
 
 // log appends to the slot's log, and answers where that ends.
-func (n *Node) log(s *slot, e Entry) uint64 {
+func (n *StateMachine) log(s *slot, e Entry) uint64 {
 	n.opt.Store.Append(s.number, e)
 	return n.opt.Store.End(s.number)
 }
 
 // Free reports whether commands may run in a slot now. Else they wait until it is.
-func (n *Node) Free(slot uint16) bool {
+func (n *StateMachine) Free(slot uint16) bool {
 	s := n.slot(slot)
 	return s != nil && s.isFree() && (len(s.queue) == 0 || s.open)
 }
@@ -98,7 +98,7 @@ func (s *slot) isFree() bool {
 
 // Knock says that a command waits for a slot that is not Free. Store.Open is called when it is its turn. If the slot is
 // handed over or lost before, it never is.
-func (n *Node) Knock(slot uint16) {
+func (n *StateMachine) Knock(slot uint16) {
 	s := n.slot(slot)
 	if s != nil && !s.leaving && !slices.ContainsFunc(s.queue, queued.isCommands) {
 		s.queue = append(s.queue, queued{})
@@ -108,7 +108,7 @@ func (n *Node) Knock(slot uint16) {
 }
 
 // Opened says that the commands have run for which a slot was opened.
-func (n *Node) Opened(slot uint16) {
+func (n *StateMachine) Opened(slot uint16) {
 	if s := n.slots.Get(slot); s != nil && s.open {
 		s.open = false
 		n.touch(slot)
@@ -119,19 +119,19 @@ func (n *Node) Opened(slot uint16) {
 func (q queued) isCommands() bool { return q.m.ID == ID{} }
 
 // Quiet reports whether a slot may be handed over, or sent whole to a replica, as far as transactions are concerned.
-func (n *Node) Quiet(slot uint16) bool {
+func (n *StateMachine) Quiet(slot uint16) bool {
 	s := n.slots.Get(slot)
 	return s == nil || s.by == nil && len(s.parts) == 0
 }
 
 // Plain is [Copy.Plain] for a slot of which this node is primary.
-func (n *Node) Plain(slot uint16) bool {
+func (n *StateMachine) Plain(slot uint16) bool {
 	s := n.slots.Get(slot)
 	return s == nil || n.Quiet(slot) && s.kept.len() == 0
 }
 
 // commit sends a part to the replicas.
-func (n *Node) commit(s *slot, p *part, t *Txn) {
+func (n *StateMachine) commit(s *slot, p *part, t *Txn) {
 	p.txn, p.votes, p.own, p.next = t, n.votesOf(t, s.number), t.index(s.number), n.now+n.opt.NodeTimeout
 	p.at = n.log(s, Entry{Kind: Part, Txn: t, Data: n.opt.Store.Since(s.number, p.mark)})
 	s.parts = append(s.parts, p)
@@ -139,7 +139,7 @@ func (n *Node) commit(s *slot, p *part, t *Txn) {
 }
 
 // reserve keeps a slot for a transaction. Transactions that can hold nothing up may wait for it.
-func (n *Node) reserve(s *slot, m *Message) {
+func (n *StateMachine) reserve(s *slot, m *Message) {
 	back := Message{To: m.From, ID: m.ID, Slot: s.number}
 	at := slices.IndexFunc(s.queue, func(q queued) bool { return q.m.ID == m.ID })
 	switch reply, done := n.opt.Store.Answered(s.number, m.Request); {
@@ -173,7 +173,7 @@ func (n *Node) reserve(s *slot, m *Message) {
 }
 
 // grant reserves a free slot.
-func (n *Node) grant(s *slot, m *Message, waited bool) {
+func (n *StateMachine) grant(s *slot, m *Message, waited bool) {
 	if n.opt.BeforeGrant != nil {
 		n.opt.BeforeGrant(s.number)
 	}
@@ -183,7 +183,7 @@ func (n *Node) grant(s *slot, m *Message, waited bool) {
 }
 
 // grantNext gives a free slot to the first who waits for it.
-func (n *Node) grantNext(s *slot) {
+func (n *StateMachine) grantNext(s *slot) {
 	if len(s.queue) == 0 || !s.isFree() || s.open {
 		return
 	}
@@ -209,7 +209,7 @@ func (n *Node) grantNext(s *slot) {
 }
 
 // run runs a command of a transaction, once. If the slot is being handed over, the handoff waits for the transaction.
-func (n *Node) run(m *Message) {
+func (n *StateMachine) run(m *Message) {
 	for _, slot := range m.Slots {
 		if s := n.slot(slot); s == nil || s.by == nil || s.by.id != m.ID || s.by.txn != nil {
 			if !m.Wait {
@@ -242,17 +242,17 @@ func (n *Node) run(m *Message) {
 }
 
 // Running is the transaction whose command Store.Run is running.
-func (n *Node) Running() ID { return n.running.ID }
+func (n *StateMachine) Running() ID { return n.running.ID }
 
 // Reserved reports whether a transaction has a slot of this node.
-func (n *Node) Reserved(id ID, slot uint16) bool {
+func (n *StateMachine) Reserved(id ID, slot uint16) bool {
 	s := n.slots.Get(slot)
 	return s != nil && s.by != nil && s.by.id == id
 }
 
 // Fail answers the command that Store.Run is running, because the node does not survive it. If its home is this node, it returns
 // the request instead, and has nothing to say to others.
-func (n *Node) Fail(result []byte) (request writeid.ID, here bool) {
+func (n *StateMachine) Fail(result []byte) (request writeid.ID, here bool) {
 	m := n.running
 	if m.From != n.opt.Self {
 		if len(m.Slots) > 0 {
@@ -273,7 +273,7 @@ func (s *slot) isHeld(place Place, step int) bool {
 }
 
 // giveUp ends the reservation of a transaction that has only read.
-func (n *Node) giveUp(s *slot, m *Message) {
+func (n *StateMachine) giveUp(s *slot, m *Message) {
 	a := ask{from: m.From, id: m.ID, back: Gone}
 	if s.isHeld(m.Place, m.Step) {
 		a.back = Fine
@@ -285,7 +285,7 @@ func (n *Node) giveUp(s *slot, m *Message) {
 }
 
 // save sends the part of a transaction that is over to the replicas. If nothing is reserved for it, the home is told.
-func (n *Node) save(s *slot, m *Message) {
+func (n *StateMachine) save(s *slot, m *Message) {
 	if !s.isHeld(m.Txn.Places[m.Txn.index(s.number)], m.Step) {
 		m.Kind, m.By, m.Stand = Ask, m.Txn.home(), Unknown
 		n.ask(s, m)
@@ -296,7 +296,7 @@ func (n *Node) save(s *slot, m *Message) {
 }
 
 // drop gives a slot back that was reserved, as it was. What has been saved stays.
-func (n *Node) drop(s *slot, id ID) {
+func (n *StateMachine) drop(s *slot, id ID) {
 	s.queue = slices.DeleteFunc(s.queue, func(q queued) bool { return q.m.ID == id })
 	if s.by != nil && s.by.id == id && s.by.txn == nil {
 		n.held(s, Brief)
@@ -307,7 +307,7 @@ func (n *Node) drop(s *slot, id ID) {
 }
 
 // expire gives up what is reserved for homes that are gone.
-func (n *Node) expire(s *slot) {
+func (n *StateMachine) expire(s *slot) {
 	gone := func(home Place, heard time.Duration) bool {
 		return n.m.Slots[home.Slot].Epoch != home.Term || n.now-heard >= n.opt.NodeTimeout
 	}

@@ -29,7 +29,7 @@ type Scripted interface {
 	Script() (function, ok bool)
 }
 
-// Scripts is what a [Node] needs in order to tell of scripts that take long.
+// Scripts is what a [StateMachine] needs in order to tell of scripts that take long.
 type Scripts interface {
 	BusyAfter() (ms int64)                         // how long a script may run before others are refused; 0 or less = for ever
 	Holds(slot uint16, h Holder)                   // says what has a slot of this node now
@@ -37,7 +37,7 @@ type Scripts interface {
 }
 
 // holder is what the owners of a transaction's slots are told of it.
-func (n *Node) holder(r *run) Holder {
+func (n *StateMachine) holder(r *run) Holder {
 	w, ok := r.work.(Scripted)
 	if !ok || n.opt.Scripts == nil || r.batch == nil {
 		return Brief
@@ -55,7 +55,7 @@ func (n *Node) holder(r *run) Holder {
 }
 
 // held notes what has a reserved slot.
-func (n *Node) held(s *slot, h Holder) {
+func (n *StateMachine) held(s *slot, h Holder) {
 	if s.by.holder != h && n.opt.Scripts != nil && (s.by.txn == nil || h == Brief) {
 		s.by.holder = h
 		n.opt.Scripts.Holds(s.number, h)
@@ -63,7 +63,7 @@ func (n *Node) held(s *slot, h Holder) {
 }
 
 // behind takes the word of an owner that a script has a slot for which a transaction waits.
-func (n *Node) behind(r *run, h Holder) {
+func (n *StateMachine) behind(r *run, h Holder) {
 	r.alive = n.now
 	if !h.IsBusy() || n.opt.Scripts == nil {
 		n.stepAside(r)

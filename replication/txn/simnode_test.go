@@ -19,7 +19,7 @@ type simNode struct {
 	up     bool
 	leased bool // it has a lease, and does something
 	m      *ring.Map
-	n      *Node
+	n      *StateMachine
 	copies map[uint16]*simCopy
 	born   map[uint16]uint64 // Copy.Born of the slots of which it is primary
 	out    map[*simNode]*stream

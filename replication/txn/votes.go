@@ -51,7 +51,7 @@ type answer struct {
 }
 
 // votesOf is what has been heard of a transaction, for a slot that has something of it.
-func (n *Node) votesOf(t *Txn, slot uint16) *votes {
+func (n *StateMachine) votesOf(t *Txn, slot uint16) *votes {
 	v := n.votes[t.ID]
 	if v == nil || v.txn != t && v.same != t && !slices.Equal(v.txn.Places, t.Places) {
 		v = &votes{txn: t, open: len(t.Places)}
@@ -67,7 +67,7 @@ func (n *Node) votesOf(t *Txn, slot uint16) *votes {
 }
 
 // letGo says that a slot has nothing of the transaction any more.
-func (n *Node) letGo(v *votes, slot uint16) {
+func (n *StateMachine) letGo(v *votes, slot uint16) {
 	if i, found := slices.BinarySearch(v.own, slot); found && i == 0 { // as a rule they go in their order, and there may be thousands
 		v.own = v.own[1:]
 	} else if found {
@@ -80,7 +80,7 @@ func (n *Node) letGo(v *votes, slot uint16) {
 
 // hearOf notes what the slot at a place says, and has all slots of this node look at it if it may decide something. That the
 // transaction exists stays true.
-func (n *Node) hearOf(v *votes, place int, a answer) {
+func (n *StateMachine) hearOf(v *votes, place int, a answer) {
 	if place < 0 {
 		return // who says so knows another transaction of that name
 	}
@@ -166,7 +166,7 @@ func (c *sum) without(a answer) (have, not int) {
 }
 
 // askAll asks all slots how the transaction stands, on behalf of a slot of this node.
-func (n *Node) askAll(s *slot, v *votes) {
+func (n *StateMachine) askAll(s *slot, v *votes) {
 	if n.now < v.askNext && v.asked == n.m.Epoch {
 		return
 	}
@@ -177,7 +177,7 @@ func (n *Node) askAll(s *slot, v *votes) {
 }
 
 // tellAll tells all slots of the outcome that are not known to know it.
-func (n *Node) tellAll(s *slot, v *votes, outcome Stand) {
+func (n *StateMachine) tellAll(s *slot, v *votes, outcome Stand) {
 	if n.now < v.tellNext {
 		return
 	}
@@ -190,7 +190,7 @@ func (n *Node) tellAll(s *slot, v *votes, outcome Stand) {
 }
 
 // settle notes that a slot knows the outcome. When all do, nobody needs to keep it.
-func (n *Node) settle(v *votes, place int) {
+func (n *StateMachine) settle(v *votes, place int) {
 	if place < 0 || v.settled[place] {
 		return
 	}

@@ -59,7 +59,7 @@ func (c *calls) probePeers(ctx context.Context, addrs []string, twin ring.NodeID
 // AwaitAdmission returns true when the node may present itself as started: it has had a lease, or it is a member of a
 // cluster that is down. In the second case no lease can come before more nodes start, and whoever starts them one by
 // one waits for this node. It returns false if ctx ends first, or if the node fails or has been removed.
-func (n *Node) AwaitAdmission(ctx context.Context) bool {
+func (n *Plane) AwaitAdmission(ctx context.Context) bool {
 	ctx, cancel := context.WithCancel(ctx)
 	down := make(chan struct{})
 	var wg sync.WaitGroup
@@ -82,7 +82,7 @@ func (n *Node) AwaitAdmission(ctx context.Context) bool {
 
 // awaitClusterDown returns true when this node is a member, and no other node serves or refuses it; false if ctx ends
 // first. Nodes behind a network partition look like nodes that are down.
-func (n *Node) awaitClusterDown(ctx context.Context) bool {
+func (n *Plane) awaitClusterDown(ctx context.Context) bool {
 	for round := 1; ; round++ {
 		if cluster := n.dir.ClusterID(); cluster != "" {
 			addrs := slices.Compact(slices.Sorted(slices.Values(n.peerAddrs())))

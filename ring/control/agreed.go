@@ -121,7 +121,7 @@ func (s *State) agree() []ring.Change {
 }
 
 // reads returns an error if a node of that protocol level could not read the map, so that it can't be a member.
-func (n *Node) reads(level int) error {
+func (n *Plane) reads(level int) error {
 	if m := n.Map(); level < levelAgreed && m.Agreed != nil || level < levelSettings && len(m.Settings) > 0 {
 		return errTooOld
 	}
@@ -129,7 +129,7 @@ func (n *Node) reads(level int) error {
 }
 
 // Replicas is how many copies each slot should have beside its primary.
-func (n *Node) Replicas() int {
+func (n *Plane) Replicas() int {
 	if a := n.Map().Agreed; a != nil {
 		return a.Replicas
 	}
@@ -157,7 +157,7 @@ type replicasReply struct {
 }
 
 // SetReplicas changes how many copies each slot of the cluster should have, and returns when this node knows of it. It may be called on any node.
-func (n *Node) SetReplicas(ctx context.Context, replicas int) error {
+func (n *Plane) SetReplicas(ctx context.Context, replicas int) error {
 	reply, err := callSoon[replicasReply](ctx, n, "replicas", replicasRequest{replicas})
 	for err == nil && n.Map().Epoch < reply.Epoch {
 		select {
@@ -170,7 +170,7 @@ func (n *Node) SetReplicas(ctx context.Context, replicas int) error {
 }
 
 // handleReplicas serves SetReplicas on the leader.
-func (n *Node) handleReplicas(ctx context.Context, _ bus.Peer, req replicasRequest) (replicasReply, error) {
+func (n *Plane) handleReplicas(ctx context.Context, _ bus.Peer, req replicasRequest) (replicasReply, error) {
 	l := n.lead.Load()
 	switch {
 	case l == nil:
@@ -206,7 +206,7 @@ func (n *Node) handleReplicas(ctx context.Context, _ bus.Peer, req replicasReque
 type otherReplicas struct{ told *int }
 
 // look logs, once for each number, that the cluster goes by another number of copies than this node's setting.
-func (o *otherReplicas) look(n *Node) {
+func (o *otherReplicas) look(n *Plane) {
 	switch now := n.Replicas(); {
 	case now == n.cfg.Replicas:
 		o.told = nil

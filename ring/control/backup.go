@@ -35,7 +35,7 @@ type foreignNote struct {
 
 // foreign notes that the map has changes which the cluster has never made. It must be called before Raft removes them from
 // the log, because afterwards nothing shows it.
-func (n *Node) foreign() error {
+func (n *Plane) foreign() error {
 	if err := n.dir.write(foreignFile, foreignNote{}); err != nil {
 		return err
 	}

@@ -105,7 +105,7 @@ func newCalls(ctx context.Context, id bus.Identity, log *slog.Logger) *calls {
 // HandleCall serves control calls of the given name (at most 32 bytes) by fn, whose request and reply types are encoded as
 // JSON. fn must be idempotent; its context ends after 10 s or when the node stops; its error reaches the caller as a
 // RemoteError. Only nodes of this cluster reach it.
-func HandleCall[Req, Resp any](n *Node, name string, fn func(ctx context.Context, from bus.Peer, req Req) (Resp, error)) {
+func HandleCall[Req, Resp any](n *Plane, name string, fn func(ctx context.Context, from bus.Peer, req Req) (Resp, error)) {
 	n.calls.handle(name, false, decoding(fn))
 }
 
@@ -120,7 +120,7 @@ func decoding[Req, Resp any](fn func(ctx context.Context, from bus.Peer, req Req
 }
 
 // Call asks node to for the named call.
-func Call[Resp any](ctx context.Context, n *Node, to ring.NodeID, name string, req any) (Resp, error) {
+func Call[Resp any](ctx context.Context, n *Plane, to ring.NodeID, name string, req any) (Resp, error) {
 	var resp Resp
 	if to == n.Self() {
 		err := n.calls.local(ctx, name, req, &resp)
@@ -136,7 +136,7 @@ func Call[Resp any](ctx context.Context, n *Node, to ring.NodeID, name string, r
 
 // CallLeader asks the leader. A node that does not lead says which node does, as far as it knows. The error is ErrNoLeader
 // if no node is known to lead.
-func CallLeader[Resp any](ctx context.Context, n *Node, name string, req any) (Resp, error) {
+func CallLeader[Resp any](ctx context.Context, n *Plane, name string, req any) (Resp, error) {
 	const hops = 3 // a hint may be one election old, hardly ever two
 	to := n.leader()
 	for hop := 0; ; hop++ {
@@ -163,7 +163,7 @@ func CallLeader[Resp any](ctx context.Context, n *Node, name string, req any) (R
 const electionsFor = 2
 
 // callSoon is CallLeader for requests of people: if no node leads just now, it waits a moment for the next leader.
-func callSoon[Resp any](ctx context.Context, n *Node, name string, req any) (Resp, error) {
+func callSoon[Resp any](ctx context.Context, n *Plane, name string, req any) (Resp, error) {
 	for began := Mono(); ; {
 		resp, err := CallLeader[Resp](ctx, n, name, req)
 		nobody := errors.Is(err, ErrNotLeader) || errors.Is(err, ErrNoLeader) || errors.Is(err, syscall.ECONNREFUSED)

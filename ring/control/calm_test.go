@@ -12,7 +12,7 @@ import (
 func TestCalm(t *testing.T) {
 	const timeout = time.Second
 	now := time.Hour
-	l := &leadership{n: &Node{cfg: Config{NodeTimeout: timeout}}, want: newWanted()}
+	l := &leadership{n: &Plane{cfg: Config{NodeTimeout: timeout}}, want: newWanted()}
 	m := ring.NewMap()
 	m.Nodes = []ring.Node{{ID: "a", Weight: 1}, {ID: "b", Weight: 1}}
 	l.n.cur.Store(m)

@@ -15,7 +15,7 @@ func Mono() time.Duration { return clock.Mono() }
 
 // watchClock ends the lease when the machine may have been suspended for a time that Mono does not count. It also makes a
 // lease void that has just been asked for.
-func (n *Node) watchClock() (end func()) {
+func (n *Plane) watchClock() (end func()) {
 	return clock.Jumped(func() {
 		n.jumps.Add(1)
 		n.leaseUntil.Store(0)

@@ -33,7 +33,7 @@ type contact struct {
 
 // outOfTouch is called while no leader answers. It makes View say what this node knows itself: nothing about the others,
 // and since when. View also tells how this node's disk is, because that may be the reason.
-func (n *Node) outOfTouch(why error) {
+func (n *Plane) outOfTouch(why error) {
 	disk, old, now := n.diskTrouble(), n.View(), Mono()
 	self, since := old.Nodes[n.Self()], old.Since
 	if since == 0 && now > n.contact.until {
@@ -60,7 +60,7 @@ func (n *Node) outOfTouch(why error) {
 }
 
 // inTouch notes a lease that runs until then.
-func (n *Node) inTouch(until time.Duration) {
+func (n *Plane) inTouch(until time.Duration) {
 	if n.contact.told {
 		n.log.Info("a leader with a majority answers again", "after", (Mono() - n.contact.until).Round(time.Millisecond))
 	}
@@ -69,7 +69,7 @@ func (n *Node) inTouch(until time.Duration) {
 }
 
 // tellNeeded logs which of two nodes may fail.
-func (n *Node) tellNeeded(v *View) {
+func (n *Plane) tellNeeded(v *View) {
 	now := Mono()
 	switch {
 	case v.Needed == n.contact.needed:
@@ -99,7 +99,7 @@ func (n *Node) tellNeeded(v *View) {
 }
 
 // silentVoters is the number of nodes that vote, and the addresses of those that gossip does not hear.
-func (n *Node) silentVoters() (votes int, silent []string) {
+func (n *Plane) silentVoters() (votes int, silent []string) {
 	m, g := n.Map(), n.gossip.Load()
 	for _, s := range n.cons.Load().GetConfiguration().Configuration().Servers {
 		if s.Suffrage != raft.Voter {
@@ -121,7 +121,7 @@ func (n *Node) silentVoters() (votes int, silent []string) {
 
 // whyNot returns the error that people are shown when the leader could not be asked. "No node leads" helps more than the
 // details of a failed connection.
-func (n *Node) whyNot(err error) error {
+func (n *Plane) whyNot(err error) error {
 	var unreached net.Error
 	if n.View().alone() > lostAfter*n.cfg.NodeTimeout && (errors.Is(err, ErrNotLeader) || errors.Is(err, ErrNoLeader) || errors.As(err, &unreached)) {
 		return errMinority

@@ -109,8 +109,8 @@ type Config struct {
 	onDisk func(raftStore) raftStore // of tests: a disk that fails
 }
 
-// Node is the running control plane of one node.
-type Node struct {
+// Plane is the running control plane of one node.
+type Plane struct {
 	cfg   Config
 	dir   *Dir
 	bus   *bus.Listener
@@ -198,7 +198,7 @@ type Node struct {
 // With state it goes back to its own cluster and Join is only a hint of where peers are; a listed node that answers for another cluster makes Start fail with ErrOtherCluster.
 // A node that was removed has no state any more with Join; without, Start fails with ErrRemoved: nobody wants it to found a cluster.
 // On an error the data directory is closed.
-func Start(cfg Config) (*Node, error) {
+func Start(cfg Config) (*Plane, error) {
 	n, err := newNode(cfg)
 	if err != nil {
 		_ = cfg.Dir.Close()
@@ -210,7 +210,7 @@ func Start(cfg Config) (*Node, error) {
 	return n, nil
 }
 
-func newNode(cfg Config) (*Node, error) {
+func newNode(cfg Config) (*Plane, error) {
 	if cfg.NodeTimeout == 0 {
 		cfg.NodeTimeout = DefaultNodeTimeout
 	}
@@ -243,7 +243,7 @@ func newNode(cfg Config) (*Node, error) {
 			return nil, err
 		}
 	}
-	n := &Node{
+	n := &Plane{
 		cfg: cfg, dir: cfg.Dir, bus: cfg.Bus, log: cfg.Logger,
 		ready:    make(chan struct{}),
 		removed:  make(chan struct{}),
@@ -269,7 +269,7 @@ func newNode(cfg Config) (*Node, error) {
 }
 
 // start goes on from wherever the data directory says the node is.
-func (n *Node) start() error {
+func (n *Plane) start() error {
 	if n.dir.phase() == phaseRemoved {
 		if len(n.cfg.Join) == 0 {
 			return fmt.Errorf("%w %s: start it with --join to have it join again, or on another directory", ErrRemoved, n.dir.ClusterID())
@@ -347,7 +347,7 @@ func (n *Node) start() error {
 }
 
 // spawn runs fn until Stop.
-func (n *Node) spawn(fn func(context.Context)) {
+func (n *Plane) spawn(fn func(context.Context)) {
 	n.wg.Add(1)
 	go func() {
 		defer n.wg.Done()
@@ -356,25 +356,25 @@ func (n *Node) spawn(fn func(context.Context)) {
 }
 
 // Self is this node's id.
-func (n *Node) Self() ring.NodeID { return n.cfg.Self.ID }
+func (n *Plane) Self() ring.NodeID { return n.cfg.Self.ID }
 
 // Map is the newest committed map this node knows; never nil, epoch 0 before the node is a member. An atomic load.
-func (n *Node) Map() *ring.Map { return n.cur.Load() }
+func (n *Plane) Map() *ring.Map { return n.cur.Load() }
 
 // LeaseUntil is the time on Mono's clock until which this node may serve as primary by Map, 0 for not at all. It is one atomic
 // load. A loop that has read its clock before calling this may serve while that clock is below.
-func (n *Node) LeaseUntil() time.Duration { return time.Duration(n.leaseUntil.Load()) }
+func (n *Plane) LeaseUntil() time.Duration { return time.Duration(n.leaseUntil.Load()) }
 
 // View is the leader's last word on the cluster; never nil, without a leader before the first lease. An atomic load.
-func (n *Node) View() *View { return n.view.Load() }
+func (n *Plane) View() *View { return n.view.Load() }
 
 // Ready is closed once the node is a member and has had a lease.
-func (n *Node) Ready() <-chan struct{} { return n.ready }
+func (n *Plane) Ready() <-chan struct{} { return n.ready }
 
 // Resign hands the leadership over if this node has it, to the node that is fit best, and waits until another one leads,
 // for at most NodeTimeout. A node that stops calls it while it still acknowledges effects: without a leader, no replica
 // could be taken out of sync, and writes would wait. It reports whether another node leads now.
-func (n *Node) Resign(ctx context.Context) bool {
+func (n *Plane) Resign(ctx context.Context) bool {
 	c := n.cons.Load()
 	if c == nil || c.State() != raft.Leader || len(n.Map().Nodes) < 2 || ctx.Err() != nil {
 		return false
@@ -404,7 +404,7 @@ const resignEvery = 5 * time.Millisecond
 // Stop ends the node's lease, hands the leadership over if this node has it, says goodbye in the gossip, and ends
 // everything. It waits for all goroutines, but for the handover and the goodbye no longer than ctx. The bus listener stays
 // open.
-func (n *Node) Stop(ctx context.Context) error {
+func (n *Plane) Stop(ctx context.Context) error {
 	n.stopOnce.Do(func() {
 		n.Resign(ctx)
 		n.leaseUntil.Store(0)
@@ -414,7 +414,7 @@ func (n *Node) Stop(ctx context.Context) error {
 }
 
 // shutdown ends everything that has been started. Raft goes first: proposals that goroutines wait for end with it.
-func (n *Node) shutdown(leave bool) error {
+func (n *Plane) shutdown(leave bool) error {
 	n.end()
 	n.bus.Handle(bus.KindControl, nil)
 	if c := n.cons.Load(); c != nil {

@@ -9,7 +9,7 @@ import (
 // TestFormedComesFirst: nobody can have seen a map of a cluster before Formed was told of it, and it is told once.
 func TestFormedComesFirst(t *testing.T) {
 	var told []uint64
-	n := &Node{}
+	n := &Plane{}
 	n.cur.Store(ring.NewMap())
 	n.pub.marks = map[uint16]bool{}
 	n.cfg.Formed = func(m *ring.Map) {

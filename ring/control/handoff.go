@@ -158,7 +158,7 @@ type Handover struct {
 
 // Failover makes a node hand over every slot of which it is primary and which another serving node has in sync. It returns
 // the number of these slots, and does not wait until they are handed over. It may be called on any node.
-func (n *Node) Failover(ctx context.Context, id ring.NodeID) (Handover, error) {
+func (n *Plane) Failover(ctx context.Context, id ring.NodeID) (Handover, error) {
 	return callSoon[Handover](ctx, n, "failover", handoverRequest{Node: id})
 }
 
@@ -166,7 +166,7 @@ func (n *Node) Failover(ctx context.Context, id ring.NodeID) (Handover, error) {
 // its slots and gets no slots and no copies. It keeps the copies that it has until others have them. The mark stays in the
 // map, whatever happens to the node. The call is refused, and marks nothing, if the node has slots that no other node has
 // in sync, or that no other node could take. It may be called on any node.
-func (n *Node) Drain(ctx context.Context, id ring.NodeID, on bool) (Handover, error) {
+func (n *Plane) Drain(ctx context.Context, id ring.NodeID, on bool) (Handover, error) {
 	return callSoon[Handover](ctx, n, "drain", handoverRequest{Node: id, On: on})
 }
 
@@ -177,7 +177,7 @@ type handoverRequest struct {
 }
 
 // handleFailover serves Failover on the leader.
-func (n *Node) handleFailover(ctx context.Context, _ bus.Peer, req handoverRequest) (Handover, error) {
+func (n *Plane) handleFailover(ctx context.Context, _ bus.Peer, req handoverRequest) (Handover, error) {
 	h, err := n.handOver(ctx, func(s *State) ([]ring.Change, Handover, error) { return s.failover(req.Node) })
 	if err == nil {
 		n.relieve(ctx, req.Node)
@@ -186,13 +186,13 @@ func (n *Node) handleFailover(ctx context.Context, _ bus.Peer, req handoverReque
 }
 
 // handleDrain serves Drain on the leader.
-func (n *Node) handleDrain(ctx context.Context, _ bus.Peer, req handoverRequest) (Handover, error) {
+func (n *Plane) handleDrain(ctx context.Context, _ bus.Peer, req handoverRequest) (Handover, error) {
 	return n.handOver(ctx, func(s *State) ([]ring.Change, Handover, error) { return s.drain(req.Node, req.On) })
 }
 
 // handOver proposes what decide wants, on the leader. A new leader has not heard of all nodes yet, so its reason to refuse
 // may be wrong. Until it has led for one NodeTimeout, it tries again.
-func (n *Node) handOver(ctx context.Context, decide func(*State) ([]ring.Change, Handover, error)) (Handover, error) {
+func (n *Plane) handOver(ctx context.Context, decide func(*State) ([]ring.Change, Handover, error)) (Handover, error) {
 	l := n.lead.Load()
 	if l == nil {
 		return Handover{}, &notLeaderError{n.leader()}

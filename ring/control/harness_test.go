@@ -54,7 +54,7 @@ type testNode struct {
 
 	blind bool // it does not look for a process with its node id
 
-	node *Node
+	node *Plane
 	bus  *bus.Listener
 
 	mu   sync.Mutex

@@ -54,7 +54,7 @@ type joinReply struct {
 // join asks the listed nodes, one after the other, until one of them has this node accepted, and then enters the cluster.
 // It gives up only if no other node than itself is listed. It never founds a cluster instead, because clients would write
 // to it, and nobody would look for their data there.
-func (n *Node) join(ctx context.Context) {
+func (n *Plane) join(ctx context.Context) {
 	wait, alone := joinRetryMin, 0
 	for round := 1; ; round++ {
 		own := 0 // addresses at which this node answers
@@ -89,7 +89,7 @@ func (n *Node) join(ctx context.Context) {
 }
 
 // joinBy asks one node.
-func (n *Node) joinBy(ctx context.Context, client string) error {
+func (n *Plane) joinBy(ctx context.Context, client string) error {
 	addr, err := busOf(client)
 	if err != nil {
 		return err
@@ -143,7 +143,7 @@ func (n *Node) joinBy(ctx context.Context, client string) error {
 }
 
 // handleJoin accepts a node. If the node has proved the password here, it is also told the members' key.
-func (n *Node) handleJoin(ctx context.Context, from bus.Peer, req joinRequest) (joinReply, error) {
+func (n *Plane) handleJoin(ctx context.Context, from bus.Peer, req joinRequest) (joinReply, error) {
 	reply, err := n.accept(ctx, from, req)
 	if err == nil && !req.Forwarded {
 		reply.Keys, err = n.keyFor(from)
@@ -152,7 +152,7 @@ func (n *Node) handleJoin(ctx context.Context, from bus.Peer, req joinRequest) (
 }
 
 // accept commits the node into the map if this node leads. Otherwise it asks the leader to do that.
-func (n *Node) accept(ctx context.Context, from bus.Peer, req joinRequest) (joinReply, error) {
+func (n *Plane) accept(ctx context.Context, from bus.Peer, req joinRequest) (joinReply, error) {
 	if !req.Forwarded && from.NodeID != string(req.Node.ID) {
 		return joinReply{}, errors.New("control: a node asks to join for another")
 	}
@@ -197,7 +197,7 @@ func (n *Node) accept(ctx context.Context, from bus.Peer, req joinRequest) (join
 
 // checkJoin asks the --join addresses of a node that has a cluster whether they belong to the same one. An address that
 // does not answer is no problem.
-func (n *Node) checkJoin() error {
+func (n *Plane) checkJoin() error {
 	type answer struct {
 		client string
 		err    error
@@ -236,7 +236,7 @@ func (n *Node) checkJoin() error {
 
 // isOfFormer reports whether the node at a bus address, which belongs to another cluster, may belong to one that this
 // node's cluster has replaced. If it does not answer, the result is true.
-func (n *Node) isOfFormer(addr string) bool {
+func (n *Plane) isOfFormer(addr string) bool {
 	if len(*n.dir.former.Load()) == 0 {
 		return false
 	}

@@ -17,7 +17,7 @@ type keyReport struct {
 	Exposed  string `json:"exposed,omitempty"`
 }
 
-func (n *Node) keyReport() *keyReport {
+func (n *Plane) keyReport() *keyReport {
 	if !n.guarded() {
 		return nil
 	}
@@ -53,7 +53,7 @@ func (k *keeper) begin() {
 }
 
 // hearKeys takes a node's report on the leader, and returns what the node has to know.
-func (n *Node) hearKeys(from ring.NodeID, r *keyReport) *keyWord {
+func (n *Plane) hearKeys(from ring.NodeID, r *keyReport) *keyWord {
 	if !n.guarded() {
 		return nil
 	}
@@ -74,7 +74,7 @@ func (n *Node) hearKeys(from ring.NodeID, r *keyReport) *keyWord {
 }
 
 // learnKeys takes the leader's word.
-func (n *Node) learnKeys(w *keyWord, leader ring.NodeID) {
+func (n *Plane) learnKeys(w *keyWord, leader ring.NodeID) {
 	if w == nil || !n.guarded() || leader == n.Self() {
 		return
 	}
@@ -87,7 +87,7 @@ func (n *Node) learnKeys(w *keyWord, leader ring.NodeID) {
 }
 
 // keepKeys does whatever has to be done about the members' keys, again and again.
-func (n *Node) keepKeys(ctx context.Context) {
+func (n *Plane) keepKeys(ctx context.Context) {
 	rounds, regular := clock.Rounds(n.cfg.NodeTimeout)
 	defer regular.Stop()
 	for {
@@ -115,7 +115,7 @@ func (n *Node) keepKeys(ctx context.Context) {
 }
 
 // stepKeys does the next step on the leader, if all members are ready for it.
-func (n *Node) stepKeys() error {
+func (n *Plane) stepKeys() error {
 	now, m := n.dir.keys.now(), n.Map()
 	if !n.guarded() || m.Epoch == 0 {
 		return nil
@@ -150,7 +150,7 @@ func (n *Node) stepKeys() error {
 }
 
 // followKeys goes by the leader's last word.
-func (n *Node) followKeys(ctx context.Context) error {
+func (n *Plane) followKeys(ctx context.Context) error {
 	n.keeper.Lock()
 	w, leader := n.keeper.word, n.keeper.leader
 	n.keeper.Unlock()

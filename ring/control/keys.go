@@ -134,13 +134,13 @@ type byPassword struct{ *keyring }
 func (byPassword) Members() ([][]byte, bool) { return nil, true }
 
 // guarded reports whether this node uses keys at all. It does not if there is a cluster secret.
-func (n *Node) guarded() bool {
+func (n *Plane) guarded() bool {
 	id := n.bus.Identity()
 	return len(id.Secret) == 0 && id.Keys != nil
 }
 
 // found draws the key of a cluster that begins with a password, before anybody is served.
-func (n *Node) found() error {
+func (n *Plane) found() error {
 	if !n.guarded() || !n.dir.keys.HasPassword() {
 		return nil
 	}
@@ -148,7 +148,7 @@ func (n *Node) found() error {
 }
 
 // fetchKeys gets the keys from the leader, to whom this node proves the password.
-func (n *Node) fetchKeys(ctx context.Context, leader ring.NodeID) error {
+func (n *Plane) fetchKeys(ctx context.Context, leader ring.NodeID) error {
 	addr, err := n.busAddr(leader)
 	if err != nil {
 		return err
@@ -186,7 +186,7 @@ func (s *keyState) validate() error {
 }
 
 // handleKeys tells the keys to who has proved the password.
-func (n *Node) handleKeys(_ context.Context, from bus.Peer, _ struct{}) (keyState, error) {
+func (n *Plane) handleKeys(_ context.Context, from bus.Peer, _ struct{}) (keyState, error) {
 	if from.Proof != bus.ProvedPassword || !n.guarded() {
 		return keyState{}, errors.New("control: the keys are for who proves the password")
 	}
@@ -195,7 +195,7 @@ func (n *Node) handleKeys(_ context.Context, from bus.Peer, _ struct{}) (keyStat
 
 // keyFor is the key for a node that has been accepted into the cluster. If clients need no password, anybody can be
 // accepted, so the key counts as known to strangers.
-func (n *Node) keyFor(from bus.Peer) (*keyState, error) {
+func (n *Plane) keyFor(from bus.Peer) (*keyState, error) {
 	s := n.dir.keys.now()
 	if !n.guarded() || len(s.Key) == 0 || from.Proof == bus.ProvedMember {
 		return nil, nil

@@ -28,7 +28,7 @@ const (
 
 // leadership is one term of this node as leader.
 type leadership struct {
-	n       *Node
+	n       *Plane
 	cons    *consensus
 	term    uint64        // Raft's
 	since   time.Duration // Mono when it began
@@ -79,7 +79,7 @@ type leadership struct {
 }
 
 // beginLeading starts a term; the function it answers ends it.
-func (n *Node) beginLeading(ctx context.Context, c *consensus) (l *leadership, end func()) {
+func (n *Plane) beginLeading(ctx context.Context, c *consensus) (l *leadership, end func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	l = &leadership{
 		n: n, cons: c, term: c.CurrentTerm(), since: Mono(), ctx: ctx,
@@ -311,7 +311,7 @@ func (l *leadership) survey() State {
 // CallLeader ask the leader, so a handler of HandleCall can simply call Propose. An error of ring.Map.Apply means that
 // nothing has changed. After any other error, the batch may or may not have been committed. The result is a map that has
 // the changes.
-func (n *Node) Propose(ctx context.Context, changes ...ring.Change) (*ring.Map, error) {
+func (n *Plane) Propose(ctx context.Context, changes ...ring.Change) (*ring.Map, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}

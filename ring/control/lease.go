@@ -79,7 +79,7 @@ type leaseReply struct {
 }
 
 // keepLease asks the leader for a lease every quarter of NodeTimeout, and at once when there is something to say.
-func (n *Node) keepLease(ctx context.Context) {
+func (n *Plane) keepLease(ctx context.Context) {
 	every := leaseEvery(n.cfg.NodeTimeout)
 	if n.contact.until == 0 {
 		n.contact.until = Mono()
@@ -118,14 +118,14 @@ func (n *Node) keepLease(ctx context.Context) {
 
 // askAlong has the node ask for its next lease, if that is due. It is called when a heartbeat of the leader has come, because the process is awake then. Where none
 // comes, keepLease asks a little later.
-func (n *Node) askAlong() {
+func (n *Plane) askAlong() {
 	if n.onBeat.Load() && Mono()-time.Duration(n.askedAt.Load()) >= leaseEvery(n.cfg.NodeTimeout)*3/4 {
 		signal(n.beat)
 	}
 }
 
 // askIn is in how long the next request is due: when the leader wants it, which is never later than every.
-func (n *Node) askIn(every time.Duration) time.Duration {
+func (n *Plane) askIn(every time.Duration) time.Duration {
 	if n.askNext > 0 && n.askNext < every {
 		return n.askNext
 	}
@@ -133,7 +133,7 @@ func (n *Node) askIn(every time.Duration) time.Duration {
 }
 
 // ask asks once; true when the node now has a new lease.
-func (n *Node) ask(ctx context.Context) bool {
+func (n *Plane) ask(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, n.cfg.NodeTimeout/2)
 	defer cancel()
 	n.askCancel.Store(&cancel)
@@ -200,7 +200,7 @@ func (n *Node) ask(ctx context.Context) bool {
 //     Where the quorum followed the granter before that (leaseReply.Age), ask sees to it that no later leader had answered.
 //
 // The claims of an earlier process of this node do not count either: it is not the one that the map speaks of.
-func (n *Node) heardBy(r Report) {
+func (n *Plane) heardBy(r Report) {
 	if n.cfg.Heard != nil {
 		n.cfg.Heard(r)
 	}
@@ -215,7 +215,7 @@ func objection(err error) bool {
 
 // complain logs why a request failed. What the leader said against it is a warning, but not at every try. All else is due
 // to elections and nodes that are down, which others report.
-func (n *Node) complain(err error) {
+func (n *Plane) complain(err error) {
 	if now := Mono(); objection(err) && now-n.complained > complainEvery {
 		n.complained = now
 		n.log.Warn("the leader gives no lease", "err", err)
@@ -226,7 +226,7 @@ func (n *Node) complain(err error) {
 
 // catchUp waits until the map is of an epoch at least; false when that takes too long. Raft brings maps nearly as soon as a leader answers by them, and at
 // a fraction of the cost of sending them whole.
-func (n *Node) catchUp(ctx context.Context, epoch uint64) bool {
+func (n *Plane) catchUp(ctx context.Context, epoch uint64) bool {
 	if n.Map().Epoch >= epoch {
 		return true
 	}
@@ -245,7 +245,7 @@ func (n *Node) catchUp(ctx context.Context, epoch uint64) bool {
 }
 
 // take uses the leader's answer. The lease counts from asked on.
-func (n *Node) take(asked time.Duration, jumps uint64, reply leaseReply) bool {
+func (n *Plane) take(asked time.Duration, jumps uint64, reply leaseReply) bool {
 	if len(reply.Map) > 0 {
 		m, err := ring.UnmarshalMap(reply.Map)
 		if err != nil || m.ClusterID != n.dir.ClusterID() {
@@ -281,7 +281,7 @@ func (n *Node) take(asked time.Duration, jumps uint64, reply leaseReply) bool {
 }
 
 // report is the server's report with what the control plane knows.
-func (n *Node) report() Report {
+func (n *Plane) report() Report {
 	// The epoch is read before the server looks at its slots: what it reports holds for a map at least as new.
 	n.pub.Lock()
 	epoch := n.cur.Load().Epoch
@@ -311,7 +311,7 @@ func (n *Node) report() Report {
 }
 
 // diskTrouble is what is wrong with the disk of the data directory; "" = nothing.
-func (n *Node) diskTrouble() string {
+func (n *Plane) diskTrouble() string {
 	if s := n.cons.Load().disk.trouble(); s != "" {
 		return s
 	}
@@ -319,7 +319,7 @@ func (n *Node) diskTrouble() string {
 }
 
 // askLeader asks the node that this one takes for the leader. If that fails, it asks others, which may know better.
-func (n *Node) askLeader(ctx context.Context, req leaseRequest) (leaseReply, error) {
+func (n *Plane) askLeader(ctx context.Context, req leaseRequest) (leaseReply, error) {
 	reply, err := CallLeader[leaseReply](ctx, n, "lease", req)
 	var remote *RemoteError
 	if err == nil || errors.As(err, &remote) || ctx.Err() != nil {
@@ -345,7 +345,7 @@ func (n *Node) askLeader(ctx context.Context, req leaseRequest) (leaseReply, err
 }
 
 // handleLease answers a request for a lease on the leader.
-func (n *Node) handleLease(ctx context.Context, from bus.Peer, req leaseRequest) (leaseReply, error) {
+func (n *Plane) handleLease(ctx context.Context, from bus.Peer, req leaseRequest) (leaseReply, error) {
 	l := n.lead.Load()
 	if l == nil {
 		return leaseReply{}, &notLeaderError{n.leader()}
@@ -360,7 +360,7 @@ func (n *Node) handleLease(ctx context.Context, from bus.Peer, req leaseRequest)
 }
 
 // sameTimeout refuses a node with another NodeTimeout: its lease might outlast what this leader waits for.
-func (n *Node) sameTimeout(theirs time.Duration) error {
+func (n *Plane) sameTimeout(theirs time.Duration) error {
 	if theirs != n.cfg.NodeTimeout {
 		return fmt.Errorf("control: the node timeout must be the same on all nodes: %v there, %v on the leader", theirs, n.cfg.NodeTimeout)
 	}

@@ -68,7 +68,7 @@ type farewells struct {
 
 // Depart makes this node leave, and says how far that is. since is the Mono time at which it began to leave. It has to be
 // called again and again.
-func (n *Node) Depart(ctx context.Context, since time.Duration) Departure {
+func (n *Plane) Depart(ctx context.Context, since time.Duration) Departure {
 	if !n.farewells.leaving.Swap(true) {
 		signal(n.kick)
 		n.spawn(func(ctx context.Context) { n.alone(ctx, since) }) // others that are about to leave need not wait for this one
@@ -92,14 +92,14 @@ func (n *Node) Depart(ctx context.Context, since time.Duration) Departure {
 }
 
 // Stay makes a node that was leaving stay after all. Other nodes keep the slots that it has handed over.
-func (n *Node) Stay() {
+func (n *Plane) Stay() {
 	n.farewells.leaving.Store(false)
 	n.farewells.mayEnd.Store(false)
 	signal(n.kick)
 }
 
 // alone tells all other nodes that this one leaves, and reports whether none of them stays.
-func (n *Node) alone(ctx context.Context, since time.Duration) bool {
+func (n *Plane) alone(ctx context.Context, since time.Duration) bool {
 	ctx, cancel := context.WithTimeout(ctx, n.cfg.NodeTimeout)
 	defer cancel()
 	m := n.Map()
@@ -164,7 +164,7 @@ func (f *farewells) hears(id ring.NodeID, now, nodeTimeout time.Duration) bool {
 }
 
 // handleFarewell hears that a node leaves, and says whether this one does.
-func (n *Node) handleFarewell(_ context.Context, from bus.Peer, req farewell) (farewell, error) {
+func (n *Plane) handleFarewell(_ context.Context, from bus.Peer, req farewell) (farewell, error) {
 	if id := ring.NodeID(from.NodeID); req.Leaving && n.Map().IndexOf(id) != ring.None && n.farewells.hears(id, Mono(), n.cfg.NodeTimeout) {
 		signal(n.kick) // the leader waits to hear of all nodes that stay
 	}
@@ -172,7 +172,7 @@ func (n *Node) handleFarewell(_ context.Context, from bus.Peer, req farewell) (f
 }
 
 // handleLeaving serves Departing on the leader.
-func (n *Node) handleLeaving(ctx context.Context, from bus.Peer, req leavingRequest) (leavingReply, error) {
+func (n *Plane) handleLeaving(ctx context.Context, from bus.Peer, req leavingRequest) (leavingReply, error) {
 	l := n.lead.Load()
 	if l == nil {
 		return leavingReply{}, &notLeaderError{n.leader()}

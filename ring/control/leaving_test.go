@@ -157,7 +157,7 @@ func TestLeavingWithoutQuorum(t *testing.T) {
 		nodes, _ := formSyncing(t, 3)
 		ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
 		defer cancel()
-		var x *Node
+		var x *Plane
 		wait(t, "a leader", func() bool {
 			now := leading(nodes...)
 			if now != nil {

@@ -25,7 +25,7 @@ const (
 // A member that is down counts with the level that it spoke last. The level goes down only when a node with a lower one
 // joins or comes back. That node gets no lease before all nodes that have one know the new level. It may refuse what was
 // sent to it before that, but it serves nobody yet.
-func (n *Node) Level() int { return max(levelOfSilent, int(n.levels.agreed.Load())) }
+func (n *Plane) Level() int { return max(levelOfSilent, int(n.levels.agreed.Load())) }
 
 // levels is what a node knows of the levels of members.
 type levels struct {

@@ -48,7 +48,7 @@ func OverrideIn(m *ring.Map, name string) Override {
 }
 
 // SetOverrides overrides settings on all nodes, atomically. It may be called on any node, and waits as SetSetting does.
-func (n *Node) SetOverrides(ctx context.Context, values map[string]string) error {
+func (n *Plane) SetOverrides(ctx context.Context, values map[string]string) error {
 	agreed, err := callSoon[mapOf](ctx, n, "overrides", values)
 	for ctx.Err() == nil && (errors.Is(err, ErrNoLeader) || errors.Is(err, ErrNotLeader)) {
 		// Start scripts send CONFIG SET as soon as the port is open, which may be before the node has found its
@@ -65,7 +65,7 @@ func (n *Node) SetOverrides(ctx context.Context, values map[string]string) error
 }
 
 // handleOverrides serves SetOverrides on the leader. It returns epoch 0 if a member is below levelOverrides.
-func (n *Node) handleOverrides(ctx context.Context, _ bus.Peer, values map[string]string) (mapOf, error) {
+func (n *Plane) handleOverrides(ctx context.Context, _ bus.Peer, values map[string]string) (mapOf, error) {
 	if len(values) == 0 || len(values) > ring.MaxSettings {
 		return mapOf{}, fmt.Errorf("control: %d settings, want 1 to %d", len(values), ring.MaxSettings)
 	}

@@ -32,7 +32,7 @@ func (p *part) spawn(fn func(context.Context)) {
 const probesEvery = 1
 
 // enterCluster begins the node's first part; the data directory has the cluster id.
-func (n *Node) enterCluster() error {
+func (n *Plane) enterCluster() error {
 	if err := n.takePart(); err != nil {
 		return err
 	}
@@ -41,7 +41,7 @@ func (n *Node) enterCluster() error {
 }
 
 // takePart starts Raft and gossip.
-func (n *Node) takePart() error {
+func (n *Plane) takePart() error {
 	var first *raft.Configuration
 	if n.dir.phase() == phaseBootstrapping {
 		id := raft.ServerID(n.Self())
@@ -90,7 +90,7 @@ func (n *Node) takePart() error {
 }
 
 // endPart ends Raft and gossip, and what goes by them. Raft goes first, as in shutdown.
-func (n *Node) endPart() {
+func (n *Plane) endPart() {
 	n.part.end()
 	n.cons.Load().close(n.log)
 	n.part.wg.Wait()

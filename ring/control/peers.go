@@ -18,7 +18,7 @@ import (
 // were stopped.
 
 // busAddr is where a node's bus is to be reached.
-func (n *Node) busAddr(id ring.NodeID) (string, error) {
+func (n *Plane) busAddr(id ring.NodeID) (string, error) {
 	if id == n.Self() {
 		return n.cfg.Self.Bus, nil
 	}
@@ -47,7 +47,7 @@ func (n *Node) busAddr(id ring.NodeID) (string, error) {
 }
 
 // peerAddrs lists where other nodes of the cluster may be: by the map, the peers file and --join.
-func (n *Node) peerAddrs() []string {
+func (n *Plane) peerAddrs() []string {
 	var out []string
 	m := n.Map()
 	for i := range m.Nodes {
@@ -69,7 +69,7 @@ func (n *Node) peerAddrs() []string {
 }
 
 // heard takes a hint of gossip.
-func (n *Node) heard(e gossip.Event) {
+func (n *Plane) heard(e gossip.Event) {
 	signal(n.stale)
 	if l := n.lead.Load(); l != nil {
 		signal(l.events)
@@ -80,7 +80,7 @@ func (n *Node) heard(e gossip.Event) {
 }
 
 // ReportFailure says that a bus connection to a node broke. This is a hint for the leader.
-func (n *Node) ReportFailure(id ring.NodeID) {
+func (n *Plane) ReportFailure(id ring.NodeID) {
 	if g := n.gossip.Load(); g != nil {
 		g.ReportFailure(id)
 	}
@@ -90,7 +90,7 @@ func (n *Node) ReportFailure(id ring.NodeID) {
 const saveAgain = 2 * time.Second
 
 // keepPeers writes the files of peers, levels and shard ports when they have become untrue, at most once every NodeTimeout, and a last time at the end.
-func (n *Node) keepPeers(ctx context.Context) {
+func (n *Plane) keepPeers(ctx context.Context) {
 	var again <-chan time.Time
 	for {
 		select {
@@ -112,7 +112,7 @@ func (n *Node) keepPeers(ctx context.Context) {
 }
 
 // savePeers reports false if it could not write.
-func (n *Node) savePeers() bool {
+func (n *Plane) savePeers() bool {
 	if err := n.levels.save(n.dir); err != nil {
 		n.log.Error("writing the levels file", "err", err)
 		return false
@@ -159,7 +159,7 @@ func (n *Node) savePeers() bool {
 }
 
 // leader is who leads, as far as this node knows: by Raft, or as it last heard; zero when it does not know.
-func (n *Node) leader() leaderHint {
+func (n *Plane) leader() leaderHint {
 	if c := n.cons.Load(); c != nil {
 		// A Raft that waits for its disk does not know that another leads.
 		if _, id := c.LeaderWithID(); id != "" && (ring.NodeID(id) != n.Self() || n.lead.Load() != nil || !c.trans.silent.Load()) {
@@ -171,7 +171,7 @@ func (n *Node) leader() leaderHint {
 }
 
 // observe asks for a lease at once when Raft names a new leader, instead of waiting for an old one that may be gone.
-func (n *Node) observe(ctx context.Context) {
+func (n *Plane) observe(ctx context.Context) {
 	c := n.cons.Load()
 	seen := make(chan raft.Observation, 16) // changes of leader; Raft drops what does not fit
 	o := raft.NewObserver(seen, false, func(o *raft.Observation) bool {

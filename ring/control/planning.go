@@ -75,7 +75,7 @@ type planReply struct {
 // Rebalance makes the cluster move all slots to where they should be. With DryRun, it only says what would move. It
 // returns when the rebalance has begun, or when there is nothing to move. It may be called on any node. Only one rebalance
 // runs at a time.
-func (n *Node) Rebalance(ctx context.Context, req RebalanceRequest) (RebalancePlan, error) {
+func (n *Plane) Rebalance(ctx context.Context, req RebalanceRequest) (RebalancePlan, error) {
 	for asked := (planRequest{RebalanceRequest: req, Wait: planPoll}); ; {
 		reply, err := callSoon[planReply](ctx, n, "rebalance", asked)
 		if err != nil || reply.Begun == 0 {
@@ -87,13 +87,13 @@ func (n *Node) Rebalance(ctx context.Context, req RebalanceRequest) (RebalancePl
 
 // CancelRebalance ends the rebalance that runs. Moves that have begun are finished or taken back. It may be called on any
 // node.
-func (n *Node) CancelRebalance(ctx context.Context) error {
+func (n *Plane) CancelRebalance(ctx context.Context) error {
 	_, err := callSoon[struct{}](ctx, n, "rebalance-cancel", struct{}{})
 	return err
 }
 
 // handleCancel serves CancelRebalance on the leader.
-func (n *Node) handleCancel(ctx context.Context, _ bus.Peer, _ struct{}) (struct{}, error) {
+func (n *Plane) handleCancel(ctx context.Context, _ bus.Peer, _ struct{}) (struct{}, error) {
 	r := n.Map().Rebalance
 	if n.lead.Load() == nil {
 		return struct{}{}, &notLeaderError{n.leader()}
@@ -106,7 +106,7 @@ func (n *Node) handleCancel(ctx context.Context, _ bus.Peer, _ struct{}) (struct
 }
 
 // handleRebalance serves Rebalance on the leader.
-func (n *Node) handleRebalance(ctx context.Context, _ bus.Peer, req planRequest) (planReply, error) {
+func (n *Plane) handleRebalance(ctx context.Context, _ bus.Peer, req planRequest) (planReply, error) {
 	l := n.lead.Load()
 	if l == nil {
 		return planReply{}, &notLeaderError{n.leader()}
@@ -253,7 +253,7 @@ func (l *leadership) costs(ctx context.Context, p *pass) (all *[ring.Slots]ring.
 }
 
 // handleCosts says what the slots of this node carry.
-func (n *Node) handleCosts(context.Context, bus.Peer, struct{}) (c slotCosts, err error) {
+func (n *Plane) handleCosts(context.Context, bus.Peer, struct{}) (c slotCosts, err error) {
 	if n.cfg.Costs == nil {
 		return c, nil
 	}

@@ -174,7 +174,7 @@ func (e *primaries) gifts(fewest int) []float64 {
 }
 
 // relieve notes on the leader that a node has handed over what it was primary of, and tells the node, so that the next leader hears of it.
-func (n *Node) relieve(ctx context.Context, id ring.NodeID) {
+func (n *Plane) relieve(ctx context.Context, id ring.NodeID) {
 	if l, node := n.lead.Load(), n.Map().Node(n.Map().IndexOf(id)); l != nil && node != nil {
 		l.mu.Lock()
 		if v := l.mu.nodes[id]; v != nil {
@@ -190,7 +190,7 @@ func (n *Node) relieve(ctx context.Context, id ring.NodeID) {
 }
 
 // handleRelieved notes that this node is to be primary of nothing for as long as its process lives, unless a rebalance says otherwise.
-func (n *Node) handleRelieved(context.Context, bus.Peer, struct{}) (struct{}, error) {
+func (n *Plane) handleRelieved(context.Context, bus.Peer, struct{}) (struct{}, error) {
 	n.relieved.Store(true)
 	return struct{}{}, nil
 }

@@ -13,7 +13,7 @@ type subscriber struct {
 
 // Subscribe has fn called with every new map, in order and never concurrently; first with the present one if there is one.
 // Maps that follow each other faster than fn takes them are skipped but for the last.
-func (n *Node) Subscribe(fn func(*ring.Map)) {
+func (n *Plane) Subscribe(fn func(*ring.Map)) {
 	n.subs.Lock()
 	n.subs.list = append(n.subs.list, &subscriber{fn: fn})
 	n.subs.Unlock()
@@ -21,7 +21,7 @@ func (n *Node) Subscribe(fn func(*ring.Map)) {
 }
 
 // Kick makes the next report go to the leader now, because there is something new to say.
-func (n *Node) Kick() { signal(n.kick) }
+func (n *Plane) Kick() { signal(n.kick) }
 
 // Answer tells the leader what this node has done about handoffs of its slots (Slot.Next) that it has seen in the map of
 // that epoch.
@@ -32,7 +32,7 @@ func (n *Node) Kick() { signal(n.kick) }
 // present handoff of a slot is ignored: decide again by the newer map.
 //
 // Clients wait for the released slots, so the leader hears of them at once. Put as many slots into one answer as possible.
-func (n *Node) Answer(epoch uint64, released, refused []uint16) {
+func (n *Plane) Answer(epoch uint64, released, refused []uint16) {
 	n.pub.Lock()
 	n.markLocked(epoch, released, true)
 	n.markLocked(epoch, refused, false)
@@ -40,7 +40,7 @@ func (n *Node) Answer(epoch uint64, released, refused []uint16) {
 	signal(n.answered)
 }
 
-func (n *Node) markLocked(epoch uint64, slots []uint16, released bool) {
+func (n *Plane) markLocked(epoch uint64, slots []uint16, released bool) {
 	for _, slot := range slots {
 		if since := n.pub.since[slot]; since != 0 && epoch >= since {
 			n.pub.marks[slot] = released
@@ -49,7 +49,7 @@ func (n *Node) markLocked(epoch uint64, slots []uint16, released bool) {
 }
 
 // publish makes m the map, unless a newer one is it already: maps come from Raft and with lease replies.
-func (n *Node) publish(m *ring.Map) {
+func (n *Plane) publish(m *ring.Map) {
 	n.pub.Lock()
 	old := n.cur.Load()
 	if m.Epoch <= old.Epoch {
@@ -95,7 +95,7 @@ func (n *Node) publish(m *ring.Map) {
 }
 
 // dispatch tells the subscribers, and notes in the data directory when the node has become a member.
-func (n *Node) dispatch(ctx context.Context) {
+func (n *Plane) dispatch(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():

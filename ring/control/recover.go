@@ -93,13 +93,13 @@ func (w *witness) newer(m *ring.Map, voters []ring.NodeID) (*ring.Map, []ring.No
 }
 
 // handleWitness answers a member.
-func (n *Node) handleWitness(context.Context, bus.Peer, struct{}) (witness, error) {
+func (n *Plane) handleWitness(context.Context, bus.Peer, struct{}) (witness, error) {
 	b, err := n.Map().MarshalBinary()
 	return witness{Incarnation: n.dir.Incarnation(), Leased: n.LeaseUntil() > Mono(), Map: b, Alone: n.View().alone(), Voters: n.voters()}, err
 }
 
 // voters is who votes, as far as this node's Raft knows.
-func (n *Node) voters() (ids []ring.NodeID) {
+func (n *Plane) voters() (ids []ring.NodeID) {
 	c := n.cons.Load()
 	if c == nil {
 		return nil
@@ -122,7 +122,7 @@ type prospect struct {
 }
 
 // PlanRecovery says what Recover would do now.
-func (n *Node) PlanRecovery(ctx context.Context) (Recovery, error) {
+func (n *Plane) PlanRecovery(ctx context.Context) (Recovery, error) {
 	p, err := n.prospect(ctx)
 	if err != nil {
 		return Recovery{}, err
@@ -131,7 +131,7 @@ func (n *Node) PlanRecovery(ctx context.Context) (Recovery, error) {
 }
 
 // prospect asks everybody.
-func (n *Node) prospect(ctx context.Context) (*prospect, error) {
+func (n *Plane) prospect(ctx context.Context) (*prospect, error) {
 	was, m, voters := n.dir.ClusterID(), n.Map(), n.voters()
 	if n.cons.Load() == nil || m.Epoch == 0 {
 		return nil, errNoCluster
@@ -189,7 +189,7 @@ func (n *Node) prospect(ctx context.Context) (*prospect, error) {
 }
 
 // askWitnesses asks those of a map that have not been asked.
-func (n *Node) askWitnesses(ctx context.Context, m *ring.Map, asked map[ring.NodeID]bool) (map[ring.NodeID]witness, error) {
+func (n *Plane) askWitnesses(ctx context.Context, m *ring.Map, asked map[ring.NodeID]bool) (map[ring.NodeID]witness, error) {
 	ctx, cancel := context.WithTimeout(ctx, witnessTimeout)
 	defer cancel()
 	type answer struct {
@@ -255,7 +255,7 @@ type promise struct {
 }
 
 // handlePromise agrees, if the node has not promised itself to another.
-func (n *Node) handlePromise(_ context.Context, from bus.Peer, req promiseRequest) (struct{}, error) {
+func (n *Plane) handlePromise(_ context.Context, from bus.Peer, req promiseRequest) (struct{}, error) {
 	if n.LeaseUntil() > Mono() {
 		return struct{}{}, errLed
 	}
@@ -277,7 +277,7 @@ func (n *Node) handlePromise(_ context.Context, from bus.Peer, req promiseReques
 }
 
 // promised is the promise that holds; zero for none, and where this node is to begin the cluster itself.
-func (n *Node) promised() promiseRequest {
+func (n *Plane) promised() promiseRequest {
 	h := &n.heritage
 	h.Lock()
 	defer h.Unlock()
@@ -298,7 +298,7 @@ type recovery struct {
 }
 
 // Recover has the nodes that answer go on as a new cluster, by a plan that PlanRecovery has made, and returns when this node has a lease there.
-func (n *Node) Recover(ctx context.Context, plan string) (Recovery, error) {
+func (n *Plane) Recover(ctx context.Context, plan string) (Recovery, error) {
 	p, err := n.prospect(ctx)
 	if err != nil {
 		return Recovery{}, err
@@ -352,7 +352,7 @@ type anew struct {
 
 // refound begins the new cluster. After a crash, the node is either in the old cluster or in the new one, because the note
 // of the map counts only in the new one.
-func (n *Node) refound(ctx context.Context, r *recovery) error {
+func (n *Plane) refound(ctx context.Context, r *recovery) error {
 	switch {
 	case n.LeaseUntil() > Mono():
 		return errLed

@@ -34,7 +34,7 @@ const (
 // Remove removes a node from the cluster. A node that is up must hold nothing, except for copies that no other node can
 // have: see Drain. If a node is down, its copies are made elsewhere, but it can't be removed while it is the last one that
 // may have the data of a slot. It may be called on any node.
-func (n *Node) Remove(ctx context.Context, id ring.NodeID) error {
+func (n *Plane) Remove(ctx context.Context, id ring.NodeID) error {
 	for {
 		_, err := CallLeader[struct{}](ctx, n, "remove", removeRequest{Node: id})
 		if !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrNoLeader) {
@@ -55,7 +55,7 @@ type removeRequest struct {
 // handleRemove serves Remove on the leader. A reason to refuse may be over in a moment: a new leader has not heard of all
 // nodes yet, others may just be taking over from a node that has died, a node that is well may report late, or the next
 // leader has no vote yet. So it tries again for a while.
-func (n *Node) handleRemove(ctx context.Context, _ bus.Peer, req removeRequest) (struct{}, error) {
+func (n *Plane) handleRemove(ctx context.Context, _ bus.Peer, req removeRequest) (struct{}, error) {
 	l := n.lead.Load()
 	if l == nil {
 		return struct{}{}, &notLeaderError{n.leader()}
@@ -190,9 +190,9 @@ func (p *pass) spares(slot *ring.Slot, at ring.Index) bool {
 }
 
 // Removed is closed when this node has learned that its cluster has removed it. It gets no lease any more, and its map grows old.
-func (n *Node) Removed() <-chan struct{} { return n.removed }
+func (n *Plane) Removed() <-chan struct{} { return n.removed }
 
-func (n *Node) isRemoved() bool {
+func (n *Plane) isRemoved() bool {
 	select {
 	case <-n.removed:
 		return true
@@ -204,7 +204,7 @@ func (n *Node) isRemoved() bool {
 // leave notes that the node is not in the map of that epoch, which a leader with a quorum has said. That leader knows
 // every node that was accepted. So even a node that has no map yet, because it was stopped too early, can believe it. The
 // node's own map may be newer than the answer.
-func (n *Node) leave(epoch uint64) bool {
+func (n *Plane) leave(epoch uint64) bool {
 	own := n.Map()
 	if epoch < own.Epoch || epoch == own.Epoch && own.IndexOf(n.Self()) != ring.None {
 		return false

@@ -15,7 +15,7 @@ import (
 
 // syncing makes a test node say that every copy of its slots is complete, and keep what it was told to have been heard.
 type syncing struct {
-	node    atomic.Pointer[Node] // nil until it has started
+	node    atomic.Pointer[Plane] // nil until it has started
 	mu      sync.Mutex
 	reports []Report
 	leaving bool
@@ -304,7 +304,7 @@ func TestDrainWithoutCopies(t *testing.T) {
 
 // TestOldCopyOfADirectory: a node whose directory was put back from a copy gets no lease, and is told why.
 func TestOldCopyOfADirectory(t *testing.T) {
-	l := &leadership{n: &Node{}}
+	l := &leadership{n: &Plane{}}
 	m, err := ring.NewMap().Apply(ring.AddNode{Node: ring.Node{ID: id("a"), Addr: "h:7000", Bus: "h:17000", Weight: 1, Incarnation: 7}})
 	if err != nil {
 		t.Fatal(err)
@@ -321,7 +321,7 @@ func TestOldCopyOfADirectory(t *testing.T) {
 // TestOvertakenReports: what a request says that was long on its way counts for nothing once a later one has come, nor do claims that
 // were made to another leader.
 func TestOvertakenReports(t *testing.T) {
-	l := &leadership{n: &Node{}, term: 4, events: make(chan struct{}, 1)}
+	l := &leadership{n: &Plane{}, term: 4, events: make(chan struct{}, 1)}
 	l.n.cfg.NodeTimeout = time.Second
 	l.mu.nodes = map[ring.NodeID]*Liveness{}
 	claim := func(inc, number, term uint64) bool {
@@ -358,7 +358,7 @@ func TestOvertakenReports(t *testing.T) {
 
 // TestDeafNode: a node that is heard and hears nothing is not alive by asking; once it hears an answer its next request counts.
 func TestDeafNode(t *testing.T) {
-	l := &leadership{n: &Node{}, term: 4, events: make(chan struct{}, 1)}
+	l := &leadership{n: &Plane{}, term: 4, events: make(chan struct{}, 1)}
 	l.n.cfg.NodeTimeout = time.Second
 	l.mu.nodes = map[ring.NodeID]*Liveness{}
 	for _, step := range []struct {

@@ -29,7 +29,7 @@ const levelSettings = 8
 var errNoSettings = errors.New("control: some nodes are of an older version, which does not have this setting")
 
 // Setting is the value that counts for a setting of the whole cluster.
-func (n *Node) Setting(name string) string {
+func (n *Plane) Setting(name string) string {
 	if s, found := n.Map().Setting(name); found {
 		return s.Value
 	}
@@ -111,7 +111,7 @@ type mapOf struct {
 
 // SetSetting changes a setting of the whole cluster. It may be called on any node. When it returns, the subscribers of all nodes have had a map with the new value. A node
 // that does not say so is waited for until it counts as down, and for NodeTimeout at most: it gets the map with its next lease.
-func (n *Node) SetSetting(ctx context.Context, name, value string) error {
+func (n *Plane) SetSetting(ctx context.Context, name, value string) error {
 	if v := n.View(); v.Leader != "" && v.Level < levelSettings {
 		if value == n.Setting(name) {
 			return nil
@@ -126,7 +126,7 @@ func (n *Node) SetSetting(ctx context.Context, name, value string) error {
 }
 
 // awaitAllFollowed returns when the subscribers of all nodes have had a map, within the limits that SetSetting names.
-func (n *Node) awaitAllFollowed(ctx context.Context, agreed mapOf) error {
+func (n *Plane) awaitAllFollowed(ctx context.Context, agreed mapOf) error {
 	if _, err := n.handleFollowed(ctx, bus.Peer{}, agreed); err != nil {
 		return err
 	}
@@ -141,7 +141,7 @@ func (n *Node) awaitAllFollowed(ctx context.Context, agreed mapOf) error {
 }
 
 // awaitFollowed returns when the subscribers of a node have had a map, when that node is down, or when ctx ends.
-func (n *Node) awaitFollowed(ctx context.Context, id ring.NodeID, m mapOf) {
+func (n *Plane) awaitFollowed(ctx context.Context, id ring.NodeID, m mapOf) {
 	const again = 50 * time.Millisecond
 	for id != n.Self() && n.View().StateOf(id, n.Self()) != StateDown {
 		if _, err := Call[mapOf](ctx, n, id, "followed", m); err == nil {
@@ -156,7 +156,7 @@ func (n *Node) awaitFollowed(ctx context.Context, id ring.NodeID, m mapOf) {
 }
 
 // handleFollowed answers when the subscribers of this node have had a map.
-func (n *Node) handleFollowed(ctx context.Context, _ bus.Peer, m mapOf) (mapOf, error) {
+func (n *Plane) handleFollowed(ctx context.Context, _ bus.Peer, m mapOf) (mapOf, error) {
 	ctx, cancel := context.WithTimeout(ctx, followTimeouts*n.cfg.NodeTimeout)
 	defer cancel()
 	return m, await(ctx, func() bool { return n.followed.Load() >= m.Epoch })
@@ -178,7 +178,7 @@ func await(ctx context.Context, so func() bool) error {
 }
 
 // handleSetting serves SetSetting on the leader.
-func (n *Node) handleSetting(ctx context.Context, _ bus.Peer, req settingRequest) (mapOf, error) {
+func (n *Plane) handleSetting(ctx context.Context, _ bus.Peer, req settingRequest) (mapOf, error) {
 	now := ring.Setting{Name: req.Name, Value: req.Value, Own: n.cfg.Settings[req.Name]}
 	if err := now.Validate(); err != nil {
 		return mapOf{}, fmt.Errorf("control: %w", err)

@@ -57,7 +57,7 @@ func TestAgreeSettings(t *testing.T) {
 // TestSettingsKeepOldNodesOut holds that a node can't be a member if it could not read the map.
 func TestSettingsKeepOldNodesOut(t *testing.T) {
 	t.Parallel()
-	n, m := &Node{}, ring.NewMap()
+	n, m := &Plane{}, ring.NewMap()
 	n.cur.Store(m)
 	if err := n.reads(levelSettings - 1); err != nil {
 		t.Errorf("without settings: %v", err)

@@ -51,7 +51,7 @@ type shardPorts struct {
 }
 
 // load has the node's first View name them.
-func (p *shardPorts) load(n *Node) error {
+func (p *shardPorts) load(n *Plane) error {
 	saved := map[ring.NodeID]int{}
 	if _, err := n.dir.read(shardsFile, &saved); err != nil {
 		return err
@@ -68,12 +68,12 @@ func (p *shardPorts) load(n *Node) error {
 }
 
 // news reports whether the leader says anything that the data directory does not know.
-func (p *shardPorts) news(n *Node, v *View) bool {
+func (p *shardPorts) news(n *Plane, v *View) bool {
 	return v.ShardPorts && !n.dir.NamesShardPorts() || !maps.Equal(v.shardPorts(), *p.saved.Load())
 }
 
 // save notes in the data directory what the leader has said. Whoever joined the cluster with a version that knew of no shard ports learns of them here.
-func (p *shardPorts) save(n *Node) error {
+func (p *shardPorts) save(n *Plane) error {
 	v := n.View()
 	if v.Leader == "" {
 		return nil // nobody has said anything

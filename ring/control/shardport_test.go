@@ -97,7 +97,7 @@ func TestShardPortsOutliveTheirLeader(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := &Node{dir: new(Dir)}
+	n := &Plane{dir: new(Dir)}
 	n.dir.cluster.Store(new(clusterState))
 	n.levels.of = map[ring.NodeID]int{}
 	n.view.Store(&View{Nodes: map[ring.NodeID]NodeView{a: {ShardPort: 1}, b: {ShardPort: 2}, c: {ShardPort: 3}}})

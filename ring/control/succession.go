@@ -113,7 +113,7 @@ type successorReply struct {
 }
 
 // handleSuccessor answers a node, of whichever cluster.
-func (n *Node) handleSuccessor(_ context.Context, from bus.Peer, req successorRequest) (successorReply, error) {
+func (n *Plane) handleSuccessor(_ context.Context, from bus.Peer, req successorRequest) (successorReply, error) {
 	m, own, former := n.Map(), n.dir.ClusterID(), *n.dir.former.Load()
 	if req.Cluster == own {
 		return successorReply{Served: n.heritage.served.ago(Mono())}, nil
@@ -138,7 +138,7 @@ func (n *Node) handleSuccessor(_ context.Context, from bus.Peer, req successorRe
 
 // isRival reports whether two clusters go on in the place of one: this node's cluster, and that of the asker, which has
 // replaced the clusters in former.
-func (n *Node) isRival(former []string) bool {
+func (n *Plane) isRival(former []string) bool {
 	switch {
 	case n.LeaseUntil() <= Mono():
 		return false
@@ -149,7 +149,7 @@ func (n *Node) isRival(former []string) bool {
 }
 
 // keepCluster moves the node to another cluster if its own has gone on as that one.
-func (n *Node) keepCluster(ctx context.Context) {
+func (n *Plane) keepCluster(ctx context.Context) {
 	timer := time.NewTimer(seekAlone * n.cfg.NodeTimeout)
 	defer timer.Stop()
 	for {
@@ -180,7 +180,7 @@ func (n *Node) keepCluster(ctx context.Context) {
 
 // missing returns the addresses of nodes that are not known to serve. If this node has a lease, the leader says which
 // nodes serve. Nodes that were given up in a recovery count too, because they may have gone on without this cluster.
-func (n *Node) missing() (addrs []string) {
+func (n *Plane) missing() (addrs []string) {
 	if n.LeaseUntil() <= Mono() {
 		addrs = n.peerAddrs()
 	} else {
@@ -202,7 +202,7 @@ func (n *Node) missing() (addrs []string) {
 
 // anybody is the identity with which this node speaks to nodes of any cluster, because nodes of another cluster refuse
 // members of this one.
-func (n *Node) anybody() bus.Identity {
+func (n *Plane) anybody() bus.Identity {
 	id := n.bus.Identity()
 	id.ClusterID = func() string { return "" }
 	return id
@@ -210,7 +210,7 @@ func (n *Node) anybody() bus.Identity {
 
 // successor is seek for a node that acts on the result. Before the node gives up what it has, it also asks the other nodes
 // of its cluster. It may have started after the time that matters, and may not have heard of it from them.
-func (n *Node) successor(ctx context.Context, addrs []string) successorReply {
+func (n *Plane) successor(ctx context.Context, addrs []string) successorReply {
 	r := n.seek(ctx, addrs)
 	if r.Cluster == "" || r.Stays {
 		return r
@@ -221,7 +221,7 @@ func (n *Node) successor(ctx context.Context, addrs []string) successorReply {
 }
 
 // seek asks at some addresses what has become of this node's cluster.
-func (n *Node) seek(ctx context.Context, addrs []string) (found successorReply) {
+func (n *Plane) seek(ctx context.Context, addrs []string) (found successorReply) {
 	if len(addrs) == 0 {
 		return found
 	}
@@ -276,7 +276,7 @@ func (r *successorReply) valid() bool {
 
 // succeedAtStart asks before Raft begins, so that nodes of the old cluster that start together do not elect a leader
 // first. An address that does not answer is no problem. It reports whether the node belongs to another cluster now.
-func (n *Node) succeedAtStart() (moved bool) {
+func (n *Plane) succeedAtStart() (moved bool) {
 	addrs := n.peerAddrs()
 	r := n.seek(n.ctx, addrs[:min(len(addrs), atStart)])
 	switch {
@@ -294,7 +294,7 @@ func (n *Node) succeedAtStart() (moved bool) {
 }
 
 // follow moves the node to the new cluster.
-func (n *Node) follow(ctx context.Context, r successorReply) {
+func (n *Plane) follow(ctx context.Context, r successorReply) {
 	if !r.Stays {
 		n.leftOut(r)
 		return
@@ -311,7 +311,7 @@ func (n *Node) follow(ctx context.Context, r successorReply) {
 }
 
 // leftOut notes that the cluster goes on without this node.
-func (n *Node) leftOut(r successorReply) {
+func (n *Plane) leftOut(r successorReply) {
 	n.log.Error("this node was given up when its cluster had lost the majority: what it has is of no use any more", "was", n.dir.ClusterID(), "is", r.Cluster)
 	if err := n.dir.enter(n.dir.ClusterID(), phaseRemoved); err != nil {
 		n.log.Error("removed from the cluster", "err", err) // the next start hears of it again
@@ -323,7 +323,7 @@ func (n *Node) leftOut(r successorReply) {
 
 // warnTwo logs that two clusters have taken the place of one, because the network was cut when somebody ran cachectl
 // recover. Each may have data that the other lacks, so a person must decide which of them is to end.
-func (n *Node) warnTwo(other string) {
+func (n *Plane) warnTwo(other string) {
 	now := Mono()
 	if was := n.heritage.warned.Load(); (was == 0 || now-time.Duration(was) > warnTwoEvery) && n.heritage.warned.CompareAndSwap(was, int64(now)) {
 		n.log.Error("there are two clusters in the place of one, and both live: since cachectl recover was used, each has served without the other. End the nodes of one of them, and start them on new directories with --join",
@@ -332,7 +332,7 @@ func (n *Node) warnTwo(other string) {
 }
 
 // moveTo makes the data directory belong to the new cluster, which has no use for Raft's log.
-func (n *Node) moveTo(r successorReply) error {
+func (n *Plane) moveTo(r successorReply) error {
 	began := time.Now().Add(-r.Ago).UnixMilli()
 	former := append(n.heritage.others(r.Cluster, began), forerunner{ID: n.dir.ClusterID(), At: began})
 	for _, step := range []func() error{
@@ -363,7 +363,7 @@ func (h *succession) others(than string, at int64) (former []forerunner) {
 
 // changePart starts what the node runs in the cluster that its data directory belongs to now. It tries until it succeeds,
 // because the node may be the only one that still has the data.
-func (n *Node) changePart(ctx context.Context) {
+func (n *Plane) changePart(ctx context.Context) {
 	n.endPart()
 	n.fromRaft.Store(false)
 	n.needMap, n.mistaken = true, mistaken{}

@@ -33,7 +33,7 @@ const (
 )
 
 // takeTurns makes this node's Raft check for its leader when it is the node's turn.
-func (n *Node) takeTurns(ctx context.Context) {
+func (n *Plane) takeTurns(ctx context.Context) {
 	c, again := n.cons.Load(), n.cfg.NodeTimeout/quietAfter
 	timer := c.quiet.Alarm
 	var taken time.Time // the leader's last sign of life after which a turn was taken

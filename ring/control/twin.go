@@ -110,7 +110,7 @@ func (d *Dir) twinAt(addr string) error {
 }
 
 // handleAnswers finds out whether anybody answers for a node id.
-func (n *Node) handleAnswers(ctx context.Context, _ bus.Peer, req answersRequest) (reply answersReply, err error) {
+func (n *Plane) handleAnswers(ctx context.Context, _ bus.Peer, req answersRequest) (reply answersReply, err error) {
 	if n.LeaseUntil() > Mono() {
 		reply.Cluster, reply.Timeout = n.dir.ClusterID(), n.cfg.NodeTimeout
 	}
@@ -121,7 +121,7 @@ func (n *Node) handleAnswers(ctx context.Context, _ bus.Peer, req answersRequest
 }
 
 // answers reports whether a process of that node id answers at a bus address.
-func (n *Node) answers(ctx context.Context, id ring.NodeID, addr string) bool {
+func (n *Plane) answers(ctx context.Context, id ring.NodeID, addr string) bool {
 	ctx, cancel := context.WithTimeout(ctx, twinDialTimeout)
 	defer cancel()
 	nc, _, err := bus.Dial(ctx, addr, bus.KindControl, n.bus.Identity(), string(id))
@@ -178,7 +178,7 @@ func (l *leadership) twinReply(at string, req leaseRequest) (leaseReply, error) 
 const levelOfTwins = 2
 
 // outlived decides what this node does when the leader names another start of it.
-func (n *Node) outlived(reply leaseReply) bool {
+func (n *Plane) outlived(reply leaseReply) bool {
 	switch {
 	case reply.Twin != "":
 		n.fail(n.dir.twinAt(reply.Twin))
@@ -207,7 +207,7 @@ const mistakenFor = 5
 type mistaken struct{ since, last time.Duration }
 
 // mistook is called when another node has said that this one leads, at that address.
-func (n *Node) mistook(ctx context.Context, said leaderHint) error {
+func (n *Plane) mistook(ctx context.Context, said leaderHint) error {
 	now, was := Mono(), n.mistaken
 	n.mistaken.last = now
 	switch {
@@ -220,12 +220,12 @@ func (n *Node) mistook(ctx context.Context, said leaderHint) error {
 }
 
 // twinAnswers reports whether another process with this node's id answers at a bus address.
-func (n *Node) twinAnswers(ctx context.Context, addr string) bool {
+func (n *Plane) twinAnswers(ctx context.Context, addr string) bool {
 	return addr != "" && addr != n.cfg.Self.Bus && errors.Is(n.calls.call(ctx, addr, "", "answers", answersRequest{n.Self()}, &answersReply{}), bus.ErrSelf)
 }
 
 // fail ends this node's part in the cluster. It has no lease from now on.
-func (n *Node) fail(err error) {
+func (n *Plane) fail(err error) {
 	n.failOnce.Do(func() {
 		n.failure = err
 		close(n.failed)
@@ -234,10 +234,10 @@ func (n *Node) fail(err error) {
 }
 
 // Failed is closed when this process can't be its node any more; Err says why.
-func (n *Node) Failed() <-chan struct{} { return n.failed }
+func (n *Plane) Failed() <-chan struct{} { return n.failed }
 
 // Err is why Failed is closed: it wraps ErrTwin, ErrStartAnew or ErrJoinsItself. nil while it is open.
-func (n *Node) Err() error {
+func (n *Plane) Err() error {
 	select {
 	case <-n.failed:
 		return n.failure

@@ -13,7 +13,7 @@ const silentFor = 3
 
 // watch makes this node lead whenever Raft says that it does. The exception is a node whose disk hangs while others could
 // lead: it is silent, so that they notice.
-func (n *Node) watch(ctx context.Context) {
+func (n *Plane) watch(ctx context.Context) {
 	c := n.cons.Load()
 	var l *leadership
 	var stop func()

@@ -4,7 +4,7 @@ import (
 	"math"
 	"math/rand/v2"
 
-	"github.com/ringcache/ringcache/server/script/libm"
+	"github.com/ringcache/ringcache/internal/libm"
 )
 
 // PUC Rio's Lua computes with this constant.

@@ -4,8 +4,8 @@ import (
 	"math"
 	"unsafe"
 
+	"github.com/ringcache/ringcache/internal/libm"
 	"github.com/ringcache/ringcache/internal/longcopy"
-	"github.com/ringcache/ringcache/server/script/libm"
 )
 
 // The names of metamethods.

@@ -1,0 +1,41 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/config"
+	"github.com/ringcache/ringcache/ring/control"
+)
+
+// A node that cannot join its cluster must not look healthy: a rolling restart would go on and stop the nodes that have
+// the data. So the client ports stay closed, and systemd is told nothing, until control.Plane.AwaitAdmission returns.
+// Before that, awaitOthers keeps a node whose settings differ from its cluster's out of elections.
+
+// othersRetry is the wait before a node checks again whether its settings match those of its cluster.
+const othersRetry = time.Second
+
+// awaitOthers returns when this node may open its bus port. A node whose --node-timeout or secret differs from that of
+// the running nodes waits until they have ended. If it became the leader, they could not rejoin with their data.
+func awaitOthers(ctx context.Context, log *slog.Logger, dir *control.Dir, id bus.Identity, cfg *config.Config) error {
+	for told := false; ; told = true {
+		err := dir.RefuseTwin(ctx, id, cfg.Join, cfg.NodeTimeout.Of())
+		switch {
+		case !errors.Is(err, control.ErrNodeTimeout) && !errors.Is(err, control.ErrRefused):
+			return err
+		case told:
+		case errors.Is(err, control.ErrNodeTimeout):
+			log.Error("waiting until the nodes with another --node-timeout have ended", "err", err)
+		default:
+			log.Error("waiting until the nodes with another cluster secret or password have ended", "err", err)
+		}
+		select {
+		case <-ctx.Done():
+			return err
+		case <-time.After(othersRetry):
+		}
+	}
+}

@@ -1,6 +1,0 @@
-//go:build !linux && !darwin
-
-package server
-
-// openFiles is unknown here: any number.
-func openFiles() int64 { return 0 }

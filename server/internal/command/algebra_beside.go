@@ -1,0 +1,286 @@
+package command
+
+import (
+	"hash/maphash"
+	"math"
+	"strconv"
+
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+)
+
+// leaves reports whether an operation, whose keys begin at position first, is left to a worker; then it has copied the
+// sources. It is not if the copy would be most of the work, as for the few members that a small set and a large one have
+// in common.
+func (o *operation) leaves(c *Ctx, first int) bool {
+	if !o.worthCopying(first, c.mayLeave) {
+		return false
+	}
+	var names texts
+	for i := range o.sources {
+		o.sources[i].keep(&names)
+	}
+	return true
+}
+
+// prepare makes a worker prepare the result, with build; worthCopying must have returned true. The keys begin at position
+// first. The worker copies the sources itself, some members under each hold of the locks, and gives up if they
+// change. A step checks only the source that it copies, or the work would be quadratic; the next run checks all.
+func (o *operation) prepare(c *Ctx, first int, build func(c *Ctx) any) {
+	row, args := c.Row, c.cloneArgs()
+	refs, sizes := make([]store.Ref, len(o.sources)), make([]int, len(o.sources))
+	for i := range o.sources {
+		s := &o.sources[i]
+		refs[i], sizes[i] = c.ref(first+i), s.size()
+		refs[i].Key = args[first+i]
+		s.set, s.scores = store.Members{}, store.Scores{}
+	}
+	c.prepare(func(c *Ctx) any {
+		c.Row, c.Args = row, args
+		var names texts
+		for i := range o.sources {
+			key, lock := c.Prepared.since.only(first+i), c.KS.SetOf(refs[i].Slot)
+			step := func(fn func()) bool { return c.whileUnchanged(key, lock, fn) }
+			if !o.sources[i].keepInSteps(c.KS, refs[i], sizes[i], &names, step) {
+				return nil
+			}
+		}
+		return build(c)
+	})
+}
+
+// worthCopying reports whether the operation should be left to a worker: may allows it, and a copy of the sources would
+// not be most of the work.
+func (o *operation) worthCopying(first int, may func(elements, first, end int) bool) bool {
+	elements, least := 0, math.MaxInt
+	for i := range o.sources {
+		n := o.sources[i].size()
+		elements += n
+		least = min(least, n)
+	}
+	looked := elements
+	switch {
+	case o.op == opDiff:
+		looked = o.sources[0].size() * len(o.sources)
+	case o.op == opCard && o.limit > 0 && o.limit < int64(least):
+		looked = int(o.limit) * len(o.sources)
+	case o.op != opUnion:
+		looked = least * len(o.sources)
+	}
+	const copying = 4 // elements are copied in the time in which one is looked up
+	return looked >= besideElements && looked >= elements/copying && may(elements, first, first+len(o.sources))
+}
+
+// prepareOperation makes a worker prepare the result as a sorted set. It gets a copy of the operation, as leaveOperation
+// does.
+func (c *Ctx) prepareOperation(o operation, slot uint16) {
+	o.prepare(c, 3, func(c *Ctx) any { return c.buildZset(slot, o.result()) })
+}
+
+// leaveOperation leaves an operation on sorted sets to a worker. It gets a copy of the operation, so that one that stays
+// on the loop costs no allocation.
+func (c *Ctx) leaveOperation(o operation) {
+	c.leave(func(c *Ctx) {
+		if o.op == opCard {
+			c.Out.Int(o.count())
+			return
+		}
+		c.replyOperation(&o)
+	})
+}
+
+// storesBeside reports whether an operation on sets needs no more work here: a worker has prepared the result, which is
+// stored now, or the operation has been left to a worker.
+func (c *Ctx) storesBeside(op setOperation, sets []store.Members) bool {
+	switch v := c.prepared().(type) {
+	case *built:
+		c.storeBuilt(c.ref(1), v)
+		return true
+	case []store.Scored:
+		b := c.result(store.EncIntset)
+		for i := range v {
+			b.Add(store.Element{Str: v[i].Member})
+		}
+		b.ToInts()
+		c.storeSet(&b)
+		return true
+	}
+	o := setsOperation(op, sets)
+	if o == nil || !o.worthCopying(2, c.mayPrepare) {
+		return false
+	}
+	slot := c.SlotOf(c.Args[1])
+	o.prepare(c, 2, func(c *Ctx) any { return c.buildSet(slot, o.result()) })
+	return true
+}
+
+// setsOperation is an operation on sets as one on sorted sets, where they have many members; else nil.
+func setsOperation(op setOperation, sets []store.Members) *operation {
+	elements := 0
+	for i := range sets {
+		elements += sets[i].Len()
+	}
+	if elements < besideElements {
+		return nil
+	}
+	o := &operation{op: op, sources: make([]source, len(sets))}
+	for i := range sets {
+		o.sources[i] = source{isSet: true, set: sets[i], weight: 1}
+	}
+	return o
+}
+
+// leaveSets reports whether an operation on the sets of the keys at positions from first on has been left to a worker.
+func (c *Ctx) leaveSets(op setOperation, sets []store.Members, first int, limit int64) bool {
+	o := setsOperation(op, sets)
+	if o == nil {
+		return false
+	}
+	if o.limit = limit; !o.leaves(c, first) {
+		return false
+	}
+	c.leave(func(c *Ctx) {
+		if op == opCard {
+			c.Out.Int(o.count())
+			return
+		}
+		c.replyMembers(o)
+	})
+	return true
+}
+
+// replyMembers carries out an operation on sets, and replies the members of the result.
+func (c *Ctx) replyMembers(o *operation) {
+	members := o.result()
+	c.Out.Set(len(members))
+	for i := range members {
+		c.Out.Bulk(members[i].Member)
+	}
+}
+
+// keep makes a source a copy of its own, which needs no lock. All sources share names, which allocates kilobytes
+// at a time.
+func (s *source) keep(names *texts) {
+	t := &tally{}
+	t.members = make([]store.Scored, 0, s.size())
+	s.each(func(e store.Element, f float64) bool {
+		t.members = append(t.members, store.Scored{Member: names.keep(e), Score: f})
+		return true
+	})
+	s.kept, s.set, s.scores = t, store.Members{}, store.Scores{}
+}
+
+// keepStep is how many members are copied under one hold of the locks: some hundred microseconds.
+const keepStep = 1 << 10
+
+// keepInSteps is keep for a worker, of the key r, which had so many members in the run. It returns false where step does, which calls a function under the locks: the key may
+// have changed.
+func (s *source) keepInSteps(ks *store.Keyspace, r store.Ref, size int, names *texts, step func(fn func()) bool) bool {
+	t := &tally{}
+	t.members = make([]store.Scored, 0, size)
+	keep := func(e store.Element, f float64) {
+		t.members = append(t.members, store.Scored{Member: names.keep(e), Score: f})
+	}
+	for from, done := uint64(0), size == 0; !done; {
+		there := false
+		ok := step(func() {
+			it := ks.Lookup(r, 0, store.Expired)
+			switch there = it.Exists(); {
+			case !there:
+			case s.isSet && it.Type() == store.TypeSet:
+				m := store.MembersOf(it)
+				from, done = m.Scan(from, keepStep, func(e store.Element) { keep(e, 1) })
+			case !s.isSet && it.Type() == store.TypeZset:
+				scores := store.ScoresOf(it)
+				from, done = scores.Scan(from, keepStep, keep)
+			default:
+				there = false
+			}
+		})
+		if !ok || !there { // a slot that the node has lost may be emptied without an effect
+			return false
+		}
+	}
+	s.kept = t
+	return true
+}
+
+// each calls fn with the members until fn returns false.
+func (t *tally) each(fn func(store.Element, float64) bool) {
+	for i := range t.members {
+		if !fn(store.Element{Str: t.members[i].Member}, t.members[i].Score) {
+			return
+		}
+	}
+}
+
+// score is that of a member.
+func (t *tally) score(text []byte) (float64, bool) {
+	if at := t.index(text); at >= 0 {
+		return t.members[at].Score, true
+	}
+	return 0, false
+}
+
+// index returns the position of a member, or -1.
+func (t *tally) index(text []byte) int {
+	if t.places == nil {
+		t.grow()
+	}
+	for i := t.home(text); t.places[i] != 0; i = (i + 1) & (len(t.places) - 1) {
+		if at := int(t.places[i] - 1); string(t.members[at].Member) == string(text) {
+			return at
+		}
+	}
+	return -1
+}
+
+// tally is a list of members, each once: a hash table of places in it.
+type tally struct {
+	scoredList
+	seed   maphash.Seed
+	places []uint32 // in members, from 1 on; 0 = free. A power of two, at most half of them in use
+}
+
+// add adds a member, or joins its score with what it has.
+func (t *tally) add(e store.Element, score float64, g aggregate) {
+	if 2*len(t.members) >= len(t.places) {
+		t.grow()
+	}
+	var digits [20]byte // the longest int64
+	text := e.Str
+	if e.IsInt {
+		text = strconv.AppendInt(digits[:0], e.Int, 10)
+	}
+	i := t.home(text)
+	for ; t.places[i] != 0; i = (i + 1) & (len(t.places) - 1) {
+		if m := &t.members[t.places[i]-1]; string(m.Member) == string(text) {
+			m.Score = g.join(m.Score, score)
+			return
+		}
+	}
+	t.scoredList.add(e, score)
+	t.places[i] = uint32(len(t.members)) //nolint:gosec // no set has so many members
+}
+
+func (t *tally) home(text []byte) int {
+	return int(maphash.Bytes(t.seed, text) & uint64(len(t.places)-1)) //nolint:gosec // below the length
+}
+
+func (t *tally) grow() {
+	const least = 64
+	if t.places == nil {
+		t.seed = maphash.MakeSeed()
+	}
+	size := max(least, 2*len(t.places))
+	for size <= 2*len(t.members) { // they have been appended without places
+		size *= 2
+	}
+	t.places = make([]uint32, size)
+	for n := range t.members {
+		i := t.home(t.members[n].Member)
+		for t.places[i] != 0 {
+			i = (i + 1) & (len(t.places) - 1)
+		}
+		t.places[i] = uint32(n + 1) //nolint:gosec // no set has so many members
+	}
+}

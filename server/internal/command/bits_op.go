@@ -1,0 +1,132 @@
+package command
+
+import (
+	"bytes"
+	"encoding/binary"
+
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// bitBitop is BITOP: https://redis.io/docs/latest/commands/bitop/
+func bitBitop(c *Ctx) {
+	var op func(a, b uint64) uint64 // nil = NOT
+	switch name := c.Args[1]; {
+	case is(name, "and"):
+		op = func(a, b uint64) uint64 { return a & b }
+	case is(name, "or"):
+		op = func(a, b uint64) uint64 { return a | b }
+	case is(name, "xor"):
+		op = func(a, b uint64) uint64 { return a ^ b }
+	case is(name, "not"):
+	default:
+		c.Out.Error(resp.ErrSyntax)
+		return
+	}
+	if op == nil && len(c.Args) != 4 {
+		c.Out.Error(errBitopNot)
+		return
+	}
+	if c.stringsRepeatMuch(3, len(c.Args)) {
+		return
+	}
+	longest := 0
+	sources := make([][]byte, 0, len(c.Args)-3)
+	for i := 3; i < len(c.Args); i++ {
+		it := c.read(c.ref(i))
+		if c.wrongType(it, store.TypeString) {
+			return
+		}
+		var val []byte
+		if it.Exists() {
+			if val = it.Value(); it.Encoding() == store.EncInt {
+				val = append([]byte(nil), val...) // else the next one's digits take its place
+			}
+		}
+		longest = max(longest, len(val))
+		sources = append(sources, val)
+	}
+	r := c.ref(2)
+	if longest == 0 {
+		if it := c.find(r); it.Exists() {
+			c.del(r, it)
+			c.notifyDel(r)
+		}
+		c.Out.Int(0)
+		return
+	}
+	out, ok := c.prepared().([]byte)
+	if !ok && c.mayPrepare(longest*len(sources)/bitopShare, 3, len(c.Args)) {
+		c.prepareBitop(op, longest)
+		return
+	}
+	if !ok {
+		out = make([]byte, (longest+7)&^7)
+		bitop(out, sources, op)
+	}
+	it := c.find(r)
+	c.setAs(r, it, out[:longest], store.EncRaw, 0)
+	c.notifyStore(c.Row, r, it, false)
+	c.Out.Int(int64(longest))
+}
+
+// bitop makes dst, whose length is a multiple of 8, the result over the sources. Sources may be shorter than dst.
+func bitop(dst []byte, sources [][]byte, op func(a, b uint64) uint64) {
+	clear(dst[copy(dst, sources[0]):])
+	for _, val := range sources[1:] {
+		combine(dst, val, op)
+	}
+	if op == nil {
+		for i := 0; i < len(dst); i += 8 {
+			binary.LittleEndian.PutUint64(dst[i:], ^binary.LittleEndian.Uint64(dst[i:]))
+		}
+	}
+}
+
+// bitopShare is how many bytes of strings are as much work as an element of a collection.
+const bitopShare = 256
+
+// prepareBitop makes a worker prepare the result, of so many bytes, one piece under each hold of the locks.
+func (c *Ctx) prepareBitop(op func(a, b uint64) uint64, longest int) {
+	const piece = 256 << 10 // bytes: some tens of microseconds
+	row, args := c.Row, c.cloneArgs()
+	c.prepare(func(c *Ctx) any {
+		set := c.again(row, args)
+		out := make([]byte, (longest+7)&^7)
+		sources := make([][]byte, len(args)-3)
+		for from := 0; from < len(out); from += piece {
+			ok := c.stillStamped(set, func() {
+				for i := range sources {
+					sources[i] = nil
+					if it := c.KS.Lookup(c.ref(3+i), c.Now, store.Expired); it.Exists() {
+						val := it.Value()
+						if it.Encoding() == store.EncInt {
+							val = bytes.Clone(val) // as above
+						}
+						sources[i] = val[min(from, len(val)):]
+					}
+				}
+				bitop(out[from:min(from+piece, len(out))], sources, op)
+			})
+			if !ok {
+				return nil
+			}
+		}
+		return out
+	})
+}
+
+// combine puts op(dst, src) into dst, whose length is a multiple of 8; beyond its end src is zeros.
+func combine(dst, src []byte, op func(a, b uint64) uint64) {
+	for i := 0; i < len(dst); i += 8 {
+		var w uint64
+		if i+8 <= len(src) {
+			w = binary.LittleEndian.Uint64(src[i:])
+		} else if i < len(src) {
+			var last [8]byte
+			copy(last[:], src[i:])
+			w = binary.LittleEndian.Uint64(last[:])
+		}
+		binary.LittleEndian.PutUint64(dst[i:], op(binary.LittleEndian.Uint64(dst[i:]), w))
+	}
+}

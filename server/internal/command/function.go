@@ -1,0 +1,266 @@
+package command
+
+import (
+	"bytes"
+	"math"
+
+	"github.com/ringcache/ringcache/internal/glob"
+	"github.com/ringcache/ringcache/server/internal/scripting/engine"
+	"github.com/ringcache/ringcache/server/internal/scripting/registry"
+	"github.com/ringcache/ringcache/server/rdb"
+)
+
+const errNoFunction = "ERR Function not found"
+
+// callFunction is FCALL and FCALL_RO.
+func callFunction(c *Ctx) {
+	if c.Scripts == nil {
+		c.Out.Error(errTooLong)
+		return
+	}
+	functions := c.Scripts.Functions()
+	if c.multi.on {
+		functions = c.multi.functions
+	}
+	fn := functions.Find(c.Args[1])
+	if fn == nil {
+		c.Out.Error(errNoFunction)
+		return
+	}
+	// Transactions heed IsLong, too: an attempt that is interrupted here costs the library its Lua state.
+	if (!c.inTransaction || c.multi.on) && fn.IsLong() || c.multi.isLong() {
+		c.rest = scriptLong
+		return
+	}
+	r := c.beginScript(fn.Flags)
+	if r == nil {
+		return
+	}
+	outer := c.beginInner()
+	reply := c.Scripts.Call(outer.out.B, fn, &r.request)
+	if c.endScript(r, &outer, reply) {
+		fn.WasLong()
+	}
+}
+
+// changeLibraries changes the libraries of the whole cluster.
+func (c *Ctx) changeLibraries(change *registry.Change) error {
+	if c.atShardPort() {
+		return c.Scripts.ChangeAtShard(change)
+	}
+	return c.Scripts.Change(change)
+}
+
+// changed answers a change of the libraries.
+func (c *Ctx) changed(change *registry.Change) {
+	if err := c.changeLibraries(change); err != nil {
+		c.Out.Error(oneLine(err.Error()))
+		return
+	}
+	c.Out.OK()
+}
+
+// functionLoad is FUNCTION LOAD [REPLACE] code.
+func functionLoad(c *Ctx) {
+	last := len(c.Args) - 1
+	change := registry.Change{Load: true, Add: [][]byte{c.Args[last]}}
+	for _, arg := range c.Args[2:last] {
+		if !is(arg, "replace") {
+			c.Out.Error(oneLine("ERR Unknown option given: " + cstring(arg)))
+			return
+		}
+		change.Replace = true
+	}
+	name, err := engine.LibraryName(c.Args[last])
+	if err == nil {
+		err = c.changeLibraries(&change)
+	}
+	if err != nil {
+		c.Out.Error(oneLine(err.Error()))
+		return
+	}
+	c.Out.BulkString(name)
+}
+
+func functionDelete(c *Ctx) {
+	if len(c.Args[2]) == 0 { // a Change with this name removes nothing, and succeeds
+		c.Out.Error("ERR Library not found")
+		return
+	}
+	c.changed(&registry.Change{Remove: string(c.Args[2])})
+}
+
+func functionFlush(c *Ctx) {
+	switch {
+	case len(c.Args) > 3:
+		c.Out.Error(oneLine("ERR unknown subcommand or wrong number of arguments for '" + cstring(c.Args[1]) + "'. Try FUNCTION HELP."))
+	case len(c.Args) == 3 && !is(c.Args[2], "sync") && !is(c.Args[2], "async"):
+		c.Out.Error("ERR FUNCTION FLUSH only supports SYNC|ASYNC option")
+	default:
+		c.changed(&registry.Change{Flush: true})
+	}
+}
+
+// functionList is FUNCTION LIST [LIBRARYNAME pattern] [WITHCODE].
+func functionList(c *Ctx) {
+	var pattern []byte
+	withCode := false
+	for i := 2; i < len(c.Args); i++ {
+		switch arg := c.Args[i]; {
+		case !withCode && is(arg, "withcode"):
+			withCode = true
+		case pattern == nil && is(arg, "libraryname"):
+			if i++; i == len(c.Args) {
+				c.Out.Error("ERR library name argument was not given")
+				return
+			}
+			pattern = c.Args[i]
+		default:
+			c.Out.Error(oneLine("ERR Unknown argument " + cstring(arg)))
+			return
+		}
+	}
+	var list []*engine.Library
+	for _, l := range c.Scripts.Newest().Libraries {
+		if pattern == nil || glob.Match(bytes.ToLower(pattern), bytes.ToLower([]byte(l.Name))) {
+			list = append(list, l)
+		}
+	}
+	w := &c.Out
+	w.Array(len(list))
+	for _, l := range list {
+		w.Map(3 + btoi(withCode))
+		w.BulkString("library_name")
+		w.BulkString(l.Name)
+		w.BulkString("engine")
+		w.BulkString("LUA")
+		w.BulkString("functions")
+		w.Array(len(l.Functions))
+		for _, fn := range l.Functions {
+			c.describeFunction(fn)
+		}
+		if withCode {
+			w.BulkString("library_code")
+			w.BulkString(l.Source)
+		}
+	}
+}
+
+func btoi(b bool) int {
+	if b {
+		return 1
+	}
+	return 0
+}
+
+func (c *Ctx) describeFunction(fn *engine.Function) {
+	w := &c.Out
+	w.Map(3)
+	w.BulkString("name")
+	w.BulkString(fn.Name)
+	w.BulkString("description")
+	if fn.Described {
+		w.BulkString(fn.Description)
+	} else {
+		w.Null()
+	}
+	w.BulkString("flags")
+	var flags []string
+	for i, name := range engine.FlagNames {
+		if fn.Flags&(1<<i) != 0 {
+			flags = append(flags, name)
+		}
+	}
+	c.writeStatusSet(flags, "")
+}
+
+// functionStats is FUNCTION STATS.
+func functionStats(c *Ctx) {
+	f, w := c.Scripts.Newest(), &c.Out
+	w.Map(2)
+	w.BulkString("running_script")
+	longest := c.Scripts.Longest
+	if c.atShardPort() {
+		longest = c.Scripts.LongestLocal
+	}
+	if run := longest(); run == nil {
+		w.Null()
+	} else {
+		w.Map(3)
+		w.BulkString("name")
+		w.Bulk(run.Args[1])
+		w.BulkString("command")
+		w.Array(len(run.Args))
+		for _, arg := range run.Args {
+			w.Bulk(arg)
+		}
+		w.BulkString("duration_ms")
+		w.Int(run.Millis)
+	}
+	w.BulkString("engines")
+	w.Map(1)
+	w.BulkString("LUA")
+	w.Map(2)
+	w.BulkString("libraries_count")
+	w.Int(int64(len(f.Libraries)))
+	w.BulkString("functions_count")
+	w.Int(int64(f.Count()))
+}
+
+// What a payload of FUNCTION DUMP holds: for each library this code, and the source.
+const (
+	rdbFunction    = 245
+	rdbFunctionOld = 246 // of versions before 7.0
+)
+
+func functionDump(c *Ctx) {
+	var p []byte
+	for _, l := range c.Scripts.Newest().Libraries {
+		p = rdb.AppendString(rdb.AppendType(p, rdbFunction), []byte(l.Source))
+	}
+	c.Out.Bulk(rdb.AppendFooter(p, 0))
+}
+
+// functionRestore is FUNCTION RESTORE payload [FLUSH | APPEND | REPLACE].
+func functionRestore(c *Ctx) {
+	change := registry.Change{}
+	switch {
+	case len(c.Args) > 4:
+		c.Out.Error(oneLine("ERR unknown subcommand or wrong number of arguments for '" + cstring(c.Args[1]) + "'. Try FUNCTION HELP."))
+		return
+	case len(c.Args) == 3 || is(c.Args[3], "append"):
+	case is(c.Args[3], "replace"):
+		change.Replace = true
+	case is(c.Args[3], "flush"):
+		change.Flush = true
+	default:
+		c.Out.Error("ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.")
+		return
+	}
+	r, err := rdb.Open(c.Args[2], math.MaxInt32)
+	if err != nil {
+		c.Out.Error(errPayload)
+		return
+	}
+	for r.Remaining() > 0 {
+		code, err := r.Raw(1)
+		switch {
+		case err != nil:
+			c.Out.Error("ERR can not read data type")
+			return
+		case code[0] == rdbFunctionOld:
+			c.Out.Error("ERR Pre-GA function format not supported")
+			return
+		case code[0] != rdbFunction:
+			c.Out.Error("ERR given type is not a function")
+			return
+		}
+		source, err := r.String(nil)
+		if err != nil {
+			c.Out.Error("ERR Failed loading library code")
+			return
+		}
+		change.Add = append(change.Add, source)
+	}
+	c.changed(&change)
+}

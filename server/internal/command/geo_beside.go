@@ -1,0 +1,82 @@
+package command
+
+import "github.com/ringcache/ringcache/server/internal/storage/store"
+
+// loads reports whether a search of the key at argument i is left to a worker. Then it has copied all members of the cells
+// that the shape touches.
+func (f *geoFindings) loads(c *Ctx, q *geoQuery, i int) bool {
+	scores := store.ScoresOf(q.it)
+	if scores.Len() < besideElements {
+		return false
+	}
+	q.shape.prepare()
+	type run struct{ rank, n int }
+	var runs []run
+	total := 0
+	q.shape.eachCell(func(cell geoCell) bool {
+		from, to := cell.scores()
+		rank, n := scores.ByScore(&store.ScoreRange{Min: from, Max: to, BeforeMax: true})
+		runs, total = append(runs, run{rank, n}), total+n
+		return true
+	})
+	may := c.mayLeave
+	if q.dest > 0 {
+		may = c.mayPrepare
+	}
+	if !may(total, i, i+1) {
+		return false
+	}
+	f.list, f.members = make([]geoFinding, 0, total), make([]byte, 0, q.it.Size())
+	for _, r := range runs {
+		for it := scores.Range(r.rank, r.n, false); ; {
+			member, score, ok := it.Next()
+			if !ok {
+				break
+			}
+			start := len(f.members)
+			f.members = member.Append(f.members)
+			f.list = append(f.list, geoFinding{start: start, end: len(f.members), score: score})
+		}
+	}
+	return true
+}
+
+// sift keeps those within the shape.
+func (f *geoFindings) sift(q *geoQuery) {
+	n := 0
+	for _, e := range f.list {
+		e.place, e.at = geoPlace(e.score), n
+		var inside bool
+		if e.dist, inside = q.shape.distance(e.place); inside {
+			f.list[n] = e
+			n++
+		}
+	}
+	f.list = f.list[:n]
+}
+
+// leaveSearch has a worker go on with a search. It takes a copy, so that one that is not left costs no allocation.
+func (c *Ctx) leaveSearch(q geoQuery, f *geoFindings) {
+	q.it = store.Item{}
+	if q.dest > 0 {
+		slot := c.ref(q.dest).Slot
+		c.prepare(func(c *Ctx) any {
+			f.sift(&q)
+			f.sort(&q)
+			members := make([]store.Scored, len(f.list))
+			for i := range f.list {
+				members[i] = store.Scored{Member: f.member(i), Score: f.list[i].score}
+				if q.storeDist {
+					members[i].Score = f.list[i].dist / q.shape.unit
+				}
+			}
+			return c.buildZset(slot, members)
+		})
+		return
+	}
+	c.leave(func(c *Ctx) {
+		f.sift(&q)
+		f.sort(&q)
+		c.writeFindings(&q, f)
+	})
+}

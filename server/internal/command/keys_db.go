@@ -1,0 +1,235 @@
+package command
+
+import (
+	"math"
+	"math/rand/v2"
+
+	"github.com/ringcache/ringcache/internal/slots"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// Commands about whole databases. Each node replies about the slots of which it is primary.
+
+// dbsizePart is one node's part of DBSIZE: https://redis.io/docs/latest/commands/dbsize/
+func dbsizePart(c *Ctx) {
+	if c.shunsTaken() {
+		c.Out.Int(c.KS.CountUntaken(c.DB, c.cover(), c.Leave))
+	} else {
+		c.Out.Int(c.KS.CountIn(c.DB, c.cover()))
+	}
+}
+
+// randomSlots is how many slots RANDOMKEY tries before it takes the first key that is alive. So many are needed only if
+// nearly all keys have expired and are not deleted yet.
+const randomSlots = 100
+
+// randomkeyPart answers [number of keys, one of them] of this node, or [0, null].
+func randomkeyPart(c *Ctx) {
+	cover := c.cover()
+	total := c.KS.CountIn(c.DB, cover)
+	var key []byte
+	for range randomSlots {
+		if total == 0 || key != nil {
+			break
+		}
+		key = c.randomKey(c.KS.NthIn(c.DB, cover, rand.Int64N(total)))
+	}
+	for slot := 0; key == nil && slot < store.Slots; slot++ {
+		slot = c.nextSlot(slot)
+		key = c.randomKey(slot)
+	}
+	c.Out.Array(2)
+	if key == nil {
+		c.Out.Int(0)
+		c.Out.Null()
+		return
+	}
+	c.Out.Int(max(1, total))
+	c.Out.Bulk(key)
+}
+
+// cover is the slots that this part is for: nil = all.
+func (c *Ctx) cover() *slots.Set {
+	if c.Cover != nil || c.Owned == nil {
+		return c.Cover
+	}
+	cover := new(slots.Set)
+	for slot := range uint16(store.Slots) {
+		if c.Owned(slot) {
+			cover.Add(slot)
+		}
+	}
+	return cover
+}
+
+// randomKey copies the name of a key of a slot that has not expired; nil if there is none.
+func (c *Ctx) randomKey(slot int) (key []byte) {
+	if slot == store.Slots {
+		return nil
+	}
+	c.lockSlot(uint16(slot))
+	defer c.unlockSlot(uint16(slot))
+	if c.leaves(uint16(slot)) {
+		return nil
+	}
+	if it := c.KS.Random(uint16(slot), c.DB, c.Now); it.Exists() {
+		key = append([]byte{}, it.Key()...)
+	}
+	return key
+}
+
+// randomkeyJoin picks a part by its number of keys: https://redis.io/docs/latest/commands/randomkey/
+func randomkeyJoin(c *Ctx, parts [][]byte) {
+	var pick []byte
+	var total int64
+	for _, part := range parts {
+		keys, key, ok := randomkeyPartOf(part)
+		if !ok || keys > math.MaxInt64-total {
+			c.Out.Error(resp.ErrInternal)
+			return
+		}
+		if total += keys; keys > 0 && rand.Int64N(total) < keys {
+			pick = key
+		}
+	}
+	if pick == nil {
+		c.Out.Null()
+		return
+	}
+	c.Out.Raw(pick)
+}
+
+// randomkeyPartOf takes a part's reply apart: the number of keys, and the raw reply that is one of them.
+func randomkeyPartOf(part []byte) (keys int64, key []byte, ok bool) {
+	elements, body, ok := resp.ParseArray(part)
+	if !ok || elements != 2 {
+		return 0, nil, false
+	}
+	n, ok, err := resp.ReplyLen(body)
+	if !ok || err != nil {
+		return 0, nil, false
+	}
+	keys, ok = resp.ParseInt(body[:n])
+	if !ok || keys < 0 {
+		return 0, nil, false
+	}
+	key = body[n:]
+	n, ok, err = resp.ReplyLen(key)
+	return keys, key, ok && err == nil && n == len(key)
+}
+
+var (
+	flushallName = []byte("FLUSHALL")
+	flushdbName  = []byte("FLUSHDB")
+)
+
+// flushOption replies the error where FLUSHALL or FLUSHDB has an argument that it does not know. ASYNC and SYNC are the same
+// here: a slot is emptied in constant time.
+func (c *Ctx) flushOption() bool {
+	if len(c.Args) > 2 || len(c.Args) == 2 && !is(c.Args[1], "async") && !is(c.Args[1], "sync") {
+		c.Out.Error(resp.ErrSyntax)
+		return false
+	}
+	return true
+}
+
+// flushallPart is one node's part of FLUSHALL: https://redis.io/docs/latest/commands/flushall/
+func flushallPart(c *Ctx) {
+	if c.flushOption() {
+		c.eachSlot(func(slot uint16) {
+			if c.KS.FlushSlot(slot) > 0 {
+				c.emit(slot, c.DB, flushallName)
+			}
+		})
+	}
+}
+
+// flushdbPart is one node's part of FLUSHDB: https://redis.io/docs/latest/commands/flushdb/
+func flushdbPart(c *Ctx) {
+	if c.flushOption() {
+		c.eachSlot(func(slot uint16) {
+			if c.KS.FlushSlotDB(slot, c.DB) > 0 {
+				c.emit(slot, c.DB, flushdbName)
+			}
+		})
+	}
+}
+
+// eachSlot calls fn for each slot of this node that has keys, under the slot's lock, and replies OK. For a repeated
+// request, it skips the slots that are done.
+func (c *Ctx) eachSlot(fn func(slot uint16)) {
+	numbered := c.Request.Origin != 0 && c.Once != nil
+	if numbered && c.Once.BeginPart(c) {
+		return
+	}
+	next := func(from int) int { return c.KS.NextUsed(from, store.AnyDB, c.shunsTaken()) }
+	for slot := next(0); slot < store.Slots; slot = next(slot + 1) {
+		if !c.owns(slot) {
+			continue
+		}
+		slot := uint16(slot)
+		c.lockSlot(slot)
+		if c.KS.AnyTaken() && c.leaves(slot) {
+			c.unlockSlot(slot)
+			continue
+		}
+		c.noting(slot, true)
+		switch {
+		case !numbered:
+			fn(slot)
+		case !c.Once.BeforeSlot(c, slot):
+			fn(slot)
+			c.Once.After(c, replyOK)
+		}
+		c.noting(slot, false)
+		c.unlockSlot(slot)
+	}
+	c.flushed()
+	c.Out.OK()
+}
+
+var replyOK = []byte("+OK\r\n")
+
+func flushallApply(c *Ctx) { c.KS.FlushSlot(c.Slot) }
+
+func flushdbApply(c *Ctx) { c.KS.FlushSlotDB(c.Slot, c.DB) }
+
+// swapdbPart is one node's part of SWAPDB: https://redis.io/docs/latest/commands/swapdb/
+func swapdbPart(c *Ctx) {
+	a, b, ok := c.swapDBs()
+	if !ok {
+		return
+	}
+	c.eachSlot(func(slot uint16) {
+		if a != b && (c.KS.SlotLen(slot, a) > 0 || c.KS.SlotLen(slot, b) > 0) {
+			c.KS.SwapSlot(slot, a, b)
+			c.emit(slot, c.DB, c.Args...)
+		}
+	})
+}
+
+func swapdbApply(c *Ctx) {
+	if a, b, ok := c.swapDBs(); ok {
+		c.KS.SwapSlot(c.Slot, a, b)
+	}
+}
+
+func (c *Ctx) swapDBs() (a, b int, ok bool) {
+	var db [2]int64
+	for i, which := range [2]string{"first", "second"} {
+		n, ok := store.ParseInt(c.Args[1+i])
+		if !ok || int64(int32(n)) != n {
+			c.Out.Error("ERR invalid " + which + " DB index")
+			return 0, 0, false
+		}
+		db[i] = n
+	}
+	for _, n := range db {
+		if n < 0 || n >= store.Databases {
+			c.Out.Error(resp.ErrDBIndex)
+			return 0, 0, false
+		}
+	}
+	return int(db[0]), int(db[1]), true
+}

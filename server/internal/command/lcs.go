@@ -1,0 +1,189 @@
+package command
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// Errors of LCS.
+const (
+	errLCSType   = "ERR The specified keys must contain string values"
+	errLCSBoth   = "ERR If you want both the length and indexes, please just use IDX."
+	errLCSMemory = "ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len"
+)
+
+// stringLcs is LCS: https://redis.io/docs/latest/commands/lcs/
+//
+// The work grows with the product of the lengths, so it is done on copies, with no lock held: see lcs_bits.go.
+func stringLcs(c *Ctx) {
+	if c.inTransaction {
+		c.lcsAmongOthers()
+		return
+	}
+	set, ok := c.lockSet(c.Row)
+	if !ok {
+		return
+	}
+	for {
+		var items [2]store.Item
+		var sizes [2]int
+		c.KS.Lock(set)
+		if c.KS.AnyTaken() && c.meetsAny(c.Row) {
+			c.KS.Unlock(set)
+			return
+		}
+		strings := true
+		for i := range items {
+			if items[i] = c.KS.Lookup(c.ref(1+i), c.Now, c.mode(store.Touch|store.Count)); items[i].Exists() {
+				strings = strings && items[i].Type() == store.TypeString
+				sizes[i] = items[i].Len()
+			}
+		}
+		need := sizes[0] + sizes[1] + lcsRoom(sizes[0], sizes[1])
+		var values [2][]byte
+		enough := strings && c.hasWorkroom(need)
+		for i := range items {
+			if enough || !strings { // else it looks again
+				c.notifyMiss(c.ref(1+i), items[i])
+			}
+			if enough && sizes[i] > 0 {
+				values[i] = bytes.Clone(items[i].Value())
+			}
+		}
+		c.KS.Unlock(set)
+		switch {
+		case !strings:
+			c.Out.Error(errLCSType)
+			return
+		case enough:
+			c.lcs(values[0], values[1])
+			return
+		case !c.needRoom(need): // they may have grown by then: so it looks once more
+			return
+		}
+	}
+}
+
+// lcsAmongOthers is LCS in a transaction: its keys are locked, and others wait. The limit of lcsTooLong bounds that time.
+func (c *Ctx) lcsAmongOthers() {
+	var values [2][]byte
+	for i, it := range [...]store.Item{c.read(c.ref(1)), c.read(c.ref(2))} {
+		if it.Exists() && it.Type() != store.TypeString {
+			c.Out.Error(errLCSType)
+			return
+		}
+		if it.Exists() {
+			values[i] = bytes.Clone(it.Value()) // a number is written anew for each call
+		}
+	}
+	c.lcs(values[0], values[1])
+}
+
+// gatherLcs is LCS of two keys with different owners.
+func gatherLcs(c *Ctx, replies [][]byte) {
+	var values [2][]byte
+	for i, reply := range replies {
+		v, ok := resp.ParseBulk(reply)
+		switch {
+		case bytes.HasPrefix(reply, []byte("-WRONGTYPE")):
+			c.Out.Error(errLCSType)
+			return
+		case resp.IsError(reply):
+			c.Out.Raw(reply)
+			return
+		case !ok || i >= len(values):
+			c.Out.Error(resp.ErrInternal)
+			return
+		}
+		values[i] = v
+	}
+	if c.needRoom(lcsRoom(len(values[0]), len(values[1]))) {
+		c.lcs(values[0], values[1])
+	}
+}
+
+type lcsOptions struct {
+	length, ranges, withLength bool
+	minLength                  int64
+}
+
+func (c *Ctx) lcsOptions() (o lcsOptions, ok bool) {
+	for i := 3; i < len(c.Args); i++ {
+		switch arg := c.Args[i]; {
+		case is(arg, "idx"):
+			o.ranges = true
+		case is(arg, "len"):
+			o.length = true
+		case is(arg, "withmatchlen"):
+			o.withLength = true
+		case is(arg, "minmatchlen") && i+1 < len(c.Args):
+			i++
+			if o.minLength, ok = c.intArg(i); !ok {
+				return o, false
+			}
+		default:
+			c.Out.Error(resp.ErrSyntax)
+			return o, false
+		}
+	}
+	if o.ranges && o.length {
+		c.Out.Error(errLCSBoth)
+		return o, false
+	}
+	return o, true
+}
+
+// lcsTooLong reports whether strings of two lengths are too long for Redis, which has a table of numbers.
+func lcsTooLong(a, b int) bool {
+	const cell = 4 // bytes
+	return (int64(a)+1)*(int64(b)+1)*cell > maxString
+}
+
+func (c *Ctx) lcs(a, b []byte) {
+	o, ok := c.lcsOptions()
+	if !ok {
+		return
+	}
+	if lcsTooLong(len(a), len(b)) {
+		c.Out.Error(errLCSMemory)
+		return
+	}
+	switch {
+	case o.length:
+		c.Out.Int(int64(lcsLength(a, b)))
+	case o.ranges:
+		c.lcsRanges(newLCSTable(a, b), o)
+	default:
+		c.Out.Bulk(newLCSTable(a, b).common())
+	}
+}
+
+// lcsRange is a run of bytes that a and b have in common: a[a:a+n] and b[b:b+n].
+type lcsRange struct{ a, b, n int }
+
+func (c *Ctx) lcsRanges(t *lcsTable, o lcsOptions) {
+	ranges := slices.DeleteFunc(t.ranges(), func(r lcsRange) bool { return int64(r.n) < o.minLength })
+	c.Out.Map(2)
+	c.Out.BulkString("matches")
+	c.Out.Array(len(ranges))
+	for _, r := range ranges {
+		if o.withLength {
+			c.Out.Array(3)
+		} else {
+			c.Out.Array(2)
+		}
+		for _, start := range [2]int{r.a, r.b} {
+			c.Out.Array(2)
+			c.Out.Int(int64(start))
+			c.Out.Int(int64(start + r.n - 1))
+		}
+		if o.withLength {
+			c.Out.Int(int64(r.n))
+		}
+	}
+	c.Out.BulkString("len")
+	c.Out.Int(int64(t.length))
+}

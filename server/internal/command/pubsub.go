@@ -1,0 +1,225 @@
+package command
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/ringcache/ringcache/server/internal/push/broker"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// Publishing.
+//
+// To a node, the channel of PUBLISH is a key: the command runs at the primary of its slot, under the slot's lock. That gives all subscribers one order, also of messages from
+// transactions and scripts. The session of a client sees to its subscriptions: see server/internal/dispatch/session/subscribe.go.
+
+// ErrLongMessage refuses a message.
+var ErrLongMessage = fmt.Sprintf("ERR a message and the name of its channel may have at most %d bytes", broker.MaxItem)
+
+// maxUntold bounds the items, in bytes, that wait for the end of their transactions and scripts: a script may publish in a loop.
+const maxUntold = 2 * broker.MaxItem
+
+const errManyMessages = "ERR too many messages wait for the end of their transaction or script"
+
+// ErrOldNodes refuses to publish or subscribe during a rolling upgrade.
+const ErrOldNodes = "ERR publish/subscribe is possible when all nodes have this version"
+
+func pubsubRows() []*Row {
+	const listens, publishes = PubSub | NoScript | Loading | Stale, PubSub | Loading | Stale | Fast | MayReplicate
+	shards := []KeySpec{rangeSpec(KeyNotKey, 1, -1, 1)}
+	rows := []*Row{
+		{
+			Name: "publish", Arity: 3, Flags: publishes, Fn: func(c *Ctx) { c.publish(broker.Channel) }, publishes: true,
+			Since: "2.0.0", Complexity: "O(N), N being the subscribers", Summary: "Sends a message to the subscribers of a channel.",
+			Params: []Param{strParam("channel"), strParam("message")},
+		},
+		{
+			Name: "spublish", Arity: 3, Flags: publishes, Fn: func(c *Ctx) { c.publish(broker.Shard) }, publishes: true,
+			FirstKey: 1, LastKey: 1, KeyStep: 1, Specs: []KeySpec{oneKeySpec(KeyNotKey, 1)},
+			Since: "7.0.0", Complexity: "O(N), N being the subscribers", Summary: "Sends a message to the subscribers of a sharded channel.",
+			Params: []Param{strParam("shardchannel"), strParam("message")},
+		},
+		{
+			Name: "subscribe", Arity: -2, Flags: listens, subscribes: broker.Channel,
+			Since: "2.0.0", Summary: "Has the client get the messages of channels.", Params: []Param{strParam("channel").multiple()},
+		},
+		{
+			Name: "unsubscribe", Arity: -1, Flags: listens, subscribes: broker.Channel,
+			Since: "2.0.0", Summary: "Ends subscriptions to channels.", Params: []Param{strParam("channel").optional().multiple()},
+		},
+		{
+			Name: "psubscribe", Arity: -2, Flags: listens, subscribes: broker.Pattern,
+			Since: "2.0.0", Summary: "Has the client get the messages of all channels that match patterns.", Params: []Param{typedParam("pattern", TypePattern).multiple()},
+		},
+		{
+			Name: "punsubscribe", Arity: -1, Flags: listens, subscribes: broker.Pattern,
+			Since: "2.0.0", Summary: "Ends subscriptions to patterns.", Params: []Param{typedParam("pattern", TypePattern).optional().multiple()},
+		},
+		{
+			Name: "ssubscribe", Arity: -2, Flags: listens, subscribes: broker.Shard, FirstKey: 1, LastKey: -1, KeyStep: 1, Specs: shards,
+			Since: "7.0.0", Summary: "Has the client get the messages of sharded channels.", Params: []Param{strParam("shardchannel").multiple()},
+		},
+		{
+			Name: "sunsubscribe", Arity: -1, Flags: listens, subscribes: broker.Shard, FirstKey: 1, LastKey: -1, KeyStep: 1, Specs: shards,
+			Since: "7.0.0", Summary: "Ends subscriptions to sharded channels.", Params: []Param{strParam("shardchannel").optional().multiple()},
+		},
+	}
+	for _, r := range rows {
+		if r.Group = "pubsub"; r.subscribes != 0 {
+			r.Route, r.Complexity = Here, "O(N), N being the names"
+			r.Fn = func(c *Ctx) { c.Out.Error(resp.ErrInternal) } // the session runs it
+		}
+	}
+	return append(rows, pubsubRow(), monitorRow())
+}
+
+// Publishes reports whether the row publishes a message.
+func (r *Row) Publishes() bool { return r.publishes }
+
+// Subscription says to which kind of names the row subscribes, or with ends unsubscribes. The kind is 0 for other rows.
+func (r *Row) Subscription() (kind broker.Kind, ends bool) { return r.subscribes, r.Arity == -1 }
+
+// ChangesSubscriptions reports whether the row subscribes or unsubscribes.
+func (r *Row) ChangesSubscriptions() bool { return r.subscribes != 0 }
+
+// WaitsToPublish reports whether a transaction or a script has to wait as PUBLISH does: see [news.Broker.Ready]. It cannot wait once it has begun.
+func (c *Ctx) WaitsToPublish(row *Row, args [][]byte) bool {
+	if !row.scripted && !row.IsTransaction() {
+		return false
+	}
+	to := c.Node.News()
+	return to.Possible() && !to.Ready() && c.mayPublish(row, args)
+}
+
+// mayPublish reports whether a call publishes. For a script it goes by whether the source has the word, so that other scripts are not held up.
+func (c *Ctx) mayPublish(row *Row, args [][]byte) bool {
+	var source string
+	switch {
+	case row.IsTransaction():
+		for p := readPlan(args); p.next(); {
+			if row := c.Table.Lookup(p.args); !p.watched() && row != nil && c.mayPublish(row, p.args) {
+				return true
+			}
+		}
+	case !row.scripted || c.Scripts == nil:
+		return row.publishes
+	case row.CallsFunction():
+		if fn := c.Scripts.Function(args[1]); fn != nil {
+			source = fn.Library.Source
+		}
+	case row.bySum:
+		source, _ = c.Scripts.Source(args[1])
+	default:
+		source = string(args[1])
+	}
+	return strings.Contains(source, "ublish") || strings.Contains(source, "PUBLISH")
+}
+
+func channelAt(_ [][]byte, dst []int) ([]int, error) { return append(dst, 1), nil }
+
+func (c *Ctx) publish(kind broker.Kind) {
+	it := broker.Item{Kind: kind, Name: c.Args[1], Body: c.Args[2]}
+	if len(it.Name)+len(it.Body) > broker.MaxItem {
+		c.Out.Error(ErrLongMessage)
+		return
+	}
+	if c.Notes != nil && c.Notes.news.bytes+len(it.Name)+len(it.Body) > maxUntold {
+		c.Out.Error(errManyMessages)
+		return
+	}
+	if !c.inTransaction && !c.inScript {
+		it.Stamp = broker.Stamp{Origin: c.Request.Origin, Number: c.Request.Number}
+	}
+	c.Out.Int(int64(c.announce(c.SlotOf(it.Name), &it)))
+}
+
+// announce publishes an item that the run has caused in a slot, and returns how many clients want it. If the run may still be undone, the item waits in its notes.
+func (c *Ctx) announce(slot uint16, it *broker.Item) (clients int) {
+	to := c.Node.News()
+	if c.Notes == nil {
+		return to.Publish(it)
+	}
+	if clients = to.Audience(it.Kind, it.Name); clients > 0 {
+		c.Notes.news.add(to, slot, it)
+	}
+	return clients
+}
+
+// untold are the items of runs that may still be undone.
+type untold struct {
+	to    *broker.Broker
+	of    map[uint16][]untoldItem // by slot
+	count int                     // numbers them
+	bytes int
+}
+
+type untoldItem struct {
+	broker.Item
+	number int
+}
+
+// untoldBytes is about how much memory an item takes beside its name and its body.
+const untoldBytes = 128
+
+func (u *untold) add(to *broker.Broker, slot uint16, it *broker.Item) {
+	if u.to = to; u.of == nil {
+		u.of = map[uint16][]untoldItem{}
+	}
+	u.count++
+	u.bytes += len(it.Name) + len(it.Body) + untoldBytes
+	kept := broker.Item{Kind: it.Kind, Stamp: it.Stamp, Name: bytes.Clone(it.Name), Body: bytes.Clone(it.Body)}
+	u.of[slot] = append(u.of[slot], untoldItem{kept, u.count})
+}
+
+// end publishes the items of a slot, or with undo drops them.
+func (u *untold) end(slot uint16, undo bool) {
+	if len(u.of) > 0 {
+		u.tell(u.of[slot], undo)
+		delete(u.of, slot)
+	}
+}
+
+// endAll is end for all slots, in the order in which the items were made.
+func (u *untold) endAll(undo bool) {
+	if len(u.of) == 0 {
+		return
+	}
+	var all []untoldItem
+	for _, list := range u.of {
+		all = append(all, list...)
+	}
+	u.tell(inOrder(all), undo)
+	u.of = nil
+}
+
+func inOrder(list []untoldItem) []untoldItem {
+	slices.SortFunc(list, func(a, b untoldItem) int { return cmp.Compare(a.number, b.number) })
+	return list
+}
+
+// NewsMade grows with each item that a run leaves for subscribers.
+func (n *Notes) NewsMade() int { return n.news.count }
+
+// HasNews reports whether items of a slot wait for the end of its notes.
+func (n *Notes) HasNews(slot uint16) bool { return len(n.news.of[slot]) > 0 }
+
+// Tell publishes the items of some slots now, in the order in which they were made. What has happened in these slots will not be undone, and nobody else can run commands there.
+func (n *Notes) Tell(slots []uint16) {
+	var all []untoldItem
+	for _, slot := range slots {
+		all = append(all, n.news.of[slot]...)
+		delete(n.news.of, slot)
+	}
+	n.news.tell(inOrder(all), false)
+}
+
+func (u *untold) tell(list []untoldItem, undo bool) {
+	for i := range list {
+		if u.bytes -= len(list[i].Name) + len(list[i].Body) + untoldBytes; !undo {
+			u.to.Publish(&list[i].Item)
+		}
+	}
+}

@@ -1,0 +1,287 @@
+package command
+
+import (
+	"math"
+	"strconv"
+
+	"github.com/ringcache/ringcache/internal/glob"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// SCAN over a cluster.
+//
+// All keys lie on one line: first by slot, then by the top 48 bits of their hash. A cursor is a position on it, slot<<48 | hash.
+// So it means the same on every node, however tables grow or slots move, and there is nothing to remember between two calls.
+// It has 62 bits at most, because some clients keep cursors in signed integers.
+//
+// A call sends the cursor to every primary. Each goes through its own slots in order, from the cursor on, until it has
+// about its share of COUNT. It returns the keys with their positions, and its frontier, which is how far it got. Let F be
+// the lowest frontier. Everything below F has been seen by its primary. The reply is the keys below F, and F is the next
+// cursor. Keys beyond F are dropped and will come again. So a key that is there all the time is returned exactly once,
+// even while slots move, because each call covers every slot once.
+
+const (
+	scanHashBits = 48
+	scanEnd      = store.Slots << scanHashBits // the frontier of a part that is through
+
+	scanCount   = 10    // COUNT where it is not given
+	scanSlow    = 1000  // COUNT above which a call is not for a loop: 100 us
+	scanSamples = 128   // slots asked to guess which share of all this node has
+	scanStride  = 10127 // from one such slot to the next, round the ring: no divisor of it, and near the golden section
+)
+
+type scanOptions struct {
+	cursor   uint64
+	count    int64
+	pattern  []byte // nil = any
+	typeName []byte // nil = any
+}
+
+// scanOptions reads the arguments, or replies the error.
+func (c *Ctx) scanOptions() (o scanOptions, ok bool) {
+	o.count = scanCount
+	if o.cursor, ok = parseCursor(c.Args[1]); !ok {
+		c.Out.Error(resp.ErrInvalidCursor)
+		return o, false
+	}
+	for i := 2; i < len(c.Args); i += 2 {
+		switch arg := c.Args[i]; {
+		case i+1 == len(c.Args):
+			c.Out.Error(resp.ErrSyntax)
+			return o, false
+		case is(arg, "count"):
+			if o.count, ok = c.intArg(i + 1); !ok {
+				return o, false
+			}
+			if o.count < 1 {
+				c.Out.Error(resp.ErrSyntax)
+				return o, false
+			}
+		case is(arg, "match"):
+			o.pattern = c.Args[i+1]
+			if string(o.pattern) == "*" {
+				o.pattern = nil
+			}
+		case is(arg, "type"):
+			o.typeName = c.Args[i+1]
+		default:
+			c.Out.Error(resp.ErrSyntax)
+			return o, false
+		}
+	}
+	return o, true
+}
+
+// parseCursor reads a number like C's strtoul, which Redis uses: '+' and '-' are allowed, and the text ends at a zero
+// byte.
+func parseCursor(b []byte) (uint64, bool) {
+	s := cstring(b)
+	if s == "" {
+		return 0, true
+	}
+	neg := s[0] == '-'
+	if neg || s[0] == '+' {
+		s = s[1:]
+	}
+	n, err := strconv.ParseUint(s, 10, 64)
+	if neg {
+		n = -n
+	}
+	return n, err == nil
+}
+
+func (o *scanOptions) wants(it store.Item) bool {
+	return (o.pattern == nil || glob.Match(o.pattern, it.Key())) && (o.typeName == nil || is(o.typeName, it.Type().String()))
+}
+
+// owns reports whether this node is the primary of slot.
+func (c *Ctx) owns(slot int) bool { return c.Owned == nil || c.Owned(uint16(slot)) }
+
+// share is this node's part of n, at least 1. It is estimated from a sample of all slots, so that no node needs to know
+// what the others have.
+//
+// A part with too few slots for the sample gets all of n. As a rule, these are slots that transactions had when the call
+// began. If one transaction follows another, that is so in every call, and each would get on by one key only.
+func (c *Ctx) share(n int64) int {
+	n = min(n, math.MaxInt32)
+	if c.Alone {
+		return int(n)
+	}
+	owned := int64(0)
+	for i := range scanSamples {
+		if c.owns(i * scanStride % store.Slots) {
+			owned++
+		}
+	}
+	if owned <= 1 {
+		return int(n)
+	}
+	return int(max(1, (n*owned+scanSamples-1)/scanSamples))
+}
+
+// scanPart answers [frontier, position, key, position, key ...] of this node.
+func scanPart(c *Ctx) {
+	o, ok := c.scanOptions()
+	if !ok {
+		return
+	}
+	elements := 1
+	frontier := uint64(scanEnd)
+	body := c.Out
+	body.B = nil
+	if o.cursor < scanEnd {
+		want, w := c.share(o.count), slotWalk{c: c}
+		slot, from := c.nextSlot(int(o.cursor>>scanHashBits)), uint64(0)
+		if slot == int(o.cursor>>scanHashBits) {
+			from = o.cursor << (64 - scanHashBits)
+		}
+		for ; slot < store.Slots && want > 0; slot, from = c.nextSlot(slot+1), 0 {
+			frontier = uint64(slot+1) << scanHashBits
+			bytes, before := len(body.B), elements
+			next, seen, done := w.walk(uint16(slot), from, want, func(it store.Item) {
+				if o.wants(it) {
+					body.Int(int64(position(slot, c.KS.HashOf(it))))
+					body.Bulk(it.Key())
+					elements += 2
+				}
+			})
+			if !w.keeps(slot) {
+				body.B, elements = body.B[:bytes], before
+			}
+			if want -= seen; !done {
+				frontier = position(slot, next)
+				break
+			}
+			if !c.growRoom(replyRoom * len(body.B)) {
+				want = 0 // the next call goes on
+			}
+		}
+		if slot == store.Slots {
+			frontier = scanEnd
+		}
+	}
+	c.Out.Array(elements)
+	c.Out.Int(int64(frontier))
+	c.Out.Raw(body.B)
+}
+
+func position(slot int, hash uint64) uint64 {
+	return uint64(slot)<<scanHashBits | hash>>(64-scanHashBits)
+}
+
+// scanJoin joins the parts of SCAN: https://redis.io/docs/latest/commands/scan/
+func scanJoin(c *Ctx, parts [][]byte) {
+	least := uint64(scanEnd)
+	for _, part := range parts {
+		frontier, _, ok := scanHead(part)
+		if !ok {
+			c.Out.Error(resp.ErrInternal)
+			return
+		}
+		least = min(least, frontier)
+	}
+	var keys [][]byte
+	for _, part := range parts {
+		_, body, _ := scanHead(part)
+		for len(body) > 0 {
+			n, ok, err := resp.ReplyLen(body)
+			pos, isInt := resp.ParseInt(body[:n])
+			if !ok || err != nil || !isInt {
+				c.Out.Error(resp.ErrInternal)
+				return
+			}
+			body = body[n:]
+			n, ok, err = resp.ReplyLen(body)
+			key, isBulk := resp.ParseBulk(body[:n])
+			if !ok || err != nil || !isBulk {
+				c.Out.Error(resp.ErrInternal)
+				return
+			}
+			body = body[n:]
+			if uint64(pos) < least {
+				keys = append(keys, key)
+			}
+		}
+	}
+	c.Out.Array(2)
+	if least == scanEnd {
+		c.Out.BulkString("0")
+	} else {
+		c.Out.Bulk(strconv.AppendUint(nil, least, 10))
+	}
+	c.Out.Array(len(keys))
+	for _, key := range keys {
+		c.Out.Bulk(key)
+	}
+}
+
+// scanHead takes a part's frontier off.
+func scanHead(part []byte) (frontier uint64, body []byte, ok bool) {
+	elements, body, ok := resp.ParseArray(part)
+	if !ok || elements < 1 {
+		return 0, nil, false
+	}
+	n, ok, err := resp.ReplyLen(body)
+	if !ok || err != nil {
+		return 0, nil, false
+	}
+	f, ok := resp.ParseInt(body[:n])
+	return uint64(f), body[n:], ok
+}
+
+// scanIsSlow reports whether a call's COUNT is too large for a loop.
+func scanIsSlow(args [][]byte) bool {
+	for i := 2; i+1 < len(args); i += 2 {
+		if is(args[i], "count") {
+			if n, ok := store.ParseInt(args[i+1]); ok && n > scanSlow { // the last counts, but each may be it
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// replyRoom is how many copies of the reply are in memory while it grows and is handed on.
+const replyRoom = 3
+
+// keysPart is one node's part of KEYS: https://redis.io/docs/latest/commands/keys/
+func keysPart(c *Ctx) {
+	const least = 4 << 20 // bytes
+	for !c.keysWithin() { // others have the rest of the workroom
+		if !c.needRoom(max(least, 2*int(c.room))) {
+			return
+		}
+		if c.Anew != nil {
+			c.Anew() // slots may have moved while it waited
+		}
+	}
+}
+
+// keysWithin is keysPart as long as there is memory for its work. If there is not, it replies nothing and returns false.
+func (c *Ctx) keysWithin() bool {
+	o := scanOptions{pattern: c.Args[1]}
+	if string(o.pattern) == "*" {
+		o.pattern = nil
+	}
+	body, n, w := c.Out, 0, slotWalk{c: c}
+	body.B = nil
+	for slot := c.nextSlot(0); slot < store.Slots; slot = c.nextSlot(slot + 1) {
+		bytes, before := len(body.B), n
+		w.walk(uint16(slot), 0, math.MaxInt, func(it store.Item) {
+			if o.wants(it) {
+				body.Bulk(it.Key())
+				n++
+			}
+		})
+		if !w.keeps(slot) {
+			body.B, n = body.B[:bytes], before
+		}
+		if !c.growRoom(replyRoom * len(body.B)) {
+			return false
+		}
+	}
+	c.Out.Array(n)
+	c.Out.Raw(body.B)
+	return true
+}

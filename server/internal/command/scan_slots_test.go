@@ -1,0 +1,36 @@
+package command
+
+import (
+	"math"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+)
+
+// TestWorkerWaitsForScript: where one long script follows another, a worker that left their slot out would never get through it. But it does not wait for a busy one.
+func TestWorkerWaitsForScript(t *testing.T) {
+	const slot = 5
+	for holder, want := range map[uint8]bool{0: true, store.BusyHolder: false} {
+		ks := newKeyspaceWithoutSink()
+		ks.Set(ks.Ref(slot, 0, []byte("k")), store.Item{}, []byte("v"), 0, 0)
+		ks.OnAwaited(func(uint16) {
+			if want {
+				time.AfterFunc(2*visitWithin, func() {
+					ks.LockSlot(slot)
+					defer ks.UnlockSlot(slot)
+					ks.GiveBack(slot)
+					ks.Take(slot)
+				})
+			}
+		})
+		ks.Take(slot)
+		ks.SetHolder(slot, holder)
+
+		w := slotWalk{c: &Ctx{KS: ks, Leave: func(uint16) {}, Still: func(uint16) bool { return true }}}
+		_, seen, _ := w.walk(slot, 0, math.MaxInt, func(store.Item) {})
+		if got := w.keeps(slot); got != want || want && seen != 1 {
+			t.Errorf("holder %d: the slot is done: %v, with %d keys", holder, got, seen)
+		}
+	}
+}

@@ -1,0 +1,114 @@
+package command
+
+import (
+	"crypto/sha1" // names scripts, as clients expect
+	"encoding/hex"
+	"time"
+
+	"github.com/ringcache/ringcache/server/internal/scripting/engine"
+	"github.com/ringcache/ringcache/server/internal/scripting/registry"
+)
+
+// Confined finds out whether scripts use only the keys that they declare. The source of many shows that: each command has a constant name, and elements of KEYS as its keys.
+// It remembers its answers. One goroutine may use it, and the zero value is ready.
+type Confined struct {
+	bySource, bySum map[string]bool
+	bytes           int
+	due             time.Time // when it would be through with what it has read, at confinedPace
+}
+
+// Bounds of a [Confined], in bytes.
+const (
+	confinedSource = 4 << 10 // a longer source is not read: an event loop has no time for that
+	confinedBytes  = 1 << 20 // of all that it remembers
+	confinedEntry  = 200     // what a script takes besides its source
+)
+
+// A client may have more scripts than are remembered. So that reading them takes only a part of an event loop's time, there is a pace. A source that cannot be read now
+// counts as one that may use any key.
+const (
+	confinedPace  = time.Microsecond      // for each byte; several times what the densest source takes
+	confinedAhead = 16 * time.Millisecond // how far reading may be ahead of that pace
+)
+
+// Is reports whether it is certain that the scripts of a command, or of a transaction, use only keys that they declare. It never is for functions, which can be replaced.
+func (k *Confined) Is(t *Table, n *registry.Registry, row *Row, args [][]byte) bool {
+	switch {
+	case row.IsTransaction():
+		for p := readPlan(args); p.next(); {
+			if row := t.planned(&p); !p.watched() && row != nil && row.scripted && !k.Is(t, n, row, p.args) {
+				return false
+			}
+		}
+		return true
+	case row.CallsFunction() || n == nil:
+		return false
+	case row.bySum:
+		if is, known := k.bySum[string(args[1])]; known {
+			return is
+		}
+		source, known := n.Source(args[1])
+		return known && len(source) <= confinedSource && k.learnInTime(t, source)
+	case len(args[1]) > confinedSource:
+		return false
+	}
+	if is, known := k.bySource[string(args[1])]; known {
+		return is
+	}
+	return k.learnInTime(t, string(args[1]))
+}
+
+// learnInTime reads a source, unless it is known or too many have been read just now.
+func (k *Confined) learnInTime(t *Table, source string) bool {
+	if is, known := k.bySource[source]; known {
+		return is
+	}
+	now := time.Now()
+	if k.due.Sub(now) > confinedAhead {
+		return false
+	}
+	k.due = now.Add(max(k.due.Sub(now), 0) + time.Duration(len(source))*confinedPace)
+	return k.learn(t, source)
+}
+
+// learn reads a source.
+func (k *Confined) learn(t *Table, source string) bool {
+	if k.bySource == nil || k.bytes > confinedBytes {
+		k.bySource, k.bySum, k.bytes = map[string]bool{}, map[string]bool{}, 0
+	}
+	calls, is := engine.Calls(source)
+	for _, call := range calls {
+		is = is && t.hasDeclaredKeys(call)
+	}
+	sum := sha1.Sum([]byte(source))
+	k.bySource[source], k.bySum[hex.EncodeToString(sum[:])] = is, is
+	k.bytes += len(source) + confinedEntry
+	return is
+}
+
+// hasDeclaredKeys reports whether all keys of a call are elements of KEYS.
+func (t *Table) hasDeclaredKeys(call []engine.Argument) bool {
+	if len(call) == 0 {
+		return false
+	}
+	args := make([][]byte, len(call))
+	for i := range call {
+		args[i] = []byte(call[i].Text)
+	}
+	row := t.Lookup(args)
+	switch {
+	case row == nil || row.Fn == nil || row.Keys != nil || row.Has(MovableKeys) || row.Route == Everywhere:
+		return false
+	case call[len(call)-1].Many && (row.LastKey < 0 || row.LastKey >= len(call)-1):
+		return false
+	case row.Route != ByKey:
+		return len(call) == 1 || row.Name == "select" // others may have subcommands with keys
+	}
+	pos, _ := row.KeyPositions(args, nil)
+	for _, i := range pos {
+		if !call[i].IsKey {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,90 @@
+package command
+
+import (
+	"errors"
+
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// scriptRows are the commands that run scripts: https://redis.io/docs/latest/develop/interact/programmability/eval-intro/
+func scriptRows() []*Row {
+	const (
+		reads  = NoScript | SkipMonitor | NoMandatoryKeys | Stale | MovableKeys | ReadOnly
+		writes = NoScript | SkipMonitor | NoMandatoryKeys | Stale | MovableKeys | MayReplicate | Write | Frees
+	)
+	row := func(name, since, what string, flags Flag, fn Func) *Row {
+		spec := KeySpec{Flags: KeyRW | KeyAccess | KeyUpdate, Search: SearchIndex, Index: 2, Find: FindKeyNum, FirstKeyN: 1, KeyStep: 1}
+		if flags&Write == 0 {
+			spec.Flags = KeyRO | KeyAccess
+		}
+		if name != "evalsha" && name != "evalsha_ro" {
+			notes := "We cannot tell how the keys will be used so we assume the worst, RW and UPDATE"
+			if flags&Write == 0 {
+				notes = "We cannot tell how the keys will be used so we assume the worst, RO and ACCESS"
+			}
+			spec = spec.noted(notes)
+		}
+		return &Row{
+			Name: name, Arity: -3, Flags: flags, Keys: scriptKeys, ACL: []string{"scripting"}, Specs: []KeySpec{spec}, scripted: true,
+			Group: "scripting", Since: since, Complexity: "Depends on the script",
+			Params: []Param{strParam(what), intParam("numkeys"), keyParam("key", 0).optional().multiple(), strParam("arg").optional().multiple()},
+			Fn:     fn,
+		}
+	}
+	rows := []*Row{
+		row("eval", "2.6.0", "script", writes, eval),
+		row("eval_ro", "7.0.0", "script", reads, eval),
+		row("evalsha", "2.6.0", "sha1", writes, eval),
+		row("evalsha_ro", "7.0.0", "sha1", reads, eval),
+		row("fcall", "7.0.0", "function", writes, callFunction),
+		row("fcall_ro", "7.0.0", "function", reads, callFunction),
+	}
+	rows[2].bySum, rows[3].bySum = true, true
+	rows[4].Keys, rows[5].Keys = functionKeys, functionKeys
+	for i, summary := range []string{
+		"Runs a script in Lua.",
+		"Runs a script in Lua that changes nothing.",
+		"Runs a script that is known by its SHA1 sum.",
+		"Runs a script that is known by its SHA1 sum, and changes nothing.",
+		"Calls a function.",
+		"Calls a function that changes nothing.",
+	} {
+		rows[i].Summary = summary
+	}
+	return append(rows, scriptRow(), functionRow())
+}
+
+// What is wrong with the number of keys.
+var (
+	errKeysNumber   = errors.New(resp.ErrNotInteger)
+	errKeysMany     = errors.New("ERR Number of keys can't be greater than number of args")
+	errKeysNegative = errors.New("ERR Number of keys can't be negative")
+	errKeysBad      = errors.New("ERR Bad number of keys provided")
+)
+
+// functionKeys is scriptKeys with the words for functions.
+func functionKeys(args [][]byte, dst []int) ([]int, error) {
+	dst, err := scriptKeys(args, dst)
+	if errors.Is(err, errKeysNumber) {
+		err = errKeysBad
+	}
+	return dst, err
+}
+
+// scriptKeys finds the keys of a script or a function.
+func scriptKeys(args [][]byte, dst []int) ([]int, error) {
+	n, ok := store.ParseInt(args[2])
+	switch {
+	case !ok:
+		return dst, errKeysNumber
+	case n > int64(len(args)-3):
+		return dst, errKeysMany
+	case n < 0:
+		return dst, errKeysNegative
+	}
+	for i := range int(n) {
+		dst = append(dst, 3+i)
+	}
+	return dst, nil
+}

@@ -1,0 +1,80 @@
+package command
+
+import (
+	"math"
+
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+)
+
+// scopeNote is the note of the commands that go by a [Scope].
+const scopeNote = "About all nodes. At the shard port it is about the node that answers."
+
+// slowlogDefault is how many entries SLOWLOG GET shows unless it is told.
+const slowlogDefault = 10
+
+// slowlogRow is the container SLOWLOG: https://redis.io/docs/latest/commands/slowlog/
+func slowlogRow() *Row {
+	const admin, everyNode = Admin | Loading | Stale | Slow, "request_policy:all_nodes"
+	return helpSince(container(&Row{
+		Name: "slowlog", Arity: -2, Group: "server", Since: "2.2.12", Complexity: "Depends on the subcommand",
+		Summary: "Shows the commands that have taken long.", Note: scopeNote + " See [slow log and latency](watching/slowlog.md).",
+	}, nil, slowlogHelp, []*Row{
+		{
+			Name: "get", Arity: -2, Flags: admin, Since: "2.2.12", Complexity: "O(N), N being the entries that are shown",
+			Tips: []string{everyNode, "nondeterministic_output"}, Summary: "Shows the newest entries of the slow log.",
+			History: [][2]string{{"4.0.0", "Shows the address and the name of the client."}},
+			Params:  []Param{intParam("count").optional()},
+			Fn:      slowlogGet,
+		},
+		{
+			Name: "len", Arity: 2, Flags: admin, Since: "2.2.12", Complexity: "O(1)",
+			Tips: []string{everyNode, "response_policy:agg_sum", "nondeterministic_output"}, Summary: "Counts the entries of the slow log.",
+			Fn: func(c *Ctx) { c.Out.Int(int64(c.scope().SlowLen())) },
+		},
+		{
+			Name: "reset", Arity: 2, Flags: admin, Since: "2.2.12", Complexity: "O(N), N being the entries",
+			Tips: []string{everyNode, "response_policy:all_succeeded"}, Summary: "Empties the slow log.",
+			Fn: func(c *Ctx) { c.scope().ResetSlowLog(); c.Out.OK() },
+		},
+	}), "6.2.0")
+}
+
+func slowlogGet(c *Ctx) {
+	count := int64(slowlogDefault)
+	if len(c.Args) > 3 {
+		c.wrongSubcommand("SLOWLOG")
+		return
+	}
+	if len(c.Args) == 3 {
+		var ok bool
+		if count, ok = store.ParseInt(c.Args[2]); !ok || count < -1 {
+			c.Out.Error("ERR count should be greater than or equal to -1")
+			return
+		}
+	}
+	if count == -1 || count > math.MaxInt32 {
+		count = math.MaxInt32
+	}
+	entries := c.scope().SlowLog(int(count))
+	c.Out.Array(len(entries))
+	for i := range entries {
+		e := &entries[i]
+		c.Out.Array(6)
+		c.Out.Int(int64(e.ID))
+		c.Out.Int(e.UnixMicros / 1e6)
+		c.Out.Int(e.Micros)
+		c.Out.Array(len(e.Args))
+		for _, arg := range e.Args {
+			c.Out.Bulk(arg)
+		}
+		c.Out.BulkString(e.Addr)
+		c.Out.BulkString(e.Name)
+	}
+}
+
+var slowlogHelp = []string{
+	"GET [<count>]", "    Show the newest <count> entries: 10 by default, and all for -1. An entry has an id, a",
+	"    unix time, the microseconds taken, the arguments, and the client's address and name.",
+	"LEN", "    Count the entries.",
+	"RESET", "    Remove all entries.",
+}

@@ -1,0 +1,78 @@
+package command
+
+import "github.com/ringcache/ringcache/server/internal/storage/store"
+
+// prepare has a worker make the list that is to be stored, of elements that have been loaded. They may have been weighed by any key of the slot.
+func (s *sorting) prepare(c *Ctx, first, end int) {
+	slot := c.SlotOf(c.Args[s.dest])
+	c.prepareFrom(func() stamped { return c.stampKeys(true) }, func(c *Ctx) any { return s.build(c, slot, first, end) })
+}
+
+// prepareAll is prepare where the worker also loads the elements, which are so many. No other key is needed.
+func (s *sorting) prepareAll(c *Ctx, size, first, end int) {
+	row, args, slot := c.Row, c.cloneArgs(), c.SlotOf(c.Args[s.dest])
+	c.prepare(func(c *Ctx) any {
+		if !s.loadInSteps(c, c.again(row, args), size) {
+			return nil
+		}
+		return s.build(c, slot, first, end)
+	})
+}
+
+// loadInSteps copies all elements, some under each hold of the locks. It returns false if the key has changed.
+func (s *sorting) loadInSteps(c *Ctx, locks store.LockSet, size int) bool {
+	s.elems, s.order = make([]sortElem, 0, size), make([]int, 0, size)
+	keep := func(e store.Element) {
+		s.order = append(s.order, len(s.elems))
+		s.elems = append(s.elems, sortElem{elem: s.keep(e)})
+	}
+	for r, from := c.ref(1), uint64(0); len(s.elems) < size; {
+		there := false
+		ok := c.stillStamped(locks, func() {
+			it := c.KS.Lookup(r, 0, store.Expired)
+			switch n, _ := sortSize(it); {
+			case n != size: // a slot that the node has lost may be emptied without an effect
+				return
+			case it.Type() == store.TypeSet:
+				m := store.MembersOf(it)
+				from, _ = m.Scan(from, keepStep, keep)
+			default:
+				sortEach(it, len(s.elems), min(size, len(s.elems)+keepStep), false, keep)
+			}
+			there = true
+		})
+		if !ok || !there {
+			return false
+		}
+	}
+	return true
+}
+
+// build sorts what is loaded, and makes the list for a key of slot. It returns nil if that fails, and the next run says why.
+func (s *sorting) build(c *Ctx, slot uint16, first, end int) any {
+	if !s.put(c, first, end) {
+		return nil
+	}
+	if list, ok := s.list(c, s.order[first:end]); ok {
+		return c.buildList(slot, list)
+	}
+	return nil
+}
+
+// storesPrepared stores the list that a worker has prepared, if there is one.
+func (s *sorting) storesPrepared(c *Ctx) bool {
+	switch v := c.prepared().(type) {
+	case *built:
+		r := c.ref(s.dest)
+		it := c.find(r)
+		c.notifyStore(c.Row, r, it, false)
+		c.vacate(r, it)
+		c.putBuilt(r, v, 0)
+		c.Out.Int(int64(v.members))
+	case [][]byte:
+		s.store(c, v)
+	default:
+		return false
+	}
+	return true
+}

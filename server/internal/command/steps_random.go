@@ -1,0 +1,145 @@
+package command
+
+import "github.com/ringcache/ringcache/server/internal/storage/store"
+
+// Many random elements are replied in steps. Elements that may repeat are drawn some at a time. Different ones are chosen
+// while going through all elements once.
+
+// walkShare: if there are at most so many elements for each that is wanted, all of them are gone through. If there are
+// more, drawing takes much less time.
+const walkShare = 16
+
+// drawInSteps is replyInSteps of n elements, each drawn from all. After begin, draw replies some at a time, and goes on as long as fits says so. If the elements are much longer than
+// they are as a rule, the reply is made anew, at once: it may be too long, and must be refused before it has taken memory.
+func (c *Ctx) drawInSteps(n, all int, begin func(c *Ctx), draw func(c *Ctx, it store.Item, some int, fits func() bool)) bool {
+	at, most, short := 0, 0, true
+	if !c.replyInSteps(n, all, func(c *Ctx, it store.Item) bool {
+		if at == 0 {
+			begin(c)
+		}
+		some := min(stepElements, n-at)
+		at += some
+		draw(c, it, some, func() bool {
+			short = len(c.Out.B) <= most
+			return short
+		})
+		return at == n
+	}) {
+		return false
+	}
+	most = int(min(c.rest.room, randomBytes))
+	step := c.rest.step
+	c.rest.step = func(c *Ctx) (done, ok bool) {
+		done, ok = step(c)
+		return done, ok && short
+	}
+	return true
+}
+
+// choice is which elements are taken while all are gone through, so that each choice has the same chance: "selection sampling", as in server/internal/storage/store/members_pick.go.
+type choice struct{ left, wanted int }
+
+func (o *choice) takes(ks *store.Keyspace) bool {
+	took := o.wanted > 0 && ks.RandomBelow(o.left) < o.wanted
+	if took {
+		o.wanted--
+	}
+	o.left--
+	return took
+}
+
+// chooseInSteps is replyInSteps of n different elements of all. After begin, walk goes through some at a time, from where it has been the last time, and replies those that the choice takes.
+func (c *Ctx) chooseInSteps(n, all int, begin func(c *Ctx), walk func(c *Ctx, it store.Item, o *choice) (done bool)) bool {
+	if n < all/walkShare {
+		return false
+	}
+	o := choice{all, n}
+	return c.replyInSteps(n, all, func(c *Ctx, it store.Item) bool {
+		if o.left == all {
+			begin(c)
+		}
+		return walk(c, it, &o) || o.wanted == 0
+	})
+}
+
+// randomMembersInSteps is for SRANDMEMBER.
+func (c *Ctx) randomMembersInSteps(n, size int, repeat bool) bool {
+	if n < besideElements {
+		return false
+	}
+	begin := func(c *Ctx) { c.Out.Array(n) }
+	if repeat {
+		return c.drawInSteps(n, size, begin, func(c *Ctx, it store.Item, some int, fits func() bool) {
+			m := store.MembersOf(it)
+			c.KS.RandomMembers(&m, some, func(e store.Element) bool {
+				c.element(e)
+				return fits()
+			})
+		})
+	}
+	var from uint64
+	return c.chooseInSteps(n, size, begin, func(c *Ctx, it store.Item, o *choice) (done bool) {
+		m := store.MembersOf(it)
+		from, done = m.Scan(from, stepElements, func(e store.Element) {
+			if o.takes(c.KS) {
+				c.element(e)
+			}
+		})
+		return done
+	})
+}
+
+// randomFieldsInSteps is for HRANDFIELD. Where fields expire they may do so meanwhile, so all is replied at once.
+func (c *Ctx) randomFieldsInSteps(h *store.Hash, n int, repeat, withValues bool) bool {
+	if n < besideElements || h.Volatile() > 0 {
+		return false
+	}
+	begin := func(c *Ctx) { c.rangeHeader(n, withValues) }
+	if repeat {
+		return c.drawInSteps(n, h.Len(), begin, func(c *Ctx, it store.Item, some int, fits func() bool) {
+			h := it.Hash()
+			h.Draw(some, func(field, val store.Element) bool {
+				c.randomField(field, val, withValues)
+				return fits()
+			})
+		})
+	}
+	var from uint64
+	return c.chooseInSteps(n, h.Len(), begin, func(c *Ctx, it store.Item, o *choice) (done bool) {
+		h := it.Hash()
+		from, done = h.ScanExpiry(from, stepElements, func(field, val store.Element, _ int64) {
+			if o.takes(c.KS) {
+				c.randomField(field, val, withValues)
+			}
+		})
+		return done
+	})
+}
+
+// randomScoresInSteps is for ZRANDMEMBER.
+func (c *Ctx) randomScoresInSteps(s *store.Scores, n int, repeat, withScores bool) bool {
+	if n < besideElements {
+		return false
+	}
+	begin := func(c *Ctx) { c.rangeHeader(n, withScores) }
+	if repeat {
+		return c.drawInSteps(n, s.Len(), begin, func(c *Ctx, it store.Item, some int, fits func() bool) {
+			s := store.ScoresOf(it)
+			for more := true; some > 0 && more; some-- {
+				c.rangeMembers(&s, c.KS.RandomBelow(s.Len()), 1, false, withScores)
+				more = fits()
+			}
+		})
+	}
+	return c.chooseInSteps(n, s.Len(), begin, func(c *Ctx, it store.Item, o *choice) bool {
+		s := store.ScoresOf(it)
+		reply := c.oneMember(withScores)
+		members := s.Range(s.Len()-o.left, min(stepElements, o.left), false)
+		for e, f, ok := members.Next(); ok; e, f, ok = members.Next() {
+			if o.takes(c.KS) {
+				reply(e, f)
+			}
+		}
+		return o.left == 0
+	})
+}

@@ -1,0 +1,415 @@
+package command
+
+import (
+	"bytes"
+	"slices"
+	"strconv"
+
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// XREAD and XREADGROUP.
+//
+// The options of a call are read first, and its ids resolved. Then it is served what there is. If there is nothing, it may
+// wait. When it runs again, it has the ids that were resolved at first, so that "$" keeps its meaning.
+
+const (
+	errReadGroupOption = "ERR The GROUP option is only supported by XREADGROUP. You called XREAD instead."
+	errReadNoack       = "ERR The NOACK option is only supported by XREADGROUP. You called XREAD instead."
+	errReadUnbalanced  = "ERR Unbalanced 'xread' list of streams: for each stream key an ID or '$' must be specified."
+	errGroupUnbalanced = "ERR Unbalanced 'xreadgroup' list of streams: for each stream key an ID or '>' must be specified."
+	errReadNoGroup     = "ERR Missing GROUP option for XREADGROUP"
+	errReadDollar      = "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by " +
+		"specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set."
+	errReadPlus = "ERR The + ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by " +
+		"specifying a proper ID, or use the > ID to get new messages. The + ID would just return an empty result set."
+	errReadNew = "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option."
+)
+
+// readArgs are the arguments of XREAD and XREADGROUP.
+type readArgs struct {
+	ofGroup         bool // XREADGROUP
+	group, consumer []byte
+	count           int64 // 0 = any number
+	noack           bool
+	blocks          bool
+	millis          int64 // how long it waits; 0 = for ever
+	keyAt, keys     int   // position of the first key, and their number; as many ids follow them
+}
+
+// streamsAt is the position of the first key of XREAD and XREADGROUP, behind STREAMS, or 0 where there is none.
+func streamsAt(args [][]byte) int {
+	for i := 1; i < len(args)-1; i++ {
+		switch arg := args[i]; {
+		case is(arg, "streams"):
+			return i + 1
+		case is(arg, "block"), is(arg, "count"):
+			i++
+		case is(arg, "group"):
+			i += 2
+		case !is(arg, "noack"):
+			return 0
+		}
+	}
+	return 0
+}
+
+// readKeys finds the keys of XREAD and XREADGROUP. If the call is wrong, there are none, and the handler replies the
+// error.
+func readKeys(args [][]byte, dst []int) ([]int, error) {
+	if at := streamsAt(args); at > 0 && (len(args)-at)%2 == 0 {
+		for i := at; i < at+(len(args)-at)/2; i++ {
+			dst = append(dst, i)
+		}
+	}
+	return dst, nil
+}
+
+// readArgs reads the arguments, or replies the error.
+func (c *Ctx) readArgs(ofGroup bool) (o readArgs, ok bool) {
+	o.ofGroup = ofGroup
+	for i := 1; i < len(c.Args) && o.keyAt == 0; i++ {
+		arg, more := c.Args[i], len(c.Args)-i-1
+		switch {
+		case is(arg, "block") && more > 0 && c.inScript:
+			c.Out.Error(errNoBlock(c.Args[0]))
+			return o, false
+		case is(arg, "block") && more > 0:
+			i++
+			o.blocks = true
+			if o.millis, ok = c.timeoutArg(i); !ok {
+				return o, false
+			}
+		case is(arg, "count") && more > 0:
+			i++
+			if o.count, ok = c.intArg(i); !ok {
+				return o, false
+			}
+			o.count = max(o.count, 0)
+		case is(arg, "streams") && more > 0:
+			if more%2 != 0 {
+				if ofGroup {
+					c.Out.Error(errGroupUnbalanced)
+				} else {
+					c.Out.Error(errReadUnbalanced)
+				}
+				return o, false
+			}
+			o.keyAt, o.keys = i+1, more/2
+		case is(arg, "group") && more > 1:
+			if !ofGroup {
+				c.Out.Error(errReadGroupOption)
+				return o, false
+			}
+			o.group, o.consumer = c.Args[i+1], c.Args[i+2]
+			i += 2
+		case is(arg, "noack"):
+			if !ofGroup {
+				c.Out.Error(errReadNoack)
+				return o, false
+			}
+			o.noack = true
+		default:
+			c.Out.Error(resp.ErrSyntax)
+			return o, false
+		}
+	}
+	switch {
+	case o.keyAt == 0:
+		c.Out.Error(resp.ErrSyntax)
+	case ofGroup && o.group == nil:
+		c.Out.Error(errReadNoGroup)
+	default:
+		return o, true
+	}
+	return o, false
+}
+
+// blockAt is the position of the time-out of XREAD and XREADGROUP, behind BLOCK, or 0 where there is none.
+func blockAt(args [][]byte) (at int) {
+	for i := 1; i < len(args)-1; i++ {
+		switch arg := args[i]; {
+		case is(arg, "streams"):
+			return at
+		case is(arg, "block"):
+			i++
+			at = i
+		case is(arg, "count"):
+			i++
+		case is(arg, "group"):
+			i += 2
+		}
+	}
+	return 0
+}
+
+// readIDs resolves the ids, those after which each stream is read, or replies the error. MaxStreamID stands for ">".
+func (c *Ctx) readIDs(o *readArgs) (ids []store.StreamID, ok bool) {
+	ids = c.stream.ids[:0]
+	for i := o.keyAt; i < o.keyAt+o.keys; i++ {
+		r := c.ref(i)
+		it := c.read(r)
+		if c.wrongType(it, store.TypeStream) {
+			return nil, false
+		}
+		s := asStream(it)
+		if o.ofGroup && (s == nil || s.Group(o.group) == nil) {
+			c.noGroup(c.Args[i], o.group, " in XREADGROUP with GROUP option")
+			return nil, false
+		}
+		id, ok := c.readID(o, i+o.keys, s)
+		if !ok {
+			return nil, false
+		}
+		ids = append(ids, id)
+	}
+	c.keepIDs(ids)
+	return ids, true
+}
+
+func (c *Ctx) readID(o *readArgs, i int, s *store.Stream) (id store.StreamID, ok bool) {
+	switch arg := text(c.Args[i]); {
+	case bytes.Equal(arg, []byte("$")):
+		if o.ofGroup {
+			c.Out.Error(errReadDollar)
+			return id, false
+		}
+		if s != nil {
+			id = s.LastID()
+		}
+		return id, true
+	case isLastEntryID(arg):
+		if o.ofGroup {
+			c.Out.Error(errReadPlus)
+			return id, false
+		}
+		return beforeLastEntry(s), true
+	case bytes.Equal(arg, []byte(">")):
+		if !o.ofGroup {
+			c.Out.Error(errReadNew)
+			return id, false
+		}
+		return store.MaxStreamID, true
+	}
+	return c.idArg(i)
+}
+
+// isLastEntryID reports whether an id of XREAD is "+", which asks for the last entry of a stream.
+func isLastEntryID(arg []byte) bool { return string(text(arg)) == "+" }
+
+// beforeLastEntry returns the id after which s has only its last entry, or 0-0 if s is nil or empty.
+func beforeLastEntry(s *store.Stream) (id store.StreamID) {
+	if s == nil {
+		return id
+	}
+	if last, filled := s.LastEntry(); filled {
+		id, _ = last.Prev() // no entry has the id 0-0
+	}
+	return id
+}
+
+// streamRead is XREAD: https://redis.io/docs/latest/commands/xread/
+func streamRead(c *Ctx) { c.readStreams(false) }
+
+// streamReadgroup is XREADGROUP: https://redis.io/docs/latest/commands/xreadgroup/
+func streamReadgroup(c *Ctx) { c.readStreams(true) }
+
+// readStreams replies each stream after its id, of which there is something; where there is nothing of any, as at a time-out.
+func (c *Ctx) readStreams(ofGroup bool) {
+	o, ok := c.readArgs(ofGroup)
+	if !ok {
+		return
+	}
+	ids, ok := c.readIDs(&o)
+	if !ok {
+		return
+	}
+	at, served := len(c.Out.B), 0
+	again := repeats{start: at}
+	if ofGroup && slices.Contains(ids, store.MaxStreamID) { // what is new to a group has been given out once the reply is long
+		if o.keys > 2 && c.historiesRepeat(&o, ids, &again) {
+			return
+		}
+		again.looked = true
+	}
+	for i, id := range ids {
+		if ofGroup && o.blocks && id == store.MaxStreamID && c.queuesUp(c.ref(o.keyAt+i)) {
+			continue // what is new to a group goes first to those who have waited for it
+		}
+		if c.serveStream(&o, o.keyAt+i, id) {
+			served++
+		}
+		if again.long(&c.Out) && again.tooManyAlike(&c.Out, c.Args[o.keyAt:o.keyAt+o.keys], i+1) {
+			return
+		}
+	}
+	switch {
+	case served > 0:
+	case o.blocks:
+		c.blockRead(&o, ids)
+		return
+	default:
+		c.Out.NullArray()
+		return
+	}
+	c.Out.InsertArray(at, served)
+	if c.Out.Proto == 3 {
+		c.Out.B[at] = '%' // a map's header is otherwise an array's
+	}
+}
+
+// serveStream replies the key at position i after an id, or nothing and returns false.
+func (c *Ctx) serveStream(o *readArgs, i int, after store.StreamID) bool {
+	if o.ofGroup {
+		return c.serveGroup(o, i, after)
+	}
+	return c.serveRead(o, i, after)
+}
+
+// hasNew reports whether a stream has an entry after an id.
+func hasNew(s *store.Stream, after store.StreamID) bool {
+	last, filled := s.LastEntry()
+	return filled && after.Less(last)
+}
+
+// blockRead has a call wait for what comes after the ids: "$" is what it was at first. "+" stays as it is,
+// so that the call gets the entry that is the last one when it is served, as in Redis.
+func (c *Ctx) blockRead(o *readArgs, ids []store.StreamID) {
+	if !c.mayBlock() || c.waited() {
+		c.Block(Wait{}) // no more of it is looked at
+		return
+	}
+	w := Wait{Type: store.TypeStream, Millis: o.millis, Gone: o.ofGroup, Keys: make([]int, o.keys), Args: make([][]byte, len(c.Args))}
+	for i, arg := range c.Args {
+		w.Args[i] = bytes.Clone(arg)
+	}
+	for i := range w.Keys {
+		w.Keys[i] = o.keyAt + i
+		if at := o.keyAt + o.keys + i; !o.ofGroup && !isLastEntryID(c.Args[at]) {
+			w.Args[at] = ids[i].Append(nil)
+			w.Resolved = w.Resolved || string(text(c.Args[at])) == "$"
+		}
+	}
+	c.Block(w)
+}
+
+// readHead begins the reply for one stream.
+func (c *Ctx) readHead(key []byte) {
+	if c.Out.Proto != 3 {
+		c.Out.Array(2)
+	}
+	c.Out.Bulk(key)
+}
+
+// serveRead replies the entries of the key at position i after an id, if there are any.
+func (c *Ctx) serveRead(o *readArgs, i int, after store.StreamID) bool {
+	s := asStream(c.findAsRead(c.ref(i)))
+	if s == nil || !hasNew(s, after) {
+		return false
+	}
+	c.readHead(c.Args[i])
+	from, _ := after.Next()
+	c.streamEntries(s, from, store.MaxStreamID, o.count, false)
+	return true
+}
+
+// serveGroup replies what is new to a group, or what of it was delivered to the consumer after an id. It emits what that changes.
+func (c *Ctx) serveGroup(o *readArgs, i int, after store.StreamID) bool {
+	r := c.ref(i)
+	s := asStream(c.find(r))
+	g := s.Group(o.group)
+	consumer := c.asks(r, g, o.consumer)
+	history := after != store.MaxStreamID
+	if !history {
+		if !hasNew(s, g.Last) {
+			s.Settle(r)
+			return false
+		}
+		after = g.Last
+	}
+	c.readHead(c.Args[i])
+	if history {
+		c.serveHistory(r, s, g, consumer, after, o.count)
+	} else {
+		c.serveNew(r, s, g, consumer, after, o)
+	}
+	s.Settle(r)
+	return true
+}
+
+// serveNew delivers the entries after an id.
+func (c *Ctx) serveNew(r store.Ref, s *store.Stream, g *store.StreamGroup, to *store.StreamConsumer, after store.StreamID, o *readArgs) {
+	from, _ := after.Next()
+	w := claimWriter{c: c, r: r, g: g, to: to, time: c.Now}
+	moved := false
+	at, n := len(c.Out.B), int64(0)
+	for it := s.Iter(from, store.MaxStreamID, false); (o.count == 0 || n < o.count) && it.Next(); n++ {
+		id := it.ID()
+		if g.Last.Less(id) {
+			g.Delivered(id)
+			moved = true
+		}
+		c.streamEntry(&it)
+		if !o.noack {
+			g.Deliver(id, to, c.Now, 1)
+			w.add(id, 1)
+			to.Active = c.Now
+		}
+	}
+	c.Out.InsertArray(at, int(n))
+	w.flush()
+	if moved {
+		c.emitGroup(r, g)
+	}
+}
+
+// serveHistory replies what is pending at a consumer after an id. That is a delivery again.
+func (c *Ctx) serveHistory(r store.Ref, s *store.Stream, g *store.StreamGroup, of *store.StreamConsumer, after store.StreamID, count int64) {
+	w := claimWriter{c: c, r: r, g: g, to: of, time: c.Now}
+	at, n := len(c.Out.B), int64(0)
+	for more := true; more && (count == 0 || n < count); n++ {
+		if after, more = after.Next(); !more {
+			break
+		}
+		p, found := g.NextPending(after, of)
+		if !found {
+			break
+		}
+		after = p.ID
+		if it := s.Iter(p.ID, p.ID, false); it.Next() {
+			c.streamEntry(&it)
+			count := store.OneMore(p.Count)
+			g.Deliver(p.ID, of, c.Now, count)
+			w.add(p.ID, count)
+			continue
+		}
+		c.Out.Array(2) // it is deleted
+		c.id(p.ID)
+		c.Out.NullArray()
+	}
+	c.Out.InsertArray(at, int(n))
+	w.flush()
+}
+
+// emitGroup emits how far a group is.
+func (c *Ctx) emitGroup(r store.Ref, g *store.StreamGroup) {
+	if !c.KS.HasSink() || c.eff.applying {
+		return
+	}
+	c.emit(r.Slot, r.DB, xgroupName, setidName, r.Key, []byte(g.Name), g.Last.Append(nil), readName, strconv.AppendInt(nil, g.Read, 10))
+}
+
+// GroupOf is the group of a call of XREADGROUP, or nil.
+func GroupOf(args [][]byte) (group []byte) {
+	for i := 1; i < len(args)-2 && !is(args[i], "streams"); i++ {
+		switch {
+		case is(args[i], "group"):
+			group = args[i+1]
+			i += 2
+		case is(args[i], "block"), is(args[i], "count"):
+			i++
+		}
+	}
+	return group
+}

@@ -1,0 +1,295 @@
+package command
+
+import (
+	"slices"
+
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// setOptions are the options of SET and GETEX. (SET: NX XX GET and one of EX PX EXAT PXAT KEEPTTL; GETEX: one of EX PX EXAT PXAT
+// PERSIST.)
+type setOptions struct {
+	nx, xx, get, keepTTL, persist bool
+	unit                          expiryUnit
+	expiry                        int // position of the expiry's number; 0 = none
+}
+
+// options reads the arguments from position i on; it replies the error where they make no sense. What excludes what, and that an
+// option may be given twice, is as in Redis.
+func (c *Ctx) options(i int, getex bool) (o setOptions, ok bool) {
+	for ; i < len(c.Args); i++ {
+		arg := c.Args[i]
+		last := i == len(c.Args)-1
+		unit, isUnit := expiryOption(arg)
+		switch {
+		case !getex && is(arg, "nx") && !o.xx:
+			o.nx = true
+		case !getex && is(arg, "xx") && !o.nx:
+			o.xx = true
+		case !getex && is(arg, "get"):
+			o.get = true
+		case !getex && is(arg, "keepttl") && o.expiry == 0:
+			o.keepTTL = true
+		case getex && is(arg, "persist") && o.expiry == 0:
+			o.persist = true
+		case isUnit && !last && !o.keepTTL && !o.persist && (o.expiry == 0 || o.unit == unit):
+			i++
+			o.unit, o.expiry = unit, i
+		default:
+			c.Out.Error(resp.ErrSyntax)
+			return o, false
+		}
+	}
+	return o, true
+}
+
+func expiryOption(arg []byte) (expiryUnit, bool) {
+	switch {
+	case is(arg, "ex"):
+		return afterSeconds, true
+	case is(arg, "px"):
+		return afterMillis, true
+	case is(arg, "exat"):
+		return atSeconds, true
+	case is(arg, "pxat"):
+		return atMillis, true
+	}
+	return 0, false
+}
+
+// stringSet is SET: https://redis.io/docs/latest/commands/set/
+func stringSet(c *Ctx) {
+	r := c.ref(1)
+	if len(c.Args) == 3 {
+		c.put(r, c.find(r), c.Args[2], 0)
+		c.Out.OK()
+		return
+	}
+	o, ok := c.options(3, false)
+	if !ok {
+		return
+	}
+	var at int64
+	if o.expiry != 0 {
+		if at, ok = c.expiryArg(o.expiry, o.unit); !ok {
+			return
+		}
+	}
+	var it store.Item
+	if o.get {
+		if it = c.read(r); !c.value(it) {
+			return
+		}
+	} else {
+		it = c.find(r)
+	}
+	if o.nx && it.Exists() || o.xx && !it.Exists() {
+		if !o.get {
+			c.Out.Null()
+		}
+		return
+	}
+	if o.keepTTL && it.Exists() {
+		at = it.ExpireAt()
+	}
+	c.byValue()
+	c.put(r, it, c.Args[2], at)
+	if o.expiry != 0 {
+		c.notify(store.EventGeneric, "expire", r)
+	}
+	if !o.get {
+		c.Out.OK()
+	}
+}
+
+// value replies the string that an item holds, or null; of another type it replies the error, and false.
+func (c *Ctx) value(it store.Item) (ok bool) {
+	switch {
+	case c.wrongType(it, store.TypeString):
+		return false
+	case it.Exists():
+		c.Out.Bulk(it.Value())
+	default:
+		c.Out.Null()
+	}
+	return true
+}
+
+// stringGet is GET: https://redis.io/docs/latest/commands/get/
+func stringGet(c *Ctx) {
+	if it := c.read(c.ref(1)); !c.lendString(it) {
+		c.value(it)
+	}
+}
+
+// stringGetex is GETEX: https://redis.io/docs/latest/commands/getex/
+func stringGetex(c *Ctx) {
+	o, ok := c.options(2, true)
+	if !ok {
+		return
+	}
+	r := c.ref(1)
+	it := c.read(r)
+	if !it.Exists() {
+		c.Out.Null()
+		return
+	}
+	if c.wrongType(it, store.TypeString) {
+		return
+	}
+	var at int64
+	if o.expiry != 0 {
+		if at, ok = c.expiryArg(o.expiry, o.unit); !ok {
+			return
+		}
+	}
+	c.Out.Bulk(it.Value())
+	c.byValue()
+	switch {
+	case o.expiry != 0 && !o.unit.relative() && c.passed(at):
+		c.del(r, it)
+		c.notifyDel(r)
+	case o.expiry != 0:
+		c.expireAt(r, it, at)
+		c.notify(store.EventGeneric, "expire", r)
+	case o.persist && it.ExpireAt() != 0:
+		c.expireAt(r, it, 0)
+		c.notify(store.EventGeneric, "persist", r)
+	}
+}
+
+// stringGetdel is GETDEL: https://redis.io/docs/latest/commands/getdel/
+func stringGetdel(c *Ctx) {
+	r := c.ref(1)
+	it := c.read(r)
+	if c.value(it) && it.Exists() {
+		c.del(r, it)
+		c.notifyDel(r)
+	}
+}
+
+// stringGetset is GETSET: https://redis.io/docs/latest/commands/getset/
+func stringGetset(c *Ctx) {
+	r := c.ref(1)
+	it := c.read(r)
+	if c.value(it) {
+		c.put(r, it, c.Args[2], 0)
+	}
+}
+
+// stringSetnx is SETNX: https://redis.io/docs/latest/commands/setnx/
+func stringSetnx(c *Ctx) {
+	r := c.ref(1)
+	it := c.find(r)
+	if it.Exists() {
+		c.Out.Int(0)
+		return
+	}
+	c.put(r, it, c.Args[2], 0)
+	c.Out.Int(1)
+}
+
+// stringSetex is SETEX: https://redis.io/docs/latest/commands/setex/
+func stringSetex(c *Ctx) { c.setWithExpiry(afterSeconds) }
+
+// stringPsetex is PSETEX: https://redis.io/docs/latest/commands/psetex/
+func stringPsetex(c *Ctx) { c.setWithExpiry(afterMillis) }
+
+func (c *Ctx) setWithExpiry(unit expiryUnit) {
+	at, ok := c.expiryArg(2, unit)
+	if !ok {
+		return
+	}
+	r := c.ref(1)
+	c.byValue()
+	c.put(r, c.find(r), c.Args[3], at)
+	c.notify(store.EventGeneric, "expire", r)
+	c.Out.OK()
+}
+
+// stringMget is MGET: https://redis.io/docs/latest/commands/mget/
+func stringMget(c *Ctx) {
+	again := repeats{start: len(c.Out.B)}
+	c.Out.Array(len(c.Args) - 1)
+	for i := 1; i < len(c.Args); i++ {
+		if it := c.read(c.ref(i)); it.Exists() && it.Type() == store.TypeString {
+			val := it.Value()
+			if len(val) > growAhead && cap(c.Out.B)-len(c.Out.B) < len(val) && !c.growForAll(i, &again) {
+				return
+			}
+			c.Out.Bulk(val)
+		} else {
+			c.Out.Null()
+		}
+		if again.long(&c.Out) && again.tooMany(&c.Out, c.Args[1:], c.stringSize) {
+			return
+		}
+	}
+}
+
+// growAhead is from how many bytes on a reply gets its room at once. One of hundreds of megabytes that grows by and by is copied many times.
+const growAhead = 1 << 20
+
+// growReply has the reply have room for so many bytes more, where they are many.
+func (c *Ctx) growReply(n int) {
+	const header = 64 // bytes, in front of it and behind
+	if n > growAhead {
+		c.Out.B = slices.Grow(c.Out.B, n+header)
+	}
+}
+
+// growForAll has the reply have room for the strings of the keys from position i on, or refuses it where too much repeats.
+func (c *Ctx) growForAll(i int, again *repeats) bool {
+	const header = 16 // bytes, of each
+	n := 0
+	for ; i < len(c.Args); i++ {
+		n += c.stringSize(c.Args[i]) + header
+	}
+	if n > longReply && again.tooMany(&c.Out, c.Args[1:], c.stringSize) {
+		return false
+	}
+	c.growReply(n)
+	return true
+}
+
+// stringMset is MSET: https://redis.io/docs/latest/commands/mset/
+func stringMset(c *Ctx) {
+	c.setPairs()
+	c.Out.OK()
+}
+
+// stringMsetnx is MSETNX: https://redis.io/docs/latest/commands/msetnx/
+func stringMsetnx(c *Ctx) {
+	for i := 1; i < len(c.Args); i += 2 {
+		if c.find(c.ref(i)).Exists() {
+			c.Out.Int(0)
+			return
+		}
+	}
+	c.setPairs()
+	c.Out.Int(1)
+}
+
+func (c *Ctx) setPairs() {
+	for i := 1; i < len(c.Args); i += 2 {
+		r := c.ref(i)
+		c.put(r, c.find(r), c.Args[i+1], 0)
+	}
+}
+
+// setKeyFlags is what one SET does to its key: with GET it also tells of the value.
+func setKeyFlags(args [][]byte) KeyFlag {
+	for _, a := range args[3:] {
+		if is(a, "get") {
+			return KeyRW | KeyAccess | KeyUpdate
+		}
+	}
+	return KeyOW | KeyUpdate
+}
+
+// put is set with the events of SET.
+func (c *Ctx) put(r store.Ref, it store.Item, val []byte, at int64) {
+	c.set(r, it, val, at)
+	c.notifyWrite(store.EventString, "set", r, it)
+}

@@ -1,0 +1,190 @@
+package command
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	redisoracle "github.com/ringcache/ringcache/internal/oracle"
+	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// smallest are thresholds that give nearly every collection its large form.
+var smallest = store.Thresholds{
+	HashEntries: 2, HashValue: 8, SetIntset: 2, SetEntries: 2, SetValue: 8, ZsetEntries: 2, ZsetValue: 8, ListSize: 3, StreamBytes: 200, StreamLength: 3, HLLSparse: 100,
+}
+
+// undoing runs random commands as transactions, most of which are taken back.
+type undoing struct {
+	*workload
+	changed map[*Row]int // how many commands of each row have changed something and were taken back
+}
+
+// TestUndo takes back what random commands did. All keys must be as before, replicas must hear nothing of it, and no memory may be lost. Every command that
+// writes must have taken part.
+func TestUndo(t *testing.T) {
+	const transactions, most = 50, 300
+	rounds := uint64(testenv.Often(48, 3))
+	seed := testenv.Seed(t)
+	changed := map[*Row]int{}
+	var missing []*Row
+	for round := uint64(0); round < rounds || round < most && len(missing) > 0; round++ {
+		var more []redisoracle.Family
+		if round%2 == 1 {
+			for _, row := range missing {
+				more = append(more, slices.Repeat(familiesOf[row.Group], 10)...)
+			}
+			more = append(more, redisoracle.Strings) // something, so that databases stay full
+		}
+		u := &undoing{workload: work(t, seed+round, 100, false, more...), changed: changed}
+		u.ctx.KS.SetThresholds([]store.Thresholds{store.DefaultThresholds, smallest, smallest}[round%3])
+		for range transactions {
+			u.transaction()
+		}
+		u.lostMemory()
+		missing = missing[:0]
+		for i := range testTable.Len() {
+			if row := testTable.At(i); row.Has(Write) && row.Group != "scripting" && changed[row] == 0 { // scripts change keys by other commands
+				missing = append(missing, row)
+			}
+		}
+	}
+	for _, row := range missing {
+		t.Errorf("seed %d: no %s changed anything: have internal/oracle make it, so that taking it back is tested", seed, strings.ToUpper(row.FullName()))
+	}
+}
+
+// transaction runs some commands, and takes them back or forgets the notes.
+func (u *undoing) transaction() {
+	before, had := dump(u.ctx.KS), len(u.sink.effects)
+	var ran []string
+	notes := new(Notes)
+	u.ctx.Notes = notes
+	for range 1 + u.rnd.IntN(12) {
+		args := u.command()
+		req := queued(args, u.database())
+		if req == nil {
+			continue
+		}
+		mark := len(u.sink.effects)
+		u.cl.on(0, req, func(c *Ctx) { c.Run(testTable.LookupInner(req)) })
+		if len(u.sink.effects) > mark {
+			u.changed[testTable.Lookup(args)]++
+		}
+		u.cl.now += u.rnd.Int64N(300)
+		ran = append(ran, redisoracle.Show(args))
+	}
+	u.ctx.Notes = nil
+	forget, said := u.rnd.IntN(8) == 0 || u.calm && u.rnd.IntN(2) == 0, len(u.sink.effects)
+	for slot := range uint16(store.Slots) {
+		u.ctx.KS.LockSlot(slot)
+		if forget {
+			notes.Forget(slot)
+		} else {
+			notes.Undo(u.ctx, slot)
+		}
+		u.ctx.KS.UnlockSlot(slot)
+	}
+	after := dump(u.ctx.KS)
+	if !forget && !maps.Equal(before, after) {
+		u.tb.Fatalf("seed %d: left (-before +after):\n%s\nof\n%s", u.seed, cmp.Diff(before, after), strings.Join(ran, "\n"))
+	}
+	if len(u.sink.effects) != said || notes.Bytes() != 0 {
+		u.tb.Fatalf("seed %d: %d effects of undoing, %d bytes of notes are left, of\n%s", u.seed, len(u.sink.effects)-said, notes.Bytes(), strings.Join(ran, "\n"))
+	}
+	if !forget {
+		u.sink.effects = u.sink.effects[:had]
+	}
+}
+
+// command makes one: a common one, one that expires keys or changes databases, or one on a long string.
+func (u *undoing) command() [][]byte {
+	switch n := u.rnd.IntN(40); {
+	case n < 28:
+		return u.gen.Next()
+	case n < 33:
+		return u.extra()
+	}
+	key, other, long := "long"+fmt.Sprint(u.rnd.IntN(3)), "long"+fmt.Sprint(u.rnd.IntN(3)), strings.Repeat("x", 10_000+u.rnd.IntN(80_000))
+	words := [][]any{
+		{"SET", key, long},
+		{"SET", key, long, "KEEPTTL"},
+		{"SET", key, "short"},
+		{"GETSET", key, long},
+		{"APPEND", key, "more"},
+		{"APPEND", key, long},
+		{"SETRANGE", key, u.rnd.IntN(100_000), "part"},
+		{"SETBIT", key, u.rnd.IntN(800_000), u.rnd.IntN(2)},
+		{"BITFIELD", key, "SET", "u8", u.rnd.IntN(800_000), 7},
+		{"DEL", key},
+		{"GETDEL", key},
+		{"EXPIRE", key, 1000},
+		{"PERSIST", key},
+		{"RENAME", key, other},
+		{"COPY", key, other, "REPLACE"},
+		{"MOVE", key, u.database()},
+		{"HSET", "longhash", "f", long},
+		{"RPUSH", "longlist", long, "x"},
+		{"LSET", "longlist", 0, long},
+		{"LPOP", "longlist"},
+		{"HDEL", "longhash", "f"},
+		{"XGROUP", "CREATE", "{odd}1", "g", "0", "MKSTREAM"},
+		{"XGROUP", "CREATECONSUMER", "{odd}1", "g", "c"},
+		{"XGROUP", "DELCONSUMER", "{odd}1", "g", "c"},
+		{strings.Repeat("k", 20_000)}, // not a command: the key of the next
+	}[u.rnd.IntN(25)]
+	if len(words) == 1 {
+		words = []any{[]string{"SET", "LPUSH", "SADD"}[u.rnd.IntN(3)], words[0], long}
+	}
+	args := make([][]byte, len(words))
+	for i, word := range words {
+		args[i] = fmt.Append(nil, word)
+	}
+	return args
+}
+
+// lostMemory removes all keys. Then no block may be in use.
+func (u *undoing) lostMemory() {
+	ks := u.ctx.KS
+	for slot := range uint16(store.Slots) {
+		ks.LockSlot(slot)
+		ks.FlushSlot(slot)
+		ks.UnlockSlot(slot)
+	}
+	for ks.MaintainSlice(time.Second) {
+	}
+	if m := ks.Memory(); m.Used != 0 || m.Active != 0 {
+		u.tb.Fatalf("seed %d: without keys, the memory is %+v", u.seed, m)
+	}
+	ks.Close()
+}
+
+// queued is the request that a command becomes in a transaction, or nil if it can't be queued.
+func queued(args [][]byte, db int) [][]byte {
+	row := testTable.Lookup(args)
+	if testTable.CheckError(args) != "" || !row.Queueable() && row.Route != Everywhere {
+		return nil
+	}
+	if _, err := row.KeyPositions(args, nil); err != nil {
+		return nil
+	}
+	w := resp.Writer{}
+	w.Array(len(args))
+	for _, arg := range args {
+		w.Bulk(arg)
+	}
+	var q Queue
+	q.Add(row, w.B, len(args), uint8(db), 2) //nolint:gosec // 0..15
+	var rd resp.Reader
+	rd.Feed(bytes.Clone(q.Request()))
+	cmd, _, _ := rd.Next()
+	return cmd.Args
+}

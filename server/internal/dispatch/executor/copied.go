@@ -1,0 +1,26 @@
+package executor
+
+import (
+	"time"
+
+	"github.com/ringcache/ringcache/server/internal/command"
+)
+
+// copyFresh is how old a copy may be that is read: as long as a lease lasts.
+func copyFresh(nodeTimeout time.Duration) time.Duration { return nodeTimeout * 3 / 4 }
+
+// RunOnCopies runs a read with l.Ctx on what this node has of its slots at a time on the clock of clock.Mono, or answers false: then nothing has happened.
+func (l *Executor) RunOnCopies(row *command.Row, now time.Duration) bool {
+	l.fresh = now - copyFresh(l.n.Serving.Copies.Options().NodeTimeout)
+	return l.Ctx.RunOnCopies(row, l.live)
+}
+
+// liveHere reports whether what is here of a slot may be read: whether this node serves it, and no transaction has it, or its stream has stood since l.fresh. Under the
+// slot's lock.
+func (l *Executor) liveHere(slot uint16) bool {
+	if l.view.Local(slot) {
+		return !l.n.Keyspace.IsTaken(slot)
+	}
+	primary, at := l.n.Serving.Copies.Confirmed(slot)
+	return at > max(0, l.fresh) && primary == l.view.Map.ID(l.view.Map.Slots[slot].Primary)
+}

@@ -1,0 +1,254 @@
+package executor
+
+import (
+	"math/bits"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/dispatch/ownership"
+	"github.com/ringcache/ringcache/server/internal/dispatch/proxy"
+	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/netloop"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
+	"github.com/ringcache/ringcache/server/internal/push/broker"
+	"github.com/ringcache/ringcache/server/internal/storage/replicator"
+)
+
+// Executor is an event loop's part in running commands. Only that loop's goroutine touches it, but for what is atomic or has a lock.
+type Executor struct {
+	n      *Shared
+	ev     *netloop.Loop
+	usage  *stats.Counters
+	req    *request.Loop
+	copies *replicator.Loop
+	view   *ownership.View
+	links  *proxy.Proxy
+	news   *broker.Loop
+	onward onward
+
+	Ctx     command.Ctx  // of the command being run; one at a time
+	running *command.Row // of the command that runs in Ctx; nil = none does
+	asker   asker        // of the last one that ran in ctx for no session
+	once    *replicator.Once
+	out     []byte // scratch: replies to takers
+
+	cover   ring.SlotSet           // of the part that is run
+	left    *ring.SlotSet          // what it leaves out; nil = nothing
+	covered func(slot uint16) bool // cover.Has
+	leave   func(slot uint16)      // leaveSlot
+	owned   func(slot uint16) bool // owned of view
+	good    func(slot uint16) bool // whether a slot has the replicas that writes to it ask for
+
+	live  func(slot uint16) bool // liveHere
+	fresh time.Duration          // monotonic: since when a stream must have stood, that its copies may be read
+
+	Gate       *Gate        // of this batch
+	gates      []*Gate      // of earlier ones, in their order: closed
+	gated      atomic.Int32 // how many; other loops look at it
+	gatedBytes int          // of replies in gates
+	spareGates []*Gate
+
+	waiting  waiting
+	readings readings
+	ahead    ahead
+	timing   timing
+}
+
+// Begin fixes the time and the rules by which the commands of a batch run.
+func (l *Executor) Begin() {
+	l.Ctx.Now = l.ev.Now()
+	if l.Ctx.Good = nil; l.view.Settings.MinReplicas > 0 {
+		l.Ctx.Good = l.good
+	}
+}
+
+// Run executes row, or this node's part of it, with l.Ctx, and counts it. The caller has set the arguments there, and finds the reply there. The request had so many bytes.
+func (l *Executor) Run(row *command.Row, part bool, bytes int) {
+	c, st, began := &l.Ctx, l.usage.Commands, l.timing.from
+	l.timing.from = 0
+	if len(l.waiting.toServe) > 0 {
+		l.serveReady()
+		began = 0
+	}
+	if !l.readings.none() && row.Keyed() {
+		l.readBefore(row, c.Slot)
+		began = 0
+	}
+	start := len(c.Out.B)
+	l.running = row
+	l.usage.Count[stats.Executed]++
+	st.Begin(row)
+	if began == 0 {
+		began = clock.Tick()
+	}
+	if part {
+		c.Owned, c.Cover, c.Leave = l.covered, &l.cover, l.leave
+		c.RunPart(row)
+		c.Owned, c.Cover, c.Leave = l.owned, nil, nil
+	} else {
+		c.Run(row)
+	}
+	l.running = nil
+	l.timing.ended = clock.Tick()
+	took := l.timing.ended.Since(began)
+	if b := c.Out.B; len(b) <= start || b[start] == '-' || c.HasLeft() || !st.Quick(row, took+l.timing.before) {
+		l.count(row, b[start:], took)
+	}
+	if row.Keyed() {
+		l.usage.Ran(c, row, bytes, len(c.Out.B)-start+c.LentBytes(), int(took))
+	}
+	if len(c.Ready) > 0 {
+		l.takeReady(c)
+	}
+}
+
+// RunLent is Run of a request whose bytes nobody changes any more: replicas are sent a long value from there.
+func (l *Executor) RunLent(row *command.Row, raw []byte) {
+	l.copies.Lend(raw)
+	l.Run(row, false, len(raw))
+	l.copies.Lend(nil)
+}
+
+// MustWait reports whether the last run, of row, has done nothing, since a transaction over several nodes has its slot. Then it did not count.
+func (l *Executor) MustWait(row *command.Row) bool {
+	if !l.Ctx.MustWait() {
+		return false
+	}
+	l.usage.Count[stats.Executed]--
+	l.usage.Commands.Again(row)
+	return true
+}
+
+// RunNow executes r on this node and completes it. MustHold: it has to be tried again when a transaction has given the slot back, or when messages may be published.
+func (l *Executor) RunNow(r *request.Request, slot uint16) request.Verdict {
+	if r.Row.Publishes() {
+		if !l.news.Node().Ready() {
+			return request.MustHold
+		}
+		l.news.Gather()
+	}
+	c := &l.Ctx
+	c.Args, c.DB, c.Slot, c.Conn, c.NoTouch = r.Args, int(r.DB), slot, nil, r.NoTouch
+	c.Out.B, c.Out.Proto = l.out[:0], int(r.Proto)
+	if r.Part {
+		c.Alone = isAlone(r.To)
+	}
+	if r.ID.Origin != 0 {
+		c.Request, l.once.By = r.ID, callerOf(r.To)
+		c.Request.Own = l.once.By == nil
+	}
+	l.asker = asker{request.ID{To: r.To, Tag: r.Tag}, r.Hops, r.InVain, r.Kept && l.Brings(r.Row, len(r.Raw))}
+	l.Run(r.Row, r.Part, len(r.Raw))
+	c.Request = command.RequestID{}
+	if c.Prepared != nil {
+		c.Prepared = nil // a taker may run commands of its own
+	}
+	if c.HasLeft() {
+		if l.MustWait(r.Row) {
+			return request.MustHold
+		}
+		if c.MustRunApart() {
+			l.usage.Count[stats.Executed]--
+			l.usage.Commands.Again(r.Row)
+			return request.MustRunApart
+		}
+		l.FinishBeside(r.To, r.Tag, r)
+		return request.Finished
+	}
+	if r.Part {
+		c.Out.B = AppendLeft(c.Out.B, l.left, l.view.Map)
+	}
+	if r.Row.Has(command.Blocking) {
+		if w := c.Waiting(); w != nil {
+			l.wait(r, w)
+			return request.Finished
+		}
+	}
+	if r.Row.Publishes() && l.news.Delays() && string(c.Out.B) != nobody {
+		l.news.Owe(r.To, r.Tag, c.Out.B)
+		l.out = c.Out.B
+		return request.Finished
+	}
+	l.giveReply(r.To, r.Tag, c.Out.B, !r.Row.Publishes() && l.needsAcksFor(r, slot))
+	return request.Finished
+}
+
+// nobody is the reply to a PUBLISH whose message goes nowhere.
+const nobody = ":0\r\n"
+
+// giveReply completes with b, at once or when the gate of this batch opens; b then is this loop's buffer for the next such reply.
+func (l *Executor) giveReply(to request.Taker, tag uint32, b []byte, held bool) {
+	if held {
+		l.Gate.owe(to, tag, b)
+		if cap(b) <= maxKeptReply {
+			l.out = b
+		}
+		return
+	}
+	l.out = nil // a taker may run commands of its own
+	to.Complete(tag, b)
+	if l.out == nil && cap(b) <= maxKeptReply {
+		l.out = b
+	}
+}
+
+// maxKeptReply is the size up to which a loop keeps its buffer for replies to takers.
+const maxKeptReply = 1 << 20
+
+// AwaitsAll reports whether transactions over several nodes have all slots of a part. Then it has to be tried again when one of them has been given back.
+func (l *Executor) AwaitsAll(cover *ring.SlotSet) bool {
+	return l.n.Keyspace.AnyTaken() && l.n.Keyspace.AwaitAll(cover)
+}
+
+// RunPart runs this node's own part of a cluster-wide command for those of its slots that this node serves.
+func (l *Executor) RunPart(r *request.Request) {
+	l.cover = *r.Cover
+	l.left = l.view.TakeLeft(&l.cover)
+	if l.n.Keyspace.AnyTaken() {
+		l.n.Keyspace.EachTaken(&l.cover, l.leave)
+	}
+	l.RunNow(r, 0)
+}
+
+// leaveSlot has the part that runs leave out a slot, which a transaction has.
+func (l *Executor) leaveSlot(slot uint16) {
+	if l.left == nil {
+		l.left = new(ring.SlotSet)
+	}
+	l.left.Add(slot)
+	l.cover.Remove(slot)
+}
+
+// GoodNow is Ctx.Good for any goroutine. It goes by the map and the settings of this moment.
+func (l *Executor) GoodNow() func(slot uint16) bool {
+	if l.Ctx.Good == nil {
+		return nil
+	}
+	m, least := l.view.Map, l.view.Settings.MinReplicas
+	return func(slot uint16) bool { return enough(m, slot, least) }
+}
+
+// enough reports whether a slot has so many replicas in sync.
+func enough(m *ring.Map, slot uint16, n int) bool { return bits.OnesCount8(m.Slots[slot].InSync) >= n }
+
+// UnderWay answers, after a panic on the loop, the command that was run, and for whom if that was no session. nil = none was.
+func (l *Executor) UnderWay() (c *command.Ctx, by request.ID) {
+	switch w := l.waiting.ctx.Retrying(); {
+	case w != nil:
+		return &l.waiting.ctx, w.User.(*Waiter).ID
+	case l.readings.now != nil:
+		rd := l.readings.now
+		return &rd.ctx, request.ID{To: rd.again.To, Tag: rd.again.Tag}
+	case l.running == nil:
+		return nil, by
+	}
+	return &l.Ctx, l.asker.ID
+}
+
+// HasMore reports whether the next batch has something to do though nobody asks for anything.
+func (l *Executor) HasMore() bool {
+	return !l.readings.none() || l.n.Waiters.Marked() || len(l.waiting.toServe) > 0
+}

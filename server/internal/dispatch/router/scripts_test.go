@@ -1,0 +1,19 @@
+package router
+
+import "testing"
+
+// TestHomeWithoutKeys looks at the slots that scripts without keys get: others than each other, the same again, and only those that the node has.
+func TestHomeWithoutKeys(t *testing.T) {
+	half := func(slot uint16) bool { return slot%2 == 1 }
+	homes := map[uint16]bool{}
+	for tag := range uint32(100) {
+		home := homeWithoutKeys([]byte("a script"), tag, half)
+		if !half(home) || home != homeWithoutKeys([]byte("a script"), tag, half) {
+			t.Fatalf("request %d gets slot %d", tag, home)
+		}
+		homes[home] = true
+	}
+	if len(homes) < 90 {
+		t.Errorf("100 requests share %d slots", len(homes))
+	}
+}

@@ -1,0 +1,250 @@
+package session
+
+import (
+	"net/netip"
+
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/push/broker"
+)
+
+// The methods of a session that the connection family calls; see command.Conn.
+
+// ID is the number that CLIENT ID answers.
+func (s *Session) ID() uint64 { return s.id }
+
+// DB is the database that the client has selected.
+func (s *Session) DB() int { return int(s.db) }
+
+// SetDB selects a database.
+func (s *Session) SetDB(db int) { s.db = uint8(db) }
+
+// Authenticated reports whether the client has logged in, or need not.
+func (s *Session) Authenticated() bool { return s.authed }
+
+// SetAsking does nothing: no node ever answers ASK.
+func (s *Session) SetAsking() {}
+
+// CloseAfterReply ends the session after the reply to the command that runs.
+func (s *Session) CloseAfterReply() { s.ending = true }
+
+func (s *Session) info() *sessionInfo {
+	if s.more == nil {
+		s.more = &sessionInfo{}
+	}
+	return s.more
+}
+
+// Name is what CLIENT SETNAME has set, or "".
+func (s *Session) Name() string {
+	if s.more == nil {
+		return ""
+	}
+	return s.more.name
+}
+
+// SetName names the connection.
+func (s *Session) SetName(name string) { s.info().name = name }
+
+// SetLib notes the client's library and its version.
+func (s *Session) SetLib(name, ver string) {
+	s.info().libName, s.info().libVer = name, ver
+}
+
+// SetProto has replies written in RESP2 or RESP3.
+func (s *Session) SetProto(proto int) {
+	s.proto = uint8(proto)
+	s.l.own.Ctx.Out.Proto = proto // the reply to HELLO itself is already in the new protocol
+}
+
+// User is who has logged in.
+func (s *Session) User() string {
+	if s.more == nil || s.more.user == "" {
+		return "default"
+	}
+	return s.more.user
+}
+
+// SetAuthenticated notes that a user has logged in.
+func (s *Session) SetAuthenticated(user string) {
+	s.info().user = user
+	s.authed = true
+	s.setLimits()
+}
+
+// SetReplyMode says which of the next replies the client gets.
+func (s *Session) SetReplyMode(m command.ReplyMode) {
+	if m == command.ReplySkip && s.mode == command.ReplyOff {
+		return // none is sent anyway, and the one after must not be either
+	}
+	s.mode, s.modeSet = m, true
+}
+
+func (s *Session) setFlag(f sessionFlags, on bool) {
+	if on {
+		s.flags |= f
+	} else {
+		s.flags &^= f
+	}
+}
+
+// SetReadOnly lets reads be answered from copies.
+func (s *Session) SetReadOnly(on bool) { s.setFlag(flagReadOnly, on) }
+
+// SetNoEvict notes what CLIENT NO-EVICT says.
+func (s *Session) SetNoEvict(on bool) { s.setFlag(flagNoEvict, on) }
+
+// SetNoTouch has reads leave it unnoted that keys were used.
+func (s *Session) SetNoTouch(on bool) { s.setFlag(flagNoTouch, on) }
+
+// Reset makes the session what it was when the client connected. Its transaction has ended before: see [Session.transact].
+func (s *Session) Reset() {
+	s.db, s.flags = 0, s.flags&flagShard
+	s.leaveChannels()
+	s.stopTracking()
+	if s.mode != command.ReplySkip { // as in Redis, a reply to RESET itself is skipped nevertheless
+		s.mode = command.ReplyOn
+	}
+	s.SetProto(2)
+	if s.more != nil {
+		s.more.name, s.more.user = "", ""
+	}
+	s.authed = s.l.node.Settings.Load().RequirePass == ""
+	s.setLimits()
+}
+
+// Info is the session's line of CLIENT LIST.
+func (s *Session) Info() command.ClientInfo {
+	now := s.l.ev.Now()
+	ci := command.ClientInfo{
+		ID: s.id, Addr: s.c.RemoteAddr(), LAddr: s.c.LocalAddr(), FD: s.c.FD(), Name: s.Name(),
+		AgeSec: (now - s.created) / 1000, IdleSec: (now - s.active) / 1000, DB: int(s.db),
+		QBuf: s.held(), OMem: s.c.Backlog() + s.places.bytes + s.pushed(), TotMem: s.memory(), Events: "r", User: s.User(), Proto: int(s.proto),
+		NoEvict: s.flags&flagNoEvict != 0, NoTouch: s.flags&flagNoTouch != 0, Type: "normal", Shard: s.OfShard(), Flags: s.flagLetters(),
+	}
+	if ci.Redirect = command.Redirect(s.Tracker()) + 1; s.subscribed() {
+		sub := s.listens.subscriber
+		ci.Type, ci.Sub, ci.PSub, ci.SSub = "pubsub", sub.Count(broker.Channel), sub.Count(broker.Pattern), sub.Count(broker.Shard)
+	}
+	if s.c.Backlog() > 0 {
+		ci.Events = "rw"
+	}
+	if s.multi != nil {
+		ci.Watched = len(s.multi.names)
+	}
+	if s.inMulti() {
+		ci.InMulti, ci.Queued, ci.MultiMem = true, s.multi.queue.Len()+len(s.multi.apart), s.multi.bytes()
+	}
+	if s.row != nil {
+		ci.Cmd = s.row.FullName()
+	}
+	if s.more != nil {
+		ci.LibName, ci.LibVer = s.more.libName, s.more.libVer
+	}
+	return ci
+}
+
+func (s *Session) flagLetters() string {
+	f := ""
+	if s.monitors() {
+		f += "O"
+	}
+	if s.subscribed() {
+		f += "P"
+	}
+	if s.inMulti() {
+		f += "x"
+	}
+	if s.park != notParked || s.waits() {
+		f += "b"
+	}
+	if t := s.Tracker(); t != nil {
+		if f += "t"; t.Broken {
+			f += "R"
+		}
+		if t.Bcast {
+			f += "B"
+		}
+	}
+	if s.c.IsUnix() {
+		f += "U"
+	}
+	if s.flags&flagReadOnly != 0 {
+		f += "r"
+	}
+	if f == "" {
+		return "N"
+	}
+	return f
+}
+
+// ErrDebug answers a client that may not run DEBUG.
+const ErrDebug = `ERR DEBUG command not allowed. If the enable-debug-command option is set to "local", you can run it from a local connection, ` +
+	`otherwise you need to set this option in the configuration file, and then restart the server.`
+
+// mayDebug reports whether the client may run what is Guarded.
+func (s *Session) mayDebug() bool {
+	switch s.l.view.Settings.Debug {
+	case "yes":
+		return true
+	case "no":
+		return false
+	}
+	return s.c.IsUnix() || isLocal(s.c.RemoteAddr())
+}
+
+// isLocal reports whether an address, host:port, is one that only this machine's own programs have.
+func isLocal(addr string) bool {
+	peer, err := netip.ParseAddrPort(addr)
+	return err == nil && peer.Addr().Unmap().IsLoopback()
+}
+
+// sessionBytes is about what an idle session and its connection take.
+const sessionBytes = 768
+
+// memory is about how many bytes the session takes now.
+func (s *Session) memory() int {
+	n := sessionBytes + s.held() + s.c.Backlog() + s.places.bytes + cap(s.places.ring)*40 + s.multi.bytes() + s.pushed()
+	if s.listens != nil {
+		n += s.listens.subscriber.Bytes()
+	}
+	return n
+}
+
+// pushed is how many bytes of pushes wait for replies.
+func (s *Session) pushed() int {
+	if s.listens == nil {
+		return 0
+	}
+	return s.listens.pushBytes
+}
+
+// farConn is a session for a command that runs beside its loop: what it reads was taken when the command began, what it
+// changes is done on the loop before the reply leaves.
+type farConn struct {
+	s     *Session
+	info  command.ClientInfo
+	authd bool
+}
+
+func newFarConn(s *Session) command.Conn { return &farConn{s: s, info: s.Info(), authd: s.authed} }
+
+func (f *farConn) post(fn func()) { f.s.l.ev.PostWait(f.s.l.node.Context, fn) }
+
+func (f *farConn) ID() uint64                       { return f.info.ID }
+func (f *farConn) Name() string                     { return f.info.Name }
+func (f *farConn) SetName(name string)              { f.post(func() { f.s.SetName(name) }) }
+func (f *farConn) SetLib(name, ver string)          { f.post(func() { f.s.SetLib(name, ver) }) }
+func (f *farConn) DB() int                          { return f.info.DB }
+func (f *farConn) SetDB(db int)                     { f.post(func() { f.s.SetDB(db) }) }
+func (f *farConn) SetProto(proto int)               { f.post(func() { f.s.proto = uint8(proto) }) }
+func (f *farConn) User() string                     { return f.info.User }
+func (f *farConn) Authenticated() bool              { return f.authd }
+func (f *farConn) SetAuthenticated(user string)     { f.post(func() { f.s.SetAuthenticated(user) }) }
+func (f *farConn) SetReplyMode(m command.ReplyMode) { f.post(func() { f.s.SetReplyMode(m) }) }
+func (f *farConn) SetReadOnly(on bool)              { f.post(func() { f.s.SetReadOnly(on) }) }
+func (f *farConn) SetAsking()                       {}
+func (f *farConn) SetNoEvict(on bool)               { f.post(func() { f.s.SetNoEvict(on) }) }
+func (f *farConn) SetNoTouch(on bool)               { f.post(func() { f.s.SetNoTouch(on) }) }
+func (f *farConn) CloseAfterReply()                 { f.post(func() { f.s.ending = true }) }
+func (f *farConn) Reset()                           { f.post(f.s.Reset) }
+func (f *farConn) Info() command.ClientInfo         { return f.info }

@@ -1,0 +1,215 @@
+package session
+
+import (
+	"bytes"
+	"slices"
+	"time"
+
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/dispatch/router"
+	"github.com/ringcache/ringcache/server/internal/netloop"
+)
+
+// How a session ends.
+//
+// A client may send its commands, shut its side, and read until the end: all is run and answered, and then the connection is closed. But a
+// client that has gone looks the same. What it must not do then is to take something out: a job that is pushed while a slot is being failed
+// over would go to a worker that has left long ago. So a command that takes something, or waits for a key, is withdrawn once its client sends no more:
+//
+//	where it waits for a key            at once, as in Redis; a peer at which it waits is told
+//	where it is on its way to a peer    the peer is told behind it: it is served at once or not at all
+//	where it is held                    when its slot is served again
+//	where it is queued behind others    when its turn comes, if that is late: see late
+//
+// The session then ends with the last reply before that command. A client that has taken a reply since its end is there, however: only its sending side is shut.
+// What would be late for one that has gone is then run, as everything else is.
+
+// departure is what is known of a client that sends no more.
+type departure struct {
+	eof      bool          // all that it sent has been read
+	shut     bool          // or not all of it yet
+	endAt    time.Duration // monotonic: when that was seen, or when it was last worked on what had come
+	endBy    uint64        // epoch of the map by which that was done
+	endTo    int64         // offset up to which replies had been written when its end was seen
+	reads    bool          // it has taken replies since: only its sending side is shut
+	resuming bool          // what it has sent is being run: there may be more of it
+}
+
+// promptness is how long the next command of a pipeline may wait after its client's end so that it still counts as run at once, as Redis runs it. A failover is told by
+// the map; this is for a node that hangs and comes back.
+const promptness = time.Second
+
+// late reports whether a client sends no more, and what it has sent was held up since. It is asked when work on that goes on.
+func (s *Session) late() bool {
+	if !s.eof && !s.shut || s.reads {
+		return false
+	}
+	now := s.l.ev.Mono()
+	late := s.endBy != s.l.view.Map.Epoch || now-s.endAt > promptness
+	if !late {
+		s.endAt = now
+	}
+	return late
+}
+
+// presence looks whether the client is there, so that what is late may be run all the same. One that has closed its socket takes nothing more.
+func (s *Session) presence() router.Presence {
+	if s.reads {
+		return router.Present
+	}
+	upTo, ok := s.c.Taken()
+	switch {
+	case ok && upTo > s.endTo:
+		s.reads = true
+		return router.Present
+	case ok && (s.c.Produced() > s.endTo || !s.places.empty()):
+		return router.Awaited
+	}
+	return router.Absent
+}
+
+// Ended implements front.Ender: the client has sent its last command, and may wait for replies yet.
+func (s *Session) Ended(*netloop.Conn) bool {
+	s.noteEnd()
+	s.eof = true
+	s.leavePause()
+	s.leaveWaiting()
+	s.over()
+	return true
+}
+
+// Shut implements front.ShutWatcher.
+func (s *Session) Shut(*netloop.Conn) {
+	s.noteEnd()
+	s.shut = true
+	s.leavePause()
+	s.leaveWaiting()
+}
+
+func (s *Session) noteEnd() {
+	if s.eof || s.shut {
+		return
+	}
+	s.endAt, s.endBy, s.endTo = s.l.ev.Mono(), s.l.view.Map.Epoch, s.c.Written()
+	if !s.places.empty() {
+		s.endBy = s.routed
+	}
+}
+
+// over closes the connection of a client that sends no more once all it has sent is answered.
+func (s *Session) over() {
+	if s.eof && !s.resuming && s.park == notParked && !s.barrier && !s.flooded && !s.queued && s.places.empty() {
+		s.c.CloseAfterFlush()
+	}
+}
+
+// finish ends the session once all it is owed has left.
+func (s *Session) finish() {
+	s.ending = true
+	s.c.Pause()
+	if s.places.empty() {
+		s.c.CloseAfterFlush()
+	}
+}
+
+// EndSessions begins a graceful shutdown. No further command is run, and blocked commands are withdrawn. A
+// connection closes once it has its outstanding replies, among them an element that was popped for it a moment ago.
+func (l *Manager) EndSessions() {
+	l.ending = true
+	for _, s := range slices.Concat(l.parked, l.paused) {
+		s.unparked()
+	}
+	l.parked, l.paused = nil, nil
+	l.eachSession(func(s *Session) {
+		s.finish()
+		if s.leaveWaiting(); s.barrier && s.standsBy() {
+			s.c.CloseAfterFlush() // SHUTDOWN, for one, is never answered
+		}
+	})
+	l.req.Wake = true // for held requests
+}
+
+// leaveWaiting withdraws the command that the session waits for: its client sends no more.
+func (s *Session) leaveWaiting() {
+	if !s.barrier {
+		return
+	}
+	if p := s.l.req.Waits.Get(request.ID{To: s, Tag: s.waitTag}); p != nil {
+		p.Leave()
+	}
+}
+
+// Withdrawn implements request.Client: it ends the session in place of a reply: nothing more is run, and what it was owed before leaves.
+func (s *Session) Withdrawn(tag uint32) {
+	s.ending = true
+	for pos := tag; pos != s.places.tail; pos++ {
+		p := s.places.at(pos)
+		s.places.bytes -= len(p.buf)
+		p.mute, p.buf = true, p.buf[:0]
+	}
+	s.Complete(tag, nil)
+}
+
+// withdraws reports whether a command is not to be run any more for a client that went while it was held up.
+func (s *Session) withdraws(args [][]byte) bool {
+	row := s.l.node.Table.Lookup(args)
+	if row != nil && s.inMulti() {
+		return row.Name == "exec" && s.multi.queue.Takes()
+	}
+	return row != nil && row.ArityOK(len(args)) && (row.Waits(args) || row.Takes(args))
+}
+
+// Leaving implements request.Client.
+func (s *Session) Leaving() request.Taker { return leaving{s} }
+
+// leaving takes the reply to a command that was at a peer when its client sent no more. Those of one session are equal, so the session finds the command again.
+type leaving struct{ s *Session }
+
+// Complete implements request.Taker.
+func (v leaving) Complete(tag uint32, reply []byte) {
+	switch {
+	case v.s.closed:
+	case bytes.HasPrefix(reply, unservedReply), bytes.HasPrefix(reply, lostReply):
+		v.s.Withdrawn(tag)
+	case v.Insists() && bytes.Equal(reply, request.TimedOut.Reply(v.s.proto)): // the timeout may not be the client's
+		v.s.Withdrawn(tag)
+	default:
+		v.s.Complete(tag, reply)
+	}
+}
+
+// Insists implements request.Insister. In a graceful shutdown the client is still there, so it must get an element that
+// a failed primary has popped for it.
+func (v leaving) Insists() bool { return v.s.l.ending && !v.s.closed && !v.s.eof && !v.s.shut }
+
+// Gone implements request.Taker.
+func (v leaving) Gone() bool { return v.s.closed }
+
+// By implements request.Taker.
+func (v leaving) By(tag uint32) request.ID { return request.ID{To: v.s, Tag: tag} }
+
+// Shares implements request.Taker.
+func (v leaving) Shares() bool { return false }
+
+// How the replies begin to what was withdrawn, and to what may have been served by an owner that failed.
+var unservedReply, lostReply = []byte("-UNBLOCKED "), []byte("-" + request.ErrLostWrite)
+
+// Held decides on a request of the session that is held: whether it is run, goes on being held, or is withdrawn. One that does not wait for a key
+// is run where others have been sent behind it: those are run, and it must not be left out.
+func (s *Session) Held(row *command.Row, args [][]byte, tag uint32) router.Presence {
+	switch {
+	case row == nil:
+		return router.Present
+	case s.ending && row.Waits(args):
+		return router.Absent // the node shuts down: see Loop.EndSessions
+	case !s.eof && !s.shut:
+		return router.Present
+	case row.Waits(args) || row.Takes(args) && tag+1 == s.places.tail:
+		if who := s.presence(); who != router.Awaited || tag != s.places.head || s.c.Produced() > s.endTo {
+			return who
+		}
+		return router.Absent // no other reply is on its way
+	}
+	return router.Present
+}

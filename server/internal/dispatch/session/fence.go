@@ -1,0 +1,234 @@
+package session
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/netloop"
+)
+
+// Subscription fences.
+//
+// In Redis, a SUBSCRIBE is in effect as soon as the server has read it, so many clients do not wait for the
+// confirmation: they go on, on another connection, with the command that causes the message. Here a subscription is in
+// effect only after a round trip to all nodes. So a SUBSCRIBE raises a fence, and commands that arrive later wait until
+// it is confirmed. It is not enough to delay their replies: a GET that finds no result must run after the subscription
+// to that result is in effect.
+//
+// A fence holds only clients with the subscriber's IP address, which is the closest a server gets to "the same
+// program", and only for maxFence.
+//
+// A command can also overtake a SUBSCRIBE that no loop has read yet. So a connection that has subscribed is watched
+// (front.Conn.Watch) until it uses a key. While it has unread input, commands from its host wait for that to be read,
+// and then for the fences that it has raised.
+
+const (
+	// maxFence bounds how long a subscription delays other connections, should it be huge or a node not answer.
+	maxFence = 250 * time.Millisecond
+	// maxSessionFences bounds the fences of one session. Its last one then covers more input.
+	maxSessionFences = 64
+	// maxFencedNames is how many unconfirmed channel names make a subscriber a flood, as does unread input of
+	// maxBehindWait bytes. It then holds nobody back until it has caught up.
+	maxFencedNames = 1024
+	// maxWatchedRead is the size of a read, in bytes, from which others no longer wait for a subscriber's unread input,
+	// until its next subscription. It may send PING without end.
+	maxWatchedRead = 4 << 10
+)
+
+// fences are the raised fences of a node. Any loop may use them.
+type fences struct {
+	raised atomic.Int64  // how many
+	last   atomic.Uint64 // number of the newest
+
+	mu     sync.Mutex
+	byHost map[netip.Addr]*hostFences
+}
+
+// hostFences are the raised fences of one IP address.
+type hostFences struct {
+	list    []fence // oldest first; never empty
+	awaited bool    // a command waits for one of them
+}
+
+type fence struct {
+	number uint64
+	until  time.Duration // monotonic
+}
+
+// raise raises a fence and returns its number, which is above 0.
+func (f *fences) raise(host netip.Addr, now time.Duration) uint64 {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	h := f.byHost[host]
+	if h == nil {
+		if f.byHost == nil {
+			f.byHost = map[netip.Addr]*hostFences{}
+		}
+		h = new(hostFences)
+		f.byHost[host] = h
+	}
+	number := f.last.Add(1)
+	h.list = append(h.list, fence{number, now + maxFence})
+	f.raised.Add(1)
+	return number
+}
+
+// lower removes a fence, and reports whether waiting commands should be tried again.
+func (f *fences) lower(host netip.Addr, number uint64) (wake bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	h := f.byHost[host]
+	if h == nil {
+		return false
+	}
+	i, found := slices.BinarySearchFunc(h.list, number, func(x fence, n uint64) int { return cmp.Compare(x.number, n) })
+	switch {
+	case !found: // it has expired
+	case i > 0:
+		h.list = slices.Delete(h.list, i, i+1)
+		f.raised.Add(-1)
+	default:
+		wake, h.awaited = h.awaited, false
+		f.dropOldest(host, h)
+	}
+	return wake
+}
+
+// dropOldest removes the first fence of a host. The caller holds the lock.
+func (f *fences) dropOldest(host netip.Addr, h *hostFences) {
+	f.raised.Add(-1)
+	if h.list = h.list[1:]; len(h.list) == 0 {
+		delete(f.byHost, host)
+	}
+}
+
+// holds reports whether a fence of the host with a number up to newest is still raised.
+func (f *fences) holds(host netip.Addr, newest uint64, now time.Duration) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for h := f.byHost[host]; h != nil && len(h.list) > 0 && h.list[0].number <= newest; f.dropOldest(host, h) {
+		if now < h.list[0].until {
+			h.awaited = true
+			return true
+		}
+	}
+	return false
+}
+
+// ownFences are the fences that one subscriber has raised. They cover its input rather than single commands, because a
+// SUBSCRIBE may be unread behind an UNSUBSCRIBE that waits for its own confirmation.
+type ownFences struct {
+	list     []ownFence // oldest first
+	received int        // bytes of input, counted from an arbitrary start
+	names    int        // in its commands that subscribe or unsubscribe and are not confirmed yet, one at least for each
+	flood    bool       // see maxFencedNames
+}
+
+// ownFence is lowered when the input up to end has been confirmed.
+type ownFence struct {
+	number uint64
+	end    int
+}
+
+// noteInput follows the arrival of n bytes. They wait for the fences that are raised now, and may need one themselves.
+func (s *Session) noteInput(n int) {
+	if s.c.MayOvertake() {
+		s.c.Overtakes(s.awaitRead)
+	}
+	if f := &s.l.node.fences; f.raised.Load() > 0 {
+		s.fence = f.last.Load()
+	}
+	if s.listens != nil {
+		if s.listens.fences.received += n; n >= maxWatchedRead {
+			s.c.Watch(false)
+		}
+	}
+	if s.changing() {
+		s.raiseFence()
+	}
+}
+
+// awaitRead raises a fence until a loop has read its subscribers' input.
+func (s *Session) awaitRead(l *netloop.Loop) {
+	node, host := s.l.node, s.c.RemoteIP()
+	number := node.fences.raise(host, s.l.ev.Mono())
+	s.fenceAgain = true
+	l.PostAfterRead(func() {
+		if node.fences.lower(host, number) {
+			node.WakeAll()
+		}
+	})
+}
+
+// changing reports whether a command that subscribes or unsubscribes is under way, or parked.
+func (s *Session) changing() bool {
+	if s.listens == nil {
+		return false
+	}
+	return s.listens.fences.names > 0 || s.park == parkDrain && s.row != nil && s.row.ChangesSubscriptions()
+}
+
+// raiseFence makes sure that a fence covers all input so far.
+func (s *Session) raiseFence() {
+	own := &s.listener().fences
+	switch n := len(own.list); {
+	case s.floods() || len(s.l.view.Map.Nodes) < 2:
+	case n == maxSessionFences || n > 0 && own.list[n-1].end == own.received:
+		own.list[n-1].end = own.received
+	default:
+		own.list = append(own.list, ownFence{s.l.node.fences.raise(s.c.RemoteIP(), s.l.ev.Mono()), own.received})
+	}
+}
+
+// floods reports whether a subscriber is too far behind for others to wait for it, and then lowers its fences.
+func (s *Session) floods() bool {
+	own := &s.listens.fences
+	if !own.flood && (own.names >= maxFencedNames || s.rd.Buffered() >= maxBehindWait) {
+		own.flood = true
+		s.c.Watch(false)
+		s.lowerFences(own.received)
+	}
+	return own.flood
+}
+
+// lowerFences lowers the fences that cover input up to an offset.
+func (s *Session) lowerFences(upTo int) {
+	own, wake := &s.listens.fences, false
+	for ; len(own.list) > 0 && own.list[0].end <= upTo; own.list = own.list[1:] {
+		wake = s.l.node.fences.lower(s.c.RemoteIP(), own.list[0].number) || wake
+	}
+	if s.l.req.Wake = s.l.req.Wake || wake; wake && s.l.node.Loops > 1 {
+		s.l.node.WakeAll()
+	}
+}
+
+// settleFences lowers all fences of a session that has closed, or has no subscription left to wait for.
+func (s *Session) settleFences() {
+	if s.listens != nil && (s.closed || !s.changing()) {
+		own := &s.listens.fences
+		own.flood = own.flood && s.rd.Buffered() > 0
+		s.lowerFences(own.received)
+	}
+}
+
+// fenced reports whether a command has to wait for a subscription that arrived before it. A subscriber's own PING does
+// not, since a SUBSCRIBE may be behind it.
+func (s *Session) fenced(row *command.Row) bool {
+	if row.ChangesSubscriptions() || s.listens != nil && s.listens.subscriber != nil && !request.SeesKeys(row) {
+		return false
+	}
+	for f := &s.l.node.fences; !f.holds(s.c.RemoteIP(), s.fence, s.l.ev.Mono()); {
+		if !s.fenceAgain {
+			s.fence = 0
+			return false
+		}
+		s.fence, s.fenceAgain = f.last.Load(), false
+	}
+	return true
+}

@@ -1,0 +1,50 @@
+package session
+
+import (
+	"bytes"
+	"crypto/sha1" // names scripts, as clients expect
+	"encoding/hex"
+	"strings"
+
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// Transactions that load a script and call it.
+//
+// SCRIPT LOAD has no keys, so it runs after the commands that have: see mixed.go. Therefore the first EVALSHA behind it is queued as EVAL. Further ones find the script then.
+
+// noteLoad notes the script of a command that is queued, if that is SCRIPT LOAD.
+func (m *multi) noteLoad(row *command.Row, args [][]byte) {
+	if row.FullName() != "script|load" {
+		return
+	}
+	if m.loaded == nil {
+		m.loaded = map[string][]byte{}
+	}
+	sum := sha1.Sum(args[2])
+	m.loaded[hex.EncodeToString(sum[:])] = bytes.Clone(args[2])
+	m.apartSize += len(args[2]) + watchedBytes
+}
+
+// withSource is the command to queue for one of the client, with as many arguments.
+func (m *multi) withSource(t *command.Table, row *command.Row, args [][]byte, raw []byte) (*command.Row, []byte) {
+	if len(m.loaded) == 0 || !strings.HasPrefix(row.Name, "evalsha") {
+		return row, raw
+	}
+	sum := strings.ToLower(string(args[1]))
+	source, ok := m.loaded[sum]
+	if !ok {
+		return row, raw
+	}
+	delete(m.loaded, sum)
+	name := strings.Replace(row.Name, "sha", "", 1)
+	w := resp.Writer{}
+	w.Array(len(args))
+	w.BulkString(name)
+	w.Bulk(source)
+	for _, arg := range args[2:] {
+		w.Bulk(arg)
+	}
+	return t.LookupName(name), w.B
+}

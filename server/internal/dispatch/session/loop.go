@@ -1,0 +1,150 @@
+package session
+
+import (
+	"errors"
+	"log/slog"
+
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/dispatch/executor"
+	"github.com/ringcache/ringcache/server/internal/dispatch/ownership"
+	"github.com/ringcache/ringcache/server/internal/dispatch/proxy"
+	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/dispatch/router"
+	"github.com/ringcache/ringcache/server/internal/netloop"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
+	"github.com/ringcache/ringcache/server/internal/push/broker"
+	"github.com/ringcache/ringcache/server/internal/push/pubsub"
+	"github.com/ringcache/ringcache/server/internal/push/tracking"
+)
+
+var (
+	errIdle       = errors.New("server: the client has been idle for longer than timeout")
+	errOutputFull = errors.New("server: the client does not read its replies")
+)
+
+// Manager has the sessions of a loop, and the connections by which other nodes ask.
+type Manager struct {
+	ev       *netloop.Loop
+	usage    *stats.Counters
+	req      *request.Loop
+	view     *ownership.View
+	links    *proxy.Proxy
+	own      *executor.Executor
+	router   *router.Router
+	news     *broker.Loop
+	channels *pubsub.Subscriptions
+	tracking *tracking.Clients
+	node     *Shared
+
+	parked  []*Session // sessions whose next command cannot run yet
+	ready   []*Session // sessions to go on with at the end of the batch
+	flooded []*Session // sessions that wait, or did at the last tick, for their clients to read
+	pausing
+	lobby  lobby
+	ending bool // see EndSessions
+	sweep  sweep
+
+	monitors monitorList
+
+	markers
+
+	spareMulti []*multi         // for later transactions
+	confined   command.Confined // which scripts use only the keys that they declare
+
+	stalled []*Peer      // links of peers that leave replies unread: they are not read
+	named   ring.SlotSet // scratch: what a peer's part is for
+	pos     []int        // scratch: keys' positions
+	slots   []uint16     // scratch: those of keys that this node serves
+}
+
+// sweep is a walk over the sessions of a loop, a part of them a tick: at 10,000 all of them at once would take milliseconds, in which nobody is served.
+type sweep struct {
+	at            int   // where the next part begins
+	input, output int64 // bytes, the most of a session so far
+	buffered      int64 // bytes of all so far
+}
+
+const (
+	sweepSessions = 1000 // looked at in a tick at least
+	sweepTicks    = 10   // after which all have been
+)
+
+// CheckSessions looks at sessions of the loop for what has no event of its own: idle clients, those that do not log in, and outputs that have been over
+// the soft limit for too long.
+func (l *Manager) CheckSessions() {
+	now, w, n := l.ev.Now(), &l.sweep, &l.usage.Count
+	idleAfter := l.view.Settings.Timeout.Milliseconds()
+	w.at = l.ev.EachOf(w.at, max(sweepSessions, l.ev.Conns()/sweepTicks), func(c *netloop.Conn) {
+		s, ok := c.User.(*Session)
+		if !ok || s.closed {
+			return
+		}
+		in, out := s.held(), s.c.Backlog()
+		w.input, w.output = max(w.input, int64(in)), max(w.output, int64(out))
+		w.buffered += int64(in + out + s.multi.bytes())
+		idle := now - s.idleSince(now)
+		switch {
+		case idleAfter > 0 && idle > idleAfter && s.park == notParked && s.places.empty() && s.gates == 0 && !s.subscribed() && !s.monitors():
+			s.tell(&l.node.idle, slog.LevelInfo, "closing an idle client", slog.Int64("idle_sec", idle/1000))
+			c.Close(errIdle)
+		case s.login != nil && now-s.login.since > LoginWithin.Milliseconds() && l.view.Settings.RequirePass != "":
+			s.turnAway(errNoLogin)
+		default:
+			s.checkOutput()
+		}
+	})
+	if w.at == 0 {
+		n[stats.MaxInput], n[stats.MaxOutput], n[stats.ClientBytes] = w.input, w.output, w.buffered
+		*w = sweep{}
+	}
+	stalled := l.stalled
+	l.stalled = l.stalled[:0]
+	for _, b := range stalled {
+		if b.readOn(); b.paused && !b.closed {
+			l.stalled = append(l.stalled, b)
+		}
+	}
+	clear(stalled[len(l.stalled):])
+}
+
+// LimitSessions gives the clients that are connected the limits of new ones.
+func (l *Manager) LimitSessions() { l.eachSession((*Session).setLimits) }
+
+func (l *Manager) eachSession(fn func(*Session)) {
+	l.ev.Each(func(c *netloop.Conn) {
+		if s, ok := c.User.(*Session); ok && !s.closed {
+			fn(s)
+		}
+	})
+}
+
+// checkOutput closes a client that leaves more replies unread than it may.
+func (s *Session) checkOutput() {
+	if set := s.l.view.Settings; s.listens != nil || set.OutputHard|set.OutputSoft != 0 || s.softSince != 0 {
+		s.hasRoomFor(0)
+	}
+}
+
+func (s *Session) cutOff(bytes int) {
+	if s.c.Closed() {
+		return
+	}
+	s.tell(&s.l.node.unread, slog.LevelWarn, "closing a client that does not read: output buffer over its limit", slog.Int("bytes", bytes))
+	s.c.Close(errOutputFull)
+}
+
+// SetAlarm has the loop wake up for what comes next at a time of its own.
+func (l *Manager) SetAlarm() {
+	at := l.req.Waits.NextAlarm()
+	if len(l.lobby.queue) > 0 && (at == 0 || l.lobby.next < at) {
+		at = l.lobby.next
+	}
+	l.ev.WakeAt(at)
+}
+
+// Parked is how many sessions have a command that cannot run yet.
+func (l *Manager) Parked() int { return len(l.parked) }
+
+// HasReady reports whether sessions can go on.
+func (l *Manager) HasReady() bool { return len(l.ready) > 0 }

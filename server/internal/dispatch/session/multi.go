@@ -1,0 +1,309 @@
+package session
+
+import (
+	"errors"
+	"log/slog"
+
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// Transactions of a client.
+//
+// After MULTI the session only queues commands, and refuses what cannot run in a transaction. EXEC makes one request of them, which goes to the owner of the keys like any
+// other command: see server/internal/command/transaction.go. What is about the session or this node and has no keys, such as PING, SELECT or CONFIG, is not in that request. The session
+// runs it once the reply has come, and puts both together: see mixed.go.
+
+// transacting is a session's part in transactions.
+type transacting struct {
+	multi *multi // what MULTI or WATCH have begun; nil mostly
+}
+
+// multi is a transaction that has not been sent yet.
+type multi struct {
+	begun      bool    // MULTI has come
+	broken     bool    // a command was refused, so that EXEC does nothing
+	mayWrite   bool    // a command that is no script may write
+	pauses     bool    // a command is CLIENT PAUSE
+	subscribes bool    // a command is SUBSCRIBE or PSUBSCRIBE
+	shown      bool    // monitors have seen its commands
+	exec       [4]byte // the name of EXEC as the client has written it, for monitors
+	db, proto  uint8
+	queue      command.Queue
+	apart      []apartCommand // in their order
+	apartSize  int            // bytes of them
+	watched    []watchedKey
+	names      map[string]struct{} // of the watched keys, each behind its database
+	nameBytes  int
+	loaded     map[string][]byte // the texts of scripts that it loads and has not called yet, by their sums
+}
+
+// maxSpareMulti is how many a loop keeps for later transactions.
+const maxSpareMulti = 64
+
+// inMulti reports whether commands are queued.
+func (s *Session) inMulti() bool { return s.multi != nil && s.multi.begun }
+
+// hasWork reports whether EXEC would do anything.
+func (m *multi) hasWork() bool { return !m.broken && (!m.queue.Empty() || len(m.apart) > 0) }
+
+// transaction answers the session's transaction, which it begins if there is none.
+func (s *Session) transaction() *multi {
+	if s.multi == nil {
+		s.multi = s.l.newMulti()
+	}
+	return s.multi
+}
+
+// newMulti is an empty transaction, which goes to recycle in the end.
+func (l *Manager) newMulti() (m *multi) {
+	n := len(l.spareMulti)
+	if n == 0 {
+		return new(multi)
+	}
+	m, l.spareMulti = l.spareMulti[n-1], l.spareMulti[:n-1]
+	return m
+}
+
+// endMulti ends the transaction, and the watching of keys.
+func (s *Session) endMulti() {
+	if s.multi != nil {
+		s.l.recycle(s.multi)
+		s.multi = nil
+	}
+}
+
+func (l *Manager) recycle(m *multi) {
+	m.queue.Reset()
+	*m = multi{queue: m.queue}
+	if len(l.spareMulti) < maxSpareMulti {
+		l.spareMulti = append(l.spareMulti, m)
+	}
+}
+
+// bytes is about how much memory a transaction takes.
+func (m *multi) bytes() int {
+	if m == nil {
+		return 0
+	}
+	return m.queue.Bytes() + m.apartSize + 2*m.nameBytes + len(m.watched)*watchedBytes
+}
+
+// Errors of commands in a transaction that Redis has not, or has no constant for here.
+const (
+	errNotInMulti   = "ERR Command not allowed inside a transaction"
+	errMultiTooLong = "ERR the transaction has too many arguments"
+)
+
+// enqueue keeps a command of a transaction for EXEC.
+func (s *Session) enqueue(row *command.Row, args [][]byte, raw []byte) {
+	m := s.multi
+	m.mayWrite = m.mayWrite || row.MayWrite() && !row.RunsScript()
+	switch {
+	case row.Has(command.NoMulti):
+		s.reject(row, errNotInMulti)
+		return
+	case row.Has(command.DenyOOM) && s.l.view.Settings.MaxMemory > 0 && s.lacksMemory(row, args):
+		s.reject(row, resp.ErrOOM)
+		return
+	case m.broken: // it will not run
+	case m.queue.Args()+len(args) > request.BusLimits.Args:
+		s.reject(row, errMultiTooLong)
+		return
+	case row.Name == "ssubscribe":
+		m.setAnswered([]byte(errShardInMulti))
+	case row.Queueable() || row.Route == command.Everywhere:
+		row, raw = m.withSource(s.l.node.Table, row, args, raw)
+		m.queue.Add(row, raw, len(args), m.db, m.proto)
+	default:
+		m.noteLoad(row, args)
+		m.setApart(row, args, raw)
+	}
+	s.answerQueued()
+}
+
+// answerQueued answers a command that the transaction has got, unless that takes too much memory now.
+func (s *Session) answerQueued() {
+	if s.multi.bytes()+s.rd.Buffered() > min(s.l.view.Settings.QueryBuffer, request.BusLimits.Buffer) {
+		s.overfull()
+		return
+	}
+	s.answer(queuedReply)
+}
+
+// overfull closes the connection of a client whose transaction takes too much memory, as Redis does.
+func (s *Session) overfull() {
+	s.tell(&s.l.node.broken, slog.LevelWarn, "closing a client: its transaction is longer than client-query-buffer-limit", slog.Int("bytes", s.multi.bytes()))
+	s.c.Close(errLongMulti)
+}
+
+// lacksMemory reports whether a command would be refused if it ran now, since this node has its key and no memory.
+func (s *Session) lacksMemory(row *command.Row, args [][]byte) bool {
+	pos, err := row.KeyPositions(args, s.l.pos[:0])
+	return err == nil && len(pos) > 0 && s.l.view.Local(ring.SlotOf(args[pos[0]])) && s.l.own.Ctx.LacksMemory()
+}
+
+var errLongMulti = errors.New("server: the client's transaction is too long")
+
+var unwatchCall = []byte("*1\r\n$7\r\nunwatch\r\n")
+
+var queuedReply, okReply, emptyReply = []byte("+QUEUED\r\n"), []byte("+OK\r\n"), []byte("*0\r\n")
+
+// answer gives a reply that this node knows.
+func (s *Session) answer(reply []byte) {
+	b := s.begin()
+	s.end(append(b, reply...), len(b))
+}
+
+// transact runs a command that is about the transaction. It reports false for others, and then has done nothing.
+func (s *Session) transact(row *command.Row, args [][]byte) (why parkReason, done bool) {
+	switch row.Name {
+	case "quit":
+		return notParked, false
+	case "reset": // it cannot do this itself: the owners are told by commands, and one would run inside the other
+		s.unwatch()
+		s.endMulti()
+		return notParked, false
+	case "monitor":
+		return s.monitor(row), true
+	case "multi":
+		if s.inMulti() {
+			s.fail(row, resp.ErrNestedMulti)
+			return notParked, true
+		}
+		m := s.transaction()
+		m.begun, m.db, m.proto = true, s.db, s.proto
+		for i := range m.watched {
+			m.queue.Watch(m.watched[i].key, m.watched[i].mark, m.watched[i].db)
+		}
+		s.count(row, okReply)
+	case "discard":
+		if !s.inMulti() {
+			s.fail(row, resp.ErrDiscardMulti)
+			return notParked, true
+		}
+		s.unwatch()
+		s.endMulti()
+		s.count(row, okReply)
+	case "unwatch":
+		if s.inMulti() { // EXEC has ended the watching by the time it would run
+			s.multi.setAnswered(okReply).raw = unwatchCall
+			s.answerQueued()
+			return notParked, true
+		}
+		s.unwatch()
+		s.count(row, okReply)
+	case "watch":
+		if s.inMulti() {
+			s.fail(row, resp.ErrWatchInMulti)
+			return notParked, true
+		}
+		if len(s.apart) > 0 && !s.places.empty() {
+			return parkDrain, true
+		}
+		return s.watch(args), true
+	case "exec":
+		if s.multi != nil {
+			copy(s.multi.exec[:], args[0])
+		}
+		return s.execute(row), true
+	}
+	return notParked, true
+}
+
+// count answers a command that only changes the session.
+func (s *Session) count(row *command.Row, reply []byte) {
+	s.counted(row)
+	s.answer(reply)
+}
+
+// counted counts such a command. It takes no time that is worth a reading of the clock.
+func (s *Session) counted(row *command.Row) {
+	s.l.usage.Commands.Begin(row)
+	if s.l.usage.Commands.Time(row, 0); s.l.node.Slow.Wants(0) {
+		s.l.own.Slow(row, [][]byte{[]byte(row.Name)}, 0, s.Current())
+	}
+}
+
+// fail is count for an error.
+func (s *Session) fail(row *command.Row, text string) {
+	s.counted(row)
+	b := s.begin()
+	w := resp.Writer{B: b, Proto: int(s.proto)}
+	w.Error(text)
+	s.l.usage.Commands.End(row, w.B[len(b):])
+	s.end(w.B, len(b))
+}
+
+// execute is EXEC.
+func (s *Session) execute(row *command.Row) parkReason {
+	m := s.multi
+	mixed := m != nil && (len(m.apart) > 0 || m.queue.Wide() || s.l.monitored())
+	switch {
+	case !s.inMulti():
+		s.fail(row, resp.ErrExecNoMulti)
+		return notParked
+	case m.broken:
+		s.unwatch()
+		s.endMulti()
+		s.fail(row, resp.ErrExecAbort)
+		return notParked
+	case !m.hasWork():
+		s.endMulti()
+		s.count(row, emptyReply)
+		return notParked
+	case !s.places.empty() && (s.routed != s.l.view.Map.Epoch || mixed || m.queue.Publishes()):
+		return parkDrain
+	case mixed:
+		return s.executeMixed()
+	}
+	r := s.transactionRequest(m)
+	roams := s.l.roams(r.Row, r.Args)
+	if roams && !s.places.allRun() || len(s.apart) > 0 && s.overtakes(r.Row, r.Args) {
+		return parkDrain
+	}
+	r.To, r.Tag, r.Leads = s, s.Owe(), true
+	why := s.dispatched(s.l.router.Dispatch(&r))
+	if why == notParked {
+		if roams {
+			s.roamed(&r)
+		} else if r.Alone {
+			s.goesOn(&r)
+		}
+		s.endMulti()
+	}
+	return why
+}
+
+// transactionRequest is what the owner of the keys does.
+func (s *Session) transactionRequest(m *multi) request.Request {
+	raw := m.queue.Request()
+	args, _ := s.l.req.Parse(raw)
+	return request.Request{Row: s.l.req.Lookup(args), Args: args, Raw: raw, DB: s.db, Proto: s.proto, NoTouch: s.flags&flagNoTouch != 0, HeldAt: s.heldSince()}
+}
+
+// wanted is the request that a command of the session stands for: EXEC for the whole transaction.
+func (s *Session) wanted(raw []byte) []byte {
+	if s.inMulti() && !s.multi.queue.Empty() {
+		return s.multi.queue.Request()
+	}
+	return raw
+}
+
+// dispatched answers why a request that has the last place cannot run yet, and takes the place back then.
+func (s *Session) dispatched(v request.Verdict) parkReason {
+	switch v {
+	case request.MustHold:
+		s.disown()
+		return parkHold
+	case request.LinkFull:
+		s.disown()
+		return parkWait
+	case request.MustDrain:
+		s.disown()
+		return parkDrain
+	}
+	return notParked
+}

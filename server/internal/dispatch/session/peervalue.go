@@ -1,0 +1,66 @@
+package session
+
+import (
+	"bytes"
+
+	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/server/internal/dispatch/executor"
+	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/storage/replicator"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// arrival is a request of another node whose long value goes straight to its place, as that of a client does: see longvalue.go.
+type arrival struct {
+	b    *Peer
+	h    bus.Header
+	id   []byte // what stands in front of the request
+	rd   resp.Reader
+	long *executor.Bringing
+}
+
+// receive looks whether a long frame has a value for a key of this node, and makes a place for it. Otherwise it returns nil.
+func (b *Peer) receive(h bus.Header, begun []byte) bus.Sink {
+	_, raw, ok := request.CutID(&h, begun)
+	if !ok || h.Type != bus.FrameRequest || h.Flags&(bus.FlagPart|bus.FlagSlots) != 0 || h.Bytes < replicator.LendFrom {
+		return nil
+	}
+	a := &arrival{b: b, h: h, id: bytes.Clone(begun[:len(begun)-len(raw)])}
+	a.rd.SetLimits(request.BusLimits)
+	a.rd.Feed(raw)
+	if _, whole, err := a.rd.Next(); !whole && err == nil {
+		a.rd.Keep()
+		if row, slot := b.l.longWrite(&a.rd); row != nil {
+			a.long = b.l.place(&a.rd, row, slot, h.Hops)
+		}
+	}
+	if a.long == nil {
+		a.rd.Release()
+		return nil
+	}
+	return a
+}
+
+// Add implements bus.Sink.
+func (a *arrival) Add(p []byte, last bool) error {
+	a.rd.Feed(a.long.Add(p))
+	if !last {
+		a.rd.Keep()
+		return nil
+	}
+	err := bus.ErrFrame
+	if cmd, ok, _ := a.rd.Next(); ok && a.rd.Buffered() == 0 {
+		err = a.b.run(&a.h, append(a.id, cmd.Raw...), a.long)
+	}
+	if err != nil {
+		a.long.Discard()
+	}
+	a.rd.Release()
+	return err
+}
+
+// Drop implements bus.Sink.
+func (a *arrival) Drop() {
+	a.long.Discard()
+	a.rd.Release()
+}

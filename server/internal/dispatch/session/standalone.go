@@ -1,0 +1,19 @@
+package session
+
+import "github.com/ringcache/ringcache/server/internal/command"
+
+// Standalone reports whether the client sees a single server: see server/internal/command/standalone.go.
+func (s *Session) Standalone() bool { return s.l.view.Settings.Standalone && !s.OfShard() }
+
+var clusterDisabledReply = []byte("-" + command.ErrClusterDisabled + "\r\n")
+
+// refuseCluster answers a command that a standalone server does not run. As in Redis, this does not abort a
+// transaction: the error is an element of the reply to EXEC.
+func (s *Session) refuseCluster(row *command.Row) {
+	if !s.inMulti() {
+		s.fail(row, command.ErrClusterDisabled)
+		return
+	}
+	s.multi.setAnswered(clusterDisabledReply)
+	s.answerQueued()
+}

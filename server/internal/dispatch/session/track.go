@@ -1,0 +1,331 @@
+package session
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
+	"github.com/ringcache/ringcache/server/internal/push/tracking"
+	"github.com/ringcache/ringcache/server/internal/storage/replicator"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// A client with CLIENT TRACKING on.
+//
+// The owner must have the mark of a key before it runs the read. Requests for one slot keep their order, so as a rule the mark is sent just ahead of the read, and nobody waits
+// for it. Only a transaction over several nodes takes another way. It waits until its marks are answered.
+//
+// A command sends its marks once, however often it is parked. If a mark has ended by the time the command leaves, the client is told to forget the key behind the reply.
+
+// tracker is a session's part in CLIENT TRACKING.
+type tracker struct {
+	client *tracking.Client // nil while it is off
+	trying bool             // tryTracked has called try
+
+	// Of the command that is tried, or of the whole transaction.
+	reads, writes []usedKey
+	slots         []uint16        // of all keys
+	marked        int             // how many of the reads have been seen to
+	marks         []*tracking.Key // that may not have been answered
+}
+
+// markers is a loop's part in sending marks.
+type markers struct {
+	awaitsMarks bool     // a session is parked until marks are answered
+	markRaw     []byte   // scratch
+	markArgs    [][]byte // scratch
+}
+
+type usedKey struct {
+	name string
+	slot uint16
+}
+
+// maxKeptKeys is for how many keys a tracker keeps memory.
+const maxKeptKeys = 64
+
+var errOldTracking = errors.New("ERR tracking is possible when all nodes have this version")
+
+// Tracker implements command.TrackingConn.
+func (s *Session) Tracker() *tracking.Client {
+	if s.listens == nil {
+		return nil
+	}
+	return s.listens.client
+}
+
+// tracks reports whether CLIENT TRACKING is on.
+func (s *Session) tracks() bool { return s.listens != nil && s.listens.client != nil }
+
+// Track implements command.TrackingConn.
+func (s *Session) Track(m *tracking.Mode) (err error) {
+	switch {
+	case m == nil || s.closed:
+		s.stopTracking()
+		return nil
+	case !s.l.news.Node().Possible():
+		return errOldTracking
+	}
+	t := &s.listener().tracker
+	if t.client, err = s.l.tracking.On(s, t.client, *m); err == nil && s.inMulti() {
+		c := t.client // the reads of this transaction have run already, and those behind it do not wait until all nodes know
+		s.l.tracking.WhenKnown(func() { s.l.tracking.Forget(c) })
+	}
+	return err
+}
+
+// Track implements command.TrackingConn. It returns when all nodes know of it.
+func (f *farConn) Track(m *tracking.Mode) error {
+	done := make(chan error, 1)
+	f.post(func() {
+		err := f.s.Track(m)
+		f.s.l.tracking.WhenKnown(func() { done <- err })
+	})
+	select {
+	case err := <-done:
+		return err
+	case <-f.s.l.node.Context.Done():
+		return errors.New(resp.ErrInternal)
+	}
+}
+
+// Tracker is never called: the commands that need it run on the loop.
+func (f *farConn) Tracker() *tracking.Client { return nil }
+
+// runTracking runs CLIENT TRACKING. Its reply, and the next command, wait until all nodes know of it.
+func (s *Session) runTracking(row *command.Row, args [][]byte) parkReason {
+	if !s.l.news.Node().Possible() && !s.l.view.Leased { // it does not know yet which versions the others have
+		s.l.router.ForNow()
+		return parkHold
+	}
+	tag := s.Owe()
+	s.runHere(row, args)
+	s.l.tracking.WhenKnown(func() { s.Complete(tag, nil) })
+	s.barrier = !s.Given(tag+1) && !s.places.at(tag).done
+	return notParked
+}
+
+// stopTracking ends CLIENT TRACKING without a word.
+func (s *Session) stopTracking() {
+	if s.tracks() {
+		s.l.tracking.Off(s.listens.client)
+		s.listens.tracker = tracker{}
+	}
+}
+
+// endTracking is stopTracking for a client that has gone. Others cannot redirect to it any more.
+func (s *Session) endTracking() {
+	s.stopTracking()
+	s.l.tracking.Closed(s.id)
+}
+
+// Aim makes the client of an id the target of a client of some node. It reports false if this loop has no such client.
+func (l *Manager) Aim(id uint64, from ring.NodeID) (found bool) {
+	l.eachSession(func(s *Session) {
+		if s.id == id {
+			found = true
+			l.tracking.Aim(s, from)
+		}
+	})
+	return found
+}
+
+// Subscribes implements tracking.Conn.
+func (s *Session) Subscribes() bool { return s.subscribed() }
+
+// PushAhead implements tracking.Conn.
+func (s *Session) PushAhead(p []byte) {
+	if !s.c.Closed() && !s.ending && s.hasRoomFor(len(p)) {
+		s.l.usage.Count[stats.BytesOut] += int64(len(p))
+		s.write(p, nil)
+		s.c.Dirty()
+	}
+}
+
+// takesPlace reports whether the reply to a short command for a slot has to wait in a place if it waits for replicas. In the output it would hold up invalidations.
+func (s *Session) takesPlace(key, raw []byte) bool {
+	return len(raw) < replicator.LendFrom && s.l.view.Copied(ring.SlotOf(key))
+}
+
+// Owed implements tracking.Conn.
+func (s *Session) Owed(waiting bool) uint32 {
+	if !waiting && !s.places.empty() && s.barrier && s.park == notParked && s.row != nil && s.row.Flags&(command.Blocking|command.Awaits) != 0 {
+		return s.places.tail - 1
+	}
+	return s.places.tail
+}
+
+// Next implements tracking.Conn.
+func (s *Session) Next() uint32 { return s.places.head }
+
+// Given implements tracking.Conn. Positions may have begun anew, so it looks whether the last one is among those that are owed.
+func (s *Session) Given(end uint32) bool {
+	return end-1-s.places.head >= uint32(s.places.len()) //nolint:gosec // a count
+}
+
+// tryTracked is try for a client that tracks.
+func (s *Session) tryTracked(args [][]byte, raw []byte) parkReason {
+	t, row := &s.listens.tracker, s.l.node.Table.Lookup(args)
+	if row != nil && !row.ArityOK(len(args)) {
+		row = nil
+	}
+	if s.park == notParked {
+		s.noteKeys(row, args)
+	}
+	runs := row != nil && (!s.inMulti() || row.Name == "exec")
+	if runs && len(t.reads) > 0 {
+		if why := s.markKeys(row); why != notParked {
+			s.row = row
+			return why
+		}
+		if s.park != notParked { // its arguments are in a reader that others use as well
+			args, _ = s.l.req.Parse(raw)
+		}
+	}
+	// Other clients' commands may run before this one if some are left over. They must not pass for its writes.
+	signs := runs && t.client.NoLoop && (row.Has(command.Write) || row.RunsScript() || s.inMulti()) && len(t.slots) > 0 && !s.l.own.HasMore()
+	from := s.l.links.NextNumber()
+	if signs {
+		s.l.own.Ctx.Request = command.OfClient(s.id)
+	}
+	t.trying = true
+	why := s.try(args, raw)
+	t.trying, s.l.own.Ctx.Request = false, command.RequestID{}
+	if !runs || why != notParked || t.client == nil {
+		return why
+	}
+	if signs {
+		t.client.Wrote(from, s.l.links.NextNumber())
+	}
+	s.sentKeys(row)
+	return why
+}
+
+// noteKeys notes the keys of a command that is tried for the first time. The row is nil if it will be refused.
+func (s *Session) noteKeys(row *command.Row, args [][]byte) {
+	t := &s.listens.tracker
+	if t.client.Awaits(nil); !s.inMulti() {
+		t.forgetKeys()
+		if s.row == nil || s.row.Parent() == nil || s.row.Parent().Name != "client" { // the command before
+			t.client.Caching = false
+		}
+	}
+	if row == nil {
+		return
+	}
+	if s.inMulti() && t.client.OptIn && row.FullName() == "client|caching" { // it will run after the reads
+		t.client.Caching = true
+	}
+	if row.Route != command.ByKey || s.inMulti() && s.multi.broken {
+		return
+	}
+	s.l.pos, _ = row.KeyPositions(args, s.l.pos[:0]) // if they are wrong, the run says so
+	reads := (row.Has(command.ReadOnly) || row.RunsScript()) && t.client.Keeps()
+	writes := row.Has(command.Write) && !row.Reads(args) && !row.RunsScript() && !row.Has(command.Blocking) && !t.client.NoLoop && !t.client.Bcast && t.client.Redirect == 0
+	for n, i := range s.l.pos {
+		slot := ring.SlotOf(args[i])
+		if t.slots = append(t.slots, slot); reads {
+			t.reads = append(t.reads, usedKey{string(args[i]), slot})
+		} else if writes && (n == 0 || row.Split != command.NoSplit) && len(args[i]) <= tracking.MaxKey && !s.l.view.Local(slot) {
+			t.writes = append(t.writes, usedKey{string(args[i]), slot})
+		}
+	}
+}
+
+func (t *tracker) forgetKeys() {
+	if cap(t.slots) > maxKeptKeys {
+		t.reads, t.writes, t.slots, t.marks = nil, nil, nil, nil
+	}
+	clear(t.reads)
+	clear(t.writes)
+	clear(t.marks)
+	t.reads, t.writes, t.slots, t.marks, t.marked = t.reads[:0], t.writes[:0], t.slots[:0], t.marks[:0], 0
+}
+
+// markKeys sends the marks that the reads of a command need. It answers why the command cannot run yet.
+func (s *Session) markKeys(row *command.Row) parkReason {
+	l, t := s.l, &s.listens.tracker
+	for ; t.marked < len(t.reads); t.marked++ {
+		key := t.reads[t.marked]
+		k := l.tracking.Read(t.client, key.name, key.slot)
+		if k == nil {
+			continue
+		}
+		if by := l.tracking.NeedsMark(t.client, k); by != nil {
+			r := request.Request{Proto: 2, DB: s.db, To: &marking{l, k}}
+			l.markRaw, l.markArgs = command.TrackRequest(l.markRaw[:0], l.markArgs[:0], key.name, by)
+			r.Row, r.Raw, r.Args = l.req.Lookup(l.markArgs), l.markRaw, l.markArgs
+			switch l.router.Dispatch(&r) {
+			case request.Finished:
+				k.Marking(t.client)
+			case request.LinkFull:
+				return parkWait
+			default:
+				return parkHold
+			}
+		}
+		if !k.Marked() {
+			t.marks = append(t.marks, k)
+		}
+	}
+	if t.marks = slices.DeleteFunc(t.marks, (*tracking.Key).Marked); len(t.marks) > 0 && s.mayPassMarks(row) {
+		l.awaitsMarks = true
+		return parkDrain
+	}
+	return notParked
+}
+
+// mayPassMarks reports whether a command may take another way than the marks of its keys.
+func (s *Session) mayPassMarks(row *command.Row) bool {
+	slots, of := s.listens.slots, &s.l.view.Map.Slots
+	elsewhere := func(slot uint16) bool { return of[slot].Primary != of[slots[0]].Primary }
+	if s.inMulti() && (s.multi.queue.Wide() || slices.ContainsFunc(s.multi.watched, func(w watchedKey) bool { return elsewhere(ring.SlotOf(w.key)) })) {
+		return true
+	}
+	return row.Split == command.NoSplit && slices.ContainsFunc(slots, elsewhere)
+}
+
+// sentKeys follows a command that has been answered, or is on its way.
+func (s *Session) sentKeys(row *command.Row) {
+	l, t := s.l, &s.listens.tracker
+	if row.Has(command.Blocking) && !s.places.empty() {
+		names := make([]string, len(t.reads))
+		for i, key := range t.reads {
+			names[i] = key.name
+		}
+		t.client.Awaits(names)
+	}
+	for _, key := range t.reads {
+		l.tracking.Sent(t.client, key.name, key.slot, l.view.Leased)
+	}
+	for _, key := range t.writes {
+		l.tracking.Writes(t.client, key.name, key.slot)
+	}
+	t.forgetKeys()
+}
+
+// marking takes the answer to a mark. Other clients may rely on that mark, so it goes on if the one that has sent it leaves.
+type marking struct {
+	l   *Manager
+	key *tracking.Key
+}
+
+// Complete implements request.Taker.
+func (m *marking) Complete(_ uint32, reply []byte) {
+	m.l.tracking.Answered(m.key, !resp.IsError(reply))
+	if m.l.awaitsMarks {
+		m.l.awaitsMarks, m.l.req.Wake = false, true
+	}
+}
+
+// Gone implements request.Taker.
+func (m *marking) Gone() bool { return false }
+
+// By implements request.Taker.
+func (m *marking) By(tag uint32) request.ID { return request.ID{To: m, Tag: tag} }
+
+// Shares implements request.Taker.
+func (m *marking) Shares() bool { return false }

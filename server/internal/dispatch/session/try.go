@@ -1,0 +1,226 @@
+package session
+
+import (
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/dispatch/proxy"
+	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
+	"github.com/ringcache/ringcache/server/internal/storage/replicator"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// try runs one command of the session: here, at its owner, or over several. It answers why the command cannot run yet, or
+// notParked once its reply is written or owed.
+func (s *Session) try(args [][]byte, raw []byte) parkReason {
+	if s.tracks() && !s.listens.trying {
+		return s.tryTracked(args, raw)
+	}
+	l := s.l
+	row, before := l.node.Table.Lookup(args), s.row
+	s.row = row
+	if row == nil || !row.ArityOK(len(args)) {
+		s.unknown(row, args)
+		return notParked
+	}
+	if !s.authed && !row.Has(command.NoAuth) && !s.letIn() {
+		s.reject(row, resp.ErrNoAuth)
+		return notParked
+	}
+	if s.fence != 0 && s.fenced(row) {
+		return parkWait
+	}
+	if l.pause != command.NoPause {
+		if why := s.pauses(row, args); why != notParked {
+			return why
+		}
+	}
+	switch {
+	case row.Has(command.ReadOnly):
+		l.usage.Count[stats.Reads]++
+	case row.Has(command.Write):
+		l.usage.Count[stats.Writes]++
+	case row.Has(command.Guarded) && !s.mayDebug():
+		s.reject(row, ErrDebug)
+		return notParked
+	case row.Has(command.ClusterOnly) && s.Standalone():
+		s.refuseCluster(row)
+		return notParked
+	}
+	if s.listens != nil || row.Has(command.PubSub) {
+		if why, done := s.listen(row, args, raw); done {
+			return why
+		}
+	}
+	if s.inMulti() && !row.Has(command.Unqueued) {
+		s.enqueue(row, args, raw)
+		return notParked
+	}
+	if !request.SeesKeys(row) && !row.IsSlow(args) {
+		if row.Has(command.Awaits) && !s.places.empty() {
+			return parkDrain
+		}
+		if row.Has(command.Unqueued) {
+			if why, done := s.transact(row, args); done {
+				return why
+			}
+		}
+		if row.Name == "tracking" {
+			return s.runTracking(row, args)
+		}
+		s.runHere(row, args)
+		return notParked
+	}
+	if !s.places.empty() && s.routed != l.view.Map.Epoch {
+		return parkDrain // the outstanding requests went by another map
+	}
+	roams := l.roams(row, args)
+	if roams && !s.places.allRun() || len(s.apart) > 0 && s.overtakes(row, args) {
+		return parkDrain
+	}
+	if s.flags&flagReadOnly != 0 && s.multi == nil && !s.tracks() && readsHere(row, args) && s.tryCopies(row, args) {
+		return notParked
+	}
+	if row.OneKey() && row.Route == command.ByKey && (!s.tracks() || !s.takesPlace(args[row.FirstKey], raw)) {
+		return s.tryOneKey(row, args, raw)
+	}
+	alone := row.Route != command.ByKey && row.SlotArg == nil || row.Split == command.SplitGet && len(args) > row.FirstKey+1 || row.IsSlow(args)
+	if alone && !s.places.empty() {
+		return parkDrain
+	}
+	if alone {
+		s.opens(before, args)
+	}
+	r := request.Request{Row: row, Args: args, Raw: raw, DB: s.db, Proto: s.proto, NoTouch: s.flags&flagNoTouch != 0, To: s, Tag: s.Owe(), HeldAt: s.heldSince(), Leads: true}
+	s.barrier = alone
+	stores := row.Has(command.Stores) && !row.Reads(args)
+	if why := s.dispatched(l.router.Dispatch(&r)); why != notParked {
+		return why
+	}
+	s.barrier = (s.barrier || r.Alone) && !s.places.empty() || r.Sent && stores // see besideLevel in server/internal/dispatch/executor/beside.go
+	if roams {
+		s.roamed(&r)
+	}
+	if row.Has(command.Blocking) {
+		s.waitFor(r.Tag)
+	}
+	return notParked
+}
+
+// maxBehindWait is how many bytes a session takes from a client whose command waits, so that it sees the client's end behind them.
+const maxBehindWait = 64 << 10
+
+// waitFor has the session run nothing more until a command is answered that waits, or may.
+func (s *Session) waitFor(tag uint32) {
+	if s.l.req.Waits.Get(request.ID{To: s, Tag: tag}) == nil {
+		return
+	}
+	s.barrier, s.waitTag = true, tag
+	if s.eof || s.shut {
+		s.leaveWaiting() // as Redis, which reads the end then
+	} else if s.rd.Buffered() < maxBehindWait {
+		s.c.Resume() // else the end of the client would not be seen
+	}
+}
+
+// waits reports whether the session waits for a command that blocks.
+func (s *Session) waits() bool {
+	return s.barrier && s.l.req.Waits.Get(request.ID{To: s, Tag: s.waitTag}) != nil
+}
+
+// disown takes back the place that owe gave last.
+func (s *Session) disown() {
+	s.places.tail--
+	s.barrier = false
+}
+
+// tryOneKey is the way of most requests: one key, one owner.
+func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte) parkReason {
+	l := s.l
+	slot := ring.SlotOf(args[row.FirstKey])
+	if row.Has(command.Write) {
+		s.wrote.add(slot)
+	}
+	if l.router.HeldBefore(slot, 0) {
+		return parkHold
+	}
+	if l.view.Local(slot) {
+		if l.router.Tight(row, len(raw)) {
+			return parkHold
+		}
+		lent := len(raw) >= replicator.LendFrom && row.Has(command.Write) && s.rd.Give(raw)
+		if lent && s.bring(row, args, raw, slot) {
+			return notParked
+		}
+		b := s.begin()
+		c := &l.own.Ctx
+		c.Args, c.DB, c.Slot, c.Conn, c.NoTouch = args, int(s.db), slot, s, s.flags&flagNoTouch != 0
+		c.Out.B, c.Out.Proto = b, int(s.proto)
+		if lent {
+			l.own.RunLent(row, raw)
+		} else {
+			l.own.Run(row, false, len(raw))
+		}
+		if c.HasLeft() {
+			s.end(c.Out.B, len(b))
+			if l.own.MustWait(row) {
+				l.router.ForNow()
+				return parkHold
+			}
+			l.own.FinishBeside(s, s.Owe(), nil)
+			return notParked
+		}
+		if l.view.Copied(slot) && l.own.NeedsAcks(slot) {
+			s.endHeld(c.Out.B, len(b))
+		} else {
+			s.end(c.Out.B, len(b))
+		}
+		return notParked
+	}
+	k := l.router.LinkTo(slot)
+	if k == nil {
+		return parkHold
+	}
+	if k.Full(len(raw)) {
+		return parkWait
+	}
+	r := request.Request{Row: row, Raw: raw, DB: s.db, Proto: s.proto, NoTouch: s.flags&flagNoTouch != 0, To: s, Tag: s.Owe()}
+	if row.Has(command.Write) {
+		s.places.writes(r.Tag, slot)
+	}
+	if len(raw) > proxy.ChunkBytes {
+		r.Kept = s.rd.Give(raw)
+	}
+	k.Send(&r, slot)
+	s.barrier = l.own.Brings(row, len(raw)) // what follows would overtake it there
+	return notParked
+}
+
+// bring has a write with a long argument run when that has been brought to its places, and the session wait for that.
+func (s *Session) bring(row *command.Row, args [][]byte, raw []byte, slot uint16) bool {
+	r := request.Request{Row: row, Args: args, Raw: raw, DB: s.db, Proto: s.proto, NoTouch: s.flags&flagNoTouch != 0, To: s, Tag: s.Owe(), Kept: true}
+	if !s.l.own.Bring(&r, slot) {
+		s.disown()
+		return false
+	}
+	s.barrier = true
+	return true
+}
+
+// runHere executes a command that the receiving node answers itself.
+func (s *Session) runHere(row *command.Row, args [][]byte) {
+	c := &s.l.own.Ctx
+	b := s.begin()
+	start, before := len(b), s.mode
+	c.Args, c.DB, c.Conn, c.NoTouch = args, int(s.db), s, s.flags&flagNoTouch != 0
+	c.Out.B, c.Out.Proto = b, int(s.proto)
+	s.l.own.Run(row, false, 0)
+	if a := c.Awaiting(); a != nil {
+		s.await(a)
+		return
+	}
+	s.give(c.Out.B, start, before != command.ReplyOn && s.mode != command.ReplyOn)
+	if s.ending {
+		s.finish()
+	}
+}

@@ -1,0 +1,151 @@
+package session
+
+import (
+	"bytes"
+
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// watchedKey is a key that the client watches, and the mark that its owner has given it.
+type watchedKey struct {
+	key  []byte
+	db   uint8
+	mark command.Mark
+}
+
+// watchedBytes is about how much memory a watched key takes beside its name.
+const watchedBytes = 128
+
+// watch is WATCH: the owners of the keys mark them. The client's next command waits for that.
+func (s *Session) watch(args [][]byte) parkReason {
+	if !s.places.empty() && s.routed != s.l.view.Map.Epoch {
+		return parkDrain
+	}
+	w := &watching{s: s, db: s.db}
+	for _, key := range args[1:] {
+		if !s.watches(key) {
+			w.keys = append(w.keys, bytes.Clone(key))
+		}
+	}
+	if len(w.keys) == 0 {
+		s.answer(okReply)
+		return notParked
+	}
+	if s.watchedKeys()+len(w.keys) > maxWatched {
+		s.fail(s.row, errWatchMany)
+		return notParked
+	}
+	raw := command.WatchRequest(nil, w.keys, false)
+	parsed, _ := s.l.req.Parse(raw)
+	r := request.Request{Row: s.l.req.Lookup(parsed), Args: parsed, Raw: raw, DB: s.db, Proto: 2, To: w, Tag: s.Owe()}
+	why := s.dispatched(s.l.router.Dispatch(&r))
+	s.barrier = why == notParked && !s.places.empty()
+	return why
+}
+
+// maxWatched is how many keys a client may watch. To mark one takes some microseconds, in which others wait.
+const maxWatched = 1 << 14
+
+const errWatchMany = "ERR too many keys are watched"
+
+func (s *Session) watchedKeys() int {
+	if s.multi == nil {
+		return 0
+	}
+	return len(s.multi.watched)
+}
+
+// watches reports whether the client watches a key.
+func (s *Session) watches(key []byte) bool {
+	if s.multi == nil {
+		return false
+	}
+	_, ok := s.multi.names[watchedName(s.db, key)]
+	return ok
+}
+
+func watchedName(db uint8, key []byte) string { return string(rune(db)) + string(key) }
+
+// watching takes the marks of the keys of one WATCH.
+type watching struct {
+	s    *Session
+	db   uint8
+	keys [][]byte
+}
+
+// Complete implements request.Taker.
+func (w *watching) Complete(tag uint32, reply []byte) {
+	if w.s.closed {
+		return
+	}
+	if resp.IsError(reply) {
+		w.s.Complete(tag, reply)
+		return
+	}
+	marks := command.ParseMarks(reply, len(w.keys))
+	if marks == nil {
+		request.Fail(w.s, tag, resp.ErrInternal)
+		return
+	}
+	m := w.s.transaction()
+	if m.names == nil {
+		m.names = map[string]struct{}{}
+	}
+	for i, mark := range marks {
+		m.watched = append(m.watched, watchedKey{w.keys[i], w.db, mark})
+		m.names[watchedName(w.db, w.keys[i])] = struct{}{}
+		m.nameBytes += len(w.keys[i])
+	}
+	w.s.Complete(tag, okReply)
+	if m.bytes() > w.s.l.view.Settings.QueryBuffer {
+		w.s.overfull()
+	}
+}
+
+// Gone implements request.Taker.
+func (w *watching) Gone() bool { return w.s.closed }
+
+// By implements request.Taker.
+func (w *watching) By(tag uint32) request.ID { return request.ID{To: w.s, Tag: tag} }
+
+// Shares implements request.Taker.
+func (w *watching) Shares() bool { return false }
+
+// unwatch forgets the watched keys, and tells their owners. Nobody waits for that: an owner that does not hear of it notes changes of the keys in vain.
+func (s *Session) unwatch() {
+	if s.multi == nil {
+		return
+	}
+	watched := s.multi.watched
+	s.multi.watched, s.multi.names, s.multi.nameBytes = nil, nil, 0
+	if !s.multi.begun {
+		s.endMulti()
+	}
+	for len(watched) > 0 {
+		var keys [][]byte
+		db := watched[0].db
+		for len(watched) > 0 && watched[0].db == db {
+			keys, watched = append(keys, watched[0].key), watched[1:]
+		}
+		raw := command.WatchRequest(nil, keys, true)
+		args, _ := s.l.req.Parse(raw)
+		s.l.router.Dispatch(&request.Request{Row: s.l.req.Lookup(args), Args: args, Raw: raw, DB: db, Proto: 2, To: nobody{}})
+	}
+}
+
+// nobody takes replies that do not matter.
+type nobody struct{}
+
+// Complete implements request.Taker.
+func (nobody) Complete(uint32, []byte) {}
+
+// Gone implements request.Taker.
+func (nobody) Gone() bool { return true }
+
+// By implements request.Taker.
+func (n nobody) By(tag uint32) request.ID { return request.ID{To: n, Tag: tag} }
+
+// Shares implements request.Taker.
+func (nobody) Shares() bool { return false }

@@ -1,0 +1,7 @@
+//go:build !linux || front_portable
+
+package netloop
+
+const portable = true
+
+func childMain() bool { return false }

@@ -1,0 +1,140 @@
+//go:build linux && !front_portable
+
+package netloop
+
+import (
+	"net/netip"
+	"os"
+	"sync/atomic"
+
+	"golang.org/x/sys/unix"
+)
+
+// Watched connections.
+//
+// Each loop reads its connections at its own pace, so a request can overtake one that arrived earlier on another
+// connection. For the few connections where that matters, every loop can find out whether they have input that their
+// handler has not got yet. Such input is either in the kernel, which an epoll set of the whole group tells, or is being
+// read, which its loop announces before it reads.
+//
+// Hosts are hashed to the bits of a mask. A batch costs one system call if the group has several loops and the
+// batch has input from a host with a watched connection, and none otherwise.
+
+// hostBits is the size of a mask of hosts.
+const hostBits = 64
+
+// hostBit hashes an address to a number below hostBits.
+func hostBit(addr netip.Addr) uint8 {
+	var sum uint8
+	for _, b := range addr.As16() {
+		sum = sum*31 + b
+	}
+	return sum % hostBits
+}
+
+// watchSet has the watched connections of a group.
+type watchSet struct {
+	epoll int // its events have the loop's index in Fd, and the host's bit in Pad
+	count [hostBits]atomic.Int32
+}
+
+func (w *watchSet) open() (err error) {
+	w.epoll, err = unix.EpollCreate1(unix.EPOLL_CLOEXEC)
+	return os.NewSyscallError("epoll_create1", err)
+}
+
+func (w *watchSet) close() { unix.Close(w.epoll) }
+
+// watching is a loop's part in the watchSet.
+type watching struct {
+	conns   int           // of this loop that are in the set
+	reading atomic.Uint64 // hosts whose watched connections this batch reads
+
+	behind []uint64 // by loop: hosts with undelivered input; empty until this batch has looked
+	events [16]unix.EpollEvent
+}
+
+// Watch makes a connection one that [Conn.Overtakes] looks at, or no longer.
+func (c *Conn) Watch(on bool) {
+	if c.sock.watched != on {
+		c.sock.watched = on
+		c.syncWatch(c.sock.interest)
+	}
+}
+
+// syncWatch keeps a watched connection in the set while its loop reads it. A paused one would be readable for long.
+func (c *Conn) syncWatch(events uint32) {
+	in := c.sock.watched && events&unix.EPOLLIN != 0 && !c.closed
+	if in == c.sock.inWatchSet {
+		return
+	}
+	set, op, more := &c.loop.group.watched, unix.EPOLL_CTL_DEL, -1
+	if in {
+		op, more = unix.EPOLL_CTL_ADD, 1
+	}
+	ev := unix.EpollEvent{Events: unix.EPOLLIN, Fd: int32(c.loop.Index), Pad: int32(c.sock.host)}
+	if err := unix.EpollCtl(set.epoll, op, int(c.sock.fd), &ev); err != nil && in {
+		c.Close(os.NewSyscallError("epoll_ctl", err))
+		return
+	}
+	c.sock.inWatchSet = in
+	c.loop.poll.watching.conns += more
+	set.count[c.sock.host].Add(int32(more))
+}
+
+// begin announces which watched connections a batch is about to read.
+func (w *watching) begin(l *Loop, events []unix.EpollEvent) {
+	if w.behind = w.behind[:0]; w.conns == 0 {
+		return
+	}
+	var hosts uint64
+	for i := range events {
+		if c := l.connOf(&events[i]); c != nil && c.sock.inWatchSet && readable(events[i].Events) {
+			hosts |= 1 << c.sock.host
+		}
+	}
+	w.reading.Store(hosts)
+}
+
+// end follows the delivery of a batch's input.
+func (w *watching) end() {
+	if w.reading.Load() != 0 {
+		w.reading.Store(0)
+	}
+}
+
+// look fills behind. It asks the kernel first: input that is gone from there has been announced by then.
+func (w *watching) look(g *Group) {
+	w.behind = append(w.behind, make([]uint64, len(g.loops))...)
+	ready := 0
+	if len(g.loops) > 1 {
+		ready = rawEpollWait(g.watched.epoll, w.events[:], 0)
+	}
+	for _, ev := range w.events[:ready] {
+		w.behind[ev.Fd] |= 1 << ev.Pad
+	}
+	for i, l := range g.loops {
+		if w.behind[i] |= l.poll.watching.reading.Load(); ready == len(w.events) {
+			w.behind[i] = ^uint64(0) // there may be more events
+		}
+	}
+}
+
+// MayOvertake reports whether a call of [Conn.Overtakes] can find anything. It costs an atomic load.
+func (c *Conn) MayOvertake() bool {
+	return c.loop.group.watched.count[c.sock.host].Load() > 0 && !c.sock.watched
+}
+
+// Overtakes calls fn with each loop that may not have delivered earlier input of a watched connection from the same
+// host. It is for Handler.Data. [Loop.PostAfterRead] waits for that input.
+func (c *Conn) Overtakes(fn func(*Loop)) {
+	w, g := &c.loop.poll.watching, c.loop.group
+	if len(w.behind) == 0 {
+		w.look(g)
+	}
+	for i, hosts := range w.behind {
+		if hosts>>c.sock.host&1 != 0 {
+			fn(g.loops[i])
+		}
+	}
+}

@@ -1,0 +1,44 @@
+//go:build linux && !front_portable && !race
+
+// The portable transport allocates for each write, and the race detector as it likes.
+
+package node
+
+import (
+	"runtime"
+	"testing"
+)
+
+// TestNoAllocationPerRequest: in a steady state a request allocates nothing on its way, local or proxied, with one key or several. What the nodes
+// allocate beside it, ten times a second, is the slack: less than one allocation for each of the rounds, however slow the machine.
+func TestNoAllocationPerRequest(t *testing.T) {
+	for _, test := range []struct {
+		name    string
+		nodes   int
+		request func(string) (string, string)
+	}{
+		{"local GET", 1, get},
+		{"local SET", 1, set},
+		{"proxied GET", 2, get},
+		{"proxied SET", 2, set},
+		{"local EXISTS", 1, exists},
+		{"local transaction", 1, transaction},
+		{"local PUBLISH", 1, publication},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			p := steady(t, test.nodes, benchDepth, test.request)
+			const rounds, slack = 2000, 1000 // 32,000 requests
+			var before, after runtime.MemStats
+			runtime.ReadMemStats(&before)
+			for range rounds {
+				p.round(t)
+			}
+			runtime.ReadMemStats(&after)
+			if n := after.Mallocs - before.Mallocs; n > slack {
+				t.Errorf("%d allocations in %d requests", n, rounds*p.n)
+			} else {
+				t.Logf("%d allocations in %d requests", n, rounds*p.n)
+			}
+		})
+	}
+}

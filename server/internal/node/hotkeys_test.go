@@ -1,0 +1,66 @@
+package node
+
+import (
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/server/internal/command"
+)
+
+// TestHotKeysOfCluster: under a load of a Zipf distribution that goes through all nodes, the nodes together name the keys that are truly
+// used most, and their rates are as true as they say.
+func TestHotKeysOfCluster(t *testing.T) {
+	testenv.SkipUnderRace(t, "what it measures has no more goroutines than other tests")
+	const nodes, top, pipeline, rounds, population = 3, 3, 64, 600, 10000
+	list := startNodes(t, nodes, 2)
+	clients := make([]*tclient, nodes)
+	for i := range clients {
+		clients[i] = list[i].client(t)
+	}
+	seed := testenv.Seed(t)
+	zipf := rand.NewZipf(rand.New(rand.NewPCG(seed, 2)), 1.3, 1, population)
+	truth := map[string]float64{}
+	began := time.Now()
+	for round := range rounds {
+		c := clients[round%nodes]
+		var raw []string
+		for range pipeline {
+			key := fmt.Sprint("key:", zipf.Uint64())
+			truth[key]++
+			raw = append(raw, cmd("GET "+key))
+		}
+		c.send(raw...)
+		for range pipeline {
+			c.reply()
+		}
+	}
+	var found []command.HotKey
+	for _, n := range list {
+		found = append(found, n.HotKeys(100)...)
+	}
+	slices.SortFunc(found, func(a, b command.HotKey) int { return int(b.OpsPerSec - a.OpsPerSec) })
+	seconds := time.Since(began).Seconds()
+	for i := range top {
+		key := fmt.Sprint("key:", i) // the distribution's order
+		at := slices.IndexFunc(found, func(k command.HotKey) bool { return string(k.Key) == key })
+		if at < 0 || at >= 10 {
+			t.Fatalf("seed %d: %q, used %v times, is number %d: %v", seed, key, truth[key], at, found[:min(len(found), 10)])
+		}
+		k, rate := found[at], truth[key]/seconds
+		if k.Slot != slotOf(key) || k.DB != 0 || k.Length != len(key) {
+			t.Errorf("%+v", k)
+		}
+		// Three deviations where the error is of two, and what the bias at the start of the clock leaves.
+		if slack := 2*k.Error + rate/4; testenv.Soak() && math.Abs(k.OpsPerSec-rate) > slack {
+			t.Errorf("seed %d: %q has %v operations a second, %v by the node, with an error of %v", seed, key, rate, k.OpsPerSec, k.Error)
+		}
+	}
+	if len(list[0].HotKeys(1)) != 1 {
+		t.Error("asked for one key")
+	}
+}

@@ -1,0 +1,175 @@
+package node
+
+import (
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/dispatch/executor"
+	"github.com/ringcache/ringcache/server/internal/dispatch/ownership"
+	"github.com/ringcache/ringcache/server/internal/dispatch/proxy"
+	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/dispatch/router"
+	"github.com/ringcache/ringcache/server/internal/dispatch/session"
+	"github.com/ringcache/ringcache/server/internal/netloop"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
+	"github.com/ringcache/ringcache/server/internal/push/broker"
+	"github.com/ringcache/ringcache/server/internal/push/pubsub"
+	"github.com/ringcache/ringcache/server/internal/push/tracking"
+	"github.com/ringcache/ringcache/server/internal/storage/replicator"
+	"github.com/ringcache/ringcache/server/internal/transaction/driver"
+)
+
+// loop is the server's state of one event loop, by the rooms that it belongs to. Only that loop's goroutine touches it, but for what is atomic.
+type loop struct {
+	srv *Server
+	ev  *netloop.Loop
+	req request.Loop
+
+	usage    stats.Counters
+	copies   replicator.Loop
+	view     ownership.View
+	links    proxy.Proxy
+	own      executor.Executor
+	router   router.Router
+	txns     driver.Loop
+	news     broker.Loop
+	channels pubsub.Subscriptions
+	tracking tracking.Clients
+	sessions session.Manager
+}
+
+func newLoop(s *Server, ev *netloop.Loop) *loop {
+	l := &loop{srv: s, ev: ev}
+	l.req.Reader = request.NewReader(s.opt.Table)
+	s.usage.Add(&l.usage)
+	s.copies.AddLoop(&l.copies, ev, &l.usage, l.tellGated)
+	s.serving.AddLoop(&l.view, ev, &l.usage, &l.copies, l)
+	s.links.AddLoop(&l.links, proxy.Rooms{Events: ev, Usage: &l.usage, Request: &l.req, Serving: &l.view, Later: &l.router})
+	s.news.AddLoop(&l.news, ev.Post)
+	l.channels.Init(&l.news)
+	s.tracking.AddLoop(&l.tracking, &l.news, l.links.Origin())
+	s.owner.AddLoop(&l.own, executor.Rooms{
+		Events: ev, Usage: &l.usage, Request: &l.req, Copies: &l.copies, Serving: &l.view, Links: &l.links, Onward: &l.router, News: &l.news,
+	})
+	s.together.AddLoop(&l.txns, driver.LoopOptions{Post: ev.Post, Over: l.router.Answered, Hold: l.router.CameBack, Ran: l.own.RanTogether})
+	s.route.AddLoop(&l.router, router.Rooms{
+		Events: ev, Usage: &l.usage, Request: &l.req, Serving: &l.view, Links: &l.links, Owner: &l.own, Together: &l.txns,
+	})
+	s.sessions.AddLoop(&l.sessions, session.Rooms{
+		Events: ev, Usage: &l.usage, Request: &l.req, Serving: &l.view, Links: &l.links, Owner: &l.own, Router: &l.router, News: &l.news, Channels: &l.channels,
+		Tracking: &l.tracking,
+	})
+	l.Follow(s.opt.Cluster.Map())
+	return l
+}
+
+// batchStart fixes what one batch runs by: the map, the lease, the clock, the settings.
+func (l *loop) batchStart() {
+	if m := l.srv.opt.Cluster.Map(); m != l.view.Map {
+		l.Follow(m)
+	}
+	l.req.Wake = l.view.Begin() || l.req.Wake
+	l.usage.BatchStart()
+	l.own.Begin()
+	l.news.Begin()
+}
+
+// batchEnd goes on with what the batch has set free, before the output leaves.
+func (l *loop) batchEnd() {
+	l.req.Wake = l.view.LookAgain(false) || l.req.Wake
+	l.own.ReadOn()
+	l.own.OpenGates()
+	l.news.Work()
+	l.req.Wake = l.news.Retry() || l.req.Wake
+	l.req.Wake = l.txns.Take() || l.req.Wake
+	l.req.Waits.Ring(l.ev.Mono())
+	for range maxRounds {
+		l.own.ServeWaiting()
+		if l.req.Wake {
+			l.req.Wake = false
+			l.own.RetryLater()
+			l.router.RetryHeld()
+			l.sessions.Unpark()
+		}
+		if !l.sessions.HasReady() {
+			break
+		}
+		l.sessions.RunReady()
+	}
+	l.own.ServeWaiting()
+	l.news.Work()
+	l.txns.Tried()
+	evicts := l.tracking.Work(l.ev.Mono(), l.view.Leased, l.view.Settings.TrackedKeys)
+	if evicts || l.req.Wake || l.sessions.HasReady() || l.own.HasMore() || l.news.Unfinished() {
+		l.ev.Post(nothing) // the rest in the next batch, so that others get their turn
+	}
+	l.sessions.HearStrangers()
+	l.own.CloseGate()
+	l.copies.Send()
+	l.sessions.SetAlarm()
+	l.stir()
+	l.showUsage()
+}
+
+// showUsage shows what this loop has done, and what waits in it.
+func (l *loop) showUsage() {
+	n := &l.usage.Count
+	n[stats.Parked], n[stats.Holding], n[stats.InFlight] = int64(l.sessions.Parked()), int64(l.router.Held()), int64(l.links.InFlight())
+	blocked, timed := l.req.Waits.Clients()
+	n[stats.Blocked], n[stats.BlockedTimed] = int64(blocked+l.sessions.Paused()), int64(timed)
+	l.usage.Publish()
+}
+
+// maxRounds bounds how often one batch goes on with sessions that it has itself set free.
+const maxRounds = 4
+
+func nothing() {}
+
+// WakeUp implements serving.Rest.
+func (l *loop) WakeUp() { l.req.Wake = true }
+
+// GatedSlots implements serving.Rest.
+func (l *loop) GatedSlots() *ring.SlotSet { return l.own.GatedSlots() }
+
+// tick looks about ten times a second at what has a deadline.
+func (l *loop) tick() {
+	now := l.ev.Mono()
+	if l.rests() {
+		l.ev.Rest()
+	}
+	l.usage.Tick(now, l.view.Map, l.view.Self)
+	l.router.ExpireHeld(now)
+	l.sessions.ExpireParked(now)
+	l.links.Check(now, l.router.SendBack)
+	l.sessions.CheckSessions()
+	l.sessions.CheckFlooded()
+	l.links.Count()
+	l.srv.tracking.Tidy(now, l.view.Map)
+	l.copies.Tick()
+	l.req.Wake = l.view.LookAgain(true) || l.req.Wake
+	if !l.view.Leased && l.view.LostLease > 0 && now > l.view.LostLease+l.view.Settings.Hold {
+		l.own.MoveWaiting(true)
+	}
+	if l.sessions.Parked() > 0 || l.router.Held() > 0 || l.own.HasLater() {
+		l.req.Wake = true
+	}
+}
+
+// Follow implements serving.Rest: it makes m the map of this loop, and the links fit it.
+func (l *loop) Follow(m *ring.Map) {
+	if sameNodes := l.view.Follow(m); !sameNodes {
+		l.links.SetNodes(m)
+	}
+	l.tracking.Follow(m)
+	l.own.MoveWaiting(false)
+	l.links.LeaveFallen(l.ev.Mono())
+	l.req.Wake = true
+}
+
+// tellGated has the other loops look at what waits for replicas.
+func (l *loop) tellGated() {
+	l.srv.together.Acked()
+	for _, other := range l.srv.loops {
+		if other != l && (other.own.Gates() > 0 || other.view.Waits()) {
+			other.ev.Post(nothing)
+		}
+	}
+}

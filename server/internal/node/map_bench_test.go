@@ -1,0 +1,48 @@
+package node
+
+import (
+	"testing"
+
+	"github.com/ringcache/ringcache/ring"
+)
+
+// BenchmarkMapChange is what a change of the map costs one node of four beside its control plane: 256 slots of a rebalance get a copy more, and lose it
+// again. The loop and the streams follow.
+func BenchmarkMapChange(b *testing.B) {
+	nd := startSome(b, 4, 1, 1, testSettings)[0]
+	all := ring.SlotRange{Start: 0, End: ring.Slots - 1}
+	m := nd.Map()
+	for i := range m.Nodes {
+		c := ring.SetSlots{From: m.Nodes[i].ID, Add: []ring.NodeID{m.Nodes[(i+1)%4].ID}, InSync: []ring.NodeID{m.Nodes[(i+1)%4].ID}}
+		for slot := i; slot <= int(all.End); slot += 4 { // as startSome spreads them
+			c.Slots = append(c.Slots, ring.SlotRange{Start: uint16(slot), End: uint16(slot)})
+		}
+		var err error
+		if m, err = m.Apply(c); err != nil {
+			b.Fatal(err)
+		}
+	}
+	change := ring.SetSlots{From: nd.id}
+	for slot := range uint16(256) {
+		change.Slots = append(change.Slots, ring.SlotRange{Start: 32 * slot, End: 32 * slot})
+	}
+	follow := func() {
+		nd.setMap(m)
+		nd.serving.Barrier()
+	}
+	follow()
+	b.ReportAllocs()
+	for i := 0; b.Loop(); i++ {
+		change.Add, change.Drop = nil, nil
+		if third := []ring.NodeID{m.Nodes[2].ID}; i%2 == 0 {
+			change.Add = third
+		} else {
+			change.Drop = third
+		}
+		var err error
+		if m, err = m.Apply(change); err != nil {
+			b.Fatal(err)
+		}
+		follow()
+	}
+}

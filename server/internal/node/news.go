@@ -1,0 +1,32 @@
+package node
+
+import (
+	"context"
+	"net"
+
+	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control"
+	"github.com/ringcache/ringcache/server/internal/push/broker"
+)
+
+// newNews makes the node's part in bringing messages to other nodes, and has handoffs wait for them.
+func (s *Server) newNews() *broker.Broker {
+	dial := s.opt.DialNews
+	if dial == nil {
+		dial = func(context.Context, string, ring.NodeID) (net.Conn, error) { return nil, bus.ErrKind }
+	}
+	n := broker.New(broker.Options{
+		Self: s.opt.Self.ID, NodeTimeout: s.copies.Options().NodeTimeout, Context: s.ctx, Go: s.wg.Go, Logger: s.log, Map: s.opt.Cluster.Map, Level: s.level, Dial: dial,
+		Warmed: s.opt.Cluster.Kick,
+		Down:   func(id ring.NodeID) bool { return s.opt.Cluster.View().StateOf(id, s.opt.Self.ID) == control.StateDown },
+	})
+	s.serving.Sent = n.Sent
+	return n
+}
+
+// AcceptNews takes over a connection that a peer has opened to get messages (bus kind 'N', handshake done).
+func (s *Server) AcceptNews(nc net.Conn, from bus.Peer) { s.news.Accept(nc, ring.NodeID(from.NodeID)) }
+
+// News implements command.Node.
+func (n *node) News() *broker.Broker { return n.news }

@@ -1,0 +1,345 @@
+package node
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"crypto/subtle"
+	"errors"
+	"iter"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control"
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/dispatch/session"
+	"github.com/ringcache/ringcache/server/internal/netloop"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
+)
+
+// node is the server as the connection, server and cluster families see it: command.Node.
+type node Server
+
+var _ command.Node = (*node)(nil)
+
+func (n *node) srv() *Server { return (*Server)(n) }
+
+// collectTimeout bounds how long a question to all loops waits for one of them.
+const collectTimeout = 2 * time.Second
+
+// onLoops runs fn on every loop and waits for all of them. It must not be called on a loop.
+func (s *Server) onLoops(fn func(*loop)) {
+	done := make(chan struct{}, len(s.loops))
+	timeout := time.NewTimer(collectTimeout)
+	defer timeout.Stop()
+	for _, l := range s.loops {
+		if !s.post(l.ev, func() { fn(l); done <- struct{}{} }) {
+			return
+		}
+	}
+	for range s.loops {
+		select {
+		case <-done:
+		case <-timeout.C:
+			return
+		case <-s.ctx.Done():
+			return
+		}
+	}
+}
+
+// perLoop gathers one value a loop. It must not be called on a loop.
+func perLoop[T any](s *Server, pick func(*loop) T) iter.Seq[T] {
+	parts := make(chan T, len(s.loops))
+	s.onLoops(func(l *loop) { parts <- pick(l) })
+	return func(yield func(T) bool) {
+		for {
+			select {
+			case part := <-parts:
+				if !yield(part) {
+					return
+				}
+			default:
+				return
+			}
+		}
+	}
+}
+
+// collect gathers one value a session from every loop. It must not be called on a loop.
+func collect[T any](s *Server, pick func(*session.Session) (T, bool)) []T {
+	var all []T
+	for part := range perLoop(s, func(l *loop) (part []T) {
+		l.ev.Each(func(c *netloop.Conn) {
+			if ss, ok := c.User.(*session.Session); ok && !ss.Gone() {
+				if v, ok := pick(ss); ok {
+					part = append(part, v)
+				}
+			}
+		})
+		return part
+	}) {
+		all = append(all, part...)
+	}
+	return all
+}
+
+// Clients lists the sessions of this node, ascending by id. The rows that call it run beside the loops.
+func (n *node) Clients() []command.ClientInfo {
+	list := collect(n.srv(), func(s *session.Session) (command.ClientInfo, bool) { return s.Info(), true })
+	slices.SortFunc(list, func(a, b command.ClientInfo) int { return cmp.Compare(a.ID, b.ID) })
+	return list
+}
+
+// KillClients closes the sessions that match picks, the asking one after its reply only.
+func (n *node) KillClients(match func(*command.ClientInfo) bool, self uint64) int {
+	return len(collect(n.srv(), func(s *session.Session) (bool, bool) {
+		ci := s.Info()
+		if !match(&ci) {
+			return false, false
+		}
+		if s.ID() == self {
+			s.CloseAfterReply()
+		} else {
+			s.Cut(nil)
+		}
+		return true, true
+	}))
+}
+
+// UnblockClient ends the waiting of a session.
+func (n *node) UnblockClient(id uint64, asError bool) bool {
+	why := request.TimedOut
+	if asError {
+		why = request.Unblocked
+	}
+	return len(collect(n.srv(), func(s *session.Session) (bool, bool) {
+		return true, s.ID() == id && s.Unblock(why)
+	})) > 0
+}
+
+func (n *node) ConfigSet(pairs [][2]string) error { return n.opt.Config.Set(pairs) }
+func (n *node) PasswordSet() bool                 { return n.settings.Load().RequirePass != "" }
+func (n *node) Standalone() bool                  { return n.settings.Load().Standalone }
+func (n *node) MaxMemory() int64                  { return n.settings.Load().MaxMemory }
+func (n *node) ShutdownAbort() bool               { return n.opt.CallOff() }
+func (n *node) StatusJSON() []byte                { return n.srv().statusJSON() }
+
+// errStays is why SHUTDOWN fails that has been called off. Clients get Redis's text instead.
+var errStays = errors.New("the node stays")
+
+// Shutdown has the process stop, and returns when it does, or with an error if it is to stay after all.
+func (n *node) Shutdown(now bool) error {
+	select {
+	case <-n.opt.Stop(now):
+		return errStays
+	case <-n.ctx.Done():
+		return nil
+	}
+}
+
+// ConfigGet answers the settings that any of the patterns names, each once. A full name comes back as it was written, because
+// clients look for it in the reply.
+func (n *node) ConfigGet(patterns []string) [][2]string {
+	var out [][2]string
+	asked, told := make(map[string]bool), make(map[string]bool)
+	for _, p := range patterns {
+		if asked[p] {
+			continue
+		}
+		asked[p] = true
+		for _, pair := range n.opt.Config.Get(p) {
+			if !told[pair[0]] {
+				told[pair[0]] = true
+				if strings.EqualFold(pair[0], p) {
+					pair[0] = p
+				}
+				out = append(out, pair)
+			}
+		}
+	}
+	return out
+}
+
+// ConfigRewrite refuses: a node's settings come from its flags, its environment and a file that it never writes.
+func (n *node) ConfigRewrite() error {
+	return errors.New("ERR The server is running without a config file that it may write")
+}
+
+// ConfigResetStat makes the counters of INFO start anew.
+func (n *node) ConfigResetStat() {
+	n.usage.Reset()
+	n.opt.Keyspace.ResetStats()
+}
+
+// CheckPassword compares in constant time; the only user is "default".
+func (n *node) CheckPassword(user, password string) bool {
+	want := n.settings.Load().RequirePass
+	return user == "default" && (want == "" || constantTimeEqual(want, password))
+}
+
+// Topology is the cluster by this node's current map.
+func (n *node) Topology() *command.Topology {
+	s := n.srv()
+	m, view := s.opt.Cluster.Map(), s.opt.Cluster.View()
+	self := m.IndexOf(s.opt.Self.ID)
+	t := &command.Topology{Epoch: m.Epoch, ClusterID: m.ClusterID, Self: int(self), OK: s.leased(), UnknownSince: view.Since}
+	nodes := m.Nodes
+	if self == ring.None { // not accepted yet, or removed: it speaks of itself alone
+		nodes, t.Self, t.OK = []ring.Node{s.opt.Self}, 0, false
+	}
+	for i := range nodes {
+		nd := &nodes[i]
+		host, port := splitAddr(nd.Addr)
+		_, busPort := splitAddr(nd.Bus)
+		tn := command.TopologyNode{
+			ID: string(nd.ID), Host: host, Port: port, BusPort: busPort, State: string(view.StateOf(nd.ID, s.opt.Self.ID)), Zone: nd.Zone,
+			Weight: nd.Weight, Leader: view.Leads(nd.ID), Linked: ring.Index(i) == self, ShardPort: view.Nodes[nd.ID].ShardPort,
+		}
+		if p := s.links.Peer(nd.ID); p != nil && ring.Index(i) != self {
+			tn.Linked = p.Links.Load() > 0
+			tn.LinkSinceMilli = p.Since.Load()
+			tn.SendBuffered = int(p.Buffered.Load())
+		}
+		t.Nodes = append(t.Nodes, tn)
+	}
+	sent := int64(s.copies.Offset())
+	t.Nodes[t.Self].ReplOffset = sent
+	for id, state := range s.copies.Feeds() {
+		if i := m.IndexOf(id); i != ring.None && self != ring.None {
+			t.Nodes[i].ReplOffset = max(0, sent-int64(state.LagBytes))
+		}
+	}
+	if self == ring.None {
+		return t // what the map says of slots is about other nodes
+	}
+	ranges := slotRanges(m)
+	t.Slots = ranges[:0]
+	for i := range ranges {
+		r := &ranges[i]
+		if r.Primary < 0 {
+			t.OK = false
+			continue
+		}
+		t.OK = t.OK && view.Nodes[m.Nodes[r.Primary].ID].State != control.StateDown
+		t.Slots = append(t.Slots, *r)
+	}
+	return t
+}
+
+// slotRanges is the slots of a map, neighbours with the same primary and the same copies, in sync or not, as one.
+func slotRanges(m *ring.Map) (out []command.SlotRange) {
+	var last *ring.Slot
+	for slot := range m.Slots {
+		e := &m.Slots[slot]
+		if last != nil && e.Primary == last.Primary && e.InSync == last.InSync && slices.Equal(e.Copies(), last.Copies()) {
+			out[len(out)-1].End = uint16(slot)
+			continue
+		}
+		last = e
+		r := command.SlotRange{Start: uint16(slot), End: uint16(slot), Primary: int(e.Primary)}
+		for _, c := range e.Copies() {
+			if e.IsInSync(c) {
+				r.Replicas = append(r.Replicas, int(c))
+			} else {
+				r.Lagging = append(r.Lagging, int(c))
+			}
+		}
+		slices.Sort(r.Replicas)
+		slices.Sort(r.Lagging)
+		if n := len(out); n > 0 && out[n-1].Primary == r.Primary && slices.Equal(out[n-1].Replicas, r.Replicas) && slices.Equal(out[n-1].Lagging, r.Lagging) {
+			out[n-1].End = uint16(slot)
+			continue
+		}
+		out = append(out, r)
+	}
+	return out
+}
+
+func splitAddr(addr string) (string, int) {
+	host, port, err := net.SplitHostPort(addr)
+	if err != nil {
+		return addr, 0
+	}
+	p, _ := strconv.Atoi(port)
+	return host, p
+}
+
+// SlotStats answers what each slot holds and is used for, by slot, of those that this node is primary of; the others are zero. It asks every
+// loop, which takes about a millisecond, and must not be called on one.
+func (s *Server) SlotStats() []command.SlotStat {
+	sizes := s.opt.Keyspace.SlotSizes()
+	parts := perLoop(s, func(l *loop) stats.SlotPart { return l.usage.SlotPart(l.view.Map, l.view.Self) })
+	m := s.opt.Cluster.Map()
+	return s.usage.Slots(parts, sizes, m, m.IndexOf(s.opt.Self.ID))
+}
+
+// HotKeys answers up to most of the keys that this node's commands use most, the most used first. It asks every loop, and must not be called
+// on one.
+func (s *Server) HotKeys(most int) []command.HotKey {
+	return s.usage.Keys(perLoop(s, func(l *loop) stats.KeyPart { return l.usage.KeyPart() }), most)
+}
+
+func (n *node) SlotStats() []command.SlotStat     { return n.srv().SlotStats() }
+func (n *node) HotKeys(most int) []command.HotKey { return n.srv().HotKeys(most) }
+
+// Stats fills in what INFO shows.
+func (n *node) Stats() command.Stats {
+	s := n.srv()
+	set := s.settings.Load()
+	ks := s.opt.Keyspace
+	keys := ks.Stats()
+	memory := ks.Memory()
+	process := stats.ReadProcess()
+	ops, in, out := s.usage.Rates()
+	commands := s.usage.Commands.Totals()
+	total := uint64(0)
+	for i := range commands {
+		total += commands[i].Calls
+	}
+	counts := s.usage.Totals()
+	sum := func(f stats.Figure) uint64 { return uint64(counts[f]) }
+	left := s.opt.Cluster.LeaseUntil() - clock.Mono()
+	st := command.Stats{
+		Version: s.opt.Info.Version, RunID: s.runID, Executable: s.opt.Info.Executable, ConfigFile: s.opt.Info.ConfigFile,
+		TCPPort: s.opt.Info.Port, PID: process.PID, Loops: len(s.loops), StartMilli: s.started.UnixMilli(),
+		Clients: int(s.sessions.Clients()), PeerLinks: int(sum(stats.Links)), MaxClients: int(s.sessions.MaxClients(len(s.opt.Cluster.Map().Nodes))),
+		MaxInput: int(sum(stats.MaxInput)), MaxOutput: int(sum(stats.MaxOutput)),
+		BlockedClients: int(sum(stats.Blocked)), TimedClients: int(sum(stats.BlockedTimed)), HeldRequests: int(sum(stats.Parked) + sum(stats.Holding)),
+		Memory: memory, MemoryUsed: memory.Used, MemoryPeak: s.usage.Peak(), MemoryRSS: process.Resident, MemorySystem: process.Machine,
+		GoHeapInUse: process.HeapUsed, GoHeapSys: process.HeapSize, ClientBuffers: counts[stats.ClientBytes], LinkBuffers: counts[stats.LinkBytes],
+		MaxMemory: set.MaxMemory, EvictionPolicy: set.Policy,
+		Connections: sum(stats.Connections), RejectedConnections: sum(stats.Rejected), DeniedLogins: sum(stats.Denied), Commands: total, OpsPerSec: ops,
+		NetIn: sum(stats.BytesIn), NetOut: sum(stats.BytesOut), InKBps: in, OutKBps: out, Reads: sum(stats.Reads), Writes: sum(stats.Writes),
+		Forwarded: sum(stats.Forwarded), Served: sum(stats.Served), Held: sum(stats.Held), InFlight: int(sum(stats.InFlight)), LeasesLost: sum(stats.LeasesLost),
+		Rebalance: rebalanceOf(n.opt.Cluster.Map(), time.Now().UnixMilli()),
+		ReplIn:    sum(stats.ReplIn), ReplOut: sum(stats.ReplOut), SyncFull: sum(stats.SyncFull), SyncPartial: sum(stats.SyncPartial),
+		Expired: keys.Expired, ExpiredFields: keys.Fields, Evicted: keys.Evicted, OverLimitMilli: keys.OverLimit.Milliseconds(),
+		OverLimitNowMilli: keys.OverLimitNow.Milliseconds(), Hits: keys.Hits, Misses: keys.Misses,
+		DirtyKeys: keys.Changes, Batches: sum(stats.Batches),
+		CPUSys: process.CPUSystem, CPUUser: process.CPUUser, LeaseMilli: max(0, left.Milliseconds()), Term: s.opt.Cluster.View().Term,
+		PerCommand: commands, Latency: s.usage.Commands.Latencies(), PerError: s.usage.Commands.Errors.Counts(), Replication: s.replicationStats(),
+	}
+	st.Tracking = s.tracking.Counts()
+	st.BlockingKeys, st.BlockingKeysOnGone = s.owner.Waiters.Keys()
+	own := s.ownSlots() // copies are counted where their primary is
+	st.PrimarySlots = *own
+	for db := range st.Databases {
+		expires := ks.VolatileIn(db, own)
+		st.Databases[db] = command.DatabaseStats{
+			Keys: ks.CountIn(db, own), Expires: expires, AvgTTLMilli: ks.MeanTTL(db, own, expires, time.Now().UnixMilli()),
+		}
+	}
+	return st
+}
+
+// constantTimeEqual compares two secrets without telling by its time where they differ, or their lengths.
+func constantTimeEqual(a, b string) bool {
+	x, y := sha256.Sum256([]byte(a)), sha256.Sum256([]byte(b))
+	return subtle.ConstantTimeCompare(x[:], y[:]) == 1
+}

@@ -1,0 +1,88 @@
+package node
+
+import (
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/observe/clusterview"
+)
+
+// startOverview makes what answers CLIENT, SLOWLOG and LATENCY for all nodes.
+//
+// Nobody tells a node that is down that a pause begins or ends. So it asks the others whenever it gets a lease after a time without one.
+func (s *Server) startOverview() {
+	s.overview = clusterview.New(clusterview.Options{Context: s.ctx, Survey: s.opt.Survey, Local: (*node)(s), Slow: s.slow, Logger: s.log})
+	var leasedUntil atomic.Int64
+	back := make(chan struct{}, 1)
+	s.heard = func() {
+		if leasedUntil.Swap(int64(s.opt.Cluster.LeaseUntil())) <= int64(clock.Mono()) {
+			select {
+			case back <- struct{}{}:
+			default:
+			}
+		}
+	}
+	s.wg.Go(func() {
+		var again <-chan time.Time
+		for {
+			select {
+			case <-back:
+				again = time.After(knownAfter)
+			case <-again:
+			case <-s.ctx.Done():
+				return
+			}
+			s.overview.CatchUp()
+		}
+	})
+}
+
+// knownAfter is how long the others may still hold a node for down that is back. It asks a second time then.
+const knownAfter = 2 * time.Second
+
+// Scope implements command.Node.
+func (n *node) Scope(alone bool) command.Scope { return n.overview.Scope(alone) }
+
+// Usage implements overview.Local.
+func (n *node) Usage() *command.Usage {
+	g := n.usage.Commands
+	return command.UsageOf(n.opt.Table, g.Totals(), g.Times(), g.Errors.Counts())
+}
+
+// ConfigSetCluster implements overview.Local.
+func (n *node) ConfigSetCluster(pairs [][2]string) (localOnly bool, err error) {
+	if n.opt.SetCluster == nil {
+		return true, n.ConfigSet(pairs)
+	}
+	return n.opt.SetCluster(pairs)
+}
+
+// FollowPause implements overview.Local.
+func (n *node) FollowPause() {
+	n.srv().onLoops(func(l *loop) { l.sessions.SetPause(n.overview.Paused()) })
+}
+
+// awaitStep is how often AwaitRequests looks.
+const awaitStep = time.Millisecond
+
+// AwaitRequests implements overview.Local.
+func (n *node) AwaitRequests(most time.Duration) {
+	s, deadline := n.srv(), time.Now().Add(most)
+	underWay := make(map[*loop]*func() bool, len(s.loops)) // each loop uses only its own
+	for _, l := range s.loops {
+		underWay[l] = new(func() bool)
+	}
+	look := func(l *loop) bool {
+		still := underWay[l]
+		if *still == nil {
+			*still = l.sessions.UnderWay()
+		}
+		return (*still)()
+	}
+	for time.Now().Before(deadline) && slices.Contains(slices.Collect(perLoop(s, look)), true) {
+		time.Sleep(awaitStep)
+	}
+}

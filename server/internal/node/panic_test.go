@@ -1,0 +1,138 @@
+package node
+
+import (
+	"bufio"
+	"bytes"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/server/internal/command"
+)
+
+// panicRow is PANIC key value, over which a node panics.
+func panicRow() *command.Row {
+	return &command.Row{
+		Name: "panic", Arity: 3, Flags: command.Write, FirstKey: 1, LastKey: 1, KeyStep: 1, Group: "string", Since: "1.0.0", Summary: "A test",
+		Specs: []command.KeySpec{{Flags: command.KeyRW | command.KeyUpdate, Search: command.SearchIndex, Index: 1, Find: command.FindRange, KeyStep: 1}},
+		Fn:    func(*command.Ctx) { panic("a test") },
+	}
+}
+
+const panicEnv = "RINGCACHE_TEST_PANICS"
+
+// TestPanicChild is the node of the tests below, a process of its own: it tells its addresses, and lives until it panics or is told to end.
+func TestPanicChild(t *testing.T) {
+	if os.Getenv(panicEnv) == "" {
+		return // it is a part of others
+	}
+	nd := startSome(t, 2, 1, 1, testSettings)[0]
+	onLoop(t, nd.loops[0], func() { nd.log = slog.New(slog.NewTextHandler(os.Stderr, nil)) })
+	fmt.Println("addresses", nd.addr, nd.bus.Addr(), nd.id)
+	io.Copy(io.Discard, os.Stdin)
+}
+
+// panicking starts the node.
+func panicking(t *testing.T) (client, peer, id string, log *bytes.Buffer, wait func() error) {
+	t.Helper()
+	exe, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	cmd := testenv.Command(exe, "-test.run=^TestPanicChild$")
+	cmd.Env = append(os.Environ(), panicEnv+"=1")
+	log = new(bytes.Buffer)
+	cmd.Stderr = log
+	in, err := cmd.StdinPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	out, err := cmd.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { in.Close(); cmd.Wait() })
+	for rd := bufio.NewScanner(out); rd.Scan(); {
+		if n, _ := fmt.Sscanf(rd.Text(), "addresses %s %s %s", &client, &peer, &id); n == 3 {
+			return client, peer, id, log, cmd.Wait
+		}
+	}
+	t.Fatalf("the node does not start: %v\n%s", cmd.Wait(), log)
+	return client, peer, id, log, nil
+}
+
+func checkPanicLog(t *testing.T, err error, log string) {
+	t.Helper()
+	if err == nil {
+		t.Error("the node has ended without an error")
+	}
+	if !strings.Contains(log, `PANIC \"the key`) || strings.Contains(log, "secret") || !strings.Contains(log, "panic: a test") {
+		t.Errorf("the log does not name the request, or has its value:\n%.2000s", log)
+	}
+}
+
+// TestPanicOverAPeersRequest: the node of the client is told, and does not repeat the request to the next owner of the key.
+func TestPanicOverAPeersRequest(t *testing.T) {
+	_, addr, id, log, wait := panicking(t)
+	who := bus.Identity{ClusterID: func() string { return "test" }, NodeID: fmt.Sprintf("%040x", 2)}
+	nc, _, err := bus.Dial(t.Context(), addr, bus.KindProxy, who, id)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer nc.Close()
+	p := &peerLink{tb: t, nc: nc, rd: bufio.NewReader(nc)}
+	mine := keyOn(0, 2, "a")
+	p.ask(bus.Header{ID: 3, Hops: 1, Epoch: 1}, cmd("SET "+mine+" v"))
+	if n, reply := p.answered(); n != 3 || reply != "+OK\r\n" {
+		t.Fatalf("reply %d %q", n, reply)
+	}
+	p.ask(bus.Header{ID: 4, Hops: 1, Epoch: 1}, encode("PANIC", keyToPanic(), "secret"))
+	if n, reply := p.answered(); n != 4 || reply != "-"+errPanicked+"\r\n" {
+		t.Errorf("reply %d %q", n, reply)
+	}
+	if _, _, err := p.tryRequest(); err == nil {
+		t.Error("the node goes on")
+	}
+	checkPanicLog(t, wait(), log.String())
+}
+
+// keyToPanic is a key of the node.
+func keyToPanic() string {
+	for i := 0; ; i++ {
+		if key := "the key" + strings.Repeat(" ", i); slotOf(key)%2 == 0 {
+			return key
+		}
+	}
+}
+
+// TestPanicOverAClientsRequest: the node's own client is told, too.
+func TestPanicOverAClientsRequest(t *testing.T) {
+	addr, _, _, log, wait := panicking(t)
+	c := dialClient(t, addr)
+	c.send(encode("SET", keyOn(0, 2, "a"), "v"), encode("PANIC", keyToPanic(), "secret"), encode("PING"))
+	c.wantReply("+OK|")
+	c.wantReply("-" + errPanicked + "|")
+	c.wantEnd()
+	checkPanicLog(t, wait(), log.String())
+}
+
+// TestPanicWithinATransaction: so is a client whose transaction has keys of several nodes. Nobody repeats that.
+func TestPanicWithinATransaction(t *testing.T) {
+	addr, _, _, log, wait := panicking(t)
+	c := dialClient(t, addr)
+	c.send(cmd("MULTI"), encode("PANIC", keyToPanic(), "secret"), encode("SET", keyOn(1, 2, "b"), "v"), cmd("EXEC"))
+	c.wantReply("+OK|")
+	c.wantReply("+QUEUED|")
+	c.wantReply("+QUEUED|")
+	c.wantReply("-" + errPanicked + "|")
+	c.wantEnd()
+	checkPanicLog(t, wait(), log.String())
+}

@@ -1,0 +1,94 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"math/bits"
+	"slices"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control"
+	"github.com/ringcache/ringcache/server/internal/command"
+)
+
+// replicationStats is what INFO and ROLE show of this node's streams, those to its replicas and those of which it applies the effects.
+func (s *Server) replicationStats() command.ReplicationStats {
+	m, now := s.opt.Cluster.Map(), clock.Mono()
+	r := command.ReplicationStats{KeptAtMost: int64(s.copies.Options().Buffer), MinReplicas: s.settings.Load().MinReplicas, Good: s.leastInSync(m)}
+	r.Offset, r.MinInSync = int64(s.copies.Offset()), m.MinInSync()
+	for id, state := range s.copies.Feeds() {
+		r.Kept += int64(state.LagBytes)
+		n := m.Node(m.IndexOf(id))
+		if !state.Connected || n == nil {
+			continue
+		}
+		rep := command.ReplicaStats{State: command.ReplicaOnline, Offset: int64(state.LagBytes), LagSec: seconds(now - state.Heard)}
+		rep.Host, rep.Port = splitAddr(n.Addr)
+		switch {
+		case state.Syncing > 0:
+			rep.State = command.ReplicaCopies
+		case state.Waiting > 0:
+			rep.State = command.ReplicaWaits
+		}
+		r.Replicas = append(r.Replicas, rep)
+	}
+	slices.SortFunc(r.Replicas, func(a, b command.ReplicaStats) int {
+		return cmp.Or(cmp.Compare(a.Host, b.Host), cmp.Compare(a.Port, b.Port))
+	})
+	for i := range r.Replicas {
+		r.Replicas[i].Offset = max(0, r.Offset-r.Replicas[i].Offset)
+	}
+	for _, in := range s.copies.Intakes() {
+		src := command.SourceStats{ID: string(in.Sender), Connected: in.Open, Copies: in.Syncing > 0, LastSec: -1, Offset: int64(in.Offset)}
+		if in.Heard > 0 {
+			src.LastSec = seconds(now - in.Heard)
+		}
+		r.Sources = append(r.Sources, src)
+	}
+	return r
+}
+
+func seconds(d time.Duration) int64 { return int64(max(0, d) / time.Second) }
+
+// leastInSync is how many replicas are in sync of the slot that has fewest, of those that this node is primary of; 0 = it is of none.
+func (s *Server) leastInSync(m *ring.Map) int {
+	self, least := m.IndexOf(s.opt.Self.ID), ring.MaxReplicas+1
+	for slot := range m.Slots {
+		if e := &m.Slots[slot]; e.Primary == self && self != ring.None {
+			least = min(least, bits.OnesCount8(e.InSync))
+		}
+	}
+	if least > ring.MaxReplicas {
+		return 0
+	}
+	return least
+}
+
+// adminTimeout bounds what a client asks of the leader.
+const adminTimeout = 5 * time.Second
+
+// Failover has a node hand over what it is primary of; see [control.Plane.Failover].
+func (n *node) Failover(id string) (handed, stuck int, err error) {
+	return n.srv().ask(func(ctx context.Context) (control.Handover, error) {
+		return n.opt.Cluster.Failover(ctx, ring.NodeID(id))
+	})
+}
+
+// Drain has a node be primary of nothing, or no longer; see [control.Plane.Drain].
+func (n *node) Drain(id string, on bool) (handed, stuck int, err error) {
+	return n.srv().ask(func(ctx context.Context) (control.Handover, error) {
+		return n.opt.Cluster.Drain(ctx, ring.NodeID(id), on)
+	})
+}
+
+func (s *Server) ask(fn func(context.Context) (control.Handover, error)) (handed, stuck int, err error) {
+	ctx, cancel := context.WithTimeout(s.ctx, adminTimeout)
+	defer cancel()
+	h, err := fn(ctx)
+	if err != nil {
+		err = adminError(err)
+	}
+	return h.Slots, h.Stuck, err
+}

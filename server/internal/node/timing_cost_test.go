@@ -1,0 +1,61 @@
+package node
+
+import (
+	"math"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/internal/clustertest"
+	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/server/internal/command"
+)
+
+// TestTimingIsCheap compares what a loop does to time a command with the processor time of a whole request, at 16 requests in a pipeline. Comparing two whole nodes would
+// show less than their noise.
+func TestTimingIsCheap(t *testing.T) {
+	testenv.SoakOnly(t, "it measures processor time")
+	const depth, requests, mostPercent = 16, 1_000_000, 2
+	n := clustertest.Start(t, clustertest.Options{Nodes: 1, Args: []string{"--threads", "1"}}).Nodes[0]
+	cl := n.Client()
+	used := func() (seconds float64) {
+		info := cl.InfoMap(t.Context(), "cpu").Val()["CPU"]
+		for _, field := range []string{"used_cpu_sys", "used_cpu_user"} {
+			s, _ := strconv.ParseFloat(info[field], 64)
+			seconds += s
+		}
+		return seconds
+	}
+	before := used()
+	load := testenv.Command(testenv.Tool(t, "redis-benchmark"), "-p", strconv.Itoa(n.Port), "-t", "set,get", "-P", strconv.Itoa(depth), "-d", "32", "-r", "100000", "-n", strconv.Itoa(requests/2), "-q")
+	if out, err := load.CombinedOutput(); err != nil {
+		t.Fatalf("redis-benchmark: %v\n%s", err, out)
+	}
+	request := (used() - before) * 1e9 / requests
+
+	table := command.NewTable()
+	stats, row := command.NewStatsGroup(table).NewLoop(), table.LookupName("get")
+	const pipelines = 1000
+	timing := math.Inf(1)
+	for range 100 { // the fastest round is one that nothing has interrupted
+		start := time.Now()
+		for range pipelines {
+			began := clock.Tick()
+			for range depth {
+				ended := clock.Tick()
+				if stats.Begin(row); !stats.Quick(row, ended.Since(began)) {
+					stats.Took(row, nil, ended.Since(began))
+				}
+				began = ended
+			}
+			stats.Publish()
+			stats.TakeSlow()
+		}
+		timing = min(timing, float64(time.Since(start))/(pipelines*depth))
+	}
+	t.Logf("timing takes %.1f ns of a request's %.0f ns: %.2f%%", timing, request, 100*timing/request)
+	if 100*timing > mostPercent*request {
+		t.Errorf("that is more than %d%%", mostPercent)
+	}
+}

@@ -1,0 +1,57 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"net"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control"
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/scripting/registry"
+	"github.com/ringcache/ringcache/server/internal/transaction/driver"
+)
+
+var errNoDial = errors.New("server: this node has no connections for transactions")
+
+// newTogether makes the node's part in transactions over several nodes.
+func (s *Server) newTogether() *driver.Driver {
+	dial := s.opt.DialTogether
+	if dial == nil {
+		dial = func(context.Context, string, ring.NodeID) (net.Conn, error) { return nil, errNoDial }
+	}
+	return driver.New(driver.Options{
+		Self: s.opt.Self.ID, NodeTimeout: s.copies.Options().NodeTimeout, Context: s.ctx, Go: s.wg.Go, Logger: s.log,
+		Keyspace: s.opt.Keyspace, Table: s.opt.Table, Commands: (*node)(s), Watcher: s.copies, Stats: s.usage.Commands.NewLoop(), Log: s.copies.Log(),
+		Leased: s.leased, Newest: s.opt.Cluster.Map, Level: s.level, Hold: func() time.Duration { return s.settings.Load().Hold }, Dial: driver.Dialer(dial), WakeAll: s.serving.WakeAll,
+		Healthy:   s.primariesServe,
+		BusyAfter: func() int64 { return s.settings.Load().BusyAfter },
+		Waiters:   func() *command.Waiters { return s.owner.Waiters },
+		Scripts:   func() *registry.Registry { return s.owner.Scripts }, Relief: s.memory.Relieved, CatchUp: s.catchUp,
+		Unreachable: func(id ring.NodeID, addr string, err error) {
+			w := control.Witness{Context: s.ctx, Log: s.log, View: s.opt.Cluster.View, NodeTimeout: s.copies.Options().NodeTimeout}
+			w.Warn("cannot reach a node for transactions", id, err, "addr", addr)
+		},
+		ErrPanicked: errPanicked, Panicked: func(c *command.Ctx, by request.ID) { s.panickedOver(nil, c, by) },
+	})
+}
+
+// primariesServe reports whether every slot has a primary that has a lease, and to which this node has a link.
+func (s *Server) primariesServe() bool {
+	m, view, served := s.opt.Cluster.Map(), s.opt.Cluster.View(), 0
+	for i, count := range m.Counts() {
+		id := m.Nodes[i].ID
+		if view.Nodes[id].State.Serving() && (id == s.opt.Self.ID || s.links.Peer(id).Links.Load() > 0) {
+			served += count.Primaries
+		}
+	}
+	return served == ring.Slots
+}
+
+// AcceptTogether takes over a connection that a peer has opened for messages about transactions (bus kind 'T', handshake done).
+func (s *Server) AcceptTogether(nc net.Conn, from bus.Peer) {
+	s.together.Accept(nc, ring.NodeID(from.NodeID))
+}

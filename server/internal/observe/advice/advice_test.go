@@ -1,0 +1,300 @@
+package advice
+
+import (
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/observe/resources"
+)
+
+const mb, gb = 1 << 20, 1 << 30
+
+// healthy is a cluster of nodes a, b and c under an even load.
+func healthy() *Cluster {
+	c := &Cluster{}
+	for i, addr := range []string{"a", "b", "c"} {
+		c.Nodes = append(c.Nodes, Node{Addr: addr, Weight: 1, RoundTrip: time.Duration(i) * 200 * time.Microsecond, Figures: Figures{
+			Capacity: resources.Capacity{Processors: 2, Loops: 2, MemoryLimit: gb, MemoryMachine: 8 * gb, DiskTotal: 20 * gb, MaxClients: 10000},
+			Now:      resources.Sample{TimeMilli: 1, MemoryUsed: 400 * mb, MemoryResident: 450 * mb, DiskFree: gb, Clients: 100, Ops: 10000},
+			Recent:   Recent{Over: 25 * time.Second, CPU: 0.3, Ops: 10000, P50: 1, P99: 8},
+			SlotOps:  10000, SlotBytes: 200 * mb, HotSlots: []Slot{{Slot: i, Ops: 300}}, Largest: Slot{Slot: i, Bytes: mb},
+		}})
+	}
+	return c
+}
+
+// change makes a situation of a healthy cluster.
+type change func(c *Cluster, a, b *Node)
+
+func everywhere(fn func(*Node)) change {
+	return func(c *Cluster, _, _ *Node) {
+		for i := range c.Nodes {
+			fn(&c.Nodes[i])
+		}
+	}
+}
+
+func both(first, second change) change {
+	return func(c *Cluster, a, b *Node) { first(c, a, b); second(c, a, b) }
+}
+
+func hot(n *Node, s Slot) {
+	n.HotSlots, n.SlotOps, n.Now.Ops, n.Recent.Ops = []Slot{s}, n.SlotOps+s.Ops, n.Now.Ops+float32(s.Ops), n.Recent.Ops+s.Ops
+}
+
+func TestNoFalseAlarm(t *testing.T) {
+	idle := everywhere(func(n *Node) { n.Recent, n.SlotOps, n.HotSlots, n.Now.Ops = Recent{}, 0, nil, 0 })
+	for name, change := range map[string]change{
+		"even load":    func(*Cluster, *Node, *Node) {},
+		"idle":         idle,
+		"no nodes":     func(c *Cluster, _, _ *Node) { c.Nodes = nil },
+		"one node":     func(c *Cluster, _, _ *Node) { c.Nodes = c.Nodes[:1] },
+		"no figures":   everywhere(func(n *Node) { n.Figures = Figures{} }),
+		"few samples":  func(_ *Cluster, _, b *Node) { hot(b, Slot{Slot: 7, Ops: 30000, FewSamples: true}) },
+		"no maxmemory": everywhere(func(n *Node) { n.MemoryLimit = 0 }),
+		"a full cache": everywhere(func(n *Node) {
+			n.Evicts, n.Now.MemoryUsed, n.Now.MemoryResident, n.Now.Evicted, n.Growth.Memory = true, gb-100, gb+50*mb, 5000, Trend{10, time.Minute}
+		}),
+		"a node has just started": func(c *Cluster, _, b *Node) {
+			c.Moving, b.Figures = true, Figures{Capacity: b.Capacity, Growth: b.Growth}
+			b.Growth.Memory = Trend{50 * mb, 20 * time.Second}
+		},
+		"slow growth":                  everywhere(func(n *Node) { n.Growth.Memory = Trend{100, 24 * time.Hour} }),
+		"seconds tell nothing of days": everywhere(func(n *Node) { n.Growth.Memory = Trend{20 << 10, 15 * time.Second} }),
+		"few requests, all for a key":  both(idle, func(_ *Cluster, _, b *Node) { hot(b, Slot{Ops: 50, Key: `"k"`, KeyOps: 50}) }),
+		"a key was hot":                both(idle, func(_ *Cluster, _, b *Node) { hot(b, Slot{Ops: 5000, Key: `"k"`, KeyOps: 5000}); b.Now.Ops = 1 }),
+		"shares are not known":         func(c *Cluster, _, b *Node) { c.Partial = true; hot(b, Slot{Ops: 9000}) },
+		"load by weight":               func(_ *Cluster, _, b *Node) { b.Weight, b.SlotOps, b.SlotBytes = 3, 30000, 600*mb },
+		"a drained node":               func(_ *Cluster, _, b *Node) { b.Resting, b.Figures = true, Figures{Capacity: b.Capacity} },
+		"all are equally slow":         everywhere(func(n *Node) { n.Recent.P99, n.Stalled, n.RoundTrip = 9000, 0.5, 200*n.RoundTrip }),
+		"slower, but fast":             func(_ *Cluster, _, b *Node) { b.Recent.P50, b.Recent.P99, b.RoundTrip = 30, 500, 5*time.Millisecond },
+		"one small pool":               both(everywhere(func(n *Node) { n.Now.Clients = 0 }), func(_ *Cluster, a, _ *Node) { a.Now.Clients = 51 }),
+		"connections by weight":        func(_ *Cluster, _, b *Node) { b.Weight, b.SlotOps, b.SlotBytes, b.Now.Clients = 4, 40000, 800*mb, 400 },
+		"a zone far away":              func(_ *Cluster, _, b *Node) { b.Zone, b.RoundTrip = "far", 50*time.Millisecond },
+		"one node has no clients":      func(_ *Cluster, a, _ *Node) { a.Now.Clients = 0 },
+	} {
+		c := healthy()
+		change(c, &c.Nodes[0], &c.Nodes[1])
+		if got := Judge(c); got == nil || len(got) > 0 || Limits(c) == nil {
+			t.Errorf("%s: %+v", name, got)
+		}
+	}
+}
+
+func TestSituations(t *testing.T) {
+	var growing change = func(_ *Cluster, _, b *Node) { b.Growth.Memory = Trend{mb / 4, 15 * time.Minute} }
+	for name, test := range map[string]struct {
+		change change
+		want   string // severity, kind and node of the only advice
+		says   string // pieces of its text, between bars
+	}{
+		"memory grows": {growing, "warning memory-growing b", "in about 42 min|400mb of 1gb|15mb a minute|15 min|refuses writes|maxmemory 2048mb` at this node"},
+		"memory grows everywhere": {
+			both(everywhere(func(n *Node) { n.Growth.Memory = Trend{mb / 8, time.Hour} }), growing), "warning memory-growing b", "The same goes for a, c.",
+		},
+		"memory grows fast":      {func(_ *Cluster, a, _ *Node) { a.Growth.Memory = Trend{10 * mb, time.Minute} }, "critical memory-growing a", "63 s"},
+		"a cache fills":          {both(growing, everywhere(func(n *Node) { n.Evicts = true })), "info memory-growing b", "evicts keys|needs nothing"},
+		"a small machine":        {both(growing, everywhere(func(n *Node) { n.MemoryMachine = 3 * gb / 2 })), "warning memory-growing b", "no room|add a node"},
+		"no maxmemory":           {both(growing, everywhere(func(n *Node) { n.MemoryLimit = 0 })), "warning memory-growing b", "450mb of 8gb|kills|Set `maxmemory` to 6144mb"},
+		"maxmemory is too large": {func(_ *Cluster, _, b *Node) { b.Evicts, b.MemoryMachine = true, 480*mb }, "warning memory-full b", "94%|kills"},
+		"full": {
+			func(_ *Cluster, _, b *Node) { b.Now.MemoryUsed, b.Recent.Refused = gb, 12 }, "critical memory-full b", "refuses 12.0 commands|Raise `maxmemory`",
+		},
+		"one node is nearly full": {
+			func(c *Cluster, _, b *Node) { c.Moving, b.Now.MemoryUsed, b.SlotBytes = true, 950*mb, 600*mb }, "warning memory-full b", "74mb more|other nodes hold less",
+		},
+		"hot key": {
+			func(_ *Cluster, _, b *Node) { hot(b, Slot{Slot: 7, Ops: 30000, Key: `"k"`, KeyOps: 27000}) },
+			"warning hot-key b", `"k" is hot|27000 requests|45% of the 60000|slot 7|Split this key`,
+		},
+		"hot key, seen in few samples": {
+			func(c *Cluster, _, b *Node) {
+				c.Nodes[0].SlotOps, c.Nodes[2].SlotOps, b.SlotOps = 0, 0, 0
+				c.Nodes[0].HotSlots, c.Nodes[2].HotSlots = nil, nil
+				hot(b, Slot{Ops: 300, Key: `"k"`, KeyOps: 150, KeyError: 150})
+			},
+			"info hot-key b", "150 requests",
+		},
+		"hot slot": {
+			func(_ *Cluster, _, b *Node) { hot(b, Slot{Slot: 7, Keys: 90, Ops: 30000, Key: `"{t}1"`, KeyOps: 400}) },
+			"warning hot-slot b", `Slot 7|30000 requests|50%|90 keys|"{t}1"|hash tag`,
+		},
+		"slow commands":         {func(_ *Cluster, _, b *Node) { b.Recent.P99 = 30000 }, "warning slow-node b", "30ms (p99)|8us|SLOWLOG"},
+		"a node stalls":         {func(_ *Cluster, a, _ *Node) { a.Stalled = 0.6 }, "warning slow-node a", "60% of the time|0%|its machine"},
+		"a slow network":        {func(_ *Cluster, _, b *Node) { b.RoundTrip = 50 * time.Millisecond }, "warning slow-node b", "50ms|400us|network"},
+		"connections":           {func(_ *Cluster, _, b *Node) { b.Now.Clients = 900 }, "info uneven-connections b", "900 connections|has 100|load balancer"},
+		"busy with connections": {func(_ *Cluster, _, b *Node) { b.Now.Clients, b.Recent.CPU = 900, 1.2 }, "warning uneven-connections b", "1.20 of 2"},
+		"a slow node has handed over": {
+			func(c *Cluster, a, b *Node) {
+				b.Stalled, b.SlotOps, b.SlotBytes, b.Largest, b.HotSlots = 0.6, 0, 0, Slot{}, nil
+				a.SlotOps, a.SlotBytes = 20000, 400*mb
+			},
+			"warning slow-node b", "its machine",
+		},
+		"nodes share a machine": {
+			both(growing, everywhere(func(n *Node) { n.Addr, n.MemoryMachine = "h:"+n.Addr, 4*gb })), "warning memory-growing h:b", "no room|3 nodes share",
+		},
+		"nodes share processors": {
+			both(func(_ *Cluster, _, b *Node) { b.Recent.CPU = 1.9 }, everywhere(func(n *Node) { n.Addr, n.Processors = "h:"+n.Addr, 6 })),
+			"warning processor h:b", "more processors",
+		},
+		"no majority": {func(c *Cluster, _, _ *Node) { c.NoMajority, c.Silent = true, []string{"d"} }, "critical node-silent d", "nothing is served|recover"},
+		"uneven load": {func(_ *Cluster, _, b *Node) { b.SlotOps = 30000 }, "info uneven-load b", "1.8 times|rebalance"},
+		"a new node":  {func(_ *Cluster, _, b *Node) { b.SlotBytes, b.Largest = 0, Slot{} }, "info uneven-memory b", "much less|200mb|rebalance"},
+		"a large slot": {
+			func(_ *Cluster, _, b *Node) { b.SlotBytes, b.Largest = 900*mb, Slot{Slot: 7, Keys: 2, Bytes: 700 * mb} }, "info large-slot b", "Slot 7 holds 700mb in 2 keys",
+		},
+		"busy processors":    {everywhere(func(n *Node) { n.Recent.CPU = 1.9 }), "warning processor a", "1.90 of 2|add a node|b, c"},
+		"too few loops":      {func(_ *Cluster, _, b *Node) { b.Recent.CPU, b.Processors = 2.1, 8 }, "warning processor b", "--threads"},
+		"a small container":  {func(_ *Cluster, _, b *Node) { b.Processors = 0.33 }, "warning processor b", "0.30 of 0.33"},
+		"load grows":         {func(_ *Cluster, _, b *Node) { b.Recent.CPU, b.Growth.Processor = 1, Trend{0.1 / 3600, 3 * time.Hour} }, "info processor b", "10 h"},
+		"too many clients":   {func(_ *Cluster, _, b *Node) { b.MaxClients = 105 }, "warning clients b", "100 of 105|maxclients"},
+		"connections leak":   {func(_ *Cluster, _, b *Node) { b.MaxClients, b.Growth.Clients = 400, Trend{0.1, time.Hour} }, "warning clients b", "50 min|360 more"},
+		"a full disk":        {func(_ *Cluster, _, b *Node) { b.Now.DiskFree = mb }, "warning disk b", "1mb of 20gb"},
+		"a node is down":     {func(c *Cluster, _, _ *Node) { c.Down = []string{"d"} }, "critical node-down d", "cachectl remove"},
+		"a node is not well": {func(c *Cluster, _, _ *Node) { c.Silent = []string{"d"} }, "warning node-silent d", "No answer from d"},
+	} {
+		c := healthy()
+		test.change(c, &c.Nodes[0], &c.Nodes[1])
+		got := Judge(c)
+		if len(got) != 1 || fmt.Sprintf("%s %s %s", got[0].Severity, got[0].Kind, got[0].Node) != test.want || len(got[0].Figures) == 0 {
+			t.Errorf("%s: %+v, want %s", name, got, test.want)
+			continue
+		}
+		for piece := range strings.SplitSeq(test.says, "|") {
+			if !strings.Contains(fmt.Sprint(got[0]), piece) {
+				t.Errorf("%s: %q is missing in %+v", name, piece, got[0])
+			}
+		}
+	}
+}
+
+// TestEmptyNodeComesFirst: who has added a node is told to rebalance, and not to add one more.
+func TestEmptyNodeComesFirst(t *testing.T) {
+	c := healthy()
+	c.Nodes = append(c.Nodes, c.Nodes...)
+	everywhere(func(n *Node) { n.Now.MemoryUsed, n.MemoryMachine, n.Recent.CPU = 950*mb, 3*gb/2, 1.9 })(c, nil, nil)
+	c.Nodes = append(c.Nodes, Node{Addr: "new", Weight: 1})
+	got := Judge(c)
+	for _, a := range got {
+		if !strings.HasPrefix(a.Action, "Run `cachectl rebalance`") {
+			t.Errorf("%+v", a)
+		}
+	}
+	if len(got) != 3 {
+		t.Errorf("%+v", got)
+	}
+}
+
+// TestSawTooth: keys that expire together, again and again, are no growth at any moment. Growth beneath them is.
+func TestSawTooth(t *testing.T) {
+	for _, period := range []int{30, 60, 270, 300, 600, 900, 3600} {
+		for _, beneath := range []int{0, 50000} {
+			read := func(s int) *resources.Reading {
+				return &resources.Reading{Wall: time.Unix(int64(s), 0), Mono: time.Duration(s) * time.Second, MemoryUsed: int64(gb + s%period*(10*mb/period) + beneath*s)}
+			}
+			h, wrong := resources.NewHistory(read(0)), 0
+			for s := 5; s <= 4*3600; s += 5 {
+				if h.Add(read(s)); s > 3*3600 && s%35 == 0 {
+					var f Figures
+					if f.Summarize(h.Samples(resources.FineSpan), h.Samples(resources.CoarseSpan)); math.Abs(f.Growth.Memory.PerSecond-float64(beneath)) > float64(beneath)/5 {
+						wrong++
+					}
+				}
+			}
+			if wrong > 0 {
+				t.Errorf("a tooth each %d s, with %d bytes a second beneath: wrong at %d moments", period, beneath, wrong)
+			}
+		}
+	}
+}
+
+// TestOrder: what is urgent comes first, and a limit that growth reaches soon comes before one that is only near.
+func TestOrder(t *testing.T) {
+	c := healthy()
+	c.Nodes[0].Recent.CPU, c.Nodes[1].SlotOps, c.Nodes[2].Growth.Memory = 1.8, 30000, Trend{2 * mb, time.Minute}
+	var got []string
+	for _, a := range Judge(c) {
+		got = append(got, a.Kind)
+	}
+	for _, l := range Limits(c) {
+		got = append(got, fmt.Sprintf("%s %s %.2f %d", l.Resource, l.Node, l.Share, l.Reached))
+	}
+	if want := []string{"memory-growing", "processor", "uneven-load", "memory c 0.39 312", "processor a 0.90 0", "clients a 0.01 0"}; !slices.Equal(got, want) {
+		t.Errorf("%q, want %q", got, want)
+	}
+}
+
+// TestGrowth feeds a real history with the memory at each second of a node's life.
+func TestGrowth(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	for name, test := range map[string]struct {
+		age    int // seconds
+		memory func(s int) int
+		want   float64 // bytes a second, within a fifth
+	}{
+		"just started":          {10, func(s int) int { return 1000 * s }, 0},
+		"for 20 seconds":        {20, func(s int) int { return 1000 * s }, 1000},
+		"for two days":          {2 * 86400, func(s int) int { return 1000 * s }, 1000},
+		"with noise":            {900, func(s int) int { return gb + 1000*s + random.IntN(5000) }, 1000},
+		"since half a minute":   {3600, func(s int) int { return gb + 1000*max(0, s-3570) }, 1000},
+		"suddenly faster":       {3600, func(s int) int { return gb + 10*s + 1000*max(0, s-3450) }, 1000},
+		"in a step each minute": {7200, func(s int) int { return gb + s/60*60000 }, 1000},
+		"flat":                  {900, func(int) int { return gb }, 0},
+		"shrinking":             {900, func(s int) int { return gb - 1000*s }, 0},
+		"a load that has ended": {900, func(s int) int { return 1000 * min(s, 810) }, 0},
+		"again after a flush":   {900, func(s int) int { return 1000 * (s % 600) }, 1000},
+		"one jump":              {900, func(s int) int { return gb + s/895*gb }, 0},
+		"copies arrive":         {30, func(s int) int { return 1000 * s }, 0},
+	} {
+		read := func(s int) *resources.Reading {
+			r := &resources.Reading{Wall: time.Unix(int64(s), 0), Mono: time.Duration(s) * time.Second, MemoryUsed: int64(test.memory(s)), Slots: 8000}
+			if name == "copies arrive" {
+				r.Slots = 100 * s
+			}
+			return r
+		}
+		h := resources.NewHistory(read(0))
+		for s := 5; s <= test.age; s += 5 {
+			h.Add(read(s))
+		}
+		var f Figures
+		f.Summarize(h.Samples(resources.FineSpan), h.Samples(resources.CoarseSpan))
+		if got := f.Growth.Memory.PerSecond; got < 0.8*test.want || got > 1.2*test.want {
+			t.Errorf("%s: %+v, want %v", name, f.Growth.Memory, test.want)
+		}
+	}
+}
+
+func TestOneOddStep(t *testing.T) {
+	var f Figures
+	if f.Summarize([]resources.Sample{{CPU: 2}, {CPU: 2}}, nil); f.Recent != (Recent{}) {
+		t.Errorf("at the start: %+v", f.Recent)
+	}
+	if f.Summarize([]resources.Sample{{P99: 5}, {P99: 7}, {P99: 90000, CPU: 2}}, nil); f.Recent.P99 != 7 || f.Recent.CPU != 0 {
+		t.Errorf("%+v", f.Recent)
+	}
+}
+
+func TestStalled(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for wait, want := range map[time.Duration]float64{0: 0, time.Millisecond: 0, 10 * time.Millisecond: 0.5, 990 * time.Millisecond: 0.99} {
+			if got := stalled(t.Context(), func() { <-time.After(wait) }); got != want {
+				t.Errorf("loops that take %v: %v, want %v", wait, got, want)
+			}
+		}
+	})
+}
+
+func TestKeyText(t *testing.T) {
+	if got := keyText(&command.HotKey{Key: []byte("ä  `\x1b[2J\xff\n"), Length: 200, DB: 3}); got != `"ä\x20\x20\x60\x1b[2J\xff\n"... of database 3` {
+		t.Error(got)
+	}
+}

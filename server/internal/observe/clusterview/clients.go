@@ -1,0 +1,104 @@
+package clusterview
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/survey"
+)
+
+const (
+	topicClients = "clients"
+	topicKill    = "clients-kill"
+	topicUnblock = "clients-unblock"
+)
+
+// Bounds of a page of clients, in bytes.
+const (
+	maxClientText = 16 << 10 // of a name, or of what a client says about its library; more is left out
+	clientBytes   = 2 << 10  // of JSON for a client at most, without these texts
+	escapedBytes  = 6        // of JSON for one byte of text at most
+)
+
+// clientPage is some clients of a node, ascending by id.
+type clientPage struct {
+	Clients []command.ClientInfo
+	More    bool
+}
+
+type unblocking struct {
+	ID      uint64
+	AsError bool
+}
+
+func (n *Collector) handleClients() {
+	answer(n, topicClients, n.clientsAfter)
+	answer(n, topicActive, n.activeClients)
+	obey(n, topicKill, n.kill)
+	obey(n, topicUnblock, func(u unblocking) bool { return n.opt.Local.UnblockClient(u.ID, u.AsError) })
+}
+
+// clientsAfter answers as many clients as fit into an answer, of those whose ids are above an id.
+func (n *Collector) clientsAfter(id uint64) (page clientPage) {
+	room := survey.MaxAnswer
+	for _, c := range n.opt.Local.Clients() {
+		if c.ID <= id {
+			continue
+		}
+		room -= clientBytes
+		for _, text := range []*string{&c.Name, &c.LibName, &c.LibVer} {
+			*text = cut(*text, maxClientText)
+			room -= escapedBytes * len(*text)
+		}
+		if page.More = room < 0; page.More {
+			break
+		}
+		page.Clients = append(page.Clients, c)
+	}
+	return page
+}
+
+func cut(text string, most int) string { return text[:min(len(text), most)] }
+
+// Clients implements command.Scope.
+func (s scope) Clients() (all []command.ClientInfo) {
+	for _, said := range each(s, s.clientsOf) {
+		all = append(all, said.Value...)
+	}
+	slices.SortFunc(all, func(a, b command.ClientInfo) int { return cmp.Compare(a.ID, b.ID) })
+	return all
+}
+
+func (s scope) clientsOf(m survey.Member) (all []command.ClientInfo, err error) {
+	if m.ID == s.opt.Survey.Self().ID {
+		return s.opt.Local.Clients(), nil
+	}
+	for after := uint64(0); ; after = all[len(all)-1].ID {
+		page, err := survey.One[clientPage](s.opt.Context, s.opt.Survey, m, topicClients, after)
+		if all = append(all, page.Clients...); err != nil || !page.More || len(page.Clients) == 0 {
+			return all, err
+		}
+	}
+}
+
+func (n *Collector) kill(f command.KillFilter) int { return n.opt.Local.KillClients(f.Matches, f.Self) }
+
+// KillClients implements command.Scope.
+func (s scope) KillClients(f *command.KillFilter) (killed int) {
+	if f.ID != 0 && s.kill(*f) > 0 {
+		return 1 // no other node has that id
+	}
+	for _, said := range tell[int](s, topicKill, f) {
+		killed += said.Value
+	}
+	return killed
+}
+
+// UnblockClient implements command.Scope.
+func (s scope) UnblockClient(id uint64, asError bool) bool {
+	if here := s.opt.Local.UnblockClient(id, asError); here || len(s.members()) == 1 {
+		return here
+	}
+	return slices.ContainsFunc(tell[bool](s, topicUnblock, unblocking{id, asError}), func(said survey.Said[bool]) bool { return said.Value })
+}

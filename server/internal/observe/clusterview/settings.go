@@ -1,0 +1,52 @@
+package clusterview
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/ringcache/ringcache/server/internal/observe/slowlog"
+	"github.com/ringcache/ringcache/server/internal/survey"
+)
+
+// topicSettings carries the settings of the slow log in a cluster whose older nodes can't take them from the map.
+const topicSettings = "slowlog-settings"
+
+func (n *Collector) handleSettings() {
+	obey(n, topicSettings, func(pairs [][2]string) (refusal string) {
+		if err := n.opt.Local.ConfigSet(slowLogSettings(pairs)); err != nil {
+			return err.Error()
+		}
+		return ""
+	})
+}
+
+// ConfigSet implements command.Scope.
+func (s scope) ConfigSet(pairs [][2]string) error {
+	if s.alone {
+		return s.opt.Local.ConfigSet(pairs)
+	}
+	localOnly, err := s.opt.Local.ConfigSetCluster(pairs)
+	if localOnly && err == nil {
+		s.broadcastSlowLogSettings(pairs)
+	}
+	return err
+}
+
+func slowLogSettings(pairs [][2]string) [][2]string {
+	return slices.DeleteFunc(slices.Clone(pairs), func(p [2]string) bool { return !slowlog.IsSetting(p[0]) })
+}
+
+// broadcastSlowLogSettings applies the slow log's settings among pairs on all nodes that are up, this one included.
+func (s scope) broadcastSlowLogSettings(pairs [][2]string) {
+	if pairs = slowLogSettings(pairs); len(pairs) == 0 {
+		return
+	}
+	for _, said := range tell[string](s, topicSettings, pairs) {
+		if said.Value != "" {
+			said.Err = errors.New(said.Value)
+		}
+		if said.Err != nil && !errors.Is(said.Err, survey.ErrDown) {
+			s.opt.Logger.Warn("a node has not confirmed new settings of the slow log", "addr", said.Addr, "err", said.Err)
+		}
+	}
+}

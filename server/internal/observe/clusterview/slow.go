@@ -1,0 +1,104 @@
+package clusterview
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/ringcache/ringcache/server/internal/observe/slowlog"
+	"github.com/ringcache/ringcache/server/internal/survey"
+)
+
+const (
+	topicSlow        = "slowlog"
+	topicSlowLen     = "slowlog-len"
+	topicSlowReset   = "slowlog-reset"
+	topicEvents      = "latency"
+	topicEventsReset = "latency-reset"
+)
+
+// pageEntries is how many entries of the slow log are in one answer. The longest has about 11 KB of JSON.
+const pageEntries = 256
+
+// slowPage asks for the entries whose ids are below an id.
+type slowPage struct {
+	Before uint64
+	Count  int
+}
+
+func (n *Collector) handleSlow() {
+	log := n.opt.Slow
+	answer(n, topicSlow, func(p slowPage) []slowlog.Entry { return log.Before(p.Before, min(p.Count, pageEntries)) })
+	answer(n, topicSlowLen, func(none) int { return log.Len() })
+	obey(n, topicSlowReset, func(none) none { log.Reset(); return none{} })
+	answer(n, topicEvents, func(none) []slowlog.Event { return log.Events.List() })
+	obey(n, topicEventsReset, log.Events.Reset)
+}
+
+// SlowSettings implements command.Scope.
+func (s scope) SlowSettings() *slowlog.Settings { return s.opt.Slow.Settings() }
+
+// SlowLog implements command.Scope.
+func (s scope) SlowLog(count int) []slowlog.Entry {
+	entries, _ := s.slowLog(s.opt.Context, count)
+	return entries
+}
+
+// slowLog is the newest entries. Each node keeps slowlog-max-len of them, and all together show no more than that.
+func (s scope) slowLog(ctx context.Context, count int) (entries []slowlog.Entry, missing []survey.Silent) {
+	count = min(count, s.SlowSettings().MaxLen)
+	all := each(s, func(m survey.Member) ([]slowlog.Entry, error) { return s.slowOf(ctx, m, count) })
+	for _, said := range all {
+		entries = append(entries, said.Value...)
+	}
+	slices.SortStableFunc(entries, func(a, b slowlog.Entry) int { return cmp.Compare(b.UnixMicros, a.UnixMicros) })
+	return entries[:min(len(entries), count)], survey.Missing(all)
+}
+
+func (s scope) slowOf(ctx context.Context, m survey.Member, count int) (all []slowlog.Entry, err error) {
+	for before := uint64(slowlog.Newest); ; before = all[len(all)-1].ID {
+		page, err := survey.One[[]slowlog.Entry](ctx, s.opt.Survey, m, topicSlow, slowPage{before, count - len(all)})
+		for i := range page {
+			page[i].Node = m.Addr
+		}
+		if all = append(all, page...); err != nil || len(page) < pageEntries || len(all) >= count {
+			return all, err
+		}
+	}
+}
+
+// SlowLen implements command.Scope.
+func (s scope) SlowLen() (n int) {
+	for _, said := range ask[int](s, topicSlowLen, none{}) {
+		n += said.Value
+	}
+	return min(n, s.SlowSettings().MaxLen)
+}
+
+// ResetSlowLog implements command.Scope.
+func (s scope) ResetSlowLog() { tell[none](s, topicSlowReset, none{}) }
+
+// Events implements command.Scope.
+func (s scope) Events() (events []slowlog.Event, missing []string) {
+	var all slowlog.Events
+	for _, said := range ask[[]slowlog.Event](s, topicEvents, none{}) {
+		if said.Err != nil {
+			missing = append(missing, said.Addr)
+		}
+		for _, e := range said.Value {
+			all.Merge(e)
+		}
+	}
+	return all.List(), missing
+}
+
+// ResetEvents implements command.Scope.
+func (s scope) ResetEvents(names []string) int {
+	were := map[string]bool{}
+	for _, said := range tell[[]string](s, topicEventsReset, names) {
+		for _, name := range said.Value {
+			were[name] = true
+		}
+	}
+	return len(were)
+}

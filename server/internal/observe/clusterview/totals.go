@@ -1,0 +1,92 @@
+package clusterview
+
+import (
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/survey"
+)
+
+const topicStats = "stats"
+
+// While a slot changes its primary, the nodes may count its keys twice or not at all. The survey is then repeated at
+// totalsRetry, for totalsTimeout at most.
+const (
+	totalsRetry   = 50 * time.Millisecond
+	totalsTimeout = 2 * time.Second
+)
+
+// totals lets concurrent callers share a survey, since many clients send INFO whenever they connect.
+type totals struct {
+	begun atomic.Uint64 // surveys
+	mu    struct {
+		sync.Mutex               // held during a survey
+		last       command.Stats // its result
+		ended      uint64        // surveys
+		inexact    bool          // the last one timed out, so the next does not wait for the same outage
+	}
+}
+
+func (n *Collector) handleTotals() {
+	answer(n, topicStats, func(none) *command.Stats { return new(n.opt.Local.Stats()).Summary() })
+}
+
+// Stats implements command.Scope. The survey that it returns has begun after the call.
+func (s scope) Stats() command.Stats {
+	if s.alone {
+		return s.opt.Local.Stats()
+	}
+	t := &s.totals
+	before := t.begun.Load()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.mu.ended > before {
+		return t.mu.last
+	}
+	number := t.begun.Add(1)
+	sum, retry := s.sumStats()
+	for deadline := time.Now().Add(totalsTimeout); retry && !t.mu.inexact && time.Now().Before(deadline); {
+		select {
+		case <-time.After(totalsRetry):
+			sum, retry = s.sumStats()
+		case <-s.opt.Context.Done():
+			return sum
+		}
+	}
+	t.mu.last, t.mu.ended, t.mu.inexact = sum, number, retry
+	return sum
+}
+
+// sumStats asks all nodes once. retry reports that not every slot was counted once, and that this may change soon.
+func (s scope) sumStats() (sum command.Stats, retry bool) {
+	self := s.opt.Survey.Self().ID
+	others := each(s, func(m survey.Member) (stats command.Stats, err error) {
+		if m.ID == self {
+			return stats, nil
+		}
+		return survey.One[command.Stats](s.opt.Context, s.opt.Survey, m, topicStats, none{})
+	})
+	sum = s.opt.Local.Stats()
+	covered, counted, older := sum.PrimarySlots, sum.PrimarySlots.Len(), false
+	for i := range others {
+		switch said, stats := &others[i], &others[i].Value; {
+		case said.ID == self:
+		case said.Err != nil:
+			sum.MissingNodes++
+			older = older || errors.Is(said.Err, survey.ErrOlder)
+		case stats.LeaseMilli == 0: // its slots may have other primaries by now
+			clear(stats.Databases[:])
+			sum.Add(stats)
+		default:
+			covered.AddAll(&stats.PrimarySlots)
+			counted += stats.PrimarySlots.Len()
+			sum.Add(stats)
+		}
+	}
+	exact := counted == ring.Slots && covered.Len() == ring.Slots
+	return sum, !exact && !older && sum.LeaseMilli > 0
+}

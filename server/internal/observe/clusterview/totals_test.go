@@ -1,0 +1,81 @@
+package clusterview
+
+import (
+	"context"
+	"encoding/json"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/survey"
+)
+
+// statsOf is a node with a lease and one key in each of the slots [from, to).
+func statsOf(from, to int) *command.Stats {
+	s := &command.Stats{LeaseMilli: 1}
+	for slot := from; slot < to; slot++ {
+		s.PrimarySlots.Add(uint16(slot))
+		s.Databases[0].Keys++
+	}
+	return s
+}
+
+// twoNodes is this node and another one. The other gives its answers in turn, and repeats the last; nil is no answer.
+type twoNodes struct {
+	Local
+	own     *command.Stats
+	answers []*command.Stats
+}
+
+func (c *twoNodes) Stats() command.Stats     { return *c.own }
+func (c *twoNodes) Members() []survey.Member { return []survey.Member{{ID: "self"}, {ID: "other"}} }
+
+func (c *twoNodes) Ask(context.Context, ring.NodeID, *survey.Question) (*survey.Reply, error) {
+	stats := c.answers[0]
+	if len(c.answers) > 1 {
+		c.answers = c.answers[1:]
+	}
+	if stats == nil {
+		return nil, survey.ErrDown
+	}
+	body, err := json.Marshal(stats.Summary())
+	return &survey.Reply{Body: body}, err
+}
+
+// TestTotalsCountEachSlotOnce checks the key count while slots change their primary, and during an outage.
+func TestTotalsCountEachSlotOnce(t *testing.T) {
+	const all, own = ring.Slots, 100
+	deposed := statsOf(own, all)
+	deposed.LeaseMilli = 0
+	for _, tc := range []struct {
+		name    string
+		own     *command.Stats
+		answers []*command.Stats
+		keys    int64
+		missing int
+		wait    time.Duration // of two calls
+	}{
+		{"stable", statsOf(0, own), []*command.Stats{statsOf(own, all)}, all, 0, 0},
+		{"handoffs", statsOf(0, own), []*command.Stats{statsOf(own+1, all), statsOf(own-1, all), statsOf(own-1, all-1), statsOf(own, all)}, all, 0, 3 * totalsRetry},
+		{"after a failover", statsOf(0, all), []*command.Stats{nil}, all, 1, 0},
+		{"a former primary", statsOf(0, all), []*command.Stats{deposed}, all, 0, 0},
+		{"lost slots", statsOf(0, own), []*command.Stats{nil}, own, 1, totalsTimeout},
+		{"no quorum", deposed, []*command.Stats{nil}, all - own, 1, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c := &twoNodes{own: tc.own, answers: tc.answers}
+			n := &Collector{opt: Options{Context: t.Context(), Survey: survey.New(survey.Member{ID: "self"}, c), Local: c}}
+			began := time.Now()
+			for range 2 {
+				if got := n.Scope(false).Stats(); got.Databases[0].Keys != tc.keys || got.MissingNodes != tc.missing {
+					t.Errorf("%s: %d keys and %d missing nodes, want %d and %d", tc.name, got.Databases[0].Keys, got.MissingNodes, tc.keys, tc.missing)
+				}
+			}
+			if took := time.Since(began); took != tc.wait {
+				t.Errorf("%s: waited %v, want %v", tc.name, took, tc.wait)
+			}
+		})
+	}
+}

@@ -1,0 +1,122 @@
+package clusterview
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/ringcache/ringcache/server/internal/survey"
+)
+
+const topicActive = "clients-active"
+
+// Bounds of the views.
+const (
+	defaultRows = 100
+	maxRows     = 1000
+	maxRowText  = 128 // bytes of a client's name, and of its library
+)
+
+// rows is the query of both views.
+type rows struct {
+	Count *int `json:"count"`
+}
+
+func (q rows) count() (int, error) {
+	switch {
+	case q.Count == nil:
+		return defaultRows, nil
+	case *q.Count < 0:
+		return 0, fmt.Errorf("%w: count is negative", survey.ErrQuery)
+	}
+	return min(*q.Count, maxRows), nil
+}
+
+// SlowView is the view "slowlog". Other tools rely on the names.
+type SlowView struct {
+	Entries []SlowRow       `json:"entries"` // the newest first
+	Missing []survey.Silent `json:"missing"`
+}
+
+// SlowRow is an entry of the slow log.
+type SlowRow struct {
+	ID         uint64   `json:"id"`
+	TimeMs     int64    `json:"time_ms"`
+	Micros     int64    `json:"micros"`
+	Args       []string `json:"args"`
+	ClientAddr string   `json:"client_addr"`
+	ClientName string   `json:"client_name"`
+	Node       string   `json:"node"` // that has run the command
+}
+
+func (n *Collector) slowView(ctx context.Context, q rows) (SlowView, error) {
+	count, err := q.count()
+	if err != nil {
+		return SlowView{}, err
+	}
+	entries, missing := scope{Collector: n}.slowLog(ctx, count)
+	v := SlowView{Entries: make([]SlowRow, len(entries)), Missing: missing}
+	for i, e := range entries {
+		args := make([]string, len(e.Args))
+		for j, arg := range e.Args {
+			args[j] = survey.Readable(string(arg))
+		}
+		v.Entries[i] = SlowRow{e.ID, e.UnixMicros / 1000, e.Micros, args, survey.Readable(e.Addr), survey.Readable(e.Name), e.Node}
+	}
+	return v, nil
+}
+
+// ClientsView is the view "clients". Other tools rely on the names.
+type ClientsView struct {
+	Total   int             `json:"total"`
+	Clients []ClientRow     `json:"clients"` // those first that have been idle for the shortest time
+	Missing []survey.Silent `json:"missing"`
+}
+
+// ClientRow is a connection of a client.
+type ClientRow struct {
+	ID          uint64 `json:"id"`
+	Node        string `json:"node"` // that it is connected to
+	Addr        string `json:"addr"`
+	Name        string `json:"name"`
+	Lib         string `json:"lib"`
+	AgeS        int64  `json:"age_s"`
+	IdleS       int64  `json:"idle_s"`
+	LastCommand string `json:"last_command"`
+}
+
+// keepActive keeps so many clients, of those that have been idle for the shortest time.
+func (v *ClientsView) keepActive(count int) {
+	slices.SortFunc(v.Clients, func(a, b ClientRow) int { return cmp.Or(cmp.Compare(a.IdleS, b.IdleS), cmp.Compare(a.ID, b.ID)) })
+	v.Clients = v.Clients[:min(len(v.Clients), max(count, 0), maxRows)]
+}
+
+// activeClients is this node's part of the view.
+func (n *Collector) activeClients(count int) ClientsView {
+	all := n.opt.Local.Clients()
+	v := ClientsView{Total: len(all), Clients: make([]ClientRow, len(all))}
+	for i := range all {
+		c := &all[i]
+		lib := strings.TrimSpace(cut(c.LibName, maxRowText/2) + " " + cut(c.LibVer, maxRowText/2))
+		v.Clients[i] = ClientRow{c.ID, n.opt.Survey.Self().Addr, survey.Readable(c.Addr), cut(c.Name, maxRowText), lib, c.AgeSec, c.IdleSec, c.Cmd} // names are printable ASCII
+	}
+	v.keepActive(count)
+	return v
+}
+
+func (n *Collector) clientsView(ctx context.Context, q rows) (ClientsView, error) {
+	count, err := q.count()
+	if err != nil {
+		return ClientsView{}, err
+	}
+	all := survey.All[ClientsView](ctx, n.opt.Survey, topicActive, count)
+	v := ClientsView{Clients: []ClientRow{}, Missing: survey.Missing(all)}
+	for _, said := range all {
+		v.Total += said.Value.Total
+		v.Clients = append(v.Clients, said.Value.Clients...)
+	}
+	v.keepActive(count)
+	return v, nil
+}

@@ -1,0 +1,86 @@
+package dashboard
+
+import (
+	"encoding/json"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/survey"
+)
+
+const (
+	maxActions    = 4                // that wait for the leader at a time
+	actionTimeout = 70 * time.Second // for the reply; a little longer than the node waits for a plan
+)
+
+// order is the body of a request for an action.
+type order struct {
+	Node ring.NodeID `json:"node"` // of failover, drain and undrain
+	Rate int64       `json:"rate"` // of rebalance: bytes a second from each node, 0 = no bound
+}
+
+// act does what somebody has confirmed on the page. It returns when the cluster has begun; the page sees the progress in the status.
+func (p *Page) act(w http.ResponseWriter, r *http.Request) ([]byte, error) {
+	var o order
+	if err := readBody(r, &o); err != nil {
+		return nil, err
+	}
+	name := r.PathValue("name")
+	run, attrs, err := p.action(name, o)
+	if err != nil {
+		return nil, err
+	}
+	select {
+	case p.acting <- struct{}{}:
+		defer func() { <-p.acting }()
+	default:
+		return nil, refuse(http.StatusTooManyRequests, "other actions still wait for the leader; try again in a moment")
+	}
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(actionTimeout)) // a writer without deadlines needs none
+	body, err := run()
+	if err != nil {
+		return nil, refuse(http.StatusConflict, "%s", strings.TrimPrefix(err.Error(), "ERR "))
+	}
+	if name != "plan" {
+		p.opt.Log.Info("somebody has steered the cluster from the page", append([]any{"action", name, "addr", r.RemoteAddr}, attrs...)...)
+	}
+	return body, nil
+}
+
+// action checks an order. It returns what carries it out, and what the log is to say about it.
+func (p *Page) action(name string, o order) (run func() ([]byte, error), attrs []any, err error) {
+	node := p.opt.Node
+	switch name {
+	case "plan":
+		return func() ([]byte, error) { return node.Rebalance(true, 0) }, nil, nil
+	case "rebalance":
+		if o.Rate < 0 || o.Rate > ring.MaxRate {
+			return nil, nil, refuse(http.StatusBadRequest, "the rate must be from 0 to %d bytes a second", int64(ring.MaxRate))
+		}
+		return func() ([]byte, error) { return node.Rebalance(false, o.Rate) }, []any{"rate", o.Rate}, nil
+	case "cancel":
+		return func() ([]byte, error) { return []byte("{}"), node.CancelRebalance() }, nil, nil
+	case "failover":
+		run = func() ([]byte, error) { return handover(node.Failover(string(o.Node))) }
+	case "drain", "undrain":
+		run = func() ([]byte, error) { return handover(node.Drain(string(o.Node), name == "drain")) }
+	default:
+		return nil, nil, refuse(http.StatusNotFound, "there is no such action")
+	}
+	members := p.opt.Views.Members()
+	i := slices.IndexFunc(members, func(m survey.Member) bool { return m.ID == o.Node })
+	if i < 0 {
+		return nil, nil, refuse(http.StatusBadRequest, "there is no such node")
+	}
+	return run, []any{"target", members[i].Addr}, nil
+}
+
+func handover(handed, stuck int, err error) ([]byte, error) {
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(map[string]int{"handed": handed, "stuck": stuck})
+}

@@ -1,0 +1,301 @@
+package dashboard
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ringcache/ringcache/server/internal/observe/httpd"
+	"github.com/ringcache/ringcache/server/internal/survey"
+)
+
+// fake is a node with its views. It notes what it is asked.
+type fake struct {
+	password string
+	refuses  error         // is the answer to every action and view
+	hangs    chan struct{} // actions and views wait for it to be closed, unless it is nil
+
+	mu    sync.Mutex
+	calls []string
+}
+
+func (f *fake) note(format string, args ...any) error {
+	f.mu.Lock()
+	f.calls = append(f.calls, fmt.Sprintf(format, args...))
+	f.mu.Unlock()
+	if f.hangs != nil {
+		<-f.hangs
+	}
+	return f.refuses
+}
+
+func (f *fake) asked() []string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.Clone(f.calls)
+}
+
+func (f *fake) PasswordSet() bool                     { return f.password != "" }
+func (f *fake) CheckPassword(_, password string) bool { return password == f.password }
+func (f *fake) StatusJSON() []byte                    { return []byte(`{"epoch":7}`) }
+func (f *fake) RebalanceStatus() []byte               { return []byte(`{}`) }
+func (f *fake) CancelRebalance() error                { return f.note("cancel") }
+func (f *fake) Failover(id string) (int, int, error)  { return 5, 1, f.note("failover %s", id) }
+func (f *fake) Self() survey.Member                   { return survey.Member{ID: "a1", Addr: "10.0.0.1:7000"} }
+func (f *fake) Members() []survey.Member              { return []survey.Member{f.Self()} }
+
+func (f *fake) Drain(id string, on bool) (int, int, error) {
+	return 5, 0, f.note("drain %s %v", id, on)
+}
+
+func (f *fake) Rebalance(dryRun bool, rate int64) ([]byte, error) {
+	return []byte(`{}`), f.note("rebalance %v %d", dryRun, rate)
+}
+
+func (f *fake) View(ctx context.Context, name string, query []byte) ([]byte, error) {
+	err := f.note("%s %s", name, query)
+	return []byte(`{}`), errors.Join(err, ctx.Err())
+}
+
+func pageOf(f *fake) *Page {
+	return New(Options{Node: f, Views: f, Hosts: httpd.ParseHosts("Cache.example:8000"), Guesses: new(httpd.Guesses), Log: slog.New(slog.DiscardHandler)})
+}
+
+// request is one that the page's scripts could send. With a body it is a POST.
+func request(path, body string) *http.Request {
+	method := http.MethodGet
+	if body != "" {
+		method = http.MethodPost
+	}
+	r := httptest.NewRequest(method, "http://127.0.0.1:8000"+path, strings.NewReader(body))
+	r.Header.Set(pageHeader, "none")
+	return r
+}
+
+func serve(p *Page, r *http.Request) *httptest.ResponseRecorder {
+	w := httptest.NewRecorder()
+	p.ServeHTTP(w, r)
+	return w
+}
+
+func TestHosts(t *testing.T) {
+	p := pageOf(&fake{})
+	for want, hosts := range map[int][]string{
+		http.StatusOK: {"127.0.0.1:8000", "10.1.2.3", "[::1]:8000", "[::1]", "localhost:1", "LOCALHOST.", "cache.example:443", "cache.example."},
+		http.StatusMisdirectedRequest: {
+			"", ":80", ".", "other.example", "localhost.other.example", "127.0.0.1.other.example:80", "a.cache.example", "cache.example.other", "[",
+		},
+	} {
+		for _, host := range hosts {
+			for _, path := range []string{"/", "/main.js", "/api/status"} {
+				r := request(path, "")
+				r.Host = host
+				if got := serve(p, r); got.Code != want || got.Header().Get("Content-Security-Policy") != policy {
+					t.Errorf("%s at %q: status %d, want %d; headers %v", path, host, got.Code, want, got.Header())
+				}
+			}
+		}
+	}
+}
+
+func TestOtherOrigins(t *testing.T) {
+	for _, c := range []struct {
+		header, value string
+		want          int
+	}{
+		{"Origin", "http://127.0.0.1:8000", http.StatusOK},
+		{"Origin", "https://127.0.0.1:8000", http.StatusOK},
+		{"Sec-Fetch-Site", "same-origin", http.StatusOK},
+		{"Origin", "http://127.0.0.1:8001", http.StatusForbidden},
+		{"Origin", "http://127.0.0.1:80001", http.StatusForbidden},
+		{"Origin", "http://cache.example", http.StatusForbidden},
+		{"Origin", "null", http.StatusForbidden},
+		{"Sec-Fetch-Site", "same-site", http.StatusForbidden},
+		{"Sec-Fetch-Site", "cross-site", http.StatusForbidden},
+		{pageHeader, "", http.StatusForbidden},
+	} {
+		f := &fake{}
+		for _, r := range []*http.Request{request("/api/slots", ""), request("/api/cancel", "{}"), request("/api/login", "{}"), request("/api/logout", "{}")} {
+			r.Header.Set(c.header, c.value)
+			if got := serve(pageOf(f), r).Code; got != c.want {
+				t.Errorf("%s with %s: %s: status %d, want %d", r.URL.Path, c.header, c.value, got, c.want)
+			}
+		}
+		if c.want != http.StatusOK && len(f.asked()) > 0 {
+			t.Errorf("with %s: %s the node was asked %q", c.header, c.value, f.asked())
+		}
+	}
+}
+
+// TestFiles checks that every file is there to which another refers, and that browsers can keep them.
+func TestFiles(t *testing.T) {
+	p, reference := pageOf(&fake{password: "secret"}), regexp.MustCompile(`(?:from "\./|src="|href=")([^"]+)"`)
+	names := []string{""}
+	for i := 0; i < len(names); i++ {
+		r := request("/"+names[i], "")
+		got := serve(p, r)
+		if got.Code != http.StatusOK || got.Header().Get("Content-Type") == "" {
+			t.Fatalf("/%s: status %d, headers %v", names[i], got.Code, got.Header())
+		}
+		r.Header.Set("If-None-Match", got.Header().Get("ETag"))
+		if again := serve(p, r).Code; again != http.StatusNotModified {
+			t.Errorf("/%s again: status %d", names[i], again)
+		}
+		for _, found := range reference.FindAllStringSubmatch(got.Body.String(), -1) {
+			if !slices.Contains(names, found[1]) {
+				names = append(names, found[1])
+			}
+		}
+	}
+	if len(names) != len(staticFiles()) {
+		t.Errorf("of %d files, only these are used: %q", len(staticFiles()), names)
+	}
+}
+
+func TestRequests(t *testing.T) {
+	for _, c := range []struct {
+		path, body string
+		status     int
+		call       string
+	}{
+		{"/api/history?span=3600", "", http.StatusOK, `resources {"span_s":3600}`},
+		{"/api/history?span=3601", "", http.StatusBadRequest, ""},
+		{"/api/logs?level=warn&node=10.0.0.1:7000", "", http.StatusOK, `logs {"level":"warn","limit":300,"node":"10.0.0.1:7000"}`},
+		{"/api/logs?level=loud", "", http.StatusBadRequest, ""},
+		{"/api/logs?level=warn&node=other", "", http.StatusBadRequest, ""},
+		{"/api/cancel", "", http.StatusNotFound, ""}, // a GET changes nothing
+		{"/api/plan", `{"rate":5}`, http.StatusOK, "rebalance true 0"},
+		{"/api/rebalance", `{"rate":5}`, http.StatusOK, "rebalance false 5"},
+		{"/api/rebalance", `{"rate":-1}`, http.StatusBadRequest, ""},
+		{"/api/rebalance", `{"rate":1099511627777}`, http.StatusBadRequest, ""},
+		{"/api/rebalance", `{`, http.StatusBadRequest, ""},
+		{"/api/rebalance", "{}" + strings.Repeat(" ", maxBody), http.StatusBadRequest, ""},
+		{"/api/cancel", `{}`, http.StatusOK, "cancel"},
+		{"/api/failover", `{"node":"a1"}`, http.StatusOK, "failover a1"},
+		{"/api/failover", `{}`, http.StatusBadRequest, ""},
+		{"/api/drain", `{"node":"a1"}`, http.StatusOK, "drain a1 true"},
+		{"/api/undrain", `{"node":"a1"}`, http.StatusOK, "drain a1 false"},
+		{"/api/drain", `{"node":"a2"}`, http.StatusBadRequest, ""},
+		{"/api/shutdown", `{}`, http.StatusNotFound, ""},
+	} {
+		f := &fake{}
+		got := serve(pageOf(f), request(c.path, c.body))
+		if call := strings.Join(f.asked(), "; "); got.Code != c.status || call != c.call || !json.Valid(got.Body.Bytes()) {
+			t.Errorf("%s %.30s: status %d, %s, and the node was asked %q; want %d and %q", c.path, c.body, got.Code, got.Body, call, c.status, c.call)
+		}
+		if f = (&fake{password: "secret"}); serve(pageOf(f), request(c.path, c.body)).Code != http.StatusUnauthorized || len(f.asked()) > 0 {
+			t.Errorf("%s is served without a login", c.path)
+		}
+	}
+}
+
+func TestRefusedAction(t *testing.T) {
+	got := serve(pageOf(&fake{refuses: errors.New("ERR none is under way")}), request("/api/cancel", "{}"))
+	if got.Code != http.StatusConflict || got.Body.String() != `{"error":"none is under way"}` {
+		t.Errorf("status %d, %s", got.Code, got.Body)
+	}
+}
+
+func TestActionsAreBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &fake{hangs: make(chan struct{})}
+		p := pageOf(f)
+		for range maxActions {
+			go serve(p, request("/api/plan", "{}"))
+		}
+		synctest.Wait()
+		if got := serve(p, request("/api/plan", "{}")).Code; got != http.StatusTooManyRequests {
+			t.Errorf("one more gets status %d", got)
+		}
+		close(f.hangs)
+		synctest.Wait()
+		if got := serve(p, request("/api/plan", "{}")).Code; got != http.StatusOK {
+			t.Errorf("afterwards the status is %d", got)
+		}
+	})
+}
+
+// TestPagesShareAnswers has a hundred pages ask twice a second for a minute. The cluster is asked once in two seconds, whether it answers or not.
+func TestPagesShareAnswers(t *testing.T) {
+	for _, refuses := range []error{nil, errors.New("trouble")} {
+		synctest.Test(t, func(t *testing.T) {
+			f := &fake{refuses: refuses}
+			p := pageOf(f)
+			for range 120 {
+				for range 100 {
+					go serve(p, request("/api/hotkeys", ""))
+				}
+				<-time.After(time.Second / 2)
+				synctest.Wait()
+			}
+			if n := len(f.asked()); n != 30 {
+				t.Errorf("the cluster was asked %d times", n)
+			}
+			<-time.After(time.Minute)
+			if _, first := p.answers.find("hotkeys" + `{"count":50}`); !first {
+				t.Error("the answer is still kept")
+			}
+		})
+	}
+}
+
+func TestAnswerOutlivesWhoAskedFirst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &fake{hangs: make(chan struct{})}
+		p := pageOf(f)
+		ctx, leave := context.WithCancel(t.Context())
+		go serve(p, request("/api/advice", "").WithContext(ctx))
+		synctest.Wait()
+		second := make(chan int)
+		go func() { second <- serve(p, request("/api/advice", "")).Code }()
+		leave()
+		if got := serve(p, request("/api/status", "")).Code; got != http.StatusOK {
+			t.Errorf("while a view hangs, the status gets %d", got)
+		}
+		close(f.hangs)
+		if got := <-second; got != http.StatusOK || len(f.asked()) != 1 {
+			t.Errorf("status %d, after %q", got, f.asked())
+		}
+	})
+}
+
+func TestAnswersAreBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var s shared
+		for i := range maxShared + 1 {
+			if _, err := s.get(t.Context(), fmt.Sprint(i), time.Second, func() ([]byte, error) { return nil, nil }); (err != nil) != (i == maxShared) {
+				t.Errorf("question %d: %v", i, err)
+			}
+		}
+	})
+}
+
+// FuzzRequest checks that nothing reaches a node with a password from somebody who has no session, and that no request makes the page panic.
+func FuzzRequest(f *testing.F) {
+	f.Add("127.0.0.1:8000", "/api/logs", "level=warn&node=x", "", "", "ringcache-a1=x", "token")
+	f.Add("[::1]", "/api/drain", "", `{"node":"a1"}`, "http://[::1]", "", "none")
+	f.Add("cache.example", "/api/login", "", `{"password":"\ud800"}`, "null", ";;=", "none")
+	f.Fuzz(func(t *testing.T, host, path, query, body, origin, cookie, token string) {
+		for _, node := range []*fake{{}, {password: "secret"}} {
+			r := request("/", body)
+			r.Host, r.URL = host, &url.URL{Path: path, RawQuery: query}
+			r.Header = http.Header{"Origin": {origin}, "Cookie": {cookie}, pageHeader: {token}}
+			got := serve(pageOf(node), r)
+			if node.PasswordSet() && (len(node.asked()) > 0 || strings.Contains(got.Body.String(), `"epoch":7`)) {
+				t.Errorf("without a session: status %d, and the node was asked %q", got.Code, node.asked())
+			}
+		}
+	})
+}

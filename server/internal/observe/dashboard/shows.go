@@ -1,0 +1,109 @@
+package dashboard
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"net/url"
+	"slices"
+	"time"
+
+	"github.com/ringcache/ringcache/server/internal/survey"
+)
+
+// How much the page shows of each list.
+const (
+	shownKeys    = 50
+	shownSlow    = 128
+	shownClients = 500
+	shownLines   = 300
+)
+
+// viewTimeout bounds how long a view may take. It may ask the nodes more than once.
+const viewTimeout = 4 * survey.Patience
+
+// spans are the times that charts can show, in seconds, with how long such an answer is shared.
+var spans = map[string]time.Duration{"300": 2 * time.Second, "3600": 10 * time.Second, "21600": 30 * time.Second, "86400": time.Minute}
+
+var levels = []string{"debug", "info", "warn", "error"}
+
+// question is a view with its query. A page cannot send a query of its own: it chooses among few, so that pages can share the answers.
+type question struct {
+	view  string
+	query map[string]any
+	keep  time.Duration // for how long the answer is shared
+}
+
+// questionFor is the question that the page means by a name and the parameters of its URL.
+func (p *Page) questionFor(name string, params url.Values) (question, error) {
+	switch name {
+	case "now":
+		return question{"resources", map[string]any{"span_s": 0}, time.Second}, nil
+	case "history":
+		span := params.Get("span")
+		if spans[span] == 0 {
+			return question{}, refuse(http.StatusBadRequest, "charts cannot show this span of time")
+		}
+		return question{"resources", map[string]any{"span_s": json.Number(span)}, spans[span]}, nil
+	case "slots":
+		return question{"slots", map[string]any{}, time.Second / 2}, nil
+	case "slotload":
+		return question{"slotload", map[string]any{}, 4 * time.Second}, nil
+	case "hotkeys":
+		return question{"hotkeys", map[string]any{"count": shownKeys}, 2 * time.Second}, nil
+	case "advice":
+		return question{"advice", map[string]any{}, 10 * time.Second}, nil
+	case "slowlog":
+		return question{"slowlog", map[string]any{"count": shownSlow}, 2 * time.Second}, nil
+	case "clients":
+		return question{"clients", map[string]any{"count": shownClients}, 4 * time.Second}, nil
+	case "logs":
+		level, node := params.Get("level"), params.Get("node")
+		if !slices.Contains(levels, level) {
+			return question{}, refuse(http.StatusBadRequest, "there is no such level")
+		}
+		if node != "" && !slices.ContainsFunc(p.opt.Views.Members(), func(m survey.Member) bool { return m.Addr == node }) {
+			return question{}, refuse(http.StatusBadRequest, "there is no such node")
+		}
+		return question{"logs", map[string]any{"level": level, "node": node, "limit": shownLines}, time.Second}, nil
+	}
+	return question{}, refuse(http.StatusNotFound, "there is no such view")
+}
+
+// show answers what the page asks again and again.
+func (p *Page) show(_ http.ResponseWriter, r *http.Request) ([]byte, error) {
+	name := r.PathValue("name")
+	if name == "status" {
+		return p.answers.get(r.Context(), name, time.Second/2, p.status)
+	}
+	q, err := p.questionFor(name, r.URL.Query())
+	if err != nil {
+		return nil, err
+	}
+	query, err := json.Marshal(q.query)
+	if err != nil {
+		return nil, err
+	}
+	return p.answers.get(r.Context(), q.view+string(query), q.keep, func() ([]byte, error) {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), viewTimeout) // others wait for the answer, even if this browser goes
+		defer cancel()
+		view, err := p.opt.Views.View(ctx, q.view, query)
+		if errors.Is(err, survey.ErrNoView) {
+			err = refuse(http.StatusNotFound, "this node has no view %q", q.view)
+		}
+		return view, err
+	})
+}
+
+// status is what this node knows without asking any other.
+func (p *Page) status() ([]byte, error) {
+	node := p.opt.Node
+	return json.Marshal(struct {
+		Self      string          `json:"self"` // its address
+		NowMs     int64           `json:"now_ms"`
+		Password  bool            `json:"password"`
+		Cluster   json.RawMessage `json:"cluster"`
+		Rebalance json.RawMessage `json:"rebalance"`
+	}{p.opt.Views.Self().Addr, time.Now().UnixMilli(), node.PasswordSet(), node.StatusJSON(), node.RebalanceStatus()})
+}

@@ -1,0 +1,167 @@
+package dashboard
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/survey"
+)
+
+const (
+	usualKeys = 20   // hot keys in a view whose query does not say
+	maxKeys   = 1024 // as for CLUSTER HOTKEYS
+)
+
+// Keeper is what the views of slots and hot keys need of a node. The methods are those of command.Node.
+type Keeper interface {
+	Topology() *command.Topology
+	SlotStats() []command.SlotStat
+	HotKeys(n int) []command.HotKey
+}
+
+// OfferViews offers the views slots, slotload and hotkeys, and answers for this node when others make them. Every node needs that, even one without a page.
+func OfferViews(s *survey.Node, node Keeper) {
+	survey.Offer(s, "slots", func(context.Context, struct{}) (slotsView, error) { return slotsOf(node.Topology()), nil })
+
+	survey.Handle(s, "slotload", func(context.Context, ring.NodeID, struct{}) ([]slotLoad, error) { return loadOf(node.SlotStats()), nil })
+	survey.Offer(s, "slotload", func(ctx context.Context, q struct{}) (loadView, error) {
+		return joinLoad(survey.All[[]slotLoad](ctx, s, "slotload", q)), nil
+	})
+
+	survey.Handle(s, "hotkeys", func(_ context.Context, _ ring.NodeID, q keysQuery) ([]usedKey, error) {
+		var keys []usedKey
+		for _, k := range node.HotKeys(min(max(q.Count, 1), maxKeys)) {
+			keys = append(keys, usedKey{k.Key, k.Length, k.Slot, k.DB, k.OpsPerSec, k.Error})
+		}
+		return keys, nil
+	})
+	survey.Offer(s, "hotkeys", func(ctx context.Context, q keysQuery) (keysView, error) {
+		if q.Count = cmp.Or(q.Count, usualKeys); q.Count < 1 || q.Count > maxKeys {
+			return keysView{}, fmt.Errorf("%w: count must be from 1 to %d", survey.ErrQuery, maxKeys)
+		}
+		return joinKeys(survey.All[[]usedKey](ctx, s, "hotkeys", q), q.Count), nil
+	})
+}
+
+// slotsView is where the slots are, by this node's map.
+type slotsView struct {
+	Epoch   uint64          `json:"epoch"`
+	Nodes   []string        `json:"nodes"`  // their ids
+	Ranges  []slotRange     `json:"ranges"` // ascending; a slot without a primary is in none
+	Missing []survey.Silent `json:"missing"`
+}
+
+// slotRange is a run of slots with the same nodes. Nodes are indexes into slotsView.Nodes.
+type slotRange struct {
+	First    uint16 `json:"first"`
+	Last     uint16 `json:"last"`
+	Primary  int    `json:"primary"`
+	Replicas []int  `json:"replicas"` // in sync
+	Lagging  []int  `json:"lagging"`  // copies that are being made
+}
+
+func slotsOf(t *command.Topology) slotsView {
+	v := slotsView{Epoch: t.Epoch, Nodes: []string{}, Ranges: make([]slotRange, 0, len(t.Slots)), Missing: []survey.Silent{}}
+	for i := range t.Nodes {
+		v.Nodes = append(v.Nodes, t.Nodes[i].ID)
+	}
+	for _, r := range t.Slots {
+		v.Ranges = append(v.Ranges, slotRange{r.Start, r.End, r.Primary, append([]int{}, r.Replicas...), append([]int{}, r.Lagging...)})
+	}
+	return v
+}
+
+// slotLoad is a slot's number, keys, bytes and commands a second. There may be 16384 of them, so they go without names.
+type slotLoad [4]int64
+
+// loadView is what the slots carry. A slot that is empty and unused is left out.
+type loadView struct {
+	Slots   []slotLoad      `json:"slots"` // ascending
+	Missing []survey.Silent `json:"missing"`
+}
+
+func loadOf(stats []command.SlotStat) []slotLoad {
+	load := []slotLoad{}
+	for slot := range stats {
+		if s := &stats[slot]; s.Keys > 0 || s.OpsPerSec >= 0.5 {
+			load = append(load, slotLoad{int64(slot), s.Keys, s.Bytes, int64(math.Round(s.OpsPerSec))})
+		}
+	}
+	return load
+}
+
+// joinLoad counts a slot once, although two nodes may report it while it moves.
+func joinLoad(all []survey.Said[[]slotLoad]) loadView {
+	slots := []slotLoad{}
+	for i := range all {
+		slots = append(slots, all[i].Value...)
+	}
+	slices.SortFunc(slots, func(a, b slotLoad) int { return cmp.Or(cmp.Compare(a[0], b[0]), cmp.Compare(b[3], a[3])) })
+	return loadView{slices.CompactFunc(slots, func(a, b slotLoad) bool { return a[0] == b[0] }), survey.Missing(all)}
+}
+
+type keysQuery struct {
+	Count int `json:"count"`
+}
+
+// usedKey is a [command.HotKey] on its way between nodes.
+type usedKey struct {
+	Key    []byte  `json:"key"`
+	Length int     `json:"length"`
+	Slot   uint16  `json:"slot"`
+	DB     int     `json:"db"`
+	Ops    float64 `json:"ops_per_sec"`
+	Error  float64 `json:"error"`
+}
+
+type keysView struct {
+	Keys    []hotKey        `json:"keys"` // the most used first
+	Missing []survey.Silent `json:"missing"`
+}
+
+type hotKey struct {
+	Key    string  `json:"key"`
+	Cut    bool    `json:"cut"` // Key is only the beginning
+	Length int     `json:"length"`
+	Slot   uint16  `json:"slot"`
+	DB     int     `json:"db"`
+	Node   string  `json:"node"` // where it is used most
+	Ops    float64 `json:"ops_per_sec"`
+	Error  float64 `json:"error"`
+
+	most float64 // commands a second at Node alone
+}
+
+// joinKeys adds up the uses of a key at all nodes: others may read it from copies, or were its primary a moment ago.
+func joinKeys(all []survey.Said[[]usedKey], count int) keysView {
+	type identity struct {
+		key        string
+		length, db int
+		slot       uint16
+	}
+	keys, places := []hotKey{}, map[identity]int{}
+	for i := range all {
+		for _, k := range all[i].Value {
+			id := identity{string(k.Key), k.Length, k.DB, k.Slot}
+			if _, seen := places[id]; !seen {
+				places[id] = len(keys)
+				keys = append(keys, hotKey{Key: survey.Readable(string(k.Key)), Cut: len(k.Key) < k.Length, Length: k.Length, Slot: k.Slot, DB: k.DB})
+			}
+			sum := &keys[places[id]]
+			sum.Ops += k.Ops
+			sum.Error += k.Error
+			if k.Ops >= sum.most {
+				sum.most, sum.Node = k.Ops, all[i].Addr
+			}
+		}
+	}
+	slices.SortFunc(keys, func(a, b hotKey) int {
+		return cmp.Or(cmp.Compare(b.Ops, a.Ops), cmp.Compare(a.Key, b.Key), cmp.Compare(a.DB, b.DB))
+	})
+	return keysView{keys[:min(count, len(keys))], survey.Missing(all)}
+}

@@ -1,0 +1,79 @@
+package dashboard
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/survey"
+)
+
+// keeper is a node that has what its fields say.
+type keeper struct {
+	topology command.Topology
+	stats    []command.SlotStat
+	keys     []command.HotKey
+}
+
+func (k *keeper) Topology() *command.Topology    { return &k.topology }
+func (k *keeper) SlotStats() []command.SlotStat  { return k.stats }
+func (k *keeper) HotKeys(n int) []command.HotKey { return k.keys[:min(n, len(k.keys))] }
+
+func TestViews(t *testing.T) {
+	full := &keeper{
+		command.Topology{Epoch: 3, Nodes: []command.TopologyNode{{ID: "a"}, {ID: "b"}}, Slots: []command.SlotRange{{End: 9, Lagging: []int{1}}}},
+		[]command.SlotStat{{}, {Keys: 2, Bytes: 90}, {OpsPerSec: 6.7}},
+		[]command.HotKey{{Key: []byte("é\xff\n\u202e"), Length: 200, Slot: 2, OpsPerSec: 5}, {Key: []byte("b"), Length: 1, OpsPerSec: 1}},
+	}
+	for _, c := range []struct {
+		node              *keeper
+		view, query, want string
+	}{
+		{&keeper{}, "slots", "", `{"epoch":0,"nodes":[],"ranges":[],"missing":[]}`},
+		{&keeper{}, "slotload", "", `{"slots":[],"missing":[]}`},
+		{&keeper{}, "hotkeys", "", `{"keys":[],"missing":[]}`},
+		{full, "slots", "", `{"epoch":3,"nodes":["a","b"],"ranges":[{"first":0,"last":9,"primary":0,"replicas":[],"lagging":[1]}],"missing":[]}`},
+		{full, "slotload", "", `{"slots":[[1,2,90,0],[2,0,0,7]],"missing":[]}`},
+		{
+			full, "hotkeys", `{"count":1}`,
+			`{"keys":[{"key":"é\\xff\\x0a\\xe2\\x80\\xae","cut":true,"length":200,"slot":2,"db":0,"node":"a:1","ops_per_sec":5,"error":0}],"missing":[]}`,
+		},
+		{full, "hotkeys", `{"count":-1}`, ""},
+		{full, "hotkeys", `{"count":1025}`, ""},
+	} {
+		s := survey.New(survey.Member{ID: "a", Addr: "a:1"}, nil)
+		OfferViews(s, c.node)
+		got, err := s.View(t.Context(), c.view, []byte(c.query))
+		if string(got) != c.want || errors.Is(err, survey.ErrQuery) != (c.want == "") {
+			t.Errorf("%s %s:\n got %s, %v\nwant %s", c.view, c.query, got, err, c.want)
+		}
+	}
+}
+
+func TestJoinKeys(t *testing.T) {
+	key := func(name string, db int, ops float64) usedKey {
+		return usedKey{Key: []byte(name), Length: 1, DB: db, Ops: ops}
+	}
+	got := joinKeys([]survey.Said[[]usedKey]{
+		{Member: survey.Member{Addr: "a"}, Value: []usedKey{key("x", 0, 10), key("y", 0, 4), key("z", 0, 1)}},
+		{Member: survey.Member{Addr: "b"}, Value: []usedKey{key("y", 0, 8), key("x", 1, 3)}},
+		{Member: survey.Member{Addr: "c"}, Err: survey.ErrOlder},
+	}, 3)
+	want := keysView{
+		[]hotKey{{Key: "y", Length: 1, Node: "b", Ops: 12}, {Key: "x", Length: 1, Node: "a", Ops: 10}, {Key: "x", Length: 1, DB: 1, Node: "b", Ops: 3}},
+		[]survey.Silent{{Node: "c", Error: survey.ErrOlder.Error()}},
+	}
+	if diff := cmp.Diff(want, got, cmpopts.IgnoreUnexported(hotKey{})); diff != "" {
+		t.Error(diff)
+	}
+}
+
+func TestMovingSlotCountsOnce(t *testing.T) {
+	got := joinLoad([]survey.Said[[]slotLoad]{{Value: []slotLoad{{7, 1, 50, 0}, {9, 1, 50, 0}}}, {Value: []slotLoad{{1, 1, 50, 0}, {7, 1, 50, 3}}}})
+	if diff := cmp.Diff([]slotLoad{{1, 1, 50, 0}, {7, 1, 50, 3}, {9, 1, 50, 0}}, got.Slots); diff != "" {
+		t.Error(diff)
+	}
+}

@@ -1,0 +1,334 @@
+// Package doctor checks whether a cluster is set up as the manual asks: its machines, its settings, and where its copies are.
+//
+// [Examine] is a pure function over [Facts]; only view.go talks to nodes. What follows from the load is in package advice.
+package doctor
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/internal/words"
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/observe/resources"
+)
+
+// The results of a check.
+const (
+	OK      = "ok"
+	Note    = "note"    // good to know, or not checked
+	Problem = "problem" // needs action
+)
+
+// Finding is the result of a check. A check can have several. Other tools rely on the names.
+type Finding struct {
+	Check  string   `json:"check"`
+	Result string   `json:"result"`
+	Nodes  []string `json:"nodes"` // those that it is about; none if it is about all
+	Text   string   `json:"text"`
+	Action string   `json:"action,omitempty"`
+}
+
+// Facts are what the checks know.
+type Facts struct {
+	Status client.Status
+	Slots  []command.SlotRange
+	Zones  []string // of the nodes, by their numbers in Slots
+
+	Nodes  []Node   // that have answered
+	Older  []string // addresses of nodes whose version does not know the question
+	Silent []string // addresses of other nodes that have not answered
+}
+
+// Node is what a node says of itself, and its clock as the asking node sees it.
+type Node struct {
+	resources.Capacity
+	Version       string
+	OpenFiles     int64  // 0 = any number
+	WantedClients int    // the setting maxclients
+	Overcommit    string // vm.overcommit_memory; "" = the system has no such setting
+	MemoryUsed    int64
+	Policy        string
+	Rejected      uint64 // connections
+
+	Addr  string          `json:"-"`
+	Clock resources.Clock `json:"-"`
+}
+
+// Examine runs all checks. Each has at least one finding.
+func Examine(f *Facts) (all []Finding) {
+	for _, check := range []struct {
+		name string
+		run  func(*Facts) []Finding
+		well string
+	}{
+		{"nodes", nodes, fmt.Sprintf("All %d nodes answer.", len(f.Nodes))},
+		{"slots", slots, "All slots are served, and have their copies."},
+		{"zones", zones, "The copies of each slot are in different zones."},
+		{"versions", versions, "All nodes that answer run the same version."},
+		{"clocks", clocks, "No two clocks are known to differ by " + words.Micros(float64(noticedSkew.Microseconds())) + "."},
+		{"open-files", openFiles, "The limit of open files allows for maxclients."},
+		{"overcommit", overcommit, "No machine has vm.overcommit_memory set to 2."},
+		{"memory", memory, "maxmemory fits the machines, and the data."},
+		{"disk", disk, "All nodes can write their data directories."},
+		{"passwords", passwords, "No node is open to other machines without a password."},
+	} {
+		found := check.run(f)
+		if len(found) == 0 {
+			found = []Finding{{Result: OK, Text: check.well}}
+		}
+		for _, one := range found {
+			one.Check, one.Nodes = check.name, append([]string{}, one.Nodes...)
+			all = append(all, one)
+		}
+	}
+	return all
+}
+
+// about is a finding about the nodes for which fault has a text. Nodes with the same text share one finding.
+func (f *Facts) about(result, action string, fault func(*Node) string) (list []Finding) {
+	for i := range f.Nodes {
+		list = note(list, result, f.Nodes[i].Addr, fault(&f.Nodes[i]), action)
+	}
+	return list
+}
+
+func note(list []Finding, result, node, text, action string) []Finding {
+	switch i := slices.IndexFunc(list, func(f Finding) bool { return f.Text == text }); {
+	case text == "":
+	case i >= 0:
+		list[i].Nodes = append(list[i].Nodes, node)
+	default:
+		list = append(list, Finding{Result: result, Nodes: []string{node}, Text: text, Action: action})
+	}
+	return list
+}
+
+// when is the text if a condition holds.
+func when(holds bool, format string, args ...any) string {
+	if !holds {
+		return ""
+	}
+	return fmt.Sprintf(format, args...)
+}
+
+func nodes(f *Facts) (list []Finding) {
+	if f.Status.UnknownSince != 0 {
+		list = append(list, Finding{Result: Problem, Text: "No majority of the nodes answers.", Action: "Start the missing nodes, or see `cachectl recover`."})
+	}
+	for _, addr := range f.Silent {
+		list = note(list, Problem, addr, "Down or silent, and so not checked.", "Start the node. If it will not come back, use `cachectl remove`.")
+	}
+	for _, addr := range f.Older {
+		list = note(list, Note, addr, "Too old to be checked.", "")
+	}
+	if n := len(f.Status.Nodes); n < 3 {
+		list = append(list, Finding{Result: Note, Text: "With fewer than three nodes, the loss of one can stop the cluster.", Action: "Run three nodes or more."})
+	}
+	return list
+}
+
+func slots(f *Facts) []Finding {
+	switch s := f.Status.Slots; {
+	case s.Unserved > 0:
+		return []Finding{{Result: Problem, Text: fmt.Sprintf("%d slots are not served.", s.Unserved), Action: "Start the nodes that `cachectl status` shows as down."}}
+	case s.UnderReplicated > 0:
+		return []Finding{{
+			Result: Problem, Text: fmt.Sprintf("%d slots have too few copies in sync.", s.UnderReplicated), Action: "Stop no node before `cachectl wait` succeeds.",
+		}}
+	case f.Status.Replicas == 0 || len(f.Status.Nodes) < 2:
+		return []Finding{{Result: Note, Text: "Slots have no copies, so a node that fails loses its keys."}}
+	}
+	return nil
+}
+
+// zones looks for slots that are in fewer zones than they could be. Nodes without a zone count as one zone, as they do for the placement.
+func zones(f *Facts) []Finding {
+	all := map[string]bool{}
+	for _, n := range f.Status.Nodes {
+		if n.State != client.StateDraining && n.State != client.StateDown {
+			all[n.Zone] = true
+		}
+	}
+	switch {
+	case len(all) == 1 && all[""]:
+		return []Finding{{Result: OK, Text: "No node has a zone, so copies can be on any other node."}}
+	case len(all) <= 1:
+		return []Finding{{Result: Note, Text: "All nodes that work are in one zone, and so are all copies.", Action: "Start nodes in another zone."}}
+	}
+	crowded, alone := 0, 0
+	for _, r := range f.Slots {
+		holders, in := slices.Concat([]int{r.Primary}, r.Replicas, r.Lagging), map[string]bool{}
+		for _, n := range holders {
+			in[f.Zones[n]] = true
+		}
+		if len(in) < min(len(all), len(holders)) {
+			if crowded += int(r.End-r.Start) + 1; len(in) == 1 {
+				alone += int(r.End-r.Start) + 1
+			}
+		}
+	}
+	const action = "Run `cachectl rebalance`."
+	switch {
+	case alone > 0:
+		return []Finding{{Result: Problem, Text: fmt.Sprintf("%d slots have all their copies in one zone, and are lost with it.", alone), Action: action}}
+	case crowded > 0:
+		return []Finding{{Result: Note, Text: fmt.Sprintf("%d slots are in fewer zones than they could be.", crowded), Action: action}}
+	}
+	return nil
+}
+
+func versions(f *Facts) []Finding {
+	by := map[string][]string{}
+	for i := range f.Nodes {
+		by[f.Nodes[i].Version] = append(by[f.Nodes[i].Version], f.Nodes[i].Addr)
+	}
+	if len(f.Older) > 0 {
+		by["an older one"] = f.Older
+	}
+	if len(by) < 2 {
+		return nil
+	}
+	var each []string
+	for _, v := range slices.Sorted(maps.Keys(by)) {
+		each = append(each, v+" at "+words.Few(by[v]))
+	}
+	return []Finding{{
+		Result: Problem, Text: "Nodes run different versions: " + strings.Join(each, "; ") + ".",
+		Action: "Finish the upgrade. New features work when the last node has been replaced.",
+	}}
+}
+
+// How far clocks may differ. Keys expire by the clock of their primary, so a failover shifts their time to live by the difference.
+const (
+	noticedSkew = 100 * time.Millisecond
+	harmfulSkew = time.Second
+)
+
+// clocks compares the clock that is most ahead with the one that is most behind. What a round trip could explain does not count.
+func clocks(f *Facts) []Finding {
+	if len(f.Nodes) == 0 {
+		return nil
+	}
+	atLeast := func(n *Node) time.Duration { return n.Clock.Ahead - n.Clock.RoundTrip/2 }
+	atMost := func(n *Node) time.Duration { return n.Clock.Ahead + n.Clock.RoundTrip/2 }
+	first, last := &f.Nodes[0], &f.Nodes[0]
+	for i := range f.Nodes {
+		n := &f.Nodes[i]
+		if atLeast(n) > atLeast(first) {
+			first = n
+		}
+		if atMost(n) < atMost(last) {
+			last = n
+		}
+	}
+	skew, result := atLeast(first)-atMost(last), Note
+	switch {
+	case skew < noticedSkew:
+		return nil
+	case skew >= harmfulSkew:
+		result = Problem
+	}
+	return []Finding{{
+		Result: result, Nodes: []string{first.Addr, last.Addr}, Action: "Run NTP on all machines.",
+		Text: fmt.Sprintf("The first clock is %s ahead of the second. After a failover, keys expire that much early or late.", skew.Round(time.Millisecond)),
+	}}
+}
+
+func openFiles(f *Facts) []Finding {
+	return slices.Concat(
+		f.about(Problem, "Raise the limit with `ulimit -n` or `LimitNOFILE`, or lower `maxclients`.", func(n *Node) string {
+			return when(n.MaxClients < n.WantedClients, "The limit of %d open files allows %d clients, and maxclients is %d.", n.OpenFiles, n.MaxClients, n.WantedClients)
+		}),
+		f.about(Note, "If that goes on, raise `maxclients`.", func(n *Node) string {
+			return when(n.Rejected > 0, "Connections have been refused, as there were too many.")
+		}),
+	)
+}
+
+// overcommit accepts 0, which Redis does not: a node never forks.
+func overcommit(f *Facts) []Finding {
+	return f.about(Problem, "Run `sysctl vm.overcommit_memory=1`, and keep that in /etc/sysctl.conf.", func(n *Node) string {
+		return when(n.Overcommit == "2", "vm.overcommit_memory is 2, so the system can refuse memory while much of it is free.")
+	})
+}
+
+func memory(f *Facts) []Finding {
+	type machine struct{ nodes, limits int64 }
+	machines, gains := map[string]machine{}, f.gains()
+	for i := range f.Nodes {
+		n := &f.Nodes[i]
+		m := machines[n.MachineAt(n.Addr)]
+		machines[n.MachineAt(n.Addr)] = machine{m.nodes + 1, m.limits + min(n.MemoryLimit, n.MemoryMachine)}
+	}
+	return slices.Concat(
+		f.about(Note, "Set `maxmemory`.", func(n *Node) string {
+			return when(n.MemoryLimit == 0, "There is no maxmemory, so keys can fill the machine.")
+		}),
+		f.about(Problem, "Lower `maxmemory` to three quarters of the machine's memory.", func(n *Node) string {
+			return when(n.MemoryMachine > 0 && n.MemoryLimit > n.MemoryMachine/5*4,
+				"maxmemory is %s of %s, which leaves too little for buffers.", words.Bytes(n.MemoryLimit), words.Bytes(n.MemoryMachine))
+		}),
+		f.about(Note, "Lower `maxmemory`, unless each node has a container with that much memory.", func(n *Node) string {
+			m := machines[n.MachineAt(n.Addr)]
+			return when(m.nodes > 1 && m.limits > n.MemoryMachine/5*4,
+				"Together, the %d nodes of this machine may take %s of its %s.", m.nodes, words.Bytes(m.limits), words.Bytes(n.MemoryMachine))
+		}),
+		f.about(Problem, "Raise `maxmemory`, or add a node.", func(n *Node) string {
+			after := n.MemoryUsed + gains[n.Addr]
+			return when(gains[n.Addr] > 0 && n.MemoryLimit > 0 && n.Policy == "noeviction" && after > n.MemoryLimit,
+				"After the loss of another node it needs %s, and refuses writes: maxmemory is %s.", words.Bytes(after), words.Bytes(n.MemoryLimit))
+		}),
+	)
+}
+
+// gains has, by address, the most bytes that a node gets from the loss of one other node. The others share them by their weights. If
+// each zone has one copy of each slot, they stay in the zone of the lost node.
+func (f *Facts) gains() map[string]int64 {
+	staying := slices.DeleteFunc(slices.Clone(f.Status.Nodes), func(n client.NodeStatus) bool { return n.State == client.StateDraining })
+	// Copies are made anew only if enough nodes are left to hold them.
+	if len(f.Nodes) != len(f.Status.Nodes) || f.Status.Replicas == 0 || len(staying) <= f.Status.Replicas+1 {
+		return nil
+	}
+	weight := func(n *client.NodeStatus) int64 { return int64(max(1, n.Weight)) }
+	gains, used, inZone, all := map[string]int64{}, map[string]int64{}, map[string]int64{}, int64(0)
+	for i := range f.Nodes {
+		used[f.Nodes[i].Addr] = f.Nodes[i].MemoryUsed
+	}
+	for i := range staying {
+		inZone[staying[i].Zone] += weight(&staying[i])
+		all += weight(&staying[i])
+	}
+	for i := range staying {
+		lost := &staying[i]
+		left := inZone[lost.Zone] - weight(lost)
+		local := left > 0 && len(inZone) == f.Status.Replicas+1
+		if !local {
+			left = all - weight(lost)
+		}
+		for j := range staying {
+			if n := &staying[j]; i != j && (!local || n.Zone == lost.Zone) {
+				gains[n.Addr] = max(gains[n.Addr], used[lost.Addr]*weight(n)/left)
+			}
+		}
+	}
+	return gains
+}
+
+func disk(f *Facts) (list []Finding) {
+	for _, n := range f.Status.Nodes {
+		list = note(list, Problem, n.Addr, when(n.Disk != "", "The disk is in trouble: %q.", n.Disk), "Make room on the disk, or repair it.")
+	}
+	return list
+}
+
+func passwords(f *Facts) (list []Finding) {
+	for _, n := range f.Status.Nodes {
+		list = note(list, Problem, n.Addr, when(n.Open, "Other machines can read and write all keys without a password."), "Set `requirepass`.")
+		list = note(list, Problem, n.Addr, when(n.OpenBus, "The password does not protect the bus."), "Set the same `requirepass` on all nodes, of this version.")
+	}
+	return list
+}

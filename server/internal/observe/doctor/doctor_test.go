@@ -1,0 +1,97 @@
+package doctor
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/observe/resources"
+)
+
+// healthy has the nodes a and b in one zone, and c in another.
+func healthy() *Facts {
+	f := &Facts{
+		Status: client.Status{Replicas: 1}, Zones: []string{"east", "east", "west"},
+		Slots: []command.SlotRange{{End: 99, Primary: 0, Replicas: []int{2}}, {Start: 100, End: 16383, Primary: 2, Replicas: []int{1}}},
+	}
+	for i, addr := range []string{"a", "b", "c"} {
+		f.Status.Nodes = append(f.Status.Nodes, client.NodeStatus{Addr: addr, State: client.StateUp, Weight: 1, Zone: f.Zones[i]})
+		f.Nodes = append(f.Nodes, Node{
+			Addr: addr, Version: "1", OpenFiles: 65536, WantedClients: 10000, Overcommit: []string{"0", "1", ""}[i], MemoryUsed: []int64{200, 200, 400}[i] << 20, Policy: "noeviction",
+			Capacity: resources.Capacity{MemoryLimit: 768 << 20, MemoryMachine: 1 << 30, MaxClients: 10000},
+		})
+	}
+	return f
+}
+
+func TestExamine(t *testing.T) {
+	inZone := func(zone string) func(*Facts) {
+		return func(f *Facts) {
+			for i := range f.Zones {
+				f.Zones[i], f.Status.Nodes[i].Zone = zone, zone
+			}
+		}
+	}
+	for name, test := range map[string]struct {
+		change func(*Facts)
+		want   []string // the beginnings of the findings that are not ok
+	}{
+		"healthy":    {func(*Facts) {}, nil},
+		"open files": {func(f *Facts) { f.Nodes[1].OpenFiles, f.Nodes[1].MaxClients = 1024, 600 }, []string{"problem open-files [b] The limit of 1024 open files allows 600"}},
+		"refused":    {func(f *Facts) { f.Nodes[1].Rejected = 1 }, []string{"note open-files [b]"}},
+		"overcommit": {func(f *Facts) { f.Nodes[0].Overcommit, f.Nodes[2].Overcommit = "2", "2" }, []string{"problem overcommit [a c]"}},
+		"clocks": {
+			func(f *Facts) { f.Nodes[1].Clock.Ahead, f.Nodes[2].Clock.Ahead = -time.Second, time.Second/2 }, []string{"problem clocks [c b] The first clock is 1.5s ahead"},
+		},
+		"clocks differ a little": {func(f *Facts) { f.Nodes[1].Clock.Ahead = time.Second / 5 }, []string{"note clocks [b a]"}},
+		"a slow answer":          {func(f *Facts) { f.Nodes[1].Clock = resources.Clock{RoundTrip: 2 * time.Second, Ahead: time.Second} }, nil},
+		"versions":               {func(f *Facts) { f.Nodes[1].Version = "2" }, []string{"problem versions [] Nodes run different versions: 1 at a, c; 2 at b."}},
+		"an old node":            {func(f *Facts) { f.Nodes, f.Older = f.Nodes[:2], []string{"c"} }, []string{"note nodes [c]", "problem versions"}},
+		"a dead node": {
+			func(f *Facts) { f.Nodes, f.Silent, f.Status.Slots.UnderReplicated = f.Nodes[1:], []string{"a"}, 9 }, []string{"problem nodes [a]", "problem slots [] 9 slots"},
+		},
+		"no majority":               {func(f *Facts) { f.Status.UnknownSince, f.Status.Slots.Unserved = 1, 16384 }, []string{"problem nodes", "problem slots [] 16384 slots are not"}},
+		"no copies":                 {func(f *Facts) { f.Status.Replicas = 0 }, []string{"note slots"}},
+		"copies in one zone":        {func(f *Facts) { f.Slots[0].Replicas[0] = 1 }, []string{"problem zones [] 100 slots"}},
+		"two copies":                {func(f *Facts) { f.Slots[0].Replicas = []int{1, 2} }, nil},
+		"no zones":                  {inZone(""), nil},
+		"one zone":                  {inZone("east"), []string{"note zones"}},
+		"no maxmemory":              {func(f *Facts) { f.Nodes[0].MemoryLimit = 0 }, []string{"note memory [a]"}},
+		"maxmemory too high":        {func(f *Facts) { f.Nodes[0].MemoryLimit = 1 << 30 }, []string{"problem memory [a] maxmemory is 1gb of 1gb"}},
+		"no room for a loss":        {func(f *Facts) { f.Nodes[2].MemoryLimit = 450 << 20; inZone("")(f) }, []string{"problem memory [c] After the loss of another node it needs 500mb"}},
+		"copies stay in their zone": {func(f *Facts) { f.Nodes[2].MemoryLimit = 450 << 20 }, nil},
+		"no room in the zone":       {func(f *Facts) { f.Nodes[0].MemoryLimit = 350 << 20 }, []string{"problem memory [a] After the loss of another node it needs 400mb"}},
+		"a light node takes little": {
+			func(f *Facts) {
+				f.Nodes[2].MemoryLimit, f.Status.Nodes[0].Weight, f.Status.Nodes[1].Weight = 450<<20, 9, 9
+				inZone("")(f)
+			}, nil,
+		},
+		"nodes share a machine": {func(f *Facts) { f.Nodes[0].Addr, f.Nodes[1].Addr = "h:1", "h:2" }, []string{"note memory [h:1 h:2] Together, the 2 nodes"}},
+		"a full cache":          {func(f *Facts) { f.Nodes[0].MemoryLimit, f.Nodes[0].Policy = 200<<20, "allkeys-lru" }, nil},
+		"disk":                  {func(f *Facts) { f.Status.Nodes[0].Disk = "full" }, []string{"problem disk [a]"}},
+		"open":                  {func(f *Facts) { f.Status.Nodes[0].Open, f.Status.Nodes[1].OpenBus = true, true }, []string{"problem passwords [a]", "problem passwords [b]"}},
+	} {
+		f := healthy()
+		test.change(f)
+		var got []string
+		for _, one := range Examine(f) {
+			if one.Nodes == nil || one.Text == "" || one.Result == Problem && one.Action == "" {
+				t.Errorf("%s: something is missing in %+v", name, one)
+			}
+			if one.Result != OK {
+				got = append(got, fmt.Sprintf("%s %s %v %s", one.Result, one.Check, one.Nodes, one.Text))
+			}
+		}
+		right := len(got) == len(test.want)
+		for i := 0; right && i < len(got); i++ {
+			right = strings.HasPrefix(got[i], test.want[i])
+		}
+		if !right {
+			t.Errorf("%s: %q, want %q", name, got, test.want)
+		}
+	}
+}

@@ -1,0 +1,71 @@
+package doctor
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"strings"
+
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/observe/resources"
+	"github.com/ringcache/ringcache/server/internal/survey"
+)
+
+// name is that of the view, and of its topic.
+const name = "doctor"
+
+// View is the view "doctor".
+type View struct {
+	Findings []Finding       `json:"findings"`
+	Missing  []survey.Silent `json:"missing"`
+}
+
+// Self is the node that this process is.
+type Self struct {
+	Node          command.Node
+	Root          fs.FS // the system's root directory
+	OpenFiles     int64
+	Capacity      func() resources.Capacity
+	WantedClients func() int
+}
+
+// Offer has this node tell others how it is set up, and offers the view.
+func Offer(all *survey.Node, self Self) {
+	survey.Handle(all, name, func(context.Context, ring.NodeID, struct{}) (Node, error) {
+		st := self.Node.Stats()
+		mode, _ := fs.ReadFile(self.Root, "proc/sys/vm/overcommit_memory") // only Linux has it
+		return Node{
+			Capacity: self.Capacity(), Version: st.Version, OpenFiles: self.OpenFiles, WantedClients: self.WantedClients(),
+			Overcommit: strings.TrimSpace(string(mode)), MemoryUsed: st.MemoryUsed, Policy: st.EvictionPolicy, Rejected: st.RejectedConnections,
+		}, nil
+	})
+	survey.Offer(all, name, func(ctx context.Context, _ struct{}) (View, error) {
+		said, topology := survey.All[Node](ctx, all, name, struct{}{}), self.Node.Topology()
+		f := &Facts{Slots: topology.Slots}
+		if err := json.Unmarshal(self.Node.StatusJSON(), &f.Status); err != nil {
+			return View{}, fmt.Errorf("reading the status: %w", err)
+		}
+		for i := range topology.Nodes {
+			f.Zones = append(f.Zones, topology.Nodes[i].Zone)
+		}
+		var answering []survey.Member
+		for i := range said {
+			switch a := &said[i]; {
+			case a.Err == nil:
+				a.Value.Addr = a.Addr
+				f.Nodes, answering = append(f.Nodes, a.Value), append(answering, a.Member)
+			case errors.Is(a.Err, survey.ErrOlder):
+				f.Older = append(f.Older, a.Addr)
+			default:
+				f.Silent = append(f.Silent, a.Addr)
+			}
+		}
+		for i, clock := range resources.Clocks(ctx, all, answering) {
+			f.Nodes[i].Clock = clock
+		}
+		return View{Findings: Examine(f), Missing: survey.Missing(said)}, nil
+	})
+}

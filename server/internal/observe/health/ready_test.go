@@ -1,0 +1,89 @@
+package health
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/survey"
+)
+
+// pair is a cluster of the nodes a and b. b gives these replies in turn, and then repeats the last one.
+type pair struct{ replies []string }
+
+func (*pair) Members() []survey.Member { return []survey.Member{{ID: "a"}, {ID: "b"}} }
+
+func (p *pair) Ask(ctx context.Context, _ ring.NodeID, _ *survey.Question) (*survey.Reply, error) {
+	reply := p.replies[0]
+	if len(p.replies) > 1 {
+		p.replies = p.replies[1:]
+	}
+	switch reply {
+	case "older":
+		return nil, survey.ErrOlder
+	case "dead":
+		return nil, errors.New("connection refused")
+	case "hangs":
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	return &survey.Reply{Body: []byte(`{"ready":` + reply + `}`)}, nil
+}
+
+// mapped takes b's next reply.
+func (p *pair) mapped(ctx context.Context, id ring.NodeID) (bool, error) {
+	reply, err := p.Ask(ctx, id, nil)
+	return err == nil && strings.Contains(string(reply.Body), "true"), err
+}
+
+func TestChecker(t *testing.T) {
+	for name, c := range map[string]struct {
+		change  func(*State)
+		other   string // what b replies
+		want    string
+		forNode bool // the node itself does not serve
+	}{
+		"all is well":             {other: "true"},
+		"a handoff":               {change: func(s *State) { s.Status.Slots.Migrating = 1 }, other: "true"},
+		"a drained node":          {change: func(s *State) { s.Status.Nodes[1].State = client.StateDraining }, other: "true"},
+		"an older node":           {other: "older true"},
+		"an older node that dies": {other: "older dead", want: "nodes that do not answer: 1"},
+		"a starting node":         {other: "older false", want: "nodes that say they are not ready: 1"},
+		"a restarted node":        {other: "false", want: "nodes that say they are not ready: 1"},
+		"a dead node":             {other: "dead", want: "nodes that do not answer: 1"},
+		"a hanging node":          {other: "hangs", want: "nodes that do not answer: 1"},
+		"a suspect node":          {change: func(s *State) { s.Status.Nodes[1].State = client.StateSuspect }, want: "nodes that are not up: 1"},
+		"a stopping node":         {change: func(s *State) { s.Leaving = 1 }, want: "nodes that are stopping: 1"},
+		"unserved":                {change: func(s *State) { s.Status.Slots.Unserved = 2 }, want: "slots that are not served: 2"},
+		"short of copies":         {change: func(s *State) { s.Status.Slots.UnderReplicated = 3 }, want: "slots that lack copies in sync: 3"},
+		"without functions":       {change: func(s *State) { s.Copying = true }, want: "copying the scripts"},
+		"starting":                {change: func(s *State) { s.Listening = false }, want: "is starting", forNode: true},
+		"stopping":                {change: func(s *State) { s.Stopping = true }, want: "is stopping", forNode: true},
+		"removed":                 {change: func(s *State) { s.Removed = true }, want: "removed", forNode: true},
+		"no member":               {change: func(s *State) { s.Self = "c" }, want: "not joined", forNode: true},
+		"no lease":                {change: func(s *State) { s.Leased = false }, want: "no lease", forNode: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := State{Self: "a", Listening: true, Leased: true, Status: &client.Status{
+					Nodes: []client.NodeStatus{{ID: "a", State: client.StateUp}, {ID: "b", State: client.StateUp}},
+				}}
+				if c.change != nil {
+					c.change(&s)
+				}
+				b := &pair{strings.Fields(c.other)}
+				checker := New(func() State { return s }, survey.New(survey.Member{ID: "a"}, b), b.mapped)
+				if got := strings.Join(checker.Cluster(t.Context()), "; "); !strings.Contains(got, c.want) || c.want == "" && got != "" {
+					t.Errorf("got %q, want %q", got, c.want)
+				}
+				if got := checker.Node(); len(got) > 0 != c.forNode {
+					t.Errorf("for the node alone: %q", got)
+				}
+			})
+		})
+	}
+}

@@ -1,0 +1,92 @@
+package httpd
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+)
+
+// Readiness says why a node is not ready. An empty list means that it is.
+type Readiness interface {
+	Node() []string                       // for clients
+	Cluster(ctx context.Context) []string // for the restart of the next node
+}
+
+// Routes is all that the HTTP port serves.
+type Routes struct {
+	Metrics http.Handler
+	Page    http.Handler // gets all other paths, and decides itself who may see them
+	Ready   Readiness
+	Login   Login
+	Hosts   Hosts
+	Guesses *Guesses // the same as the page has
+}
+
+// ServeHTTP passes a request on by its path.
+func (rt *Routes) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	var serve http.HandlerFunc
+	switch r.URL.Path {
+	case "/metrics":
+		serve = rt.metrics
+	case "/healthz":
+		serve = healthz
+	case "/readyz":
+		serve = rt.readyz
+	default:
+		rt.Page.ServeHTTP(w, r)
+		return
+	}
+	h := w.Header()
+	h.Set("Content-Type", "text/plain; charset=utf-8")
+	h.Set("Cache-Control", "no-store")
+	h.Set("X-Content-Type-Options", "nosniff")
+	h.Set("Cross-Origin-Resource-Policy", "same-origin")
+	if r.Method != http.MethodGet && r.Method != http.MethodHead {
+		h.Set("Allow", "GET, HEAD")
+		http.Error(w, "use GET", http.StatusMethodNotAllowed)
+		return
+	}
+	serve(w, r)
+}
+
+// healthz looks at nothing. Whoever asks it restarts the node if it fails. That loses the node's keys, and mends no fault of the cluster.
+func healthz(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") }
+
+func (rt *Routes) readyz(w http.ResponseWriter, r *http.Request) {
+	var reasons []string
+	switch r.URL.Query().Get("scope") {
+	case "", "cluster":
+		reasons = rt.Ready.Cluster(r.Context())
+	case "node":
+		reasons = rt.Ready.Node()
+	default:
+		http.Error(w, "scope is cluster or node", http.StatusBadRequest)
+		return
+	}
+	if len(reasons) > 0 {
+		http.Error(w, "not ready\n"+strings.Join(reasons, "\n"), http.StatusServiceUnavailable)
+		return
+	}
+	fmt.Fprintln(w, "ready")
+}
+
+func (rt *Routes) metrics(w http.ResponseWriter, r *http.Request) {
+	if fromBrowser(r) && !rt.Hosts.Allow(r.Host) {
+		http.Error(w, "a browser may only use this host name if --http-hosts has it", http.StatusForbidden)
+		return
+	}
+	ok, wait := !rt.Login.PasswordSet(), 0
+	if user, password, given := credentials(r); given && !ok {
+		ok, wait = rt.Guesses.Try(w, r, func() bool { return rt.Login.CheckPassword(user, password) })
+	}
+	switch {
+	case wait > 0:
+		http.Error(w, "there were too many wrong passwords from this address", http.StatusTooManyRequests)
+	case !ok:
+		w.Header().Set("WWW-Authenticate", `Basic realm="ringcache", charset="UTF-8"`)
+		http.Error(w, "give the node's password, by basic authentication or as a bearer token", http.StatusUnauthorized)
+	default:
+		rt.Metrics.ServeHTTP(w, r)
+	}
+}

@@ -1,0 +1,167 @@
+package logs
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/survey"
+)
+
+// state is how a node of a test answers.
+type state int
+
+const (
+	up    state = iota
+	dead        // it refuses, and the leader does not know yet
+	down        // the leader knows
+	hung        // it never answers
+	older       // it knows no survey
+)
+
+// cluster is nodes that ask each other in memory.
+type cluster struct {
+	t  testing.TB
+	mu sync.Mutex // guards what follows, and the state of each node
+
+	nodes []*testNode
+	calls int
+	bytes int // of all questions
+}
+
+type testNode struct {
+	survey.Member
+	state  state
+	survey *survey.Node
+	shared *Shared
+	log    *slog.Logger
+}
+
+func newCluster(t testing.TB, nodes int) *cluster {
+	c := &cluster{t: t}
+	for i := range nodes {
+		id := ring.NodeID(strings.Repeat(string(rune('a'+i)), 40))
+		c.nodes = append(c.nodes, &testNode{Member: survey.Member{ID: id, Addr: fmt.Sprint("host:", 7000+i)}, state: dead})
+	}
+	for i := range nodes {
+		c.start(i)
+	}
+	return c
+}
+
+// start begins a new run of a node.
+func (c *cluster) start(i int) {
+	n, book, joined := c.nodes[i], NewBook(), make(chan struct{})
+	s := survey.New(n.Member, c)
+	shared := Share(book, s, joined)
+	c.mu.Lock()
+	n.state, n.survey, n.shared, n.log = up, s, shared, slog.New(book.Handler(slog.LevelDebug))
+	c.mu.Unlock()
+	close(joined)
+	c.t.Cleanup(shared.Close)
+}
+
+// set changes how a node answers. A node that is dead or down has no time for last words.
+func (c *cluster) set(i int, s state) {
+	if s == dead || s == down {
+		c.nodes[i].shared.end()
+		c.nodes[i].shared.work.Wait()
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.nodes[i].state = s
+}
+
+func (c *cluster) traffic() (calls, bytes int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.calls, c.bytes
+}
+
+func (c *cluster) Members() (members []survey.Member) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, n := range c.nodes {
+		members = append(members, survey.Member{ID: n.ID, Addr: n.Addr, Down: n.state == down})
+	}
+	return members
+}
+
+func (c *cluster) Ask(ctx context.Context, to ring.NodeID, q *survey.Question) (*survey.Reply, error) {
+	c.mu.Lock()
+	n := *c.nodes[to[0]-'a']
+	c.calls++
+	c.bytes += len(q.Body)
+	c.mu.Unlock()
+	switch n.state {
+	case up:
+		return n.survey.Answer(ctx, "", q)
+	case hung:
+		<-ctx.Done()
+		return nil, ctx.Err()
+	case older:
+		return nil, survey.ErrOlder
+	}
+	return nil, errors.New("connection refused")
+}
+
+// view asks a node for the view, through JSON as a client does.
+func (c *cluster) view(at int, q Query) *View {
+	c.t.Helper()
+	query, _ := json.Marshal(q)
+	text, err := c.nodes[at].survey.View(context.Background(), viewName, query)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	if strings.Contains(string(text), "null") {
+		c.t.Errorf("a list is null: %s", text)
+	}
+	v := new(View)
+	if err := json.Unmarshal(text, v); err != nil {
+		c.t.Fatal(err)
+	}
+	return v
+}
+
+// all reads everything behind the cursor of q, each part at another node that is up.
+func (c *cluster) all(q Query) (lines []Line, cursor string) {
+	c.t.Helper()
+	for at := 0; ; at = (at + 1) % len(c.nodes) {
+		if c.nodes[at].state != up {
+			continue
+		}
+		v := c.view(at, q)
+		lines, q.After = append(lines, v.Lines...), v.Cursor
+		if !v.More {
+			return lines, v.Cursor
+		}
+		if len(v.Lines) == 0 {
+			c.t.Fatal("a view has no lines, and says that there are more")
+		}
+	}
+}
+
+// told is the messages of lines, each behind the number of lines that are lost before it.
+func told(lines []Line) string {
+	var words []string
+	for _, l := range lines {
+		if l.Lost > 0 {
+			words = append(words, fmt.Sprintf("(%d)", l.Lost))
+		}
+		words = append(words, l.Message)
+	}
+	return strings.Join(words, " ")
+}
+
+func (c *cluster) want(lines []Line, want string) {
+	c.t.Helper()
+	if got := told(lines); got != want {
+		c.t.Errorf("the log has %q, want %q", got, want)
+	}
+}

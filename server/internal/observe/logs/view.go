@@ -1,0 +1,198 @@
+package logs
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/ringcache/ringcache/server/internal/survey"
+)
+
+const (
+	defaultLimit = 200  // lines of a view
+	maxLimit     = 2000 // the same
+	// viewBytes bounds the lines that all nodes together send for one view. Each node may send its share.
+	viewBytes = 16 << 20
+)
+
+// Query is the query of the view "logs".
+type Query struct {
+	SinceMS int64  `json:"since_ms"` // Unix time in milliseconds; older lines are left out
+	Level   string `json:"level"`    // debug, info, warn or error; lower levels are left out
+	Node    string `json:"node"`     // the address, the port or the beginning of the id of the only node to show
+	Limit   int    `json:"limit"`    // lines; 0 means 200, and more than 2000 means 2000
+	// After is the Cursor of an earlier view, or [Start]. Then the view has the oldest lines behind it. Otherwise it has the newest lines.
+	After string `json:"after"`
+}
+
+// View is the view "logs". Other tools rely on the names.
+type View struct {
+	Lines   []Line          `json:"lines"` // oldest first
+	Cursor  string          `json:"cursor"`
+	More    bool            `json:"more"`    // not all lines have fitted
+	TimeUS  int64           `json:"time_us"` // when the view was made
+	Nodes   []string        `json:"nodes"`   // the addresses of all nodes: a reader can go on at any of them
+	Missing []survey.Silent `json:"missing"`
+}
+
+// Line is one line of a View.
+type Line struct {
+	TimeUS  int64       `json:"time_us"` // Unix time in microseconds, by the clock of its node
+	Node    string      `json:"node"`
+	Level   string      `json:"level"`
+	Message string      `json:"message"`
+	Attrs   [][2]string `json:"attrs"`
+	Lost    uint64      `json:"lost"` // how many lines its node has logged directly before it that nobody has any more
+}
+
+// question checks the query, and makes the question for each of so many nodes.
+func (q *Query) question(nodes int) (*question, error) {
+	least := slices.Index(levelNames[:], cmp.Or(q.Level, levelNames[levelDebug]))
+	switch {
+	case least < 0:
+		return nil, fmt.Errorf(`%w: "level" must be debug, info, warn or error`, survey.ErrQuery)
+	case q.Limit < 0:
+		return nil, fmt.Errorf(`%w: "limit" must not be negative`, survey.ErrQuery)
+	case q.SinceMS < 0 || q.SinceMS > math.MaxInt64/1000:
+		return nil, fmt.Errorf(`%w: "since_ms" must be a Unix time in milliseconds`, survey.ErrQuery)
+	case len(q.Node) > maxName:
+		return nil, fmt.Errorf(`%w: "node" has more than %d bytes`, survey.ErrQuery, maxName)
+	}
+	after, err := parseCursor(q.After)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", survey.ErrQuery, err)
+	}
+	return &question{
+		After: after, Since: q.SinceMS * 1000, Level: level(least), Node: q.Node, Newest: q.After == "",
+		Limit: min(cmp.Or(q.Limit, defaultLimit), maxLimit), Bytes: viewBytes / nodes,
+	}, nil
+}
+
+// view asks all nodes, and merges their lines.
+func (s *Shared) view(ctx context.Context, query Query) (*View, error) {
+	q, err := query.question(len(s.node.Members()))
+	if err != nil {
+		return nil, err
+	}
+	now := time.Now()
+	all := survey.All[answer](ctx, s.node, topicRead, q)
+	v := merge(q, all)
+	v.TimeUS = now.UnixMicro()
+	known := q.Node == "" || len(q.After) > 0 // a reader who follows a node goes on when it is removed
+	var meant []survey.Said[answer]
+	for _, said := range all {
+		v.Nodes = append(v.Nodes, said.Addr)
+		if (&source{ID: said.ID, Addr: said.Addr}).isNamed(q.Node) {
+			meant = append(meant, said)
+		}
+		known = known || len(meant) > 0 || len(said.Value.Runs) > 0
+	}
+	if !known {
+		return nil, fmt.Errorf("%w: there is no node %q", survey.ErrQuery, q.Node)
+	}
+	v.Missing = survey.Missing(meant)
+	return v, nil
+}
+
+// gathered is what all nodes have of one run.
+type gathered struct {
+	source
+	own   bool // the run itself has answered
+	end   place
+	lines []*found
+}
+
+// gather sorts the lines of all answers by their runs.
+func gather(all []survey.Said[answer]) map[uint64]*gathered {
+	runs := map[uint64]*gathered{}
+	for i := range all {
+		if all[i].Err != nil {
+			continue
+		}
+		for _, r := range all[i].Value.Runs {
+			g := runs[r.Run]
+			if g == nil {
+				g = &gathered{}
+				runs[r.Run] = g
+			}
+			if r.Own || !g.own && r.End.number() >= g.end.number() {
+				g.source, g.own, g.end = r.source, r.Own, r.End
+				g.clean()
+			}
+			for k := range r.Lines {
+				g.lines = append(g.lines, &r.Lines[k])
+			}
+		}
+	}
+	return runs
+}
+
+// settle puts the lines in order and leaves each once. It counts as lost only what no node has.
+//
+// A keeper may answer later than the run itself, and have a newer warning. That one waits for the next view, or the lines before it
+// would seem lost.
+func (g *gathered) settle(least level) {
+	g.lines = slices.DeleteFunc(g.lines, func(f *found) bool { return f.Place.number() > g.end.number() })
+	slices.SortFunc(g.lines, func(a, b *found) int {
+		return cmp.Or(cmp.Compare(a.Place.number(), b.Place.number()), cmp.Compare(a.Lost, b.Lost))
+	})
+	g.lines = slices.CompactFunc(g.lines, func(a, b *found) bool { return a.Place.number() == b.Place.number() })
+	for i := 1; i < len(g.lines); i++ {
+		g.lines[i].Lost = min(g.lines[i].Lost, lostBetween(g.lines[i-1].Place, g.lines[i].Place, least))
+	}
+}
+
+// merge makes the lines and the cursor of a view from the answers to q.
+func merge(q *question, all []survey.Said[answer]) *View {
+	type entry struct {
+		*found
+		of *gathered
+	}
+	var entries []entry
+	runs := gather(all)
+	for _, g := range runs {
+		g.settle(q.Level)
+		for _, f := range g.lines {
+			entries = append(entries, entry{f, g})
+		}
+	}
+	v, count := &View{Lines: []Line{}}, len(entries)
+	for i := range all {
+		a := &all[i].Value
+		v.More = v.More || a.More
+		if a.Edge != 0 {
+			entries = slices.DeleteFunc(entries, func(e entry) bool { return q.Newest && e.order() < a.Edge || !q.Newest && e.order() > a.Edge })
+		}
+	}
+	slices.SortFunc(entries, func(a, b entry) int {
+		return cmp.Or(cmp.Compare(a.order(), b.order()), cmp.Compare(a.of.Run, b.of.Run))
+	})
+	if over := max(len(entries)-q.Limit, 0); q.Newest {
+		entries = entries[over:]
+	} else {
+		entries = entries[:len(entries)-over]
+	}
+	v.More = v.More || len(entries) < count
+
+	next := cursor{}
+	maps.Copy(next, q.After)
+	for _, e := range entries {
+		e.clean()
+		next[e.of.Run] = e.Place
+		v.Lines = append(v.Lines, Line{e.Time, e.of.Addr, levelNames[e.Level], e.Message, append([][2]string{}, e.Attrs...), e.Lost})
+	}
+	if q.Newest || !v.More { // nothing up to the end of any run is still to be shown
+		for run, g := range runs {
+			if g.end.number() > next[run].number() {
+				next[run] = g.end
+			}
+		}
+	}
+	next.trim(runs)
+	v.Cursor = next.String()
+	return v
+}

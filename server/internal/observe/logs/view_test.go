@@ -1,0 +1,183 @@
+package logs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/server/internal/survey"
+)
+
+func TestQueries(t *testing.T) {
+	inCluster(t, 3, func(t *testing.T, c *cluster) {
+		c.want(c.view(0, Query{}).Lines, "")
+		var times []int64
+		for i, level := range []slog.Level{slog.LevelInfo, slog.LevelWarn, slog.LevelDebug, slog.LevelError, slog.LevelInfo, slog.LevelWarn} {
+			times = append(times, time.Now().UnixMilli())
+			c.nodes[i%3].log.Log(t.Context(), level, fmt.Sprint(i))
+			pass(time.Second)
+		}
+		for q, want := range map[Query]string{
+			{}: "0 1 2 3 4 5", {Level: "info"}: "0 1 3 4 5", {Level: "warn"}: "1 3 5", {Level: "error"}: "3",
+			{Limit: 1}: "5", {Limit: 2, After: Start}: "0 1", {Limit: 1 << 40}: "0 1 2 3 4 5", {SinceMS: times[4]}: "4 5",
+			{Node: "host:7001"}: "1 4", {Node: "7002"}: "2 5", {Node: "aaa"}: "0 3", {Node: "7000", Level: "warn", Limit: 1}: "3",
+		} {
+			for at := range 3 {
+				if got := told(c.view(at, q).Lines); got != want {
+					t.Errorf("%+v at node %d: %q, want %q", q, at, got, want)
+				}
+			}
+		}
+		c.want(c.view(1, Query{After: c.view(0, Query{Limit: 1}).Cursor}).Lines, "")
+		for _, query := range []string{`{"level":"loud"}`, `{"limit":-1}`, `{"since_ms":-1}`, `{"after":"?"}`, `{"after":"AAAA"}`, `{"node":"700"}`, `[]`} {
+			if _, err := c.nodes[0].survey.View(t.Context(), viewName, []byte(query)); !errors.Is(err, survey.ErrQuery) {
+				t.Errorf("%s: %v", query, err)
+			}
+		}
+	})
+}
+
+// TestFollow: nodes log, flood, hang, die and start at random, and a reader goes from node to node. It sees no line twice, and is told the
+// exact number of those that it does not see.
+func TestFollow(t *testing.T) {
+	seed := testenv.Seed(t)
+	for _, least := range []level{levelDebug, levelWarn} {
+		inCluster(t, 4, func(t *testing.T, c *cluster) {
+			random := rand.New(rand.NewPCG(seed, uint64(least)))
+			q := Query{After: Start, Level: levelNames[least]}
+			runs, logged, seen := make([]int, 4), map[string]int{}, map[string]int{}
+			for range testenv.Raced(150, 40) {
+				i, count := 1+random.IntN(3), random.IntN(4)
+				switch n, dice := c.nodes[i], random.IntN(20); {
+				case dice == 0:
+					c.set(i, dead)
+					c.start(i)
+					runs[i]++
+				case dice == 1 && n.state == up:
+					c.set(i, hung)
+				case dice == 2:
+					count = 600
+				case dice > 14:
+					c.set(i, up)
+				}
+				run := fmt.Sprint(i, "/", runs[i])
+				for range count {
+					at := []slog.Level{slog.LevelInfo, slog.LevelWarn}[random.IntN(2)]
+					if levelOf(at) >= least {
+						logged[run]++
+					}
+					c.nodes[i].log.Log(t.Context(), at, run, "n", logged[run])
+				}
+				pass(time.Duration(random.IntN(20)) * time.Millisecond)
+				q.Limit = 1 + random.IntN(400)
+				var lines []Line
+				lines, q.After = c.all(q)
+				for _, l := range lines {
+					if seen[l.Message] += 1 + int(l.Lost); l.Attrs[0][1] != fmt.Sprint(seen[l.Message]) {
+						t.Fatalf("seed %d: %+v is counted as line %d", seed, l, seen[l.Message])
+					}
+				}
+				if c.nodes[i].state == up && seen[run] != logged[run] {
+					t.Fatalf("seed %d: run %s has %d lines, and the reader has come to %d", seed, run, logged[run], seen[run])
+				}
+			}
+		})
+	}
+}
+
+// TestLongLinesInParts: lines that JSON makes six times as long are read completely, and in the order of their times.
+func TestLongLinesInParts(t *testing.T) {
+	inCluster(t, 2, func(t *testing.T, c *cluster) {
+		const count = 400
+		for i := range count {
+			text := strings.Repeat("<", i%2*maxText)
+			c.nodes[i%2].log.Info(text, "n", i, "more", text)
+			pass(time.Millisecond)
+		}
+		lines, _ := c.all(Query{After: Start, Limit: maxLimit})
+		newest := c.view(0, Query{Limit: maxLimit})
+		if len(lines) != count || !newest.More || len(newest.Missing) > 0 {
+			t.Fatalf("%d lines; the newest %d, missing %v", len(lines), len(newest.Lines), newest.Missing)
+		}
+		for _, part := range [][]Line{lines, newest.Lines} {
+			for i, l := range part {
+				if want := fmt.Sprint(count - len(part) + i); l.Attrs[0][1] != want {
+					t.Fatalf("line %s stands in the place of %s", l.Attrs[0][1], want)
+				}
+			}
+		}
+	})
+}
+
+// TestClockGoesBack: the lines of a run keep their order, and a reader misses none.
+func TestClockGoesBack(t *testing.T) {
+	inCluster(t, 2, func(t *testing.T, c *cluster) {
+		for i, ago := range []time.Duration{0, time.Hour, time.Minute} {
+			c.nodes[0].log.Handler().Handle(t.Context(), slog.NewRecord(time.Now().Add(-ago), slog.LevelWarn, fmt.Sprint(i), 0))
+		}
+		pass(time.Second)
+		lines, _ := c.all(Query{After: Start, Limit: 1})
+		c.want(lines, "0 1 2")
+	})
+}
+
+// TestKeeperAnswersLater: a keeper has a warning that the run had not logged yet when it answered. The lines before it are not lost.
+func TestKeeperAnswersLater(t *testing.T) {
+	from := source{Run: 1, Addr: "host:7000"}
+	early := runLines{source: from, Own: true, End: place{1, 1}, Lines: []found{{line: line{Place: place{1, 1}, Time: 1, Message: "early"}}}}
+	late := runLines{source: from, End: place{3, 3, 1}, Lines: []found{{line{Place: place{3, 3, 1}, Time: 3, Level: levelWarn, Message: "late"}, 2}}}
+	all := []survey.Said[answer]{{Value: answer{Runs: []runLines{early}}}, {Value: answer{Runs: []runLines{late}}}}
+	for range 2 {
+		v := merge(&question{Limit: 10}, all)
+		if want := (cursor{1: early.End}).String(); told(v.Lines) != "early" || v.Cursor != want {
+			t.Errorf("%+v", v)
+		}
+		slices.Reverse(all)
+	}
+}
+
+// TestLongestCursor: a cursor that has been trimmed fits into a query, and has the runs that nodes still know.
+func TestLongestCursor(t *testing.T) {
+	c := cursor{}
+	for run := range uint64(2 * maxCursorRuns) {
+		c[run] = place{1 << 40, 1 << 40, 1 << 40, 1 << 40}
+	}
+	c.trim(map[uint64]*gathered{7: {}})
+	back, err := parseCursor(c.String())
+	if err != nil || len(back) != maxCursorRuns || back[7] != c[7] || c[7].number() == 0 || len(c.String()) > survey.MaxQuery-1000 {
+		t.Errorf("%d runs in %d bytes: %v", len(back), len(c.String()), err)
+	}
+}
+
+// FuzzInputs gives the same bytes to all that reads from outside: as a parcel, as a question and as a query. What is shown is readable.
+func FuzzInputs(f *testing.F) {
+	f.Add([]byte(`{"from":{"run":1,"addr":"\u001b[2J"},"lines":[null,{"n":[9,9,9,9],"t":5,"l":200,"m":"\u001b","a":[["\n","\u202e"]]}]}`))
+	f.Add([]byte(`{"after":{"1":[1,2,3,4]},"level":9,"limit":-1,"bytes":-1,"newest":true}`))
+	f.Add([]byte(`{"after":"` + cursor{1: {1, 1, 1, 1}}.String() + `","level":"warn","node":"7000","limit":1,"since_ms":1}`))
+	f.Fuzz(func(t *testing.T, input []byte) {
+		c, ctx := newCluster(t, 1), context.Background()
+		n := c.nodes[0]
+		n.log.Warn(string(input), string(input), input)
+		n.survey.Answer(ctx, "", &survey.Question{Topic: topicKeep, Body: input})
+		n.survey.Answer(ctx, "", &survey.Question{Topic: topicRead, Body: input})
+		if _, err := n.survey.View(ctx, viewName, input); err != nil && !errors.Is(err, survey.ErrQuery) {
+			t.Error(err)
+		}
+		v, err := n.shared.view(ctx, Query{})
+		if err != nil || len(v.Lines) == 0 {
+			t.Fatal(v, err)
+		}
+		for _, l := range v.Lines {
+			if text := fmt.Sprint(l.Node, l.Message, l.Attrs); readable(text, 2*maxText) != text {
+				t.Errorf("%q", text)
+			}
+		}
+	})
+}

@@ -1,0 +1,76 @@
+package metrics
+
+import (
+	"bufio"
+	"fmt"
+	"strconv"
+
+	"github.com/ringcache/ringcache/server/internal/command"
+)
+
+// fineBuckets is the last bucket of [command.Latencies] up to which all are shown: 64 microseconds. Few commands take longer.
+// Above it every second bucket is shown, because each is one more series for each command.
+const fineBuckets = 6
+
+// commandWriter writes the series of the commands. There can be 6,000 of them. Prometheus's library needs 12 ms for so many,
+// which is why they are written here. Nothing in them needs escaping: their only text is the names of the table.
+type commandWriter struct {
+	labels []string                       // by row: {command="get"
+	bounds [command.LatencyBuckets]string // by bucket: ,le="1e-06"; "" if it is not shown
+}
+
+func newCommandWriter(table *command.Table) (c commandWriter) {
+	for i := range table.Len() {
+		c.labels = append(c.labels, `{command="`+table.At(i).FullName()+`"`)
+	}
+	for b := range c.bounds {
+		if b <= fineBuckets || b%2 == 0 {
+			c.bounds[b] = fmt.Sprintf(`,le="%g"`, float64(uint64(1)<<b)/1e6)
+		}
+	}
+	c.bounds[len(c.bounds)-1] = `,le="+Inf"`
+	return c
+}
+
+// write writes the series of each command that has been used.
+func (c *commandWriter) write(out *bufio.Writer, s *Snapshot) {
+	counter := func(name, help string, value func(*command.CommandCount) uint64) {
+		writeHead(out, name, "counter", help)
+		for i := range s.PerCommand {
+			if n := &s.PerCommand[i]; n.Calls > 0 || n.Rejected > 0 {
+				writeCount(out, name, c.labels[i], "", value(n))
+			}
+		}
+	}
+	counter("commands_total", "Commands that this node has run.", func(n *command.CommandCount) uint64 { return n.Calls })
+	counter("commands_failed_total", "Commands that ran and answered with an error.", func(n *command.CommandCount) uint64 { return n.Failed })
+	counter("commands_rejected_total", "Commands that were refused before they ran.", func(n *command.CommandCount) uint64 { return n.Rejected })
+
+	const name = "command_duration_seconds"
+	writeHead(out, name, "histogram", "How long commands ran on this node, without the time on the network and the wait for replicas.")
+	for i := range min(len(s.Latency), len(s.PerCommand)) {
+		if s.Latency[i] == (command.Latencies{}) {
+			continue
+		}
+		total := uint64(0)
+		for b, n := range &s.Latency[i] {
+			if total += n; c.bounds[b] != "" {
+				writeCount(out, name+"_bucket", c.labels[i], c.bounds[b], total)
+			}
+		}
+		fmt.Fprintf(out, "%s_sum%s} %g\n", prefix+name, c.labels[i], s.PerCommand[i].Micros()/1e6)
+		writeCount(out, name+"_count", c.labels[i], "", total)
+	}
+}
+
+func writeHead(out *bufio.Writer, name, kind, help string) {
+	fmt.Fprintf(out, "# HELP %[1]s %s\n# TYPE %[1]s %[3]s\n", prefix+name, help, kind)
+}
+
+func writeCount(out *bufio.Writer, name, label, bound string, n uint64) {
+	line := out.AvailableBuffer()
+	for _, part := range [...]string{prefix, name, label, bound, "} "} {
+		line = append(line, part...)
+	}
+	_, _ = out.Write(append(strconv.AppendUint(line, n, 10), '\n'))
+}

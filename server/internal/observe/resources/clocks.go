@@ -1,0 +1,63 @@
+package resources
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/survey"
+)
+
+const (
+	clockTopic = "clock"
+	clockTrips = 4   // to each node; the shortest one counts
+	maxAtOnce  = 256 // nodes that Each works on at a time
+)
+
+// Clock is what round trips to another node have shown. It is the zero value for this node, and for one that has not answered.
+type Clock struct {
+	RoundTrip time.Duration // the shortest
+	Ahead     time.Duration // of this node's time of day, give or take half of RoundTrip
+}
+
+func tellTime(all *survey.Node) {
+	survey.Handle(all, clockTopic, func(context.Context, ring.NodeID, struct{}) (int64, error) { return time.Now().UnixMicro(), nil })
+}
+
+// Clocks asks some nodes for their time of day. It takes [survey.Patience] at most for each.
+func Clocks(ctx context.Context, all *survey.Node, members []survey.Member) []Clock {
+	clocks := make([]Clock, len(members))
+	Each(members, func(i int, m survey.Member) {
+		if m.ID == all.Self().ID {
+			return
+		}
+		ctx, cancel := context.WithTimeout(ctx, survey.Patience)
+		defer cancel()
+		for range clockTrips {
+			sent := time.Now()
+			micros, err := survey.One[int64](ctx, all, m, clockTopic, struct{}{})
+			if err != nil {
+				break
+			}
+			if trip := time.Since(sent); clocks[i].RoundTrip == 0 || trip < clocks[i].RoundTrip {
+				clocks[i] = Clock{RoundTrip: trip, Ahead: time.UnixMicro(micros).Sub(sent.Add(trip / 2))}
+			}
+		}
+	})
+	return clocks
+}
+
+// Each calls fn for all members at the same time, and waits for the calls. It is for work that takes several questions to each node.
+func Each(members []survey.Member, fn func(i int, m survey.Member)) {
+	places := make(chan struct{}, maxAtOnce)
+	var wg sync.WaitGroup
+	for i, m := range members {
+		places <- struct{}{}
+		wg.Go(func() {
+			defer func() { <-places }()
+			fn(i, m)
+		})
+	}
+	wg.Wait()
+}

@@ -1,0 +1,212 @@
+package resources
+
+import (
+	"encoding/json"
+	"errors"
+	"slices"
+	"sync"
+	"testing"
+	"testing/fstest"
+	"testing/synctest"
+	"time"
+	"unsafe"
+
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/survey"
+)
+
+var midnight = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
+
+// steady is a node that has run 1000 commands a second with half a processor for a time.
+func steady(after time.Duration) *Reading {
+	s := uint64(after / time.Second)
+	r := &Reading{Wall: midnight.Add(after), Mono: after, CPU: after.Seconds() / 2, Ops: 1000 * s, NetIn: 10 * s, NetOut: 20 * s, MemoryUsed: int64(s)}
+	r.Latency[2], r.Latency[10] = 980*s, 20*s
+	return r
+}
+
+func TestHistoryOfTwoDays(t *testing.T) {
+	h := NewHistory(steady(0))
+	const end = 48 * time.Hour
+	for at := FineStep; at <= end; at += FineStep {
+		h.Add(steady(at))
+	}
+	for span, want := range map[time.Duration]int{0: 1, time.Minute: 12, FineSpan: 180, time.Hour: 60, MediumSpan: 180, CoarseSpan: 288} {
+		list := h.Samples(span)
+		if len(list) != want {
+			t.Fatalf("%v: %d samples, want %d", span, len(list), want)
+		}
+		for i, s := range list {
+			at := end - time.Duration(len(list)-1-i)*Step(span)
+			want := Sample{TimeMilli: midnight.Add(at).UnixMilli(), MemoryUsed: int64(at.Seconds()), CPU: 0.5, NetIn: 10, NetOut: 20, Ops: 1000, P50: 3, P99: 768}
+			if s != want {
+				t.Fatalf("%v: sample %d is %+v, want %+v", span, i, s, want)
+			}
+		}
+	}
+	size := unsafe.Sizeof(*h)
+	for i := range h.tiers {
+		size += uintptr(cap(h.tiers[i].samples)) * unsafe.Sizeof(Sample{})
+	}
+	if t.Logf("a history takes %d bytes", size); size > 54<<10 {
+		t.Error("that is more than the manual says")
+	}
+}
+
+func TestYoungHistory(t *testing.T) {
+	h := NewHistory(steady(0))
+	h.Add(steady(0)) // no time has passed
+	for _, span := range []time.Duration{0, time.Minute, CoarseSpan} {
+		if list := h.Samples(span); list == nil || len(list) > 0 {
+			t.Errorf("%v at the start: %v", span, list)
+		}
+	}
+	h.Add(steady(2 * time.Second))
+	for _, span := range []time.Duration{0, CoarseSpan} {
+		if list := h.Samples(span); len(list) != 1 || list[0].Ops != 1000 {
+			t.Errorf("%v after two seconds: %v", span, list)
+		}
+	}
+}
+
+func TestClockIsSet(t *testing.T) {
+	for _, by := range []time.Duration{-time.Hour, time.Hour} {
+		h := NewHistory(steady(0))
+		for at := FineStep; at <= time.Minute; at += FineStep {
+			r := steady(at)
+			if at > 30*time.Second {
+				r.Wall = r.Wall.Add(by)
+			}
+			h.Add(r)
+		}
+		list := h.Samples(time.Minute)
+		if len(list) != 12 || list[11].TimeMilli-list[0].TimeMilli != 55000 || slices.ContainsFunc(list, func(s Sample) bool { return s.Ops != 1000 }) {
+			t.Errorf("set by %v: %v", by, list)
+		}
+	}
+}
+
+func TestQuantile(t *testing.T) {
+	for _, test := range []struct {
+		calls       command.Latencies
+		share, want float64
+	}{{command.Latencies{}, 0.5, 0}, {command.Latencies{0: 1}, 0.5, 0.5}, {command.Latencies{3: 10}, 0.5, 6}, {command.Latencies{0: 1, 25: 1}, 1, 1 << 25}} {
+		if got := quantile(&test.calls, test.share); got != test.want {
+			t.Errorf("%+v: %v", test, got)
+		}
+	}
+}
+
+// fake is a node whose counters a test sets.
+type fake struct {
+	mu     sync.Mutex // guards what follows
+	began  time.Time
+	ops    uint64
+	counts Resettable
+	costly int // calls of Resettable
+}
+
+func (f *fake) Reading() Reading {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return Reading{Wall: time.Now(), Mono: time.Since(f.began), Ops: f.ops, Resettable: Resettable{Resets: f.counts.Resets}}
+}
+
+func (f *fake) Resettable() Resettable {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.costly++
+	return f.counts
+}
+
+// step lets a step pass, in which commands of one bucket run, after a reset if that is asked for.
+func (f *fake) step(reset bool, bucket int, calls uint64) {
+	f.mu.Lock()
+	if reset {
+		f.counts = Resettable{Resets: f.counts.Resets + 1}
+	}
+	f.ops += calls
+	f.counts.Evicted += calls
+	f.counts.Latency[bucket] += calls
+	f.mu.Unlock()
+	<-time.After(FineStep)
+	synctest.Wait()
+}
+
+// TestRecorder: a reset changes no rate, whether the counters are below their old values afterwards or above. An idle node is not asked for much.
+func TestRecorder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &fake{began: time.Now()}
+		r := Record(f, NewDisk(t.TempDir()))
+		defer r.Stop()
+		synctest.Wait()
+		f.step(false, 1, 500)
+		f.step(true, 3, 50)
+		f.step(true, 3, 5000)
+		costly := f.costly
+		f.step(false, 0, 0)
+		if f.costly != costly {
+			t.Error("an idle node was asked for its costly figures")
+		}
+		var got [][3]float32
+		for _, s := range r.Samples(time.Minute) {
+			if got = append(got, [3]float32{s.Ops, s.Evicted, s.P50}); s.DiskFree <= 0 {
+				t.Errorf("no free disk: %+v", s)
+			}
+		}
+		if want := [][3]float32{{100, 100, 1.5}, {10, 10, 6}, {1000, 1000, 6}, {0, 0, 0}}; !slices.Equal(got, want) {
+			t.Errorf("ops, evicted, p50: %v, want %v", got, want)
+		}
+	})
+}
+
+func TestMachine(t *testing.T) {
+	const top = "sys/fs/cgroup/"
+	for name, test := range map[string]struct {
+		files map[string]string
+		want  Machine
+	}{
+		"no groups": {nil, Machine{8, 1 << 30}},
+		"no limits": {map[string]string{"proc/self/cgroup": "0::/\n", top + "cpu.max": "max 100000", top + "memory.max": "max"}, Machine{8, 1 << 30}},
+		"version 2, with a limit above": {map[string]string{
+			"proc/self/cgroup": "0::/a/b\n", top + "a/b/cpu.max": "50000 100000", top + "a/b/memory.max": "9000", top + "a/memory.max": "4096\n",
+		}, Machine{0.5, 4096}},
+		"version 1, with the path of the host": {map[string]string{
+			"proc/self/cgroup": "4:cpu,cpuacct:/docker/x\n3:memory:/docker/x\nodd\n", top + "cpu,cpuacct/cpu.cfs_quota_us": "250000",
+			top + "cpu,cpuacct/cpu.cfs_period_us": "100000", top + "memory/memory.limit_in_bytes": "8192",
+		}, Machine{2.5, 8192}},
+		"version 1 without limits": {map[string]string{
+			"proc/self/cgroup": "4:cpu:/\n3:memory:/\n", top + "cpu/cpu.cfs_quota_us": "-1", top + "cpu/cpu.cfs_period_us": "100000",
+			top + "memory/memory.limit_in_bytes": "9223372036854771712",
+		}, Machine{8, 1 << 30}},
+	} {
+		root := fstest.MapFS{}
+		for file, text := range test.files {
+			root[file] = &fstest.MapFile{Data: []byte(text)}
+		}
+		if got := (Machine{8, 1 << 30}).Within(root); got != test.want {
+			t.Errorf("%s: %+v, want %+v", name, got, test.want)
+		}
+	}
+}
+
+// FuzzView: a query is refused as invalid, or answered with lists that are not null.
+func FuzzView(f *testing.F) {
+	for _, q := range []string{"", "null", `{"span_s":60}`, `{"span_s":-1}`, `{"span_s":9223372036854775807}`, `{"span_s":"x"}`} {
+		f.Add(q)
+	}
+	all := survey.New(survey.Member{ID: "a", Addr: "a:1"}, nil)
+	r := Record(&fake{began: time.Now()}, NewDisk(f.TempDir()))
+	f.Cleanup(r.Stop)
+	Offer(all, r, func() Capacity { return Capacity{Processors: 2} })
+	f.Fuzz(func(t *testing.T, query string) {
+		text, err := all.View(t.Context(), name, []byte(query))
+		if errors.Is(err, survey.ErrQuery) {
+			return
+		}
+		var v View
+		if err != nil || json.Unmarshal(text, &v) != nil || len(v.Nodes) != 1 || v.Nodes[0].Node != "a:1" || v.Nodes[0].Samples == nil || v.Missing == nil {
+			t.Errorf("%s, %v", text, err)
+		}
+	})
+}

@@ -1,0 +1,104 @@
+// Package resources records what a node has used over the last day: processor, memory, network, disk, requests, latency, clients and keys.
+//
+// A [Reading] has the node's counters at one moment. Two readings give a [Sample], which has rates. A [History] keeps samples in fine steps
+// for the last minutes, and in coarse steps for the day. A [Recorder] takes the readings. The history lives in memory, and ends with the process.
+package resources
+
+import (
+	"math"
+	"time"
+
+	"github.com/ringcache/ringcache/server/internal/command"
+)
+
+// Reading is the state of a node at one moment.
+type Reading struct {
+	Wall time.Time
+	Mono time.Duration // on a clock that nobody sets
+
+	// These only grow.
+	CPU           float64 // seconds of processor time
+	Ops           uint64  // commands that ran here
+	NetIn, NetOut uint64  // bytes of clients and of replication
+	Resettable
+
+	MemoryUsed, MemoryResident, DiskFree int64 // bytes
+	Keys                                 int64 // of which the node is primary
+	Clients                              int
+	Slots                                int // of which the node is primary, or has a copy in sync
+}
+
+// Resettable are the counters that CONFIG RESETSTAT sets to zero. A [Recorder] makes counters of them that only grow.
+type Resettable struct {
+	Resets  uint32 // how often they have been reset
+	Evicted uint64 // keys
+	Refused uint64 // commands, for lack of memory
+	Latency command.Latencies
+}
+
+// add adds to r what was counted between two moments.
+func (r *Resettable) add(before, now *Resettable) {
+	if now.Resets != before.Resets {
+		before = &Resettable{}
+	}
+	grown := func(before, now uint64) uint64 { return now - min(before, now) }
+	r.Evicted += grown(before.Evicted, now.Evicted)
+	r.Refused += grown(before.Refused, now.Refused)
+	for i := range r.Latency {
+		r.Latency[i] += grown(before.Latency[i], now.Latency[i])
+	}
+}
+
+// Sample is what a node has used in one step. Rates are means over the step, and the rest is as it was at its end. Other tools rely on the names.
+type Sample struct {
+	TimeMilli      int64   `json:"time_ms"` // unix, the end of the step
+	MemoryUsed     int64   `json:"memory_used"`
+	MemoryResident int64   `json:"memory_resident"`
+	DiskFree       int64   `json:"disk_free"`
+	Keys           int64   `json:"keys"`
+	Clients        int32   `json:"clients"`
+	Slots          int32   `json:"slots"`
+	CPU            float32 `json:"cpu"`     // processors in use
+	NetIn          float32 `json:"net_in"`  // bytes a second
+	NetOut         float32 `json:"net_out"` // bytes a second
+	Ops            float32 `json:"ops"`     // a second
+	Evicted        float32 `json:"evicted"` // keys a second
+	Refused        float32 `json:"refused"` // commands a second
+	P50            float32 `json:"p50_us"`  // 0 = no command has run
+	P99            float32 `json:"p99_us"`
+}
+
+// between is the sample of the time between two readings.
+func between(from, to *Reading) Sample {
+	seconds := (to.Mono - from.Mono).Seconds()
+	rate := func(before, now uint64) float32 { return rounded(float64(now-min(before, now))/seconds, 100) }
+	var step Resettable
+	step.add(&from.Resettable, &to.Resettable)
+	return Sample{
+		TimeMilli: to.Wall.Unix() * 1000, MemoryUsed: to.MemoryUsed, MemoryResident: to.MemoryResident, DiskFree: to.DiskFree, Keys: to.Keys,
+		Clients: int32(to.Clients), Slots: int32(to.Slots), CPU: rounded(max(0, to.CPU-from.CPU)/seconds, 1000),
+		NetIn: rate(from.NetIn, to.NetIn), NetOut: rate(from.NetOut, to.NetOut), Ops: rate(from.Ops, to.Ops),
+		Evicted: rate(0, step.Evicted), Refused: rate(0, step.Refused),
+		P50: rounded(quantile(&step.Latency, 0.5), 10), P99: rounded(quantile(&step.Latency, 0.99), 10),
+	}
+}
+
+// rounded rounds to a multiple of 1/parts, which keeps JSON short.
+func rounded(f, parts float64) float32 { return float32(math.Round(f*parts) / parts) }
+
+// quantile is the time in microseconds within which a share of the calls has ended. The calls of a bucket count as evenly spread over it.
+func quantile(calls *command.Latencies, share float64) float64 {
+	total := 0.0
+	for _, n := range calls {
+		total += float64(n)
+	}
+	rank, lower := share*total, 0.0
+	for i, n := range calls {
+		upper := math.Ldexp(1, i)
+		if n > 0 && rank <= float64(n) {
+			return lower + (upper-lower)*rank/float64(n)
+		}
+		rank, lower = rank-float64(n), upper
+	}
+	return 0
+}

@@ -1,0 +1,79 @@
+package resources
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"strconv"
+	"time"
+
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/survey"
+)
+
+// name is that of the view, and of its topic.
+const name = "resources"
+
+// Capacity is what a node may use. Other tools rely on the names.
+type Capacity struct {
+	Processors    float64 `json:"processors"`     // of the machine, or the limit of the container
+	Loops         int     `json:"loops"`          // event loops
+	MemoryLimit   int64   `json:"memory_limit"`   // maxmemory; 0 = none
+	MemoryMachine int64   `json:"memory_machine"` // of the machine, or the limit of the container; 0 = not known
+	DiskTotal     int64   `json:"disk_total"`
+	MaxClients    int     `json:"max_clients"` // maxclients, or what the limit of open files allows
+}
+
+// MachineAt names the machine of a node that has this capacity and this address. Nodes for which it is the same count as sharing one.
+func (c *Capacity) MachineAt(addr string) string {
+	if host, _, err := net.SplitHostPort(addr); err == nil {
+		addr = host
+	}
+	return addr + " " + strconv.FormatInt(c.MemoryMachine, 10)
+}
+
+// Node is one node of a [View].
+type Node struct {
+	ID   string `json:"id"`
+	Node string `json:"node"`
+	Capacity
+	Samples []Sample `json:"samples"`
+}
+
+// Query asks for a [View].
+type Query struct {
+	Span int64 `json:"span_s"` // 0: only the newest sample; more than a day counts as a day
+}
+
+// View is the view "resources".
+type View struct {
+	Step    int64           `json:"step_s"`
+	Nodes   []Node          `json:"nodes"`
+	Missing []survey.Silent `json:"missing"`
+}
+
+func (q Query) span() time.Duration {
+	return time.Duration(min(max(q.Span, 0), int64(CoarseSpan/time.Second))) * time.Second
+}
+
+// Offer has this node tell others of its resources, and offers the view.
+func Offer(all *survey.Node, r *Recorder, capacity func() Capacity) {
+	tellTime(all)
+	survey.Handle(all, name, func(_ context.Context, _ ring.NodeID, q Query) (Node, error) {
+		return Node{Capacity: capacity(), Samples: r.Samples(q.span())}, nil
+	})
+	survey.Offer(all, name, func(ctx context.Context, q Query) (View, error) {
+		if q.Span < 0 {
+			return View{}, fmt.Errorf("%w: span_s must not be negative", survey.ErrQuery)
+		}
+		said := survey.All[Node](ctx, all, name, q)
+		v := View{Step: int64(Step(q.span()) / time.Second), Nodes: []Node{}, Missing: survey.Missing(said)}
+		for i := range said {
+			if s := &said[i]; s.Err == nil {
+				s.Value.ID, s.Value.Node = string(s.ID), s.Addr
+				v.Nodes = append(v.Nodes, s.Value)
+			}
+		}
+		return v, nil
+	})
+}

@@ -1,0 +1,31 @@
+package stats
+
+import (
+	"os"
+	"runtime/metrics"
+	"syscall"
+)
+
+// Process is what the operating system and Go's runtime say of this process. What the system does not tell is 0.
+type Process struct {
+	PID                int
+	CPUUser, CPUSystem float64 // seconds
+	Resident           int64   // bytes
+	Machine            int64   // bytes of memory that the machine has
+	HeapUsed, HeapSize int64   // bytes of Go's heap, and of all that the runtime has got from the system
+}
+
+// ReadProcess asks the system and the runtime.
+func ReadProcess() Process {
+	p := Process{PID: os.Getpid()}
+	var r syscall.Rusage
+	if syscall.Getrusage(syscall.RUSAGE_SELF, &r) == nil {
+		p.CPUUser = float64(r.Utime.Sec) + float64(r.Utime.Usec)/1e6
+		p.CPUSystem = float64(r.Stime.Sec) + float64(r.Stime.Usec)/1e6
+	}
+	p.Resident, p.Machine = memory()
+	heap := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/total:bytes"}}
+	metrics.Read(heap)
+	p.HeapUsed, p.HeapSize = int64(heap[0].Value.Uint64()), int64(heap[1].Value.Uint64())
+	return p
+}

@@ -1,0 +1,279 @@
+package broker
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"net"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/ring"
+)
+
+// patience is how long a test waits for what must happen.
+const patience = time.Minute
+
+// calm is a node timeout with which nobody is given up for silence.
+const calm = time.Hour
+
+// testCluster is nodes in one process, with connections over loopback.
+type testCluster struct {
+	t       testing.TB
+	timeout time.Duration
+	m       atomic.Pointer[ring.Map]
+	gate    net.Listener
+
+	sync.Mutex
+	nodes map[ring.NodeID]*testNode
+	conns []net.Conn
+	cut   map[ring.NodeID]bool // nodes whose dials fail, and that cannot be dialled
+	slow  atomic.Bool          // sources take their time to read wishes
+}
+
+// sourceConn is a source's end of a connection.
+type sourceConn struct {
+	*net.TCPConn
+	slow *atomic.Bool
+}
+
+// Read brings at most 100 KB a second while the cluster is slow.
+func (c sourceConn) Read(p []byte) (int, error) {
+	if c.slow.Load() {
+		time.Sleep(10 * time.Millisecond)
+		p = p[:min(len(p), 1000)]
+	}
+	return c.TCPConn.Read(p)
+}
+
+// testNode is a node with two event loops.
+type testNode struct {
+	*Broker
+	loops [2]*testLoop
+	stop  func()
+}
+
+// testLoop is an event loop, and the audience of all kinds there.
+type testLoop struct {
+	Loop
+	posted chan func()
+	heard  []string // the bodies of items, or "lost ID" and "back ID"
+}
+
+func newTestCluster(t testing.TB, timeout time.Duration, ids ...ring.NodeID) *testCluster {
+	gate, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { gate.Close() })
+	c := &testCluster{t: t, timeout: timeout, gate: gate, nodes: map[ring.NodeID]*testNode{}, cut: map[ring.NodeID]bool{}}
+	c.setMembers(ids...)
+	return c
+}
+
+func mapOf(ids ...ring.NodeID) *ring.Map {
+	m := new(ring.Map)
+	for _, id := range ids {
+		m.Nodes = append(m.Nodes, ring.Node{ID: id})
+	}
+	return m
+}
+
+// setMembers takes sorted ids.
+func (c *testCluster) setMembers(ids ...ring.NodeID) {
+	c.m.Store(mapOf(ids...))
+	c.Lock()
+	defer c.Unlock()
+	for _, n := range c.nodes {
+		n.Look()
+	}
+}
+
+// options are those of a node that is alone, and a function that ends it.
+func options(id ring.NodeID, timeout time.Duration, m func() *ring.Map) (Options, func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var wg sync.WaitGroup
+	return Options{
+		Warmed: func() {},
+		Self:   id, NodeTimeout: timeout, Context: ctx, Go: wg.Go, Logger: slog.New(slog.DiscardHandler), Map: m,
+		Level: func() int { return Level }, Down: func(ring.NodeID) bool { return false },
+		Dial: func(context.Context, string, ring.NodeID) (net.Conn, error) { return nil, syscall.ECONNREFUSED },
+	}, func() { cancel(); wg.Wait() }
+}
+
+func (c *testCluster) start(id ring.NodeID) *testNode {
+	opt, stop := options(id, c.timeout, c.m.Load)
+	opt.Dial = func(_ context.Context, _ string, to ring.NodeID) (net.Conn, error) { return c.dial(id, to) }
+	n := &testNode{Broker: New(opt)}
+	n.stop = sync.OnceFunc(func() {
+		c.Lock()
+		delete(c.nodes, id)
+		c.Unlock()
+		stop()
+	})
+	for i := range n.loops {
+		l := &testLoop{posted: make(chan func(), 64)}
+		n.AddLoop(&l.Loop, func(fn func()) bool { l.posted <- fn; return true })
+		l.SetAudience(l, Channel, Change, Monitor)
+		n.loops[i] = l
+		opt.Go(func() { l.run(opt.Context) })
+	}
+	c.Lock()
+	c.nodes[id] = n
+	c.Unlock()
+	c.t.Cleanup(n.stop)
+	n.Start()
+	return n
+}
+
+// startAll starts the members, and waits until they hear each other.
+func (c *testCluster) startAll() (nodes []*testNode) {
+	for _, n := range c.m.Load().Nodes {
+		nodes = append(nodes, c.start(n.ID))
+	}
+	for _, n := range nodes {
+		for _, other := range nodes {
+			eventually(c.t, "nodes to meet", func() bool { return n.Hears(other.opt.Self) && n.Ready() })
+		}
+	}
+	return nodes
+}
+
+func (c *testCluster) dial(from, to ring.NodeID) (net.Conn, error) {
+	c.Lock()
+	defer c.Unlock()
+	n := c.nodes[to]
+	switch {
+	case c.cut[from] || c.cut[to]:
+		return nil, io.ErrUnexpectedEOF
+	case n == nil:
+		return nil, syscall.ECONNREFUSED
+	}
+	near, err := net.Dial("tcp", c.gate.Addr().String())
+	if err != nil {
+		return nil, err
+	}
+	far, err := c.gate.Accept()
+	if err != nil {
+		return nil, err
+	}
+	c.conns = append(c.conns, near, far)
+	n.opt.Go(func() { n.Accept(sourceConn{far.(*net.TCPConn), &c.slow}, from) })
+	return near, nil
+}
+
+// breakAll closes all connections. Until the next call, the nodes that it names get no new ones.
+func (c *testCluster) breakAll(cut ...ring.NodeID) {
+	c.Lock()
+	defer c.Unlock()
+	for _, nc := range c.conns {
+		nc.Close()
+	}
+	c.conns = nil
+	clear(c.cut)
+	for _, id := range cut {
+		c.cut[id] = true
+	}
+}
+
+// run has a batch for each posted function, and none without. So a wake-up that is lost makes a test hang.
+func (l *testLoop) run(ctx context.Context) {
+	for again := false; ctx.Err() == nil; again = l.Unfinished() {
+		fn := func() {}
+		if !again || len(l.posted) > 0 {
+			select {
+			case fn = <-l.posted:
+			case <-ctx.Done():
+			}
+		}
+		l.Begin()
+		fn()
+		l.Work()
+	}
+}
+
+// do has the loop call a function, and waits until that calls done.
+func (l *testLoop) do(t testing.TB, fn func(done func())) {
+	t.Helper()
+	ended := make(chan struct{})
+	l.posted <- func() { fn(func() { close(ended) }) }
+	select {
+	case <-ended:
+	case <-time.After(patience):
+		t.Fatal("a loop waits in vain")
+	}
+}
+
+// want changes a wish, and waits until all nodes know of it.
+func (l *testLoop) want(t testing.TB, kind Kind, name string, more int) {
+	t.Helper()
+	l.do(t, func(done func()) { l.Want(kind, name, more); l.WhenKnown(done) })
+}
+
+// wantMany wishes for so many channels, and waits until all nodes know of them.
+func (l *testLoop) wantMany(t testing.TB, count int) {
+	t.Helper()
+	l.do(t, func(done func()) {
+		for i := range count {
+			l.Want(Channel, strconv.Itoa(i), 1)
+		}
+		l.WhenKnown(done)
+	})
+}
+
+// answer is a Taker that calls a function.
+type answer func()
+
+func (a answer) Complete(uint32, []byte) { a() }
+func (a answer) Gone() bool              { return false }
+
+// publish does what PUBLISH does, with several messages.
+func (l *testLoop) publish(t testing.TB, channel string, bodies ...string) (clients int) {
+	t.Helper()
+	l.do(t, func(done func()) {
+		l.Gather()
+		for _, body := range bodies {
+			clients = l.n.Publish(&Item{Kind: Channel, Name: []byte(channel), Body: []byte(body)})
+		}
+		if l.Delays() {
+			l.Owe(answer(done), 0, nil)
+		} else {
+			done()
+		}
+	})
+	return clients
+}
+
+// take returns what the loop has heard, when it has given out all that the node has.
+func (l *testLoop) take(t testing.TB) (heard []string) {
+	t.Helper()
+	l.do(t, func(done func()) { l.InTurn(func() { heard, l.heard = l.heard, nil; done() }) })
+	return heard
+}
+
+func (l *testLoop) Hear(it *Item, _ *int) bool {
+	switch it.Kind {
+	case Lost:
+		l.heard = append(l.heard, "lost "+string(it.Name))
+	case Back:
+		l.heard = append(l.heard, "back "+string(it.Name))
+	default:
+		l.heard = append(l.heard, string(it.Body))
+	}
+	return true
+}
+
+func (l *testLoop) Flush(*int) bool { return true }
+
+func eventually(t testing.TB, what string, ok func() bool) {
+	t.Helper()
+	for until := time.Now().Add(patience); !ok(); time.Sleep(time.Millisecond) {
+		if time.Now().After(until) {
+			t.Fatal("waited in vain for", what)
+		}
+	}
+}

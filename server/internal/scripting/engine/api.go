@@ -1,0 +1,251 @@
+package engine
+
+import (
+	"crypto/sha1"
+	"encoding/hex"
+	"strings"
+
+	"github.com/ringcache/ringcache/internal/decimal"
+	"github.com/ringcache/ringcache/internal/longcopy"
+	"github.com/ringcache/ringcache/server/script/lua"
+)
+
+// The version of Redis that scripts are told.
+const (
+	version       = "7.2.4"
+	versionNumber = 0x00070204
+)
+
+// The bits of redis.set_repl. What a script writes is always copied, whatever it sets.
+const (
+	replAOF     = 1
+	replReplica = 2
+)
+
+// newWorlds makes the libraries: for scripts, for functions, and for libraries that register their functions.
+func newWorlds() (eval, call, load *lua.World) {
+	api := map[string]func(*lua.Call) lua.Value{
+		"call": redisCall, "pcall": redisPcall, "setresp": redisSetresp, "sha1hex": redisSha1hex, "log": redisLog,
+		"error_reply": redisErrorReply, "status_reply": redisStatusReply, "set_repl": redisSetRepl, "acl_check_cmd": redisACL,
+	}
+	call = newWorld(api)
+	call.Add("_G", call.Globals.Value())
+	api["breakpoint"] = func(*lua.Call) lua.Value { return lua.False }
+	api["debug"] = func(c *lua.Call) lua.Value { return c.Return() }
+	api["replicate_commands"] = func(*lua.Call) lua.Value { return lua.True }
+	eval = newWorld(api)
+
+	load = lua.NewEmptyWorld()
+	redis := lua.NewLibrary(map[string]func(*lua.Call) lua.Value{"register_function": redisRegister, "log": redisLog})
+	putConstants(redis)
+	redis.SetMeta(missing())
+	load.Add("redis", redis.Value())
+	load.Globals.SetMeta(missing())
+	return eval, call, load
+}
+
+func newWorld(api map[string]func(*lua.Call) lua.Value) *lua.World {
+	w := lua.NewWorld()
+	redis := lua.NewLibrary(api)
+	putConstants(redis)
+	for name, n := range map[string]int{"NONE": 0, "AOF": replAOF, "SLAVE": replReplica, "REPLICA": replReplica, "ALL": replAOF | replReplica} {
+		redis.Put("REPL_"+name, lua.Int(n))
+	}
+	w.Add("redis", redis.Value())
+	w.Add("pcall", lua.Library("pcall", pcall))
+	w.Add("cjson", newJSON().Value())
+	w.Add("cmsgpack", newMsgpack().Value())
+	w.Add("struct", lua.NewLibrary(structFunctions).Value())
+	w.Add("bit", lua.NewLibrary(bitFunctions).Value())
+	w.Add("os", lua.NewLibrary(osFunctions).Value())
+	w.Globals.SetMeta(missing())
+	return w
+}
+
+func putConstants(redis *lua.Table) {
+	redis.Put("REDIS_VERSION", lua.Constant(version))
+	redis.Put("REDIS_VERSION_NUM", lua.Int(versionNumber))
+	for level, name := range []string{"DEBUG", "VERBOSE", "NOTICE", "WARNING"} {
+		redis.Put("LOG_"+name, lua.Int(level))
+	}
+}
+
+// missing is the metatable of tables in which a field that is not there is an error.
+func missing() *lua.Table {
+	return lua.NewLibrary(map[string]func(*lua.Call) lua.Value{"__index": func(c *lua.Call) lua.Value {
+		if v := c.Arg(2); v.Kind() != lua.KindString && !v.IsNumber() {
+			c.Errorf("Second argument to luaProtectedTableError must be a string or number")
+		}
+		c.Errorf("Script attempted to access nonexistent global variable '%s'", untilZero(c.CheckString(2)))
+		return lua.Nil
+	}})
+}
+
+// of is the state in which a library function runs.
+func of(c *lua.Call) *state { return c.State().Host.(*state) }
+
+// fail ends a library function with an error of Redis, which has no line in its text.
+func fail(c *lua.Call, text string) { c.Throw(of(c).errorValue(c, text)) }
+
+// pcall returns the text of an error of Redis, rather than its table.
+func pcall(c *lua.Call) lua.Value {
+	c.CheckAny(1)
+	results, err := c.Try(c.Arg(1), c.Args[1:]...)
+	if err == nil {
+		return c.Return(append([]lua.Value{lua.True}, results...)...)
+	}
+	v := err.Value
+	if t := v.Table(); t != nil {
+		if text := t.GetStr(textErr); text.Kind() == lua.KindString || text.IsNumber() {
+			v = text
+		}
+	}
+	return c.Return(lua.False, v)
+}
+
+// command makes a request of the arguments, or returns what is wrong with them.
+func (st *state) command(c *lua.Call) (fault string) {
+	if len(c.Args) == 0 {
+		return "Please specify at least one argument for this redis lib call"
+	}
+	st.argv, st.bytes = st.argv[:0], st.bytes[:0]
+	size := 0
+	for _, v := range c.Args {
+		if s, ok := v.Str(); ok {
+			size += len(s)
+		} else if v.IsNumber() {
+			size += decimal.Longest
+		} else {
+			return "Lua redis lib command arguments must be strings or integers"
+		}
+	}
+	if size > cap(st.bytes) {
+		c.Hold(size)
+		c.Hold(-size)
+		clear(st.argv[:cap(st.argv)]) // they would keep the old buffer
+		st.bytes = longcopy.Room(size)
+	}
+	for _, v := range c.Args {
+		from := len(st.bytes)
+		if s, ok := v.Str(); ok {
+			st.bytes = longcopy.Append(st.bytes, longcopy.View(s))
+		} else {
+			st.bytes = decimal.Append(st.bytes, v.Float())
+		}
+		st.argv = append(st.argv, st.bytes[from:len(st.bytes):len(st.bytes)])
+	}
+	return ""
+}
+
+// idleBytes is how much memory a state keeps for the arguments of commands.
+const idleBytes = 64 << 10
+
+// trim frees the arguments of the last command if they are large.
+func (st *state) trim() {
+	if cap(st.bytes) > idleBytes {
+		st.argv, st.bytes = nil, nil
+	}
+}
+
+// do calls a command, and returns its reply as a value.
+func (st *state) do(c *lua.Call) (v lua.Value, failed bool) {
+	if fault := st.command(c); fault != "" {
+		return st.errorValue(c, fault), true
+	}
+	c.Check()
+	reply := st.request.Caller.Call(st.argv, st.proto)
+	st.trim()
+	if st.request.Over {
+		st.Over()
+	}
+	c.Look() // the command may have taken long
+	if len(reply) > 0 && reply[0] == '-' {
+		t := st.errorValue(c, strings.TrimRight(string(reply), "\r\n"))
+		c.RawSet(t.Table(), textIgnore, lua.True)
+		return t, true
+	}
+	v, _ = st.fromReply(c, reply)
+	return v, false
+}
+
+func redisCall(c *lua.Call) lua.Value {
+	v, failed := of(c).do(c)
+	if failed {
+		c.Throw(v)
+	}
+	return v
+}
+
+func redisPcall(c *lua.Call) lua.Value {
+	v, _ := of(c).do(c)
+	return v
+}
+
+func redisSha1hex(c *lua.Call) lua.Value {
+	if len(c.Args) != 1 {
+		fail(c, "wrong number of arguments")
+	}
+	s, _ := c.Arg(1).Str()
+	if c.Arg(1).IsNumber() {
+		s = c.CheckString(1)
+	}
+	sum := sha1.Sum([]byte(s))
+	return c.Text(hex.EncodeToString(sum[:]))
+}
+
+func redisErrorReply(c *lua.Call) lua.Value {
+	st := of(c)
+	s, ok := c.Arg(1).Str()
+	if !ok || len(c.Args) != 1 {
+		return st.errorValue(c, "wrong number or type of arguments")
+	}
+	if s = untilZero(s); !strings.HasPrefix(s, "-") {
+		s = "-" + s
+	}
+	return st.errorValue(c, s)
+}
+
+func redisStatusReply(c *lua.Call) lua.Value {
+	st := of(c)
+	if _, ok := c.Arg(1).Str(); !ok || len(c.Args) != 1 {
+		return st.errorValue(c, "wrong number or type of arguments")
+	}
+	return st.one(c, textOK, c.Arg(1))
+}
+
+func redisSetRepl(c *lua.Call) lua.Value {
+	if len(c.Args) != 1 {
+		fail(c, "redis.set_repl() requires one argument.")
+	}
+	f, _ := lua.ToNumber(c.Arg(1))
+	if int32(lua.ToInt64(f))&^(replAOF|replReplica) != 0 {
+		fail(c, "Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.")
+	}
+	return c.Return()
+}
+
+func redisACL(c *lua.Call) lua.Value {
+	st := of(c)
+	if fault := st.command(c); fault != "" {
+		fail(c, fault)
+	}
+	allowed, known := st.request.Caller.Allowed(st.argv)
+	st.trim()
+	if !known {
+		fail(c, "Invalid command passed to redis.acl_check_cmd()")
+	}
+	return lua.Bool(allowed)
+}
+
+func redisSetresp(c *lua.Call) lua.Value {
+	if len(c.Args) != 1 {
+		fail(c, "redis.setresp() requires one argument.")
+	}
+	f, _ := lua.ToNumber(c.Arg(1))
+	proto := int(int32(lua.ToInt64(f)))
+	if proto != 2 && proto != 3 {
+		fail(c, "RESP version must be 2 or 3.")
+	}
+	of(c).proto = proto
+	return c.Return()
+}

@@ -1,0 +1,106 @@
+package engine
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+)
+
+// TestPartsHideNothing: a short value that is made of a long one does not keep that one. The limit would not count it.
+func TestPartsHideNothing(t *testing.T) {
+	e := New(Options{Memory: 16 << 20})
+	for _, part := range []string{
+		`s:sub(1, 2)`, `s:match("^..")`, `s:match("^(..)")`, `struct.unpack("c2", s)`, `struct.unpack("s", "ab\0" .. s)`,
+		`cjson.decode('["ab","' .. s .. '"]')[1]`, `cmsgpack.unpack(cmsgpack.pack("ab", s))`, `cmsgpack.unpack(cmsgpack.pack(("a"):rep(40), s))`,
+		`loadstring("", "ab\0" .. s)`, `select(2, pcall(loadstring, "", s))`,
+	} {
+		s, err := e.Compile([]byte(`local list, long, before = {}, ("x"):rep(2^20), redis.call("weigh")
+			pcall(function() for i = 1, 48 do local s = long .. i list[i] = ` + part + ` end end)
+			local more = redis.call("weigh") - before
+			if #list < 5 then return "it has made only " .. #list end
+			return more < 24 or "it holds " .. more .. " MB"`))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if reply := e.Run(context.Background(), nil, s, &Request{Proto: 2, Caller: weighing{}}); string(reply) != ":1\r\n" {
+			t.Errorf("%s: got %q", part, reply)
+		}
+	}
+}
+
+// TestLongLogLine: one string that a script logs many times over does not become one long line.
+func TestLongLogLine(t *testing.T) {
+	var line string
+	e := New(Options{Memory: 16 << 20, Log: func(_ int, text string) { line = text }})
+	eval(t, e, 2, `local s, t = ("x"):rep(2^20), {} for i = 1, 64 do t[i] = s end redis.log(redis.LOG_DEBUG, "a", unpack(t))`)
+	if !strings.HasPrefix(line, "a xx") || len(line) > 1<<20 {
+		t.Errorf("the line %.20q has %d bytes", line, len(line))
+	}
+}
+
+// TestLibrariesKeepLittle: what a library keeps after it has run is in proportion to its source, which is limited.
+func TestLibrariesKeepLittle(t *testing.T) {
+	e := New(Options{})
+	for source, fits := range map[string]bool{
+		`redis.register_function{function_name = "f", callback = function() end, description = ("x"):rep(2^20)}`: false,
+		`redis.register_function(("x"):rep(2^20), function() end)`:                                               false,
+		`for i = 1, 200 do redis.register_function("function" .. i, function() end) end`:                         true,
+	} {
+		if _, err := e.Load(context.Background(), []byte("#!lua name=l\n"+source)); (err == nil) != fits {
+			t.Errorf("%s: %v", source, err)
+		}
+	}
+}
+
+// TestBudgetCoversAll has scripts do in one step, or in their reply, what takes minutes. An event loop would stand still meanwhile.
+func TestBudgetCoversAll(t *testing.T) {
+	const budget = 50 * time.Millisecond // they come to that step in time
+	e := New(Options{})
+	long := []byte(strings.Repeat("\n", 16<<20))
+	for _, source := range []string{
+		`local t = {err = ARGV[1]} for i = 1, 20 do t = {t, t} end return t`,
+		`local t = {} for i = 1, 2^15 do t[i] = i end for i = 1, 2^15 do t[i] = nil end t = {set = t} for i = 1, 22 do t = {t, t} end return t`,
+		`local t = {} for i = 1, 2^16 do t[i] = ARGV[1 + i % 2] end table.sort(t)`,
+	} {
+		s, err := e.Compile([]byte(source))
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+		r := &Request{Proto: 2, Caller: few{}, Budget: budget, Args: [][]byte{long, long}}
+		if e.Run(ctx, nil, s, r); !r.Over || ctx.Err() != nil {
+			t.Errorf("%s: it went on", source)
+		}
+		cancel()
+	}
+}
+
+// TestLongValuesMakeLongSteps: a run that has long values looks at the clock after each step, since one may take milliseconds.
+func TestLongValuesMakeLongSteps(t *testing.T) {
+	const budget = 50 * time.Millisecond
+	e := New(Options{})
+	s, err := e.Compile([]byte(`for i = 1, 1000 do redis.acl_check_cmd("x") end`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	steps := 0
+	r := &Request{Proto: 2, Caller: slowStep{steps: &steps, takes: budget}, Budget: budget, Args: [][]byte{make([]byte, 1<<20)}}
+	if e.Run(context.Background(), nil, s, r); !r.Over || steps > 1 {
+		t.Errorf("over: %v, after %d steps", r.Over, steps)
+	}
+}
+
+// slowStep makes redis.acl_check_cmd stand for a library function that works on a long value.
+type slowStep struct {
+	few
+	steps *int
+	takes time.Duration
+}
+
+func (s slowStep) Allowed([][]byte) (allowed, known bool) {
+	if *s.steps++; *s.steps == 1 {
+		<-time.After(s.takes)
+	}
+	return true, true
+}

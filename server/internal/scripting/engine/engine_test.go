@@ -1,0 +1,157 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+)
+
+// TestNothingRemains runs scripts that try to leave something for the next one.
+func TestNothingRemains(t *testing.T) {
+	e := New(Options{States: 1})
+	for _, c := range []struct{ leave, look, want string }{
+		{`KEYS[5] = 1 ARGV.x = 2`, `return {tostring(KEYS[5]), tostring(ARGV.x)}`, "*2\r\n$3\r\nnil\r\n$3\r\nnil\r\n"},
+		{`setmetatable(KEYS, {__index = function() return 7 end})`, `return tostring(KEYS[1])`, "$3\r\nnil\r\n"},
+		{`cjson.encode_number_precision(2)`, `return cjson.encode(1.2345)`, "$6\r\n1.2345\r\n"},
+		{`redis.setresp(3)`, `return true`, ":1\r\n"},
+		{`pcall(function() getmetatable("").__index = function() return 5 end end)`, `return ("x"):len()`, ":1\r\n"},
+		{`pcall(function() getmetatable("").__add = function() return 5 end end)`, `return ("5") + 1`, ":6\r\n"},
+		{`pcall(function() rawset(redis, "call", 1) end)`, `return type(redis.call)`, "$8\r\nfunction\r\n"},
+		{`setfenv(1, {}) x = 5`, `return pcall(function() return x end) and 1 or 2`, ":2\r\n"},
+		{`local g = setfenv(1, setmetatable({}, {__index = _G})) string = 5`, `return type(string)`, "$5\r\ntable\r\n"},
+		{`coroutine.wrap(function() coroutine.yield() end)()`, `return tostring(coroutine.running())`, "$3\r\nnil\r\n"},
+		{`error({err = "FOO x"})`, `return 1`, ":1\r\n"},
+		{`local function f() return 1 + f() end f()`, `local function f(n) if n == 0 then return 0 end return 1 + f(n - 1) end return f(19000)`, ":19000\r\n"},
+		{`return ("x"):rep(1e9)`, `return #("x"):rep(1e8)`, ":100000000\r\n"},
+	} {
+		eval(t, e, 2, c.leave)
+		if got := string(eval(t, e, 2, c.look)); got != c.want {
+			t.Errorf("after %s\n%s replies %q, not %q", c.leave, c.look, got, c.want)
+		}
+	}
+}
+
+// TestConcurrentManyAtOnce runs the same scripts on many goroutines, which share compiled code and libraries.
+func TestConcurrentManyAtOnce(t *testing.T) {
+	e := New(Options{States: 4})
+	sources := []string{
+		`local t = {} for i = 1, 50 do t["k" .. i] = i end local n = 0 for k, v in pairs(t) do n = n + v end return n`,
+		`return cjson.encode({KEYS[1], ("%d"):format(5), string.upper("x")})`,
+		`return {pcall(function() return x end)}`,
+		`local c = coroutine.wrap(function(a) a = a + coroutine.yield(a) return a end) return c(1) + c(2)`,
+		`return setmetatable({}, {__index = string}).format("%s", KEYS[1])`,
+	}
+	var want []string
+	for _, source := range sources {
+		want = append(want, string(eval(t, e, 2, source)))
+	}
+	var all sync.WaitGroup
+	for g := range 8 {
+		all.Go(func() {
+			for i := range 200 {
+				n := (g + i) % len(sources)
+				s, err := e.Compile([]byte(sources[n]))
+				if err != nil {
+					t.Error(err)
+					return
+				}
+				if got := e.Run(context.Background(), nil, s, &Request{Proto: 2, Caller: few{}}); string(got) != want[n] {
+					t.Errorf("%s replied %q, not %q", sources[n], got, want[n])
+				}
+				if i%50 == 0 {
+					e.Flush()
+				}
+			}
+		})
+	}
+	all.Wait()
+}
+
+// TestScriptsAreFound checks that scripts are known by their sums, and that old ones go when there are too many.
+func TestScriptsAreFound(t *testing.T) {
+	e := New(Options{Scripts: 1000})
+	s, err := e.Compile([]byte("return 1"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if s.SHA != "e0e1f9fabfc9d4800c877a703b823ac0578ff8db" || e.Script([]byte(s.SHA)) != s || e.Script([]byte("x")) != nil {
+		t.Errorf("%s is not found", s.SHA)
+	}
+	for i := range 1000 {
+		if s, err = e.Compile(fmt.Appendf(nil, "return %d + 1", i)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if e.Script([]byte(s.SHA)) != s || e.mu.bytes > 1000 || len(e.mu.bySource) != len(e.mu.bySHA) {
+		t.Errorf("%d bytes are kept", e.mu.bytes)
+	}
+	if e.Flush(); e.Script([]byte(s.SHA)) != nil {
+		t.Error("a script is there after Flush")
+	}
+	if _, err = e.Compile([]byte(strings.Repeat(" ", MaxSource+1))); err == nil {
+		t.Error("a script of any length is taken")
+	}
+}
+
+// TestFlags reads the first lines of scripts.
+func TestFlags(t *testing.T) {
+	for source, want := range map[string]Flags{
+		"return 1":               Compat,
+		"#!lua\nreturn 1":        0,
+		"#!lua flags=\nreturn 1": 0,
+		"#!lua flags=no-writes,allow-oom\nreturn 1":   NoWrites | AllowOOM,
+		"#!lua flags=allow-cross-slot-keys\nreturn 1": AllowCrossSlot,
+	} {
+		if s, err := New(Options{}).Compile([]byte(source)); err != nil || s.Flags != want {
+			t.Errorf("%q: %v, %v", source, s, err)
+		}
+	}
+	for source, want := range map[string]string{
+		"#!lua flags=x\n":     "ERR Unexpected flag in script shebang: x",
+		"#!lua foo\n":         "ERR Unknown lua shebang option: foo",
+		"#!lua":               "ERR Invalid script shebang",
+		"#!python\n":          "ERR Unexpected engine in script shebang: #!python",
+		"#!lua \"x\nreturn 1": "ERR Invalid engine in script shebang",
+	} {
+		if _, err := New(Options{}).Compile([]byte(source)); err == nil || err.Error() != want {
+			t.Errorf("%q: %v", source, err)
+		}
+	}
+}
+
+// signals is a Caller that says when it is called.
+type signals chan struct{}
+
+func (s signals) Call([][]byte, int) []byte {
+	s <- struct{}{}
+	return []byte("+OK\r\n")
+}
+
+func (signals) Allowed([][]byte) (allowed, known bool) { return false, false }
+
+// TestConcurrentWaitingForAState has a run wait for another one, until its own context ends.
+func TestConcurrentWaitingForAState(t *testing.T) {
+	e := New(Options{States: 1})
+	running := make(signals)
+	busy, err := e.Compile([]byte("redis.call('x') while true do end"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	stopper, ended := &Stopper{}, make(chan []byte)
+	go func() {
+		ended <- e.Run(context.Background(), nil, busy, &Request{Proto: 2, Caller: running, Stopper: stopper})
+	}()
+	<-running
+	ctx, cancel := context.WithCancelCause(context.Background())
+	cancel(errors.New("no more time"))
+	if got := e.Run(ctx, nil, busy, &Request{Proto: 2, Caller: few{}}); string(got) != "-ERR no more time\r\n" {
+		t.Errorf("%q", got)
+	}
+	stopper.Stop(ErrKilled)
+	if got := <-ended; !strings.HasPrefix(string(got), "-ERR Script killed by user") {
+		t.Errorf("%q", got)
+	}
+}

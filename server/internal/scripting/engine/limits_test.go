@@ -1,0 +1,273 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+)
+
+// greedy are scripts that would take all memory. Each must end with an error.
+var greedy = map[string]string{
+	"doubled string":      `local s = "x" while true do s = s .. s end`,
+	"joined string":       `local s = ("x"):rep(1e6) while true do s = s .. s .. s .. s .. s .. s .. s .. s end`,
+	"repeated string":     `return ("x"):rep(2^31 - 1)`,
+	"repeated twice":      `return ("x"):rep(1e6):rep(1e6)`,
+	"replaced string":     `return ("x"):rep(1e6):gsub("x", ("y"):rep(1e4))`,
+	"replaced by calls":   `local b = ("y"):rep(1e5) return ("x"):rep(1e6):gsub("x", function() return b end)`,
+	"captures":            `return ("x"):rep(3e6):match(("("):rep(32) .. "x*" .. (")"):rep(32))`,
+	"table":               `local t = {} for i = 1, 1e12 do t[i] = i end`,
+	"hash":                `local t = {} for i = 1, 1e12 do t["k" .. i] = i end`,
+	"tables in tables":    `local t = {} while true do t = {t} end`,
+	"table of strings":    `local t = {} for i = 1, 1e12 do t[i] = ("x"):rep(1000) .. i end`,
+	"closures":            `local t = {} for i = 1, 1e12 do t[i] = function() return i end end`,
+	"coroutines":          `local t = {} for i = 1, 1e12 do t[i] = coroutine.create(function() end) end`,
+	"sleeping coroutines": `local t = {} for i = 1, 1e12 do local c = coroutine.wrap(function() coroutine.yield() end) c() t[i] = c end`,
+	"deep coroutines": `local function f(n) if n == 0 then coroutine.yield() else f(n - 1) end return n end
+		local t = {} for i = 1, 1e12 do local c = coroutine.wrap(f) c(15000) t[i] = c end`,
+	"nested coroutines":  `local function f() local c = coroutine.wrap(f) return c() end return f()`,
+	"held by recursion":  `local function f(n) return {("x"):rep(1e5) .. n, f(n + 1)} end return f(1)`,
+	"held by operators":  `local function f(n) return (("x"):rep(1e5) .. n) == f(n + 1) end return f(1)`,
+	"held by arguments":  `local function g() end local function f(n) return g(("x"):rep(1e5) .. n, f(n + 1), 1) end return f(1)`,
+	"recursion":          `local function f() return 1 + f() end return f()`,
+	"recursion by pcall": `local function f() return pcall(f) end local n = 0 while true do n = n + 1 f() if n == 100 then error("as it should") end end`,
+	"recursion by index": `local t = setmetatable({}, {}) getmetatable(t).__index = function(_, k) return t[k .. "x"] end return t.x`,
+	"json":               `local t = {} for i = 1, 24 do t = {t, t} end return cjson.encode(t)`,
+	"read json":          `return #cjson.decode("[" .. ("{},"):rep(1e6) .. "1]")`,
+	"msgpack":            `local t = {("x"):rep(1e4)} for i = 1, 14 do t = {t, t, t} end return cmsgpack.pack(t)`,
+	"read msgpack":       `return #cmsgpack.unpack("\221\0\15\66\64" .. ("\144"):rep(1e6))`,
+	"struct":             `return struct.pack(("i32"):rep(1e6), unpack({}))`,
+	"format":             `return (("%99d"):rep(70)):rep(1e4):format(unpack({}, 1, 7000))`,
+	"code":               `local s = "x=1 " while true do s = s .. s loadstring(s) end`,
+	"code by pieces":     `return load(function() return "x = 1 " end)()`,
+	"long reply":         `local s = ("x"):rep(1e6) local t = {} for i = 1, 1000 do t[i] = s end return t`,
+	"endless reply":      `local t = {} t[1] = t t[2] = t return t`,
+	"concat":             `local t, s = {}, ("x"):rep(1e6) for i = 1, 1000 do t[i] = s end return table.concat(t)`,
+	"arguments":          `local s = ("x"):rep(1e6) local t = {} for i = 1, 1000 do t[i] = s end return redis.call("echo", unpack(t))`,
+}
+
+// TestGreedyScripts runs scripts that want more memory than there is, and looks how much the process has taken.
+func TestGreedyScripts(t *testing.T) {
+	const limit = 16 << 20
+	e := New(Options{Memory: limit})
+	var before, after runtime.MemStats
+	runtime.GC()
+	runtime.ReadMemStats(&before)
+	for name, source := range greedy {
+		t.Run(name, func(t *testing.T) {
+			runtime.GC() // Go gives new goroutines stacks as large as those that it has seen last: the script before may have gone deep
+			goroutines := runtime.NumGoroutine()
+			s, err := e.Compile([]byte(source))
+			if err != nil {
+				t.Fatal(err)
+			}
+			ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+			defer cancel()
+			reply := e.Run(ctx, nil, s, &Request{Proto: 2, Caller: few{}})
+			if ctx.Err() != nil {
+				t.Errorf("it went on until it was stopped")
+			}
+			if !strings.Contains(string(reply[:min(len(reply), 300)]), "-ERR ") {
+				t.Errorf("%.300q", reply)
+			}
+			if n := runtime.NumGoroutine(); n > goroutines {
+				t.Errorf("%d goroutines are left", n-goroutines)
+			}
+			runtime.ReadMemStats(&after)
+			if taken := int(after.Sys - before.Sys); taken > 16*limit {
+				t.Errorf("the process has taken %d MB", taken>>20)
+			}
+			t.Logf("%d MB; %.100q", int(after.Sys-before.Sys)>>20, reply)
+		})
+	}
+}
+
+// endless are scripts that never end by themselves, nor by an error that they could catch.
+var endless = map[string]string{
+	"while":       `while true do end`,
+	"repeat":      `repeat until false`,
+	"for":         `for i = 1, math.huge do end`,
+	"pairs":       `for k in function() return 1 end do end`,
+	"compiler":    `while true do loadstring(("x=x+1 "):rep(1e5)) end`,
+	"dots":        `local function f(...) return f(1, 2, 3, ...) end return f()`,
+	"recursion":   `local function f() return f() end f()`,
+	"pcall":       `while true do pcall(function() while true do end end) end`,
+	"xpcall":      `while true do xpcall(function() while true do end end, function() while true do end end) end`,
+	"coroutine":   `while true do coroutine.wrap(function() while true do end end)() end`,
+	"pattern":     `return (("a"):rep(40)):find(("a?"):rep(40) .. ("a"):rep(40))`,
+	"slow find":   `return (("a"):rep(1e6)):find((".-"):rep(4) .. "b")`,
+	"balance":     `return (("("):rep(1e6)):find("%b()")`,
+	"sort":        `local t = {} for i = 1, 1e5 do t[i] = i end while true do table.sort(t, function(a, b) return a > b end) table.sort(t) end`,
+	"insert":      `local t = {} for i = 1, 1e5 do t[i] = i end while true do table.insert(t, 1, 5) table.remove(t, 1) end`,
+	"same again":  `return ("a"):rep(3e6):find("^(.*)%1b")`,
+	"calls":       `while true do redis.pcall("ping") end`,
+	"json":        `local t = {} for i = 1, 1e4 do t[i] = {} end while true do cjson.encode(t) end`,
+	"garbage":     `while true do local t = {{}, {}, {}} end`,
+	"long reply":  `local t = {} t[1] = t t[2] = t return t`,
+	"tostring":    `local t t = setmetatable({}, {__tostring = function() while true do end end}) return tostring(t)`,
+	"comparisons": `local mt = {} mt.__lt = function() while true do end end return setmetatable({}, mt) < setmetatable({}, mt)`,
+}
+
+// TestConcurrentEndlessScripts stops scripts while they run, by a Stopper and by a context.
+func TestConcurrentEndlessScripts(t *testing.T) {
+	e := New(Options{Memory: 1 << 30})
+	for name, source := range endless {
+		t.Run(name, func(t *testing.T) {
+			s, err := e.Compile([]byte(source))
+			if err != nil {
+				t.Fatal(err)
+			}
+			stopper := &Stopper{}
+			ctx, cancel := context.WithCancelCause(context.Background())
+			defer cancel(nil)
+			began, stopped := make(chan struct{}), make(chan time.Time, 1)
+			go func() {
+				<-began
+				time.AfterFunc(20*time.Millisecond, func() {
+					stopped <- time.Now()
+					if len(name)%2 == 0 {
+						stopper.Stop(ErrKilled)
+					} else {
+						cancel(errors.New("enough"))
+					}
+				})
+			}()
+			close(began)
+			reply := e.Run(ctx, nil, s, &Request{Proto: 2, Caller: few{}, Stopper: stopper})
+			t.Logf("ended after %v with %.100q", time.Since(<-stopped), reply)
+			if reply[0] != '-' {
+				t.Errorf("%.300q", reply)
+			}
+		})
+	}
+	if reply := eval(t, e, 2, "return 1"); string(reply) != ":1\r\n" {
+		t.Errorf("the next script got %q", reply)
+	}
+}
+
+// stops is a Caller that ends the run of whoever calls it.
+type stops struct {
+	few
+	stopper *Stopper
+}
+
+func (s stops) Call([][]byte, int) []byte {
+	s.stopper.Stop(errors.New("begin again"))
+	return []byte("+OK\r\n")
+}
+
+// TestCallerStops has a command end the run, which the script must not notice.
+func TestCallerStops(t *testing.T) {
+	e := New(Options{})
+	s, err := e.Compile([]byte(`pcall(redis.call, "x") coroutine.wrap(function() redis.pcall("x") end)() return "went on"`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	stopper := &Stopper{}
+	reply := e.Run(context.Background(), nil, s, &Request{Proto: 2, Caller: stops{stopper: stopper}, Stopper: stopper})
+	if !strings.HasPrefix(string(reply), "-ERR begin again") {
+		t.Errorf("%q", reply)
+	}
+}
+
+// slow is a Caller whose commands take longer than a script may.
+type slow struct {
+	few
+	calls *int
+}
+
+func (s slow) Call([][]byte, int) []byte {
+	*s.calls++
+	<-time.After(2 * time.Millisecond)
+	return []byte("+OK\r\n")
+}
+
+// TestSlowCommands has a script call commands that use up its budget. It ends behind the first one.
+func TestSlowCommands(t *testing.T) {
+	e := New(Options{})
+	s, err := e.Compile([]byte(`for i = 1, 100 do redis.call("x") end`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	calls := 0
+	r := &Request{Proto: 2, Caller: slow{calls: &calls}, Budget: time.Millisecond}
+	if e.Run(context.Background(), nil, s, r); !r.Over || calls != 1 {
+		t.Errorf("over: %v, after %d calls", r.Over, calls)
+	}
+}
+
+// TestConcurrentOthersTurn counts how often others get the only processor while a long script runs.
+func TestConcurrentOthersTurn(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	e := New(Options{})
+	s, err := e.Compile([]byte(`for i = 1, 1e6 do end`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	turns, over, ended := 0, make(chan struct{}), make(chan struct{})
+	go func() {
+		defer close(ended)
+		for {
+			select {
+			case <-over:
+				return
+			default:
+				turns++
+				runtime.Gosched()
+			}
+		}
+	}()
+	e.Run(context.Background(), nil, s, &Request{Proto: 2, Caller: few{}})
+	close(over)
+	<-ended
+	if turns < 100 {
+		t.Errorf("they got it %d times", turns)
+	}
+}
+
+// TestLongReplies: a long reply takes its own size in memory, and one that is too long takes none.
+func TestLongReplies(t *testing.T) {
+	const limit = 64 << 20
+	e := New(Options{Memory: limit})
+	for _, pieces := range []int{40, 100} {
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		reply := eval(t, e, 2, fmt.Sprintf(`local s, t = ("x"):rep(2^20), {} for i = 1, %d do t[i] = {s, 7} end return t`, pieces))
+		runtime.ReadMemStats(&after)
+		want := fmt.Sprintf("*%d\r\n", pieces) + strings.Repeat("*2\r\n$1048576\r\n"+strings.Repeat("x", 1<<20)+"\r\n:7\r\n", pieces)
+		if len(want) > limit {
+			want = "-" + faultLong + "\r\n"
+		}
+		if taken := int(after.TotalAlloc - before.TotalAlloc); string(reply) != want || taken > len(want)+limit/2 {
+			t.Errorf("%d pieces: %.40q of %d bytes has taken %d MB", pieces, reply, len(reply), taken>>20)
+		}
+	}
+}
+
+// weighing answers each command with how many megabytes the process holds.
+type weighing struct{ few }
+
+func (weighing) Call([][]byte, int) []byte {
+	var stats runtime.MemStats
+	runtime.GC()
+	runtime.ReadMemStats(&stats)
+	return fmt.Appendf(nil, ":%d\r\n", stats.HeapAlloc>>20)
+}
+
+// TestGrownTablesHideNothing: a table that has grown does not keep a value that was removed from it. The limit would not count that one.
+func TestGrownTablesHideNothing(t *testing.T) {
+	e := New(Options{Memory: 16 << 20})
+	s, err := e.Compile([]byte(`local list, long, before = {}, ("x"):rep(2^20), redis.call("weigh")
+		for i = 1, 64 do local t = {a = long .. i} t.b = 1 t.a = nil list[i] = t end
+		local more = redis.call("weigh") - before
+		return more < 16 and #list or "it holds " .. more .. " MB"`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if reply := e.Run(context.Background(), nil, s, &Request{Proto: 2, Caller: weighing{}}); string(reply) != ":64\r\n" {
+		t.Errorf("got %q", reply)
+	}
+}

@@ -1,0 +1,162 @@
+package engine
+
+import (
+	"strings"
+
+	"github.com/ringcache/ringcache/internal/longcopy"
+	"github.com/ringcache/ringcache/server/resp"
+	"github.com/ringcache/ringcache/server/script/lua"
+)
+
+const faultLong = "ERR the reply of the script is too long"
+
+// maxReplyDepth is how deeply tables may be nested in a reply, as in Redis.
+const maxReplyDepth = 7994
+
+// shortReply is up to how many bytes a reply grows as it is written. A longer one is measured first: growing takes several times its size.
+const shortReply = 4 << 20
+
+// reply appends what a script returned to w, as a reply.
+func (st *state) reply(c *lua.Call, w resp.Writer, v lua.Value) []byte {
+	start := len(w.B)
+	limit := st.engine.options.Memory
+	if most := st.request.Memory; most > 0 {
+		limit = min(limit, most)
+	}
+	r := &replier{Writer: w, st: st, c: c, limit: start + min(limit, shortReply)}
+	if r.add(v, 0); r.fault == faultLong && limit > shortReply {
+		size := replier{Writer: resp.Writer{Proto: w.Proto}, st: st, c: c, limit: limit, measures: true}
+		if size.add(v, 0); size.fault == "" {
+			r.B, r.limit = append(longcopy.Room(start+size.passed+len(size.B)), r.B[:start]...), start+limit
+			r.fault = ""
+			r.add(v, 0)
+		} else {
+			r.fault = size.fault
+		}
+	}
+	if r.fault != "" {
+		st.request.Over = r.fault == faultLong && limit < st.engine.options.Memory
+		r.B = r.B[:start]
+		r.Error(r.fault)
+	}
+	return r.B
+}
+
+// replier writes values as replies.
+type replier struct {
+	resp.Writer
+	st    *state
+	c     *lua.Call
+	limit int    // how long B may get
+	fault string // why nothing more is written
+
+	measures bool // B keeps only the last value
+	passed   int  // bytes that it has not kept
+}
+
+func (r *replier) add(v lua.Value, depth int) {
+	if r.fault != "" {
+		return
+	}
+	s, _ := v.Str()
+	if r.measures {
+		r.passed, r.B = r.passed+len(r.B), r.B[:0]
+	}
+	if r.passed+len(r.B)+len(s) > r.limit {
+		r.fault = faultLong
+		return
+	}
+	r.c.Check()
+	if depth > maxReplyDepth {
+		r.Error("ERR reached lua stack limit")
+		return
+	}
+	switch v.Kind() {
+	case lua.KindString:
+		if r.measures {
+			r.Int(int64(len(s))) // as long as its head
+			r.passed += len(s) + len("\r\n")
+			return
+		}
+		r.Bulk(longcopy.View(s))
+	case lua.KindNumber:
+		r.Int(lua.ToInt64(v.Float()))
+	case lua.KindBool:
+		switch {
+		case r.st.proto == 3:
+			r.Bool(v.Truth())
+		case v.Truth():
+			r.Int(1)
+		default:
+			r.Null()
+		}
+	case lua.KindTable:
+		r.table(v.Table(), depth)
+	default:
+		r.Null()
+	}
+}
+
+// table writes a table: as what one of its fields says, or else as an array.
+func (r *replier) table(t *lua.Table, depth int) {
+	if s, ok := t.GetStr(textErr).Str(); ok {
+		r.Error(strings.Trim(untilZero(s), "\r\n"))
+		return
+	}
+	if s, ok := t.GetStr(textOK).Str(); ok {
+		r.Simple(untilZero(s))
+		return
+	}
+	if v := t.GetStr(textDouble); v.IsNumber() {
+		r.Double(v.Float())
+		return
+	}
+	if s, ok := t.GetStr(textBig).Str(); ok {
+		r.BigNumber(strings.NewReplacer("\r", " ", "\n", " ").Replace(s))
+		return
+	}
+	if verbatim := t.GetStr(textVerbatim).Table(); verbatim != nil {
+		format, ok := verbatim.GetStr(textFormat).Str()
+		if s, isText := verbatim.GetStr(textString).Str(); ok && isText {
+			r.Verbatim(untilZero(format), s)
+			return
+		}
+	}
+	if entries := t.GetStr(textMap).Table(); entries != nil {
+		n := 0
+		for range entries.All {
+			n++
+		}
+		r.Map(n)
+		for k, v := range entries.All {
+			r.add(k, depth+3)
+			r.add(v, depth+3)
+		}
+		return
+	}
+	if entries := t.GetStr(textSet).Table(); entries != nil {
+		n := 0
+		for range entries.All {
+			n++
+		}
+		r.Set(n)
+		for k := range entries.All {
+			r.add(k, depth+3)
+		}
+		return
+	}
+	n := 0
+	for !t.GetInt(n + 1).IsNil() {
+		n++
+	}
+	r.Array(n)
+	for i := range n {
+		r.add(t.GetInt(i+1), depth+1)
+	}
+}
+
+// untilZero is the part of s that C's functions see.
+func untilZero(s string) string {
+	s, _, _ = strings.Cut(s, "\x00")
+	return s
+}

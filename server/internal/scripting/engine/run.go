@@ -1,0 +1,190 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/ringcache/ringcache/server/resp"
+	"github.com/ringcache/ringcache/server/script/lua"
+)
+
+// Caller runs the commands that a script calls.
+type Caller interface {
+	// Call runs a command and returns its reply in RESP, in the version that proto says. An error is a reply, too. args are
+	// valid until Call returns; the reply must stay as it is until the next call. Call may stop the run by its [Stopper]: then
+	// the script ends at once, and cannot catch that. If a script uses coroutines, calls come from several goroutines, but never
+	// at the same time.
+	Call(args [][]byte, proto int) []byte
+	// Allowed reports whether the user may run a command, for redis.acl_check_cmd, and whether there is such a command.
+	Allowed(args [][]byte) (allowed, known bool)
+}
+
+// Request is what a run needs to know.
+type Request struct {
+	Keys, Args [][]byte
+	Proto      int // the version of RESP in which the reply is to be
+	Caller     Caller
+	Stopper    *Stopper // may be nil
+
+	// A run ends when it has taken longer than Budget, or when its values or its reply take more than so many bytes of Memory. 0 = any
+	// time, and the limit of the [Engine]. Over is set then, and the reply has no meaning. If Caller sets Over, the run ends, too.
+	Budget time.Duration
+	Memory int
+	Over   bool
+}
+
+// ErrKilled is why a script ends that somebody kills.
+var ErrKilled = errors.New("Script killed by user with SCRIPT KILL...") //nolint:staticcheck // Redis's words
+
+// Stopper ends a run. The zero value is ready. It is for one run.
+type Stopper struct {
+	mu sync.Mutex
+	st *lua.State
+	by error
+}
+
+// Stop ends the run within about a millisecond, or as soon as it begins. The text of the error is in the reply. After the run,
+// it does nothing. A command that the script has called is not interrupted.
+func (s *Stopper) Stop(why error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.by = why; s.st != nil {
+		s.st.Stop(why.Error())
+	}
+}
+
+func (s *Stopper) attach(st *lua.State) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.st = st; s.by != nil && st != nil {
+		st.Stop(s.by.Error())
+	}
+}
+
+// state is a state of Lua, with what belongs to Redis.
+type state struct {
+	*lua.State
+	engine  *Engine
+	request *Request
+	proto   int // of the replies that the script sees
+	json    jsonConfig
+	keys    *lua.Table // KEYS
+	args    *lua.Table // ARGV
+	argv    [][]byte
+	bytes   []byte    // what argv lies in
+	held    []logLine // see log
+
+	// These are set in the state of a library.
+	library   *Library
+	loading   *registration        // while the library's body runs
+	callbacks map[string]lua.Value // by the function's name; nil until the body has run
+	size      int                  // bytes that the pool counts for the state
+}
+
+func newState(e *Engine) *state {
+	return &state{State: e.eval.NewState(e.options.Memory), engine: e, json: defaultJSON}
+}
+
+var (
+	textKeys = lua.Constant("KEYS")
+	textArgv = lua.Constant("ARGV")
+)
+
+// Run runs a script, and appends its reply to dst. When ctx ends, so does the run, with the text of [context.Cause].
+func (e *Engine) Run(ctx context.Context, dst []byte, s *Script, r *Request) []byte {
+	return e.run(ctx, dst, r, s.SHA, nil, func(st *state, c *lua.Call) lua.Value {
+		st.json = defaultJSON
+		st.keys, st.args = st.Strings(st.keys, r.Keys), st.Strings(st.args, r.Args)
+		st.SetGlobal(textKeys, st.keys.Value())
+		st.SetGlobal(textArgv, st.args.Value())
+		return c.Invoke(st.NewMain(s.code).Value())
+	})
+}
+
+// run lends a state to f, and makes a reply of what it returns. name is what errors call the script. If l is not
+// nil, the state is one of that library.
+func (e *Engine) run(ctx context.Context, dst []byte, r *Request, name string, l *Library, f func(*state, *lua.Call) lua.Value) (reply []byte) {
+	w := resp.Writer{B: dst, Proto: r.Proto}
+	own, err := e.take(ctx) // also for a library: it bounds how many runs there are
+	if err != nil {
+		w.Error("ERR " + err.Error())
+		return w.B
+	}
+	st, reusable := own, false
+	if l != nil {
+		st = l.borrow(e)
+	}
+	defer func() {
+		if p := recover(); p != nil { // a fault of ours costs the script its reply, and the engine the state
+			e.options.Log(levelWarning, fmt.Sprintf("script %s: %v\n%s", name, p, debug.Stack()))
+			e.lose()
+			w.B = dst
+			w.Error("ERR internal error")
+			reply = w.B
+			return
+		}
+		if reusable {
+			l.loader.pool.put(st)
+		}
+		e.idle <- own
+	}()
+	defer st.Clean()
+	st.request, st.proto, st.Host = r, 2, st
+	st.Ready(r.Budget, r.Memory)
+	stopper := r.Stopper
+	if ctx.Done() != nil {
+		if stopper == nil {
+			stopper = &Stopper{}
+		}
+		defer context.AfterFunc(ctx, func() { stopper.Stop(context.Cause(ctx)) })()
+	}
+	if stopper != nil {
+		stopper.attach(st.State)
+		defer stopper.attach(nil)
+	}
+	_, err = st.Run(func(c *lua.Call) lua.Value {
+		reply = st.reply(c, w, f(st, c)) // a few tables can make a reply that takes long, so that is a part of the run
+		return lua.Nil
+	})
+	interrupted := false
+	if err != nil {
+		var e *lua.Error
+		interrupted = errors.As(err, &e) && e.Stopped
+		r.Over = interrupted && e.Over
+		w.Error(errorText(name, err))
+		reply = w.B
+	}
+	if st.held != nil {
+		st.logHeld()
+	}
+	// Code that was cut off at an arbitrary point may have left the library's variables half updated.
+	reusable = l != nil && !interrupted && st.park()
+	return reply
+}
+
+// errorText is the reply to an error that ended a script.
+func errorText(name string, err error) string {
+	var e *lua.Error
+	if !errors.As(err, &e) {
+		return "ERR " + err.Error()
+	}
+	text := "ERR " + e.Error()
+	if t := e.Value.Table(); t != nil {
+		text = "ERR unknown error"
+		if s, ok := t.GetStr(textErr).Str(); ok {
+			text = s
+		}
+	}
+	if e.Source != "" {
+		text = fmt.Sprintf("%s script: %s, on %s:%d.", text, name, e.Source, e.Line)
+	} else {
+		text = fmt.Sprintf("%s script: %s", text, name)
+	}
+	text, _, _ = strings.Cut(text, "\x00")
+	return text
+}

@@ -1,0 +1,167 @@
+package engine
+
+import (
+	"crypto/sha1" // names scripts, as clients expect
+	"encoding/hex"
+	"errors"
+	"strings"
+	"sync/atomic"
+
+	"github.com/ringcache/ringcache/server/script/lua"
+)
+
+// Flags are what the first line of a script says about it, or what a library says about a function.
+type Flags uint8
+
+// The flags, by Redis's names: no-writes, allow-oom, allow-stale, no-cluster and allow-cross-slot-keys.
+const (
+	NoWrites Flags = 1 << iota
+	AllowOOM
+	AllowStale
+	NoCluster
+	AllowCrossSlot
+	// Compat is set for scripts without such a line. Commands may then do what they may without flags.
+	Compat
+)
+
+// FlagNames are the names of the flags, in the order of their bits.
+var FlagNames = []string{"no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"}
+
+func flagNamed(name string) (Flags, bool) {
+	for i, known := range FlagNames {
+		if name == known {
+			return 1 << i, true
+		}
+	}
+	return 0, false
+}
+
+// Script is a compiled script.
+type Script struct {
+	SHA    string // the SHA1 sum of the source, in hex digits
+	Source string
+	Flags  Flags
+	// LastUse is a logical time that the caller keeps for its eviction order.
+	LastUse atomic.Uint64
+	code    *lua.Code
+	Pace
+}
+
+// Pace remembers whether a script or a function has taken too long for an event loop.
+type Pace struct{ left atomic.Int32 }
+
+// longRuns is for how many runs that counts. After these, an event loop tries again.
+const longRuns = 32
+
+// WasLong notes that a run has taken too long for an event loop.
+func (p *Pace) WasLong() { p.left.Store(longRuns) }
+
+// IsLong reports whether the next run had better not be on an event loop.
+func (p *Pace) IsLong() bool { return p.left.Load() > 0 && p.left.Add(-1) >= 0 }
+
+// Compile compiles a source of [MaxSource] bytes at most, and keeps nothing. The error is a reply, without its '-'.
+func Compile(source string) (*Script, error) {
+	flags, body, err := readHeader(source)
+	if err != nil {
+		return nil, err
+	}
+	code, err := lua.Compile(body, "@user_script")
+	if err != nil {
+		return nil, errors.New("ERR Error compiling script (new function): " + err.Error())
+	}
+	sum := sha1.Sum([]byte(source))
+	return &Script{SHA: hex.EncodeToString(sum[:]), Source: source, Flags: flags, code: code}, nil
+}
+
+// readHeader reads a first line such as "#!lua flags=no-writes". The body begins with the end of that line, so that the lines
+// keep their numbers.
+func readHeader(source string) (flags Flags, body string, err error) {
+	if !strings.HasPrefix(source, "#!") {
+		return Compat, source, nil
+	}
+	end := strings.IndexByte(source, '\n')
+	if end < 0 {
+		return 0, "", errors.New("ERR Invalid script shebang")
+	}
+	words, ok := splitWords(source[:end])
+	if !ok || len(words) == 0 {
+		return 0, "", errors.New("ERR Invalid engine in script shebang")
+	}
+	if words[0] != "#!lua" {
+		return 0, "", errors.New("ERR Unexpected engine in script shebang: " + words[0])
+	}
+	for _, word := range words[1:] {
+		list, ok := strings.CutPrefix(word, "flags=")
+		if !ok {
+			return 0, "", errors.New("ERR Unknown lua shebang option: " + word)
+		}
+		if list == "" {
+			continue
+		}
+		for name := range strings.SplitSeq(list, ",") {
+			flag, ok := flagNamed(name)
+			if !ok {
+				return 0, "", errors.New("ERR Unexpected flag in script shebang: " + name)
+			}
+			flags |= flag
+		}
+	}
+	return flags, source[end:], nil
+}
+
+// splitWords cuts a line at its spaces, but not within quotes.
+func splitWords(line string) (words []string, ok bool) {
+	line, _, _ = strings.Cut(line, "\x00")
+	for {
+		line = strings.TrimLeft(line, " \t\r\n\v\f")
+		if line == "" {
+			return words, true
+		}
+		var word []byte
+		for line != "" && !strings.ContainsRune(" \t\r\n\v\f", rune(line[0])) {
+			quote := line[0]
+			if quote != '"' && quote != '\'' {
+				word, line = append(word, quote), line[1:]
+				continue
+			}
+			var text []byte
+			if text, line, ok = unquote(line[1:], quote); !ok || line != "" && !strings.ContainsRune(" \t\r\n\v\f", rune(line[0])) {
+				return nil, false
+			}
+			word = append(word, text...)
+		}
+		words = append(words, string(word))
+	}
+}
+
+// escapes are the letters that stand for other bytes after a backslash.
+var escapes = map[byte]byte{'n': '\n', 'r': '\r', 't': '\t', 'b': '\b', 'a': '\a'}
+
+// unquote reads up to the closing quote, and returns what follows it.
+func unquote(s string, quote byte) (text []byte, rest string, ok bool) {
+	for i := 0; i < len(s); i++ {
+		switch {
+		case s[i] == quote:
+			return text, s[i+1:], true
+		case s[i] != '\\' || i+1 == len(s) || quote == '\'' && s[i+1] != '\'':
+			text = append(text, s[i])
+		case quote == '"' && s[i+1] == 'x' && i+3 < len(s) && isHex(s[i+2:i+4]):
+			b, _ := hex.DecodeString(s[i+2 : i+4])
+			text = append(text, b...)
+			i += 3
+		default:
+			i++
+			b := s[i]
+			if to, ok := escapes[b]; ok && quote == '"' {
+				b = to
+			}
+			text = append(text, b)
+		}
+	}
+	return nil, "", false
+}
+
+func isHex(s string) bool {
+	_, err := hex.DecodeString(s)
+	return err == nil
+}

@@ -1,0 +1,243 @@
+package engine
+
+import (
+	"encoding/binary"
+	"math"
+	"strings"
+
+	"github.com/ringcache/ringcache/server/script/lua"
+)
+
+// structFunctions pack values as C's structures have them (Roberto Ierusalimschy's library).
+var structFunctions = map[string]func(*lua.Call) lua.Value{"pack": structPack, "unpack": structUnpack, "size": structSize}
+
+// maxInteger is how many bytes an integer may have.
+const maxInteger = 32
+
+// layout reads a format, and knows the order of bytes and the alignment that it asks for.
+type layout struct {
+	c     *lua.Call
+	rest  string // of the format
+	order binary.ByteOrder
+	align int
+}
+
+func newLayout(c *lua.Call) *layout {
+	return &layout{c: c, rest: untilZero(c.CheckString(1)), order: binary.LittleEndian, align: 1}
+}
+
+// number reads a number in the format.
+func (l *layout) number(otherwise int) int {
+	if l.rest == "" || l.rest[0]-'0' > 9 {
+		return otherwise
+	}
+	n := 0
+	for l.rest != "" && l.rest[0]-'0' <= 9 {
+		if n = n*10 + int(l.rest[0]-'0'); n > math.MaxInt32 {
+			l.c.Errorf("integral size overflow")
+		}
+		l.rest = l.rest[1:]
+	}
+	return n
+}
+
+// next returns the next option, its size, and how many bytes at position at are left out before it.
+func (l *layout) next(at int) (option byte, size, gap int) {
+	option, l.rest = l.rest[0], l.rest[1:]
+	switch option {
+	case 'B', 'b', 'x':
+		size = 1
+	case 'H', 'h':
+		size = 2
+	case 'f':
+		size = 4
+	case 'L', 'l', 'T', 'd':
+		size = 8
+	case 'c':
+		return option, l.number(1), 0
+	case 'i', 'I':
+		if size = l.number(4); size > maxInteger {
+			l.c.Errorf("integral size %d is larger than limit of %d", size, maxInteger)
+		}
+	}
+	if size == 0 {
+		return option, 0, 0
+	}
+	unit := min(size, l.align)
+	return option, size, (unit - at&(unit-1)) & (unit - 1)
+}
+
+// control carries out an option that is about the layout.
+func (l *layout) control(option byte) {
+	switch option {
+	case ' ':
+	case '>':
+		l.order = binary.BigEndian
+	case '<':
+		l.order = binary.LittleEndian
+	case '!':
+		if l.align = l.number(8); l.align <= 0 || l.align&(l.align-1) != 0 {
+			l.c.Errorf("alignment %d is not a power of 2", l.align)
+		}
+	default:
+		l.c.ArgError(1, "invalid format option '"+string([]byte{option})+"'")
+	}
+}
+
+func (l *layout) putInteger(b *lua.Buffer, n uint64, size int) {
+	for i := range size {
+		at := i
+		if l.order == binary.BigEndian {
+			at = size - 1 - i
+		}
+		if at < 8 {
+			b.AddByte(byte(n >> (8 * at)))
+		} else {
+			b.AddByte(0)
+		}
+	}
+}
+
+func structPack(c *lua.Call) lua.Value {
+	l, b, arg, total := newLayout(c), c.NewBuffer(), 1, 0
+	c.Args = append(c.Args[:len(c.Args):len(c.Args)], lua.Nil) // as Redis's errors tell
+	for l.rest != "" {
+		option, size, gap := l.next(total)
+		total += gap
+		for range gap {
+			b.AddByte(0)
+		}
+		switch option {
+		case 'b', 'B', 'h', 'H', 'l', 'L', 'T', 'i', 'I':
+			arg++
+			l.putInteger(b, lua.ToUint64(c.CheckNumber(arg)), size)
+		case 'x':
+			b.AddByte(0)
+		case 'f':
+			arg++
+			l.putInteger(b, uint64(math.Float32bits(float32(c.CheckNumber(arg)))), size)
+		case 'd':
+			arg++
+			l.putInteger(b, math.Float64bits(c.CheckNumber(arg)), size)
+		case 'c', 's':
+			arg++
+			s := c.CheckString(arg)
+			if size == 0 {
+				size = len(s)
+			}
+			if len(s) < size {
+				c.ArgError(arg+1, "string too short")
+			}
+			b.Add(s[:size])
+			if option == 's' {
+				b.AddByte(0)
+				size++
+			}
+		default:
+			l.control(option)
+		}
+		total += size
+	}
+	return b.Value()
+}
+
+func (l *layout) getInteger(data string, isSigned bool) float64 {
+	var n uint64
+	for i := range len(data) {
+		at := len(data) - 1 - i
+		if l.order == binary.BigEndian {
+			at = i
+		}
+		n = n<<8 | uint64(data[at])
+	}
+	if !isSigned {
+		return float64(n)
+	}
+	// C shifts by this modulo 64 on the machines that Redis runs on.
+	if mask := ^uint64(0) << ((len(data)*8 - 1) & 63); n&mask != 0 {
+		n |= mask
+	}
+	return float64(int64(n))
+}
+
+func structUnpack(c *lua.Call) lua.Value {
+	l, data := newLayout(c), c.CheckString(2)
+	at := c.OptInteger(3, 1)
+	if at == 0 {
+		c.ArgError(3, "offset must be 1 or greater")
+	}
+	at--
+	var vs []lua.Value
+	need := func(size int) {
+		if at < 0 || size > len(data) || at > len(data)-size {
+			c.ArgError(2, "data string too short")
+		}
+	}
+	for l.rest != "" {
+		option, size, gap := l.next(at)
+		at += gap
+		need(size)
+		if len(vs) >= maxUnpacked {
+			c.Errorf("stack overflow (too many results)")
+		}
+		switch option {
+		case 'b', 'B', 'h', 'H', 'l', 'L', 'T', 'i', 'I':
+			vs = append(vs, lua.Number(l.getInteger(data[at:at+size], option >= 'a')))
+		case 'x':
+		case 'f':
+			vs = append(vs, lua.Number(float64(math.Float32frombits(l.order.Uint32([]byte(data[at:at+size]))))))
+		case 'd':
+			vs = append(vs, lua.Number(math.Float64frombits(l.order.Uint64([]byte(data[at:at+size])))))
+		case 'c':
+			if size == 0 {
+				f, ok := 0.0, false
+				if len(vs) > 0 {
+					f, ok = lua.ToNumber(vs[len(vs)-1])
+				}
+				if !ok {
+					c.Errorf("format 'c0' needs a previous size")
+				}
+				size = int(lua.ToInt64(f))
+				vs = vs[:len(vs)-1]
+				if size < 0 {
+					size = len(data) + 1
+				}
+				need(size)
+			}
+			vs = append(vs, c.Part(data[at:at+size]))
+		case 's':
+			n := strings.IndexByte(data[at:], 0)
+			if n < 0 {
+				c.Errorf("unfinished string in data")
+			}
+			vs = append(vs, c.Part(data[at:at+n]))
+			size = n + 1
+		default:
+			l.control(option)
+		}
+		at += size
+	}
+	return c.Return(append(vs, lua.Int(at+1))...)
+}
+
+// maxUnpacked is how many values a function may return.
+const maxUnpacked = 7990
+
+func structSize(c *lua.Call) lua.Value {
+	l, at := newLayout(c), 0
+	for l.rest != "" {
+		option, size, gap := l.next(at)
+		switch {
+		case option == 's':
+			c.ArgError(1, "option 's' has no fixed size")
+		case option == 'c' && size == 0:
+			c.ArgError(1, "option 'c0' has no fixed size")
+		case option|0x20 < 'a' || option|0x20 > 'z':
+			if option-'0' > 9 {
+				l.control(option)
+			}
+		}
+		at += gap + size
+	}
+	return lua.Int(at)
+}

@@ -1,0 +1,27 @@
+package registry
+
+import (
+	"strings"
+	"testing"
+)
+
+// TestLearnCompilesNothing: an event loop learns all scripts of a transaction that it passes on, and these may be thousands.
+func TestLearnCompilesNothing(t *testing.T) {
+	s := newNodes(t, "a", "b")
+	a, b := s.list["a"], s.list["b"]
+	for _, pad := range []string{"", strings.Repeat(" ", longSource)} {
+		for body, good := range map[string]bool{"return 1": true, "no Lua": false} {
+			text := []byte(pad + body)
+			sum := []byte(sumOf(text))
+			a.Learn(text)
+			if _, known := a.Source(sum); good && !known || a.quick.Known(text) != nil {
+				t.Errorf("%q of %d bytes: want it known at once, and not compiled", body, len(text))
+			}
+			for _, n := range []*Registry{a, b} {
+				if exists, runs := n.Exist([][]byte{sum})[0], n.Script(sum) != nil; exists != good || runs != good {
+					t.Errorf("%q of %d bytes at %s: exists %v, can run %v", body, len(text), n.opt.Self, exists, runs)
+				}
+			}
+		}
+	}
+}

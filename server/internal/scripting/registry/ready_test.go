@@ -1,0 +1,112 @@
+package registry
+
+import (
+	"fmt"
+	"runtime"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/ringcache/ringcache/internal/clock"
+)
+
+// TestOneHugeScriptAtATime: a transaction asks for all its scripts at once. Compiling one takes up to a hundred times its length in memory, so they must take turns.
+func TestOneHugeScriptAtATime(t *testing.T) {
+	for _, bySum := range []bool{false, true} {
+		n, since := newNodes(t, "a").list["a"], clock.Mono()
+		var texts [][]byte
+		for i := range 6 {
+			text := fmt.Appendf(nil, "local a = %d %s", i, strings.Repeat("if a < 2 then a = a + 1 end ", 8000))
+			if texts = append(texts, text); bySum {
+				n.sources.put(sumOf(text), source{text: string(text)})
+			}
+		}
+		stacks := make([]byte, 1<<20)
+		for waits := true; waits; runtime.Gosched() {
+			waits = false
+			for _, text := range texts {
+				if bySum && !n.ReadySum([]byte(sumOf(text)), since) || !bySum && !n.ReadySource(text, since) {
+					waits = true
+				}
+			}
+			if at := strings.Count(string(stacks[:runtime.Stack(stacks, true)]), "/script.Compile("); at > 1 {
+				t.Fatalf("by sum %v: %d scripts are compiled at a time", bySum, at)
+			}
+		}
+	}
+}
+
+// TestFirstSearchOutlastsTheLast: a transaction is ready when all its searches have ended, however long ago the first one did.
+func TestFirstSearchOutlastsTheLast(t *testing.T) {
+	n := newNodes(t, "a").list["a"]
+	a, looks := &n.asked, 0
+	n.opt.Go = func(func()) { looks++ }
+	long := clock.Mono() - 3*searchLasts
+	a.ended, a.busy = long, 1
+	a.list["first"], a.list["last"] = &search{began: Always}, &search{busy: true}
+	if !n.ready("first", Always, true, nil) || n.ready("last", Always, true, nil) {
+		t.Error("while the last search goes on, the first one does not count")
+	}
+	a.ended, a.busy = clock.Mono(), 0
+	*a.list["last"] = search{began: Always}
+	if !n.ready("first", Always, true, nil) || !n.ready("last", Always, true, nil) || looks > 0 {
+		t.Errorf("the transaction is not ready, and %d searches began again", looks)
+	}
+	a.ended = long
+	if n.ready("first", Always, true, nil) || len(a.list) != 1 {
+		t.Errorf("%d searches are kept long after the last one", len(a.list))
+	}
+}
+
+// TestSearchesAreBounded: clients may ask for new sums all the time. At a limit, a command waits for its search, and
+// never goes on without it.
+func TestSearchesAreBounded(t *testing.T) {
+	n := newNodes(t, "a").list["a"]
+	a := &n.asked
+	n.opt.Go = func(func()) {}
+	a.ended = clock.Mono()
+	for i := range maxKept {
+		a.list[strconv.Itoa(i)] = &search{began: Always}
+	}
+	a.busy = 1
+	if n.ready("new", 0, true, nil) || len(a.list) > maxKept || a.busy != 2 {
+		t.Errorf("%d searches are kept, and %d run", len(a.list), a.busy)
+	}
+	a.busy = maxSearches
+	if n.ready("unknown", 0, true, nil) || !n.ready("long", 0, false, nil) || a.busy != maxSearches {
+		t.Errorf("a lookup does not wait at the limit, or a compilation does; %d searches run", a.busy)
+	}
+}
+
+// TestUnknownSumsCostOneSearch: a transaction with any number of unknown sums does not keep others from finding a
+// script, and finds those of its own scripts that exist, even if one answer cannot hold them.
+func TestUnknownSumsCostOneSearch(t *testing.T) {
+	s := newNodes(t, "a", "b")
+	a, b, since := s.list["a"], s.list["b"], clock.Mono()
+	var searches []func()
+	a.opt.Go = func(f func()) { searches = append(searches, f) }
+	var exist, sums [][]byte
+	for i, padding := range []int{0, pageBytes/2 + 1, pageBytes/2 + 1} {
+		text := fmt.Appendf(nil, "return %d%s", i, strings.Repeat(" ", padding))
+		b.Learn(text)
+		exist = append(exist, []byte(sumOf(text)))
+	}
+	for i := range 2 * maxSearches {
+		sums = append(sums, fmt.Appendf(nil, "%040d", i))
+	}
+	sums = append(sums, exist[1:]...)
+	if a.ReadySums(sums, 0) || a.ReadySum(exist[0], 0) || len(searches) != 2 {
+		t.Fatalf("two requests have started %d searches", len(searches))
+	}
+	for _, search := range searches {
+		search()
+	}
+	if !a.ReadySums(sums, since) || !a.ReadySum(exist[0], since) {
+		t.Error("a request still waits after its search")
+	}
+	for i, sum := range exist {
+		if a.Script(sum) == nil {
+			t.Errorf("script %d was not found", i)
+		}
+	}
+}

@@ -1,0 +1,302 @@
+package replicator
+
+import (
+	"fmt"
+	"maps"
+	"runtime"
+	"strings"
+	"testing"
+	"weak"
+
+	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/writeid"
+	"github.com/ringcache/ringcache/replication"
+	"github.com/ringcache/ringcache/replication/txn"
+)
+
+// say runs a line at the primary, which must not refuse it.
+func (w *walked) say(format string, args ...any) {
+	w.t.Helper()
+	var words [][]byte
+	for word := range strings.FieldsSeq(fmt.Sprintf(format, args...)) {
+		words = append(words, []byte(word))
+	}
+	if reply := w.do(words...); len(reply) == 0 || reply[0] == '-' {
+		w.t.Fatalf("%.100s: %q", fmt.Sprintf(format, args...), reply)
+	}
+}
+
+// behind is a pair whose replica has acknowledged copies of large collections, and what followed them. work is what it has left to a worker.
+func behind(t *testing.T) (w *walked, work []func()) {
+	t.Helper()
+	w = newWalked(t)
+	w.to.node.Go = func(fn func()) { work = append(work, fn) }
+	w.finish()
+	var members, pairs strings.Builder
+	for i := range 20_000 {
+		name := fmt.Sprintf("%x", [4]uint64{uint64(i) * 0x9e3779b97f4a7c15, uint64(i) * 0xc2b2ae3d27d4eb4f, uint64(i) * 0x165667b19e3779f9, ^uint64(i) * 0xd6e8feb86659fd93})
+		name = strings.ReplaceAll(name, " ", "")
+		fmt.Fprint(&members, " ", name)
+		fmt.Fprint(&pairs, " ", i%100, ".", i, " ", name)
+	}
+	w.say("SADD set%s", &members)
+	w.say("RPUSH list%s", &members)
+	w.say("ZADD zset%s", &pairs)
+	w.say("HSET hash%s", &pairs)
+	w.say("HPEXPIREAT hash 4000000000000 FIELDS 1 1.1")
+	w.say("PEXPIREAT zset 5000000000000")
+	for _, key := range []string{"set", "list", "zset", "hash"} {
+		w.say("COPY %s %s2", key, key)
+	}
+	w.say("SADD set2 more")
+	w.say("LPOP list2")
+	w.say("RENAME hash2 hash3")
+	w.exchange()
+	if sender := w.feed.sender; sender.Acked() < sender.End() || len(work) != 1 || w.to.node.Keyspace.SlotKeys(w.slot) != 4 {
+		t.Fatalf("%d of %d bytes are acknowledged, %d workers have begun, and the copy has %d keys", sender.Acked(), sender.End(), len(work), w.to.node.Keyspace.SlotKeys(w.slot))
+	}
+	return w, work
+}
+
+// TestBacklog: a replica acknowledges a large collection before it has made it. Its copy is not read until then, and if it takes over the slot,
+// commands and full syncs wait.
+func TestBacklog(t *testing.T) {
+	testenv.SkipUnderRace(t, "it takes many seconds there")
+	w, work := behind(t)
+	if by, _ := w.to.Confirmed(w.slot); by != "" {
+		t.Error("a copy that is behind may be read")
+	}
+	next := w.promoted()
+	log := w.to.Log()
+	for range 10 {
+		next.exchange()
+	}
+	if !log.Unready(w.slot) || !log.Coming(w.slot) || log.Unready(w.slot+1) || next.feed.sender.Live(w.slot) {
+		t.Errorf("commands wait: %v, transactions wait: %v, those of another slot wait: %v, a new copy counts: %v",
+			log.Unready(w.slot), log.Coming(w.slot), log.Unready(w.slot+1), next.feed.sender.Live(w.slot))
+	}
+	work[0]()
+	if log.Unready(w.slot) || log.Coming(w.slot) || w.to.backlogs.bytes.Load() != 0 {
+		t.Fatalf("the slot still waits, and %d bytes are left", w.to.backlogs.bytes.Load())
+	}
+	next.to.node.Go = func(func()) { t.Error("a full sync has a backlog") }
+	next.finish()
+	if want, got := w.contents(w.from), w.contents(next.to); !maps.Equal(want, got) {
+		t.Errorf("the copy of the copy differs; it has %d of %d keys", len(got), len(want))
+	}
+	if want, got := w.contents(w.from), w.contents(w.to); !maps.Equal(want, got) {
+		t.Errorf("the copy differs; it has %d of %d keys", len(got), len(want))
+	}
+}
+
+// TestBacklogEnds: nothing of a backlog comes to a copy that has been emptied, and a copy whose backlog grows too long is given up.
+func TestBacklogEnds(t *testing.T) {
+	testenv.SkipUnderRace(t, "it runs on one goroutine")
+	w, work := behind(t)
+	w.to.backlogs.bytes.Add(maxBacklogs)
+	w.say("SET k v")
+	if w.exchange(); w.feed.sender.Live(w.slot) {
+		t.Error("the copy counts although it lacks a write")
+	}
+	w.to.backlogs.bytes.Add(-maxBacklogs)
+	w.target.Clear(w.slot)
+	work[0]()
+	if keys, bytes := w.to.node.Keyspace.SlotKeys(w.slot), w.to.backlogs.bytes.Load(); keys != 0 || bytes != 0 {
+		t.Errorf("an emptied copy has %d keys, and %d bytes of effects are kept", keys, bytes)
+	}
+}
+
+// TestBacklogTakesOnlyKnownEffects: a replica that cannot apply an effect says so before it acknowledges it, even if the effect would have to wait. Otherwise it
+// might become primary without that write, and without all that follow.
+func TestBacklogTakesOnlyKnownEffects(t *testing.T) {
+	testenv.SkipUnderRace(t, "it runs on one goroutine")
+	w, _ := behind(t)
+	w.from.node.Keyspace.LockSlot(w.slot)
+	w.from.Effect(w.slot, 0, [][]byte{[]byte("OF-A-LATER-VERSION"), []byte("k")})
+	w.from.node.Keyspace.UnlockSlot(w.slot)
+	if w.exchange(); w.feed.sender.Live(w.slot) {
+		t.Error("the copy counts although it will never have a write")
+	}
+}
+
+// TestBacklogIsData: a node that is asked to stop does not take a copy for empty whose keys it has yet to make. That copy may be the last one.
+func TestBacklogIsData(t *testing.T) {
+	w, work := behind(t)
+	w.target.Lock(w.slot)
+	w.to.node.Keyspace.FlushSlot(w.slot) // as if the collections had come from other slots
+	w.target.Unlock(w.slot)
+	m, _ := w.from.Map()
+	m.Slots[w.slot].InSync = 1
+	w.receiver.Closed()
+	if !w.to.Forsaken(m) || w.to.HasNothing() {
+		t.Errorf("the copy is needed: %v; the node has nothing: %v", w.to.Forsaken(m), w.to.HasNothing())
+	}
+	w.target.Clear(w.slot)
+	work[0]()
+	if w.to.Forsaken(m) || !w.to.HasNothing() {
+		t.Errorf("an emptied copy is needed: %v; the node has nothing: %v", w.to.Forsaken(m), w.to.HasNothing())
+	}
+}
+
+// TestBacklogGoesOnAfterARefusal: a copy that cannot apply an acknowledged effect is made anew. Until then it has the other writes, since it may become the last copy.
+func TestBacklogGoesOnAfterARefusal(t *testing.T) {
+	testenv.SkipUnderRace(t, "it takes many seconds there")
+	w, work := behind(t)
+	w.say("SET later v")
+	w.exchange()
+	payload := w.to.backlogs.at(w.slot).effects[0].args[3]
+	payload[len(payload)-1]++ // its checksum
+	work[0]()
+	got := w.contents(w.to)
+	if want := w.contents(w.from); len(got) != len(want) || w.to.backlogs.has(w.slot) || !w.to.positions.Get(w.slot).Partial() {
+		t.Errorf("the copy has %d of %d keys, and is at %v", len(got), len(want), w.to.positions.Get(w.slot))
+	}
+}
+
+// TestRedoGivesBackTheLock: a new primary makes the large collection of an undecided part without holding up the slots that share its lock.
+func TestRedoGivesBackTheLock(t *testing.T) {
+	w, _ := behind(t)
+	effect := w.to.backlogs.at(w.slot).effects[0].args
+	fresh := newWalked(t)
+	ks, ctx := fresh.to.node.Keyspace, &fresh.target.ctx
+	ks.LockSlot(w.slot)
+	ks.Take(w.slot)
+	prepared, slotOf := false, ctx.SlotOf
+	ctx.SlotOf = func(key []byte) uint16 { // it is asked when the effect is applied
+		prepared = ctx.Prepared != nil // which takes the lock for each of its steps
+		return slotOf(key)
+	}
+	err := fresh.to.Log().Redo(ctx, w.slot, replication.AppendEffect(nil, w.slot, 0, effect, writeid.ID{}, nil))
+	keys := ks.SlotKeys(w.slot)
+	ks.UnlockSlot(w.slot)
+	if err != nil || !prepared || keys != 1 || ctx.Prepared != nil {
+		t.Errorf("the collection was made in steps: %v; there are %d keys: %v", prepared, keys, err)
+	}
+}
+
+// TestBacklogFailsAtNewPrimary: two replicas have acknowledged the same effects. One becomes primary and finds the other equal. If its worker fails
+// afterwards, their keys differ, so the other one must not count as an equal copy.
+func TestBacklogFailsAtNewPrimary(t *testing.T) {
+	testenv.SkipUnderRace(t, "it takes many seconds there")
+	w, work := behind(t)
+	payload := w.to.backlogs.at(w.slot).effects[0].args[3]
+	payload[len(payload)-1]++ // its checksum; a shard without room has the same result
+	other, otherWork := behind(t)
+	otherWork[0]()
+
+	next := w.promoted()
+	next.to.node.Keyspace, next.target.ctx.KS = other.to.node.Keyspace, other.to.node.Keyspace
+	next.to.positions.Set(w.slot, other.to.positions.Get(w.slot))
+	next.finish() // no sync is possible yet, so the positions are equal
+	work[0]()
+	next.say("SADD set2 later")
+	next.finish()
+	want, got := w.contents(next.from), w.contents(next.to)
+	if !maps.Equal(want, got) {
+		t.Errorf("the copy is live, but differs: set2 takes %d bytes at the primary, and %d at the replica", len(want["0 set2"]), len(got["0 set2"]))
+	}
+}
+
+// TestBacklogIsBounded: a copy keeps no more of what follows a large collection than its primary would keep for it. Then it is given up.
+func TestBacklogIsBounded(t *testing.T) {
+	testenv.SkipUnderRace(t, "it runs on one goroutine")
+	w, _ := behind(t)
+	const size = 128 << 10
+	w.to.opt.Buffer = 20 * size
+	before, value := w.to.backlogs.bytes.Load(), strings.Repeat("v", size)
+	for i := 1; w.feed.sender.Live(w.slot); i++ {
+		w.say("SET k %s", value)
+		w.exchange()
+		if grown := w.to.backlogs.bytes.Load() - before; grown > 20*size || i > 20 || i < 19 && !w.feed.sender.Live(w.slot) {
+			t.Fatalf("after %d writes the backlog has grown by %d bytes, and the copy counts: %v", i, grown, w.feed.sender.Live(w.slot))
+		}
+	}
+}
+
+// TestBacklogKeepsWhatIsAcknowledged: the bound refuses a part of a transaction when it comes, and never after it has been acknowledged.
+func TestBacklogKeepsWhatIsAcknowledged(t *testing.T) {
+	testenv.SkipUnderRace(t, "it runs on one goroutine")
+	w, work := behind(t)
+	w.from.node.Cluster, w.from.node.Transactions = levelled{level: 6}, 6
+	log := w.from.Log()
+	part := func(number uint64) *txn.Txn {
+		tx := &txn.Txn{ID: txn.ID{Origin: 1, Number: number}, Places: []txn.Place{{Slot: w.slot, Term: 1}}}
+		log.Hold(w.slot)
+		w.say("SET part%d v", number)
+		log.Append(w.slot, txn.Entry{Kind: txn.Part, Txn: tx, Data: log.Held(w.slot)})
+		w.exchange()
+		return tx
+	}
+	tx := part(1)
+	w.to.opt.Buffer = 1
+	log.Append(w.slot, txn.Entry{Kind: txn.Exists, Txn: tx})
+	if w.exchange(); !w.feed.sender.Live(w.slot) {
+		t.Fatal("an acknowledged part has cost the copy")
+	}
+	if part(2); w.feed.sender.Live(w.slot) {
+		t.Error("a part beyond the bound was taken")
+	}
+	work[0]()
+	if _, has := w.contents(w.to)["0 part1"]; !has {
+		t.Error("the copy lacks the acknowledged part")
+	}
+}
+
+// TestLongPartIsNotCopied: a replica keeps a part with a large collection where it has gathered it, first in its tail and then in its backlog. A copy of
+// some hundred megabytes would keep its loop from answering for a second. Bytes that are used again for the next read are copied, once.
+func TestLongPartIsNotCopied(t *testing.T) {
+	testenv.SkipUnderRace(t, "it takes many seconds there")
+	testenv.CheckOnly(t, "it takes a second or more")
+	for _, gathered := range []bool{true, false} {
+		w, work := behind(t)
+		w.from.node.Cluster, w.from.node.Transactions = levelled{level: 6}, 6
+		log := w.from.Log()
+		tx := &txn.Txn{ID: txn.ID{Origin: 1, Number: 1}, Places: []txn.Place{{Slot: w.slot, Term: 1}}}
+		log.Hold(w.slot)
+		w.say("COPY zset zset3")
+		log.Append(w.slot, txn.Entry{Kind: txn.Part, Txn: tx, Data: log.Held(w.slot)})
+		log.Append(w.slot, txn.Entry{Kind: txn.Exists, Txn: tx})
+		var came []byte
+		for w.feed.sender.Pending() > 0 {
+			came = append(came, w.feed.sender.Take(nil, 1<<20)...)
+		}
+		if gathered {
+			w.target.gathered = came
+		}
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		rest, _, err := w.receiver.Receive(came, nil, w.now)
+		runtime.ReadMemStats(&after)
+		if err != nil || len(rest) > 0 || len(came) < LendFrom {
+			t.Fatalf("%d of %d bytes are left: %v", len(rest), len(came), err)
+		}
+		if copies := int(after.TotalAlloc-before.TotalAlloc) / len(came); gathered && copies > 0 || copies > 1 {
+			t.Errorf("gathered: %v; the part was copied %d times", gathered, copies)
+		}
+		if !gathered {
+			clear(came)
+		}
+		work[0]()
+		if want, got := w.contents(w.from), w.contents(w.to); !maps.Equal(want, got) {
+			t.Errorf("gathered: %v; the copy differs; it has %d of %d keys", gathered, len(got), len(want))
+		}
+	}
+}
+
+// TestEmptyPartKeepsNoBuffer: the part of a slot that was only read does not keep in memory what it came with. That may be very long, and no bound counts it.
+func TestEmptyPartKeepsNoBuffer(t *testing.T) {
+	w, _ := behind(t)
+	w.from.node.Cluster, w.from.node.Transactions = levelled{level: 6}, 6
+	tx := &txn.Txn{ID: txn.ID{Origin: 1, Number: 1}, Places: []txn.Place{{Slot: w.slot, Term: 1}}}
+	w.from.Log().Append(w.slot, txn.Entry{Kind: txn.Part, Txn: tx})
+	came := w.feed.sender.Take(make([]byte, 0, LendFrom), LendFrom)
+	buffer := weak.Make(&came[0])
+	if rest, _, err := w.receiver.Receive(came, nil, w.now); err != nil || len(rest) > 0 {
+		t.Fatalf("%d bytes are left: %v", len(rest), err)
+	}
+	runtime.GC()
+	if buffer.Value() != nil {
+		t.Error("the buffer is still in memory")
+	}
+	runtime.KeepAlive(w)
+}

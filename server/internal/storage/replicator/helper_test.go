@@ -1,0 +1,23 @@
+package replicator
+
+import (
+	"testing"
+	"time"
+
+	"go.uber.org/goleak"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+// patience bounds every wait of these tests; it is never what they wait for.
+const patience = 60 * time.Second
+
+// waitFor returns once cond holds.
+func waitFor(tb testing.TB, what string, cond func() bool) {
+	tb.Helper()
+	for end := time.Now().Add(patience); !cond(); time.Sleep(time.Millisecond) {
+		if time.Now().After(end) {
+			tb.Fatalf("waited %v for %s", patience, what)
+		}
+	}
+}

@@ -1,0 +1,284 @@
+package replicator
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control"
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/netloop"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+)
+
+// member is a node that has copies and event loops, and nothing else. Its streams are real connections.
+type member struct {
+	*Replicator
+	ks   *store.Keyspace
+	m    atomic.Pointer[ring.Map]
+	ctx  context.Context
+	next atomic.Uint32 // the loop that takes the next connection
+	idle atomic.Bool   // its loops look after no streams by themselves
+}
+
+func (n *member) Map() *ring.Map            { return n.m.Load() }
+func (n *member) LeaseUntil() time.Duration { return 1 << 62 }
+func (n *member) View() *control.View       { return &control.View{} }
+func (n *member) Kick()                     {}
+
+// startPair starts two members with so many loops each. The first is primary of slot 0, and the second its replica, in sync; the copy is equal. dial stands between the first
+// one's streams and the network.
+func startPair(t *testing.T, loops int, dial func(next Dialer) Dialer) (primary, replica *member) {
+	t.Helper()
+	m := ring.NewMap()
+	m.Epoch, m.HashKey = 1, ring.HashKey{1, 2}
+	var listeners [2]net.Listener
+	for i := range listeners {
+		ln, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { ln.Close() })
+		listeners[i] = ln
+		m.Nodes = append(m.Nodes, ring.Node{ID: ring.NodeID(fmt.Sprintf("%040x", i+1)), Bus: ln.Addr().String(), Weight: 1})
+	}
+	var both [2]*member
+	for i, ln := range listeners {
+		n := new(member)
+		both[i] = n
+		var next Dialer = func(ctx context.Context, addr string, _ ring.NodeID) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, "tcp", addr)
+		}
+		if dial != nil && i == 0 {
+			next = dial(next)
+		}
+		n.Replicator = New(Options{Self: m.Nodes[i].ID, NodeTimeout: 2 * patience, Buffer: 64 << 20, Dial: next})
+		n.ks = store.New(store.Options{Hash: m.HashKey.Func(), Sink: n.Replicator})
+		n.ctx = t.Context()
+		var wg sync.WaitGroup
+		n.Attach(Host{
+			Keyspace: n.ks, Table: command.NewTable(), Cluster: n, Logger: slog.New(slog.DiscardHandler),
+			Context: n.ctx, Go: wg.Go, Barrier: func() { n.onLoops(t, func(*Loop) {}) }, Came: func(int64) {},
+		})
+		n.m.Store(m)
+		counts := stats.NewNode(n.node.Table)
+		group, err := netloop.New(netloop.Options{
+			Loops: loops, Origin: clock.Start(),
+			Init: func(ev *netloop.Loop) {
+				l := new(Loop)
+				u := new(stats.Counters)
+				counts.Add(u)
+				n.AddLoop(l, ev, u, func() {})
+				l.SetMap(m)
+				ev.User = l
+			},
+			BatchStart: func(ev *netloop.Loop) {
+				if l := ev.User.(*Loop); l.m != n.Map() {
+					l.SetMap(n.Map())
+				}
+			},
+			BatchEnd: func(ev *netloop.Loop) {
+				if !n.idle.Load() {
+					ev.User.(*Loop).Send()
+				}
+			},
+			Tick: func(ev *netloop.Loop) {
+				if !n.idle.Load() {
+					ev.User.(*Loop).Tick()
+				}
+			},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		wg.Go(func() {
+			for {
+				nc, err := ln.Accept()
+				if err != nil {
+					return
+				}
+				n.loops[int(n.next.Add(1))%loops].Accept(nc, m.Nodes[1-i].ID)
+			}
+		})
+		t.Cleanup(func() { ln.Close(); group.Close(); wg.Wait() })
+	}
+	follow(t, both[:], func(m *ring.Map) {
+		m.Slots[0] = ring.Slot{Primary: 0, Next: ring.None, Epoch: m.Epoch, Replicas: [ring.MaxReplicas]ring.Index{1}, ReplicaCount: 1, InSync: 1}
+	})
+	primary, replica = both[0], both[1]
+	waitFor(t, "the copy to be equal", func() bool { return primary.to(replica).sender.Live(0) })
+	return primary, replica
+}
+
+// follow has members go by another map, one after the other.
+func follow(t *testing.T, members []*member, edit func(*ring.Map)) {
+	t.Helper()
+	m := *members[0].Map()
+	m.Epoch++
+	edit(&m)
+	for _, n := range members {
+		n.m.Store(&m)
+	}
+	for _, n := range members {
+		n.SetMap(&m)
+		n.onLoops(t, (*Loop).GoOn)
+	}
+}
+
+// onLoops runs fn on every loop, one after the other.
+func (n *member) onLoops(t *testing.T, fn func(*Loop)) {
+	t.Helper()
+	for _, l := range n.loops {
+		done := make(chan struct{})
+		l.ev.PostWait(n.ctx, func() { fn(l); close(done) })
+		select {
+		case <-done:
+		case <-n.ctx.Done():
+		case <-time.After(patience):
+			t.Error("the loop is stuck")
+		}
+	}
+}
+
+// to is the stream to another member.
+func (n *member) to(other *member) *feed { return n.feedTo(other.opt.Self) }
+
+// effect has an effect happen in slot 0.
+func (n *member) effect(args ...string) {
+	words := make([][]byte, len(args))
+	for i, a := range args {
+		words[i] = []byte(a)
+	}
+	n.ks.LockSlot(0)
+	defer n.ks.UnlockSlot(0)
+	n.ks.Effect(0, 0, words)
+}
+
+// keyInSlot0 is a key of slot 0.
+var keyInSlot0 = func() string {
+	for i := 0; ; i++ {
+		if key := fmt.Sprint("k", i); ring.SlotOf([]byte(key)) == 0 {
+			return key
+		}
+	}
+}()
+
+// TestLostStreamDial: a connection to a replica that could not be taken over, as where descriptors have run out, is dialled anew.
+func TestLostStreamDial(t *testing.T) {
+	var dials atomic.Int32
+	startPair(t, 1, func(next Dialer) Dialer {
+		return func(ctx context.Context, addr string, id ring.NodeID) (net.Conn, error) {
+			if dials.Add(1) == 1 {
+				a, b := net.Pipe()
+				b.Close()
+				return a, nil
+			}
+			return next(ctx, addr, id)
+		}
+	})
+	if n := dials.Load(); n < 2 {
+		t.Errorf("%d dials", n)
+	}
+}
+
+// TestFullLoopStopsNoOther: a loop with effects for another's stream goes on though that one is so far behind that its queue is full.
+func TestFullLoopStopsNoOther(t *testing.T) {
+	primary, replica := startPair(t, 2, nil)
+	f := primary.to(replica)
+	entered, gate := make(chan struct{}), make(chan struct{})
+	open := sync.OnceFunc(func() { close(gate) })
+	t.Cleanup(open)
+	f.l.ev.Post(func() { close(entered); <-gate })
+	<-entered
+	for f.l.ev.Post(nothing) {
+	}
+	primary.effect("SET", keyInSlot0, "v")
+	for _, l := range primary.loops {
+		for range 2 {
+			if l == f.l {
+				continue
+			}
+			sent := make(chan struct{})
+			l.ev.Post(func() { l.Send(); close(sent) })
+			select {
+			case <-sent:
+			case <-time.After(patience):
+				t.Fatal("the loop is stuck")
+			}
+		}
+	}
+	open()
+	waitFor(t, "the effect to be acknowledged", func() bool { return f.sender.Acked() >= f.sender.Last(0) })
+}
+
+// TestLongEffectStopsOneLoop: while a replica is busy with an effect, its primary takes it for silent and connects anew, again and again. Loops that take these
+// connections go on serving others.
+func TestLongEffectStopsOneLoop(t *testing.T) {
+	primary, replica := startPair(t, 2, nil)
+	replica.ks.LockSlot(0) // the effect takes until this ends
+	unlock := sync.OnceFunc(func() { replica.ks.UnlockSlot(0) })
+	t.Cleanup(unlock)
+	primary.effect("SET", keyInSlot0, "v")
+	f := primary.to(replica)
+	f.l.ev.Post(nothing)
+	waitFor(t, "the effect to be sent", func() bool { return f.sender.Last(0) > 0 && f.sender.Pending() == 0 })
+	for range 4 { // the replica's loops take connections in turn
+		var was, now atomic.Int64
+		f.l.ev.Post(func() { was.Store(int64(f.openedAt)); f.conn.Close(errStreamEnded) })
+		waitFor(t, "another connection", func() bool {
+			f.l.ev.Post(func() {
+				if f.conn != nil {
+					now.Store(int64(f.openedAt))
+				}
+			})
+			return was.Load() > 0 && now.Load() > was.Load()
+		})
+	}
+	for range 3 { // a batch may have begun with what comes before the hello
+		goesOn := make(chan struct{}, len(replica.loops))
+		for _, l := range replica.loops {
+			l.ev.Post(func() { goesOn <- struct{}{} })
+		}
+		select {
+		case <-goesOn:
+		case <-time.After(patience):
+			t.Fatal("no loop goes on")
+		}
+	}
+	unlock()
+	waitFor(t, "the effect to be acknowledged", func() bool { return f.sender.Acked() >= f.sender.Last(0) })
+	waitFor(t, "the copy to be equal again", func() bool { return f.sender.Live(0) })
+	if replica.ks.SlotKeys(0) != 1 {
+		t.Error("the replica lacks the key")
+	}
+}
+
+// TestLongEffectWaitsForNoTick: a long effect leaves in pieces, and each follows as soon as the one before it is written.
+func TestLongEffectWaitsForNoTick(t *testing.T) {
+	primary, replica := startPair(t, 1, nil)
+	f := primary.to(replica)
+	primary.idle.Store(true)
+	primary.onLoops(t, func(*Loop) {}) // the batch that had begun has ended
+	primary.effect("SET", keyInSlot0, strings.Repeat("v", 32<<20))
+	f.l.ev.Post(f.pump)
+	waitFor(t, "the effect to be acknowledged", func() bool { return f.sender.Acked() >= f.sender.Last(0) })
+}
+
+// TestRateHoldsUpNoClients: a node that has sent more than the rate of a rebalance allows, as a single large value may be, attaches slots all the same: clients wait for that.
+func TestRateHoldsUpNoClients(t *testing.T) {
+	primary, replica := startPair(t, 1, nil)
+	both := []*member{primary, replica}
+	follow(t, both, func(m *ring.Map) { m.Rebalance = &ring.Rebalance{State: ring.RebalanceRunning, Rate: 1} })
+	primary.throttle.spend(1 << 40)
+	follow(t, both, func(m *ring.Map) { m.Slots[2] = m.Slots[0]; m.Slots[2].Epoch = m.Epoch })
+	waitFor(t, "the copy to be equal", func() bool { return primary.to(replica).sender.Live(2) })
+}

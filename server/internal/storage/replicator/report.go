@@ -1,0 +1,128 @@
+package replicator
+
+import (
+	"encoding/binary"
+	"iter"
+
+	"github.com/ringcache/ringcache/replication"
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control"
+)
+
+// each calls fn with every stream to a replica.
+func (c *Replicator) each(fn func(*feed)) {
+	if o := c.out.Load(); o != nil {
+		for _, f := range o.sets[0] {
+			fn(f)
+		}
+	}
+}
+
+// Report adds to a node's report what it says of its replicas.
+func (c *Replicator) Report(r *control.Report) {
+	r.CopiesEpoch = c.epoch.Load() // before the streams are asked, which may have a newer map
+	c.each(func(f *feed) {
+		synced, behind, n := f.sender.Report()
+		if r.Numbers == nil {
+			r.Numbers = map[ring.NodeID]uint64{}
+		}
+		r.Numbers[f.id] = n
+		if synced != nil {
+			if r.Synced == nil {
+				r.Synced = map[ring.NodeID]control.SlotSet{}
+			}
+			if r.Incarnations == nil {
+				r.Incarnations = map[ring.NodeID]uint64{}
+			}
+			r.Synced[f.id] = slotSet(synced)
+			r.Incarnations[f.id] = f.sender.PeerIncarnation()
+		}
+		if behind != nil {
+			if r.Behind == nil {
+				r.Behind = map[ring.NodeID]control.SlotSet{}
+			}
+			r.Behind[f.id] = slotSet(behind)
+		}
+	})
+}
+
+// Heard follows a report that the leader has heard.
+func (c *Replicator) Heard(r control.Report) {
+	m := c.node.Cluster.Map()
+	if c.epoch.Load() < m.Epoch {
+		return // the streams do not know yet what that map says: a later report will do
+	}
+	c.each(func(f *feed) {
+		if n := r.Numbers[f.id]; n > 0 {
+			f.sender.Heard(n)
+		}
+	})
+}
+
+// slotSet is a set as reports have it.
+func slotSet(set *ring.SlotSet) control.SlotSet {
+	out := make(control.SlotSet, 0, ring.Slots/8)
+	for _, word := range set {
+		out = binary.LittleEndian.AppendUint64(out, word)
+	}
+	return out
+}
+
+// Feeds are the streams to replicas, and how they are doing.
+func (c *Replicator) Feeds() iter.Seq2[ring.NodeID, replication.SenderState] {
+	return func(yield func(ring.NodeID, replication.SenderState) bool) {
+		o := c.out.Load()
+		if o == nil {
+			return
+		}
+		for _, f := range o.sets[0] {
+			if !yield(f.id, f.sender.State()) {
+				return
+			}
+		}
+	}
+}
+
+// Intakes are the streams that come from primaries, and how they are doing.
+func (c *Replicator) Intakes() []replication.SourceState { return c.received.States() }
+
+// Offset is the sum of the ends of all streams to replicas that there have been: it never goes back.
+func (c *Replicator) Offset() uint64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	sum := c.mu.ended
+	for _, f := range c.mu.feeds {
+		sum += f.sender.End()
+	}
+	return sum
+}
+
+// Forsaken reports whether there is no stream of a primary whose data this node has a complete copy of. That primary may have died just now: the leader finds
+// out only after a while, and this copy may be the last one.
+func (c *Replicator) Forsaken(m *ring.Map) bool {
+	self, open := m.IndexOf(c.opt.Self), map[ring.NodeID]bool{}
+	for _, in := range c.received.States() {
+		open[in.Sender] = in.Open
+	}
+	for slot := range m.Slots {
+		e := &m.Slots[slot]
+		if self != ring.None && e.Primary != ring.None && e.IsInSync(self) && !open[m.ID(e.Primary)] && c.hasKeys(uint16(slot)) {
+			return true
+		}
+	}
+	return false
+}
+
+// hasKeys reports whether a slot has keys here, or a backlog that may make some.
+func (c *Replicator) hasKeys(slot uint16) bool {
+	ks := c.node.Keyspace
+	ks.LockSlot(slot)
+	defer ks.UnlockSlot(slot)
+	return ks.SlotKeys(slot) > 0 || c.backlogs.at(slot) != nil
+}
+
+// HasNothing reports whether there is no key here, not even in a copy or in a backlog.
+func (c *Replicator) HasNothing() bool {
+	// Backlogs are asked first, because an effect counts there until its key has been made.
+	return c.backlogs.bytes.Load() == 0 && c.node.Keyspace.NextNonEmpty(0) == ring.Slots
+}

@@ -1,0 +1,446 @@
+package replicator
+
+import (
+	"bytes"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/ringcache/ringcache/internal/oracle"
+	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/replication"
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// walked is a primary and a replica of one slot, in which all keys are, without connections or loops: a test says when the walk of a full sync goes on.
+type walked struct {
+	t        testing.TB
+	slot     uint16
+	now      time.Duration
+	ctx      command.Ctx // runs commands at the primary
+	from, to *Replicator
+	feed     *feed
+	target   *target
+	receiver *replication.Receiver
+	rest     []byte
+}
+
+// levelled is a cluster of which all is asked that a walk asks.
+type levelled struct {
+	Cluster
+	level int
+}
+
+func (l levelled) Level() int { return l.level }
+
+func newWalked(t testing.TB) *walked { return walkedFrom(t, nil) }
+
+// promoted makes the replica the primary, and answers the pair of it and a new replica.
+func (w *walked) promoted() *walked { return walkedFrom(w.t, w) }
+
+// walkedFrom makes a pair. Its primary is the replica of another pair, if there is one.
+func walkedFrom(t testing.TB, before *walked) *walked {
+	const slot = 7
+	w := &walked{t: t, slot: slot, now: time.Hour}
+	m := ring.NewMap()
+	m.Epoch, m.HashKey = 1, ring.HashKey{1, 2}
+	if before != nil {
+		old, _ := before.from.Map()
+		m.HashKey = old.HashKey
+	}
+	for i := range 2 {
+		m.Nodes = append(m.Nodes, ring.Node{ID: ring.NodeID(fmt.Sprintf("%040x", i+1)), Weight: 1, Incarnation: 1})
+	}
+	s := &m.Slots[slot]
+	s.Primary, s.Epoch, s.Replicas, s.ReplicaCount = 0, 1, [ring.MaxReplicas]ring.Index{1}, 1
+	table := command.NewTable()
+	one := func([]byte) uint16 { return slot }
+	serve := func(id ring.NodeID) *Replicator {
+		c := New(Options{Self: id, Incarnation: 1, NodeTimeout: time.Hour, Buffer: 64 << 20})
+		ks := store.New(store.Options{Hash: m.HashKey.Func(), Sink: c})
+		c.Attach(Host{Keyspace: ks, Table: table, Cluster: levelled{level: 2}, Logger: slog.New(slog.DiscardHandler), Came: func(int64) {}})
+		c.AddLoop(new(Loop), nil, nil, nil)
+		return c
+	}
+	w.from, w.to = serve(m.Nodes[0].ID), serve(m.Nodes[1].ID)
+	if before != nil {
+		w.from = before.to
+		m.Epoch, s.Epoch, m.Nodes[0].ID, m.Nodes[1].ID = 2, 2, w.from.opt.Self, w.from.opt.Self[:39]+"3"
+		w.to = serve(m.Nodes[1].ID)
+	}
+	w.feed = newFeed(w.from, m.Nodes[1].ID)
+	w.feed.posted.Store(true) // there is no loop to wake
+	o := &outgoing{m: m, sets: [][]*feed{{w.feed}, nil, {w.feed}}}
+	o.term[slot], o.of[slot] = s.Epoch, 2
+	w.from.out.Store(o)
+	w.ctx = command.Ctx{KS: w.from.node.Keyspace, SlotOf: one, Table: table, Slot: slot, Owned: func(s uint16) bool { return s == slot }}
+
+	w.target = newTarget(w.to)
+	w.target.ctx.SlotOf = one
+	to := w.to
+	to.received.SetMap(m, to.opt.Self)
+	w.receiver = replication.NewReceiver(replication.ReceiverOptions{
+		Self: to.opt.Self, Peer: w.from.opt.Self, Incarnation: 1, Target: w.target, Positions: &to.positions, Requests: &to.requests, Received: &to.received,
+	})
+	w.feed.sender.SetPeer(1)
+	w.feed.sender.SetMap(m)
+	w.feed.sender.Open(w.now)
+	return w
+}
+
+// do runs a command at the primary, and answers its reply.
+func (w *walked) do(args ...[]byte) []byte {
+	w.ctx.Out = resp.Writer{Proto: 2}
+	w.ctx.Args, w.ctx.Now = args, time.Now().UnixMilli()
+	if w.ctx.Table.CheckError(args) != "" {
+		return nil
+	}
+	row := w.ctx.Table.Lookup(args)
+	if row.Route == command.Everywhere {
+		w.ctx.RunPart(row)
+	} else if row.Keyed() {
+		w.ctx.Run(row)
+	}
+	return w.ctx.Out.B
+}
+
+// exchange has everything that was sent arrive, after a step of a sync.
+func (w *walked) exchange() {
+	w.t.Helper()
+	w.now += time.Millisecond
+	sender := w.feed.sender
+	if sender.NeedsSync() {
+		sender.Sync(w.now, 1)
+	}
+	for sender.Pending() > 0 {
+		w.target.ctx.Now = time.Now().UnixMilli()
+		rest, out, err := w.receiver.Receive(append(w.rest, sender.Take(nil, 1<<20)...), nil, w.now)
+		if err != nil {
+			w.t.Fatal(err)
+		}
+		w.rest = slices.Clone(rest)
+		if left, err := sender.Receive(w.receiver.TellMap(out), w.now); err != nil || len(left) > 0 {
+			w.t.Fatalf("%d bytes are left of an answer: %v", len(left), err)
+		}
+	}
+}
+
+// finish goes on until the copy is live.
+func (w *walked) finish() {
+	w.t.Helper()
+	for range 100_000 {
+		if w.exchange(); w.feed.sender.Live(w.slot) {
+			return
+		}
+		w.feed.sender.Tick(w.now)
+	}
+	w.t.Fatalf("the sync does not end: %+v; lost: %v", w.feed.sender.State(), w.target.lost)
+}
+
+// bulks are the strings of a reply that is an array of them.
+func bulks(reply string) (all []string) {
+	_, reply, _ = strings.Cut(reply, "\r\n")
+	for reply != "" {
+		var n int
+		if _, err := fmt.Sscanf(reply, "$%d", &n); err != nil {
+			panic(err)
+		}
+		_, reply, _ = strings.Cut(reply, "\r\n")
+		all = append(all, reply[:n])
+		reply = reply[n+2:]
+	}
+	return all
+}
+
+// contents is what a keyspace has, read by commands.
+func (w *walked) contents(at *Replicator) map[string]string {
+	c := command.Ctx{KS: at.node.Keyspace, SlotOf: w.ctx.SlotOf, Table: w.ctx.Table, Slot: w.slot}
+	run := func(words ...string) string {
+		c.Out = resp.Writer{Proto: 2}
+		c.Args = nil
+		for _, word := range words {
+			c.Args = append(c.Args, []byte(word))
+		}
+		c.Run(c.Table.Lookup(c.Args))
+		return string(c.Out.B)
+	}
+	all := map[string]string{}
+	for db := range store.Databases {
+		var names []string
+		at.node.Keyspace.LockSlot(w.slot)
+		at.node.Keyspace.Walk(w.slot, db, 0, 1<<30, 0, func(it store.Item) { names = append(names, string(it.Key())) })
+		at.node.Keyspace.UnlockSlot(w.slot)
+		for _, key := range names {
+			c.DB = db
+			text := run("TYPE", key) + run("PEXPIRETIME", key)
+			switch kind := run("TYPE", key); kind {
+			case "+string\r\n":
+				text += run("GET", key)
+			case "+list\r\n":
+				text += run("LRANGE", key, "0", "-1")
+			case "+set\r\n":
+				members := bulks(run("SMEMBERS", key))
+				slices.Sort(members)
+				text += fmt.Sprintf("%q", members)
+			case "+zset\r\n":
+				text += run("ZRANGE", key, "0", "-1", "WITHSCORES")
+			case "+hash\r\n":
+				fields := slices.Collect(slices.Chunk(bulks(run("HGETALL", key)), 2))
+				slices.SortFunc(fields, slices.Compare)
+				text += fmt.Sprintf("%q", fields)
+				var times strings.Builder
+				for _, f := range fields {
+					times.WriteString(run("HPEXPIRETIME", key, "FIELDS", "1", f[0]))
+				}
+				text += times.String()
+			case "+stream\r\n":
+				text += run("XRANGE", key, "-", "+") + run("XINFO", "GROUPS", key)
+			default:
+				w.t.Fatalf("a key of type %q", kind)
+			}
+			all[fmt.Sprint(db, " ", key)] = text
+		}
+	}
+	return all
+}
+
+// TestWritesDuringAWalk: whatever commands come while a slot is synced, the copy is equal in the end, and the sync ends.
+func TestWritesDuringAWalk(t *testing.T) {
+	t.Run("whole", testWritesDuringAWalk)
+	t.Run("in pieces", func(t *testing.T) {
+		defer func(was int) { largeFrom = was }(largeFrom)
+		largeFrom = 100
+		testWritesDuringAWalk(t)
+	})
+}
+
+func testWritesDuringAWalk(t *testing.T) {
+	seed := testenv.Seed(t)
+	rnd := rand.New(rand.NewPCG(seed, 1))
+	w := newWalked(t)
+	gen := oracle.NewGen(seed, oracle.Options{CrossSlot: true, Families: []oracle.Family{
+		oracle.Strings, oracle.Keys, oracle.Hashes, oracle.HashTTL, oracle.Lists, oracle.Sets, oracle.Pops, oracle.Zsets, oracle.Geo, oracle.Bits, oracle.HLLs,
+		oracle.Streams, oracle.Sort,
+	}})
+	for i := range 300 {
+		w.do([]byte("SET"), fmt.Append(nil, "fill", i), bytes.Repeat([]byte("v"), i))
+	}
+	for round := range testenv.Often(60, 15) {
+		w.finish()
+		if diff := cmp.Diff(w.contents(w.from), w.contents(w.to)); diff != "" {
+			t.Fatalf("seed %d, round %d: the copy differs (-primary +replica):\n%s", seed, round, diff)
+		}
+		// The copy is lost, and made anew among commands.
+		w.to.node.Keyspace.LockSlot(w.slot)
+		w.to.received.Left(w.to.positions.Stray(w.slot), w.slot)
+		w.to.node.Keyspace.UnlockSlot(w.slot)
+		if _, err := w.feed.sender.Receive(w.receiver.TellLeft(nil), w.now); err != nil {
+			t.Fatal(err)
+		}
+		w.now += time.Hour // no earlier refusal counts
+		w.feed.sender.Tick(w.now)
+		synced, _ := w.feed.sender.Syncs()
+		for range 100 {
+			for range rnd.IntN(10) {
+				w.do(gen.Next()...)
+			}
+			w.exchange()
+		}
+		if now, _ := w.feed.sender.Syncs(); now-synced > 2 {
+			t.Errorf("seed %d, round %d: %d syncs were begun; lost: %v", seed, round, now-synced, w.target.lost)
+		}
+	}
+	if len(w.target.lost) > 0 {
+		t.Errorf("seed %d: copies were lost: %v", seed, w.target.lost)
+	}
+}
+
+// TestGroupsDuringAWalk: a command whose key stands behind a word of its own does not count as one about that word.
+func TestGroupsDuringAWalk(t *testing.T) {
+	w := newWalked(t)
+	for i := range 300 {
+		w.do([]byte("SET"), fmt.Append(nil, "fill", i), bytes.Repeat([]byte("v"), 100))
+	}
+	for range 3 {
+		w.exchange()
+	}
+	if !w.feed.sender.Syncing(w.slot) {
+		t.Fatal("the slot is not walked")
+	}
+	w.do([]byte("XGROUP"), []byte("CREATE"), []byte("s"), []byte("g"), []byte("$"), []byte("MKSTREAM"))
+	if _, noted := w.feed.source.touched[touched{0, "s"}]; !noted || len(w.feed.source.touched) != 1 {
+		t.Errorf("noted were %v", w.feed.source.touched)
+	}
+	w.do([]byte("RENAME"), []byte("fill1"), []byte("fill2"))
+	w.do([]byte("APPEND"), []byte("fill2"), []byte("x"))
+	w.finish()
+	if diff := cmp.Diff(w.contents(w.from), w.contents(w.to)); diff != "" {
+		t.Errorf("the copy differs (-primary +replica):\n%s", diff)
+	}
+}
+
+// TestWritesBeforeAWalk: a key that goes between the beginning of a sync and the first step of its walk goes at the copy, too, which had another part of it.
+func TestWritesBeforeAWalk(t *testing.T) {
+	w := newWalked(t)
+	w.do([]byte("RPUSH"), []byte("l"), []byte("a"))
+	for range 3 { // the slot is compared, found to differ, and emptied
+		if !w.feed.sender.Syncing(w.slot) {
+			w.exchange()
+		}
+	}
+	if !w.feed.sender.Syncing(w.slot) {
+		t.Fatal("the sync has not begun")
+	}
+	for _, line := range []string{"RPUSH l b", "LTRIM l 0 0", "LREM l 0 a"} {
+		if reply := w.do(bytes.Fields([]byte(line))...); resp.IsError(reply) {
+			t.Fatalf("%s: %q", line, reply)
+		}
+	}
+	w.finish()
+	if diff := cmp.Diff(w.contents(w.from), w.contents(w.to)); diff != "" {
+		t.Errorf("the copy differs (-primary +replica):\n%s", diff)
+	}
+
+	// Who noted an effect while the slot's walk was given up for that of another does not meddle with this.
+	other := w.slot + 1
+	w.from.node.Keyspace.LockSlot(other)
+	w.feed.source.Keys(other)
+	w.from.node.Keyspace.UnlockSlot(other)
+	w.feed.touch(w.slot, 0, [][]byte{[]byte("DEL"), []byte("l")})
+	if n := len(w.feed.source.touched); n > 0 {
+		t.Errorf("%d keys of another slot are noted", n)
+	}
+}
+
+// TestSwapDuringAWalk: databases that are exchanged while a slot is walked are those of the copy, too, however the client has spelt the command.
+func TestSwapDuringAWalk(t *testing.T) {
+	for _, name := range []string{"SWAPDB", "swapdb"} {
+		w := newWalked(t)
+		for i := range 600 {
+			w.ctx.DB = i % 2
+			w.do([]byte("SET"), fmt.Append(nil, "fill", i), bytes.Repeat([]byte("v"), 100))
+		}
+		for range 4 {
+			w.exchange()
+		}
+		if !w.feed.sender.Syncing(w.slot) {
+			t.Fatal("the slot is not walked")
+		}
+		w.do([]byte(name), []byte("0"), []byte("1"))
+		w.finish()
+		if diff := cmp.Diff(w.contents(w.from), w.contents(w.to)); diff != "" {
+			t.Errorf("%s: the copy differs (-primary +replica):\n%.1000s", name, diff)
+		}
+	}
+}
+
+// TestCopyThatRefuses: a copy that cannot do what its primary has done says so, and is made anew.
+func TestCopyThatRefuses(t *testing.T) {
+	w := newWalked(t)
+	w.do([]byte("RPUSH"), []byte("l"), []byte("a"))
+	w.finish()
+	w.from.node.Keyspace.LockSlot(w.slot)
+	w.from.node.Keyspace.Effect(w.slot, 0, [][]byte{[]byte("LSET"), []byte("l"), []byte("9"), []byte("b")}) // as if it had ten elements
+	w.from.node.Keyspace.UnlockSlot(w.slot)
+	w.exchange()
+	if len(w.target.lost) != 1 || w.feed.sender.Live(w.slot) {
+		t.Fatalf("lost: %v; the copy is live: %v", w.target.lost, w.feed.sender.Live(w.slot))
+	}
+	w.finish()
+	if diff := cmp.Diff(w.contents(w.from), w.contents(w.to)); diff != "" {
+		t.Errorf("the copy differs (-primary +replica):\n%s", diff)
+	}
+
+	// The same while it is filled, on a key that the walk has come by: that shows at the end.
+	w.target.lost = nil
+	g := &w.to.gaps
+	args := [][]byte{[]byte("LSET"), []byte("l"), []byte("9"), []byte("b")}
+	w.to.node.Keyspace.LockSlot(w.slot)
+	defer w.to.node.Keyspace.UnlockSlot(w.slot)
+	if err := w.target.Apply(w.slot, 0, args, true); err != nil || g.n.Load() != 1 {
+		t.Fatalf("%v; %d keys are noted", err, g.n.Load())
+	}
+	if err := w.target.Filled(w.slot); err == nil || g.n.Load() != 0 {
+		t.Errorf("%v; %d keys are noted", err, g.n.Load())
+	}
+	if err := w.target.Apply(w.slot, 0, args, true); err != nil {
+		t.Fatal(err)
+	}
+	if err := w.target.Apply(w.slot, 0, [][]byte{[]byte("DEL"), []byte("l")}, true); err != nil || w.target.Filled(w.slot) != nil {
+		t.Error("a key that is gone passes for one that the copy lacks")
+	}
+}
+
+// TestLargeCollectionsInPieces: a collection that is too large for one effect is sent in many, with its slot's lock given back between them; changes meanwhile
+// count; and one that changes all the time is sent at last.
+func TestLargeCollectionsInPieces(t *testing.T) {
+	testenv.SkipUnderRace(t, "one goroutine does it all")
+	defer func(was int) { largeFrom = was }(largeFrom)
+	largeFrom = 64 << 10
+	w := newWalked(t)
+	const n = 3000
+	fill := func(name, key string, words func(i int) []string) {
+		for i := range n {
+			args := [][]byte{[]byte(name), []byte(key)}
+			for _, word := range words(i) {
+				args = append(args, []byte(word))
+			}
+			if reply := w.do(args...); resp.IsError(reply) {
+				t.Fatalf("%s: %q", name, reply)
+			}
+		}
+	}
+	long := strings.Repeat("v", 100)
+	fill("RPUSH", "list", func(i int) []string { return []string{fmt.Sprint(long, i)} })
+	fill("SADD", "set", func(i int) []string { return []string{fmt.Sprint(long, i)} })
+	fill("ZADD", "zset", func(i int) []string { return []string{fmt.Sprint(float64(i) / 7), fmt.Sprint(long, i)} })
+	fill("HSET", "hash", func(i int) []string { return []string{fmt.Sprint("f", i), long} })
+	fill("HSET", "ttl", func(i int) []string { return []string{fmt.Sprint("f", i), long} })
+	fill("XADD", "stream", func(i int) []string { return []string{fmt.Sprintf("%d-1", i+1), "f", long} })
+	w.do([]byte("XDEL"), []byte("stream"), []byte("7-1"))
+	w.do([]byte("XGROUP"), []byte("CREATE"), []byte("stream"), []byte("g"), []byte("0"))
+	w.do([]byte("XREADGROUP"), []byte("GROUP"), []byte("g"), []byte("c"), []byte("COUNT"), []byte("9"), []byte("STREAMS"), []byte("stream"), []byte(">"))
+	w.do([]byte("HEXPIRE"), []byte("ttl"), []byte("1000"), []byte("FIELDS"), []byte("2"), []byte("f7"), []byte("f8"))
+	w.do([]byte("PEXPIRE"), []byte("set"), []byte("1000000"))
+	w.do([]byte("ZADD"), []byte("zset"), []byte("inf"), []byte("last"), []byte("-inf"), []byte("first"))
+	steps, most := 0, uint64(0)
+	for sender := w.feed.sender; !sender.Live(w.slot); steps++ {
+		if steps > 100_000 {
+			t.Fatalf("the sync does not end: %+v", sender.State())
+		}
+		before := sender.End()
+		w.exchange()
+		most = max(most, sender.End()-before)
+		if steps < 500 { // each changes what is under way, or may be
+			w.do([]byte("RPUSH"), []byte("list"), fmt.Append(nil, "more", steps))
+			w.do([]byte("HINCRBY"), []byte("ttl"), []byte("count"), []byte("1"))
+		}
+	}
+	if diff := cmp.Diff(w.contents(w.from), w.contents(w.to)); diff != "" {
+		t.Errorf("the copy differs (-primary +replica):\n%.2000s", diff)
+	}
+	if steps < 100 || most > 2*n*uint64(len(long)+50) {
+		t.Errorf("%d steps, of which one sent %d bytes", steps, most)
+	}
+	// What goes by the nodes of a stream comes to the same end at its copy.
+	w.do([]byte("XTRIM"), []byte("stream"), []byte("MAXLEN"), []byte("~"), []byte("1000"))
+	w.do([]byte("XADD"), []byte("stream"), []byte("*"), []byte("f"), []byte("v"))
+	w.exchange()
+	if diff := cmp.Diff(w.contents(w.from), w.contents(w.to)); diff != "" {
+		t.Errorf("the copy differs after changes (-primary +replica):\n%.2000s", diff)
+	}
+	w.do([]byte("HPERSIST"), []byte("ttl"), []byte("FIELDS"), []byte("1"), []byte("f7"))
+	w.exchange()
+	if reply := w.do([]byte("HTTL"), []byte("ttl"), []byte("FIELDS"), []byte("1"), []byte("f8")); !bytes.Contains(reply, []byte(":")) || bytes.Contains(reply, []byte("-")) {
+		t.Errorf("a field's expiry is gone: %q", reply)
+	}
+}

@@ -1,0 +1,47 @@
+package replicator
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/server/internal/command"
+)
+
+// TestNeighboursDisturbNoWork: a write to another key of the slot does not make a worker's result void, and one to its own keys does. No key stays watched.
+func TestNeighboursDisturbNoWork(t *testing.T) {
+	w := newWalked(t)
+	var members strings.Builder
+	for i := range 20_000 {
+		fmt.Fprint(&members, " m", i)
+	}
+	w.say("SADD from%s", &members)
+	room := command.NewWorkroom(func() int64 { return 1 << 40 }, func() time.Duration { return time.Minute })
+	c := &w.ctx
+	c.Beside, c.StampOf, c.Watcher = room.Try, w.from.StampOf, w.from
+	work := func() *command.Prepared {
+		worker := command.Ctx{KS: c.KS, SlotOf: c.SlotOf, StampOf: c.StampOf, Workroom: room}
+		worker.Finish(c.TakeRest())
+		return worker.Prepared
+	}
+	for change, void := range map[string]bool{"SET neighbour v": false, "SADD from more": true} {
+		args := [][]byte{[]byte("SUNIONSTORE"), []byte("to"), []byte("from")}
+		w.do(args...)
+		p := work()
+		w.say("%s", change)
+		c.Prepared = p
+		w.do(args...)
+		c.Prepared = nil
+		c.Discard(p)
+		if c.HasLeft() != void {
+			t.Errorf("after %s the work begins again: %v", change, c.HasLeft())
+		}
+		if c.HasLeft() {
+			c.Discard(work())
+		}
+	}
+	if w.from.watched[w.slot] != nil {
+		t.Error("keys are still watched")
+	}
+}

@@ -1,0 +1,31 @@
+package replicator
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/command"
+)
+
+// TestWatchedForNextAttempt: a transaction that begins again gets the same answer about its watched key, though another key of the slot has changed. Such keys do not pile up.
+func TestWatchedForNextAttempt(t *testing.T) {
+	k, log := newLogged(t)
+	slot := ring.SlotOf([]byte("{a}"))
+	for n := range 10 * stayMarks {
+		key := k.ctx.KS.Ref(slot, 0, fmt.Append(nil, "{a}", n))
+		mark := k.copies.Mark(key)
+		for attempt := range 3 {
+			k.do(command.RequestID{}, "INCR", "{a}other")
+			k.ctx.Notes.Forget(slot)
+			log.Hold(slot)
+			if !k.copies.Unchanged(key, mark) {
+				t.Fatalf("key %d counts as changed in attempt %d", n, attempt)
+			}
+			log.Drop(slot)
+		}
+	}
+	if n := len(k.copies.WatchedKeys()); n > 2*stayMarks+1 {
+		t.Errorf("%d keys are still watched", n)
+	}
+}

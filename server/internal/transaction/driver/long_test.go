@@ -1,0 +1,85 @@
+package driver
+
+import (
+	"encoding/binary"
+	"net"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/replication/txn"
+)
+
+// TestLongWorkIsNoSilence: the protocol's clock hardly goes on while the driver is kept, and not at all while a long message arrives.
+func TestLongWorkIsNoSilence(t *testing.T) {
+	n := &Driver{opt: Options{NodeTimeout: time.Second, Leased: func() bool { return false }}}
+	now := time.Hour
+	pass := func(d time.Duration) time.Duration {
+		before := n.long.now
+		now += d
+		return n.protocolTime(now) - before
+	}
+	pass(0)
+	if got := pass(time.Second / tickPart); got != time.Second/tickPart {
+		t.Errorf("a tick counts as %v", got)
+	}
+	if got := pass(time.Minute); got >= time.Second/2 {
+		t.Errorf("a long command counts as %v", got)
+	}
+	n.long.arriving.Store(int64(now))
+	if got := pass(time.Second / atWorkPart); got != 0 || n.AtWork() != now {
+		t.Errorf("%v pass while a long message arrives", got)
+	}
+	if got := pass(time.Second); got == 0 {
+		t.Error("the clock stands still for a message that has broken off")
+	}
+}
+
+// TestLongMessagesAreNotRepeated: a long command leaves once, and again only after its time.
+func TestLongMessagesAreNotRepeated(t *testing.T) {
+	n := &Driver{opt: Options{NodeTimeout: time.Hour}}
+	m := &txn.Message{Kind: txn.Run, Step: 1, Command: make([]byte, longMessage)}
+	if n.isRepeated(m) || !n.isRepeated(m) {
+		t.Error("a long command does not leave exactly once")
+	}
+	if n.isRepeated(&txn.Message{Kind: txn.Run, Step: 2, Command: m.Command}) || n.isRepeated(&txn.Message{Kind: txn.Run, Step: 1}) {
+		t.Error("other commands are kept back")
+	}
+	if n.protocolTime(100 * time.Hour); n.isRepeated(m) {
+		t.Error("a long command that was lost never leaves again")
+	}
+}
+
+// TestLongMessagesDoNotStopTheClock: long messages that come one after the other, each in a short time, only slow the protocol's clock down. If it stood still, no
+// transaction would begin again, no lost message would be repeated and no outcome forgotten, for as long as any client copies long values.
+func TestLongMessagesDoNotStopTheClock(t *testing.T) {
+	n := &Driver{opt: Options{NodeTimeout: time.Hour, Leased: func() bool { return false }}}
+	p := txn.AppendMessage(make([]byte, lengthBytes), &txn.Message{Kind: txn.Result, Result: make([]byte, 2*longMessage)}, nil)
+	binary.LittleEndian.PutUint32(p, uint32(len(p)-lengthBytes))
+	there, here := net.Pipe()
+	go func() {
+		defer there.Close()
+		if _, err := there.Write(p); err != nil {
+			t.Error(err)
+		}
+	}()
+	if err := n.read(here, "other"); len(n.queue.mu.messages) != 1 {
+		t.Fatalf("the message has not come: %v", err)
+	}
+	now, tick := clock.Mono()+n.opt.NodeTimeout/atWorkPart, n.opt.NodeTimeout/tickPart
+	n.long.real = now - tick
+	if got := n.protocolTime(now); got == 0 || got >= tick || n.AtWork() != 0 {
+		t.Errorf("a tick of %v counts as %v; requests wait beyond their time: %v", tick, got, n.AtWork() != 0)
+	}
+}
+
+// TestSlowMessagesStopTheClock: a message counts as slow by its own time, and not by that of those before it.
+func TestSlowMessagesStopTheClock(t *testing.T) {
+	n := &Driver{opt: Options{NodeTimeout: time.Second}}
+	if n.noteLong(time.Hour, time.Hour+time.Millisecond); n.long.arriving.Load() != 0 {
+		t.Error("a message is slow that has just begun")
+	}
+	if n.noteLong(time.Hour, time.Hour+time.Second); n.long.arriving.Load() == 0 {
+		t.Error("a message is not slow that has been arriving for a node timeout")
+	}
+}

@@ -1,0 +1,192 @@
+package longscript
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/writeid"
+	"github.com/ringcache/ringcache/replication/txn"
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/scripting/engine"
+	"github.com/ringcache/ringcache/server/internal/scripting/registry"
+	"github.com/ringcache/ringcache/server/internal/transaction/planner"
+)
+
+// TestGivenUpTransactionAsksNoMore gives a transaction up in its first command, as the end of the node does, while the driver goes on for a moment. Nobody would take the replies
+// to further commands, so the driver would wait for ever to hand them over.
+func TestGivenUpTransactionAsksNoMore(t *testing.T) {
+	table := command.NewTable()
+	incr := [][]byte{[]byte("INCR"), []byte("k")}
+	m := &Maker{Works: &planner.Maker{Table: table}, Scripts: registry.New(registry.Options{}), Owner: func(uint16) int { return 0 }}
+	w := &Work{m: m, exec: true, slots: []uint16{ring.SlotOf(incr[1])}}
+	for range 100 {
+		w.list = append(w.list, command.Planned{Row: table.Lookup(incr), Args: incr, Proto: 2})
+	}
+	m.Go = func(do func()) { do() }
+	m.GoOn = func(writeid.ID) { // the driver is faster than the transaction's goroutine
+		w.run.giveUp(errOver)
+		if steps := w.Next(nil); len(steps) == 0 || &steps[0] == &txn.Later[0] {
+			return
+		}
+		if len(w.run.replies) == cap(w.run.replies) {
+			t.Fatal("the driver runs a command for whose reply there is no room")
+		}
+		w.Next([][]byte{[]byte("*1\r\n:1\r\n")})
+	}
+	w.Begin()
+	defer m.Scripts.End(w.running)
+	if _, undo := w.Reply(); !undo {
+		t.Error("the transaction is not undone")
+	}
+}
+
+// TestScriptEndsWithItsNode closes the node while a script computes. The driver may go on for a moment, and must not save what the script has done so far.
+func TestScriptEndsWithItsNode(t *testing.T) {
+	ctx, closeNode := context.WithCancel(t.Context())
+	table := command.NewTable()
+	m := &Maker{Works: &planner.Maker{Table: table}, Scripts: registry.New(registry.Options{Context: ctx}), Closed: ctx.Done()}
+	m.Go = func(do func()) { do() }
+	m.GoOn = func(writeid.ID) {}
+	args := [][]byte{[]byte("EVAL"), []byte("while true do end"), []byte("0")}
+	w := m.New(table.Lookup(args), args, 0, 2, []uint16{0})
+	closeNode()
+	w.Begin()
+	defer m.Scripts.End(w.running)
+	if reply, undo := w.Reply(); !undo {
+		t.Errorf("the script is not undone, and answers %q", reply)
+	}
+}
+
+// TestLockWaitIsNotRunTime: the time limit of a script counts what all attempts have run, but not their wait for locks.
+func TestLockWaitIsNotRunTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		table := command.NewTable()
+		m := &Maker{Works: &planner.Maker{Table: table}, Scripts: registry.New(registry.Options{}), Go: func(func()) {}}
+		args := [][]byte{[]byte("EVAL"), []byte("return 1"), []byte("0")}
+		w := m.New(table.Lookup(args), args, 0, 2, []uint16{0})
+		for attempt, killed := range []bool{false, true} {
+			w.Begin()
+			<-time.After(time.Hour)
+			w.Next(nil)
+			<-time.After(40 * time.Second)
+			if err := w.running.Killed(); (err != nil) != killed {
+				t.Errorf("attempt %d: %v", attempt+1, err)
+			}
+		}
+		m.Scripts.End(w.running)
+	})
+}
+
+// TestKilledAtItsEnd kills a script too late to stop it. It is taken back, so its result is no reply.
+func TestKilledAtItsEnd(t *testing.T) {
+	table := command.NewTable()
+	m := &Maker{Works: &planner.Maker{Table: table}, Scripts: registry.New(registry.Options{}), GoOn: func(writeid.ID) {}}
+	args := [][]byte{[]byte("EVAL"), []byte("return 1"), []byte("0")}
+	w := m.New(table.Lookup(args), args, 0, 2, []uint16{0})
+	m.Go = func(do func()) {
+		w.running.Attempt(new(engine.Stopper)) // the kill does not reach the script
+		if err := m.Scripts.Kill(registry.KindScript); err != nil {
+			t.Error(err)
+		}
+		do()
+	}
+	w.Begin()
+	defer m.Scripts.End(w.running)
+	if reply, undo := w.Reply(); !undo || reply[0] != '-' {
+		t.Errorf("got %q, and undo is %v", reply, undo)
+	}
+}
+
+// drive runs a work as the driver would, with owners that answer each step with OK. It calls step before each.
+func drive(t *testing.T, n *registry.Registry, step func(), lines ...[]string) (reply string, undo bool) {
+	t.Helper()
+	table, more := command.NewTable(), make(chan struct{}, 1)
+	m := &Maker{Works: &planner.Maker{Table: table}, Scripts: n, Owner: func(uint16) int { return 0 }, Go: func(do func()) { go do() }}
+	m.GoOn = func(writeid.ID) {
+		select {
+		case more <- struct{}{}:
+		default:
+		}
+	}
+	w := &Work{m: m, exec: len(lines) > 1, slots: []uint16{0}}
+	for _, line := range lines {
+		var args [][]byte
+		for _, arg := range line {
+			args = append(args, []byte(arg))
+		}
+		w.list = append(w.list, command.Planned{Row: table.Lookup(args), Args: args, Proto: 2})
+	}
+	w.Begin()
+	defer m.Scripts.End(w.running)
+	defer w.run.giveUp(errOver)
+	for results := [][]byte(nil); ; {
+		switch steps := w.Next(results); {
+		case len(steps) == 0:
+			reply, undo := w.Reply()
+			return string(reply), undo
+		case &steps[0] == &txn.Later[0]:
+			<-more
+		default:
+			step()
+			results = [][]byte{[]byte("*1\r\n+OK\r\n")}
+		}
+	}
+}
+
+// TestEndlessWrites: owners keep all that a script writes until it ends, even if it is always the same key.
+func TestEndlessWrites(t *testing.T) {
+	source := `local s = ("x"):rep(2^20) for i = 1, 300 do redis.pcall("set", "k", s) end`
+	if reply, undo := drive(t, registry.New(registry.Options{}), func() {}, []string{"EVAL", source, "0"}); !undo || !strings.Contains(reply, "written more") {
+		t.Errorf("got %q, and undo is %v", reply, undo)
+	}
+}
+
+// TestLongRepliesAddUp: each script of a transaction may have a long reply, but not all of them.
+func TestLongRepliesAddUp(t *testing.T) {
+	defer command.SetLongReply(1000)()
+	long := []string{"EVAL", `return ("x"):rep(600)`, "0"}
+	if reply, undo := drive(t, registry.New(registry.Options{}), func() {}, long, long, long, long); !undo || !strings.Contains(reply, command.ErrLongTransaction) {
+		t.Errorf("got %.30q, and undo is %v", reply, undo)
+	}
+}
+
+// TestTransactionKeepsItsScripts has somebody remove all scripts and functions in the middle of a transaction.
+func TestTransactionKeepsItsScripts(t *testing.T) {
+	n := registry.New(registry.Options{})
+	sum, err := n.Load([]byte("return 1"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := n.Change(&registry.Change{Add: [][]byte{[]byte("#!lua name=l\nredis.register_function('f', function() return 2 end)")}}); err != nil {
+		t.Fatal(err)
+	}
+	remove := func() {
+		n.Flush()
+		if err := n.Change(&registry.Change{Flush: true}); err != nil {
+			t.Error(err)
+		}
+	}
+	if reply, _ := drive(t, n, remove, []string{"SET", "k", "1"}, []string{"EVALSHA", sum, "0"}, []string{"FCALL", "f", "0"}); reply != "*3\r\n+OK\r\n:1\r\n:2\r\n" {
+		t.Errorf("got %q", reply)
+	}
+}
+
+// TestMistakeBeforeBlock: a script must not wait for streams. But options are read in their order, so a mistake before BLOCK is named first, as on an event loop.
+func TestMistakeBeforeBlock(t *testing.T) {
+	for line, want := range map[string]string{
+		"XREAD COUNT x BLOCK 1 STREAMS k 0":                "ERR value is not an integer or out of range",
+		"XREAD WHAT BLOCK 1 STREAMS k 0":                   "ERR syntax error",
+		"XREAD BLOCK x COUNT x STREAMS k 0":                "ERR XREAD command is not allowed with BLOCK option from scripts",
+		"XREADGROUP GROUP g c COUNT x BLOCK 1 STREAMS k >": "ERR value is not an integer or out of range",
+		"XREADGROUP GROUP g c NOACK BLOCK 1 STREAMS k >":   "ERR XREADGROUP command is not allowed with BLOCK option from scripts",
+	} {
+		eval := append([]string{"EVAL", "return redis.pcall(unpack(ARGV))", "0"}, strings.Fields(line)...)
+		if got, _ := drive(t, registry.New(registry.Options{}), func() {}, eval); got != "-"+want+"\r\n" {
+			t.Errorf("%s: got %q, want %q", line, got, want)
+		}
+	}
+}

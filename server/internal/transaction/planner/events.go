@@ -1,0 +1,52 @@
+package planner
+
+import (
+	"bytes"
+
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// Keyspace notifications. The effects that bring a value to its key have no events. So pieces that tell those of the client's command go before them.
+
+// event is the piece that tells the events of a key.
+func (c *call) event(key []byte, db uint8, fate command.Fate) piece {
+	return piece{slots: []uint16{ring.SlotOf(key)}, flags: c.Row.Flags, args: command.EventRequest(c.Row, key, fate), db: db, proto: 2, made: true}
+}
+
+// stored returns the pieces that tell the events of a command that has run on images.
+func (w *work) stored(c *call, changes []change, reply []byte) []piece {
+	switch {
+	case !command.Notifies(w.m.Like) || resp.IsError(reply):
+		return nil
+	case c.Row.Name == "pfmerge": // it has its event even if it changes nothing
+		return []piece{c.event(c.Args[1], c.DB, command.FateFilled)}
+	case len(changes) == 0:
+		return nil
+	}
+	effect, fate := changes[0].args, command.FateFilled
+	if bytes.Equal(effect[0], []byte("DEL")) {
+		fate = command.FateEmptied
+	}
+	return []piece{c.event(effect[1], c.DB, fate)}
+}
+
+// moved returns the pieces that tell the events of RENAME, RENAMENX or COPY. The new key is in database db.
+func (w *work) moved(c *call, db uint8) (pieces []piece) {
+	if !command.Notifies(w.m.Like) {
+		return nil
+	}
+	if c.Row.Name != "copy" {
+		pieces = append(pieces, c.event(c.Args[1], c.DB, command.FateEmptied))
+	}
+	return append(pieces, c.event(c.Args[2], db, command.FateFilled))
+}
+
+// imageToMove is the request for the image of the first key of RENAME, RENAMENX or COPY. Only for COPY, that counts as a read.
+func (w *work) imageToMove(c *call) [][]byte {
+	if c.Row.Name != "copy" && command.Notifies(w.m.Like) {
+		return command.QuietImageRequest(c.Args[1])
+	}
+	return command.ImageRequest(c.Args[1], nil)
+}

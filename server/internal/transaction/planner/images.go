@@ -1,0 +1,176 @@
+package planner
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// imaged is a command that runs on images of its keys.
+type imaged struct {
+	w      *work
+	c      *call
+	want   []wanted // whose images there are, or are asked for
+	known  map[wantedName]struct{}
+	images [][][][]byte // the effects of each
+	target int          // position of the key that is overwritten, whatever it holds, or 0
+}
+
+// wanted is a key, or a field of a hash.
+type wanted struct{ key, field []byte }
+
+type wantedName struct {
+	key, field string
+	whole      bool
+}
+
+func (x wanted) name() wantedName { return wantedName{string(x.key), string(x.field), x.field == nil} }
+
+// onImages is the way of commands that work out a reply or a new value from whole keys.
+func onImages(w *work, c *call) stage {
+	if slots, ok := w.sources(c); ok {
+		return w.resultFrom(c, slots)
+	}
+	x := &imaged{w: w, c: c, known: map[wantedName]struct{}{}}
+	pos, _ := c.Row.KeyPositions(c.Args, nil)
+	x.target = c.Row.Target(c.Args)
+	for _, i := range pos {
+		if i != x.target {
+			x.add(wanted{key: c.Args[i]})
+		}
+	}
+	return x.ask(0)
+}
+
+// sources are the slots of all that a command reads, if they have one owner, and it stores its result elsewhere.
+func (w *work) sources(c *call) (slots []uint16, ok bool) {
+	if c.wide || !c.Row.Has(command.Write) {
+		return nil, false
+	}
+	pos, _ := c.Row.KeyPositions(c.Args, nil)
+	target := c.Row.Target(c.Args)
+	for n, i := range pos {
+		if i != target {
+			slots = append(slots, c.slots[n])
+		}
+	}
+	for _, slot := range slots {
+		if w.owner(slot) != w.owner(slots[0]) {
+			return nil, false
+		}
+	}
+	return slots, len(slots) > 0 && len(slots) < len(pos)
+}
+
+// resultFrom has the owner of the sources work out the result.
+func (w *work) resultFrom(c *call, slots []uint16) stage {
+	p := piece{slots: slots, flags: command.ReadOnly, args: command.ResultRequest(c.Args), db: c.DB, proto: c.Proto, made: true}
+	return stage{ask: []piece{p}, then: func(replies [][]byte) stage {
+		if resp.IsError(replies[0]) {
+			return over(replies[0])
+		}
+		reply, effects, ok := command.ParseResult(replies[0])
+		if !ok {
+			return over(internal)
+		}
+		target := c.Args[c.Row.Target(c.Args)]
+		if len(effects) == 0 {
+			effects = [][][]byte{{[]byte("DEL"), target}}
+		}
+		var changes []change
+		for _, args := range effects {
+			changes = append(changes, change{slot: ring.SlotOf(target), db: c.DB, args: args})
+		}
+		return w.apply(c, changes, reply)
+	}}
+}
+
+// add notes that an image is needed, and reports whether that was known.
+func (x *imaged) add(key wanted) (known bool) {
+	name := key.name()
+	if _, known = x.known[name]; !known {
+		x.known[name] = struct{}{}
+		x.want = append(x.want, key)
+	}
+	return known
+}
+
+// ask gets the images that are wanted from a place on.
+func (x *imaged) ask(from int) stage {
+	s := stage{then: x.run}
+	for _, key := range x.want[from:] {
+		s.ask = append(s.ask, piece{
+			slots: []uint16{ring.SlotOf(key.key)}, flags: command.ReadOnly, args: command.ImageRequest(key.key, key.field), db: x.c.DB, proto: 2, made: true,
+		})
+	}
+	return s
+}
+
+// run runs the command with the images that there are. If it looks for others, it has to run again.
+func (x *imaged) run(replies [][]byte) stage {
+	for _, reply := range replies {
+		if resp.IsError(reply) {
+			return over(reply)
+		}
+		_, effects, ok := command.ParseImage(reply)
+		if !ok {
+			return over(internal)
+		}
+		x.images = append(x.images, effects)
+	}
+	d := x.w.m.desk()
+	defer x.w.m.leave(d)
+	for i, effects := range x.images {
+		for _, args := range effects {
+			if !d.put(ring.SlotOf(x.want[i].key), x.c.DB, args) {
+				return over(noRoom)
+			}
+		}
+	}
+	x.hideExpired(d)
+	if key := x.c.Args[x.target]; x.target > 0 && !x.has(key) { // so that it is deleted if there is nothing to store
+		d.put(ring.SlotOf(key), x.c.DB, [][]byte{[]byte("SET"), key, nil})
+	}
+	from := len(x.want)
+	d.ctx.Imaged = func(key, field []byte) bool { return x.add(wanted{slices.Clone(key), slices.Clone(field)}) }
+	reply := d.run(x.c)
+	if len(x.want) > from {
+		return x.ask(from)
+	}
+	return x.w.apply(x.c, d.changes, reply)
+}
+
+// hideExpired has the fields count as expired on a desk that their owners have not found. The image of a whole hash also has those that have expired, and are not removed yet.
+func (x *imaged) hideExpired(d *desk) {
+	for i, w := range x.want {
+		if _, whole := x.known[wanted{key: w.key}.name()]; whole && w.field != nil && len(x.images[i]) == 0 {
+			d.put(ring.SlotOf(w.key), x.c.DB, [][]byte{[]byte("HPEXPIREAT"), w.key, []byte(beforeDesk), []byte("FIELDS"), []byte("1"), w.field})
+		}
+	}
+}
+
+// has reports whether the images say if a key exists: it was asked for as a whole, or one of its fields has been found.
+func (x *imaged) has(key []byte) bool {
+	for i, w := range x.want {
+		if bytes.Equal(w.key, key) && (w.field == nil || len(x.images[i]) > 0) {
+			return true
+		}
+	}
+	return false
+}
+
+// apply has the owners change what a command has changed elsewhere.
+func (w *work) apply(c *call, changes []change, reply []byte) stage {
+	events := w.stored(c, changes, reply)
+	if len(changes)+len(events) == 0 || !c.Row.Has(command.Write) { // PFCOUNT keeps what it has counted in the key
+		return over(reply)
+	}
+	s := stage{ask: events, whole: true, last: true, then: func([][]byte) stage { return over(reply) }}
+	for _, e := range changes {
+		s.ask = append(s.ask, piece{slots: []uint16{e.slot}, flags: c.Row.Flags, args: e.args, db: e.db, proto: 2, made: true})
+	}
+	return s
+}

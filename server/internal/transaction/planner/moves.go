@@ -1,0 +1,149 @@
+package planner
+
+import (
+	"bytes"
+	"strings"
+
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// Commands that move something from the key at argument 1 to that at argument 2. They are made of commands at each owner.
+
+// at is a command about the key at argument 1 or 2.
+func (c *call) at(key int, flags command.Flag, name string, args ...[]byte) piece {
+	return piece{slots: c.slots[key-1 : key], flags: flags, args: append([][]byte{[]byte(name), c.Args[key]}, args...), db: c.DB, proto: c.Proto}
+}
+
+// look is at for a command that changes nothing.
+func (c *call) look(key int, name string, args ...[]byte) piece {
+	return c.at(key, command.ReadOnly, name, args...)
+}
+
+// change is at for a command that changes the key.
+func (c *call) change(key int, name string, args ...[]byte) piece {
+	return c.at(key, c.Row.Flags, name, args...)
+}
+
+// both is a stage that changes both keys, after which the reply is known.
+func both(reply []byte, pieces ...piece) stage {
+	return stage{ask: pieces, whole: true, last: true, then: func([][]byte) stage { return over(reply) }}
+}
+
+// isOther reports whether the reply to TYPE names another type than this.
+func isOther(reply []byte, name string) bool {
+	is, _ := resp.ParseBulk(reply)
+	return !missing(reply) && string(is) != name
+}
+
+func missing(reply []byte) bool { return bytes.Equal(reply, []byte("+none\r\n")) }
+
+// moveElement is the way of LMOVE and its like: a pop and a push.
+func moveElement(w *work, c *call) stage {
+	none := w.dry(c)
+	if resp.IsError(none) {
+		return over(none)
+	}
+	from, to := "RIGHT", "LEFT"
+	if !strings.HasSuffix(c.Row.Name, "rpoplpush") {
+		from, to = strings.ToUpper(string(c.Args[3])), strings.ToUpper(string(c.Args[4]))
+	}
+	end := "0"
+	if from == "RIGHT" {
+		end = "-1"
+	}
+	return stage{ask: []piece{c.look(1, "LINDEX", []byte(end)), c.look(2, "TYPE")}, then: func(replies [][]byte) stage {
+		elem, ok := resp.ParseBulk(replies[0])
+		switch {
+		case !ok:
+			return over(replies[0])
+		case elem == nil:
+			return over(none)
+		case isOther(replies[1], "list"):
+			return over(wrongType)
+		}
+		return both(replies[0], c.change(1, from[:1]+"POP"), c.change(2, to[:1]+"PUSH", elem))
+	}}
+}
+
+var wrongType = []byte("-" + resp.ErrWrongType + "\r\n")
+
+// moveMember is the way of SMOVE.
+func moveMember(_ *work, c *call) stage {
+	member := c.Args[3]
+	return stage{ask: []piece{c.look(1, "TYPE"), c.look(1, "SISMEMBER", member), c.look(2, "TYPE")}, then: func(replies [][]byte) stage {
+		switch {
+		case missing(replies[0]):
+			return over(number(0))
+		case isOther(replies[0], "set"), isOther(replies[2], "set"):
+			return over(wrongType)
+		case bytes.Equal(replies[1], number(0)):
+			return over(number(0))
+		}
+		return both(number(1), c.change(1, "SREM", member), c.change(2, "SADD", member))
+	}}
+}
+
+// moveKey is the way of RENAME, RENAMENX and COPY.
+func moveKey(w *work, c *call) stage {
+	none := w.dry(c)
+	copies, replaces, db := c.Row.Name == "copy", c.Row.Name == "rename", c.DB
+	if copies {
+		if resp.IsError(none) {
+			return over(none)
+		}
+		db, replaces = command.CopyOptions(c.Args, c.DB)
+	}
+	image, there := c.look(1, ""), c.look(2, "EXISTS")
+	image.args, image.made, there.db = w.imageToMove(c), true, db
+	return stage{ask: []piece{image, there}, then: func(replies [][]byte) stage {
+		_, effects, ok := command.ParseImage(replies[0])
+		switch {
+		case resp.IsError(replies[0]):
+			return over(replies[0])
+		case !ok:
+			return over(internal)
+		case len(effects) == 0:
+			return over(none)
+		case !replaces && !bytes.Equal(replies[1], number(0)):
+			return over(number(0))
+		}
+		reply := number(1)
+		if c.Row.Name == "rename" {
+			reply = []byte("+OK\r\n")
+		}
+		var arrive []piece
+		for _, args := range effects {
+			args[1] = c.Args[2] // the key of each effect of an image
+			p := c.change(2, "")
+			p.args, p.db, p.made = args, db, true
+			arrive = append(arrive, p)
+		}
+		s := both(reply, append(w.moved(c, db), arrive[0])...)
+		if !copies {
+			s.ask = append(s.ask, c.change(1, "DEL"))
+		}
+		if len(effects) > 1 && len(effects[0]) > plainSet {
+			return ifAlive(s, there, both(reply, arrive[1:]...))
+		}
+		s.ask = append(s.ask, arrive[1:]...)
+		return s
+	}}
+}
+
+// plainSet is how many arguments the first effect has in the image of a string that does not expire. A further effect gives a string its encoding.
+const plainSet = 3
+
+// ifAlive has the next stage follow a first one only if a key exists by then. A string may have expired by the time of its new owner. The effect that gives it its encoding
+// would then make a new key, which never expires.
+func ifAlive(first stage, exists piece, next stage) stage {
+	end := first.then
+	first.ask, first.last = append(first.ask, exists), false
+	first.then = func(replies [][]byte) stage {
+		if bytes.Equal(replies[len(replies)-1], number(0)) {
+			return end(replies)
+		}
+		return next
+	}
+	return first
+}

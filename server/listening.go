@@ -1,4 +1,0 @@
-package server
-
-// HasListened reports whether the node has begun to accept clients.
-func (s *Server) HasListened() bool { return s.group.HasListened() }

@@ -1,7 +1,0 @@
-package script
-
-import "strconv"
-
-func itoa(n int) string { return strconv.Itoa(n) }
-
-func ftoa(f float64) string { return strconv.FormatFloat(f, 'g', -1, 64) }

@@ -1,8 +1,0 @@
-//go:build !unix
-
-package together
-
-import "syscall"
-
-// writeNow leaves all writing to a goroutine.
-func writeNow(syscall.RawConn, []byte) int { return 0 }

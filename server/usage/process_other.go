@@ -1,6 +1,0 @@
-//go:build !linux
-
-package usage
-
-// memory is not known on this system.
-func memory() (resident, machine int64) { return 0, 0 }

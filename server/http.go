@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/internal/config"
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/observe/health"
 	"github.com/ringcache/ringcache/server/internal/observe/httpd"
@@ -65,7 +66,7 @@ func readyState(ctx context.Context, w watched) health.State {
 	s := health.State{
 		Self: string(self), Listening: w.server.HasListened(), Stopping: ctx.Err() != nil || view.Nodes[self].Leaving,
 		Leased: control.Mono() < w.control.LeaseUntil(), Status: new(client.Status),
-		Copying: w.control.Level() >= scriptsLevel && !w.server.HasScripts(), // older nodes have none to give
+		Copying: w.control.Level() >= feature.Scripts && !w.server.HasScripts(), // older nodes have none to give
 	}
 	select {
 	case <-w.control.Removed():

@@ -4,21 +4,19 @@ import (
 	"context"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/node"
 	"github.com/ringcache/ringcache/server/internal/storage/maxmemory"
 )
 
-const (
-	reliefCall  = "relief"
-	reliefLevel = 2 // the protocol level from which on nodes know the call
-)
+const reliefCall = "relief"
 
 // askRelief asks another node to evict keys of which this node has copies.
 func askRelief(ctl *control.Plane) func(context.Context, ring.NodeID, maxmemory.ReliefRequest) (maxmemory.ReliefReply, error) {
 	return func(ctx context.Context, to ring.NodeID, req maxmemory.ReliefRequest) (maxmemory.ReliefReply, error) {
-		if ctl.Level() < reliefLevel {
+		if ctl.Level() < feature.RemoteEviction {
 			return maxmemory.ReliefReply{}, nil
 		}
 		return control.Call[maxmemory.ReliefReply](ctx, ctl, to, reliefCall, req)

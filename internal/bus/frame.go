@@ -16,9 +16,6 @@ const HeaderSize = 24
 // and the largest reply to it.
 const MaxPayload = 1 << 30
 
-// LevelResolved is the protocol level from which on nodes understand FlagResolved.
-const LevelResolved = 11
-
 // FrameType says what a frame of a proxy link carries.
 type FrameType uint8
 
@@ -48,7 +45,7 @@ const (
 	// FlagOffer marks what is no reply yet: the request is a lookout, and goes on waiting. The payload is a byte: whether its key has something for it.
 	FlagOffer uint8 = 1 << 3
 	// FlagResolved marks what is no reply yet: an XREAD has begun to block. The payload is the request with an id in
-	// place of each "$", and replaces it should it be sent again. Nodes understand it from LevelResolved on.
+	// place of each "$", and replaces it should it be sent again. Nodes understand it from feature.ResolvedStreamIDs on.
 	FlagResolved uint8 = 1 << 4
 	// FlagLook marks a cancel that lets the request read its key once, if it has not yet. Older nodes ignore it.
 	FlagLook uint8 = 1 << 2

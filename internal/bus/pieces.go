@@ -11,13 +11,11 @@ import (
 //
 // A value of 512 MB takes seconds on its way, and the requests of everybody else must not wait for it. So a long frame is cut into pieces (FramePiece), and other
 // frames go between them. The payload of a piece is some bytes of the long frame, which begins with a header of its own. The id is that of the long frame. Nodes
-// of protocol levels below LevelPieces do not know such pieces.
+// of protocol levels below feature.FramePieces do not know such pieces.
 //
 // Frames that must not overtake each other share a lane: the requests of one client.
 
 const (
-	// LevelPieces is the protocol level from which on nodes know pieces.
-	LevelPieces = 4
 	// LongFrame is the length in bytes, header included, from which a frame is cut into pieces.
 	LongFrame = 256 << 10
 	// PieceSize is the length of a piece in bytes. With its header, it fills a buffer of 128 KB.

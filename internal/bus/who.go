@@ -2,9 +2,6 @@ package bus
 
 import "strings"
 
-// LevelWho is the protocol level from which on nodes understand FrameWho and FrameClient.
-const LevelWho = 7
-
 // maxClientPart bounds the address and the name in a FrameClient, in bytes each.
 const maxClientPart = 256
 

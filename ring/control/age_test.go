@@ -4,6 +4,8 @@ import (
 	"context"
 	"testing"
 	"time"
+
+	"github.com/ringcache/ringcache/internal/feature"
 )
 
 // TestLeasesNeedNoHeartbeat: a request is answered by what the leader knows already of its quorum, and the lease is so much shorter. The leader repeats its word
@@ -15,7 +17,7 @@ func TestLeasesNeedNoHeartbeat(t *testing.T) {
 		defer cancel()
 		leader := leading(nodes...)
 		x := newOldNode(ctx, t, leader)
-		x.req.Ages, x.req.Level = true, ownLevel
+		x.req.Ages, x.req.Level = true, feature.Current
 		aged, views, same := 0, 0, 0
 		var known uint64
 		wait(t, "leases that count from the last heartbeat, and a view that is not repeated", func() bool {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -24,9 +25,6 @@ import (
 //
 // So if one node is started with another setting, nothing changes. If all nodes are restarted with a new setting, one
 // after the other, the number changes with the last one.
-
-// levelAgreed is the protocol level from which nodes know maps that say how many copies there are.
-const levelAgreed = 3
 
 // replicaCount is what the leader remembers of the number of copies while the map does not say it: the number plus one, or
 // 0 while it does not know.
@@ -56,7 +54,7 @@ func (c *replicaCount) choose(s *State) int {
 	case heard > 0 && votes[n] == len(s.Map.Nodes):
 	case kept > 0:
 		return kept - 1
-	case s.Level < levelAgreed:
+	case s.Level < feature.ReplicaCount:
 		return max(n, usualCopies(s.Map))
 	default:
 		return n
@@ -111,7 +109,7 @@ func (s *State) agree() []ring.Change {
 		differs = differs || known && n != s.Replicas
 	}
 	switch a := s.Map.Agreed; {
-	case s.Level < levelAgreed:
+	case s.Level < feature.ReplicaCount:
 	case a == nil && differs && !all:
 		return []ring.Change{ring.SetAgreed{Agreed: ring.Agreed{Replicas: s.Replicas, Setting: s.Replicas}}}
 	case a != nil && all && first != a.Setting:
@@ -122,7 +120,7 @@ func (s *State) agree() []ring.Change {
 
 // reads returns an error if a node of that protocol level could not read the map, so that it can't be a member.
 func (n *Plane) reads(level int) error {
-	if m := n.Map(); level < levelAgreed && m.Agreed != nil || level < levelSettings && len(m.Settings) > 0 {
+	if m := n.Map(); level < feature.ReplicaCount && m.Agreed != nil || level < feature.ClusterSettings && len(m.Settings) > 0 {
 		return errTooOld
 	}
 	return nil
@@ -187,7 +185,7 @@ func (n *Plane) handleReplicas(ctx context.Context, _ bus.Peer, req replicasRequ
 	if s.Replicas == req.Replicas {
 		return replicasReply{s.Map.Epoch}, nil
 	}
-	if s.Level < levelAgreed {
+	if s.Level < feature.ReplicaCount {
 		return replicasReply{}, errOldNodes
 	}
 	now := ring.Agreed{Replicas: req.Replicas, Setting: s.Replicas}

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/internal/testenv"
 	"github.com/ringcache/ringcache/ring"
 )
@@ -122,13 +123,13 @@ func TestReplicasAreOneSetting(t *testing.T) {
 	if err := s.newMap([]string{"a"}); err != nil {
 		t.Fatal(err)
 	}
-	s.Level = levelAgreed - 1
+	s.Level = feature.ReplicaCount - 1
 	look("the founder", "a", map[string]int{"a": 0}, 0, false)
 	if err := s.newMap([]string{"a", "b", "c"}); err != nil {
 		t.Fatal(err)
 	}
 	look("others join an old cluster", "a", map[string]int{"a": 0, "b": 1, "c": 1}, 0, false)
-	s.Level = levelAgreed
+	s.Level = feature.ReplicaCount
 	look("others join", "a", map[string]int{"a": 0, "b": 1, "c": 1}, 0, true)
 	look("another leads", "b", map[string]int{"a": 0, "b": 1, "c": 1}, 0, true)
 	look("the last has the new setting", "b", map[string]int{"a": 1, "b": 1, "c": 1}, 1, true)
@@ -153,7 +154,7 @@ func TestReplicasAreOneSetting(t *testing.T) {
 	if err := s.newMap([]string{"a", "b", "c"}); err != nil {
 		t.Fatal(err)
 	}
-	s.Level = levelAgreed - 1
+	s.Level = feature.ReplicaCount - 1
 	for i := range s.Map.Slots {
 		s.Map.Slots[i].ReplicaCount, s.Map.Slots[i].Replicas[0] = 1, 1
 	}
@@ -178,7 +179,7 @@ func TestSetReplicas(t *testing.T) {
 		wait(t, "one copy by both nodes", all(1))
 		ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
 		defer cancel()
-		wait(t, "both nodes to speak this level", func() bool { return leading(a, b) != nil && leading(a, b).node.Level() >= levelAgreed })
+		wait(t, "both nodes to speak this level", func() bool { return leading(a, b) != nil && leading(a, b).node.Level() >= feature.ReplicaCount })
 		if err := b.node.SetReplicas(ctx, 2); err != nil {
 			t.Fatal(err)
 		}
@@ -196,7 +197,7 @@ func TestSetReplicas(t *testing.T) {
 func TestNothingYet(t *testing.T) {
 	t.Parallel()
 	s := newScript()
-	s.Map, s.Self, s.Voters, s.Level = ring.NewMap(), id("a"), map[ring.NodeID]bool{id("a"): true}, levelAgreed
+	s.Map, s.Self, s.Voters, s.Level = ring.NewMap(), id("a"), map[ring.NodeID]bool{id("a"): true}, feature.ReplicaCount
 	if out := show(Decide(s.State)); len(out) != 1 || out[0] != "nothing" {
 		t.Errorf("without a node: %v", out)
 	}

@@ -16,6 +16,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -168,7 +169,7 @@ func (d *Dir) load() error {
 			return err
 		}
 	}
-	d.node.Level = ownLevel
+	d.node.Level = feature.Current
 	d.node.Incarnation = nextIncarnation(d.node.Incarnation, time.Now())
 	return d.write(nodeFile, d.node)
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -97,7 +98,7 @@ func (n *Plane) joinBy(ctx context.Context, client string) error {
 	callCtx, cancel := context.WithTimeout(ctx, joinCallTimeout)
 	defer cancel()
 	var reply joinReply
-	req := joinRequest{Node: n.cfg.Self, Timeout: n.cfg.NodeTimeout, Level: ownLevel}
+	req := joinRequest{Node: n.cfg.Self, Timeout: n.cfg.NodeTimeout, Level: feature.Current}
 	if err := n.calls.call(callCtx, addr, "", "join", req, &reply); err != nil {
 		return err
 	}

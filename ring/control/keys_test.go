@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -215,7 +216,7 @@ func TestForwardedJoin(t *testing.T) {
 		member := bus.Peer{NodeID: string(ring.NewNodeID()), ClusterID: a.node.dir.ClusterID(), Proof: bus.ProvedNothing}
 		joins := a.node.cfg.Self
 		joins.ID, joins.Addr, joins.Bus = ring.NewNodeID(), "127.0.0.1:1", "127.0.0.1:10001"
-		reply, err := a.node.handleJoin(t.Context(), member, joinRequest{Node: joins, Timeout: a.node.cfg.NodeTimeout, Level: ownLevel, Forwarded: true})
+		reply, err := a.node.handleJoin(t.Context(), member, joinRequest{Node: joins, Timeout: a.node.cfg.NodeTimeout, Level: feature.Current, Forwarded: true})
 		if err != nil || reply.ClusterID != member.ClusterID || reply.Keys != nil {
 			t.Errorf("the leader answers %+v, %v", reply, err)
 		}

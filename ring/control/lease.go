@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -142,7 +143,7 @@ func (n *Plane) ask(ctx context.Context) bool {
 	term := view.Term
 	req := leaseRequest{
 		Node: n.cfg.Self, Timeout: n.cfg.NodeTimeout, Report: n.report(), Number: n.asked, Term: term, NeedMap: n.needMap,
-		Answered: n.lastAnswer.number, AnsweredBy: n.lastAnswer.by, Level: ownLevel, Ages: true, Keys: n.keyReport(),
+		Answered: n.lastAnswer.number, AnsweredBy: n.lastAnswer.by, Level: feature.Current, Ages: true, Keys: n.keyReport(),
 	}
 	if view.Since == 0 && term == n.lastAnswer.by {
 		req.Viewed = view.Number

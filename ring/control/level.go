@@ -6,18 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/ring"
-)
-
-// The protocol levels. A node tells its own with each request for a lease, and the leader tells all nodes the lowest level
-// of all members. So a rolling upgrade begins to use what is new (frames on the bus, entries in Raft, encodings) when the
-// last node has been upgraded.
-const (
-	// levelOfSilent is that of nodes that say nothing of a level: those of commit 36bd108.
-	levelOfSilent = 1
-	// ownLevel is what this version speaks, beside all lower ones. No level gets a second meaning once nodes can be built that speak it, released or not:
-	// those of level 2 cannot read a map that says how many copies there are, and a cluster of such nodes may be upgraded as well.
-	ownLevel = 11
 )
 
 // Level is the protocol level that every member of the cluster speaks, 1 at least. It costs an atomic load.
@@ -25,7 +15,7 @@ const (
 // A member that is down counts with the level that it spoke last. The level goes down only when a node with a lower one
 // joins or comes back. That node gets no lease before all nodes that have one know the new level. It may refuse what was
 // sent to it before that, but it serves nobody yet.
-func (n *Plane) Level() int { return max(levelOfSilent, int(n.levels.agreed.Load())) }
+func (n *Plane) Level() int { return max(feature.Baseline, int(n.levels.agreed.Load())) }
 
 // levels is what a node knows of the levels of members.
 type levels struct {
@@ -75,16 +65,16 @@ func (v *levels) hear(id ring.NodeID, level int, m *ring.Map) {
 	if len(v.of) > 2*ring.MaxNodes {
 		maps.DeleteFunc(v.of, func(id ring.NodeID, _ int) bool { return m.IndexOf(id) == ring.None })
 	}
-	v.of[id] = max(level, levelOfSilent)
+	v.of[id] = max(level, feature.Baseline)
 }
 
 // lowest is the level that all nodes of a map speak, on the leader, which hears it first. Level follows when the others have been told.
 func (v *levels) lowest(m *ring.Map) int {
 	v.Lock()
 	defer v.Unlock()
-	level := ownLevel
+	level := feature.Current
 	for i := range m.Nodes {
-		level = min(level, max(v.of[m.Nodes[i].ID], levelOfSilent))
+		level = min(level, max(v.of[m.Nodes[i].ID], feature.Baseline))
 	}
 	return level
 }
@@ -93,17 +83,17 @@ func (v *levels) lowest(m *ring.Map) int {
 func (v *levels) begin(self ring.NodeID) {
 	v.Lock()
 	defer v.Unlock()
-	v.of[self] = ownLevel
-	v.told, v.before = max(levelOfSilent, int(v.agreed.Load())), 0
+	v.of[self] = feature.Current
+	v.told, v.before = max(feature.Baseline, int(v.agreed.Load())), 0
 }
 
 // tell writes the levels of the map's nodes into the leader's word on the cluster.
 func (v *levels) tell(w *View) {
 	v.Lock()
 	defer v.Unlock()
-	w.Level = ownLevel
+	w.Level = feature.Current
 	for id, node := range w.Nodes {
-		node.Level = max(v.of[id], levelOfSilent)
+		node.Level = max(v.of[id], feature.Baseline)
 		w.Nodes[id] = node
 		w.Level = min(w.Level, node.Level)
 	}
@@ -116,7 +106,7 @@ func (v *levels) tell(w *View) {
 // mayServe reports, on the leader, whether a node with that level may have a lease: only when every node that has one goes
 // by a level that this node speaks. lease is how long one lasts.
 func (v *levels) mayServe(level int, lease time.Duration) bool {
-	level = max(level, levelOfSilent)
+	level = max(level, feature.Baseline)
 	v.Lock()
 	defer v.Unlock()
 	return level >= v.told && (level >= v.before || Mono()-v.lowered > lease)

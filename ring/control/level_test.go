@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -61,14 +62,14 @@ func TestLevel(t *testing.T) {
 				return true
 			}
 		}
-		wait(t, "the own level everywhere", level(nodes, ownLevel))
+		wait(t, "the own level everywhere", level(nodes, feature.Current))
 
 		leader := leading(nodes...)
 		old := newOldNode(ctx, t, leader)
 		wait(t, "a lease for the old node", func() bool {
 			granted := old.ask(ctx, leader)
 			for _, x := range nodes {
-				if granted && x.leased() && x.node.Level() != levelOfSilent {
+				if granted && x.leased() && x.node.Level() != feature.Baseline {
 					t.Fatal("an old node has a lease, and another with a lease does not know that it is old")
 				}
 			}
@@ -77,7 +78,7 @@ func TestLevel(t *testing.T) {
 		if err := leader.node.Remove(ctx, old.node.ID); err != nil {
 			wait(t, "the old node down, and removed", func() bool { return leader.node.Remove(ctx, old.node.ID) == nil })
 		}
-		wait(t, "the own level again", level(nodes, ownLevel))
+		wait(t, "the own level again", level(nodes, feature.Current))
 
 		// A member that is down counts with what it spoke last: for the next leader, and after all have been off.
 		down := without(nodes, leader)[0]
@@ -90,7 +91,7 @@ func TestLevel(t *testing.T) {
 				v := x.node.View()
 				heard = heard && v.Leader != "" && v.Leader != leader.node.Self() && v.Nodes[v.Leader].State == StateUp
 			}
-			if !level(rest, ownLevel)() {
+			if !level(rest, feature.Current)() {
 				t.Fatal("the level went down with a node")
 			}
 			return heard
@@ -102,6 +103,6 @@ func TestLevel(t *testing.T) {
 			x.mustStart()
 		}
 		ready(t, rest...)
-		wait(t, "the own level after all nodes were off", level(rest, ownLevel))
+		wait(t, "the own level after all nodes were off", level(rest, feature.Current))
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/internal/slots"
 	"github.com/ringcache/ringcache/internal/testenv"
 	"github.com/ringcache/ringcache/ring"
@@ -71,7 +72,7 @@ func newLife(seed uint64) (*life, error) {
 		return nil, err
 	}
 	l.sim = s
-	l.Setting, l.Level, l.FewestGiven = l.own, levelAgreed, fewestGiven
+	l.Setting, l.Level, l.FewestGiven = l.own, feature.ReplicaCount, fewestGiven
 	l.gossip = []time.Duration{0, time.Second, 3 * time.Second}[l.rng.IntN(3)]
 	l.slots = nil
 	l.fill()

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -19,11 +20,8 @@ import (
 //
 // The map stores an override as a ring.Setting named overridePrefix + name. Its Value is "EPOCH:VALUE", or empty once
 // the override has ended. Its Own lists the distinct flags of the nodes at that time, one per line. Nodes from
-// levelSettings on can read such a map, and those below levelOverrides ignore the override.
+// feature.ClusterSettings on can read such a map, and those below feature.SettingOverrides ignore the override.
 const overridePrefix = "override:"
-
-// levelOverrides is the protocol level from which nodes apply overrides.
-const levelOverrides = 10
 
 // ErrNoOverrides means that a member runs a version that ignores overrides. Nothing was changed.
 var ErrNoOverrides = errors.New("control: some nodes run an older version, which has no cluster-wide CONFIG SET")
@@ -64,7 +62,7 @@ func (n *Plane) SetOverrides(ctx context.Context, values map[string]string) erro
 	return n.awaitAllFollowed(ctx, agreed)
 }
 
-// handleOverrides serves SetOverrides on the leader. It returns epoch 0 if a member is below levelOverrides.
+// handleOverrides serves SetOverrides on the leader. It returns epoch 0 if a member is below feature.SettingOverrides.
 func (n *Plane) handleOverrides(ctx context.Context, _ bus.Peer, values map[string]string) (mapOf, error) {
 	if len(values) == 0 || len(values) > ring.MaxSettings {
 		return mapOf{}, fmt.Errorf("control: %d settings, want 1 to %d", len(values), ring.MaxSettings)
@@ -79,7 +77,7 @@ func (n *Plane) handleOverrides(ctx context.Context, _ bus.Peer, values map[stri
 		return mapOf{}, err
 	}
 	s := l.survey()
-	if s.Level < levelOverrides {
+	if s.Level < feature.SettingOverrides {
 		return mapOf{}, nil
 	}
 	changes, err := s.overrideChanges(values)
@@ -128,7 +126,7 @@ func (s *State) distinctFlags(name string) (flags []string, complete bool) {
 
 // endOverrides ends each override whose setting has the same new flag on all nodes.
 func (s *State) endOverrides() (changes []ring.Change) {
-	if s.Level < levelOverrides {
+	if s.Level < feature.SettingOverrides {
 		return nil // older nodes do not report their flags
 	}
 	for _, set := range s.Map.Settings {

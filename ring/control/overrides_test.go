@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -100,7 +101,7 @@ func TestOverridesWaitForCluster(t *testing.T) {
 func TestOverrideOutlastsRemovedNode(t *testing.T) {
 	state := func(settings []ring.Setting, self string, others ...string) *State {
 		s := &State{
-			Level: levelOverrides, Self: "self", NodeFlags: map[string]string{"a": self},
+			Level: feature.SettingOverrides, Self: "self", NodeFlags: map[string]string{"a": self},
 			Map: &ring.Map{Nodes: []ring.Node{{ID: "self"}}, Settings: settings}, Nodes: map[ring.NodeID]Liveness{},
 		}
 		for _, flag := range others {

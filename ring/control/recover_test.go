@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -468,7 +469,7 @@ func TestJoinTellsTheAgeOfClusters(t *testing.T) {
 		}
 		id := ring.NewNodeID()
 		reply, err := x.node.accept(t.Context(), bus.Peer{NodeID: string(id)}, joinRequest{
-			Node: ring.Node{ID: id, Addr: "127.0.0.1:1", Bus: "127.0.0.1:10001", Weight: 1, Incarnation: 1}, Timeout: testTimeout, Level: ownLevel,
+			Node: ring.Node{ID: id, Addr: "127.0.0.1:1", Bus: "127.0.0.1:10001", Weight: 1, Incarnation: 1}, Timeout: testTimeout, Level: feature.Current,
 		})
 		if err != nil || len(reply.Former) != 1 {
 			t.Fatalf("%+v, %v", reply.Former, err)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -22,9 +23,6 @@ import (
 //	SetSetting                          the map says it, whatever the flags are
 //
 // So a cluster that never uses a setting keeps a map that older versions can read.
-
-// levelSettings is the protocol level from which on nodes can read settings in the map.
-const levelSettings = 8
 
 var errNoSettings = errors.New("control: some nodes are of an older version, which does not have this setting")
 
@@ -64,7 +62,7 @@ func (s *State) flags() (heard []map[string]string) {
 
 // agreeSettings writes settings into the map when the flags of the nodes call for that.
 func (s *State) agreeSettings() (changes []ring.Change) {
-	if s.Level < levelSettings {
+	if s.Level < feature.ClusterSettings {
 		return nil
 	}
 	heard := s.flags()
@@ -112,7 +110,7 @@ type mapOf struct {
 // SetSetting changes a setting of the whole cluster. It may be called on any node. When it returns, the subscribers of all nodes have had a map with the new value. A node
 // that does not say so is waited for until it counts as down, and for NodeTimeout at most: it gets the map with its next lease.
 func (n *Plane) SetSetting(ctx context.Context, name, value string) error {
-	if v := n.View(); v.Leader != "" && v.Level < levelSettings {
+	if v := n.View(); v.Leader != "" && v.Level < feature.ClusterSettings {
 		if value == n.Setting(name) {
 			return nil
 		}
@@ -200,7 +198,7 @@ func (n *Plane) handleSetting(ctx context.Context, _ bus.Peer, req settingReques
 	switch {
 	case now.Value == was.Value && now.Own == was.Own:
 		return mapOf{m.Epoch}, nil
-	case n.levels.lowest(m) < levelSettings:
+	case n.levels.lowest(m) < feature.ClusterSettings:
 		return mapOf{}, errNoSettings
 	}
 	m, err := l.proposeLocked([]ring.Change{ring.SetSetting{Setting: now}})

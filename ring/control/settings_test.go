@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -20,15 +21,15 @@ func TestAgreeSettings(t *testing.T) {
 		flags     []string // the leader's first
 		was, want []ring.Setting
 	}{
-		{"nobody has a flag", levelSettings, []string{"", ""}, nil, nil},
-		{"all have one", levelSettings, []string{"x", "x"}, nil, has("x", "x")},
-		{"old nodes", levelSettings - 1, []string{"x", "x"}, nil, nil},
-		{"one has one", levelSettings, []string{"", "x"}, nil, has("", "")},
-		{"one is not heard", levelSettings, []string{"x", silent}, nil, nil},
-		{"CONFIG SET outlasts flags", levelSettings, []string{"x", "x"}, has("y", "x"), nil},
-		{"a rolling restart is under way", levelSettings, []string{"z", "x"}, has("y", "x"), nil},
-		{"it has ended", levelSettings, []string{"z", "z"}, has("y", "x"), has("z", "z")},
-		{"all have lost their flag", levelSettings, []string{"", ""}, has("x", "x"), has("", "")},
+		{"nobody has a flag", feature.ClusterSettings, []string{"", ""}, nil, nil},
+		{"all have one", feature.ClusterSettings, []string{"x", "x"}, nil, has("x", "x")},
+		{"old nodes", feature.ClusterSettings - 1, []string{"x", "x"}, nil, nil},
+		{"one has one", feature.ClusterSettings, []string{"", "x"}, nil, has("", "")},
+		{"one is not heard", feature.ClusterSettings, []string{"x", silent}, nil, nil},
+		{"CONFIG SET outlasts flags", feature.ClusterSettings, []string{"x", "x"}, has("y", "x"), nil},
+		{"a rolling restart is under way", feature.ClusterSettings, []string{"z", "x"}, has("y", "x"), nil},
+		{"it has ended", feature.ClusterSettings, []string{"z", "z"}, has("y", "x"), has("z", "z")},
+		{"all have lost their flag", feature.ClusterSettings, []string{"", ""}, has("x", "x"), has("", "")},
 	} {
 		s := State{Map: ring.NewMap(), Self: "0", Level: tc.level, Nodes: map[ring.NodeID]Liveness{}}
 		s.Map.Settings = tc.was
@@ -59,11 +60,11 @@ func TestSettingsKeepOldNodesOut(t *testing.T) {
 	t.Parallel()
 	n, m := &Plane{}, ring.NewMap()
 	n.cur.Store(m)
-	if err := n.reads(levelSettings - 1); err != nil {
+	if err := n.reads(feature.ClusterSettings - 1); err != nil {
 		t.Errorf("without settings: %v", err)
 	}
 	m.Settings = []ring.Setting{{Name: "s"}}
-	if old, now := n.reads(levelSettings-1), n.reads(levelSettings); !errors.Is(old, errTooOld) || now != nil {
+	if old, now := n.reads(feature.ClusterSettings-1), n.reads(feature.ClusterSettings); !errors.Is(old, errTooOld) || now != nil {
 		t.Errorf("with settings: an old node %v, a new one %v", old, now)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -160,7 +161,7 @@ func (l *leadership) outlive(ctx context.Context, later *ring.Node, req leaseReq
 	if later.Bus != req.Node.Bus && l.n.answers(ctx, later.ID, later.Bus) {
 		return l.twinReply(later.Bus, req)
 	}
-	if req.Level < levelOfTwins {
+	if req.Level < feature.DuplicateNodeReply {
 		return leaseReply{}, fmt.Errorf("control: the cluster knows of a later start of node %s: the data directory is an old copy", later.ID.Short())
 	}
 	return leaseReply{Term: l.term, Later: later.Incarnation}, nil
@@ -168,14 +169,11 @@ func (l *leadership) outlive(ctx context.Context, later *ring.Node, req leaseReq
 
 // twinReply answers a node if another process has its id.
 func (l *leadership) twinReply(at string, req leaseRequest) (leaseReply, error) {
-	if req.Level < levelOfTwins {
+	if req.Level < feature.DuplicateNodeReply {
 		return leaseReply{}, fmt.Errorf("%w: node %s lives with its bus at %s", ErrTwin, req.Node.ID.Short(), at)
 	}
 	return leaseReply{Term: l.term, Twin: at}, nil
 }
-
-// levelOfTwins is the protocol level from which on nodes understand leaseReply.Twin and Later; others are told by an error.
-const levelOfTwins = 2
 
 // outlived decides what this node does when the leader names another start of it.
 func (n *Plane) outlived(reply leaseReply) bool {

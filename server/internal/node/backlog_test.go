@@ -9,11 +9,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/internal/testenv"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 	"github.com/ringcache/ringcache/server/internal/storage/replicator"
-	"github.com/ringcache/ringcache/server/internal/transaction/driver"
 )
 
 // bigMembers is how many members the sets of startBehind have.
@@ -45,7 +45,7 @@ func startBehindAfter(t *testing.T, before func(nodes []*testNode)) (nd *testNod
 		s := nd.Server
 		s.copies.Attach(replicator.Host{
 			Keyspace: nd.ks, Table: s.opt.Table, Cluster: nd, Logger: s.log, Context: s.ctx, Barrier: s.serving.Barrier, Came: s.memory.CopiesCame,
-			Leave: s.together.Leave, Follow: s.together.Follow, Transactions: driver.Level,
+			Leave: s.together.Leave, Follow: s.together.Follow, Transactions: feature.Transactions,
 			Go: func(fn func()) {
 				if holds.Swap(false) {
 					s.wg.Go(func() { <-free; fn() })

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
@@ -43,7 +44,7 @@ func TestDollarIsResolvedForPeers(t *testing.T) {
 		t.Fatalf("got %+v, %q, %v", h, body, err)
 	}
 
-	nodes[0].speak(bus.LevelResolved - 1)
+	nodes[0].speak(feature.ResolvedStreamIDs - 1)
 	read.ID++
 	peer.ask(read, cmd("XREAD BLOCK 0 STREAMS "+key+" $"))
 	waitWaiters(t, nodes[0], 2)

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/push/broker"
 )
@@ -239,7 +240,7 @@ func TestPublishDuringPause(t *testing.T) {
 
 func TestChannelsAmongOldNodes(t *testing.T) {
 	nd := startNodes(t, 1, 1)[0]
-	nd.speak(broker.Level - 1)
+	nd.speak(feature.Broker - 1)
 	c := nd.client(t)
 	for _, line := range []string{"SUBSCRIBE a", "PSUBSCRIBE a", "SSUBSCRIBE a", "PUBLISH a x", "SPUBLISH a x", "EVAL return~redis.call('publish','a','x') 0", "MONITOR"} {
 		c.send(spaced(line))
@@ -248,7 +249,7 @@ func TestChannelsAmongOldNodes(t *testing.T) {
 		}
 	}
 	c.want("PUBSUB NUMPAT", ":0|")
-	nd.speak(broker.Level)
+	nd.speak(feature.Broker)
 	c.want("PUBLISH a x", ":0|")
 }
 

@@ -22,6 +22,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/command"
@@ -207,7 +208,7 @@ func New(opt Options) (*Server, error) {
 	s.serving.Released = func(slots []uint16) { s.together.Release(slots); s.news.Flush() }
 	s.copies.Attach(replicator.Host{
 		Keyspace: opt.Keyspace, Table: opt.Table, Cluster: opt.Cluster, Logger: opt.Logger, Context: s.ctx, Go: s.wg.Go, Barrier: s.serving.Barrier, Came: s.memory.CopiesCame,
-		Leave: s.together.Leave, Follow: s.together.Follow, Transactions: driver.Level, Tracking: s.tracking,
+		Leave: s.together.Leave, Follow: s.together.Follow, Transactions: feature.Transactions, Tracking: s.tracking,
 	})
 	s.owner = executor.Shared{
 		Context: s.ctx, Go: s.wg.Go, Logger: s.log, Serving: &s.serving, Map: opt.Cluster.Map, Level: s.level, Keyspace: opt.Keyspace, Table: opt.Table,

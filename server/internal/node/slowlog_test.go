@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/server/internal/observe/slowlog"
 )
 
@@ -45,7 +46,7 @@ func TestOldNodesAreNotAskedForClients(t *testing.T) {
 	nodes := startNodes(t, 2, 1)
 	logAll(nodes)
 	nodes[1].mu.Lock()
-	nodes[1].level = bus.LevelWho - 1
+	nodes[1].level = feature.ClientLookup - 1
 	nodes[1].mu.Unlock()
 	nodes[0].client(t).want("GET "+keyOn(1, 2, "k"), "$-1|")
 	if list := nodes[1].slow.Before(slowlog.Newest, 9); len(list) != 1 || list[0].Addr != slowlog.Unknown {

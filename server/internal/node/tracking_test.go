@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/internal/oracle"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
@@ -319,7 +320,7 @@ func TestLimitsOfTracking(t *testing.T) {
 	if got := c.do("track-key k 123456789"); !strings.HasPrefix(got, "-ERR unknown command") {
 		t.Errorf("a client has sent a mark: %q", got)
 	}
-	nodes[0].speak(broker.Level - 1)
+	nodes[0].speak(feature.Broker - 1)
 	nodes[0].client(t).want("CLIENT TRACKING ON", "-ERR tracking is possible when all nodes have this version|")
 }
 

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/dispatch/settings"
@@ -64,10 +65,6 @@ func (a *asker) isLast() bool {
 	return !ok || c.IsLast(by.Tag)
 }
 
-// besideLevel is the protocol level from which on a client's node sees to it that nothing of the client's overtakes work beside the loops of another: it sends nothing
-// behind a write that a worker may prepare, and does not ask again for a read that a later write has overtaken.
-const besideLevel = 2
-
 // onward takes requests that this node cannot finish by itself.
 type onward interface {
 	request.Later
@@ -93,9 +90,9 @@ func (l *Executor) mayOvertake(reads bool) bool {
 		return reads || l.asker.isLast()
 	}
 	if row.Has(command.Moves) {
-		return l.n.Level() >= bringLevel
+		return l.n.Level() >= feature.PreSentValues
 	}
-	return l.n.Level() >= besideLevel && (reads && l.asker.hops == 1 || !reads && row.Has(command.Stores))
+	return l.n.Level() >= feature.OrderedOffload && (reads && l.asker.hops == 1 || !reads && row.Has(command.Stores))
 }
 
 // maxInVain is how often the work of a request leaves the loop, only to find that a transaction has taken its slot meanwhile. Then the loop does all of it at once. Where one

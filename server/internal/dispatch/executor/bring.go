@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"sync/atomic"
 
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
@@ -22,12 +23,9 @@ import (
 //
 // Until then, others see the key as it was. The same client must not, so its session waits for the reply, on whatever node it is: see Brings.
 
-// bringLevel is the protocol level from which on nodes have a client wait for the reply to a write with a long argument, and streams know parcels.
-const bringLevel = 6
-
 // Brings reports whether a write of so many bytes may have to be brought first, here or by another node.
 func (l *Executor) Brings(row *command.Row, bytes int) bool {
-	return bytes >= replicator.LendFrom && row.Has(command.Write) && row.OneKey() && l.n.Level() >= bringLevel
+	return bytes >= replicator.LendFrom && row.Has(command.Write) && row.OneKey() && l.n.Level() >= feature.PreSentValues
 }
 
 // Bringing is a write whose argument is on its way.

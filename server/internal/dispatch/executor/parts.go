@@ -3,6 +3,7 @@ package executor
 import (
 	"slices"
 
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/server/internal/command"
 )
 
@@ -11,12 +12,9 @@ import (
 // Each slot has a stream of effects of its own, and gets a new primary of its own. So if an event loop ran such a write and the node died, one slot could have its part, and
 // another not. Where there are replicas, the write therefore goes the way of transactions over several nodes, whose replicas keep a part until all slots have theirs.
 
-// partsLevel is the protocol level from which on replicas know parts of transactions.
-const partsLevel = 6
-
 // hasParts reports whether writes in several slots go that way. It asks whether the cluster has replicas, and not whether these slots have. So the answer does not change with
 // a failover, and the node of the client has the same one as the owner. That node has to know, because it keeps the client's later commands from passing.
-func (l *Executor) hasParts() bool { return l.view.AnyCopied() && l.n.Level() >= partsLevel }
+func (l *Executor) hasParts() bool { return l.view.AnyCopied() && l.n.Level() >= feature.Transactions }
 
 // NeedsParts reports whether a call, whose keys are in these slots of one owner, has to go the way of transactions over several nodes. MSET and DEL do not: they promise
 // nothing for keys of several slots. A transaction that is about all keys is not meant either: it needs all slots, and the router sees to that.

@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/netloop"
@@ -23,7 +24,7 @@ func (k *Link) mustQueue(f *flight, size int) bool {
 	if k.lanes.Empty() && size < bus.LongFrame {
 		return false
 	}
-	return size >= bus.LongFrame && k.l.n.Level() >= bus.LevelPieces || k.lanes.Has(f.to.By(f.tag).To)
+	return size >= bus.LongFrame && k.l.n.Level() >= feature.FramePieces || k.lanes.Has(f.to.By(f.tag).To)
 }
 
 // queue has a request wait for its turn. Its bytes are in the flight's chunk, and stay there until the reply has come.

@@ -3,18 +3,16 @@ package router
 import (
 	"slices"
 
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/transaction/driver"
 )
 
-// convoyLevel is the protocol level from which on nodes understand convoys: see server/internal/command/convoy.go.
-const convoyLevel = 9
-
 // lead lets the client make a convoy of a request that goes to its home now, if a batch will do it there. l.slots are those of its keys.
 func (l *Router) lead(r *request.Request) {
-	if c, ok := r.To.(client); ok && r.Leads && l.own.Level() >= convoyLevel && len(l.slots) <= driver.BatchSlots &&
+	if c, ok := r.To.(client); ok && r.Leads && l.own.Level() >= feature.PipelinedGroups && len(l.slots) <= driver.BatchSlots &&
 		l.hasOneOwner() && l.own.NeedsParts(r.Row, r.Args, l.slots) {
 		led := *r // an interface must not get r, or every request would be put on the heap
 		c.TakeAlong(&led, l.slots, driver.BatchRequest)

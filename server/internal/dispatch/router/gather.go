@@ -5,10 +5,10 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
-	"github.com/ringcache/ringcache/server/internal/transaction/driver"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
@@ -116,7 +116,7 @@ func (l *Router) split(r *request.Request) request.Verdict {
 	if l.spreads(r) {
 		return l.spread(r)
 	}
-	if r.Row.Split == command.NoSplit && l.own.Level() >= driver.Level {
+	if r.Row.Split == command.NoSplit && l.own.Level() >= feature.Transactions {
 		return l.together(r)
 	}
 	if r.Row.Split == command.NoSplit {
@@ -126,7 +126,7 @@ func (l *Router) split(r *request.Request) request.Verdict {
 		}
 		return l.notAmongOld(r, text)
 	}
-	if r.Row.IsInner() && l.own.Level() < innerLevel {
+	if r.Row.IsInner() && l.own.Level() < feature.ForwardedMulti {
 		return l.notAmongOld(r, errOldNodes)
 	}
 	if r.Row.Split == command.SplitPairs && len(r.Args)%2 == 0 {

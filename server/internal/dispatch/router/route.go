@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/executor"
@@ -179,7 +180,7 @@ func (l *Router) Dispatch(r *request.Request) request.Verdict {
 	if !one || len(pos) > 1 && l.own.NeedsParts(r.Row, r.Args, l.slots) {
 		return l.split(r)
 	}
-	if l.own.Level() >= driver.Level && l.n.Table.NeedsOthers(r.Row, r.Args, ring.SlotOf) {
+	if l.own.Level() >= feature.Transactions && l.n.Table.NeedsOthers(r.Row, r.Args, ring.SlotOf) {
 		return l.together(r)
 	}
 	if l.view.Map.Slots[l.slots[0]].Primary != l.view.Self {
@@ -221,9 +222,9 @@ func (l *Router) toOwner(r *request.Request, slot uint16) request.Verdict {
 	}
 	k := l.LinkTo(slot)
 	switch {
-	case r.Row.IsInner() && l.own.Level() < innerLevel:
+	case r.Row.IsInner() && l.own.Level() < feature.ForwardedMulti:
 		return l.notAmongOld(r, errOldNodes)
-	case r.Row.RunsScript() && l.own.Level() < scriptsLevel:
+	case r.Row.RunsScript() && l.own.Level() < feature.Scripts:
 		return l.notAmongOld(r, errOldScripts)
 	case k == nil:
 		return request.MustHold
@@ -262,9 +263,6 @@ func (l *Router) run(r *request.Request, slot uint16) request.Verdict {
 
 // ForNow says that the last request could not be served for a cause that has just begun.
 func (l *Router) ForNow() { l.since = 0 }
-
-// innerLevel is the protocol level from which on nodes understand transactions, and requests for marks of watched keys.
-const innerLevel = 5
 
 const errOldNodes = "ERR transactions with keys of other nodes are possible when all nodes have this version"
 

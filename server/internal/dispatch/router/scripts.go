@@ -3,14 +3,12 @@ package router
 import (
 	"hash/maphash"
 
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/transaction/planner"
 )
-
-// scriptsLevel is the protocol level from which on nodes run scripts.
-const scriptsLevel = 6
 
 const errOldScripts = "ERR scripts with keys of other nodes are possible when all nodes have this version"
 
@@ -67,7 +65,7 @@ func (l *Router) allScripts(r *request.Request, is func(*command.Row, [][]byte) 
 
 // runApart has a script run beside the event loops. A home can be any node that has slots, if there are no keys.
 func (l *Router) runApart(r *request.Request) request.Verdict {
-	if l.own.Level() < scriptsLevel {
+	if l.own.Level() < feature.Scripts {
 		return l.notAmongOld(r, errOldScripts)
 	}
 	if len(r.Slots) == 0 {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
@@ -36,9 +37,6 @@ type waiting interface {
 	tags() int
 }
 
-// spreadLevel is the protocol level from which on nodes understand lookouts.
-const spreadLevel = 6
-
 // MaxSpreadKeys is how many keys a spread may have. Each has a request of its own, and the event loop sends them all at once.
 const MaxSpreadKeys = 4096
 
@@ -46,7 +44,7 @@ var errSpreadKeys = fmt.Sprintf("ERR a command can wait for %d keys at most, unl
 
 // waits reports whether a request whose keys have several owners is a spread.
 func (l *Router) spreads(r *request.Request) bool {
-	return r.Row.Has(command.Blocking) && r.Row.Waits(r.Args) && (r.Row.Pops != "" || r.Row.Group == "stream") && l.own.Level() >= spreadLevel
+	return r.Row.Has(command.Blocking) && r.Row.Waits(r.Args) && (r.Row.Pops != "" || r.Row.Group == "stream") && l.own.Level() >= feature.PassiveWaiters
 }
 
 // spread begins a command that waits, unless another node has the client: then that one does.

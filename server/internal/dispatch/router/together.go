@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/ring"
@@ -144,7 +145,7 @@ func (l *Router) withAllSlots(r *request.Request) request.Verdict {
 	}
 	r.Slots = l.slots
 	writes, slow := l.n.Table.Wide(r.Args)
-	old := l.own.Level() < driver.Level
+	old := l.own.Level() < feature.Transactions
 	switch {
 	case writes && l.refused(r, everySlot):
 		return request.Finished

@@ -2,6 +2,7 @@ package session
 
 import (
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/feature"
 )
 
 // Who has sent a request.
@@ -26,7 +27,7 @@ const maxQuestions = 64 << 10
 // Identify implements request.Sender.
 func (b *Peer) Identify(id uint32, tell func(addr, name string)) {
 	q := &b.who
-	if b.closed || len(q.open) >= maxQuestions || b.l.node.Level() < bus.LevelWho {
+	if b.closed || len(q.open) >= maxQuestions || b.l.node.Level() < feature.ClientLookup {
 		tell("", "")
 		return
 	}

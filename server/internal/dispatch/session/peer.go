@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
@@ -351,7 +352,7 @@ func (b *Peer) Moved(id uint32, raw []byte) {
 
 // Resolved implements request.Peer.
 func (b *Peer) Resolved(id uint32, raw []byte) {
-	if b.l.own.Level() >= bus.LevelResolved {
+	if b.l.own.Level() >= feature.ResolvedStreamIDs {
 		b.signal(id, bus.FlagResolved, raw)
 	}
 }

@@ -2,13 +2,14 @@ package session
 
 import (
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 )
 
 // inPieces reports whether a reply of so many bytes leaves in pieces, so that others pass it.
 func (b *Peer) inPieces(size int) bool {
-	return size >= bus.LongFrame && b.l.node.Level() >= bus.LevelPieces
+	return size >= bus.LongFrame && b.l.node.Level() >= feature.FramePieces
 }
 
 // queue has a long reply leave in pieces. It is nobody else's.

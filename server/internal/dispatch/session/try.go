@@ -97,7 +97,7 @@ func (s *Session) try(args [][]byte, raw []byte) parkReason {
 	if why := s.dispatched(l.router.Dispatch(&r)); why != notParked {
 		return why
 	}
-	s.barrier = (s.barrier || r.Alone) && !s.places.empty() || r.Sent && stores // see besideLevel in server/internal/dispatch/executor/beside.go
+	s.barrier = (s.barrier || r.Alone) && !s.places.empty() || r.Sent && stores // see feature.OrderedOffload
 	if roams {
 		s.roamed(&r)
 	}

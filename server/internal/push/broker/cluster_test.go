@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -100,7 +101,7 @@ func options(id ring.NodeID, timeout time.Duration, m func() *ring.Map) (Options
 	return Options{
 		Warmed: func() {},
 		Self:   id, NodeTimeout: timeout, Context: ctx, Go: wg.Go, Logger: slog.New(slog.DiscardHandler), Map: m,
-		Level: func() int { return Level }, Down: func(ring.NodeID) bool { return false },
+		Level: func() int { return feature.Broker }, Down: func(ring.NodeID) bool { return false },
 		Dial: func(context.Context, string, ring.NodeID) (net.Conn, error) { return nil, syscall.ECONNREFUSED },
 	}, func() { cancel(); wg.Wait() }
 }

@@ -10,13 +10,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/internal/seldom"
 	"github.com/ringcache/ringcache/ring"
 )
-
-// Level is the protocol level from which on nodes know news.
-const Level = 8
 
 // Options are what a [Broker] is made of. All must be set.
 type Options struct {
@@ -71,7 +69,7 @@ func New(opt Options) *Broker {
 }
 
 // Possible reports whether all nodes know news.
-func (n *Broker) Possible() bool { return n.opt.Level() >= Level }
+func (n *Broker) Possible() bool { return n.opt.Level() >= feature.Broker }
 
 // Wanted reports whether a client of any node has a wish of that kind. It costs an atomic load.
 func (n *Broker) Wanted(kind Kind) bool { return n.wishes.names[kind].Load() > 0 }

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 
 	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/ring"
 )
@@ -19,7 +20,7 @@ func (n *Driver) begin() {
 	n.keys.init(n)
 	n.txn = txn.NewNode(txn.Options{
 		Self: n.opt.Self, Origin: rand.Uint64() | 1, NodeTimeout: n.opt.NodeTimeout, Store: &n.keys, Scripts: (*holders)(n),
-		HoldsList:   func() bool { return n.opt.Level() >= listsLevel },
+		HoldsList:   func() bool { return n.opt.Level() >= feature.HoldLists },
 		BeforeGrant: n.keys.catchUp,
 		Idle:        func(slot uint16) (uint64, bool) { return n.born[slot], n.own.Has(slot) },
 	})

@@ -9,6 +9,7 @@ import (
 	"unsafe"
 
 	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/internal/prefetch"
 	"github.com/ringcache/ringcache/internal/slots"
 	"github.com/ringcache/ringcache/internal/writeid"
@@ -19,12 +20,6 @@ import (
 	"github.com/ringcache/ringcache/server/internal/scripting/registry"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
-
-// Level is the protocol level from which on all nodes take part in transactions over several nodes.
-const Level = 6
-
-// listsLevel is the protocol level from which on one message tells an owner that a transaction goes on in all its slots.
-const listsLevel = 8
 
 // Dialer opens a connection to a node's bus address; the handshake is done when it returns.
 type Dialer func(ctx context.Context, addr string, id ring.NodeID) (net.Conn, error)
@@ -268,7 +263,7 @@ func (n *Driver) do(w *round) {
 	} else if n.anyComing {
 		n.gainComing()
 	}
-	if n.opt.Level() >= Level {
+	if n.opt.Level() >= feature.Transactions {
 		n.txn.Allow()
 	}
 	if n.tick = now >= n.ticked+n.opt.NodeTimeout/tickPart; n.tick {

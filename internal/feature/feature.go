@@ -1,0 +1,63 @@
+// Package feature lists the protocol levels, by which the nodes of a cluster agree on what they may send each other.
+//
+// Each node reports [Current] when it renews its lease, and the leader announces the lowest level of all members. Code
+// compares that cluster level with a constant of this package before it uses a new frame, call or encoding. A rolling
+// upgrade therefore enables a feature once the last node has been upgraded.
+//
+// The package holds only constants and imports nothing. A level never changes its meaning once a commit speaks it,
+// released or not. Add at most one level for each release.
+package feature
+
+// Current is the highest level that this version speaks. It also speaks all lower levels.
+const Current = 11
+
+// Each constant is the lowest level at which every node supports the feature.
+const (
+	// Baseline is the level of nodes that report none: those of commit 36bd108.
+	Baseline = 1
+
+	// DuplicateNodeReply: a lease reply can say that another process has the same node ID. Older nodes get an error.
+	DuplicateNodeReply = 2
+	// RemoteEviction: a replica that is out of memory can ask a primary to evict keys.
+	RemoteEviction = 2
+	// OrderedOffload: a forwarding node keeps a client's later requests from overtaking one that the primary has
+	// offloaded. It sends nothing behind such a write, and does not retry a read that a later write has overtaken.
+	OrderedOffload = 2
+
+	// ReplicaCount: the cluster map holds the number of replicas.
+	ReplicaCount = 3
+
+	// FramePieces: a long frame on a proxy link can be sent in pieces.
+	FramePieces = 4
+
+	// ForwardedMulti: MULTI blocks, and the requests behind WATCH, can be forwarded.
+	ForwardedMulti = 5
+
+	// Transactions: nodes take part in cross-node transactions, and replicas keep prepare records.
+	Transactions = 6
+	// Scripts: nodes run scripts, and exchange scripts and functions.
+	Scripts = 6
+	// PassiveWaiters: a blocking command can wait for keys on several nodes.
+	PassiveWaiters = 6
+	// PreSentValues: a long argument can be sent to the replicas ahead of its write, while the client waits.
+	PreSentValues = 6
+
+	// ClientLookup: a primary can ask a forwarding node which client sent a request.
+	ClientLookup = 7
+
+	// Broker: nodes exchange subscriptions and events.
+	Broker = 8
+	// ClusterSettings: the cluster map holds settings.
+	ClusterSettings = 8
+	// HoldLists: one message tells a participant that a transaction still holds all its slots there.
+	HoldLists = 8
+
+	// PipelinedGroups: consecutive commands of a pipeline can run as one transaction.
+	PipelinedGroups = 9
+
+	// SettingOverrides: the cluster map can override the flags of nodes.
+	SettingOverrides = 10
+
+	// ResolvedStreamIDs: a primary tells the forwarding node which IDs "$" stands for in a blocked XREAD.
+	ResolvedStreamIDs = 11
+)

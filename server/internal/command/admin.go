@@ -60,7 +60,7 @@ func container(r *Row, acl, help []string, subs []*Row) *Row {
 	subs = append(subs, &Row{
 		Name: "help", Arity: 2, Flags: Loading | Stale, Since: "5.0.0", Complexity: "O(1)",
 		Summary: "Lists the subcommands, with a line about each.",
-		Fn:      func(c *Ctx) { c.help(upper(r.Name), help) },
+		Fn:      func(c *Ctx) { replyHelp(c, upper(r.Name), help) },
 	})
 	for _, s := range subs {
 		s.Group = r.Group
@@ -166,18 +166,18 @@ func configRow() *Row {
 		{
 			Name: "resetstat", Arity: 2, Flags: admin | Slow, Since: "2.0.0", Complexity: "O(1)", Tips: []string{"request_policy:all_nodes", "response_policy:all_succeeded"},
 			Summary: "Sets the counters of `INFO` back to zero.", Note: scopeNote,
-			Fn: func(c *Ctx) { c.scope().ResetStats(); c.Out.OK() },
+			Fn: func(c *Ctx) { scopeOf(c).ResetStats(); c.Out.OK() },
 		},
 		{
 			Name: "rewrite", Arity: 2, Flags: admin, Since: "2.8.0", Complexity: "O(1)", Tips: []string{"request_policy:all_nodes", "response_policy:all_succeeded"},
 			Summary: "Is refused, because a node never writes to its config file.",
-			Fn:      func(c *Ctx) { c.done(c.Node.ConfigRewrite()) },
+			Fn:      func(c *Ctx) { replyDone(c, c.Node.ConfigRewrite()) },
 		},
 	})
 }
 
-// done answers OK, or err's text.
-func (c *Ctx) done(err error) {
+// replyDone answers OK, or err's text.
+func replyDone(c *Ctx, err error) {
 	if err != nil {
 		c.Out.Error(err.Error())
 		return
@@ -203,7 +203,7 @@ func configGet(c *Ctx) {
 	pairs := c.Node.ConfigGet(patterns)
 	c.Out.Map(len(pairs))
 	for i := range pairs {
-		if strings.EqualFold(pairs[i][0], "cluster-enabled") && c.standalone() {
+		if strings.EqualFold(pairs[i][0], "cluster-enabled") && isStandalone(c) {
 			pairs[i][1] = "no"
 		}
 		c.Out.BulkString(pairs[i][0])
@@ -221,7 +221,7 @@ func configSet(c *Ctx) {
 	for ; len(args) > 0; args = args[2:] {
 		pairs = append(pairs, [2]string{string(args[0]), string(args[1])})
 	}
-	c.done(c.scope().ConfigSet(pairs))
+	replyDone(c, scopeOf(c).ConfigSet(pairs))
 }
 
 // debugRow is the container DEBUG, with what tests and tools use of it.

@@ -26,7 +26,7 @@ func (o *operation) leaves(c *Ctx, first int) bool {
 // first. The worker copies the sources itself, some members under each hold of the locks, and gives up if they
 // change. A step checks only the source that it copies, or the work would be quadratic; the next run checks all.
 func (o *operation) prepare(c *Ctx, first int, build func(c *Ctx) any) {
-	row, args := c.Row, c.cloneArgs()
+	row, args := c.Row, copyArgs(c)
 	refs, sizes := make([]store.Ref, len(o.sources)), make([]int, len(o.sources))
 	for i := range o.sources {
 		s := &o.sources[i]
@@ -34,12 +34,12 @@ func (o *operation) prepare(c *Ctx, first int, build func(c *Ctx) any) {
 		refs[i].Key = args[first+i]
 		s.set, s.scores = store.Members{}, store.Scores{}
 	}
-	c.prepare(func(c *Ctx) any {
+	prepareWrite(c, func(c *Ctx) any {
 		c.Row, c.Args = row, args
 		var names texts
 		for i := range o.sources {
 			key, lock := c.Prepared.since.only(first+i), c.KS.SetOf(refs[i].Slot)
-			step := func(fn func()) bool { return c.whileUnchanged(key, lock, fn) }
+			step := func(fn func()) bool { return whileUnchanged(c, key, lock, fn) }
 			if !o.sources[i].keepInSteps(c.KS, refs[i], sizes[i], &names, step) {
 				return nil
 			}
@@ -72,36 +72,36 @@ func (o *operation) worthCopying(first int, may func(elements, first, end int) b
 
 // prepareOperation makes a worker prepare the result as a sorted set. It gets a copy of the operation, as leaveOperation
 // does.
-func (c *Ctx) prepareOperation(o operation, slot uint16) {
-	o.prepare(c, 3, func(c *Ctx) any { return c.buildZset(slot, o.result()) })
+func prepareOperation(c *Ctx, o operation, slot uint16) {
+	o.prepare(c, 3, func(c *Ctx) any { return buildZset(c, slot, o.result()) })
 }
 
 // leaveOperation leaves an operation on sorted sets to a worker. It gets a copy of the operation, so that one that stays
 // on the loop costs no allocation.
-func (c *Ctx) leaveOperation(o operation) {
+func leaveOperation(c *Ctx, o operation) {
 	c.leave(func(c *Ctx) {
 		if o.op == opCard {
 			c.Out.Int(o.count())
 			return
 		}
-		c.replyOperation(&o)
+		replyOperation(c, &o)
 	})
 }
 
 // storesBeside reports whether an operation on sets needs no more work here: a worker has prepared the result, which is
 // stored now, or the operation has been left to a worker.
-func (c *Ctx) storesBeside(op setOperation, sets []store.Members) bool {
-	switch v := c.prepared().(type) {
+func storesBeside(c *Ctx, op setOperation, sets []store.Members) bool {
+	switch v := preparedValue(c).(type) {
 	case *built:
-		c.storeBuilt(c.ref(1), v)
+		storeBuilt(c, c.ref(1), v)
 		return true
 	case []store.Scored:
-		b := c.result(store.EncIntset)
+		b := newResultSet(c, store.EncIntset)
 		for i := range v {
 			b.Add(store.Element{Str: v[i].Member})
 		}
 		b.ToInts()
-		c.storeSet(&b)
+		storeSet(c, &b)
 		return true
 	}
 	o := setsOperation(op, sets)
@@ -109,7 +109,7 @@ func (c *Ctx) storesBeside(op setOperation, sets []store.Members) bool {
 		return false
 	}
 	slot := c.SlotOf(c.Args[1])
-	o.prepare(c, 2, func(c *Ctx) any { return c.buildSet(slot, o.result()) })
+	o.prepare(c, 2, func(c *Ctx) any { return buildSet(c, slot, o.result()) })
 	return true
 }
 
@@ -130,7 +130,7 @@ func setsOperation(op setOperation, sets []store.Members) *operation {
 }
 
 // leaveSets reports whether an operation on the sets of the keys at positions from first on has been left to a worker.
-func (c *Ctx) leaveSets(op setOperation, sets []store.Members, first int, limit int64) bool {
+func leaveSets(c *Ctx, op setOperation, sets []store.Members, first int, limit int64) bool {
 	o := setsOperation(op, sets)
 	if o == nil {
 		return false
@@ -143,13 +143,13 @@ func (c *Ctx) leaveSets(op setOperation, sets []store.Members, first int, limit 
 			c.Out.Int(o.count())
 			return
 		}
-		c.replyMembers(o)
+		replyMembers(c, o)
 	})
 	return true
 }
 
 // replyMembers carries out an operation on sets, and replies the members of the result.
-func (c *Ctx) replyMembers(o *operation) {
+func replyMembers(c *Ctx, o *operation) {
 	members := o.result()
 	c.Out.Set(len(members))
 	for i := range members {

@@ -51,8 +51,8 @@ func (c *Ctx) LentBytes() int {
 }
 
 // lendString reports whether the reply is a long string, which is not copied but lent.
-func (c *Ctx) lendString(it store.Item) bool {
-	if !it.Exists() || it.Len() < store.PinFrom || it.Type() != store.TypeString || !c.longEnough(besideElements) || c.Request.Origin != 0 {
+func lendString(c *Ctx, it store.Item) bool {
+	if !it.Exists() || it.Len() < store.PinFrom || it.Type() != store.TypeString || !longEnough(c, besideElements) || c.Request.Origin != 0 {
 		return false
 	}
 	val, unpin := c.KS.Pin(it)
@@ -67,12 +67,12 @@ func (c *Ctx) lendString(it store.Item) bool {
 // at once, and others wait. It also returns false if the reply must be recorded when the run ends, which nodes of earlier
 // versions ask for SORT even if it stores nothing.
 func (c *Ctx) mayLeave(elements, first, end int) bool {
-	return c.Request.Origin == 0 && c.takeBeside(elements, first, end)
+	return c.Request.Origin == 0 && takeBeside(c, elements, first, end)
 }
 
 // takeBeside reserves a worker and memory for work that leaves the loop, or returns false.
-func (c *Ctx) takeBeside(elements, first, end int) bool {
-	if !c.longEnough(elements) {
+func takeBeside(c *Ctx, elements, first, end int) bool {
+	if !longEnough(c, elements) {
 		return false
 	}
 	n := int64(elements) * elementRoom
@@ -89,7 +89,7 @@ func (c *Ctx) takeBeside(elements, first, end int) bool {
 }
 
 // longEnough reports whether work over so many elements should leave the loop, if a worker is free.
-func (c *Ctx) longEnough(elements int) bool {
+func longEnough(c *Ctx, elements int) bool {
 	return elements >= besideElements && c.Beside != nil && !c.eff.applying && !c.onCopies
 }
 

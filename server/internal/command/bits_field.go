@@ -39,7 +39,7 @@ const fewOps = 8
 
 // fieldOps reads the operations from argument 2 on, into room while they fit, or replies the error. need is how many bytes the string
 // must have for those that write, or 0 where none does.
-func (c *Ctx) fieldOps(room []fieldOp) (ops []fieldOp, need int, ok bool) {
+func fieldOps(c *Ctx, room []fieldOp) (ops []fieldOp, need int, ok bool) {
 	ops = room
 	mode := wrap
 	for i := 2; i < len(c.Args); {
@@ -74,12 +74,12 @@ func (c *Ctx) fieldOps(room []fieldOp) (ops []fieldOp, need int, ok bool) {
 			c.Out.Error(errFieldType)
 			return nil, 0, false
 		}
-		if op.offset, ok = c.bitOffset(i+2, op.width); !ok {
+		if op.offset, ok = bitOffset(c, i+2, op.width); !ok {
 			return nil, 0, false
 		}
 		i += 3
 		if op.kind != 'g' {
-			if op.value, ok = c.intArg(i); !ok {
+			if op.value, ok = intArg(c, i); !ok {
 				return nil, 0, false
 			}
 			i++
@@ -107,14 +107,14 @@ func fieldType(arg []byte) (signed bool, width int, ok bool) {
 }
 
 // bitBitfield is BITFIELD: https://redis.io/docs/latest/commands/bitfield/
-func bitBitfield(c *Ctx) { c.bitfield(false) }
+func bitBitfield(c *Ctx) { bitfield(c, false) }
 
 // bitBitfieldRO is BITFIELD_RO: https://redis.io/docs/latest/commands/bitfield_ro/
-func bitBitfieldRO(c *Ctx) { c.bitfield(true) }
+func bitBitfieldRO(c *Ctx) { bitfield(c, true) }
 
-func (c *Ctx) bitfield(readOnly bool) {
+func bitfield(c *Ctx, readOnly bool) {
 	var room [fewOps]fieldOp
-	ops, need, ok := c.fieldOps(room[:0])
+	ops, need, ok := fieldOps(c, room[:0])
 	if !ok {
 		return
 	}
@@ -129,7 +129,7 @@ func (c *Ctx) bitfield(readOnly bool) {
 	default:
 		it = c.find(r)
 	}
-	if c.wrongType(it, store.TypeString) {
+	if wrongType(c, it, store.TypeString) {
 		return
 	}
 	var val []byte
@@ -141,18 +141,18 @@ func (c *Ctx) bitfield(readOnly bool) {
 			c.Out.Error(resp.ErrStringTooLong)
 			return
 		}
-		val = c.bitsToChange(r, it, firstWritten(ops), need)
+		val = bitsToChange(c, r, it, firstWritten(ops), need)
 	case it.Exists():
 		val = it.Value()
 	}
 	c.Out.Array(len(ops))
 	told := false
 	for i := range ops {
-		written, changed := c.fieldOp(val, &ops[i])
+		written, changed := applyFieldOp(c, val, &ops[i])
 		changes, told = changes || changed, told || changed || written && grows
 	}
 	if told {
-		c.notify(store.EventString, "setbit", r)
+		notify(c, store.EventString, "setbit", r)
 	}
 	c.eff.changed = need > 0 && changes
 }
@@ -168,8 +168,8 @@ func firstWritten(ops []fieldOp) int {
 	return int(first)
 }
 
-// fieldOp does one operation, replies what comes of it, and reports whether it has written the field, and whether that has changed it.
-func (c *Ctx) fieldOp(val []byte, op *fieldOp) (written, changed bool) {
+// applyFieldOp does one operation, replies what comes of it, and reports whether it has written the field, and whether that has changed it.
+func applyFieldOp(c *Ctx, val []byte, op *fieldOp) (written, changed bool) {
 	raw := readField(val, op.offset, op.width)
 	was := int64(raw)
 	if op.signed && op.width < 64 {

@@ -27,14 +27,14 @@ func bitBitop(c *Ctx) {
 		c.Out.Error(errBitopNot)
 		return
 	}
-	if c.stringsRepeatMuch(3, len(c.Args)) {
+	if stringsRepeatMuch(c, 3, len(c.Args)) {
 		return
 	}
 	longest := 0
 	sources := make([][]byte, 0, len(c.Args)-3)
 	for i := 3; i < len(c.Args); i++ {
 		it := c.read(c.ref(i))
-		if c.wrongType(it, store.TypeString) {
+		if wrongType(c, it, store.TypeString) {
 			return
 		}
 		var val []byte
@@ -50,14 +50,14 @@ func bitBitop(c *Ctx) {
 	if longest == 0 {
 		if it := c.find(r); it.Exists() {
 			c.del(r, it)
-			c.notifyDel(r)
+			notifyDel(c, r)
 		}
 		c.Out.Int(0)
 		return
 	}
-	out, ok := c.prepared().([]byte)
+	out, ok := preparedValue(c).([]byte)
 	if !ok && c.mayPrepare(longest*len(sources)/bitopShare, 3, len(c.Args)) {
-		c.prepareBitop(op, longest)
+		prepareBitop(c, op, longest)
 		return
 	}
 	if !ok {
@@ -66,7 +66,7 @@ func bitBitop(c *Ctx) {
 	}
 	it := c.find(r)
 	c.setAs(r, it, out[:longest], store.EncRaw, 0)
-	c.notifyStore(c.Row, r, it, false)
+	notifyStore(c, c.Row, r, it, false)
 	c.Out.Int(int64(longest))
 }
 
@@ -87,15 +87,15 @@ func bitop(dst []byte, sources [][]byte, op func(a, b uint64) uint64) {
 const bitopShare = 256
 
 // prepareBitop makes a worker prepare the result, of so many bytes, one piece under each hold of the locks.
-func (c *Ctx) prepareBitop(op func(a, b uint64) uint64, longest int) {
+func prepareBitop(c *Ctx, op func(a, b uint64) uint64, longest int) {
 	const piece = 256 << 10 // bytes: some tens of microseconds
-	row, args := c.Row, c.cloneArgs()
-	c.prepare(func(c *Ctx) any {
-		set := c.again(row, args)
+	row, args := c.Row, copyArgs(c)
+	prepareWrite(c, func(c *Ctx) any {
+		set := setUpWorker(c, row, args)
 		out := make([]byte, (longest+7)&^7)
 		sources := make([][]byte, len(args)-3)
 		for from := 0; from < len(out); from += piece {
-			ok := c.stillStamped(set, func() {
+			ok := stillStamped(c, set, func() {
 				for i := range sources {
 					sources[i] = nil
 					if it := c.KS.Lookup(c.ref(3+i), c.Now, store.Expired); it.Exists() {

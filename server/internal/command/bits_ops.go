@@ -19,7 +19,7 @@ const (
 )
 
 // bitOffset reads argument i as the number of a bit, or replies the error. With width above 0 it may count fields of so many bits, behind a hash sign.
-func (c *Ctx) bitOffset(i, width int) (int64, bool) {
+func bitOffset(c *Ctx, i, width int) (int64, bool) {
 	arg := c.Args[i]
 	factor := int64(1)
 	if width > 0 && len(arg) > 0 && arg[0] == '#' {
@@ -35,19 +35,19 @@ func (c *Ctx) bitOffset(i, width int) (int64, bool) {
 
 // bitsToChange finds the string at argument 1, or makes one, with at least size bytes, and returns its bytes, which may be
 // changed in place, from the byte first on and below size. The command itself is the effect.
-func (c *Ctx) bitsToChange(r store.Ref, it store.Item, first, size int) []byte {
+func bitsToChange(c *Ctx, r store.Ref, it store.Item, first, size int) []byte {
 	if !it.Exists() {
-		c.notifyNew(r)
+		notifyNew(c, r)
 		it = c.setAs(r, it, nil, store.EncRaw, 0)
 	}
-	c.changesPart(it, first, size)
+	changesPart(c, it, first, size)
 	_, val := c.resize(r, it, max(size, it.Len()))
 	return val
 }
 
 // bitSetbit is SETBIT: https://redis.io/docs/latest/commands/setbit/
 func bitSetbit(c *Ctx) {
-	offset, ok := c.bitOffset(2, 0)
+	offset, ok := bitOffset(c, 2, 0)
 	if !ok {
 		return
 	}
@@ -58,7 +58,7 @@ func bitSetbit(c *Ctx) {
 	}
 	r := c.ref(1)
 	it := c.find(r)
-	if c.wrongType(it, store.TypeString) {
+	if wrongType(c, it, store.TypeString) {
 		return
 	}
 	at, mask := int(offset>>3), byte(0x80>>(offset&7))
@@ -67,7 +67,7 @@ func bitSetbit(c *Ctx) {
 		return
 	}
 	grows := !it.Exists() || it.Len() <= at
-	val := c.bitsToChange(r, it, at, at+1)
+	val := bitsToChange(c, r, it, at, at+1)
 	was := int64(0)
 	if val[at]&mask != 0 {
 		was = 1
@@ -77,19 +77,19 @@ func bitSetbit(c *Ctx) {
 		val[at] |= mask
 	}
 	if grows || was != on {
-		c.notify(store.EventString, "setbit", r)
+		notify(c, store.EventString, "setbit", r)
 	}
 	c.Out.Int(was)
 }
 
 // bitGetbit is GETBIT: https://redis.io/docs/latest/commands/getbit/
 func bitGetbit(c *Ctx) {
-	offset, ok := c.bitOffset(2, 0)
+	offset, ok := bitOffset(c, 2, 0)
 	if !ok {
 		return
 	}
 	it := c.read(c.ref(1))
-	if c.wrongType(it, store.TypeString) {
+	if wrongType(c, it, store.TypeString) {
 		return
 	}
 	bit := int64(0)
@@ -102,7 +102,7 @@ func bitGetbit(c *Ctx) {
 }
 
 // bitUnit reads argument i as BIT or BYTE, or replies the error.
-func (c *Ctx) bitUnit(i int) (isBit, ok bool) {
+func bitUnit(c *Ctx, i int) (isBit, ok bool) {
 	switch {
 	case is(c.Args[i], "bit"):
 		return true, true
@@ -137,7 +137,7 @@ func bitBitcount(c *Ctx) {
 		c.Out.Int(0)
 		return
 	}
-	if c.wrongType(it, store.TypeString) {
+	if wrongType(c, it, store.TypeString) {
 		return
 	}
 	val := it.Value()
@@ -145,7 +145,7 @@ func bitBitcount(c *Ctx) {
 	switch len(c.Args) {
 	case 2:
 	case 4, 5:
-		start, end, ok := c.bounds(2)
+		start, end, ok := listBounds(c, 2)
 		if !ok {
 			return
 		}
@@ -155,7 +155,7 @@ func bitBitcount(c *Ctx) {
 			return
 		}
 		if len(c.Args) == 5 {
-			if isBit, ok = c.bitUnit(4); !ok {
+			if isBit, ok = bitUnit(c, 4); !ok {
 				return
 			}
 		}
@@ -195,7 +195,7 @@ func countBits(val []byte, first, last int64) int64 {
 
 // bitBitpos is BITPOS: https://redis.io/docs/latest/commands/bitpos/
 func bitBitpos(c *Ctx) {
-	bit, ok := c.intArg(2)
+	bit, ok := intArg(c, 2)
 	if !ok {
 		return
 	}
@@ -208,7 +208,7 @@ func bitBitpos(c *Ctx) {
 		c.Out.Int(-bit)
 		return
 	}
-	if c.wrongType(it, store.TypeString) {
+	if wrongType(c, it, store.TypeString) {
 		return
 	}
 	val := it.Value()
@@ -218,18 +218,18 @@ func bitBitpos(c *Ctx) {
 			c.Out.Error(resp.ErrSyntax)
 			return
 		}
-		start, ok := c.intArg(3)
+		start, ok := intArg(c, 3)
 		if !ok {
 			return
 		}
 		isBit, end := false, int64(-1)
 		if n == 6 {
-			if isBit, ok = c.bitUnit(5); !ok {
+			if isBit, ok = bitUnit(c, 5); !ok {
 				return
 			}
 		}
 		if bounded = n >= 5; bounded {
-			if end, ok = c.intArg(4); !ok {
+			if end, ok = intArg(c, 4); !ok {
 				return
 			}
 		}

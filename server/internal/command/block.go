@@ -13,9 +13,9 @@ import (
 // Blocking commands, as their handlers see them.
 //
 // A row with the flag Blocking may make its caller wait. Its handler runs under the locks of all its keys and finds them
-// with [Ctx.await]. If it can serve the caller, it replies like any other handler. If not, it calls [Ctx.Block] and
+// with awaitKey. If it can serve the caller, it replies like any other handler. If not, it calls [Ctx.Block] and
 // appends nothing. The command then waits in the registry (waiters.go). Whenever one of its keys is created, deleted or
-// changes its type, or a handler calls [Ctx.ready], the handler runs again, under the same locks. It looks at all keys
+// changes its type, or a handler calls signalKey, the handler runs again, under the same locks. It looks at all keys
 // again, as if the command had just come: the first one that can serve it does, and a key of another type is an error.
 // The command is served when its handler does not call Block again.
 //
@@ -46,7 +46,7 @@ type Wait struct {
 // Block makes the command wait. If it may not, because an effect is being applied or NoBlock is set, the reply is the one
 // for a time-out, at once. The handler returns without a reply of its own.
 func (c *Ctx) Block(w Wait) {
-	if !c.mayBlock() {
+	if !mayBlock(c) {
 		c.Out.NullArray()
 		return
 	}
@@ -66,23 +66,23 @@ type waitState struct {
 	asleep  time.Duration // of DEBUG SLEEP
 }
 
-func (c *Ctx) mayBlock() bool { return c.Waiters != nil && !c.NoBlock && !c.eff.applying }
+func mayBlock(c *Ctx) bool { return c.Waiters != nil && !c.NoBlock && !c.eff.applying }
 
-// waited reports whether the command runs again after it has waited.
-func (c *Ctx) waited() bool { return c.wait.retried != nil }
+// hasWaited reports whether the command runs again after it has waited.
+func hasWaited(c *Ctx) bool { return c.wait.retried != nil }
 
-// await finds a key of type t at position i of the arguments of a command that may wait. It returns no item if the command
+// awaitKey finds a key of type t at position i of the arguments of a command that may wait. It returns no item if the command
 // has to wait for the key. A value of another type is an error, and ok is false.
-func (c *Ctx) await(i int, t store.Type) (r store.Ref, it store.Item, ok bool) {
+func awaitKey(c *Ctx, i int, t store.Type) (r store.Ref, it store.Item, ok bool) {
 	r = c.ref(i)
 	if c.wait.blind {
 		return r, store.Item{}, true
 	}
 	it = c.find(r)
 	switch {
-	case c.wrongType(it, t):
+	case wrongType(c, it, t):
 		return r, store.Item{}, false
-	case it.Exists() && (c.queuesUp(r) || c.promised(r, it)):
+	case it.Exists() && (queuesUp(c, r) || isPromised(c, r, it)):
 		it = store.Item{}
 	}
 	return r, it, true
@@ -91,18 +91,18 @@ func (c *Ctx) await(i int, t store.Type) (r store.Ref, it store.Item, ok bool) {
 // queuesUp reports whether the command has to wait although the key r could serve it: the key is just being given to
 // commands that wait for it, and this one stands behind them. One that has waited passes them if its own loop serves them
 // all: this is the order of Redis.
-func (c *Ctx) queuesUp(r store.Ref) bool {
-	if !c.mayBlock() {
+func queuesUp(c *Ctx, r store.Ref) bool {
+	if !mayBlock(c) {
 		return false
 	}
 	q := c.Waiters.busy(r)
-	return q != nil && (!c.waited() || q.by != c.Loop)
+	return q != nil && (!hasWaited(c) || q.by != c.Loop)
 }
 
-// ready says that commands which wait for the key r may be served now although the key was there before: a stream has got
+// signalKey says that commands which wait for the key r may be served now although the key was there before: a stream has got
 // an entry, or has lost a group. It is not needed when a key is created, deleted or changes its type. The caller holds the
 // key's lock. It costs next to nothing if no command waits.
-func (c *Ctx) ready(r store.Ref) {
+func signalKey(c *Ctx, r store.Ref) {
 	if c.Waiters != nil && !c.eff.applying {
 		c.Waiters.KeyChanged(r.Slot, r.DB, r.Key)
 	}
@@ -118,7 +118,7 @@ const (
 
 // timeoutArg reads the time-out at position i in the row's unit, or replies the error. The result is in milliseconds, 0 =
 // for ever.
-func (c *Ctx) timeoutArg(i int) (millis int64, ok bool) {
+func timeoutArg(c *Ctx, i int) (millis int64, ok bool) {
 	millis, err := c.Row.timeout(c.Args[i])
 	if err == "" && millis > math.MaxInt64-c.Now {
 		err = errTimeoutRange // its end is no time

@@ -43,14 +43,14 @@ func blockingListRows() []*Row {
 			Group: "list", Since: "2.0.0", Complexity: "O(N), N being the keys",
 			Summary: "Takes the first element out of a list. Waits for one if all the lists are empty.",
 			Specs:   takenSpecs, Params: keysThenTimeout, History: floatTimeout,
-			Pops: "LPOP", TimeoutAt: lastArg, Fn: func(c *Ctx) { c.popList(true) },
+			Pops: "LPOP", TimeoutAt: lastArg, Fn: func(c *Ctx) { popList(c, true) },
 		},
 		{
 			Name: "brpop", Arity: -3, Flags: Write | Blocking, FirstKey: 1, LastKey: -2, KeyStep: 1, ACL: []string{"list"},
 			Group: "list", Since: "2.0.0", Complexity: "O(N), N being the keys",
 			Summary: "Takes the last element out of a list. Waits for one if all the lists are empty.",
 			Specs:   takenSpecs, Params: keysThenTimeout, History: floatTimeout,
-			Pops: "RPOP", TimeoutAt: lastArg, Fn: func(c *Ctx) { c.popList(false) },
+			Pops: "RPOP", TimeoutAt: lastArg, Fn: func(c *Ctx) { popList(c, false) },
 		},
 		{
 			Name: "blmove", Arity: 6, Flags: Write | DenyOOM | Blocking, FirstKey: 1, LastKey: 2, KeyStep: 1, ACL: []string{"list"},
@@ -67,7 +67,7 @@ func blockingListRows() []*Row {
 			Summary: "Moves the last element of a list to the front of another. Waits for one if the first list is empty.",
 			Specs:   sourceAndTarget, Params: []Param{keyParam("source", 0), keyParam("destination", 1), timeoutParam}, History: floatTimeout,
 			DeprecatedSince: "6.2.0", ReplacedBy: "`BLMOVE` with `RIGHT` and `LEFT`",
-			Pops: "RPOPLPUSH", TimeoutAt: lastArg, Fn: func(c *Ctx) { c.moveList(false, true) },
+			Pops: "RPOPLPUSH", TimeoutAt: lastArg, Fn: func(c *Ctx) { moveList(c, false, true) },
 		},
 		{
 			Name: "blmpop", Arity: -5, Flags: Write | Blocking | MovableKeys, Keys: keysAfterCount(2), ACL: []string{"list"},
@@ -87,14 +87,14 @@ func blockingZsetRows() []*Row {
 			Group: "sorted-set", Since: "5.0.0", Complexity: "O(log(N)), N being the members of the sorted set",
 			Summary: "Takes out the member with the lowest score. Waits for one if all the sorted sets are empty.",
 			Specs:   takenSpecs, Params: keysThenTimeout, History: floatTimeout,
-			Pops: "ZPOPMIN", TimeoutAt: lastArg, Fn: func(c *Ctx) { c.popZset(false) },
+			Pops: "ZPOPMIN", TimeoutAt: lastArg, Fn: func(c *Ctx) { popZset(c, false) },
 		},
 		{
 			Name: "bzpopmax", Arity: -3, Flags: Write | Blocking | Fast, FirstKey: 1, LastKey: -2, KeyStep: 1, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "5.0.0", Complexity: "O(log(N)), N being the members of the sorted set",
 			Summary: "Takes out the member with the highest score. Waits for one if all the sorted sets are empty.",
 			Specs:   takenSpecs, Params: keysThenTimeout, History: floatTimeout,
-			Pops: "ZPOPMAX", TimeoutAt: lastArg, Fn: func(c *Ctx) { c.popZset(true) },
+			Pops: "ZPOPMAX", TimeoutAt: lastArg, Fn: func(c *Ctx) { popZset(c, true) },
 		},
 		{
 			Name: "bzmpop", Arity: -5, Flags: Write | Blocking | MovableKeys, Keys: keysAfterCount(2), ACL: []string{"sortedset"},
@@ -123,9 +123,9 @@ func keysAfterCount(i int) func(args [][]byte, dst []int) ([]int, error) {
 
 // firstServing returns the first of the keys at positions from to end that has a value of type t. If there is none, the
 // command waits for at most millis, and ok is false, as it is after an error.
-func (c *Ctx) firstServing(from, end int, t store.Type, millis int64) (r store.Ref, it store.Item, ok bool) {
+func firstServing(c *Ctx, from, end int, t store.Type, millis int64) (r store.Ref, it store.Item, ok bool) {
 	for i := from; i < end; i++ {
-		r, it, ok := c.await(i, t)
+		r, it, ok := awaitKey(c, i, t)
 		if !ok {
 			return r, it, false
 		}
@@ -142,26 +142,26 @@ func (c *Ctx) firstServing(from, end int, t store.Type, millis int64) (r store.R
 }
 
 // keyThenTimeout is firstServing for the rows whose last argument is the time-out.
-func (c *Ctx) keyThenTimeout(t store.Type) (r store.Ref, it store.Item, ok bool) {
+func keyThenTimeout(c *Ctx, t store.Type) (r store.Ref, it store.Item, ok bool) {
 	last := len(c.Args) - 1
-	millis, ok := c.timeoutArg(last)
+	millis, ok := timeoutArg(c, last)
 	if !ok {
 		return r, it, false
 	}
-	return c.firstServing(1, last, t, millis)
+	return firstServing(c, 1, last, t, millis)
 }
 
 // popList is BLPOP and BRPOP: https://redis.io/docs/latest/commands/blpop/
-func (c *Ctx) popList(left bool) {
-	r, it, ok := c.keyThenTimeout(store.TypeList)
+func popList(c *Ctx, left bool) {
+	r, it, ok := keyThenTimeout(c, store.TypeList)
 	if !ok {
 		return
 	}
 	c.Out.Array(2)
 	c.Out.Bulk(r.Key)
 	l := c.KS.List(r, it, c.Now)
-	c.listEnd(&l, left)
-	c.listCut(r, &l, left, 1)
+	listEnd(c, &l, left)
+	listCut(c, r, &l, left, 1)
 	c.ReplicateAs(r.Slot, r.DB, popName(left), r.Key)
 }
 
@@ -178,8 +178,8 @@ var (
 )
 
 // popZset is BZPOPMIN and BZPOPMAX: https://redis.io/docs/latest/commands/bzpopmin/
-func (c *Ctx) popZset(highest bool) {
-	r, it, ok := c.keyThenTimeout(store.TypeZset)
+func popZset(c *Ctx, highest bool) {
+	r, it, ok := keyThenTimeout(c, store.TypeZset)
 	if !ok {
 		return
 	}
@@ -192,8 +192,8 @@ func (c *Ctx) popZset(highest bool) {
 	c.ReplicateAs(r.Slot, r.DB, zsetPopName(highest), r.Key)
 }
 
-// either reports whether argument i is the first of two words, or replies the error where it is neither.
-func (c *Ctx) either(i int, first, second string) (isFirst, ok bool) {
+// eitherArg reports whether argument i is the first of two words, or replies the error where it is neither.
+func eitherArg(c *Ctx, i int, first, second string) (isFirst, ok bool) {
 	switch {
 	case is(c.Args[i], first):
 		return true, true
@@ -206,27 +206,27 @@ func (c *Ctx) either(i int, first, second string) (isFirst, ok bool) {
 
 // listBlmove is BLMOVE: https://redis.io/docs/latest/commands/blmove/
 func listBlmove(c *Ctx) {
-	fromLeft, ok := c.side(3)
+	fromLeft, ok := sideArg(c, 3)
 	if !ok {
 		return
 	}
-	if toLeft, ok := c.side(4); ok {
-		c.moveList(fromLeft, toLeft)
+	if toLeft, ok := sideArg(c, 4); ok {
+		moveList(c, fromLeft, toLeft)
 	}
 }
 
 // moveList is what BLMOVE and BRPOPLPUSH are: https://redis.io/docs/latest/commands/brpoplpush/
-func (c *Ctx) moveList(fromLeft, toLeft bool) {
-	millis, ok := c.timeoutArg(len(c.Args) - 1)
+func moveList(c *Ctx, fromLeft, toLeft bool) {
+	millis, ok := timeoutArg(c, len(c.Args)-1)
 	if !ok {
 		return
 	}
-	_, it, ok := c.await(1, store.TypeList)
+	_, it, ok := awaitKey(c, 1, store.TypeList)
 	switch {
 	case !ok:
 	case it.Exists():
-		c.moveElement(fromLeft, toLeft)
-	case !c.mayBlock():
+		moveElement(c, fromLeft, toLeft)
+	case !mayBlock(c):
 		c.Out.Null() // not the null array that ends its waiting: so is Redis
 	default:
 		c.Block(Wait{Type: store.TypeList, Keys: []int{1}, Millis: millis})
@@ -235,15 +235,15 @@ func (c *Ctx) moveList(fromLeft, toLeft bool) {
 
 // listBlmpop is BLMPOP: https://redis.io/docs/latest/commands/blmpop/
 func listBlmpop(c *Ctx) {
-	keys, left, count, ok := c.lmpopArgs(2)
+	keys, left, count, ok := lmpopArgs(c, 2)
 	if !ok {
 		return
 	}
-	millis, ok := c.timeoutArg(1)
+	millis, ok := timeoutArg(c, 1)
 	if !ok {
 		return
 	}
-	r, it, ok := c.firstServing(3, 3+keys, store.TypeList, millis)
+	r, it, ok := firstServing(c, 3, 3+keys, store.TypeList, millis)
 	if !ok {
 		return
 	}
@@ -251,8 +251,8 @@ func listBlmpop(c *Ctx) {
 	n := int(min(count, int64(l.Len())))
 	c.Out.Array(2)
 	c.Out.Bulk(r.Key)
-	c.listEnds(&l, left, n)
-	c.listCut(r, &l, left, n)
+	listEnds(c, &l, left, n)
+	listCut(c, r, &l, left, n)
 	c.ReplicateAs(r.Slot, r.DB, popName(left), r.Key, strconv.AppendInt(nil, int64(n), 10))
 }
 
@@ -265,8 +265,8 @@ type mpopCall struct {
 }
 
 // mpopArgs reads the arguments of BZMPOP; where is whether the first of the two words is there.
-func (c *Ctx) mpopArgs(word, other string) (m mpopCall, ok bool) {
-	n, ok := c.positive(2, "numkeys")
+func mpopArgs(c *Ctx, word, other string) (m mpopCall, ok bool) {
+	n, ok := positiveArg(c, 2, "numkeys")
 	if !ok {
 		return m, false
 	}
@@ -276,7 +276,7 @@ func (c *Ctx) mpopArgs(word, other string) (m mpopCall, ok bool) {
 		return m, false
 	}
 	m.end = m.first + int(n)
-	if m.where, ok = c.either(m.end, word, other); !ok {
+	if m.where, ok = eitherArg(c, m.end, word, other); !ok {
 		return m, false
 	}
 	if rest := c.Args[m.end+1:]; len(rest) > 0 {
@@ -284,7 +284,7 @@ func (c *Ctx) mpopArgs(word, other string) (m mpopCall, ok bool) {
 			c.Out.Error(resp.ErrSyntax)
 			return m, false
 		}
-		count, ok := c.positive(m.end+2, "count")
+		count, ok := positiveArg(c, m.end+2, "count")
 		if !ok {
 			return m, false
 		}
@@ -294,12 +294,12 @@ func (c *Ctx) mpopArgs(word, other string) (m mpopCall, ok bool) {
 		}
 		m.count = int(min(count, math.MaxInt))
 	}
-	m.millis, ok = c.timeoutArg(1)
+	m.millis, ok = timeoutArg(c, 1)
 	return m, ok
 }
 
-// positive reads argument i as a number above 0, or replies the error with its name.
-func (c *Ctx) positive(i int, name string) (int64, bool) {
+// positiveArg reads argument i as a number above 0, or replies the error with its name.
+func positiveArg(c *Ctx, i int, name string) (int64, bool) {
 	n, ok := store.ParseInt(c.Args[i])
 	if !ok || n < 1 {
 		c.Out.Error("ERR " + name + " should be greater than 0")
@@ -310,11 +310,11 @@ func (c *Ctx) positive(i int, name string) (int64, bool) {
 
 // zsetBzmpop is BZMPOP: https://redis.io/docs/latest/commands/bzmpop/
 func zsetBzmpop(c *Ctx) {
-	m, ok := c.mpopArgs("min", "max")
+	m, ok := mpopArgs(c, "min", "max")
 	if !ok {
 		return
 	}
-	r, it, ok := c.firstServing(m.first, m.end, store.TypeZset, m.millis)
+	r, it, ok := firstServing(c, m.first, m.end, store.TypeZset, m.millis)
 	if !ok {
 		return
 	}

@@ -261,8 +261,8 @@ func TestReady(t *testing.T) {
 	slot := testSlot([]byte("{t}l"))
 	r := c.KS.Ref(slot, 0, []byte("{t}l"))
 	c.KS.LockSlot(slot)
-	c.ready(r)
-	c.ready(c.KS.Ref(slot, 0, []byte("{t}other")))
+	signalKey(c, r)
+	signalKey(c, c.KS.Ref(slot, 0, []byte("{t}other")))
 	c.collect(c.KS.SetOf(slot))
 	c.KS.UnlockSlot(slot)
 	if len(c.Ready) != 1 {
@@ -275,7 +275,7 @@ func TestReady(t *testing.T) {
 	other := c.KS.Ref(slot, 0, []byte("{t}other"))
 	if allocs := testing.AllocsPerRun(100, func() {
 		c.KS.LockSlot(slot)
-		c.ready(other)
+		signalKey(c, other)
 		c.KS.UnlockSlot(slot)
 	}); allocs > 0 {
 		t.Errorf("%v allocations to notice that nobody waits", allocs)

@@ -20,9 +20,9 @@ type built struct {
 // buildStep is how many bytes of blocks are filled under one hold of the lock: some hundred microseconds.
 const buildStep = 32 << 10
 
-// build makes a collection of a type for a key of slot. It adds n parts, some under each hold of the lock. need is the most that a part takes, in bytes of
+// buildResult makes a collection of a type for a key of slot. It adds n parts, some under each hold of the lock. need is the most that a part takes, in bytes of
 // blocks. The result is nil if the shard has no room.
-func (c *Ctx) build(slot uint16, t store.Type, n int, need func(i int) int, add func(to *store.Builder, i int)) *built {
+func buildResult(c *Ctx, slot uint16, t store.Type, n int, need func(i int) int, add func(to *store.Builder, i int)) *built {
 	b, shard := &built{slot: slot, members: n}, c.KS.SetOf(slot)
 	step := func(bytes int, do func()) bool {
 		c.KS.LockSlot(slot)
@@ -61,12 +61,12 @@ func (c *Ctx) build(slot uint16, t store.Type, n int, need func(i int) int, add 
 func memberRoom(bytes int) int { return 2 * store.BlocksFor(bytes+16) }
 
 // storePrepared gives a key the sorted set that a worker has prepared, if there is one.
-func (c *Ctx) storePrepared(r store.Ref) bool {
-	switch v := c.prepared().(type) {
+func storePrepared(c *Ctx, r store.Ref) bool {
+	switch v := preparedValue(c).(type) {
 	case *built:
-		c.storeBuilt(r, v)
+		storeBuilt(c, r, v)
 	case []store.Scored:
-		c.storeScored(r, v)
+		storeScored(c, r, v)
 	default:
 		return false
 	}
@@ -74,39 +74,39 @@ func (c *Ctx) storePrepared(r store.Ref) bool {
 }
 
 // prepareScored makes a worker prepare a sorted set from members that are not in the keyspace.
-func (c *Ctx) prepareScored(slot uint16, members []store.Scored) {
-	c.prepare(func(c *Ctx) any { return c.buildZset(slot, members) })
+func prepareScored(c *Ctx, slot uint16, members []store.Scored) {
+	prepareWrite(c, func(c *Ctx) any { return buildZset(c, slot, members) })
 }
 
 // manyScored reports whether a sorted set of so many members is made in steps. It has its large form in any case.
-func (c *Ctx) manyScored(n int) bool { return n > max(besideElements, c.KS.Thresholds().ZsetEntries) }
+func manyScored(c *Ctx, n int) bool { return n > max(besideElements, c.KS.Thresholds().ZsetEntries) }
 
 // manyInSet is manyScored for a set.
-func (c *Ctx) manyInSet(n int) bool {
+func manyInSet(c *Ctx, n int) bool {
 	t := c.KS.Thresholds()
 	return n > max(besideElements, t.SetEntries, t.SetIntset)
 }
 
 // buildScored is build for members that are in their order.
-func (c *Ctx) buildScored(slot uint16, members []store.Scored) *built {
-	return c.build(slot, store.TypeZset, len(members), func(i int) int { return memberRoom(len(members[i].Member)) },
+func buildScored(c *Ctx, slot uint16, members []store.Scored) *built {
+	return buildResult(c, slot, store.TypeZset, len(members), func(i int) int { return memberRoom(len(members[i].Member)) },
 		func(to *store.Builder, i int) { to.AddScored(members[i]) })
 }
 
 // buildMembers is build for the n members of a set, which are all different.
-func (c *Ctx) buildMembers(slot uint16, n int, member func(i int) []byte) *built {
-	return c.build(slot, store.TypeSet, n, func(i int) int { return memberRoom(len(member(i))) },
+func buildMembers(c *Ctx, slot uint16, n int, member func(i int) []byte) *built {
+	return buildResult(c, slot, store.TypeSet, n, func(i int) int { return memberRoom(len(member(i))) },
 		func(to *store.Builder, i int) { to.AddMember(member(i)) })
 }
 
 // buildZset makes a sorted set of members in any order, for a key of slot. A small one is made only when it is stored, so
 // the members are returned. It returns nil if there is no room.
-func (c *Ctx) buildZset(slot uint16, members []store.Scored) any {
+func buildZset(c *Ctx, slot uint16, members []store.Scored) any {
 	store.SortScored(members)
-	if !c.manyScored(len(members)) {
+	if !manyScored(c, len(members)) {
 		return members
 	}
-	b := c.buildScored(slot, members)
+	b := buildScored(c, slot, members)
 	if b == nil {
 		return nil
 	}
@@ -125,11 +125,11 @@ func (c *Ctx) buildZset(slot uint16, members []store.Scored) any {
 }
 
 // buildSet is buildZset for a set, whatever the scores.
-func (c *Ctx) buildSet(slot uint16, members []store.Scored) any {
-	if !c.manyInSet(len(members)) {
+func buildSet(c *Ctx, slot uint16, members []store.Scored) any {
+	if !manyInSet(c, len(members)) {
 		return members
 	}
-	b := c.buildMembers(slot, len(members), func(i int) []byte { return members[i].Member })
+	b := buildMembers(c, slot, len(members), func(i int) []byte { return members[i].Member })
 	if b == nil {
 		return nil
 	}
@@ -148,11 +148,11 @@ func (c *Ctx) buildSet(slot uint16, members []store.Scored) any {
 }
 
 // buildList is buildZset for the elements of a list.
-func (c *Ctx) buildList(slot uint16, elems [][]byte) any {
+func buildList(c *Ctx, slot uint16, elems [][]byte) any {
 	if len(elems) < besideElements || !c.KS.IsLargeList(len(elems), len(elems)) {
 		return elems
 	}
-	b := c.build(slot, store.TypeList, len(elems), func(i int) int { return store.BlocksFor(len(elems[i])) },
+	b := buildResult(c, slot, store.TypeList, len(elems), func(i int) int { return store.BlocksFor(len(elems[i])) },
 		func(to *store.Builder, i int) { to.Push(elems[i]) })
 	if b == nil {
 		return nil
@@ -171,7 +171,7 @@ func (c *Ctx) buildList(slot uint16, elems [][]byte) any {
 	return b
 }
 
-func (c *Ctx) discard(b *built) {
+func discardResult(c *Ctx, b *built) {
 	c.KS.LockSlot(b.slot)
 	defer c.KS.UnlockSlot(b.slot)
 	b.made.Discard()
@@ -184,16 +184,16 @@ func (b *built) create(c *Ctx, r store.Ref, it store.Item, at int64) store.Item 
 }
 
 // storeBuilt gives a key what has been made for it, whatever it holds, and replies how many members that has.
-func (c *Ctx) storeBuilt(r store.Ref, b *built) {
-	c.notifyStore(c.Row, r, c.KS.Lookup(r, c.Now, 0), false)
-	c.putBuilt(r, b, 0)
+func storeBuilt(c *Ctx, r store.Ref, b *built) {
+	notifyStore(c, c.Row, r, c.KS.Lookup(r, c.Now, 0), false)
+	putBuilt(c, r, b, 0)
 	c.Out.Int(int64(b.members))
 }
 
 // putBuilt is storeBuilt without the reply, and with an expiry (unix ms, 0 = none).
-func (c *Ctx) putBuilt(r store.Ref, b *built, at int64) {
+func putBuilt(c *Ctx, r store.Ref, b *built, at int64) {
 	b.create(c, r, c.find(r), at)
-	c.emitLong(r, strconv.AppendInt(c.eff.num[:0], at, 10), b.payload, true)
+	emitLong(c, r, strconv.AppendInt(c.eff.num[:0], at, 10), b.payload, true)
 }
 
 // Discard gives back what has been prepared and was not stored. Without locks, on any goroutine.
@@ -201,6 +201,6 @@ func (c *Ctx) Discard(p *Prepared) {
 	p.since.end(c.KS)
 	if b, ok := p.value.(*built); ok {
 		p.value = nil
-		c.discard(b)
+		discardResult(c, b)
 	}
 }

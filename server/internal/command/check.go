@@ -12,7 +12,7 @@ import (
 var errNoRoom = errors.New("the shard of the slot is full")
 
 // effectRow is the row of an effect on slot, or nil if this node does not know such an effect.
-func (c *Ctx) effectRow(slot uint16, args [][]byte) *Row {
+func effectRow(c *Ctx, slot uint16, args [][]byte) *Row {
 	row := c.Table.Lookup(args)
 	if row == nil || !row.Has(Write) || row.Has(SelfLock) || row.scripted || !row.ArityOK(len(args)) || !c.within(row, args, slot) {
 		return nil
@@ -25,7 +25,7 @@ func (c *Ctx) effectRow(slot uint16, args [][]byte) *Row {
 // takes long is not read. The caller holds the slot's lock.
 func (c *Ctx) CheckEffect(slot uint16, args [][]byte) error {
 	set := c.KS.SetOf(slot)
-	switch row := c.effectRow(slot, args); {
+	switch row := effectRow(c, slot, args); {
 	case row == nil:
 		return ErrUnknownEffect
 	case row.Flags&(Write|Frees) == Write && !c.KS.Ample(set) && !c.KS.Room(set, blocksFor(args)):

@@ -86,14 +86,20 @@ func clusterRows() []*Row {
 			Summary: "Has a node hand over the slots that it is primary of.", Params: []Param{strParam("node-id")},
 			Note: "Only in ringcache. `cachectl failover` uses it. Replies with the number of slots that are handed over, and of " +
 				"those that stay because no other node has them in sync.",
-			Fn: func(c *Ctx) { c.handover(c.Node.Failover(string(c.Args[2]))) },
+			Fn: func(c *Ctx) {
+				handed, stuck, err := c.Node.Failover(string(c.Args[2]))
+				replyHandover(c, handed, stuck, err)
+			},
 		},
 		{
 			Name: "drain", Arity: 3, Flags: Admin | NoScript | Stale | Slow, Since: "0.1.0", Complexity: "O(1)",
 			Summary: "Has a node hand over the slots that it is primary of, and get none from then on.",
 			Params:  []Param{strParam("node-id")},
 			Note:    "Only in ringcache. `cachectl drain` uses it. Replies as `CLUSTER HANDOVER` does.",
-			Fn:      func(c *Ctx) { c.handover(c.Node.Drain(string(c.Args[2]), true)) },
+			Fn: func(c *Ctx) {
+				handed, stuck, err := c.Node.Drain(string(c.Args[2]), true)
+				replyHandover(c, handed, stuck, err)
+			},
 		},
 		{
 			Name: "undrain", Arity: 3, Flags: Admin | NoScript | Stale | Slow, Since: "0.1.0", Complexity: "O(1)",
@@ -101,7 +107,7 @@ func clusterRows() []*Row {
 			Note: "Only in ringcache. `cachectl drain --undo` uses it.",
 			Fn: func(c *Ctx) {
 				_, _, err := c.Node.Drain(string(c.Args[2]), false)
-				c.done(err)
+				replyDone(c, err)
 			},
 		},
 		hotKeysRow(),
@@ -111,7 +117,7 @@ func clusterRows() []*Row {
 			Summary: "Removes a node from the cluster.", Params: []Param{strParam("node-id")},
 			Note: "Works at any node, for the whole cluster. `cachectl remove` uses it. Refuses a node that is up and holds data (see " +
 				"`CLUSTER DRAIN`), and the last node that may have the data of a slot.",
-			Fn: func(c *Ctx) { c.done(c.Node.Remove(string(c.Args[2]))) },
+			Fn: func(c *Ctx) { replyDone(c, c.Node.Remove(string(c.Args[2]))) },
 		},
 		{
 			Name: "rebalance", Arity: -3, Flags: Admin | NoScript | Stale | Slow, Since: "0.1.0", Complexity: "O(N), N being the slots",
@@ -188,7 +194,7 @@ func clusterRebalance(c *Ctx) {
 	case is(action, "status"):
 		c.Out.Bulk(c.Node.RebalanceStatus())
 	case is(action, "cancel"):
-		c.done(c.Node.CancelRebalance())
+		replyDone(c, c.Node.CancelRebalance())
 	default:
 		c.Out.Error(resp.ErrSyntax)
 	}
@@ -216,8 +222,8 @@ func clusterRecover(c *Ctx) {
 // errRate refuses a rate of CLUSTER REBALANCE.
 const errRate = "ERR the rate is a number of bytes per second, not below 0"
 
-// handover replies what becomes of a node's slots.
-func (c *Ctx) handover(handed, stuck int, err error) {
+// replyHandover replies what becomes of a node's slots.
+func replyHandover(c *Ctx, handed, stuck int, err error) {
 	if err != nil {
 		c.Out.Error(err.Error())
 		return

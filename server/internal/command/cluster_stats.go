@@ -97,9 +97,9 @@ func hotKeysRow() *Row {
 func clusterSlotStats(c *Ctx) {
 	switch by := c.Args[2]; {
 	case len(c.Args) == slotRangeArity && is(by, "slotsrange"):
-		c.slotStatsRange()
+		slotStatsRange(c)
 	case len(c.Args) >= slotOrderMinimum && is(by, "orderby"):
-		c.slotStatsBy()
+		slotStatsBy(c)
 	default:
 		c.Out.Error(oneLine("ERR unknown subcommand or wrong number of arguments for '" + clip(c.Args[1], previewMax) + "'. Try CLUSTER HELP."))
 	}
@@ -119,7 +119,7 @@ func (t *Topology) ownSlots(first, last int) (own []int) {
 	return own
 }
 
-func (c *Ctx) slotStatsRange() {
+func slotStatsRange(c *Ctx) {
 	var bounds [2]int
 	for i := range bounds {
 		n, ok := store.ParseInt(c.Args[3+i])
@@ -133,16 +133,16 @@ func (c *Ctx) slotStatsRange() {
 		c.Out.Error("ERR Start slot number " + strconv.Itoa(bounds[0]) + " is greater than end slot number " + strconv.Itoa(bounds[1]))
 		return
 	}
-	c.replySlotStats(c.Node.SlotStats(), c.Node.Topology().ownSlots(bounds[0], bounds[1]))
+	replySlotStats(c, c.Node.SlotStats(), c.Node.Topology().ownSlots(bounds[0], bounds[1]))
 }
 
-func (c *Ctx) slotStatsBy() {
+func slotStatsBy(c *Ctx) {
 	metric := slices.IndexFunc(slotMetrics, func(m slotMetric) bool { return is(c.Args[3], m.name) })
 	if metric < 0 {
 		c.Out.Error(errSlotMetric)
 		return
 	}
-	limit, ascending, ok := c.slotOrder()
+	limit, ascending, ok := slotOrder(c)
 	if !ok {
 		return
 	}
@@ -154,11 +154,11 @@ func (c *Ctx) slotStatsBy() {
 		}
 		return cmp.Or(order, a-b)
 	})
-	c.replySlotStats(stats, slots[:min(limit, len(slots))])
+	replySlotStats(c, stats, slots[:min(limit, len(slots))])
 }
 
 // slotOrder reads what follows ORDERBY and its metric; false after an error reply.
-func (c *Ctx) slotOrder() (limit int, ascending, ok bool) {
+func slotOrder(c *Ctx) (limit int, ascending, ok bool) {
 	limit = store.Slots
 	limits, orders := 0, 0
 	for i := slotOrderMinimum; i < len(c.Args); i++ {
@@ -187,7 +187,7 @@ func (c *Ctx) slotOrder() (limit int, ascending, ok bool) {
 	return limit, ascending, true
 }
 
-func (c *Ctx) replySlotStats(stats []SlotStat, slots []int) {
+func replySlotStats(c *Ctx, stats []SlotStat, slots []int) {
 	c.Out.Array(len(slots))
 	for _, slot := range slots {
 		c.Out.Array(2)
@@ -197,7 +197,7 @@ func (c *Ctx) replySlotStats(stats []SlotStat, slots []int) {
 			m := &slotMetrics[i]
 			c.Out.BulkString(m.name)
 			if v := m.of(&stats[slot]); m.rate {
-				c.rate(v)
+				rateArg(c, v)
 			} else {
 				c.Out.Int(int64(v))
 			}
@@ -205,8 +205,8 @@ func (c *Ctx) replySlotStats(stats []SlotStat, slots []int) {
 	}
 }
 
-// rate replies a number a second.
-func (c *Ctx) rate(v float64) { c.Out.Double(math.Round(v*rateSteps) / rateSteps) }
+// rateArg replies a number a second.
+func rateArg(c *Ctx, v float64) { c.Out.Double(math.Round(v*rateSteps) / rateSteps) }
 
 func clusterHotKeys(c *Ctx) {
 	count := int64(defaultHotKeys)
@@ -235,8 +235,8 @@ func clusterHotKeys(c *Ctx) {
 		c.Out.BulkString("db")
 		c.Out.Int(int64(k.DB))
 		c.Out.BulkString("ops-per-sec")
-		c.rate(k.OpsPerSec)
+		rateArg(c, k.OpsPerSec)
 		c.Out.BulkString("error")
-		c.rate(k.Error)
+		rateArg(c, k.Error)
 	}
 }

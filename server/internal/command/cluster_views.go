@@ -213,18 +213,18 @@ func clusterShards(c *Ctx) {
 		}
 		w.BulkString("nodes")
 		w.Array(1 + len(s.copies))
-		c.writeShardNode(&t.Nodes[s.primary], "master", "online")
+		writeShardNode(c, &t.Nodes[s.primary], "master", "online")
 		for _, rep := range slices.Sorted(maps.Keys(s.copies)) {
 			health := "loading"
 			if s.copies[rep] {
 				health = "online"
 			}
-			c.writeShardNode(&t.Nodes[rep], "replica", health)
+			writeShardNode(c, &t.Nodes[rep], "replica", health)
 		}
 	}
 }
 
-func (c *Ctx) writeShardNode(n *TopologyNode, role, health string) {
+func writeShardNode(c *Ctx, n *TopologyNode, role, health string) {
 	if n.State == NodeDown {
 		health = "fail"
 	}

@@ -141,7 +141,7 @@ func SelectedDB(args [][]byte) (db uint8, ok bool) {
 }
 
 func selectDB(c *Ctx) {
-	db, ok := c.int32Arg(1)
+	db, ok := int32Arg(c, 1)
 	switch {
 	case !ok:
 	case db < 0 || db >= store.Databases:
@@ -169,13 +169,13 @@ func auth(c *Ctx) {
 		c.Out.Error(resp.ErrSyntax)
 		return
 	}
-	if c.login(user, pass) {
+	if login(c, user, pass) {
 		c.Out.OK()
 	}
 }
 
 // login authenticates the session, or writes the error and reports false.
-func (c *Ctx) login(user, pass string) bool {
+func login(c *Ctx, user, pass string) bool {
 	if user != DefaultUser || c.Node.PasswordSet() && !c.Node.CheckPassword(user, pass) {
 		if c.Conn != nil {
 			c.Conn.Denied(user)
@@ -225,7 +225,7 @@ var hello = session(func(c *Ctx) {
 			return
 		}
 	}
-	if withAuth && !c.login(user, pass) {
+	if withAuth && !login(c, user, pass) {
 		return
 	}
 	if !c.Conn.Authenticated() {
@@ -239,11 +239,11 @@ var hello = session(func(c *Ctx) {
 		c.Conn.SetProto(int(proto))
 		c.Out.Proto = int(proto)
 	}
-	c.writeHello()
+	writeHello(c)
 })
 
 // writeHello writes the map of HELLO. Server and version are what clients compare with Redis's.
-func (c *Ctx) writeHello() {
+func writeHello(c *Ctx) {
 	w := &c.Out
 	w.Map(7)
 	w.BulkString("server")
@@ -255,7 +255,7 @@ func (c *Ctx) writeHello() {
 	w.BulkString("id")
 	w.Int(int64(c.Conn.ID()))
 	w.BulkString("mode")
-	w.BulkString(c.serverMode())
+	w.BulkString(serverMode(c))
 	w.BulkString("role")
 	w.BulkString("master")
 	w.BulkString("modules")

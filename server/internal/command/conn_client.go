@@ -111,18 +111,18 @@ func clientRow() *Row {
 		{
 			Name: "no-evict", Arity: 3, Flags: admin, Since: "7.0.0", Complexity: "O(1)", Params: onOff,
 			Summary: "Sets a flag that `CLIENT LIST` shows. No client is ever evicted, with or without it.",
-			Fn:      session(func(c *Ctx) { c.onOff(c.Conn.SetNoEvict) }),
+			Fn:      session(func(c *Ctx) { onOffArg(c, c.Conn.SetNoEvict) }),
 		},
 		{
 			Name: "no-touch", Arity: 3, Flags: plain, Since: "7.2.0", Complexity: "O(1)", Params: onOff,
 			Summary: "Keeps the connection's commands from counting as use of their keys.",
-			Fn:      session(func(c *Ctx) { c.onOff(c.Conn.SetNoTouch) }),
+			Fn:      session(func(c *Ctx) { onOffArg(c, c.Conn.SetNoTouch) }),
 		},
 	}, trackingRows(plain)...))
 }
 
-// onOff calls set as the argument ON or OFF says.
-func (c *Ctx) onOff(set func(bool)) {
+// onOffArg calls set as the argument ON or OFF says.
+func onOffArg(c *Ctx, set func(bool)) {
 	switch {
 	case is(c.Args[2], "on"):
 		set(true)
@@ -171,7 +171,7 @@ func clientSetInfo(c *Ctx) {
 }
 
 // clientType resolves the argument of TYPE, or writes the error.
-func (c *Ctx) clientType(arg []byte) (string, bool) {
+func clientType(c *Ctx, arg []byte) (string, bool) {
 	for _, t := range clientTypes {
 		if is(arg, t) {
 			if t == "slave" {
@@ -189,15 +189,15 @@ func clientList(c *Ctx) {
 	var clients []ClientInfo
 	switch args := c.Args[2:]; {
 	case len(args) == 0:
-		clients = c.scope().Clients()
+		clients = scopeOf(c).Clients()
 	case is(args[0], "type") && len(args) == 2:
-		want, ok := c.clientType(args[1])
+		want, ok := clientType(c, args[1])
 		if !ok {
 			return
 		}
-		clients = slices.DeleteFunc(c.scope().Clients(), func(i ClientInfo) bool { return i.Type != want })
+		clients = slices.DeleteFunc(scopeOf(c).Clients(), func(i ClientInfo) bool { return i.Type != want })
 	case is(args[0], "id") && len(args) > 1:
-		if clients = c.clientsByID(args[1:]); clients == nil {
+		if clients = clientsByID(c, args[1:]); clients == nil {
 			return
 		}
 	default:
@@ -212,7 +212,7 @@ func clientList(c *Ctx) {
 }
 
 // clientsByID is the clients of these ids, in this order. It returns nil if it has written an error.
-func (c *Ctx) clientsByID(args [][]byte) []ClientInfo {
+func clientsByID(c *Ctx, args [][]byte) []ClientInfo {
 	ids := make([]int64, 0, len(args))
 	for _, a := range args {
 		id, ok := store.ParseInt(a)
@@ -222,7 +222,7 @@ func (c *Ctx) clientsByID(args [][]byte) []ClientInfo {
 		}
 		ids = append(ids, id)
 	}
-	all := c.scope().Clients() // once, however many are asked for: every loop looks at each of its clients for it
+	all := scopeOf(c).Clients() // once, however many are asked for: every loop looks at each of its clients for it
 	again, clients := newShown(len(all)), make([]ClientInfo, 0, min(len(ids), len(all)))
 	for _, id := range ids {
 		i, ok := slices.BinarySearchFunc(all, uint64(max(id, 0)), func(i ClientInfo, id uint64) int { return cmp.Compare(i.ID, id) })

@@ -40,13 +40,13 @@ func clientKill(c *Ctx) {
 	old := len(c.Args) == 3
 	if old {
 		f.Addr = address(c.Args[2])
-	} else if f.KeepSelf = true; !c.parseKill(&f) {
+	} else if f.KeepSelf = true; !parseKill(c, &f) {
 		return
 	}
 	if c.Conn != nil {
 		f.Self = c.Conn.ID()
 	}
-	n := c.scope().KillClients(&f)
+	n := scopeOf(c).KillClients(&f)
 	switch {
 	case !old:
 		c.Out.Int(int64(n))
@@ -66,7 +66,7 @@ func address(arg []byte) *string {
 }
 
 // parseKill reads the options of CLIENT KILL, or writes the error.
-func (c *Ctx) parseKill(f *KillFilter) bool {
+func parseKill(c *Ctx, f *KillFilter) bool {
 	args := c.Args[2:]
 	for ; len(args) >= 2; args = args[2:] {
 		opt, v := args[0], args[1]
@@ -80,7 +80,7 @@ func (c *Ctx) parseKill(f *KillFilter) bool {
 			f.ID = uint64(id)
 		case is(opt, "type"):
 			var ok bool
-			if f.Type, ok = c.clientType(v); !ok {
+			if f.Type, ok = clientType(c, v); !ok {
 				return false
 			}
 		case is(opt, "user"):

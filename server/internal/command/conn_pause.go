@@ -43,7 +43,7 @@ func unpauseRow(flags Flag) *Row {
 	return &Row{
 		Name: "unpause", Arity: 2, Flags: flags | Slow | Unpaused, Since: "6.2.0", Complexity: "O(N), N being the clients that wait",
 		Summary: "Ends a pause.",
-		Fn:      func(c *Ctx) { c.done(c.scope().Unpause()) },
+		Fn:      func(c *Ctx) { replyDone(c, scopeOf(c).Unpause()) },
 	}
 }
 
@@ -51,7 +51,7 @@ func clientPause(c *Ctx) {
 	what := PauseAll
 	switch {
 	case len(c.Args) > 4:
-		c.wrongSubcommand("CLIENT")
+		wrongSubcommand(c, "CLIENT")
 		return
 	case len(c.Args) == 3, is(c.Args[3], "all"):
 	case is(c.Args[3], "write"):
@@ -68,12 +68,12 @@ func clientPause(c *Ctx) {
 	case millis > math.MaxInt64-c.Now:
 		c.Out.Error("ERR timeout is out of range")
 	default:
-		c.done(c.scope().Pause(what, time.Duration(min(millis, maxPause.Milliseconds()))*time.Millisecond))
+		replyDone(c, scopeOf(c).Pause(what, time.Duration(min(millis, maxPause.Milliseconds()))*time.Millisecond))
 	}
 }
 
 // wrongSubcommand refuses a subcommand that has too many arguments.
-func (c *Ctx) wrongSubcommand(container string) {
+func wrongSubcommand(c *Ctx, container string) {
 	c.Out.Error(oneLine("ERR unknown subcommand or wrong number of arguments for '" + clip(c.Args[1], previewMax) + "'. Try " + container + " HELP."))
 }
 
@@ -93,6 +93,6 @@ func (r *Row) DeclaresNoWrites(n *registry.Registry, args [][]byte, lost time.Du
 		return fn != nil && fn.Flags&engine.NoWrites != 0, true
 	}
 	c := Ctx{Row: r, Args: args, Scripts: n}
-	s, _ := c.findScript() // the run says what is wrong
+	s, _ := findScript(&c) // the run says what is wrong
 	return s != nil && s.Flags&engine.NoWrites != 0, true
 }

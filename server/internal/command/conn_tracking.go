@@ -81,7 +81,7 @@ func redirects(args [][]byte) bool {
 
 func clientTracking(c *Ctx, conn TrackingConn) {
 	m := new(tracking.Mode)
-	if !c.parseTracking(m) {
+	if !parseTracking(c, m) {
 		return
 	}
 	if is(c.Args[2], "off") {
@@ -98,11 +98,11 @@ func clientTracking(c *Ctx, conn TrackingConn) {
 }
 
 // parseTracking reads the options of CLIENT TRACKING, or writes the error.
-func (c *Ctx) parseTracking(m *tracking.Mode) bool {
+func parseTracking(c *Ctx, m *tracking.Mode) bool {
 	for i := 3; i < len(c.Args); i++ {
 		switch opt, more := c.Args[i], i+1 < len(c.Args); {
 		case is(opt, "redirect") && more:
-			if i++; !c.parseRedirect(m, i) {
+			if i++; !parseRedirect(c, m, i) {
 				return false
 			}
 		case is(opt, "prefix") && more:
@@ -127,12 +127,12 @@ func (c *Ctx) parseTracking(m *tracking.Mode) bool {
 // clipPrefix spares the copy of a long prefix. What is left of it is still too long.
 func clipPrefix(p []byte) []byte { return p[:min(len(p), tracking.MaxPrefix+1)] }
 
-func (c *Ctx) parseRedirect(m *tracking.Mode, at int) bool {
+func parseRedirect(c *Ctx, m *tracking.Mode, at int) bool {
 	if m.Redirect != 0 {
 		c.Out.Error(errTwoRedirects)
 		return false
 	}
-	id, ok := c.intArg(at)
+	id, ok := intArg(c, at)
 	if !ok {
 		return false
 	}
@@ -240,8 +240,8 @@ func trackKey(c *Ctx) {
 	}
 }
 
-// flushed tells all clients that track that this node has emptied or swapped databases.
-func (c *Ctx) flushed() {
+// notifyFlushed tells all clients that track that this node has emptied or swapped databases.
+func notifyFlushed(c *Ctx) {
 	if n, ok := c.Node.(TrackingNode); ok {
 		n.Tracking().Flushed()
 	}

@@ -18,7 +18,7 @@ func clientUnblock(c *Ctx) {
 	asError := false
 	switch {
 	case len(c.Args) > 4:
-		c.wrongSubcommand("CLIENT")
+		wrongSubcommand(c, "CLIENT")
 		return
 	case len(c.Args) == 3, is(c.Args[3], "timeout"):
 	case is(c.Args[3], "error"):
@@ -27,12 +27,12 @@ func clientUnblock(c *Ctx) {
 		c.Out.Error("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR")
 		return
 	}
-	id, ok := c.intArg(2)
+	id, ok := intArg(c, 2)
 	if !ok {
 		return
 	}
 	n := int64(0)
-	if id > 0 && c.scope().UnblockClient(uint64(id), asError) {
+	if id > 0 && scopeOf(c).UnblockClient(uint64(id), asError) {
 		n = 1
 	}
 	c.Out.Int(n)

@@ -78,7 +78,7 @@ func (c *Ctx) MeetsWaiters(row *Row, args [][]byte, db int) (feeds, uses bool) {
 	}
 	pos, _ := row.KeyPositions(args, c.pos[:0]) // after an error, the call does nothing
 	for _, i := range pos {
-		if c.isAwaited(db, args[i]) {
+		if isAwaited(c, db, args[i]) {
 			adds := i == row.addsAt()
 			feeds, uses = feeds || adds, uses || !adds
 		}
@@ -98,7 +98,7 @@ func (r *Row) addsAt() int {
 }
 
 // isAwaited reports whether a command waits for a key.
-func (c *Ctx) isAwaited(db int, key []byte) bool {
+func isAwaited(c *Ctx, db int, key []byte) bool {
 	slot := c.SlotOf(key)
 	c.KS.LockSlot(slot)
 	defer c.KS.UnlockSlot(slot)

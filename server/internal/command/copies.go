@@ -16,7 +16,7 @@ func (c *Ctx) RunOnCopies(row *Row, live func(slot uint16) bool) bool {
 	}
 	c.KS.Lock(set)
 	defer c.KS.Unlock(set)
-	if !c.live(row, live) {
+	if !allLive(c, row, live) {
 		return false
 	}
 	c.onCopies = true
@@ -25,7 +25,7 @@ func (c *Ctx) RunOnCopies(row *Row, live func(slot uint16) bool) bool {
 	return true
 }
 
-func (c *Ctx) live(row *Row, live func(slot uint16) bool) bool {
+func allLive(c *Ctx, row *Row, live func(slot uint16) bool) bool {
 	if row.keyed == keyOne {
 		return live(c.Slot)
 	}

@@ -10,26 +10,26 @@ const copyStep = 256
 
 // copiesBeside sees to the copy of an item if a worker has made it, or is to make it. old is what was found at the key to. If the result is copyStored,
 // the caller does the rest of its command.
-func (c *Ctx) copiesBeside(it store.Item, from, to store.Ref, old store.Item) copyState {
-	if b, ok := c.prepared().(*built); ok {
+func copiesBeside(c *Ctx, it store.Item, from, to store.Ref, old store.Item) copyState {
+	if b, ok := preparedValue(c).(*built); ok {
 		at := it.ExpireAt()
-		c.vacate(to, old)
-		c.putBuilt(to, b, at)
+		vacateKey(c, to, old)
+		putBuilt(c, to, b, at)
 		return copyStored
 	}
 	n := manyMembers(it)
 	if n == 0 || !c.mayPrepare(n, 1, 2) {
-		if c.Prepared != nil && !c.hasRoom(c.Row, c.keySet()) { // what was prepared may have been found to be of no use since the run began
+		if c.Prepared != nil && !hasRoom(c, c.Row, keySet(c)) { // what was prepared may have been found to be of no use since the run began
 			return copyOver
 		}
 		return copyLacks
 	}
-	row, args, size := c.Row, c.cloneArgs(), it.Size()
+	row, args, size := c.Row, copyArgs(c), it.Size()
 	source := from // a copy, so that small ones cost no allocation
 	source.Key = args[1]
-	c.prepare(func(c *Ctx) any {
-		locks := c.again(row, args)
-		return c.buildCopy(source, to.Slot, n, size, func(fn func()) bool { return c.stillStamped(locks, fn) })
+	prepareWrite(c, func(c *Ctx) any {
+		locks := setUpWorker(c, row, args)
+		return buildCopy(c, source, to.Slot, n, size, func(fn func()) bool { return stillStamped(c, locks, fn) })
 	})
 	return copyOver
 }
@@ -46,7 +46,7 @@ const (
 // buildCopy makes a copy of the n members of a key, which take so many bytes, for a key of slot. step calls a function
 // under the locks of both, or returns false if they may have changed. Then there is no copy. There is none either if the
 // shard has no room.
-func (c *Ctx) buildCopy(from store.Ref, slot uint16, n, size int, step func(fn func()) bool) any {
+func buildCopy(c *Ctx, from store.Ref, slot uint16, n, size int, step func(fn func()) bool) any {
 	var to *store.ObjectCopy
 	b := &built{slot: slot, members: n}
 	if c.KS.HasSink() {
@@ -82,7 +82,7 @@ func (c *Ctx) buildCopy(from store.Ref, slot uint16, n, size int, step func(fn f
 		})
 		if !unchanged || !ok {
 			if to != nil {
-				c.discard(b)
+				discardResult(c, b)
 			}
 			return nil
 		}
@@ -92,7 +92,7 @@ func (c *Ctx) buildCopy(from store.Ref, slot uint16, n, size int, step func(fn f
 
 // copiesOnce is the Room of COPY: a copy that a worker has made has its room.
 func copiesOnce(c *Ctx, it store.Item) int {
-	if _, made := c.prepared().(*built); made {
+	if _, made := preparedValue(c).(*built); made {
 		return 0
 	}
 	return it.Copying()

@@ -264,11 +264,11 @@ func (c *Ctx) Run(row *Row) {
 	c.more.reset()
 	c.full = row.Flags&(Write|DenyOOM) != 0 && !c.makeRoom()
 	if c.full && row.Has(DenyOOM) && !c.Request.Repeat {
-		c.refuse(row, resp.ErrOOM)
+		replyRefusal(c, row, resp.ErrOOM)
 		return
 	}
 	if !c.Request.Repeat && !c.mayWrite(row) { // of a repeat it is not known yet whether anything is written
-		c.refuse(row, resp.ErrNoReplicas)
+		replyRefusal(c, row, resp.ErrNoReplicas)
 		return
 	}
 	c.begin(row)
@@ -282,7 +282,7 @@ func (c *Ctx) Run(row *Row) {
 			c.KS.UnlockSlot(c.Slot)
 			return
 		}
-		if row.Flags&Write == 0 || c.Request.Repeat || c.hasRoom(row, c.KS.SetOf(c.Slot)) {
+		if row.Flags&Write == 0 || c.Request.Repeat || hasRoom(c, row, c.KS.SetOf(c.Slot)) {
 			c.perform(row)
 		}
 		c.collect(c.KS.SetOf(c.Slot))
@@ -302,6 +302,14 @@ func (c *Ctx) RunPart(row *Row) {
 	c.begin(row)
 	row.PartFn(c)
 	c.CollectAll()
+}
+
+// Delegate lets the running handler answer with the handler of another command, which must have no keys.
+func (c *Ctx) Delegate(row *Row, args [][]byte) {
+	outer := c.Args
+	c.Args = args
+	row.Fn(c)
+	c.Args = outer
 }
 
 // mayWrite reports whether, if the row writes, the slots of all its keys have enough replicas.
@@ -352,11 +360,11 @@ func (c *Ctx) runMany(row *Row) {
 		return
 	}
 	c.held = set
-	if row.Flags&Write == 0 || c.Request.Repeat || c.hasRoom(row, set) {
+	if row.Flags&Write == 0 || c.Request.Repeat || hasRoom(c, row, set) {
 		c.perform(row)
 	}
 	if c.wait.asked {
-		c.join(set)
+		joinQueues(c, set)
 	}
 	c.collect(c.held) // a script may have taken more
 	c.KS.Unlock(c.held)

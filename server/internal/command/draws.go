@@ -34,16 +34,16 @@ type lateString struct {
 const lateFrom = 4 << 10
 
 // beginDraws has [Ctx.element] keep back long strings.
-func (c *Ctx) beginDraws() {
+func beginDraws(c *Ctx) {
 	c.draws = draws{on: true, start: len(c.Out.B)}
 }
 
 // drawsFit reports whether the reply is not too long yet.
-func (c *Ctx) drawsFit() bool { return len(c.Out.B)-c.draws.start+c.draws.bytes <= randomBytes }
+func drawsFit(c *Ctx) bool { return len(c.Out.B)-c.draws.start+c.draws.bytes <= randomBytes }
 
 // endDraws completes the reply, or replaces it by an error.
-func (c *Ctx) endDraws() {
-	d, fit := c.draws, c.drawsFit()
+func endDraws(c *Ctx) {
+	d, fit := c.draws, drawsFit(c)
 	c.draws = draws{}
 	if !fit {
 		c.Out.B = c.Out.B[:d.start]

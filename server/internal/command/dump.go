@@ -84,11 +84,11 @@ func keyDump(c *Ctx) {
 		c.Out.Null()
 		return
 	}
-	if c.dumpInSteps(it) {
+	if dumpInSteps(c, it) {
 		return
 	}
 	at := len(c.Out.B)
-	c.growReply(it.Size())
+	growReply(c, it.Size())
 	c.Out.B = rdb.AppendFooter(appendValue(c.Out.B, it), at)
 	c.Out.InsertBulk(at)
 }
@@ -126,9 +126,9 @@ type restoreOptions struct {
 	freq            int   // -1: not given
 }
 
-// restoreOptions reads the arguments from position 4 on, or replies the error. IDLETIME and FREQ exclude each other; any option
+// parseRestoreOptions reads the arguments from position 4 on, or replies the error. IDLETIME and FREQ exclude each other; any option
 // may be given twice.
-func (c *Ctx) restoreOptions() (o restoreOptions, ok bool) {
+func parseRestoreOptions(c *Ctx) (o restoreOptions, ok bool) {
 	o.idleSec, o.freq = -1, -1
 	for i := 4; i < len(c.Args); i++ {
 		arg, last := c.Args[i], i == len(c.Args)-1
@@ -143,12 +143,12 @@ func (c *Ctx) restoreOptions() (o restoreOptions, ok bool) {
 			o.extend = true
 		case is(arg, "idletime") && !last && o.freq < 0:
 			i++
-			if o.idleSec, ok = c.intWithin(i, math.MaxInt64, errInvalidIdle); !ok {
+			if o.idleSec, ok = intWithin(c, i, math.MaxInt64, errInvalidIdle); !ok {
 				return o, false
 			}
 		case is(arg, "freq") && !last && o.idleSec < 0:
 			i++
-			n, ok := c.intWithin(i, math.MaxUint8, errInvalidFreq)
+			n, ok := intWithin(c, i, math.MaxUint8, errInvalidFreq)
 			if !ok {
 				return o, false
 			}
@@ -162,8 +162,8 @@ func (c *Ctx) restoreOptions() (o restoreOptions, ok bool) {
 }
 
 // intWithin reads argument i as an integer from 0 to most, or replies an error: refusal where it is another integer.
-func (c *Ctx) intWithin(i int, most int64, refusal string) (int64, bool) {
-	n, ok := c.intArg(i)
+func intWithin(c *Ctx, i int, most int64, refusal string) (int64, bool) {
+	n, ok := intArg(c, i)
 	if ok && (n < 0 || n > most) {
 		c.Out.Error(refusal)
 		return 0, false
@@ -175,7 +175,7 @@ func (c *Ctx) intWithin(i int, most int64, refusal string) (int64, bool) {
 //
 // The payload is made a value before anything changes, so that a bad one leaves the key as it was.
 func keyRestore(c *Ctx) {
-	o, ok := c.restoreOptions()
+	o, ok := parseRestoreOptions(c)
 	if !ok {
 		return
 	}
@@ -185,7 +185,7 @@ func keyRestore(c *Ctx) {
 		c.Out.Error(resp.ErrBusyKey)
 		return
 	}
-	at, ok := c.intWithin(2, math.MaxInt64, errInvalidTTL)
+	at, ok := intWithin(c, 2, math.MaxInt64, errInvalidTTL)
 	if !ok {
 		return
 	}
@@ -193,29 +193,29 @@ func keyRestore(c *Ctx) {
 	if c.eff.applying || c.eff.made {
 		most = math.MaxInt
 	}
-	val := c.restoredValue(c.Args[3], most)
-	if val == nil || !c.hasRoomFor(val) {
+	val := restoredValue(c, c.Args[3], most)
+	if val == nil || !hasRoomFor(c, val) {
 		return
 	}
 	if o.extend {
-		c.extend(r, it, val)
+		extendValue(c, r, it, val)
 		return
 	}
 	if at != 0 && !o.absTTL {
 		at += c.Now // beyond the end of time it becomes negative, and counts as passed: so it does in Redis
 	}
-	c.restore(r, it, val, at, o)
+	restoreKey(c, r, it, val, at, o)
 	c.Out.OK()
 }
 
-// restore puts a value in the place of what is there, if anything. Nothing of the old key stays, not even how it was used.
-func (c *Ctx) restore(r store.Ref, it store.Item, val restored, at int64, o restoreOptions) {
-	passed := at != 0 && c.passed(at)
+// restoreKey puts a value in the place of what is there, if anything. Nothing of the old key stays, not even how it was used.
+func restoreKey(c *Ctx, r store.Ref, it store.Item, val restored, at int64, o restoreOptions) {
+	passed := at != 0 && hasPassed(c, at)
 	if it.Exists() {
 		if passed {
 			c.byValue()
 			c.del(r, it)
-			c.notifyDel(r)
+			notifyDel(c, r)
 			return
 		}
 		c.KS.Delete(r, it)
@@ -229,9 +229,9 @@ func (c *Ctx) restore(r store.Ref, it store.Item, val restored, at int64, o rest
 	c.eff.large = false
 	c.KS.SetAccess(it, o.idleSec, o.freq, c.Now)
 	// How a key is used is known to each node for itself, so IDLETIME and FREQ stay here.
-	c.notifyNew(r)
-	c.notify(store.EventGeneric, "restore", r)
-	c.emitLong(r, strconv.AppendInt(c.eff.num[:0], at, 10), c.Args[3], o.large)
+	notifyNew(c, r)
+	notify(c, store.EventGeneric, "restore", r)
+	emitLong(c, r, strconv.AppendInt(c.eff.num[:0], at, 10), c.Args[3], o.large)
 }
 
 // dumpRows are DUMP and RESTORE, of group "generic".

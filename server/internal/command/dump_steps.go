@@ -91,14 +91,14 @@ func (d *dumping) step(dst []byte, it store.Item, members int) (_ []byte, done b
 }
 
 // dumpInSteps is replyInSteps of DUMP.
-func (c *Ctx) dumpInSteps(it store.Item) bool {
+func dumpInSteps(c *Ctx, it store.Item) bool {
 	n := manyMembers(it)
 	if n == 0 {
 		return false
 	}
 	const header = 24 // bytes: the room for the length of the payload, which is known in the end
 	var d dumping
-	return c.replyInSteps(n, n, func(c *Ctx, it store.Item) (done bool) {
+	return replyInSteps(c, n, n, func(c *Ctx, it store.Item) (done bool) {
 		if !d.begun {
 			c.Out.B = append(c.Out.B, make([]byte, header)...)
 		}

@@ -114,14 +114,14 @@ func (c *Ctx) mode(m store.Mode) store.Mode {
 // read finds a key whose value is read: it counts as accessed.
 func (c *Ctx) read(r store.Ref) store.Item {
 	it := c.KS.Lookup(r, c.Now, c.mode(store.Touch|store.Count))
-	c.notifyMiss(r, it)
+	notifyMiss(c, r, it)
 	return it
 }
 
 // peek finds a key that is only asked about.
 func (c *Ctx) peek(r store.Ref) store.Item {
 	it := c.inspect(r)
-	c.notifyMiss(r, it)
+	notifyMiss(c, r, it)
 	return it
 }
 
@@ -241,27 +241,27 @@ func (c *Ctx) Apply(slot uint16, db int, args [][]byte) bool {
 
 // ApplyLocked is Apply under the slot's lock.
 func (c *Ctx) ApplyLocked(slot uint16, db int, args [][]byte) bool {
-	row := c.effectRow(slot, args)
+	row := effectRow(c, slot, args)
 	if row == nil {
 		return false
 	}
 	c.Args, c.DB, c.Slot, c.Row = args, db, slot, row
 	c.eff.applying = true
-	if !c.hasRoom(row, c.KS.SetOf(slot)) {
+	if !hasRoom(c, row, c.KS.SetOf(slot)) {
 		c.eff.applying = false
 		return false
 	}
 	c.begin(row)
 	if c.Notes != nil && row.ApplyFn == nil {
-		c.noteKeys(row)
+		noteKeys(c, row)
 	}
-	c.noting(slot, true)
+	setNoting(c, slot, true)
 	if row.ApplyFn != nil {
 		row.ApplyFn(c)
 	} else {
 		row.Fn(c)
 	}
-	c.noting(slot, false)
+	setNoting(c, slot, false)
 	c.eff.applying = false
 	return true
 }

@@ -7,22 +7,22 @@ import (
 )
 
 // keyExpire is EXPIRE: https://redis.io/docs/latest/commands/expire/
-func keyExpire(c *Ctx) { c.expire(afterSeconds) }
+func keyExpire(c *Ctx) { setExpiry(c, afterSeconds) }
 
 // keyPexpire is PEXPIRE: https://redis.io/docs/latest/commands/pexpire/
-func keyPexpire(c *Ctx) { c.expire(afterMillis) }
+func keyPexpire(c *Ctx) { setExpiry(c, afterMillis) }
 
 // keyExpireat is EXPIREAT: https://redis.io/docs/latest/commands/expireat/
-func keyExpireat(c *Ctx) { c.expire(atSeconds) }
+func keyExpireat(c *Ctx) { setExpiry(c, atSeconds) }
 
 // keyPexpireat is PEXPIREAT: https://redis.io/docs/latest/commands/pexpireat/
-func keyPexpireat(c *Ctx) { c.expire(atMillis) }
+func keyPexpireat(c *Ctx) { setExpiry(c, atMillis) }
 
 // expireCondition says when an expiry may replace the one that is there.
 type expireCondition struct{ nx, xx, gt, lt bool }
 
 // expireConditions reads the arguments from position 3 on, or replies the error.
-func (c *Ctx) expireConditions() (cond expireCondition, ok bool) {
+func expireConditions(c *Ctx) (cond expireCondition, ok bool) {
 	for _, arg := range c.Args[3:] {
 		switch {
 		case is(arg, "nx"):
@@ -60,25 +60,25 @@ func (cond expireCondition) allows(old, at int64) bool {
 	return true
 }
 
-func (c *Ctx) expire(unit expiryUnit) {
-	cond, ok := c.expireConditions()
+func setExpiry(c *Ctx, unit expiryUnit) {
+	cond, ok := expireConditions(c)
 	if !ok {
 		return
 	}
-	at, ok := c.intArg(2)
+	at, ok := intArg(c, 2)
 	if !ok {
 		return
 	}
 	if unit.seconds() {
 		if at > math.MaxInt64/1000 || at < math.MinInt64/1000 {
-			c.invalidExpiry()
+			invalidExpiry(c)
 			return
 		}
 		at *= 1000
 	}
 	if unit.relative() {
 		if at > math.MaxInt64-c.Now {
-			c.invalidExpiry()
+			invalidExpiry(c)
 			return
 		}
 		at += c.Now
@@ -90,12 +90,12 @@ func (c *Ctx) expire(unit expiryUnit) {
 		return
 	}
 	c.byValue()
-	if c.passed(at) {
+	if hasPassed(c, at) {
 		c.del(r, it)
-		c.notifyDel(r)
+		notifyDel(c, r)
 	} else {
 		c.expireAt(r, it, at)
-		c.notify(store.EventGeneric, "expire", r)
+		notify(c, store.EventGeneric, "expire", r)
 	}
 	c.Out.Int(1)
 }
@@ -109,24 +109,26 @@ func keyPersist(c *Ctx) {
 		return
 	}
 	c.expireAt(r, it, 0)
-	c.notify(store.EventGeneric, "persist", r)
+	notify(c, store.EventGeneric, "persist", r)
 	c.Out.Int(1)
 }
 
 // keyTtl is TTL: https://redis.io/docs/latest/commands/ttl/
-func keyTtl(c *Ctx) { c.timeLeft(func(it store.Item) int64 { return toSeconds(left(it, c.Now)) }) }
+func keyTtl(c *Ctx) { timeLeft(c, func(it store.Item) int64 { return toSeconds(left(it, c.Now)) }) }
 
 // keyPttl is PTTL: https://redis.io/docs/latest/commands/pttl/
-func keyPttl(c *Ctx) { c.timeLeft(func(it store.Item) int64 { return left(it, c.Now) }) }
+func keyPttl(c *Ctx) { timeLeft(c, func(it store.Item) int64 { return left(it, c.Now) }) }
 
 // keyExpiretime is EXPIRETIME: https://redis.io/docs/latest/commands/expiretime/
-func keyExpiretime(c *Ctx) { c.timeLeft(func(it store.Item) int64 { return toSeconds(it.ExpireAt()) }) }
+func keyExpiretime(c *Ctx) {
+	timeLeft(c, func(it store.Item) int64 { return toSeconds(it.ExpireAt()) })
+}
 
 // keyPexpiretime is PEXPIRETIME: https://redis.io/docs/latest/commands/pexpiretime/
-func keyPexpiretime(c *Ctx) { c.timeLeft(store.Item.ExpireAt) }
+func keyPexpiretime(c *Ctx) { timeLeft(c, store.Item.ExpireAt) }
 
 // timeLeft replies -2 where there is no key, -1 where it does not expire, and what show says otherwise.
-func (c *Ctx) timeLeft(show func(store.Item) int64) {
+func timeLeft(c *Ctx, show func(store.Item) int64) {
 	switch it := c.peek(c.ref(1)); {
 	case !it.Exists():
 		c.Out.Int(-2)

@@ -32,28 +32,28 @@ func callFunction(c *Ctx) {
 		c.rest = scriptLong
 		return
 	}
-	r := c.beginScript(fn.Flags)
+	r := beginScript(c, fn.Flags)
 	if r == nil {
 		return
 	}
-	outer := c.beginInner()
+	outer := beginInner(c)
 	reply := c.Scripts.Call(outer.out.B, fn, &r.request)
-	if c.endScript(r, &outer, reply) {
+	if endScript(c, r, &outer, reply) {
 		fn.WasLong()
 	}
 }
 
 // changeLibraries changes the libraries of the whole cluster.
-func (c *Ctx) changeLibraries(change *registry.Change) error {
-	if c.atShardPort() {
+func changeLibraries(c *Ctx, change *registry.Change) error {
+	if atShardPort(c) {
 		return c.Scripts.ChangeAtShard(change)
 	}
 	return c.Scripts.Change(change)
 }
 
-// changed answers a change of the libraries.
-func (c *Ctx) changed(change *registry.Change) {
-	if err := c.changeLibraries(change); err != nil {
+// replyLibraryChange answers a change of the libraries.
+func replyLibraryChange(c *Ctx, change *registry.Change) {
+	if err := changeLibraries(c, change); err != nil {
 		c.Out.Error(oneLine(err.Error()))
 		return
 	}
@@ -73,7 +73,7 @@ func functionLoad(c *Ctx) {
 	}
 	name, err := engine.LibraryName(c.Args[last])
 	if err == nil {
-		err = c.changeLibraries(&change)
+		err = changeLibraries(c, &change)
 	}
 	if err != nil {
 		c.Out.Error(oneLine(err.Error()))
@@ -87,7 +87,7 @@ func functionDelete(c *Ctx) {
 		c.Out.Error("ERR Library not found")
 		return
 	}
-	c.changed(&registry.Change{Remove: string(c.Args[2])})
+	replyLibraryChange(c, &registry.Change{Remove: string(c.Args[2])})
 }
 
 func functionFlush(c *Ctx) {
@@ -97,7 +97,7 @@ func functionFlush(c *Ctx) {
 	case len(c.Args) == 3 && !is(c.Args[2], "sync") && !is(c.Args[2], "async"):
 		c.Out.Error("ERR FUNCTION FLUSH only supports SYNC|ASYNC option")
 	default:
-		c.changed(&registry.Change{Flush: true})
+		replyLibraryChange(c, &registry.Change{Flush: true})
 	}
 }
 
@@ -137,7 +137,7 @@ func functionList(c *Ctx) {
 		w.BulkString("functions")
 		w.Array(len(l.Functions))
 		for _, fn := range l.Functions {
-			c.describeFunction(fn)
+			describeFunction(c, fn)
 		}
 		if withCode {
 			w.BulkString("library_code")
@@ -153,7 +153,7 @@ func btoi(b bool) int {
 	return 0
 }
 
-func (c *Ctx) describeFunction(fn *engine.Function) {
+func describeFunction(c *Ctx, fn *engine.Function) {
 	w := &c.Out
 	w.Map(3)
 	w.BulkString("name")
@@ -171,7 +171,7 @@ func (c *Ctx) describeFunction(fn *engine.Function) {
 			flags = append(flags, name)
 		}
 	}
-	c.writeStatusSet(flags, "")
+	writeStatusSet(c, flags, "")
 }
 
 // functionStats is FUNCTION STATS.
@@ -180,7 +180,7 @@ func functionStats(c *Ctx) {
 	w.Map(2)
 	w.BulkString("running_script")
 	longest := c.Scripts.Longest
-	if c.atShardPort() {
+	if atShardPort(c) {
 		longest = c.Scripts.LongestLocal
 	}
 	if run := longest(); run == nil {
@@ -262,5 +262,5 @@ func functionRestore(c *Ctx) {
 		}
 		change.Add = append(change.Add, source)
 	}
-	c.changed(&change)
+	replyLibraryChange(c, &change)
 }

@@ -38,7 +38,7 @@ func functionRow() *Row {
 			Name: "kill", Arity: 2, Flags: NoScript | AllowBusy | Slow, Since: "7.0.0", Complexity: "O(1)",
 			Tips:    []string{"request_policy:all_shards", "response_policy:one_succeeded"},
 			Summary: "Ends the function that has run longest.", Note: "See `SCRIPT KILL`.",
-			Fn: func(c *Ctx) { c.killScript(registry.KindFunction) },
+			Fn: func(c *Ctx) { killScript(c, registry.KindFunction) },
 		},
 		{
 			Name: "dump", Arity: 2, Flags: NoScript | Slow, Since: "7.0.0", Complexity: "O(N), N being the functions",

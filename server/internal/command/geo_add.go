@@ -31,13 +31,13 @@ options:
 	var few [16]float64
 	scores := few[:0]
 	for at := i; at < len(c.Args); at += 3 {
-		p, ok := c.placeArg(at)
+		p, ok := placeArg(c, at)
 		if !ok {
 			return
 		}
 		scores = append(scores, geoScore(p))
 	}
-	added, updated, ok := c.addPlaces(scores, i+2, mode)
+	added, updated, ok := addPlaces(c, scores, i+2, mode)
 	switch {
 	case !ok:
 	case ch:

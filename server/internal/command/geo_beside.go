@@ -56,11 +56,11 @@ func (f *geoFindings) sift(q *geoQuery) {
 }
 
 // leaveSearch has a worker go on with a search. It takes a copy, so that one that is not left costs no allocation.
-func (c *Ctx) leaveSearch(q geoQuery, f *geoFindings) {
+func leaveSearch(c *Ctx, q geoQuery, f *geoFindings) {
 	q.it = store.Item{}
 	if q.dest > 0 {
 		slot := c.ref(q.dest).Slot
-		c.prepare(func(c *Ctx) any {
+		prepareWrite(c, func(c *Ctx) any {
 			f.sift(&q)
 			f.sort(&q)
 			members := make([]store.Scored, len(f.list))
@@ -70,13 +70,13 @@ func (c *Ctx) leaveSearch(q geoQuery, f *geoFindings) {
 					members[i].Score = f.list[i].dist / q.shape.unit
 				}
 			}
-			return c.buildZset(slot, members)
+			return buildZset(c, slot, members)
 		})
 		return
 	}
 	c.leave(func(c *Ctx) {
 		f.sift(&q)
 		f.sort(&q)
-		c.writeFindings(&q, f)
+		writeFindings(c, &q, f)
 	})
 }

@@ -30,27 +30,27 @@ const (
 	keepFindingsMem = 256 << 10
 )
 
-// geoSearch runs a search of the key at argument source.
-func (c *Ctx) geoSearch(source int, kind searchKind) {
+// runGeoSearch runs a search of the key at argument source.
+func runGeoSearch(c *Ctx, source int, kind searchKind) {
 	q := geoQuery{kind: kind, it: c.read(c.ref(source))}
-	if c.wrongType(q.it, store.TypeZset) || !q.parse(c, source+1) {
+	if wrongType(c, q.it, store.TypeZset) || !q.parse(c, source+1) {
 		return
 	}
 	f := findings.Get().(*geoFindings)
 	if q.it.Exists() {
-		if q.dest > 0 && c.storePrepared(c.ref(q.dest)) {
+		if q.dest > 0 && storePrepared(c, c.ref(q.dest)) {
 			return
 		}
 		if !q.any && f.loads(c, &q, source) {
-			c.leaveSearch(q, f)
+			leaveSearch(c, q, f)
 			return
 		}
 		f.search(&q)
 	}
 	if q.dest > 0 {
-		c.storeFindings(&q, f)
+		storeFindings(c, &q, f)
 	} else {
-		c.writeFindings(&q, f)
+		writeFindings(c, &q, f)
 	}
 	if cap(f.list) <= keepFindings && cap(f.members) <= keepFindingsMem {
 		f.list, f.members = f.list[:0], f.members[:0]
@@ -145,7 +145,7 @@ func (f *geoFindings) sort(q *geoQuery) {
 func (f *geoFindings) member(i int) []byte { return f.members[f.list[i].start:f.list[i].end] }
 
 // writeFindings replies the members, each with what was asked for of it.
-func (c *Ctx) writeFindings(q *geoQuery, f *geoFindings) {
+func writeFindings(c *Ctx, q *geoQuery, f *geoFindings) {
 	more := count(q.withDist, q.withHash, q.withPlace)
 	c.Out.Array(len(f.list))
 	for i := range f.list {
@@ -155,24 +155,24 @@ func (c *Ctx) writeFindings(q *geoQuery, f *geoFindings) {
 		}
 		c.Out.Bulk(f.member(i))
 		if q.withDist {
-			c.writeDistance(e.dist / q.shape.unit)
+			writeDistance(c, e.dist/q.shape.unit)
 		}
 		if q.withHash {
 			c.Out.Int(int64(scoreBits(e.score))) //nolint:gosec // as wide
 		}
 		if q.withPlace {
-			c.writePlace(e.place)
+			writePlace(c, e.place)
 		}
 	}
 }
 
 // storeFindings makes a sorted set of the members, by their places or distances, and replies how many they are.
-func (c *Ctx) storeFindings(q *geoQuery, f *geoFindings) {
+func storeFindings(c *Ctx, q *geoQuery, f *geoFindings) {
 	for i := range f.list {
 		if e := &f.list[i]; q.storeDist {
 			e.score = e.dist / q.shape.unit
 		}
 	}
-	c.storeScores(c.ref(q.dest), f)
+	storeScores(c, c.ref(q.dest), f)
 	c.Out.Int(int64(len(f.list)))
 }

@@ -11,13 +11,13 @@ import (
 // geoPos is GEOPOS: https://redis.io/docs/latest/commands/geopos/
 func geoPos(c *Ctx) {
 	it := c.read(c.ref(1))
-	if c.wrongType(it, store.TypeZset) {
+	if wrongType(c, it, store.TypeZset) {
 		return
 	}
 	c.Out.Array(len(c.Args) - 2)
 	for _, member := range c.Args[2:] {
 		if score, ok := geoScoreOf(it, member); ok {
-			c.writePlace(geoPlace(score))
+			writePlace(c, geoPlace(score))
 		} else {
 			c.Out.NullArray()
 		}
@@ -27,7 +27,7 @@ func geoPos(c *Ctx) {
 // geoHash is GEOHASH: https://redis.io/docs/latest/commands/geohash/
 func geoHash(c *Ctx) {
 	it := c.read(c.ref(1))
-	if c.wrongType(it, store.TypeZset) {
+	if wrongType(c, it, store.TypeZset) {
 		return
 	}
 	c.Out.Array(len(c.Args) - 2)
@@ -50,12 +50,12 @@ func geoDist(c *Ctx) {
 		return
 	case len(c.Args) == 5:
 		var ok bool
-		if unit, ok = c.unitArg(4); !ok {
+		if unit, ok = unitArg(c, 4); !ok {
 			return
 		}
 	}
 	it := c.read(c.ref(1))
-	if c.wrongType(it, store.TypeZset) {
+	if wrongType(c, it, store.TypeZset) {
 		return
 	}
 	a, ok := geoScoreOf(it, c.Args[2])
@@ -64,24 +64,24 @@ func geoDist(c *Ctx) {
 		c.Out.Null()
 		return
 	}
-	c.writeDistance(greatCircle(geoPlace(a), geoPlace(b)) / unit)
+	writeDistance(c, greatCircle(geoPlace(a), geoPlace(b))/unit)
 }
 
 // writeDistance writes a distance in the client's unit.
-func (c *Ctx) writeDistance(d float64) {
+func writeDistance(c *Ctx, d float64) {
 	var buf [32]byte
 	c.Out.Bulk(strconv.AppendFloat(buf[:0], d, 'f', 4, 64))
 }
 
 // writePlace writes longitude and latitude.
-func (c *Ctx) writePlace(p lonLat) {
+func writePlace(c *Ctx, p lonLat) {
 	c.Out.Array(2)
-	c.writeDegrees(p.lon)
-	c.writeDegrees(p.lat)
+	writeDegrees(c, p.lon)
+	writeDegrees(c, p.lat)
 }
 
 // writeDegrees writes a number as Redis writes those of the C type long double: 17 digits after the point, without zeros at the end.
-func (c *Ctx) writeDegrees(f float64) {
+func writeDegrees(c *Ctx, f float64) {
 	var buf [32]byte
 	s := strconv.AppendFloat(buf[:0], f, 'f', 17, 64)
 	s = bytes.TrimSuffix(bytes.TrimRight(s, "0"), []byte("."))
@@ -98,11 +98,11 @@ func (c *Ctx) writeDegrees(f float64) {
 }
 
 // placeArg reads arguments i and i+1 as longitude and latitude, or replies the error.
-func (c *Ctx) placeArg(i int) (p lonLat, ok bool) {
-	if p.lon, ok = c.geoFloatArg(i, resp.ErrNotFloat); !ok {
+func placeArg(c *Ctx, i int) (p lonLat, ok bool) {
+	if p.lon, ok = geoFloatArg(c, i, resp.ErrNotFloat); !ok {
 		return p, false
 	}
-	if p.lat, ok = c.geoFloatArg(i+1, resp.ErrNotFloat); !ok {
+	if p.lat, ok = geoFloatArg(c, i+1, resp.ErrNotFloat); !ok {
 		return p, false
 	}
 	if !p.onMap() {
@@ -125,7 +125,7 @@ func sixDigits(f float64) string {
 }
 
 // geoFloatArg reads argument i as a number, or replies the error given.
-func (c *Ctx) geoFloatArg(i int, refusal string) (float64, bool) {
+func geoFloatArg(c *Ctx, i int, refusal string) (float64, bool) {
 	f, ok := store.ParseScore(c.Args[i])
 	if !ok {
 		c.Out.Error(refusal)
@@ -134,7 +134,7 @@ func (c *Ctx) geoFloatArg(i int, refusal string) (float64, bool) {
 }
 
 // unitArg reads argument i as a unit of length: so many metres. Or it replies the error.
-func (c *Ctx) unitArg(i int) (metres float64, ok bool) {
+func unitArg(c *Ctx, i int) (metres float64, ok bool) {
 	switch arg := c.Args[i]; {
 	case is(arg, "m"):
 		return 1, true

@@ -19,22 +19,22 @@ const (
 )
 
 // geoSearch is GEOSEARCH: https://redis.io/docs/latest/commands/geosearch/
-func geoSearch(c *Ctx) { c.geoSearch(1, byOptions) }
+func geoSearch(c *Ctx) { runGeoSearch(c, 1, byOptions) }
 
 // geoSearchStore is GEOSEARCHSTORE: https://redis.io/docs/latest/commands/geosearchstore/
-func geoSearchStore(c *Ctx) { c.geoSearch(2, byOptions|toKey) }
+func geoSearchStore(c *Ctx) { runGeoSearch(c, 2, byOptions|toKey) }
 
 // geoRadius is GEORADIUS: https://redis.io/docs/latest/commands/georadius/
-func geoRadius(c *Ctx) { c.geoSearch(1, fromPlace|storable) }
+func geoRadius(c *Ctx) { runGeoSearch(c, 1, fromPlace|storable) }
 
 // geoRadiusRO is GEORADIUS_RO: https://redis.io/docs/latest/commands/georadius_ro/
-func geoRadiusRO(c *Ctx) { c.geoSearch(1, fromPlace) }
+func geoRadiusRO(c *Ctx) { runGeoSearch(c, 1, fromPlace) }
 
 // geoRadiusByMember is GEORADIUSBYMEMBER: https://redis.io/docs/latest/commands/georadiusbymember/
-func geoRadiusByMember(c *Ctx) { c.geoSearch(1, fromMember|storable) }
+func geoRadiusByMember(c *Ctx) { runGeoSearch(c, 1, fromMember|storable) }
 
 // geoRadiusByMemberRO is GEORADIUSBYMEMBER_RO: https://redis.io/docs/latest/commands/georadiusbymember_ro/
-func geoRadiusByMemberRO(c *Ctx) { c.geoSearch(1, fromMember) }
+func geoRadiusByMemberRO(c *Ctx) { runGeoSearch(c, 1, fromMember) }
 
 // geoQuery is one search.
 type geoQuery struct {
@@ -57,7 +57,7 @@ func (q *geoQuery) parse(c *Ctx, i int) bool {
 	switch {
 	case q.kind&fromPlace != 0:
 		var ok bool
-		if q.shape.centre, ok = c.placeArg(i); !ok || !q.circleArgs(c, i+2) {
+		if q.shape.centre, ok = placeArg(c, i); !ok || !q.circleArgs(c, i+2) {
 			return false
 		}
 		i += 4
@@ -108,7 +108,7 @@ func (q *geoQuery) plainOption(c *Ctx, i int) (n int, known, ok bool) {
 	case is(arg, "storedist") && q.kind&toKey != 0:
 		q.storeDist = true
 	case is(arg, "count") && left >= 1:
-		if q.count, ok = c.intArg(i + 1); ok && q.count <= 0 {
+		if q.count, ok = intArg(c, i+1); ok && q.count <= 0 {
 			c.Out.Error("ERR COUNT must be > 0")
 			ok = false
 		}
@@ -130,7 +130,7 @@ func (q *geoQuery) shapeOption(c *Ctx, i int) (n int, known, ok bool) {
 		return 2, true, !q.it.Exists() || q.memberArg(c, i+1)
 	case is(arg, "fromlonlat") && left >= 2 && !q.member:
 		q.place = true
-		q.shape.centre, ok = c.placeArg(i + 1)
+		q.shape.centre, ok = placeArg(c, i+1)
 		return 3, true, ok
 	case is(arg, "byradius") && left >= 2 && !q.box:
 		q.circle = true
@@ -176,7 +176,7 @@ func (q *geoQuery) memberArg(c *Ctx, i int) bool {
 // circleArgs reads a radius and its unit at argument i, or replies the error.
 func (q *geoQuery) circleArgs(c *Ctx, i int) (ok bool) {
 	s := &q.shape
-	if s.radius, ok = c.geoFloatArg(i, "ERR need numeric radius"); !ok {
+	if s.radius, ok = geoFloatArg(c, i, "ERR need numeric radius"); !ok {
 		return false
 	}
 	if s.radius < 0 {
@@ -184,17 +184,17 @@ func (q *geoQuery) circleArgs(c *Ctx, i int) (ok bool) {
 		return false
 	}
 	s.box = false
-	s.unit, ok = c.unitArg(i + 1)
+	s.unit, ok = unitArg(c, i+1)
 	return ok
 }
 
 // boxArgs reads width, height and their unit at argument i, or replies the error.
 func (q *geoQuery) boxArgs(c *Ctx, i int) (ok bool) {
 	s := &q.shape
-	if s.width, ok = c.geoFloatArg(i, "ERR need numeric width"); !ok {
+	if s.width, ok = geoFloatArg(c, i, "ERR need numeric width"); !ok {
 		return false
 	}
-	if s.height, ok = c.geoFloatArg(i+1, "ERR need numeric height"); !ok {
+	if s.height, ok = geoFloatArg(c, i+1, "ERR need numeric height"); !ok {
 		return false
 	}
 	if s.width < 0 || s.height < 0 {
@@ -202,6 +202,6 @@ func (q *geoQuery) boxArgs(c *Ctx, i int) (ok bool) {
 		return false
 	}
 	s.box = true
-	s.unit, ok = c.unitArg(i + 2)
+	s.unit, ok = unitArg(c, i+2)
 	return ok
 }

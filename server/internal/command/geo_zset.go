@@ -15,10 +15,10 @@ func geoScoreOf(it store.Item, member []byte) (float64, bool) {
 
 // addPlaces gives the members at argument first and every third after it these scores. It returns how many are new and how many have
 // another score now, or false after an error reply.
-func (c *Ctx) addPlaces(scores []float64, first int, mode store.AddMode) (added, updated int64, ok bool) {
+func addPlaces(c *Ctx, scores []float64, first int, mode store.AddMode) (added, updated int64, ok bool) {
 	r := c.ref(1)
 	it := c.find(r)
-	if c.wrongType(it, store.TypeZset) {
+	if wrongType(c, it, store.TypeZset) {
 		return 0, 0, false
 	}
 	z := c.KS.OpenZset(r, it, c.Now)
@@ -31,16 +31,16 @@ func (c *Ctx) addPlaces(scores []float64, first int, mode store.AddMode) (added,
 		}
 	}
 	if added+updated > 0 {
-		c.touched()
-		c.notifyWrite(store.EventZset, "zadd", r, it)
+		markChanged(c)
+		notifyWrite(c, store.EventZset, "zadd", r, it)
 	}
 	return added, updated, true
 }
 
 // storeScores makes findings the sorted set of a key, or deletes it where there are none.
-func (c *Ctx) storeScores(r store.Ref, f *geoFindings) {
+func storeScores(c *Ctx, r store.Ref, f *geoFindings) {
 	it := c.find(r)
-	c.notifyStore(c.Row, r, it, len(f.list) == 0)
+	notifyStore(c, c.Row, r, it, len(f.list) == 0)
 	if len(f.list) == 0 {
 		if it.Exists() {
 			c.del(r, it)
@@ -51,5 +51,5 @@ func (c *Ctx) storeScores(r store.Ref, f *geoFindings) {
 	for i := range f.list {
 		members[i] = store.Scored{Member: f.member(i), Score: f.list[i].score}
 	}
-	c.emitValue(r, c.KS.StoreScored(r, it, members, false, 0, c.Now))
+	emitValue(c, r, c.KS.StoreScored(r, it, members, false, 0, c.Now))
 }

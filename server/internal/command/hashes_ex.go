@@ -8,11 +8,11 @@ import (
 
 // hashHgetdel is HGETDEL: https://redis.io/docs/latest/commands/hgetdel/
 func hashHgetdel(c *Ctx) {
-	r, h, ok := c.findHash()
+	r, h, ok := findHash(c)
 	if !ok {
 		return
 	}
-	fields, ok := c.fields(2, errFieldsCount)
+	fields, ok := fieldsArg(c, 2, errFieldsCount)
 	if !ok {
 		return
 	}
@@ -33,11 +33,11 @@ func hashHgetdel(c *Ctx) {
 
 // hashHgetex is HGETEX: https://redis.io/docs/latest/commands/hgetex/
 func hashHgetex(c *Ctx) {
-	o, ok := c.exOptions(false)
+	o, ok := parseExOptions(c, false)
 	if !ok {
 		return
 	}
-	r, h, ok := c.findHash()
+	r, h, ok := findHash(c)
 	if !ok {
 		return
 	}
@@ -48,7 +48,7 @@ func hashHgetex(c *Ctx) {
 			return
 		}
 	}
-	change := c.changeFields(r, &h, o.at, o.keep, room[:0])
+	change := changeFields(c, r, &h, o.at, o.keep, room[:0])
 	c.Out.Array(len(o.fields))
 	for _, field := range o.fields {
 		val, there := h.Get(field)
@@ -66,11 +66,11 @@ func hashHgetex(c *Ctx) {
 
 // hashHsetex is HSETEX: https://redis.io/docs/latest/commands/hsetex/
 func hashHsetex(c *Ctx) {
-	o, ok := c.exOptions(true)
+	o, ok := parseExOptions(c, true)
 	if !ok {
 		return
 	}
-	r, h, ok := c.findHash()
+	r, h, ok := findHash(c)
 	if !ok {
 		return
 	}
@@ -80,16 +80,16 @@ func hashHsetex(c *Ctx) {
 			return
 		}
 	}
-	if o.expires && c.passed(o.at) {
-		c.dropFields(r, &h, o.fields)
+	if o.expires && hasPassed(c, o.at) {
+		dropFields(c, r, &h, o.fields)
 	} else {
-		c.setFieldsEx(r, &h, &o)
+		setFieldsEx(c, r, &h, &o)
 	}
 	c.Out.Int(1)
 }
 
 // dropFields removes the fields of pairs that are to be set with an expiry that has passed.
-func (c *Ctx) dropFields(r store.Ref, h *store.Hash, pairs [][]byte) {
+func dropFields(c *Ctx, r store.Ref, h *store.Hash, pairs [][]byte) {
 	var room [fewFields][]byte
 	change := fieldsChange{c: c, r: r, h: h, passed: true, expires: true, changed: room[:0]}
 	for i := 0; i < len(pairs); i += 2 {
@@ -101,12 +101,12 @@ func (c *Ctx) dropFields(r store.Ref, h *store.Hash, pairs [][]byte) {
 }
 
 // setFieldsEx sets the pairs of HSETEX.
-func (c *Ctx) setFieldsEx(r store.Ref, h *store.Hash, o *exOptions) {
+func setFieldsEx(c *Ctx, r store.Ref, h *store.Hash, o *exOptions) {
 	at := o.at
 	if o.keep {
 		at = store.KeepExpiry
 	}
-	c.notifyWrite(store.EventHash, "hset", r, h.Item())
+	notifyWrite(c, store.EventHash, "hset", r, h.Item())
 	longest := 0
 	for _, arg := range o.fields {
 		longest = max(longest, len(arg))
@@ -124,7 +124,7 @@ func (c *Ctx) setFieldsEx(r store.Ref, h *store.Hash, o *exOptions) {
 	case o.keep:
 		words = append(words, keepttlName)
 	case o.expires:
-		c.notify(store.EventHash, "hexpire", r)
+		notify(c, store.EventHash, "hexpire", r)
 		words = append(words, pxatName, strconv.AppendInt(c.eff.num[:0:16], o.at, 10))
 	}
 	words = append(words, fieldsName, strconv.AppendInt(c.eff.num[16:16], int64(len(o.fields)/2), 10))
@@ -140,8 +140,8 @@ type exOptions struct {
 	fields   [][]byte
 }
 
-// exOptions reads the arguments from position 2 on, or replies the error. set is HSETEX, where each field has a value.
-func (c *Ctx) exOptions(set bool) (o exOptions, ok bool) {
+// parseExOptions reads the arguments from position 2 on, or replies the error. set is HSETEX, where each field has a value.
+func parseExOptions(c *Ctx, set bool) (o exOptions, ok bool) {
 	keep, shown := "persist", "PERSIST"
 	if set {
 		keep, shown = "keepttl", "KEEPTTL"
@@ -151,7 +151,7 @@ func (c *Ctx) exOptions(set bool) (o exOptions, ok bool) {
 		unit, isUnit := expiryOption(arg)
 		switch {
 		case is(arg, "fields"):
-			return o, c.exFields(&o, i+1, set)
+			return o, exFields(c, &o, i+1, set)
 		case (isUnit || is(arg, keep)) && (o.expires || o.keep):
 			c.Out.Error("ERR Only one of EX, PX, EXAT, PXAT or " + shown + " arguments can be specified")
 			return o, false
@@ -163,7 +163,7 @@ func (c *Ctx) exOptions(set bool) (o exOptions, ok bool) {
 		case isUnit:
 			i++
 			o.expires = true
-			if o.at, ok = c.fieldExpiry(i, unit); !ok {
+			if o.at, ok = fieldExpiry(c, i, unit); !ok {
 				return o, false
 			}
 		case set && (is(arg, "fnx") || is(arg, "fxx")):
@@ -177,18 +177,18 @@ func (c *Ctx) exOptions(set bool) (o exOptions, ok bool) {
 			return o, false
 		}
 	}
-	c.wrongArity()
+	wrongArity(c)
 	return o, false
 }
 
 // exFields reads the number at position i and all that follows as fields, with their values where they have some.
-func (c *Ctx) exFields(o *exOptions, i int, values bool) (ok bool) {
+func exFields(c *Ctx, o *exOptions, i int, values bool) (ok bool) {
 	per := int64(1)
 	if values {
 		per = 2
 	}
 	if i >= len(c.Args) {
-		c.wrongArity()
+		wrongArity(c)
 		return false
 	}
 	n, ok := store.ParseInt(c.Args[i])
@@ -198,7 +198,7 @@ func (c *Ctx) exFields(o *exOptions, i int, values bool) (ok bool) {
 		c.Out.Error("ERR invalid number of fields")
 		return false
 	case int64(len(o.fields))%per != 0 || n != int64(len(o.fields))/per:
-		c.wrongArity()
+		wrongArity(c)
 		return false
 	}
 	return true

@@ -28,8 +28,8 @@ const (
 	fieldDeleted   = 2 // its time has passed
 )
 
-// fields reads FIELDS, a number and as many fields, from position i to the end, or replies the error; few is that of a number below 1.
-func (c *Ctx) fields(i int, few string) (fields [][]byte, ok bool) {
+// fieldsArg reads FIELDS, a number and as many fields, from position i to the end, or replies the error; few is that of a number below 1.
+func fieldsArg(c *Ctx, i int, few string) (fields [][]byte, ok bool) {
 	if !is(c.Args[i], "fields") {
 		c.Out.Error(errNoFields)
 		return nil, false
@@ -48,8 +48,8 @@ func (c *Ctx) fields(i int, few string) (fields [][]byte, ok bool) {
 }
 
 // fieldExpiry reads argument i as the expiry of fields, in unix ms, or replies the error.
-func (c *Ctx) fieldExpiry(i int, unit expiryUnit) (at int64, ok bool) {
-	if at, ok = c.intArg(i); !ok {
+func fieldExpiry(c *Ctx, i int, unit expiryUnit) (at int64, ok bool) {
+	if at, ok = intArg(c, i); !ok {
 		return 0, false
 	}
 	if at < 0 {
@@ -67,35 +67,35 @@ func (c *Ctx) fieldExpiry(i int, unit expiryUnit) (at int64, ok bool) {
 		most /= 1000
 	}
 	if at > most {
-		return 0, c.invalidExpiry()
+		return 0, invalidExpiry(c)
 	}
 	if unit.seconds() {
 		at *= 1000
 	}
 	if at > 1<<48-1-base {
-		return 0, c.invalidExpiry()
+		return 0, invalidExpiry(c)
 	}
 	return at + base, true
 }
 
 // hashHexpire is HEXPIRE: https://redis.io/docs/latest/commands/hexpire/
-func hashHexpire(c *Ctx) { c.expireFields(afterSeconds) }
+func hashHexpire(c *Ctx) { expireFields(c, afterSeconds) }
 
 // hashHpexpire is HPEXPIRE: https://redis.io/docs/latest/commands/hpexpire/
-func hashHpexpire(c *Ctx) { c.expireFields(afterMillis) }
+func hashHpexpire(c *Ctx) { expireFields(c, afterMillis) }
 
 // hashHexpireat is HEXPIREAT: https://redis.io/docs/latest/commands/hexpireat/
-func hashHexpireat(c *Ctx) { c.expireFields(atSeconds) }
+func hashHexpireat(c *Ctx) { expireFields(c, atSeconds) }
 
 // hashHpexpireat is HPEXPIREAT: https://redis.io/docs/latest/commands/hpexpireat/
-func hashHpexpireat(c *Ctx) { c.expireFields(atMillis) }
+func hashHpexpireat(c *Ctx) { expireFields(c, atMillis) }
 
-func (c *Ctx) expireFields(unit expiryUnit) {
-	r, h, ok := c.findHash()
+func expireFields(c *Ctx, unit expiryUnit) {
+	r, h, ok := findHash(c)
 	if !ok {
 		return
 	}
-	at, ok := c.fieldExpiry(2, unit)
+	at, ok := fieldExpiry(c, 2, unit)
 	if !ok {
 		return
 	}
@@ -104,12 +104,12 @@ func (c *Ctx) expireFields(unit expiryUnit) {
 	if cond == (expireCondition{}) {
 		i = 3
 	}
-	fields, ok := c.fields(i, errFieldsTooFew)
+	fields, ok := fieldsArg(c, i, errFieldsTooFew)
 	if !ok {
 		return
 	}
 	var room [fewFields][]byte
-	change := c.changeFields(r, &h, at, false, room[:0])
+	change := changeFields(c, r, &h, at, false, room[:0])
 	c.Out.Array(len(fields))
 	for _, field := range fields {
 		switch old, there := h.Expiry(field); {
@@ -137,8 +137,8 @@ type fieldsChange struct {
 
 // changeFields begins to give fields the expiry at, or with persist to remove their expiry. If the time has passed, the
 // fields are removed.
-func (c *Ctx) changeFields(r store.Ref, h *store.Hash, at int64, persist bool, room [][]byte) fieldsChange {
-	return fieldsChange{c: c, r: r, h: h, at: at, passed: !persist && c.passed(at), expires: true, changed: room}
+func changeFields(c *Ctx, r store.Ref, h *store.Hash, at int64, persist bool, room [][]byte) fieldsChange {
+	return fieldsChange{c: c, r: r, h: h, at: at, passed: !persist && hasPassed(c, at), expires: true, changed: room}
 }
 
 // one changes a field, which is there.
@@ -161,9 +161,9 @@ func (f *fieldsChange) end() {
 	if f.passed && f.expires {
 		c.KS.CountExpiredFields(f.r.Slot, len(f.changed))
 	}
-	c.notify(store.EventHash, f.event(), f.r)
+	notify(c, store.EventHash, f.event(), f.r)
 	c.byValue()
-	if c.delEmptied(f.r, f.h) {
+	if delEmptied(c, f.r, f.h) {
 		return
 	}
 	var room [5 + fewFields][]byte
@@ -192,11 +192,11 @@ var (
 
 // hashHpersist is HPERSIST: https://redis.io/docs/latest/commands/hpersist/
 func hashHpersist(c *Ctx) {
-	r, h, ok := c.findHash()
+	r, h, ok := findHash(c)
 	if !ok {
 		return
 	}
-	fields, ok := c.fields(2, errFieldsCount)
+	fields, ok := fieldsArg(c, 2, errFieldsCount)
 	if !ok {
 		return
 	}
@@ -216,30 +216,30 @@ func hashHpersist(c *Ctx) {
 		}
 	}
 	if changed {
-		c.touched()
-		c.notify(store.EventHash, "hpersist", r)
+		markChanged(c)
+		notify(c, store.EventHash, "hpersist", r)
 	}
 }
 
 // hashHttl is HTTL: https://redis.io/docs/latest/commands/httl/
-func hashHttl(c *Ctx) { c.fieldTimes(afterSeconds) }
+func hashHttl(c *Ctx) { fieldTimes(c, afterSeconds) }
 
 // hashHpttl is HPTTL: https://redis.io/docs/latest/commands/hpttl/
-func hashHpttl(c *Ctx) { c.fieldTimes(afterMillis) }
+func hashHpttl(c *Ctx) { fieldTimes(c, afterMillis) }
 
 // hashHexpiretime is HEXPIRETIME: https://redis.io/docs/latest/commands/hexpiretime/
-func hashHexpiretime(c *Ctx) { c.fieldTimes(atSeconds) }
+func hashHexpiretime(c *Ctx) { fieldTimes(c, atSeconds) }
 
 // hashHpexpiretime is HPEXPIRETIME: https://redis.io/docs/latest/commands/hpexpiretime/
-func hashHpexpiretime(c *Ctx) { c.fieldTimes(atMillis) }
+func hashHpexpiretime(c *Ctx) { fieldTimes(c, atMillis) }
 
 // fieldTimes replies when fields expire. Seconds are rounded up.
-func (c *Ctx) fieldTimes(unit expiryUnit) {
-	h, ok := c.readHash()
+func fieldTimes(c *Ctx, unit expiryUnit) {
+	h, ok := readHash(c)
 	if !ok {
 		return
 	}
-	fields, ok := c.fields(2, errFieldsCount)
+	fields, ok := fieldsArg(c, 2, errFieldsCount)
 	if !ok {
 		return
 	}

@@ -12,7 +12,7 @@ import (
 // hashHrandfield is HRANDFIELD: https://redis.io/docs/latest/commands/hrandfield/
 func hashHrandfield(c *Ctx) {
 	if len(c.Args) == 2 {
-		h, ok := c.readHash()
+		h, ok := readHash(c)
 		if !ok {
 			return
 		}
@@ -23,11 +23,11 @@ func hashHrandfield(c *Ctx) {
 		}
 		return
 	}
-	n, withValues, ok := c.randomOptions()
+	n, withValues, ok := randomOptions(c)
 	if !ok {
 		return
 	}
-	h, ok := c.readHash()
+	h, ok := readHash(c)
 	if !ok {
 		return
 	}
@@ -40,20 +40,20 @@ func hashHrandfield(c *Ctx) {
 	if n > 0 {
 		many = min(int(min(n, math.MaxInt32)), size)
 	}
-	if c.randomFieldsInSteps(&h, many, n < 0, withValues) {
+	if randomFieldsInSteps(c, &h, many, n < 0, withValues) {
 		return
 	}
-	reply := func(field, val store.Element) { c.randomField(field, val, withValues) }
+	reply := func(field, val store.Element) { randomField(c, field, val, withValues) }
 	if n < 0 {
-		c.beginDraws()
-		defer c.endDraws()
+		beginDraws(c)
+		defer endDraws(c)
 	}
-	c.rangeHeader(many, withValues)
+	rangeHeader(c, many, withValues)
 	switch {
 	case n < 0:
 		h.Draw(many, func(field, val store.Element) bool {
 			reply(field, val)
-			return c.drawsFit()
+			return drawsFit(c)
 		})
 	case many == size:
 		h.Each(reply)
@@ -63,7 +63,7 @@ func hashHrandfield(c *Ctx) {
 }
 
 // randomField replies a field, and its value where that is wanted.
-func (c *Ctx) randomField(field, val store.Element, withValues bool) {
+func randomField(c *Ctx, field, val store.Element, withValues bool) {
 	if withValues && c.Out.Proto == 3 {
 		c.Out.Array(2)
 	}
@@ -74,8 +74,8 @@ func (c *Ctx) randomField(field, val store.Element, withValues bool) {
 }
 
 // randomOptions reads the arguments of HRANDFIELD from position 2 on, or replies the error.
-func (c *Ctx) randomOptions() (n int64, withValues, ok bool) {
-	n, ok = c.intArg(2)
+func randomOptions(c *Ctx) (n int64, withValues, ok bool) {
+	n, ok = intArg(c, 2)
 	switch {
 	case !ok:
 		return 0, false, false
@@ -103,7 +103,7 @@ func hashHscan(c *Ctx) {
 		c.Out.Error(resp.ErrInvalidCursor)
 		return
 	}
-	h, ok := c.readHash()
+	h, ok := readHash(c)
 	if !ok {
 		return
 	}
@@ -113,7 +113,7 @@ func hashHscan(c *Ctx) {
 		c.Out.Array(0)
 		return
 	}
-	o, ok := c.hscanOptions()
+	o, ok := parseHscanOptions(c)
 	if !ok {
 		return
 	}
@@ -121,7 +121,7 @@ func hashHscan(c *Ctx) {
 	at, n, next := len(c.Out.B), 0, uint64(0)
 	if cursor < 1<<scanHashBits || h.Item().Object() == nil {
 		next = h.Scan(cursor<<(64-scanHashBits), int(min(o.count, math.MaxInt32)), func(field, val store.Element) {
-			if o.pattern != nil && !glob.Match(o.pattern, c.text(field)) {
+			if o.pattern != nil && !glob.Match(o.pattern, valueText(c, field)) {
 				return
 			}
 			c.element(field)
@@ -135,20 +135,20 @@ func hashHscan(c *Ctx) {
 	c.Out.InsertArray(at, n)
 	end := len(c.Out.B)
 	c.Out.Bulk(strconv.AppendUint(c.eff.num[:0], next>>(64-scanHashBits), 10))
-	c.turn(at, end)
+	swapTail(c, at, end)
 }
 
-// turn exchanges what stands in the reply from offset at and from offset mid on: for what is known only after what it stands before. What
+// swapTail exchanges what stands in the reply from offset at and from offset mid on: for what is known only after what it stands before. What
 // comes second is short.
-func (c *Ctx) turn(at, mid int) {
+func swapTail(c *Ctx, at, mid int) {
 	var short [32]byte
 	n := copy(short[:], c.Out.B[mid:])
 	copy(c.Out.B[at+n:], c.Out.B[at:mid])
 	copy(c.Out.B[at:], short[:n])
 }
 
-// text is a field or a value as bytes, valid until the next call.
-func (c *Ctx) text(e store.Element) []byte {
+// valueText is a field or a value as bytes, valid until the next call.
+func valueText(c *Ctx, e store.Element) []byte {
 	if e.IsInt {
 		return strconv.AppendInt(c.eff.num[:0], e.Int, 10)
 	}
@@ -162,15 +162,15 @@ type hscanOptions struct {
 	noValues bool
 }
 
-// hscanOptions reads the arguments from position 3 on, or replies the error.
-func (c *Ctx) hscanOptions() (o hscanOptions, ok bool) {
+// parseHscanOptions reads the arguments from position 3 on, or replies the error.
+func parseHscanOptions(c *Ctx) (o hscanOptions, ok bool) {
 	o.count = scanCount
 	for i := 3; i < len(c.Args); i++ {
 		arg, last := c.Args[i], i == len(c.Args)-1
 		switch {
 		case is(arg, "count") && !last:
 			i++
-			if o.count, ok = c.intArg(i); !ok {
+			if o.count, ok = intArg(c, i); !ok {
 				return o, false
 			}
 			if o.count < 1 {

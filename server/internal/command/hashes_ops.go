@@ -9,20 +9,20 @@ import (
 )
 
 // readHash finds the hash whose fields are read, or replies that the key holds something else. Of no key it returns an empty one.
-func (c *Ctx) readHash() (h store.Hash, ok bool) {
+func readHash(c *Ctx) (h store.Hash, ok bool) {
 	r := c.ref(1)
 	it := c.read(r)
-	if c.wrongType(it, store.TypeHash) {
+	if wrongType(c, it, store.TypeHash) {
 		return h, false
 	}
 	return c.KS.Hash(r, it, c.Now, c.eff.applying), true
 }
 
 // findHash finds the hash that is about to be changed, as readHash does.
-func (c *Ctx) findHash() (r store.Ref, h store.Hash, ok bool) {
+func findHash(c *Ctx) (r store.Ref, h store.Hash, ok bool) {
 	r = c.ref(1)
 	it := c.find(r)
-	if c.wrongType(it, store.TypeHash) {
+	if wrongType(c, it, store.TypeHash) {
 		return r, h, false
 	}
 	h = c.KS.Hash(r, it, c.Now, c.eff.applying)
@@ -31,7 +31,7 @@ func (c *Ctx) findHash() (r store.Ref, h store.Hash, ok bool) {
 }
 
 // fieldValue replies the value of a field, or null.
-func (c *Ctx) fieldValue(h *store.Hash, field []byte) {
+func fieldValue(c *Ctx, h *store.Hash, field []byte) {
 	if val, ok := h.Get(field); ok {
 		c.element(val)
 	} else {
@@ -41,29 +41,29 @@ func (c *Ctx) fieldValue(h *store.Hash, field []byte) {
 
 // hashHset is HSET: https://redis.io/docs/latest/commands/hset/
 func hashHset(c *Ctx) {
-	if n, ok := c.setFields(); ok {
+	if n, ok := setFields(c); ok {
 		c.Out.Int(n)
 	}
 }
 
 // hashHmset is HMSET: https://redis.io/docs/latest/commands/hmset/
 func hashHmset(c *Ctx) {
-	if _, ok := c.setFields(); ok {
+	if _, ok := setFields(c); ok {
 		c.Out.OK()
 	}
 }
 
 // setFields sets the pairs from position 2 on and counts the new fields, or replies the error.
-func (c *Ctx) setFields() (created int64, ok bool) {
+func setFields(c *Ctx) (created int64, ok bool) {
 	if len(c.Args)%2 != 0 {
-		c.wrongArity()
+		wrongArity(c)
 		return 0, false
 	}
-	r, h, ok := c.findHash()
+	r, h, ok := findHash(c)
 	if !ok {
 		return 0, false
 	}
-	c.notifyWrite(store.EventHash, "hset", r, h.Item())
+	notifyWrite(c, store.EventHash, "hset", r, h.Item())
 	longest := 0
 	for _, arg := range c.Args[2:] {
 		longest = max(longest, len(arg))
@@ -74,17 +74,17 @@ func (c *Ctx) setFields() (created int64, ok bool) {
 			created++
 		}
 	}
-	c.touched()
+	markChanged(c)
 	return created, true
 }
 
-func (c *Ctx) wrongArity() {
+func wrongArity(c *Ctx) {
 	c.Out.Error("ERR wrong number of arguments for '" + c.Row.FullName() + "' command")
 }
 
 // hashHsetnx is HSETNX: https://redis.io/docs/latest/commands/hsetnx/
 func hashHsetnx(c *Ctx) {
-	r, h, ok := c.findHash()
+	r, h, ok := findHash(c)
 	if !ok {
 		return
 	}
@@ -94,29 +94,29 @@ func hashHsetnx(c *Ctx) {
 		c.Out.Int(0)
 		return
 	}
-	c.notifyWrite(store.EventHash, "hset", r, h.Item())
+	notifyWrite(c, store.EventHash, "hset", r, h.Item())
 	h.Set(field, c.Args[3], 0)
-	c.touched()
+	markChanged(c)
 	c.Out.Int(1)
 }
 
 // hashHget is HGET: https://redis.io/docs/latest/commands/hget/
 func hashHget(c *Ctx) {
-	if h, ok := c.readHash(); ok {
-		c.fieldValue(&h, c.Args[2])
+	if h, ok := readHash(c); ok {
+		fieldValue(c, &h, c.Args[2])
 	}
 }
 
 // hashHmget is HMGET: https://redis.io/docs/latest/commands/hmget/
 func hashHmget(c *Ctx) {
-	h, ok := c.readHash()
+	h, ok := readHash(c)
 	if !ok {
 		return
 	}
 	again := repeats{start: len(c.Out.B)}
 	c.Out.Array(len(c.Args) - 2)
 	for _, field := range c.Args[2:] {
-		c.fieldValue(&h, field)
+		fieldValue(c, &h, field)
 		if again.long(&c.Out) && again.tooMany(&c.Out, c.Args[2:], func(field []byte) int { return fieldSize(&h, field) }) {
 			return
 		}
@@ -125,11 +125,11 @@ func hashHmget(c *Ctx) {
 
 // hashHgetall is HGETALL: https://redis.io/docs/latest/commands/hgetall/
 func hashHgetall(c *Ctx) {
-	h, ok := c.readHash()
+	h, ok := readHash(c)
 	if !ok {
 		return
 	}
-	if c.hashInSteps(&h, hashFields|hashValues) {
+	if hashInSteps(c, &h, hashFields|hashValues) {
 		return
 	}
 	c.Out.Map(h.Len())
@@ -141,11 +141,11 @@ func hashHgetall(c *Ctx) {
 
 // hashHkeys is HKEYS: https://redis.io/docs/latest/commands/hkeys/
 func hashHkeys(c *Ctx) {
-	h, ok := c.readHash()
+	h, ok := readHash(c)
 	if !ok {
 		return
 	}
-	if c.hashInSteps(&h, hashFields) {
+	if hashInSteps(c, &h, hashFields) {
 		return
 	}
 	c.Out.Array(h.Len())
@@ -154,11 +154,11 @@ func hashHkeys(c *Ctx) {
 
 // hashHvals is HVALS: https://redis.io/docs/latest/commands/hvals/
 func hashHvals(c *Ctx) {
-	h, ok := c.readHash()
+	h, ok := readHash(c)
 	if !ok {
 		return
 	}
-	if c.hashInSteps(&h, hashValues) {
+	if hashInSteps(c, &h, hashValues) {
 		return
 	}
 	c.Out.Array(h.Len())
@@ -167,14 +167,14 @@ func hashHvals(c *Ctx) {
 
 // hashHlen is HLEN: https://redis.io/docs/latest/commands/hlen/
 func hashHlen(c *Ctx) {
-	if h, ok := c.readHash(); ok {
+	if h, ok := readHash(c); ok {
 		c.Out.Int(int64(h.Len()))
 	}
 }
 
 // hashHstrlen is HSTRLEN: https://redis.io/docs/latest/commands/hstrlen/
 func hashHstrlen(c *Ctx) {
-	h, ok := c.readHash()
+	h, ok := readHash(c)
 	if !ok {
 		return
 	}
@@ -188,7 +188,7 @@ func hashHstrlen(c *Ctx) {
 
 // hashHexists is HEXISTS: https://redis.io/docs/latest/commands/hexists/
 func hashHexists(c *Ctx) {
-	h, ok := c.readHash()
+	h, ok := readHash(c)
 	if !ok {
 		return
 	}
@@ -201,7 +201,7 @@ func hashHexists(c *Ctx) {
 
 // hashHdel is HDEL: https://redis.io/docs/latest/commands/hdel/
 func hashHdel(c *Ctx) {
-	r, h, ok := c.findHash()
+	r, h, ok := findHash(c)
 	if !ok {
 		return
 	}
@@ -209,33 +209,33 @@ func hashHdel(c *Ctx) {
 	for _, field := range c.Args[2:] {
 		if h.Delete(field) {
 			n++
-			c.touched()
+			markChanged(c)
 		}
 	}
 	if n > 0 {
-		c.notify(store.EventHash, "hdel", r)
+		notify(c, store.EventHash, "hdel", r)
 	}
-	c.delEmptied(r, &h)
+	delEmptied(c, r, &h)
 	c.Out.Int(n)
 }
 
 // delEmptied deletes the key of a hash that has no field left, and reports whether it had to.
-func (c *Ctx) delEmptied(r store.Ref, h *store.Hash) bool {
+func delEmptied(c *Ctx, r store.Ref, h *store.Hash) bool {
 	if !h.Exists() || h.Stored() > 0 {
 		return false
 	}
 	c.del(r, h.Item())
-	c.notifyDel(r)
+	notifyDel(c, r)
 	return true
 }
 
 // hashHincrby is HINCRBY: https://redis.io/docs/latest/commands/hincrby/
 func hashHincrby(c *Ctx) {
-	delta, ok := c.intArg(3)
+	delta, ok := intArg(c, 3)
 	if !ok {
 		return
 	}
-	r, h, ok := c.findHash()
+	r, h, ok := findHash(c)
 	if !ok {
 		return
 	}
@@ -254,9 +254,9 @@ func hashHincrby(c *Ctx) {
 		return
 	}
 	n += delta
-	c.notifyWrite(store.EventHash, "hincrby", r, h.Item())
+	notifyWrite(c, store.EventHash, "hincrby", r, h.Item())
 	h.Set(field, strconv.AppendInt(c.eff.num[:0], n, 10), store.KeepExpiry)
-	c.touched()
+	markChanged(c)
 	c.Out.Int(n)
 }
 
@@ -273,7 +273,7 @@ func hashHincrbyfloat(c *Ctx) {
 		c.Out.Error("ERR value is NaN or Infinity")
 		return
 	}
-	r, h, ok := c.findHash()
+	r, h, ok := findHash(c)
 	if !ok {
 		return
 	}
@@ -296,7 +296,7 @@ func hashHincrbyfloat(c *Ctx) {
 		return
 	}
 	sum := formatLongDouble(delta)
-	c.notifyWrite(store.EventHash, "hincrbyfloat", r, h.Item())
+	notifyWrite(c, store.EventHash, "hincrbyfloat", r, h.Item())
 	h.Set(field, sum, store.KeepExpiry)
 	if at, _ := h.Expiry(field); at != 0 {
 		c.ReplicateAs(r.Slot, r.DB, hsetexName, r.Key, keepttlName, fieldsName, one, field, sum)

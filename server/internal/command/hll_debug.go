@@ -30,15 +30,15 @@ func hllPfdebug(c *Ctx) {
 		c.Out.Error(errNoHLLKey)
 		return
 	}
-	it, s, ok := c.ownSketch(r, it)
+	it, s, ok := ownSketch(c, r, it)
 	if !ok {
 		return
 	}
 	switch name := c.Args[1]; {
 	case is(name, "getreg"):
-		c.hllRegisters(r, it, s)
+		replyRegisters(c, r, it, s)
 	case is(name, "decode"):
-		c.hllDecode(s)
+		hllDecode(c, s)
 	case is(name, "encoding"):
 		if s.dense() {
 			c.Out.Simple("dense")
@@ -48,7 +48,7 @@ func hllPfdebug(c *Ctx) {
 	case is(name, "todense"):
 		if s.dense() {
 			c.Out.Int(0)
-		} else if _, ok := c.makeDense(r, it, s); ok {
+		} else if _, ok := makeDense(c, r, it, s); ok {
 			c.Out.Int(1)
 		}
 	default:
@@ -57,7 +57,7 @@ func hllPfdebug(c *Ctx) {
 }
 
 // makeDense makes a sparse sketch dense, or replies the error.
-func (c *Ctx) makeDense(r store.Ref, it store.Item, s sketch) (sketch, bool) {
+func makeDense(c *Ctx, r store.Ref, it store.Item, s sketch) (sketch, bool) {
 	d, ok := s.toDense()
 	if !ok {
 		c.Out.Error(errCorruptHLL)
@@ -67,11 +67,11 @@ func (c *Ctx) makeDense(r store.Ref, it store.Item, s sketch) (sketch, bool) {
 	return d, true
 }
 
-// hllRegisters is PFDEBUG GETREG. Redis makes the sketch dense for it.
-func (c *Ctx) hllRegisters(r store.Ref, it store.Item, s sketch) {
+// replyRegisters is PFDEBUG GETREG. Redis makes the sketch dense for it.
+func replyRegisters(c *Ctx, r store.Ref, it store.Item, s sketch) {
 	if !s.dense() {
 		var ok bool
-		if s, ok = c.makeDense(r, it, s); !ok {
+		if s, ok = makeDense(c, r, it, s); !ok {
 			return
 		}
 		c.ReplicateAs(r.Slot, r.DB, pfdebugName, todenseName, r.Key)
@@ -83,7 +83,7 @@ func (c *Ctx) hllRegisters(r store.Ref, it store.Item, s sketch) {
 }
 
 // hllDecode is PFDEBUG DECODE: z:n or Z:n for a run of n zeros of one byte or two, v:r,n for one of n registers of rank r.
-func (c *Ctx) hllDecode(s sketch) {
+func hllDecode(c *Ctx, s sketch) {
 	if s.dense() {
 		c.Out.Error(errHLLNotSparse)
 		return

@@ -21,9 +21,9 @@ func hllSparseMax(c *Ctx) int {
 	return c.KS.Thresholds().HLLSparse
 }
 
-// sketch is the HyperLogLog at a key that exists. It replies the error where there is none.
-func (c *Ctx) sketch(it store.Item) (sketch, bool) {
-	if c.wrongType(it, store.TypeString) {
+// loadSketch is the HyperLogLog at a key that exists. It replies the error where there is none.
+func loadSketch(c *Ctx, it store.Item) (sketch, bool) {
+	if wrongType(c, it, store.TypeString) {
 		return nil, false
 	}
 	if b := it.Value(); isSketch(b) {
@@ -35,8 +35,8 @@ func (c *Ctx) sketch(it store.Item) (sketch, bool) {
 
 // ownSketch is sketch for a value that will be changed in place. As in Redis, the value has the encoding raw from now on,
 // even if the command then changes nothing. That is an effect of its own.
-func (c *Ctx) ownSketch(r store.Ref, it store.Item) (store.Item, sketch, bool) {
-	s, ok := c.sketch(it)
+func ownSketch(c *Ctx, r store.Ref, it store.Item) (store.Item, sketch, bool) {
+	s, ok := loadSketch(c, it)
 	if !ok || it.Encoding() == store.EncRaw {
 		return it, s, ok
 	}
@@ -52,19 +52,19 @@ func hllPfadd(c *Ctx) {
 	var s sketch
 	if it.Exists() {
 		var ok bool
-		if it, s, ok = c.ownSketch(r, it); !ok {
+		if it, s, ok = ownSketch(c, r, it); !ok {
 			return
 		}
 		if s.dense() {
-			c.addDense(r, it, s)
+			addDense(c, r, it, s)
 			return
 		}
 	}
-	c.addSparse(r, it, s)
+	addSparse(c, r, it, s)
 }
 
 // addDense adds the elements of PFADD in place.
-func (c *Ctx) addDense(r store.Ref, it store.Item, s sketch) {
+func addDense(c *Ctx, r store.Ref, it store.Item, s sketch) {
 	changed := int64(0)
 	for _, element := range c.Args[2:] {
 		index, rank := hllPlace(element)
@@ -79,14 +79,14 @@ func (c *Ctx) addDense(r store.Ref, it store.Item, s sketch) {
 	}
 	if changed > 0 {
 		s.changed()
-		c.notify(store.EventString, "pfadd", r)
+		notify(c, store.EventString, "pfadd", r)
 	}
 	c.Out.Int(changed)
 }
 
 // addSparse adds the elements of PFADD to a copy, from the first that changes anything on: the sketch may turn out to be corrupt, and then
 // nothing has happened. Without a key, s is empty.
-func (c *Ctx) addSparse(r store.Ref, it store.Item, s sketch) {
+func addSparse(c *Ctx, r store.Ref, it store.Item, s sketch) {
 	w := sketchWriter{scratch: c.hll, sparse: sparseEdit{s: s, most: hllSparseMax(c)}}
 	if !it.Exists() {
 		w.own()
@@ -115,7 +115,7 @@ func (c *Ctx) addSparse(r store.Ref, it store.Item, s sketch) {
 		c.byValue() // a copy need not have the same bound
 	}
 	c.setAs(r, it, s, store.EncRaw, at)
-	c.notifyWrite(store.EventString, "pfadd", r, it)
+	notifyWrite(c, store.EventString, "pfadd", r, it)
 }
 
 // sketchWriter raises ranks in a sparse sketch, and has it become dense.
@@ -171,16 +171,16 @@ func (w *sketchWriter) raise(index int, rank uint8) (ok bool) {
 // hllPfcount is PFCOUNT: https://redis.io/docs/latest/commands/pfcount/
 func hllPfcount(c *Ctx) {
 	if len(c.Args) == 2 {
-		c.countOne()
+		countOne(c)
 		return
 	}
-	if c.stringsRepeatMuch(1, len(c.Args)) {
+	if stringsRepeatMuch(c, 1, len(c.Args)) {
 		return
 	}
 	var all registers
 	for i := 1; i < len(c.Args); i++ {
 		if it := c.read(c.ref(i)); it.Exists() {
-			s, ok := c.sketch(it)
+			s, ok := loadSketch(c, it)
 			if !ok {
 				return
 			}
@@ -197,7 +197,7 @@ func hllPfcount(c *Ctx) {
 // countOne is PFCOUNT of one key. The cardinality is kept in the sketch until it changes. Clients can read it there, so it
 // is part of the value, and every copy of the key gets it: as its eight bytes, not as the command, because copies count
 // nothing.
-func (c *Ctx) countOne() {
+func countOne(c *Ctx) {
 	r := c.ref(1)
 	it := c.read(r)
 	if !it.Exists() {
@@ -207,9 +207,9 @@ func (c *Ctx) countOne() {
 	var s sketch
 	var ok bool
 	if c.onCopies {
-		s, ok = c.sketch(it)
+		s, ok = loadSketch(c, it)
 	} else {
-		it, s, ok = c.ownSketch(r, it)
+		it, s, ok = ownSketch(c, r, it)
 	}
 	if !ok {
 		return
@@ -259,14 +259,14 @@ func gatherPfcount(c *Ctx, replies [][]byte) {
 
 // hllPfmerge is PFMERGE: https://redis.io/docs/latest/commands/pfmerge/
 func hllPfmerge(c *Ctx) {
-	if c.stringsRepeatMuch(1, len(c.Args)) {
+	if stringsRepeatMuch(c, 1, len(c.Args)) {
 		return
 	}
 	var all registers
 	dense := false
 	for i := 1; i < len(c.Args); i++ {
 		if it := c.read(c.ref(i)); it.Exists() {
-			s, ok := c.sketch(it)
+			s, ok := loadSketch(c, it)
 			if !ok {
 				return
 			}
@@ -282,7 +282,7 @@ func hllPfmerge(c *Ctx) {
 	var at int64
 	w := sketchWriter{scratch: c.hll, sparse: sparseEdit{most: hllSparseMax(c)}}
 	if it.Exists() {
-		it, w.sparse.s, _ = c.ownSketch(r, it) // it is one: see above
+		it, w.sparse.s, _ = ownSketch(c, r, it) // it is one: see above
 		at = it.ExpireAt()
 		w.own()
 		if w.sparse.s.dense() {
@@ -312,6 +312,6 @@ func hllPfmerge(c *Ctx) {
 	if !it.Exists() || !bytes.Equal(s, it.Value()) {
 		c.setAs(r, it, s, store.EncRaw, at)
 	}
-	c.notifyStore(c.Row, r, it, false)
+	notifyStore(c, c.Row, r, it, false)
 	c.Out.OK()
 }

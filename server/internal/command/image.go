@@ -26,7 +26,7 @@ func imageKey(c *Ctx) {
 	c.Out.Int(c.Now)
 	each := func(args ...[]byte) {
 		n++
-		c.writeStrings(args)
+		writeStrings(c, args)
 	}
 	r, quiet := c.ref(1), len(c.Args) == quietImageArgs
 	look := c.read
@@ -36,7 +36,7 @@ func imageKey(c *Ctx) {
 	switch it := look(r); {
 	case !it.Exists():
 	case len(c.Args) == 2 || quiet:
-		c.effectsOf(r, it, each)
+		effectsOf(c, r, it, each)
 	case it.Type() == store.TypeHash:
 		h := c.KS.Hash(r, it, c.Now, false)
 		if val, ok := h.Get(c.Args[2]); ok {
@@ -46,7 +46,7 @@ func imageKey(c *Ctx) {
 	c.Out.InsertArray(at, n)
 }
 
-func (c *Ctx) writeStrings(list [][]byte) {
+func writeStrings(c *Ctx, list [][]byte) {
 	c.Out.Array(len(list))
 	for _, text := range list {
 		c.Out.Bulk(text)
@@ -71,15 +71,15 @@ func resultOf(c *Ctx) {
 	c.eff.aside, c.eff.values, c.Slot = true, true, slot
 	at, n := len(c.Out.B), 1
 	r := c.KS.Ref(slot, c.DB, key)
-	c.noted(r)
-	if c.hasRoom(c.Row, c.keySet()) {
+	noteKey(c, r)
+	if hasRoom(c, c.Row, keySet(c)) {
 		c.Row.Fn(c)
 	}
 	if !resp.IsError(c.Out.B[at:]) {
 		if it := c.KS.Lookup(r, c.Now, store.Expired); it.Exists() {
-			c.effectsOf(r, it, func(args ...[]byte) {
+			effectsOf(c, r, it, func(args ...[]byte) {
 				n++
-				c.writeStrings(args)
+				writeStrings(c, args)
 			})
 			c.KS.Delete(r, c.KS.Lookup(r, c.Now, store.Expired))
 		}
@@ -168,10 +168,10 @@ func parseStrings(reply []byte) (list [][]byte, ok bool) {
 }
 
 // effectsOf calls emit with the effects that make a key as it is. it is what a lookup found, and is not valid afterwards.
-func (c *Ctx) effectsOf(r store.Ref, it store.Item, emit func(args ...[]byte)) {
-	if c.mayUnlock(manyMembers(it)) {
+func effectsOf(c *Ctx, r store.Ref, it store.Item, emit func(args ...[]byte)) {
+	if mayUnlock(c, manyMembers(it)) {
 		at, size := strconv.AppendInt(nil, it.ExpireAt(), 10), it.Size()
-		c.KS.Unlocked(c.held, func() { emit(restoreName, r.Key, at, c.payloadOfTaken(r, size), replaceName, absttlName, largeName) })
+		c.KS.Unlocked(c.held, func() { emit(restoreName, r.Key, at, payloadOfTaken(c, r, size), replaceName, absttlName, largeName) })
 		return
 	}
 	if it.Type() != store.TypeString {
@@ -190,7 +190,7 @@ func (c *Ctx) effectsOf(r store.Ref, it store.Item, emit func(args ...[]byte)) {
 }
 
 // payloadOfTaken writes a large collection of about so many bytes, whose slot is taken, some members under each hold of the lock. The caller holds no lock.
-func (c *Ctx) payloadOfTaken(r store.Ref, size int) []byte {
+func payloadOfTaken(c *Ctx, r store.Ref, size int) []byte {
 	var d dumping
 	payload := longcopy.Room(size)
 	for done := false; !done; {

@@ -62,11 +62,12 @@ func infoTotals(args [][]byte) bool {
 }
 
 func info(c *Ctx) {
-	read := c.Node.Stats
+	var stats Stats
 	if infoTotals(c.Args) {
-		read = c.stats
+		stats = statsOf(c)
+	} else {
+		stats = c.Node.Stats()
 	}
-	stats := read()
 	w := infoWriter{now: c.Now, usage: infoUsage(c, &stats)}
 	for i := range infoSections {
 		if s := &infoSections[i]; infoWants(c.Args[1:], s) {
@@ -172,7 +173,7 @@ func infoServer(w *infoWriter, c *Ctx, s *Stats) {
 	w.str("redis_git_sha1", "00000000")
 	w.int("redis_git_dirty", 0)
 	w.str("redis_build_id", "0")
-	w.str("redis_mode", c.serverMode())
+	w.str("redis_mode", serverMode(c))
 	w.str("os", runtime.GOOS+" "+runtime.GOARCH)
 	w.int("arch_bits", strconv.IntSize)
 	w.str("go_version", runtime.Version())
@@ -308,7 +309,7 @@ func infoStats(w *infoWriter, c *Ctx, s *Stats) {
 	w.int("current_eviction_exceeded_time", s.OverLimitNowMilli)
 	w.uint("keyspace_hits", s.Hits)
 	w.uint("keyspace_misses", s.Misses)
-	infoSubscriptions(w, c.subscriptions())
+	infoSubscriptions(w, subscriptions(c))
 	w.zeros("latest_fork_usec", "total_forks",
 		"migrate_cached_sockets", "slave_expires_tracked_keys", "active_defrag_hits", "active_defrag_misses")
 	w.int("tracking_total_keys", s.Tracking.Keys)
@@ -348,7 +349,7 @@ func infoCPU(w *infoWriter, _ *Ctx, s *Stats) {
 
 func infoCluster(w *infoWriter, c *Ctx, _ *Stats) {
 	w.title("Cluster")
-	w.flag("cluster_enabled", !c.standalone())
+	w.flag("cluster_enabled", !isStandalone(c))
 }
 
 func infoKeyspace(w *infoWriter, _ *Ctx, s *Stats) {
@@ -382,7 +383,7 @@ func infoRingcache(w *infoWriter, c *Ctx, s *Stats) {
 	w.str("state", t.self().State)
 	w.flag("cluster_ok", t.OK)
 	w.int("nodes", int64(len(t.Nodes)))
-	if c.standalone() {
+	if isStandalone(c) {
 		w.int("nodes_missing_from_totals", int64(s.MissingNodes))
 	}
 	w.int("primary_slots", int64(count.primary[t.Self]))

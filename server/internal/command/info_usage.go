@@ -10,7 +10,7 @@ import (
 // The sections of INFO that are about all nodes.
 //
 // Health checks and clients send a plain INFO all the time, and it must answer whatever other nodes do. So the other nodes are asked only if one of these sections is named, or all are.
-// Standalone mode is the exception: see [Ctx.stats].
+// Standalone mode is the exception: see statsOf.
 
 // usageWords are the arguments of INFO by which the other nodes are asked.
 var usageWords = []string{"commandstats", "latencystats", "errorstats", "all", "everything"}
@@ -30,7 +30,7 @@ func (r *Row) Surveys(args [][]byte, standalone bool) bool {
 // infoUsage is what these sections show.
 func infoUsage(c *Ctx, s *Stats) *Usage {
 	if infoSurveys(c.Args) {
-		return c.scope().Usage()
+		return scopeOf(c).Usage()
 	}
 	return UsageOf(c.Table, nil, nil, s.PerError)
 }
@@ -53,7 +53,7 @@ func infoErrorStats(w *infoWriter, _ *Ctx, _ *Stats) {
 
 func infoLatencyStats(w *infoWriter, c *Ctx, _ *Stats) {
 	w.title("Latencystats")
-	set := c.scope().SlowSettings()
+	set := scopeOf(c).SlowSettings()
 	if !set.Tracking {
 		return
 	}

@@ -150,7 +150,7 @@ func commandAll(c *Ctx) {
 	rows := c.Table.Rows()
 	c.Out.Array(len(rows))
 	for _, r := range rows {
-		c.writeInfo(r)
+		writeInfo(c, r)
 	}
 }
 
@@ -167,12 +167,12 @@ func commandInfo(c *Ctx) {
 	}
 	start := len(c.Out.B)
 	c.Out.Array(len(names))
-	c.describe(rows, start, c.writeInfo)
+	describeRow(c, rows, start, writeInfo)
 }
 
-// describe calls write for each of the rows that a request names, and replaces the reply, which begins at start, by an error
+// describeRow calls write for each of the rows that a request names, and replaces the reply, which begins at start, by an error
 // if it names the same ones too often. nil is a command that does not exist.
-func (c *Ctx) describe(rows []*Row, start int, write func(*Row)) {
+func describeRow(c *Ctx, rows []*Row, start int, write func(*Ctx, *Row)) {
 	again := newShown(c.Table.Len())
 	for _, r := range rows {
 		if r == nil {
@@ -180,7 +180,7 @@ func (c *Ctx) describe(rows []*Row, start int, write func(*Row)) {
 			continue
 		}
 		before := len(c.Out.B)
-		write(r)
+		write(c, r)
 		if again.tooOften(r.Index(), len(c.Out.B)-before) {
 			c.Out.B = c.Out.B[:start]
 			c.Out.Error(errRepeats)
@@ -196,31 +196,31 @@ const fewNames = 64
 func manyNames(args [][]byte) bool { return len(args) > 2+fewNames || len(args) < 3 }
 
 // writeInfo writes one entry of COMMAND INFO: an array of ten.
-func (c *Ctx) writeInfo(r *Row) {
+func writeInfo(c *Ctx, r *Row) {
 	w := &c.Out
 	w.Array(10)
 	w.BulkString(r.full)
 	w.Int(int64(r.Arity))
-	c.writeStatusSet(r.FlagNames(), "")
+	writeStatusSet(c, r.FlagNames(), "")
 	w.Int(int64(r.FirstKey))
 	w.Int(int64(r.LastKey))
 	w.Int(int64(r.KeyStep))
-	c.writeStatusSet(r.ACLCategories(), "@")
+	writeStatusSet(c, r.ACLCategories(), "@")
 	w.Set(len(r.Tips))
 	for _, tip := range r.Tips {
 		w.BulkString(tip)
 	}
 	w.Set(len(r.Specs))
 	for i := range r.Specs {
-		c.writeSpec(&r.Specs[i])
+		writeSpec(c, &r.Specs[i])
 	}
 	w.Set(len(r.Sub))
 	for _, s := range r.Sub {
-		c.writeInfo(s)
+		writeInfo(c, s)
 	}
 }
 
-func (c *Ctx) writeStatusSet(names []string, prefix string) {
+func writeStatusSet(c *Ctx, names []string, prefix string) {
 	c.Out.Set(len(names))
 	for _, n := range names {
 		c.Out.Simple(prefix + n)
@@ -228,7 +228,7 @@ func (c *Ctx) writeStatusSet(names []string, prefix string) {
 }
 
 // writeSpec writes one key specification: https://redis.io/docs/reference/key-specs
-func (c *Ctx) writeSpec(s *KeySpec) {
+func writeSpec(c *Ctx, s *KeySpec) {
 	w := &c.Out
 	if s.Notes == "" {
 		w.Map(3)
@@ -238,39 +238,39 @@ func (c *Ctx) writeSpec(s *KeySpec) {
 		w.BulkString(s.Notes)
 	}
 	w.BulkString("flags")
-	c.writeStatusSet(s.Flags.Names(nil), "")
+	writeStatusSet(c, s.Flags.Names(nil), "")
 	w.BulkString("begin_search")
 	switch s.Search {
 	case SearchIndex:
-		c.specPart("index", 1)
-		c.pair("index", s.Index)
+		specPart(c, "index", 1)
+		writePair(c, "index", s.Index)
 	case SearchKeyword:
-		c.specPart("keyword", 2)
+		specPart(c, "keyword", 2)
 		w.BulkString("keyword")
 		w.BulkString(s.Keyword)
-		c.pair("startfrom", s.StartFrom)
+		writePair(c, "startfrom", s.StartFrom)
 	default:
-		c.specPart("unknown", 0)
+		specPart(c, "unknown", 0)
 	}
 	w.BulkString("find_keys")
 	switch s.Find {
 	case FindRange:
-		c.specPart("range", 3)
-		c.pair("lastkey", s.LastKey)
-		c.pair("keystep", s.KeyStep)
-		c.pair("limit", s.Limit)
+		specPart(c, "range", 3)
+		writePair(c, "lastkey", s.LastKey)
+		writePair(c, "keystep", s.KeyStep)
+		writePair(c, "limit", s.Limit)
 	case FindKeyNum:
-		c.specPart("keynum", 3)
-		c.pair("keynumidx", s.KeyNumIndex)
-		c.pair("firstkey", s.FirstKeyN)
-		c.pair("keystep", s.KeyStep)
+		specPart(c, "keynum", 3)
+		writePair(c, "keynumidx", s.KeyNumIndex)
+		writePair(c, "firstkey", s.FirstKeyN)
+		writePair(c, "keystep", s.KeyStep)
 	default:
-		c.specPart("unknown", 0)
+		specPart(c, "unknown", 0)
 	}
 }
 
 // specPart begins one half of a key specification, whose spec has n pairs.
-func (c *Ctx) specPart(kind string, n int) {
+func specPart(c *Ctx, kind string, n int) {
 	c.Out.Map(2)
 	c.Out.BulkString("type")
 	c.Out.BulkString(kind)
@@ -278,7 +278,7 @@ func (c *Ctx) specPart(kind string, n int) {
 	c.Out.Map(n)
 }
 
-func (c *Ctx) pair(name string, v int) {
+func writePair(c *Ctx, name string, v int) {
 	c.Out.BulkString(name)
 	c.Out.Int(int64(v))
 }

@@ -15,11 +15,11 @@ func commandDocs(c *Ctx) {
 	}
 	start := len(c.Out.B)
 	c.Out.Map(len(rows))
-	c.describe(rows, start, c.writeDocs)
+	describeRow(c, rows, start, writeDocs)
 }
 
 // writeDocs writes the name of r and the map that describes it. Fields that say nothing are left out, as in Redis.
-func (c *Ctx) writeDocs(r *Row) {
+func writeDocs(c *Ctx, r *Row) {
 	w := &c.Out
 	var docFlags []string
 	if r.DeprecatedSince != "" {
@@ -31,16 +31,16 @@ func (c *Ctx) writeDocs(r *Row) {
 	w.BulkString(r.full)
 	w.Map(2 + count(r.Since != "", r.Complexity != "", len(docFlags) > 0, r.DeprecatedSince != "", r.ReplacedBy != "",
 		len(r.History) > 0, len(r.Params) > 0, len(r.Sub) > 0))
-	c.field("summary", r.Summary)
-	c.field("since", r.Since)
-	c.field("group", r.Group)
-	c.field("complexity", r.Complexity)
+	writeDocField(c, "summary", r.Summary)
+	writeDocField(c, "since", r.Since)
+	writeDocField(c, "group", r.Group)
+	writeDocField(c, "complexity", r.Complexity)
 	if len(docFlags) > 0 {
 		w.BulkString("doc_flags")
-		c.writeStatusSet(docFlags, "")
+		writeStatusSet(c, docFlags, "")
 	}
-	c.field("deprecated_since", r.DeprecatedSince)
-	c.field("replaced_by", r.ReplacedBy)
+	writeDocField(c, "deprecated_since", r.DeprecatedSince)
+	writeDocField(c, "replaced_by", r.ReplacedBy)
 	if len(r.History) > 0 {
 		w.BulkString("history")
 		w.Set(len(r.History))
@@ -52,18 +52,18 @@ func (c *Ctx) writeDocs(r *Row) {
 	}
 	if len(r.Params) > 0 {
 		w.BulkString("arguments")
-		c.writeParams(r.Params)
+		writeParams(c, r.Params)
 	}
 	if len(r.Sub) > 0 {
 		w.BulkString("subcommands")
 		w.Map(len(r.Sub))
 		for _, s := range r.Sub {
-			c.writeDocs(s)
+			writeDocs(c, s)
 		}
 	}
 }
 
-func (c *Ctx) writeParams(params []Param) {
+func writeParams(c *Ctx, params []Param) {
 	w := &c.Out
 	w.Array(len(params))
 	for i := range params {
@@ -72,18 +72,18 @@ func (c *Ctx) writeParams(params []Param) {
 		flagged := p.Optional || p.Multiple || p.MultipleToken
 		isWord := p.Type != TypeOneOf && p.Type != TypeBlock
 		w.Map(2 + count(isWord, isKey, p.Token != "", p.Summary != "", p.Since != "", p.DeprecatedSince != "", flagged, len(p.Sub) > 0))
-		c.field("name", p.Name)
-		c.field("type", string(p.Type))
+		writeDocField(c, "name", p.Name)
+		writeDocField(c, "type", string(p.Type))
 		if isWord {
-			c.field("display_text", cmp.Or(p.Display, p.Name))
+			writeDocField(c, "display_text", cmp.Or(p.Display, p.Name))
 		}
 		if isKey {
-			c.pair("key_spec_index", p.Spec)
+			writePair(c, "key_spec_index", p.Spec)
 		}
-		c.field("token", p.Token)
-		c.field("summary", p.Summary)
-		c.field("since", p.Since)
-		c.field("deprecated_since", p.DeprecatedSince)
+		writeDocField(c, "token", p.Token)
+		writeDocField(c, "summary", p.Summary)
+		writeDocField(c, "since", p.Since)
+		writeDocField(c, "deprecated_since", p.DeprecatedSince)
 		if flagged {
 			w.BulkString("flags")
 			var flags []string
@@ -96,17 +96,17 @@ func (c *Ctx) writeParams(params []Param) {
 			if p.MultipleToken {
 				flags = append(flags, "multiple_token")
 			}
-			c.writeStatusSet(flags, "")
+			writeStatusSet(c, flags, "")
 		}
 		if len(p.Sub) > 0 {
 			w.BulkString("arguments")
-			c.writeParams(p.Sub)
+			writeParams(c, p.Sub)
 		}
 	}
 }
 
-// field writes a pair of strings, or nothing where there is no value.
-func (c *Ctx) field(name, value string) {
+// writeDocField writes a pair of strings, or nothing where there is no value.
+func writeDocField(c *Ctx, name, value string) {
 	if value != "" {
 		c.Out.BulkString(name)
 		c.Out.BulkString(value)

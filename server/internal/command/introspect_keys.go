@@ -10,7 +10,7 @@ import (
 // COMMAND GETKEYS and GETKEYSANDFLAGS: the keys of a call, and what it does to them.
 
 // commandOf resolves the command that GETKEYS is asked about, or writes the error.
-func (c *Ctx) commandOf(args [][]byte) *Row {
+func commandOf(c *Ctx, args [][]byte) *Row {
 	r := c.Table.Lookup(args)
 	switch {
 	case r == nil:
@@ -28,7 +28,7 @@ func (c *Ctx) commandOf(args [][]byte) *Row {
 // commandGetKeys is COMMAND GETKEYS command [argument ...].
 func commandGetKeys(c *Ctx) {
 	args := c.Args[2:]
-	r := c.commandOf(args)
+	r := commandOf(c, args)
 	if r == nil {
 		return
 	}
@@ -65,7 +65,7 @@ func (r *Row) specMissing(args [][]byte) bool {
 // commandGetKeysAndFlags is COMMAND GETKEYSANDFLAGS command [argument ...]: each key with what is done to it.
 func commandGetKeysAndFlags(c *Ctx) {
 	args := c.Args[2:]
-	r := c.commandOf(args)
+	r := commandOf(c, args)
 	if r == nil {
 		return
 	}
@@ -82,7 +82,7 @@ func commandGetKeysAndFlags(c *Ctx) {
 	for _, k := range found {
 		c.Out.Array(2)
 		c.Out.Bulk(args[k.pos])
-		c.writeStatusSet(k.flags.Names(nil), "")
+		writeStatusSet(c, k.flags.Names(nil), "")
 	}
 }
 

@@ -17,13 +17,13 @@ func (c *Ctx) Join(row *Row, parts [][]byte, order []int) {
 	ok := true
 	switch row.Join {
 	case JoinSum:
-		ok = c.joinSum(parts)
+		ok = joinSum(c, parts)
 	case JoinOK:
 		c.Out.OK()
 	case JoinKeys:
-		ok = c.joinKeys(parts, order)
+		ok = joinKeys(c, parts, order)
 	case JoinConcat:
-		ok = c.joinConcat(parts)
+		ok = joinConcat(c, parts)
 	case JoinCustom:
 		row.JoinFn(c, parts)
 	default:
@@ -35,7 +35,7 @@ func (c *Ctx) Join(row *Row, parts [][]byte, order []int) {
 	}
 }
 
-func (c *Ctx) joinSum(parts [][]byte) bool {
+func joinSum(c *Ctx, parts [][]byte) bool {
 	var sum int64
 	for _, part := range parts {
 		n, ok := resp.ParseInt(part)
@@ -48,7 +48,7 @@ func (c *Ctx) joinSum(parts [][]byte) bool {
 	return true
 }
 
-func (c *Ctx) joinConcat(parts [][]byte) bool {
+func joinConcat(c *Ctx, parts [][]byte) bool {
 	total := 0
 	for _, part := range parts {
 		n, _, ok := resp.ParseArray(part)
@@ -65,7 +65,7 @@ func (c *Ctx) joinConcat(parts [][]byte) bool {
 	return true
 }
 
-func (c *Ctx) joinKeys(parts [][]byte, order []int) bool {
+func joinKeys(c *Ctx, parts [][]byte, order []int) bool {
 	rest := make([][]byte, len(parts))
 	for i, part := range parts {
 		_, body, ok := resp.ParseArray(part)

@@ -14,9 +14,9 @@ import (
 // dbsizePart is one node's part of DBSIZE: https://redis.io/docs/latest/commands/dbsize/
 func dbsizePart(c *Ctx) {
 	if c.shunsTaken() {
-		c.Out.Int(c.KS.CountUntaken(c.DB, c.cover(), c.Leave))
+		c.Out.Int(c.KS.CountUntaken(c.DB, coveredSlots(c), c.Leave))
 	} else {
-		c.Out.Int(c.KS.CountIn(c.DB, c.cover()))
+		c.Out.Int(c.KS.CountIn(c.DB, coveredSlots(c)))
 	}
 }
 
@@ -26,18 +26,18 @@ const randomSlots = 100
 
 // randomkeyPart answers [number of keys, one of them] of this node, or [0, null].
 func randomkeyPart(c *Ctx) {
-	cover := c.cover()
+	cover := coveredSlots(c)
 	total := c.KS.CountIn(c.DB, cover)
 	var key []byte
 	for range randomSlots {
 		if total == 0 || key != nil {
 			break
 		}
-		key = c.randomKey(c.KS.NthIn(c.DB, cover, rand.Int64N(total)))
+		key = randomKey(c, c.KS.NthIn(c.DB, cover, rand.Int64N(total)))
 	}
 	for slot := 0; key == nil && slot < store.Slots; slot++ {
-		slot = c.nextSlot(slot)
-		key = c.randomKey(slot)
+		slot = nextSlot(c, slot)
+		key = randomKey(c, slot)
 	}
 	c.Out.Array(2)
 	if key == nil {
@@ -49,8 +49,8 @@ func randomkeyPart(c *Ctx) {
 	c.Out.Bulk(key)
 }
 
-// cover is the slots that this part is for: nil = all.
-func (c *Ctx) cover() *slots.Set {
+// coveredSlots is the slots that this part is for: nil = all.
+func coveredSlots(c *Ctx) *slots.Set {
 	if c.Cover != nil || c.Owned == nil {
 		return c.Cover
 	}
@@ -64,12 +64,12 @@ func (c *Ctx) cover() *slots.Set {
 }
 
 // randomKey copies the name of a key of a slot that has not expired; nil if there is none.
-func (c *Ctx) randomKey(slot int) (key []byte) {
+func randomKey(c *Ctx, slot int) (key []byte) {
 	if slot == store.Slots {
 		return nil
 	}
-	c.lockSlot(uint16(slot))
-	defer c.unlockSlot(uint16(slot))
+	lockSlot(c, uint16(slot))
+	defer unlockSlot(c, uint16(slot))
 	if c.leaves(uint16(slot)) {
 		return nil
 	}
@@ -126,7 +126,7 @@ var (
 
 // flushOption replies the error where FLUSHALL or FLUSHDB has an argument that it does not know. ASYNC and SYNC are the same
 // here: a slot is emptied in constant time.
-func (c *Ctx) flushOption() bool {
+func flushOption(c *Ctx) bool {
 	if len(c.Args) > 2 || len(c.Args) == 2 && !is(c.Args[1], "async") && !is(c.Args[1], "sync") {
 		c.Out.Error(resp.ErrSyntax)
 		return false
@@ -136,8 +136,8 @@ func (c *Ctx) flushOption() bool {
 
 // flushallPart is one node's part of FLUSHALL: https://redis.io/docs/latest/commands/flushall/
 func flushallPart(c *Ctx) {
-	if c.flushOption() {
-		c.eachSlot(func(slot uint16) {
+	if flushOption(c) {
+		eachSlot(c, func(slot uint16) {
 			if c.KS.FlushSlot(slot) > 0 {
 				c.emit(slot, c.DB, flushallName)
 			}
@@ -147,8 +147,8 @@ func flushallPart(c *Ctx) {
 
 // flushdbPart is one node's part of FLUSHDB: https://redis.io/docs/latest/commands/flushdb/
 func flushdbPart(c *Ctx) {
-	if c.flushOption() {
-		c.eachSlot(func(slot uint16) {
+	if flushOption(c) {
+		eachSlot(c, func(slot uint16) {
 			if c.KS.FlushSlotDB(slot, c.DB) > 0 {
 				c.emit(slot, c.DB, flushdbName)
 			}
@@ -158,23 +158,23 @@ func flushdbPart(c *Ctx) {
 
 // eachSlot calls fn for each slot of this node that has keys, under the slot's lock, and replies OK. For a repeated
 // request, it skips the slots that are done.
-func (c *Ctx) eachSlot(fn func(slot uint16)) {
+func eachSlot(c *Ctx, fn func(slot uint16)) {
 	numbered := c.Request.Origin != 0 && c.Once != nil
 	if numbered && c.Once.BeginPart(c) {
 		return
 	}
 	next := func(from int) int { return c.KS.NextUsed(from, store.AnyDB, c.shunsTaken()) }
 	for slot := next(0); slot < store.Slots; slot = next(slot + 1) {
-		if !c.owns(slot) {
+		if !ownsSlot(c, slot) {
 			continue
 		}
 		slot := uint16(slot)
-		c.lockSlot(slot)
+		lockSlot(c, slot)
 		if c.KS.AnyTaken() && c.leaves(slot) {
-			c.unlockSlot(slot)
+			unlockSlot(c, slot)
 			continue
 		}
-		c.noting(slot, true)
+		setNoting(c, slot, true)
 		switch {
 		case !numbered:
 			fn(slot)
@@ -182,10 +182,10 @@ func (c *Ctx) eachSlot(fn func(slot uint16)) {
 			fn(slot)
 			c.Once.After(c, replyOK)
 		}
-		c.noting(slot, false)
-		c.unlockSlot(slot)
+		setNoting(c, slot, false)
+		unlockSlot(c, slot)
 	}
-	c.flushed()
+	notifyFlushed(c)
 	c.Out.OK()
 }
 
@@ -197,11 +197,11 @@ func flushdbApply(c *Ctx) { c.KS.FlushSlotDB(c.Slot, c.DB) }
 
 // swapdbPart is one node's part of SWAPDB: https://redis.io/docs/latest/commands/swapdb/
 func swapdbPart(c *Ctx) {
-	a, b, ok := c.swapDBs()
+	a, b, ok := swapDBs(c)
 	if !ok {
 		return
 	}
-	c.eachSlot(func(slot uint16) {
+	eachSlot(c, func(slot uint16) {
 		if a != b && (c.KS.SlotLen(slot, a) > 0 || c.KS.SlotLen(slot, b) > 0) {
 			c.KS.SwapSlot(slot, a, b)
 			c.emit(slot, c.DB, c.Args...)
@@ -210,12 +210,12 @@ func swapdbPart(c *Ctx) {
 }
 
 func swapdbApply(c *Ctx) {
-	if a, b, ok := c.swapDBs(); ok {
+	if a, b, ok := swapDBs(c); ok {
 		c.KS.SwapSlot(c.Slot, a, b)
 	}
 }
 
-func (c *Ctx) swapDBs() (a, b int, ok bool) {
+func swapDBs(c *Ctx) (a, b int, ok bool) {
 	var db [2]int64
 	for i, which := range [2]string{"first", "second"} {
 		n, ok := store.ParseInt(c.Args[1+i])

@@ -14,7 +14,7 @@ func keyDel(c *Ctx) {
 		r := c.ref(i)
 		if it := c.find(r); it.Exists() {
 			c.del(r, it)
-			c.notifyDel(r)
+			notifyDel(c, r)
 			n++
 		}
 	}
@@ -22,11 +22,11 @@ func keyDel(c *Ctx) {
 }
 
 // keyExists is EXISTS: https://redis.io/docs/latest/commands/exists/
-func keyExists(c *Ctx) { c.countKeys(c.peek) }
+func keyExists(c *Ctx) { countKeys(c, c.peek) }
 
 // keyTouch is TOUCH: https://redis.io/docs/latest/commands/touch/
 func keyTouch(c *Ctx) {
-	c.countKeys(func(r store.Ref) store.Item {
+	countKeys(c, func(r store.Ref) store.Item {
 		it := c.peek(r)
 		if it.Exists() {
 			c.KS.Touch(it, c.Now) // CLIENT NO-TOUCH does not mean this
@@ -35,7 +35,7 @@ func keyTouch(c *Ctx) {
 	})
 }
 
-func (c *Ctx) countKeys(look func(store.Ref) store.Item) {
+func countKeys(c *Ctx, look func(store.Ref) store.Item) {
 	n := int64(0)
 	for i := 1; i < len(c.Args); i++ {
 		if look(c.ref(i)).Exists() {
@@ -56,20 +56,20 @@ func keyType(c *Ctx) {
 
 // keyRename is RENAME: https://redis.io/docs/latest/commands/rename/
 func keyRename(c *Ctx) {
-	if c.rename(false) {
+	if renameKey(c, false) {
 		c.Out.OK()
 	}
 }
 
 // keyRenamenx is RENAMENX: https://redis.io/docs/latest/commands/renamenx/
 func keyRenamenx(c *Ctx) {
-	if c.rename(true) {
+	if renameKey(c, true) {
 		c.Out.Int(1)
 	}
 }
 
-// rename renames the key, and reports whether the caller still has to reply.
-func (c *Ctx) rename(ifNone bool) bool {
+// renameKey renames the key, and reports whether the caller still has to reply.
+func renameKey(c *Ctx, ifNone bool) bool {
 	from, to := c.ref(1), c.ref(2)
 	it := c.find(from)
 	if !it.Exists() {
@@ -89,19 +89,19 @@ func (c *Ctx) rename(ifNone bool) bool {
 	}
 	state := copyLacks
 	if from.Slot != to.Slot { // the replicas of another slot need all of the value
-		state = c.copiesBeside(it, from, to, old)
+		state = copiesBeside(c, it, from, to, old)
 	}
 	switch state {
 	case copyOver:
 		return false
 	case copyLacks:
-		c.move(from, it, to, old)
+		moveValue(c, from, it, to, old)
 	case copyStored:
 		c.del(from, c.KS.Lookup(from, c.Now, store.Expired))
 	}
-	c.notifyNew(to)
-	c.notify(store.EventGeneric, "rename_from", from)
-	c.notify(store.EventGeneric, "rename_to", to)
+	notifyNew(c, to)
+	notify(c, store.EventGeneric, "rename_from", from)
+	notify(c, store.EventGeneric, "rename_to", to)
 	return true
 }
 
@@ -114,7 +114,7 @@ func keyCopy(c *Ctx) {
 			replace = true
 		case is(c.Args[i], "db") && i+1 < len(c.Args):
 			i++
-			n, ok := c.int32Arg(i)
+			n, ok := int32Arg(c, i)
 			if !ok {
 				return
 			}
@@ -139,26 +139,26 @@ func keyCopy(c *Ctx) {
 		c.Out.Int(0)
 		return
 	}
-	c.noted(to) // it may be in another database
+	noteKey(c, to) // it may be in another database
 	old := c.find(to)
 	if old.Exists() && !replace {
 		c.Out.Int(0)
 		return
 	}
-	switch c.copiesBeside(it, from, to, old) {
+	switch copiesBeside(c, it, from, to, old) {
 	case copyOver:
 		return
 	case copyLacks:
-		c.copy(it, to, old)
+		copyValue(c, it, to, old)
 	case copyStored:
 	}
-	c.notifyCopy(to)
+	notifyCopy(c, to)
 	c.Out.Int(1)
 }
 
 // keyMove is MOVE: https://redis.io/docs/latest/commands/move/
 func keyMove(c *Ctx) {
-	db, ok := c.int32Arg(2)
+	db, ok := int32Arg(c, 2)
 	if !ok {
 		return
 	}
@@ -178,17 +178,17 @@ func keyMove(c *Ctx) {
 		c.Out.Int(0)
 		return
 	}
-	c.noted(to)
+	noteKey(c, to)
 	old := c.find(to)
 	if old.Exists() {
 		c.Out.Int(0)
 		return
 	}
 	c.byValue() // two databases change, and a replica that is being filled may have only one of the keys
-	c.move(from, it, to, old)
-	c.notifyNew(to)
-	c.notify(store.EventGeneric, "move_from", from)
-	c.notify(store.EventGeneric, "move_to", to)
+	moveValue(c, from, it, to, old)
+	notifyNew(c, to)
+	notify(c, store.EventGeneric, "move_from", from)
+	notify(c, store.EventGeneric, "move_to", to)
 	c.Out.Int(1)
 }
 
@@ -207,7 +207,7 @@ func CopyOptions(args [][]byte, db uint8) (to uint8, replace bool) {
 }
 
 // notifyCopy tells the events of the key that COPY makes. It counts as new even if it replaces one.
-func (c *Ctx) notifyCopy(to store.Ref) {
-	c.notifyNew(to)
-	c.notify(store.EventGeneric, "copy_to", to)
+func notifyCopy(c *Ctx, to store.Ref) {
+	notifyNew(c, to)
+	notify(c, store.EventGeneric, "copy_to", to)
 }

@@ -51,7 +51,7 @@ func objectRefcount(c *Ctx) {
 }
 
 func objectHelp(c *Ctx) {
-	c.help("OBJECT", []string{
+	replyHelp(c, "OBJECT", []string{
 		"ENCODING <key>",
 		"    Return the kind of internal representation used in order to store the value",
 		"    associated with a <key>.",
@@ -67,8 +67,8 @@ func objectHelp(c *Ctx) {
 	})
 }
 
-// help replies the help of a container: what it has, in Redis's frame.
-func (c *Ctx) help(container string, lines []string) {
+// replyHelp replies the help of a container: what it has, in Redis's frame.
+func replyHelp(c *Ctx, container string, lines []string) {
 	c.Out.Array(len(lines) + 3)
 	c.Out.Simple(container + " <subcommand> [<arg> [value] [opt] ...]. Subcommands are:")
 	for _, line := range lines {

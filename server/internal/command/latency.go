@@ -45,7 +45,7 @@ func latencyRow() *Row {
 }
 
 func latencyLatest(c *Ctx) {
-	events, _ := c.scope().Events()
+	events, _ := scopeOf(c).Events()
 	c.Out.Array(len(events))
 	for _, e := range events {
 		last := e.Samples[len(e.Samples)-1]
@@ -58,8 +58,8 @@ func latencyLatest(c *Ctx) {
 }
 
 // namedEvent is the event that the first argument names. It has no samples if there is none.
-func (c *Ctx) namedEvent() slowlog.Event {
-	events, _ := c.scope().Events()
+func namedEvent(c *Ctx) slowlog.Event {
+	events, _ := scopeOf(c).Events()
 	if i := slices.IndexFunc(events, func(e slowlog.Event) bool { return e.Name == string(c.Args[2]) }); i >= 0 {
 		return events[i]
 	}
@@ -67,7 +67,7 @@ func (c *Ctx) namedEvent() slowlog.Event {
 }
 
 func latencyHistory(c *Ctx) {
-	samples := c.namedEvent().Samples
+	samples := namedEvent(c).Samples
 	c.Out.Array(len(samples))
 	for _, s := range samples {
 		c.Out.Array(2)
@@ -77,7 +77,7 @@ func latencyHistory(c *Ctx) {
 }
 
 func latencyGraph(c *Ctx) {
-	e := c.namedEvent()
+	e := namedEvent(c)
 	if len(e.Samples) == 0 {
 		c.Out.Error(oneLine("ERR No samples available for event '" + clip(c.Args[2], previewMax) + "'"))
 		return
@@ -86,13 +86,13 @@ func latencyGraph(c *Ctx) {
 }
 
 func latencyDoctor(c *Ctx) {
-	scope := c.scope()
+	scope := scopeOf(c)
 	events, missing := scope.Events()
 	c.Out.Verbatim("txt", slowlog.Doctor(events, scope.SlowSettings(), missing, c.Now/1000))
 }
 
 func latencyReset(c *Ctx) {
-	scope := c.scope()
+	scope := scopeOf(c)
 	var names []string
 	if asked := c.Args[2:]; len(asked) > 0 { // the nodes are told only names that exist, so that the message is short
 		events, _ := scope.Events()
@@ -111,10 +111,10 @@ func latencyReset(c *Ctx) {
 
 // latencyHistogram is LATENCY HISTOGRAM [command ...]. The name of a container stands for all its subcommands.
 func latencyHistogram(c *Ctx) {
-	all := c.scope().Usage().Commands
+	all := scopeOf(c).Usage().Commands
 	names := slices.Sorted(maps.Keys(all))
 	if len(c.Args) > 2 {
-		names = c.rowNames(c.Args[2:])
+		names = rowNames(c, c.Args[2:])
 	}
 	names = slices.DeleteFunc(names, func(name string) bool { return all[name] == nil || all[name].Times.Calls() == 0 })
 	c.Out.Map(len(names))
@@ -125,12 +125,12 @@ func latencyHistogram(c *Ctx) {
 		c.Out.BulkString("calls")
 		c.Out.Int(int64(times.Calls()))
 		c.Out.BulkString("histogram_usec")
-		c.histogram(times.Latencies())
+		writeHistogram(c, times.Latencies())
 	}
 }
 
 // rowNames are the full names of the commands that are asked for, and of their subcommands, each once.
-func (c *Ctx) rowNames(asked [][]byte) (names []string) {
+func rowNames(c *Ctx, asked [][]byte) (names []string) {
 	seen := map[*Row]bool{nil: true}
 	for _, name := range asked {
 		row := c.Table.LookupName(string(name))
@@ -146,8 +146,8 @@ func (c *Ctx) rowNames(asked [][]byte) (names []string) {
 	return names
 }
 
-// histogram writes, for each bucket that has calls, its bound and how many calls have not exceeded that.
-func (c *Ctx) histogram(buckets Latencies) {
+// writeHistogram writes, for each bucket that has calls, its bound and how many calls have not exceeded that.
+func writeHistogram(c *Ctx, buckets Latencies) {
 	used, sum := 0, uint64(0)
 	for _, calls := range buckets {
 		if calls > 0 {

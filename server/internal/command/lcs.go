@@ -20,7 +20,7 @@ const (
 // The work grows with the product of the lengths, so it is done on copies, with no lock held: see lcs_bits.go.
 func stringLcs(c *Ctx) {
 	if c.inTransaction {
-		c.lcsAmongOthers()
+		lcsAmongOthers(c)
 		return
 	}
 	set, ok := c.lockSet(c.Row)
@@ -44,10 +44,10 @@ func stringLcs(c *Ctx) {
 		}
 		need := sizes[0] + sizes[1] + lcsRoom(sizes[0], sizes[1])
 		var values [2][]byte
-		enough := strings && c.hasWorkroom(need)
+		enough := strings && hasWorkroom(c, need)
 		for i := range items {
 			if enough || !strings { // else it looks again
-				c.notifyMiss(c.ref(1+i), items[i])
+				notifyMiss(c, c.ref(1+i), items[i])
 			}
 			if enough && sizes[i] > 0 {
 				values[i] = bytes.Clone(items[i].Value())
@@ -59,16 +59,16 @@ func stringLcs(c *Ctx) {
 			c.Out.Error(errLCSType)
 			return
 		case enough:
-			c.lcs(values[0], values[1])
+			lcs(c, values[0], values[1])
 			return
-		case !c.needRoom(need): // they may have grown by then: so it looks once more
+		case !needRoom(c, need): // they may have grown by then: so it looks once more
 			return
 		}
 	}
 }
 
 // lcsAmongOthers is LCS in a transaction: its keys are locked, and others wait. The limit of lcsTooLong bounds that time.
-func (c *Ctx) lcsAmongOthers() {
+func lcsAmongOthers(c *Ctx) {
 	var values [2][]byte
 	for i, it := range [...]store.Item{c.read(c.ref(1)), c.read(c.ref(2))} {
 		if it.Exists() && it.Type() != store.TypeString {
@@ -79,7 +79,7 @@ func (c *Ctx) lcsAmongOthers() {
 			values[i] = bytes.Clone(it.Value()) // a number is written anew for each call
 		}
 	}
-	c.lcs(values[0], values[1])
+	lcs(c, values[0], values[1])
 }
 
 // gatherLcs is LCS of two keys with different owners.
@@ -100,8 +100,8 @@ func gatherLcs(c *Ctx, replies [][]byte) {
 		}
 		values[i] = v
 	}
-	if c.needRoom(lcsRoom(len(values[0]), len(values[1]))) {
-		c.lcs(values[0], values[1])
+	if needRoom(c, lcsRoom(len(values[0]), len(values[1]))) {
+		lcs(c, values[0], values[1])
 	}
 }
 
@@ -110,7 +110,7 @@ type lcsOptions struct {
 	minLength                  int64
 }
 
-func (c *Ctx) lcsOptions() (o lcsOptions, ok bool) {
+func parseLCSOptions(c *Ctx) (o lcsOptions, ok bool) {
 	for i := 3; i < len(c.Args); i++ {
 		switch arg := c.Args[i]; {
 		case is(arg, "idx"):
@@ -121,7 +121,7 @@ func (c *Ctx) lcsOptions() (o lcsOptions, ok bool) {
 			o.withLength = true
 		case is(arg, "minmatchlen") && i+1 < len(c.Args):
 			i++
-			if o.minLength, ok = c.intArg(i); !ok {
+			if o.minLength, ok = intArg(c, i); !ok {
 				return o, false
 			}
 		default:
@@ -142,8 +142,8 @@ func lcsTooLong(a, b int) bool {
 	return (int64(a)+1)*(int64(b)+1)*cell > maxString
 }
 
-func (c *Ctx) lcs(a, b []byte) {
-	o, ok := c.lcsOptions()
+func lcs(c *Ctx, a, b []byte) {
+	o, ok := parseLCSOptions(c)
 	if !ok {
 		return
 	}
@@ -155,7 +155,7 @@ func (c *Ctx) lcs(a, b []byte) {
 	case o.length:
 		c.Out.Int(int64(lcsLength(a, b)))
 	case o.ranges:
-		c.lcsRanges(newLCSTable(a, b), o)
+		lcsRanges(c, newLCSTable(a, b), o)
 	default:
 		c.Out.Bulk(newLCSTable(a, b).common())
 	}
@@ -164,7 +164,7 @@ func (c *Ctx) lcs(a, b []byte) {
 // lcsRange is a run of bytes that a and b have in common: a[a:a+n] and b[b:b+n].
 type lcsRange struct{ a, b, n int }
 
-func (c *Ctx) lcsRanges(t *lcsTable, o lcsOptions) {
+func lcsRanges(c *Ctx, t *lcsTable, o lcsOptions) {
 	ranges := slices.DeleteFunc(t.ranges(), func(r lcsRange) bool { return int64(r.n) < o.minLength })
 	c.Out.Map(2)
 	c.Out.BulkString("matches")

@@ -15,13 +15,13 @@ func listBench(n int) *Ctx {
 	c.KS = newKeyspaceWithoutSink()
 	c.Now, c.Out.Proto = testNow, 2
 	for range n {
-		c.once(words("RPUSH mylist xxx"))
+		runOnce(c, words("RPUSH mylist xxx"))
 	}
 	return c
 }
 
-// once runs a command with one key, at argument 1, and leaves its reply in Out.
-func (c *Ctx) once(args [][]byte) {
+// runOnce runs a command with one key, at argument 1, and leaves its reply in Out.
+func runOnce(c *Ctx, args [][]byte) {
 	c.Args, c.Slot, c.Out.B = args, testSlot(args[1]), c.Out.B[:0]
 	c.Run(testTable.Lookup(args))
 }
@@ -41,7 +41,7 @@ func TestListsDoNotAllocate(t *testing.T) {
 		for _, line := range listLines {
 			args := words(line)
 			// What creates or empties a key may take memory for the index now and then.
-			if got := testing.AllocsPerRun(20, func() { c.once(args) }); got > 0 {
+			if got := testing.AllocsPerRun(20, func() { runOnce(c, args) }); got > 0 {
 				t.Errorf("%d elements: %s: %v allocations", n, line, got)
 			}
 			if resp.IsError(c.Out.B) {
@@ -60,7 +60,7 @@ func BenchmarkLists(b *testing.B) {
 		b.Run(strings.ReplaceAll(line, " ", "_"), func(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
-				c.once(args)
+				runOnce(c, args)
 			}
 		})
 	}
@@ -69,8 +69,8 @@ func BenchmarkLists(b *testing.B) {
 		b.Run(strings.ReplaceAll(line, " ", "_")+"_and_RPUSH", func(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
-				c.once(args)
-				c.once(push)
+				runOnce(c, args)
+				runOnce(c, push)
 			}
 		})
 	}
@@ -79,8 +79,8 @@ func BenchmarkLists(b *testing.B) {
 		b.Run(fmt.Sprintf("small/%d", n), func(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
-				c.once(push)
-				c.once(pop)
+				runOnce(c, push)
+				runOnce(c, pop)
 			}
 		})
 	}

@@ -7,18 +7,18 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// list finds the list at argument 1 for reading, or replies WRONGTYPE. A key that is not there is an empty list.
-func (c *Ctx) list() (l store.List, ok bool) {
+// listToRead finds the list at argument 1 for reading, or replies WRONGTYPE. A key that is not there is an empty list.
+func listToRead(c *Ctx) (l store.List, ok bool) {
 	r := c.ref(1)
 	it := c.read(r)
-	return c.KS.List(r, it, c.Now), !c.wrongType(it, store.TypeList)
+	return c.KS.List(r, it, c.Now), !wrongType(c, it, store.TypeList)
 }
 
 // listToChange finds the list at argument i, which is about to be changed.
-func (c *Ctx) listToChange(i int) (r store.Ref, l store.List, ok bool) {
+func listToChange(c *Ctx, i int) (r store.Ref, l store.List, ok bool) {
 	r = c.ref(i)
 	it := c.find(r)
-	return r, c.KS.List(r, it, c.Now), !c.wrongType(it, store.TypeList)
+	return r, c.KS.List(r, it, c.Now), !wrongType(c, it, store.TypeList)
 }
 
 // element replies an element of a list, a member, a field or a value.
@@ -33,8 +33,8 @@ func (c *Ctx) element(e store.Element) {
 	}
 }
 
-// elements replies n elements of a list from first on.
-func (c *Ctx) elements(l *store.List, first, n int) {
+// replyElements replies n elements of a list from first on.
+func replyElements(c *Ctx, l *store.List, first, n int) {
 	l.Runs(first, n, func(p store.Packed, pos store.Pos, n int) {
 		for range n {
 			str, num, after := p.Take(pos)
@@ -50,13 +50,13 @@ func (c *Ctx) elements(l *store.List, first, n int) {
 
 // listCut removes n elements from an end of a list; they must be there. With the last element, it removes the key. It
 // emits nothing.
-func (c *Ctx) listCut(r store.Ref, l *store.List, left bool, n int) {
-	c.notifyRemoval(store.EventList, popEvent(left), r, n == l.Len())
-	c.cutEnd(r, l, left, n)
+func listCut(c *Ctx, r store.Ref, l *store.List, left bool, n int) {
+	notifyRemoval(c, store.EventList, popEvent(left), r, n == l.Len())
+	cutEnd(c, r, l, left, n)
 }
 
 // cutEnd is listCut without its events.
-func (c *Ctx) cutEnd(r store.Ref, l *store.List, left bool, n int) {
+func cutEnd(c *Ctx, r store.Ref, l *store.List, left bool, n int) {
 	if n == l.Len() {
 		c.KS.Delete(r, l.Item())
 		return
@@ -65,14 +65,14 @@ func (c *Ctx) cutEnd(r store.Ref, l *store.List, left bool, n int) {
 	l.Shrink()
 }
 
-func listLpush(c *Ctx)  { c.push(true, false) }
-func listRpush(c *Ctx)  { c.push(false, false) }
-func listLpushx(c *Ctx) { c.push(true, true) }
-func listRpushx(c *Ctx) { c.push(false, true) }
+func listLpush(c *Ctx)  { pushElements(c, true, false) }
+func listRpush(c *Ctx)  { pushElements(c, false, false) }
+func listLpushx(c *Ctx) { pushElements(c, true, true) }
+func listRpushx(c *Ctx) { pushElements(c, false, true) }
 
-// push is LPUSH, RPUSH, LPUSHX and RPUSHX: https://redis.io/docs/latest/commands/lpush/
-func (c *Ctx) push(left, ifThere bool) {
-	r, l, ok := c.listToChange(1)
+// pushElements is LPUSH, RPUSH, LPUSHX and RPUSHX: https://redis.io/docs/latest/commands/lpush/
+func pushElements(c *Ctx, left, ifThere bool) {
+	r, l, ok := listToChange(c, 1)
 	if !ok {
 		return
 	}
@@ -80,19 +80,19 @@ func (c *Ctx) push(left, ifThere bool) {
 		c.Out.Int(0)
 		return
 	}
-	c.notifyWrite(store.EventList, pushEvent(left), r, l.Item())
+	notifyWrite(c, store.EventList, pushEvent(left), r, l.Item())
 	l.Push(left, c.Args[2:]...)
-	c.touched()
+	markChanged(c)
 	c.Out.Int(int64(l.Len()))
 }
 
-func listLpop(c *Ctx) { c.pop(true) }
-func listRpop(c *Ctx) { c.pop(false) }
+func listLpop(c *Ctx) { popElements(c, true) }
+func listRpop(c *Ctx) { popElements(c, false) }
 
 const errNotPositive = "ERR value is out of range, must be positive"
 
-// pop is LPOP and RPOP: https://redis.io/docs/latest/commands/lpop/
-func (c *Ctx) pop(left bool) {
+// popElements is LPOP and RPOP: https://redis.io/docs/latest/commands/lpop/
+func popElements(c *Ctx, left bool) {
 	if len(c.Args) > 3 {
 		c.Out.Error("ERR wrong number of arguments for '" + c.Row.FullName() + "' command")
 		return
@@ -106,7 +106,7 @@ func (c *Ctx) pop(left bool) {
 		}
 		count = n
 	}
-	r, l, ok := c.listToChange(1)
+	r, l, ok := listToChange(c, 1)
 	switch {
 	case !ok:
 		return
@@ -121,18 +121,18 @@ func (c *Ctx) pop(left bool) {
 		return
 	}
 	if count < 0 {
-		c.listEnd(&l, left)
-		c.listCut(r, &l, left, 1)
+		listEnd(c, &l, left)
+		listCut(c, r, &l, left, 1)
 	} else {
 		n := int(min(count, int64(l.Len())))
-		c.listEnds(&l, left, n)
-		c.listCut(r, &l, left, n)
+		listEnds(c, &l, left, n)
+		listCut(c, r, &l, left, n)
 	}
-	c.touched()
+	markChanged(c)
 }
 
 // listEnd replies the element at an end.
-func (c *Ctx) listEnd(l *store.List, left bool) {
+func listEnd(c *Ctx, l *store.List, left bool) {
 	i := 0
 	if !left {
 		i = l.Len() - 1
@@ -142,10 +142,10 @@ func (c *Ctx) listEnd(l *store.List, left bool) {
 }
 
 // listEnds replies an array of n elements from an end on.
-func (c *Ctx) listEnds(l *store.List, left bool, n int) {
+func listEnds(c *Ctx, l *store.List, left bool, n int) {
 	c.Out.Array(n)
 	if left {
-		c.elements(l, 0, n)
+		replyElements(c, l, 0, n)
 		return
 	}
 	l.ScanBack(l.Len()-1, n, func(e store.Element) bool {
@@ -161,7 +161,7 @@ func listLinsert(c *Ctx) {
 		c.Out.Error(resp.ErrSyntax)
 		return
 	}
-	r, l, ok := c.listToChange(1)
+	r, l, ok := listToChange(c, 1)
 	switch {
 	case !ok:
 	case !l.Item().Exists():
@@ -169,15 +169,15 @@ func listLinsert(c *Ctx) {
 	case !l.Insert(before, c.Args[3], c.Args[4]):
 		c.Out.Int(-1)
 	default:
-		c.touched()
-		c.notify(store.EventList, "linsert", r)
+		markChanged(c)
+		notify(c, store.EventList, "linsert", r)
 		c.Out.Int(int64(l.Len()))
 	}
 }
 
 // listLset is LSET: https://redis.io/docs/latest/commands/lset/
 func listLset(c *Ctx) {
-	r, l, ok := c.listToChange(1)
+	r, l, ok := listToChange(c, 1)
 	if !ok {
 		return
 	}
@@ -185,7 +185,7 @@ func listLset(c *Ctx) {
 		c.Out.Error(resp.ErrNoSuchKey)
 		return
 	}
-	index, ok := c.intArg(2)
+	index, ok := intArg(c, 2)
 	if !ok {
 		return
 	}
@@ -199,25 +199,25 @@ func listLset(c *Ctx) {
 	}
 	l.Set(int(index), c.Args[3])
 	l.Shrink()
-	c.touched()
-	c.notify(store.EventList, "lset", r)
+	markChanged(c)
+	notify(c, store.EventList, "lset", r)
 	c.Out.OK()
 }
 
 // listLrem is LREM: https://redis.io/docs/latest/commands/lrem/
 func listLrem(c *Ctx) {
-	count, ok := c.intArg(2)
+	count, ok := intArg(c, 2)
 	if !ok {
 		return
 	}
-	r, l, ok := c.listToChange(1)
+	r, l, ok := listToChange(c, 1)
 	if !ok {
 		return
 	}
 	removed := l.Remove(int(count), c.Args[3])
 	if removed > 0 {
-		c.touched()
-		c.notifyRemoval(store.EventList, "lrem", r, l.Len() == 0)
+		markChanged(c)
+		notifyRemoval(c, store.EventList, "lrem", r, l.Len() == 0)
 		if l.Len() == 0 {
 			c.KS.Delete(r, l.Item())
 		} else {
@@ -229,11 +229,11 @@ func listLrem(c *Ctx) {
 
 // listLtrim is LTRIM: https://redis.io/docs/latest/commands/ltrim/
 func listLtrim(c *Ctx) {
-	start, end, ok := c.bounds(2)
+	start, end, ok := listBounds(c, 2)
 	if !ok {
 		return
 	}
-	r, l, ok := c.listToChange(1)
+	r, l, ok := listToChange(c, 1)
 	if !ok {
 		return
 	}
@@ -242,26 +242,26 @@ func listLtrim(c *Ctx) {
 		return
 	}
 	first, n := within(start, end, l.Len())
-	c.notifyRemoval(store.EventList, "ltrim", r, n == 0)
+	notifyRemoval(c, store.EventList, "ltrim", r, n == 0)
 	switch size := l.Len(); {
 	case n == 0:
 		c.KS.Delete(r, l.Item())
-		c.touched()
+		markChanged(c)
 	case n < size:
 		l.Cut(true, first)
 		l.Cut(false, size-first-n)
 		l.Shrink()
-		c.touched()
+		markChanged(c)
 	}
 	c.Out.OK()
 }
 
-// bounds reads two indexes from argument i on.
-func (c *Ctx) bounds(i int) (start, end int64, ok bool) {
-	if start, ok = c.intArg(i); !ok {
+// listBounds reads two indexes from argument i on.
+func listBounds(c *Ctx, i int) (start, end int64, ok bool) {
+	if start, ok = intArg(c, i); !ok {
 		return 0, 0, false
 	}
-	end, ok = c.intArg(i + 1)
+	end, ok = intArg(c, i+1)
 	return start, end, ok
 }
 
@@ -279,8 +279,8 @@ func within(start, end int64, size int) (first, n int) {
 	return int(start), int(end - start + 1)
 }
 
-// side reads an argument that is LEFT or RIGHT, or replies the error.
-func (c *Ctx) side(i int) (left, ok bool) {
+// sideArg reads an argument that is LEFT or RIGHT, or replies the error.
+func sideArg(c *Ctx, i int) (left, ok bool) {
 	switch {
 	case is(c.Args[i], "left"):
 		return true, true
@@ -293,26 +293,26 @@ func (c *Ctx) side(i int) (left, ok bool) {
 
 // listLmove is LMOVE: https://redis.io/docs/latest/commands/lmove/
 func listLmove(c *Ctx) {
-	from, ok := c.side(3)
+	from, ok := sideArg(c, 3)
 	if !ok {
 		return
 	}
-	if to, ok := c.side(4); ok && !c.moveElement(from, to) {
+	if to, ok := sideArg(c, 4); ok && !moveElement(c, from, to) {
 		c.Out.Null()
 	}
 }
 
 // listRpoplpush is RPOPLPUSH: https://redis.io/docs/latest/commands/rpoplpush/
 func listRpoplpush(c *Ctx) {
-	if !c.moveElement(false, true) {
+	if !moveElement(c, false, true) {
 		c.Out.Null()
 	}
 }
 
 // moveElement moves an element from an end of the list at argument 1 to one of that at argument 2, and replies it, or an error. It
 // returns false, and has replied nothing, where there is none.
-func (c *Ctx) moveElement(fromLeft, toLeft bool) bool {
-	r, l, ok := c.listToChange(1)
+func moveElement(c *Ctx, fromLeft, toLeft bool) bool {
+	r, l, ok := listToChange(c, 1)
 	if !ok {
 		return true
 	}
@@ -321,21 +321,21 @@ func (c *Ctx) moveElement(fromLeft, toLeft bool) bool {
 	}
 	to := c.ref(2)
 	was := c.find(to)
-	if c.wrongType(was, store.TypeList) {
+	if wrongType(c, was, store.TypeList) {
 		return true
 	}
 	at := len(c.Out.B)
-	c.listEnd(&l, fromLeft)
+	listEnd(c, &l, fromLeft)
 	stays := l.Len() == 1 && bytes.Equal(c.Args[1], c.Args[2])
-	c.notifyWrite(store.EventList, pushEvent(toLeft), to, was)
-	c.notifyRemoval(store.EventList, popEvent(fromLeft), r, l.Len() == 1 && !stays)
+	notifyWrite(c, store.EventList, pushEvent(toLeft), to, was)
+	notifyRemoval(c, store.EventList, popEvent(fromLeft), r, l.Len() == 1 && !stays)
 	if stays {
 		return true
 	}
 	elem := bulkText(c.Out.B[at:])
-	c.cutEnd(r, &l, fromLeft, 1)
+	cutEnd(c, r, &l, fromLeft, 1)
 	c.emit(r.Slot, r.DB, popName(fromLeft), r.Key)
-	_, dst, _ := c.listToChange(2)
+	_, dst, _ := listToChange(c, 2)
 	c.elem[0] = elem
 	dst.Push(toLeft, c.elem[:]...)
 	c.elem[0] = nil

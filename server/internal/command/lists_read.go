@@ -10,14 +10,14 @@ import (
 
 // listLlen is LLEN: https://redis.io/docs/latest/commands/llen/
 func listLlen(c *Ctx) {
-	if l, ok := c.list(); ok {
+	if l, ok := listToRead(c); ok {
 		c.Out.Int(int64(l.Len()))
 	}
 }
 
 // listLindex is LINDEX: https://redis.io/docs/latest/commands/lindex/
 func listLindex(c *Ctx) {
-	l, ok := c.list()
+	l, ok := listToRead(c)
 	if !ok {
 		return
 	}
@@ -25,7 +25,7 @@ func listLindex(c *Ctx) {
 		c.Out.Null()
 		return
 	}
-	index, ok := c.intArg(2)
+	index, ok := intArg(c, 2)
 	if !ok {
 		return
 	}
@@ -43,20 +43,20 @@ func listLindex(c *Ctx) {
 
 // listLrange is LRANGE: https://redis.io/docs/latest/commands/lrange/
 func listLrange(c *Ctx) {
-	start, end, ok := c.bounds(2)
+	start, end, ok := listBounds(c, 2)
 	if !ok {
 		return
 	}
-	l, ok := c.list()
+	l, ok := listToRead(c)
 	if !ok {
 		return
 	}
 	first, n := within(start, end, l.Len())
-	if c.listInSteps(&l, first, n) {
+	if listInSteps(c, &l, first, n) {
 		return
 	}
 	c.Out.Array(n)
-	c.elements(&l, first, n)
+	replyElements(c, &l, first, n)
 }
 
 // Errors of LPOS.
@@ -75,7 +75,7 @@ type posOptions struct {
 	maxLen int64 // 0: no bound
 }
 
-func (c *Ctx) posOptions() (o posOptions, ok bool) {
+func parsePosOptions(c *Ctx) (o posOptions, ok bool) {
 	o = posOptions{rank: 1, count: -1}
 	for i := 3; i < len(c.Args); i += 2 {
 		arg := c.Args[i]
@@ -85,7 +85,7 @@ func (c *Ctx) posOptions() (o posOptions, ok bool) {
 		}
 		switch {
 		case is(arg, "rank"):
-			if o.rank, ok = c.intArg(i + 1); !ok {
+			if o.rank, ok = intArg(c, i+1); !ok {
 				return o, false
 			}
 			if o.rank == 0 {
@@ -97,11 +97,11 @@ func (c *Ctx) posOptions() (o posOptions, ok bool) {
 				return o, false
 			}
 		case is(arg, "count"):
-			if o.count, ok = c.notNegative(i+1, errPosCount); !ok {
+			if o.count, ok = notNegative(c, i+1, errPosCount); !ok {
 				return o, false
 			}
 		case is(arg, "maxlen"):
-			if o.maxLen, ok = c.notNegative(i+1, errPosMaxLen); !ok {
+			if o.maxLen, ok = notNegative(c, i+1, errPosMaxLen); !ok {
 				return o, false
 			}
 		default:
@@ -113,7 +113,7 @@ func (c *Ctx) posOptions() (o posOptions, ok bool) {
 }
 
 // notNegative reads argument i as an integer from 0 on, or replies refusal.
-func (c *Ctx) notNegative(i int, refusal string) (int64, bool) {
+func notNegative(c *Ctx, i int, refusal string) (int64, bool) {
 	n, ok := store.ParseInt(c.Args[i])
 	if !ok || n < 0 {
 		c.Out.Error(refusal)
@@ -124,11 +124,11 @@ func (c *Ctx) notNegative(i int, refusal string) (int64, bool) {
 
 // listLpos is LPOS: https://redis.io/docs/latest/commands/lpos/
 func listLpos(c *Ctx) {
-	o, ok := c.posOptions()
+	o, ok := parsePosOptions(c)
 	if !ok {
 		return
 	}
-	l, ok := c.list()
+	l, ok := listToRead(c)
 	if !ok {
 		return
 	}
@@ -180,7 +180,7 @@ const (
 )
 
 // lmpopArgs reads the arguments of LMPOP from numkeys at argument i on, or replies the error.
-func (c *Ctx) lmpopArgs(i int) (keys int, left bool, count int64, ok bool) {
+func lmpopArgs(c *Ctx, i int) (keys int, left bool, count int64, ok bool) {
 	n, ok := store.ParseInt(c.Args[i])
 	if !ok || n < 1 {
 		c.Out.Error(errNumKeys)
@@ -192,7 +192,7 @@ func (c *Ctx) lmpopArgs(i int) (keys int, left bool, count int64, ok bool) {
 	}
 	keys = int(n)
 	at := i + 1 + keys
-	if left, ok = c.side(at); !ok {
+	if left, ok = sideArg(c, at); !ok {
 		return 0, false, 0, false
 	}
 	count = 1
@@ -216,17 +216,17 @@ func (c *Ctx) lmpopArgs(i int) (keys int, left bool, count int64, ok bool) {
 
 // listLmpop is LMPOP: https://redis.io/docs/latest/commands/lmpop/
 func listLmpop(c *Ctx) {
-	keys, left, count, ok := c.lmpopArgs(1)
-	if ok && !c.listMpop(2, keys, left, count) {
+	keys, left, count, ok := lmpopArgs(c, 1)
+	if ok && !listMpop(c, 2, keys, left, count) {
 		c.Out.NullArray()
 	}
 }
 
 // listMpop pops up to count elements from the first list that is not empty of the keys from argument i on, and replies key and elements,
 // or an error. It returns false, and has replied nothing, where all are empty.
-func (c *Ctx) listMpop(i, keys int, left bool, count int64) bool {
+func listMpop(c *Ctx, i, keys int, left bool, count int64) bool {
 	for ; keys > 0; i, keys = i+1, keys-1 {
-		r, l, ok := c.listToChange(i)
+		r, l, ok := listToChange(c, i)
 		if !ok {
 			return true
 		}
@@ -236,8 +236,8 @@ func (c *Ctx) listMpop(i, keys int, left bool, count int64) bool {
 		n := int(min(count, int64(l.Len())))
 		c.Out.Array(2)
 		c.Out.Bulk(r.Key)
-		c.listEnds(&l, left, n)
-		c.listCut(r, &l, left, n)
+		listEnds(c, &l, left, n)
+		listCut(c, r, &l, left, n)
 		c.emit(r.Slot, r.DB, popName(left), r.Key, strconv.AppendInt(c.eff.num[:0], int64(n), 10))
 		return true
 	}

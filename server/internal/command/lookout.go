@@ -43,7 +43,7 @@ func lookOut(c *Ctx) {
 		c.Out.Error(resp.ErrSyntax)
 		return
 	}
-	if _, it, ok := c.await(1, t); ok {
+	if _, it, ok := awaitKey(c, 1, t); ok {
 		c.Block(Wait{Type: t, Keys: []int{1}, lookout: true, Offered: it.Exists()})
 	}
 }

@@ -82,7 +82,7 @@ func memoryUsage(c *Ctx) {
 
 // memoryStats is MEMORY STATS: https://redis.io/docs/latest/commands/memory-stats/
 func memoryStats(c *Ctx) {
-	s := c.stats()
+	s := statsOf(c)
 	keys, used := int64(0), 0
 	for i := range s.Databases {
 		if n := s.Databases[i].Keys; n > 0 {
@@ -94,41 +94,41 @@ func memoryStats(c *Ctx) {
 	f := fragmentationOf(&s)
 	const fields = 27 // besides the databases
 	c.Out.Map(fields + used)
-	c.named("peak.allocated").Int(peak)
-	c.named("total.allocated").Int(s.MemoryUsed)
-	c.named("startup.allocated").Int(0)
-	c.named("replication.backlog").Int(0)
-	c.named("clients.slaves").Int(0)
-	c.named("clients.normal").Int(s.ClientBuffers)
-	c.named("cluster.links").Int(s.LinkBuffers)
-	c.named("aof.buffer").Int(0)
-	c.named("lua.caches").Int(0)
-	c.named("functions.caches").Int(0)
+	writeName(c, "peak.allocated").Int(peak)
+	writeName(c, "total.allocated").Int(s.MemoryUsed)
+	writeName(c, "startup.allocated").Int(0)
+	writeName(c, "replication.backlog").Int(0)
+	writeName(c, "clients.slaves").Int(0)
+	writeName(c, "clients.normal").Int(s.ClientBuffers)
+	writeName(c, "cluster.links").Int(s.LinkBuffers)
+	writeName(c, "aof.buffer").Int(0)
+	writeName(c, "lua.caches").Int(0)
+	writeName(c, "functions.caches").Int(0)
 	for i := range s.Databases {
 		if n := s.Databases[i].Keys; n > 0 {
-			c.named("db." + strconv.Itoa(i)).Map(3)
-			c.named("overhead.hashtable.main").Int(int64(float64(s.MemoryOverhead) * ratio(n, keys)))
-			c.named("overhead.hashtable.expires").Int(0)
-			c.named("overhead.hashtable.slot-to-keys").Int(0)
+			writeName(c, "db."+strconv.Itoa(i)).Map(3)
+			writeName(c, "overhead.hashtable.main").Int(int64(float64(s.MemoryOverhead) * ratio(n, keys)))
+			writeName(c, "overhead.hashtable.expires").Int(0)
+			writeName(c, "overhead.hashtable.slot-to-keys").Int(0)
 		}
 	}
-	c.named("overhead.total").Int(s.MemoryOverhead)
-	c.named("keys.count").Int(keys)
-	c.named("keys.bytes-per-key").Int(s.MemoryUsed / max(keys, 1))
-	c.named("dataset.bytes").Int(data)
-	c.named("dataset.percentage").Double(100 * ratio(data, s.MemoryUsed))
-	c.named("peak.percentage").Double(100 * ratio(s.MemoryUsed, peak))
-	c.named("allocator.allocated").Int(f.allocated)
-	c.named("allocator.active").Int(f.active)
-	c.named("allocator.resident").Int(f.resident)
-	c.named("allocator-fragmentation.ratio").Double(ratio(f.active, f.allocated))
-	c.named("allocator-fragmentation.bytes").Int(f.active - f.allocated)
-	c.named("allocator-rss.ratio").Double(ratio(f.resident, f.active))
-	c.named("allocator-rss.bytes").Int(f.resident - f.active)
-	c.named("rss-overhead.ratio").Double(ratio(s.MemoryRSS, f.resident))
-	c.named("rss-overhead.bytes").Int(s.MemoryRSS - f.resident)
-	c.named("fragmentation").Double(ratio(s.MemoryRSS, s.MemoryUsed))
-	c.named("fragmentation.bytes").Int(s.MemoryRSS - s.MemoryUsed)
+	writeName(c, "overhead.total").Int(s.MemoryOverhead)
+	writeName(c, "keys.count").Int(keys)
+	writeName(c, "keys.bytes-per-key").Int(s.MemoryUsed / max(keys, 1))
+	writeName(c, "dataset.bytes").Int(data)
+	writeName(c, "dataset.percentage").Double(100 * ratio(data, s.MemoryUsed))
+	writeName(c, "peak.percentage").Double(100 * ratio(s.MemoryUsed, peak))
+	writeName(c, "allocator.allocated").Int(f.allocated)
+	writeName(c, "allocator.active").Int(f.active)
+	writeName(c, "allocator.resident").Int(f.resident)
+	writeName(c, "allocator-fragmentation.ratio").Double(ratio(f.active, f.allocated))
+	writeName(c, "allocator-fragmentation.bytes").Int(f.active - f.allocated)
+	writeName(c, "allocator-rss.ratio").Double(ratio(f.resident, f.active))
+	writeName(c, "allocator-rss.bytes").Int(f.resident - f.active)
+	writeName(c, "rss-overhead.ratio").Double(ratio(s.MemoryRSS, f.resident))
+	writeName(c, "rss-overhead.bytes").Int(s.MemoryRSS - f.resident)
+	writeName(c, "fragmentation").Double(ratio(s.MemoryRSS, s.MemoryUsed))
+	writeName(c, "fragmentation.bytes").Int(s.MemoryRSS - s.MemoryUsed)
 }
 
 // memoryMallocStats is MEMORY MALLOC-STATS: https://redis.io/docs/latest/commands/memory-malloc-stats/
@@ -156,7 +156,7 @@ const (
 
 // memoryDoctor is MEMORY DOCTOR: https://redis.io/docs/latest/commands/memory-doctor/
 func memoryDoctor(c *Ctx) {
-	s := c.stats()
+	s := statsOf(c)
 	report := ""
 	if ratio(s.MemoryPeak, s.MemoryUsed) > doctorPeak {
 		report += " * Peak memory: This node has used more than 150% of the memory that it uses now. It gives the difference back by and by.\n\n"
@@ -219,7 +219,7 @@ func lolwutRow() *Row {
 		Summary: "Tells the version of Redis that the node is compatible with.", Note: "Draws no picture.",
 		Route: Here, Fn: func(c *Ctx) {
 			if len(c.Args) > 2 && is(c.Args[1], "version") {
-				if _, ok := c.intArg(2); !ok {
+				if _, ok := intArg(c, 2); !ok {
 					return
 				}
 			}

@@ -131,6 +131,6 @@ func (r *scriptRun) showCalls() {
 	if len(r.shown.b) > 0 {
 		it := r.shown.take()
 		it.Stamp = r.c.Node.News().LocalStamp()
-		r.c.announce(r.c.Slot, &it)
+		announceMessage(r.c, r.c.Slot, &it)
 	}
 }

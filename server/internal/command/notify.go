@@ -82,7 +82,7 @@ func appendChannel(dst []byte, prefix string, db int) []byte {
 	return append(strconv.AppendInt(append(dst, prefix...), int64(db), 10), "__:"...)
 }
 
-// publish is [Ctx.announce] for those who have no Ctx.
+// publish is announceMessage for those who have no Ctx.
 func (n *notifier) publish(slot uint16, channel, message []byte, notes *store.Notes) {
 	it := broker.Item{Kind: broker.Channel, Stamp: n.to.LocalStamp(), Name: channel, Body: message}
 	if notes == nil {
@@ -101,48 +101,48 @@ func (n *notifier) publish(slot uint16, channel, message []byte, notes *store.No
 }
 
 // notify tells of an event of a key. The caller holds the key's lock.
-func (c *Ctx) notify(class store.EventClass, name string, r store.Ref) {
+func notify(c *Ctx, class store.EventClass, name string, r store.Ref) {
 	if c.KS.Events() != nil {
-		c.event(class, name, r)
+		emitEvent(c, class, name, r)
 	}
 }
 
 // notifyWrite is notify for a change that makes the key if it was not there.
-func (c *Ctx) notifyWrite(class store.EventClass, name string, r store.Ref, was store.Item) {
+func notifyWrite(c *Ctx, class store.EventClass, name string, r store.Ref, was store.Item) {
 	if c.KS.Events() != nil {
-		c.eventOfWrite(class, name, r, was)
+		eventOfWrite(c, class, name, r, was)
 	}
 }
 
 // notifyRemoval is notify for a change that removes elements. With the last one the key goes.
-func (c *Ctx) notifyRemoval(class store.EventClass, name string, r store.Ref, emptied bool) {
+func notifyRemoval(c *Ctx, class store.EventClass, name string, r store.Ref, emptied bool) {
 	if c.KS.Events() != nil {
-		c.eventOfRemoval(class, name, r, emptied)
+		eventOfRemoval(c, class, name, r, emptied)
 	}
 }
 
 // notifyNew tells that a key is made.
-func (c *Ctx) notifyNew(r store.Ref) { c.notify(store.EventNew, "new", r) }
+func notifyNew(c *Ctx, r store.Ref) { notify(c, store.EventNew, "new", r) }
 
 // notifyDel tells that a key is deleted.
-func (c *Ctx) notifyDel(r store.Ref) { c.notify(store.EventGeneric, "del", r) }
+func notifyDel(c *Ctx, r store.Ref) { notify(c, store.EventGeneric, "del", r) }
 
 // notifyMiss tells that a key is not there, if a lookup has not found it.
-func (c *Ctx) notifyMiss(r store.Ref, it store.Item) {
+func notifyMiss(c *Ctx, r store.Ref, it store.Item) {
 	if c.KS.Events() != nil && !it.Exists() {
-		c.event(store.EventMiss, "keymiss", r)
+		emitEvent(c, store.EventMiss, "keymiss", r)
 	}
 }
 
 // notifyStore tells that a command of a row stores its result in a key. A result that is empty deletes the key.
-func (c *Ctx) notifyStore(row *Row, r store.Ref, was store.Item, empty bool) {
+func notifyStore(c *Ctx, row *Row, r store.Ref, was store.Item, empty bool) {
 	switch {
 	case c.KS.Events() == nil:
 	case !empty:
 		class, name := storeEvent(row)
-		c.eventOfWrite(class, name, r, was)
+		eventOfWrite(c, class, name, r, was)
 	case was.Exists():
-		c.notifyDel(r)
+		notifyDel(c, r)
 	}
 }
 
@@ -163,26 +163,26 @@ func storeEvent(row *Row) (class store.EventClass, name string) {
 	return store.EventZset, row.Name
 }
 
-func (c *Ctx) eventOfWrite(class store.EventClass, name string, r store.Ref, was store.Item) {
+func eventOfWrite(c *Ctx, class store.EventClass, name string, r store.Ref, was store.Item) {
 	if !was.Exists() {
-		c.notifyNew(r)
+		notifyNew(c, r)
 	}
-	c.event(class, name, r)
+	emitEvent(c, class, name, r)
 }
 
-func (c *Ctx) eventOfRemoval(class store.EventClass, name string, r store.Ref, emptied bool) {
-	if c.event(class, name, r); emptied {
-		c.notifyDel(r)
+func eventOfRemoval(c *Ctx, class store.EventClass, name string, r store.Ref, emptied bool) {
+	if emitEvent(c, class, name, r); emptied {
+		notifyDel(c, r)
 	}
 }
 
-func (c *Ctx) event(class store.EventClass, name string, r store.Ref) {
+func emitEvent(c *Ctx, class store.EventClass, name string, r store.Ref) {
 	e := c.KS.Events()
-	if e == nil || e.Classes&class == 0 || !c.tells(class) {
+	if e == nil || e.Classes&class == 0 || !wantsEvent(c, class) {
 		return
 	}
 	var notes *store.Notes
-	if c.Notes != nil && !c.missAtOnce(class, r.Slot) {
+	if c.Notes != nil && !missAtOnce(c, class, r.Slot) {
 		notes = c.Notes.ofStore()
 	}
 	e.To.Event(name, r, notes)
@@ -190,12 +190,12 @@ func (c *Ctx) event(class store.EventClass, name string, r store.Ref) {
 
 // missAtOnce reports whether an event is a miss that must not wait in the notes. A transaction over several nodes that only reads ends as if it were undone, which would
 // drop it. But a miss never passes an earlier event of its slot.
-func (c *Ctx) missAtOnce(class store.EventClass, slot uint16) bool {
+func missAtOnce(c *Ctx, class store.EventClass, slot uint16) bool {
 	return class == store.EventMiss && c.Takes && !c.Notes.HasNews(slot)
 }
 
-// tells reports whether an event of the run is one of a client's command, and has not been told before.
-func (c *Ctx) tells(class store.EventClass) bool {
+// wantsEvent reports whether an event of the run is one of a client's command, and has not been told before.
+func wantsEvent(c *Ctx, class store.EventClass) bool {
 	switch miss := class == store.EventMiss; {
 	case c.eff.applying, c.onCopies:
 		return false

@@ -55,14 +55,14 @@ func tellEvents(c *Ctx) {
 	was := c.KS.Lookup(r, c.Now, 0)
 	switch renames := row.Name == "rename" || row.Name == "renamenx"; {
 	case renames && emptied:
-		c.notify(store.EventGeneric, "rename_from", r)
+		notify(c, store.EventGeneric, "rename_from", r)
 	case renames:
-		c.notifyNew(r)
-		c.notify(store.EventGeneric, "rename_to", r)
+		notifyNew(c, r)
+		notify(c, store.EventGeneric, "rename_to", r)
 	case row.Name == "copy":
-		c.notifyCopy(r)
+		notifyCopy(c, r)
 	default:
-		c.notifyStore(row, r, was, emptied)
+		notifyStore(c, row, r, was, emptied)
 	}
 	c.Out.OK()
 }

@@ -22,7 +22,7 @@ func eventCtx() *Ctx {
 	return &Ctx{KS: store.New(store.Options{Hash: testHash}), SlotOf: testSlot, Table: NewTable(), Now: 1}
 }
 
-func (c *Ctx) runWords(args [][]byte) {
+func runWords(c *Ctx, args [][]byte) {
 	c.Args, c.Slot, c.Out.B = args, c.SlotOf(args[1]), c.Out.B[:0]
 	c.Run(c.Table.Lookup(args))
 }
@@ -42,7 +42,7 @@ func TestCopiesTellNothing(t *testing.T) {
 	if len(*log) > 0 {
 		t.Fatalf("a replica tells %q", *log)
 	}
-	if c.runWords(get); !slices.Equal(*log, []string{"expired k", "keymiss k"}) {
+	if runWords(c, get); !slices.Equal(*log, []string{"expired k", "keymiss k"}) {
 		t.Errorf("the primary tells %q", *log)
 	}
 }
@@ -58,7 +58,7 @@ func TestClassesOfEvents(t *testing.T) {
 			c.KS.SetEvents(&store.Events{Classes: c.KS.Events().Classes, To: log})
 		}
 		for _, line := range []string{"SET k 1 PX 1", "RPUSH l a", "SADD s a", "HSET h a 1", "ZADD z 1 a", "XADD x * a 1", "GET k"} {
-			c.runWords(bytes.Fields([]byte(line)))
+			runWords(c, bytes.Fields([]byte(line)))
 			c.Now++
 		}
 		if got := strings.Join(*log, ","); got != want {
@@ -82,7 +82,7 @@ func TestWaitingEventsAreBounded(t *testing.T) {
 	c.Notes = new(Notes)
 	c.Notes.news.bytes = maxUntoldEvents - room*(len("__keyevent@0__:set")+len("k")+untoldBytes)
 	for range 10 * room {
-		if c.runWords(bytes.Fields([]byte("SET k v"))); string(c.Out.B) != "+OK\r\n" {
+		if runWords(c, bytes.Fields([]byte("SET k v"))); string(c.Out.B) != "+OK\r\n" {
 			t.Fatalf("SET answers %q", c.Out.B)
 		}
 	}
@@ -97,8 +97,8 @@ func unheard(letters string) func() {
 	SetNotifications(c.KS, broker.New(broker.Options{}), nil, letters)
 	set, get := bytes.Fields([]byte("SET k v")), bytes.Fields([]byte("GET missing"))
 	return func() {
-		c.runWords(set)
-		c.runWords(get)
+		runWords(c, set)
+		runWords(c, get)
 	}
 }
 

@@ -69,7 +69,7 @@ func (c *Ctx) perform(row *Row) {
 	if c.Once.Before(c, c.keySlots()) {
 		return
 	}
-	if c.Request.Repeat && !c.waited() && !c.mayWrite(row) {
+	if c.Request.Repeat && !hasWaited(c) && !c.mayWrite(row) {
 		c.Out.Error(resp.ErrNoReplicas)
 	} else {
 		c.handle(row)
@@ -94,7 +94,7 @@ func (c *Ctx) sign() {
 }
 
 func (c *Ctx) handle(row *Row) {
-	if c.Request.Repeat && !c.hasRoom(row, c.keySet()) { // before, it was not known whether it has been done
+	if c.Request.Repeat && !hasRoom(c, row, keySet(c)) { // before, it was not known whether it has been done
 		return
 	}
 	if c.Notes == nil {

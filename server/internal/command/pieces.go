@@ -224,8 +224,8 @@ func (p *Pieces) stream(it store.Item, bytes int, emit func(args [][]byte)) (don
 	return p.at == s.Nodes()
 }
 
-// extend adds what a piece of a stream has to the stream that is there.
-func (c *Ctx) extend(r store.Ref, it store.Item, val restored) {
+// extendValue adds what a piece of a stream has to the stream that is there.
+func extendValue(c *Ctx, r store.Ref, it store.Item, val restored) {
 	more, isStream := val.(restoredStream)
 	if !isStream || !it.Exists() || it.Type() != store.TypeStream {
 		c.Out.Error(resp.ErrWrongType)

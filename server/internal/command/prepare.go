@@ -36,25 +36,25 @@ func (c *Ctx) mayPrepare(elements, first, end int) bool {
 	if c.Prepared != nil && c.Prepared.tries >= maxPrepared {
 		return false
 	}
-	return c.mayUnlock(elements) || c.StampOf != nil && c.takeBeside(elements, first, end)
+	return mayUnlock(c, elements) || c.StampOf != nil && takeBeside(c, elements, first, end)
 }
 
 // mayUnlock reports whether the run has work over so many elements that it should give back its locks meanwhile, and may, because all its slots are taken for it.
-func (c *Ctx) mayUnlock(elements int) bool {
+func mayUnlock(c *Ctx, elements int) bool {
 	return elements >= besideElements && c.Takes && len(c.locked) > 0 && !c.inScript && c.Once == nil && c.held != everyLock &&
 		!slices.ContainsFunc(c.locked, func(slot uint16) bool { return !c.KS.IsTaken(slot) })
 }
 
-// prepare leaves the work of a write to a worker. mayPrepare must have returned true, and the handler must return after the call. The result of build is what
+// prepareWrite leaves the work of a write to a worker. mayPrepare must have returned true, and the handler must return after the call. The result of build is what
 // prepared returns in the next run; nil = it failed.
-func (c *Ctx) prepare(build func(c *Ctx) any) {
-	c.prepareFrom(func() stamped { return c.stampKeys(false) }, build)
+func prepareWrite(c *Ctx, build func(c *Ctx) any) {
+	prepareFrom(c, func() stamped { return stampKeys(c, false) }, build)
 }
 
 // prepareFrom is prepare for a result that is made of the keys that from stamps.
-func (c *Ctx) prepareFrom(from func() stamped, build func(c *Ctx) any) {
+func prepareFrom(c *Ctx, from func() stamped, build func(c *Ctx) any) {
 	if c.rest == nil {
-		c.prepareHere(build)
+		prepareHere(c, build)
 		return
 	}
 	p := &Prepared{since: from(), tries: 1}
@@ -69,7 +69,7 @@ func (c *Ctx) prepareFrom(from func() stamped, build func(c *Ctx) any) {
 }
 
 // prepareHere does the work without the locks, and runs the handler again. mayUnlock must have returned true.
-func (c *Ctx) prepareHere(build func(c *Ctx) any) {
+func prepareHere(c *Ctx, build func(c *Ctx) any) {
 	p := &Prepared{tries: maxPrepared}
 	worker := &Ctx{DB: c.DB, Now: c.Now, Slot: c.Slot, Row: c.Row, KS: c.KS, SlotOf: c.SlotOf, Prepared: p}
 	c.KS.Unlocked(c.held, func() { p.value = build(worker) })
@@ -81,9 +81,9 @@ func (c *Ctx) prepareHere(build func(c *Ctx) any) {
 	}
 }
 
-// prepared returns what a worker has made for this run, or nil if there is nothing, or if the keys may have changed since.
+// preparedValue returns what a worker has made for this run, or nil if there is nothing, or if the keys may have changed since.
 // Call it after the keys have been looked up, because that removes expired ones.
-func (c *Ctx) prepared() any {
+func preparedValue(c *Ctx) any {
 	if c.Prepared == nil || !c.Prepared.since.holds(c) {
 		return nil
 	}
@@ -91,12 +91,12 @@ func (c *Ctx) prepared() any {
 }
 
 // stillStamped calls fn under the locks of the run's keys if these have not changed since; else it returns false. For workers.
-func (c *Ctx) stillStamped(set store.LockSet, fn func()) bool {
-	return c.whileUnchanged(c.Prepared.since, set, fn)
+func stillStamped(c *Ctx, set store.LockSet, fn func()) bool {
+	return whileUnchanged(c, c.Prepared.since, set, fn)
 }
 
 // whileUnchanged is stillStamped for some of the keys, whose locks are set.
-func (c *Ctx) whileUnchanged(keys stamped, set store.LockSet, fn func()) bool {
+func whileUnchanged(c *Ctx, keys stamped, set store.LockSet, fn func()) bool {
 	c.KS.Lock(set)
 	defer c.KS.Unlock(set)
 	if !keys.holds(c) {
@@ -106,15 +106,15 @@ func (c *Ctx) whileUnchanged(keys stamped, set store.LockSet, fn func()) bool {
 	return true
 }
 
-// again sets up a worker's Ctx for a run of row with args, and returns the locks of its keys.
-func (c *Ctx) again(row *Row, args [][]byte) store.LockSet {
+// setUpWorker sets up a worker's Ctx for a run of row with args, and returns the locks of its keys.
+func setUpWorker(c *Ctx, row *Row, args [][]byte) store.LockSet {
 	c.Row, c.Args = row, args
 	set, _ := c.lockSet(row) // the run has found its keys, so there is no error
 	return set
 }
 
-// cloneArgs is a copy of the run's arguments, for a worker.
-func (c *Ctx) cloneArgs() [][]byte {
+// copyArgs is a copy of the run's arguments, for a worker.
+func copyArgs(c *Ctx) [][]byte {
 	args := make([][]byte, len(c.Args))
 	for i := range args {
 		args[i] = bytes.Clone(c.Args[i])

@@ -32,12 +32,12 @@ func pubsubRows() []*Row {
 	shards := []KeySpec{rangeSpec(KeyNotKey, 1, -1, 1)}
 	rows := []*Row{
 		{
-			Name: "publish", Arity: 3, Flags: publishes, Fn: func(c *Ctx) { c.publish(broker.Channel) }, publishes: true,
+			Name: "publish", Arity: 3, Flags: publishes, Fn: func(c *Ctx) { publishMessage(c, broker.Channel) }, publishes: true,
 			Since: "2.0.0", Complexity: "O(N), N being the subscribers", Summary: "Sends a message to the subscribers of a channel.",
 			Params: []Param{strParam("channel"), strParam("message")},
 		},
 		{
-			Name: "spublish", Arity: 3, Flags: publishes, Fn: func(c *Ctx) { c.publish(broker.Shard) }, publishes: true,
+			Name: "spublish", Arity: 3, Flags: publishes, Fn: func(c *Ctx) { publishMessage(c, broker.Shard) }, publishes: true,
 			FirstKey: 1, LastKey: 1, KeyStep: 1, Specs: []KeySpec{oneKeySpec(KeyNotKey, 1)},
 			Since: "7.0.0", Complexity: "O(N), N being the subscribers", Summary: "Sends a message to the subscribers of a sharded channel.",
 			Params: []Param{strParam("shardchannel"), strParam("message")},
@@ -91,16 +91,16 @@ func (c *Ctx) WaitsToPublish(row *Row, args [][]byte) bool {
 		return false
 	}
 	to := c.Node.News()
-	return to.Possible() && !to.Ready() && c.mayPublish(row, args)
+	return to.Possible() && !to.Ready() && mayPublish(c, row, args)
 }
 
 // mayPublish reports whether a call publishes. For a script it goes by whether the source has the word, so that other scripts are not held up.
-func (c *Ctx) mayPublish(row *Row, args [][]byte) bool {
+func mayPublish(c *Ctx, row *Row, args [][]byte) bool {
 	var source string
 	switch {
 	case row.IsTransaction():
 		for p := readPlan(args); p.next(); {
-			if row := c.Table.Lookup(p.args); !p.watched() && row != nil && c.mayPublish(row, p.args) {
+			if row := c.Table.Lookup(p.args); !p.watched() && row != nil && mayPublish(c, row, p.args) {
 				return true
 			}
 		}
@@ -120,7 +120,7 @@ func (c *Ctx) mayPublish(row *Row, args [][]byte) bool {
 
 func channelAt(_ [][]byte, dst []int) ([]int, error) { return append(dst, 1), nil }
 
-func (c *Ctx) publish(kind broker.Kind) {
+func publishMessage(c *Ctx, kind broker.Kind) {
 	it := broker.Item{Kind: kind, Name: c.Args[1], Body: c.Args[2]}
 	if len(it.Name)+len(it.Body) > broker.MaxItem {
 		c.Out.Error(ErrLongMessage)
@@ -133,11 +133,11 @@ func (c *Ctx) publish(kind broker.Kind) {
 	if !c.inTransaction && !c.inScript {
 		it.Stamp = broker.Stamp{Origin: c.Request.Origin, Number: c.Request.Number}
 	}
-	c.Out.Int(int64(c.announce(c.SlotOf(it.Name), &it)))
+	c.Out.Int(int64(announceMessage(c, c.SlotOf(it.Name), &it)))
 }
 
-// announce publishes an item that the run has caused in a slot, and returns how many clients want it. If the run may still be undone, the item waits in its notes.
-func (c *Ctx) announce(slot uint16, it *broker.Item) (clients int) {
+// announceMessage publishes an item that the run has caused in a slot, and returns how many clients want it. If the run may still be undone, the item waits in its notes.
+func announceMessage(c *Ctx, slot uint16, it *broker.Item) (clients int) {
 	to := c.Node.News()
 	if c.Notes == nil {
 		return to.Publish(it)

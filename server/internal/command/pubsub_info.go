@@ -30,14 +30,14 @@ func pubsubRow() *Row {
 		return &Row{
 			Name: name, Arity: -2, Flags: flags | Slow, Since: since, Complexity: "O(N), N being the " + what + " that have subscribers",
 			Summary: "Lists the " + what + " that have subscribers.", Params: []Param{typedParam("pattern", TypePattern).optional()},
-			Fn: func(c *Ctx) { c.listChannels(kind) },
+			Fn: func(c *Ctx) { listChannels(c, kind) },
 		}
 	}
 	count := func(name, since, what, param string, kind broker.Kind) *Row {
 		return &Row{
 			Name: name, Arity: -2, Flags: flags, Since: since, Complexity: "O(N), N being the names",
 			Summary: "Counts the subscribers of " + what + ".", Params: []Param{strParam(param).optional().multiple()},
-			Fn: func(c *Ctx) { c.countSubscribers(kind) }, SlowIf: func(args [][]byte) bool { return len(args) > maxCountedOnLoop },
+			Fn: func(c *Ctx) { countSubscribers(c, kind) }, SlowIf: func(args [][]byte) bool { return len(args) > maxCountedOnLoop },
 		}
 	}
 	return helpSince(container(&Row{
@@ -50,24 +50,24 @@ func pubsubRow() *Row {
 		count("shardnumsub", "7.0.0", "sharded channels", "shardchannel", broker.Shard),
 		{
 			Name: "numpat", Arity: 2, Flags: flags, Since: "2.8.0", Complexity: "O(1)", Summary: "Counts the patterns that have subscribers.",
-			Fn: func(c *Ctx) { c.Out.Int(int64(c.subscriptions().Names(broker.Pattern))) },
+			Fn: func(c *Ctx) { c.Out.Int(int64(subscriptions(c).Names(broker.Pattern))) },
 		},
 	}), "6.2.0")
 }
 
 // subscriptions are those of the whole cluster, or at the shard port those of this node's clients.
-func (c *Ctx) subscriptions() broker.Subscriptions {
-	if c.atShardPort() {
+func subscriptions(c *Ctx) broker.Subscriptions {
+	if atShardPort(c) {
 		return c.Node.News().Local()
 	}
 	return c.Node.News()
 }
 
-func (c *Ctx) listChannels(kind broker.Kind) {
+func listChannels(c *Ctx, kind broker.Kind) {
 	all := len(c.Args) == 2
 	switch {
 	case len(c.Args) > 3:
-		c.wrongSubcommand("PUBSUB")
+		wrongSubcommand(c, "PUBSUB")
 		return
 	case !all && len(c.Args[2]) > broker.MaxPattern: // it would be compared with millions of names
 		c.Out.Error(broker.ErrLongPattern.Error())
@@ -75,7 +75,7 @@ func (c *Ctx) listChannels(kind broker.Kind) {
 	}
 	var raw []byte
 	start, count := len(c.Out.B), 0
-	c.subscriptions().EachName(kind, func(name string) {
+	subscriptions(c).EachName(kind, func(name string) {
 		if raw = append(raw[:0], name...); all || glob.Match(c.Args[2], raw) {
 			c.Out.BulkString(name)
 			count++
@@ -84,8 +84,8 @@ func (c *Ctx) listChannels(kind broker.Kind) {
 	c.Out.InsertArray(start, count)
 }
 
-func (c *Ctx) countSubscribers(kind broker.Kind) {
-	subs := c.subscriptions()
+func countSubscribers(c *Ctx, kind broker.Kind) {
+	subs := subscriptions(c)
 	c.Out.Array(2 * len(c.Args[2:]))
 	for _, name := range c.Args[2:] {
 		c.Out.Bulk(name)

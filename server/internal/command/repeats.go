@@ -137,7 +137,7 @@ func (p *sortPattern) name() string {
 }
 
 // claimsRepeat refuses an XCLAIM that names the same long entries too often, before anything is changed.
-func (c *Ctx) claimsRepeat(s *store.Stream, ids []store.StreamID) bool {
+func claimsRepeat(c *Ctx, s *store.Stream, ids []store.StreamID) bool {
 	if s.Size() <= longReply/max(1, len(ids)) { // no entry is longer than all are together
 		return false
 	}
@@ -163,7 +163,7 @@ func (c *Ctx) claimsRepeat(s *store.Stream, ids []store.StreamID) bool {
 
 // historiesRepeat refuses an XREADGROUP that asks for the same histories too often, before anything is changed. A history
 // counts as long as its stream.
-func (c *Ctx) historiesRepeat(o *readArgs, ids []store.StreamID, again *repeats) bool {
+func historiesRepeat(c *Ctx, o *readArgs, ids []store.StreamID, again *repeats) bool {
 	var names [][]byte
 	for i, id := range ids {
 		if id != store.MaxStreamID {

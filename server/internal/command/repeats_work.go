@@ -13,7 +13,7 @@ const (
 
 // repeatsMuch refuses a request whose keys at positions from first up to end repeat too much. size returns how many
 // elements the n-th of them has.
-func (c *Ctx) repeatsMuch(first, end int, size func(n int) int) bool {
+func repeatsMuch(c *Ctx, first, end int, size func(n int) int) bool {
 	if end-first <= fewRepeats || c.eff.applying {
 		return false
 	}
@@ -46,6 +46,6 @@ const errRepeatedWork = "ERR the request names the same large key too often"
 const bytesAtOnce = 64
 
 // stringsRepeatMuch is repeatsMuch for strings.
-func (c *Ctx) stringsRepeatMuch(first, end int) bool {
-	return c.repeatsMuch(first, end, func(n int) int { return c.stringSize(c.Args[first+n]) / bytesAtOnce })
+func stringsRepeatMuch(c *Ctx, first, end int) bool {
+	return repeatsMuch(c, first, end, func(n int) int { return c.stringSize(c.Args[first+n]) / bytesAtOnce })
 }

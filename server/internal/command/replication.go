@@ -59,7 +59,7 @@ func roleRow() *Row {
 
 func role(c *Ctx) {
 	w := &c.Out
-	r, primary := c.replicationRole(new(c.Node.Stats()))
+	r, primary := replicationRole(c, new(c.Node.Stats()))
 	if primary == nil {
 		w.Array(3)
 		w.BulkString("master")
@@ -112,7 +112,7 @@ func (r *ReplicationStats) source(id string) SourceStats {
 // streams of the node.
 func infoReplication(w *infoWriter, c *Ctx, s *Stats) {
 	w.title("Replication")
-	r, primary := c.replicationRole(s)
+	r, primary := replicationRole(c, s)
 	if primary == nil {
 		w.str("role", "master")
 	} else {

@@ -18,12 +18,12 @@ const payloadShare = 16
 type payloadRefusal string
 
 // restoredValue returns the value of the payload of RESTORE, whose strings may have so many bytes. If it returns nil, it has replied an error, or left the work.
-func (c *Ctx) restoredValue(payload []byte, most int) restored {
-	prepared := c.prepared()
+func restoredValue(c *Ctx, payload []byte, most int) restored {
+	prepared := preparedValue(c)
 	if prepared == nil {
 		if len(payload) >= longArgument && c.Prepared == nil && c.mayPrepare(len(payload)/payloadShare, 0, 0) {
 			slot := c.Slot // the payload stays: only a request that has its bytes for itself gets a worker
-			c.prepareFrom(func() stamped { return stamped{} }, func(c *Ctx) any { return c.buildPayload(slot, payload, most) })
+			prepareFrom(c, func() stamped { return stamped{} }, func(c *Ctx) any { return buildPayload(c, slot, payload, most) })
 			return nil
 		}
 		val, refusal := undump(payload, most)
@@ -40,7 +40,7 @@ func (c *Ctx) restoredValue(payload []byte, most int) restored {
 
 // buildPayload reads a payload, and makes its collection for a key of slot, if that has many members. The result is a [restored] or a payloadRefusal. If
 // there is no room, it is the value as it was read, and the run finds that out.
-func (c *Ctx) buildPayload(slot uint16, payload []byte, most int) any {
+func buildPayload(c *Ctx, slot uint16, payload []byte, most int) any {
 	val, refusal := undump(payload, most)
 	if refusal != "" {
 		return payloadRefusal(refusal)
@@ -49,20 +49,20 @@ func (c *Ctx) buildPayload(slot uint16, payload []byte, most int) any {
 	switch v := val.(type) {
 	case restoredList:
 		if c.KS.IsLargeList(len(v), v.bytes()/2) { // runs have a frame each, which the list has not
-			b = c.build(slot, store.TypeList, len(v), func(i int) int { return 2 * len(v[i]) }, func(to *store.Builder, i int) { to.AddRun(v[i]) })
+			b = buildResult(c, slot, store.TypeList, len(v), func(i int) int { return 2 * len(v[i]) }, func(to *store.Builder, i int) { to.AddRun(v[i]) })
 		}
 	case *restoredSet:
-		if c.manyInSet(len(v.members)) {
-			b = c.buildMembers(slot, len(v.members), func(i int) []byte { return v.members[i] })
+		if manyInSet(c, len(v.members)) {
+			b = buildMembers(c, slot, len(v.members), func(i int) []byte { return v.members[i] })
 		}
 	case *restoredZset:
-		if c.manyScored(len(v.members)) {
+		if manyScored(c, len(v.members)) {
 			store.SortScored(v.members)
-			b = c.buildScored(slot, v.members)
+			b = buildScored(c, slot, v.members)
 		}
 	case *restoredHash:
 		if f := v.fields; !v.ex && len(f) > max(besideElements, c.KS.Thresholds().HashEntries) {
-			b = c.build(slot, store.TypeHash, len(f), func(i int) int { return memberRoom(len(f[i].Name) + len(f[i].Value)) },
+			b = buildResult(c, slot, store.TypeHash, len(f), func(i int) int { return memberRoom(len(f[i].Name) + len(f[i].Value)) },
 				func(to *store.Builder, i int) { to.AddField(f[i]) })
 		}
 	}
@@ -74,7 +74,7 @@ func (c *Ctx) buildPayload(slot uint16, payload []byte, most int) any {
 }
 
 // emitLong emits the effect that gives a key the collection of a payload, with an expiry in text.
-func (c *Ctx) emitLong(r store.Ref, at, payload []byte, large bool) {
+func emitLong(c *Ctx, r store.Ref, at, payload []byte, large bool) {
 	args := [][]byte{restoreName, r.Key, at, payload, replaceName, absttlName}
 	if large {
 		args = append(args, largeName)
@@ -96,5 +96,5 @@ func TakesLong(args [][]byte) bool { return longPayload(args) != nil }
 // PrepareEffect does most of the work of an effect on slot for which TakesLong is true. The caller holds no lock. It makes the result the Prepared of the Ctx that
 // applies the effect, and calls [Ctx.Discard] in the end.
 func (c *Ctx) PrepareEffect(slot uint16, args [][]byte) *Prepared {
-	return &Prepared{value: c.buildPayload(slot, longPayload(args), math.MaxInt), tries: maxPrepared}
+	return &Prepared{value: buildPayload(c, slot, longPayload(args), math.MaxInt), tries: maxPrepared}
 }

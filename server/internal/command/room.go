@@ -15,11 +15,11 @@ import (
 
 // hasRoom reports whether the shards of a set have room for the most that a call of row may add, and replies an error if
 // not. The caller holds the locks of the set.
-func (c *Ctx) hasRoom(row *Row, set store.LockSet) bool {
+func hasRoom(c *Ctx, row *Row, set store.LockSet) bool {
 	if row.Flags&(Write|Frees) != Write || (row.Room == nil || c.KS.Little(set)) && c.KS.Ample(set) {
 		return true
 	}
-	if row.Has(DenyOOM) && !c.eff.applying && c.KS.Full(set) || !c.KS.Room(set, c.need(row)) {
+	if row.Has(DenyOOM) && !c.eff.applying && c.KS.Full(set) || !c.KS.Room(set, neededBytes(c, row)) {
 		c.Out.Error(resp.ErrOOM)
 		return false
 	}
@@ -27,15 +27,15 @@ func (c *Ctx) hasRoom(row *Row, set store.LockSet) bool {
 }
 
 // keySet is the shards of the run's keys.
-func (c *Ctx) keySet() (set store.LockSet) {
+func keySet(c *Ctx) (set store.LockSet) {
 	for _, slot := range c.keySlots() {
 		set |= c.KS.SetOf(slot)
 	}
 	return set
 }
 
-// need is the most that a call may add to a shard, in bytes of blocks.
-func (c *Ctx) need(row *Row) (n int) {
+// neededBytes is the most that a call may add to a shard, in bytes of blocks.
+func neededBytes(c *Ctx, row *Row) (n int) {
 	for _, arg := range c.Args {
 		n += store.BlocksFor(len(arg))
 	}
@@ -71,7 +71,7 @@ func copiesKey(_ *Ctx, it store.Item) int { return it.Copying() }
 
 // movesKey is for RENAME, which copies between shards only.
 func movesKey(c *Ctx, it store.Item) int {
-	if c.movesWhole(c.SlotOf(c.Args[1]), c.SlotOf(c.Args[2])) {
+	if movesWhole(c, c.SlotOf(c.Args[1]), c.SlotOf(c.Args[2])) {
 		return 0
 	}
 	return copiesOnce(c, it)
@@ -127,7 +127,7 @@ func claimsPending(c *Ctx, it store.Item) int {
 }
 
 // hasRoomForAll reports whether there is room for the elements of a new list, and replies an error where there is not.
-func (c *Ctx) hasRoomForAll(r store.Ref, elements [][]byte) bool {
+func hasRoomForAll(c *Ctx, r store.Ref, elements [][]byte) bool {
 	n := 0
 	for _, e := range elements {
 		n += store.BlocksFor(len(e))
@@ -141,7 +141,7 @@ func (c *Ctx) hasRoomForAll(r store.Ref, elements [][]byte) bool {
 
 // hasRoomFor reports whether there is room for the value that RESTORE is about to make, and replies an error if not. The
 // payload may be much shorter than the value.
-func (c *Ctx) hasRoomFor(val restored) bool {
+func hasRoomFor(c *Ctx, val restored) bool {
 	const ample = 1 << 20 // bytes of a payload that cannot fill what Ample answers for
 	set := c.KS.SetOf(c.Slot)
 	if len(c.Args[3]) <= ample && c.KS.Ample(set) {

@@ -38,8 +38,8 @@ type scanOptions struct {
 	typeName []byte // nil = any
 }
 
-// scanOptions reads the arguments, or replies the error.
-func (c *Ctx) scanOptions() (o scanOptions, ok bool) {
+// parseScanOptions reads the arguments, or replies the error.
+func parseScanOptions(c *Ctx) (o scanOptions, ok bool) {
 	o.count = scanCount
 	if o.cursor, ok = parseCursor(c.Args[1]); !ok {
 		c.Out.Error(resp.ErrInvalidCursor)
@@ -51,7 +51,7 @@ func (c *Ctx) scanOptions() (o scanOptions, ok bool) {
 			c.Out.Error(resp.ErrSyntax)
 			return o, false
 		case is(arg, "count"):
-			if o.count, ok = c.intArg(i + 1); !ok {
+			if o.count, ok = intArg(c, i+1); !ok {
 				return o, false
 			}
 			if o.count < 1 {
@@ -95,22 +95,22 @@ func (o *scanOptions) wants(it store.Item) bool {
 	return (o.pattern == nil || glob.Match(o.pattern, it.Key())) && (o.typeName == nil || is(o.typeName, it.Type().String()))
 }
 
-// owns reports whether this node is the primary of slot.
-func (c *Ctx) owns(slot int) bool { return c.Owned == nil || c.Owned(uint16(slot)) }
+// ownsSlot reports whether this node is the primary of slot.
+func ownsSlot(c *Ctx, slot int) bool { return c.Owned == nil || c.Owned(uint16(slot)) }
 
-// share is this node's part of n, at least 1. It is estimated from a sample of all slots, so that no node needs to know
+// scanShare is this node's part of n, at least 1. It is estimated from a sample of all slots, so that no node needs to know
 // what the others have.
 //
 // A part with too few slots for the sample gets all of n. As a rule, these are slots that transactions had when the call
 // began. If one transaction follows another, that is so in every call, and each would get on by one key only.
-func (c *Ctx) share(n int64) int {
+func scanShare(c *Ctx, n int64) int {
 	n = min(n, math.MaxInt32)
 	if c.Alone {
 		return int(n)
 	}
 	owned := int64(0)
 	for i := range scanSamples {
-		if c.owns(i * scanStride % store.Slots) {
+		if ownsSlot(c, i*scanStride%store.Slots) {
 			owned++
 		}
 	}
@@ -122,7 +122,7 @@ func (c *Ctx) share(n int64) int {
 
 // scanPart answers [frontier, position, key, position, key ...] of this node.
 func scanPart(c *Ctx) {
-	o, ok := c.scanOptions()
+	o, ok := parseScanOptions(c)
 	if !ok {
 		return
 	}
@@ -131,12 +131,12 @@ func scanPart(c *Ctx) {
 	body := c.Out
 	body.B = nil
 	if o.cursor < scanEnd {
-		want, w := c.share(o.count), slotWalk{c: c}
-		slot, from := c.nextSlot(int(o.cursor>>scanHashBits)), uint64(0)
+		want, w := scanShare(c, o.count), slotWalk{c: c}
+		slot, from := nextSlot(c, int(o.cursor>>scanHashBits)), uint64(0)
 		if slot == int(o.cursor>>scanHashBits) {
 			from = o.cursor << (64 - scanHashBits)
 		}
-		for ; slot < store.Slots && want > 0; slot, from = c.nextSlot(slot+1), 0 {
+		for ; slot < store.Slots && want > 0; slot, from = nextSlot(c, slot+1), 0 {
 			frontier = uint64(slot+1) << scanHashBits
 			bytes, before := len(body.B), elements
 			next, seen, done := w.walk(uint16(slot), from, want, func(it store.Item) {
@@ -153,7 +153,7 @@ func scanPart(c *Ctx) {
 				frontier = position(slot, next)
 				break
 			}
-			if !c.growRoom(replyRoom * len(body.B)) {
+			if !growRoom(c, replyRoom*len(body.B)) {
 				want = 0 // the next call goes on
 			}
 		}
@@ -248,8 +248,8 @@ const replyRoom = 3
 // keysPart is one node's part of KEYS: https://redis.io/docs/latest/commands/keys/
 func keysPart(c *Ctx) {
 	const least = 4 << 20 // bytes
-	for !c.keysWithin() { // others have the rest of the workroom
-		if !c.needRoom(max(least, 2*int(c.room))) {
+	for !keysWithin(c) {  // others have the rest of the workroom
+		if !needRoom(c, max(least, 2*int(c.room))) {
 			return
 		}
 		if c.Anew != nil {
@@ -259,14 +259,14 @@ func keysPart(c *Ctx) {
 }
 
 // keysWithin is keysPart as long as there is memory for its work. If there is not, it replies nothing and returns false.
-func (c *Ctx) keysWithin() bool {
+func keysWithin(c *Ctx) bool {
 	o := scanOptions{pattern: c.Args[1]}
 	if string(o.pattern) == "*" {
 		o.pattern = nil
 	}
 	body, n, w := c.Out, 0, slotWalk{c: c}
 	body.B = nil
-	for slot := c.nextSlot(0); slot < store.Slots; slot = c.nextSlot(slot + 1) {
+	for slot := nextSlot(c, 0); slot < store.Slots; slot = nextSlot(c, slot+1) {
 		bytes, before := len(body.B), n
 		w.walk(uint16(slot), 0, math.MaxInt, func(it store.Item) {
 			if o.wants(it) {
@@ -277,7 +277,7 @@ func (c *Ctx) keysWithin() bool {
 		if !w.keeps(slot) {
 			body.B, n = body.B[:bytes], before
 		}
-		if !c.growRoom(replyRoom * len(body.B)) {
+		if !growRoom(c, replyRoom*len(body.B)) {
 			return false
 		}
 	}

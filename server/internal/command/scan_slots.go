@@ -22,10 +22,10 @@ const (
 )
 
 // nextSlot returns the first slot from `from` on that is this node's and may have keys in the database, or store.Slots.
-func (c *Ctx) nextSlot(from int) int {
+func nextSlot(c *Ctx, from int) int {
 	for {
 		slot := c.KS.NextUsed(from, c.DB, c.shunsTaken())
-		if slot == store.Slots || c.owns(slot) {
+		if slot == store.Slots || ownsSlot(c, slot) {
 			return slot
 		}
 		from = slot + 1
@@ -52,7 +52,7 @@ func (w *slotWalk) walk(slot uint16, from uint64, want int, fn func(store.Item))
 	}
 	patient := !w.waited
 	for w.left = false; seen < want && !done; {
-		c.lockSlot(slot)
+		lockSlot(c, slot)
 		switch {
 		case !c.shunsTaken() || !c.KS.IsTaken(slot):
 			step(scanStep)
@@ -61,7 +61,7 @@ func (w *slotWalk) walk(slot uint16, from uint64, want int, fn func(store.Item))
 			c.Leave(slot)
 			w.left, w.inVain, done = true, true, true
 		}
-		c.unlockSlot(slot)
+		unlockSlot(c, slot)
 	}
 	return from, seen, done
 }

@@ -155,7 +155,7 @@ func FuzzJoins(f *testing.F) {
 func TestScanShareOfBusySlot(t *testing.T) {
 	for _, busy := range []uint16{scanStride, scanStride + 1} {
 		c := Ctx{Owned: func(slot uint16) bool { return slot == busy }}
-		if got := c.share(1000); got != 1000 {
+		if got := scanShare(&c, 1000); got != 1000 {
 			t.Errorf("slot %d: %d keys of 1000", busy, got)
 		}
 	}

@@ -34,11 +34,11 @@ type Scope interface {
 	ResetStats()
 }
 
-// scope is what the command is about. A script keeps its slots while it runs, so it must not wait for a node that hangs.
-func (c *Ctx) scope() Scope { return c.Node.Scope(c.inScript || c.atShardPort()) }
+// scopeOf is what the command is about. A script keeps its slots while it runs, so it must not wait for a node that hangs.
+func scopeOf(c *Ctx) Scope { return c.Node.Scope(c.inScript || atShardPort(c)) }
 
 // atShardPort reports whether the client addresses this node alone, as it would a node of a Redis Cluster.
-func (c *Ctx) atShardPort() bool { return c.Conn != nil && c.Conn.Info().Shard }
+func atShardPort(c *Ctx) bool { return c.Conn != nil && c.Conn.Info().Shard }
 
 // Usage is how commands have been used, on one node or on several. It goes by names, because the rows of two versions have different numbers.
 type Usage struct {

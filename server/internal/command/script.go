@@ -61,10 +61,10 @@ type scriptRun struct {
 var errNoScript = errors.New("NOSCRIPT No matching script. Please use EVAL.") //nolint:staticcheck // Redis's words
 
 // findScript finds the script that c.Args name, by its source or its sum. The error is a reply.
-func (c *Ctx) findScript() (*engine.Script, error) { return c.findScriptBy(c.Scripts.Script) }
+func findScript(c *Ctx) (*engine.Script, error) { return findScriptBy(c, c.Scripts.Script) }
 
 // findScriptBy is findScript with another way to look up a sum.
-func (c *Ctx) findScriptBy(bySum func([]byte) *engine.Script) (*engine.Script, error) {
+func findScriptBy(c *Ctx, bySum func([]byte) *engine.Script) (*engine.Script, error) {
 	if !c.Row.bySum {
 		return c.Scripts.Compile(c.Args[1])
 	}
@@ -81,12 +81,12 @@ func eval(c *Ctx) {
 		return
 	}
 	if c.Row.bySum && c.Scripts.SlowSum(c.Args[1]) || !c.Row.bySum && c.Scripts.SlowSource(c.Args[1]) {
-		c.leaveLoop()
+		leaveLoop(c)
 		return
 	}
-	s, err := c.findScript()
+	s, err := findScript(c)
 	if c.multi.on && errors.Is(err, errNoScript) { // it may have been removed since the transaction began: beside the loops, that cannot happen
-		c.leaveLoop()
+		leaveLoop(c)
 		return
 	}
 	if err != nil {
@@ -97,13 +97,13 @@ func eval(c *Ctx) {
 		c.rest = scriptLong
 		return
 	}
-	r := c.beginScript(s.Flags)
+	r := beginScript(c, s.Flags)
 	if r == nil {
 		return
 	}
-	outer := c.beginInner()
+	outer := beginInner(c)
 	reply := c.Scripts.Run(outer.out.B, s, &r.request)
-	if c.endScript(r, &outer, reply) {
+	if endScript(c, r, &outer, reply) {
 		s.WasLong()
 	}
 }
@@ -121,13 +121,13 @@ type outerRun struct {
 }
 
 // beginInner readies the Ctx for commands that a script calls.
-func (c *Ctx) beginInner() outerRun {
+func beginInner(c *Ctx) outerRun {
 	o := outerRun{c.Row, c.Args, c.DB, c.Slot, c.Out, c.Conn, c.NoBlock, c.inTransaction, c.Beside}
 	c.Conn, c.NoBlock, c.inTransaction, c.inScript, c.Beside = nil, true, true, true, nil
 	return o
 }
 
-func (c *Ctx) endInner(o *outerRun) {
+func endInner(c *Ctx, o *outerRun) {
 	c.Row, c.Args, c.DB, c.Slot, c.Out, c.Conn, c.NoBlock, c.inTransaction, c.Beside = o.row, o.args, o.db, o.slot, o.out, o.conn, o.noBlock, o.inside, o.beside
 	c.eff.changed, c.eff.values, c.inScript = false, true, false
 }
@@ -139,10 +139,10 @@ const (
 )
 
 // beginScript readies a run by the flags of the script. It returns nil after an error reply, or if the script has to begin beside the loops.
-func (c *Ctx) beginScript(flags engine.Flags) *scriptRun {
+func beginScript(c *Ctx, flags engine.Flags) *scriptRun {
 	// A request that may come twice is looked up in the slots of its keys. Without any, only a transaction finds out that it has been done: that asks each slot which it reserves.
 	if c.Request.Origin != 0 && len(c.locked) == 0 {
-		c.leaveLoop()
+		leaveLoop(c)
 		return nil
 	}
 	if c.script == nil {
@@ -162,7 +162,7 @@ func (c *Ctx) beginScript(flags engine.Flags) *scriptRun {
 	case ro:
 		c.Out.Error(errWritesInRO)
 		return nil
-	case !c.scriptGood():
+	case !scriptGood(c):
 		c.Out.Error(resp.ErrNoReplicas)
 		return nil
 	case !r.allowOOM && r.lacksMemory():
@@ -173,7 +173,7 @@ func (c *Ctx) beginScript(flags engine.Flags) *scriptRun {
 		return r
 	}
 	if !c.inTransaction && c.Request.Origin == 0 {
-		c.keepBack(c.held)
+		keepBack(c, c.held)
 	}
 	if r.noted = c.Notes == nil; r.noted {
 		c.Notes = &r.notes
@@ -188,7 +188,7 @@ func (c *Ctx) beginScript(flags engine.Flags) *scriptRun {
 const errTooLong = "ERR the script takes too long for a transaction"
 
 // leaveLoop has the request begin again beside the loops. Its script has done nothing.
-func (c *Ctx) leaveLoop() {
+func leaveLoop(c *Ctx) {
 	if c.inTransaction && !c.multi.on {
 		c.Out.Error(errTooLong)
 		return
@@ -197,9 +197,9 @@ func (c *Ctx) leaveLoop() {
 }
 
 // endScript takes the reply of a script. It answers true if the script was too long: then nothing of it is left.
-func (c *Ctx) endScript(r *scriptRun, outer *outerRun, reply []byte) (long bool) {
+func endScript(c *Ctx, r *scriptRun, outer *outerRun, reply []byte) (long bool) {
 	start := len(outer.out.B)
-	c.endInner(outer)
+	endInner(c, outer)
 	c.Out.B = reply
 	if long = r.request.Over; !long && r.apart == nil {
 		r.showCalls()
@@ -214,7 +214,7 @@ func (c *Ctx) endScript(r *scriptRun, outer *outerRun, reply []byte) (long bool)
 		}
 	default:
 		c.Out.B = c.Out.B[:start]
-		c.leaveLoop()
+		leaveLoop(c)
 	}
 	r.request = engine.Request{}
 	if cap(r.out) > maxKeptCall {
@@ -237,7 +237,7 @@ func (r *scriptRun) settle(undo bool) {
 const maxKeptCall = 64 << 10
 
 // scriptGood reports whether the slots of the script's keys have enough replicas.
-func (c *Ctx) scriptGood() bool {
+func scriptGood(c *Ctx) bool {
 	if c.Good == nil {
 		return true
 	}

@@ -48,7 +48,7 @@ func scriptRow() *Row {
 			Summary: "Ends the script that has run longest.",
 			Note: "Also if the script has written: all that it has done is taken back. If scripts run on several nodes, one is ended on each. " +
 				"At the shard port it is about the node that answers.",
-			Fn: func(c *Ctx) { c.killScript(registry.KindScript) },
+			Fn: func(c *Ctx) { killScript(c, registry.KindScript) },
 		},
 		{
 			Name: "debug", Arity: 3, Flags: NoScript, Since: "3.2.0", Complexity: "O(1)",
@@ -69,12 +69,12 @@ func scriptRow() *Row {
 }
 
 // killScript is SCRIPT KILL and FUNCTION KILL.
-func (c *Ctx) killScript(kind registry.Kind) {
-	if c.atShardPort() {
-		c.done(c.Scripts.KillLocal(kind))
+func killScript(c *Ctx, kind registry.Kind) {
+	if atShardPort(c) {
+		replyDone(c, c.Scripts.KillLocal(kind))
 		return
 	}
-	c.done(c.Scripts.Kill(kind))
+	replyDone(c, c.Scripts.Kill(kind))
 }
 
 // scriptLoad is SCRIPT LOAD.

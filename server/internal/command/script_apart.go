@@ -45,7 +45,7 @@ func (c *Ctx) RunApart(kept *registry.Kept, stopper *engine.Stopper, slots []uin
 		flags = fn.Flags
 		run = func(dst []byte, r *engine.Request) []byte { return c.Scripts.CallApart(dst, fn, r) }
 	default:
-		s, err := c.findScriptBy(kept.Script)
+		s, err := findScriptBy(c, kept.Script)
 		if err != nil {
 			c.Out.Error(oneLine(err.Error()))
 			return
@@ -53,15 +53,15 @@ func (c *Ctx) RunApart(kept *registry.Kept, stopper *engine.Stopper, slots []uin
 		flags = s.Flags
 		run = func(dst []byte, r *engine.Request) []byte { return c.Scripts.RunApart(dst, s, r) }
 	}
-	r := c.beginScript(flags)
+	r := beginScript(c, flags)
 	if r == nil {
 		return
 	}
 	r.apart, r.request.Stopper, r.request.Budget, r.request.Memory = call, stopper, 0, 0
 	r.asked = true // the owners of the keys know whether they have memory
 	r.shown = *shown
-	outer := c.beginInner()
-	c.endScript(r, &outer, run(outer.out.B, &r.request))
+	outer := beginInner(c)
+	endScript(c, r, &outer, run(outer.out.B, &r.request))
 	*shown = r.shown
 }
 
@@ -131,7 +131,7 @@ func (t *Table) HasScripts(args [][]byte) bool {
 }
 
 // noteScripts begins to note what a transaction does, if it calls scripts.
-func (c *Ctx) noteScripts(p *planReader) bool {
+func noteScripts(c *Ctx, p *planReader) bool {
 	if c.Notes != nil || len(p.plan) == 0 || p.plan[0]&planSorts == 0 || !c.Table.HasScripts(c.Args) {
 		return false
 	}
@@ -146,7 +146,7 @@ func (c *Ctx) noteScripts(p *planReader) bool {
 }
 
 // settleScripts has what was noted stay, or takes it back if a script was too long. The reply begins at start.
-func (c *Ctx) settleScripts(start int) {
+func settleScripts(c *Ctx, start int) {
 	undo := c.rest == scriptLong
 	c.multi.on, c.multi.functions, c.Notes = false, nil, nil
 	c.multi.notes.settle(c, undo)

@@ -62,7 +62,7 @@ func (r *scriptRun) refuse(row *Row) string {
 		return ErrOldNodes
 	case r.wrote || row.Flags&Write == 0:
 		return ""
-	case r.compat && !c.scriptGood(), !c.callGood(row):
+	case r.compat && !scriptGood(c), !callGood(c, row):
 		return resp.ErrNoReplicas
 	case row.Has(DenyOOM) && !r.allowOOM && r.lacksMemory():
 		return resp.ErrOOM
@@ -71,7 +71,7 @@ func (r *scriptRun) refuse(row *Row) string {
 }
 
 // callGood reports whether the slots of a command that a script calls have enough replicas. The script need not have declared its keys.
-func (c *Ctx) callGood(row *Row) bool {
+func callGood(c *Ctx, row *Row) bool {
 	if c.Good == nil {
 		return true
 	}
@@ -102,7 +102,7 @@ func (r *scriptRun) run(row *Row) {
 	r.wrote = r.wrote || row.Has(Write)
 	switch {
 	case r.apart != nil && row.TimeoutMillis && row.TimeoutAt(c.Args) > 0:
-		c.readArgs(row.Has(Write)) // it refuses BLOCK, or a mistake before it
+		parseReadArgs(c, row.Has(Write)) // it refuses BLOCK, or a mistake before it
 	case r.apart != nil && (row.Route == Everywhere || hasKeys(row, c.Args)):
 		c.Out.B = append(c.Out.B, r.apart(row, c.Args, c.DB, c.Out.Proto)...)
 	case r.apart != nil: // the handler says what is wrong
@@ -173,7 +173,7 @@ func (r *scriptRun) reachSlot(slot uint16) bool {
 	if c.Serves != nil && !c.Serves(slot) {
 		return false
 	}
-	if set := c.KS.SetOf(slot); c.held&set == 0 && !c.lockMore(set) {
+	if set := c.KS.SetOf(slot); c.held&set == 0 && !lockMore(c, set) {
 		return false
 	}
 	if c.KS.AnyTaken() && c.KS.IsTaken(slot) {
@@ -204,11 +204,11 @@ func (r *scriptRun) reachAll(row *Row) bool {
 const maxLockTries = 1000
 
 // lockMore takes locks besides those that the run has. It never waits for somebody who might wait for those, so it may fail.
-func (c *Ctx) lockMore(set store.LockSet) bool {
+func lockMore(c *Ctx, set store.LockSet) bool {
 	for range maxLockTries {
 		if c.KS.TryLock(set) {
 			c.held |= set
-			c.keepBack(set)
+			keepBack(c, set)
 			return true
 		}
 	}
@@ -216,7 +216,7 @@ func (c *Ctx) lockMore(set store.LockSet) bool {
 }
 
 // keepBack has the effects in some shards go to replicas with the rest of the run.
-func (c *Ctx) keepBack(set store.LockSet) {
+func keepBack(c *Ctx, set store.LockSet) {
 	if c.Once == nil || set == 0 {
 		return
 	}

@@ -18,18 +18,18 @@ import (
 // What needs no set to be made goes straight into the reply. A set that is stored is made in the shard of its key, so that storing
 // it copies nothing.
 
-// sets returns those of the keys at positions from first up to end; a key that is not there has an empty one. It replies the error
+// operandSets returns those of the keys at positions from first up to end; a key that is not there has an empty one. It replies the error
 // where one is something else.
-func (c *Ctx) sets(first, end int) (sets []store.Members, ok bool) {
+func operandSets(c *Ctx, first, end int) (sets []store.Members, ok bool) {
 	sets = make([]store.Members, 0, end-first)
 	for i := first; i < end; i++ {
-		m, ok := c.setToRead(i)
+		m, ok := setToRead(c, i)
 		if !ok {
 			return nil, false
 		}
 		sets = append(sets, m)
 	}
-	return sets, !c.repeatsMuch(first, end, func(n int) int { return sets[n].Len() })
+	return sets, !repeatsMuch(c, first, end, func(n int) int { return sets[n].Len() })
 }
 
 // bySize puts sets into the order of their sizes, the least first.
@@ -50,7 +50,7 @@ func inter(sets []store.Members, fn func(store.Element) bool) {
 }
 
 // replyCounted replies the members that each passes to its function. Their number is known only at the end.
-func (c *Ctx) replyCounted(each func(fn func(store.Element) bool)) {
+func replyCounted(c *Ctx, each func(fn func(store.Element) bool)) {
 	start, n := len(c.Out.B), 0
 	each(func(e store.Element) bool {
 		c.element(e)
@@ -62,18 +62,18 @@ func (c *Ctx) replyCounted(each func(fn func(store.Element) bool)) {
 
 // setInter is SINTER: https://redis.io/docs/latest/commands/sinter/
 func setInter(c *Ctx) {
-	sets, ok := c.sets(1, len(c.Args))
+	sets, ok := operandSets(c, 1, len(c.Args))
 	if !ok {
 		return
 	}
 	if len(sets) == 1 {
-		c.replySet(&sets[0])
+		replySet(c, &sets[0])
 		return
 	}
-	if c.leaveSets(opInter, sets, 1, 0) {
+	if leaveSets(c, opInter, sets, 1, 0) {
 		return
 	}
-	c.replyCounted(func(fn func(store.Element) bool) { inter(sets, fn) })
+	replyCounted(c, func(fn func(store.Element) bool) { inter(sets, fn) })
 }
 
 // setInterCard is SINTERCARD: https://redis.io/docs/latest/commands/sintercard/
@@ -99,11 +99,11 @@ func setInterCard(c *Ctx) {
 			return
 		}
 	}
-	sets, ok := c.sets(2, end)
+	sets, ok := operandSets(c, 2, end)
 	if !ok {
 		return
 	}
-	if c.leaveSets(opCard, sets, 2, limit) {
+	if leaveSets(c, opCard, sets, 2, limit) {
 		return
 	}
 	if limit == 0 {
@@ -119,11 +119,11 @@ func setInterCard(c *Ctx) {
 
 // setUnion is SUNION: https://redis.io/docs/latest/commands/sunion/
 func setUnion(c *Ctx) {
-	sets, ok := c.sets(1, len(c.Args))
+	sets, ok := operandSets(c, 1, len(c.Args))
 	if !ok {
 		return
 	}
-	if len(sets) > 1 && c.leaveSets(opUnion, sets, 1, 0) {
+	if len(sets) > 1 && leaveSets(c, opUnion, sets, 1, 0) {
 		return
 	}
 	sets = slices.DeleteFunc(sets, func(m store.Members) bool { return m.Len() == 0 })
@@ -131,16 +131,16 @@ func setUnion(c *Ctx) {
 	case 0:
 		c.Out.Set(0)
 	case 1:
-		c.replySet(&sets[0])
+		replySet(c, &sets[0])
 	case 2:
 		slices.SortFunc(sets, func(a, b store.Members) int { return bySize(b, a) }) // the smaller is the one that is looked up from
-		c.replyCounted(func(fn func(store.Element) bool) {
+		replyCounted(c, func(fn func(store.Element) bool) {
 			sets[0].Each(fn)
 			diff(sets[1], sets[:1], fn)
 		})
 	default:
-		if !c.roomToBuild(sets) {
-			c.replyCounted(func(fn func(store.Element) bool) {
+		if !roomToBuild(c, sets) {
+			replyCounted(c, func(fn func(store.Element) bool) {
 				for i := range sets {
 					diff(sets[i], sets[:i], fn)
 				}
@@ -149,14 +149,14 @@ func setUnion(c *Ctx) {
 		}
 		b := c.KS.BuildSet(c.SlotOf(c.Args[1]), formFor(sets))
 		unite(&b, sets)
-		c.replySet(&b.Members)
+		replySet(c, &b.Members)
 		b.Drop()
 	}
 }
 
 // roomToBuild reports whether the shard of the first key has room for a set of all that some sets hold, which serves a reply only. Reads are refused for no lack of room: such a
 // reply can be made without a set, by more lookups.
-func (c *Ctx) roomToBuild(sets []store.Members) bool {
+func roomToBuild(c *Ctx, sets []store.Members) bool {
 	need := 0
 	for i := range sets {
 		need += sets[i].Copying()
@@ -224,7 +224,7 @@ func takeOut(b *store.SetBuilder, sets []store.Members) {
 }
 
 // startsAmong reports whether the first of the keys at positions from first on is among the others too, so that nothing is left.
-func (c *Ctx) startsAmong(first int) bool {
+func startsAmong(c *Ctx, first int) bool {
 	for _, key := range c.Args[first+1:] {
 		if string(key) == string(c.Args[first]) {
 			return true
@@ -235,37 +235,37 @@ func (c *Ctx) startsAmong(first int) bool {
 
 // setDiff is SDIFF: https://redis.io/docs/latest/commands/sdiff/
 func setDiff(c *Ctx) {
-	sets, ok := c.sets(1, len(c.Args))
+	sets, ok := operandSets(c, 1, len(c.Args))
 	if !ok {
 		return
 	}
-	if sets[0].Len() == 0 || c.startsAmong(1) {
+	if sets[0].Len() == 0 || startsAmong(c, 1) {
 		c.Out.Set(0)
 		return
 	}
-	if c.leaveSets(opDiff, sets, 1, 0) {
+	if leaveSets(c, opDiff, sets, 1, 0) {
 		return
 	}
 	switch {
-	case looksUp(sets) || !c.roomToBuild(sets[:1]):
-		c.replyCounted(func(fn func(store.Element) bool) { diff(sets[0], sets[1:], fn) })
+	case looksUp(sets) || !roomToBuild(c, sets[:1]):
+		replyCounted(c, func(fn func(store.Element) bool) { diff(sets[0], sets[1:], fn) })
 	default:
 		b := c.KS.BuildSet(c.SlotOf(c.Args[1]), formFor(sets))
 		takeOut(&b, sets)
-		c.replySet(&b.Members)
+		replySet(c, &b.Members)
 		b.Drop()
 	}
 }
 
 // storeSet gives the key at position 1 the set that was made, whatever it held, or deletes it where there are no members, and
 // replies how many there are.
-func (c *Ctx) storeSet(b *store.SetBuilder) {
+func storeSet(c *Ctx, b *store.SetBuilder) {
 	r := c.ref(1)
 	n := b.Len()
 	it := c.find(r)
-	c.notifyStore(c.Row, r, it, n == 0)
+	notifyStore(c, c.Row, r, it, n == 0)
 	if n > 0 {
-		c.emitValue(r, b.Store(r, it, 0, c.Now))
+		emitValue(c, r, b.Store(r, it, 0, c.Now))
 	} else {
 		b.Discard()
 		if it.Exists() {
@@ -275,15 +275,15 @@ func (c *Ctx) storeSet(b *store.SetBuilder) {
 	c.Out.Int(int64(n))
 }
 
-// result begins a set for the key at position 1.
-func (c *Ctx) result(form store.Encoding) store.SetBuilder {
+// newResultSet begins a set for the key at position 1.
+func newResultSet(c *Ctx, form store.Encoding) store.SetBuilder {
 	return c.KS.BuildSet(c.SlotOf(c.Args[1]), form)
 }
 
 // setInterStore is SINTERSTORE: https://redis.io/docs/latest/commands/sinterstore/
 func setInterStore(c *Ctx) {
-	sets, ok := c.sets(2, len(c.Args))
-	if !ok || c.storesBeside(opInter, sets) {
+	sets, ok := operandSets(c, 2, len(c.Args))
+	if !ok || storesBeside(c, opInter, sets) {
 		return
 	}
 	slices.SortStableFunc(sets, bySize)
@@ -291,35 +291,35 @@ func setInterStore(c *Ctx) {
 	if sets[0].Encoding() != store.EncIntset && c.KS.Thresholds().SetEntries > 0 {
 		form = store.EncListpack // cheaper to add to; see ToInts
 	}
-	b := c.result(form)
+	b := newResultSet(c, form)
 	inter(sets, func(e store.Element) bool {
 		b.Add(e)
 		return true
 	})
 	b.ToInts()
-	c.storeSet(&b)
+	storeSet(c, &b)
 }
 
 // setUnionStore is SUNIONSTORE: https://redis.io/docs/latest/commands/sunionstore/
 func setUnionStore(c *Ctx) {
-	sets, ok := c.sets(2, len(c.Args))
-	if !ok || c.storesBeside(opUnion, sets) {
+	sets, ok := operandSets(c, 2, len(c.Args))
+	if !ok || storesBeside(c, opUnion, sets) {
 		return
 	}
-	b := c.result(store.EncIntset)
+	b := newResultSet(c, store.EncIntset)
 	unite(&b, sets)
-	c.storeSet(&b)
+	storeSet(c, &b)
 }
 
 // setDiffStore is SDIFFSTORE: https://redis.io/docs/latest/commands/sdiffstore/
 func setDiffStore(c *Ctx) {
-	sets, ok := c.sets(2, len(c.Args))
-	if !ok || c.storesBeside(opDiff, sets) {
+	sets, ok := operandSets(c, 2, len(c.Args))
+	if !ok || storesBeside(c, opDiff, sets) {
 		return
 	}
-	b := c.result(store.EncIntset)
+	b := newResultSet(c, store.EncIntset)
 	switch {
-	case sets[0].Len() == 0 || c.startsAmong(2):
+	case sets[0].Len() == 0 || startsAmong(c, 2):
 	case looksUp(sets):
 		diff(sets[0], sets[1:], func(e store.Element) bool {
 			b.Add(e)
@@ -328,5 +328,5 @@ func setDiffStore(c *Ctx) {
 	default:
 		takeOut(&b, sets)
 	}
-	c.storeSet(&b)
+	storeSet(c, &b)
 }

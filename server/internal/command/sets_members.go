@@ -10,19 +10,19 @@ import (
 // Commands on one set, and SMOVE.
 
 // setToChange opens the set of the key at position i for changing it, or replies the error. The set need not be there.
-func (c *Ctx) setToChange(i int) (s store.Set, r store.Ref, ok bool) {
+func setToChange(c *Ctx, i int) (s store.Set, r store.Ref, ok bool) {
 	r = c.ref(i)
 	it := c.find(r)
-	if c.wrongType(it, store.TypeSet) {
+	if wrongType(c, it, store.TypeSet) {
 		return s, r, false
 	}
 	return c.KS.OpenSet(r, it, c.Now), r, true
 }
 
 // setToRead returns the members of the set of the key at position i, or replies the error. There may be none.
-func (c *Ctx) setToRead(i int) (m store.Members, ok bool) {
+func setToRead(c *Ctx, i int) (m store.Members, ok bool) {
 	it := c.read(c.ref(i))
-	if c.wrongType(it, store.TypeSet) {
+	if wrongType(c, it, store.TypeSet) {
 		return m, false
 	}
 	return store.MembersOf(it), true
@@ -30,13 +30,13 @@ func (c *Ctx) setToRead(i int) (m store.Members, ok bool) {
 
 // setAdd is SADD: https://redis.io/docs/latest/commands/sadd/
 func setAdd(c *Ctx) {
-	s, r, ok := c.setToChange(1)
+	s, r, ok := setToChange(c, 1)
 	if !ok {
 		return
 	}
 	was := s.Item()
 	if s.Expect(len(c.Args) - 2) {
-		c.touched()
+		markChanged(c)
 	}
 	added := int64(0)
 	for _, member := range c.Args[2:] {
@@ -45,15 +45,15 @@ func setAdd(c *Ctx) {
 		}
 	}
 	if added > 0 {
-		c.touched()
-		c.notifyWrite(store.EventSet, "sadd", r, was)
+		markChanged(c)
+		notifyWrite(c, store.EventSet, "sadd", r, was)
 	}
 	c.Out.Int(added)
 }
 
 // setRemove is SREM: https://redis.io/docs/latest/commands/srem/
 func setRemove(c *Ctx) {
-	s, r, ok := c.setToChange(1)
+	s, r, ok := setToChange(c, 1)
 	if !ok {
 		return
 	}
@@ -62,26 +62,26 @@ func setRemove(c *Ctx) {
 		if !s.Remove(member) {
 			continue
 		}
-		c.touched()
+		markChanged(c)
 		if removed++; s.Len() == 0 {
 			c.KS.Delete(r, s.Item())
 			break
 		}
 	}
 	if removed > 0 {
-		c.notifyRemoval(store.EventSet, "srem", r, removed == size)
+		notifyRemoval(c, store.EventSet, "srem", r, removed == size)
 	}
 	c.Out.Int(removed)
 }
 
 // setIsMember is SISMEMBER: https://redis.io/docs/latest/commands/sismember/
 func setIsMember(c *Ctx) {
-	if m, ok := c.setToRead(1); ok {
-		c.isMember(&m, c.Args[2])
+	if m, ok := setToRead(c, 1); ok {
+		isMember(c, &m, c.Args[2])
 	}
 }
 
-func (c *Ctx) isMember(m *store.Members, member []byte) {
+func isMember(c *Ctx, m *store.Members, member []byte) {
 	if m.Has(member) {
 		c.Out.Int(1)
 		return
@@ -91,25 +91,25 @@ func (c *Ctx) isMember(m *store.Members, member []byte) {
 
 // setAreMembers is SMISMEMBER: https://redis.io/docs/latest/commands/smismember/
 func setAreMembers(c *Ctx) {
-	m, ok := c.setToRead(1)
+	m, ok := setToRead(c, 1)
 	if !ok {
 		return
 	}
 	c.Out.Array(len(c.Args) - 2)
 	for _, member := range c.Args[2:] {
-		c.isMember(&m, member)
+		isMember(c, &m, member)
 	}
 }
 
 // setMembers is SMEMBERS: https://redis.io/docs/latest/commands/smembers/
 func setMembers(c *Ctx) {
-	if m, ok := c.setToRead(1); ok && !c.setInSteps(m.Len()) {
-		c.replySet(&m)
+	if m, ok := setToRead(c, 1); ok && !setInSteps(c, m.Len()) {
+		replySet(c, &m)
 	}
 }
 
 // replySet replies all members.
-func (c *Ctx) replySet(m *store.Members) {
+func replySet(c *Ctx, m *store.Members) {
 	c.Out.Set(m.Len())
 	m.Each(func(e store.Element) bool {
 		c.element(e)
@@ -119,7 +119,7 @@ func (c *Ctx) replySet(m *store.Members) {
 
 // setCard is SCARD: https://redis.io/docs/latest/commands/scard/
 func setCard(c *Ctx) {
-	if m, ok := c.setToRead(1); ok {
+	if m, ok := setToRead(c, 1); ok {
 		c.Out.Int(int64(m.Len()))
 	}
 }
@@ -139,20 +139,20 @@ func setMove(c *Ctx) {
 		return
 	}
 	same := string(from.Key) == string(to.Key)
-	if c.wrongType(it, store.TypeSet) || !same && c.wrongType(c.find(to), store.TypeSet) {
+	if wrongType(c, it, store.TypeSet) || !same && wrongType(c, c.find(to), store.TypeSet) {
 		return
 	}
 	member := c.Args[3]
 	s := c.KS.OpenSet(from, it, c.Now)
 	if same {
-		c.isMember(&s.Members, member)
+		isMember(c, &s.Members, member)
 		return
 	}
 	if !s.Remove(member) {
 		c.Out.Int(0)
 		return
 	}
-	c.notifyRemoval(store.EventSet, "srem", from, s.Len() == 0)
+	notifyRemoval(c, store.EventSet, "srem", from, s.Len() == 0)
 	if s.Len() == 0 {
 		c.KS.Delete(from, s.Item())
 	}
@@ -161,7 +161,7 @@ func setMove(c *Ctx) {
 	d := c.KS.OpenSet(to, was, c.Now)
 	if d.Add(member) {
 		c.emit(to.Slot, to.DB, saddName, to.Key, member)
-		c.notifyWrite(store.EventSet, "sadd", to, was)
+		notifyWrite(c, store.EventSet, "sadd", to, was)
 	}
 	c.Out.Int(1)
 }
@@ -193,17 +193,17 @@ func setPop(c *Ctx) {
 		}
 		count = n
 	}
-	s, r, ok := c.setToChange(1)
+	s, r, ok := setToChange(c, 1)
 	size := s.Len()
 	if size > 0 && count > 0 {
-		c.notifyRemoval(store.EventSet, "spop", r, count >= int64(size))
+		notifyRemoval(c, store.EventSet, "spop", r, count >= int64(size))
 	}
 	switch {
 	case !ok:
 	case len(c.Args) == 2 && size == 0:
 		c.Out.Null()
 	case len(c.Args) == 2 && size > 1:
-		c.popMany(r, &s, 1)
+		popMany(c, r, &s, 1)
 	case len(c.Args) == 2:
 		c.element(c.KS.RandomMember(&s.Members))
 		c.byValue()
@@ -211,17 +211,17 @@ func setPop(c *Ctx) {
 	case count == 0 || size == 0:
 		c.Out.Set(0)
 	case count >= int64(size):
-		c.replySet(&s.Members)
+		replySet(c, &s.Members)
 		c.byValue()
 		c.del(r, s.Item())
 	default:
 		c.Out.Set(int(count))
-		c.popMany(r, &s, int(count))
+		popMany(c, r, &s, int(count))
 	}
 }
 
 // popMany pops fewer members than there are.
-func (c *Ctx) popMany(r store.Ref, s *store.Set, count int) {
+func popMany(c *Ctx, r store.Ref, s *store.Set, count int) {
 	rebuilds := s.PopRebuilds(count)
 	c.byValue()
 	for count > 0 {
@@ -232,15 +232,15 @@ func (c *Ctx) popMany(r store.Ref, s *store.Set, count int) {
 		from := len(c.Out.B)
 		s.Pop(n, c.element)
 		if count -= n; rebuilds {
-			c.emitValue(r, s.Item())
+			emitValue(c, r, s.Item())
 		} else if c.KS.HasSink() {
-			c.emitPopped(r, c.Out.B[from:])
+			emitPopped(c, r, c.Out.B[from:])
 		}
 	}
 }
 
 // emitPopped emits that the members in a part of the reply were removed.
-func (c *Ctx) emitPopped(r store.Ref, replies []byte) {
+func emitPopped(c *Ctx, r store.Ref, replies []byte) {
 	args := append(c.popArgs[:0], sremName, r.Key)
 	for len(replies) > 0 {
 		n, _, _ := resp.ReplyLen(replies)
@@ -260,14 +260,14 @@ func setRandom(c *Ctx) {
 		return
 	}
 	if len(c.Args) == 2 {
-		if m, ok := c.setToRead(1); ok && m.Len() == 0 {
+		if m, ok := setToRead(c, 1); ok && m.Len() == 0 {
 			c.Out.Null()
 		} else if ok {
 			c.element(c.KS.RandomMember(&m))
 		}
 		return
 	}
-	count, ok := c.intArg(2)
+	count, ok := intArg(c, 2)
 	if !ok {
 		return
 	}
@@ -275,15 +275,15 @@ func setRandom(c *Ctx) {
 		c.Out.Error(errCountRange)
 		return
 	}
-	m, ok := c.setToRead(1)
+	m, ok := setToRead(c, 1)
 	switch size := m.Len(); {
 	case !ok:
 	case count == 0 || size == 0:
 		c.Out.Array(0)
 	case count < 0:
-		c.randomRepeats(&m, -count)
+		randomRepeats(c, &m, -count)
 	default:
-		if n := int(min(count, int64(size))); !c.randomMembersInSteps(n, size, false) {
+		if n := int(min(count, int64(size))); !randomMembersInSteps(c, n, size, false) {
 			c.Out.Array(n)
 			c.KS.PickMembers(&m, n, c.element)
 		}
@@ -291,19 +291,19 @@ func setRandom(c *Ctx) {
 }
 
 // randomRepeats replies n members that may repeat.
-func (c *Ctx) randomRepeats(m *store.Members, n int64) {
+func randomRepeats(c *Ctx, m *store.Members, n int64) {
 	if n > randomMost {
 		c.Out.Error(errCountRepeats)
 		return
 	}
-	if c.randomMembersInSteps(int(n), m.Len(), true) {
+	if randomMembersInSteps(c, int(n), m.Len(), true) {
 		return
 	}
-	c.beginDraws()
+	beginDraws(c)
 	c.Out.Array(int(n))
 	c.KS.RandomMembers(m, int(n), func(e store.Element) bool {
 		c.element(e)
-		return c.drawsFit()
+		return drawsFit(c)
 	})
-	c.endDraws()
+	endDraws(c)
 }

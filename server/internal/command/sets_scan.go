@@ -18,13 +18,13 @@ func setScan(c *Ctx) {
 		c.Out.Error(resp.ErrInvalidCursor)
 		return
 	}
-	m, ok := c.setToRead(1)
+	m, ok := setToRead(c, 1)
 	if !ok {
 		return
 	}
 	var o scanOptions
 	if m.Len() > 0 { // Redis looks at them only then
-		if o, ok = c.memberScanOptions(3); !ok {
+		if o, ok = memberScanOptions(c, 3); !ok {
 			return
 		}
 	}
@@ -52,7 +52,7 @@ func setScan(c *Ctx) {
 }
 
 // memberScanOptions reads the options of SSCAN from position i on, or replies the error.
-func (c *Ctx) memberScanOptions(i int) (o scanOptions, ok bool) {
+func memberScanOptions(c *Ctx, i int) (o scanOptions, ok bool) {
 	o.count = scanCount
 	for ; i < len(c.Args); i += 2 {
 		switch arg := c.Args[i]; {
@@ -60,7 +60,7 @@ func (c *Ctx) memberScanOptions(i int) (o scanOptions, ok bool) {
 			c.Out.Error(resp.ErrSyntax)
 			return o, false
 		case is(arg, "count"):
-			if o.count, ok = c.intArg(i + 1); !ok {
+			if o.count, ok = intArg(c, i+1); !ok {
 				return o, false
 			}
 			if o.count < 1 {

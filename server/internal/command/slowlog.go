@@ -29,12 +29,12 @@ func slowlogRow() *Row {
 		{
 			Name: "len", Arity: 2, Flags: admin, Since: "2.2.12", Complexity: "O(1)",
 			Tips: []string{everyNode, "response_policy:agg_sum", "nondeterministic_output"}, Summary: "Counts the entries of the slow log.",
-			Fn: func(c *Ctx) { c.Out.Int(int64(c.scope().SlowLen())) },
+			Fn: func(c *Ctx) { c.Out.Int(int64(scopeOf(c).SlowLen())) },
 		},
 		{
 			Name: "reset", Arity: 2, Flags: admin, Since: "2.2.12", Complexity: "O(N), N being the entries",
 			Tips: []string{everyNode, "response_policy:all_succeeded"}, Summary: "Empties the slow log.",
-			Fn: func(c *Ctx) { c.scope().ResetSlowLog(); c.Out.OK() },
+			Fn: func(c *Ctx) { scopeOf(c).ResetSlowLog(); c.Out.OK() },
 		},
 	}), "6.2.0")
 }
@@ -42,7 +42,7 @@ func slowlogRow() *Row {
 func slowlogGet(c *Ctx) {
 	count := int64(slowlogDefault)
 	if len(c.Args) > 3 {
-		c.wrongSubcommand("SLOWLOG")
+		wrongSubcommand(c, "SLOWLOG")
 		return
 	}
 	if len(c.Args) == 3 {
@@ -55,7 +55,7 @@ func slowlogGet(c *Ctx) {
 	if count == -1 || count > math.MaxInt32 {
 		count = math.MaxInt32
 	}
-	entries := c.scope().SlowLog(int(count))
+	entries := scopeOf(c).SlowLog(int(count))
 	c.Out.Array(len(entries))
 	for i := range entries {
 		e := &entries[i]

@@ -5,14 +5,14 @@ import "github.com/ringcache/ringcache/server/internal/storage/store"
 // prepare has a worker make the list that is to be stored, of elements that have been loaded. They may have been weighed by any key of the slot.
 func (s *sorting) prepare(c *Ctx, first, end int) {
 	slot := c.SlotOf(c.Args[s.dest])
-	c.prepareFrom(func() stamped { return c.stampKeys(true) }, func(c *Ctx) any { return s.build(c, slot, first, end) })
+	prepareFrom(c, func() stamped { return stampKeys(c, true) }, func(c *Ctx) any { return s.build(c, slot, first, end) })
 }
 
 // prepareAll is prepare where the worker also loads the elements, which are so many. No other key is needed.
 func (s *sorting) prepareAll(c *Ctx, size, first, end int) {
-	row, args, slot := c.Row, c.cloneArgs(), c.SlotOf(c.Args[s.dest])
-	c.prepare(func(c *Ctx) any {
-		if !s.loadInSteps(c, c.again(row, args), size) {
+	row, args, slot := c.Row, copyArgs(c), c.SlotOf(c.Args[s.dest])
+	prepareWrite(c, func(c *Ctx) any {
+		if !s.loadInSteps(c, setUpWorker(c, row, args), size) {
 			return nil
 		}
 		return s.build(c, slot, first, end)
@@ -28,7 +28,7 @@ func (s *sorting) loadInSteps(c *Ctx, locks store.LockSet, size int) bool {
 	}
 	for r, from := c.ref(1), uint64(0); len(s.elems) < size; {
 		there := false
-		ok := c.stillStamped(locks, func() {
+		ok := stillStamped(c, locks, func() {
 			it := c.KS.Lookup(r, 0, store.Expired)
 			switch n, _ := sortSize(it); {
 			case n != size: // a slot that the node has lost may be emptied without an effect
@@ -54,20 +54,20 @@ func (s *sorting) build(c *Ctx, slot uint16, first, end int) any {
 		return nil
 	}
 	if list, ok := s.list(c, s.order[first:end]); ok {
-		return c.buildList(slot, list)
+		return buildList(c, slot, list)
 	}
 	return nil
 }
 
 // storesPrepared stores the list that a worker has prepared, if there is one.
 func (s *sorting) storesPrepared(c *Ctx) bool {
-	switch v := c.prepared().(type) {
+	switch v := preparedValue(c).(type) {
 	case *built:
 		r := c.ref(s.dest)
 		it := c.find(r)
-		c.notifyStore(c.Row, r, it, false)
-		c.vacate(r, it)
-		c.putBuilt(r, v, 0)
+		notifyStore(c, c.Row, r, it, false)
+		vacateKey(c, r, it)
+		putBuilt(c, r, v, 0)
 		c.Out.Int(int64(v.members))
 	case [][]byte:
 		s.store(c, v)

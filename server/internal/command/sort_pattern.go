@@ -35,7 +35,7 @@ func parseSortPattern(text []byte) (p sortPattern) {
 }
 
 // inSlot reports whether a run may follow p: whether it has images, or every key that p may mean is in the slot of key.
-func (c *Ctx) inSlot(p *sortPattern, key []byte) bool {
+func inSlot(c *Ctx, p *sortPattern, key []byte) bool {
 	return c.Imaged != nil || p.within(key, c.SlotOf)
 }
 

@@ -48,12 +48,12 @@ const (
 )
 
 // sortStore is SORT: https://redis.io/docs/latest/commands/sort/
-func sortStore(c *Ctx) { c.sort() }
+func sortStore(c *Ctx) { runSort(c) }
 
 // sortRead is SORT_RO: https://redis.io/docs/latest/commands/sort_ro/
-func sortRead(c *Ctx) { c.sort() }
+func sortRead(c *Ctx) { runSort(c) }
 
-func (c *Ctx) sort() {
+func runSort(c *Ctx) {
 	s := sortings.Get().(*sorting)
 	*s = sorting{count: -1, get: s.get[:0], elems: s.elems[:0], order: s.order[:0], texts: texts{s.arena[:0]}, key: s.key[:0]}
 	if s.parse(c) {
@@ -96,10 +96,10 @@ func (s *sorting) parse(c *Ctx) bool {
 			s.alpha = true
 		case is(arg, "limit") && left >= 2:
 			var ok, ok2 bool
-			if s.offset, ok = c.intArg(i + 1); !ok {
+			if s.offset, ok = intArg(c, i+1); !ok {
 				return false
 			}
-			if s.count, ok2 = c.intArg(i + 2); !ok2 {
+			if s.count, ok2 = intArg(c, i+2); !ok2 {
 				return false
 			}
 			i += 2
@@ -111,14 +111,14 @@ func (s *sorting) parse(c *Ctx) bool {
 			s.by, s.byGiven = parseSortPattern(c.Args[i]), true
 			if !s.by.star {
 				s.unsorted = true
-			} else if !c.inSlot(&s.by, c.Args[1]) {
+			} else if !inSlot(c, &s.by, c.Args[1]) {
 				c.Out.Error("ERR BY option of SORT denied in Cluster mode.")
 				return false
 			}
 		case is(arg, "get") && left >= 1:
 			i++
 			p := parseSortPattern(c.Args[i])
-			if !c.inSlot(&p, c.Args[1]) {
+			if !inSlot(c, &p, c.Args[1]) {
 				c.Out.Error("ERR GET option of SORT denied in Cluster mode.")
 				return false
 			}
@@ -364,9 +364,9 @@ func (s *sorting) list(c *Ctx, order []int) (list [][]byte, ok bool) {
 // store makes a list of the result, and replies its length.
 func (s *sorting) store(c *Ctx, list [][]byte) {
 	r := c.ref(s.dest)
-	if !c.hasRoomForAll(r, list) { // GET may have found more than the sorted key holds
+	if !hasRoomForAll(c, r, list) { // GET may have found more than the sorted key holds
 		return
 	}
-	c.storeList(r, list)
+	storeList(c, r, list)
 	c.Out.Int(int64(len(list)))
 }

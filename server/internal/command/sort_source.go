@@ -56,9 +56,9 @@ func sortEach(it store.Item, first, end int, backwards bool, fn func(store.Eleme
 }
 
 // storeList makes a list of a key, or deletes it where there are no elements. They must not lie in the keyspace.
-func (c *Ctx) storeList(r store.Ref, elems [][]byte) {
+func storeList(c *Ctx, r store.Ref, elems [][]byte) {
 	it := c.find(r)
-	c.notifyStore(c.Row, r, it, len(elems) == 0)
+	notifyStore(c, c.Row, r, it, len(elems) == 0)
 	if len(elems) == 0 {
 		if it.Exists() {
 			c.del(r, it)
@@ -71,5 +71,5 @@ func (c *Ctx) storeList(r store.Ref, elems [][]byte) {
 	}
 	l := c.KS.List(r, it, c.Now)
 	l.Push(false, elems...)
-	c.emitValue(r, l.Item())
+	emitValue(c, r, l.Item())
 }

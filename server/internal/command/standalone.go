@@ -4,30 +4,30 @@ package command
 // cluster node in both modes.
 //
 // The session refuses rows with the flag ClusterOnly, because some of them run on other nodes. Handlers that describe
-// the server ask [Ctx.standalone].
+// the server ask isStandalone.
 
 // ErrClusterDisabled is the reply to a ClusterOnly command in standalone mode. Clients detect the mode by this text.
 const ErrClusterDisabled = "ERR This instance has cluster support disabled"
 
-// standalone reports whether the client sees a single server. A script has no connection, and gets the mode of the
+// isStandalone reports whether the client sees a single server. A script has no connection, and gets the mode of the
 // node that runs it.
-func (c *Ctx) standalone() bool { return c.Node.Standalone() && !c.atShardPort() }
+func isStandalone(c *Ctx) bool { return c.Node.Standalone() && !atShardPort(c) }
 
 // serverMode is the server's mode in HELLO and INFO.
-func (c *Ctx) serverMode() string {
-	if c.standalone() {
+func serverMode(c *Ctx) string {
+	if isStandalone(c) {
 		return "standalone"
 	}
 	return "cluster"
 }
 
-// stats returns the figures of the server that the client sees: in standalone mode the totals of all nodes, which may
+// statsOf returns the figures of the server that the client sees: in standalone mode the totals of all nodes, which may
 // take seconds.
-func (c *Ctx) stats() Stats {
-	if !c.standalone() {
+func statsOf(c *Ctx) Stats {
+	if !isStandalone(c) {
 		return c.Node.Stats()
 	}
-	s := c.scope().Stats()
+	s := scopeOf(c).Stats()
 	s.PeerLinks, s.LinkBuffers = 0, 0
 	return s
 }
@@ -35,8 +35,8 @@ func (c *Ctx) stats() Stats {
 // replicationRole returns the replication state that ROLE and INFO show, and the primary of this node if it only has
 // replicas. A standalone server is a primary without replicas: clients would send reads to the nodes that it lists,
 // and would not write to a replica.
-func (c *Ctx) replicationRole(s *Stats) (r *ReplicationStats, primary *TopologyNode) {
-	if c.standalone() {
+func replicationRole(c *Ctx, s *Stats) (r *ReplicationStats, primary *TopologyNode) {
+	if isStandalone(c) {
 		return &ReplicationStats{Offset: s.Replication.Offset, KeptAtMost: s.Replication.KeptAtMost}, nil
 	}
 	t := c.Node.Topology()
@@ -72,16 +72,13 @@ func clusterAdminRow() *Row {
 }
 
 func clusterAdmin(c *Ctx) {
-	outer := c.Args
-	args := append([][]byte{outer[0]}, outer[2:]...)
+	args := append([][]byte{c.Args[0]}, c.Args[2:]...)
 	switch row := c.Table.Lookup(args); {
 	case row == nil || !row.Has(ClusterOnly) || row.SlotArg != nil:
 		c.Out.Error("ERR CLUSTER ADMIN can't run this subcommand")
 	case !row.ArityOK(len(args)):
 		c.Out.Error("ERR wrong number of arguments for '" + row.FullName() + "' command")
 	default:
-		c.Args = args
-		row.Fn(c)
-		c.Args = outer
+		c.Delegate(row, args)
 	}
 }

@@ -21,8 +21,8 @@ const stepElements = 1 << 9
 
 // replyInSteps reports whether a reply over some of all elements of the key at argument 1 is written in steps. Then write
 // is called until it has written the last element. The Ctx that write gets is not that of the run.
-func (c *Ctx) replyInSteps(some, all int, write func(c *Ctx, it store.Item) (done bool)) bool {
-	if !c.longEnough(some) || c.StampOf == nil || c.Request.Origin != 0 {
+func replyInSteps(c *Ctx, some, all int, write func(c *Ctx, it store.Item) (done bool)) bool {
+	if !longEnough(c, some) || c.StampOf == nil || c.Request.Origin != 0 {
 		return false
 	}
 	r := c.ref(1)
@@ -30,11 +30,11 @@ func (c *Ctx) replyInSteps(some, all int, write func(c *Ctx, it store.Item) (don
 	const perElement = 16 // bytes that a reply has besides an element's text, at most as a rule
 	size := int(float64(it.Size())/float64(all)*float64(some)) + perElement*some
 	tooLong := some > all && size > randomBytes // it is to be refused before it has taken memory, and not only once it has room for all
-	if tooLong || !HasPieces(it, true) || !c.takeSteps(int64(size)) {
+	if tooLong || !HasPieces(it, true) || !takeSteps(c, int64(size)) {
 		return false
 	}
 	r.Key = bytes.Clone(r.Key)
-	rest := &Rest{room: int64(size), since: c.stampKeys(false)}
+	rest := &Rest{room: int64(size), since: stampKeys(c, false)}
 	c.rest = rest
 	c.rest.step = func(c *Ctx) (done, ok bool) {
 		c.KS.LockSlot(r.Slot)
@@ -55,7 +55,7 @@ func (c *Ctx) replyInSteps(some, all int, write func(c *Ctx, it store.Item) (don
 var wantsSteps = &Rest{}
 
 // takeSteps reserves a place and memory for a reply in steps, or returns false.
-func (c *Ctx) takeSteps(room int64) bool {
+func takeSteps(c *Ctx, room int64) bool {
 	c.rest = wantsSteps
 	defer func() { c.rest = nil }()
 	return c.Beside(room)
@@ -86,13 +86,13 @@ const (
 )
 
 // hashInSteps is replyInSteps of a hash. One with fields that expire is replied at once: they may do so meanwhile.
-func (c *Ctx) hashInSteps(h *store.Hash, what hashPart) bool {
+func hashInSteps(c *Ctx, h *store.Hash, what hashPart) bool {
 	n := h.Len()
 	if n < besideElements || h.Volatile() > 0 {
 		return false
 	}
 	var from uint64
-	return c.replyInSteps(n, n, func(c *Ctx, it store.Item) (done bool) {
+	return replyInSteps(c, n, n, func(c *Ctx, it store.Item) (done bool) {
 		switch {
 		case from > 0:
 		case what == hashFields|hashValues:
@@ -114,12 +114,12 @@ func (c *Ctx) hashInSteps(h *store.Hash, what hashPart) bool {
 }
 
 // setInSteps is replyInSteps of a set.
-func (c *Ctx) setInSteps(n int) bool {
+func setInSteps(c *Ctx, n int) bool {
 	if n < besideElements {
 		return false
 	}
 	var from uint64
-	return c.replyInSteps(n, n, func(c *Ctx, it store.Item) (done bool) {
+	return replyInSteps(c, n, n, func(c *Ctx, it store.Item) (done bool) {
 		if from == 0 {
 			c.Out.Set(n)
 		}
@@ -130,45 +130,45 @@ func (c *Ctx) setInSteps(n int) bool {
 }
 
 // listInSteps is replyInSteps of n elements of a list.
-func (c *Ctx) listInSteps(l *store.List, first, n int) bool {
+func listInSteps(c *Ctx, l *store.List, first, n int) bool {
 	if n < besideElements {
 		return false
 	}
 	at := 0
-	return c.replyInSteps(n, l.Len(), func(c *Ctx, it store.Item) bool {
+	return replyInSteps(c, n, l.Len(), func(c *Ctx, it store.Item) bool {
 		if at == 0 {
 			c.Out.Array(n)
 		}
 		l, some := store.ListOf(it), min(stepElements, n-at)
-		c.elements(&l, first+at, some)
+		replyElements(c, &l, first+at, some)
 		at += some
 		return at == n
 	})
 }
 
 // rangeInSteps is replyInSteps of n members of a sorted set, of which rank is the lowest.
-func (c *Ctx) rangeInSteps(s *store.Scores, rank, n int, reverse, withScores bool) bool {
+func rangeInSteps(c *Ctx, s *store.Scores, rank, n int, reverse, withScores bool) bool {
 	if n < besideElements {
 		return false
 	}
 	at := 0
-	return c.replyInSteps(n, s.Len(), func(c *Ctx, it store.Item) bool {
+	return replyInSteps(c, n, s.Len(), func(c *Ctx, it store.Item) bool {
 		if at == 0 {
-			c.rangeHeader(n, withScores)
+			rangeHeader(c, n, withScores)
 		}
 		s, some := store.ScoresOf(it), min(stepElements, n-at)
 		from := rank + at
 		if reverse {
 			from = rank + n - at - some
 		}
-		c.rangeMembers(&s, from, some, reverse, withScores)
+		rangeMembers(c, &s, from, some, reverse, withScores)
 		at += some
 		return at == n
 	})
 }
 
 // streamInSteps is replyInSteps of the entries of an interval, count at most (0 = all).
-func (c *Ctx) streamInSteps(s *store.Stream, lo, hi store.StreamID, count int64, rev bool) bool {
+func streamInSteps(c *Ctx, s *store.Stream, lo, hi store.StreamID, count int64, rev bool) bool {
 	if s.Len() < besideElements || count > 0 && count < besideElements {
 		return false
 	}
@@ -180,11 +180,11 @@ func (c *Ctx) streamInSteps(s *store.Stream, lo, hi store.StreamID, count int64,
 		return false
 	}
 	n, from, to := 0, lo, hi
-	return c.replyInSteps(most, s.Len(), func(c *Ctx, it store.Item) (done bool) {
+	return replyInSteps(c, most, s.Len(), func(c *Ctx, it store.Item) (done bool) {
 		entries := asStream(it).Iter(from, to, rev)
 		for some := 0; some < stepElements && !done; some++ {
 			if done = !entries.Next(); !done {
-				c.streamEntry(&entries)
+				streamEntry(c, &entries)
 				n++
 				done = int64(n) == count
 			}

@@ -11,9 +11,9 @@ const walkShare = 16
 
 // drawInSteps is replyInSteps of n elements, each drawn from all. After begin, draw replies some at a time, and goes on as long as fits says so. If the elements are much longer than
 // they are as a rule, the reply is made anew, at once: it may be too long, and must be refused before it has taken memory.
-func (c *Ctx) drawInSteps(n, all int, begin func(c *Ctx), draw func(c *Ctx, it store.Item, some int, fits func() bool)) bool {
+func drawInSteps(c *Ctx, n, all int, begin func(c *Ctx), draw func(c *Ctx, it store.Item, some int, fits func() bool)) bool {
 	at, most, short := 0, 0, true
-	if !c.replyInSteps(n, all, func(c *Ctx, it store.Item) bool {
+	if !replyInSteps(c, n, all, func(c *Ctx, it store.Item) bool {
 		if at == 0 {
 			begin(c)
 		}
@@ -49,12 +49,12 @@ func (o *choice) takes(ks *store.Keyspace) bool {
 }
 
 // chooseInSteps is replyInSteps of n different elements of all. After begin, walk goes through some at a time, from where it has been the last time, and replies those that the choice takes.
-func (c *Ctx) chooseInSteps(n, all int, begin func(c *Ctx), walk func(c *Ctx, it store.Item, o *choice) (done bool)) bool {
+func chooseInSteps(c *Ctx, n, all int, begin func(c *Ctx), walk func(c *Ctx, it store.Item, o *choice) (done bool)) bool {
 	if n < all/walkShare {
 		return false
 	}
 	o := choice{all, n}
-	return c.replyInSteps(n, all, func(c *Ctx, it store.Item) bool {
+	return replyInSteps(c, n, all, func(c *Ctx, it store.Item) bool {
 		if o.left == all {
 			begin(c)
 		}
@@ -63,13 +63,13 @@ func (c *Ctx) chooseInSteps(n, all int, begin func(c *Ctx), walk func(c *Ctx, it
 }
 
 // randomMembersInSteps is for SRANDMEMBER.
-func (c *Ctx) randomMembersInSteps(n, size int, repeat bool) bool {
+func randomMembersInSteps(c *Ctx, n, size int, repeat bool) bool {
 	if n < besideElements {
 		return false
 	}
 	begin := func(c *Ctx) { c.Out.Array(n) }
 	if repeat {
-		return c.drawInSteps(n, size, begin, func(c *Ctx, it store.Item, some int, fits func() bool) {
+		return drawInSteps(c, n, size, begin, func(c *Ctx, it store.Item, some int, fits func() bool) {
 			m := store.MembersOf(it)
 			c.KS.RandomMembers(&m, some, func(e store.Element) bool {
 				c.element(e)
@@ -78,7 +78,7 @@ func (c *Ctx) randomMembersInSteps(n, size int, repeat bool) bool {
 		})
 	}
 	var from uint64
-	return c.chooseInSteps(n, size, begin, func(c *Ctx, it store.Item, o *choice) (done bool) {
+	return chooseInSteps(c, n, size, begin, func(c *Ctx, it store.Item, o *choice) (done bool) {
 		m := store.MembersOf(it)
 		from, done = m.Scan(from, stepElements, func(e store.Element) {
 			if o.takes(c.KS) {
@@ -90,26 +90,26 @@ func (c *Ctx) randomMembersInSteps(n, size int, repeat bool) bool {
 }
 
 // randomFieldsInSteps is for HRANDFIELD. Where fields expire they may do so meanwhile, so all is replied at once.
-func (c *Ctx) randomFieldsInSteps(h *store.Hash, n int, repeat, withValues bool) bool {
+func randomFieldsInSteps(c *Ctx, h *store.Hash, n int, repeat, withValues bool) bool {
 	if n < besideElements || h.Volatile() > 0 {
 		return false
 	}
-	begin := func(c *Ctx) { c.rangeHeader(n, withValues) }
+	begin := func(c *Ctx) { rangeHeader(c, n, withValues) }
 	if repeat {
-		return c.drawInSteps(n, h.Len(), begin, func(c *Ctx, it store.Item, some int, fits func() bool) {
+		return drawInSteps(c, n, h.Len(), begin, func(c *Ctx, it store.Item, some int, fits func() bool) {
 			h := it.Hash()
 			h.Draw(some, func(field, val store.Element) bool {
-				c.randomField(field, val, withValues)
+				randomField(c, field, val, withValues)
 				return fits()
 			})
 		})
 	}
 	var from uint64
-	return c.chooseInSteps(n, h.Len(), begin, func(c *Ctx, it store.Item, o *choice) (done bool) {
+	return chooseInSteps(c, n, h.Len(), begin, func(c *Ctx, it store.Item, o *choice) (done bool) {
 		h := it.Hash()
 		from, done = h.ScanExpiry(from, stepElements, func(field, val store.Element, _ int64) {
 			if o.takes(c.KS) {
-				c.randomField(field, val, withValues)
+				randomField(c, field, val, withValues)
 			}
 		})
 		return done
@@ -117,23 +117,23 @@ func (c *Ctx) randomFieldsInSteps(h *store.Hash, n int, repeat, withValues bool)
 }
 
 // randomScoresInSteps is for ZRANDMEMBER.
-func (c *Ctx) randomScoresInSteps(s *store.Scores, n int, repeat, withScores bool) bool {
+func randomScoresInSteps(c *Ctx, s *store.Scores, n int, repeat, withScores bool) bool {
 	if n < besideElements {
 		return false
 	}
-	begin := func(c *Ctx) { c.rangeHeader(n, withScores) }
+	begin := func(c *Ctx) { rangeHeader(c, n, withScores) }
 	if repeat {
-		return c.drawInSteps(n, s.Len(), begin, func(c *Ctx, it store.Item, some int, fits func() bool) {
+		return drawInSteps(c, n, s.Len(), begin, func(c *Ctx, it store.Item, some int, fits func() bool) {
 			s := store.ScoresOf(it)
 			for more := true; some > 0 && more; some-- {
-				c.rangeMembers(&s, c.KS.RandomBelow(s.Len()), 1, false, withScores)
+				rangeMembers(c, &s, c.KS.RandomBelow(s.Len()), 1, false, withScores)
 				more = fits()
 			}
 		})
 	}
-	return c.chooseInSteps(n, s.Len(), begin, func(c *Ctx, it store.Item, o *choice) bool {
+	return chooseInSteps(c, n, s.Len(), begin, func(c *Ctx, it store.Item, o *choice) bool {
 		s := store.ScoresOf(it)
-		reply := c.oneMember(withScores)
+		reply := oneMember(c, withScores)
 		members := s.Range(s.Len()-o.left, min(stepElements, o.left), false)
 		for e, f, ok := members.Next(); ok; e, f, ok = members.Next() {
 			if o.takes(c.KS) {

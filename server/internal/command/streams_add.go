@@ -45,8 +45,8 @@ const (
 	trimMostAtOnce = 1_000_000
 )
 
-// addArgs reads the options of XADD (add) or XTRIM, or replies the error.
-func (c *Ctx) addArgs(add bool) (o addArgs, ok bool) {
+// parseAddArgs reads the options of XADD (add) or XTRIM, or replies the error.
+func parseAddArgs(c *Ctx, add bool) (o addArgs, ok bool) {
 	i := 2
 options:
 	for ; i < len(c.Args); i++ {
@@ -56,12 +56,12 @@ options:
 			o.auto, o.autoSeq = true, true
 			break options
 		case is(arg, "maxlen") && !last, is(arg, "minid") && !last:
-			if i, ok = c.trimArg(&o, i); !ok {
+			if i, ok = trimArg(c, &o, i); !ok {
 				return o, false
 			}
 		case is(arg, "limit") && !last:
 			i++
-			if o.trim.AtMost, ok = c.intArg(i); !ok {
+			if o.trim.AtMost, ok = intArg(c, i); !ok {
 				return o, false
 			}
 			if o.trim.AtMost < 0 {
@@ -72,7 +72,7 @@ options:
 		case add && is(arg, "nomkstream"):
 			o.noMkstream = true
 		case add:
-			if o.id, o.autoSeq, ok = c.newID(i); !ok {
+			if o.id, o.autoSeq, ok = newID(c, i); !ok {
 				return o, false
 			}
 			break options
@@ -82,11 +82,11 @@ options:
 		}
 	}
 	o.idAt = i
-	return o, c.trimLimit(&o, add)
+	return o, trimLimit(c, &o, add)
 }
 
 // trimArg reads MAXLEN or MINID at position i, and returns where it ends.
-func (c *Ctx) trimArg(o *addArgs, i int) (end int, ok bool) {
+func trimArg(c *Ctx, o *addArgs, i int) (end int, ok bool) {
 	if o.trims {
 		c.Out.Error(errTrimBoth)
 		return i, false
@@ -99,10 +99,10 @@ func (c *Ctx) trimArg(o *addArgs, i int) (end int, ok bool) {
 		i++
 	}
 	if o.trim.MinID {
-		o.trim.ID, ok = c.idArg(i)
+		o.trim.ID, ok = idArg(c, i)
 		return i, ok
 	}
-	if o.trim.MaxLen, ok = c.intArg(i); ok && o.trim.MaxLen < 0 {
+	if o.trim.MaxLen, ok = intArg(c, i); ok && o.trim.MaxLen < 0 {
 		c.Out.Error(errMaxlen)
 		return i, false
 	}
@@ -110,7 +110,7 @@ func (c *Ctx) trimArg(o *addArgs, i int) (end int, ok bool) {
 }
 
 // newID reads argument i as the id of a new entry: "ms-*" has the sequence chosen. It replies the error.
-func (c *Ctx) newID(i int) (id store.StreamID, autoSeq, ok bool) {
+func newID(c *Ctx, i int) (id store.StreamID, autoSeq, ok bool) {
 	arg := text(c.Args[i])
 	if ms, found := bytes.CutSuffix(arg, []byte("-*")); found && bytes.IndexByte(ms, '-') < 0 && len(c.Args[i]) <= maxIDText {
 		if id.Ms, ok = streamNumber(ms); !ok {
@@ -118,12 +118,12 @@ func (c *Ctx) newID(i int) (id store.StreamID, autoSeq, ok bool) {
 		}
 		return id, true, ok
 	}
-	id, ok = c.idArg(i)
+	id, ok = idArg(c, i)
 	return id, false, ok
 }
 
 // trimLimit checks LIMIT, or sets it where approximate trimming has none.
-func (c *Ctx) trimLimit(o *addArgs, add bool) bool {
+func trimLimit(c *Ctx, o *addArgs, add bool) bool {
 	switch {
 	case o.trim.AtMost > 0 && !o.trims:
 		c.Out.Error(errLimitAlone)
@@ -149,7 +149,7 @@ func (c *Ctx) trimLimit(o *addArgs, add bool) bool {
 //
 // Replicas get the id that was chosen, and what approximate trimming has left.
 func streamAdd(c *Ctx) {
-	o, ok := c.addArgs(true)
+	o, ok := parseAddArgs(c, true)
 	if !ok {
 		return
 	}
@@ -163,7 +163,7 @@ func streamAdd(c *Ctx) {
 	}
 	r := c.ref(1)
 	it := c.find(r)
-	if c.wrongType(it, store.TypeStream) {
+	if wrongType(c, it, store.TypeStream) {
 		return
 	}
 	s := asStream(it)
@@ -175,7 +175,7 @@ func streamAdd(c *Ctx) {
 	if s != nil {
 		last = s.LastID()
 	}
-	id, refusal := c.chooseID(&o, last)
+	id, refusal := chooseID(c, &o, last)
 	pairs := c.Args[o.idAt+1:]
 	if refusal == "" && tooLarge(pairs) {
 		refusal = errAddTooLarge
@@ -185,34 +185,34 @@ func streamAdd(c *Ctx) {
 		return
 	}
 	if s == nil {
-		s = c.newStream(r, it)
+		s = newStream(c, r, it)
 	}
 	c.stream.give(s.Append(id, pairs, c.stream.buf))
-	c.notify(store.EventStream, "xadd", r)
+	notify(c, store.EventStream, "xadd", r)
 	trimmed := false
 	if o.trims {
 		var removed int64
 		if removed, trimmed = s.Trim(&o.trim); removed > 0 {
-			c.notify(store.EventStream, "xtrim", r)
+			notify(c, store.EventStream, "xtrim", r)
 		}
 	}
 	s.Settle(r)
-	c.ready(r)
-	c.id(id)
-	c.added(r, s, id, &o, trimmed)
+	signalKey(c, r)
+	writeID(c, id)
+	emitAdded(c, r, s, id, &o, trimmed)
 }
 
 // newStream gives a key that is not there an empty stream.
-func (c *Ctx) newStream(r store.Ref, it store.Item) *store.Stream {
+func newStream(c *Ctx, r store.Ref, it store.Item) *store.Stream {
 	s := c.KS.NewStream(r.Slot)
 	c.KS.SetObject(r, it, s, 0, c.Now)
 	s.Adopted()
-	c.notifyNew(r)
+	notifyNew(c, r)
 	return s
 }
 
 // chooseID is the id of a new entry, or the error to reply.
-func (c *Ctx) chooseID(o *addArgs, last store.StreamID) (id store.StreamID, refusal string) {
+func chooseID(c *Ctx, o *addArgs, last store.StreamID) (id store.StreamID, refusal string) {
 	id = o.id
 	switch {
 	case last == store.MaxStreamID:
@@ -242,10 +242,10 @@ func tooLarge(pairs [][]byte) bool {
 	return size > store.PackedMax
 }
 
-// added emits an XADD: as it was, where that says all.
-func (c *Ctx) added(r store.Ref, s *store.Stream, id store.StreamID, o *addArgs, trimmed bool) {
+// emitAdded emits an XADD: as it was, where that says all.
+func emitAdded(c *Ctx, r store.Ref, s *store.Stream, id store.StreamID, o *addArgs, trimmed bool) {
 	if !o.autoSeq && !o.trim.Approx {
-		c.touched()
+		markChanged(c)
 		return
 	}
 	if !c.KS.HasSink() || c.eff.applying {
@@ -262,11 +262,11 @@ func (c *Ctx) added(r store.Ref, s *store.Stream, id store.StreamID, o *addArgs,
 	args = append(args, id.Append(text[:0]))
 	args = append(args, c.Args[o.idAt+1:]...)
 	c.ReplicateAs(r.Slot, r.DB, args...)
-	c.dropArgs(args)
+	dropArgs(c, args)
 }
 
 // dropArgs keeps the room of scratch arguments, and nothing of what they were.
-func (c *Ctx) dropArgs(args [][]byte) {
+func dropArgs(c *Ctx, args [][]byte) {
 	clear(args)
 	if cap(args) <= keepPositions {
 		c.stream.args = args[:0]
@@ -284,13 +284,13 @@ func appendTrim(args [][]byte, s *store.Stream, buf []byte) [][]byte {
 
 // streamTrim is XTRIM: https://redis.io/docs/latest/commands/xtrim/
 func streamTrim(c *Ctx) {
-	o, ok := c.addArgs(false)
+	o, ok := parseAddArgs(c, false)
 	if !ok {
 		return
 	}
 	r := c.ref(1)
 	it := c.find(r)
-	if c.wrongType(it, store.TypeStream) {
+	if wrongType(c, it, store.TypeStream) {
 		return
 	}
 	s := asStream(it)
@@ -301,7 +301,7 @@ func streamTrim(c *Ctx) {
 	removed, changed := s.Trim(&o.trim)
 	s.Settle(r)
 	if removed > 0 {
-		c.notify(store.EventStream, "xtrim", r)
+		notify(c, store.EventStream, "xtrim", r)
 	}
 	c.Out.Int(removed)
 	switch {
@@ -310,9 +310,9 @@ func streamTrim(c *Ctx) {
 		args := append(c.stream.args[:0], xtrimName, r.Key)
 		args = appendTrim(args, s, nil)
 		c.ReplicateAs(r.Slot, r.DB, args...)
-		c.dropArgs(args)
+		dropArgs(c, args)
 	default:
-		c.touched()
+		markChanged(c)
 	}
 }
 
@@ -320,7 +320,7 @@ func streamTrim(c *Ctx) {
 func streamDel(c *Ctx) {
 	r := c.ref(1)
 	it := c.find(r)
-	if c.wrongType(it, store.TypeStream) {
+	if wrongType(c, it, store.TypeStream) {
 		return
 	}
 	s := asStream(it)
@@ -328,7 +328,7 @@ func streamDel(c *Ctx) {
 		c.Out.Int(0)
 		return
 	}
-	ids, ok := c.idArgs(2)
+	ids, ok := idArgs(c, 2)
 	if !ok {
 		return
 	}
@@ -340,15 +340,15 @@ func streamDel(c *Ctx) {
 	}
 	if n > 0 {
 		s.Settle(r)
-		c.touched()
-		c.notify(store.EventStream, "xdel", r)
+		markChanged(c)
+		notify(c, store.EventStream, "xdel", r)
 	}
 	c.Out.Int(int64(n))
 }
 
 // streamSetid is XSETID: https://redis.io/docs/latest/commands/xsetid/
 func streamSetid(c *Ctx) {
-	id, ok := c.idArg(2)
+	id, ok := idArg(c, 2)
 	if !ok {
 		return
 	}
@@ -356,7 +356,7 @@ func streamSetid(c *Ctx) {
 	for i := 3; i < len(c.Args); i += 2 {
 		switch arg, last := c.Args[i], i == len(c.Args)-1; {
 		case is(arg, "entriesadded") && !last:
-			if added, ok = c.intArg(i + 1); !ok {
+			if added, ok = intArg(c, i+1); !ok {
 				return
 			}
 			if added < 0 {
@@ -364,7 +364,7 @@ func streamSetid(c *Ctx) {
 				return
 			}
 		case is(arg, "maxdeletedid") && !last:
-			if maxDeleted, ok = c.idArg(i + 1); !ok {
+			if maxDeleted, ok = idArg(c, i+1); !ok {
 				return
 			}
 			if id.Less(maxDeleted) {
@@ -378,7 +378,7 @@ func streamSetid(c *Ctx) {
 	}
 	r := c.ref(1)
 	it := c.find(r)
-	if c.wrongType(it, store.TypeStream) {
+	if wrongType(c, it, store.TypeStream) {
 		return
 	}
 	s := asStream(it)
@@ -396,8 +396,8 @@ func streamSetid(c *Ctx) {
 		c.Out.Error(errSetidAdded)
 	default:
 		s.SetID(id, added, maxDeleted)
-		c.touched()
-		c.notify(store.EventStream, "xsetid", r)
+		markChanged(c)
+		notify(c, store.EventStream, "xsetid", r)
 		c.Out.OK()
 	}
 }

@@ -99,7 +99,7 @@ func streamNumber(b []byte) (n uint64, ok bool) {
 }
 
 // idArg reads argument i as an id, or replies the error.
-func (c *Ctx) idArg(i int) (id store.StreamID, ok bool) {
+func idArg(c *Ctx, i int) (id store.StreamID, ok bool) {
 	if id, ok = streamID(c.Args[i], 0, true); !ok {
 		c.Out.Error(errStreamID)
 	}
@@ -107,28 +107,28 @@ func (c *Ctx) idArg(i int) (id store.StreamID, ok bool) {
 }
 
 // idArgs reads the arguments from i on as ids, or replies the error. The answer is scratch.
-func (c *Ctx) idArgs(i int) (ids []store.StreamID, ok bool) {
+func idArgs(c *Ctx, i int) (ids []store.StreamID, ok bool) {
 	ids = c.stream.ids[:0]
 	for ; i < len(c.Args); i++ {
-		id, ok := c.idArg(i)
+		id, ok := idArg(c, i)
 		if !ok {
 			return nil, false
 		}
 		ids = append(ids, id)
 	}
-	c.keepIDs(ids)
+	keepIDs(c, ids)
 	return ids, true
 }
 
-func (c *Ctx) keepIDs(ids []store.StreamID) {
+func keepIDs(c *Ctx, ids []store.StreamID) {
 	if cap(ids) <= keepScratch {
 		c.stream.ids = ids[:0]
 	}
 }
 
-// bound reads argument i as an end of an interval, "(" in front excluding the id itself; missing stands for a sequence that is not
+// boundArg reads argument i as an end of an interval, "(" in front excluding the id itself; missing stands for a sequence that is not
 // given. It replies the error.
-func (c *Ctx) bound(i int, missing uint64) (id store.StreamID, excluded, ok bool) {
+func boundArg(c *Ctx, i int, missing uint64) (id store.StreamID, excluded, ok bool) {
 	arg := c.Args[i]
 	if excluded = len(arg) > 1 && arg[0] == '('; excluded {
 		arg = arg[1:]
@@ -139,9 +139,9 @@ func (c *Ctx) bound(i int, missing uint64) (id store.StreamID, excluded, ok bool
 	return id, excluded, ok
 }
 
-// from reads argument i as the beginning of an interval, or replies the error.
-func (c *Ctx) from(i int) (id store.StreamID, ok bool) {
-	id, excluded, ok := c.bound(i, 0)
+// startArg reads argument i as the beginning of an interval, or replies the error.
+func startArg(c *Ctx, i int) (id store.StreamID, ok bool) {
+	id, excluded, ok := boundArg(c, i, 0)
 	if ok && excluded {
 		if id, ok = id.Next(); !ok {
 			c.Out.Error(errIntervalStart)
@@ -151,8 +151,8 @@ func (c *Ctx) from(i int) (id store.StreamID, ok bool) {
 }
 
 // upTo reads argument i as the end of an interval, or replies the error.
-func (c *Ctx) upTo(i int) (id store.StreamID, ok bool) {
-	id, excluded, ok := c.bound(i, math.MaxUint64)
+func upTo(c *Ctx, i int) (id store.StreamID, ok bool) {
+	id, excluded, ok := boundArg(c, i, math.MaxUint64)
 	if ok && excluded {
 		if id, ok = id.Prev(); !ok {
 			c.Out.Error(errIntervalEnd)
@@ -171,7 +171,7 @@ func asStream(it store.Item) *store.Stream {
 }
 
 // intArgOr is intArg with an error of its own.
-func (c *Ctx) intArgOr(i int, refusal string) (int64, bool) {
+func intArgOr(c *Ctx, i int, refusal string) (int64, bool) {
 	n, ok := store.ParseInt(c.Args[i])
 	if !ok {
 		c.Out.Error(refusal)
@@ -179,32 +179,32 @@ func (c *Ctx) intArgOr(i int, refusal string) (int64, bool) {
 	return n, ok
 }
 
-// noGroup replies that there is no such group, or no such key.
-func (c *Ctx) noGroup(key, group []byte, rest string) {
+// replyNoGroup replies that there is no such group, or no such key.
+func replyNoGroup(c *Ctx, key, group []byte, rest string) {
 	c.Out.Error("NOGROUP No such key '" + string(text(key)) + "' or consumer group '" + string(text(group)) + "'" + rest)
 }
 
 // noGroupFor is the same of a key that is there.
-func (c *Ctx) noGroupFor(key, group []byte) {
+func noGroupFor(c *Ctx, key, group []byte) {
 	c.Out.Error("NOGROUP No such consumer group '" + string(text(group)) + "' for key name '" + string(text(key)) + "'")
 }
 
 // subcommandSyntax replies that a subcommand cannot be called so.
-func (c *Ctx) subcommandSyntax() {
+func subcommandSyntax(c *Ctx) {
 	c.Out.Error("ERR unknown subcommand or wrong number of arguments for '" + clip(c.Args[1], previewMax) + "'. Try " +
 		upper(string(text(c.Args[0]))) + " HELP.")
 }
 
-// id replies an id.
-func (c *Ctx) id(id store.StreamID) {
+// writeID replies an id.
+func writeID(c *Ctx, id store.StreamID) {
 	var buf [store.StreamIDText]byte
 	c.Out.Bulk(id.Append(buf[:0]))
 }
 
 // streamEntry replies the entry at which an iterator is: its id, and its fields and values.
-func (c *Ctx) streamEntry(it *store.StreamIter) {
+func streamEntry(c *Ctx, it *store.StreamIter) {
 	c.Out.Array(2)
-	c.id(it.ID())
+	writeID(c, it.ID())
 	c.Out.Array(2 * it.Fields())
 	for range it.Fields() {
 		field, value := it.Pair()
@@ -214,10 +214,10 @@ func (c *Ctx) streamEntry(it *store.StreamIter) {
 }
 
 // streamEntries replies the entries of an interval, count at most (0 = all).
-func (c *Ctx) streamEntries(s *store.Stream, lo, hi store.StreamID, count int64, rev bool) {
+func streamEntries(c *Ctx, s *store.Stream, lo, hi store.StreamID, count int64, rev bool) {
 	at, n := len(c.Out.B), 0
 	for it := s.Iter(lo, hi, rev); (count == 0 || int64(n) < count) && it.Next(); n++ {
-		c.streamEntry(&it)
+		streamEntry(c, &it)
 	}
 	c.Out.InsertArray(at, n)
 }

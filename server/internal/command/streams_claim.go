@@ -55,7 +55,7 @@ func (w *claimWriter) flush() {
 	args = append(args, timeName, strconv.AppendInt(nil, w.time, 10), retriesName, strconv.AppendInt(nil, w.count, 10),
 		forceName, justidName, lastidName, w.g.Last.Append(nil))
 	w.c.ReplicateAs(w.r.Slot, w.r.DB, args...)
-	w.c.dropArgs(args)
+	dropArgs(w.c, args)
 	w.ids = w.ids[:0]
 }
 
@@ -71,7 +71,7 @@ func appendIDs(args [][]byte, ids []store.StreamID) [][]byte {
 }
 
 // emitAck emits that entries are pending no more.
-func (c *Ctx) emitAck(r store.Ref, g *store.StreamGroup, ids []store.StreamID) {
+func emitAck(c *Ctx, r store.Ref, g *store.StreamGroup, ids []store.StreamID) {
 	if len(ids) > 0 && c.KS.HasSink() && !c.eff.applying {
 		c.ReplicateAs(r.Slot, r.DB, appendIDs([][]byte{xackName, r.Key, []byte(g.Name)}, ids)...)
 	}
@@ -80,8 +80,8 @@ func (c *Ctx) emitAck(r store.Ref, g *store.StreamGroup, ids []store.StreamID) {
 // streamAck is XACK: https://redis.io/docs/latest/commands/xack/
 func streamAck(c *Ctx) {
 	r := c.ref(1)
-	it := c.findAsRead(r)
-	if c.wrongType(it, store.TypeStream) {
+	it := findAsRead(c, r)
+	if wrongType(c, it, store.TypeStream) {
 		return
 	}
 	s := asStream(it)
@@ -90,7 +90,7 @@ func streamAck(c *Ctx) {
 		return
 	}
 	g := s.Group(c.Args[2])
-	ids, ok := c.idArgs(3)
+	ids, ok := idArgs(c, 3)
 	if !ok {
 		return
 	}
@@ -103,7 +103,7 @@ func streamAck(c *Ctx) {
 	}
 	if n > 0 {
 		s.Settle(r)
-		c.touched()
+		markChanged(c)
 	}
 	c.Out.Int(int64(n))
 }
@@ -118,9 +118,9 @@ type claimArgs struct {
 	last          store.StreamID
 }
 
-// claimArgs reads the arguments from position 4 on, or replies the error.
-func (c *Ctx) claimArgs() (o claimArgs, ok bool) {
-	if o.minIdle, ok = c.intArgOr(4, errClaimIdle); !ok {
+// parseClaimArgs reads the arguments from position 4 on, or replies the error.
+func parseClaimArgs(c *Ctx) (o claimArgs, ok bool) {
+	if o.minIdle, ok = intArgOr(c, 4, errClaimIdle); !ok {
 		return o, false
 	}
 	o.minIdle = max(o.minIdle, 0)
@@ -133,7 +133,7 @@ func (c *Ctx) claimArgs() (o claimArgs, ok bool) {
 		}
 		o.ids = append(o.ids, id)
 	}
-	c.keepIDs(o.ids)
+	keepIDs(c, o.ids)
 	o.time, o.count = -1, -1
 	for ; i < len(c.Args); i++ {
 		arg, more := c.Args[i], i < len(c.Args)-1
@@ -145,16 +145,16 @@ func (c *Ctx) claimArgs() (o claimArgs, ok bool) {
 			o.justid = true
 			continue
 		case is(arg, "idle") && more:
-			o.time, ok = c.intArgOr(i+1, errClaimIDLE)
+			o.time, ok = intArgOr(c, i+1, errClaimIDLE)
 			o.time = c.Now - o.time
 		case is(arg, "time") && more:
-			o.time, ok = c.intArgOr(i+1, errClaimTime)
+			o.time, ok = intArgOr(c, i+1, errClaimTime)
 		case is(arg, "retrycount") && more:
-			if o.count, ok = c.intArgOr(i+1, errClaimCount); o.count < 0 && c.eff.applying {
+			if o.count, ok = intArgOr(c, i+1, errClaimCount); o.count < 0 && c.eff.applying {
 				o.count = math.MaxInt64 // it has overflowed at a primary of an older version
 			}
 		case is(arg, "lastid") && more:
-			o.last, ok = c.idArg(i + 1)
+			o.last, ok = idArg(c, i+1)
 		default:
 			c.Out.Error("ERR Unrecognized XCLAIM option '" + string(text(arg)) + "'")
 			ok = false
@@ -171,15 +171,15 @@ func (c *Ctx) claimArgs() (o claimArgs, ok bool) {
 }
 
 // groupOf is the stream and the group that arguments 1 and 2 name. It replies the error where there are none.
-func (c *Ctx) groupOf(it store.Item) (s *store.Stream, g *store.StreamGroup) {
-	if c.wrongType(it, store.TypeStream) {
+func groupOf(c *Ctx, it store.Item) (s *store.Stream, g *store.StreamGroup) {
+	if wrongType(c, it, store.TypeStream) {
 		return nil, nil
 	}
 	if s = asStream(it); s != nil {
 		g = s.Group(c.Args[2])
 	}
 	if g == nil {
-		c.noGroup(c.Args[1], c.Args[2], "")
+		replyNoGroup(c, c.Args[1], c.Args[2], "")
 	}
 	return s, g
 }
@@ -187,22 +187,22 @@ func (c *Ctx) groupOf(it store.Item) (s *store.Stream, g *store.StreamGroup) {
 // streamClaim is XCLAIM: https://redis.io/docs/latest/commands/xclaim/
 func streamClaim(c *Ctx) {
 	r := c.ref(1)
-	s, g := c.groupOf(c.findAsRead(r))
+	s, g := groupOf(c, findAsRead(c, r))
 	if g == nil {
 		return
 	}
-	o, ok := c.claimArgs()
+	o, ok := parseClaimArgs(c)
 	if !ok {
 		return
 	}
-	if !o.justid && c.claimsRepeat(s, o.ids) {
+	if !o.justid && claimsRepeat(c, s, o.ids) {
 		return
 	}
 	moved := g.Last.Less(o.last)
 	if moved {
 		g.Last = o.last
 	}
-	w := claimWriter{c: c, r: r, g: g, to: c.asks(r, g, c.Args[3]), time: o.time}
+	w := claimWriter{c: c, r: r, g: g, to: touchConsumer(c, r, g, c.Args[3]), time: o.time}
 	var gone []store.StreamID
 	at, n := len(c.Out.B), 0
 	for _, id := range o.ids {
@@ -226,35 +226,35 @@ func streamClaim(c *Ctx) {
 		case !o.justid:
 			p.Count = store.OneMore(p.Count)
 		}
-		c.claim(&w, id, p.Count, p.Consumer)
-		c.claimed(&it, o.justid)
+		claimEntry(c, &w, id, p.Count, p.Consumer)
+		replyClaimed(c, &it, o.justid)
 		n++
 	}
 	c.Out.InsertArray(at, n)
 	s.Settle(r)
 	w.flush()
-	c.emitAck(r, g, gone)
+	emitAck(c, r, g, gone)
 	if moved && n == 0 {
-		c.emitGroup(r, g)
+		emitGroup(c, r, g)
 	}
 }
 
-// asks notes that a consumer asks for something, even if there is nothing for it, because a consumer that gets nothing for
+// touchConsumer notes that a consumer asks for something, even if there is nothing for it, because a consumer that gets nothing for
 // a while is not gone. A consumer that the group does not know is made. The caller settles the stream.
-func (c *Ctx) asks(r store.Ref, g *store.StreamGroup, name []byte) *store.StreamConsumer {
+func touchConsumer(c *Ctx, r store.Ref, g *store.StreamGroup, name []byte) *store.StreamConsumer {
 	consumer := g.Consumer(name)
 	if consumer == nil {
 		consumer = g.AddConsumer(name, c.Now)
-		c.notify(store.EventStream, "xgroup-createconsumer", r)
+		notify(c, store.EventStream, "xgroup-createconsumer", r)
 		c.ReplicateAs(r.Slot, r.DB, xgroupName, createName, r.Key, []byte(g.Name), name)
 	}
 	consumer.Seen = c.Now
 	return consumer
 }
 
-// claim gives an entry to the consumer, of whom it may be pending already. A read of what is pending is replicated as such a claim, and is no
+// claimEntry gives an entry to the consumer, of whom it may be pending already. A read of what is pending is replicated as such a claim, and is no
 // activity.
-func (c *Ctx) claim(w *claimWriter, id store.StreamID, count int64, of *store.StreamConsumer) {
+func claimEntry(c *Ctx, w *claimWriter, id store.StreamID, count int64, of *store.StreamConsumer) {
 	if of != w.to || !c.eff.applying {
 		w.to.Active = c.Now
 	}
@@ -262,29 +262,29 @@ func (c *Ctx) claim(w *claimWriter, id store.StreamID, count int64, of *store.St
 	w.add(id, count)
 }
 
-// claimed replies an entry that was claimed.
-func (c *Ctx) claimed(it *store.StreamIter, justid bool) {
+// replyClaimed replies an entry that was claimed.
+func replyClaimed(c *Ctx, it *store.StreamIter, justid bool) {
 	if justid {
-		c.id(it.ID())
+		writeID(c, it.ID())
 	} else {
-		c.streamEntry(it)
+		streamEntry(c, it)
 	}
 }
 
 // autoclaimArgs reads the arguments of XAUTOCLAIM from position 4 on, or replies the error.
-func (c *Ctx) autoclaimArgs() (minIdle int64, start store.StreamID, count int64, justid, ok bool) {
+func autoclaimArgs(c *Ctx) (minIdle int64, start store.StreamID, count int64, justid, ok bool) {
 	count = autoclaimCount
-	if minIdle, ok = c.intArgOr(4, errAutoIdle); !ok {
+	if minIdle, ok = intArgOr(c, 4, errAutoIdle); !ok {
 		return
 	}
-	if start, ok = c.from(5); !ok {
+	if start, ok = startArg(c, 5); !ok {
 		return
 	}
 	for i := 6; i < len(c.Args); i++ {
 		switch {
 		case is(c.Args[i], "count") && i < len(c.Args)-1:
 			i++
-			if count, ok = c.intArgOr(i, errAutoCount); !ok {
+			if count, ok = intArgOr(c, i, errAutoCount); !ok {
 				return
 			}
 			if count < 1 || count > autoclaimMost {
@@ -304,16 +304,16 @@ func (c *Ctx) autoclaimArgs() (minIdle int64, start store.StreamID, count int64,
 // streamAutoclaim is XAUTOCLAIM: https://redis.io/docs/latest/commands/xautoclaim/
 func streamAutoclaim(c *Ctx) {
 	r := c.ref(1)
-	it := c.findAsRead(r) // also if the arguments are wrong
-	minIdle, from, count, justid, ok := c.autoclaimArgs()
+	it := findAsRead(c, r) // also if the arguments are wrong
+	minIdle, from, count, justid, ok := autoclaimArgs(c)
 	if !ok {
 		return
 	}
-	s, g := c.groupOf(it)
+	s, g := groupOf(c, it)
 	if g == nil {
 		return
 	}
-	w := claimWriter{c: c, r: r, g: g, to: c.asks(r, g, c.Args[3]), time: c.Now}
+	w := claimWriter{c: c, r: r, g: g, to: touchConsumer(c, r, g, c.Args[3]), time: c.Now}
 	var gone []store.StreamID
 	begin := len(c.Out.B)
 	n := 0
@@ -329,8 +329,8 @@ func streamAutoclaim(c *Ctx) {
 			if !justid {
 				p.Count = store.OneMore(p.Count)
 			}
-			c.claim(&w, p.ID, p.Count, p.Consumer)
-			c.claimed(&it, justid)
+			claimEntry(c, &w, p.ID, p.Count, p.Consumer)
+			replyClaimed(c, &it, justid)
 			n++
 			count--
 		}
@@ -348,16 +348,16 @@ func streamAutoclaim(c *Ctx) {
 	c.Out.B = slices.Insert(c.Out.B, begin, head.B...)
 	c.Out.Array(len(gone))
 	for _, id := range gone {
-		c.id(id)
+		writeID(c, id)
 	}
 	s.Settle(r)
 	w.flush()
-	c.emitAck(r, g, gone)
+	emitAck(c, r, g, gone)
 }
 
 // findAsRead is find where Redis takes the lookup for a read, so that an event tells if the key is not there.
-func (c *Ctx) findAsRead(r store.Ref) store.Item {
+func findAsRead(c *Ctx, r store.Ref) store.Item {
 	it := c.find(r)
-	c.notifyMiss(r, it)
+	notifyMiss(c, r, it)
 	return it
 }

@@ -20,8 +20,8 @@ type groupArgs struct {
 	read     int64
 }
 
-// groupArgs reads the options from position 5 on, or replies the error.
-func (c *Ctx) groupArgs(create bool) (o groupArgs, ok bool) {
+// parseGroupArgs reads the options from position 5 on, or replies the error.
+func parseGroupArgs(c *Ctx, create bool) (o groupArgs, ok bool) {
 	o.read = store.ReadUnknown
 	for i := 5; i < len(c.Args); i++ {
 		switch {
@@ -29,7 +29,7 @@ func (c *Ctx) groupArgs(create bool) (o groupArgs, ok bool) {
 			o.mkstream = true
 		case is(c.Args[i], "entriesread") && i+1 < len(c.Args):
 			i++
-			if o.read, ok = c.intArg(i); !ok {
+			if o.read, ok = intArg(c, i); !ok {
 				return o, false
 			}
 			if o.read < store.ReadUnknown && c.eff.applying {
@@ -40,7 +40,7 @@ func (c *Ctx) groupArgs(create bool) (o groupArgs, ok bool) {
 				return o, false
 			}
 		default:
-			c.subcommandSyntax()
+			subcommandSyntax(c)
 			return o, false
 		}
 	}
@@ -48,9 +48,9 @@ func (c *Ctx) groupArgs(create bool) (o groupArgs, ok bool) {
 }
 
 // groupKey is the stream of argument 2, nil where there is none and none is needed. It replies the error.
-func (c *Ctx) groupKey(needed bool) (it store.Item, s *store.Stream, ok bool) {
+func groupKey(c *Ctx, needed bool) (it store.Item, s *store.Stream, ok bool) {
 	it = c.find(c.ref(2))
-	if c.wrongType(it, store.TypeStream) {
+	if wrongType(c, it, store.TypeStream) {
 		return it, nil, false
 	}
 	if s = asStream(it); s == nil && needed {
@@ -61,13 +61,13 @@ func (c *Ctx) groupKey(needed bool) (it store.Item, s *store.Stream, ok bool) {
 }
 
 // groupNamed is the stream of argument 2 and its group of argument 3. It replies the error where there are none.
-func (c *Ctx) groupNamed() (s *store.Stream, g *store.StreamGroup, ok bool) {
-	_, s, ok = c.groupKey(true)
+func groupNamed(c *Ctx) (s *store.Stream, g *store.StreamGroup, ok bool) {
+	_, s, ok = groupKey(c, true)
 	if !ok {
 		return nil, nil, false
 	}
 	if g = s.Group(c.Args[3]); g == nil {
-		c.noGroupFor(c.Args[2], c.Args[3])
+		noGroupFor(c, c.Args[2], c.Args[3])
 		return nil, nil, false
 	}
 	return s, g, true
@@ -75,22 +75,22 @@ func (c *Ctx) groupNamed() (s *store.Stream, g *store.StreamGroup, ok bool) {
 
 // streamGroupCreate is XGROUP CREATE: https://redis.io/docs/latest/commands/xgroup-create/
 func streamGroupCreate(c *Ctx) {
-	o, ok := c.groupArgs(true)
+	o, ok := parseGroupArgs(c, true)
 	if !ok {
 		return
 	}
-	it, s, ok := c.groupKey(!o.mkstream)
+	it, s, ok := groupKey(c, !o.mkstream)
 	if !ok {
 		return
 	}
 	const most = 8 // arguments: more only repeat
 	if len(c.Args) > most {
-		c.subcommandSyntax()
+		subcommandSyntax(c)
 		return
 	}
 	var id store.StreamID
 	if string(text(c.Args[4])) != "$" {
-		if id, ok = c.idArg(4); !ok {
+		if id, ok = idArg(c, 4); !ok {
 			return
 		}
 	} else if s != nil {
@@ -98,7 +98,7 @@ func streamGroupCreate(c *Ctx) {
 	}
 	r := c.ref(2)
 	if s == nil {
-		s = c.newStream(r, it)
+		s = newStream(c, r, it)
 	}
 	if s.Group(c.Args[3]) != nil {
 		c.Out.Error(errGroupBusy)
@@ -106,23 +106,23 @@ func streamGroupCreate(c *Ctx) {
 	}
 	s.AddGroup(c.Args[3], id, o.read)
 	s.Settle(r)
-	c.touched()
-	c.notify(store.EventStream, "xgroup-create", r)
+	markChanged(c)
+	notify(c, store.EventStream, "xgroup-create", r)
 	c.Out.OK()
 }
 
 // streamGroupSetid is XGROUP SETID: https://redis.io/docs/latest/commands/xgroup-setid/
 func streamGroupSetid(c *Ctx) {
-	o, ok := c.groupArgs(false)
+	o, ok := parseGroupArgs(c, false)
 	if !ok {
 		return
 	}
-	s, g, ok := c.groupNamed()
+	s, g, ok := groupNamed(c)
 	if !ok {
 		return
 	}
 	if n := len(c.Args); n != 5 && n != 7 {
-		c.subcommandSyntax()
+		subcommandSyntax(c)
 		return
 	}
 	id := s.LastID()
@@ -133,14 +133,14 @@ func streamGroupSetid(c *Ctx) {
 		}
 	}
 	g.Last, g.Read = id, o.read
-	c.touched()
-	c.notify(store.EventStream, "xgroup-setid", c.ref(2))
+	markChanged(c)
+	notify(c, store.EventStream, "xgroup-setid", c.ref(2))
 	c.Out.OK()
 }
 
 // streamGroupDestroy is XGROUP DESTROY: https://redis.io/docs/latest/commands/xgroup-destroy/
 func streamGroupDestroy(c *Ctx) {
-	_, s, ok := c.groupKey(true)
+	_, s, ok := groupKey(c, true)
 	if !ok {
 		return
 	}
@@ -151,15 +151,15 @@ func streamGroupDestroy(c *Ctx) {
 	}
 	s.DeleteGroup(g)
 	s.Settle(c.ref(2))
-	c.ready(c.ref(2)) // who waits for what is new to the group must know
-	c.touched()
-	c.notify(store.EventStream, "xgroup-destroy", c.ref(2))
+	signalKey(c, c.ref(2)) // who waits for what is new to the group must know
+	markChanged(c)
+	notify(c, store.EventStream, "xgroup-destroy", c.ref(2))
 	c.Out.Int(1)
 }
 
 // streamGroupCreateconsumer is XGROUP CREATECONSUMER: https://redis.io/docs/latest/commands/xgroup-createconsumer/
 func streamGroupCreateconsumer(c *Ctx) {
-	s, g, ok := c.groupNamed()
+	s, g, ok := groupNamed(c)
 	if !ok {
 		return
 	}
@@ -169,14 +169,14 @@ func streamGroupCreateconsumer(c *Ctx) {
 	}
 	g.AddConsumer(c.Args[4], c.Now)
 	s.Settle(c.ref(2))
-	c.touched()
-	c.notify(store.EventStream, "xgroup-createconsumer", c.ref(2))
+	markChanged(c)
+	notify(c, store.EventStream, "xgroup-createconsumer", c.ref(2))
 	c.Out.Int(1)
 }
 
 // streamGroupDelconsumer is XGROUP DELCONSUMER: https://redis.io/docs/latest/commands/xgroup-delconsumer/
 func streamGroupDelconsumer(c *Ctx) {
-	s, g, ok := c.groupNamed()
+	s, g, ok := groupNamed(c)
 	if !ok {
 		return
 	}
@@ -188,8 +188,8 @@ func streamGroupDelconsumer(c *Ctx) {
 	c.Out.Int(int64(consumer.Pending()))
 	g.DeleteConsumer(consumer)
 	s.Settle(c.ref(2))
-	c.touched()
-	c.notify(store.EventStream, "xgroup-delconsumer", c.ref(2))
+	markChanged(c)
+	notify(c, store.EventStream, "xgroup-delconsumer", c.ref(2))
 }
 
 // pendingArgs are the arguments of XPENDING from position 3 on.
@@ -200,11 +200,11 @@ type pendingArgs struct {
 	consumer []byte // nil: any
 }
 
-// pendingArgs reads them, or replies the error.
-func (c *Ctx) pendingArgs() (o pendingArgs, ok bool) {
+// parsePendingArgs reads them, or replies the error.
+func parsePendingArgs(c *Ctx) (o pendingArgs, ok bool) {
 	at := 3
 	if is(c.Args[at], "idle") {
-		if o.minIdle, ok = c.intArg(at + 1); !ok {
+		if o.minIdle, ok = intArg(c, at+1); !ok {
 			return o, false
 		}
 		if at += 2; len(c.Args) < at+3 {
@@ -212,13 +212,13 @@ func (c *Ctx) pendingArgs() (o pendingArgs, ok bool) {
 			return o, false
 		}
 	}
-	if o.count, ok = c.intArg(at + 2); !ok {
+	if o.count, ok = intArg(c, at+2); !ok {
 		return o, false
 	}
-	if o.from, ok = c.from(at); !ok {
+	if o.from, ok = startArg(c, at); !ok {
 		return o, false
 	}
-	if o.to, ok = c.upTo(at + 1); !ok {
+	if o.to, ok = upTo(c, at+1); !ok {
 		return o, false
 	}
 	if at+3 < len(c.Args) {
@@ -237,21 +237,21 @@ func streamPending(c *Ctx) {
 	var o pendingArgs
 	if !summary {
 		var ok bool
-		if o, ok = c.pendingArgs(); !ok {
+		if o, ok = parsePendingArgs(c); !ok {
 			return
 		}
 	}
-	_, g := c.groupOf(c.read(c.ref(1)))
+	_, g := groupOf(c, c.read(c.ref(1)))
 	switch {
 	case g == nil:
 	case summary:
-		c.pendingSummary(g)
+		pendingSummary(c, g)
 	default:
-		c.pendingEntries(g, &o)
+		pendingEntries(c, g, &o)
 	}
 }
 
-func (c *Ctx) pendingSummary(g *store.StreamGroup) {
+func pendingSummary(c *Ctx, g *store.StreamGroup) {
 	c.Out.Array(4)
 	c.Out.Int(int64(g.Pending()))
 	if g.Pending() == 0 {
@@ -261,8 +261,8 @@ func (c *Ctx) pendingSummary(g *store.StreamGroup) {
 		return
 	}
 	first, last := g.PendingEnds()
-	c.id(first)
-	c.id(last)
+	writeID(c, first)
+	writeID(c, last)
 	at, n := len(c.Out.B), 0
 	for _, consumer := range g.Consumers() {
 		if consumer.Pending() > 0 {
@@ -275,7 +275,7 @@ func (c *Ctx) pendingSummary(g *store.StreamGroup) {
 	c.Out.InsertArray(at, n)
 }
 
-func (c *Ctx) pendingEntries(g *store.StreamGroup, o *pendingArgs) {
+func pendingEntries(c *Ctx, g *store.StreamGroup, o *pendingArgs) {
 	var of *store.StreamConsumer
 	if o.consumer != nil {
 		if of = g.Consumer(o.consumer); of == nil {
@@ -292,7 +292,7 @@ func (c *Ctx) pendingEntries(g *store.StreamGroup, o *pendingArgs) {
 		from, more = p.ID.Next()
 		if idle := c.Now - p.Time; o.minIdle == 0 || idle >= o.minIdle {
 			c.Out.Array(4)
-			c.id(p.ID)
+			writeID(c, p.ID)
 			c.Out.BulkString(p.Consumer.Name)
 			c.Out.Int(max(idle, 0))
 			c.Out.Int(p.Count)

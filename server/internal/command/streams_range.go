@@ -8,7 +8,7 @@ import (
 // streamLen is XLEN: https://redis.io/docs/latest/commands/xlen/
 func streamLen(c *Ctx) {
 	it := c.read(c.ref(1))
-	if c.wrongType(it, store.TypeStream) {
+	if wrongType(c, it, store.TypeStream) {
 		return
 	}
 	n := 0
@@ -19,18 +19,18 @@ func streamLen(c *Ctx) {
 }
 
 // streamRange is XRANGE: https://redis.io/docs/latest/commands/xrange/
-func streamRange(c *Ctx) { c.interval(2, 3, false) }
+func streamRange(c *Ctx) { intervalArgs(c, 2, 3, false) }
 
 // streamRevrange is XREVRANGE: https://redis.io/docs/latest/commands/xrevrange/
-func streamRevrange(c *Ctx) { c.interval(3, 2, true) }
+func streamRevrange(c *Ctx) { intervalArgs(c, 3, 2, true) }
 
-// interval replies the entries between the ids at two positions.
-func (c *Ctx) interval(loAt, hiAt int, rev bool) {
-	lo, ok := c.from(loAt)
+// intervalArgs replies the entries between the ids at two positions.
+func intervalArgs(c *Ctx, loAt, hiAt int, rev bool) {
+	lo, ok := startArg(c, loAt)
 	if !ok {
 		return
 	}
-	hi, ok := c.upTo(hiAt)
+	hi, ok := upTo(c, hiAt)
 	if !ok {
 		return
 	}
@@ -40,13 +40,13 @@ func (c *Ctx) interval(loAt, hiAt int, rev bool) {
 			c.Out.Error(resp.ErrSyntax)
 			return
 		}
-		if count, ok = c.intArg(i + 1); !ok {
+		if count, ok = intArg(c, i+1); !ok {
 			return
 		}
 		count = max(count, 0)
 	}
 	it := c.read(c.ref(1))
-	if c.wrongType(it, store.TypeStream) {
+	if wrongType(c, it, store.TypeStream) {
 		return
 	}
 	s := asStream(it)
@@ -55,7 +55,7 @@ func (c *Ctx) interval(loAt, hiAt int, rev bool) {
 		c.Out.Array(0)
 	case count == 0:
 		c.Out.NullArray()
-	case !c.streamInSteps(s, lo, hi, max(count, 0), rev):
-		c.streamEntries(s, lo, hi, max(count, 0), rev)
+	case !streamInSteps(c, s, lo, hi, max(count, 0), rev):
+		streamEntries(c, s, lo, hi, max(count, 0), rev)
 	}
 }

@@ -66,8 +66,8 @@ func readKeys(args [][]byte, dst []int) ([]int, error) {
 	return dst, nil
 }
 
-// readArgs reads the arguments, or replies the error.
-func (c *Ctx) readArgs(ofGroup bool) (o readArgs, ok bool) {
+// parseReadArgs reads the arguments, or replies the error.
+func parseReadArgs(c *Ctx, ofGroup bool) (o readArgs, ok bool) {
 	o.ofGroup = ofGroup
 	for i := 1; i < len(c.Args) && o.keyAt == 0; i++ {
 		arg, more := c.Args[i], len(c.Args)-i-1
@@ -78,12 +78,12 @@ func (c *Ctx) readArgs(ofGroup bool) (o readArgs, ok bool) {
 		case is(arg, "block") && more > 0:
 			i++
 			o.blocks = true
-			if o.millis, ok = c.timeoutArg(i); !ok {
+			if o.millis, ok = timeoutArg(c, i); !ok {
 				return o, false
 			}
 		case is(arg, "count") && more > 0:
 			i++
-			if o.count, ok = c.intArg(i); !ok {
+			if o.count, ok = intArg(c, i); !ok {
 				return o, false
 			}
 			o.count = max(o.count, 0)
@@ -145,30 +145,30 @@ func blockAt(args [][]byte) (at int) {
 }
 
 // readIDs resolves the ids, those after which each stream is read, or replies the error. MaxStreamID stands for ">".
-func (c *Ctx) readIDs(o *readArgs) (ids []store.StreamID, ok bool) {
+func readIDs(c *Ctx, o *readArgs) (ids []store.StreamID, ok bool) {
 	ids = c.stream.ids[:0]
 	for i := o.keyAt; i < o.keyAt+o.keys; i++ {
 		r := c.ref(i)
 		it := c.read(r)
-		if c.wrongType(it, store.TypeStream) {
+		if wrongType(c, it, store.TypeStream) {
 			return nil, false
 		}
 		s := asStream(it)
 		if o.ofGroup && (s == nil || s.Group(o.group) == nil) {
-			c.noGroup(c.Args[i], o.group, " in XREADGROUP with GROUP option")
+			replyNoGroup(c, c.Args[i], o.group, " in XREADGROUP with GROUP option")
 			return nil, false
 		}
-		id, ok := c.readID(o, i+o.keys, s)
+		id, ok := readID(c, o, i+o.keys, s)
 		if !ok {
 			return nil, false
 		}
 		ids = append(ids, id)
 	}
-	c.keepIDs(ids)
+	keepIDs(c, ids)
 	return ids, true
 }
 
-func (c *Ctx) readID(o *readArgs, i int, s *store.Stream) (id store.StreamID, ok bool) {
+func readID(c *Ctx, o *readArgs, i int, s *store.Stream) (id store.StreamID, ok bool) {
 	switch arg := text(c.Args[i]); {
 	case bytes.Equal(arg, []byte("$")):
 		if o.ofGroup {
@@ -192,7 +192,7 @@ func (c *Ctx) readID(o *readArgs, i int, s *store.Stream) (id store.StreamID, ok
 		}
 		return store.MaxStreamID, true
 	}
-	return c.idArg(i)
+	return idArg(c, i)
 }
 
 // isLastEntryID reports whether an id of XREAD is "+", which asks for the last entry of a stream.
@@ -210,34 +210,34 @@ func beforeLastEntry(s *store.Stream) (id store.StreamID) {
 }
 
 // streamRead is XREAD: https://redis.io/docs/latest/commands/xread/
-func streamRead(c *Ctx) { c.readStreams(false) }
+func streamRead(c *Ctx) { readStreams(c, false) }
 
 // streamReadgroup is XREADGROUP: https://redis.io/docs/latest/commands/xreadgroup/
-func streamReadgroup(c *Ctx) { c.readStreams(true) }
+func streamReadgroup(c *Ctx) { readStreams(c, true) }
 
 // readStreams replies each stream after its id, of which there is something; where there is nothing of any, as at a time-out.
-func (c *Ctx) readStreams(ofGroup bool) {
-	o, ok := c.readArgs(ofGroup)
+func readStreams(c *Ctx, ofGroup bool) {
+	o, ok := parseReadArgs(c, ofGroup)
 	if !ok {
 		return
 	}
-	ids, ok := c.readIDs(&o)
+	ids, ok := readIDs(c, &o)
 	if !ok {
 		return
 	}
 	at, served := len(c.Out.B), 0
 	again := repeats{start: at}
 	if ofGroup && slices.Contains(ids, store.MaxStreamID) { // what is new to a group has been given out once the reply is long
-		if o.keys > 2 && c.historiesRepeat(&o, ids, &again) {
+		if o.keys > 2 && historiesRepeat(c, &o, ids, &again) {
 			return
 		}
 		again.looked = true
 	}
 	for i, id := range ids {
-		if ofGroup && o.blocks && id == store.MaxStreamID && c.queuesUp(c.ref(o.keyAt+i)) {
+		if ofGroup && o.blocks && id == store.MaxStreamID && queuesUp(c, c.ref(o.keyAt+i)) {
 			continue // what is new to a group goes first to those who have waited for it
 		}
-		if c.serveStream(&o, o.keyAt+i, id) {
+		if serveStream(c, &o, o.keyAt+i, id) {
 			served++
 		}
 		if again.long(&c.Out) && again.tooManyAlike(&c.Out, c.Args[o.keyAt:o.keyAt+o.keys], i+1) {
@@ -247,7 +247,7 @@ func (c *Ctx) readStreams(ofGroup bool) {
 	switch {
 	case served > 0:
 	case o.blocks:
-		c.blockRead(&o, ids)
+		blockRead(c, &o, ids)
 		return
 	default:
 		c.Out.NullArray()
@@ -260,11 +260,11 @@ func (c *Ctx) readStreams(ofGroup bool) {
 }
 
 // serveStream replies the key at position i after an id, or nothing and returns false.
-func (c *Ctx) serveStream(o *readArgs, i int, after store.StreamID) bool {
+func serveStream(c *Ctx, o *readArgs, i int, after store.StreamID) bool {
 	if o.ofGroup {
-		return c.serveGroup(o, i, after)
+		return serveGroup(c, o, i, after)
 	}
-	return c.serveRead(o, i, after)
+	return serveRead(c, o, i, after)
 }
 
 // hasNew reports whether a stream has an entry after an id.
@@ -275,8 +275,8 @@ func hasNew(s *store.Stream, after store.StreamID) bool {
 
 // blockRead has a call wait for what comes after the ids: "$" is what it was at first. "+" stays as it is,
 // so that the call gets the entry that is the last one when it is served, as in Redis.
-func (c *Ctx) blockRead(o *readArgs, ids []store.StreamID) {
-	if !c.mayBlock() || c.waited() {
+func blockRead(c *Ctx, o *readArgs, ids []store.StreamID) {
+	if !mayBlock(c) || hasWaited(c) {
 		c.Block(Wait{}) // no more of it is looked at
 		return
 	}
@@ -295,7 +295,7 @@ func (c *Ctx) blockRead(o *readArgs, ids []store.StreamID) {
 }
 
 // readHead begins the reply for one stream.
-func (c *Ctx) readHead(key []byte) {
+func readHead(c *Ctx, key []byte) {
 	if c.Out.Proto != 3 {
 		c.Out.Array(2)
 	}
@@ -303,23 +303,23 @@ func (c *Ctx) readHead(key []byte) {
 }
 
 // serveRead replies the entries of the key at position i after an id, if there are any.
-func (c *Ctx) serveRead(o *readArgs, i int, after store.StreamID) bool {
-	s := asStream(c.findAsRead(c.ref(i)))
+func serveRead(c *Ctx, o *readArgs, i int, after store.StreamID) bool {
+	s := asStream(findAsRead(c, c.ref(i)))
 	if s == nil || !hasNew(s, after) {
 		return false
 	}
-	c.readHead(c.Args[i])
+	readHead(c, c.Args[i])
 	from, _ := after.Next()
-	c.streamEntries(s, from, store.MaxStreamID, o.count, false)
+	streamEntries(c, s, from, store.MaxStreamID, o.count, false)
 	return true
 }
 
 // serveGroup replies what is new to a group, or what of it was delivered to the consumer after an id. It emits what that changes.
-func (c *Ctx) serveGroup(o *readArgs, i int, after store.StreamID) bool {
+func serveGroup(c *Ctx, o *readArgs, i int, after store.StreamID) bool {
 	r := c.ref(i)
 	s := asStream(c.find(r))
 	g := s.Group(o.group)
-	consumer := c.asks(r, g, o.consumer)
+	consumer := touchConsumer(c, r, g, o.consumer)
 	history := after != store.MaxStreamID
 	if !history {
 		if !hasNew(s, g.Last) {
@@ -328,18 +328,18 @@ func (c *Ctx) serveGroup(o *readArgs, i int, after store.StreamID) bool {
 		}
 		after = g.Last
 	}
-	c.readHead(c.Args[i])
+	readHead(c, c.Args[i])
 	if history {
-		c.serveHistory(r, s, g, consumer, after, o.count)
+		serveHistory(c, r, s, g, consumer, after, o.count)
 	} else {
-		c.serveNew(r, s, g, consumer, after, o)
+		serveNew(c, r, s, g, consumer, after, o)
 	}
 	s.Settle(r)
 	return true
 }
 
 // serveNew delivers the entries after an id.
-func (c *Ctx) serveNew(r store.Ref, s *store.Stream, g *store.StreamGroup, to *store.StreamConsumer, after store.StreamID, o *readArgs) {
+func serveNew(c *Ctx, r store.Ref, s *store.Stream, g *store.StreamGroup, to *store.StreamConsumer, after store.StreamID, o *readArgs) {
 	from, _ := after.Next()
 	w := claimWriter{c: c, r: r, g: g, to: to, time: c.Now}
 	moved := false
@@ -350,7 +350,7 @@ func (c *Ctx) serveNew(r store.Ref, s *store.Stream, g *store.StreamGroup, to *s
 			g.Delivered(id)
 			moved = true
 		}
-		c.streamEntry(&it)
+		streamEntry(c, &it)
 		if !o.noack {
 			g.Deliver(id, to, c.Now, 1)
 			w.add(id, 1)
@@ -360,12 +360,12 @@ func (c *Ctx) serveNew(r store.Ref, s *store.Stream, g *store.StreamGroup, to *s
 	c.Out.InsertArray(at, int(n))
 	w.flush()
 	if moved {
-		c.emitGroup(r, g)
+		emitGroup(c, r, g)
 	}
 }
 
 // serveHistory replies what is pending at a consumer after an id. That is a delivery again.
-func (c *Ctx) serveHistory(r store.Ref, s *store.Stream, g *store.StreamGroup, of *store.StreamConsumer, after store.StreamID, count int64) {
+func serveHistory(c *Ctx, r store.Ref, s *store.Stream, g *store.StreamGroup, of *store.StreamConsumer, after store.StreamID, count int64) {
 	w := claimWriter{c: c, r: r, g: g, to: of, time: c.Now}
 	at, n := len(c.Out.B), int64(0)
 	for more := true; more && (count == 0 || n < count); n++ {
@@ -378,14 +378,14 @@ func (c *Ctx) serveHistory(r store.Ref, s *store.Stream, g *store.StreamGroup, o
 		}
 		after = p.ID
 		if it := s.Iter(p.ID, p.ID, false); it.Next() {
-			c.streamEntry(&it)
+			streamEntry(c, &it)
 			count := store.OneMore(p.Count)
 			g.Deliver(p.ID, of, c.Now, count)
 			w.add(p.ID, count)
 			continue
 		}
 		c.Out.Array(2) // it is deleted
-		c.id(p.ID)
+		writeID(c, p.ID)
 		c.Out.NullArray()
 	}
 	c.Out.InsertArray(at, int(n))
@@ -393,7 +393,7 @@ func (c *Ctx) serveHistory(r store.Ref, s *store.Stream, g *store.StreamGroup, o
 }
 
 // emitGroup emits how far a group is.
-func (c *Ctx) emitGroup(r store.Ref, g *store.StreamGroup) {
+func emitGroup(c *Ctx, r store.Ref, g *store.StreamGroup) {
 	if !c.KS.HasSink() || c.eff.applying {
 		return
 	}

@@ -8,34 +8,34 @@ import (
 )
 
 // stringIncr is INCR: https://redis.io/docs/latest/commands/incr/
-func stringIncr(c *Ctx) { c.add(1) }
+func stringIncr(c *Ctx) { incrementBy(c, 1) }
 
 // stringDecr is DECR: https://redis.io/docs/latest/commands/decr/
-func stringDecr(c *Ctx) { c.add(-1) }
+func stringDecr(c *Ctx) { incrementBy(c, -1) }
 
 // stringIncrby is INCRBY: https://redis.io/docs/latest/commands/incrby/
 func stringIncrby(c *Ctx) {
-	if n, ok := c.intArg(2); ok {
-		c.add(n)
+	if n, ok := intArg(c, 2); ok {
+		incrementBy(c, n)
 	}
 }
 
 // stringDecrby is DECRBY: https://redis.io/docs/latest/commands/decrby/
 func stringDecrby(c *Ctx) {
-	n, ok := c.intArg(2)
+	n, ok := intArg(c, 2)
 	switch {
 	case !ok:
 	case n == math.MinInt64: // it has no opposite
 		c.Out.Error("ERR decrement would overflow")
 	default:
-		c.add(-n)
+		incrementBy(c, -n)
 	}
 }
 
-func (c *Ctx) add(delta int64) {
+func incrementBy(c *Ctx, delta int64) {
 	r := c.ref(1)
 	it := c.find(r)
-	if c.wrongType(it, store.TypeString) {
+	if wrongType(c, it, store.TypeString) {
 		return
 	}
 	var n, at int64
@@ -53,7 +53,7 @@ func (c *Ctx) add(delta int64) {
 	}
 	n += delta
 	c.setInt(r, it, n, at)
-	c.notifyWrite(store.EventString, "incrby", r, it)
+	notifyWrite(c, store.EventString, "incrby", r, it)
 	c.Out.Int(n)
 }
 
@@ -63,7 +63,7 @@ func (c *Ctx) add(delta int64) {
 func stringIncrbyfloat(c *Ctx) {
 	r := c.ref(1)
 	it := c.find(r)
-	if c.wrongType(it, store.TypeString) {
+	if wrongType(c, it, store.TypeString) {
 		return
 	}
 	var at int64
@@ -82,6 +82,6 @@ func stringIncrbyfloat(c *Ctx) {
 	}
 	c.byValue()
 	c.setAs(r, it, sum, enc, at)
-	c.notifyWrite(store.EventString, "incrbyfloat", r, it)
+	notifyWrite(c, store.EventString, "incrbyfloat", r, it)
 	c.Out.Bulk(sum)
 }

@@ -9,7 +9,7 @@ import (
 // stringStrlen is STRLEN: https://redis.io/docs/latest/commands/strlen/
 func stringStrlen(c *Ctx) {
 	switch it := c.read(c.ref(1)); {
-	case c.wrongType(it, store.TypeString):
+	case wrongType(c, it, store.TypeString):
 	case it.Exists():
 		c.Out.Int(int64(it.Len()))
 	default:
@@ -21,21 +21,21 @@ func stringStrlen(c *Ctx) {
 func stringAppend(c *Ctx) {
 	r := c.ref(1)
 	it := c.find(r)
-	if c.wrongType(it, store.TypeString) {
+	if wrongType(c, it, store.TypeString) {
 		return
 	}
 	if !it.Exists() {
 		c.set(r, it, c.Args[2], 0)
-		c.notifyWrite(store.EventString, "append", r, it)
+		notifyWrite(c, store.EventString, "append", r, it)
 		c.Out.Int(int64(len(c.Args[2])))
 		return
 	}
 	size := it.Len()
-	if !c.stringFits(int64(size), int64(len(c.Args[2]))) {
+	if !stringFits(c, int64(size), int64(len(c.Args[2]))) {
 		return
 	}
-	c.notify(store.EventString, "append", r)
-	c.changesPart(it, size, size)
+	notify(c, store.EventString, "append", r)
+	changesPart(c, it, size, size)
 	if size == 0 && len(c.Args[2]) >= longArgument { // which may have its place already
 		c.eff.changed = true
 		c.KS.SetAs(r, it, c.Args[2], store.EncRaw, it.ExpireAt(), c.Now)
@@ -49,16 +49,16 @@ func stringAppend(c *Ctx) {
 
 // stringGetrange is GETRANGE, and SUBSTR: https://redis.io/docs/latest/commands/getrange/
 func stringGetrange(c *Ctx) {
-	start, ok := c.intArg(2)
+	start, ok := intArg(c, 2)
 	if !ok {
 		return
 	}
-	end, ok := c.intArg(3)
+	end, ok := intArg(c, 3)
 	if !ok {
 		return
 	}
 	it := c.read(c.ref(1))
-	if c.wrongType(it, store.TypeString) {
+	if wrongType(c, it, store.TypeString) {
 		return
 	}
 	if !it.Exists() || start < 0 && end < 0 && start > end {
@@ -85,7 +85,7 @@ func fromStart(i, size int64) int64 {
 
 // stringSetrange is SETRANGE: https://redis.io/docs/latest/commands/setrange/
 func stringSetrange(c *Ctx) {
-	offset, ok := c.intArg(2)
+	offset, ok := intArg(c, 2)
 	if !ok {
 		return
 	}
@@ -95,7 +95,7 @@ func stringSetrange(c *Ctx) {
 	}
 	r, part := c.ref(1), c.Args[3]
 	it := c.find(r)
-	if c.wrongType(it, store.TypeString) {
+	if wrongType(c, it, store.TypeString) {
 		return
 	}
 	size := 0
@@ -106,14 +106,14 @@ func stringSetrange(c *Ctx) {
 		c.Out.Int(int64(size))
 		return
 	}
-	if !c.stringFits(offset, int64(len(part))) {
+	if !stringFits(c, offset, int64(len(part))) {
 		return
 	}
-	c.notifyWrite(store.EventString, "setrange", r, it)
+	notifyWrite(c, store.EventString, "setrange", r, it)
 	if !it.Exists() {
 		it = c.setAs(r, it, nil, store.EncRaw, 0)
 	}
-	c.changesPart(it, int(offset), int(offset)+len(part))
+	changesPart(c, it, int(offset), int(offset)+len(part))
 	_, value := c.resize(r, it, max(size, int(offset)+len(part)))
 	copy(value[offset:], part)
 	c.Out.Int(int64(len(value)))

@@ -15,9 +15,9 @@ type setOptions struct {
 	expiry                        int // position of the expiry's number; 0 = none
 }
 
-// options reads the arguments from position i on; it replies the error where they make no sense. What excludes what, and that an
+// parseSetOptions reads the arguments from position i on; it replies the error where they make no sense. What excludes what, and that an
 // option may be given twice, is as in Redis.
-func (c *Ctx) options(i int, getex bool) (o setOptions, ok bool) {
+func parseSetOptions(c *Ctx, i int, getex bool) (o setOptions, ok bool) {
 	for ; i < len(c.Args); i++ {
 		arg := c.Args[i]
 		last := i == len(c.Args)-1
@@ -62,23 +62,23 @@ func expiryOption(arg []byte) (expiryUnit, bool) {
 func stringSet(c *Ctx) {
 	r := c.ref(1)
 	if len(c.Args) == 3 {
-		c.put(r, c.find(r), c.Args[2], 0)
+		putString(c, r, c.find(r), c.Args[2], 0)
 		c.Out.OK()
 		return
 	}
-	o, ok := c.options(3, false)
+	o, ok := parseSetOptions(c, 3, false)
 	if !ok {
 		return
 	}
 	var at int64
 	if o.expiry != 0 {
-		if at, ok = c.expiryArg(o.expiry, o.unit); !ok {
+		if at, ok = expiryArg(c, o.expiry, o.unit); !ok {
 			return
 		}
 	}
 	var it store.Item
 	if o.get {
-		if it = c.read(r); !c.value(it) {
+		if it = c.read(r); !replyValue(c, it) {
 			return
 		}
 	} else {
@@ -94,19 +94,19 @@ func stringSet(c *Ctx) {
 		at = it.ExpireAt()
 	}
 	c.byValue()
-	c.put(r, it, c.Args[2], at)
+	putString(c, r, it, c.Args[2], at)
 	if o.expiry != 0 {
-		c.notify(store.EventGeneric, "expire", r)
+		notify(c, store.EventGeneric, "expire", r)
 	}
 	if !o.get {
 		c.Out.OK()
 	}
 }
 
-// value replies the string that an item holds, or null; of another type it replies the error, and false.
-func (c *Ctx) value(it store.Item) (ok bool) {
+// replyValue replies the string that an item holds, or null; of another type it replies the error, and false.
+func replyValue(c *Ctx, it store.Item) (ok bool) {
 	switch {
-	case c.wrongType(it, store.TypeString):
+	case wrongType(c, it, store.TypeString):
 		return false
 	case it.Exists():
 		c.Out.Bulk(it.Value())
@@ -118,14 +118,14 @@ func (c *Ctx) value(it store.Item) (ok bool) {
 
 // stringGet is GET: https://redis.io/docs/latest/commands/get/
 func stringGet(c *Ctx) {
-	if it := c.read(c.ref(1)); !c.lendString(it) {
-		c.value(it)
+	if it := c.read(c.ref(1)); !lendString(c, it) {
+		replyValue(c, it)
 	}
 }
 
 // stringGetex is GETEX: https://redis.io/docs/latest/commands/getex/
 func stringGetex(c *Ctx) {
-	o, ok := c.options(2, true)
+	o, ok := parseSetOptions(c, 2, true)
 	if !ok {
 		return
 	}
@@ -135,27 +135,27 @@ func stringGetex(c *Ctx) {
 		c.Out.Null()
 		return
 	}
-	if c.wrongType(it, store.TypeString) {
+	if wrongType(c, it, store.TypeString) {
 		return
 	}
 	var at int64
 	if o.expiry != 0 {
-		if at, ok = c.expiryArg(o.expiry, o.unit); !ok {
+		if at, ok = expiryArg(c, o.expiry, o.unit); !ok {
 			return
 		}
 	}
 	c.Out.Bulk(it.Value())
 	c.byValue()
 	switch {
-	case o.expiry != 0 && !o.unit.relative() && c.passed(at):
+	case o.expiry != 0 && !o.unit.relative() && hasPassed(c, at):
 		c.del(r, it)
-		c.notifyDel(r)
+		notifyDel(c, r)
 	case o.expiry != 0:
 		c.expireAt(r, it, at)
-		c.notify(store.EventGeneric, "expire", r)
+		notify(c, store.EventGeneric, "expire", r)
 	case o.persist && it.ExpireAt() != 0:
 		c.expireAt(r, it, 0)
-		c.notify(store.EventGeneric, "persist", r)
+		notify(c, store.EventGeneric, "persist", r)
 	}
 }
 
@@ -163,9 +163,9 @@ func stringGetex(c *Ctx) {
 func stringGetdel(c *Ctx) {
 	r := c.ref(1)
 	it := c.read(r)
-	if c.value(it) && it.Exists() {
+	if replyValue(c, it) && it.Exists() {
 		c.del(r, it)
-		c.notifyDel(r)
+		notifyDel(c, r)
 	}
 }
 
@@ -173,8 +173,8 @@ func stringGetdel(c *Ctx) {
 func stringGetset(c *Ctx) {
 	r := c.ref(1)
 	it := c.read(r)
-	if c.value(it) {
-		c.put(r, it, c.Args[2], 0)
+	if replyValue(c, it) {
+		putString(c, r, it, c.Args[2], 0)
 	}
 }
 
@@ -186,25 +186,25 @@ func stringSetnx(c *Ctx) {
 		c.Out.Int(0)
 		return
 	}
-	c.put(r, it, c.Args[2], 0)
+	putString(c, r, it, c.Args[2], 0)
 	c.Out.Int(1)
 }
 
 // stringSetex is SETEX: https://redis.io/docs/latest/commands/setex/
-func stringSetex(c *Ctx) { c.setWithExpiry(afterSeconds) }
+func stringSetex(c *Ctx) { setWithExpiry(c, afterSeconds) }
 
 // stringPsetex is PSETEX: https://redis.io/docs/latest/commands/psetex/
-func stringPsetex(c *Ctx) { c.setWithExpiry(afterMillis) }
+func stringPsetex(c *Ctx) { setWithExpiry(c, afterMillis) }
 
-func (c *Ctx) setWithExpiry(unit expiryUnit) {
-	at, ok := c.expiryArg(2, unit)
+func setWithExpiry(c *Ctx, unit expiryUnit) {
+	at, ok := expiryArg(c, 2, unit)
 	if !ok {
 		return
 	}
 	r := c.ref(1)
 	c.byValue()
-	c.put(r, c.find(r), c.Args[3], at)
-	c.notify(store.EventGeneric, "expire", r)
+	putString(c, r, c.find(r), c.Args[3], at)
+	notify(c, store.EventGeneric, "expire", r)
 	c.Out.OK()
 }
 
@@ -215,7 +215,7 @@ func stringMget(c *Ctx) {
 	for i := 1; i < len(c.Args); i++ {
 		if it := c.read(c.ref(i)); it.Exists() && it.Type() == store.TypeString {
 			val := it.Value()
-			if len(val) > growAhead && cap(c.Out.B)-len(c.Out.B) < len(val) && !c.growForAll(i, &again) {
+			if len(val) > growAhead && cap(c.Out.B)-len(c.Out.B) < len(val) && !growForAll(c, i, &again) {
 				return
 			}
 			c.Out.Bulk(val)
@@ -232,7 +232,7 @@ func stringMget(c *Ctx) {
 const growAhead = 1 << 20
 
 // growReply has the reply have room for so many bytes more, where they are many.
-func (c *Ctx) growReply(n int) {
+func growReply(c *Ctx, n int) {
 	const header = 64 // bytes, in front of it and behind
 	if n > growAhead {
 		c.Out.B = slices.Grow(c.Out.B, n+header)
@@ -240,7 +240,7 @@ func (c *Ctx) growReply(n int) {
 }
 
 // growForAll has the reply have room for the strings of the keys from position i on, or refuses it where too much repeats.
-func (c *Ctx) growForAll(i int, again *repeats) bool {
+func growForAll(c *Ctx, i int, again *repeats) bool {
 	const header = 16 // bytes, of each
 	n := 0
 	for ; i < len(c.Args); i++ {
@@ -249,13 +249,13 @@ func (c *Ctx) growForAll(i int, again *repeats) bool {
 	if n > longReply && again.tooMany(&c.Out, c.Args[1:], c.stringSize) {
 		return false
 	}
-	c.growReply(n)
+	growReply(c, n)
 	return true
 }
 
 // stringMset is MSET: https://redis.io/docs/latest/commands/mset/
 func stringMset(c *Ctx) {
-	c.setPairs()
+	setPairs(c)
 	c.Out.OK()
 }
 
@@ -267,14 +267,14 @@ func stringMsetnx(c *Ctx) {
 			return
 		}
 	}
-	c.setPairs()
+	setPairs(c)
 	c.Out.Int(1)
 }
 
-func (c *Ctx) setPairs() {
+func setPairs(c *Ctx) {
 	for i := 1; i < len(c.Args); i += 2 {
 		r := c.ref(i)
-		c.put(r, c.find(r), c.Args[i+1], 0)
+		putString(c, r, c.find(r), c.Args[i+1], 0)
 	}
 }
 
@@ -288,8 +288,8 @@ func setKeyFlags(args [][]byte) KeyFlag {
 	return KeyOW | KeyUpdate
 }
 
-// put is set with the events of SET.
-func (c *Ctx) put(r store.Ref, it store.Item, val []byte, at int64) {
+// putString is set with the events of SET.
+func putString(c *Ctx, r store.Ref, it store.Item, val []byte, at int64) {
 	c.set(r, it, val, at)
-	c.notifyWrite(store.EventString, "set", r, it)
+	notifyWrite(c, store.EventString, "set", r, it)
 }

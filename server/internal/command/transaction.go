@@ -212,12 +212,12 @@ func transact(c *Ctx) {
 	whole := c.Row
 	p := readPlan(c.Args)
 	if len(p.plan) > 0 && p.plan[0]&planWatched != 0 && c.Notes == nil && c.Table.HasScripts(c.Args) {
-		defer c.watchOn(p)()
+		defer watchOn(c, p)()
 	}
 	count, changed := 0, false
 	for q := p; q.next(); {
 		if q.watched() {
-			changed = !c.unchanged(q.args, int(q.info&planDB)) || changed
+			changed = !isUnchanged(c, q.args, int(q.info&planDB)) || changed
 		} else {
 			count++
 		}
@@ -241,7 +241,7 @@ func transact(c *Ctx) {
 	c.NoBlock, c.Beside, c.inTransaction = true, nil, true
 	start := len(c.Out.B)
 	c.Out.Array(count)
-	noted := c.noteScripts(&p)
+	noted := noteScripts(c, &p)
 	for c.rest != scriptLong && p.next() {
 		if p.watched() {
 			continue
@@ -262,7 +262,7 @@ func transact(c *Ctx) {
 	c.Row, c.Args, c.DB, c.Slot, c.Out.Proto, c.NoBlock, c.Beside = whole, args, db, slot, proto, noBlock, beside
 	c.eff.changed, c.eff.values, c.inTransaction = false, true, false
 	if noted {
-		c.settleScripts(start)
+		settleScripts(c, start)
 	}
 }
 
@@ -316,7 +316,7 @@ func (c *Ctx) runQueued(row *Row) {
 
 // runLocked runs one command of a transaction whose keys are in the shards of a set.
 func (c *Ctx) runLocked(row *Row, set store.LockSet) {
-	if row.Flags&Write != 0 && !c.hasRoom(row, set) {
+	if row.Flags&Write != 0 && !hasRoom(c, row, set) {
 		return
 	}
 	if c.Notes == nil {
@@ -329,8 +329,8 @@ func (c *Ctx) runLocked(row *Row, set store.LockSet) {
 	}
 }
 
-// refuse answers a command that cannot run.
-func (c *Ctx) refuse(row *Row, text string) { c.Out.Error(row.Refusal(text)) }
+// replyRefusal answers a command that cannot run.
+func replyRefusal(c *Ctx, row *Row, text string) { c.Out.Error(row.Refusal(text)) }
 
 // Refusal is the error for a call of the row that cannot run, for a reason. For EXEC, Redis says so in other words. The row may be nil.
 func (r *Row) Refusal(reason string) string {

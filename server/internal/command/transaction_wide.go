@@ -52,13 +52,13 @@ func (c *Ctx) runWide(row *Row) {
 }
 
 // lockSlot locks a slot for a command about all keys, unless it is a part of a transaction, for which all are locked.
-func (c *Ctx) lockSlot(slot uint16) {
+func lockSlot(c *Ctx, slot uint16) {
 	if !c.inTransaction {
 		c.KS.LockSlot(slot)
 	}
 }
 
-func (c *Ctx) unlockSlot(slot uint16) {
+func unlockSlot(c *Ctx, slot uint16) {
 	if !c.inTransaction {
 		c.KS.UnlockSlot(slot)
 	}

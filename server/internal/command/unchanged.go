@@ -26,7 +26,7 @@ type stampedKey struct {
 }
 
 // stampKeys notes how the keys of the run are. With bySlot, other keys of their slots count too. The caller holds their locks, and has to call end.
-func (c *Ctx) stampKeys(bySlot bool) (s stamped) {
+func stampKeys(c *Ctx, bySlot bool) (s stamped) {
 	if !bySlot {
 		s.watcher = c.Watcher
 	}

@@ -45,7 +45,7 @@ func (c *Ctx) runNoted(row *Row) {
 		row.Fn(c)
 		return
 	}
-	set := c.noteKeys(row)
+	set := noteKeys(c, row)
 	c.KS.Noting(set, c.Notes.ofStore())
 	row.Fn(c)
 	c.KS.Noting(set, nil)
@@ -53,7 +53,7 @@ func (c *Ctx) runNoted(row *Row) {
 
 // noteKeys notes the keys of a call, if it writes, and returns their shards. What a read removes because it has expired is noted by the store.
 // A script's keys are noted by the commands that it calls.
-func (c *Ctx) noteKeys(row *Row) (set store.LockSet) {
+func noteKeys(c *Ctx, row *Row) (set store.LockSet) {
 	writes := row.Flags&(Write|MayReplicate) != 0 && !row.publishes && !row.scripted
 	if row.keyed == keyOne {
 		if writes {
@@ -75,22 +75,22 @@ func (c *Ctx) noteKeys(row *Row) (set store.LockSet) {
 	return set
 }
 
-// noted notes one more key, which the positions of the row's keys do not tell, before it is changed.
-func (c *Ctx) noted(r store.Ref) {
+// noteKey notes one more key, which the positions of the row's keys do not tell, before it is changed.
+func noteKey(c *Ctx, r store.Ref) {
 	if c.Notes != nil {
 		c.Notes.store.Note(c.KS, r)
 	}
 }
 
 // changesPart says that a string will be changed in place, or grow, from one position to another: else what takes it back is a copy of a long one.
-func (c *Ctx) changesPart(it store.Item, from, to int) {
+func changesPart(c *Ctx, it store.Item, from, to int) {
 	if c.Notes != nil {
 		c.Notes.store.Range(it, from, to)
 	}
 }
 
-// noting has the store know, or not, that a key is changed outside of the handler of a row.
-func (c *Ctx) noting(slot uint16, on bool) {
+// setNoting has the store know, or not, that a key is changed outside of the handler of a row.
+func setNoting(c *Ctx, slot uint16, on bool) {
 	if c.Notes == nil {
 		return
 	}

@@ -51,7 +51,7 @@ func wait(c *Ctx) {
 		c.Out.Error(resp.ErrNotInteger)
 		return
 	}
-	if millis, ok := c.millisArg(2); ok {
+	if millis, ok := millisArg(c, 2); ok {
 		c.wait.await = &Await{Replicas: replicas, Millis: millis}
 	}
 }
@@ -71,7 +71,7 @@ func waitaof(c *Ctx) {
 		c.Out.Error(errMustPositive)
 		return
 	}
-	millis, ok := c.millisArg(3)
+	millis, ok := millisArg(c, 3)
 	switch {
 	case !ok:
 	case local > 0:
@@ -82,7 +82,7 @@ func waitaof(c *Ctx) {
 }
 
 // millisArg reads a time-out in milliseconds, or replies the error.
-func (c *Ctx) millisArg(i int) (millis int64, ok bool) {
+func millisArg(c *Ctx, i int) (millis int64, ok bool) {
 	millis, ok = store.ParseInt(c.Args[i])
 	switch {
 	case !ok:

@@ -198,9 +198,9 @@ func (ws *Waiters) busy(r store.Ref) *WaitQueue {
 	return nil
 }
 
-// join makes the command of the run under way wait, or replies an error if too many wait. The caller holds the locks of
+// joinQueues makes the command of the run under way wait, or replies an error if too many wait. The caller holds the locks of
 // set.
-func (c *Ctx) join(set store.LockSet) {
+func joinQueues(c *Ctx, set store.LockSet) {
 	ws := c.Waiters
 	wait := c.wait.Wait
 	c.wait.Wait = Wait{}

@@ -21,9 +21,9 @@ func elements(it store.Item) int {
 	return 1
 }
 
-// promised reports whether a command has to wait although the key r exists: all that it has is promised, or somebody waits for what is not.
-func (c *Ctx) promised(r store.Ref, it store.Item) bool {
-	if !c.mayBlock() {
+// isPromised reports whether a command has to wait although the key r exists: all that it has is promised, or somebody waits for what is not.
+func isPromised(c *Ctx, r store.Ref, it store.Item) bool {
+	if !mayBlock(c) {
 		return false
 	}
 	sh := &c.Waiters.shards[r.Slot%store.Shards]
@@ -46,8 +46,8 @@ func (w *Waiter) isIdle() bool { return w.lookout && (w.offered || w.lapsed) }
 // IsLookout reports whether the waiter is given offers, and takes nothing.
 func (w *Waiter) IsLookout() bool { return w.lookout }
 
-// offer gives a lookout an offer if there still is something for it.
-func (c *Ctx) offer(w *Waiter) bool {
+// offerTo gives a lookout an offer if there still is something for it.
+func offerTo(c *Ctx, w *Waiter) bool {
 	c.KS.Lock(w.set)
 	defer c.KS.Unlock(w.set)
 	if !w.waiting || w.isIdle() {

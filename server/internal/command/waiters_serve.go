@@ -54,13 +54,13 @@ func (c *Ctx) CollectAll() {
 // holds no lock. Only the run that has collected a queue serves it.
 func (c *Ctx) Serve(q *WaitQueue) {
 	later := false
-	for w := c.next(q); w != nil; w = c.next(q) {
-		if !c.ownsAll(w.Slots) {
+	for w := nextWaiter(c, q); w != nil; w = nextWaiter(c, q) {
+		if !ownsAll(c, w.Slots) {
 			later = true
 			continue
 		}
 		if w.lookout {
-			if c.offer(w) {
+			if offerTo(c, w) {
 				w.home(w)
 			}
 			continue
@@ -109,7 +109,7 @@ func (c *Ctx) MarkLater() {
 	c.wait.later = c.wait.later[:0]
 }
 
-func (c *Ctx) ownsAll(slots []uint16) bool {
+func ownsAll(c *Ctx, slots []uint16) bool {
 	for _, slot := range slots {
 		if !c.Owned(slot) {
 			return false
@@ -118,8 +118,8 @@ func (c *Ctx) ownsAll(slots []uint16) bool {
 	return true
 }
 
-// next is the waiter that the key of q may serve next; nil ends the service.
-func (c *Ctx) next(q *WaitQueue) *Waiter {
+// nextWaiter is the waiter that the key of q may serve next; nil ends the service.
+func nextWaiter(c *Ctx, q *WaitQueue) *Waiter {
 	c.KS.LockSlot(q.ref.Slot)
 	defer c.KS.UnlockSlot(q.ref.Slot)
 	q.by = c.Loop // it may have been collected beside the loops

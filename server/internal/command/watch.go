@@ -84,16 +84,16 @@ func markKeys(c *Ctx) {
 	c.Out.Array(len(c.Args) - 1)
 	for i := 1; i < len(c.Args); i++ {
 		r := c.ref(i)
-		c.reap(r) // what has expired by now does not change any more
+		reapKey(c, r) // what has expired by now does not change any more
 		c.Out.Bulk(c.Watcher.Mark(r).Append(nil))
 	}
 }
 
-// reap removes a key that has expired, and the fields of a hash that have.
-func (c *Ctx) reap(r store.Ref) {
-	c.noted(r)
-	c.noting(r.Slot, true)
-	defer c.noting(r.Slot, false)
+// reapKey removes a key that has expired, and the fields of a hash that have.
+func reapKey(c *Ctx, r store.Ref) {
+	noteKey(c, r)
+	setNoting(c, r.Slot, true)
+	defer setNoting(c, r.Slot, false)
 	it := c.KS.Lookup(r, c.Now, 0)
 	for it.Exists() && it.Type() == store.TypeHash {
 		h := c.KS.Hash(r, it, c.Now, false)
@@ -113,20 +113,20 @@ func unwatchKeys(c *Ctx) {
 	c.Out.OK()
 }
 
-// unchanged reports whether a watched key of a transaction is as it was. args are the key and its mark.
-func (c *Ctx) unchanged(args [][]byte, db int) bool {
+// isUnchanged reports whether a watched key of a transaction is as it was. args are the key and its mark.
+func isUnchanged(c *Ctx, args [][]byte, db int) bool {
 	if len(args) != 2 {
 		return false
 	}
 	m, ok := parseMark(args[1])
 	r := c.KS.Ref(c.SlotOf(args[0]), db, args[0])
-	c.reap(r) // which is a change, if there is something to remove
+	reapKey(c, r) // which is a change, if there is something to remove
 	return ok && c.Watcher.Unchanged(r, m)
 }
 
 // watchOn keeps the keys of a transaction with scripts watched while it runs. The result ends that, unless the transaction has to begin again beside the
 // loops. Else it would then take a change of any key of their slots for one of theirs.
-func (c *Ctx) watchOn(p planReader) (end func()) {
+func watchOn(c *Ctx, p planReader) (end func()) {
 	var keys []store.Ref
 	for p.next() && p.watched() {
 		r := c.KS.Ref(c.SlotOf(p.args[0]), int(p.info&planDB), p.args[0])

@@ -126,8 +126,8 @@ func (w *Workroom) Taken() (bytes int64, waiting int) {
 
 // needRoom gives back the memory that the run has, waits for n bytes, and replies the error if there are none in time. It
 // is for workers, which hold no locks.
-func (c *Ctx) needRoom(n int) bool {
-	if c.hasWorkroom(n) {
+func needRoom(c *Ctx, n int) bool {
+	if hasWorkroom(c, n) {
 		return true
 	}
 	c.LeaveRoom()
@@ -140,12 +140,12 @@ func (c *Ctx) needRoom(n int) bool {
 }
 
 // hasWorkroom reports whether the run has room for n bytes, or needs not ask.
-func (c *Ctx) hasWorkroom(n int) bool { return c.Workroom == nil || int64(n) <= c.room }
+func hasWorkroom(c *Ctx, n int) bool { return c.Workroom == nil || int64(n) <= c.room }
 
 // growRoom enlarges the run's memory to n bytes, and returns false if others have the rest.
-func (c *Ctx) growRoom(n int) bool {
+func growRoom(c *Ctx, n int) bool {
 	const step = 1 << 20 // bytes: little against any workroom, and much against the cost of asking
-	if c.hasWorkroom(n) {
+	if hasWorkroom(c, n) {
 		return true
 	}
 	more := int64(n) - c.room + step

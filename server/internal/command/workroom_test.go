@@ -81,10 +81,10 @@ func TestConcurrentWorkroomDoesNotLockUp(t *testing.T) {
 			c := &Ctx{Workroom: w}
 			defer c.LeaveRoom()
 			for n := 0; n < most; n += 1 << 20 {
-				if c.growRoom(n) {
+				if growRoom(c, n) {
 					continue
 				}
-				if !c.needRoom(2 * max(n, int(c.room))) {
+				if !needRoom(c, 2*max(n, int(c.room))) {
 					t.Error("it waited in vain")
 					return
 				}

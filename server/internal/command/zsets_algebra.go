@@ -111,10 +111,10 @@ type operation struct {
 	limit      int64 // of opCard; 0 = none
 }
 
-// operation reads numkeys, the keys and the options from position i on, or replies the error. The keys come first: so it is in Redis.
-func (c *Ctx) operation(op setOperation, i int, storing bool) (o operation, ok bool) {
+// parseOperation reads numkeys, the keys and the options from position i on, or replies the error. The keys come first: so it is in Redis.
+func parseOperation(c *Ctx, op setOperation, i int, storing bool) (o operation, ok bool) {
 	o.op = op
-	n, ok := c.intArg(i)
+	n, ok := intArg(c, i)
 	if !ok {
 		return o, false
 	}
@@ -136,19 +136,19 @@ func (c *Ctx) operation(op setOperation, i int, storing bool) (o operation, ok b
 			s.set = store.MembersOf(it)
 			continue
 		}
-		if c.wrongType(it, store.TypeZset) {
+		if wrongType(c, it, store.TypeZset) {
 			return o, false
 		}
 		s.scores = store.ScoresOf(it)
 	}
-	if !c.operationOptions(&o, i+int(n), storing) {
+	if !operationOptions(c, &o, i+int(n), storing) {
 		return o, false
 	}
-	return o, !c.repeatsMuch(i, i+int(n), func(n int) int { return o.sources[n].size() })
+	return o, !repeatsMuch(c, i, i+int(n), func(n int) int { return o.sources[n].size() })
 }
 
 // operationOptions reads the options from position i on, or replies the error.
-func (c *Ctx) operationOptions(o *operation, i int, storing bool) bool {
+func operationOptions(c *Ctx, o *operation, i int, storing bool) bool {
 	weighs := o.op == opUnion || o.op == opInter
 	for ; i < len(c.Args); i++ {
 		left := len(c.Args) - i - 1
@@ -274,20 +274,20 @@ func (o *operation) common(fn func(store.Element, float64) bool) {
 }
 
 // operate is an operation whose result is the reply.
-func (c *Ctx) operate(op setOperation) {
-	o, ok := c.operation(op, 1, false)
+func operate(c *Ctx, op setOperation) {
+	o, ok := parseOperation(c, op, 1, false)
 	if !ok {
 		return
 	}
 	if o.leaves(c, 2) {
-		c.leaveOperation(o)
+		leaveOperation(c, o)
 		return
 	}
-	c.replyOperation(&o)
+	replyOperation(c, &o)
 }
 
 // replyOperation carries an operation out, and replies its result.
-func (c *Ctx) replyOperation(o *operation) {
+func replyOperation(c *Ctx, o *operation) {
 	members := o.result()
 	store.SortScored(members)
 	pairs := o.withScores && c.Out.Proto == 3
@@ -307,46 +307,46 @@ func (c *Ctx) replyOperation(o *operation) {
 }
 
 // operateStore is an operation whose result is stored.
-func (c *Ctx) operateStore(op setOperation) {
-	o, ok := c.operation(op, 2, true)
+func operateStore(c *Ctx, op setOperation) {
+	o, ok := parseOperation(c, op, 2, true)
 	if !ok {
 		return
 	}
 	switch r := c.ref(1); {
-	case c.storePrepared(r):
+	case storePrepared(c, r):
 	case o.worthCopying(3, c.mayPrepare):
-		c.prepareOperation(o, r.Slot)
+		prepareOperation(c, o, r.Slot)
 	default:
-		c.storeScored(r, o.result())
+		storeScored(c, r, o.result())
 	}
 }
 
 // zsetUnion is ZUNION: https://redis.io/docs/latest/commands/zunion/
-func zsetUnion(c *Ctx) { c.operate(opUnion) }
+func zsetUnion(c *Ctx) { operate(c, opUnion) }
 
 // zsetInter is ZINTER: https://redis.io/docs/latest/commands/zinter/
-func zsetInter(c *Ctx) { c.operate(opInter) }
+func zsetInter(c *Ctx) { operate(c, opInter) }
 
 // zsetDiff is ZDIFF: https://redis.io/docs/latest/commands/zdiff/
-func zsetDiff(c *Ctx) { c.operate(opDiff) }
+func zsetDiff(c *Ctx) { operate(c, opDiff) }
 
 // zsetUnionStore is ZUNIONSTORE: https://redis.io/docs/latest/commands/zunionstore/
-func zsetUnionStore(c *Ctx) { c.operateStore(opUnion) }
+func zsetUnionStore(c *Ctx) { operateStore(c, opUnion) }
 
 // zsetInterStore is ZINTERSTORE: https://redis.io/docs/latest/commands/zinterstore/
-func zsetInterStore(c *Ctx) { c.operateStore(opInter) }
+func zsetInterStore(c *Ctx) { operateStore(c, opInter) }
 
 // zsetDiffStore is ZDIFFSTORE: https://redis.io/docs/latest/commands/zdiffstore/
-func zsetDiffStore(c *Ctx) { c.operateStore(opDiff) }
+func zsetDiffStore(c *Ctx) { operateStore(c, opDiff) }
 
 // zsetInterCard is ZINTERCARD: https://redis.io/docs/latest/commands/zintercard/
 func zsetInterCard(c *Ctx) {
-	o, ok := c.operation(opCard, 1, false)
+	o, ok := parseOperation(c, opCard, 1, false)
 	if !ok {
 		return
 	}
 	if o.leaves(c, 2) {
-		c.leaveOperation(o)
+		leaveOperation(c, o)
 		return
 	}
 	c.Out.Int(o.count())

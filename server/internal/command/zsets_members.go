@@ -8,26 +8,26 @@ import (
 // Commands on members of one sorted set.
 
 // zsetToChange opens the sorted set of the key at position i for changing it, or replies the error. The set need not be there.
-func (c *Ctx) zsetToChange(i int) (z store.Zset, r store.Ref, ok bool) {
+func zsetToChange(c *Ctx, i int) (z store.Zset, r store.Ref, ok bool) {
 	r = c.ref(i)
 	it := c.find(r)
-	if c.wrongType(it, store.TypeZset) {
+	if wrongType(c, it, store.TypeZset) {
 		return z, r, false
 	}
 	return c.KS.OpenZset(r, it, c.Now), r, true
 }
 
 // zsetToRead returns the sorted set of the key at position i, or replies the error. It may have no members.
-func (c *Ctx) zsetToRead(i int) (s store.Scores, ok bool) {
+func zsetToRead(c *Ctx, i int) (s store.Scores, ok bool) {
 	it := c.read(c.ref(i))
-	if c.wrongType(it, store.TypeZset) {
+	if wrongType(c, it, store.TypeZset) {
 		return s, false
 	}
 	return store.ScoresOf(it), true
 }
 
 // scoreArg reads argument i as a score, or replies the error.
-func (c *Ctx) scoreArg(i int) (float64, bool) {
+func scoreArg(c *Ctx, i int) (float64, bool) {
 	f, ok := store.ParseScore(c.Args[i])
 	if !ok {
 		c.Out.Error(resp.ErrNotFloat)
@@ -36,20 +36,20 @@ func (c *Ctx) scoreArg(i int) (float64, bool) {
 }
 
 // zsetAdd is ZADD: https://redis.io/docs/latest/commands/zadd/
-func zsetAdd(c *Ctx) { c.addScores(0) }
+func zsetAdd(c *Ctx) { addScores(c, 0) }
 
 // zsetIncrby is ZINCRBY: https://redis.io/docs/latest/commands/zincrby/
-func zsetIncrby(c *Ctx) { c.addScores(store.AddIncr) }
+func zsetIncrby(c *Ctx) { addScores(c, store.AddIncr) }
 
 // addScores is ZADD key [options] score member [score member ...].
-func (c *Ctx) addScores(mode store.AddMode) {
-	mode, changes, first, ok := c.addOptions(mode)
+func addScores(c *Ctx, mode store.AddMode) {
+	mode, changes, first, ok := addOptions(c, mode)
 	if !ok {
 		return
 	}
 	scores := c.scores[:0]
 	for i := first; i < len(c.Args); i += 2 {
-		f, ok := c.scoreArg(i)
+		f, ok := scoreArg(c, i)
 		if !ok {
 			return
 		}
@@ -58,7 +58,7 @@ func (c *Ctx) addScores(mode store.AddMode) {
 	if cap(scores) <= keepPositions {
 		c.scores = scores
 	}
-	z, r, ok := c.zsetToChange(1)
+	z, r, ok := zsetToChange(c, 1)
 	if !ok {
 		return
 	}
@@ -68,10 +68,10 @@ func (c *Ctx) addScores(mode store.AddMode) {
 		switch res {
 		case store.AddNew:
 			added++
-			c.touched()
+			markChanged(c)
 		case store.AddUpdated:
 			updated++
-			c.touched()
+			markChanged(c)
 		case store.AddNaN:
 			c.Out.Error(errScoreNaN)
 			return
@@ -83,13 +83,13 @@ func (c *Ctx) addScores(mode store.AddMode) {
 				c.Out.Double(score)
 			}
 			if added+updated > 0 {
-				c.notifyWrite(store.EventZset, "zincr", r, was)
+				notifyWrite(c, store.EventZset, "zincr", r, was)
 			}
 			return
 		}
 	}
 	if added+updated > 0 {
-		c.notifyWrite(store.EventZset, "zadd", r, was)
+		notifyWrite(c, store.EventZset, "zadd", r, was)
 	}
 	if changes {
 		added += updated
@@ -106,7 +106,7 @@ const (
 )
 
 // addOptions reads the options of ZADD, or replies the error: whether it is to count changes, and where the scores begin.
-func (c *Ctx) addOptions(mode store.AddMode) (_ store.AddMode, changes bool, first int, ok bool) {
+func addOptions(c *Ctx, mode store.AddMode) (_ store.AddMode, changes bool, first int, ok bool) {
 options:
 	for first = 2; first < len(c.Args); first++ {
 		switch arg := c.Args[first]; {
@@ -147,7 +147,7 @@ options:
 
 // zsetRemove is ZREM: https://redis.io/docs/latest/commands/zrem/
 func zsetRemove(c *Ctx) {
-	z, r, ok := c.zsetToChange(1)
+	z, r, ok := zsetToChange(c, 1)
 	if !ok {
 		return
 	}
@@ -156,26 +156,26 @@ func zsetRemove(c *Ctx) {
 		if !z.Remove(member) {
 			continue
 		}
-		c.touched()
+		markChanged(c)
 		if removed++; z.Len() == 0 {
 			c.KS.Delete(r, z.Item())
 			break
 		}
 	}
 	if removed > 0 {
-		c.notifyRemoval(store.EventZset, "zrem", r, removed == size)
+		notifyRemoval(c, store.EventZset, "zrem", r, removed == size)
 	}
 	c.Out.Int(removed)
 }
 
 // zsetScore is ZSCORE: https://redis.io/docs/latest/commands/zscore/
 func zsetScore(c *Ctx) {
-	if s, ok := c.zsetToRead(1); ok {
-		c.scoreOf(&s, c.Args[2])
+	if s, ok := zsetToRead(c, 1); ok {
+		scoreOf(c, &s, c.Args[2])
 	}
 }
 
-func (c *Ctx) scoreOf(s *store.Scores, member []byte) {
+func scoreOf(c *Ctx, s *store.Scores, member []byte) {
 	if f, ok := s.Score(member); ok {
 		c.Out.Double(f)
 		return
@@ -185,30 +185,30 @@ func (c *Ctx) scoreOf(s *store.Scores, member []byte) {
 
 // zsetScores is ZMSCORE: https://redis.io/docs/latest/commands/zmscore/
 func zsetScores(c *Ctx) {
-	s, ok := c.zsetToRead(1)
+	s, ok := zsetToRead(c, 1)
 	if !ok {
 		return
 	}
 	c.Out.Array(len(c.Args) - 2)
 	for _, member := range c.Args[2:] {
-		c.scoreOf(&s, member)
+		scoreOf(c, &s, member)
 	}
 }
 
 // zsetCard is ZCARD: https://redis.io/docs/latest/commands/zcard/
 func zsetCard(c *Ctx) {
-	if s, ok := c.zsetToRead(1); ok {
+	if s, ok := zsetToRead(c, 1); ok {
 		c.Out.Int(int64(s.Len()))
 	}
 }
 
 // zsetRank is ZRANK: https://redis.io/docs/latest/commands/zrank/
-func zsetRank(c *Ctx) { c.rankOf(false) }
+func zsetRank(c *Ctx) { rankOf(c, false) }
 
 // zsetRevRank is ZREVRANK: https://redis.io/docs/latest/commands/zrevrank/
-func zsetRevRank(c *Ctx) { c.rankOf(true) }
+func zsetRevRank(c *Ctx) { rankOf(c, true) }
 
-func (c *Ctx) rankOf(reverse bool) {
+func rankOf(c *Ctx, reverse bool) {
 	withScore := len(c.Args) > 3
 	switch {
 	case len(c.Args) > 4:
@@ -218,7 +218,7 @@ func (c *Ctx) rankOf(reverse bool) {
 		c.Out.Error(resp.ErrSyntax)
 		return
 	}
-	s, ok := c.zsetToRead(1)
+	s, ok := zsetToRead(c, 1)
 	if !ok {
 		return
 	}

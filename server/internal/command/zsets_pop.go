@@ -13,7 +13,7 @@ import (
 // popScores removes the n members with the least scores, or with fromMax the greatest, from the sorted set of a key, which has members,
 // and calls fn with them before they go; or all, where there are fewer. A set that is empty then goes with its key. The effect is that
 // of a one-key row, or ZPOPMIN and ZPOPMAX.
-func (c *Ctx) popScores(r store.Ref, it store.Item, fromMax bool, n int, fn func(e store.Element, score float64)) {
+func popScores(c *Ctx, r store.Ref, it store.Item, fromMax bool, n int, fn func(e store.Element, score float64)) {
 	z := c.KS.OpenZset(r, it, c.Now)
 	size := z.Len()
 	n = min(n, size)
@@ -25,7 +25,7 @@ func (c *Ctx) popScores(r store.Ref, it store.Item, fromMax bool, n int, fn func
 	for e, f, ok := members.Next(); ok; e, f, ok = members.Next() {
 		fn(e, f)
 	}
-	if c.cutScores(&z, r, rank, n, zpopEvent(fromMax)); c.eff.values {
+	if cutScores(c, &z, r, rank, n, zpopEvent(fromMax)); c.eff.values {
 		name := zpopminName
 		if fromMax {
 			name = zpopmaxName
@@ -36,18 +36,18 @@ func (c *Ctx) popScores(r store.Ref, it store.Item, fromMax bool, n int, fn func
 
 // cutScores removes n members of the sorted set of a key, of which rank is the lowest, and the key with the last one. In a one-key row
 // that is an effect itself. Subscribers get the event of that name.
-func (c *Ctx) cutScores(z *store.Zset, r store.Ref, rank, n int, event string) {
+func cutScores(c *Ctx, z *store.Zset, r store.Ref, rank, n int, event string) {
 	if n == 0 {
 		return
 	}
-	c.notifyRemoval(store.EventZset, event, r, n == z.Len())
+	notifyRemoval(c, store.EventZset, event, r, n == z.Len())
 	if n == z.Len() {
 		c.KS.Delete(r, z.Item())
 	} else {
 		z.RemoveRange(rank, n)
 	}
 	if !c.eff.values {
-		c.touched()
+		markChanged(c)
 	}
 }
 
@@ -66,7 +66,7 @@ func takeScores(c *Ctx, r store.Ref, it store.Item, highest bool, count int, eac
 		}
 		each(e.Str, f)
 	}
-	c.cutScores(&z, r, rank, n, zpopEvent(highest))
+	cutScores(c, &z, r, rank, n, zpopEvent(highest))
 	return n
 }
 
@@ -83,7 +83,7 @@ func (c *Ctx) scoredPair(e store.Element, score float64) {
 }
 
 // scoredArray announces n members with their scores, and answers what replies each: one after another in RESP2, pairs in RESP3.
-func (c *Ctx) scoredArray(n int) func(store.Element, float64) {
+func scoredArray(c *Ctx, n int) func(store.Element, float64) {
 	if c.Out.Proto == 3 {
 		c.Out.Array(n)
 		return c.scoredPair
@@ -93,12 +93,12 @@ func (c *Ctx) scoredArray(n int) func(store.Element, float64) {
 }
 
 // zsetPopMin is ZPOPMIN: https://redis.io/docs/latest/commands/zpopmin/
-func zsetPopMin(c *Ctx) { c.popEnd(false) }
+func zsetPopMin(c *Ctx) { popEnd(c, false) }
 
 // zsetPopMax is ZPOPMAX: https://redis.io/docs/latest/commands/zpopmax/
-func zsetPopMax(c *Ctx) { c.popEnd(true) }
+func zsetPopMax(c *Ctx) { popEnd(c, true) }
 
-func (c *Ctx) popEnd(fromMax bool) {
+func popEnd(c *Ctx, fromMax bool) {
 	if len(c.Args) > 3 {
 		c.Out.Error(resp.ErrSyntax)
 		return
@@ -114,7 +114,7 @@ func (c *Ctx) popEnd(fromMax bool) {
 	}
 	r := c.ref(1)
 	it := c.find(r)
-	if c.wrongType(it, store.TypeZset) {
+	if wrongType(c, it, store.TypeZset) {
 		return
 	}
 	s := store.ScoresOf(it)
@@ -123,16 +123,16 @@ func (c *Ctx) popEnd(fromMax bool) {
 	case n == 0:
 		c.Out.Array(0)
 	case len(c.Args) == 3:
-		c.popScores(r, it, fromMax, n, c.scoredArray(n))
+		popScores(c, r, it, fromMax, n, scoredArray(c, n))
 	default:
 		c.Out.Array(2)
-		c.popScores(r, it, fromMax, 1, c.scored)
+		popScores(c, r, it, fromMax, 1, c.scored)
 	}
 }
 
 // zsetMPop is ZMPOP: https://redis.io/docs/latest/commands/zmpop/
 func zsetMPop(c *Ctx) {
-	keys, fromMax, count, ok := c.mpopOptions(1)
+	keys, fromMax, count, ok := mpopOptions(c, 1)
 	if !ok {
 		return
 	}
@@ -142,8 +142,8 @@ func zsetMPop(c *Ctx) {
 		if !it.Exists() {
 			continue
 		}
-		if !c.wrongType(it, store.TypeZset) {
-			c.mpopFrom(r, it, fromMax, count)
+		if !wrongType(c, it, store.TypeZset) {
+			mpopFrom(c, r, it, fromMax, count)
 		}
 		return
 	}
@@ -151,7 +151,7 @@ func zsetMPop(c *Ctx) {
 }
 
 // mpopOptions reads numkeys key [key ...] MIN | MAX [COUNT count] from position i on, or replies the error.
-func (c *Ctx) mpopOptions(i int) (keys int, fromMax bool, count int64, ok bool) {
+func mpopOptions(c *Ctx, i int) (keys int, fromMax bool, count int64, ok bool) {
 	n, ok := store.ParseInt(c.Args[i])
 	if !ok || n < 1 {
 		c.Out.Error("ERR numkeys should be greater than 0")
@@ -181,27 +181,27 @@ func (c *Ctx) mpopOptions(i int) (keys int, fromMax bool, count int64, ok bool) 
 }
 
 // mpopFrom pops from a sorted set that is there, and replies its key and the members.
-func (c *Ctx) mpopFrom(r store.Ref, it store.Item, fromMax bool, count int64) {
+func mpopFrom(c *Ctx, r store.Ref, it store.Item, fromMax bool, count int64) {
 	s := store.ScoresOf(it)
 	n := int(min(count, int64(s.Len())))
 	c.Out.Array(2)
 	c.Out.Bulk(r.Key)
 	c.Out.Array(n)
-	c.popScores(r, it, fromMax, n, c.scoredPair)
+	popScores(c, r, it, fromMax, n, c.scoredPair)
 }
 
 // zsetRandom is ZRANDMEMBER: https://redis.io/docs/latest/commands/zrandmember/
 func zsetRandom(c *Ctx) {
 	if len(c.Args) == 2 {
-		if s, ok := c.zsetToRead(1); ok && s.Len() == 0 {
+		if s, ok := zsetToRead(c, 1); ok && s.Len() == 0 {
 			c.Out.Null()
 		} else if ok {
-			e, _ := c.drawn(&s)
+			e, _ := randomScored(c, &s)
 			c.element(e)
 		}
 		return
 	}
-	count, ok := c.intArg(2)
+	count, ok := intArg(c, 2)
 	if !ok {
 		return
 	}
@@ -217,37 +217,37 @@ func zsetRandom(c *Ctx) {
 		c.Out.Error(errCountRepeats)
 		return
 	}
-	s, ok := c.zsetToRead(1)
+	s, ok := zsetToRead(c, 1)
 	size := s.Len()
 	switch {
 	case !ok:
 	case count == 0 || size == 0:
 		c.Out.Array(0)
 	case count < 0:
-		c.drawRepeats(&s, -count, withScores)
+		drawRepeats(c, &s, -count, withScores)
 	case count >= int64(size):
-		if !c.rangeInSteps(&s, 0, size, true, withScores) {
-			c.replyRange(&s, 0, size, true, withScores) // from the end, as Redis does
+		if !rangeInSteps(c, &s, 0, size, true, withScores) {
+			replyRange(c, &s, 0, size, true, withScores) // from the end, as Redis does
 		}
 	default:
-		c.drawDifferent(&s, int(count), withScores)
+		drawDifferent(c, &s, int(count), withScores)
 	}
 }
 
-// drawn is a member at random.
-func (c *Ctx) drawn(s *store.Scores) (store.Element, float64) {
+// randomScored is a member at random.
+func randomScored(c *Ctx, s *store.Scores) (store.Element, float64) {
 	it := s.Range(c.KS.RandomBelow(s.Len()), 1, false)
 	e, f, _ := it.Next()
 	return e, f
 }
 
 // membersArray announces n members, and answers what replies each.
-func (c *Ctx) membersArray(n int, withScores bool) func(store.Element, float64) {
-	c.rangeHeader(n, withScores)
-	return c.oneMember(withScores)
+func membersArray(c *Ctx, n int, withScores bool) func(store.Element, float64) {
+	rangeHeader(c, n, withScores)
+	return oneMember(c, withScores)
 }
 
-func (c *Ctx) oneMember(withScores bool) func(store.Element, float64) {
+func oneMember(c *Ctx, withScores bool) func(store.Element, float64) {
 	switch {
 	case !withScores:
 		return func(e store.Element, _ float64) { c.element(e) }
@@ -258,12 +258,12 @@ func (c *Ctx) oneMember(withScores bool) func(store.Element, float64) {
 }
 
 // drawRepeats replies n members that may repeat. Its bounds are those of SRANDMEMBER.
-func (c *Ctx) drawRepeats(s *store.Scores, n int64, withScores bool) {
+func drawRepeats(c *Ctx, s *store.Scores, n int64, withScores bool) {
 	if n > randomMost {
 		c.Out.Error(errCountRepeats)
 		return
 	}
-	if c.randomScoresInSteps(s, int(n), true, withScores) {
+	if randomScoresInSteps(c, s, int(n), true, withScores) {
 		return
 	}
 	type scored struct {
@@ -277,27 +277,27 @@ func (c *Ctx) drawRepeats(s *store.Scores, n int64, withScores bool) {
 			all = append(all, scored{e, f})
 		}
 	}
-	c.beginDraws()
-	reply := c.membersArray(int(n), withScores)
-	for i := int64(0); i < n && c.drawsFit(); i++ {
+	beginDraws(c)
+	reply := membersArray(c, int(n), withScores)
+	for i := int64(0); i < n && drawsFit(c); i++ {
 		if all != nil {
 			m := all[c.KS.RandomBelow(len(all))]
 			reply(m.e, m.f)
 		} else {
-			reply(c.drawn(s))
+			reply(randomScored(c, s))
 		}
 	}
-	c.endDraws()
+	endDraws(c)
 }
 
 // drawDifferent replies n different members, fewer than there are.
-func (c *Ctx) drawDifferent(s *store.Scores, n int, withScores bool) {
+func drawDifferent(c *Ctx, s *store.Scores, n int, withScores bool) {
 	const share = 4 // from one in so many members on, all are gone through
 	size := s.Len()
-	if c.randomScoresInSteps(s, n, false, withScores) {
+	if randomScoresInSteps(c, s, n, false, withScores) {
 		return
 	}
-	reply := c.membersArray(n, withScores)
+	reply := membersArray(c, n, withScores)
 	if n < size/share && !s.Small() {
 		taken := make(map[int]struct{}, n)
 		for len(taken) < n {

@@ -39,8 +39,8 @@ const (
 	errRangeScores = "ERR syntax error, WITHSCORES not supported in combination with BYLEX"
 )
 
-// ends reads the arguments low and high as the ends of a range of its kind, or replies the error.
-func (c *Ctx) ends(s *rangeSpan, low, high int) (ok bool) {
+// rangeEnds reads the arguments low and high as the ends of a range of its kind, or replies the error.
+func rangeEnds(c *Ctx, s *rangeSpan, low, high int) (ok bool) {
 	switch s.kind {
 	case rangeScore:
 		if !parseScoreEnd(c.Args[low], &s.scores.Min, &s.scores.AfterMin) || !parseScoreEnd(c.Args[high], &s.scores.Max, &s.scores.BeforeMax) {
@@ -53,10 +53,10 @@ func (c *Ctx) ends(s *rangeSpan, low, high int) (ok bool) {
 			return false
 		}
 	default:
-		if s.start, ok = c.intArg(low); !ok {
+		if s.start, ok = intArg(c, low); !ok {
 			return false
 		}
-		if s.stop, ok = c.intArg(high); !ok {
+		if s.stop, ok = intArg(c, high); !ok {
 			return false
 		}
 	}
@@ -137,9 +137,9 @@ func (s *rangeSpan) within(set *store.Scores) (rank, n int) {
 	return rank, int(left)
 }
 
-// span reads a range whose ends begin at position i, and its options after them, or replies the error. Those that the command's name
+// parseRangeSpan reads a range whose ends begin at position i, and its options after them, or replies the error. Those that the command's name
 // says already are no options.
-func (c *Ctx) span(i int, kind rangeKind, reverse, storing bool) (s rangeSpan, ok bool) {
+func parseRangeSpan(c *Ctx, i int, kind rangeKind, reverse, storing bool) (s rangeSpan, ok bool) {
 	s.kind, s.reverse = kind, reverse
 	s.limit = -1
 	for j := i + 2; j < len(c.Args); j++ {
@@ -147,10 +147,10 @@ func (c *Ctx) span(i int, kind rangeKind, reverse, storing bool) (s rangeSpan, o
 		case !storing && is(arg, "withscores"):
 			s.withScores = true
 		case is(arg, "limit") && j+2 < len(c.Args):
-			if s.offset, ok = c.intArg(j + 1); !ok {
+			if s.offset, ok = intArg(c, j+1); !ok {
 				return s, false
 			}
-			if s.limit, ok = c.intArg(j + 2); !ok {
+			if s.limit, ok = intArg(c, j+2); !ok {
 				return s, false
 			}
 			s.limited = true
@@ -183,17 +183,17 @@ func (c *Ctx) span(i int, kind rangeKind, reverse, storing bool) (s rangeSpan, o
 	if s.reverse && !byRank {
 		low, high = high, low
 	}
-	return s, c.ends(&s, low, high)
+	return s, rangeEnds(c, &s, low, high)
 }
 
 // replyRange replies n members, of which rank is the lowest.
-func (c *Ctx) replyRange(s *store.Scores, rank, n int, reverse, withScores bool) {
-	c.rangeHeader(n, withScores)
-	c.rangeMembers(s, rank, n, reverse, withScores)
+func replyRange(c *Ctx, s *store.Scores, rank, n int, reverse, withScores bool) {
+	rangeHeader(c, n, withScores)
+	rangeMembers(c, s, rank, n, reverse, withScores)
 }
 
 // rangeHeader announces n members.
-func (c *Ctx) rangeHeader(n int, withScores bool) {
+func rangeHeader(c *Ctx, n int, withScores bool) {
 	if withScores && c.Out.Proto != 3 {
 		n *= 2
 	}
@@ -201,7 +201,7 @@ func (c *Ctx) rangeHeader(n int, withScores bool) {
 }
 
 // rangeMembers replies them, some at a time if need be.
-func (c *Ctx) rangeMembers(s *store.Scores, rank, n int, reverse, withScores bool) {
+func rangeMembers(c *Ctx, s *store.Scores, rank, n int, reverse, withScores bool) {
 	members := s.Range(rank, n, reverse)
 	if !withScores {
 		for e, ok := members.NextMember(); ok; e, ok = members.NextMember() {
@@ -217,49 +217,49 @@ func (c *Ctx) rangeMembers(s *store.Scores, rank, n int, reverse, withScores boo
 	}
 }
 
-func (c *Ctx) rangeOf(kind rangeKind, reverse bool) {
-	span, ok := c.span(2, kind, reverse, false)
+func rangeOf(c *Ctx, kind rangeKind, reverse bool) {
+	span, ok := parseRangeSpan(c, 2, kind, reverse, false)
 	if !ok {
 		return
 	}
-	if s, ok := c.zsetToRead(1); ok {
+	if s, ok := zsetToRead(c, 1); ok {
 		rank, n := span.within(&s)
-		if !c.rangeInSteps(&s, rank, n, span.reverse, span.withScores) {
-			c.replyRange(&s, rank, n, span.reverse, span.withScores)
+		if !rangeInSteps(c, &s, rank, n, span.reverse, span.withScores) {
+			replyRange(c, &s, rank, n, span.reverse, span.withScores)
 		}
 	}
 }
 
 // zsetRange is ZRANGE: https://redis.io/docs/latest/commands/zrange/
-func zsetRange(c *Ctx) { c.rangeOf(rangeAuto, false) }
+func zsetRange(c *Ctx) { rangeOf(c, rangeAuto, false) }
 
 // zsetRevRange is ZREVRANGE: https://redis.io/docs/latest/commands/zrevrange/
-func zsetRevRange(c *Ctx) { c.rangeOf(rangeRank, true) }
+func zsetRevRange(c *Ctx) { rangeOf(c, rangeRank, true) }
 
 // zsetRangeByScore is ZRANGEBYSCORE: https://redis.io/docs/latest/commands/zrangebyscore/
-func zsetRangeByScore(c *Ctx) { c.rangeOf(rangeScore, false) }
+func zsetRangeByScore(c *Ctx) { rangeOf(c, rangeScore, false) }
 
 // zsetRevRangeByScore is ZREVRANGEBYSCORE: https://redis.io/docs/latest/commands/zrevrangebyscore/
-func zsetRevRangeByScore(c *Ctx) { c.rangeOf(rangeScore, true) }
+func zsetRevRangeByScore(c *Ctx) { rangeOf(c, rangeScore, true) }
 
 // zsetRangeByLex is ZRANGEBYLEX: https://redis.io/docs/latest/commands/zrangebylex/
-func zsetRangeByLex(c *Ctx) { c.rangeOf(rangeLex, false) }
+func zsetRangeByLex(c *Ctx) { rangeOf(c, rangeLex, false) }
 
 // zsetRevRangeByLex is ZREVRANGEBYLEX: https://redis.io/docs/latest/commands/zrevrangebylex/
-func zsetRevRangeByLex(c *Ctx) { c.rangeOf(rangeLex, true) }
+func zsetRevRangeByLex(c *Ctx) { rangeOf(c, rangeLex, true) }
 
 // zsetRangeStore is ZRANGESTORE: https://redis.io/docs/latest/commands/zrangestore/
 func zsetRangeStore(c *Ctx) {
-	span, ok := c.span(3, rangeAuto, false, true)
+	span, ok := parseRangeSpan(c, 3, rangeAuto, false, true)
 	if !ok {
 		return
 	}
-	s, ok := c.zsetToRead(2)
+	s, ok := zsetToRead(c, 2)
 	if !ok {
 		return
 	}
 	r := c.ref(1)
-	if c.storePrepared(r) {
+	if storePrepared(c, r) {
 		return
 	}
 	rank, n := span.within(&s)
@@ -273,18 +273,18 @@ func zsetRangeStore(c *Ctx) {
 		}
 		list.add(e, f)
 	}
-	c.packZeros(list.members, &span)
+	packZeros(c, list.members, &span)
 	if prepares {
-		c.prepareScored(r.Slot, list.members)
+		prepareScored(c, r.Slot, list.members)
 		return
 	}
-	c.storeScored(r, list.members)
+	storeScored(c, r, list.members)
 }
 
 // packZeros takes the sign from the zeros that Redis would have put into a packed set, which has no negative zero, before what it stores
 // outgrew that form. It begins with the packed form unless it knows at once that there are too many members, and it adds them in the
 // order of the range.
-func (c *Ctx) packZeros(members []store.Scored, s *rangeSpan) {
+func packZeros(c *Ctx, members []store.Scored, s *rangeSpan) {
 	th := c.KS.Thresholds()
 	if s.kind == rangeRank && len(members) > th.ZsetEntries {
 		return
@@ -321,11 +321,11 @@ func (l *scoredList) add(e store.Element, score float64) {
 
 // storeScored gives a key the members as its sorted set, in the place of whatever it holds, and replies how many they are. Where there
 // are none the key goes.
-func (c *Ctx) storeScored(r store.Ref, members []store.Scored) {
+func storeScored(c *Ctx, r store.Ref, members []store.Scored) {
 	it := c.find(r)
-	c.notifyStore(c.Row, r, it, len(members) == 0)
+	notifyStore(c, c.Row, r, it, len(members) == 0)
 	if len(members) > 0 {
-		c.emitValue(r, c.KS.StoreScored(r, it, members, false, 0, c.Now))
+		emitValue(c, r, c.KS.StoreScored(r, it, members, false, 0, c.Now))
 	} else if it.Exists() {
 		c.del(r, it)
 	}
@@ -333,50 +333,50 @@ func (c *Ctx) storeScored(r store.Ref, members []store.Scored) {
 }
 
 // zsetCount is ZCOUNT: https://redis.io/docs/latest/commands/zcount/
-func zsetCount(c *Ctx) { c.countRange(rangeScore) }
+func zsetCount(c *Ctx) { countRange(c, rangeScore) }
 
 // zsetLexCount is ZLEXCOUNT: https://redis.io/docs/latest/commands/zlexcount/
-func zsetLexCount(c *Ctx) { c.countRange(rangeLex) }
+func zsetLexCount(c *Ctx) { countRange(c, rangeLex) }
 
-func (c *Ctx) countRange(kind rangeKind) {
+func countRange(c *Ctx, kind rangeKind) {
 	span := rangeSpan{kind: kind}
-	if !c.ends(&span, 2, 3) {
+	if !rangeEnds(c, &span, 2, 3) {
 		return
 	}
-	if s, ok := c.zsetToRead(1); ok {
+	if s, ok := zsetToRead(c, 1); ok {
 		_, n := span.within(&s)
 		c.Out.Int(int64(n))
 	}
 }
 
 // zsetRemoveByRank is ZREMRANGEBYRANK: https://redis.io/docs/latest/commands/zremrangebyrank/
-func zsetRemoveByRank(c *Ctx) { c.removeRange(rangeRank) }
+func zsetRemoveByRank(c *Ctx) { removeRange(c, rangeRank) }
 
 // zsetRemoveByScore is ZREMRANGEBYSCORE: https://redis.io/docs/latest/commands/zremrangebyscore/
-func zsetRemoveByScore(c *Ctx) { c.removeRange(rangeScore) }
+func zsetRemoveByScore(c *Ctx) { removeRange(c, rangeScore) }
 
 // zsetRemoveByLex is ZREMRANGEBYLEX: https://redis.io/docs/latest/commands/zremrangebylex/
-func zsetRemoveByLex(c *Ctx) { c.removeRange(rangeLex) }
+func zsetRemoveByLex(c *Ctx) { removeRange(c, rangeLex) }
 
-func (c *Ctx) removeRange(kind rangeKind) {
+func removeRange(c *Ctx, kind rangeKind) {
 	span := rangeSpan{kind: kind}
-	if !c.ends(&span, 2, 3) {
+	if !rangeEnds(c, &span, 2, 3) {
 		return
 	}
-	z, r, ok := c.zsetToChange(1)
+	z, r, ok := zsetToChange(c, 1)
 	if !ok {
 		return
 	}
 	rank, n := span.within(&z.Scores)
 	if kind == rangeLex && z.Mixed() {
-		c.emitCut(&z.Scores, r, rank, n)
+		emitCut(c, &z.Scores, r, rank, n)
 	}
-	c.cutScores(&z, r, rank, n, c.Row.Name)
+	cutScores(c, &z, r, rank, n, c.Row.Name)
 	c.Out.Int(int64(n))
 }
 
 // emitCut emits that a range of members is removed: where the command itself would not remove the same elsewhere.
-func (c *Ctx) emitCut(s *store.Scores, r store.Ref, rank, n int) {
+func emitCut(c *Ctx, s *store.Scores, r store.Ref, rank, n int) {
 	c.byValue()
 	members := s.Range(rank, n, false)
 	for n > 0 {

@@ -19,13 +19,13 @@ func zsetScan(c *Ctx) {
 		c.Out.Error(resp.ErrInvalidCursor)
 		return
 	}
-	s, ok := c.zsetToRead(1)
+	s, ok := zsetToRead(c, 1)
 	if !ok {
 		return
 	}
 	var o scanOptions
 	if s.Len() > 0 { // Redis looks at them only then
-		if o, ok = c.memberScanOptions(3); !ok {
+		if o, ok = memberScanOptions(c, 3); !ok {
 			return
 		}
 	}

@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/config"
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/observe/logs"
-	"github.com/ringcache/ringcache/server/internal/survey"
 )
 
 // TestLogHidesSecrets: neither standard error nor the view has a secret, also not an earlier password, or a part at the end of a line
@@ -34,7 +34,7 @@ func TestLogHidesSecrets(t *testing.T) {
 	keepEnd(log, errors.New("the disk is gone"))
 	p.out.close()
 
-	n := survey.New(survey.Member{Addr: "host:7000"}, nil)
+	n := rpc.NewRegistry(rpc.Member{Addr: "host:7000"}, nil)
 	defer logs.Share(p.book, n, nil).Close()
 	view, err := n.View(t.Context(), "logs", nil)
 	if err != nil {

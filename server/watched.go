@@ -5,16 +5,16 @@ import (
 	"log/slog"
 
 	"github.com/ringcache/ringcache/internal/config"
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/node"
-	"github.com/ringcache/ringcache/server/internal/survey"
 )
 
 // watched is a running node, for the parts that show it to people.
 type watched struct {
 	server   *node.Server
 	control  *control.Plane
-	survey   *survey.Node
+	survey   *rpc.Registry
 	settings *config.Store
 	log      *slog.Logger
 }

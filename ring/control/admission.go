@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -41,18 +42,16 @@ func (p *peerProbe) serves(cluster string) bool {
 
 // probePeers asks each address once, all in parallel, for at most twinTimeout. The peers also look for a process with
 // the node id twin, unless that is "".
-func (c *calls) probePeers(ctx context.Context, addrs []string, twin ring.NodeID) []peerProbe {
-	ctx, cancel := context.WithTimeout(ctx, twinTimeout)
-	defer cancel()
+func probePeers(ctx context.Context, c *rpc.Endpoint, addrs []string, twin ring.NodeID) []peerProbe {
 	addrs = slices.Compact(slices.Sorted(slices.Values(addrs)))
 	probes := make([]peerProbe, len(addrs))
-	var wg sync.WaitGroup
-	for i, addr := range addrs {
-		p := &probes[i]
-		p.addr = addr
-		wg.Go(func() { p.err = c.call(ctx, addr, "", "answers", answersRequest{twin}, &p.answersReply) })
+	probe := func(ctx context.Context, addr string) (reply answersReply, err error) {
+		err = c.Call(ctx, addr, "", "answers", answersRequest{twin}, &reply)
+		return reply, err
 	}
-	wg.Wait()
+	rpc.Broadcast(ctx, addrs, rpc.Limits{Timeout: twinTimeout}, probe, func(i int, reply answersReply, err error) {
+		probes[i] = peerProbe{reply, addrs[i], err}
+	})
 	return probes
 }
 
@@ -87,7 +86,7 @@ func (n *Plane) awaitClusterDown(ctx context.Context) bool {
 		if cluster := n.dir.ClusterID(); cluster != "" {
 			addrs := slices.Compact(slices.Sorted(slices.Values(n.peerAddrs())))
 			rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
-			probes := n.calls.probePeers(ctx, addrs[:min(len(addrs), maxTwinAsked)], "")
+			probes := probePeers(ctx, n.calls, addrs[:min(len(addrs), maxTwinAsked)], "")
 			running := slices.IndexFunc(probes, func(p peerProbe) bool { return p.serves(cluster) || p.refused() })
 			if running < 0 {
 				return ctx.Err() == nil

@@ -172,7 +172,7 @@ func (n *Plane) handleReplicas(ctx context.Context, _ bus.Peer, req replicasRequ
 	l := n.lead.Load()
 	switch {
 	case l == nil:
-		return replicasReply{}, &notLeaderError{n.leader()}
+		return replicasReply{}, n.notLeader()
 	case req.Replicas < 0 || req.Replicas > ring.MaxReplicas:
 		return replicasReply{}, fmt.Errorf("control: %d copies, at most %d", req.Replicas, ring.MaxReplicas)
 	}

@@ -1,7 +1,6 @@
 package control
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -12,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -27,7 +27,7 @@ func TestCalls(t *testing.T) {
 					return "", errors.New("told to")
 				case "leader only":
 					if x.node.lead.Load() == nil {
-						return "", &notLeaderError{x.node.leader()}
+						return "", x.node.notLeader()
 					}
 				}
 				return from.NodeID[:8] + " " + req.Text, nil
@@ -42,11 +42,11 @@ func TestCalls(t *testing.T) {
 				t.Errorf("a call answers %q, %v", got, err)
 			}
 		}
-		var remote *RemoteError
+		var remote *rpc.RemoteError
 		if _, err := Call[string](ctx, nodes[0].node, nodes[1].node.Self(), "echo", echoRequest{"fail"}); !errors.As(err, &remote) || remote.Text != "told to" {
 			t.Errorf("a failing call answers %v", err)
 		}
-		if _, err := Call[string](ctx, nodes[0].node, nodes[1].node.Self(), "none", echoRequest{}); !errors.Is(err, ErrUnknownCall) {
+		if _, err := Call[string](ctx, nodes[0].node, nodes[1].node.Self(), "none", echoRequest{}); !errors.Is(err, rpc.ErrUnknownCall) {
 			t.Errorf("an unknown call answers %v", err)
 		}
 		for _, x := range nodes {
@@ -56,55 +56,36 @@ func TestCalls(t *testing.T) {
 		}
 		follower := without(nodes, leading(nodes...))[0]
 		other := without(nodes, follower)[0]
-		if _, err := Call[string](ctx, other.node, follower.node.Self(), "echo", echoRequest{"leader only"}); !errors.Is(err, ErrNotLeader) {
+		if _, err := Call[string](ctx, other.node, follower.node.Self(), "echo", echoRequest{"leader only"}); !errors.Is(err, rpc.ErrNotLeader) {
 			t.Errorf("a follower answers %v", err)
 		}
 		// A kept connection that has died is no failure: the call is made again on a new one.
-		nodes[1].node.calls.mu.Lock()
-		for nc := range nodes[1].node.calls.mu.served {
-			_ = nc.Close()
-		}
-		nodes[1].node.calls.mu.Unlock()
+		nodes[1].node.calls.CloseConns()
 		if _, err := Call[string](ctx, nodes[0].node, nodes[1].node.Self(), "echo", echoRequest{"again"}); err != nil {
 			t.Errorf("a call after the connection died answers %v", err)
 		}
 		// Nobody who is no member gets more than the question to join.
 		stranger := bus.Identity{ClusterID: func() string { return "" }, NodeID: string(ring.NewNodeID()), Network: testNet, Secret: testSecret}
-		c := newCalls(ctx, stranger, nodes[0].node.log)
-		defer c.stop()
+		c := rpc.NewEndpoint(ctx, stranger, nodes[0].node.log)
+		defer c.Close()
 		var reply string
-		if err := c.call(ctx, nodes[0].node.cfg.Self.Bus, "", "echo", echoRequest{"x"}, &reply); !errors.As(err, &remote) {
+		if err := c.Call(ctx, nodes[0].node.cfg.Self.Bus, "", "echo", echoRequest{"x"}, &reply); !errors.As(err, &remote) {
 			t.Errorf("a stranger's call answers %v", err)
 		}
 	})
 }
 
-func FuzzReadCall(f *testing.F) {
-	var b bytes.Buffer
-	_ = writeCall(&b, "lease", []byte(`{"node":{}}`))
-	f.Add(b.Bytes())
-	b.Reset()
-	_ = writeCall(&b, "lease", []byte(`{"node":{"Incarnation":3},"number":1,"term":2,"report":{"synced":{"ab":"AQI="},"incarnations":{"ab":1}}}`))
-	f.Add(b.Bytes())
-	f.Add([]byte{0xff, 0xff, 0xff, 0xff, 1})
-	f.Fuzz(func(t *testing.T, p []byte) {
-		name, body, err := readCall(bytes.NewReader(p))
-		if err == nil {
-			var again bytes.Buffer
-			if err := writeCall(&again, name, body); err != nil || !bytes.HasPrefix(p, again.Bytes()) {
-				t.Fatalf("%q %q was read from %q (%v)", name, body, p, err)
-			}
-			var req leaseRequest
-			if json.Unmarshal(body, &req) == nil && req.Report.validate() == nil {
-				for _, set := range req.Report.Synced {
-					if len(set) > slotSetBytes || set.Has(ring.Slots-1) && set.Len() == 0 {
-						t.Fatalf("a set of slots of %d bytes", len(set))
-					}
+func FuzzLeaseRequest(f *testing.F) {
+	f.Add([]byte(`{"node":{}}`))
+	f.Add([]byte(`{"node":{"Incarnation":3},"number":1,"term":2,"report":{"synced":{"ab":"AQI="},"incarnations":{"ab":1}}}`))
+	f.Fuzz(func(t *testing.T, body []byte) {
+		var req leaseRequest
+		if json.Unmarshal(body, &req) == nil && req.Report.validate() == nil {
+			for _, set := range req.Report.Synced {
+				if len(set) > slotSetBytes || set.Has(ring.Slots-1) && set.Len() == 0 {
+					t.Fatalf("a set of slots of %d bytes", len(set))
 				}
 			}
-		}
-		if _, _, err := readReply(bytes.NewReader(p)); err == nil && len(p) < 5 {
-			t.Fatal("a reply was read from nothing")
 		}
 	})
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/gossip"
 )
@@ -123,7 +124,7 @@ func (n *Plane) silentVoters() (votes int, silent []string) {
 // details of a failed connection.
 func (n *Plane) whyNot(err error) error {
 	var unreached net.Error
-	if n.View().alone() > lostAfter*n.cfg.NodeTimeout && (errors.Is(err, ErrNotLeader) || errors.Is(err, ErrNoLeader) || errors.As(err, &unreached)) {
+	if n.View().alone() > lostAfter*n.cfg.NodeTimeout && (errors.Is(err, rpc.ErrNotLeader) || errors.Is(err, ErrNoLeader) || errors.As(err, &unreached)) {
 		return errMinority
 	}
 	return err

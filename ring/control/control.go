@@ -46,6 +46,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/gossip"
 )
@@ -115,7 +116,7 @@ type Plane struct {
 	dir   *Dir
 	bus   *bus.Listener
 	log   *slog.Logger
-	calls *calls
+	calls *rpc.Endpoint
 	ctx   context.Context // ends at Stop
 	end   context.CancelFunc
 	wg    sync.WaitGroup
@@ -126,12 +127,12 @@ type Plane struct {
 	jumps         atomic.Uint64 // see watchClock
 	cons          atomic.Pointer[consensus]
 	gossip        atomic.Pointer[gossip.List]
-	lead          atomic.Pointer[leadership] // nil while another node leads
-	hint          atomic.Pointer[leaderHint] // who led when last heard, for a node that Raft tells nothing
-	levels        levels                     // which protocol levels the members speak
-	shards        shardPorts                 // where members count their own keys
-	relieved      atomic.Bool                // see primaries.go
-	keeper        keeper                     // of the members' keys, which the data directory has
+	lead          atomic.Pointer[leadership]     // nil while another node leads
+	hint          atomic.Pointer[rpc.LeaderHint] // who led when last heard, for a node that Raft tells nothing
+	levels        levels                         // which protocol levels the members speak
+	shards        shardPorts                     // where members count their own keys
+	relieved      atomic.Bool                    // see primaries.go
+	keeper        keeper                         // of the members' keys, which the data directory has
 	askCancel     atomic.Pointer[context.CancelFunc]
 	fromRaft      atomic.Bool   // a map has come from Raft, so Raft has state
 	complained    time.Duration // Mono at the last warning about a lease; keepLease's own
@@ -259,10 +260,10 @@ func newNode(cfg Config) (*Plane, error) {
 	n.ctx, n.end = context.WithCancel(context.Background())
 	n.keeper.wake = make(chan struct{}, 1)
 	n.heritage.wake, n.heritage.begin = make(chan struct{}, 1), make(chan *recovery)
-	n.calls = newCalls(n.ctx, cfg.Bus.Identity(), n.log)
+	n.calls = rpc.NewEndpoint(n.ctx, cfg.Bus.Identity(), n.log)
 	n.cur.Store(ring.NewMap())
 	n.view.Store(&View{Nodes: map[ring.NodeID]NodeView{}})
-	n.hint.Store(&leaderHint{})
+	n.hint.Store(&rpc.LeaderHint{})
 	n.pub.marks = map[uint16]bool{}
 	n.peers.bus = map[ring.NodeID]string{}
 	return n, nil
@@ -294,27 +295,27 @@ func (n *Plane) start() error {
 	if err := n.dir.reachedAt(n.cfg.Self.Bus); err != nil {
 		return err
 	}
-	n.calls.handle("answers", true, decoding(n.handleAnswers))
-	n.calls.handle("lease", false, decoding(n.handleLease))
-	n.calls.handle("join", true, decoding(n.handleJoin))
-	n.calls.handle("keys", false, decoding(n.handleKeys))
-	n.calls.handle("failover", false, decoding(n.handleFailover))
-	n.calls.handle("leaving", false, decoding(n.handleLeaving))
-	n.calls.handle("farewell", false, decoding(n.handleFarewell))
-	n.calls.handle("drain", false, decoding(n.handleDrain))
-	n.calls.handle("remove", false, decoding(n.handleRemove))
-	n.calls.handle("rebalance", false, decoding(n.handleRebalance))
-	n.calls.handle("rebalance-cancel", false, decoding(n.handleCancel))
-	n.calls.handle("costs", false, decoding(n.handleCosts))
-	n.calls.handle("replicas", false, decoding(n.handleReplicas))
-	n.calls.handle("setting", false, decoding(n.handleSetting))
-	n.calls.handle("overrides", false, decoding(n.handleOverrides))
-	n.calls.handle("followed", false, decoding(n.handleFollowed))
-	n.calls.handle("relieved", false, decoding(n.handleRelieved))
-	n.calls.handle("successor", true, decoding(n.handleSuccessor))
-	n.calls.handle("witness", false, decoding(n.handleWitness))
-	n.calls.handle("promise", false, decoding(n.handlePromise))
-	n.bus.Handle(bus.KindControl, n.calls.serve)
+	rpc.HandleOpen(n.calls, "answers", n.handleAnswers)
+	rpc.Handle(n.calls, "lease", n.handleLease)
+	rpc.HandleOpen(n.calls, "join", n.handleJoin)
+	rpc.Handle(n.calls, "keys", n.handleKeys)
+	rpc.Handle(n.calls, "failover", n.handleFailover)
+	rpc.Handle(n.calls, "leaving", n.handleLeaving)
+	rpc.Handle(n.calls, "farewell", n.handleFarewell)
+	rpc.Handle(n.calls, "drain", n.handleDrain)
+	rpc.Handle(n.calls, "remove", n.handleRemove)
+	rpc.Handle(n.calls, "rebalance", n.handleRebalance)
+	rpc.Handle(n.calls, "rebalance-cancel", n.handleCancel)
+	rpc.Handle(n.calls, "costs", n.handleCosts)
+	rpc.Handle(n.calls, "replicas", n.handleReplicas)
+	rpc.Handle(n.calls, "setting", n.handleSetting)
+	rpc.Handle(n.calls, "overrides", n.handleOverrides)
+	rpc.Handle(n.calls, "followed", n.handleFollowed)
+	rpc.Handle(n.calls, "relieved", n.handleRelieved)
+	rpc.HandleOpen(n.calls, "successor", n.handleSuccessor)
+	rpc.Handle(n.calls, "witness", n.handleWitness)
+	rpc.Handle(n.calls, "promise", n.handlePromise)
+	n.bus.Handle(bus.KindControl, n.calls.Serve)
 	n.spawn(n.dispatch)
 
 	switch p := n.dir.phase(); {
@@ -420,7 +421,7 @@ func (n *Plane) shutdown(leave bool) error {
 	if c := n.cons.Load(); c != nil {
 		c.close(n.log)
 	}
-	n.calls.stop()
+	n.calls.Close()
 	n.wg.Wait()
 	if c := n.cons.Load(); c != nil {
 		c.close(n.log) // the node may have entered a cluster in the meantime

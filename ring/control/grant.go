@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -99,7 +100,7 @@ func (l *leadership) followed(ctx context.Context, came time.Duration) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	case <-l.ctx.Done():
-		return &notLeaderError{}
+		return &rpc.NotLeaderError{}
 	}
 }
 

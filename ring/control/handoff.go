@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -195,18 +196,18 @@ func (n *Plane) handleDrain(ctx context.Context, _ bus.Peer, req handoverRequest
 func (n *Plane) handOver(ctx context.Context, decide func(*State) ([]ring.Change, Handover, error)) (Handover, error) {
 	l := n.lead.Load()
 	if l == nil {
-		return Handover{}, &notLeaderError{n.leader()}
+		return Handover{}, n.notLeader()
 	}
 	for {
 		h, err := l.handOver(ctx, decide)
-		if err == nil || errors.Is(err, errNotMember) || errors.Is(err, ErrNotLeader) || Mono()-l.since > n.cfg.NodeTimeout {
+		if err == nil || errors.Is(err, errNotMember) || errors.Is(err, rpc.ErrNotLeader) || Mono()-l.since > n.cfg.NodeTimeout {
 			return h, err
 		}
 		select {
 		case <-ctx.Done():
 			return h, err
 		case <-l.ctx.Done():
-			return h, &notLeaderError{n.leader()}
+			return h, n.notLeader()
 		case <-time.After(settleEvery):
 		}
 	}
@@ -231,7 +232,7 @@ func (l *leadership) handOver(ctx context.Context, decide func(*State) ([]ring.C
 // asked for may have been done already, and is asked for again.
 func (l *leadership) deposed(err error) error {
 	if errors.Is(err, raft.ErrNotLeader) || errors.Is(err, raft.ErrLeadershipLost) || errors.Is(err, raft.ErrLeadershipTransferInProgress) {
-		return &notLeaderError{l.n.leader()}
+		return l.n.notLeader()
 	}
 	return err
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/feature"
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -43,7 +44,7 @@ type joinRequest struct {
 // joinReply says that it is.
 type joinReply struct {
 	ClusterID string                 `json:"cluster_id"`
-	Leader    leaderHint             `json:"leader"`
+	Leader    rpc.LeaderHint         `json:"leader"`
 	Peers     map[ring.NodeID]string `json:"peers"`            // bus addresses
 	Keys      *keyState              `json:"keys,omitempty"`   // from the node that was asked; nil where members prove nothing
 	Former    []forerunner           `json:"former,omitempty"` // see formerFile
@@ -99,7 +100,7 @@ func (n *Plane) joinBy(ctx context.Context, client string) error {
 	defer cancel()
 	var reply joinReply
 	req := joinRequest{Node: n.cfg.Self, Timeout: n.cfg.NodeTimeout, Level: feature.Current}
-	if err := n.calls.call(callCtx, addr, "", "join", req, &reply); err != nil {
+	if err := n.calls.Call(callCtx, addr, "", "join", req, &reply); err != nil {
 		return err
 	}
 	came := Mono()
@@ -134,7 +135,7 @@ func (n *Plane) joinBy(ctx context.Context, client string) error {
 	}
 	n.heritage.served.add(n.cfg.NodeTimeout, turn(reply.Served, came)...)
 	n.log.Info("accepted into a cluster", "cluster", reply.ClusterID, "via", client)
-	n.calls.dropIdle() // connections made without a cluster id may only ask to join
+	n.calls.CloseIdle() // connections made without a cluster id may only ask to join
 	n.hint.Store(&reply.Leader)
 	if err := n.enterCluster(); err != nil {
 		// Nothing but a restart with a repaired directory or port helps; the node stays without a lease and says why.
@@ -169,7 +170,7 @@ func (n *Plane) accept(ctx context.Context, from bus.Peer, req joinRequest) (joi
 			return joinReply{}, errNotFounded
 		}
 		if req.Forwarded {
-			return joinReply{}, &notLeaderError{n.leader()}
+			return joinReply{}, n.notLeader()
 		}
 		req.Forwarded = true
 		return CallLeader[joinReply](ctx, n, "join", req)
@@ -185,7 +186,7 @@ func (n *Plane) accept(ctx context.Context, from bus.Peer, req joinRequest) (joi
 	if err != nil {
 		return joinReply{}, err
 	}
-	reply := joinReply{ClusterID: n.dir.ClusterID(), Leader: leaderHint{n.Self(), n.cfg.Self.Bus}, Peers: map[ring.NodeID]string{}}
+	reply := joinReply{ClusterID: n.dir.ClusterID(), Leader: rpc.LeaderHint{ID: n.Self(), Bus: n.cfg.Self.Bus}, Peers: map[ring.NodeID]string{}}
 	reply.Former, reply.ShardPorts = turnFormer(*n.dir.former.Load()), n.dir.NamesShardPorts()
 	reply.Served = n.heritage.served.ago(Mono())
 	for i := range m.Nodes {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -155,10 +156,10 @@ func (n *Plane) fetchKeys(ctx context.Context, leader ring.NodeID) error {
 	}
 	id := n.bus.Identity()
 	id.Keys = byPassword{&n.dir.keys}
-	c := newCalls(ctx, id, n.log)
-	defer c.stop()
+	c := rpc.NewEndpoint(ctx, id, n.log)
+	defer c.Close()
 	var got keyState
-	if err := c.call(ctx, addr, leader, "keys", struct{}{}, &got); err != nil {
+	if err := c.Call(ctx, addr, leader, "keys", struct{}{}, &got); err != nil {
 		return err
 	}
 	if err := got.validate(); err != nil {

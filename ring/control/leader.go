@@ -317,7 +317,7 @@ func (n *Plane) Propose(ctx context.Context, changes ...ring.Change) (*ring.Map,
 	}
 	l := n.lead.Load()
 	if l == nil {
-		return nil, &notLeaderError{n.leader()}
+		return nil, n.notLeader()
 	}
 	return l.propose(changes...)
 }

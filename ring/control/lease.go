@@ -10,6 +10,7 @@ import (
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/internal/feature"
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -210,7 +211,7 @@ func (n *Plane) heardBy(r Report) {
 // objection reports whether err is what the leader said against this node. A leader that has no quorum says nothing against
 // anybody.
 func objection(err error) bool {
-	var remote *RemoteError
+	var remote *rpc.RemoteError
 	return errors.As(err, &remote) && remote.Text != errNoQuorum.Error()
 }
 
@@ -322,7 +323,7 @@ func (n *Plane) diskTrouble() string {
 // askLeader asks the node that this one takes for the leader. If that fails, it asks others, which may know better.
 func (n *Plane) askLeader(ctx context.Context, req leaseRequest) (leaseReply, error) {
 	reply, err := CallLeader[leaseReply](ctx, n, "lease", req)
-	var remote *RemoteError
+	var remote *rpc.RemoteError
 	if err == nil || errors.As(err, &remote) || ctx.Err() != nil {
 		return reply, err
 	}
@@ -331,16 +332,16 @@ func (n *Plane) askLeader(ctx context.Context, req leaseRequest) (leaseReply, er
 		return reply, err
 	}
 	addr := peers[rand.IntN(len(peers))]
-	var not *notLeaderError
-	err = n.calls.call(ctx, addr, "", "lease", req, &reply)
+	var not *rpc.NotLeaderError
+	err = n.calls.Call(ctx, addr, "", "lease", req, &reply)
 	switch {
 	case err == nil:
 		return reply, nil
-	case errors.As(err, &not) && not.hint.ID == n.Self():
-		return reply, n.mistook(ctx, not.hint)
-	case errors.As(err, &not) && not.hint.ID != "":
-		n.hint.Store(&not.hint)
-		err = n.calls.call(ctx, not.hint.Bus, not.hint.ID, "lease", req, &reply)
+	case errors.As(err, &not) && not.Leader.ID == n.Self():
+		return reply, n.mistook(ctx, not.Leader)
+	case errors.As(err, &not) && not.Leader.ID != "":
+		n.hint.Store(&not.Leader)
+		err = n.calls.Call(ctx, not.Leader.Bus, not.Leader.ID, "lease", req, &reply)
 	}
 	return reply, err
 }
@@ -349,7 +350,7 @@ func (n *Plane) askLeader(ctx context.Context, req leaseRequest) (leaseReply, er
 func (n *Plane) handleLease(ctx context.Context, from bus.Peer, req leaseRequest) (leaseReply, error) {
 	l := n.lead.Load()
 	if l == nil {
-		return leaseReply{}, &notLeaderError{n.leader()}
+		return leaseReply{}, n.notLeader()
 	}
 	if from.NodeID != string(req.Node.ID) {
 		return leaseReply{}, errors.New("control: a node asks for a lease for another")

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -78,7 +79,7 @@ func (n *Plane) Depart(ctx context.Context, since time.Duration) Departure {
 	r, err := CallLeader[leavingReply](asking, n, "leaving", leavingRequest{Node: n.Self(), For: Mono() - since})
 	n.farewells.mayEnd.Store(err == nil && r.mayEnd())
 	switch {
-	case errors.Is(err, ErrUnknownCall):
+	case errors.Is(err, rpc.ErrUnknownCall):
 		// A leader of an earlier version hands over what others have, and makes no copies.
 		v := n.View().Nodes[n.Self()]
 		return Departure{Safe: v.Leaving && v.ToHandOver == 0, Left: v.ToHandOver, Taken: true}
@@ -175,7 +176,7 @@ func (n *Plane) handleFarewell(_ context.Context, from bus.Peer, req farewell) (
 func (n *Plane) handleLeaving(ctx context.Context, from bus.Peer, req leavingRequest) (leavingReply, error) {
 	l := n.lead.Load()
 	if l == nil {
-		return leavingReply{}, &notLeaderError{n.leader()}
+		return leavingReply{}, n.notLeader()
 	}
 	if from.NodeID != string(req.Node) {
 		return leavingReply{}, errors.New("control: a node asks whether another may end")
@@ -192,7 +193,7 @@ func (n *Plane) handleLeaving(ctx context.Context, from bus.Peer, req leavingReq
 	l.proposing.Unlock()
 	// Another may lead by now, with a newer map. Raft alone would not say so while its log hangs.
 	if err := l.followed(ctx, Mono()); err != nil {
-		return leavingReply{}, &notLeaderError{n.leader()}
+		return leavingReply{}, n.notLeader()
 	}
 	return r, nil
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -28,7 +29,7 @@ func TestIsGone(t *testing.T) {
 	}{
 		"it answers":                        {0, []ask{{began, nil, false}, {began + time.Hour, nil, false}}},
 		"it is silent":                      {began, []ask{{began, context.DeadlineExceeded, false}, {began + time.Hour, context.DeadlineExceeded, false}}},
-		"it refuses, as an earlier version": {0, []ask{{began + time.Hour, ErrUnknownCall, false}}},
+		"it refuses, as an earlier version": {0, []ask{{began + time.Hour, rpc.ErrUnknownCall, false}}},
 		"nobody listens":                    {0, []ask{{began, refused, false}, {began + 2*time.Second, refused, false}, {began + 3*time.Second, refused, true}}},
 		"another node has its address":      {0, []ask{{began, bus.ErrNode, false}, {began + 3*time.Second, bus.ErrNode, true}}},
 		"this one has its address":          {0, []ask{{began, bus.ErrSelf, false}, {began + 3*time.Second, bus.ErrSelf, true}}},
@@ -173,7 +174,7 @@ func TestLeavingWithoutQuorum(t *testing.T) {
 		}
 		was := x.lead.Swap(l)
 		defer x.lead.CompareAndSwap(l, was)
-		if r, err := x.handleLeaving(ctx, bus.Peer{NodeID: string(x.Self())}, leavingRequest{Node: x.Self()}); !errors.Is(err, ErrNotLeader) {
+		if r, err := x.handleLeaving(ctx, bus.Peer{NodeID: string(x.Self())}, leavingRequest{Node: x.Self()}); !errors.Is(err, rpc.ErrNotLeader) {
 			t.Errorf("it answers %+v, %v", r, err)
 		}
 	})

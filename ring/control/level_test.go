@@ -6,13 +6,14 @@ import (
 
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/feature"
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
 )
 
 // oldNode speaks to a cluster as a node does that knows of no levels.
 type oldNode struct {
 	node  ring.Node
-	calls *calls
+	calls *rpc.Endpoint
 	req   leaseRequest
 	reply leaseReply
 }
@@ -23,14 +24,14 @@ func newOldNode(ctx context.Context, t *testing.T, via *testNode) *oldNode {
 	port := testNet.FreePort()
 	o := &oldNode{node: ring.Node{ID: ring.NewNodeID(), Addr: addrOf(port), Bus: addrOf(port + BusOffset), Incarnation: 1}}
 	cluster := ""
-	o.calls = newCalls(ctx, bus.Identity{ClusterID: func() string { return cluster }, NodeID: string(o.node.ID), Network: testNet, Secret: testSecret}, via.node.log)
-	t.Cleanup(o.calls.stop)
+	o.calls = rpc.NewEndpoint(ctx, bus.Identity{ClusterID: func() string { return cluster }, NodeID: string(o.node.ID), Network: testNet, Secret: testSecret}, via.node.log)
+	t.Cleanup(o.calls.Close)
 	var joined joinReply
-	if err := o.calls.call(ctx, via.node.cfg.Self.Bus, "", "join", joinRequest{Node: o.node, Timeout: testTimeout}, &joined); err != nil {
+	if err := o.calls.Call(ctx, via.node.cfg.Self.Bus, "", "join", joinRequest{Node: o.node, Timeout: testTimeout}, &joined); err != nil {
 		t.Fatal(err)
 	}
 	cluster = joined.ClusterID
-	o.calls.dropIdle()
+	o.calls.CloseIdle()
 	return o
 }
 
@@ -39,7 +40,7 @@ func (o *oldNode) ask(ctx context.Context, leader *testNode) bool {
 	o.req.Number++
 	o.req.Node, o.req.Timeout, o.req.Term, o.req.AnsweredBy = o.node, testTimeout, o.reply.Term, o.reply.Term
 	o.reply = leaseReply{Term: o.reply.Term}
-	if err := o.calls.call(ctx, leader.node.cfg.Self.Bus, "", "lease", o.req, &o.reply); err != nil {
+	if err := o.calls.Call(ctx, leader.node.cfg.Self.Bus, "", "lease", o.req, &o.reply); err != nil {
 		return false
 	}
 	o.req.Answered = o.req.Number

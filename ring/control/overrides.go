@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/feature"
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -48,13 +49,13 @@ func OverrideIn(m *ring.Map, name string) Override {
 // SetOverrides overrides settings on all nodes, atomically. It may be called on any node, and waits as SetSetting does.
 func (n *Plane) SetOverrides(ctx context.Context, values map[string]string) error {
 	agreed, err := callSoon[mapOf](ctx, n, "overrides", values)
-	for ctx.Err() == nil && (errors.Is(err, ErrNoLeader) || errors.Is(err, ErrNotLeader)) {
+	for ctx.Err() == nil && (errors.Is(err, ErrNoLeader) || errors.Is(err, rpc.ErrNotLeader)) {
 		// Start scripts send CONFIG SET as soon as the port is open, which may be before the node has found its
 		// cluster.
 		agreed, err = callSoon[mapOf](ctx, n, "overrides", values)
 	}
 	switch {
-	case errors.Is(err, ErrUnknownCall), err == nil && agreed.Epoch == 0:
+	case errors.Is(err, rpc.ErrUnknownCall), err == nil && agreed.Epoch == 0:
 		return ErrNoOverrides
 	case err != nil:
 		return err
@@ -69,7 +70,7 @@ func (n *Plane) handleOverrides(ctx context.Context, _ bus.Peer, values map[stri
 	}
 	l := n.lead.Load()
 	if l == nil {
-		return mapOf{}, &notLeaderError{n.leader()}
+		return mapOf{}, n.notLeader()
 	}
 	l.proposing.Lock()
 	defer l.proposing.Unlock()

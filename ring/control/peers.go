@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/gossip"
 )
@@ -159,12 +160,12 @@ func (n *Plane) savePeers() bool {
 }
 
 // leader is who leads, as far as this node knows: by Raft, or as it last heard; zero when it does not know.
-func (n *Plane) leader() leaderHint {
+func (n *Plane) leader() rpc.LeaderHint {
 	if c := n.cons.Load(); c != nil {
 		// A Raft that waits for its disk does not know that another leads.
 		if _, id := c.LeaderWithID(); id != "" && (ring.NodeID(id) != n.Self() || n.lead.Load() != nil || !c.trans.silent.Load()) {
 			addr, _ := n.busAddr(ring.NodeID(id))
-			return leaderHint{ID: ring.NodeID(id), Bus: addr}
+			return rpc.LeaderHint{ID: ring.NodeID(id), Bus: addr}
 		}
 	}
 	return *n.hint.Load()

@@ -96,7 +96,7 @@ func (n *Plane) CancelRebalance(ctx context.Context) error {
 func (n *Plane) handleCancel(ctx context.Context, _ bus.Peer, _ struct{}) (struct{}, error) {
 	r := n.Map().Rebalance
 	if n.lead.Load() == nil {
-		return struct{}{}, &notLeaderError{n.leader()}
+		return struct{}{}, n.notLeader()
 	}
 	if !r.Running() {
 		return struct{}{}, fmt.Errorf("%w: none is under way", ring.ErrRebalance)
@@ -109,7 +109,7 @@ func (n *Plane) handleCancel(ctx context.Context, _ bus.Peer, _ struct{}) (struc
 func (n *Plane) handleRebalance(ctx context.Context, _ bus.Peer, req planRequest) (planReply, error) {
 	l := n.lead.Load()
 	if l == nil {
-		return planReply{}, &notLeaderError{n.leader()}
+		return planReply{}, n.notLeader()
 	}
 	if req.Rate < 0 || req.Rate > ring.MaxRate {
 		return planReply{}, errRate

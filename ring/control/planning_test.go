@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/internal/testenv"
 	"github.com/ringcache/ringcache/ring"
 )
@@ -79,7 +80,7 @@ func TestRebalance(t *testing.T) {
 			t.Error("some slots have not their copies")
 		}
 
-		if err := nodes[0].node.Remove(ctx, id); !errors.As(err, new(*RemoteError)) && err == nil {
+		if err := nodes[0].node.Remove(ctx, id); !errors.As(err, new(*rpc.RemoteError)) && err == nil {
 			t.Error("a node that holds slots is forgotten")
 		}
 		if _, err := nodes[2].node.Drain(ctx, id, true); err != nil {

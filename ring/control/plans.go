@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -19,7 +20,7 @@ import (
 
 const (
 	// planPoll is how long the leader keeps who asks for a plan at most, before it says that the plan is still being made: half of what a call may take.
-	planPoll = callTimeout / 2
+	planPoll = rpc.CallTimeout / 2
 	// planKept is how long a plan is kept that nobody has fetched: by then slots may carry something else.
 	planKept = time.Minute
 	// othersPlan is planReply.Begun of who waits for a plan that was begun before it asked.
@@ -64,7 +65,7 @@ func (l *leadership) draft(ctx context.Context, req *planRequest) (*draft, error
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		case <-l.ctx.Done():
-			return nil, &notLeaderError{l.n.leader()}
+			return nil, l.n.notLeader()
 		case <-late.C:
 			if !mine {
 				return &draft{began: othersPlan}, errPlanning

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -190,44 +191,32 @@ func (n *Plane) prospect(ctx context.Context) (*prospect, error) {
 
 // askWitnesses asks those of a map that have not been asked.
 func (n *Plane) askWitnesses(ctx context.Context, m *ring.Map, asked map[ring.NodeID]bool) (map[ring.NodeID]witness, error) {
-	ctx, cancel := context.WithTimeout(ctx, witnessTimeout)
-	defer cancel()
-	type answer struct {
-		id  ring.NodeID
-		w   witness
-		err error
-	}
-	answers := make(chan answer, len(m.Nodes))
-	open := 0
+	var ids []ring.NodeID
 	for i := range m.Nodes {
-		id := m.Nodes[i].ID
-		if asked[id] {
-			continue
+		if id := m.Nodes[i].ID; !asked[id] {
+			asked[id] = true
+			ids = append(ids, id)
 		}
-		asked[id] = true
-		open++
-		go func() {
-			w, err := Call[witness](ctx, n, id, "witness", struct{}{})
-			answers <- answer{id, w, err}
-		}()
+	}
+	ask := func(ctx context.Context, id ring.NodeID) (witness, error) {
+		return Call[witness](ctx, n, id, "witness", struct{}{})
 	}
 	heard := map[ring.NodeID]witness{}
 	var bad error
-	for range open {
-		a := <-answers
+	rpc.Broadcast(ctx, ids, rpc.Limits{Timeout: witnessTimeout}, ask, func(i int, w witness, err error) {
 		switch {
-		case errors.Is(a.err, ErrUnknownCall):
-			bad = fmt.Errorf("control: node %s is of an older version, which cannot follow: stop it first", m.Node(m.IndexOf(a.id)).Addr)
-		case a.err != nil:
-			n.log.Debug("a node does not answer", "node", a.id, "err", a.err)
-		case a.w.Leased:
+		case errors.Is(err, rpc.ErrUnknownCall):
+			bad = fmt.Errorf("control: node %s is of an older version, which cannot follow: stop it first", m.Node(m.IndexOf(ids[i])).Addr)
+		case err != nil:
+			n.log.Debug("a node does not answer", "node", ids[i], "err", err)
+		case w.Leased:
 			bad = errLed
-		case a.w.Alone < lostAfter*n.cfg.NodeTimeout:
+		case w.Alone < lostAfter*n.cfg.NodeTimeout:
 			bad = errSoon
 		default:
-			heard[a.id] = a.w
+			heard[ids[i]] = w
 		}
-	}
+	})
 	return heard, bad
 }
 
@@ -260,7 +249,7 @@ func (n *Plane) handlePromise(_ context.Context, from bus.Peer, req promiseReque
 		return struct{}{}, errLed
 	}
 	if string(req.By) != from.NodeID || !isID(req.Cluster) || len(req.At) > maxAddr {
-		return struct{}{}, fmt.Errorf("%w: a promise", ErrCall)
+		return struct{}{}, fmt.Errorf("%w: a promise", rpc.ErrCall)
 	}
 	h := &n.heritage
 	h.Lock()
@@ -378,7 +367,7 @@ func (n *Plane) refound(ctx context.Context, r *recovery) error {
 		return err
 	}
 	n.log.Warn("the cluster has lost its majority for good, and goes on as another with the nodes that answer", "was", r.was, "is", r.cluster, "nodes", len(r.first.Nodes))
-	n.hint.Store(&leaderHint{})
+	n.hint.Store(&rpc.LeaderHint{})
 	n.changePart(ctx)
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -37,7 +38,7 @@ const (
 func (n *Plane) Remove(ctx context.Context, id ring.NodeID) error {
 	for {
 		_, err := CallLeader[struct{}](ctx, n, "remove", removeRequest{Node: id})
-		if !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrNoLeader) {
+		if !errors.Is(err, rpc.ErrNotLeader) && !errors.Is(err, ErrNoLeader) {
 			return n.whyNot(err)
 		}
 		select {
@@ -58,7 +59,7 @@ type removeRequest struct {
 func (n *Plane) handleRemove(ctx context.Context, _ bus.Peer, req removeRequest) (struct{}, error) {
 	l := n.lead.Load()
 	if l == nil {
-		return struct{}{}, &notLeaderError{n.leader()}
+		return struct{}{}, n.notLeader()
 	}
 	for began := Mono(); ; {
 		err := l.remove(ctx, req.Node)
@@ -73,7 +74,7 @@ func (n *Plane) handleRemove(ctx context.Context, _ bus.Peer, req removeRequest)
 		case <-ctx.Done():
 			return struct{}{}, err
 		case <-l.ctx.Done():
-			return struct{}{}, &notLeaderError{n.leader()}
+			return struct{}{}, n.notLeader()
 		case <-time.After(removeEvery):
 		}
 	}
@@ -115,7 +116,7 @@ func (l *leadership) remove(ctx context.Context, id ring.NodeID) error {
 		if err := l.cons.yield(ctx); err != nil {
 			return fmt.Errorf("%w: %w", errLeads, err)
 		}
-		return &notLeaderError{}
+		return &rpc.NotLeaderError{}
 	}
 	gone := s.Map.Node(s.Map.IndexOf(id))
 	if _, err = l.proposeLocked(changes); err == nil && gone != nil {

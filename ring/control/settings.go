@@ -7,11 +7,11 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/feature"
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -128,13 +128,11 @@ func (n *Plane) awaitAllFollowed(ctx context.Context, agreed mapOf) error {
 	if _, err := n.handleFollowed(ctx, bus.Peer{}, agreed); err != nil {
 		return err
 	}
-	others, cancel := context.WithTimeout(ctx, n.cfg.NodeTimeout)
-	defer cancel()
-	var wg sync.WaitGroup
-	for _, node := range n.Map().Nodes {
-		wg.Go(func() { n.awaitFollowed(others, node.ID, agreed) })
+	follow := func(ctx context.Context, node ring.Node) (struct{}, error) {
+		n.awaitFollowed(ctx, node.ID, agreed)
+		return struct{}{}, nil
 	}
-	wg.Wait()
+	rpc.Broadcast(ctx, n.Map().Nodes, rpc.Limits{Timeout: n.cfg.NodeTimeout}, follow, nil)
 	return nil
 }
 
@@ -183,7 +181,7 @@ func (n *Plane) handleSetting(ctx context.Context, _ bus.Peer, req settingReques
 	}
 	l := n.lead.Load()
 	if l == nil {
-		return mapOf{}, &notLeaderError{n.leader()}
+		return mapOf{}, n.notLeader()
 	}
 	l.proposing.Lock()
 	defer l.proposing.Unlock()

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -102,11 +103,11 @@ type successorRequest struct {
 
 // successorReply names the cluster that has replaced it; "" = the asked node knows of none
 type successorReply struct {
-	Cluster string        `json:"cluster,omitempty"`
-	Stays   bool          `json:"stays,omitempty"` // the asker is a member
-	Ago     time.Duration `json:"ago"`             // since that cluster began
-	Former  []forerunner  `json:"former,omitempty"`
-	Leader  leaderHint    `json:"leader"`
+	Cluster string         `json:"cluster,omitempty"`
+	Stays   bool           `json:"stays,omitempty"` // the asker is a member
+	Ago     time.Duration  `json:"ago"`             // since that cluster began
+	Former  []forerunner   `json:"former,omitempty"`
+	Leader  rpc.LeaderHint `json:"leader"`
 
 	Served []period `json:"served,omitempty"` // set if the asked node belongs to the same cluster: how long ago that has served
 	Rival  string   `json:"rival,omitempty"`  // the asked node's cluster, if it goes on although the asker's cluster has replaced the same one, or this one
@@ -225,29 +226,23 @@ func (n *Plane) seek(ctx context.Context, addrs []string) (found successorReply)
 	if len(addrs) == 0 {
 		return found
 	}
-	ctx, cancel := context.WithTimeout(ctx, seekTimeout)
-	defer cancel()
-	c := newCalls(ctx, n.anybody(), n.log)
-	defer c.stop()
+	c := rpc.NewEndpoint(ctx, n.anybody(), n.log)
+	defer c.Close()
 	req := successorRequest{Cluster: n.dir.ClusterID()}
 	for _, f := range *n.dir.former.Load() {
 		req.Former = append(req.Former, f.ID)
 	}
-	replies := make(chan successorReply, len(addrs))
-	for _, addr := range addrs {
-		go func() {
-			var reply successorReply
-			if err := c.call(ctx, addr, "", "successor", req, &reply); err != nil || !reply.valid() {
-				reply = successorReply{}
-			}
-			replies <- reply
-		}()
+	ask := func(ctx context.Context, addr string) (reply successorReply, err error) {
+		err = c.Call(ctx, addr, "", "successor", req, &reply)
+		return reply, err
 	}
 	var others []period     // in which others say that this cluster has served
 	var began time.Duration // Mono when the one was begun that is found
 	rival := ""
-	for range addrs {
-		r := <-replies
+	rpc.Broadcast(ctx, addrs, rpc.Limits{Timeout: seekTimeout}, ask, func(_ int, r successorReply, err error) {
+		if err != nil || !r.valid() {
+			return
+		}
 		now := Mono()
 		others = append(others, turn(r.Served, now)...)
 		if r.Rival != "" {
@@ -256,7 +251,7 @@ func (n *Plane) seek(ctx context.Context, addrs []string) (found successorReply)
 		if r.Cluster != "" && !found.Stays { // who was left out and has joined anew has another id
 			found, began = r, now-r.Ago
 		}
-	}
+	})
 	if n.cons.Load() == nil { // it has just started: the others remember for it
 		n.heritage.served.add(n.cfg.NodeTimeout, others...)
 	}
@@ -371,7 +366,7 @@ func (n *Plane) changePart(ctx context.Context) {
 	v := *n.View()
 	v.Term = 0 // the terms are those of another cluster from now on
 	n.view.Store(&v)
-	n.calls.hangUp()
+	n.calls.CloseConns()
 	for {
 		err := n.takePart()
 		if err == nil {

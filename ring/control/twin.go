@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/feature"
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -79,11 +80,11 @@ func (d *Dir) RefuseTwin(ctx context.Context, id bus.Identity, join []string, no
 		addrs = append(addrs, d.node.Bus)
 	}
 
-	c := newCalls(ctx, id, slog.New(slog.DiscardHandler))
-	defer c.stop()
+	c := rpc.NewEndpoint(ctx, id, slog.New(slog.DiscardHandler))
+	defer c.Close()
 	var other error
 	served, refusals := false, 0
-	for _, p := range c.probePeers(ctx, addrs, d.NodeID()) {
+	for _, p := range probePeers(ctx, c, addrs, d.NodeID()) {
 		switch {
 		case errors.Is(p.err, bus.ErrSelf):
 			return d.twinAt(p.addr)
@@ -205,7 +206,7 @@ const mistakenFor = 5
 type mistaken struct{ since, last time.Duration }
 
 // mistook is called when another node has said that this one leads, at that address.
-func (n *Plane) mistook(ctx context.Context, said leaderHint) error {
+func (n *Plane) mistook(ctx context.Context, said rpc.LeaderHint) error {
 	now, was := Mono(), n.mistaken
 	n.mistaken.last = now
 	switch {
@@ -219,7 +220,7 @@ func (n *Plane) mistook(ctx context.Context, said leaderHint) error {
 
 // twinAnswers reports whether another process with this node's id answers at a bus address.
 func (n *Plane) twinAnswers(ctx context.Context, addr string) bool {
-	return addr != "" && addr != n.cfg.Self.Bus && errors.Is(n.calls.call(ctx, addr, "", "answers", answersRequest{n.Self()}, &answersReply{}), bus.ErrSelf)
+	return addr != "" && addr != n.cfg.Self.Bus && errors.Is(n.calls.Call(ctx, addr, "", "answers", answersRequest{n.Self()}, &answersReply{}), bus.ErrSelf)
 }
 
 // fail ends this node's part in the cluster. It has no lease from now on.

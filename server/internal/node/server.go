@@ -23,6 +23,7 @@ import (
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/internal/feature"
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/command"
@@ -44,7 +45,6 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/maxmemory"
 	"github.com/ringcache/ringcache/server/internal/storage/replicator"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
-	"github.com/ringcache/ringcache/server/internal/survey"
 	"github.com/ringcache/ringcache/server/internal/transaction/driver"
 )
 
@@ -116,7 +116,7 @@ type Options struct {
 	AskScripts func(ctx context.Context, to ring.NodeID, q *registry.Question) (*registry.Answer, error)
 	Stop       func(now bool) (off <-chan struct{}) // asks the process to stop in order, or with now without waiting for copies (SHUTDOWN); off closes if it is called off
 	CallOff    func() bool                          // has it stay after all (SHUTDOWN ABORT); false where it was not asked to stop, or it is too late
-	Survey     *survey.Node                         // asks all nodes about themselves; nil: this node is alone
+	Survey     *rpc.Registry                        // asks all nodes about themselves; nil: this node is alone
 	Logger     *slog.Logger
 	Info       Info
 }
@@ -171,7 +171,7 @@ func New(opt Options) (*Server, error) {
 		opt.Logger = slog.New(slog.DiscardHandler)
 	}
 	if opt.Survey == nil {
-		opt.Survey = survey.New(survey.Member{ID: opt.Self.ID, Addr: opt.Self.Addr}, nil)
+		opt.Survey = rpc.NewRegistry(rpc.Member{ID: opt.Self.ID, Addr: opt.Self.Addr}, nil)
 	}
 	s := &Server{
 		opt: opt, log: opt.Logger, started: time.Now(), usage: stats.NewNode(opt.Table),

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/observe/serial"
 	"github.com/ringcache/ringcache/server/internal/push/tracking"
-	"github.com/ringcache/ringcache/server/internal/survey"
 )
 
 // topicAim asks a node whether it has the client of an id. If so, that client becomes a target of REDIRECT.
@@ -16,7 +16,7 @@ const topicAim = "redirect"
 
 // newTracking makes the node's part in CLIENT TRACKING.
 func (s *Server) newTracking() *tracking.Tracker {
-	survey.Handle(s.opt.Survey, topicAim, func(_ context.Context, from ring.NodeID, id uint64) (bool, error) {
+	rpc.HandleTopic(s.opt.Survey, topicAim, func(_ context.Context, from ring.NodeID, id uint64) (bool, error) {
 		return slices.Contains(slices.Collect(perLoop(s, func(l *loop) bool { return l.sessions.Aim(id, from) })), true), nil
 	})
 	return tracking.New(s.opt.Self.ID, s.news, func() int { return s.settings.Load().TrackedKeys })
@@ -47,8 +47,8 @@ func (s *Server) findTarget(id uint64) bool {
 			likely = member
 		}
 	}
-	if found, _ := survey.One[bool](s.ctx, s.opt.Survey, likely, topicAim, id); found {
+	if found, _ := rpc.Ask[bool](s.ctx, s.opt.Survey, likely, topicAim, id); found {
 		return true
 	}
-	return slices.ContainsFunc(survey.All[bool](s.ctx, s.opt.Survey, topicAim, id), func(said survey.Said[bool]) bool { return said.Value })
+	return slices.ContainsFunc(rpc.AskAll[bool](s.ctx, s.opt.Survey, topicAim, id), func(said rpc.Result[bool]) bool { return said.Value })
 }

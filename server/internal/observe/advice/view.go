@@ -9,10 +9,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/observe/resources"
-	"github.com/ringcache/ringcache/server/internal/survey"
 )
 
 // Names of the view and of its topics.
@@ -35,9 +35,9 @@ const (
 
 // View is the view "advice".
 type View struct {
-	Advice  []Advice        `json:"advice"`
-	Limits  []Limit         `json:"limits"`
-	Missing []survey.Silent `json:"missing"`
+	Advice  []Advice          `json:"advice"`
+	Limits  []Limit           `json:"limits"`
+	Missing []rpc.MissingNode `json:"missing"`
 }
 
 // Self is the node that this process is.
@@ -53,24 +53,24 @@ type Self struct {
 }
 
 // Offer has this node tell others its figures, and offers the view. The view takes about a second, as nodes watch their loops meanwhile.
-func Offer(all *survey.Node, self Self) {
-	survey.Handle(all, name, func(context.Context, ring.NodeID, struct{}) (Figures, error) { return self.figures(), nil })
-	survey.Handle(all, stallsTopic, func(ctx context.Context, _ ring.NodeID, _ struct{}) (float64, error) {
+func Offer(all *rpc.Registry, self Self) {
+	rpc.HandleTopic(all, name, func(context.Context, ring.NodeID, struct{}) (Figures, error) { return self.figures(), nil })
+	rpc.HandleTopic(all, stallsTopic, func(ctx context.Context, _ ring.NodeID, _ struct{}) (float64, error) {
 		return stalled(ctx, self.AwaitLoops), nil
 	})
-	survey.Offer(all, name, func(ctx context.Context, _ struct{}) (View, error) {
+	rpc.HandleView(all, name, func(ctx context.Context, _ struct{}) (View, error) {
 		c, missing := self.collect(ctx, all)
 		return View{Advice: Judge(c), Limits: Limits(c), Missing: missing}, nil
 	})
 }
 
 // collect asks all nodes.
-func (s Self) collect(ctx context.Context, all *survey.Node) (*Cluster, []survey.Silent) {
-	said := survey.All[Figures](ctx, all, name, struct{}{})
-	missing, topology := survey.Missing(said), s.Node.Topology()
+func (s Self) collect(ctx context.Context, all *rpc.Registry) (*Cluster, []rpc.MissingNode) {
+	said := rpc.AskAll[Figures](ctx, all, name, struct{}{})
+	missing, topology := rpc.Missing(said), s.Node.Topology()
 	c := &Cluster{Moving: s.Node.Stats().Rebalance.State == "running", NoMajority: topology.UnknownSince != 0}
 	c.Moving = c.Moving || slices.ContainsFunc(topology.Slots, func(r command.SlotRange) bool { return len(r.Lagging) > 0 })
-	var answering []survey.Member
+	var answering []rpc.Member
 	for i := range said {
 		switch a := &said[i]; {
 		case a.Err == nil:
@@ -80,9 +80,9 @@ func (s Self) collect(ctx context.Context, all *survey.Node) (*Cluster, []survey
 				n.Zone, n.Weight, n.Resting = t.Zone, t.Weight, t.State == command.NodeDraining || t.State == command.NodeStandby
 			}
 			c.Nodes, answering = append(c.Nodes, n), append(answering, a.Member)
-		case errors.Is(a.Err, survey.ErrDown):
+		case errors.Is(a.Err, rpc.ErrDown):
 			c.Down = append(c.Down, a.Addr)
-		case errors.Is(a.Err, survey.ErrOlder):
+		case errors.Is(a.Err, rpc.ErrOlder):
 			c.Partial = true
 		default:
 			c.Silent, c.Partial = append(c.Silent, a.Addr), true
@@ -91,15 +91,15 @@ func (s Self) collect(ctx context.Context, all *survey.Node) (*Cluster, []survey
 	for i, clock := range resources.Clocks(ctx, all, answering) {
 		c.Nodes[i].RoundTrip = clock.RoundTrip
 	}
-	resources.Each(answering, func(i int, m survey.Member) { c.Nodes[i].Stalled = askStalled(ctx, all, m) })
+	resources.Each(answering, func(i int, m rpc.Member) { c.Nodes[i].Stalled = askStalled(ctx, all, m) })
 	return c, missing
 }
 
 // askStalled asks a node how much it stalls. One pause can happen to any process, so a node that stalls is asked twice more, and the mean
 // counts only if it stalled in two of the three looks.
-func askStalled(ctx context.Context, all *survey.Node, m survey.Member) float64 {
+func askStalled(ctx context.Context, all *rpc.Registry, m rpc.Member) float64 {
 	ask := func() float64 {
-		share, _ := survey.One[float64](ctx, all, m, stallsTopic, struct{}{}) // without an answer nothing is known against it
+		share, _ := rpc.Ask[float64](ctx, all, m, stallsTopic, struct{}{}) // without an answer nothing is known against it
 		return share
 	}
 	first := ask()

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/server/internal/command"
-	"github.com/ringcache/ringcache/server/internal/survey"
 )
 
 const (
@@ -41,7 +41,7 @@ func (n *Collector) handleClients() {
 
 // clientsAfter answers as many clients as fit into an answer, of those whose ids are above an id.
 func (n *Collector) clientsAfter(id uint64) (page clientPage) {
-	room := survey.MaxAnswer
+	room := rpc.MaxAnswer
 	for _, c := range n.opt.Local.Clients() {
 		if c.ID <= id {
 			continue
@@ -70,12 +70,12 @@ func (s scope) Clients() (all []command.ClientInfo) {
 	return all
 }
 
-func (s scope) clientsOf(m survey.Member) (all []command.ClientInfo, err error) {
+func (s scope) clientsOf(m rpc.Member) (all []command.ClientInfo, err error) {
 	if m.ID == s.opt.Survey.Self().ID {
 		return s.opt.Local.Clients(), nil
 	}
 	for after := uint64(0); ; after = all[len(all)-1].ID {
-		page, err := survey.One[clientPage](s.opt.Context, s.opt.Survey, m, topicClients, after)
+		page, err := rpc.Ask[clientPage](s.opt.Context, s.opt.Survey, m, topicClients, after)
 		if all = append(all, page.Clients...); err != nil || !page.More || len(page.Clients) == 0 {
 			return all, err
 		}
@@ -100,5 +100,5 @@ func (s scope) UnblockClient(id uint64, asError bool) bool {
 	if here := s.opt.Local.UnblockClient(id, asError); here || len(s.members()) == 1 {
 		return here
 	}
-	return slices.ContainsFunc(tell[bool](s, topicUnblock, unblocking{id, asError}), func(said survey.Said[bool]) bool { return said.Value })
+	return slices.ContainsFunc(tell[bool](s, topicUnblock, unblocking{id, asError}), func(said rpc.Result[bool]) bool { return said.Value })
 }

@@ -5,8 +5,8 @@ import (
 	"math/rand/v2"
 	"sync"
 
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
-	"github.com/ringcache/ringcache/server/internal/survey"
 )
 
 // An order is a question that changes something. It may arrive twice, and must be done once: a second CLIENT KILL would close the clients that have just come back.
@@ -48,12 +48,12 @@ func (o *orders) once(id uint64, do func() any) any {
 
 // obey has fn do the orders of a topic, each once.
 func obey[Q, A any](n *Collector, topic string, fn func(Q) A) {
-	survey.Handle(n.opt.Survey, topic, func(_ context.Context, _ ring.NodeID, o order[Q]) (any, error) {
+	rpc.HandleTopic(n.opt.Survey, topic, func(_ context.Context, _ ring.NodeID, o order[Q]) (any, error) {
 		return n.orders.once(o.ID, func() any { return fn(o.What) }), nil
 	})
 }
 
 // tell gives all nodes of a scope an order.
-func tell[A, Q any](s scope, topic string, what Q) []survey.Said[A] {
+func tell[A, Q any](s scope, topic string, what Q) []rpc.Result[A] {
 	return ask[A](s, topic, order[Q]{rand.Uint64(), what})
 }

@@ -11,10 +11,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/observe/slowlog"
-	"github.com/ringcache/ringcache/server/internal/survey"
 )
 
 // Local is this node alone.
@@ -38,7 +38,7 @@ type Local interface {
 // Options are what a [Collector] is made of. All must be set.
 type Options struct {
 	Context context.Context // ends when the server closes
-	Survey  *survey.Node
+	Survey  *rpc.Registry
 	Local   Local
 	Slow    *slowlog.Log
 	Logger  *slog.Logger
@@ -61,8 +61,8 @@ func New(opt Options) *Collector {
 	n.handleSlow()
 	n.handleTotals()
 	n.handleUsage()
-	survey.Offer(opt.Survey, "slowlog", n.slowView)
-	survey.Offer(opt.Survey, "clients", n.clientsView)
+	rpc.HandleView(opt.Survey, "slowlog", n.slowView)
+	rpc.HandleView(opt.Survey, "clients", n.clientsView)
 	return n
 }
 
@@ -75,9 +75,9 @@ type scope struct {
 	alone bool
 }
 
-func (s scope) members() []survey.Member {
+func (s scope) members() []rpc.Member {
 	if s.alone {
-		return []survey.Member{s.opt.Survey.Self()}
+		return []rpc.Member{s.opt.Survey.Self()}
 	}
 	return s.opt.Survey.Members()
 }
@@ -86,9 +86,9 @@ func (s scope) members() []survey.Member {
 const maxAsked = 64
 
 // each calls fn for all nodes of a scope at the same time. It is for what takes more than one question.
-func each[A any](s scope, fn func(survey.Member) (A, error)) []survey.Said[A] {
+func each[A any](s scope, fn func(rpc.Member) (A, error)) []rpc.Result[A] {
 	members := s.members()
-	all, places := make([]survey.Said[A], len(members)), make(chan struct{}, maxAsked)
+	all, places := make([]rpc.Result[A], len(members)), make(chan struct{}, maxAsked)
 	var wg sync.WaitGroup
 	for i, m := range members {
 		places <- struct{}{}
@@ -103,13 +103,13 @@ func each[A any](s scope, fn func(survey.Member) (A, error)) []survey.Said[A] {
 }
 
 // ask asks all nodes of a scope one question. The value of a node that has not answered is zero.
-func ask[A any](s scope, topic string, q any) []survey.Said[A] {
-	return each(s, func(m survey.Member) (A, error) { return survey.One[A](s.opt.Context, s.opt.Survey, m, topic, q) })
+func ask[A any](s scope, topic string, q any) []rpc.Result[A] {
+	return each(s, func(m rpc.Member) (A, error) { return rpc.Ask[A](s.opt.Context, s.opt.Survey, m, topic, q) })
 }
 
 // answer has fn answer a topic that changes nothing.
 func answer[Q, A any](n *Collector, topic string, fn func(Q) A) {
-	survey.Handle(n.opt.Survey, topic, func(_ context.Context, _ ring.NodeID, q Q) (A, error) { return fn(q), nil })
+	rpc.HandleTopic(n.opt.Survey, topic, func(_ context.Context, _ ring.NodeID, q Q) (A, error) { return fn(q), nil })
 }
 
 // none is a question, or an answer, that has nothing to say.

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/server/internal/command"
-	"github.com/ringcache/ringcache/server/internal/survey"
 )
 
 const (
@@ -16,7 +16,7 @@ const (
 	topicPaused = "paused"
 )
 
-// settlePatience is how long a pause waits for the requests that are under way. It is less than survey.Patience.
+// settlePatience is how long a pause waits for the requests that are under way. It is less than rpc.AskTimeout.
 const settlePatience = time.Second
 
 // pausing begins a pause, or with NoPause ends it. Each node counts the time by its own clock.
@@ -134,8 +134,8 @@ func (n *Collector) handlePause() {
 // CatchUp has a node that has started, or was down, learn whether a pause has begun or ended meanwhile.
 func (n *Collector) CatchUp() {
 	s := scope{Collector: n}
-	each(s, func(m survey.Member) (none, error) {
-		o, err := survey.One[pausing](n.opt.Context, n.opt.Survey, m, topicPaused, none{})
+	each(s, func(m rpc.Member) (none, error) {
+		o, err := rpc.Ask[pausing](n.opt.Context, n.opt.Survey, m, topicPaused, none{})
 		if o.At > n.pause.known().At { // at once, since another node may hang
 			n.pause.adopt(o, n.opt.Local.FollowPause)
 			n.opt.Local.FollowPause()
@@ -149,7 +149,7 @@ func (s scope) Pause(what command.Pause, d time.Duration) error {
 	var failed []string
 	o := pausing{What: what, For: d, Shared: !s.alone, At: max(time.Now().UnixNano(), s.pause.known().At+1)}
 	for _, said := range tell[none](s, topicPause, o) {
-		if err := said.Err; err != nil && !errors.Is(err, survey.ErrDown) && (what != command.NoPause || !errors.Is(err, survey.ErrOlder)) {
+		if err := said.Err; err != nil && !errors.Is(err, rpc.ErrDown) && (what != command.NoPause || !errors.Is(err, rpc.ErrOlder)) {
 			failed = append(failed, fmt.Sprintf("%s (%v)", said.Addr, err))
 		}
 	}

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/server/internal/observe/slowlog"
-	"github.com/ringcache/ringcache/server/internal/survey"
 )
 
 // topicSettings carries the settings of the slow log in a cluster whose older nodes can't take them from the map.
@@ -45,7 +45,7 @@ func (s scope) broadcastSlowLogSettings(pairs [][2]string) {
 		if said.Value != "" {
 			said.Err = errors.New(said.Value)
 		}
-		if said.Err != nil && !errors.Is(said.Err, survey.ErrDown) {
+		if said.Err != nil && !errors.Is(said.Err, rpc.ErrDown) {
 			s.opt.Logger.Warn("a node has not confirmed new settings of the slow log", "addr", said.Addr, "err", said.Err)
 		}
 	}

@@ -5,8 +5,8 @@ import (
 	"context"
 	"slices"
 
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/server/internal/observe/slowlog"
-	"github.com/ringcache/ringcache/server/internal/survey"
 )
 
 const (
@@ -45,19 +45,19 @@ func (s scope) SlowLog(count int) []slowlog.Entry {
 }
 
 // slowLog is the newest entries. Each node keeps slowlog-max-len of them, and all together show no more than that.
-func (s scope) slowLog(ctx context.Context, count int) (entries []slowlog.Entry, missing []survey.Silent) {
+func (s scope) slowLog(ctx context.Context, count int) (entries []slowlog.Entry, missing []rpc.MissingNode) {
 	count = min(count, s.SlowSettings().MaxLen)
-	all := each(s, func(m survey.Member) ([]slowlog.Entry, error) { return s.slowOf(ctx, m, count) })
+	all := each(s, func(m rpc.Member) ([]slowlog.Entry, error) { return s.slowOf(ctx, m, count) })
 	for _, said := range all {
 		entries = append(entries, said.Value...)
 	}
 	slices.SortStableFunc(entries, func(a, b slowlog.Entry) int { return cmp.Compare(b.UnixMicros, a.UnixMicros) })
-	return entries[:min(len(entries), count)], survey.Missing(all)
+	return entries[:min(len(entries), count)], rpc.Missing(all)
 }
 
-func (s scope) slowOf(ctx context.Context, m survey.Member, count int) (all []slowlog.Entry, err error) {
+func (s scope) slowOf(ctx context.Context, m rpc.Member, count int) (all []slowlog.Entry, err error) {
 	for before := uint64(slowlog.Newest); ; before = all[len(all)-1].ID {
-		page, err := survey.One[[]slowlog.Entry](ctx, s.opt.Survey, m, topicSlow, slowPage{before, count - len(all)})
+		page, err := rpc.Ask[[]slowlog.Entry](ctx, s.opt.Survey, m, topicSlow, slowPage{before, count - len(all)})
 		for i := range page {
 			page[i].Node = m.Addr
 		}

@@ -6,9 +6,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
-	"github.com/ringcache/ringcache/server/internal/survey"
 )
 
 const topicStats = "stats"
@@ -64,11 +64,11 @@ func (s scope) Stats() command.Stats {
 // sumStats asks all nodes once. retry reports that not every slot was counted once, and that this may change soon.
 func (s scope) sumStats() (sum command.Stats, retry bool) {
 	self := s.opt.Survey.Self().ID
-	others := each(s, func(m survey.Member) (stats command.Stats, err error) {
+	others := each(s, func(m rpc.Member) (stats command.Stats, err error) {
 		if m.ID == self {
 			return stats, nil
 		}
-		return survey.One[command.Stats](s.opt.Context, s.opt.Survey, m, topicStats, none{})
+		return rpc.Ask[command.Stats](s.opt.Context, s.opt.Survey, m, topicStats, none{})
 	})
 	sum = s.opt.Local.Stats()
 	covered, counted, older := sum.PrimarySlots, sum.PrimarySlots.Len(), false
@@ -77,7 +77,7 @@ func (s scope) sumStats() (sum command.Stats, retry bool) {
 		case said.ID == self:
 		case said.Err != nil:
 			sum.MissingNodes++
-			older = older || errors.Is(said.Err, survey.ErrOlder)
+			older = older || errors.Is(said.Err, rpc.ErrOlder)
 		case stats.LeaseMilli == 0: // its slots may have other primaries by now
 			clear(stats.Databases[:])
 			sum.Add(stats)

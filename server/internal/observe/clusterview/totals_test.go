@@ -7,9 +7,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
-	"github.com/ringcache/ringcache/server/internal/survey"
 )
 
 // statsOf is a node with a lease and one key in each of the slots [from, to).
@@ -29,19 +29,19 @@ type twoNodes struct {
 	answers []*command.Stats
 }
 
-func (c *twoNodes) Stats() command.Stats     { return *c.own }
-func (c *twoNodes) Members() []survey.Member { return []survey.Member{{ID: "self"}, {ID: "other"}} }
+func (c *twoNodes) Stats() command.Stats  { return *c.own }
+func (c *twoNodes) Members() []rpc.Member { return []rpc.Member{{ID: "self"}, {ID: "other"}} }
 
-func (c *twoNodes) Ask(context.Context, ring.NodeID, *survey.Question) (*survey.Reply, error) {
+func (c *twoNodes) Ask(context.Context, ring.NodeID, *rpc.TopicRequest) (*rpc.TopicReply, error) {
 	stats := c.answers[0]
 	if len(c.answers) > 1 {
 		c.answers = c.answers[1:]
 	}
 	if stats == nil {
-		return nil, survey.ErrDown
+		return nil, rpc.ErrDown
 	}
 	body, err := json.Marshal(stats.Summary())
-	return &survey.Reply{Body: body}, err
+	return &rpc.TopicReply{Body: body}, err
 }
 
 // TestTotalsCountEachSlotOnce checks the key count while slots change their primary, and during an outage.
@@ -66,7 +66,7 @@ func TestTotalsCountEachSlotOnce(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			c := &twoNodes{own: tc.own, answers: tc.answers}
-			n := &Collector{opt: Options{Context: t.Context(), Survey: survey.New(survey.Member{ID: "self"}, c), Local: c}}
+			n := &Collector{opt: Options{Context: t.Context(), Survey: rpc.NewRegistry(rpc.Member{ID: "self"}, c), Local: c}}
 			began := time.Now()
 			for range 2 {
 				if got := n.Scope(false).Stats(); got.Databases[0].Keys != tc.keys || got.MissingNodes != tc.missing {

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ringcache/ringcache/server/internal/survey"
+	"github.com/ringcache/ringcache/internal/rpc"
 )
 
 const topicActive = "clients-active"
@@ -29,15 +29,15 @@ func (q rows) count() (int, error) {
 	case q.Count == nil:
 		return defaultRows, nil
 	case *q.Count < 0:
-		return 0, fmt.Errorf("%w: count is negative", survey.ErrQuery)
+		return 0, fmt.Errorf("%w: count is negative", rpc.ErrQuery)
 	}
 	return min(*q.Count, maxRows), nil
 }
 
 // SlowView is the view "slowlog". Other tools rely on the names.
 type SlowView struct {
-	Entries []SlowRow       `json:"entries"` // the newest first
-	Missing []survey.Silent `json:"missing"`
+	Entries []SlowRow         `json:"entries"` // the newest first
+	Missing []rpc.MissingNode `json:"missing"`
 }
 
 // SlowRow is an entry of the slow log.
@@ -61,18 +61,18 @@ func (n *Collector) slowView(ctx context.Context, q rows) (SlowView, error) {
 	for i, e := range entries {
 		args := make([]string, len(e.Args))
 		for j, arg := range e.Args {
-			args[j] = survey.Readable(string(arg))
+			args[j] = rpc.Readable(string(arg))
 		}
-		v.Entries[i] = SlowRow{e.ID, e.UnixMicros / 1000, e.Micros, args, survey.Readable(e.Addr), survey.Readable(e.Name), e.Node}
+		v.Entries[i] = SlowRow{e.ID, e.UnixMicros / 1000, e.Micros, args, rpc.Readable(e.Addr), rpc.Readable(e.Name), e.Node}
 	}
 	return v, nil
 }
 
 // ClientsView is the view "clients". Other tools rely on the names.
 type ClientsView struct {
-	Total   int             `json:"total"`
-	Clients []ClientRow     `json:"clients"` // those first that have been idle for the shortest time
-	Missing []survey.Silent `json:"missing"`
+	Total   int               `json:"total"`
+	Clients []ClientRow       `json:"clients"` // those first that have been idle for the shortest time
+	Missing []rpc.MissingNode `json:"missing"`
 }
 
 // ClientRow is a connection of a client.
@@ -100,7 +100,7 @@ func (n *Collector) activeClients(count int) ClientsView {
 	for i := range all {
 		c := &all[i]
 		lib := strings.TrimSpace(cut(c.LibName, maxRowText/2) + " " + cut(c.LibVer, maxRowText/2))
-		v.Clients[i] = ClientRow{c.ID, n.opt.Survey.Self().Addr, survey.Readable(c.Addr), cut(c.Name, maxRowText), lib, c.AgeSec, c.IdleSec, c.Cmd} // names are printable ASCII
+		v.Clients[i] = ClientRow{c.ID, n.opt.Survey.Self().Addr, rpc.Readable(c.Addr), cut(c.Name, maxRowText), lib, c.AgeSec, c.IdleSec, c.Cmd} // names are printable ASCII
 	}
 	v.keepActive(count)
 	return v
@@ -111,8 +111,8 @@ func (n *Collector) clientsView(ctx context.Context, q rows) (ClientsView, error
 	if err != nil {
 		return ClientsView{}, err
 	}
-	all := survey.All[ClientsView](ctx, n.opt.Survey, topicActive, count)
-	v := ClientsView{Clients: []ClientRow{}, Missing: survey.Missing(all)}
+	all := rpc.AskAll[ClientsView](ctx, n.opt.Survey, topicActive, count)
+	v := ClientsView{Clients: []ClientRow{}, Missing: rpc.Missing(all)}
 	for _, said := range all {
 		v.Total += said.Value.Total
 		v.Clients = append(v.Clients, said.Value.Clients...)

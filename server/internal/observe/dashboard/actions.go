@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
-	"github.com/ringcache/ringcache/server/internal/survey"
 )
 
 const (
@@ -71,7 +71,7 @@ func (p *Page) action(name string, o order) (run func() ([]byte, error), attrs [
 		return nil, nil, refuse(http.StatusNotFound, "there is no such action")
 	}
 	members := p.opt.Views.Members()
-	i := slices.IndexFunc(members, func(m survey.Member) bool { return m.ID == o.Node })
+	i := slices.IndexFunc(members, func(m rpc.Member) bool { return m.ID == o.Node })
 	if i < 0 {
 		return nil, nil, refuse(http.StatusBadRequest, "there is no such node")
 	}

@@ -20,9 +20,9 @@ import (
 	"log/slog"
 	"net/http"
 
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/internal/seldom"
 	"github.com/ringcache/ringcache/server/internal/observe/httpd"
-	"github.com/ringcache/ringcache/server/internal/survey"
 )
 
 // maxBody bounds the body of a request, in bytes. The longest thing in it is a password.
@@ -40,10 +40,10 @@ type Node interface {
 	Drain(id string, on bool) (handed, stuck int, err error)
 }
 
-// Views is what the page needs of a [survey.Node].
+// Views is what the page needs of a [rpc.Registry].
 type Views interface {
-	Self() survey.Member
-	Members() []survey.Member
+	Self() rpc.Member
+	Members() []rpc.Member
 	View(ctx context.Context, name string, query []byte) ([]byte, error)
 }
 

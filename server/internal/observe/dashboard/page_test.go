@@ -17,8 +17,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/server/internal/observe/httpd"
-	"github.com/ringcache/ringcache/server/internal/survey"
 )
 
 // fake is a node with its views. It notes what it is asked.
@@ -53,8 +53,8 @@ func (f *fake) StatusJSON() []byte                    { return []byte(`{"epoch":
 func (f *fake) RebalanceStatus() []byte               { return []byte(`{}`) }
 func (f *fake) CancelRebalance() error                { return f.note("cancel") }
 func (f *fake) Failover(id string) (int, int, error)  { return 5, 1, f.note("failover %s", id) }
-func (f *fake) Self() survey.Member                   { return survey.Member{ID: "a1", Addr: "10.0.0.1:7000"} }
-func (f *fake) Members() []survey.Member              { return []survey.Member{f.Self()} }
+func (f *fake) Self() rpc.Member                      { return rpc.Member{ID: "a1", Addr: "10.0.0.1:7000"} }
+func (f *fake) Members() []rpc.Member                 { return []rpc.Member{f.Self()} }
 
 func (f *fake) Drain(id string, on bool) (int, int, error) {
 	return 5, 0, f.note("drain %s %v", id, on)

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ringcache/ringcache/server/internal/survey"
+	"github.com/ringcache/ringcache/internal/rpc"
 )
 
 // How much the page shows of each list.
@@ -21,7 +21,7 @@ const (
 )
 
 // viewTimeout bounds how long a view may take. It may ask the nodes more than once.
-const viewTimeout = 4 * survey.Patience
+const viewTimeout = 4 * rpc.AskTimeout
 
 // spans are the times that charts can show, in seconds, with how long such an answer is shared.
 var spans = map[string]time.Duration{"300": 2 * time.Second, "3600": 10 * time.Second, "21600": 30 * time.Second, "86400": time.Minute}
@@ -63,7 +63,7 @@ func (p *Page) questionFor(name string, params url.Values) (question, error) {
 		if !slices.Contains(levels, level) {
 			return question{}, refuse(http.StatusBadRequest, "there is no such level")
 		}
-		if node != "" && !slices.ContainsFunc(p.opt.Views.Members(), func(m survey.Member) bool { return m.Addr == node }) {
+		if node != "" && !slices.ContainsFunc(p.opt.Views.Members(), func(m rpc.Member) bool { return m.Addr == node }) {
 			return question{}, refuse(http.StatusBadRequest, "there is no such node")
 		}
 		return question{"logs", map[string]any{"level": level, "node": node, "limit": shownLines}, time.Second}, nil
@@ -89,7 +89,7 @@ func (p *Page) show(_ http.ResponseWriter, r *http.Request) ([]byte, error) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), viewTimeout) // others wait for the answer, even if this browser goes
 		defer cancel()
 		view, err := p.opt.Views.View(ctx, q.view, query)
-		if errors.Is(err, survey.ErrNoView) {
+		if errors.Is(err, rpc.ErrNoView) {
 			err = refuse(http.StatusNotFound, "this node has no view %q", q.view)
 		}
 		return view, err

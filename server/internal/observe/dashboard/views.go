@@ -7,9 +7,9 @@ import (
 	"math"
 	"slices"
 
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
-	"github.com/ringcache/ringcache/server/internal/survey"
 )
 
 const (
@@ -25,35 +25,35 @@ type Keeper interface {
 }
 
 // OfferViews offers the views slots, slotload and hotkeys, and answers for this node when others make them. Every node needs that, even one without a page.
-func OfferViews(s *survey.Node, node Keeper) {
-	survey.Offer(s, "slots", func(context.Context, struct{}) (slotsView, error) { return slotsOf(node.Topology()), nil })
+func OfferViews(s *rpc.Registry, node Keeper) {
+	rpc.HandleView(s, "slots", func(context.Context, struct{}) (slotsView, error) { return slotsOf(node.Topology()), nil })
 
-	survey.Handle(s, "slotload", func(context.Context, ring.NodeID, struct{}) ([]slotLoad, error) { return loadOf(node.SlotStats()), nil })
-	survey.Offer(s, "slotload", func(ctx context.Context, q struct{}) (loadView, error) {
-		return joinLoad(survey.All[[]slotLoad](ctx, s, "slotload", q)), nil
+	rpc.HandleTopic(s, "slotload", func(context.Context, ring.NodeID, struct{}) ([]slotLoad, error) { return loadOf(node.SlotStats()), nil })
+	rpc.HandleView(s, "slotload", func(ctx context.Context, q struct{}) (loadView, error) {
+		return joinLoad(rpc.AskAll[[]slotLoad](ctx, s, "slotload", q)), nil
 	})
 
-	survey.Handle(s, "hotkeys", func(_ context.Context, _ ring.NodeID, q keysQuery) ([]usedKey, error) {
+	rpc.HandleTopic(s, "hotkeys", func(_ context.Context, _ ring.NodeID, q keysQuery) ([]usedKey, error) {
 		var keys []usedKey
 		for _, k := range node.HotKeys(min(max(q.Count, 1), maxKeys)) {
 			keys = append(keys, usedKey{k.Key, k.Length, k.Slot, k.DB, k.OpsPerSec, k.Error})
 		}
 		return keys, nil
 	})
-	survey.Offer(s, "hotkeys", func(ctx context.Context, q keysQuery) (keysView, error) {
+	rpc.HandleView(s, "hotkeys", func(ctx context.Context, q keysQuery) (keysView, error) {
 		if q.Count = cmp.Or(q.Count, usualKeys); q.Count < 1 || q.Count > maxKeys {
-			return keysView{}, fmt.Errorf("%w: count must be from 1 to %d", survey.ErrQuery, maxKeys)
+			return keysView{}, fmt.Errorf("%w: count must be from 1 to %d", rpc.ErrQuery, maxKeys)
 		}
-		return joinKeys(survey.All[[]usedKey](ctx, s, "hotkeys", q), q.Count), nil
+		return joinKeys(rpc.AskAll[[]usedKey](ctx, s, "hotkeys", q), q.Count), nil
 	})
 }
 
 // slotsView is where the slots are, by this node's map.
 type slotsView struct {
-	Epoch   uint64          `json:"epoch"`
-	Nodes   []string        `json:"nodes"`  // their ids
-	Ranges  []slotRange     `json:"ranges"` // ascending; a slot without a primary is in none
-	Missing []survey.Silent `json:"missing"`
+	Epoch   uint64            `json:"epoch"`
+	Nodes   []string          `json:"nodes"`  // their ids
+	Ranges  []slotRange       `json:"ranges"` // ascending; a slot without a primary is in none
+	Missing []rpc.MissingNode `json:"missing"`
 }
 
 // slotRange is a run of slots with the same nodes. Nodes are indexes into slotsView.Nodes.
@@ -66,7 +66,7 @@ type slotRange struct {
 }
 
 func slotsOf(t *command.Topology) slotsView {
-	v := slotsView{Epoch: t.Epoch, Nodes: []string{}, Ranges: make([]slotRange, 0, len(t.Slots)), Missing: []survey.Silent{}}
+	v := slotsView{Epoch: t.Epoch, Nodes: []string{}, Ranges: make([]slotRange, 0, len(t.Slots)), Missing: []rpc.MissingNode{}}
 	for i := range t.Nodes {
 		v.Nodes = append(v.Nodes, t.Nodes[i].ID)
 	}
@@ -81,8 +81,8 @@ type slotLoad [4]int64
 
 // loadView is what the slots carry. A slot that is empty and unused is left out.
 type loadView struct {
-	Slots   []slotLoad      `json:"slots"` // ascending
-	Missing []survey.Silent `json:"missing"`
+	Slots   []slotLoad        `json:"slots"` // ascending
+	Missing []rpc.MissingNode `json:"missing"`
 }
 
 func loadOf(stats []command.SlotStat) []slotLoad {
@@ -96,13 +96,13 @@ func loadOf(stats []command.SlotStat) []slotLoad {
 }
 
 // joinLoad counts a slot once, although two nodes may report it while it moves.
-func joinLoad(all []survey.Said[[]slotLoad]) loadView {
+func joinLoad(all []rpc.Result[[]slotLoad]) loadView {
 	slots := []slotLoad{}
 	for i := range all {
 		slots = append(slots, all[i].Value...)
 	}
 	slices.SortFunc(slots, func(a, b slotLoad) int { return cmp.Or(cmp.Compare(a[0], b[0]), cmp.Compare(b[3], a[3])) })
-	return loadView{slices.CompactFunc(slots, func(a, b slotLoad) bool { return a[0] == b[0] }), survey.Missing(all)}
+	return loadView{slices.CompactFunc(slots, func(a, b slotLoad) bool { return a[0] == b[0] }), rpc.Missing(all)}
 }
 
 type keysQuery struct {
@@ -120,8 +120,8 @@ type usedKey struct {
 }
 
 type keysView struct {
-	Keys    []hotKey        `json:"keys"` // the most used first
-	Missing []survey.Silent `json:"missing"`
+	Keys    []hotKey          `json:"keys"` // the most used first
+	Missing []rpc.MissingNode `json:"missing"`
 }
 
 type hotKey struct {
@@ -138,7 +138,7 @@ type hotKey struct {
 }
 
 // joinKeys adds up the uses of a key at all nodes: others may read it from copies, or were its primary a moment ago.
-func joinKeys(all []survey.Said[[]usedKey], count int) keysView {
+func joinKeys(all []rpc.Result[[]usedKey], count int) keysView {
 	type identity struct {
 		key        string
 		length, db int
@@ -150,7 +150,7 @@ func joinKeys(all []survey.Said[[]usedKey], count int) keysView {
 			id := identity{string(k.Key), k.Length, k.DB, k.Slot}
 			if _, seen := places[id]; !seen {
 				places[id] = len(keys)
-				keys = append(keys, hotKey{Key: survey.Readable(string(k.Key)), Cut: len(k.Key) < k.Length, Length: k.Length, Slot: k.Slot, DB: k.DB})
+				keys = append(keys, hotKey{Key: rpc.Readable(string(k.Key)), Cut: len(k.Key) < k.Length, Length: k.Length, Slot: k.Slot, DB: k.DB})
 			}
 			sum := &keys[places[id]]
 			sum.Ops += k.Ops
@@ -163,5 +163,5 @@ func joinKeys(all []survey.Said[[]usedKey], count int) keysView {
 	slices.SortFunc(keys, func(a, b hotKey) int {
 		return cmp.Or(cmp.Compare(b.Ops, a.Ops), cmp.Compare(a.Key, b.Key), cmp.Compare(a.DB, b.DB))
 	})
-	return keysView{keys[:min(count, len(keys))], survey.Missing(all)}
+	return keysView{keys[:min(count, len(keys))], rpc.Missing(all)}
 }

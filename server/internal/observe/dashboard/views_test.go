@@ -7,8 +7,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/server/internal/command"
-	"github.com/ringcache/ringcache/server/internal/survey"
 )
 
 // keeper is a node that has what its fields say.
@@ -44,10 +44,10 @@ func TestViews(t *testing.T) {
 		{full, "hotkeys", `{"count":-1}`, ""},
 		{full, "hotkeys", `{"count":1025}`, ""},
 	} {
-		s := survey.New(survey.Member{ID: "a", Addr: "a:1"}, nil)
+		s := rpc.NewRegistry(rpc.Member{ID: "a", Addr: "a:1"}, nil)
 		OfferViews(s, c.node)
 		got, err := s.View(t.Context(), c.view, []byte(c.query))
-		if string(got) != c.want || errors.Is(err, survey.ErrQuery) != (c.want == "") {
+		if string(got) != c.want || errors.Is(err, rpc.ErrQuery) != (c.want == "") {
 			t.Errorf("%s %s:\n got %s, %v\nwant %s", c.view, c.query, got, err, c.want)
 		}
 	}
@@ -57,14 +57,14 @@ func TestJoinKeys(t *testing.T) {
 	key := func(name string, db int, ops float64) usedKey {
 		return usedKey{Key: []byte(name), Length: 1, DB: db, Ops: ops}
 	}
-	got := joinKeys([]survey.Said[[]usedKey]{
-		{Member: survey.Member{Addr: "a"}, Value: []usedKey{key("x", 0, 10), key("y", 0, 4), key("z", 0, 1)}},
-		{Member: survey.Member{Addr: "b"}, Value: []usedKey{key("y", 0, 8), key("x", 1, 3)}},
-		{Member: survey.Member{Addr: "c"}, Err: survey.ErrOlder},
+	got := joinKeys([]rpc.Result[[]usedKey]{
+		{Member: rpc.Member{Addr: "a"}, Value: []usedKey{key("x", 0, 10), key("y", 0, 4), key("z", 0, 1)}},
+		{Member: rpc.Member{Addr: "b"}, Value: []usedKey{key("y", 0, 8), key("x", 1, 3)}},
+		{Member: rpc.Member{Addr: "c"}, Err: rpc.ErrOlder},
 	}, 3)
 	want := keysView{
 		[]hotKey{{Key: "y", Length: 1, Node: "b", Ops: 12}, {Key: "x", Length: 1, Node: "a", Ops: 10}, {Key: "x", Length: 1, DB: 1, Node: "b", Ops: 3}},
-		[]survey.Silent{{Node: "c", Error: survey.ErrOlder.Error()}},
+		[]rpc.MissingNode{{Node: "c", Error: rpc.ErrOlder.Error()}},
 	}
 	if diff := cmp.Diff(want, got, cmpopts.IgnoreUnexported(hotKey{})); diff != "" {
 		t.Error(diff)
@@ -72,7 +72,7 @@ func TestJoinKeys(t *testing.T) {
 }
 
 func TestMovingSlotCountsOnce(t *testing.T) {
-	got := joinLoad([]survey.Said[[]slotLoad]{{Value: []slotLoad{{7, 1, 50, 0}, {9, 1, 50, 0}}}, {Value: []slotLoad{{1, 1, 50, 0}, {7, 1, 50, 3}}}})
+	got := joinLoad([]rpc.Result[[]slotLoad]{{Value: []slotLoad{{7, 1, 50, 0}, {9, 1, 50, 0}}}, {Value: []slotLoad{{1, 1, 50, 0}, {7, 1, 50, 3}}}})
 	if diff := cmp.Diff([]slotLoad{{1, 1, 50, 0}, {7, 1, 50, 3}, {9, 1, 50, 0}}, got.Slots); diff != "" {
 		t.Error(diff)
 	}

@@ -8,10 +8,10 @@ import (
 	"io/fs"
 	"strings"
 
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/observe/resources"
-	"github.com/ringcache/ringcache/server/internal/survey"
 )
 
 // name is that of the view, and of its topic.
@@ -19,8 +19,8 @@ const name = "doctor"
 
 // View is the view "doctor".
 type View struct {
-	Findings []Finding       `json:"findings"`
-	Missing  []survey.Silent `json:"missing"`
+	Findings []Finding         `json:"findings"`
+	Missing  []rpc.MissingNode `json:"missing"`
 }
 
 // Self is the node that this process is.
@@ -33,8 +33,8 @@ type Self struct {
 }
 
 // Offer has this node tell others how it is set up, and offers the view.
-func Offer(all *survey.Node, self Self) {
-	survey.Handle(all, name, func(context.Context, ring.NodeID, struct{}) (Node, error) {
+func Offer(all *rpc.Registry, self Self) {
+	rpc.HandleTopic(all, name, func(context.Context, ring.NodeID, struct{}) (Node, error) {
 		st := self.Node.Stats()
 		mode, _ := fs.ReadFile(self.Root, "proc/sys/vm/overcommit_memory") // only Linux has it
 		return Node{
@@ -42,8 +42,8 @@ func Offer(all *survey.Node, self Self) {
 			Overcommit: strings.TrimSpace(string(mode)), MemoryUsed: st.MemoryUsed, Policy: st.EvictionPolicy, Rejected: st.RejectedConnections,
 		}, nil
 	})
-	survey.Offer(all, name, func(ctx context.Context, _ struct{}) (View, error) {
-		said, topology := survey.All[Node](ctx, all, name, struct{}{}), self.Node.Topology()
+	rpc.HandleView(all, name, func(ctx context.Context, _ struct{}) (View, error) {
+		said, topology := rpc.AskAll[Node](ctx, all, name, struct{}{}), self.Node.Topology()
 		f := &Facts{Slots: topology.Slots}
 		if err := json.Unmarshal(self.Node.StatusJSON(), &f.Status); err != nil {
 			return View{}, fmt.Errorf("reading the status: %w", err)
@@ -51,13 +51,13 @@ func Offer(all *survey.Node, self Self) {
 		for i := range topology.Nodes {
 			f.Zones = append(f.Zones, topology.Nodes[i].Zone)
 		}
-		var answering []survey.Member
+		var answering []rpc.Member
 		for i := range said {
 			switch a := &said[i]; {
 			case a.Err == nil:
 				a.Value.Addr = a.Addr
 				f.Nodes, answering = append(f.Nodes, a.Value), append(answering, a.Member)
-			case errors.Is(a.Err, survey.ErrOlder):
+			case errors.Is(a.Err, rpc.ErrOlder):
 				f.Older = append(f.Older, a.Addr)
 			default:
 				f.Silent = append(f.Silent, a.Addr)
@@ -66,6 +66,6 @@ func Offer(all *survey.Node, self Self) {
 		for i, clock := range resources.Clocks(ctx, all, answering) {
 			f.Nodes[i].Clock = clock
 		}
-		return View{Findings: Examine(f), Missing: survey.Missing(said)}, nil
+		return View{Findings: Examine(f), Missing: rpc.Missing(said)}, nil
 	})
 }

@@ -12,14 +12,14 @@ import (
 	"slices"
 
 	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
-	"github.com/ringcache/ringcache/server/internal/survey"
 )
 
 const (
 	topic = "ready"
 	// maxWait bounds one check, with the time that it waits for other checks.
-	maxWait = 2 * survey.Patience
+	maxWait = 2 * rpc.AskTimeout
 )
 
 // State is what a node knows at one moment.
@@ -78,7 +78,7 @@ type Mapped func(ctx context.Context, id ring.NodeID) (bool, error)
 // Checker checks for one node. Any goroutine may use it.
 type Checker struct {
 	look   func() State
-	others *survey.Node
+	others *rpc.Registry
 	mapped Mapped
 	turn   chan struct{} // capacity 1: checks ask the others in turn, or each would need a connection to every node
 }
@@ -89,8 +89,8 @@ type answer struct {
 }
 
 // New returns a Checker, and answers the checks of other nodes from now on. look must not wait for anything.
-func New(look func() State, others *survey.Node, mapped Mapped) *Checker {
-	survey.Handle(others, topic, func(context.Context, ring.NodeID, struct{}) (answer, error) {
+func New(look func() State, others *rpc.Registry, mapped Mapped) *Checker {
+	rpc.HandleTopic(others, topic, func(context.Context, ring.NodeID, struct{}) (answer, error) {
 		s := look()
 		return answer{Ready: len(s.reasons()) == 0}, nil
 	})
@@ -129,8 +129,8 @@ func (c *Checker) ask(ctx context.Context) (reasons []string) {
 		return []string{"earlier checks are still waiting for other nodes"}
 	}
 	silent, unready := 0, 0
-	for _, said := range survey.All[answer](ctx, c.others, topic, struct{}{}) {
-		if errors.Is(said.Err, survey.ErrOlder) {
+	for _, said := range rpc.AskAll[answer](ctx, c.others, topic, struct{}{}) {
+		if errors.Is(said.Err, rpc.ErrOlder) {
 			said.Value.Ready, said.Err = c.mapped(ctx, said.ID)
 		}
 		switch {

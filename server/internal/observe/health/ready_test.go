@@ -8,30 +8,30 @@ import (
 	"testing/synctest"
 
 	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
-	"github.com/ringcache/ringcache/server/internal/survey"
 )
 
 // pair is a cluster of the nodes a and b. b gives these replies in turn, and then repeats the last one.
 type pair struct{ replies []string }
 
-func (*pair) Members() []survey.Member { return []survey.Member{{ID: "a"}, {ID: "b"}} }
+func (*pair) Members() []rpc.Member { return []rpc.Member{{ID: "a"}, {ID: "b"}} }
 
-func (p *pair) Ask(ctx context.Context, _ ring.NodeID, _ *survey.Question) (*survey.Reply, error) {
+func (p *pair) Ask(ctx context.Context, _ ring.NodeID, _ *rpc.TopicRequest) (*rpc.TopicReply, error) {
 	reply := p.replies[0]
 	if len(p.replies) > 1 {
 		p.replies = p.replies[1:]
 	}
 	switch reply {
 	case "older":
-		return nil, survey.ErrOlder
+		return nil, rpc.ErrOlder
 	case "dead":
 		return nil, errors.New("connection refused")
 	case "hangs":
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
-	return &survey.Reply{Body: []byte(`{"ready":` + reply + `}`)}, nil
+	return &rpc.TopicReply{Body: []byte(`{"ready":` + reply + `}`)}, nil
 }
 
 // mapped takes b's next reply.
@@ -76,7 +76,7 @@ func TestChecker(t *testing.T) {
 					c.change(&s)
 				}
 				b := &pair{strings.Fields(c.other)}
-				checker := New(func() State { return s }, survey.New(survey.Member{ID: "a"}, b), b.mapped)
+				checker := New(func() State { return s }, rpc.NewRegistry(rpc.Member{ID: "a"}, b), b.mapped)
 				if got := strings.Join(checker.Cluster(t.Context()), "; "); !strings.Contains(got, c.want) || c.want == "" && got != "" {
 					t.Errorf("got %q, want %q", got, c.want)
 				}

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/ringcache/ringcache/server/internal/survey"
+	"github.com/ringcache/ringcache/internal/rpc"
 )
 
 // maxAnswerBytes bounds the lines of one answer, by their size in memory. JSON needs up to six bytes for one byte of text.
-const maxAnswerBytes = survey.MaxAnswer / 7
+const maxAnswerBytes = rpc.MaxAnswer / 7
 
 // question asks one node for the lines that it has: its own, and the warnings that it keeps for others.
 type question struct {

@@ -10,8 +10,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
-	"github.com/ringcache/ringcache/server/internal/survey"
 )
 
 // state is how a node of a test answers.
@@ -36,9 +36,9 @@ type cluster struct {
 }
 
 type testNode struct {
-	survey.Member
+	rpc.Member
 	state  state
-	survey *survey.Node
+	survey *rpc.Registry
 	shared *Shared
 	log    *slog.Logger
 }
@@ -47,7 +47,7 @@ func newCluster(t testing.TB, nodes int) *cluster {
 	c := &cluster{t: t}
 	for i := range nodes {
 		id := ring.NodeID(strings.Repeat(string(rune('a'+i)), 40))
-		c.nodes = append(c.nodes, &testNode{Member: survey.Member{ID: id, Addr: fmt.Sprint("host:", 7000+i)}, state: dead})
+		c.nodes = append(c.nodes, &testNode{Member: rpc.Member{ID: id, Addr: fmt.Sprint("host:", 7000+i)}, state: dead})
 	}
 	for i := range nodes {
 		c.start(i)
@@ -58,7 +58,7 @@ func newCluster(t testing.TB, nodes int) *cluster {
 // start begins a new run of a node.
 func (c *cluster) start(i int) {
 	n, book, joined := c.nodes[i], NewBook(), make(chan struct{})
-	s := survey.New(n.Member, c)
+	s := rpc.NewRegistry(n.Member, c)
 	shared := Share(book, s, joined)
 	c.mu.Lock()
 	n.state, n.survey, n.shared, n.log = up, s, shared, slog.New(book.Handler(slog.LevelDebug))
@@ -84,16 +84,16 @@ func (c *cluster) traffic() (calls, bytes int) {
 	return c.calls, c.bytes
 }
 
-func (c *cluster) Members() (members []survey.Member) {
+func (c *cluster) Members() (members []rpc.Member) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, n := range c.nodes {
-		members = append(members, survey.Member{ID: n.ID, Addr: n.Addr, Down: n.state == down})
+		members = append(members, rpc.Member{ID: n.ID, Addr: n.Addr, Down: n.state == down})
 	}
 	return members
 }
 
-func (c *cluster) Ask(ctx context.Context, to ring.NodeID, q *survey.Question) (*survey.Reply, error) {
+func (c *cluster) Ask(ctx context.Context, to ring.NodeID, q *rpc.TopicRequest) (*rpc.TopicReply, error) {
 	c.mu.Lock()
 	n := *c.nodes[to[0]-'a']
 	c.calls++
@@ -106,7 +106,7 @@ func (c *cluster) Ask(ctx context.Context, to ring.NodeID, q *survey.Question) (
 		<-ctx.Done()
 		return nil, ctx.Err()
 	case older:
-		return nil, survey.ErrOlder
+		return nil, rpc.ErrOlder
 	}
 	return nil, errors.New("connection refused")
 }

@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
-	"github.com/ringcache/ringcache/server/internal/survey"
 )
 
 // The topics between nodes, and the view.
@@ -37,7 +37,7 @@ const (
 // Shared is a book that is connected to a cluster.
 type Shared struct {
 	book   *Book
-	node   *survey.Node
+	node   *rpc.Registry
 	self   source
 	copies copies
 
@@ -53,16 +53,16 @@ type parcel struct {
 
 // Share answers the questions of other nodes about the book, offers the view of all logs, and passes warnings on. joined is closed when
 // the node knows the other members.
-func Share(b *Book, n *survey.Node, joined <-chan struct{}) *Shared {
+func Share(b *Book, n *rpc.Registry, joined <-chan struct{}) *Shared {
 	ctx, end := context.WithCancel(context.Background())
 	s := &Shared{book: b, node: n, self: source{b.run, n.Self().ID, n.Self().Addr}, end: end}
 	s.copies.runs = map[uint64]*copied{}
-	survey.Handle(n, topicRead, func(_ context.Context, _ ring.NodeID, q question) (*answer, error) { return s.answer(&q), nil })
-	survey.Handle(n, topicKeep, func(_ context.Context, _ ring.NodeID, p parcel) (struct{}, error) {
+	rpc.HandleTopic(n, topicRead, func(_ context.Context, _ ring.NodeID, q question) (*answer, error) { return s.answer(&q), nil })
+	rpc.HandleTopic(n, topicKeep, func(_ context.Context, _ ring.NodeID, p parcel) (struct{}, error) {
 		s.keep(p.From, p.Lines)
 		return struct{}{}, nil
 	})
-	survey.Offer(n, viewName, s.view)
+	rpc.HandleView(n, viewName, s.view)
 	b.shared.Store(s)
 	s.work.Go(func() { s.passOn(ctx) })
 	s.work.Go(func() {
@@ -91,16 +91,16 @@ func (s *Shared) keep(from source, lines []*line) {
 }
 
 // others are the other members, beginning with the one that follows this node in the order of the ids.
-func (s *Shared) others() []survey.Member {
+func (s *Shared) others() []rpc.Member {
 	all := s.node.Members()
-	slices.SortFunc(all, func(a, b survey.Member) int { return cmp.Compare(a.ID, b.ID) })
-	self := slices.IndexFunc(all, func(m survey.Member) bool { return m.ID == s.self.ID })
+	slices.SortFunc(all, func(a, b rpc.Member) int { return cmp.Compare(a.ID, b.ID) })
+	self := slices.IndexFunc(all, func(m rpc.Member) bool { return m.ID == s.self.ID })
 	return slices.Concat(all[self+1:], all[:self])
 }
 
 // firstUp are the first members that are not down, as many as a node has keepers.
-func firstUp(members []survey.Member) []survey.Member {
-	members = slices.DeleteFunc(members, func(m survey.Member) bool { return m.Down })
+func firstUp(members []rpc.Member) []rpc.Member {
+	members = slices.DeleteFunc(members, func(m rpc.Member) bool { return m.Down })
 	return members[:min(len(members), keepers)]
 }
 
@@ -110,7 +110,7 @@ func (s *Shared) fetch(ctx context.Context) {
 	before := s.others()
 	slices.Reverse(before)
 	for _, m := range firstUp(before) {
-		a, err := survey.One[answer](ctx, s.node, m, topicRead, &question{Level: levelWarn, Limit: maxLimit, Bytes: maxAnswerBytes, Newest: true})
+		a, err := rpc.Ask[answer](ctx, s.node, m, topicRead, &question{Level: levelWarn, Limit: maxLimit, Bytes: maxAnswerBytes, Newest: true})
 		if err != nil {
 			continue // the others have most of it, too
 		}
@@ -147,8 +147,8 @@ func (s *Shared) flush() {
 	sent.Wait()
 }
 
-func (s *Shared) send(ctx context.Context, to survey.Member, lines []*line) error {
-	_, err := survey.One[struct{}](ctx, s.node, to, topicKeep, parcel{s.self, lines})
+func (s *Shared) send(ctx context.Context, to rpc.Member, lines []*line) error {
+	_, err := rpc.Ask[struct{}](ctx, s.node, to, topicKeep, parcel{s.self, lines})
 	return err
 }
 
@@ -209,10 +209,10 @@ func (s *Shared) passOn(ctx context.Context) {
 func (s *Shared) dispatch(ctx context.Context, known map[ring.NodeID]*keeper, delivered chan<- delivery) (idle, busy int, enough bool) {
 	others := s.others()
 	maps.DeleteFunc(known, func(id ring.NodeID, _ *keeper) bool {
-		return !slices.ContainsFunc(others, func(m survey.Member) bool { return m.ID == id })
+		return !slices.ContainsFunc(others, func(m rpc.Member) bool { return m.ID == id })
 	})
 	needed := min(keepers, len(others))
-	for _, m := range firstUp(slices.DeleteFunc(others, func(m survey.Member) bool { return known[m.ID] != nil && known[m.ID].failed })) {
+	for _, m := range firstUp(slices.DeleteFunc(others, func(m rpc.Member) bool { return known[m.ID] != nil && known[m.ID].failed })) {
 		k := known[m.ID]
 		if k == nil {
 			k = &keeper{}
@@ -234,7 +234,7 @@ func (s *Shared) dispatch(ctx context.Context, known map[ring.NodeID]*keeper, de
 }
 
 // deliver sends a parcel, makes the pause behind it, and reports.
-func (s *Shared) deliver(ctx context.Context, to survey.Member, k *keeper, lines []*line, delivered chan<- delivery) {
+func (s *Shared) deliver(ctx context.Context, to rpc.Member, k *keeper, lines []*line, delivered chan<- delivery) {
 	d := delivery{k, lines[len(lines)-1].Place.number(), s.send(ctx, to, lines)}
 	if d.err == nil {
 		rest := parcelPause

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ringcache/ringcache/server/internal/survey"
+	"github.com/ringcache/ringcache/internal/rpc"
 )
 
 const (
@@ -31,12 +31,12 @@ type Query struct {
 
 // View is the view "logs". Other tools rely on the names.
 type View struct {
-	Lines   []Line          `json:"lines"` // oldest first
-	Cursor  string          `json:"cursor"`
-	More    bool            `json:"more"`    // not all lines have fitted
-	TimeUS  int64           `json:"time_us"` // when the view was made
-	Nodes   []string        `json:"nodes"`   // the addresses of all nodes: a reader can go on at any of them
-	Missing []survey.Silent `json:"missing"`
+	Lines   []Line            `json:"lines"` // oldest first
+	Cursor  string            `json:"cursor"`
+	More    bool              `json:"more"`    // not all lines have fitted
+	TimeUS  int64             `json:"time_us"` // when the view was made
+	Nodes   []string          `json:"nodes"`   // the addresses of all nodes: a reader can go on at any of them
+	Missing []rpc.MissingNode `json:"missing"`
 }
 
 // Line is one line of a View.
@@ -54,17 +54,17 @@ func (q *Query) question(nodes int) (*question, error) {
 	least := slices.Index(levelNames[:], cmp.Or(q.Level, levelNames[levelDebug]))
 	switch {
 	case least < 0:
-		return nil, fmt.Errorf(`%w: "level" must be debug, info, warn or error`, survey.ErrQuery)
+		return nil, fmt.Errorf(`%w: "level" must be debug, info, warn or error`, rpc.ErrQuery)
 	case q.Limit < 0:
-		return nil, fmt.Errorf(`%w: "limit" must not be negative`, survey.ErrQuery)
+		return nil, fmt.Errorf(`%w: "limit" must not be negative`, rpc.ErrQuery)
 	case q.SinceMS < 0 || q.SinceMS > math.MaxInt64/1000:
-		return nil, fmt.Errorf(`%w: "since_ms" must be a Unix time in milliseconds`, survey.ErrQuery)
+		return nil, fmt.Errorf(`%w: "since_ms" must be a Unix time in milliseconds`, rpc.ErrQuery)
 	case len(q.Node) > maxName:
-		return nil, fmt.Errorf(`%w: "node" has more than %d bytes`, survey.ErrQuery, maxName)
+		return nil, fmt.Errorf(`%w: "node" has more than %d bytes`, rpc.ErrQuery, maxName)
 	}
 	after, err := parseCursor(q.After)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", survey.ErrQuery, err)
+		return nil, fmt.Errorf("%w: %w", rpc.ErrQuery, err)
 	}
 	return &question{
 		After: after, Since: q.SinceMS * 1000, Level: level(least), Node: q.Node, Newest: q.After == "",
@@ -79,11 +79,11 @@ func (s *Shared) view(ctx context.Context, query Query) (*View, error) {
 		return nil, err
 	}
 	now := time.Now()
-	all := survey.All[answer](ctx, s.node, topicRead, q)
+	all := rpc.AskAll[answer](ctx, s.node, topicRead, q)
 	v := merge(q, all)
 	v.TimeUS = now.UnixMicro()
 	known := q.Node == "" || len(q.After) > 0 // a reader who follows a node goes on when it is removed
-	var meant []survey.Said[answer]
+	var meant []rpc.Result[answer]
 	for _, said := range all {
 		v.Nodes = append(v.Nodes, said.Addr)
 		if (&source{ID: said.ID, Addr: said.Addr}).isNamed(q.Node) {
@@ -92,9 +92,9 @@ func (s *Shared) view(ctx context.Context, query Query) (*View, error) {
 		known = known || len(meant) > 0 || len(said.Value.Runs) > 0
 	}
 	if !known {
-		return nil, fmt.Errorf("%w: there is no node %q", survey.ErrQuery, q.Node)
+		return nil, fmt.Errorf("%w: there is no node %q", rpc.ErrQuery, q.Node)
 	}
-	v.Missing = survey.Missing(meant)
+	v.Missing = rpc.Missing(meant)
 	return v, nil
 }
 
@@ -107,7 +107,7 @@ type gathered struct {
 }
 
 // gather sorts the lines of all answers by their runs.
-func gather(all []survey.Said[answer]) map[uint64]*gathered {
+func gather(all []rpc.Result[answer]) map[uint64]*gathered {
 	runs := map[uint64]*gathered{}
 	for i := range all {
 		if all[i].Err != nil {
@@ -147,7 +147,7 @@ func (g *gathered) settle(least level) {
 }
 
 // merge makes the lines and the cursor of a view from the answers to q.
-func merge(q *question, all []survey.Said[answer]) *View {
+func merge(q *question, all []rpc.Result[answer]) *View {
 	type entry struct {
 		*found
 		of *gathered

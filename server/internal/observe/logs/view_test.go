@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/internal/testenv"
-	"github.com/ringcache/ringcache/server/internal/survey"
 )
 
 func TestQueries(t *testing.T) {
@@ -37,7 +37,7 @@ func TestQueries(t *testing.T) {
 		}
 		c.want(c.view(1, Query{After: c.view(0, Query{Limit: 1}).Cursor}).Lines, "")
 		for _, query := range []string{`{"level":"loud"}`, `{"limit":-1}`, `{"since_ms":-1}`, `{"after":"?"}`, `{"after":"AAAA"}`, `{"node":"700"}`, `[]`} {
-			if _, err := c.nodes[0].survey.View(t.Context(), viewName, []byte(query)); !errors.Is(err, survey.ErrQuery) {
+			if _, err := c.nodes[0].survey.View(t.Context(), viewName, []byte(query)); !errors.Is(err, rpc.ErrQuery) {
 				t.Errorf("%s: %v", query, err)
 			}
 		}
@@ -133,7 +133,7 @@ func TestKeeperAnswersLater(t *testing.T) {
 	from := source{Run: 1, Addr: "host:7000"}
 	early := runLines{source: from, Own: true, End: place{1, 1}, Lines: []found{{line: line{Place: place{1, 1}, Time: 1, Message: "early"}}}}
 	late := runLines{source: from, End: place{3, 3, 1}, Lines: []found{{line{Place: place{3, 3, 1}, Time: 3, Level: levelWarn, Message: "late"}, 2}}}
-	all := []survey.Said[answer]{{Value: answer{Runs: []runLines{early}}}, {Value: answer{Runs: []runLines{late}}}}
+	all := []rpc.Result[answer]{{Value: answer{Runs: []runLines{early}}}, {Value: answer{Runs: []runLines{late}}}}
 	for range 2 {
 		v := merge(&question{Limit: 10}, all)
 		if want := (cursor{1: early.End}).String(); told(v.Lines) != "early" || v.Cursor != want {
@@ -151,7 +151,7 @@ func TestLongestCursor(t *testing.T) {
 	}
 	c.trim(map[uint64]*gathered{7: {}})
 	back, err := parseCursor(c.String())
-	if err != nil || len(back) != maxCursorRuns || back[7] != c[7] || c[7].number() == 0 || len(c.String()) > survey.MaxQuery-1000 {
+	if err != nil || len(back) != maxCursorRuns || back[7] != c[7] || c[7].number() == 0 || len(c.String()) > rpc.MaxQuery-1000 {
 		t.Errorf("%d runs in %d bytes: %v", len(back), len(c.String()), err)
 	}
 }
@@ -165,9 +165,9 @@ func FuzzInputs(f *testing.F) {
 		c, ctx := newCluster(t, 1), context.Background()
 		n := c.nodes[0]
 		n.log.Warn(string(input), string(input), input)
-		n.survey.Answer(ctx, "", &survey.Question{Topic: topicKeep, Body: input})
-		n.survey.Answer(ctx, "", &survey.Question{Topic: topicRead, Body: input})
-		if _, err := n.survey.View(ctx, viewName, input); err != nil && !errors.Is(err, survey.ErrQuery) {
+		n.survey.Answer(ctx, "", &rpc.TopicRequest{Topic: topicKeep, Body: input})
+		n.survey.Answer(ctx, "", &rpc.TopicRequest{Topic: topicRead, Body: input})
+		if _, err := n.survey.View(ctx, viewName, input); err != nil && !errors.Is(err, rpc.ErrQuery) {
 			t.Error(err)
 		}
 		v, err := n.shared.view(ctx, Query{})

@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
-	"github.com/ringcache/ringcache/server/internal/survey"
 )
 
 const (
@@ -21,22 +21,22 @@ type Clock struct {
 	Ahead     time.Duration // of this node's time of day, give or take half of RoundTrip
 }
 
-func tellTime(all *survey.Node) {
-	survey.Handle(all, clockTopic, func(context.Context, ring.NodeID, struct{}) (int64, error) { return time.Now().UnixMicro(), nil })
+func tellTime(all *rpc.Registry) {
+	rpc.HandleTopic(all, clockTopic, func(context.Context, ring.NodeID, struct{}) (int64, error) { return time.Now().UnixMicro(), nil })
 }
 
-// Clocks asks some nodes for their time of day. It takes [survey.Patience] at most for each.
-func Clocks(ctx context.Context, all *survey.Node, members []survey.Member) []Clock {
+// Clocks asks some nodes for their time of day. It takes [rpc.AskTimeout] at most for each.
+func Clocks(ctx context.Context, all *rpc.Registry, members []rpc.Member) []Clock {
 	clocks := make([]Clock, len(members))
-	Each(members, func(i int, m survey.Member) {
+	Each(members, func(i int, m rpc.Member) {
 		if m.ID == all.Self().ID {
 			return
 		}
-		ctx, cancel := context.WithTimeout(ctx, survey.Patience)
+		ctx, cancel := context.WithTimeout(ctx, rpc.AskTimeout)
 		defer cancel()
 		for range clockTrips {
 			sent := time.Now()
-			micros, err := survey.One[int64](ctx, all, m, clockTopic, struct{}{})
+			micros, err := rpc.Ask[int64](ctx, all, m, clockTopic, struct{}{})
 			if err != nil {
 				break
 			}
@@ -49,7 +49,7 @@ func Clocks(ctx context.Context, all *survey.Node, members []survey.Member) []Cl
 }
 
 // Each calls fn for all members at the same time, and waits for the calls. It is for work that takes several questions to each node.
-func Each(members []survey.Member, fn func(i int, m survey.Member)) {
+func Each(members []rpc.Member, fn func(i int, m rpc.Member)) {
 	places := make(chan struct{}, maxAtOnce)
 	var wg sync.WaitGroup
 	for i, m := range members {

@@ -11,8 +11,8 @@ import (
 	"time"
 	"unsafe"
 
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/server/internal/command"
-	"github.com/ringcache/ringcache/server/internal/survey"
 )
 
 var midnight = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -195,13 +195,13 @@ func FuzzView(f *testing.F) {
 	for _, q := range []string{"", "null", `{"span_s":60}`, `{"span_s":-1}`, `{"span_s":9223372036854775807}`, `{"span_s":"x"}`} {
 		f.Add(q)
 	}
-	all := survey.New(survey.Member{ID: "a", Addr: "a:1"}, nil)
+	all := rpc.NewRegistry(rpc.Member{ID: "a", Addr: "a:1"}, nil)
 	r := Record(&fake{began: time.Now()}, NewDisk(f.TempDir()))
 	f.Cleanup(r.Stop)
 	Offer(all, r, func() Capacity { return Capacity{Processors: 2} })
 	f.Fuzz(func(t *testing.T, query string) {
 		text, err := all.View(t.Context(), name, []byte(query))
-		if errors.Is(err, survey.ErrQuery) {
+		if errors.Is(err, rpc.ErrQuery) {
 			return
 		}
 		var v View

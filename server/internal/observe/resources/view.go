@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
-	"github.com/ringcache/ringcache/server/internal/survey"
 )
 
 // name is that of the view, and of its topic.
@@ -47,9 +47,9 @@ type Query struct {
 
 // View is the view "resources".
 type View struct {
-	Step    int64           `json:"step_s"`
-	Nodes   []Node          `json:"nodes"`
-	Missing []survey.Silent `json:"missing"`
+	Step    int64             `json:"step_s"`
+	Nodes   []Node            `json:"nodes"`
+	Missing []rpc.MissingNode `json:"missing"`
 }
 
 func (q Query) span() time.Duration {
@@ -57,17 +57,17 @@ func (q Query) span() time.Duration {
 }
 
 // Offer has this node tell others of its resources, and offers the view.
-func Offer(all *survey.Node, r *Recorder, capacity func() Capacity) {
+func Offer(all *rpc.Registry, r *Recorder, capacity func() Capacity) {
 	tellTime(all)
-	survey.Handle(all, name, func(_ context.Context, _ ring.NodeID, q Query) (Node, error) {
+	rpc.HandleTopic(all, name, func(_ context.Context, _ ring.NodeID, q Query) (Node, error) {
 		return Node{Capacity: capacity(), Samples: r.Samples(q.span())}, nil
 	})
-	survey.Offer(all, name, func(ctx context.Context, q Query) (View, error) {
+	rpc.HandleView(all, name, func(ctx context.Context, q Query) (View, error) {
 		if q.Span < 0 {
-			return View{}, fmt.Errorf("%w: span_s must not be negative", survey.ErrQuery)
+			return View{}, fmt.Errorf("%w: span_s must not be negative", rpc.ErrQuery)
 		}
-		said := survey.All[Node](ctx, all, name, q)
-		v := View{Step: int64(Step(q.span()) / time.Second), Nodes: []Node{}, Missing: survey.Missing(said)}
+		said := rpc.AskAll[Node](ctx, all, name, q)
+		v := View{Step: int64(Step(q.span()) / time.Second), Nodes: []Node{}, Missing: rpc.Missing(said)}
 		for i := range said {
 			if s := &said[i]; s.Err == nil {
 				s.Value.ID, s.Value.Node = string(s.ID), s.Addr

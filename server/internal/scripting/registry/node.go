@@ -18,6 +18,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/scripting/engine"
 )
@@ -144,24 +145,13 @@ func (n *Registry) others(ctx context.Context, q *Question, take func(*Answer)) 
 		return 0, 0
 	}
 	nodes := n.opt.Cluster.Others()
-	ctx, cancel := context.WithTimeout(ctx, n.opt.Patience)
-	defer cancel()
-	answers := make(chan *Answer, len(nodes))
-	for _, id := range nodes {
-		go func() {
-			a, err := n.ask(ctx, id, q)
-			if err != nil {
-				a = nil
-			}
-			answers <- a
-		}()
-	}
-	for range nodes {
-		if a := <-answers; a != nil {
+	ask := func(ctx context.Context, id ring.NodeID) (*Answer, error) { return n.ask(ctx, id, q) }
+	rpc.Broadcast(ctx, nodes, rpc.Limits{Timeout: n.opt.Patience}, ask, func(_ int, a *Answer, err error) {
+		if err == nil && a != nil {
 			answered++
 			take(a)
 		}
-	}
+	})
 	return answered, len(nodes)
 }
 

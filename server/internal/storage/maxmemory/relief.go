@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
@@ -181,7 +181,7 @@ func (k *Keeper) askRound(ctx context.Context) (soon bool) {
 	}
 	even := float64(goes) * float64(r.copies) / float64(max(r.copies, used))
 	got := k.askAll(ctx, asked, func(h holder) ReliefRequest {
-		share := float64(h.bytes) / float64(sum)
+		req, share := req, float64(h.bytes)/float64(sum)
 		req.Older, req.Even = int64(float64(need)*share)+1, int64(even*share)
 		return req
 	})
@@ -194,27 +194,18 @@ func (k *Keeper) askRound(ctx context.Context) (soon bool) {
 	return false
 }
 
-// askAll asks some nodes at once, and adds up their replies.
+// askAll asks the given primaries in parallel, and sums their replies. It calls req concurrently.
 func (k *Keeper) askAll(ctx context.Context, asked []holder, req func(holder) ReliefRequest) (sum ReliefReply) {
-	ctx, cancel := context.WithTimeout(ctx, reliefTimeout)
-	defer cancel()
-	replies := make([]ReliefReply, len(asked))
-	var wg sync.WaitGroup
-	for i, h := range asked {
-		req := req(h)
-		wg.Go(func() {
-			if reply, err := k.opt.Ask(ctx, h.id, req); err == nil { // who cannot answer frees nothing
-				replies[i] = reply
-			}
-		})
-	}
-	wg.Wait()
-	for _, reply := range replies {
+	ask := func(ctx context.Context, h holder) (ReliefReply, error) { return k.opt.Ask(ctx, h.id, req(h)) }
+	rpc.Broadcast(ctx, asked, rpc.Limits{Timeout: reliefTimeout}, ask, func(_ int, reply ReliefReply, err error) {
+		if err != nil {
+			return // a node that does not answer frees nothing
+		}
 		sum.Freed += max(0, reply.Freed)
 		sum.Older += max(0, reply.Older)
 		sum.More = sum.More || reply.More
 		sum.Room = sum.Room || reply.Room
-	}
+	})
 	return sum
 }
 

@@ -1,10 +1,4 @@
-// Package survey lets any node speak for the whole cluster.
-//
-// A *topic* is a question that each node answers about itself, such as "your newest log lines". [All] asks every node at the same time.
-// A *view* is what people are shown: a function that asks all nodes, and joins their answers. CLUSTER VIEW and the page show views, as JSON.
-//
-// Nothing here is on the way of a request for keys, and nothing here may be called on an event loop.
-package survey
+package rpc
 
 import (
 	"context"
@@ -18,11 +12,11 @@ import (
 )
 
 const (
-	// Patience is how long [All] waits for a node, unless its context ends sooner.
-	Patience = 2 * time.Second
+	// AskTimeout is how long [Ask] waits for a node, unless its context ends sooner.
+	AskTimeout = 2 * time.Second
 	// MaxAnswer bounds what one node answers, in bytes of JSON. A topic that can have more to say answers in parts.
 	MaxAnswer = 3 << 20
-	// maxAsked bounds how many nodes one call of All asks at a time.
+	// maxAsked bounds how many nodes one call of AskAll asks at a time.
 	maxAsked = 64
 )
 
@@ -40,14 +34,14 @@ type Member struct {
 	Down bool   // the leader says so
 }
 
-// Question is what one node asks another.
-type Question struct {
+// TopicRequest asks a node about a topic.
+type TopicRequest struct {
 	Topic string          `json:"topic"`
 	Body  json.RawMessage `json:"body"`
 }
 
-// Reply is the answer to a Question.
-type Reply struct {
+// TopicReply answers a TopicRequest.
+type TopicReply struct {
 	Unknown bool            `json:"unknown,omitempty"` // the node does not know the topic
 	Body    json.RawMessage `json:"body,omitempty"`
 }
@@ -56,14 +50,17 @@ type Reply struct {
 type Cluster interface {
 	// Members are the nodes of the map. This node is among them once it has been accepted.
 	Members() []Member
-	// Ask brings a question to [Node.Answer] on another node. It may bring it twice, so answering must do no harm the second time.
-	Ask(ctx context.Context, to ring.NodeID, q *Question) (*Reply, error)
+	// Ask delivers a request to [Registry.Answer] on another node, possibly twice.
+	Ask(ctx context.Context, to ring.NodeID, q *TopicRequest) (*TopicReply, error)
 }
 
 type handler func(ctx context.Context, from ring.NodeID, body []byte) (any, error)
 
-// Node has the topics and views of one node. Any goroutine may use it.
-type Node struct {
+// Registry holds the topics and views of one node. It is safe for concurrent use.
+//
+// A topic is a question that each node answers about itself, such as its newest log lines. A view is a report on the
+// whole cluster: it asks all nodes with [AskAll] and merges their answers.
+type Registry struct {
 	self    Member
 	cluster Cluster
 
@@ -73,18 +70,18 @@ type Node struct {
 	}
 }
 
-// New makes a Node without topics and views. With a nil cluster the node is alone.
-func New(self Member, cluster Cluster) *Node {
-	n := &Node{self: self, cluster: cluster}
+// NewRegistry returns an empty Registry. A nil cluster means that the node runs alone.
+func NewRegistry(self Member, cluster Cluster) *Registry {
+	n := &Registry{self: self, cluster: cluster}
 	n.mu.topics, n.mu.views = map[string]handler{}, map[string]handler{}
 	return n
 }
 
 // Self is this node.
-func (n *Node) Self() Member { return n.self }
+func (n *Registry) Self() Member { return n.self }
 
 // Members are all nodes. This node is always among them, and never down.
-func (n *Node) Members() []Member {
+func (n *Registry) Members() []Member {
 	if n.cluster == nil {
 		return []Member{n.self}
 	}
@@ -98,8 +95,9 @@ func (n *Node) Members() []Member {
 	return append(members, n.self)
 }
 
-// Handle has fn answer a topic on this node. Questions and answers travel as JSON, so text that users have chosen must be a []byte in them.
-func Handle[Q, A any](n *Node, topic string, fn func(ctx context.Context, from ring.NodeID, q Q) (A, error)) {
+// HandleTopic registers fn to answer a topic on this node. Questions and answers are encoded as JSON, so they must
+// hold user-supplied text as []byte.
+func HandleTopic[Q, A any](n *Registry, topic string, fn func(ctx context.Context, from ring.NodeID, q Q) (A, error)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.mu.topics[topic] = func(ctx context.Context, from ring.NodeID, body []byte) (any, error) {
@@ -112,7 +110,7 @@ func Handle[Q, A any](n *Node, topic string, fn func(ctx context.Context, from r
 }
 
 // Answer answers the question of a node.
-func (n *Node) Answer(ctx context.Context, from ring.NodeID, q *Question) (*Reply, error) {
+func (n *Registry) Answer(ctx context.Context, from ring.NodeID, q *TopicRequest) (*TopicReply, error) {
 	if q == nil {
 		return nil, errors.New("the question is empty")
 	}
@@ -120,7 +118,7 @@ func (n *Node) Answer(ctx context.Context, from ring.NodeID, q *Question) (*Repl
 	fn := n.mu.topics[q.Topic]
 	n.mu.RUnlock()
 	if fn == nil {
-		return &Reply{Unknown: true}, nil
+		return &TopicReply{Unknown: true}, nil
 	}
 	answer, err := fn(ctx, from, q.Body)
 	if err != nil {
@@ -130,21 +128,21 @@ func (n *Node) Answer(ctx context.Context, from ring.NodeID, q *Question) (*Repl
 	if len(body) > MaxAnswer {
 		return nil, fmt.Errorf("%w: %d bytes about %s", ErrTooLong, len(body), q.Topic)
 	}
-	return &Reply{Body: body}, err
+	return &TopicReply{Body: body}, err
 }
 
-// One asks one node, which may be this one. It waits for Patience at most.
-func One[A any](ctx context.Context, n *Node, to Member, topic string, q any) (answer A, err error) {
+// Ask asks one node, which may be this one, about a topic. It waits for at most AskTimeout.
+func Ask[A any](ctx context.Context, n *Registry, to Member, topic string, q any) (answer A, err error) {
 	if to.Down {
 		return answer, ErrDown
 	}
-	question := &Question{Topic: topic}
+	question := &TopicRequest{Topic: topic}
 	if question.Body, err = json.Marshal(q); err != nil {
 		return answer, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, Patience)
+	ctx, cancel := context.WithTimeout(ctx, AskTimeout)
 	defer cancel()
-	var reply *Reply
+	var reply *TopicReply
 	if to.ID == n.self.ID {
 		reply, err = n.Answer(ctx, to.ID, question)
 	} else {
@@ -160,43 +158,36 @@ func One[A any](ctx context.Context, n *Node, to Member, topic string, q any) (a
 	return answer, err
 }
 
-// Said is what one node has answered, or why it has not.
-type Said[A any] struct {
+// Result is one node's answer, or the reason why there is none.
+type Result[A any] struct {
 	Member
 	Value A
 	Err   error
 }
 
-// All asks every node, this one included, and returns their answers in the order of the members.
-func All[A any](ctx context.Context, n *Node, topic string, q any) []Said[A] {
+// AskAll asks every node, this one included, and returns their answers in the order of the members.
+func AskAll[A any](ctx context.Context, n *Registry, topic string, q any) []Result[A] {
 	members := n.Members()
-	all := make([]Said[A], len(members))
-	places := make(chan struct{}, maxAsked)
-	var wg sync.WaitGroup
-	for i, m := range members {
-		places <- struct{}{}
-		wg.Go(func() {
-			defer func() { <-places }()
-			all[i].Member = m
-			all[i].Value, all[i].Err = One[A](ctx, n, m, topic, q)
-		})
-	}
-	wg.Wait()
+	all := make([]Result[A], len(members))
+	ask := func(ctx context.Context, m Member) (A, error) { return Ask[A](ctx, n, m, topic, q) }
+	Broadcast(ctx, members, Limits{Timeout: AskTimeout, Parallel: maxAsked}, ask, func(i int, answer A, err error) {
+		all[i] = Result[A]{members[i], answer, err}
+	})
 	return all
 }
 
-// Silent is a node that is missing from a view. Other tools rely on the names.
-type Silent struct {
+// MissingNode is a node that a view does not cover. Other tools rely on the JSON field names.
+type MissingNode struct {
 	Node  string `json:"node"` // its address
 	Error string `json:"error"`
 }
 
 // Missing lists the nodes that have not answered. The list is never nil.
-func Missing[A any](all []Said[A]) []Silent {
-	missing := []Silent{}
+func Missing[A any](all []Result[A]) []MissingNode {
+	missing := []MissingNode{}
 	for i := range all {
 		if err := all[i].Err; err != nil {
-			missing = append(missing, Silent{all[i].Addr, err.Error()})
+			missing = append(missing, MissingNode{all[i].Addr, err.Error()})
 		}
 	}
 	return missing

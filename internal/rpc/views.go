@@ -1,4 +1,4 @@
-package survey
+package rpc
 
 import (
 	"bytes"
@@ -16,15 +16,15 @@ import (
 // MaxQuery bounds the query of a view, in bytes.
 const MaxQuery = 256 << 10
 
-// Errors of [Node.View] that are the fault of who asks.
+// Errors of [Registry.View] that are the fault of who asks.
 var (
 	ErrNoView = errors.New("there is no such view")
 	ErrQuery  = errors.New("invalid query")
 )
 
-// Offer has fn make the view of that name. A view changes nothing. Its query is a JSON object, in which every field may be left out. fn wraps
-// [ErrQuery] if it refuses a value.
-func Offer[Q, V any](n *Node, name string, fn func(ctx context.Context, q Q) (V, error)) {
+// HandleView registers fn to build the named view. fn must have no side effects. Its query is a JSON object in which
+// every field is optional. To reject a query, fn wraps [ErrQuery].
+func HandleView[Q, V any](n *Registry, name string, fn func(ctx context.Context, q Q) (V, error)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.mu.views[name] = func(ctx context.Context, _ ring.NodeID, query []byte) (any, error) {
@@ -39,7 +39,7 @@ func Offer[Q, V any](n *Node, name string, fn func(ctx context.Context, q Q) (V,
 }
 
 // View returns a view as JSON. The query may be empty.
-func (n *Node) View(ctx context.Context, name string, query []byte) ([]byte, error) {
+func (n *Registry) View(ctx context.Context, name string, query []byte) ([]byte, error) {
 	if len(query) > MaxQuery {
 		return nil, fmt.Errorf("%w: it has more than %d bytes", ErrQuery, MaxQuery)
 	}
@@ -57,7 +57,7 @@ func (n *Node) View(ctx context.Context, name string, query []byte) ([]byte, err
 }
 
 // Views are the names of all views, sorted.
-func (n *Node) Views() []string {
+func (n *Registry) Views() []string {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	return slices.Sorted(maps.Keys(n.mu.views))

@@ -1,4 +1,4 @@
-package survey
+package rpc
 
 import (
 	"context"
@@ -12,15 +12,15 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// wired is a cluster in one process. A member without a Node hangs.
+// wired is a cluster in one process. A member without a Registry hangs.
 type wired struct {
 	members []Member
-	nodes   map[ring.NodeID]*Node
+	nodes   map[ring.NodeID]*Registry
 }
 
 func (w *wired) Members() []Member { return slices.Clone(w.members) }
 
-func (w *wired) Ask(ctx context.Context, to ring.NodeID, q *Question) (*Reply, error) {
+func (w *wired) Ask(ctx context.Context, to ring.NodeID, q *TopicRequest) (*TopicReply, error) {
 	if n := w.nodes[to]; n != nil {
 		return n.Answer(ctx, "asker", q)
 	}
@@ -32,17 +32,17 @@ func TestAllSaysWhyANodeIsMissing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &wired{
 			members: []Member{{ID: "self", Down: true}, {ID: "well"}, {ID: "old"}, {ID: "hangs"}, {ID: "hangs too"}, {ID: "down", Down: true}, {ID: "talks"}},
-			nodes:   map[ring.NodeID]*Node{},
+			nodes:   map[ring.NodeID]*Registry{},
 		}
 		for id, text := range map[ring.NodeID]string{"self": "a", "well": "b", "old": "", "down": "c", "talks": strings.Repeat("d", MaxAnswer)} {
-			w.nodes[id] = New(Member{ID: id}, w)
+			w.nodes[id] = NewRegistry(Member{ID: id}, w)
 			if text != "" {
-				Handle(w.nodes[id], "say", func(_ context.Context, _ ring.NodeID, q string) (string, error) { return q + text, nil })
+				HandleTopic(w.nodes[id], "say", func(_ context.Context, _ ring.NodeID, q string) (string, error) { return q + text, nil })
 			}
 		}
 		began := time.Now()
-		all := All[string](t.Context(), w.nodes["self"], "say", "?")
-		if took := time.Since(began); took != Patience {
+		all := AskAll[string](t.Context(), w.nodes["self"], "say", "?")
+		if took := time.Since(began); took != AskTimeout {
 			t.Errorf("two nodes that hang took %v", took)
 		}
 		for i, want := range []error{nil, nil, ErrOlder, context.DeadlineExceeded, context.DeadlineExceeded, ErrDown, ErrTooLong} {
@@ -58,19 +58,19 @@ func TestAllSaysWhyANodeIsMissing(t *testing.T) {
 
 func TestANodeThatIsNoMemberYetAnswersItself(t *testing.T) {
 	for _, cluster := range []Cluster{nil, &wired{}} {
-		if got := New(Member{ID: "self"}, cluster).Members(); len(got) != 1 || got[0].ID != "self" {
+		if got := NewRegistry(Member{ID: "self"}, cluster).Members(); len(got) != 1 || got[0].ID != "self" {
 			t.Errorf("members: %v", got)
 		}
 	}
 }
 
-func counting() *Node {
+func counting() *Registry {
 	type query struct {
 		Count int `json:"count"`
 	}
-	n := New(Member{ID: "self"}, nil)
-	Offer(n, "count", func(_ context.Context, q query) (int, error) { return q.Count, nil })
-	Handle(n, "count", func(_ context.Context, _ ring.NodeID, q query) (int, error) { return q.Count, nil })
+	n := NewRegistry(Member{ID: "self"}, nil)
+	HandleView(n, "count", func(_ context.Context, q query) (int, error) { return q.Count, nil })
+	HandleTopic(n, "count", func(_ context.Context, _ ring.NodeID, q query) (int, error) { return q.Count, nil })
 	return n
 }
 
@@ -98,7 +98,7 @@ func FuzzQuestions(f *testing.F) {
 	n := counting()
 	f.Fuzz(func(t *testing.T, name string, body []byte) {
 		view, viewErr := n.View(t.Context(), name, body)
-		reply, err := n.Answer(t.Context(), "other", &Question{Topic: name, Body: body})
+		reply, err := n.Answer(t.Context(), "other", &TopicRequest{Topic: name, Body: body})
 		if viewErr == nil && err == nil && string(view) != string(reply.Body) {
 			t.Errorf("the view is %s, and the answer %s", view, reply.Body)
 		}

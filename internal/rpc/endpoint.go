@@ -1,0 +1,339 @@
+// Package rpc carries JSON calls between nodes: joins, leases, administration and monitoring.
+//
+// An [Endpoint] serves and makes single calls. [Broadcast] is the one way to call many nodes at once. On top of both, a
+// [Registry] lets any node report on the whole cluster, for CLUSTER VIEW and the dashboard.
+//
+// Calls block, so they must not be made on an event loop or on the path of a request for keys. A call may be delivered
+// twice, so handlers must be idempotent. The package does not know the cluster map or who leads: callers supply the
+// addresses.
+package rpc
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/ring"
+)
+
+// Control calls: one request and one reply at a time on a bus connection of kind 'C', in JSON. They carry joining, leases and
+// administration, a few a second for each node; nothing on the way of a client's request.
+//
+//	request: length (4, of what follows) | length of name (1) | name | JSON
+//	reply:   length (4, of what follows) | code (1)           | JSON, or the text of an error
+//
+// A caller whose kept connection turns out dead calls again on a new one, so handlers must be idempotent.
+const (
+	// maxCallBody bounds one request or reply in bytes: the largest is a lease reply with a Map and the View of ring.MaxNodes.
+	maxCallBody = 4 << 20
+	// maxCallName bounds a handler's name in bytes.
+	maxCallName = 32
+	// CallTimeout bounds a call whose context has no nearer deadline, and the work of a handler.
+	CallTimeout = 10 * time.Second
+	// callIdle is how long the server keeps a connection that asks nothing.
+	callIdle = time.Minute
+	// maxCallConns bounds the connections served at once: two for each of ring.MaxNodes nodes.
+	maxCallConns = 2 * ring.MaxNodes
+	// maxIdleConns bounds the kept connections for one address.
+	maxIdleConns = 2
+)
+
+type callCode byte
+
+const (
+	callOK callCode = iota
+	callFailed
+	callNotLeader // the body is a LeaderHint
+	callUnknown
+)
+
+// The errors of calls; what a handler said is wrapped as text.
+var (
+	ErrNotLeader   = errors.New("control: the node is not the leader")
+	ErrUnknownCall = errors.New("control: unknown call")
+	ErrCall        = errors.New("control: malformed call")
+)
+
+// RemoteError is what a handler on another node answered.
+type RemoteError struct{ Text string }
+
+// Error returns Text.
+func (e *RemoteError) Error() string { return e.Text }
+
+// NotLeaderError is a follower's reply to a call that only the leader serves. It wraps ErrNotLeader.
+type NotLeaderError struct{ Leader LeaderHint }
+
+// Error implements error.
+func (e *NotLeaderError) Error() string { return ErrNotLeader.Error() }
+
+// Unwrap returns ErrNotLeader.
+func (e *NotLeaderError) Unwrap() error { return ErrNotLeader }
+
+// LeaderHint names the leader as a node last knew it. The zero value means unknown.
+type LeaderHint struct {
+	ID  ring.NodeID `json:"id,omitempty"`
+	Bus string      `json:"bus,omitempty"`
+}
+
+type handlerFunc func(ctx context.Context, from bus.Peer, body []byte) (any, error)
+
+// Endpoint serves calls from other nodes, and makes calls over pooled connections. It is safe for concurrent use.
+type Endpoint struct {
+	id  bus.Identity
+	log *slog.Logger
+	ctx context.Context // ends when the control plane stops
+	wg  sync.WaitGroup
+
+	mu struct {
+		sync.Mutex
+		handlers map[string]handlerFunc
+		open     map[string]bool       // names that a node without a cluster may call
+		served   map[net.Conn]struct{} // connections of others, so that stop can end them
+		idle     map[string][]net.Conn // kept connections to others, by address
+		closed   bool
+	}
+}
+
+// NewEndpoint returns an endpoint without handlers. The handlers of remote calls run under ctx.
+func NewEndpoint(ctx context.Context, id bus.Identity, log *slog.Logger) *Endpoint {
+	c := &Endpoint{id: id, log: log, ctx: ctx}
+	c.mu.handlers = map[string]handlerFunc{}
+	c.mu.open = map[string]bool{}
+	c.mu.served = map[net.Conn]struct{}{}
+	c.mu.idle = map[string][]net.Conn{}
+	return c
+}
+
+// Handle registers fn for calls of the given name, which has at most 32 bytes. Only members of the cluster can call it.
+// fn must be idempotent. Its context ends after CallTimeout, and its error reaches the caller as a [RemoteError].
+func Handle[Req, Resp any](c *Endpoint, name string, fn func(context.Context, bus.Peer, Req) (Resp, error)) {
+	register(c, name, false, fn)
+}
+
+// HandleOpen is like [Handle], but also accepts calls from nodes that have no cluster yet.
+func HandleOpen[Req, Resp any](c *Endpoint, name string, fn func(context.Context, bus.Peer, Req) (Resp, error)) {
+	register(c, name, true, fn)
+}
+
+func register[Req, Resp any](c *Endpoint, name string, open bool, fn func(context.Context, bus.Peer, Req) (Resp, error)) {
+	if len(name) == 0 || len(name) > maxCallName {
+		panic(fmt.Sprintf("control: the name of a call has 1 to %d bytes: %q", maxCallName, name))
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.mu.open[name] = open
+	c.mu.handlers[name] = func(ctx context.Context, from bus.Peer, body []byte) (any, error) {
+		var req Req
+		if err := json.Unmarshal(body, &req); err != nil {
+			return nil, fmt.Errorf("%w: %w", ErrCall, err)
+		}
+		return fn(ctx, from, req)
+	}
+}
+
+// run executes one call that came from a peer.
+func (c *Endpoint) run(ctx context.Context, from bus.Peer, name string, body []byte) (any, error) {
+	c.mu.Lock()
+	fn, open := c.mu.handlers[name], c.mu.open[name]
+	c.mu.Unlock()
+	if fn == nil {
+		return nil, fmt.Errorf("%w: %.32q", ErrUnknownCall, name)
+	}
+	if from.ClusterID == "" && !open {
+		return nil, errors.New("control: a node without a cluster may only ask to join")
+	}
+	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
+	defer cancel()
+	return fn(ctx, from, body)
+}
+
+// CallLocal calls a handler of this endpoint. It encodes the request and the reply, so that it behaves like a remote
+// call. It returns when ctx ends even if the handler is stuck, for example on a hanging disk.
+func (c *Endpoint) CallLocal(ctx context.Context, name string, req, resp any) error {
+	body, err := json.Marshal(req)
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrCall, err)
+	}
+	type answer struct {
+		v   any
+		err error
+	}
+	answers := make(chan answer, 1)
+	go func() {
+		v, err := c.run(ctx, bus.Peer{NodeID: c.id.NodeID, ClusterID: c.id.ClusterID()}, name, body)
+		answers <- answer{v, err}
+	}()
+	var a answer
+	select {
+	case a = <-answers:
+	case <-ctx.Done():
+		return fmt.Errorf("control: call %s: %w", name, ctx.Err())
+	}
+	if a.err != nil {
+		return a.err
+	}
+	if body, err = json.Marshal(a.v); err != nil {
+		return fmt.Errorf("%w: %w", ErrCall, err)
+	}
+	return json.Unmarshal(body, resp)
+}
+
+// Serve answers the calls on an accepted connection of kind bus.KindControl until it ends, and closes it.
+func (c *Endpoint) Serve(nc net.Conn, from bus.Peer) {
+	defer nc.Close()
+	nc = bus.Quiet(nc)
+	c.mu.Lock()
+	if c.mu.closed || len(c.mu.served) >= maxCallConns {
+		c.mu.Unlock()
+		return
+	}
+	c.mu.served[nc] = struct{}{}
+	c.wg.Add(1)
+	c.mu.Unlock()
+	defer func() {
+		c.mu.Lock()
+		delete(c.mu.served, nc)
+		c.mu.Unlock()
+		c.wg.Done()
+	}()
+	for {
+		_ = nc.SetDeadline(time.Now().Add(callIdle))
+		name, body, err := readCall(nc)
+		if err != nil {
+			if errors.Is(err, ErrCall) {
+				c.log.Warn("a malformed control call", "from", from.NodeID, "addr", from.Addr, "err", err)
+			}
+			return
+		}
+		_ = nc.SetDeadline(time.Now().Add(CallTimeout))
+		v, err := c.run(c.ctx, from, name, body)
+		if err := writeReply(nc, v, err); err != nil {
+			return
+		}
+	}
+}
+
+// Call calls the node at a bus address and decodes its reply into resp. want is the expected node, or "" for any.
+func (c *Endpoint) Call(ctx context.Context, addr string, want ring.NodeID, name string, req, resp any) error {
+	body, err := json.Marshal(req)
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrCall, err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
+	defer cancel()
+	key := addr + "/" + string(want)
+	if nc := c.takeIdle(key); nc != nil {
+		err, answered := c.exchange(ctx, nc, key, name, body, resp)
+		if answered || ctx.Err() != nil {
+			return err
+		}
+	}
+	nc, _, err := bus.Dial(ctx, addr, bus.KindControl, c.id, string(want))
+	if err != nil {
+		return err
+	}
+	err, _ = c.exchange(ctx, bus.Quiet(nc), key, name, body, resp)
+	return err
+}
+
+// exchange does one call on a connection and keeps or closes it. answered tells whether a whole reply came.
+func (c *Endpoint) exchange(ctx context.Context, nc net.Conn, key, name string, body []byte, resp any) (err error, answered bool) { //nolint:revive // the error is the result; answered says about what
+	stop := context.AfterFunc(ctx, func() { _ = nc.SetDeadline(time.Unix(1, 0)) })
+	var code callCode
+	var reply []byte
+	if err = writeCall(nc, name, body); err == nil {
+		code, reply, err = readReply(nc)
+	}
+	clean := stop()
+	if err != nil {
+		_ = nc.Close()
+		if ctx.Err() != nil {
+			err = ctx.Err()
+		}
+		return fmt.Errorf("control: call %s: %w", name, err), false
+	}
+	if clean {
+		c.keepIdle(key, nc)
+	} else {
+		_ = nc.Close()
+	}
+	switch code {
+	case callOK:
+		if err := json.Unmarshal(reply, resp); err != nil {
+			return fmt.Errorf("%w: reply to %s: %w", ErrCall, name, err), true
+		}
+		return nil, true
+	case callNotLeader:
+		not := &NotLeaderError{}
+		if err := json.Unmarshal(reply, &not.Leader); err != nil {
+			return fmt.Errorf("%w: reply to %s: %w", ErrCall, name, err), true
+		}
+		return not, true
+	case callUnknown:
+		return fmt.Errorf("%w: %s", ErrUnknownCall, name), true
+	}
+	return &RemoteError{Text: string(reply)}, true
+}
+
+func (c *Endpoint) takeIdle(key string) net.Conn {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	list := c.mu.idle[key]
+	if len(list) == 0 {
+		return nil
+	}
+	nc := list[len(list)-1]
+	if list = list[:len(list)-1]; len(list) == 0 {
+		delete(c.mu.idle, key)
+	} else {
+		c.mu.idle[key] = list
+	}
+	return nc
+}
+
+func (c *Endpoint) keepIdle(key string, nc net.Conn) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.mu.closed || len(c.mu.idle[key]) >= maxIdleConns {
+		_ = nc.Close()
+		return
+	}
+	c.mu.idle[key] = append(c.mu.idle[key], nc)
+}
+
+// CloseIdle closes the pooled outgoing connections.
+func (c *Endpoint) CloseIdle() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, list := range c.mu.idle {
+		for _, nc := range list {
+			_ = nc.Close()
+		}
+	}
+	clear(c.mu.idle)
+}
+
+// CloseConns closes the incoming and the pooled connections, for example when the node moves to another cluster.
+func (c *Endpoint) CloseConns() {
+	c.mu.Lock()
+	for nc := range c.mu.served {
+		_ = nc.Close()
+	}
+	c.mu.Unlock()
+	c.CloseIdle()
+}
+
+// Close closes all connections and waits for running handlers. Cancel the endpoint's context first.
+func (c *Endpoint) Close() {
+	c.mu.Lock()
+	c.mu.closed = true
+	c.mu.Unlock()
+	c.CloseConns()
+	c.wg.Wait()
+}

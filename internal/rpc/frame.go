@@ -1,0 +1,91 @@
+package rpc
+
+import (
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+)
+
+func writeCall(w io.Writer, name string, body []byte) error {
+	size := 1 + len(name) + len(body)
+	if size > maxCallBody {
+		return fmt.Errorf("%w: %d bytes, at most %d", ErrCall, size, maxCallBody)
+	}
+	b := make([]byte, 0, 4+size)
+	b = binary.LittleEndian.AppendUint32(b, uint32(size))
+	b = append(b, byte(len(name)))
+	b = append(b, name...)
+	_, err := w.Write(append(b, body...))
+	return err
+}
+
+func readCall(r io.Reader) (name string, body []byte, err error) {
+	b, err := readFrame(r)
+	if err != nil {
+		return "", nil, err
+	}
+	n := int(b[0])
+	if n == 0 || n > maxCallName || len(b) < 1+n {
+		return "", nil, fmt.Errorf("%w: a name of %d bytes in %d", ErrCall, n, len(b))
+	}
+	return string(b[1 : 1+n]), b[1+n:], nil
+}
+
+func writeReply(w io.Writer, v any, err error) error {
+	code, body := callOK, []byte(nil)
+	var not *NotLeaderError
+	switch {
+	case errors.As(err, &not):
+		code = callNotLeader
+		body, err = json.Marshal(not.Leader)
+	case errors.Is(err, ErrUnknownCall):
+		code, err = callUnknown, nil
+	case err != nil:
+		code, body, err = callFailed, []byte(err.Error()), nil
+	default:
+		body, err = json.Marshal(v)
+	}
+	if err != nil || len(body) >= maxCallBody {
+		code, body = callFailed, []byte(fmt.Sprintf("control: the reply cannot be sent (%d bytes): %v", len(body), err))
+	}
+	b := make([]byte, 0, 5+len(body))
+	b = binary.LittleEndian.AppendUint32(b, uint32(1+len(body)))
+	b = append(b, byte(code))
+	_, err = w.Write(append(b, body...))
+	return err
+}
+
+func readReply(r io.Reader) (callCode, []byte, error) {
+	b, err := readFrame(r)
+	if err != nil {
+		return 0, nil, err
+	}
+	if callCode(b[0]) > callUnknown {
+		return 0, nil, fmt.Errorf("%w: reply code %d", ErrCall, b[0])
+	}
+	return callCode(b[0]), b[1:], nil
+}
+
+// readFrame reads a length and that many bytes, at least one. Memory grows with what arrives, not with what is announced.
+func readFrame(r io.Reader) ([]byte, error) {
+	var head [4]byte
+	if _, err := io.ReadFull(r, head[:]); err != nil {
+		return nil, err
+	}
+	size := binary.LittleEndian.Uint32(head[:])
+	if size == 0 || size > maxCallBody {
+		return nil, fmt.Errorf("%w: a frame of %d bytes, at most %d", ErrCall, size, maxCallBody)
+	}
+	const step = 64 << 10 // bytes allocated ahead of what has arrived
+	b := make([]byte, 0, min(size, step))
+	for len(b) < int(size) {
+		n := min(int(size)-len(b), step)
+		b = append(b, make([]byte, n)...)
+		if _, err := io.ReadFull(r, b[len(b)-n:]); err != nil {
+			return nil, fmt.Errorf("%w: a frame of %d bytes broke off: %w", ErrCall, size, err)
+		}
+	}
+	return b, nil
+}

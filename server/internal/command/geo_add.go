@@ -1,6 +1,7 @@
 package command
 
 import (
+	"github.com/ringcache/ringcache/server/internal/datatype/geo"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -35,7 +36,7 @@ options:
 		if !ok {
 			return
 		}
-		scores = append(scores, geoScore(p))
+		scores = append(scores, geo.Encode(p))
 	}
 	added, updated, ok := addPlaces(c, scores, i+2, mode)
 	switch {

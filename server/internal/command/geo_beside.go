@@ -1,6 +1,9 @@
 package command
 
-import "github.com/ringcache/ringcache/server/internal/storage/store"
+import (
+	"github.com/ringcache/ringcache/server/internal/datatype/geo"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+)
 
 // loads reports whether a search of the key at argument i is left to a worker. Then it has copied all members of the cells
 // that the shape touches.
@@ -9,12 +12,12 @@ func (f *geoFindings) loads(c *Ctx, q *geoQuery, i int) bool {
 	if scores.Len() < besideElements {
 		return false
 	}
-	q.shape.prepare()
+	q.shape.Prepare()
 	type run struct{ rank, n int }
 	var runs []run
 	total := 0
-	q.shape.eachCell(func(cell geoCell) bool {
-		from, to := cell.scores()
+	q.shape.EachCell(func(cell geo.Cell) bool {
+		from, to := cell.Scores()
 		rank, n := scores.ByScore(&store.ScoreRange{Min: from, Max: to, BeforeMax: true})
 		runs, total = append(runs, run{rank, n}), total+n
 		return true
@@ -45,9 +48,9 @@ func (f *geoFindings) loads(c *Ctx, q *geoQuery, i int) bool {
 func (f *geoFindings) sift(q *geoQuery) {
 	n := 0
 	for _, e := range f.list {
-		e.place, e.at = geoPlace(e.score), n
+		e.place, e.at = geo.Decode(e.score), n
 		var inside bool
-		if e.dist, inside = q.shape.distance(e.place); inside {
+		if e.dist, inside = q.shape.Distance(e.place); inside {
 			f.list[n] = e
 			n++
 		}
@@ -67,7 +70,7 @@ func leaveSearch(c *Ctx, q geoQuery, f *geoFindings) {
 			for i := range f.list {
 				members[i] = store.Scored{Member: f.member(i), Score: f.list[i].score}
 				if q.storeDist {
-					members[i].Score = f.list[i].dist / q.shape.unit
+					members[i].Score = f.list[i].dist / q.shape.Unit
 				}
 			}
 			return buildZset(c, slot, members)

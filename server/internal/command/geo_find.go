@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/ringcache/ringcache/server/internal/datatype/geo"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
@@ -19,7 +20,7 @@ type geoFinding struct {
 	start, end int // the member's bytes in geoFindings.members
 	at         int // which of the findings it is; equally far ones stay in this order
 	score      float64
-	place      lonLat
+	place      geo.Point
 	dist       float64 // metres
 }
 
@@ -64,9 +65,9 @@ func (f *geoFindings) search(q *geoQuery) {
 	if q.any {
 		enough = q.count
 	}
-	q.shape.prepare()
+	q.shape.Prepare()
 	scores := store.ScoresOf(q.it)
-	q.shape.eachCell(func(cell geoCell) bool {
+	q.shape.EachCell(func(cell geo.Cell) bool {
 		if enough >= 0 && int64(len(f.list)) >= enough {
 			return false
 		}
@@ -76,25 +77,9 @@ func (f *geoFindings) search(q *geoQuery) {
 	f.sort(q)
 }
 
-// eachCell calls fn with the cells that a shape touches until it answers false.
-func (s *geoShape) eachCell(fn func(geoCell) bool) {
-	cells := s.cells()
-	last := 0
-	for i, cell := range cells {
-		// Where the map has few cells, neighbours are the same; two in a row are searched once.
-		if cell.step == 0 || last > 0 && cell == cells[last] {
-			continue
-		}
-		if !fn(cell) {
-			return
-		}
-		last = i
-	}
-}
-
 // searchCell adds the members of a cell that lie within the shape, until there are enough; negative = all.
-func (f *geoFindings) searchCell(q *geoQuery, scores *store.Scores, cell geoCell, enough int64) {
-	from, to := cell.scores()
+func (f *geoFindings) searchCell(q *geoQuery, scores *store.Scores, cell geo.Cell, enough int64) {
+	from, to := cell.Scores()
 	rank, n := scores.ByScore(&store.ScoreRange{Min: from, Max: to, BeforeMax: true})
 	if n == 0 {
 		return
@@ -104,8 +89,8 @@ func (f *geoFindings) searchCell(q *geoQuery, scores *store.Scores, cell geoCell
 		if !ok {
 			return
 		}
-		p := geoPlace(score)
-		d, inside := q.shape.distance(p)
+		p := geo.Decode(score)
+		d, inside := q.shape.Distance(p)
 		if !inside {
 			continue
 		}
@@ -155,10 +140,10 @@ func writeFindings(c *Ctx, q *geoQuery, f *geoFindings) {
 		}
 		c.Out.Bulk(f.member(i))
 		if q.withDist {
-			writeDistance(c, e.dist/q.shape.unit)
+			writeDistance(c, e.dist/q.shape.Unit)
 		}
 		if q.withHash {
-			c.Out.Int(int64(scoreBits(e.score))) //nolint:gosec // as wide
+			c.Out.Int(int64(geo.ScoreBits(e.score))) //nolint:gosec // as wide
 		}
 		if q.withPlace {
 			writePlace(c, e.place)
@@ -170,7 +155,7 @@ func writeFindings(c *Ctx, q *geoQuery, f *geoFindings) {
 func storeFindings(c *Ctx, q *geoQuery, f *geoFindings) {
 	for i := range f.list {
 		if e := &f.list[i]; q.storeDist {
-			e.score = e.dist / q.shape.unit
+			e.score = e.dist / q.shape.Unit
 		}
 	}
 	storeScores(c, c.ref(q.dest), f)

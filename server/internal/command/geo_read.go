@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"strconv"
 
+	"github.com/ringcache/ringcache/server/internal/datatype/geo"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -17,7 +18,7 @@ func geoPos(c *Ctx) {
 	c.Out.Array(len(c.Args) - 2)
 	for _, member := range c.Args[2:] {
 		if score, ok := geoScoreOf(it, member); ok {
-			writePlace(c, geoPlace(score))
+			writePlace(c, geo.Decode(score))
 		} else {
 			c.Out.NullArray()
 		}
@@ -34,7 +35,7 @@ func geoHash(c *Ctx) {
 	for _, member := range c.Args[2:] {
 		if score, ok := geoScoreOf(it, member); ok {
 			var buf [16]byte
-			c.Out.Bulk(appendGeohash(buf[:0], geoPlace(score)))
+			c.Out.Bulk(geo.AppendHash(buf[:0], geo.Decode(score)))
 		} else {
 			c.Out.Null()
 		}
@@ -64,7 +65,7 @@ func geoDist(c *Ctx) {
 		c.Out.Null()
 		return
 	}
-	writeDistance(c, greatCircle(geoPlace(a), geoPlace(b))/unit)
+	writeDistance(c, geo.Distance(geo.Decode(a), geo.Decode(b))/unit)
 }
 
 // writeDistance writes a distance in the client's unit.
@@ -74,10 +75,10 @@ func writeDistance(c *Ctx, d float64) {
 }
 
 // writePlace writes longitude and latitude.
-func writePlace(c *Ctx, p lonLat) {
+func writePlace(c *Ctx, p geo.Point) {
 	c.Out.Array(2)
-	writeDegrees(c, p.lon)
-	writeDegrees(c, p.lat)
+	writeDegrees(c, p.Lon)
+	writeDegrees(c, p.Lat)
 }
 
 // writeDegrees writes a number as Redis writes those of the C type long double: 17 digits after the point, without zeros at the end.
@@ -98,15 +99,15 @@ func writeDegrees(c *Ctx, f float64) {
 }
 
 // placeArg reads arguments i and i+1 as longitude and latitude, or replies the error.
-func placeArg(c *Ctx, i int) (p lonLat, ok bool) {
-	if p.lon, ok = geoFloatArg(c, i, resp.ErrNotFloat); !ok {
+func placeArg(c *Ctx, i int) (p geo.Point, ok bool) {
+	if p.Lon, ok = geoFloatArg(c, i, resp.ErrNotFloat); !ok {
 		return p, false
 	}
-	if p.lat, ok = geoFloatArg(c, i+1, resp.ErrNotFloat); !ok {
+	if p.Lat, ok = geoFloatArg(c, i+1, resp.ErrNotFloat); !ok {
 		return p, false
 	}
-	if !p.onMap() {
-		c.Out.Error("ERR invalid longitude,latitude pair " + sixDigits(p.lon) + "," + sixDigits(p.lat))
+	if !p.Valid() {
+		c.Out.Error("ERR invalid longitude,latitude pair " + sixDigits(p.Lon) + "," + sixDigits(p.Lat))
 		return p, false
 	}
 	return p, true

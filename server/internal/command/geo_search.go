@@ -1,6 +1,7 @@
 package command
 
 import (
+	"github.com/ringcache/ringcache/server/internal/datatype/geo"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -40,7 +41,7 @@ func geoRadiusByMemberRO(c *Ctx) { runGeoSearch(c, 1, fromMember) }
 type geoQuery struct {
 	kind                          searchKind
 	it                            store.Item // the sorted set
-	shape                         geoShape
+	shape                         geo.Shape
 	member, place                 bool // FROMMEMBER, FROMLONLAT
 	circle, box                   bool // BYRADIUS, BYBOX
 	withDist, withHash, withPlace bool
@@ -57,7 +58,7 @@ func (q *geoQuery) parse(c *Ctx, i int) bool {
 	switch {
 	case q.kind&fromPlace != 0:
 		var ok bool
-		if q.shape.centre, ok = placeArg(c, i); !ok || !q.circleArgs(c, i+2) {
+		if q.shape.Center, ok = placeArg(c, i); !ok || !q.circleArgs(c, i+2) {
 			return false
 		}
 		i += 4
@@ -130,7 +131,7 @@ func (q *geoQuery) shapeOption(c *Ctx, i int) (n int, known, ok bool) {
 		return 2, true, !q.it.Exists() || q.memberArg(c, i+1)
 	case is(arg, "fromlonlat") && left >= 2 && !q.member:
 		q.place = true
-		q.shape.centre, ok = placeArg(c, i+1)
+		q.shape.Center, ok = placeArg(c, i+1)
 		return 3, true, ok
 	case is(arg, "byradius") && left >= 2 && !q.box:
 		q.circle = true
@@ -169,39 +170,39 @@ func (q *geoQuery) memberArg(c *Ctx, i int) bool {
 		c.Out.Error("ERR could not decode requested zset member")
 		return false
 	}
-	q.shape.centre = geoPlace(score)
+	q.shape.Center = geo.Decode(score)
 	return true
 }
 
 // circleArgs reads a radius and its unit at argument i, or replies the error.
 func (q *geoQuery) circleArgs(c *Ctx, i int) (ok bool) {
 	s := &q.shape
-	if s.radius, ok = geoFloatArg(c, i, "ERR need numeric radius"); !ok {
+	if s.Radius, ok = geoFloatArg(c, i, "ERR need numeric radius"); !ok {
 		return false
 	}
-	if s.radius < 0 {
+	if s.Radius < 0 {
 		c.Out.Error("ERR radius cannot be negative")
 		return false
 	}
-	s.box = false
-	s.unit, ok = unitArg(c, i+1)
+	s.Box = false
+	s.Unit, ok = unitArg(c, i+1)
 	return ok
 }
 
 // boxArgs reads width, height and their unit at argument i, or replies the error.
 func (q *geoQuery) boxArgs(c *Ctx, i int) (ok bool) {
 	s := &q.shape
-	if s.width, ok = geoFloatArg(c, i, "ERR need numeric width"); !ok {
+	if s.Width, ok = geoFloatArg(c, i, "ERR need numeric width"); !ok {
 		return false
 	}
-	if s.height, ok = geoFloatArg(c, i+1, "ERR need numeric height"); !ok {
+	if s.Height, ok = geoFloatArg(c, i+1, "ERR need numeric height"); !ok {
 		return false
 	}
-	if s.width < 0 || s.height < 0 {
+	if s.Width < 0 || s.Height < 0 {
 		c.Out.Error("ERR height or width cannot be negative")
 		return false
 	}
-	s.box = true
-	s.unit, ok = unitArg(c, i+2)
+	s.Box = true
+	s.Unit, ok = unitArg(c, i+2)
 	return ok
 }

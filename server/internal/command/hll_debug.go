@@ -1,13 +1,7 @@
 package command
 
 import (
-	"bytes"
-	"encoding/binary"
-	"fmt"
-	"math"
-	"math/rand/v2"
-	"strconv"
-
+	"github.com/ringcache/ringcache/server/internal/datatype/hll"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
@@ -40,13 +34,13 @@ func hllPfdebug(c *Ctx) {
 	case is(name, "decode"):
 		hllDecode(c, s)
 	case is(name, "encoding"):
-		if s.dense() {
+		if s.Dense() {
 			c.Out.Simple("dense")
 		} else {
 			c.Out.Simple("sparse")
 		}
 	case is(name, "todense"):
-		if s.dense() {
+		if s.Dense() {
 			c.Out.Int(0)
 		} else if _, ok := makeDense(c, r, it, s); ok {
 			c.Out.Int(1)
@@ -57,8 +51,8 @@ func hllPfdebug(c *Ctx) {
 }
 
 // makeDense makes a sparse sketch dense, or replies the error.
-func makeDense(c *Ctx, r store.Ref, it store.Item, s sketch) (sketch, bool) {
-	d, ok := s.toDense()
+func makeDense(c *Ctx, r store.Ref, it store.Item, s hll.Sketch) (hll.Sketch, bool) {
+	d, ok := s.ToDense()
 	if !ok {
 		c.Out.Error(errCorruptHLL)
 		return nil, false
@@ -68,104 +62,36 @@ func makeDense(c *Ctx, r store.Ref, it store.Item, s sketch) (sketch, bool) {
 }
 
 // replyRegisters is PFDEBUG GETREG. Redis makes the sketch dense for it.
-func replyRegisters(c *Ctx, r store.Ref, it store.Item, s sketch) {
-	if !s.dense() {
+func replyRegisters(c *Ctx, r store.Ref, it store.Item, s hll.Sketch) {
+	if !s.Dense() {
 		var ok bool
 		if s, ok = makeDense(c, r, it, s); !ok {
 			return
 		}
 		c.ReplicateAs(r.Slot, r.DB, pfdebugName, todenseName, r.Key)
 	}
-	c.Out.Array(hllRegisters)
-	for i := range hllRegisters {
-		c.Out.Int(int64(s.register(i)))
+	c.Out.Array(hll.NumRegisters)
+	for i := range hll.NumRegisters {
+		c.Out.Int(int64(s.Register(i)))
 	}
 }
 
 // hllDecode is PFDEBUG DECODE: z:n or Z:n for a run of n zeros of one byte or two, v:r,n for one of n registers of rank r.
-func hllDecode(c *Ctx, s sketch) {
-	if s.dense() {
+func hllDecode(c *Ctx, s hll.Sketch) {
+	if s.Dense() {
 		c.Out.Error(errHLLNotSparse)
 		return
 	}
 	begin := len(c.Out.B)
-	for at := hllHeader; at < len(s); {
-		rank, n, size := s.run(at)
-		switch {
-		case size == 2:
-			c.Out.B = append(c.Out.B, "Z:"...)
-		case rank == 0:
-			c.Out.B = append(c.Out.B, "z:"...)
-		default:
-			c.Out.B = append(c.Out.B, "v:"...)
-			c.Out.B = strconv.AppendInt(c.Out.B, int64(rank), 10)
-			c.Out.B = append(c.Out.B, ',')
-		}
-		c.Out.B = strconv.AppendInt(c.Out.B, int64(n), 10)
-		c.Out.B = append(c.Out.B, ' ')
-		at += size
-	}
-	if len(c.Out.B) > begin {
-		c.Out.B = c.Out.B[:len(c.Out.B)-1]
-	}
+	c.Out.B = s.AppendRuns(c.Out.B)
 	c.Out.InsertBulk(begin)
 }
 
-// Bounds of PFSELFTEST.
-const (
-	selfTestRounds   = 1000      // of a whole dense sketch
-	selfTestElements = 1_000_000 // at most in one sketch
-	selfTestErrors   = 6         // standard errors that an estimate may be off
-)
-
 // hllPfselftest is PFSELFTEST: registers keep what they are given, both forms hold the same, and estimates are near the truth.
 func hllPfselftest(c *Ctx) {
-	if msg := hllSelfTest(hllSparseMax(c)); msg != "" {
+	if msg := hll.SelfTest(hllSparseMax(c)); msg != "" {
 		c.Out.Error("TESTFAILED " + msg)
 		return
 	}
 	c.Out.OK()
-}
-
-func hllSelfTest(sparseMax int) string {
-	var want, got registers
-	dense := sketch(make([]byte, hllDenseLen))
-	for range selfTestRounds {
-		for i := range want {
-			want[i] = uint8(rand.Uint32() & hllMask)
-			dense.setRegister(i, want[i])
-		}
-		if got = (registers{}); !got.merge(dense) || got != want {
-			return "a dense sketch holds other ranks than it was given"
-		}
-	}
-	clear(dense)
-	sparse := sketchWriter{sparse: sparseEdit{s: appendSketch(nil), most: sparseMax}, owned: true}
-	seed, next := rand.Uint64(), 1
-	for n := 1; n <= selfTestElements; n++ {
-		var element [8]byte
-		binary.LittleEndian.PutUint64(element[:], seed^uint64(n))
-		index, rank := hllPlace(element[:])
-		dense.setRegister(index, max(rank, dense.register(index)))
-		if !sparse.raise(index, rank) {
-			return "a sparse sketch is corrupt after " + strconv.Itoa(n) + " elements"
-		}
-		if n < next {
-			continue
-		}
-		next *= 10
-		if form := sparse.dense; form == nil {
-			if form, ok := sparse.sparse.s.toDense(); !ok || !bytes.Equal(form[hllHeader:], dense[hllHeader:]) {
-				return "the forms differ after " + strconv.Itoa(n) + " elements"
-			}
-		} else if !bytes.Equal(form[hllHeader:], dense[hllHeader:]) {
-			return "the forms differ after " + strconv.Itoa(n) + " elements"
-		}
-		h, _ := dense.count()
-		off := math.Abs(float64(h.estimate()) - float64(n))
-		if off > math.Ceil(selfTestErrors*1.04/math.Sqrt(hllRegisters)*float64(n)) {
-			return fmt.Sprintf("%d elements are taken for %d", n, h.estimate())
-		}
-	}
-	return ""
 }

@@ -2,12 +2,18 @@ package command
 
 import (
 	"bytes"
-	"encoding/binary"
 	"math"
 	"strconv"
 
+	"github.com/ringcache/ringcache/server/internal/datatype/hll"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
+)
+
+// Errors of commands on HyperLogLogs.
+const (
+	errNotHLL     = "WRONGTYPE Key is not a valid HyperLogLog string value."
+	errCorruptHLL = "INVALIDOBJ Corrupted HLL object detected"
 )
 
 var setrangeName = []byte("SETRANGE")
@@ -22,11 +28,11 @@ func hllSparseMax(c *Ctx) int {
 }
 
 // loadSketch is the HyperLogLog at a key that exists. It replies the error where there is none.
-func loadSketch(c *Ctx, it store.Item) (sketch, bool) {
+func loadSketch(c *Ctx, it store.Item) (hll.Sketch, bool) {
 	if wrongType(c, it, store.TypeString) {
 		return nil, false
 	}
-	if b := it.Value(); isSketch(b) {
+	if b := it.Value(); hll.Valid(b) {
 		return b, true
 	}
 	c.Out.Error(errNotHLL)
@@ -35,7 +41,7 @@ func loadSketch(c *Ctx, it store.Item) (sketch, bool) {
 
 // ownSketch is sketch for a value that will be changed in place. As in Redis, the value has the encoding raw from now on,
 // even if the command then changes nothing. That is an effect of its own.
-func ownSketch(c *Ctx, r store.Ref, it store.Item) (store.Item, sketch, bool) {
+func ownSketch(c *Ctx, r store.Ref, it store.Item) (store.Item, hll.Sketch, bool) {
 	s, ok := loadSketch(c, it)
 	if !ok || it.Encoding() == store.EncRaw {
 		return it, s, ok
@@ -49,13 +55,13 @@ func ownSketch(c *Ctx, r store.Ref, it store.Item) (store.Item, sketch, bool) {
 func hllPfadd(c *Ctx) {
 	r := c.ref(1)
 	it := c.find(r)
-	var s sketch
+	var s hll.Sketch
 	if it.Exists() {
 		var ok bool
 		if it, s, ok = ownSketch(c, r, it); !ok {
 			return
 		}
-		if s.dense() {
+		if s.Dense() {
 			addDense(c, r, it, s)
 			return
 		}
@@ -64,21 +70,21 @@ func hllPfadd(c *Ctx) {
 }
 
 // addDense adds the elements of PFADD in place.
-func addDense(c *Ctx, r store.Ref, it store.Item, s sketch) {
+func addDense(c *Ctx, r store.Ref, it store.Item, s hll.Sketch) {
 	changed := int64(0)
 	for _, element := range c.Args[2:] {
-		index, rank := hllPlace(element)
-		if s.register(index) >= rank {
+		index, rank := hll.Position(element)
+		if s.Register(index) >= rank {
 			continue
 		}
 		if changed == 0 {
 			_, s = c.resize(r, it, len(s))
 		}
 		changed = 1
-		s.setRegister(index, rank)
+		s.SetRegister(index, rank)
 	}
 	if changed > 0 {
-		s.changed()
+		s.Invalidate()
 		notify(c, store.EventString, "pfadd", r)
 	}
 	c.Out.Int(changed)
@@ -86,86 +92,30 @@ func addDense(c *Ctx, r store.Ref, it store.Item, s sketch) {
 
 // addSparse adds the elements of PFADD to a copy, from the first that changes anything on: the sketch may turn out to be corrupt, and then
 // nothing has happened. Without a key, s is empty.
-func addSparse(c *Ctx, r store.Ref, it store.Item, s sketch) {
-	w := sketchWriter{scratch: c.hll, sparse: sparseEdit{s: s, most: hllSparseMax(c)}}
-	if !it.Exists() {
-		w.own()
-		w.sparse.s = appendSketch(w.sparse.s)
-	}
+func addSparse(c *Ctx, r store.Ref, it store.Item, s hll.Sketch) {
+	w := hll.NewWriter(s, c.hll, hllSparseMax(c))
 	for _, element := range c.Args[2:] {
-		index, rank := hllPlace(element)
-		if !w.raise(index, rank) {
+		index, rank := hll.Position(element)
+		if !w.Raise(index, rank) {
 			c.Out.Error(errCorruptHLL)
 			return
 		}
 	}
-	if !w.owned {
+	if !w.Changed() {
 		c.Out.Int(0)
 		return
 	}
 	c.Out.Int(1)
-	s = w.sketch()
-	c.hll = w.scratch
-	s.changed()
+	s, c.hll = w.Finish()
 	var at int64
 	if it.Exists() {
 		at = it.ExpireAt()
 	}
-	if w.dense != nil {
+	if s.Dense() {
 		c.byValue() // a copy need not have the same bound
 	}
 	c.setAs(r, it, s, store.EncRaw, at)
 	notifyWrite(c, store.EventString, "pfadd", r, it)
-}
-
-// sketchWriter raises ranks in a sparse sketch, and has it become dense.
-type sketchWriter struct {
-	sparse  sparseEdit
-	dense   sketch // once it has become so
-	owned   bool   // sparse.s is a copy, in scratch
-	scratch []byte
-}
-
-// own makes a copy of the sketch.
-func (w *sketchWriter) own() {
-	w.sparse.s = append(w.scratch[:0], w.sparse.s...)
-	w.owned = true
-}
-
-// sketch ends the writing. Its memory, where there was a copy, is the next scratch.
-func (w *sketchWriter) sketch() sketch {
-	w.scratch = w.sparse.s[:0]
-	if w.dense != nil {
-		return w.dense
-	}
-	return w.sparse.s
-}
-
-// raise gives a register a rank, unless it has a higher one. It returns false where the sketch is corrupt.
-func (w *sketchWriter) raise(index int, rank uint8) (ok bool) {
-	if w.dense != nil {
-		if w.dense.register(index) < rank {
-			w.dense.setRegister(index, rank)
-		}
-		return true
-	}
-	spot, ok := w.sparse.find(index)
-	if !ok || spot.rank >= rank {
-		return ok
-	}
-	if !w.owned {
-		if len(w.sparse.s) > hllSparseLen {
-			return false
-		}
-		w.own()
-	}
-	if w.sparse.put(&spot, index, rank) {
-		return true
-	}
-	if w.dense, ok = w.sparse.s.toDense(); ok {
-		w.dense.setRegister(index, rank)
-	}
-	return ok
 }
 
 // hllPfcount is PFCOUNT: https://redis.io/docs/latest/commands/pfcount/
@@ -177,21 +127,20 @@ func hllPfcount(c *Ctx) {
 	if stringsRepeatMuch(c, 1, len(c.Args)) {
 		return
 	}
-	var all registers
+	var all hll.Registers
 	for i := 1; i < len(c.Args); i++ {
 		if it := c.read(c.ref(i)); it.Exists() {
 			s, ok := loadSketch(c, it)
 			if !ok {
 				return
 			}
-			if !all.merge(s) {
+			if !all.Merge(s) {
 				c.Out.Error(errCorruptHLL)
 				return
 			}
 		}
 	}
-	h := all.count()
-	c.Out.Int(int64(h.estimate()))
+	c.Out.Int(int64(all.Estimate()))
 }
 
 // countOne is PFCOUNT of one key. The cardinality is kept in the sketch until it changes. Clients can read it there, so it
@@ -204,7 +153,7 @@ func countOne(c *Ctx) {
 		c.Out.Int(0)
 		return
 	}
-	var s sketch
+	var s hll.Sketch
 	var ok bool
 	if c.onCopies {
 		s, ok = loadSketch(c, it)
@@ -214,18 +163,17 @@ func countOne(c *Ctx) {
 	if !ok {
 		return
 	}
-	n, ok := s.cached()
+	n, ok := s.Cached()
 	if !ok {
-		h, ok := s.count()
-		if !ok {
+		was := n
+		if n, ok = s.Estimate(); !ok {
 			c.Out.Error(errCorruptHLL)
 			return
 		}
-		was := n
-		if n = h.estimate(); n != was && !c.onCopies {
+		if n != was && !c.onCopies {
 			_, s = c.KS.Resize(r, it, len(s), c.Now)
-			binary.LittleEndian.PutUint64(s[hllCachedAt:], n)
-			c.emit(r.Slot, r.DB, setrangeName, r.Key, strconv.AppendInt(c.eff.num[:0], hllCachedAt, 10), s[hllCachedAt:hllHeader])
+			offset, cached := s.SetCached(n)
+			c.emit(r.Slot, r.DB, setrangeName, r.Key, strconv.AppendInt(c.eff.num[:0], offset, 10), cached)
 		}
 	}
 	c.Out.Int(int64(n))
@@ -233,7 +181,7 @@ func countOne(c *Ctx) {
 
 // gatherPfcount is PFCOUNT of keys with several owners.
 func gatherPfcount(c *Ctx, replies [][]byte) {
-	var all registers
+	var all hll.Registers
 	for _, reply := range replies {
 		v, ok := resp.ParseBulk(reply)
 		switch {
@@ -245,16 +193,15 @@ func gatherPfcount(c *Ctx, replies [][]byte) {
 			return
 		case v == nil:
 			continue
-		case !isSketch(v):
+		case !hll.Valid(v):
 			c.Out.Error(errNotHLL)
 			return
-		case !all.merge(v):
+		case !all.Merge(v):
 			c.Out.Error(errCorruptHLL)
 			return
 		}
 	}
-	h := all.count()
-	c.Out.Int(int64(h.estimate()))
+	c.Out.Int(int64(all.Estimate()))
 }
 
 // hllPfmerge is PFMERGE: https://redis.io/docs/latest/commands/pfmerge/
@@ -262,7 +209,7 @@ func hllPfmerge(c *Ctx) {
 	if stringsRepeatMuch(c, 1, len(c.Args)) {
 		return
 	}
-	var all registers
+	var all hll.Registers
 	dense := false
 	for i := 1; i < len(c.Args); i++ {
 		if it := c.read(c.ref(i)); it.Exists() {
@@ -270,45 +217,24 @@ func hllPfmerge(c *Ctx) {
 			if !ok {
 				return
 			}
-			if !all.merge(s) {
+			if !all.Merge(s) {
 				c.Out.Error(errCorruptHLL)
 				return
 			}
-			dense = dense || s.dense()
+			dense = dense || s.Dense()
 		}
 	}
 	r := c.ref(1)
 	it := c.find(r)
 	var at int64
-	w := sketchWriter{scratch: c.hll, sparse: sparseEdit{most: hllSparseMax(c)}}
+	var s hll.Sketch
 	if it.Exists() {
-		it, w.sparse.s, _ = ownSketch(c, r, it) // it is one: see above
+		it, s, _ = ownSketch(c, r, it) // it is one: see above
 		at = it.ExpireAt()
-		w.own()
-		if w.sparse.s.dense() {
-			w.dense = w.sparse.s
-		}
-	} else {
-		w.own()
-		w.sparse.s = appendSketch(w.sparse.s)
 	}
-	for i := 0; i < hllRegisters && !dense; i++ {
-		if all[i] > 0 {
-			w.raise(i, all[i]) // not corrupt: see above
-			dense = w.dense != nil
-		}
-	}
-	if dense && w.dense == nil {
-		w.dense = make([]byte, hllDenseLen)
-		copy(w.dense, w.sparse.s[:hllHeader])
-		w.dense[hllFormAt] = hllDense
-	}
-	if dense {
-		all.pack(w.dense)
-	}
-	s := w.sketch()
-	s.changed()
-	c.hll = w.scratch
+	w := hll.NewWriter(s, c.hll, hllSparseMax(c))
+	w.Fill(&all, dense)
+	s, c.hll = w.Finish()
 	if !it.Exists() || !bytes.Equal(s, it.Value()) {
 		c.setAs(r, it, s, store.EncRaw, at)
 	}

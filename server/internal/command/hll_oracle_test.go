@@ -9,6 +9,7 @@ import (
 
 	redisoracle "github.com/ringcache/ringcache/internal/oracle"
 	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/server/internal/datatype/hll"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
@@ -77,29 +78,29 @@ func TestHLLBytesAsRedis(t *testing.T) {
 		same(args("PFCOUNT", "all", key))
 	}
 	for range 300 { // any ranks at all
-		b := make([]byte, hllDenseLen)
+		b := make([]byte, hll.DenseLen)
 		copy(b, "HYLL")
 		b[15] = 0x80
-		for i := range b[hllHeader:] {
-			b[hllHeader+i] = byte(rnd.Uint32())
+		for i := range b[hll.HeaderLen:] {
+			b[hll.HeaderLen+i] = byte(rnd.Uint32())
 		}
 		switch rnd.IntN(4) {
 		case 0: // all as good as full
-			for i := range b[hllHeader:] {
-				b[hllHeader+i] |= 0xf3
+			for i := range b[hll.HeaderLen:] {
+				b[hll.HeaderLen+i] |= 0xf3
 			}
 		case 1: // nearly empty
-			clear(b[hllHeader+rnd.IntN(200):])
+			clear(b[hll.HeaderLen+rnd.IntN(200):])
 		}
 		same(args("SET", "any", b))
 		same(args("PFCOUNT", "any"))
 		same(args("PFMERGE", "other", "any"))
 	}
-	full := bytes.Repeat([]byte{0xff}, hllDenseLen)
+	full := bytes.Repeat([]byte{0xff}, hll.DenseLen)
 	copy(full, "HYLL\x00")
 	same(args("SET", "any", full))
 	same(args("PFCOUNT", "any"))
-	for i := hllHeader; i < hllDenseLen; i += 3 { // 51 in each
+	for i := hll.HeaderLen; i < hll.DenseLen; i += 3 { // 51 in each
 		copy(full[i:], "\xf3\x3c\xcf")
 	}
 	same(args("SET", "any", full))

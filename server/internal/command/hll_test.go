@@ -4,19 +4,18 @@ import (
 	"bytes"
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/testenv"
-	"github.com/ringcache/ringcache/server/internal/storage/store"
+	"github.com/ringcache/ringcache/server/internal/datatype/hll"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
 // sparseOf is a sparse sketch with the given runs.
 func sparseOf(runs string) string {
-	return hllMagic + "\x01" + strings.Repeat("\x00", 10) + "\x80" + runs
+	return "HYLL\x01" + strings.Repeat("\x00", 10) + "\x80" + runs
 }
 
 // TestHLLEffects: what is counted is told by its bytes, what is added by the command, what becomes dense for its length by value.
@@ -109,7 +108,7 @@ func hllOnString(t *testing.T, value []byte) {
 		switch {
 		case resp.IsError(reply) && !bytes.Equal(now, value):
 			t.Fatalf("%s of %q fails and leaves %q", line, value, now)
-		case !resp.IsError(reply) && !isSketch(value):
+		case !resp.IsError(reply) && !hll.Valid(value):
 			t.Fatalf("%s takes %q", line, value)
 		}
 		if want, got := dump(cl.nodes[0].KS), replayed(t, cl.sinks[0].effects); fmt.Sprint(want) != fmt.Sprint(got) {
@@ -136,7 +135,7 @@ func TestHLLCorrupt(t *testing.T) {
 			}
 		}
 	}
-	for _, value := range []string{"", "x", sparseOf("")[:15], "HYLL\x02" + sparseOf("\x7f\xff")[5:], "HYLL\x00" + strings.Repeat("\x00", hllDenseLen-6), "123"} {
+	for _, value := range []string{"", "x", sparseOf("")[:15], "HYLL\x02" + sparseOf("\x7f\xff")[5:], "HYLL\x00" + strings.Repeat("\x00", hll.DenseLen-6), "123"} {
 		hllOnString(t, []byte(value))
 		cl := newCluster(1)
 		cl.do(args("SET", "k", value)...)
@@ -155,69 +154,6 @@ func FuzzHLL(f *testing.F) {
 		hllOnString(t, value)
 		hllOnString(t, append([]byte(sparseOf("")), value...))
 	})
-}
-
-// TestSparseAgainstRegisters changes sparse sketches in any order: they hold what plain registers hold, and searches that go on from the
-// last find what searches from the beginning find.
-func TestSparseAgainstRegisters(t *testing.T) {
-	seed := testenv.Seed(t)
-	rnd := rand.New(rand.NewPCG(seed, 0))
-	for range 300 {
-		var want registers
-		e := sparseEdit{s: appendSketch(nil), most: 1 << 20}
-		plain := sparseEdit{s: appendSketch(nil), most: 1 << 20}
-		index, stride := 0, 1+rnd.IntN(60)
-		for range rnd.IntN(600) {
-			if index += rnd.IntN(stride); rnd.IntN(50) == 0 || index >= hllRegisters {
-				index = rnd.IntN(hllRegisters)
-			}
-			rank := uint8(1 + rnd.IntN(3))
-			spot, ok := e.find(index)
-			plain.from = sparseRun{}
-			other, _ := plain.find(index)
-			if !ok || spot.rank != want[index] || spot.sparseRun != other.sparseRun {
-				t.Fatalf("seed %d: register %d is %+v, from the beginning %+v, want %d", seed, index, spot, other, want[index])
-			}
-			if rank > want[index] {
-				want[index] = rank
-				if !e.put(&spot, index, rank) || !plain.put(&other, index, rank) || !bytes.Equal(e.s, plain.s) {
-					t.Fatalf("seed %d: register %d:\n% x\n% x", seed, index, e.s, plain.s)
-				}
-			}
-		}
-		var got, dense registers
-		d, ok := e.s.toDense()
-		if !got.merge(e.s) || got != want || !ok || !dense.merge(d) || dense != want {
-			t.Fatalf("seed %d: the registers differ", seed)
-		}
-		h, _ := e.s.count()
-		if fromDense, _ := d.count(); h != want.count() || h != fromDense {
-			t.Fatalf("seed %d: the ranks are counted differently", seed)
-		}
-	}
-}
-
-func TestDenseRegisters(t *testing.T) {
-	testenv.SkipUnderRace(t, "arithmetic of one goroutine")
-	if msg := hllSelfTest(store.DefaultThresholds.HLLSparse); msg != "" {
-		t.Error(msg)
-	}
-	var want, got registers
-	s := sketch(make([]byte, hllDenseLen))
-	for i := range want {
-		want[i] = uint8(i*7) & hllMask
-		s.setRegister(i, want[i])
-	}
-	for i := range want {
-		if s.register(i) != want[i] {
-			t.Fatalf("register %d is %d, want %d", i, s.register(i), want[i])
-		}
-	}
-	packed := sketch(make([]byte, hllDenseLen))
-	want.pack(packed)
-	if !got.merge(s) || got != want || !bytes.Equal(packed, s) {
-		t.Error("the registers differ")
-	}
 }
 
 // TestHLLDoesNotAllocate: elements that change nothing, those that change registers, and counting.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/ringcache/ringcache/server/internal/datatype/lcs"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -17,7 +18,7 @@ const (
 
 // stringLcs is LCS: https://redis.io/docs/latest/commands/lcs/
 //
-// The work grows with the product of the lengths, so it is done on copies, with no lock held: see lcs_bits.go.
+// The work grows with the product of the lengths, so it is done on copies, with no lock held: see package lcs.
 func stringLcs(c *Ctx) {
 	if c.inTransaction {
 		lcsAmongOthers(c)
@@ -59,7 +60,7 @@ func stringLcs(c *Ctx) {
 			c.Out.Error(errLCSType)
 			return
 		case enough:
-			lcs(c, values[0], values[1])
+			replyLCS(c, values[0], values[1])
 			return
 		case !needRoom(c, need): // they may have grown by then: so it looks once more
 			return
@@ -79,7 +80,7 @@ func lcsAmongOthers(c *Ctx) {
 			values[i] = bytes.Clone(it.Value()) // a number is written anew for each call
 		}
 	}
-	lcs(c, values[0], values[1])
+	replyLCS(c, values[0], values[1])
 }
 
 // gatherLcs is LCS of two keys with different owners.
@@ -101,7 +102,7 @@ func gatherLcs(c *Ctx, replies [][]byte) {
 		values[i] = v
 	}
 	if needRoom(c, lcsRoom(len(values[0]), len(values[1]))) {
-		lcs(c, values[0], values[1])
+		replyLCS(c, values[0], values[1])
 	}
 }
 
@@ -142,7 +143,7 @@ func lcsTooLong(a, b int) bool {
 	return (int64(a)+1)*(int64(b)+1)*cell > maxString
 }
 
-func lcs(c *Ctx, a, b []byte) {
+func replyLCS(c *Ctx, a, b []byte) {
 	o, ok := parseLCSOptions(c)
 	if !ok {
 		return
@@ -153,19 +154,16 @@ func lcs(c *Ctx, a, b []byte) {
 	}
 	switch {
 	case o.length:
-		c.Out.Int(int64(lcsLength(a, b)))
+		c.Out.Int(int64(lcs.Length(a, b)))
 	case o.ranges:
-		lcsRanges(c, newLCSTable(a, b), o)
+		lcsRanges(c, lcs.NewTable(a, b), o)
 	default:
-		c.Out.Bulk(newLCSTable(a, b).common())
+		c.Out.Bulk(lcs.NewTable(a, b).Common())
 	}
 }
 
-// lcsRange is a run of bytes that a and b have in common: a[a:a+n] and b[b:b+n].
-type lcsRange struct{ a, b, n int }
-
-func lcsRanges(c *Ctx, t *lcsTable, o lcsOptions) {
-	ranges := slices.DeleteFunc(t.ranges(), func(r lcsRange) bool { return int64(r.n) < o.minLength })
+func lcsRanges(c *Ctx, t *lcs.Table, o lcsOptions) {
+	ranges := slices.DeleteFunc(t.Ranges(), func(r lcs.Range) bool { return int64(r.Len) < o.minLength })
 	c.Out.Map(2)
 	c.Out.BulkString("matches")
 	c.Out.Array(len(ranges))
@@ -175,15 +173,23 @@ func lcsRanges(c *Ctx, t *lcsTable, o lcsOptions) {
 		} else {
 			c.Out.Array(2)
 		}
-		for _, start := range [2]int{r.a, r.b} {
+		for _, start := range [2]int{r.A, r.B} {
 			c.Out.Array(2)
 			c.Out.Int(int64(start))
-			c.Out.Int(int64(start + r.n - 1))
+			c.Out.Int(int64(start + r.Len - 1))
 		}
 		if o.withLength {
-			c.Out.Int(int64(r.n))
+			c.Out.Int(int64(r.Len))
 		}
 	}
 	c.Out.BulkString("len")
-	c.Out.Int(int64(t.length))
+	c.Out.Int(int64(t.Length))
+}
+
+// lcsRoom is the working memory that LCS reserves for strings of lengths a and b: none if it will refuse them.
+func lcsRoom(a, b int) int {
+	if lcsTooLong(a, b) {
+		return 0
+	}
+	return lcs.Memory(a, b)
 }

@@ -1,4 +1,8 @@
-package command
+// Package geo is the arithmetic of the GEO commands: it encodes coordinates as 52-bit geohashes, finds the cells that
+// cover a circle or a box, and measures distances with the haversine formula.
+//
+// It knows nothing of keys or replies. Its results are the same on every CPU architecture, so that all nodes agree.
+package geo
 
 import "math"
 
@@ -26,45 +30,45 @@ const (
 	pi float64 = math.Pi // rounded before it is divided
 )
 
-// lonLat is a longitude and a latitude in degrees.
-type lonLat struct{ lon, lat float64 }
+// Point is a longitude and a latitude in degrees.
+type Point struct{ Lon, Lat float64 }
 
-// geoCell is a cell of the map: 2·step bits. The zero value is none.
-type geoCell struct {
+// Cell is a cell of the map: 2·step bits. The zero value is none.
+type Cell struct {
 	bits uint64
 	step uint
 }
 
-// lonLatBox are those of a cell or a shape, in degrees.
-type lonLatBox struct{ minLon, minLat, maxLon, maxLat float64 }
+// rect are those of a cell or a shape, in degrees.
+type rect struct{ minLon, minLat, maxLon, maxLat float64 }
 
-// onMap reports whether p can be stored.
-func (p lonLat) onMap() bool {
-	return p.lon >= -lonMax && p.lon <= lonMax && p.lat >= -latMax && p.lat <= latMax
+// Valid reports whether p can be stored.
+func (p Point) Valid() bool {
+	return p.Lon >= -lonMax && p.Lon <= lonMax && p.Lat >= -latMax && p.Lat <= latMax
 }
 
-// geoCellOf is the cell of p, which lies on a map of latitudes ±maxLat.
-func geoCellOf(p lonLat, maxLat float64, step uint) geoCell {
+// cellOf is the cell of p, which lies on a map of latitudes ±maxLat.
+func cellOf(p Point, maxLat float64, step uint) Cell {
 	scale := float64(uint64(1) << step)
-	x := (p.lon + lonMax) / (2 * lonMax) * scale
-	y := (p.lat + maxLat) / (maxLat + maxLat) * scale
-	return geoCell{spreadBits(uint32(x))<<1 | spreadBits(uint32(y)), step}
+	x := (p.Lon + lonMax) / (2 * lonMax) * scale
+	y := (p.Lat + maxLat) / (maxLat + maxLat) * scale
+	return Cell{spreadBits(uint32(x))<<1 | spreadBits(uint32(y)), step}
 }
 
-// geoScore is the score of p.
-func geoScore(p lonLat) float64 { return float64(geoCellOf(p, latMax, cellSteps).bits) }
+// Encode is the score of p.
+func Encode(p Point) float64 { return float64(cellOf(p, latMax, cellSteps).bits) }
 
-// geoPlace is the middle of a score's cell.
-func geoPlace(score float64) lonLat {
-	b := geoCell{scoreBits(score), cellSteps}.bounds()
-	return lonLat{
+// Decode is the middle of a score's cell.
+func Decode(score float64) Point {
+	b := Cell{ScoreBits(score), cellSteps}.bounds()
+	return Point{
 		max(-lonMax, min(lonMax, (b.minLon+b.maxLon)/2)),
 		max(-latMax, min(latMax, (b.minLat+b.maxLat)/2)),
 	}
 }
 
-// scoreBits makes an integer of a score. Scores that GEOADD did not make become what x86-64 makes of them, so that all nodes agree.
-func scoreBits(score float64) uint64 {
+// ScoreBits makes an integer of a score. Scores that GEOADD did not make become what x86-64 makes of them, so that all nodes agree.
+func ScoreBits(score float64) uint64 {
 	const half = 1 << 63
 	switch {
 	case score >= 2*half:
@@ -97,10 +101,10 @@ func gatherBits(x uint64) uint32 {
 	return uint32(x | x>>16)
 }
 
-func (h geoCell) bounds() lonLatBox {
+func (h Cell) bounds() rect {
 	x, y := gatherBits(h.bits>>1), gatherBits(h.bits)
 	scale := float64(uint64(1) << h.step)
-	return lonLatBox{
+	return rect{
 		minLon: -lonMax + float64(float64(x)/scale*(2*lonMax)), maxLon: -lonMax + float64((float64(x)+1)/scale*(2*lonMax)),
 		minLat: -latMax + float64(float64(y)/scale*(2*latMax)), maxLat: -latMax + float64((float64(y)+1)/scale*(2*latMax)),
 	}
@@ -108,7 +112,7 @@ func (h geoCell) bounds() lonLatBox {
 
 // next is the cell so many to the east (or, negative, the west) and so many to the north. The map's edges meet: what lies on the upper
 // edge is in a cell beyond the last.
-func (h geoCell) next(east, north int) geoCell {
+func (h Cell) next(east, north int) Cell {
 	mask := uint32(1)<<h.step - 1
 	x, y := gatherBits(h.bits>>1), gatherBits(h.bits)
 	if east != 0 {
@@ -117,51 +121,51 @@ func (h geoCell) next(east, north int) geoCell {
 	if north != 0 {
 		y = (y + uint32(north)) & mask //nolint:gosec // so does this
 	}
-	return geoCell{spreadBits(x)<<1 | spreadBits(y), h.step}
+	return Cell{spreadBits(x)<<1 | spreadBits(y), h.step}
 }
 
-// scores is the range of scores in a geoCell, the first included, the second not.
-func (h geoCell) scores() (from, to float64) {
+// Scores is the range of scores in a Cell, the first included, the second not.
+func (h Cell) Scores() (from, to float64) {
 	shift := 2 * (cellSteps - h.step)
 	return float64(h.bits << shift), float64((h.bits + 1) << shift)
 }
 
-// geoShape is a circle or a box around a centre. Lengths are in the client's unit.
-type geoShape struct {
-	centre        lonLat
-	box           bool
-	radius        float64
-	width, height float64
-	unit          float64 // metres
+// Shape is a circle or a box around a centre. Lengths are in the client's unit.
+type Shape struct {
+	Center        Point
+	Box           bool
+	Radius        float64
+	Width, Height float64
+	Unit          float64 // metres
 
-	// See prepare.
+	// Set by Prepare.
 	cosLat, far float64
-	limits      lonLatBox
+	limits      rect
 	limited     bool
 }
 
 // around are the limits of the shape.
-func (s *geoShape) around() lonLatBox {
-	h, w := s.unit*s.radius, s.unit*s.radius
-	if s.box {
-		h, w = s.unit*(s.height/2), s.unit*(s.width/2)
+func (s *Shape) around() rect {
+	h, w := s.Unit*s.Radius, s.Unit*s.Radius
+	if s.Box {
+		h, w = s.Unit*(s.Height/2), s.Unit*(s.Width/2)
 	}
 	lat := h / earthRadius / degree
-	widest := s.centre.lat + lat // where meridians lie closest
-	if s.centre.lat < 0 {
-		widest = s.centre.lat - lat
+	widest := s.Center.Lat + lat // where meridians lie closest
+	if s.Center.Lat < 0 {
+		widest = s.Center.Lat - lat
 	}
 	lon := w / earthRadius / cosOf(widest*degree) / degree
-	return lonLatBox{s.centre.lon - lon, s.centre.lat - lat, s.centre.lon + lon, s.centre.lat + lat}
+	return rect{s.Center.Lon - lon, s.Center.Lat - lat, s.Center.Lon + lon, s.Center.Lat + lat}
 }
 
 // steps estimates the step of cells of which nine cover the shape.
-func (s *geoShape) steps() uint {
-	r := s.radius
-	if s.box {
-		r = math.Sqrt(float64(s.width/2*(s.width/2)) + float64(s.height/2*(s.height/2)))
+func (s *Shape) steps() uint {
+	r := s.Radius
+	if s.Box {
+		r = math.Sqrt(float64(s.Width/2*(s.Width/2)) + float64(s.Height/2*(s.Height/2)))
 	}
-	r *= s.unit
+	r *= s.Unit
 	if r == 0 {
 		return cellSteps
 	}
@@ -169,7 +173,7 @@ func (s *geoShape) steps() uint {
 	for ; r < mercatorMax; r *= 2 {
 		step++
 	}
-	if lat := math.Abs(s.centre.lat); lat > 80 {
+	if lat := math.Abs(s.Center.Lat); lat > 80 {
 		step -= 2
 	} else if lat > 66 {
 		step--
@@ -178,16 +182,16 @@ func (s *geoShape) steps() uint {
 }
 
 // cells are those that may hold places within the shape, in the order of the search; some may be none.
-func (s *geoShape) cells() [9]geoCell {
+func (s *Shape) cells() [9]Cell {
 	limits, step := s.around(), s.steps()
-	centre := geoCellOf(s.centre, latMax, step)
+	centre := cellOf(s.Center, latMax, step)
 	if step > 1 && !centre.covered(limits) {
 		step--
-		centre = geoCellOf(s.centre, latMax, step)
+		centre = cellOf(s.Center, latMax, step)
 	}
 	all := [...]struct{ east, north int }{{0, 0}, {0, 1}, {0, -1}, {1, 0}, {-1, 0}, {1, 1}, {-1, 1}, {1, -1}, {-1, -1}}
 	own := centre.bounds()
-	var list [len(all)]geoCell
+	var list [len(all)]Cell
 	for i, to := range all {
 		switch { // where the cell of the centre reaches to the shape's limits, or beyond, its neighbours on that side are no use
 		case step < 2:
@@ -201,74 +205,74 @@ func (s *geoShape) cells() [9]geoCell {
 }
 
 // covered reports whether a cell and its neighbours reach as far as the limits.
-func (h geoCell) covered(limits lonLatBox) bool {
+func (h Cell) covered(limits rect) bool {
 	return !(h.next(0, 1).bounds().maxLat < limits.maxLat || h.next(0, -1).bounds().minLat > limits.minLat ||
 		h.next(1, 0).bounds().maxLon < limits.maxLon || h.next(-1, 0).bounds().minLon > limits.minLon)
 }
 
-// prepare works out what the search would for each place again.
-func (s *geoShape) prepare() {
+// Prepare works out what the search would for each place again.
+func (s *Shape) Prepare() {
 	s.limit()
-	s.cosLat = cosOf(s.centre.lat * degree)
+	s.cosLat = cosOf(s.Center.Lat * degree)
 	s.far = 2 // beyond any
-	if half := s.radius * s.unit / (2 * earthRadius); !s.box && half < math.Pi/2 {
+	if half := s.Radius * s.Unit / (2 * earthRadius); !s.Box && half < math.Pi/2 {
 		s.far = math.Sin(half) * math.Sin(half) * (1 + slack)
 	}
 }
 
 // limit notes the limits of a circle, beyond which nothing can lie within it, unless they go over the edge of the map or a pole: whoever
 // goes no farther than the radius stays below the latitude where meridians lie closest.
-func (s *geoShape) limit() {
+func (s *Shape) limit() {
 	b := s.around()
-	s.limits = lonLatBox{b.minLon - slack, b.minLat - slack, b.maxLon + slack, b.maxLat + slack}
-	s.limited = !s.box && b.minLon > -lonMax && b.maxLon < lonMax && b.minLat > -90 && b.maxLat < 90
+	s.limits = rect{b.minLon - slack, b.minLat - slack, b.maxLon + slack, b.maxLat + slack}
+	s.limited = !s.Box && b.minLon > -lonMax && b.maxLon < lonMax && b.minLat > -90 && b.maxLat < 90
 }
 
 // slack is a safety margin for quick comparisons with the limit: far more than a rounding error.
 const slack = 1e-9
 
-// distance is how far a place is from the centre, in metres, and whether it lies within the shape.
-func (s *geoShape) distance(p lonLat) (float64, bool) {
-	if s.box {
-		if meridianArc(p.lat, s.centre.lat) > s.unit*s.height/2 {
+// Distance is how far a place is from the centre, in metres, and whether it lies within the shape.
+func (s *Shape) Distance(p Point) (float64, bool) {
+	if s.Box {
+		if meridianArc(p.Lat, s.Center.Lat) > s.Unit*s.Height/2 {
 			return 0, false
 		}
-		if greatCircle(p, lonLat{s.centre.lon, p.lat}) > s.unit*s.width/2 {
+		if Distance(p, Point{s.Center.Lon, p.Lat}) > s.Unit*s.Width/2 {
 			return 0, false
 		}
-		return greatCircle(s.centre, p), true
+		return Distance(s.Center, p), true
 	}
-	if l := &s.limits; s.limited && (p.lat < l.minLat || p.lat > l.maxLat || p.lon < l.minLon || p.lon > l.maxLon) {
+	if l := &s.limits; s.limited && (p.Lat < l.minLat || p.Lat > l.maxLat || p.Lon < l.minLon || p.Lon > l.maxLon) {
 		return 0, false
 	}
-	a, same := haversine(s.centre, p, s.cosLat)
+	a, same := haversine(s.Center, p, s.cosLat)
 	if a > s.far {
 		return 0, false
 	}
 	d := arc(a)
 	if same {
-		d = meridianArc(s.centre.lat, p.lat)
+		d = meridianArc(s.Center.Lat, p.Lat)
 	}
-	return d, !(d > s.radius*s.unit)
+	return d, !(d > s.Radius*s.Unit)
 }
 
-// greatCircle is the distance of two places, in metres.
-func greatCircle(a, b lonLat) float64 {
-	h, same := haversine(a, b, cosOf(a.lat*degree))
+// Distance is the distance of two places, in metres.
+func Distance(a, b Point) float64 {
+	h, same := haversine(a, b, cosOf(a.Lat*degree))
 	if same {
-		return meridianArc(a.lat, b.lat)
+		return meridianArc(a.Lat, b.Lat)
 	}
 	return arc(h)
 }
 
 // haversine is that of the angle between two places, seen from the middle of the earth, where cosLat is the cosine of the first one's
 // latitude; or they are on the same meridian, which saves the work. https://en.wikipedia.org/wiki/Haversine_formula
-func haversine(a, b lonLat, cosLat float64) (h float64, same bool) {
-	v := sinOf((float64(b.lon*degree) - float64(a.lon*degree)) / 2)
+func haversine(a, b Point, cosLat float64) (h float64, same bool) {
+	v := sinOf((float64(b.Lon*degree) - float64(a.Lon*degree)) / 2)
 	if v == 0 {
 		return 0, true
 	}
-	lat1, lat2 := a.lat*degree, b.lat*degree
+	lat1, lat2 := a.Lat*degree, b.Lat*degree
 	u := sinOf((lat2 - lat1) / 2)
 	return float64(u*u) + float64(cosLat*cosOf(lat2)*v*v), false
 }
@@ -281,16 +285,32 @@ func meridianArc(a, b float64) float64 {
 	return earthRadius * math.Abs(float64(b*degree)-float64(a*degree))
 }
 
-// appendGeohash appends the usual geohash of p, of 11 characters, the last always '0': https://en.wikipedia.org/wiki/Geohash
-func appendGeohash(dst []byte, p lonLat) []byte {
+// AppendHash appends the usual geohash of p, of 11 characters, the last always '0': https://en.wikipedia.org/wiki/Geohash
+func AppendHash(dst []byte, p Point) []byte {
 	const (
 		alphabet = "0123456789bcdefghjkmnpqrstuvwxyz"
 		length   = 11 // a score has bits for a bit more than 10
 		allLat   = 90.0
 	)
-	bits := geoCellOf(p, allLat, cellSteps).bits
+	bits := cellOf(p, allLat, cellSteps).bits
 	for i := 1; i < length; i++ {
 		dst = append(dst, alphabet[bits>>(2*cellSteps-5*i)&31])
 	}
 	return append(dst, alphabet[0])
+}
+
+// EachCell calls fn with the cells that a shape touches until it answers false.
+func (s *Shape) EachCell(fn func(Cell) bool) {
+	cells := s.cells()
+	last := 0
+	for i, cell := range cells {
+		// Where the map has few cells, neighbours are the same; two in a row are searched once.
+		if cell.step == 0 || last > 0 && cell == cells[last] {
+			continue
+		}
+		if !fn(cell) {
+			return
+		}
+		last = i
+	}
 }

@@ -1,4 +1,4 @@
-package command
+package hll
 
 import (
 	"encoding/binary"
@@ -10,23 +10,23 @@ import (
 // to a float64, on every processor: conversions keep the compiler from joining a product and a sum. So the estimate is the same
 // everywhere, and Redis's.
 
-// ranks counts the registers of each rank. A dense sketch that a client wrote may have ranks above hllMaxRank, which count for nothing.
-type ranks [hllMask + 1]int
+// ranks counts the registers of each rank. A dense sketch that a client wrote may have ranks above maxRank, which count for nothing.
+type ranks [rankMask + 1]int
 
 // rankParts counts the registers of each place in a group by themselves: neighbours often have the same rank, and need not wait for each
 // other.
-type rankParts [hllGroup][hllMask + 1]uint32
+type rankParts [groupLen][rankMask + 1]uint32
 
 // add counts the registers of a group that has been spread.
 func (p *rankParts) add(w uint64) {
-	p[0][w>>0&hllMask]++
-	p[1][w>>8&hllMask]++
-	p[2][w>>16&hllMask]++
-	p[3][w>>24&hllMask]++
-	p[4][w>>32&hllMask]++
-	p[5][w>>40&hllMask]++
-	p[6][w>>48&hllMask]++
-	p[7][w>>56&hllMask]++
+	p[0][w>>0&rankMask]++
+	p[1][w>>8&rankMask]++
+	p[2][w>>16&rankMask]++
+	p[3][w>>24&rankMask]++
+	p[4][w>>32&rankMask]++
+	p[5][w>>40&rankMask]++
+	p[6][w>>48&rankMask]++
+	p[7][w>>56&rankMask]++
 }
 
 func (p *rankParts) sum() (h ranks) {
@@ -39,22 +39,22 @@ func (p *rankParts) sum() (h ranks) {
 }
 
 // count counts registers by rank.
-func (r *registers) count() ranks {
+func (r *Registers) count() ranks {
 	var parts rankParts
-	for i := 0; i < hllRegisters; i += hllGroup {
+	for i := 0; i < NumRegisters; i += groupLen {
 		parts.add(binary.LittleEndian.Uint64(r[i:]))
 	}
 	return parts.sum()
 }
 
 // count counts registers by rank, or returns false where the sketch is corrupt.
-func (s sketch) count() (h ranks, ok bool) {
-	if !s.dense() {
+func (s Sketch) count() (h ranks, ok bool) {
+	if !s.Dense() {
 		ok = s.runs(func(_, n int, rank uint8) { h[rank] += n })
 		return h, ok
 	}
 	var parts rankParts
-	for b := s[hllHeader:hllDenseLen]; len(b) > 0; b = b[hllGroupBytes:] {
+	for b := s[HeaderLen:DenseLen]; len(b) > 0; b = b[groupBytes:] {
 		parts.add(spread(group(b)))
 	}
 	return parts.sum(), true
@@ -64,11 +64,11 @@ func (s sketch) count() (h ranks, ok bool) {
 // Redis makes of that.
 func (h *ranks) estimate() uint64 {
 	const (
-		m     = float64(hllRegisters)
+		m     = float64(NumRegisters)
 		alpha = 0.5 / math.Ln2
 	)
-	z := m * tau((m-float64(h[hllMaxRank]))/m)
-	for rank := hllRankBits; rank >= 1; rank-- {
+	z := m * tau((m-float64(h[maxRank]))/m)
+	for rank := rankBits; rank >= 1; rank-- {
 		z = (z + float64(h[rank])) * 0.5
 	}
 	z += float64(m * sigma(float64(h[0])/m))
@@ -112,4 +112,19 @@ func tau(x float64) float64 {
 			return z / 3
 		}
 	}
+}
+
+// Estimate returns the estimated cardinality.
+func (r *Registers) Estimate() uint64 {
+	h := r.count()
+	return h.estimate()
+}
+
+// Estimate computes the estimated cardinality, ignoring the cached one. It returns false if the sketch is corrupt.
+func (s Sketch) Estimate() (n uint64, ok bool) {
+	h, ok := s.count()
+	if !ok {
+		return 0, false
+	}
+	return h.estimate(), true
 }

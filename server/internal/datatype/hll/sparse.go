@@ -1,6 +1,9 @@
-package command
+package hll
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+	"strconv"
+)
 
 // A sparse HyperLogLog is changed one register at a time: the run that has the register is split in up to three, and then neighbours
 // with the same rank become one, where they are at most four registers together. Redis looks for those in the run before the change
@@ -10,15 +13,15 @@ import "encoding/binary"
 // was found, which no change after it has moved.
 
 const (
-	hllMaxZeros   = 64 // registers in a run of zeros of one byte
-	hllMaxRun     = 4  // registers in a run of a rank
-	hllSparseRank = 32 // the highest rank of a run
-	hllMergeSteps = 5  // runs looked at for neighbours
+	maxZeros      = 64 // registers in a run of zeros of one byte
+	maxRun        = 4  // registers in a run of a rank
+	maxSparseRank = 32 // the highest rank of a run
+	mergeSteps    = 5  // runs looked at for neighbours
 )
 
 // run reads the run at an offset: its rank, its length in registers, its size in bytes. One of two bytes that is cut off reads as if a
 // byte of 0 followed, as in Redis.
-func (s sketch) run(at int) (rank uint8, n, size int) {
+func (s Sketch) run(at int) (rank uint8, n, size int) {
 	switch b := s[at]; {
 	case b>>7 == 1:
 		return b>>2&0x1f + 1, int(b&3) + 1, 1
@@ -33,22 +36,22 @@ func (s sketch) run(at int) (rank uint8, n, size int) {
 
 // runs calls do for each run of a sparse sketch: its first register, its length, its rank. It returns false where the sketch is corrupt:
 // it has more registers or fewer than there are. do is not called for registers that there are not.
-func (s sketch) runs(do func(from, n int, rank uint8)) bool {
+func (s Sketch) runs(do func(from, n int, rank uint8)) bool {
 	from := 0
-	for at := hllHeader; at < len(s); {
+	for at := HeaderLen; at < len(s); {
 		rank, n, size := s.run(at)
-		if n > hllRegisters-from {
+		if n > NumRegisters-from {
 			return false
 		}
 		do(from, n, rank)
 		from += n
 		at += size
 	}
-	return from == hllRegisters
+	return from == NumRegisters
 }
 
 func appendZeros(dst []byte, n int) []byte {
-	if n > hllMaxZeros {
+	if n > maxZeros {
 		return append(dst, 0x40|byte((n-1)>>8), byte(n-1))
 	}
 	return append(dst, byte(n-1))
@@ -66,7 +69,7 @@ func appendRun(dst []byte, rank uint8, n int) []byte {
 
 // sparseEdit is a sparse sketch that is being changed.
 type sparseEdit struct {
-	s    sketch
+	s    Sketch
 	most int       // bytes that it may have
 	from sparseRun // where searches begin for registers not before it; the zero value is the beginning
 }
@@ -90,7 +93,7 @@ type sparseSpot struct {
 // runLengths are the registers of a run by its first byte; 0 where it has two bytes.
 var runLengths = func() (t [256]uint8) {
 	for b := range t {
-		if _, n, size := (sketch{byte(b)}).run(0); size == 1 {
+		if _, n, size := (Sketch{byte(b)}).run(0); size == 1 {
 			t[b] = uint8(n)
 		}
 	}
@@ -120,7 +123,7 @@ func (e *sparseEdit) find(index int) (spot sparseSpot, ok bool) {
 	if index >= e.from.first {
 		begin = e.from
 	}
-	runs := e.s[hllHeader:]
+	runs := e.s[HeaderLen:]
 	at, first, before := begin.at, begin.first, begin.before
 	prevFirst, prevBefore := 0, 0
 	for at < len(runs) {
@@ -130,7 +133,7 @@ func (e *sparseEdit) find(index int) (spot sparseSpot, ok bool) {
 			if at+1 < len(runs) {
 				n += int(runs[at+1])
 			}
-		} else if index >= first+hllMaxZeros && at+8 <= len(runs) {
+		} else if index >= first+maxZeros && at+8 <= len(runs) {
 			if sum, last := eightRuns(binary.LittleEndian.Uint64(runs[at:])); sum > 0 && index >= first+sum {
 				first += sum
 				at += 8
@@ -158,7 +161,7 @@ func (e *sparseEdit) find(index int) (spot sparseSpot, ok bool) {
 // put gives a register, which is at spot and has a lower rank, another one. It returns false, and has done nothing, where the sketch
 // would have to become dense.
 func (e *sparseEdit) put(spot *sparseSpot, index int, rank uint8) bool {
-	if rank > hllSparseRank {
+	if rank > maxSparseRank {
 		return false
 	}
 	var room [5]byte
@@ -170,7 +173,7 @@ func (e *sparseEdit) put(spot *sparseSpot, index int, rank uint8) bool {
 	if grown > 0 && len(e.s)+grown > e.most {
 		return false
 	}
-	at := hllHeader + spot.at
+	at := HeaderLen + spot.at
 	cut := at+spot.size > len(e.s)
 	if cut {
 		e.s = append(e.s, 0)
@@ -190,17 +193,17 @@ func (e *sparseEdit) put(spot *sparseSpot, index int, rank uint8) bool {
 	if spot.known {
 		e.from = spot.prev
 	}
-	e.join(hllHeader + spot.before)
+	e.join(HeaderLen + spot.before)
 	return true
 }
 
 // join makes one run of neighbours, from the one at an offset on.
 func (e *sparseEdit) join(at int) {
 	s := e.s
-	for steps := hllMergeSteps; steps > 0 && at < len(s); steps-- {
+	for steps := mergeSteps; steps > 0 && at < len(s); steps-- {
 		rank, n, size := s.run(at)
 		if rank > 0 && at+1 < len(s) {
-			if next, m, _ := s.run(at + 1); next == rank && n+m <= hllMaxRun {
+			if next, m, _ := s.run(at + 1); next == rank && n+m <= maxRun {
 				appendRun(s[:at+1], rank, n+m)
 				s = append(s[:at], s[at+1:]...)
 				continue
@@ -209,4 +212,29 @@ func (e *sparseEdit) join(at int) {
 		at += size
 	}
 	e.s = s
+}
+
+// AppendRuns appends the runs of a sparse sketch as text, in the format of PFDEBUG DECODE.
+func (s Sketch) AppendRuns(dst []byte) []byte {
+	begin := len(dst)
+	for at := HeaderLen; at < len(s); {
+		rank, n, size := s.run(at)
+		switch {
+		case size == 2:
+			dst = append(dst, "Z:"...)
+		case rank == 0:
+			dst = append(dst, "z:"...)
+		default:
+			dst = append(dst, "v:"...)
+			dst = strconv.AppendInt(dst, int64(rank), 10)
+			dst = append(dst, ',')
+		}
+		dst = strconv.AppendInt(dst, int64(n), 10)
+		dst = append(dst, ' ')
+		at += size
+	}
+	if len(dst) > begin {
+		dst = dst[:len(dst)-1]
+	}
+	return dst
 }

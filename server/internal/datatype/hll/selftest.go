@@ -1,0 +1,61 @@
+package hll
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"strconv"
+)
+
+// Bounds of PFSELFTEST.
+const (
+	selfTestRounds   = 1000      // of a whole dense sketch
+	selfTestElements = 1_000_000 // at most in one sketch
+	selfTestErrors   = 6         // standard errors that an estimate may be off
+)
+
+// SelfTest runs the checks of PFSELFTEST. It describes the first failure, or returns "".
+func SelfTest(sparseMax int) string {
+	var want, got Registers
+	dense := Sketch(make([]byte, DenseLen))
+	for range selfTestRounds {
+		for i := range want {
+			want[i] = uint8(rand.Uint32() & rankMask)
+			dense.SetRegister(i, want[i])
+		}
+		if got = (Registers{}); !got.Merge(dense) || got != want {
+			return "a dense sketch holds other ranks than it was given"
+		}
+	}
+	clear(dense)
+	sparse := NewWriter(nil, nil, sparseMax)
+	seed, next := rand.Uint64(), 1
+	for n := 1; n <= selfTestElements; n++ {
+		var element [8]byte
+		binary.LittleEndian.PutUint64(element[:], seed^uint64(n))
+		index, rank := Position(element[:])
+		dense.SetRegister(index, max(rank, dense.Register(index)))
+		if !sparse.Raise(index, rank) {
+			return "a sparse sketch is corrupt after " + strconv.Itoa(n) + " elements"
+		}
+		if n < next {
+			continue
+		}
+		next *= 10
+		if form := sparse.dense; form == nil {
+			if form, ok := sparse.sparse.s.ToDense(); !ok || !bytes.Equal(form[HeaderLen:], dense[HeaderLen:]) {
+				return "the forms differ after " + strconv.Itoa(n) + " elements"
+			}
+		} else if !bytes.Equal(form[HeaderLen:], dense[HeaderLen:]) {
+			return "the forms differ after " + strconv.Itoa(n) + " elements"
+		}
+		h, _ := dense.count()
+		off := math.Abs(float64(h.estimate()) - float64(n))
+		if off > math.Ceil(selfTestErrors*1.04/math.Sqrt(NumRegisters)*float64(n)) {
+			return fmt.Sprintf("%d elements are taken for %d", n, h.estimate())
+		}
+	}
+	return ""
+}

@@ -75,11 +75,7 @@ func container(r *Row, acl, help []string, subs []*Row) *Row {
 
 // helpSince sets since when a container has its subcommand HELP.
 func helpSince(r *Row, since string) *Row {
-	for _, s := range r.Sub {
-		if s.Name == "help" {
-			s.Since = since
-		}
-	}
+	r.Sub[len(r.Sub)-1].Since = since
 	return r
 }
 
@@ -161,7 +157,7 @@ func configRow() *Row {
 				Name: "data", Type: TypeBlock, Multiple: true,
 				Sub: []Param{strParam("parameter"), strParam("value")},
 			}},
-			Fn: configSet, secret: settingSecret,
+			Fn: configSet, Secret: settingSecret,
 		},
 		{
 			Name: "resetstat", Arity: 2, Flags: admin | Slow, Since: "2.0.0", Complexity: "O(1)", Tips: []string{"request_policy:all_nodes", "response_policy:all_succeeded"},
@@ -228,8 +224,8 @@ func configSet(c *Ctx) {
 func debugRow() *Row {
 	const debug = Admin | NoScript | Loading | Stale | Guarded
 	return container(&Row{
-		Name: "debug", Arity: -2, Flags: debug, Group: "server", Since: "1.0.0",
-		Complexity: "Depends on the subcommand", Summary: "Helps to look into a node.", SysCmd: true,
+		Name: "debug", Arity: -2, Flags: debug | SysCmd, Group: "server", Since: "1.0.0",
+		Complexity: "Depends on the subcommand", Summary: "Helps to look into a node.",
 		Note: "Has `OBJECT` and `SLEEP` only. `SLEEP` delays its own client, and not the node. `--enable-debug-command` says who " +
 			"may use it; the default is clients on the same machine.",
 	}, nil, debugHelp, []*Row{

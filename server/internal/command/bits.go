@@ -1,10 +1,14 @@
 package command
 
+import (
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+)
+
 // bitRows are the commands of the group "bitmap".
 func bitRows() []*Row {
 	return []*Row{
 		{
-			Name: "setbit", Arity: 4, Flags: Write | DenyOOM, FirstKey: 1, LastKey: 1, KeyStep: 1,
+			Name: "setbit", Arity: 4, Flags: Write | DenyOOM | amplifies, FirstKey: 1, LastKey: 1, KeyStep: 1,
 			ACL:   []string{"bitmap"},
 			Group: "bitmap", Since: "2.2.0",
 			Complexity: "O(1)",
@@ -89,10 +93,10 @@ func bitRows() []*Row {
 				keyParam("destkey", 0),
 				keyParam("key", 1).multiple(),
 			},
-			Fn: bitBitop,
+			Effect: Effect{eventClass: store.EventString, event: "set"}, Fn: bitBitop,
 		},
 		{
-			Name: "bitfield", Arity: -2, Flags: Write | DenyOOM, FirstKey: 1, LastKey: 1, KeyStep: 1,
+			Name: "bitfield", Arity: -2, Flags: Write | DenyOOM | amplifies, FirstKey: 1, LastKey: 1, KeyStep: 1,
 			ACL:   []string{"bitmap"},
 			Group: "bitmap", Since: "3.2.0",
 			Complexity: "O(N), N being the integers read or changed",

@@ -131,7 +131,7 @@ func timeoutArg(c *Ctx, i int) (millis int64, ok bool) {
 
 // timeout reads a time-out in the row's unit: seconds with a fraction, rounded up to milliseconds, or milliseconds.
 func (r *Row) timeout(arg []byte) (millis int64, err string) {
-	if r.TimeoutMillis {
+	if r.Has(TimeoutMillis) {
 		n, ok := store.ParseInt(arg)
 		switch {
 		case !ok:
@@ -193,7 +193,7 @@ func (r *Row) AppendWithTimeout(dst []byte, args [][]byte, millis int64) []byte 
 		switch {
 		case i != at:
 			w.Bulk(a)
-		case r.TimeoutMillis:
+		case r.Has(TimeoutMillis):
 			w.Bulk(strconv.AppendInt(nil, millis, 10))
 		default:
 			w.Bulk(appendSeconds(nil, millis))

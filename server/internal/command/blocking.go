@@ -43,14 +43,14 @@ func blockingListRows() []*Row {
 			Group: "list", Since: "2.0.0", Complexity: "O(N), N being the keys",
 			Summary: "Takes the first element out of a list. Waits for one if all the lists are empty.",
 			Specs:   takenSpecs, Params: keysThenTimeout, History: floatTimeout,
-			Pops: "LPOP", TimeoutAt: lastArg, Fn: func(c *Ctx) { popList(c, true) },
+			Block: Block{TimeoutAt: lastArg, Pops: "LPOP"}, Fn: func(c *Ctx) { popList(c, true) },
 		},
 		{
 			Name: "brpop", Arity: -3, Flags: Write | Blocking, FirstKey: 1, LastKey: -2, KeyStep: 1, ACL: []string{"list"},
 			Group: "list", Since: "2.0.0", Complexity: "O(N), N being the keys",
 			Summary: "Takes the last element out of a list. Waits for one if all the lists are empty.",
 			Specs:   takenSpecs, Params: keysThenTimeout, History: floatTimeout,
-			Pops: "RPOP", TimeoutAt: lastArg, Fn: func(c *Ctx) { popList(c, false) },
+			Block: Block{TimeoutAt: lastArg, Pops: "RPOP"}, Fn: func(c *Ctx) { popList(c, false) },
 		},
 		{
 			Name: "blmove", Arity: 6, Flags: Write | DenyOOM | Blocking, FirstKey: 1, LastKey: 2, KeyStep: 1, ACL: []string{"list"},
@@ -59,22 +59,22 @@ func blockingListRows() []*Row {
 			Specs:   sourceAndTarget, Params: []Param{
 				keyParam("source", 0), keyParam("destination", 1), leftRight("wherefrom"), leftRight("whereto"), timeoutParam,
 			},
-			Pops: "LMOVE", TimeoutAt: lastArg, Fn: listBlmove,
+			Block: Block{TimeoutAt: lastArg, Pops: "LMOVE"}, Fn: listBlmove,
 		},
 		{
 			Name: "brpoplpush", Arity: 4, Flags: Write | DenyOOM | Blocking, FirstKey: 1, LastKey: 2, KeyStep: 1, ACL: []string{"list"},
 			Group: "list", Since: "2.2.0", Complexity: "O(1)",
 			Summary: "Moves the last element of a list to the front of another. Waits for one if the first list is empty.",
 			Specs:   sourceAndTarget, Params: []Param{keyParam("source", 0), keyParam("destination", 1), timeoutParam}, History: floatTimeout,
-			DeprecatedSince: "6.2.0", ReplacedBy: "`BLMOVE` with `RIGHT` and `LEFT`",
-			Pops: "RPOPLPUSH", TimeoutAt: lastArg, Fn: func(c *Ctx) { moveList(c, false, true) },
+			Deprecated: Deprecation{Since: "6.2.0", By: "`BLMOVE` with `RIGHT` and `LEFT`"},
+			Block:      Block{TimeoutAt: lastArg, Pops: "RPOPLPUSH"}, Fn: func(c *Ctx) { moveList(c, false, true) },
 		},
 		{
 			Name: "blmpop", Arity: -5, Flags: Write | Blocking | MovableKeys, Keys: keysAfterCount(2), ACL: []string{"list"},
 			Group: "list", Since: "7.0.0",
 			Complexity: "O(N+M), N being the keys and M the elements returned",
 			Summary:    "Takes elements out of the first list that has any. Waits for one if all the lists are empty.",
-			Specs:      countedSpecs, Params: countedParams(leftRight("where")), Pops: "LMPOP", TimeoutAt: firstArg, Fn: listBlmpop,
+			Specs:      countedSpecs, Params: countedParams(leftRight("where")), Block: Block{TimeoutAt: firstArg, Pops: "LMPOP"}, Fn: listBlmpop,
 		},
 	}
 }
@@ -87,14 +87,14 @@ func blockingZsetRows() []*Row {
 			Group: "sorted-set", Since: "5.0.0", Complexity: "O(log(N)), N being the members of the sorted set",
 			Summary: "Takes out the member with the lowest score. Waits for one if all the sorted sets are empty.",
 			Specs:   takenSpecs, Params: keysThenTimeout, History: floatTimeout,
-			Pops: "ZPOPMIN", TimeoutAt: lastArg, Fn: func(c *Ctx) { popZset(c, false) },
+			Block: Block{TimeoutAt: lastArg, Pops: "ZPOPMIN"}, Fn: func(c *Ctx) { popZset(c, false) },
 		},
 		{
 			Name: "bzpopmax", Arity: -3, Flags: Write | Blocking | Fast, FirstKey: 1, LastKey: -2, KeyStep: 1, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "5.0.0", Complexity: "O(log(N)), N being the members of the sorted set",
 			Summary: "Takes out the member with the highest score. Waits for one if all the sorted sets are empty.",
 			Specs:   takenSpecs, Params: keysThenTimeout, History: floatTimeout,
-			Pops: "ZPOPMAX", TimeoutAt: lastArg, Fn: func(c *Ctx) { popZset(c, true) },
+			Block: Block{TimeoutAt: lastArg, Pops: "ZPOPMAX"}, Fn: func(c *Ctx) { popZset(c, true) },
 		},
 		{
 			Name: "bzmpop", Arity: -5, Flags: Write | Blocking | MovableKeys, Keys: keysAfterCount(2), ACL: []string{"sortedset"},
@@ -102,7 +102,7 @@ func blockingZsetRows() []*Row {
 			Complexity: "O(K)+O(M*log(N)), K being the keys, N the members of the sorted set and M those taken",
 			Summary:    "Takes members with the lowest or highest scores out of the first sorted set that has any. Waits for one if all are empty.",
 			Specs:      countedSpecs, Params: countedParams(oneOf("where", tokenParam("min", "MIN"), tokenParam("max", "MAX"))),
-			Pops: "ZMPOP", TimeoutAt: firstArg, Fn: zsetBzmpop,
+			Block: Block{TimeoutAt: firstArg, Pops: "ZMPOP"}, Fn: zsetBzmpop,
 		},
 	}
 }

@@ -221,7 +221,7 @@ func TestMayNotWait(t *testing.T) {
 
 func TestTimeouts(t *testing.T) {
 	redis := startRedis(t)
-	seconds, millis := &Row{}, &Row{TimeoutMillis: true}
+	seconds, millis := &Row{}, &Row{Flags: TimeoutMillis}
 	for _, s := range []string{
 		"x", "", "-1", "-0.002", "1e300", "inf", "-inf", "nan", "9223372036854775807", "-1e300", "1e16", "0x", "1.5x", " 1", "1_0", "--1",
 	} {

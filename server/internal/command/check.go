@@ -14,7 +14,7 @@ var errNoRoom = errors.New("the shard of the slot is full")
 // effectRow is the row of an effect on slot, or nil if this node does not know such an effect.
 func effectRow(c *Ctx, slot uint16, args [][]byte) *Row {
 	row := c.Table.Lookup(args)
-	if row == nil || !row.Has(Write) || row.Has(SelfLock) || row.scripted || !row.ArityOK(len(args)) || !c.within(row, args, slot) {
+	if row == nil || !row.Has(Write) || row.Has(SelfLock) || row.Has(scripted) || !row.ArityOK(len(args)) || !c.within(row, args, slot) {
 		return nil
 	}
 	return row

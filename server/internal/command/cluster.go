@@ -77,7 +77,7 @@ func clusterRows() []*Row {
 			Fn:     clusterFailureReports,
 		},
 		{
-			Name: "nodes", Arity: 2, Flags: Stale | Slow, Since: "3.0.0",
+			Name: "nodes", Arity: 2, Flags: Stale | Slow, Op: OpClusterNodes, Since: "3.0.0",
 			Complexity: "O(N), N being the nodes", Tips: []string{"nondeterministic_output"},
 			Summary: "Lists the nodes, one a line, with their roles and slots.", Fn: clusterNodes,
 		},
@@ -157,7 +157,7 @@ func clusterRows() []*Row {
 			History: [][2]string{
 				{"4.0.0", "Shows the ids of the nodes."}, {"7.0.0", "Shows more addresses of each node."},
 			},
-			DeprecatedSince: "7.0.0", ReplacedBy: "`CLUSTER SHARDS`", Fn: clusterSlots,
+			Deprecated: Deprecation{Since: "7.0.0", By: "`CLUSTER SHARDS`"}, Fn: clusterSlots,
 		},
 		{
 			Name: "status", Arity: 2, Flags: Stale | Slow, Since: "0.1.0", Complexity: "O(N), N being the nodes",
@@ -246,7 +246,7 @@ func replicasRow(name, since string) *Row {
 
 // deprecated marks a row as old.
 func (r *Row) deprecated(since, by string) *Row {
-	r.DeprecatedSince, r.ReplacedBy = since, by
+	r.Deprecated.Since, r.Deprecated.By = since, by
 	return r
 }
 

@@ -32,7 +32,7 @@ func connRows() []*Row {
 	conn := []string{"connection"}
 	return []*Row{
 		{
-			Name: "ping", Arity: -1, Flags: Fast, ACL: conn,
+			Name: "ping", Arity: -1, Flags: Fast, Op: OpPing, ACL: conn,
 			Tips:  []string{"request_policy:all_shards", "response_policy:all_succeeded"},
 			Group: "connection", Since: "1.0.0", Complexity: "O(1)", Summary: "Answers `PONG`, or the message.",
 			Params: []Param{strParam("message").optional()}, Route: Here, Fn: ping,
@@ -43,7 +43,7 @@ func connRows() []*Row {
 			Params: []Param{strParam("message")}, Route: Here, Fn: func(c *Ctx) { c.Out.Bulk(c.Args[1]) },
 		},
 		{
-			Name: "hello", Arity: -1, Flags: beforeLogin, ACL: conn, secret: helloSecret,
+			Name: "hello", Arity: -1, Flags: beforeLogin, Op: OpHello, ACL: conn, Secret: helloSecret,
 			Group: "connection", Since: "6.0.0", Complexity: "O(1)", Summary: "Chooses the protocol of the connection, and tells about the server. Can log in, too.",
 			History: [][2]string{{"6.2.0", "Needs no arguments. Without them, it only tells about the server."}},
 			Params: []Param{{
@@ -59,7 +59,7 @@ func connRows() []*Row {
 			Route: Here, Fn: hello,
 		},
 		{
-			Name: "auth", Arity: -2, Flags: beforeLogin, ACL: conn, secret: authSecret,
+			Name: "auth", Arity: -2, Flags: beforeLogin, Op: OpAuth, ACL: conn, Secret: authSecret,
 			Group: "connection", Since: "1.0.0", Complexity: "O(1)",
 			Summary: "Logs the connection in.", History: [][2]string{{"6.0.0", "Takes the name of a user."}},
 			Params: []Param{strParam("username").since("6.0.0").optional(), strParam("password")},
@@ -67,20 +67,20 @@ func connRows() []*Row {
 			Route:  Here, Fn: auth,
 		},
 		{
-			Name: "select", Arity: 2, Flags: Loading | Stale | Fast, ACL: conn,
+			Name: "select", Arity: 2, Flags: Loading | Stale | Fast, Op: OpSelect, ACL: conn,
 			Group: "connection", Since: "1.0.0", Complexity: "O(1)",
 			Summary: "Chooses the database that the connection uses.", Params: []Param{intParam("index")},
 			Note:  "There are 16 databases, although Redis Cluster has only one.",
 			Route: Here, Fn: selectDB,
 		},
 		{
-			Name: "quit", Arity: -1, Flags: beforeLogin | Unqueued, ACL: conn,
+			Name: "quit", Arity: -1, Flags: beforeLogin | Unqueued, Op: OpQuit, ACL: conn,
 			Group: "connection", Since: "1.0.0", Complexity: "O(1)", Summary: "Ends the connection.",
-			DeprecatedSince: "7.2.0", ReplacedBy: "closing the connection",
-			Route: Here, Fn: session(func(c *Ctx) { c.Out.OK(); c.Conn.CloseAfterReply() }),
+			Deprecated: Deprecation{Since: "7.2.0", By: "closing the connection"},
+			Route:      Here, Fn: session(func(c *Ctx) { c.Out.OK(); c.Conn.CloseAfterReply() }),
 		},
 		{
-			Name: "reset", Arity: 1, Flags: beforeLogin | Unqueued, ACL: conn,
+			Name: "reset", Arity: 1, Flags: beforeLogin | Unqueued, Op: OpReset, ACL: conn,
 			Group: "connection", Since: "6.2.0", Complexity: "O(1)", Summary: "Makes the connection as if it were new.",
 			Route: Here, Fn: session(func(c *Ctx) {
 				c.Conn.Reset()

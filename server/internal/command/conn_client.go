@@ -27,7 +27,7 @@ func clientRow() *Row {
 	const plain, admin = NoScript | Loading | Stale, Admin | NoScript | Loading | Stale
 	onOff := []Param{oneOf("enabled", tokenParam("on", "ON"), tokenParam("off", "OFF"))}
 	return container(&Row{
-		Name: "client", Arity: -2, Group: "connection", Since: "2.4.0", Complexity: "Depends on the subcommand",
+		Name: "client", Arity: -2, Op: OpClient, Group: "connection", Since: "2.4.0", Complexity: "Depends on the subcommand",
 		Summary: "Shows and controls the connections of clients.",
 		Note: "`LIST`, `KILL`, `UNBLOCK`, `PAUSE` and `UNPAUSE` are about the clients of all nodes. At the shard port they are about those of the node that answers. " +
 			"See [clients](watching/clients.md).",

@@ -26,7 +26,7 @@ const maxPause = 100 * 365 * 24 * time.Hour
 // pauseRow is CLIENT PAUSE: https://redis.io/docs/latest/commands/client-pause/
 func pauseRow(flags Flag) *Row {
 	return &Row{
-		Name: "pause", Arity: -3, Flags: flags | Slow, Since: "3.0.0", Complexity: "O(N), N being the nodes",
+		Name: "pause", Arity: -3, Flags: flags | Slow, Op: OpClientPause, Since: "3.0.0", Complexity: "O(N), N being the nodes",
 		Summary: "Holds back the commands of all clients for some milliseconds, or only those that write.",
 		History: [][2]string{{"6.2.0", "Takes `WRITE` and `ALL`."}},
 		Params: []Param{
@@ -82,7 +82,7 @@ func (r *Row) MayWrite() bool { return r.Flags&(Write|MayReplicate) != 0 }
 
 // DeclaresNoWrites reports whether a call runs a script or a function with the flag no-writes. known is false while this node is looking for it. lost is as for ScriptReady.
 func (r *Row) DeclaresNoWrites(n *registry.Registry, args [][]byte, lost time.Duration) (declares, known bool) {
-	if !r.scripted || !r.bySum && !r.CallsFunction() && !bytes.HasPrefix(args[1], []byte("#!")) {
+	if !r.Has(scripted) || !r.Has(bySum) && !r.CallsFunction() && !bytes.HasPrefix(args[1], []byte("#!")) {
 		return false, true
 	}
 	if !r.ScriptReady(n, args, registry.Always, lost) {

@@ -37,7 +37,7 @@ const (
 func trackingRows(flags Flag) []*Row {
 	return []*Row{
 		{
-			Name: "tracking", Arity: -3, Flags: flags, Since: "6.0.0", Complexity: "O(1). O(N*N) with N prefixes.",
+			Name: "tracking", Arity: -3, Flags: flags, Op: OpClientTracking, Since: "6.0.0", Complexity: "O(1). O(N*N) with N prefixes.",
 			Summary: "Has the client told when keys change that it may have cached.",
 			Note:    "It covers the keys of all nodes, and `REDIRECT` may name a client of any node. See [tracking](tracking.md).",
 			Params: []Param{
@@ -47,10 +47,11 @@ func trackingRows(flags Flag) []*Row {
 				tokenParam("bcast", "BCAST").optional(), tokenParam("optin", "OPTIN").optional(),
 				tokenParam("optout", "OPTOUT").optional(), tokenParam("noloop", "NOLOOP").optional(),
 			},
-			SlowIf: redirects, surveys: redirects, Fn: tracked(clientTracking),
+			SlowIf: redirects, Fn: tracked(clientTracking),
+			AsksPeers: func(args [][]byte, _ bool) bool { return redirects(args) },
 		},
 		{
-			Name: "caching", Arity: 3, Flags: flags, Since: "6.0.0", Complexity: "O(1)", Summary: "Says whether the keys of the next command are tracked.",
+			Name: "caching", Arity: 3, Flags: flags, Op: OpClientCaching, Since: "6.0.0", Complexity: "O(1)", Summary: "Says whether the keys of the next command are tracked.",
 			Params: []Param{oneOf("mode", tokenParam("yes", "YES"), tokenParam("no", "NO"))}, Fn: tracked(clientCaching),
 		},
 		{
@@ -213,8 +214,8 @@ const trackName = "track-key"
 // trackRow is that request. Only nodes send it to each other, and the statistics of commands leave it out.
 func (t *Table) trackRow() *Row {
 	return &Row{
-		Name: trackName, full: trackName, Arity: 3, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, Group: "generic",
-		Fn: trackKey, keyed: keyOne, number: t.Len(),
+		Name: trackName, entry: entry{full: trackName, keyed: keyOne, number: t.Len()}, Arity: 3, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, Group: "generic",
+		Fn: trackKey,
 	}
 }
 

@@ -22,13 +22,13 @@ var NoneRun = []byte("*0\r\n")
 
 func (t *Table) convoyRow() *Row {
 	return &Row{
-		Name: convoyName, full: convoyName, Arity: -3, Flags: Write | Frees | DenyOOM, FirstKey: 1, LastKey: -2, KeyStep: 1, Group: "generic",
-		Fn: func(c *Ctx) { c.Out.Raw(NoneRun) }, keyed: keyMany, number: t.Len(),
+		Name: convoyName, entry: entry{full: convoyName, keyed: keyMany, number: t.Len()}, Arity: -3, Flags: Write | Frees | DenyOOM | convoy, FirstKey: 1, LastKey: -2, KeyStep: 1, Group: "generic",
+		Fn: func(c *Ctx) { c.Out.Raw(NoneRun) },
 	}
 }
 
 // IsConvoy reports whether the row is that of a convoy.
-func (r *Row) IsConvoy() bool { return r.Name == convoyName }
+func (r *Row) IsConvoy() bool { return r.Has(convoy) }
 
 // AppendConvoy appends, as RESP, the convoy of some requests. The first of them has these arguments, with keys at these positions.
 func AppendConvoy(dst []byte, args [][]byte, keys []int, members []byte) []byte {
@@ -44,12 +44,12 @@ func AppendConvoy(dst []byte, args [][]byte, keys []int, members []byte) []byte 
 
 // FitsConvoy reports whether a member of a convoy may be, or have, a call of the row. Such a call needs nothing but its keys.
 func (r *Row) FitsConvoy() bool {
-	return r.Queueable() && r.Flags&(NoMulti|Guarded|PubSub|Blocking|Stores) == 0 && !r.scripted && !r.sorts() && !r.IsInner() && !r.IsConvoy()
+	return r.Queueable() && r.Flags&(NoMulti|Guarded|PubSub|Blocking|Stores|scripted|sorts|convoy) == 0 && !r.IsInner()
 }
 
 // IsMember reports whether a request may be a member of a convoy: a transaction or a command that writes, and needs nothing but its keys.
 func (t *Table) IsMember(row *Row, args [][]byte) bool {
-	if row == nil || !row.ArityOK(len(args)) || !row.Has(Write) || row.allSlots {
+	if row == nil || !row.ArityOK(len(args)) || !row.Has(Write) || row.Has(allSlots) {
 		return false
 	}
 	if !row.IsTransaction() {
@@ -79,22 +79,11 @@ func (c *Ctx) MeetsWaiters(row *Row, args [][]byte, db int) (feeds, uses bool) {
 	pos, _ := row.KeyPositions(args, c.pos[:0]) // after an error, the call does nothing
 	for _, i := range pos {
 		if isAwaited(c, db, args[i]) {
-			adds := i == row.addsAt()
+			adds := i == int(row.addsAt)
 			feeds, uses = feeds || adds, uses || !adds
 		}
 	}
 	return feeds, uses
-}
-
-// addsAt is the position of the key to which a call adds elements that others may wait for, or 0.
-func (r *Row) addsAt() int {
-	switch r.Name {
-	case "lpush", "rpush", "zadd", "zincrby", "xadd":
-		return 1
-	case "lmove", "rpoplpush":
-		return 2
-	}
-	return 0
 }
 
 // isAwaited reports whether a command waits for a key.

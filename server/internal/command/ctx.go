@@ -314,7 +314,7 @@ func (c *Ctx) Delegate(row *Row, args [][]byte) {
 
 // mayWrite reports whether, if the row writes, the slots of all its keys have enough replicas.
 func (c *Ctx) mayWrite(row *Row) bool {
-	if c.Good == nil || !row.Has(Write) || row.scripted || c.Table.OnlyLooks(row, c.Args) { // what a script writes is seen when it does
+	if c.Good == nil || !row.Has(Write) || row.Has(scripted) || c.Table.OnlyLooks(row, c.Args) { // what a script writes is seen when it does
 		return true
 	}
 	if row.keyed == keyOne {
@@ -351,7 +351,7 @@ func (c *Ctx) runMany(row *Row) {
 	if !ok {
 		return
 	}
-	if row.allSlots {
+	if row.Has(allSlots) {
 		set = everyLock
 	}
 	c.KS.Lock(set)

@@ -72,7 +72,7 @@ func writeDocsRow(b *bufio.Writer, r *Row) {
 // overNodes is the row's word in the column "over several nodes".
 func (r *Row) overNodes() string {
 	switch {
-	case r.PerShard:
+	case r.Has(PerShard):
 		return "shared"
 	case r.Route == Everywhere:
 		return "cluster-wide"

@@ -251,7 +251,7 @@ func dumpRows() []*Row {
 			Fn:   keyDump,
 		},
 		{
-			Name: "restore", Arity: -4, Flags: Write | DenyOOM, FirstKey: 1, LastKey: 1, KeyStep: 1,
+			Name: "restore", Arity: -4, Flags: Write | DenyOOM | imageEffect | amplifies, FirstKey: 1, LastKey: 1, KeyStep: 1,
 			ACL:   []string{"keyspace", "dangerous"},
 			Group: "generic", Since: "2.6.0",
 			Complexity: "O(N*M), N being the elements and M their average size; O(N*M*log(N)) for sorted sets",

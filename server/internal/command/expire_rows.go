@@ -77,7 +77,7 @@ func expireRows() []*Row {
 			History: [][2]string{
 				{"7.0.0", "Takes `NX`, `XX`, `GT` and `LT`."},
 			},
-			Fn: keyPexpireat,
+			Effect: Effect{Edit: editExpiry}, Fn: keyPexpireat,
 		},
 		{
 			Name: "expiretime", Arity: 2, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"keyspace"},
@@ -135,7 +135,7 @@ func expireRows() []*Row {
 			Params: []Param{
 				keyParam("key", 0),
 			},
-			Fn: keyPersist,
+			Effect: Effect{Edit: editExpiry}, Fn: keyPersist,
 		},
 	}
 }

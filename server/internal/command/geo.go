@@ -53,33 +53,33 @@ func geoRows() []*Row {
 				tokenParam("storedist", "STOREDIST").optional()),
 			History: [][2]string{upperUnits},
 			Note:    digitsNote,
-			Room:    copiesKey, Fn: geoSearchStore,
+			Effect:  Effect{Room: copiesKey}, Fn: geoSearchStore,
 		}),
 		radiusRow(Row{
 			Name: "georadius", Flags: Write | DenyOOM | Stores | MovableKeys, Since: "3.2.0",
 			Summary:    "Finds the members in a circle around a position. Can store them, too.",
-			ReplacedBy: "`GEOSEARCH` and `GEOSEARCHSTORE` with `BYRADIUS`",
+			Deprecated: Deprecation{By: "`GEOSEARCH` and `GEOSEARCHSTORE` with `BYRADIUS`"},
 			History:    [][2]string{anyAdded, upperUnits},
-			Room:       copiesKey, Fn: geoRadius,
+			Effect:     Effect{event: "georadiusstore", Room: copiesKey}, Fn: geoRadius,
 		}, false),
 		radiusRow(Row{
 			Name: "georadius_ro", Flags: ReadOnly, Since: "3.2.10",
 			Summary:    "Finds the members in a circle around a position.",
-			ReplacedBy: "`GEOSEARCH` with `BYRADIUS`",
+			Deprecated: Deprecation{By: "`GEOSEARCH` with `BYRADIUS`"},
 			History:    [][2]string{anyAdded},
 			Fn:         geoRadiusRO,
 		}, false),
 		radiusRow(Row{
 			Name: "georadiusbymember", Flags: Write | DenyOOM | Stores | MovableKeys, Since: "3.2.0",
 			Summary:    "Finds the members in a circle around a member. Can store them, too.",
-			ReplacedBy: "`GEOSEARCH` and `GEOSEARCHSTORE` with `BYRADIUS` and `FROMMEMBER`",
+			Deprecated: Deprecation{By: "`GEOSEARCH` and `GEOSEARCHSTORE` with `BYRADIUS` and `FROMMEMBER`"},
 			History:    [][2]string{upperUnits},
-			Room:       copiesKey, Fn: geoRadiusByMember,
+			Effect:     Effect{event: "georadiusstore", Room: copiesKey}, Fn: geoRadiusByMember,
 		}, true),
 		radiusRow(Row{
 			Name: "georadiusbymember_ro", Flags: ReadOnly, Since: "3.2.10",
 			Summary:    "Finds the members in a circle around a member.",
-			ReplacedBy: "`GEOSEARCH` with `BYRADIUS` and `FROMMEMBER`",
+			Deprecated: Deprecation{By: "`GEOSEARCH` with `BYRADIUS` and `FROMMEMBER`"},
 			Fn:         geoRadiusByMemberRO,
 		}, true),
 	}
@@ -109,7 +109,7 @@ func geoRow(r Row) *Row {
 
 // radiusRow fills in what GEORADIUS and its variants share.
 func radiusRow(r Row, byMember bool) *Row {
-	r.Arity, r.Complexity, r.DeprecatedSince = -6, searchComplexity, "6.2.0"
+	r.Arity, r.Complexity, r.Deprecated.Since = -6, searchComplexity, "6.2.0"
 	r.Params = []Param{keyParam("key", 0), typedParam("longitude", TypeDouble), typedParam("latitude", TypeDouble)}
 	count := countParam("6.2.0")
 	if byMember {

@@ -28,13 +28,15 @@ func hashExpireRows() []*Row {
 			Params: []Param{keyParam("key", 0), fields}, Fn: fn,
 		}
 	}
+	pexpireat := expire("hpexpireat", "Has fields of a hash expire at a Unix time in milliseconds.",
+		typedParam("unix-time-milliseconds", TypeUnixTime), hashHpexpireat)
+	pexpireat.Edit = editMembers
 	rows := []*Row{
 		expire("hexpire", "Has fields of a hash expire after some seconds.", intParam("seconds"), hashHexpire),
 		expire("hpexpire", "Has fields of a hash expire after some milliseconds.", intParam("milliseconds"), hashHpexpire),
 		expire("hexpireat", "Has fields of a hash expire at a Unix time in seconds.",
 			typedParam("unix-time-seconds", TypeUnixTime), hashHexpireat),
-		expire("hpexpireat", "Has fields of a hash expire at a Unix time in milliseconds.",
-			typedParam("unix-time-milliseconds", TypeUnixTime), hashHpexpireat),
+		pexpireat,
 		look("httl", "Tells how many seconds fields of a hash have left.", hashHttl),
 		look("hpttl", "Tells how many milliseconds fields of a hash have left.", hashHpttl),
 		look("hexpiretime", "Tells when fields of a hash expire, as a Unix time in seconds.", hashHexpiretime),

@@ -1,5 +1,9 @@
 package command
 
+import (
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+)
+
 // hllRows are the commands of the group "hyperloglog".
 func hllRows() []*Row {
 	return []*Row{
@@ -27,10 +31,10 @@ func hllRows() []*Row {
 			Params: []Param{
 				keyParam("key", 0).multiple(),
 			},
-			Split: SplitGet, Fn: hllPfcount, Gather: gatherPfcount,
+			Fanout: Fanout{Split: SplitGet, Gather: gatherPfcount}, Fn: hllPfcount,
 		},
 		{
-			Name: "pfmerge", Arity: -2, Flags: Write | DenyOOM, FirstKey: 1, LastKey: -1, KeyStep: 1,
+			Name: "pfmerge", Arity: -2, Flags: Write | DenyOOM | AlwaysNotifies, FirstKey: 1, LastKey: -1, KeyStep: 1,
 			ACL:   []string{"hyperloglog"},
 			Group: "hyperloglog", Since: "2.8.9",
 			Complexity: "O(N), N being the keys",
@@ -43,15 +47,14 @@ func hllRows() []*Row {
 				keyParam("destkey", 0),
 				keyParam("sourcekey", 1).optional().multiple(),
 			},
-			Fn: hllPfmerge,
+			Effect: Effect{eventClass: store.EventString, event: "pfadd"}, Fn: hllPfmerge,
 		},
 		{
-			Name: "pfdebug", Arity: 3, Flags: Write | DenyOOM | Admin, FirstKey: 2, LastKey: 2, KeyStep: 1,
+			Name: "pfdebug", Arity: 3, Flags: Write | DenyOOM | Admin | SysCmd, FirstKey: 2, LastKey: 2, KeyStep: 1,
 			ACL:   []string{"hyperloglog"},
 			Group: "hyperloglog", Since: "2.8.9",
 			Complexity: "N/A",
 			Summary:    "Shows how a HyperLogLog is stored. For tests only.",
-			SysCmd:     true,
 			Specs:      []KeySpec{oneKeySpec(KeyRW|KeyAccess, 2)},
 			Params: []Param{
 				strParam("subcommand"),
@@ -60,12 +63,11 @@ func hllRows() []*Row {
 			Fn: hllPfdebug,
 		},
 		{
-			Name: "pfselftest", Arity: 1, Flags: Admin | Slow, Route: Here,
+			Name: "pfselftest", Arity: 1, Flags: Admin | Slow | SysCmd, Route: Here,
 			ACL:   []string{"hyperloglog"},
 			Group: "hyperloglog", Since: "2.8.9",
 			Complexity: "N/A",
 			Summary:    "Checks that HyperLogLogs work. For tests only.",
-			SysCmd:     true,
 			Note:       "Adds a million elements, and Redis adds ten million.",
 			Fn:         hllPfselftest,
 		},

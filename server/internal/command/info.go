@@ -43,7 +43,7 @@ var infoSections = []infoSection{
 // infoRow is INFO: https://redis.io/docs/latest/commands/info/
 func infoRow() *Row {
 	return &Row{
-		Name: "info", Arity: -1, Flags: Loading | Stale | Slow, ACL: []string{"dangerous"},
+		Name: "info", Arity: -1, Flags: Loading | Stale | Slow, Op: OpInfo, ACL: []string{"dangerous"},
 		Tips:  []string{"nondeterministic_output", "request_policy:all_shards", "response_policy:special"},
 		Group: "server", Since: "1.0.0", Complexity: "O(1)",
 		Summary: "Describes the state of a node, in sections.",
@@ -52,7 +52,8 @@ func infoRow() *Row {
 		Note: "About the node that answers. `keyspace` counts the keys of which it is primary. The section `ringcache` exists " +
 			"only here. With `commandstats`, `latencystats`, `errorstats` or `all`, these three sections are about all nodes, except at the shard port. " +
 			"With `--client-mode standalone`, the client port gives [the totals of all nodes](differences.md#client-modes).",
-		Route: Here, Fn: info, surveys: infoSurveys, totals: infoTotals,
+		Route: Here, Fn: info,
+		AsksPeers: func(args [][]byte, standalone bool) bool { return infoSurveys(args) || standalone && infoTotals(args) },
 	}
 }
 

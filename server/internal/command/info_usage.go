@@ -15,7 +15,7 @@ import (
 // usageWords are the arguments of INFO by which the other nodes are asked.
 var usageWords = []string{"commandstats", "latencystats", "errorstats", "all", "everything"}
 
-// infoSurveys is Row.surveys of INFO.
+// infoSurveys reports whether a call of INFO names a section that is collected from all nodes.
 func infoSurveys(args [][]byte) bool {
 	return slices.ContainsFunc(args[1:], func(arg []byte) bool {
 		return slices.ContainsFunc(usageWords, func(word string) bool { return is(arg, word) })
@@ -24,7 +24,7 @@ func infoSurveys(args [][]byte) bool {
 
 // Surveys reports whether a call may wait for other nodes, although its row is not one of an administrator.
 func (r *Row) Surveys(args [][]byte, standalone bool) bool {
-	return r.surveys != nil && r.surveys(args) || standalone && r.totals != nil && r.totals(args)
+	return r.AsksPeers != nil && r.AsksPeers(args, standalone)
 }
 
 // infoUsage is what these sections show.

@@ -110,7 +110,7 @@ func (r *Row) ACLCategories() []string {
 	implied := func(cat string) bool {
 		switch cat {
 		case "write":
-			return r.Has(Write) && !r.scripted
+			return r.Has(Write) && !r.Has(scripted)
 		case "read":
 			return r.Has(ReadOnly) && !slices.Contains(r.ACL, "scripting")
 		case "admin", "dangerous":
@@ -139,7 +139,7 @@ func (r *Row) ACLCategories() []string {
 func (r *Row) FlagNames() []string {
 	var names []string
 	for _, f := range shownFlags {
-		if r.Has(f.flag) && (!r.scripted || f.flag != Write) { // a script may write, but need not
+		if r.Has(f.flag) && (!r.Has(scripted) || f.flag != Write) { // a script may write, but need not
 			names = append(names, f.name)
 		}
 	}

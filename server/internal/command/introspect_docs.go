@@ -22,14 +22,14 @@ func commandDocs(c *Ctx) {
 func writeDocs(c *Ctx, r *Row) {
 	w := &c.Out
 	var docFlags []string
-	if r.DeprecatedSince != "" {
+	if r.Deprecated.Since != "" {
 		docFlags = append(docFlags, "deprecated")
 	}
-	if r.SysCmd {
+	if r.Has(SysCmd) {
 		docFlags = append(docFlags, "syscmd")
 	}
 	w.BulkString(r.full)
-	w.Map(2 + count(r.Since != "", r.Complexity != "", len(docFlags) > 0, r.DeprecatedSince != "", r.ReplacedBy != "",
+	w.Map(2 + count(r.Since != "", r.Complexity != "", len(docFlags) > 0, r.Deprecated.Since != "", r.Deprecated.By != "",
 		len(r.History) > 0, len(r.Params) > 0, len(r.Sub) > 0))
 	writeDocField(c, "summary", r.Summary)
 	writeDocField(c, "since", r.Since)
@@ -39,8 +39,8 @@ func writeDocs(c *Ctx, r *Row) {
 		w.BulkString("doc_flags")
 		writeStatusSet(c, docFlags, "")
 	}
-	writeDocField(c, "deprecated_since", r.DeprecatedSince)
-	writeDocField(c, "replaced_by", r.ReplacedBy)
+	writeDocField(c, "deprecated_since", r.Deprecated.Since)
+	writeDocField(c, "replaced_by", r.Deprecated.By)
 	if len(r.History) > 0 {
 		w.BulkString("history")
 		w.Set(len(r.History))

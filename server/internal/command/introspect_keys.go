@@ -15,7 +15,7 @@ func commandOf(c *Ctx, args [][]byte) *Row {
 	switch {
 	case r == nil:
 		c.Out.Error(errGetKeysCommand)
-	case !r.Keyed() || r.publishes:
+	case !r.Keyed() || r.Has(publishes):
 		c.Out.Error(errGetKeysNone)
 	case len(args) != r.Arity && (r.Arity > 0 || len(args) < -r.Arity): // an odd pair is no matter of Redis's arity
 		c.Out.Error(errGetKeysArity)
@@ -88,7 +88,7 @@ func commandGetKeysAndFlags(c *Ctx) {
 
 // Target is the position of the key in which a call stores what it makes of others, whatever that key holds, or 0.
 func (r *Row) Target(args [][]byte) int {
-	if r.Name == "sinterstore" { // Redis says that it reads the key, too
+	if r.Has(overwritesFirstKey) {
 		return 1
 	}
 	for i := range r.Specs {

@@ -4,7 +4,7 @@ package command
 func keyRows() []*Row {
 	return []*Row{
 		{
-			Name: "del", Arity: -2, Flags: Write | Frees, FirstKey: 1, LastKey: -1, KeyStep: 1, ACL: []string{"keyspace"},
+			Name: "del", Arity: -2, Flags: Write | Frees | reclaims | imageEffect, FirstKey: 1, LastKey: -1, KeyStep: 1, ACL: []string{"keyspace"},
 			Group: "generic", Since: "1.0.0",
 			Complexity: "O(N), N being the keys",
 			Summary:    "Deletes keys.",
@@ -13,7 +13,7 @@ func keyRows() []*Row {
 			Params: []Param{
 				keyParam("key", 0).multiple(),
 			},
-			Split: SplitKeys, Join: JoinSum, Fn: keyDel,
+			Fanout: Fanout{Split: SplitKeys, Join: JoinSum}, Effect: Effect{Edit: editDeleteKeys}, Fn: keyDel,
 		},
 		{
 			Name: "unlink", Arity: -2, Flags: Write | Frees | Fast, FirstKey: 1, LastKey: -1, KeyStep: 1, ACL: []string{"keyspace"},
@@ -25,7 +25,7 @@ func keyRows() []*Row {
 			Params: []Param{
 				keyParam("key", 0).multiple(),
 			},
-			Split: SplitKeys, Join: JoinSum, Fn: keyDel,
+			Fanout: Fanout{Split: SplitKeys, Join: JoinSum}, Effect: Effect{Edit: editDeleteKeys}, Fn: keyDel,
 		},
 		{
 			Name: "exists", Arity: -2, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: -1, KeyStep: 1, ACL: []string{"keyspace"},
@@ -39,7 +39,7 @@ func keyRows() []*Row {
 			History: [][2]string{
 				{"3.0.3", "Takes several keys."},
 			},
-			Split: SplitKeys, Join: JoinSum, Fn: keyExists,
+			Fanout: Fanout{Split: SplitKeys, Join: JoinSum}, Fn: keyExists,
 		},
 		{
 			Name: "type", Arity: 2, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"keyspace"},
@@ -61,10 +61,10 @@ func keyRows() []*Row {
 			Params: []Param{
 				keyParam("key", 0).multiple(),
 			},
-			Split: SplitKeys, Join: JoinSum, Fn: keyTouch,
+			Fanout: Fanout{Split: SplitKeys, Join: JoinSum}, Fn: keyTouch,
 		},
 		{
-			Name: "keys", Arity: 2, Flags: ReadOnly | Slow, ACL: []string{"keyspace", "dangerous"},
+			Name: "keys", Arity: 2, Flags: ReadOnly | Slow | PerShard, ACL: []string{"keyspace", "dangerous"},
 			Group: "generic", Since: "1.0.0",
 			Complexity: "O(N), N being the keys of the database",
 			Summary:    "Lists the keys whose names match a pattern.",
@@ -72,10 +72,10 @@ func keyRows() []*Row {
 			Params: []Param{
 				typedParam("pattern", TypePattern),
 			},
-			Route: Everywhere, PerShard: true, Join: JoinConcat, PartFn: keysPart,
+			Route: Everywhere, Fanout: Fanout{Join: JoinConcat, PartFn: keysPart},
 		},
 		{
-			Name: "scan", Arity: -2, Flags: ReadOnly, ACL: []string{"keyspace"},
+			Name: "scan", Arity: -2, Flags: ReadOnly | PerShard, Op: OpScan, ACL: []string{"keyspace"},
 			Group: "generic", Since: "2.8.0",
 			Complexity: "O(1) for a call, and O(N) for all calls together, N being the keys",
 			Summary:    "Goes through the keys, some at a time.",
@@ -90,14 +90,14 @@ func keyRows() []*Row {
 				{"6.0.0", "Takes `TYPE`."},
 			},
 			Note:  "One cursor for the whole cluster. Any node can go on with it, even after slots have moved.",
-			Route: Everywhere, PerShard: true, Join: JoinCustom, PartFn: scanPart, JoinFn: scanJoin, SlowIf: scanIsSlow,
+			Route: Everywhere, Fanout: Fanout{Join: JoinCustom, PartFn: scanPart, JoinFn: scanJoin}, SlowIf: scanIsSlow,
 		},
 		{
 			Name: "randomkey", Arity: 1, Flags: ReadOnly, ACL: []string{"keyspace"},
 			Group: "generic", Since: "1.0.0", Complexity: "O(1)",
 			Summary: "Picks a key at random.",
 			Tips:    []string{"request_policy:all_shards", "response_policy:special", "nondeterministic_output"},
-			Route:   Everywhere, Join: JoinCustom, PartFn: randomkeyPart, JoinFn: randomkeyJoin,
+			Route:   Everywhere, Fanout: Fanout{Join: JoinCustom, PartFn: randomkeyPart, JoinFn: randomkeyJoin},
 		},
 		{
 			Name: "rename", Arity: 3, Flags: Write | Stores | Moves, FirstKey: 1, LastKey: 2, KeyStep: 1, ACL: []string{"keyspace"},
@@ -108,7 +108,7 @@ func keyRows() []*Row {
 				keyParam("key", 0),
 				keyParam("newkey", 1),
 			},
-			Room: movesKey, Fn: keyRename,
+			Effect: Effect{Edit: EditRename, Room: movesKey}, Fn: keyRename,
 		},
 		{
 			Name: "renamenx", Arity: 3, Flags: Write | Fast | Stores | Moves, FirstKey: 1, LastKey: 2, KeyStep: 1, ACL: []string{"keyspace"},
@@ -122,7 +122,7 @@ func keyRows() []*Row {
 			History: [][2]string{
 				{"3.2.0", "Takes the same name twice, without an error."},
 			},
-			Room: movesKey, Fn: keyRenamenx,
+			Effect: Effect{Edit: EditRenameNX, Room: movesKey}, Fn: keyRenamenx,
 		},
 		{
 			Name: "copy", Arity: -3, Flags: Write | DenyOOM | Stores | Moves, FirstKey: 1, LastKey: 2, KeyStep: 1, ACL: []string{"keyspace"},
@@ -136,7 +136,7 @@ func keyRows() []*Row {
 				intParam("destination-db").withToken("DB").optional(),
 				tokenParam("replace", "REPLACE").optional(),
 			},
-			Room: copiesOnce, Fn: keyCopy,
+			Effect: Effect{Edit: EditCopy, Room: copiesOnce}, Fn: keyCopy,
 		},
 		{
 			Name: "move", Arity: 3, Flags: Write | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"keyspace"},
@@ -208,11 +208,11 @@ func keyRows() []*Row {
 			},
 		},
 		{
-			Name: "dbsize", Arity: 1, Flags: ReadOnly | Fast, ACL: []string{"keyspace"},
+			Name: "dbsize", Arity: 1, Flags: ReadOnly | Fast | PerShard, ACL: []string{"keyspace"},
 			Group: "server", Since: "1.0.0", Complexity: "O(1)",
 			Summary: "Counts the keys of the database.",
 			Tips:    []string{"request_policy:all_shards", "response_policy:agg_sum"},
-			Route:   Everywhere, PerShard: true, Join: JoinSum, PartFn: dbsizePart,
+			Route:   Everywhere, Fanout: Fanout{Join: JoinSum, PartFn: dbsizePart},
 		},
 		{
 			Name: "flushall", Arity: -1, Flags: Write | Frees, ACL: []string{"keyspace", "dangerous"},
@@ -230,7 +230,7 @@ func keyRows() []*Row {
 				{"6.2.0", "Takes `SYNC`."},
 			},
 			Note:  "`ASYNC` and `SYNC` do the same: both are quick for any number of keys.",
-			Route: Everywhere, Join: JoinOK, PartFn: flushallPart, ApplyFn: flushallApply,
+			Route: Everywhere, Fanout: Fanout{Join: JoinOK, PartFn: flushallPart, ApplyFn: flushallApply},
 		},
 		{
 			Name: "flushdb", Arity: -1, Flags: Write | Frees, ACL: []string{"keyspace", "dangerous"},
@@ -248,7 +248,7 @@ func keyRows() []*Row {
 				{"6.2.0", "Takes `SYNC`."},
 			},
 			Note:  "`ASYNC` and `SYNC` do the same: both are quick for any number of keys.",
-			Route: Everywhere, Join: JoinOK, PartFn: flushdbPart, ApplyFn: flushdbApply,
+			Route: Everywhere, Fanout: Fanout{Join: JoinOK, PartFn: flushdbPart, ApplyFn: flushdbApply},
 		},
 		{
 			Name: "swapdb", Arity: 3, Flags: Write | Frees | Fast, ACL: []string{"keyspace", "dangerous"},
@@ -260,7 +260,7 @@ func keyRows() []*Row {
 				intParam("index2"),
 			},
 			Note:  "Not atomic over the whole cluster: one slot is swapped after the other.",
-			Route: Everywhere, Join: JoinOK, PartFn: swapdbPart, ApplyFn: swapdbApply,
+			Route: Everywhere, Fanout: Fanout{Join: JoinOK, PartFn: swapdbPart, ApplyFn: swapdbApply},
 		},
 	}
 }

@@ -17,7 +17,7 @@ func listRows() []*Row {
 			History: [][2]string{
 				{"2.4.0", "Takes several elements."},
 			},
-			Fn: listLpush,
+			Effect: Effect{Edit: editPushHead, addsAt: 1}, Fn: listLpush,
 		},
 		{
 			Name: "rpush", Arity: -3, Flags: Write | DenyOOM | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1,
@@ -33,7 +33,7 @@ func listRows() []*Row {
 			History: [][2]string{
 				{"2.4.0", "Takes several elements."},
 			},
-			Fn: listRpush,
+			Effect: Effect{Edit: editPushTail, addsAt: 1}, Fn: listRpush,
 		},
 		{
 			Name: "lpushx", Arity: -3, Flags: Write | DenyOOM | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1,
@@ -49,7 +49,7 @@ func listRows() []*Row {
 			History: [][2]string{
 				{"4.0.0", "Takes several elements."},
 			},
-			Fn: listLpushx,
+			Effect: Effect{Edit: editPushHead}, Fn: listLpushx,
 		},
 		{
 			Name: "rpushx", Arity: -3, Flags: Write | DenyOOM | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1,
@@ -65,7 +65,7 @@ func listRows() []*Row {
 			History: [][2]string{
 				{"4.0.0", "Takes several elements."},
 			},
-			Fn: listRpushx,
+			Effect: Effect{Edit: editPushTail}, Fn: listRpushx,
 		},
 		{
 			Name: "lpop", Arity: -2, Flags: Write | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1,
@@ -81,7 +81,7 @@ func listRows() []*Row {
 			History: [][2]string{
 				{"6.2.0", "Takes `count`."},
 			},
-			Fn: listLpop,
+			Effect: Effect{Edit: editPopHead}, Fn: listLpop,
 		},
 		{
 			Name: "rpop", Arity: -2, Flags: Write | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1,
@@ -97,7 +97,7 @@ func listRows() []*Row {
 			History: [][2]string{
 				{"6.2.0", "Takes `count`."},
 			},
-			Fn: listRpop,
+			Effect: Effect{Edit: editPopTail}, Fn: listRpop,
 		},
 		{
 			Name: "llen", Arity: 2, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1,
@@ -195,7 +195,7 @@ func listRows() []*Row {
 				intParam("start"),
 				intParam("stop"),
 			},
-			Fn: listLtrim,
+			Effect: Effect{Edit: editTrim}, Fn: listLtrim,
 		},
 		{
 			Name: "lpos", Arity: -3, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1,
@@ -233,7 +233,7 @@ func listRows() []*Row {
 					tokenParam("left", "LEFT"),
 					tokenParam("right", "RIGHT")),
 			},
-			Fn: listLmove,
+			Effect: Effect{addsAt: 2}, Fn: listLmove,
 		},
 		{
 			Name: "rpoplpush", Arity: 3, Flags: Write | DenyOOM, FirstKey: 1, LastKey: 2, KeyStep: 1,
@@ -249,8 +249,8 @@ func listRows() []*Row {
 				keyParam("source", 0),
 				keyParam("destination", 1),
 			},
-			DeprecatedSince: "6.2.0", ReplacedBy: "`LMOVE` with `RIGHT` and `LEFT`",
-			Fn: listRpoplpush,
+			Deprecated: Deprecation{Since: "6.2.0", By: "`LMOVE` with `RIGHT` and `LEFT`"},
+			Effect:     Effect{addsAt: 2}, Fn: listRpoplpush,
 		},
 		{
 			Name: "lmpop", Arity: -4, Flags: Write | MovableKeys, Keys: numKeys,

@@ -19,8 +19,8 @@ const lookoutName = "look-out"
 // lookoutRow is the row of lookouts: LOOK-OUT key type 0. Statistics leave it out.
 func (t *Table) lookoutRow() *Row {
 	return &Row{
-		Name: lookoutName, full: lookoutName, Arity: 4, Flags: ReadOnly | Blocking, FirstKey: 1, LastKey: 1, KeyStep: 1, Group: "generic",
-		TimeoutAt: lastArg, Fn: lookOut, keyed: keyMany, number: t.Len(),
+		Name: lookoutName, entry: entry{full: lookoutName, keyed: keyMany, number: t.Len()}, Arity: 4, Flags: ReadOnly | Blocking, FirstKey: 1, LastKey: 1, KeyStep: 1, Group: "generic",
+		Block: Block{TimeoutAt: lastArg}, Fn: lookOut,
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 func memoryRow() *Row {
 	const note = "About the node that answers, or in standalone mode about all nodes."
 	tips := []string{"nondeterministic_output", "request_policy:all_shards", "response_policy:special"}
-	always := func([][]byte) bool { return true }
+	ifStandalone := func(_ [][]byte, standalone bool) bool { return standalone }
 	return helpSince(container(&Row{
 		Name: "memory", Arity: -2, Group: "server", Since: "4.0.0", Complexity: "Depends on the subcommand",
 		Summary: "Tells how memory is used.",
@@ -31,12 +31,12 @@ func memoryRow() *Row {
 		{
 			Name: "stats", Arity: 2, Flags: Slow, Since: "4.0.0", Complexity: "O(1)", Tips: tips,
 			Summary: "Tells what a node needs its memory for.", Note: note,
-			Fn: memoryStats, totals: always,
+			Fn: memoryStats, AsksPeers: ifStandalone,
 		},
 		{
 			Name: "doctor", Arity: 2, Flags: Slow, Since: "4.0.0", Complexity: "O(1)", Tips: tips,
 			Summary: "Looks for trouble with the memory of a node.", Note: note,
-			Fn: memoryDoctor, totals: always,
+			Fn: memoryDoctor, AsksPeers: ifStandalone,
 		},
 		{
 			Name: "malloc-stats", Arity: 2, Flags: Slow, Since: "4.0.0", Complexity: "O(1)", Tips: tips,

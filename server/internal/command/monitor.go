@@ -14,7 +14,7 @@ import (
 
 func monitorRow() *Row {
 	return &Row{
-		Name: "monitor", Arity: 1, Flags: Admin | NoScript | Loading | Stale | Unqueued, Route: Here, Group: "server", Since: "1.0.0",
+		Name: "monitor", Arity: 1, Flags: Admin | NoScript | Loading | Stale | Unqueued, Op: OpMonitor, Route: Here, Group: "server", Since: "1.0.0",
 		Summary: "Has the client see the commands of all clients.", Note: scopeNote + " See [MONITOR](pubsub.md#monitor).",
 	}
 }
@@ -37,13 +37,13 @@ type Lines struct {
 // Add adds a call of a row, unless it is never shown. from says who has made it.
 func (l *Lines) Add(row *Row, args [][]byte, db int, from string) {
 	switch {
-	case row.Has(Admin), row.Has(SkipMonitor) && !row.scripted: // the flag of a script only says that it is shown before what it calls
+	case row.Has(Admin), row.Has(SkipMonitor) && !row.Has(scripted): // the flag of a script only says that it is shown before what it calls
 		return
 	case len(l.b) > MaxShown:
 		l.leftOut, l.db, l.from = l.leftOut+1, db, from
 		return
 	}
-	if row.Name == "select" {
+	if row.Op == OpSelect {
 		if next, ok := SelectedDB(args); ok {
 			db = int(next)
 		}
@@ -55,7 +55,7 @@ func (l *Lines) Add(row *Row, args [][]byte, db int, from string) {
 			l.b = fmt.Appendf(l.b, ` "... (%d more arguments)"`, len(args)-i)
 			break
 		}
-		if row.secret != nil && row.secret(args, i) {
+		if row.Secret != nil && row.Secret(args, i) {
 			arg = redacted
 		}
 		shown := arg[:min(len(arg), room)]

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"log/slog"
 	"strconv"
 	"strings"
@@ -148,19 +149,7 @@ func notifyStore(c *Ctx, row *Row, r store.Ref, was store.Item, empty bool) {
 
 // storeEvent is the event of the key in which a command stores its result.
 func storeEvent(row *Row) (class store.EventClass, name string) {
-	switch row.Name {
-	case "bitop":
-		return store.EventString, "set"
-	case "pfmerge":
-		return store.EventString, "pfadd"
-	case "sort":
-		return store.EventList, "sortstore"
-	case "georadius", "georadiusbymember":
-		return store.EventZset, "georadiusstore"
-	case "sinterstore", "sunionstore", "sdiffstore":
-		return store.EventSet, row.Name
-	}
-	return store.EventZset, row.Name
+	return cmp.Or(row.eventClass, store.EventZset), cmp.Or(row.event, row.Name)
 }
 
 func eventOfWrite(c *Ctx, class store.EventClass, name string, r store.Ref, was store.Item) {

@@ -12,13 +12,7 @@ import (
 
 // madeTells reports whether a command that a node has made of another tells its own events, or with miss that a key is not there.
 func madeTells(row *Row, miss bool) bool {
-	switch row.Name {
-	case innerNames[imageOf], "xread", "xreadgroup":
-		return true
-	case "set", "append", "incrbyfloat", "restore", "del": // the effects of images
-		return false
-	}
-	return !miss
+	return row.Has(notifiesMiss) || !miss && !row.Has(imageEffect)
 }
 
 // Notifies reports whether somebody may get the events of a keyspace. Then all nodes know the requests below.
@@ -53,13 +47,13 @@ func tellEvents(c *Ctx) {
 		return
 	}
 	was := c.KS.Lookup(r, c.Now, 0)
-	switch renames := row.Name == "rename" || row.Name == "renamenx"; {
+	switch renames := row.Edit == EditRename || row.Edit == EditRenameNX; {
 	case renames && emptied:
 		notify(c, store.EventGeneric, "rename_from", r)
 	case renames:
 		notifyNew(c, r)
 		notify(c, store.EventGeneric, "rename_to", r)
-	case row.Name == "copy":
+	case row.Edit == EditCopy:
 		notifyCopy(c, r)
 	default:
 		notifyStore(c, row, r, was, emptied)

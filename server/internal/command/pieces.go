@@ -44,18 +44,6 @@ func HasPieces(it store.Item, streams bool) bool {
 	return it.Object() != nil && it.Encoding() != store.EncListpackEx && (streams || it.Type() != store.TypeStream)
 }
 
-// byMember reports whether a command changes members of its key one by one, so that what happens to a member depends on
-// nothing else, or changes only when the key expires. Such effects may come between pieces that are by the members' hashes:
-// the copy has all members up to some hash, and these effects change them as at the primary.
-func byMember(row *Row) bool {
-	switch row.FullName() {
-	case "hset", "hmset", "hsetnx", "hdel", "hincrby", "hincrbyfloat", "hpexpireat", "sadd", "srem", "zadd", "zincrby", "zrem",
-		"pexpireat", "persist":
-		return true
-	}
-	return false
-}
-
 // Restart begins the collection again. From then on, a sorted set is sent in the order of its members' hashes. In the
 // order of scores a copy is made in less time, but a change may move a member to where the pieces have already been.
 func (p *Pieces) Restart() { *p = Pieces{again: p.of != nil || p.again} }

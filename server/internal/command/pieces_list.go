@@ -15,7 +15,8 @@ import (
 // Follows reports whether the pieces can go on after an effect on their key, which the copy gets too. Otherwise the caller must call Restart.
 func (p *Pieces) Follows(row *Row, args [][]byte) bool {
 	if p.of == nil || p.of.Type() != store.TypeList {
-		return p.loose && byMember(row)
+		// These edits change each member independently, so they may come between pieces that are sent in hash order.
+		return p.loose && (row.Edit == editMembers || row.Edit == editDeleteFields || row.Edit == editExpiry)
 	}
 	n := 1 // of a pop
 	if len(args) == 3 {
@@ -23,18 +24,18 @@ func (p *Pieces) Follows(row *Row, args [][]byte) bool {
 			n = int(count)
 		}
 	}
-	switch row.FullName() {
-	case "pexpireat", "persist":
-	case "lpush", "lpushx":
+	switch row.Edit {
+	case editExpiry:
+	case editPushHead:
 		p.at += len(args) - 2
-	case "rpush", "rpushx":
+	case editPushTail:
 		p.strays += len(args) - 2
-	case "lpop":
+	case editPopHead:
 		p.at -= n
-	case "rpop":
+	case editPopTail:
 		strays := min(n, p.strays)
 		p.at, p.strays = p.at-(n-strays), p.strays-strays
-	case "ltrim":
+	case editTrim:
 		return p.trimmed(args[2], args[3])
 	default:
 		return false

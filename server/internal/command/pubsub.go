@@ -28,47 +28,47 @@ const errManyMessages = "ERR too many messages wait for the end of their transac
 const ErrOldNodes = "ERR publish/subscribe is possible when all nodes have this version"
 
 func pubsubRows() []*Row {
-	const listens, publishes = PubSub | NoScript | Loading | Stale, PubSub | Loading | Stale | Fast | MayReplicate
+	const listens, sends = PubSub | NoScript | Loading | Stale, PubSub | Loading | Stale | Fast | MayReplicate
 	shards := []KeySpec{rangeSpec(KeyNotKey, 1, -1, 1)}
 	rows := []*Row{
 		{
-			Name: "publish", Arity: 3, Flags: publishes, Fn: func(c *Ctx) { publishMessage(c, broker.Channel) }, publishes: true,
+			Name: "publish", Arity: 3, Flags: sends | publishes, Fn: func(c *Ctx) { publishMessage(c, broker.Channel) },
 			Since: "2.0.0", Complexity: "O(N), N being the subscribers", Summary: "Sends a message to the subscribers of a channel.",
 			Params: []Param{strParam("channel"), strParam("message")},
 		},
 		{
-			Name: "spublish", Arity: 3, Flags: publishes, Fn: func(c *Ctx) { publishMessage(c, broker.Shard) }, publishes: true,
+			Name: "spublish", Arity: 3, Flags: sends | publishes, Fn: func(c *Ctx) { publishMessage(c, broker.Shard) },
 			FirstKey: 1, LastKey: 1, KeyStep: 1, Specs: []KeySpec{oneKeySpec(KeyNotKey, 1)},
 			Since: "7.0.0", Complexity: "O(N), N being the subscribers", Summary: "Sends a message to the subscribers of a sharded channel.",
 			Params: []Param{strParam("shardchannel"), strParam("message")},
 		},
 		{
-			Name: "subscribe", Arity: -2, Flags: listens, subscribes: broker.Channel,
+			Name: "subscribe", Arity: -2, Flags: listens, Op: opChannels,
 			Since: "2.0.0", Summary: "Has the client get the messages of channels.", Params: []Param{strParam("channel").multiple()},
 		},
 		{
-			Name: "unsubscribe", Arity: -1, Flags: listens, subscribes: broker.Channel,
+			Name: "unsubscribe", Arity: -1, Flags: listens, Op: opChannels,
 			Since: "2.0.0", Summary: "Ends subscriptions to channels.", Params: []Param{strParam("channel").optional().multiple()},
 		},
 		{
-			Name: "psubscribe", Arity: -2, Flags: listens, subscribes: broker.Pattern,
+			Name: "psubscribe", Arity: -2, Flags: listens, Op: opPatterns,
 			Since: "2.0.0", Summary: "Has the client get the messages of all channels that match patterns.", Params: []Param{typedParam("pattern", TypePattern).multiple()},
 		},
 		{
-			Name: "punsubscribe", Arity: -1, Flags: listens, subscribes: broker.Pattern,
+			Name: "punsubscribe", Arity: -1, Flags: listens, Op: opPatterns,
 			Since: "2.0.0", Summary: "Ends subscriptions to patterns.", Params: []Param{typedParam("pattern", TypePattern).optional().multiple()},
 		},
 		{
-			Name: "ssubscribe", Arity: -2, Flags: listens, subscribes: broker.Shard, FirstKey: 1, LastKey: -1, KeyStep: 1, Specs: shards,
+			Name: "ssubscribe", Arity: -2, Flags: listens, Op: opShards, FirstKey: 1, LastKey: -1, KeyStep: 1, Specs: shards,
 			Since: "7.0.0", Summary: "Has the client get the messages of sharded channels.", Params: []Param{strParam("shardchannel").multiple()},
 		},
 		{
-			Name: "sunsubscribe", Arity: -1, Flags: listens, subscribes: broker.Shard, FirstKey: 1, LastKey: -1, KeyStep: 1, Specs: shards,
+			Name: "sunsubscribe", Arity: -1, Flags: listens, Op: opShards, FirstKey: 1, LastKey: -1, KeyStep: 1, Specs: shards,
 			Since: "7.0.0", Summary: "Ends subscriptions to sharded channels.", Params: []Param{strParam("shardchannel").optional().multiple()},
 		},
 	}
 	for _, r := range rows {
-		if r.Group = "pubsub"; r.subscribes != 0 {
+		if r.Group = "pubsub"; r.ChangesSubscriptions() {
 			r.Route, r.Complexity = Here, "O(N), N being the names"
 			r.Fn = func(c *Ctx) { c.Out.Error(resp.ErrInternal) } // the session runs it
 		}
@@ -77,17 +77,27 @@ func pubsubRows() []*Row {
 }
 
 // Publishes reports whether the row publishes a message.
-func (r *Row) Publishes() bool { return r.publishes }
+func (r *Row) Publishes() bool { return r.Has(publishes) }
 
 // Subscription says to which kind of names the row subscribes, or with ends unsubscribes. The kind is 0 for other rows.
-func (r *Row) Subscription() (kind broker.Kind, ends bool) { return r.subscribes, r.Arity == -1 }
+func (r *Row) Subscription() (kind broker.Kind, ends bool) {
+	switch r.Op {
+	case opChannels:
+		kind = broker.Channel
+	case opPatterns:
+		kind = broker.Pattern
+	case opShards:
+		kind = broker.Shard
+	}
+	return kind, r.Arity == -1
+}
 
 // ChangesSubscriptions reports whether the row subscribes or unsubscribes.
-func (r *Row) ChangesSubscriptions() bool { return r.subscribes != 0 }
+func (r *Row) ChangesSubscriptions() bool { return r.Op >= opChannels }
 
 // WaitsToPublish reports whether a transaction or a script has to wait as PUBLISH does: see [news.Broker.Ready]. It cannot wait once it has begun.
 func (c *Ctx) WaitsToPublish(row *Row, args [][]byte) bool {
-	if !row.scripted && !row.IsTransaction() {
+	if !row.Has(scripted) && !row.IsTransaction() {
 		return false
 	}
 	to := c.Node.News()
@@ -104,13 +114,13 @@ func mayPublish(c *Ctx, row *Row, args [][]byte) bool {
 				return true
 			}
 		}
-	case !row.scripted || c.Scripts == nil:
-		return row.publishes
+	case !row.Has(scripted) || c.Scripts == nil:
+		return row.Has(publishes)
 	case row.CallsFunction():
 		if fn := c.Scripts.Function(args[1]); fn != nil {
 			source = fn.Library.Source
 		}
-	case row.bySum:
+	case row.Has(bySum):
 		source, _ = c.Scripts.Source(args[1])
 	default:
 		source = string(args[1])

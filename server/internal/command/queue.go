@@ -55,7 +55,7 @@ func (q *Queue) Add(row *Row, raw []byte, args int, db, proto uint8) {
 	q.wide = q.wide || row.Route == Everywhere
 	q.takes = q.takes || row.Takes(nil)
 	q.flags |= row.Flags
-	if row.sorts() || row.scripted {
+	if row.Has(sorts) || row.Has(scripted) {
 		q.plan[0] |= planSorts
 	}
 }

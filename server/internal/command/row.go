@@ -7,10 +7,7 @@
 // Handlers run on an event loop under the locks of their keys' slots, and must not block or keep what they are handed.
 package command
 
-import (
-	"github.com/ringcache/ringcache/server/internal/push/broker"
-	"github.com/ringcache/ringcache/server/internal/storage/store"
-)
+import "github.com/ringcache/ringcache/server/internal/storage/store"
 
 // Flag is a set of facts about a command. The first group is what COMMAND INFO shows; the second is for this node alone.
 type Flag uint64
@@ -60,6 +57,26 @@ const (
 	Unpaused
 	// ClusterOnly commands are refused at the client port in standalone mode, as by a Redis without cluster support.
 	ClusterOnly
+	// PerShard marks Everywhere rows whose replies cluster-aware clients collect from each primary themselves. At its
+	// shard port a node answers them for its own slots only.
+	PerShard
+	TimeoutMillis  // the timeout of a Blocking row is in milliseconds, not seconds
+	SysCmd         // COMMAND DOCS marks it as a system command
+	AlwaysNotifies // with Stores: emits its keyspace event even if the destination does not change
+
+	allSlots           // locks all slots, whatever its keys
+	scripted           // runs a script or a function
+	bySum              // with scripted: names the script by its SHA1
+	callsFunction      // with scripted: FCALL and FCALL_RO
+	publishes          // publishes a message
+	pairedArgs         // keys and values alternate after the name
+	sorts              // may read keys that its BY and GET patterns name
+	convoy             // the internal request that carries a pipelined group
+	amplifies          // a short call can allocate any amount of memory
+	reclaims           // expiry and eviction are replicated as this command
+	overwritesFirstKey // replaces its first key, although its key spec, as in Redis, says that it also reads it
+	imageEffect        // used to write a key's image in a cross-node command, where it emits no keyspace event
+	notifiesMiss       // emits the key-miss event even as a step of a cross-node command
 )
 
 // Route says which node runs a command.
@@ -104,6 +121,8 @@ type Row struct {
 	Name  string // lower case; a subcommand by its own name alone ("list" below "client")
 	Arity int    // arguments, the name (of a subcommand: both names) counted; negative: at least so many
 	Flags Flag
+	Op    Op
+	entry
 
 	// Positions of the keys among the arguments, as Redis gives them: 0 where there are none, LastKey negative from the end.
 	FirstKey, LastKey, KeyStep int
@@ -117,53 +136,71 @@ type Row struct {
 	Group, Summary, Since, Complexity string
 	Params                            []Param // the syntax, for COMMAND DOCS and docs/commands.md
 	History                           [][2]string
-	DeprecatedSince, ReplacedBy       string
-	SysCmd                            bool   // COMMAND DOCS marks it as a command for the system's own use
+	Deprecated                        Deprecation
 	Note                              string // what differs from Redis, for docs/commands.md
 
 	Route Route
-	Split Split
-	Join  Join
-	// PerShard is for Everywhere rows whose replies cluster-aware clients get from each primary and add up. At its shard port a node
-	// answers them for its own slots alone.
-	PerShard bool
+	// SlotArg is for rows that are about one slot and have no key: such a call is run by the slot's primary, with Ctx.Slot set.
+	// Where it answers false, the node that received the command runs it, and answers the error.
+	SlotArg func(args [][]byte) (slot uint16, ok bool)
+	Fanout
 
-	Fn     Func                         // runs the command; nil for a container, for Everywhere rows that only have PartFn, and where the session does it
+	Fn     Func                     // runs the command; nil for a container, for Everywhere rows that only have PartFn, and where the session does it
+	SlowIf func(args [][]byte) bool // this very call may take long: treat it as Slow
+	// AsksPeers reports whether a call of a row without the Admin flag may wait for other nodes. It may be nil.
+	AsksPeers func(args [][]byte, standalone bool) bool
+	// Secret reports whether the slow log and MONITOR must redact argument i. It may be nil.
+	Secret func(args [][]byte, i int) bool
+	Sub    []*Row
+
+	Block
+	Effect
+}
+
+// entry is a row's place in its table. The table fills it in.
+type entry struct {
+	keyed  keyMode
+	number int
+	full   string // "client|list"
+	parent *Row
+	subs   index // of Sub
+}
+
+// Deprecation says since which version of Redis a command is deprecated, and by what it is replaced.
+type Deprecation struct{ Since, By string }
+
+// Fanout says how a command that involves several primaries is split, and how their replies are joined.
+type Fanout struct {
+	Split  Split
+	Join   Join
 	PartFn Func                         // Everywhere: one node's part; it takes its own locks
 	JoinFn func(c *Ctx, parts [][]byte) // JoinCustom: the parts' raw replies to one reply; c.Args is the whole command
 	// ApplyFn applies the row as an effect on the one slot c.Slot, under its lock: Everywhere rows that write have it.
 	ApplyFn Func
 	Gather  func(c *Ctx, replies [][]byte) // SplitGet: the raw replies to GET of each key, in key order
-	SlowIf  func(args [][]byte) bool       // this very call may take long: treat it as Slow
+}
+
+// Block describes a blocking command.
+type Block struct {
+	// TimeoutAt returns the position of the timeout among the arguments, or 0 if this call does not block.
+	TimeoutAt func(args [][]byte) int
+	// Pops is the non-blocking equivalent of a command that pops from one key.
+	Pops  string
+	takes func(args [][]byte) bool // Takes of a transaction
+}
+
+// Effect describes how a write changes its keys.
+type Effect struct {
 	// Room is how many bytes of blocks a call may add because of what a key holds, not of what it was sent: see room.go. nil = none.
 	Room func(c *Ctx, it store.Item) int
-	// SlotArg is for rows that are about one slot and have no key: such a call is run by the slot's primary, with Ctx.Slot set.
-	// Where it answers false, the node that received the command runs it, and answers the error.
-	SlotArg func(args [][]byte) (slot uint16, ok bool)
-	Sub     []*Row
+	Edit Edit
 
-	// TimeoutAt is for Blocking rows: the position of the time-out among the arguments, in seconds or, with TimeoutMillis,
-	// milliseconds; 0 = this call does not wait.
-	TimeoutAt     func(args [][]byte) int
-	TimeoutMillis bool
-	// Pops is for Blocking rows that take something from one key: the command that does the same and does not wait. See lookout.go.
-	Pops string
+	valueAt uint8 // see [Row.ValueAt]
+	addsAt  uint8 // position of the key that gets elements for which clients may be blocked, or 0
 
-	parent     *Row
-	full       string // "client|list"
-	keyed      keyMode
-	number     int
-	subs       index                           // of Sub
-	takes      func(args [][]byte) bool        // Takes of a transaction
-	secret     func(args [][]byte, i int) bool // the slow log hides this argument
-	surveys    func(args [][]byte) bool        // see Surveys
-	totals     func(args [][]byte) bool        // the same in standalone mode only
-	allSlots   bool                            // it locks all slots, whatever its keys
-	scripted   bool                            // it runs a script
-	bySum      bool                            // which is named by its sum
-	publishes  bool                            // see pubsub.go
-	subscribes broker.Kind                     // the same
-	pairs      bool                            // after the name, keys and values alternate: an even number of arguments
+	// The keyspace event of the destination of a Stores row. The defaults are EventZset and the command's name.
+	eventClass store.EventClass
+	event      string
 }
 
 type keyMode uint8
@@ -185,17 +222,17 @@ func (r *Row) Index() int { return r.number }
 
 // ArityOK reports whether a call may have n arguments, names counted.
 func (r *Row) ArityOK(n int) bool {
-	return (n == r.Arity || n >= -r.Arity && r.Arity < 0) && (!r.pairs || n&1 == 1)
+	return (n == r.Arity || n >= -r.Arity && r.Arity < 0) && (!r.Has(pairedArgs) || n&1 == 1)
 }
 
 // LacksPair reports whether n arguments are enough for a call, but a key is without its value. Redis notices that only when it runs the command.
-func (r *Row) LacksPair(n int) bool { return r.pairs && n >= -r.Arity && n&1 == 0 }
+func (r *Row) LacksPair(n int) bool { return r.Has(pairedArgs) && n >= -r.Arity && n&1 == 0 }
 
 // RunsScript reports whether the row runs a script or a function.
-func (r *Row) RunsScript() bool { return r.scripted }
+func (r *Row) RunsScript() bool { return r.Has(scripted) }
 
 // CallsFunction reports whether the row calls a function.
-func (r *Row) CallsFunction() bool { return r.scripted && (r.Name == "fcall" || r.Name == "fcall_ro") }
+func (r *Row) CallsFunction() bool { return r.Has(callsFunction) }
 
 // Has reports whether the row carries all of the flags f.
 func (r *Row) Has(f Flag) bool { return r.Flags&f == f }
@@ -235,14 +272,4 @@ func (r *Row) KeyPositions(args [][]byte, dst []int) ([]int, error) {
 }
 
 // ValueAt is the position of the argument that is, byte for byte, the value that a call gives its key; 0 = there is none.
-func (r *Row) ValueAt() int {
-	if r.OneKey() {
-		switch r.Name {
-		case "set", "setnx", "getset":
-			return 2
-		case "setex", "psetex":
-			return 3
-		}
-	}
-	return 0
-}
+func (r *Row) ValueAt() int { return int(r.valueAt) }

@@ -64,11 +64,11 @@ var errNoScript = errors.New("NOSCRIPT No matching script. Please use EVAL.") //
 func findScript(c *Ctx) (*engine.Script, error) { return findScriptBy(c, c.Scripts.Script) }
 
 // findScriptBy is findScript with another way to look up a sum.
-func findScriptBy(c *Ctx, bySum func([]byte) *engine.Script) (*engine.Script, error) {
-	if !c.Row.bySum {
+func findScriptBy(c *Ctx, lookup func([]byte) *engine.Script) (*engine.Script, error) {
+	if !c.Row.Has(bySum) {
 		return c.Scripts.Compile(c.Args[1])
 	}
-	if s := bySum(c.Args[1]); s != nil {
+	if s := lookup(c.Args[1]); s != nil {
 		return s, nil
 	}
 	return nil, errNoScript
@@ -80,7 +80,7 @@ func eval(c *Ctx) {
 		c.Out.Error(errTooLong)
 		return
 	}
-	if c.Row.bySum && c.Scripts.SlowSum(c.Args[1]) || !c.Row.bySum && c.Scripts.SlowSource(c.Args[1]) {
+	if c.Row.Has(bySum) && c.Scripts.SlowSum(c.Args[1]) || !c.Row.Has(bySum) && c.Scripts.SlowSource(c.Args[1]) {
 		leaveLoop(c)
 		return
 	}
@@ -271,16 +271,16 @@ func (r *scriptRun) lacksMemory() bool {
 }
 
 // HasSource reports whether the first argument of a call of the row is the text of a script.
-func (r *Row) HasSource() bool { return r.scripted && !r.bySum && !r.CallsFunction() }
+func (r *Row) HasSource() bool { return r.Has(scripted) && !r.Has(bySum) && !r.CallsFunction() }
 
 // HasSum reports whether the first argument of a call of the row is the SHA1 sum of a script.
-func (r *Row) HasSum() bool { return r.bySum }
+func (r *Row) HasSum() bool { return r.Has(bySum) }
 
 // ScriptReady reports whether what a call of the row runs is at hand. If not, it is being looked for. The call has waited since then; 0 = not so far. lost is when the node's
 // lease was lost last: see scripts.Registry.ReadyFunctions.
 func (r *Row) ScriptReady(n *registry.Registry, args [][]byte, since, lost time.Duration) bool {
 	switch {
-	case r.bySum:
+	case r.Has(bySum):
 		return n.ReadySum(args[1], since)
 	case r.CallsFunction():
 		return n.ReadyFunctions(lost)

@@ -11,7 +11,7 @@ func scriptRow() *Row {
 		Summary: "Shows and controls the scripts that are loaded.", Note: "About the whole cluster.",
 	}, []string{"scripting"}, scriptHelp, []*Row{
 		{
-			Name: "load", Arity: 3, Flags: NoScript | Stale | Slow, Since: "2.6.0", Complexity: "O(N), N being the length of the script", Tips: nodes,
+			Name: "load", Arity: 3, Flags: NoScript | Stale | Slow, Op: OpScriptLoad, Since: "2.6.0", Complexity: "O(N), N being the length of the script", Tips: nodes,
 			Summary: "Gives a script to all nodes, without running it.", Params: []Param{strParam("script")}, Fn: scriptLoad,
 		},
 		{

@@ -22,7 +22,7 @@ type Caller func(row *Row, args [][]byte, db, proto int) []byte
 func KeepScripts(n *registry.Registry, list []Planned) *registry.Kept {
 	var sums [][]byte
 	for _, p := range list {
-		if p.Row != nil && p.Row.bySum {
+		if p.Row != nil && p.Row.Has(bySum) {
 			sums = append(sums, p.Args[1])
 		}
 	}
@@ -96,11 +96,7 @@ func encodedName(kind innerKind) []byte {
 
 // OutgrowsArgs reports whether a short call of the row can take any amount of memory.
 func (r *Row) OutgrowsArgs() bool {
-	switch r.Name {
-	case "setrange", "setbit", "bitfield", "restore":
-		return true
-	}
-	return r.Has(DenyOOM) && (r.Room != nil || r.Has(Stores))
+	return r.Has(amplifies) || r.Has(DenyOOM) && (r.Room != nil || r.Has(Stores))
 }
 
 // scriptsNotes are what a transaction changes on an event loop that has scripts: if one of them is too long, the whole transaction begins again beside the loops.
@@ -123,7 +119,7 @@ func (t *Table) HasScripts(args [][]byte) bool {
 		return false
 	}
 	for p.next() {
-		if row := t.planned(&p); !p.watched() && row != nil && row.scripted {
+		if row := t.planned(&p); !p.watched() && row != nil && row.Has(scripted) {
 			return true
 		}
 	}

@@ -58,7 +58,7 @@ func (r *scriptRun) refuse(row *Row) string {
 		return errScriptDenied
 	case r.readOnly && row.Flags&(Write|MayReplicate) != 0:
 		return errScriptReads
-	case row.publishes && !c.Node.News().Possible():
+	case row.Has(publishes) && !c.Node.News().Possible():
 		return ErrOldNodes
 	case r.wrote || row.Flags&Write == 0:
 		return ""
@@ -101,7 +101,7 @@ func (r *scriptRun) run(row *Row) {
 	}
 	r.wrote = r.wrote || row.Has(Write)
 	switch {
-	case r.apart != nil && row.TimeoutMillis && row.TimeoutAt(c.Args) > 0:
+	case r.apart != nil && row.Has(TimeoutMillis) && row.TimeoutAt(c.Args) > 0:
 		parseReadArgs(c, row.Has(Write)) // it refuses BLOCK, or a mistake before it
 	case r.apart != nil && (row.Route == Everywhere || hasKeys(row, c.Args)):
 		c.Out.B = append(c.Out.B, r.apart(row, c.Args, c.DB, c.Out.Proto)...)
@@ -118,7 +118,7 @@ func (r *scriptRun) run(row *Row) {
 func (r *scriptRun) runHere(row *Row) {
 	c := r.c
 	switch {
-	case row.Name == "select":
+	case row.Op == OpSelect:
 		db, ok := SelectedDB(c.Args)
 		if c.runQueued(row); ok {
 			r.db = int(db)

@@ -36,14 +36,14 @@ func (k *Confined) Is(t *Table, n *registry.Registry, row *Row, args [][]byte) b
 	switch {
 	case row.IsTransaction():
 		for p := readPlan(args); p.next(); {
-			if row := t.planned(&p); !p.watched() && row != nil && row.scripted && !k.Is(t, n, row, p.args) {
+			if row := t.planned(&p); !p.watched() && row != nil && row.Has(scripted) && !k.Is(t, n, row, p.args) {
 				return false
 			}
 		}
 		return true
 	case row.CallsFunction() || n == nil:
 		return false
-	case row.bySum:
+	case row.Has(bySum):
 		if is, known := k.bySum[string(args[1])]; known {
 			return is
 		}
@@ -102,7 +102,7 @@ func (t *Table) hasDeclaredKeys(call []engine.Argument) bool {
 	case call[len(call)-1].Many && (row.LastKey < 0 || row.LastKey >= len(call)-1):
 		return false
 	case row.Route != ByKey:
-		return len(call) == 1 || row.Name == "select" // others may have subcommands with keys
+		return len(call) == 1 || row.Op == OpSelect // others may have subcommands with keys
 	}
 	pos, _ := row.KeyPositions(args, nil)
 	for _, i := range pos {

@@ -18,7 +18,7 @@ func scriptRows() []*Row {
 		if flags&Write == 0 {
 			spec.Flags = KeyRO | KeyAccess
 		}
-		if name != "evalsha" && name != "evalsha_ro" {
+		if flags&bySum == 0 {
 			notes := "We cannot tell how the keys will be used so we assume the worst, RW and UPDATE"
 			if flags&Write == 0 {
 				notes = "We cannot tell how the keys will be used so we assume the worst, RO and ACCESS"
@@ -26,7 +26,7 @@ func scriptRows() []*Row {
 			spec = spec.noted(notes)
 		}
 		return &Row{
-			Name: name, Arity: -3, Flags: flags, Keys: scriptKeys, ACL: []string{"scripting"}, Specs: []KeySpec{spec}, scripted: true,
+			Name: name, Arity: -3, Flags: flags | scripted, Keys: scriptKeys, ACL: []string{"scripting"}, Specs: []KeySpec{spec},
 			Group: "scripting", Since: since, Complexity: "Depends on the script",
 			Params: []Param{strParam(what), intParam("numkeys"), keyParam("key", 0).optional().multiple(), strParam("arg").optional().multiple()},
 			Fn:     fn,
@@ -35,12 +35,11 @@ func scriptRows() []*Row {
 	rows := []*Row{
 		row("eval", "2.6.0", "script", writes, eval),
 		row("eval_ro", "7.0.0", "script", reads, eval),
-		row("evalsha", "2.6.0", "sha1", writes, eval),
-		row("evalsha_ro", "7.0.0", "sha1", reads, eval),
-		row("fcall", "7.0.0", "function", writes, callFunction),
-		row("fcall_ro", "7.0.0", "function", reads, callFunction),
+		row("evalsha", "2.6.0", "sha1", writes|bySum, eval),
+		row("evalsha_ro", "7.0.0", "sha1", reads|bySum, eval),
+		row("fcall", "7.0.0", "function", writes|callsFunction, callFunction),
+		row("fcall_ro", "7.0.0", "function", reads|callsFunction, callFunction),
 	}
-	rows[2].bySum, rows[3].bySum = true, true
 	rows[4].Keys, rows[5].Keys = functionKeys, functionKeys
 	for i, summary := range []string{
 		"Runs a script in Lua.",

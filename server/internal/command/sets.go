@@ -18,8 +18,8 @@ func setRows() []*Row {
 			History: [][2]string{
 				{"2.4.0", "Takes several members."},
 			},
-			Note: "Small sets are `listpack`s, as in Redis 7.2. With `set-max-listpack-entries 0` they are as in 7.0.",
-			Fn:   setAdd,
+			Note:   "Small sets are `listpack`s, as in Redis 7.2. With `set-max-listpack-entries 0` they are as in 7.0.",
+			Effect: Effect{Edit: editMembers}, Fn: setAdd,
 		},
 		{
 			Name: "srem", Arity: -3, Flags: Write | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"set"},
@@ -33,7 +33,7 @@ func setRows() []*Row {
 			History: [][2]string{
 				{"2.4.0", "Takes several members."},
 			},
-			Fn: setRemove,
+			Effect: Effect{Edit: editMembers}, Fn: setRemove,
 		},
 		{
 			Name: "sismember", Arity: 3, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"set"},
@@ -174,7 +174,7 @@ func setRows() []*Row {
 			Fn: setInterCard,
 		},
 		{
-			Name: "sinterstore", Arity: -3, Flags: Write | DenyOOM | Stores, FirstKey: 1, LastKey: -1, KeyStep: 1, ACL: []string{"set"},
+			Name: "sinterstore", Arity: -3, Flags: Write | DenyOOM | Stores | overwritesFirstKey, FirstKey: 1, LastKey: -1, KeyStep: 1, ACL: []string{"set"},
 			Group: "set", Since: "1.0.0",
 			Complexity: "O(N*M), N being the members of the smallest set and M the sets",
 			Summary:    "Stores the members that all the sets have.",
@@ -183,7 +183,7 @@ func setRows() []*Row {
 				keyParam("destination", 0),
 				keyParam("key", 1).multiple(),
 			},
-			Room: copiesKey, Fn: setInterStore,
+			Effect: Effect{eventClass: store.EventSet, Room: copiesKey}, Fn: setInterStore,
 		},
 		{
 			Name: "sunionstore", Arity: -3, Flags: Write | DenyOOM | Stores, FirstKey: 1, LastKey: -1, KeyStep: 1, ACL: []string{"set"},
@@ -195,7 +195,7 @@ func setRows() []*Row {
 				keyParam("destination", 0),
 				keyParam("key", 1).multiple(),
 			},
-			Room: copiesKey, Fn: setUnionStore,
+			Effect: Effect{eventClass: store.EventSet, Room: copiesKey}, Fn: setUnionStore,
 		},
 		{
 			Name: "sdiffstore", Arity: -3, Flags: Write | DenyOOM | Stores, FirstKey: 1, LastKey: -1, KeyStep: 1, ACL: []string{"set"},
@@ -207,7 +207,7 @@ func setRows() []*Row {
 				keyParam("destination", 0),
 				keyParam("key", 1).multiple(),
 			},
-			Room: copiesKey, Fn: setDiffStore,
+			Effect: Effect{eventClass: store.EventSet, Room: copiesKey}, Fn: setDiffStore,
 		},
 		{
 			Name: "sscan", Arity: -3, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"set"},

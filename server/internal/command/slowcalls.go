@@ -118,7 +118,7 @@ func (r *Row) Shown(args [][]byte) [][]byte {
 		switch {
 		case i == 0 && r.IsInner():
 			return []byte(upper(r.full))
-		case r.secret != nil && r.secret(args, i):
+		case r.Secret != nil && r.Secret(args, i):
 			return redacted
 		}
 		return args[i]
@@ -143,10 +143,10 @@ func shownTransaction(args [][]byte) [][]byte {
 	return slowlog.Cut(n, func(i int) []byte { return first[i] })
 }
 
-// authSecret is Row.secret of AUTH.
+// authSecret is Row.Secret of AUTH.
 func authSecret(_ [][]byte, i int) bool { return i > 0 }
 
-// helloSecret is Row.secret of HELLO: the two arguments behind AUTH.
+// helloSecret is Row.Secret of HELLO: the two arguments behind AUTH.
 func helloSecret(args [][]byte, i int) bool {
 	return i > 1 && (is(args[i-1], "auth") || is(args[i-2], "auth"))
 }
@@ -154,7 +154,7 @@ func helloSecret(args [][]byte, i int) bool {
 // secretWords are parts of the names of settings whose values are hidden. So the value behind most misspelt names is hidden as well.
 var secretWords = []string{"pass", "secret", "auth", "user"}
 
-// settingSecret is Row.secret of CONFIG SET.
+// settingSecret is Row.Secret of CONFIG SET.
 func settingSecret(args [][]byte, i int) bool {
 	if i < 3 {
 		return false

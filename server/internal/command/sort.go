@@ -1,12 +1,16 @@
 package command
 
+import (
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+)
+
 // sortRows are the commands of the group "generic" that this file has.
 func sortRows() []*Row {
 	r := sortRow(Row{
-		Name: "sort", Flags: Write | DenyOOM | Stores | MovableKeys, Since: "1.0.0",
+		Name: "sort", Flags: Write | DenyOOM | Stores | MovableKeys | sorts, Since: "1.0.0",
 		Summary: "Sorts the elements of a list, set or sorted set. Can store the result, too.",
 		Keys:    sortKeys,
-		Room:    copiesKey, Fn: sortStore,
+		Effect:  Effect{eventClass: store.EventList, event: "sortstore", Room: copiesKey}, Fn: sortStore,
 	})
 	r.Specs = append(r.Specs, KeySpec{
 		Notes: "The key after `STORE`, wherever that stands",
@@ -14,7 +18,7 @@ func sortRows() []*Row {
 	})
 	r.Params = append(r.Params, keyParam("destination", 2).withToken("STORE").optional())
 	ro := sortRow(Row{
-		Name: "sort_ro", Flags: ReadOnly | MovableKeys, Since: "7.0.0",
+		Name: "sort_ro", Flags: ReadOnly | MovableKeys | sorts, Since: "7.0.0",
 		Summary: "Sorts the elements of a list, set or sorted set.",
 		Keys:    sortedKey, Fn: sortRead,
 	})
@@ -72,8 +76,6 @@ func sortKeys(args [][]byte, dst []int) ([]int, error) {
 // sortedKey is the key of SORT_RO. With it, a call does not go the short way of those with one key: its patterns may need others.
 func sortedKey(_ [][]byte, dst []int) ([]int, error) { return append(dst, 1), nil }
 
-func (r *Row) sorts() bool { return r.Name == "sort" || r.Name == "sort_ro" }
-
 // NeedsOthers reports whether a call, or a command of a transaction, needs keys that are not among its arguments, and may have any owner: SORT with a pattern
 // that leads out of the slot of the sorted key.
 func (t *Table) NeedsOthers(row *Row, args [][]byte, slotOf func(key []byte) uint16) bool {
@@ -86,12 +88,12 @@ func (t *Table) NeedsOthers(row *Row, args [][]byte, slotOf func(key []byte) uin
 			return false
 		}
 		for p.next() {
-			if row := t.planned(&p); !p.watched() && row != nil && row.sorts() && t.NeedsOthers(row, p.args, slotOf) {
+			if row := t.planned(&p); !p.watched() && row != nil && row.Has(sorts) && t.NeedsOthers(row, p.args, slotOf) {
 				return true
 			}
 		}
 		return false
-	case !row.sorts():
+	case !row.Has(sorts):
 		return false
 	}
 	for i := 2; i < len(args)-1; i++ {

@@ -75,7 +75,7 @@ const sortedForScript = "\x00for a script"
 
 // CalledByScript answers the arguments with which a script's command runs as a part of a transaction over several nodes. The locks of a script are not there to tell.
 func (r *Row) CalledByScript(args [][]byte) [][]byte {
-	if !r.sorts() || !r.ArityOK(len(args)) {
+	if !r.Has(sorts) || !r.ArityOK(len(args)) {
 		return args
 	}
 	return slices.Insert(slices.Clone(args), 2, []byte(sortedForScript)) // at the end, it might become the pattern that GET lacks

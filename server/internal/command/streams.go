@@ -51,7 +51,7 @@ func streamRows() []*Row {
 				{"6.2.0", "Takes `NOMKSTREAM`, `MINID` and `LIMIT`."},
 				{"7.0.0", "Takes ids such as `5-*`, where the second number is chosen."},
 			},
-			Fn: streamAdd,
+			Effect: Effect{addsAt: 1}, Fn: streamAdd,
 		},
 		{
 			Name: "xlen", Arity: 2, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"stream"},
@@ -90,13 +90,13 @@ func streamRows() []*Row {
 			History: [][2]string{{"6.2.0", "Takes `MINID` and `LIMIT`."}}, Fn: streamTrim,
 		},
 		{
-			Name: "xread", Arity: -4, Flags: ReadOnly | Blocking | MovableKeys, Keys: readKeys, ACL: []string{"stream"},
+			Name: "xread", Arity: -4, Flags: ReadOnly | Blocking | MovableKeys | notifiesMiss | TimeoutMillis, Keys: readKeys, ACL: []string{"stream"},
 			Group: "stream", Since: "5.0.0",
 			Summary: "Gets the entries of streams that come after given ids. Can wait for them, too.",
-			Specs:   readSpec(1), Params: []Param{streamCountParam, blockParam, streamsParam}, TimeoutAt: blockAt, TimeoutMillis: true, Fn: streamRead,
+			Specs:   readSpec(1), Params: []Param{streamCountParam, blockParam, streamsParam}, Block: Block{TimeoutAt: blockAt}, Fn: streamRead,
 		},
 		{
-			Name: "xreadgroup", Arity: -7, Flags: Write | Blocking | MovableKeys, Keys: readKeys, ACL: []string{"stream"},
+			Name: "xreadgroup", Arity: -7, Flags: Write | Blocking | MovableKeys | notifiesMiss | TimeoutMillis, Keys: readKeys, ACL: []string{"stream"},
 			Group: "stream", Since: "5.0.0",
 			Complexity: "O(M) for each stream, M being the entries returned",
 			Summary:    "Gets entries of streams for a consumer of a group. Can wait for them, too.",
@@ -105,8 +105,8 @@ func streamRows() []*Row {
 				block("group-block", strParam("group"), strParam("consumer")).withToken("GROUP"), streamCountParam, blockParam,
 				tokenParam("noack", "NOACK").optional(), streamsParam,
 			},
-			Note:      "Delivery times and counts survive a failover.",
-			TimeoutAt: blockAt, TimeoutMillis: true, Room: deliversNew, Fn: streamReadgroup,
+			Note:  "Delivery times and counts survive a failover.",
+			Block: Block{TimeoutAt: blockAt}, Effect: Effect{Room: deliversNew}, Fn: streamReadgroup,
 		},
 		{
 			Name: "xsetid", Arity: -3, Flags: Write | DenyOOM | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"stream"},
@@ -163,7 +163,7 @@ func pendingRows() []*Row {
 			History: [][2]string{
 				{"7.0.0", "Also returns the ids of entries that were deleted meanwhile."},
 			},
-			Room: claimsPending, Fn: streamAutoclaim,
+			Effect: Effect{Room: claimsPending}, Fn: streamAutoclaim,
 		},
 	}
 }

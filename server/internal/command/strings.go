@@ -4,7 +4,7 @@ package command
 func stringRows() []*Row {
 	return []*Row{
 		{
-			Name: "set", Arity: -3, Flags: Write | DenyOOM, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
+			Name: "set", Arity: -3, Flags: Write | DenyOOM | imageEffect, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
 			Group: "string", Since: "1.0.0", Complexity: "O(1)",
 			Summary: "Sets the value of a key, whatever it was before.",
 			Specs: []KeySpec{oneKeySpec(KeyRW|KeyAccess|KeyUpdate|KeyVariableFlags, 1).noted(
@@ -27,7 +27,7 @@ func stringRows() []*Row {
 				{"6.2.0", "Takes `GET`, `EXAT` and `PXAT`."},
 				{"7.0.0", "Takes `NX` and `GET` together."},
 			},
-			Fn: stringSet,
+			Effect: Effect{valueAt: 2}, Fn: stringSet,
 		},
 		{
 			Name: "get", Arity: 2, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
@@ -64,19 +64,19 @@ func stringRows() []*Row {
 			Params: []Param{
 				keyParam("key", 0),
 			},
-			Fn: stringGetdel,
+			Effect: Effect{Edit: editDeleteKeys}, Fn: stringGetdel,
 		},
 		{
 			Name: "getset", Arity: 3, Flags: Write | DenyOOM | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
 			Group: "string", Since: "1.0.0", Complexity: "O(1)",
-			Summary:         "Sets the value of a key, and gets the old one.",
-			DeprecatedSince: "6.2.0", ReplacedBy: "`SET` with `GET`",
-			Specs: []KeySpec{oneKeySpec(KeyRW|KeyAccess|KeyUpdate, 1)},
+			Summary:    "Sets the value of a key, and gets the old one.",
+			Deprecated: Deprecation{Since: "6.2.0", By: "`SET` with `GET`"},
+			Specs:      []KeySpec{oneKeySpec(KeyRW|KeyAccess|KeyUpdate, 1)},
 			Params: []Param{
 				keyParam("key", 0),
 				strParam("value"),
 			},
-			Fn: stringGetset,
+			Effect: Effect{valueAt: 2}, Fn: stringGetset,
 		},
 		{
 			Name: "getrange", Arity: 4, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
@@ -94,10 +94,10 @@ func stringRows() []*Row {
 		{
 			Name: "substr", Arity: 4, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
 			Group: "string", Since: "1.0.0",
-			Complexity:      "O(N), N being the bytes returned",
-			Summary:         "Gets a part of a string.",
-			DeprecatedSince: "2.0.0", ReplacedBy: "`GETRANGE`",
-			Specs: []KeySpec{oneKeySpec(KeyRO|KeyAccess, 1)},
+			Complexity: "O(N), N being the bytes returned",
+			Summary:    "Gets a part of a string.",
+			Deprecated: Deprecation{Since: "2.0.0", By: "`GETRANGE`"},
+			Specs:      []KeySpec{oneKeySpec(KeyRO|KeyAccess, 1)},
 			Params: []Param{
 				keyParam("key", 0),
 				intParam("start"),
@@ -106,7 +106,7 @@ func stringRows() []*Row {
 			Fn: stringGetrange,
 		},
 		{
-			Name: "setrange", Arity: 4, Flags: Write | DenyOOM, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
+			Name: "setrange", Arity: 4, Flags: Write | DenyOOM | amplifies, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
 			Group: "string", Since: "2.2.0",
 			Complexity: "O(M), M being the bytes written",
 			Summary:    "Overwrites a part of a string. A short string grows, and a missing one is made.",
@@ -119,7 +119,7 @@ func stringRows() []*Row {
 			Fn: stringSetrange,
 		},
 		{
-			Name: "append", Arity: 3, Flags: Write | DenyOOM | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
+			Name: "append", Arity: 3, Flags: Write | DenyOOM | Fast | imageEffect, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
 			Group: "string", Since: "2.0.0",
 			Complexity: "O(M), M being the bytes added",
 			Summary:    "Adds text at the end of a string. A missing string is made.",
@@ -143,40 +143,40 @@ func stringRows() []*Row {
 		{
 			Name: "setnx", Arity: 3, Flags: Write | DenyOOM | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
 			Group: "string", Since: "1.0.0", Complexity: "O(1)",
-			Summary:         "Sets the value of a key, unless the key exists.",
-			DeprecatedSince: "2.6.12", ReplacedBy: "`SET` with `NX`",
-			Specs: []KeySpec{oneKeySpec(KeyOW|KeyInsert, 1)},
+			Summary:    "Sets the value of a key, unless the key exists.",
+			Deprecated: Deprecation{Since: "2.6.12", By: "`SET` with `NX`"},
+			Specs:      []KeySpec{oneKeySpec(KeyOW|KeyInsert, 1)},
 			Params: []Param{
 				keyParam("key", 0),
 				strParam("value"),
 			},
-			Fn: stringSetnx,
+			Effect: Effect{valueAt: 2}, Fn: stringSetnx,
 		},
 		{
 			Name: "setex", Arity: 4, Flags: Write | DenyOOM, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
 			Group: "string", Since: "2.0.0", Complexity: "O(1)",
-			Summary:         "Sets the value of a key that expires after some seconds.",
-			DeprecatedSince: "2.6.12", ReplacedBy: "`SET` with `EX`",
-			Specs: []KeySpec{oneKeySpec(KeyOW|KeyUpdate, 1)},
+			Summary:    "Sets the value of a key that expires after some seconds.",
+			Deprecated: Deprecation{Since: "2.6.12", By: "`SET` with `EX`"},
+			Specs:      []KeySpec{oneKeySpec(KeyOW|KeyUpdate, 1)},
 			Params: []Param{
 				keyParam("key", 0),
 				intParam("seconds"),
 				strParam("value"),
 			},
-			Fn: stringSetex,
+			Effect: Effect{valueAt: 3}, Fn: stringSetex,
 		},
 		{
 			Name: "psetex", Arity: 4, Flags: Write | DenyOOM, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
 			Group: "string", Since: "2.6.0", Complexity: "O(1)",
-			Summary:         "Sets the value of a key that expires after some milliseconds.",
-			DeprecatedSince: "2.6.12", ReplacedBy: "`SET` with `PX`",
-			Specs: []KeySpec{oneKeySpec(KeyOW|KeyUpdate, 1)},
+			Summary:    "Sets the value of a key that expires after some milliseconds.",
+			Deprecated: Deprecation{Since: "2.6.12", By: "`SET` with `PX`"},
+			Specs:      []KeySpec{oneKeySpec(KeyOW|KeyUpdate, 1)},
 			Params: []Param{
 				keyParam("key", 0),
 				intParam("milliseconds"),
 				strParam("value"),
 			},
-			Fn: stringPsetex,
+			Effect: Effect{valueAt: 3}, Fn: stringPsetex,
 		},
 		{
 			Name: "mget", Arity: -2, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: -1, KeyStep: 1, ACL: []string{"string"},
@@ -187,7 +187,7 @@ func stringRows() []*Row {
 			Params: []Param{
 				keyParam("key", 0).multiple(),
 			},
-			Split: SplitKeys, Join: JoinKeys, Fn: stringMget,
+			Fanout: Fanout{Split: SplitKeys, Join: JoinKeys}, Fn: stringMget,
 		},
 		{
 			Name: "mset", Arity: -3, Flags: Write | DenyOOM, FirstKey: 1, LastKey: -1, KeyStep: 2, ACL: []string{"string"},
@@ -198,8 +198,8 @@ func stringRows() []*Row {
 			Params: []Param{
 				block("data", keyParam("key", 0), strParam("value")).multiple(),
 			},
-			Note:  "Keys with the same owner are set in the same moment, others one owner after the other.",
-			Split: SplitPairs, Join: JoinOK, Fn: stringMset,
+			Note:   "Keys with the same owner are set in the same moment, others one owner after the other.",
+			Fanout: Fanout{Split: SplitPairs, Join: JoinOK}, Fn: stringMset,
 		},
 		{
 			Name: "msetnx", Arity: -3, Flags: Write | DenyOOM, FirstKey: 1, LastKey: -1, KeyStep: 2, ACL: []string{"string"},
@@ -233,7 +233,7 @@ func stringRows() []*Row {
 			Fn: stringIncrby,
 		},
 		{
-			Name: "incrbyfloat", Arity: 3, Flags: Write | DenyOOM | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
+			Name: "incrbyfloat", Arity: 3, Flags: Write | DenyOOM | Fast | imageEffect, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
 			Group: "string", Since: "2.6.0", Complexity: "O(1)",
 			Summary: "Adds a decimal number to a number. A missing key counts as 0.",
 			Specs:   []KeySpec{oneKeySpec(KeyRW|KeyAccess|KeyUpdate, 1)},
@@ -278,7 +278,7 @@ func stringRows() []*Row {
 				intParam("min-match-len").withToken("MINMATCHLEN").optional(),
 				tokenParam("withmatchlen", "WITHMATCHLEN").optional(),
 			},
-			Split: SplitGet, Fn: stringLcs, Gather: gatherLcs,
+			Fanout: Fanout{Split: SplitGet, Gather: gatherLcs}, Fn: stringLcs,
 		},
 	}
 }

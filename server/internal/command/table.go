@@ -72,16 +72,18 @@ func (t *Table) add(r, parent *Row) {
 		}
 	}
 	switch {
-	case r.publishes:
+	case r.Has(publishes):
 		r.keyed, r.Keys = keyMany, channelAt
-	case r.subscribes != 0, r.FirstKey == 0 && r.Keys == nil:
+	case r.ChangesSubscriptions(), r.FirstKey == 0 && r.Keys == nil:
 		r.keyed = keyNone
 	case r.Keys == nil && r.FirstKey == r.LastKey:
 		r.keyed = keyOne
 	default:
 		r.keyed = keyMany
 	}
-	r.pairs = r.KeyStep == 2 && r.LastKey == -1
+	if r.KeyStep == 2 && r.LastKey == -1 {
+		r.Flags |= pairedArgs
+	}
 	r.number = len(t.all)
 	t.all = append(t.all, r)
 	if err := r.check(); err != "" {

@@ -107,7 +107,7 @@ func TestMalformedRows(t *testing.T) {
 		"needs an ApplyFn": func(r *Row) {
 			*r = Row{
 				Name: "x", Arity: 1, Group: "string", Summary: "s", Since: "1",
-				Route: Everywhere, PartFn: fn, Join: JoinOK, Flags: Write,
+				Route: Everywhere, Fanout: Fanout{Join: JoinOK, PartFn: fn}, Flags: Write,
 			}
 		},
 	} {

@@ -35,7 +35,7 @@ func (c *Ctx) meetsAny(row *Row) bool {
 	if c.Takes {
 		return false
 	}
-	if row.allSlots {
+	if row.Has(allSlots) {
 		for slot := range uint16(store.Slots) {
 			if c.meets(slot) {
 				return true

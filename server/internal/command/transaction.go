@@ -64,13 +64,13 @@ func (t *Table) innerRows() []*Row {
 	}
 	rows := []*Row{
 		execReads:  {Arity: -2, Flags: ReadOnly | MovableKeys, Keys: keys, Fn: transact},
-		execWrites: {Arity: -2, Flags: Write | Frees | MovableKeys, Keys: keys, Fn: transact, takes: t.transactionTakes},
-		execFills:  {Arity: -2, Flags: Write | Frees | DenyOOM | MovableKeys, Keys: keys, Fn: transact, takes: t.transactionTakes}, // each command looks for room by itself
-		execAll:    {Arity: -2, Flags: Write | Frees | MovableKeys, Keys: wideKeys, Fn: transact, allSlots: true},
-		execOwn:    {Arity: -2, Flags: ReadOnly | MovableKeys, Keys: wideKeys, Fn: transact, allSlots: true},
-		watchMarks: {Arity: -2, Flags: ReadOnly, FirstKey: 1, LastKey: -1, KeyStep: 1, Split: SplitKeys, Join: JoinKeys, Fn: markKeys},
-		watchEnds:  {Arity: -2, Flags: ReadOnly, FirstKey: 1, LastKey: -1, KeyStep: 1, Split: SplitKeys, Join: JoinOK, Fn: unwatchKeys},
-		imageOf:    {Arity: -2, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1, Fn: imageKey},
+		execWrites: {Arity: -2, Flags: Write | Frees | MovableKeys, Keys: keys, Fn: transact, Block: Block{takes: t.transactionTakes}},
+		execFills:  {Arity: -2, Flags: Write | Frees | DenyOOM | MovableKeys, Keys: keys, Fn: transact, Block: Block{takes: t.transactionTakes}}, // each command looks for room by itself
+		execAll:    {Arity: -2, Flags: Write | Frees | MovableKeys | allSlots, Keys: wideKeys, Fn: transact},
+		execOwn:    {Arity: -2, Flags: ReadOnly | MovableKeys | allSlots, Keys: wideKeys, Fn: transact},
+		watchMarks: {Arity: -2, Flags: ReadOnly, FirstKey: 1, LastKey: -1, KeyStep: 1, Fanout: Fanout{Split: SplitKeys, Join: JoinKeys}, Fn: markKeys},
+		watchEnds:  {Arity: -2, Flags: ReadOnly, FirstKey: 1, LastKey: -1, KeyStep: 1, Fanout: Fanout{Split: SplitKeys, Join: JoinOK}, Fn: unwatchKeys},
+		imageOf:    {Arity: -2, Flags: ReadOnly | notifiesMiss, FirstKey: 1, LastKey: 1, KeyStep: 1, Fn: imageKey},
 		resultFrom: {Arity: -3, Flags: ReadOnly | MovableKeys, Keys: resultKeys, Fn: resultOf},
 		eventsOf:   {Arity: 4, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1, Fn: tellEvents},
 	}
@@ -231,7 +231,7 @@ func transact(c *Ctx) {
 		for _, slot := range c.locked {
 			set |= c.KS.SetOf(slot)
 		}
-		if whole.allSlots {
+		if whole.Has(allSlots) {
 			set = everyLock
 		}
 		c.eff.heldBack |= set

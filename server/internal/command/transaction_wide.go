@@ -8,10 +8,10 @@ import "github.com/ringcache/ringcache/server/internal/storage/store"
 // each owner the command, as a step of its own, and joins their parts. Such a part is about the slots of its step: the caller puts them into Ctx.Cover.
 
 // AllSlots reports whether the row is a transaction with commands about all keys.
-func (r *Row) AllSlots() bool { return r.allSlots }
+func (r *Row) AllSlots() bool { return r.Has(allSlots) }
 
 // ReadsOwn reports whether the row is such a part that is about all slots of the node, and not only about those of its step.
-func (r *Row) ReadsOwn() bool { return r.allSlots && r.Has(ReadOnly) }
+func (r *Row) ReadsOwn() bool { return r.Has(allSlots) && r.Has(ReadOnly) }
 
 // Wide says what the commands about all keys in such a transaction do: whether one writes, and whether one may take long.
 func (t *Table) Wide(args [][]byte) (writes, slow bool) {
@@ -25,7 +25,7 @@ func (t *Table) Wide(args [][]byte) (writes, slow bool) {
 
 // OnlyLooks reports whether a call is a transaction in which no command writes, though its row says so: it has a command about all keys, or it publishes.
 func (t *Table) OnlyLooks(row *Row, args [][]byte) bool {
-	if !row.allSlots && row.Name != innerNames[execWrites] {
+	if !row.Has(allSlots) && (!row.IsTransaction() || row.Flags&(Write|DenyOOM) != Write) {
 		return false
 	}
 	for p := readPlan(args); p.next(); {

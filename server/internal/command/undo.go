@@ -54,7 +54,7 @@ func (c *Ctx) runNoted(row *Row) {
 // noteKeys notes the keys of a call, if it writes, and returns their shards. What a read removes because it has expired is noted by the store.
 // A script's keys are noted by the commands that it calls.
 func noteKeys(c *Ctx, row *Row) (set store.LockSet) {
-	writes := row.Flags&(Write|MayReplicate) != 0 && !row.publishes && !row.scripted
+	writes := row.Flags&(Write|MayReplicate) != 0 && !row.Has(publishes) && !row.Has(scripted)
 	if row.keyed == keyOne {
 		if writes {
 			c.Notes.store.Note(c.KS, c.ref(row.FirstKey))

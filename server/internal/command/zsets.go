@@ -27,7 +27,7 @@ func zsetMemberRows() []*Row {
 				{"3.0.2", "Takes `XX`, `NX`, `CH` and `INCR`."},
 				{"6.2.0", "Takes `GT` and `LT`."},
 			},
-			Fn: zsetAdd,
+			Effect: Effect{Edit: editMembers, addsAt: 1}, Fn: zsetAdd,
 		},
 		{
 			Name: "zincrby", Arity: 4, Flags: Write | DenyOOM | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
@@ -40,7 +40,7 @@ func zsetMemberRows() []*Row {
 				intParam("increment"),
 				strParam("member"),
 			},
-			Fn: zsetIncrby,
+			Effect: Effect{Edit: editMembers, addsAt: 1}, Fn: zsetIncrby,
 		},
 		{
 			Name: "zrem", Arity: -3, Flags: Write | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
@@ -55,7 +55,7 @@ func zsetMemberRows() []*Row {
 			History: [][2]string{
 				{"2.4.0", "Takes several members."},
 			},
-			Fn: zsetRemove,
+			Effect: Effect{Edit: editMembers}, Fn: zsetRemove,
 		},
 		{
 			Name: "zscore", Arity: 3, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},

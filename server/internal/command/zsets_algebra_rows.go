@@ -59,7 +59,7 @@ func zsetAlgebraRows() []*Row {
 				intParam("weight").withToken("WEIGHTS").optional().multiple(),
 				oneOf("aggregate", tokenParam("sum", "SUM"), tokenParam("min", "MIN"), tokenParam("max", "MAX")).withToken("AGGREGATE").optional(),
 			},
-			Room: copiesKey, Fn: zsetUnionStore,
+			Effect: Effect{Room: copiesKey}, Fn: zsetUnionStore,
 		},
 		{
 			Name: "zinterstore", Arity: -4, Flags: Write | DenyOOM | Stores | MovableKeys, FirstKey: 1, LastKey: 1, KeyStep: 1, Keys: storeNumKeys, ACL: []string{"sortedset"},
@@ -74,7 +74,7 @@ func zsetAlgebraRows() []*Row {
 				intParam("weight").withToken("WEIGHTS").optional().multiple(),
 				oneOf("aggregate", tokenParam("sum", "SUM"), tokenParam("min", "MIN"), tokenParam("max", "MAX")).withToken("AGGREGATE").optional(),
 			},
-			Room: copiesKey, Fn: zsetInterStore,
+			Effect: Effect{Room: copiesKey}, Fn: zsetInterStore,
 		},
 		{
 			Name: "zdiffstore", Arity: -4, Flags: Write | DenyOOM | Stores | MovableKeys, FirstKey: 1, LastKey: 1, KeyStep: 1, Keys: storeNumKeys, ACL: []string{"sortedset"},
@@ -87,7 +87,7 @@ func zsetAlgebraRows() []*Row {
 				intParam("numkeys"),
 				keyParam("key", 1).multiple(),
 			},
-			Room: copiesKey, Fn: zsetDiffStore,
+			Effect: Effect{Room: copiesKey}, Fn: zsetDiffStore,
 		},
 		{
 			Name: "zintercard", Arity: -3, Flags: ReadOnly | MovableKeys, Keys: numKeys, ACL: []string{"sortedset"},

@@ -26,10 +26,10 @@ func zsetRangeRows() []*Row {
 		{
 			Name: "zrevrange", Arity: -4, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "1.2.0",
-			Complexity:      "O(log(N)+M), N being the members of the sorted set and M those returned",
-			Summary:         "Gets the members between two positions, the highest score first.",
-			DeprecatedSince: "6.2.0", ReplacedBy: "`ZRANGE` with `REV`",
-			Specs: []KeySpec{oneKeySpec(KeyRO|KeyAccess, 1)},
+			Complexity: "O(log(N)+M), N being the members of the sorted set and M those returned",
+			Summary:    "Gets the members between two positions, the highest score first.",
+			Deprecated: Deprecation{Since: "6.2.0", By: "`ZRANGE` with `REV`"},
+			Specs:      []KeySpec{oneKeySpec(KeyRO|KeyAccess, 1)},
 			Params: []Param{
 				keyParam("key", 0),
 				intParam("start"),
@@ -41,10 +41,10 @@ func zsetRangeRows() []*Row {
 		{
 			Name: "zrangebyscore", Arity: -4, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "1.0.5",
-			Complexity:      "O(log(N)+M), N being the members of the sorted set and M those returned",
-			Summary:         "Gets the members between two scores.",
-			DeprecatedSince: "6.2.0", ReplacedBy: "`ZRANGE` with `BYSCORE`",
-			Specs: []KeySpec{oneKeySpec(KeyRO|KeyAccess, 1)},
+			Complexity: "O(log(N)+M), N being the members of the sorted set and M those returned",
+			Summary:    "Gets the members between two scores.",
+			Deprecated: Deprecation{Since: "6.2.0", By: "`ZRANGE` with `BYSCORE`"},
+			Specs:      []KeySpec{oneKeySpec(KeyRO|KeyAccess, 1)},
 			Params: []Param{
 				keyParam("key", 0),
 				typedParam("min", TypeDouble),
@@ -60,10 +60,10 @@ func zsetRangeRows() []*Row {
 		{
 			Name: "zrevrangebyscore", Arity: -4, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "2.2.0",
-			Complexity:      "O(log(N)+M), N being the members of the sorted set and M those returned",
-			Summary:         "Gets the members between two scores, the highest first.",
-			DeprecatedSince: "6.2.0", ReplacedBy: "`ZRANGE` with `REV` and `BYSCORE`",
-			Specs: []KeySpec{oneKeySpec(KeyRO|KeyAccess, 1)},
+			Complexity: "O(log(N)+M), N being the members of the sorted set and M those returned",
+			Summary:    "Gets the members between two scores, the highest first.",
+			Deprecated: Deprecation{Since: "6.2.0", By: "`ZRANGE` with `REV` and `BYSCORE`"},
+			Specs:      []KeySpec{oneKeySpec(KeyRO|KeyAccess, 1)},
 			Params: []Param{
 				keyParam("key", 0),
 				typedParam("max", TypeDouble),
@@ -79,10 +79,10 @@ func zsetRangeRows() []*Row {
 		{
 			Name: "zrangebylex", Arity: -4, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "2.8.9",
-			Complexity:      "O(log(N)+M), N being the members of the sorted set and M those returned",
-			Summary:         "Gets the members between two names, where all scores are equal.",
-			DeprecatedSince: "6.2.0", ReplacedBy: "`ZRANGE` with `BYLEX`",
-			Specs: []KeySpec{oneKeySpec(KeyRO|KeyAccess, 1)},
+			Complexity: "O(log(N)+M), N being the members of the sorted set and M those returned",
+			Summary:    "Gets the members between two names, where all scores are equal.",
+			Deprecated: Deprecation{Since: "6.2.0", By: "`ZRANGE` with `BYLEX`"},
+			Specs:      []KeySpec{oneKeySpec(KeyRO|KeyAccess, 1)},
 			Params: []Param{
 				keyParam("key", 0),
 				strParam("min"),
@@ -94,10 +94,10 @@ func zsetRangeRows() []*Row {
 		{
 			Name: "zrevrangebylex", Arity: -4, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "2.8.9",
-			Complexity:      "O(log(N)+M), N being the members of the sorted set and M those returned",
-			Summary:         "Gets the members between two names, the last first, where all scores are equal.",
-			DeprecatedSince: "6.2.0", ReplacedBy: "`ZRANGE` with `REV` and `BYLEX`",
-			Specs: []KeySpec{oneKeySpec(KeyRO|KeyAccess, 1)},
+			Complexity: "O(log(N)+M), N being the members of the sorted set and M those returned",
+			Summary:    "Gets the members between two names, the last first, where all scores are equal.",
+			Deprecated: Deprecation{Since: "6.2.0", By: "`ZRANGE` with `REV` and `BYLEX`"},
+			Specs:      []KeySpec{oneKeySpec(KeyRO|KeyAccess, 1)},
 			Params: []Param{
 				keyParam("key", 0),
 				strParam("max"),
@@ -121,7 +121,7 @@ func zsetRangeRows() []*Row {
 				tokenParam("rev", "REV").optional(),
 				block("limit", intParam("offset"), intParam("count")).withToken("LIMIT").optional(),
 			},
-			Room: copiesKey, Fn: zsetRangeStore,
+			Effect: Effect{Room: copiesKey}, Fn: zsetRangeStore,
 		},
 		{
 			Name: "zremrangebyrank", Arity: 4, Flags: Write, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},

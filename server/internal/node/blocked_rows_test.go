@@ -22,7 +22,7 @@ func testRows() []*command.Row {
 	row := func(name string, arity int, more command.Flag, fn func(*command.Ctx)) *command.Row {
 		return &command.Row{
 			Name: name, Arity: arity, Flags: flags | more, FirstKey: 1, LastKey: -2, KeyStep: 1, Group: "string", Since: "1.0.0",
-			Summary: "A test", Specs: keys, TimeoutAt: last, Fn: fn,
+			Summary: "A test", Specs: keys, Block: command.Block{TimeoutAt: last}, Fn: fn,
 		}
 	}
 	return []*command.Row{

@@ -13,7 +13,7 @@ import (
 // its keys and adds up. On their connections both send the same bytes, so only the address that they have
 // connected to tells them apart. Cluster-aware clients get their addresses from CLUSTER SLOTS, SHARDS or NODES,
 // which name this second port of each node. All commands are there, but what such clients add up covers this node
-// alone: keys ([command.Row].PerShard), clients, subscribers, events and running scripts. See docs/design.md.
+// alone: keys ([command.PerShard]), clients, subscribers, events and running scripts. See docs/design.md.
 //
 // These libraries take the addresses of the nodes from the map of the cluster, and count keys there: go-redis 9, rueidis 1, ioredis 5, node-redis 5,
 // redis-py 7 and phpredis 5. None of them counts at the address that its user gave. What they send before they count is the same as from a plain client, so the

@@ -227,7 +227,7 @@ func (g *gather) failed() bool {
 // ofThisNode reports whether a cluster-wide command is for this node's slots alone.
 func ofThisNode(r *request.Request) bool {
 	c, ok := r.To.(client)
-	return ok && r.Row.PerShard && c.OfShard()
+	return ok && r.Row.Has(command.PerShard) && c.OfShard()
 }
 
 // ownShare is what this node is primary of, which may be nothing. Slots that nobody serves do not matter to it.

@@ -129,7 +129,7 @@ func (k *scout) next() (f follower, raw []byte, ok bool) {
 	l := k.s.l
 	k.seen = k.seen[:0]
 	row, cmd := k.call(&f)
-	if row == nil || row.Name != "multi" {
+	if row == nil || row.Op != command.OpMulti {
 		f.row = row
 		return f, cmd.Raw, l.node.Table.IsMember(row, cmd.Args) && slices.Equal(sortedOnce(k.seen), k.slots)
 	}
@@ -142,7 +142,7 @@ func (k *scout) next() (f follower, raw []byte, ok bool) {
 		q.Add(row, cmd.Raw, len(cmd.Args), k.s.db, k.s.proto)
 	}
 	f.row = row
-	if row == nil || row.Name != "exec" || !q.Writes() || !slices.Equal(sortedOnce(k.seen), k.slots) {
+	if row == nil || row.Op != command.OpExec || !q.Writes() || !slices.Equal(sortedOnce(k.seen), k.slots) {
 		return f, nil, false
 	}
 	return f, q.Request(), true

@@ -155,7 +155,7 @@ func (s *Session) Withdrawn(tag uint32) {
 func (s *Session) withdraws(args [][]byte) bool {
 	row := s.l.node.Table.Lookup(args)
 	if row != nil && s.inMulti() {
-		return row.Name == "exec" && s.multi.queue.Takes()
+		return row.Op == command.OpExec && s.multi.queue.Takes()
 	}
 	return row != nil && row.ArityOK(len(args)) && (row.Waits(args) || row.Takes(args))
 }

@@ -16,7 +16,7 @@ import (
 
 // noteLoad notes the script of a command that is queued, if that is SCRIPT LOAD.
 func (m *multi) noteLoad(row *command.Row, args [][]byte) {
-	if row.FullName() != "script|load" {
+	if row.Op != command.OpScriptLoad {
 		return
 	}
 	if m.loaded == nil {
@@ -29,7 +29,7 @@ func (m *multi) noteLoad(row *command.Row, args [][]byte) {
 
 // withSource is the command to queue for one of the client, with as many arguments.
 func (m *multi) withSource(t *command.Table, row *command.Row, args [][]byte, raw []byte) (*command.Row, []byte) {
-	if len(m.loaded) == 0 || !strings.HasPrefix(row.Name, "evalsha") {
+	if len(m.loaded) == 0 || !row.HasSum() {
 		return row, raw
 	}
 	sum := strings.ToLower(string(args[1]))

@@ -32,14 +32,14 @@ func (m *multi) setApart(row *command.Row, args [][]byte, raw []byte) {
 	m.subscribes = m.subscribes || subscribes
 	m.apart = append(m.apart, apartCommand{after: m.queue.Len(), raw: bytes.Clone(raw), db: m.db, proto: m.proto, subscribes: subscribes, unsubscribes: unsubscribes})
 	m.apartSize += len(raw) + watchedBytes
-	switch row.Name {
-	case "select":
+	switch row.Op {
+	case command.OpSelect:
 		if db, ok := command.SelectedDB(args); ok {
 			m.db = db
 		}
-	case "pause":
+	case command.OpClientPause:
 		m.pauses = true
-	case "hello":
+	case command.OpHello:
 		if len(args) > 1 && (string(args[1]) == "2" || string(args[1]) == "3") {
 			m.proto = args[1][0] - '0'
 		}

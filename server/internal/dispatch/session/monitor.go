@@ -129,8 +129,8 @@ func (s *Session) show(args [][]byte) {
 	case !s.authed && !row.Has(command.NoAuth) && !s.letIn():
 	case s.l.pause != command.NoPause && s.pauses(row, args) != notParked:
 	case s.forbidden(row) != "":
-	case s.inMulti() && (!row.Has(command.Unqueued) || row.Name == "unwatch"):
-	case s.inMulti() && row.Name == "exec" && s.multi.hasWork(): // it is shown behind its commands
+	case s.inMulti() && (!row.Has(command.Unqueued) || row.Op == command.OpUnwatch):
+	case s.inMulti() && row.Op == command.OpExec && s.multi.hasWork(): // it is shown behind its commands
 	default:
 		s.showCall(row, args)
 	}

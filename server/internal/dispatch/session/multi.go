@@ -7,6 +7,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/push/broker"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
@@ -101,7 +102,7 @@ const (
 func (s *Session) enqueue(row *command.Row, args [][]byte, raw []byte) {
 	m := s.multi
 	m.mayWrite = m.mayWrite || row.MayWrite() && !row.RunsScript()
-	switch {
+	switch kind, ends := row.Subscription(); {
 	case row.Has(command.NoMulti):
 		s.reject(row, errNotInMulti)
 		return
@@ -112,7 +113,7 @@ func (s *Session) enqueue(row *command.Row, args [][]byte, raw []byte) {
 	case m.queue.Args()+len(args) > request.BusLimits.Args:
 		s.reject(row, errMultiTooLong)
 		return
-	case row.Name == "ssubscribe":
+	case kind == broker.Shard && !ends:
 		m.setAnswered([]byte(errShardInMulti))
 	case row.Queueable() || row.Route == command.Everywhere:
 		row, raw = m.withSource(s.l.node.Table, row, args, raw)
@@ -159,16 +160,16 @@ func (s *Session) answer(reply []byte) {
 
 // transact runs a command that is about the transaction. It reports false for others, and then has done nothing.
 func (s *Session) transact(row *command.Row, args [][]byte) (why parkReason, done bool) {
-	switch row.Name {
-	case "quit":
+	switch row.Op {
+	case command.OpQuit:
 		return notParked, false
-	case "reset": // it cannot do this itself: the owners are told by commands, and one would run inside the other
+	case command.OpReset: // it cannot do this itself: the owners are told by commands, and one would run inside the other
 		s.unwatch()
 		s.endMulti()
 		return notParked, false
-	case "monitor":
+	case command.OpMonitor:
 		return s.monitor(row), true
-	case "multi":
+	case command.OpMulti:
 		if s.inMulti() {
 			s.fail(row, resp.ErrNestedMulti)
 			return notParked, true
@@ -179,7 +180,7 @@ func (s *Session) transact(row *command.Row, args [][]byte) (why parkReason, don
 			m.queue.Watch(m.watched[i].key, m.watched[i].mark, m.watched[i].db)
 		}
 		s.count(row, okReply)
-	case "discard":
+	case command.OpDiscard:
 		if !s.inMulti() {
 			s.fail(row, resp.ErrDiscardMulti)
 			return notParked, true
@@ -187,7 +188,7 @@ func (s *Session) transact(row *command.Row, args [][]byte) (why parkReason, don
 		s.unwatch()
 		s.endMulti()
 		s.count(row, okReply)
-	case "unwatch":
+	case command.OpUnwatch:
 		if s.inMulti() { // EXEC has ended the watching by the time it would run
 			s.multi.setAnswered(okReply).raw = unwatchCall
 			s.answerQueued()
@@ -195,7 +196,7 @@ func (s *Session) transact(row *command.Row, args [][]byte) (why parkReason, don
 		}
 		s.unwatch()
 		s.count(row, okReply)
-	case "watch":
+	case command.OpWatch:
 		if s.inMulti() {
 			s.fail(row, resp.ErrWatchInMulti)
 			return notParked, true
@@ -204,7 +205,7 @@ func (s *Session) transact(row *command.Row, args [][]byte) (why parkReason, don
 			return parkDrain, true
 		}
 		return s.watch(args), true
-	case "exec":
+	case command.OpExec:
 		if s.multi != nil {
 			copy(s.multi.exec[:], args[0])
 		}

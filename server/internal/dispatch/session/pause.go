@@ -41,7 +41,7 @@ func (s *Session) pauses(row *command.Row, args [][]byte) parkReason {
 		return notParked
 	case s.l.pause == command.PauseAll:
 		return parkPause
-	case s.inMulti() && row.Name == "exec":
+	case s.inMulti() && row.Op == command.OpExec:
 		return s.pausesExec()
 	case !row.MayWrite():
 		return notParked
@@ -101,7 +101,7 @@ func (s *Session) standsBy() bool {
 	switch {
 	case s.row == nil:
 		return false
-	case s.row.Name == "exec":
+	case s.row.Op == command.OpExec:
 		return s.multi != nil && s.multi.pauses
 	}
 	return !request.SeesKeys(s.row) && !s.row.MayWrite()

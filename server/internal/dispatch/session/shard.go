@@ -13,21 +13,21 @@ func (s *Session) opens(last *command.Row, args [][]byte) {
 	if s.park == parkHold || s.park == parkWait {
 		return // it was looked at before it had to wait
 	}
-	after := ""
+	after := command.OpNone
 	if last != nil {
-		after = last.FullName()
+		after = last.Op
 	}
-	if (after != "cluster|nodes" || s.row.FullName() == "scan") && !s.c.Side() { // the next SCAN goes on at all nodes where this one ends
+	if (after != command.OpClusterNodes || s.row.Op == command.OpScan) && !s.c.Side() { // the next SCAN goes on at all nodes where this one ends
 		s.setFlag(flagShard, false)
 	}
 	if s.flags&flagOpened == 0 && s.c.Produced() > int64(openingBytes) {
 		return
 	}
 	switch {
-	case len(args) == 1 && string(args[0]) == "INFO" && (after == "" || after == "auth"):
+	case len(args) == 1 && string(args[0]) == "INFO" && (last == nil || after == command.OpAuth):
 		s.setFlag(flagOpened, true)
 		return
-	case len(args) == 2 && string(args[0]) == "CLUSTER" && string(args[1]) == "NODES" && s.flags&flagOpened != 0 && after == "info":
+	case len(args) == 2 && string(args[0]) == "CLUSTER" && string(args[1]) == "NODES" && s.flags&flagOpened != 0 && after == command.OpInfo:
 		// Where this node has told of no shard port, the other nodes have not either, as a rule, and are asked at their client ports.
 		if s.l.node.HasShard() {
 			s.setFlag(flagShard, true)

@@ -55,7 +55,7 @@ func (s *Session) listen(row *command.Row, args [][]byte, raw []byte) (why parkR
 	case leaves(row):
 		s.leave()
 		return notParked, false
-	case s.restricted() && row.Name == "ping" && len(args) <= 2:
+	case s.restricted() && row.Op == command.OpPing && len(args) <= 2:
 		s.pong(row, args)
 		return notParked, true
 	case kind == 0 && !row.Publishes():
@@ -85,11 +85,11 @@ func (s *Session) amongOld(row *command.Row, text string) parkReason {
 func (s *Session) restricted() bool { return s.proto == 2 && s.subscribed() }
 
 // leaves reports whether a command ends all subscriptions.
-func leaves(row *command.Row) bool { return row.FullName() == "quit" || row.FullName() == "reset" }
+func leaves(row *command.Row) bool { return row.Op == command.OpQuit || row.Op == command.OpReset }
 
 // forbidden says why the client must not call a command now, or returns "".
 func (s *Session) forbidden(row *command.Row) string {
-	if kind, _ := row.Subscription(); s.restricted() && kind == 0 && !leaves(row) && row.FullName() != "ping" {
+	if kind, _ := row.Subscription(); s.restricted() && kind == 0 && !leaves(row) && row.Op != command.OpPing {
 		return "ERR Can't execute '" + row.FullName() + "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context"
 	}
 	if s.monitors() && (row.MayWrite() || row.Has(command.ReadOnly)) {
@@ -100,7 +100,7 @@ func (s *Session) forbidden(row *command.Row) string {
 
 // forbid answers such a command.
 func (s *Session) forbid(row *command.Row, text string) {
-	if row.FullName() == "exec" {
+	if row.Op == command.OpExec {
 		text = "EXECABORT Transaction discarded because of: " + strings.TrimPrefix(text, "ERR ")
 	}
 	s.reject(row, text)

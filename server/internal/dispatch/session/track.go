@@ -175,7 +175,7 @@ func (s *Session) tryTracked(args [][]byte, raw []byte) parkReason {
 	if s.park == notParked {
 		s.noteKeys(row, args)
 	}
-	runs := row != nil && (!s.inMulti() || row.Name == "exec")
+	runs := row != nil && (!s.inMulti() || row.Op == command.OpExec)
 	if runs && len(t.reads) > 0 {
 		if why := s.markKeys(row); why != notParked {
 			s.row = row
@@ -209,14 +209,14 @@ func (s *Session) noteKeys(row *command.Row, args [][]byte) {
 	t := &s.listens.tracker
 	if t.client.Awaits(nil); !s.inMulti() {
 		t.forgetKeys()
-		if s.row == nil || s.row.Parent() == nil || s.row.Parent().Name != "client" { // the command before
+		if s.row == nil || s.row.Parent() == nil || s.row.Parent().Op != command.OpClient { // the command before
 			t.client.Caching = false
 		}
 	}
 	if row == nil {
 		return
 	}
-	if s.inMulti() && t.client.OptIn && row.FullName() == "client|caching" { // it will run after the reads
+	if s.inMulti() && t.client.OptIn && row.Op == command.OpClientCaching { // it will run after the reads
 		t.client.Caching = true
 	}
 	if row.Route != command.ByKey || s.inMulti() && s.multi.broken {

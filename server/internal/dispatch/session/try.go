@@ -65,7 +65,7 @@ func (s *Session) try(args [][]byte, raw []byte) parkReason {
 				return why
 			}
 		}
-		if row.Name == "tracking" {
+		if row.Op == command.OpClientTracking {
 			return s.runTracking(row, args)
 		}
 		s.runHere(row, args)

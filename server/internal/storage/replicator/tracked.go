@@ -40,21 +40,10 @@ func (c *Replicator) tellTrackers(slot uint16, args [][]byte) {
 		c.node.Tracking.Flushed()
 		return
 	}
-	if by.row != nil && !by.asked(row) {
+	if by.row != nil && !by.row.Requests(row) {
 		by = writer{}
 	}
 	for _, i := range pos {
 		c.node.Tracking.Changed(slot, args[i], by.stamp)
 	}
-}
-
-// asked reports whether an effect is what the writer has asked for. A removal may be an expiry or an eviction instead, which the run has only met.
-func (w *writer) asked(effect *command.Row) bool {
-	switch effect.Name {
-	case "del":
-		return w.row.Name == "del" || w.row.Name == "unlink" || w.row.Name == "getdel"
-	case "hdel":
-		return w.row.Name == "hdel"
-	}
-	return true
 }

@@ -20,7 +20,7 @@ func (w *work) stored(c *call, changes []change, reply []byte) []piece {
 	switch {
 	case !command.Notifies(w.m.Like) || resp.IsError(reply):
 		return nil
-	case c.Row.Name == "pfmerge": // it has its event even if it changes nothing
+	case c.Row.Has(command.AlwaysNotifies):
 		return []piece{c.event(c.Args[1], c.DB, command.FateFilled)}
 	case len(changes) == 0:
 		return nil
@@ -37,7 +37,7 @@ func (w *work) moved(c *call, db uint8) (pieces []piece) {
 	if !command.Notifies(w.m.Like) {
 		return nil
 	}
-	if c.Row.Name != "copy" {
+	if c.Row.Edit != command.EditCopy {
 		pieces = append(pieces, c.event(c.Args[1], c.DB, command.FateEmptied))
 	}
 	return append(pieces, c.event(c.Args[2], db, command.FateFilled))
@@ -45,7 +45,7 @@ func (w *work) moved(c *call, db uint8) (pieces []piece) {
 
 // imageToMove is the request for the image of the first key of RENAME, RENAMENX or COPY. Only for COPY, that counts as a read.
 func (w *work) imageToMove(c *call) [][]byte {
-	if c.Row.Name != "copy" && command.Notifies(w.m.Like) {
+	if c.Row.Edit != command.EditCopy && command.Notifies(w.m.Like) {
 		return command.QuietImageRequest(c.Args[1])
 	}
 	return command.ImageRequest(c.Args[1], nil)

@@ -45,7 +45,7 @@ func moveElement(w *work, c *call) stage {
 		return over(none)
 	}
 	from, to := "RIGHT", "LEFT"
-	if !strings.HasSuffix(c.Row.Name, "rpoplpush") {
+	if len(c.Args) > 4 { // LMOVE and BLMOVE name the ends
 		from, to = strings.ToUpper(string(c.Args[3])), strings.ToUpper(string(c.Args[4]))
 	}
 	end := "0"
@@ -87,7 +87,7 @@ func moveMember(_ *work, c *call) stage {
 // moveKey is the way of RENAME, RENAMENX and COPY.
 func moveKey(w *work, c *call) stage {
 	none := w.dry(c)
-	copies, replaces, db := c.Row.Name == "copy", c.Row.Name == "rename", c.DB
+	copies, replaces, db := c.Row.Edit == command.EditCopy, c.Row.Edit == command.EditRename, c.DB
 	if copies {
 		if resp.IsError(none) {
 			return over(none)
@@ -109,7 +109,7 @@ func moveKey(w *work, c *call) stage {
 			return over(number(0))
 		}
 		reply := number(1)
-		if c.Row.Name == "rename" {
+		if c.Row.Edit == command.EditRename {
 			reply = []byte("+OK\r\n")
 		}
 		var arrive []piece

@@ -1,0 +1,59 @@
+package command
+
+// Op identifies a command that a session runs itself, or that changes how the session treats other commands. Code
+// must test a row's Op, flags or [Edit], never its name: subcommands share names with commands.
+type Op uint8
+
+// The ops. Most rows have OpNone.
+const (
+	OpNone Op = iota
+	OpMulti
+	OpExec
+	OpDiscard
+	OpWatch
+	OpUnwatch
+	OpAuth
+	OpHello
+	OpPing
+	OpSelect
+	OpQuit
+	OpReset
+	OpMonitor
+	OpInfo
+	OpScan
+	OpClient
+	OpClientCaching
+	OpClientPause
+	OpClientTracking
+	OpClusterNodes
+	OpScriptLoad
+
+	// Subscribing and unsubscribing come last: see [Row.ChangesSubscriptions].
+	opChannels
+	opPatterns
+	opShards
+)
+
+// Edit classifies a write, for code that has to follow or reproduce it. It is zero in rows that no such code supports.
+type Edit uint8
+
+// The edits.
+const (
+	EditRename   Edit = iota + 1 // moves the first key to the second
+	EditRenameNX                 // the same, unless the second key exists
+	EditCopy                     // copies the first key to the second
+
+	editDeleteKeys
+	editDeleteFields
+	editMembers // changes each named member of a hash, set or sorted set independently of the others
+	editExpiry  // changes only when the key expires
+	editPushHead
+	editPushTail
+	editPopHead
+	editPopTail
+	editTrim
+)
+
+// Requests reports whether a call of r has asked for a replicated effect. A deletion that it has not asked for is an
+// expiry or an eviction that happened during the call.
+func (r *Row) Requests(effect *Row) bool { return !effect.Has(reclaims) || r.Edit == effect.Edit }

@@ -220,3 +220,27 @@ func TestDeleteLibraryWithoutName(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+// TestScriptsAreRecognized checks what keeps scripts away from the transaction planner, which cannot run them: the
+// router can tell that a transaction has one, and no script can call another.
+func TestScriptsAreRecognized(t *testing.T) {
+	for i := range testTable.Len() {
+		row := testTable.At(i)
+		if !row.RunsScript() {
+			continue
+		}
+		if !row.Has(NoScript) {
+			t.Errorf("a script may call %s", row.Name)
+		}
+		var call resp.Writer
+		call.Array(3)
+		appendBulks(&call, [][]byte{[]byte(row.Name), []byte("x"), []byte("0")})
+		var q Queue
+		q.Add(row, call.B, 3, 0, 2)
+		var rd resp.Reader
+		rd.Feed(q.Request())
+		if cmd, ok, err := rd.Next(); !ok || err != nil || !testTable.HasScripts(cmd.Args) {
+			t.Errorf("HasScripts misses %s (%v)", row.Name, err)
+		}
+	}
+}

@@ -54,7 +54,7 @@ func (n *Shared) AddLoop(l *Router, r Rooms) {
 		n.works = &planner.Maker{Table: n.Table, Like: r.Owner.Ctx.KS, Stats: r.Together.Stats()}
 		if n.Apart != nil {
 			n.Apart.Works = n.works
-			n.works.Go, n.works.GoOn, n.works.Script = n.Apart.Go, n.Apart.GoOn, n.script
+			n.works.Go, n.works.GoOn = n.Apart.Go, n.Apart.GoOn
 		}
 	}
 	l.n, l.ev, l.usage, l.req, l.view, l.links, l.own = n, r.Events, r.Usage, r.Request, r.Serving, r.Links, r.Owner

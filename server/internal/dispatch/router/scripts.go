@@ -7,7 +7,6 @@ import (
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
-	"github.com/ringcache/ringcache/server/internal/transaction/planner"
 )
 
 const errOldScripts = "ERR scripts with keys of other nodes are possible when all nodes have this version"
@@ -107,12 +106,4 @@ func homeWithoutKeys(raw []byte, tag uint32, local func(uint16) bool) uint16 {
 		}
 	}
 	return 0
-}
-
-// script makes the work of a script within a transaction over several nodes.
-func (n *Shared) script(row *command.Row, args [][]byte, db, proto uint8, slots []uint16) planner.Script {
-	if !n.Apart.Scripts.TakePlace() {
-		return nil
-	}
-	return n.Apart.New(row, args, db, proto, slots)
 }

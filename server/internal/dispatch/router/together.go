@@ -1,7 +1,6 @@
 package router
 
 import (
-	"errors"
 	"slices"
 
 	"github.com/ringcache/ringcache/internal/feature"
@@ -11,7 +10,6 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/transaction/driver"
-	"github.com/ringcache/ringcache/server/internal/transaction/planner"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
@@ -77,9 +75,7 @@ func (l *Router) together(r *request.Request) request.Verdict {
 		work = script
 	default:
 		var err error
-		if work, err = l.n.works.New(r.Row, cloneArgs(r.Args), r.DB, r.Proto, l.txns.Owner); errors.Is(err, planner.ErrNoPlace) {
-			return request.LinkFull
-		} else if err != nil {
+		if work, err = l.n.works.New(r.Row, cloneArgs(r.Args), r.DB, r.Proto, l.txns.Owner); err != nil {
 			request.Fail(r.To, r.Tag, err.Error())
 			return request.Finished
 		}

@@ -4,7 +4,6 @@ import (
 	"sync"
 
 	"github.com/ringcache/ringcache/internal/writeid"
-	"github.com/ringcache/ringcache/replication/txn"
 )
 
 // Work that takes long is done on another goroutine. Meanwhile, the transaction asks for no steps.
@@ -20,19 +19,7 @@ type thought struct {
 }
 
 // Name is told what [Maker.GoOn] calls the work.
-func (w *work) Name(id writeid.ID) {
-	w.id = id
-	for _, s := range w.scripts {
-		s.Name(id)
-	}
-}
-
-// End is called when the request has its reply, or is given up.
-func (w *work) End() {
-	for _, s := range w.scripts {
-		s.End()
-	}
-}
+func (w *work) Name(id writeid.ID) { w.id = id }
 
 // leaves has the next stage of a call worked out beside, if that may take long.
 func (w *work) leaves(c *call) bool {
@@ -71,36 +58,4 @@ func (c *call) thinks() bool {
 	c.thought = nil
 	c.enter(t.next)
 	return false
-}
-
-// Script is the work of a script. It may answer [txn.Later], and ends with the request.
-type Script interface {
-	txn.Work
-	Name(id writeid.ID)
-	End()
-}
-
-// Script implements txn.Scripted.
-func (w *work) Script() (function, ok bool) {
-	if w.script == nil {
-		return false, false
-	}
-	return w.script.Row.CallsFunction(), true
-}
-
-// runScript returns the next steps of the script that is under way, or nil if there is none any more.
-func (w *work) runScript(results [][]byte) []txn.Step {
-	c := w.script
-	if steps := c.script.Next(results); len(steps) > 0 {
-		return steps
-	}
-	w.script = nil
-	reply, undo := c.script.Reply()
-	if undo {
-		w.refuse(reply)
-		return nil
-	}
-	c.begun = true
-	c.enter(over(reply))
-	return nil
 }

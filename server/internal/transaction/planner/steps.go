@@ -17,11 +17,7 @@ const (
 
 // Next implements txn.Work.
 func (w *work) Next(results [][]byte) []txn.Step {
-	if w.asked = true; w.script != nil {
-		if steps := w.runScript(results); steps != nil || w.ended {
-			return steps
-		}
-	}
+	w.asked = true
 	under := w.steps
 	w.steps = nil
 	for i := range under {
@@ -40,9 +36,6 @@ func (w *work) Next(results [][]byte) []txn.Step {
 	switch {
 	case w.ended:
 		return nil
-	case w.script != nil:
-		w.begun = true
-		return w.Next(nil)
 	case thinks && len(w.steps) == 0:
 		return txn.Later
 	}
@@ -79,13 +72,6 @@ func (w *work) gather() (thinks bool) {
 			continue
 		}
 		w.seen.counted = w.seen.counted && !c.Row.Has(command.Write)
-		if c.script != nil { // it may need any slot: nothing else is under way meanwhile
-			if passed == 0 && len(w.steps) == 0 {
-				w.script = c
-				c.script.Begin()
-			}
-			return thinks
-		}
 		if c.isEverywhere() && (passed > 0 || len(w.steps) > 0 || w.sendLight(i)) { // it needs the steps for itself
 			return thinks
 		}

@@ -25,15 +25,10 @@ type Maker struct {
 	// Go runs what takes long, and GoOn then says that a work can tell more. nil = it is done at once.
 	Go   func(func())
 	GoOn func(id writeid.ID)
-	// Script makes the work of a script, whose keys are in these slots, or nil if there is no place for it now. It keeps args.
-	Script func(row *command.Row, args [][]byte, db, proto uint8, slots []uint16) Script
 
 	desks sync.Pool
 	long  sync.Mutex
 }
-
-// ErrNoPlace says that too many scripts run now.
-var ErrNoPlace = errors.New("across: no place for a script")
 
 // work is what a request consists of. It is a txn.Work.
 type work struct {
@@ -56,9 +51,7 @@ type work struct {
 	ended bool   // nothing remains of it
 	reply []byte // then
 
-	id      writeid.ID // see Maker.GoOn
-	scripts []Script
-	script  *call // whose script is under way
+	id writeid.ID // see Maker.GoOn
 
 	asked bool // Next has been called, and the calls are not as New has made them
 	room  struct {
@@ -77,9 +70,8 @@ type mark struct {
 // call is one command of a request.
 type call struct {
 	command.Planned
-	slots  []uint16 // of its keys, in their order
-	wide   bool     // it may need any slot
-	script Script   // or nil
+	slots []uint16 // of its keys, in their order
+	wide  bool     // it may need any slot
 
 	begun   bool
 	began   clock.Ticks
@@ -126,6 +118,8 @@ func over(reply []byte) stage { return stage{reply: reply} }
 
 // New makes the work of a request whose keys have several owners: of a transaction as [command.Queue] makes it, or of one command. The work keeps args. owner says
 // who has a slot, by the newest map. The error is for the client.
+//
+// The request must not call a script: package longscript runs those, and calls New for each of their commands.
 func (m *Maker) New(row *command.Row, args [][]byte, db, proto uint8, owner func(slot uint16) int) (txn.Work, error) {
 	w := &work{m: m, owner: owner, exec: row.IsTransaction(), proto: proto}
 	var room [8]command.Planned
@@ -164,15 +158,6 @@ func (m *Maker) New(row *command.Row, args [][]byte, db, proto uint8, owner func
 	if len(w.known) == 0 && w.exec { // one command without keys, which a script calls, only says what is wrong with it
 		return nil, errors.New(resp.ErrInternal)
 	}
-	for i := range w.calls {
-		if c := &w.calls[i]; c.Row.RunsScript() && m.Script != nil {
-			if c.script = m.Script(c.Row, c.Args, c.DB, c.Proto, append(c.slots, w.known[0])); c.script == nil {
-				w.End()
-				return nil, ErrNoPlace
-			}
-			w.scripts = append(w.scripts, c.script)
-		}
-	}
 	return w, nil
 }
 
@@ -181,7 +166,7 @@ func (w *work) Slots() []uint16 { return w.known }
 
 // Begin implements txn.Work.
 func (w *work) Begin() {
-	w.first, w.begun, w.named, w.steps, w.ended, w.reply, w.script = 0, false, false, nil, false, nil, nil
+	w.first, w.begun, w.named, w.steps, w.ended, w.reply = 0, false, false, nil, false, nil
 	w.replied, w.seen = 0, seen{}
 	if !w.asked {
 		return
@@ -190,7 +175,7 @@ func (w *work) Begin() {
 	w.calls = make([]call, len(old))
 	for i := range old {
 		c := &old[i]
-		w.calls[i] = call{Planned: c.Planned, slots: c.slots, wide: c.wide, script: c.script}
+		w.calls[i] = call{Planned: c.Planned, slots: c.slots, wide: c.wide}
 	}
 }
 

@@ -67,7 +67,7 @@ func (n *waitingNode) run(cl *waitingClient, line string) {
 	for _, w := range strings.Fields(line) {
 		c.Args = append(c.Args, []byte(w))
 	}
-	c.Out = resp.Writer{Proto: n.proto}
+	c.Out, c.Proto = resp.Writer{Proto: n.proto}, uint8(n.proto)
 	row := testTable.Lookup(c.Args)
 	if pos, _ := row.KeyPositions(c.Args, nil); len(pos) > 0 {
 		c.Slot = testSlot(c.Args[pos[0]])

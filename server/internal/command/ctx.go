@@ -13,9 +13,10 @@ import (
 // Ctx is one execution of one command. The caller fills it, calls [Ctx.Run] or [Ctx.RunPart], and takes the reply from
 // Out.B. The same Ctx is used for the next command, so handlers must keep nothing of it.
 type Ctx struct {
+	Caller // set with [Ctx.SetCaller]
+
 	Args [][]byte    // the name first; valid during the call only
 	Out  resp.Writer // the reply goes here; the caller lends B and takes it back
-	DB   int         // database of the session, 0..15
 	Now  int64       // unix milliseconds; the same throughout the command
 	Slot uint16      // slot of the first key, where the row has keys
 	Row  *Row
@@ -43,8 +44,6 @@ type Ctx struct {
 	// Imaged, where it is not nil, says that the run finds only images of its keys: see image.go. SORT asks it whether that of a key is there to which a pattern
 	// leads, or with a field that field of a hash. The reply has no meaning if one was not.
 	Imaged func(key, field []byte) bool
-
-	NoTouch bool // CLIENT NO-TOUCH: looking at keys does not count as using them
 
 	NoBlock bool     // commands that would wait reply as at their time-out
 	Waiters *Waiters // of the node; nil = no command may wait

@@ -84,7 +84,7 @@ func newCluster(n int) *cluster {
 // on runs one command on one node.
 func (cl *cluster) on(node int, args [][]byte, run func(*Ctx)) []byte {
 	c := cl.nodes[node]
-	c.Args, c.DB, c.Now, c.Out = args, cl.db, cl.now, resp.Writer{Proto: cl.proto}
+	c.Args, c.DB, c.Proto, c.Now, c.Out = args, cl.db, uint8(cl.proto), cl.now, resp.Writer{Proto: cl.proto}
 	run(c)
 	return c.Out.B
 }

@@ -71,7 +71,7 @@ func prepareFrom(c *Ctx, from func() stamped, build func(c *Ctx) any) {
 // prepareHere does the work without the locks, and runs the handler again. mayUnlock must have returned true.
 func prepareHere(c *Ctx, build func(c *Ctx) any) {
 	p := &Prepared{tries: maxPrepared}
-	worker := &Ctx{DB: c.DB, Now: c.Now, Slot: c.Slot, Row: c.Row, KS: c.KS, SlotOf: c.SlotOf, Prepared: p}
+	worker := &Ctx{Caller: c.Caller, Now: c.Now, Slot: c.Slot, Row: c.Row, KS: c.KS, SlotOf: c.SlotOf, Prepared: p}
 	c.KS.Unlocked(c.held, func() { p.value = build(worker) })
 	c.Prepared = p
 	c.Row.Fn(c)

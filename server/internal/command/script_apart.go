@@ -15,8 +15,8 @@ import (
 // A script that is too long for an event loop, or whose keys have several owners, runs on a goroutine of its own, and holds no locks. What it calls goes to the owners of the
 // keys, which keep the slots for it until it has ended: see server/internal/transaction/longscript.
 
-// Caller runs commands with keys for a script, and returns the raw reply.
-type Caller func(row *Row, args [][]byte, db, proto int) []byte
+// CallFunc runs commands with keys for a script, and returns the raw reply.
+type CallFunc func(row *Row, args [][]byte, db, proto int) []byte
 
 // KeepScripts keeps what these commands call, so that a transaction does not lose it in its middle.
 func KeepScripts(n *registry.Registry, list []Planned) *registry.Kept {
@@ -31,7 +31,7 @@ func KeepScripts(n *registry.Registry, list []Planned) *registry.Kept {
 
 // RunApart runs the script that c.Args call, by c.Row, on this goroutine. c.Good is asked about the slots of its keys. What the script calls is added to shown, while
 // somebody monitors.
-func (c *Ctx) RunApart(kept *registry.Kept, stopper *engine.Stopper, slots []uint16, shown *Lines, call Caller) {
+func (c *Ctx) RunApart(kept *registry.Kept, stopper *engine.Stopper, slots []uint16, shown *Lines, call CallFunc) {
 	c.locked = slots
 	var flags engine.Flags
 	var run func(dst []byte, r *engine.Request) []byte

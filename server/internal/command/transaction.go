@@ -173,6 +173,12 @@ type Planned struct {
 	DB, Proto uint8
 }
 
+// Caller returns the caller of the whole transaction, with the database and RESP version of this command.
+func (p *Planned) Caller(of Caller) Caller {
+	of.DB, of.Proto = int(p.DB), p.Proto
+	return of
+}
+
 // Plan appends to a list what a transaction consists of, in its order. It answers false if its plan does not fit.
 func (t *Table) Plan(list []Planned, args [][]byte) (_ []Planned, ok bool) {
 	p := readPlan(args)

@@ -85,10 +85,9 @@ type waitNode struct {
 
 // Waiter is one command that waits.
 type Waiter struct {
+	Caller
 	Row    *Row
 	Args   [][]byte // own copy
-	DB     int
-	Proto  int
 	Millis int64    // the time-out when the waiting began, 0 = none
 	Slots  []uint16 // of all keys of the command
 	Reply  []byte   // once it is served
@@ -105,7 +104,6 @@ type Waiter struct {
 	atHome  bool         // the same request waits here for its client, which is this node's own: see Old
 	home    func(*Waiter)
 	ws      *Waiters
-	noTouch bool
 	typ     store.Type
 	gone    bool
 	waiting bool // guarded by the locks of set, all to change it, any to look
@@ -213,8 +211,8 @@ func joinQueues(c *Ctx, set store.LockSet) {
 		request = RequestID{} // it is settled: as that it would be taken for an old copy when it is served
 	}
 	w := &Waiter{
-		Row: c.Row, Args: args, DB: c.DB, Proto: c.Out.Proto, Millis: wait.Millis,
-		request: request, home: c.Home, ws: ws, noTouch: c.NoTouch, typ: wait.Type, gone: wait.Gone, set: set, bytes: waiterBytes,
+		Row: c.Row, Args: args, Caller: c.Caller, Millis: wait.Millis,
+		request: request, home: c.Home, ws: ws, typ: wait.Type, gone: wait.Gone, set: set, bytes: waiterBytes,
 		lookout: wait.lookout, Offered: wait.Offered, Resolved: wait.Resolved, offered: wait.Offered,
 	}
 	for _, a := range args {

@@ -162,8 +162,8 @@ func nextWaiter(c *Ctx, q *WaitQueue) *Waiter {
 
 // retry runs a waiter's command again, and reports whether it was served. Under its locks.
 func (c *Ctx) retry(w *Waiter) (served bool) {
-	c.Args, c.DB, c.Row, c.Conn, c.NoTouch, c.Slot = w.Args, w.DB, w.Row, nil, w.noTouch, w.Slots[0]
-	c.Out = resp.Writer{B: c.Out.B[:0], Proto: w.Proto}
+	c.Args, c.Caller, c.Row, c.Conn, c.Slot = w.Args, w.Caller, w.Row, nil, w.Slots[0]
+	c.Out = resp.Writer{B: c.Out.B[:0], Proto: int(w.Proto)}
 	c.begin(w.Row)
 	c.wait.retried, c.wait.asked = w, false
 	c.Request = w.request

@@ -186,7 +186,7 @@ func TestPreparedForWhoHasGone(t *testing.T) {
 	line := "SUNIONSTORE " + far + "d " + far + "a " + far + "b"
 	onLoop(t, nd.loops[0], func() {
 		row := nd.opt.Table.Lookup([][]byte{[]byte("SUNIONSTORE")})
-		nd.loops[0].own.RunPrepared(&request.Request{Row: row, Raw: []byte(cmd(line)), Proto: 2, To: gone, Tag: 0}, &command.Prepared{})
+		nd.loops[0].own.RunPrepared(&request.Request{Row: row, Raw: []byte(cmd(line)), Caller: command.Caller{Proto: 2}, To: gone, Tag: 0}, &command.Prepared{})
 	})
 	peer.answer(peer.expect(line).ID, ":1\r\n")
 	nd.client(t).want("PING", "+PONG|")
@@ -201,7 +201,7 @@ func TestNothingOvertakesCopiesAskedAgain(t *testing.T) {
 	onSession(t, nd, func(s *session.Session) {
 		l := nd.loops[0]
 		for _, line := range []string{"COPY {h} {h}copy", "DEL {h}", "HLEN {h}copy"} { // as link.fail does
-			l.router.Hold(&request.Request{Raw: []byte(cmd(line)), Proto: 2, To: s, Tag: s.Owe()}, l.view.HoldFor(l.ev.Mono(), 0))
+			l.router.Hold(&request.Request{Raw: []byte(cmd(line)), Caller: command.Caller{Proto: 2}, To: s, Tag: s.Owe()}, l.view.HoldFor(l.ev.Mono(), 0))
 		}
 		l.req.Wake = true
 	})

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 )
 
@@ -32,7 +33,7 @@ func (c *collector) Gone() bool {
 func (c *collector) ask(l *loop, line string) *request.Request {
 	raw := []byte(cmd(line))
 	args, _ := l.req.Parse(raw)
-	return &request.Request{Row: l.req.Lookup(args), Args: args, Raw: raw, Proto: 2, To: c}
+	return &request.Request{Row: l.req.Lookup(args), Args: args, Raw: raw, Caller: command.Caller{Proto: 2}, To: c}
 }
 
 func (c *collector) want(t *testing.T, want string) {

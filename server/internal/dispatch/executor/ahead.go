@@ -34,7 +34,7 @@ func (l *Executor) prefetch(slot uint16) {
 }
 
 // LookAhead looks at the requests that rd answers next, and answers at how many, at least 1: so many may be run before the next call.
-func (l *Executor) LookAhead(rd *resp.Reader, db uint8) int {
+func (l *Executor) LookAhead(rd *resp.Reader, db int) int {
 	a := &l.ahead
 	n := rd.Ahead(a.keys[:])
 	if n < 2 || !l.view.Leased { // before it is a member, a node does not know what keys hash by
@@ -48,7 +48,7 @@ func (l *Executor) LookAhead(rd *resp.Reader, db uint8) int {
 		last = key
 		if slot := ring.SlotOf(key); l.view.Elsewhere(slot) < 0 {
 			l.prefetch(slot)
-			a.refs.Add(l.Ctx.KS, slot, int(db), key)
+			a.refs.Add(l.Ctx.KS, slot, db, key)
 		}
 	}
 	clear(a.keys[:n])

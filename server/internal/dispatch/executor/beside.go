@@ -151,10 +151,10 @@ func (l *Executor) FinishBeside(to request.Taker, tag uint32, r *request.Request
 		}
 	}
 	ctx := command.Ctx{
-		Args: [][]byte{[]byte(row.FullName())}, Row: row, DB: l.Ctx.DB, Now: l.Ctx.Now, Slot: l.Ctx.Slot, Workroom: n.Workroom,
+		Args: [][]byte{[]byte(row.FullName())}, Row: row, Now: l.Ctx.Now, Slot: l.Ctx.Slot, Workroom: n.Workroom,
 		KS: l.Ctx.KS, SlotOf: l.Ctx.SlotOf, StampOf: l.Ctx.StampOf,
 	}
-	ctx.Out.Proto = l.Ctx.Out.Proto
+	ctx.SetCaller(l.Ctx.Caller)
 	shown, before := l.usage.Commands.Shown(row, l.Ctx.Args), l.timing.left
 	n.Go(func() {
 		began, done := time.Now(), false

@@ -131,8 +131,8 @@ func (l *Executor) RunNow(r *request.Request, slot uint16) request.Verdict {
 		l.news.Gather()
 	}
 	c := &l.Ctx
-	c.Args, c.DB, c.Slot, c.Conn, c.NoTouch = r.Args, int(r.DB), slot, nil, r.NoTouch
-	c.Out.B, c.Out.Proto = l.out[:0], int(r.Proto)
+	c.Args, c.Slot, c.Conn, c.Out.B = r.Args, slot, nil, l.out[:0]
+	c.SetCaller(r.Caller)
 	if r.Part {
 		c.Alone = isAlone(r.To)
 	}

@@ -72,8 +72,8 @@ func (l *Executor) RunSlow(r *request.Request, part bool, slot uint16) request.V
 	l.usage.Commands.Publish() // it may show or reset the counts of the commands before it
 	m, self, settled := l.view.Map, l.view.Self, n.Serving.Copies.Settled()
 	ctx := command.Ctx{
-		DB: int(r.DB), Now: l.ev.Now(), KS: n.Keyspace, SlotOf: l.Ctx.SlotOf, Node: l.Ctx.Node, Table: n.Table,
-		Waiters: n.Waiters, NoBlock: true, Slot: slot, Workroom: n.Workroom, NoTouch: r.NoTouch, Scripts: n.Scripts,
+		Now: l.ev.Now(), KS: n.Keyspace, SlotOf: l.Ctx.SlotOf, Node: l.Ctx.Node, Table: n.Table,
+		Waiters: n.Waiters, NoBlock: true, Slot: slot, Workroom: n.Workroom, Scripts: n.Scripts,
 		Owned: func(slot uint16) bool { return m.Slots[slot].Primary == self && m.Slots[slot].Epoch <= settled },
 	}
 	var far *farPart
@@ -94,7 +94,7 @@ func (l *Executor) RunSlow(r *request.Request, part bool, slot uint16) request.V
 	if r.ID.Origin != 0 {
 		ctx.Request, ctx.Once = r.ID, n.Serving.Copies.Once(callerOf(r.To))
 	}
-	ctx.Out.Proto = int(r.Proto)
+	ctx.SetCaller(r.Caller)
 	if len(l.waiting.toServe) > 0 {
 		l.serveReady()
 	}

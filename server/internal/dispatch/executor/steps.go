@@ -58,8 +58,8 @@ func (r *readings) bytes() (n int) {
 func (l *Executor) readInSteps(to request.Taker, tag uint32, rest *command.Rest) {
 	c := &l.Ctx
 	rd := &reading{rest: rest, took: l.timing.left, ctx: command.Ctx{
-		Row: c.Row, DB: c.DB, Now: c.Now, Slot: c.Slot, KS: c.KS, SlotOf: c.SlotOf, Owned: c.Owned, StampOf: c.StampOf, Node: c.Node, Table: c.Table,
-		Workroom: l.n.Workroom, NoTouch: c.NoTouch,
+		Row: c.Row, Now: c.Now, Slot: c.Slot, KS: c.KS, SlotOf: c.SlotOf, Owned: c.Owned, StampOf: c.StampOf, Node: c.Node, Table: c.Table,
+		Workroom: l.n.Workroom,
 	}}
 	raw := resp.Writer{}
 	raw.Array(len(c.Args))
@@ -67,11 +67,8 @@ func (l *Executor) readInSteps(to request.Taker, tag uint32, rest *command.Rest)
 		raw.Bulk(arg)
 		rd.ctx.Args = append(rd.ctx.Args, slices.Clone(arg))
 	}
-	rd.ctx.Out.Proto = c.Out.Proto
-	rd.again = request.Request{
-		Row: c.Row, Args: rd.ctx.Args, Raw: raw.B, DB: uint8(c.DB), Proto: uint8(c.Out.Proto), To: to, Tag: tag, //nolint:gosec // they came from there
-		NoTouch: c.NoTouch,
-	}
+	rd.ctx.SetCaller(c.Caller)
+	rd.again = request.Request{Caller: c.Caller, Row: c.Row, Args: rd.ctx.Args, Raw: raw.B, To: to, Tag: tag}
 	if c.Conn == nil {
 		rd.again.Hops, rd.again.InVain = l.asker.hops, l.asker.inVain
 	}

@@ -80,8 +80,8 @@ func (l *Executor) initWaiting() {
 // WaitsFor says what a request waits for when none of its keys can serve it. Where its arguments are wrong it answers the error, which is valid until the next run.
 func (l *Executor) WaitsFor(r *request.Request) (w command.Wait, refusal []byte) {
 	c := &l.Ctx
-	c.Args, c.DB, c.Conn = r.Args, int(r.DB), nil
-	c.Out.B, c.Out.Proto = l.out[:0], int(r.Proto)
+	c.Args, c.Conn, c.Out.B = r.Args, nil, l.out[:0]
+	c.SetCaller(r.Caller)
 	w, ok := c.WaitsFor(r.Row)
 	if !ok {
 		refusal = c.Out.B
@@ -92,7 +92,7 @@ func (l *Executor) WaitsFor(r *request.Request) (w command.Wait, refusal []byte)
 // wait keeps a request whose command waits here.
 func (l *Executor) wait(r *request.Request, w *command.Waiter) {
 	b := &Waiter{
-		Wait: request.Wait{ID: request.ID{To: r.To, Tag: r.Tag}, DB: r.DB, Proto: r.Proto, Hops: r.Hops, NoTouch: r.NoTouch, Timed: w.Millis > 0},
+		Wait: request.Wait{ID: request.ID{To: r.To, Tag: r.Tag}, Caller: r.Caller, Hops: r.Hops, Timed: w.Millis > 0},
 		l:    l, w: w, took: l.timing.left,
 	}
 	w.User = b

@@ -72,6 +72,8 @@ type Link struct {
 
 // flight is one request without a reply.
 type flight struct {
+	command.Caller
+
 	to       request.Taker
 	ck       *chunk
 	cover    *ring.SlotSet // of a part
@@ -82,10 +84,7 @@ type flight struct {
 	id       command.RequestID
 	tag      uint32
 	next     uint32 // in the free list
-	db       uint8
-	proto    uint8
 	hops     uint8
-	noTouch  bool
 	part     bool
 	readOnly bool
 	waits    bool // counted apart, in a chunk of its own, and known to the Waits of the loop
@@ -183,15 +182,8 @@ func (k *Link) send(r *request.Request, slot uint16, long *longcopy.Loan, size i
 		ck.buf = longcopy.Append(ck.buf, r.Raw)
 	}
 	ck.refs++
-	h := bus.Header{
-		Bytes: uint32(size), ID: id, Type: bus.FrameRequest, DB: r.DB, Hops: r.Hops + 1, Slot: slot, Epoch: k.l.view.Map.Epoch,
-	}
-	if r.Proto == 3 {
-		h.Flags |= bus.FlagProto3
-	}
-	if r.NoTouch {
-		h.Flags |= bus.FlagNoTouch
-	}
+	h := r.Header()
+	h.Bytes, h.ID, h.Slot, h.Epoch = uint32(size), id, slot, k.l.view.Map.Epoch
 	if r.Part {
 		h.Flags |= bus.FlagPart
 	}
@@ -208,9 +200,9 @@ func (k *Link) send(r *request.Request, slot uint16, long *longcopy.Loan, size i
 		}
 	}
 	*f = flight{
-		to: r.To, tag: r.Tag, ck: ck, off: off, n: size, db: r.DB, proto: r.Proto, hops: r.Hops,
+		to: r.To, tag: r.Tag, ck: ck, off: off, n: size, Caller: r.Caller, hops: r.Hops,
 		part: r.Part, cover: r.Cover, readOnly: reads, used: true, deadline: r.Deadline, waits: waits,
-		id: r.ID, noTouch: r.NoTouch,
+		id: r.ID,
 	}
 	if r.KeepsTurn || r.MayHaveFollowers() && !waits && !r.Part {
 		f.passage = k.l.pass(r, slot)
@@ -220,7 +212,7 @@ func (k *Link) send(r *request.Request, slot uint16, long *longcopy.Loan, size i
 		k.waitingBytes += size
 		k.l.req.Waits.Put(&Wait{
 			Wait: request.Wait{
-				ID: request.ID{To: r.To, Tag: r.Tag}, Proto: r.Proto, DB: r.DB, Hops: r.Hops, NoTouch: r.NoTouch, Timed: r.Row.TimesOut(r.Args),
+				ID: request.ID{To: r.To, Tag: r.Tag}, Caller: r.Caller, Hops: r.Hops, Timed: r.Row.TimesOut(r.Args),
 			},
 			k: k, flight: id, since: clock.Mono(),
 		})
@@ -377,7 +369,7 @@ func (k *Link) fail(written uint64) {
 // hold has the request of a flight tried again, until a deadline.
 func (k *Link) hold(f *flight, deadline time.Duration) {
 	k.l.later.Hold(&request.Request{
-		Raw: f.ck.buf[f.off : f.off+f.n], DB: f.db, Proto: f.proto, Hops: f.hops, NoTouch: f.noTouch, Cover: f.cover, To: f.to, Tag: f.tag, ID: f.id,
+		Raw: f.ck.buf[f.off : f.off+f.n], Caller: f.Caller, Hops: f.hops, Cover: f.cover, To: f.to, Tag: f.tag, ID: f.id,
 		KeepsTurn: f.passage != nil,
 	}, deadline)
 }

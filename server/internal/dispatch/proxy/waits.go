@@ -122,7 +122,7 @@ func (k *Link) moved(id uint32, raw []byte) {
 	if known := k.waitOf(f); known != nil {
 		b.cancelled, b.why, b.since = known.cancelled, known.why, known.since
 	}
-	b.Wait = request.Wait{ID: request.ID{To: f.to, Tag: f.tag}, DB: f.db, Proto: f.proto, Hops: f.hops, NoTouch: f.noTouch}
+	b.Wait = request.Wait{ID: request.ID{To: f.to, Tag: f.tag}, Caller: f.Caller, Hops: f.hops}
 	name, held, passedOn := f.id, f.deadline, request.PeerOf(f.to) != nil
 	k.drop(id)
 	args, ok := k.l.req.Parse(raw)
@@ -162,7 +162,7 @@ func (k *Link) insist(id uint32, reply []byte) bool {
 	if !request.Insists(f.to, f.id) {
 		return false
 	}
-	if b := k.waitOf(f); b == nil || !b.cancelled || !bytes.Equal(reply, b.why.Reply(f.proto)) {
+	if b := k.waitOf(f); b == nil || !b.cancelled || !bytes.Equal(reply, b.why.Reply(f.Proto)) {
 		return false
 	}
 	f.ck.join()
@@ -182,7 +182,7 @@ func (k *Link) retryWaiting(id uint32, name command.RequestID, deadline time.Dur
 	if b != nil && b.cancelled {
 		if !request.Insists(f.to, name) {
 			l.Settled(f.to, name)
-			b.ID.End(f.proto, b.why, name)
+			b.ID.End(f.Proto, b.why, name)
 			return
 		}
 		raw = l.req.Shortest(raw)
@@ -192,13 +192,13 @@ func (k *Link) retryWaiting(id uint32, name command.RequestID, deadline time.Dur
 		left := row.TimeoutLeft(args, (clock.Mono() - b.since).Milliseconds())
 		if left <= 0 && !name.Repeat {
 			l.Settled(f.to, name)
-			f.to.Complete(f.tag, request.TimedOut.Reply(f.proto))
+			f.to.Complete(f.tag, request.TimedOut.Reply(f.Proto))
 			return
 		}
 		left = max(left, 1)
 		raw = row.AppendWithTimeout(nil, args, left)
 	}
 	l.later.Hold(&request.Request{
-		Raw: raw, DB: f.db, Proto: f.proto, Hops: f.hops, NoTouch: f.noTouch, To: f.to, Tag: f.tag, ID: name,
+		Raw: raw, Caller: f.Caller, Hops: f.hops, To: f.to, Tag: f.tag, ID: name,
 	}, deadline)
 }

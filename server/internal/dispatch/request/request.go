@@ -76,20 +76,19 @@ const MaxHops = 2
 
 // Request is one command on its way, apart from the fast path. Args and Raw alias the buffer the command was read from.
 type Request struct {
-	Row     *command.Row
-	Args    [][]byte
-	Raw     []byte
-	DB      uint8
-	Proto   uint8
-	Hops    uint8
-	NoTouch bool          // the client has set CLIENT NO-TOUCH
-	InVain  uint8         // how often its work beside the loop has been thrown away, because the request had to be held
-	Part    bool          // run one node's own part of a cluster-wide command
-	Cover   *ring.SlotSet // what a part is for, or what is left of a cluster-wide command that has begun
-	Epoch   uint64        // the requester's map, 0 for a client's own request
-	To      Taker
-	Tag     uint32
-	Slots   []uint16 // of its keys, once it is dispatched: whose replicas the reply waits for
+	command.Caller
+
+	Row    *command.Row
+	Args   [][]byte
+	Raw    []byte
+	Hops   uint8
+	InVain uint8         // how often its work beside the loop has been thrown away, because the request had to be held
+	Part   bool          // run one node's own part of a cluster-wide command
+	Cover  *ring.SlotSet // what a part is for, or what is left of a cluster-wide command that has begun
+	Epoch  uint64        // the requester's map, 0 for a client's own request
+	To     Taker
+	Tag    uint32
+	Slots  []uint16 // of its keys, once it is dispatched: whose replicas the reply waits for
 
 	ID    command.RequestID // of a write that has been sent to a peer, or has come from one
 	Kept  bool              // Raw is nobody else's, and nobody changes it: it need not be copied
@@ -101,6 +100,27 @@ type Request struct {
 
 	HeldAt   time.Duration // monotonic: since when it has been held, in its session or by the router; 0 = it is not
 	Deadline time.Duration // monotonic: until when it is held, set once it has been; 0 = it never was
+}
+
+// CallerOf decodes the caller of a forwarded request.
+func CallerOf(h *bus.Header) command.Caller {
+	c := command.Caller{DB: int(h.DB), Proto: 2, NoTouch: h.Flags&bus.FlagNoTouch != 0}
+	if h.Flags&bus.FlagProto3 != 0 {
+		c.Proto = 3
+	}
+	return c
+}
+
+// Header starts the frame header that forwards r: it encodes the caller and counts the hop.
+func (r *Request) Header() bus.Header {
+	h := bus.Header{Type: bus.FrameRequest, DB: uint8(r.DB), Hops: r.Hops + 1}
+	if r.Proto == 3 {
+		h.Flags |= bus.FlagProto3
+	}
+	if r.NoTouch {
+		h.Flags |= bus.FlagNoTouch
+	}
+	return h
 }
 
 // Verdict is what became of a request.

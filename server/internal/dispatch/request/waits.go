@@ -38,12 +38,11 @@ type waiter interface{ wait() *Wait }
 
 // Wait is what all have that are [Pending]: they embed it.
 type Wait struct {
-	ID      ID
-	Proto   uint8
-	DB      uint8
-	Hops    uint8
-	NoTouch bool // its client has set CLIENT NO-TOUCH
-	Timed   bool // it has a time-out
+	command.Caller
+
+	ID    ID
+	Hops  uint8
+	Timed bool // it has a time-out
 
 	client bool   // it is of a client of this node
 	order  uint64 // of coming, on its loop
@@ -58,7 +57,7 @@ func (w *Wait) Alarm() time.Duration { return w.alarm }
 
 // Request is the request again, as raw says, to be sent elsewhere.
 func (w *Wait) Request(raw []byte, id command.RequestID) *Request {
-	return &Request{Raw: raw, DB: w.DB, Proto: w.Proto, Hops: w.Hops, NoTouch: w.NoTouch, To: w.ID.To, Tag: w.ID.Tag, ID: id}
+	return &Request{Raw: raw, Caller: w.Caller, Hops: w.Hops, To: w.ID.To, Tag: w.ID.Tag, ID: id}
 }
 
 // Waits are the requests that wait on a loop, by who gets their replies.

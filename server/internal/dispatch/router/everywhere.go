@@ -91,7 +91,7 @@ func (l *Router) everywhere(r *request.Request) request.Verdict {
 	}
 	for n, sh := range shares {
 		part := request.Request{
-			Row: r.Row, Args: r.Args, Raw: r.Raw, DB: r.DB, Proto: r.Proto, Hops: r.Hops, Part: true, Cover: sh.cover, To: g, Tag: first,
+			Row: r.Row, Args: r.Args, Raw: r.Raw, Caller: r.Caller, Hops: r.Hops, Part: true, Cover: sh.cover, To: g, Tag: first,
 			Deadline: r.Deadline, ID: g.id,
 		}
 		if n > 0 {
@@ -143,7 +143,7 @@ func (g *gather) goOn() {
 		g.finish(w.B)
 		return
 	}
-	r := request.Request{Row: g.row, Raw: g.raw, DB: g.db, Proto: g.proto, Cover: rest, Epoch: g.restBy, To: g, Tag: uint32(len(g.parts)), ID: g.id}
+	r := request.Request{Row: g.row, Raw: g.raw, Caller: g.Caller, Cover: rest, Epoch: g.restBy, To: g, Tag: uint32(len(g.parts)), ID: g.id}
 	g.rest, g.restBy = nil, 0
 	g.add(1)
 	l.Hold(&r, g.until)

@@ -14,13 +14,13 @@ import (
 
 // gather waits for the parts of one command that several nodes run, and joins their replies into one.
 type gather struct {
-	l     *Router
-	row   *command.Row
-	to    request.Taker
-	tag   uint32
-	raw   []byte // the whole command; own copy
-	db    uint8
-	proto uint8
+	command.Caller
+
+	l   *Router
+	row *command.Row
+	to  request.Taker
+	tag uint32
+	raw []byte // the whole command; own copy
 
 	parts [][]byte // raw replies by part
 	left  int      // parts without a reply
@@ -77,12 +77,12 @@ func (g *gather) joined(args [][]byte, took time.Duration) {
 
 // join makes one reply of the parts' replies, in b.
 func (g *gather) join(c *command.Ctx, args [][]byte, ok bool, b []byte) []byte {
-	w := resp.Writer{B: b, Proto: int(g.proto)}
+	w := resp.Writer{B: b, Proto: int(g.Proto)}
 	if !ok {
 		w.Error(resp.ErrInternal)
 		return w.B
 	}
-	c.Args, c.DB, c.Conn, c.Row = args, int(g.db), nil, g.row
+	c.Args, c.Caller, c.Conn, c.Row = args, g.Caller, nil, g.row
 	c.Out = w
 	if g.row.Split == command.SplitGet {
 		g.row.Gather(c, g.parts)
@@ -106,7 +106,7 @@ func (g *gather) finish(reply []byte) {
 
 func (l *Router) newGather(r *request.Request, parts int) *gather {
 	return &gather{
-		l: l, row: r.Row, to: r.To, tag: r.Tag, raw: append([]byte(nil), r.Raw...), db: r.DB, proto: r.Proto,
+		l: l, row: r.Row, to: r.To, tag: r.Tag, raw: append([]byte(nil), r.Raw...), Caller: r.Caller,
 		parts: make([][]byte, parts), left: parts,
 	}
 }
@@ -341,7 +341,7 @@ func (l *Router) sendPart(r *request.Request, g *gather, part int, owner ring.In
 	}
 	l.partRaw = w.B
 	sub := request.Request{
-		Row: row, Raw: w.B, DB: r.DB, Proto: r.Proto, Hops: r.Hops, NoTouch: r.NoTouch, Epoch: r.Epoch, To: g, Tag: uint32(part), ID: r.ID,
+		Row: row, Raw: w.B, Caller: r.Caller, Hops: r.Hops, Epoch: r.Epoch, To: g, Tag: uint32(part), ID: r.ID,
 		Deadline: r.Deadline, Slots: slots,
 	}
 	if owner != l.view.Self {

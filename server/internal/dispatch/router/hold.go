@@ -29,11 +29,10 @@ var HeldLimit = 4 * MaxHeldBytes // a variable for tests
 
 // held is a request that waits for the map, a link or the lease to change. It owns its bytes.
 type held struct {
+	command.Caller
+
 	raw      []byte
-	db       uint8
-	proto    uint8
 	hops     uint8
-	noTouch  bool
 	inVain   uint8
 	part     bool
 	first    bool // it has come back, and others may have been held because of it
@@ -67,7 +66,7 @@ func (l *Router) Hold(r *request.Request, deadline time.Duration) {
 	}
 	l.usage.Count[stats.Held]++
 	h := held{
-		raw: longcopy.Append(nil, r.Raw), db: r.DB, proto: r.Proto, hops: r.Hops, noTouch: r.NoTouch, part: r.Part, cover: r.Cover,
+		raw: longcopy.Append(nil, r.Raw), Caller: r.Caller, hops: r.Hops, part: r.Part, cover: r.Cover,
 		epoch: r.Epoch, to: r.To, tag: r.Tag, id: r.ID, deadline: deadline, since: l.ev.Mono(), first: r.KeepsTurn, inVain: r.InVain,
 	}
 	h.slots = l.req.Slots(h.raw)
@@ -159,7 +158,7 @@ func (l *Router) RetryHeld() {
 			continue
 		}
 		r := request.Request{
-			Row: l.req.Lookup(args), Args: args, Raw: h.raw, DB: h.db, Proto: h.proto, Hops: h.hops, NoTouch: h.noTouch, Part: h.part,
+			Row: l.req.Lookup(args), Args: args, Raw: h.raw, Caller: h.Caller, Hops: h.hops, Part: h.part,
 			Cover: h.cover, Epoch: h.epoch, To: h.to, Tag: h.tag, ID: h.id, HeldAt: h.since, Deadline: h.deadline, InVain: h.inVain,
 		}
 		if r.Row != nil && r.Row.Has(command.Blocking) {
@@ -291,7 +290,7 @@ func (l *Router) cancelHeld(id request.ID, why request.Ending) bool {
 	}
 	was := l.held.remove(h)
 	l.links.Over(was.to, was.id)
-	id.End(was.proto, why, was.id)
+	id.End(was.Proto, why, was.id)
 	return true
 }
 

@@ -68,7 +68,7 @@ func (l *Router) spread(r *request.Request) request.Verdict {
 		return request.Finished
 	}
 	s := &spread{
-		Wait: request.Wait{ID: request.ID{To: r.To, Tag: r.Tag}, DB: r.DB, Proto: r.Proto, NoTouch: r.NoTouch, Timed: r.Row.TimesOut(r.Args)},
+		Wait: request.Wait{ID: request.ID{To: r.To, Tag: r.Tag}, Caller: r.Caller, Timed: r.Row.TimesOut(r.Args)},
 		l:    l, row: r.Row, args: cloneArgs(r.Args),
 	}
 	key, typ, due := l.pos[0], store.TypeStream, time.Duration(0)
@@ -106,7 +106,7 @@ func (l *Router) spread(r *request.Request) request.Verdict {
 func (s *spread) send(raw []byte, tag uint32, id command.RequestID) {
 	l := s.l
 	args, _ := l.req.Parse(raw)
-	r := request.Request{Row: l.req.Lookup(args), Args: args, Raw: raw, DB: s.DB, Proto: s.Proto, NoTouch: s.NoTouch, To: s, Tag: tag, ID: id}
+	r := request.Request{Row: l.req.Lookup(args), Args: args, Raw: raw, Caller: s.Caller, To: s, Tag: tag, ID: id}
 	if l.Dispatch(&r) != request.Finished {
 		l.Hold(&r, l.view.HoldFor(l.ev.Mono(), 0))
 	}

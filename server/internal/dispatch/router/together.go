@@ -70,12 +70,12 @@ func (l *Router) together(r *request.Request) request.Verdict {
 		if !l.takePlace(r) {
 			return request.LinkFull
 		}
-		script := l.n.Apart.New(r.Row, cloneArgs(r.Args), r.DB, r.Proto, slices.Clone(l.slots))
+		script := l.n.Apart.New(r.Row, cloneArgs(r.Args), r.Caller, slices.Clone(l.slots))
 		script.Good = l.own.GoodNow() // for a repeat, too: if it has been done, its slots have its reply
 		work = script
 	default:
 		var err error
-		if work, err = l.n.works.New(r.Row, cloneArgs(r.Args), r.DB, r.Proto, l.txns.Owner); err != nil {
+		if work, err = l.n.works.New(r.Row, cloneArgs(r.Args), r.Caller, l.txns.Owner); err != nil {
 			request.Fail(r.To, r.Tag, err.Error())
 			return request.Finished
 		}

@@ -101,7 +101,7 @@ func (s *Session) await(ask *command.Await) {
 	l := s.l
 	a := &await{Await: *ask, s: s, known: -1, pause: awaitFirst}
 	s.barrier, s.waitTag = true, s.Owe()
-	a.Wait = request.Wait{ID: request.ID{To: s, Tag: s.waitTag}, Proto: s.proto, DB: s.db, Timed: a.Millis > 0}
+	a.Wait = request.Wait{ID: request.ID{To: s, Tag: s.waitTag}, Caller: s.caller, Timed: a.Millis > 0}
 	l.req.Waits.Put(a)
 	if now := clock.Mono(); a.Millis > 0 && a.Millis < int64(request.Never-now)/int64(time.Millisecond) {
 		a.until = now + time.Duration(a.Millis)*time.Millisecond

@@ -13,10 +13,10 @@ import (
 func (s *Session) ID() uint64 { return s.id }
 
 // DB is the database that the client has selected.
-func (s *Session) DB() int { return int(s.db) }
+func (s *Session) DB() int { return s.caller.DB }
 
 // SetDB selects a database.
-func (s *Session) SetDB(db int) { s.db = uint8(db) }
+func (s *Session) SetDB(db int) { s.caller.DB = db }
 
 // Authenticated reports whether the client has logged in, or need not.
 func (s *Session) Authenticated() bool { return s.authed }
@@ -52,7 +52,7 @@ func (s *Session) SetLib(name, ver string) {
 
 // SetProto has replies written in RESP2 or RESP3.
 func (s *Session) SetProto(proto int) {
-	s.proto = uint8(proto)
+	s.caller.Proto = uint8(proto)
 	s.l.own.Ctx.Out.Proto = proto // the reply to HELLO itself is already in the new protocol
 }
 
@@ -94,11 +94,11 @@ func (s *Session) SetReadOnly(on bool) { s.setFlag(flagReadOnly, on) }
 func (s *Session) SetNoEvict(on bool) { s.setFlag(flagNoEvict, on) }
 
 // SetNoTouch has reads leave it unnoted that keys were used.
-func (s *Session) SetNoTouch(on bool) { s.setFlag(flagNoTouch, on) }
+func (s *Session) SetNoTouch(on bool) { s.caller.NoTouch = on }
 
 // Reset makes the session what it was when the client connected. Its transaction has ended before: see [Session.transact].
 func (s *Session) Reset() {
-	s.db, s.flags = 0, s.flags&flagShard
+	s.caller, s.flags = command.Caller{Proto: s.caller.Proto}, s.flags&flagShard
 	s.leaveChannels()
 	s.stopTracking()
 	if s.mode != command.ReplySkip { // as in Redis, a reply to RESET itself is skipped nevertheless
@@ -117,9 +117,9 @@ func (s *Session) Info() command.ClientInfo {
 	now := s.l.ev.Now()
 	ci := command.ClientInfo{
 		ID: s.id, Addr: s.c.RemoteAddr(), LAddr: s.c.LocalAddr(), FD: s.c.FD(), Name: s.Name(),
-		AgeSec: (now - s.created) / 1000, IdleSec: (now - s.active) / 1000, DB: int(s.db),
-		QBuf: s.held(), OMem: s.c.Backlog() + s.places.bytes + s.pushed(), TotMem: s.memory(), Events: "r", User: s.User(), Proto: int(s.proto),
-		NoEvict: s.flags&flagNoEvict != 0, NoTouch: s.flags&flagNoTouch != 0, Type: "normal", Shard: s.OfShard(), Flags: s.flagLetters(),
+		AgeSec: (now - s.created) / 1000, IdleSec: (now - s.active) / 1000, DB: s.caller.DB,
+		QBuf: s.held(), OMem: s.c.Backlog() + s.places.bytes + s.pushed(), TotMem: s.memory(), Events: "r", User: s.User(), Proto: int(s.caller.Proto),
+		NoEvict: s.flags&flagNoEvict != 0, NoTouch: s.caller.NoTouch, Type: "normal", Shard: s.OfShard(), Flags: s.flagLetters(),
 	}
 	if ci.Redirect = command.Redirect(s.Tracker()) + 1; s.subscribed() {
 		sub := s.listens.subscriber
@@ -236,7 +236,7 @@ func (f *farConn) SetName(name string)              { f.post(func() { f.s.SetNam
 func (f *farConn) SetLib(name, ver string)          { f.post(func() { f.s.SetLib(name, ver) }) }
 func (f *farConn) DB() int                          { return f.info.DB }
 func (f *farConn) SetDB(db int)                     { f.post(func() { f.s.SetDB(db) }) }
-func (f *farConn) SetProto(proto int)               { f.post(func() { f.s.proto = uint8(proto) }) }
+func (f *farConn) SetProto(proto int)               { f.post(func() { f.s.caller.Proto = uint8(proto) }) }
 func (f *farConn) User() string                     { return f.info.User }
 func (f *farConn) Authenticated() bool              { return f.authd }
 func (f *farConn) SetAuthenticated(user string)     { f.post(func() { f.s.SetAuthenticated(user) }) }

@@ -139,7 +139,7 @@ func (k *scout) next() (f follower, raw []byte, ok bool) {
 	q := &k.m.queue
 	q.Reset()
 	for row, cmd = k.call(&f); row != nil && row.FitsConvoy(); row, cmd = k.call(&f) {
-		q.Add(row, cmd.Raw, len(cmd.Args), k.s.db, k.s.proto)
+		q.Add(row, cmd.Raw, len(cmd.Args), uint8(k.s.caller.DB), k.s.caller.Proto)
 	}
 	f.row = row
 	if row == nil || row.Op != command.OpExec || !q.Writes() || !slices.Equal(sortedOnce(k.seen), k.slots) {

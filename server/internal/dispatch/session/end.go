@@ -172,7 +172,7 @@ func (v leaving) Complete(tag uint32, reply []byte) {
 	case v.s.closed:
 	case bytes.HasPrefix(reply, unservedReply), bytes.HasPrefix(reply, lostReply):
 		v.s.Withdrawn(tag)
-	case v.Insists() && bytes.Equal(reply, request.TimedOut.Reply(v.s.proto)): // the timeout may not be the client's
+	case v.Insists() && bytes.Equal(reply, request.TimedOut.Reply(v.s.caller.Proto)): // the timeout may not be the client's
 		v.s.Withdrawn(tag)
 	default:
 		v.s.Complete(tag, reply)

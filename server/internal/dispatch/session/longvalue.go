@@ -98,7 +98,7 @@ func (s *Session) execLong(args [][]byte, raw []byte) {
 
 // begins gives a write with a long value to whoever runs it, and reports whether that was possible now.
 func (s *Session) begins(long longValue, row *command.Row, args [][]byte, raw []byte) bool {
-	r := request.Request{Row: row, Raw: raw, DB: s.db, Proto: s.proto, NoTouch: s.flags&flagNoTouch != 0, To: s}
+	r := request.Request{Row: row, Raw: raw, Caller: s.caller, To: s}
 	switch long := long.(type) {
 	case *executor.Bringing:
 		r.Tag = s.Owe()

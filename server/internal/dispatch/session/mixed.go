@@ -168,7 +168,7 @@ func (x *mixed) end() {
 	if s.multi != nil && s.l.monitored() {
 		s.showExec(s.multi)
 	}
-	if s.multi != nil && s.multi.subscribes && s.proto == 2 && !s.subscribed() { // it would take a message for the next reply
+	if s.multi != nil && s.multi.subscribes && s.caller.Proto == 2 && !s.subscribed() { // it would take a message for the next reply
 		s.dropPushes()
 	}
 	s.endMulti()
@@ -238,17 +238,17 @@ func (x *mixed) run(raw []byte) {
 	row := l.req.Lookup(args)
 	if request.SeesKeys(row) || row.IsSlow(args) {
 		x.waits = true
-		x.dispatch(request.Request{Row: row, Args: args, Raw: raw, DB: s.db, Proto: s.proto, To: x, Tag: mixedOwn})
+		x.dispatch(request.Request{Row: row, Args: args, Raw: raw, Caller: s.caller, To: x, Tag: mixedOwn})
 		return
 	}
 	c := &l.own.Ctx
-	c.Args, c.DB, c.Conn, c.NoTouch = args, int(s.db), s, s.flags&flagNoTouch != 0
-	c.Out.B, c.Out.Proto = x.reply, int(s.proto)
+	c.Args, c.Conn, c.Out.B = args, s, x.reply
+	c.SetCaller(s.caller)
 	start, before := len(x.reply), s.modeSet
 	s.modeSet = false
 	l.own.Run(row, false, 0)
 	if a := c.Awaiting(); a != nil {
-		c.Out.B = a.AppendReply(c.Out.B, int(s.proto), s.surelyAcked())
+		c.Out.B = a.AppendReply(c.Out.B, int(s.caller.Proto), s.surelyAcked())
 	}
 	if s.modeSet && s.mode != command.ReplySkip { // which is about the command behind EXEC
 		x.mute = s.mode == command.ReplyOff

@@ -138,7 +138,7 @@ func (s *Session) show(args [][]byte) {
 
 func (s *Session) showCall(row *command.Row, args [][]byte) {
 	var lines command.Lines
-	lines.Add(row, args, int(s.db), s.shownAs())
+	lines.Add(row, args, s.caller.DB, s.shownAs())
 	lines.Show(s.l.news.Node())
 	s.shown = true
 }
@@ -188,7 +188,7 @@ func (s *Session) showQueued(m *multi) {
 func (s *Session) showExec(m *multi) {
 	args := [][]byte{m.exec[:]}
 	var lines command.Lines
-	lines.Add(s.l.node.Table.Lookup(args), args, int(s.db), s.shownAs())
+	lines.Add(s.l.node.Table.Lookup(args), args, s.caller.DB, s.shownAs())
 	lines.Show(s.l.news.Node())
 }
 

@@ -175,7 +175,7 @@ func (s *Session) transact(row *command.Row, args [][]byte) (why parkReason, don
 			return notParked, true
 		}
 		m := s.transaction()
-		m.begun, m.db, m.proto = true, s.db, s.proto
+		m.begun, m.db, m.proto = true, uint8(s.caller.DB), s.caller.Proto
 		for i := range m.watched {
 			m.queue.Watch(m.watched[i].key, m.watched[i].mark, m.watched[i].db)
 		}
@@ -232,7 +232,7 @@ func (s *Session) counted(row *command.Row) {
 func (s *Session) fail(row *command.Row, text string) {
 	s.counted(row)
 	b := s.begin()
-	w := resp.Writer{B: b, Proto: int(s.proto)}
+	w := resp.Writer{B: b, Proto: int(s.caller.Proto)}
 	w.Error(text)
 	s.l.usage.Commands.End(row, w.B[len(b):])
 	s.end(w.B, len(b))
@@ -282,7 +282,7 @@ func (s *Session) execute(row *command.Row) parkReason {
 func (s *Session) transactionRequest(m *multi) request.Request {
 	raw := m.queue.Request()
 	args, _ := s.l.req.Parse(raw)
-	return request.Request{Row: s.l.req.Lookup(args), Args: args, Raw: raw, DB: s.db, Proto: s.proto, NoTouch: s.flags&flagNoTouch != 0, HeldAt: s.heldSince()}
+	return request.Request{Row: s.l.req.Lookup(args), Args: args, Raw: raw, Caller: s.caller, HeldAt: s.heldSince()}
 }
 
 // wanted is the request that a command of the session stands for: EXEC for the whole transaction.

@@ -121,7 +121,7 @@ func (l *Manager) NewConn(c *netloop.Conn) netloop.Handler {
 		return nil
 	}
 	now := l.ev.Now()
-	ss := &Session{l: l, c: c, id: d.ids.Next(time.Now(), d.Place()), proto: 2, created: now, active: now, places: places{most: firstPlaces}}
+	ss := &Session{l: l, c: c, id: d.ids.Next(time.Now(), d.Place()), caller: command.Caller{Proto: 2}, created: now, active: now, places: places{most: firstPlaces}}
 	ss.setFlag(flagShard, c.Side())
 	ss.authed = d.Settings.Load().RequirePass == ""
 	ss.setLimits()

@@ -171,7 +171,7 @@ func (s *Session) refuse(raw []byte) {
 		s.endMulti()
 	}
 	b := s.begin()
-	w := resp.Writer{B: b, Proto: int(s.proto)}
+	w := resp.Writer{B: b, Proto: int(s.caller.Proto)}
 	w.Error(text)
 	s.end(w.B, len(b))
 }

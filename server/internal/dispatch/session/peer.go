@@ -154,10 +154,6 @@ func (b *Peer) run(h *bus.Header, payload []byte, long *executor.Bringing) error
 		return errReplaced
 	}
 	part := h.Flags&bus.FlagPart != 0
-	proto := uint8(2)
-	if h.Flags&bus.FlagProto3 != 0 {
-		proto = 3
-	}
 	l.usage.Count[stats.Served]++
 	row := l.req.Lookup(args)
 	if row != nil && (!request.SeesKeys(row) || part != (row.Route == command.Everywhere) || part != (cover != nil)) {
@@ -168,14 +164,14 @@ func (b *Peer) run(h *bus.Header, payload []byte, long *executor.Bringing) error
 	}
 	if long == nil && row != nil && row.OneKey() && row.Route == command.ByKey && row.ArityOK(len(args)) {
 		if slot := ring.SlotOf(args[row.FirstKey]); l.view.Local(slot) && !l.router.HeldBefore(slot, h.Hops) && !l.router.Tight(row, len(payload)) {
-			if !l.own.IsBehindSteps(row, args, slot, b) && b.runLocal(row, args, slot, h, id, proto, payload) {
+			if !l.own.IsBehindSteps(row, args, slot, b) && b.runLocal(row, args, slot, h, id, payload) {
 				return nil
 			}
 		}
 	}
 	r := request.Request{
-		Row: row, Args: args, Raw: payload, DB: h.DB, Proto: proto, Hops: h.Hops, Part: part, Cover: cover,
-		Epoch: h.Epoch, To: b, Tag: h.ID, ID: id, NoTouch: h.Flags&bus.FlagNoTouch != 0,
+		Row: row, Args: args, Raw: payload, Caller: request.CallerOf(h), Hops: h.Hops, Part: part, Cover: cover,
+		Epoch: h.Epoch, To: b, Tag: h.ID, ID: id,
 	}
 	if long != nil {
 		long.Run(&r)
@@ -192,11 +188,11 @@ func (b *Peer) run(h *bus.Header, payload []byte, long *executor.Bringing) error
 }
 
 // runLocal writes the reply straight behind its frame header. It answers false where a transaction has the slot, and then has done nothing.
-func (b *Peer) runLocal(row *command.Row, args [][]byte, slot uint16, h *bus.Header, id command.RequestID, proto uint8, payload []byte) bool {
+func (b *Peer) runLocal(row *command.Row, args [][]byte, slot uint16, h *bus.Header, id command.RequestID, payload []byte) bool {
 	if b.whole && b.l.own.Brings(row, len(payload)) {
 		r := request.Request{
-			Row: row, Args: args, Raw: payload, DB: h.DB, Proto: proto, Hops: h.Hops, Epoch: h.Epoch, To: b, Tag: h.ID, ID: id,
-			NoTouch: h.Flags&bus.FlagNoTouch != 0, Kept: true,
+			Row: row, Args: args, Raw: payload, Caller: request.CallerOf(h), Hops: h.Hops, Epoch: h.Epoch, To: b, Tag: h.ID, ID: id,
+			Kept: true,
 		}
 		if b.l.own.Bring(&r, slot) {
 			return true
@@ -205,9 +201,9 @@ func (b *Peer) runLocal(row *command.Row, args [][]byte, slot uint16, h *bus.Hea
 	b.c.Reserve(minReplyRoom)
 	start := len(b.c.Out)
 	c := &b.l.own.Ctx
-	c.Args, c.DB, c.Slot, c.Conn, c.NoTouch = args, int(h.DB), slot, nil, h.Flags&bus.FlagNoTouch != 0
+	c.Args, c.Slot, c.Conn = args, slot, nil
+	c.SetCaller(request.CallerOf(h))
 	c.Out.B = bus.AppendHeader(b.c.Out, bus.Header{ID: h.ID, Type: bus.FrameReply})
-	c.Out.Proto = int(proto)
 	b.l.own.AskedBy(request.ID{To: b, Tag: h.ID}, h.Hops, id, &b.caller)
 	b.who.later = true
 	if b.whole && len(payload) >= replicator.LendFrom {

@@ -48,7 +48,7 @@ func (s *Session) listener() *listener {
 }
 
 // Proto is the version of RESP that the client speaks.
-func (s *Session) Proto() int { return int(s.proto) }
+func (s *Session) Proto() int { return int(s.caller.Proto) }
 
 // Push gives the client something that it has not asked for. p is valid during the call only.
 func (s *Session) Push(p []byte) {

@@ -56,8 +56,8 @@ func (s *Session) tryCopies(row *command.Row, args [][]byte) bool {
 	b := s.begin()
 	start := len(b)
 	c := &l.own.Ctx
-	c.Args, c.DB, c.Slot, c.Conn, c.NoTouch = args, int(s.db), ring.SlotOf(args[pos[0]]), s, s.flags&flagNoTouch != 0
-	c.Out.B, c.Out.Proto = b, int(s.proto)
+	c.Args, c.Slot, c.Conn, c.Out.B = args, ring.SlotOf(args[pos[0]]), s, b
+	c.SetCaller(s.caller)
 	began := clock.Tick()
 	if !l.own.RunOnCopies(row, now) {
 		s.end(b, start)
@@ -68,7 +68,7 @@ func (s *Session) tryCopies(row *command.Row, args [][]byte) bool {
 	if l.usage.Commands.End(row, c.Out.B[start:]) {
 		l.own.Took(row, args, clock.Tick().Since(began), s.Current())
 	}
-	l.usage.ReadCopies(row, args, int(s.db), len(pos))
+	l.usage.ReadCopies(row, args, s.caller.DB, len(pos))
 	held := false
 	for _, slot := range l.slots {
 		held = l.view.Copied(slot) && l.own.NeedsAcks(slot) || held

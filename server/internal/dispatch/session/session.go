@@ -32,8 +32,7 @@ type Session struct {
 	routed uint64 // epoch of the map that the outstanding requests were routed by
 
 	id      uint64
-	db      uint8
-	proto   uint8
+	caller  command.Caller
 	mode    command.ReplyMode
 	modeSet bool // the command that ran chose the mode
 	authed  bool
@@ -70,7 +69,6 @@ type sessionFlags uint8
 const (
 	flagReadOnly sessionFlags = 1 << iota
 	flagNoEvict
-	flagNoTouch
 	flagShard  // it asks for this node's own slots, where a command is about a whole node: see server/shard.go
 	flagOpened // see opens
 	flagWakes  // see WakeAtReply
@@ -134,7 +132,7 @@ func (s *Session) run() {
 	var ended clock.Ticks // of the command before, if nothing else has been done since
 	for known := 0; !s.blocked(); known-- {
 		if known == 0 {
-			known, ended = s.l.own.LookAhead(&s.rd, s.db), 0
+			known, ended = s.l.own.LookAhead(&s.rd, s.caller.DB), 0
 		}
 		cmd, ok, err := s.rd.Next()
 		if err != nil {
@@ -429,7 +427,7 @@ func (s *Session) protocolError(err error) {
 	s.tell(&s.l.node.broken, slog.LevelWarn, "protocol error, closing the connection", slog.Any("err", err))
 	s.l.usage.Count[stats.ProtocolErrors]++
 	b := s.begin()
-	w := resp.Writer{B: b, Proto: int(s.proto)}
+	w := resp.Writer{B: b, Proto: int(s.caller.Proto)}
 	w.Error("ERR " + err.Error())
 	s.end(w.B, len(b))
 	s.finish()
@@ -438,7 +436,7 @@ func (s *Session) protocolError(err error) {
 // reject answers a command that was refused before it ran.
 func (s *Session) reject(row *command.Row, text string) {
 	b := s.begin()
-	w := resp.Writer{B: b, Proto: int(s.proto)}
+	w := resp.Writer{B: b, Proto: int(s.caller.Proto)}
 	w.Error(text)
 	s.l.usage.Commands.Reject(row, w.B[len(b):])
 	s.end(w.B, len(b))

@@ -82,7 +82,7 @@ func (s *Session) amongOld(row *command.Row, text string) parkReason {
 }
 
 // restricted reports whether the client is a subscriber that speaks RESP2, which could not tell most replies from messages.
-func (s *Session) restricted() bool { return s.proto == 2 && s.subscribed() }
+func (s *Session) restricted() bool { return s.caller.Proto == 2 && s.subscribed() }
 
 // leaves reports whether a command ends all subscriptions.
 func leaves(row *command.Row) bool { return row.Op == command.OpQuit || row.Op == command.OpReset }
@@ -148,7 +148,7 @@ func (s *Session) publish(row *command.Row, args [][]byte, raw []byte) parkReaso
 	if !s.follows(way) {
 		return parkDrain
 	}
-	r := request.Request{Row: row, Args: args, Raw: raw, DB: s.db, Proto: s.proto, To: s, Tag: s.Owe(), HeldAt: s.heldSince()}
+	r := request.Request{Row: row, Args: args, Raw: raw, Caller: s.caller, To: s, Tag: s.Owe(), HeldAt: s.heldSince()}
 	why := s.dispatched(s.l.router.Dispatch(&r))
 	if why == notParked && !s.places.empty() {
 		s.listener().series = series{way, s.places.tail}
@@ -189,7 +189,7 @@ func (s *Session) runChange(row *command.Row, names [][]byte, tag uint32) {
 	count := max(1, len(names))
 	own.names += count
 	s.floods()
-	s.beginChange(row, names, s.proto).finish(func(reply []byte) {
+	s.beginChange(row, names, s.caller.Proto).finish(func(reply []byte) {
 		own.names -= count
 		s.Keep(tag, reply)
 		if s.lowerFences(end); len(own.list) > 0 || own.flood {

@@ -56,7 +56,7 @@ func (x *mixed) beginChange(a *apartCommand) *change {
 // endInVain ends a transaction that has done nothing, and the subscriptions that it has begun.
 func (x *mixed) endInVain() {
 	s := x.s
-	if len(x.early) > 0 && s.proto == 2 && !s.closed { // it had no subscription before, and must get no more messages
+	if len(x.early) > 0 && s.caller.Proto == 2 && !s.closed { // it had no subscription before, and must get no more messages
 		s.unsubscribeAll()
 		x.early = nil
 	}

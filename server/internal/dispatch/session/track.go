@@ -255,7 +255,7 @@ func (s *Session) markKeys(row *command.Row) parkReason {
 			continue
 		}
 		if by := l.tracking.NeedsMark(t.client, k); by != nil {
-			r := request.Request{Proto: 2, DB: s.db, To: &marking{l, k}}
+			r := request.Request{Caller: command.Caller{DB: s.caller.DB, Proto: 2}, To: &marking{l, k}}
 			l.markRaw, l.markArgs = command.TrackRequest(l.markRaw[:0], l.markArgs[:0], key.name, by)
 			r.Row, r.Raw, r.Args = l.req.Lookup(l.markArgs), l.markRaw, l.markArgs
 			switch l.router.Dispatch(&r) {

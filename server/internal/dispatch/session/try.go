@@ -91,7 +91,7 @@ func (s *Session) try(args [][]byte, raw []byte) parkReason {
 	if alone {
 		s.opens(before, args)
 	}
-	r := request.Request{Row: row, Args: args, Raw: raw, DB: s.db, Proto: s.proto, NoTouch: s.flags&flagNoTouch != 0, To: s, Tag: s.Owe(), HeldAt: s.heldSince(), Leads: true}
+	r := request.Request{Row: row, Args: args, Raw: raw, Caller: s.caller, To: s, Tag: s.Owe(), HeldAt: s.heldSince(), Leads: true}
 	s.barrier = alone
 	stores := row.Has(command.Stores) && !row.Reads(args)
 	if why := s.dispatched(l.router.Dispatch(&r)); why != notParked {
@@ -154,8 +154,8 @@ func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte) parkRea
 		}
 		b := s.begin()
 		c := &l.own.Ctx
-		c.Args, c.DB, c.Slot, c.Conn, c.NoTouch = args, int(s.db), slot, s, s.flags&flagNoTouch != 0
-		c.Out.B, c.Out.Proto = b, int(s.proto)
+		c.Args, c.Slot, c.Conn, c.Out.B = args, slot, s, b
+		c.SetCaller(s.caller)
 		if lent {
 			l.own.RunLent(row, raw)
 		} else {
@@ -184,7 +184,7 @@ func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte) parkRea
 	if k.Full(len(raw)) {
 		return parkWait
 	}
-	r := request.Request{Row: row, Raw: raw, DB: s.db, Proto: s.proto, NoTouch: s.flags&flagNoTouch != 0, To: s, Tag: s.Owe()}
+	r := request.Request{Row: row, Raw: raw, Caller: s.caller, To: s, Tag: s.Owe()}
 	if row.Has(command.Write) {
 		s.places.writes(r.Tag, slot)
 	}
@@ -198,7 +198,7 @@ func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte) parkRea
 
 // bring has a write with a long argument run when that has been brought to its places, and the session wait for that.
 func (s *Session) bring(row *command.Row, args [][]byte, raw []byte, slot uint16) bool {
-	r := request.Request{Row: row, Args: args, Raw: raw, DB: s.db, Proto: s.proto, NoTouch: s.flags&flagNoTouch != 0, To: s, Tag: s.Owe(), Kept: true}
+	r := request.Request{Row: row, Args: args, Raw: raw, Caller: s.caller, To: s, Tag: s.Owe(), Kept: true}
 	if !s.l.own.Bring(&r, slot) {
 		s.disown()
 		return false
@@ -212,8 +212,8 @@ func (s *Session) runHere(row *command.Row, args [][]byte) {
 	c := &s.l.own.Ctx
 	b := s.begin()
 	start, before := len(b), s.mode
-	c.Args, c.DB, c.Conn, c.NoTouch = args, int(s.db), s, s.flags&flagNoTouch != 0
-	c.Out.B, c.Out.Proto = b, int(s.proto)
+	c.Args, c.Conn, c.Out.B = args, s, b
+	c.SetCaller(s.caller)
 	s.l.own.Run(row, false, 0)
 	if a := c.Awaiting(); a != nil {
 		s.await(a)

@@ -23,7 +23,7 @@ func (s *Session) watch(args [][]byte) parkReason {
 	if !s.places.empty() && s.routed != s.l.view.Map.Epoch {
 		return parkDrain
 	}
-	w := &watching{s: s, db: s.db}
+	w := &watching{s: s, db: uint8(s.caller.DB)}
 	for _, key := range args[1:] {
 		if !s.watches(key) {
 			w.keys = append(w.keys, bytes.Clone(key))
@@ -39,7 +39,7 @@ func (s *Session) watch(args [][]byte) parkReason {
 	}
 	raw := command.WatchRequest(nil, w.keys, false)
 	parsed, _ := s.l.req.Parse(raw)
-	r := request.Request{Row: s.l.req.Lookup(parsed), Args: parsed, Raw: raw, DB: s.db, Proto: 2, To: w, Tag: s.Owe()}
+	r := request.Request{Row: s.l.req.Lookup(parsed), Args: parsed, Raw: raw, Caller: command.Caller{DB: s.caller.DB, Proto: 2}, To: w, Tag: s.Owe()}
 	why := s.dispatched(s.l.router.Dispatch(&r))
 	s.barrier = why == notParked && !s.places.empty()
 	return why
@@ -62,7 +62,7 @@ func (s *Session) watches(key []byte) bool {
 	if s.multi == nil {
 		return false
 	}
-	_, ok := s.multi.names[watchedName(s.db, key)]
+	_, ok := s.multi.names[watchedName(uint8(s.caller.DB), key)]
 	return ok
 }
 
@@ -131,7 +131,7 @@ func (s *Session) unwatch() {
 		}
 		raw := command.WatchRequest(nil, keys, true)
 		args, _ := s.l.req.Parse(raw)
-		s.l.router.Dispatch(&request.Request{Row: s.l.req.Lookup(args), Args: args, Raw: raw, DB: db, Proto: 2, To: nobody{}})
+		s.l.router.Dispatch(&request.Request{Row: s.l.req.Lookup(args), Args: args, Raw: raw, Caller: command.Caller{DB: int(db), Proto: 2}, To: nobody{}})
 	}
 }
 

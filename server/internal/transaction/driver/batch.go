@@ -140,7 +140,8 @@ func (k *keys) runMember(m *begun) {
 // runCall runs what a member asks for.
 func (k *keys) runCall(m *begun, row *command.Row, args [][]byte) {
 	c, r, stats := &k.inBatch, &m.r, k.n.opt.Stats
-	c.Args, c.DB, c.Slot, c.NoTouch, c.Out.Proto = args, int(r.DB), m.slots[0], r.NoTouch, int(r.Proto)
+	c.Args, c.Slot = args, m.slots[0]
+	c.SetCaller(r.Caller)
 	if c.Good = nil; m.lacksReplicas {
 		c.Good = noSlot
 	}

@@ -24,7 +24,7 @@ func (k *keys) runConvoy(m *begun, members []byte) {
 		if !c.Table.IsMember(row, cmd.Args) || !k.keysWithin(row, cmd.Args, m.slots) {
 			break
 		}
-		feeds, uses := c.MeetsWaiters(row, cmd.Args, int(m.r.DB))
+		feeds, uses := c.MeetsWaiters(row, cmd.Args, m.r.DB)
 		if fed && uses {
 			break
 		}

@@ -37,7 +37,7 @@ type Work struct {
 	row     *command.Row      // of the request
 	list    []command.Planned // the commands of a transaction, or the one that calls a script
 	exec    bool
-	proto   uint8 // of the reply to the request
+	caller  command.Caller
 	slots   []uint16
 	id      writeid.ID
 	run     *run // the attempt that is under way
@@ -46,12 +46,12 @@ type Work struct {
 
 // New makes the work of a call of a script, or of a transaction with such calls, which has taken a place. It keeps args. slots are those of its keys, or any one that this
 // node has.
-func (m *Maker) New(row *command.Row, args [][]byte, db, proto uint8, slots []uint16) *Work {
-	w := &Work{m: m, row: row, slots: slots, exec: row.IsTransaction(), proto: proto}
+func (m *Maker) New(row *command.Row, args [][]byte, caller command.Caller, slots []uint16) *Work {
+	w := &Work{m: m, row: row, slots: slots, exec: row.IsTransaction(), caller: caller}
 	if w.exec {
 		w.list, _ = m.Works.Table.Plan(nil, args)
 	} else {
-		w.list = []command.Planned{{Row: row, Args: args, DB: db, Proto: proto}}
+		w.list = []command.Planned{{Row: row, Args: args, DB: uint8(caller.DB), Proto: caller.Proto}}
 	}
 	return w
 }
@@ -278,7 +278,7 @@ func (r *run) one(p *command.Planned) []byte {
 	}
 	m := r.w.m
 	ctx := command.Ctx{
-		Row: p.Row, Args: p.Args, DB: int(p.DB), Now: time.Now().UnixMilli(), KS: m.Works.Like, SlotOf: ring.SlotOf, Node: m.Node, Table: m.Works.Table,
+		Row: p.Row, Args: p.Args, Caller: p.Caller(r.w.caller), Now: time.Now().UnixMilli(), KS: m.Works.Like, SlotOf: ring.SlotOf, Node: m.Node, Table: m.Works.Table,
 		Scripts: m.Scripts, Good: r.w.Good, NoBlock: true, Out: resp.Writer{Proto: int(p.Proto)},
 	}
 	if _, err := p.Row.KeyPositions(p.Args, nil); err != nil {
@@ -312,7 +312,7 @@ func (r *run) look(marks []byte) []byte {
 	if !ok || err != nil {
 		return failed(resp.ErrInternal)
 	}
-	return r.ask(r.w.m.Works.Table.LookupInner(cmd.Args), cmd.Args, 0, int(r.w.proto), byTransaction)
+	return r.ask(r.w.m.Works.Table.LookupInner(cmd.Args), cmd.Args, 0, int(r.w.caller.Proto), byTransaction)
 }
 
 // ask has a command done that a script calls, or else one of the transaction.
@@ -323,7 +323,9 @@ func (r *run) ask(row *command.Row, args [][]byte, db, proto int, by caller) []b
 	default:
 	}
 	m := r.w.m
-	call, err := m.Works.New(row, clone(args), uint8(db), uint8(proto), m.Owner) //nolint:gosec // they came from there
+	client := r.w.caller
+	client.DB, client.Proto = db, uint8(proto) //nolint:gosec // 2 or 3
+	call, err := m.Works.New(row, clone(args), client, m.Owner)
 	if err != nil {
 		return failed(err.Error())
 	}

@@ -52,7 +52,7 @@ func TestScriptEndsWithItsNode(t *testing.T) {
 	m.Go = func(do func()) { do() }
 	m.GoOn = func(writeid.ID) {}
 	args := [][]byte{[]byte("EVAL"), []byte("while true do end"), []byte("0")}
-	w := m.New(table.Lookup(args), args, 0, 2, []uint16{0})
+	w := m.New(table.Lookup(args), args, command.Caller{Proto: 2}, []uint16{0})
 	closeNode()
 	w.Begin()
 	defer m.Scripts.End(w.running)
@@ -67,7 +67,7 @@ func TestLockWaitIsNotRunTime(t *testing.T) {
 		table := command.NewTable()
 		m := &Maker{Works: &planner.Maker{Table: table}, Scripts: registry.New(registry.Options{}), Go: func(func()) {}}
 		args := [][]byte{[]byte("EVAL"), []byte("return 1"), []byte("0")}
-		w := m.New(table.Lookup(args), args, 0, 2, []uint16{0})
+		w := m.New(table.Lookup(args), args, command.Caller{Proto: 2}, []uint16{0})
 		for attempt, killed := range []bool{false, true} {
 			w.Begin()
 			<-time.After(time.Hour)
@@ -86,7 +86,7 @@ func TestKilledAtItsEnd(t *testing.T) {
 	table := command.NewTable()
 	m := &Maker{Works: &planner.Maker{Table: table}, Scripts: registry.New(registry.Options{}), GoOn: func(writeid.ID) {}}
 	args := [][]byte{[]byte("EVAL"), []byte("return 1"), []byte("0")}
-	w := m.New(table.Lookup(args), args, 0, 2, []uint16{0})
+	w := m.New(table.Lookup(args), args, command.Caller{Proto: 2}, []uint16{0})
 	m.Go = func(do func()) {
 		w.running.Attempt(new(engine.Stopper)) // the kill does not reach the script
 		if err := m.Scripts.Kill(registry.KindScript); err != nil {

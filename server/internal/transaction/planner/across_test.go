@@ -245,7 +245,7 @@ func TestManyKeys(t *testing.T) {
 func TestNoKeys(t *testing.T) {
 	s := three(t)
 	args := words("ZMPOP 9223372036854775807 " + a + " MIN")
-	w, err := s.m.New(table.Lookup(args), args, 0, 2, s.owner)
+	w, err := s.m.New(table.Lookup(args), args, command.Caller{Proto: 2}, s.owner)
 	if err != nil {
 		return // it says so at once
 	}

@@ -95,7 +95,7 @@ func (s *nodes) at(node int, row *command.Row, args [][]byte, slot uint16) []byt
 // work runs a request whose keys have several owners.
 func (s *nodes) work(row *command.Row, args [][]byte) []byte {
 	s.t.Helper()
-	w, err := s.m.New(row, args, s.db, s.proto, s.owner)
+	w, err := s.m.New(row, args, command.Caller{DB: int(s.db), Proto: s.proto}, s.owner)
 	if err != nil {
 		return []byte("-" + err.Error() + "\r\n")
 	}

@@ -32,14 +32,14 @@ type Maker struct {
 
 // work is what a request consists of. It is a txn.Work.
 type work struct {
-	m     *Maker
-	owner func(slot uint16) int
-	exec  bool // it is a transaction: the reply is an array
-	all   bool // see HasAll
-	proto uint8
-	known []uint16 // the slots of all keys, in their order
-	marks []mark
-	calls []call
+	m      *Maker
+	owner  func(slot uint16) int
+	exec   bool // it is a transaction: the reply is an array
+	all    bool // see HasAll
+	caller command.Caller
+	known  []uint16 // the slots of all keys, in their order
+	marks  []mark
+	calls  []call
 
 	first   int // the calls before it are over
 	replied int // bytes of their replies
@@ -120,10 +120,10 @@ func over(reply []byte) stage { return stage{reply: reply} }
 // who has a slot, by the newest map. The error is for the client.
 //
 // The request must not call a script: package longscript runs those, and calls New for each of their commands.
-func (m *Maker) New(row *command.Row, args [][]byte, db, proto uint8, owner func(slot uint16) int) (txn.Work, error) {
-	w := &work{m: m, owner: owner, exec: row.IsTransaction(), proto: proto}
+func (m *Maker) New(row *command.Row, args [][]byte, caller command.Caller, owner func(slot uint16) int) (txn.Work, error) {
+	w := &work{m: m, owner: owner, exec: row.IsTransaction(), caller: caller}
 	var room [8]command.Planned
-	list := append(room[:0], command.Planned{Row: row, Args: args, DB: db, Proto: proto})
+	list := append(room[:0], command.Planned{Row: row, Args: args, DB: uint8(caller.DB), Proto: caller.Proto})
 	if w.exec {
 		var ok bool
 		if list, ok = m.Table.Plan(room[:0], args); !ok {
@@ -231,7 +231,7 @@ func (w *work) takeResult(s *step, result []byte) bool {
 		return false
 	}
 	if bytes.HasPrefix(result, nullArray) || bytes.HasPrefix(result, null) { // a watched key has changed
-		out := resp.Writer{Proto: int(w.proto)}
+		out := resp.Writer{Proto: int(w.caller.Proto)}
 		out.NullArray()
 		w.end(out.B)
 		return false

@@ -6,24 +6,24 @@ import (
 	"testing"
 )
 
-// ring is keys of a test. A password is not stretched: that takes time.
-type ring struct {
+// keyring is keys of a test. A password is not stretched: that takes time.
+type keyring struct {
 	keys     []string
 	inUse    bool
 	password string
 }
 
-func (r ring) Members() (out [][]byte, inUse bool) {
+func (r keyring) Members() (out [][]byte, inUse bool) {
 	for _, k := range r.keys {
 		out = append(out, []byte(k))
 	}
 	return out, r.inUse
 }
-func (r ring) HasPassword() bool { return r.password != "" }
-func (r ring) Password() []byte  { return []byte(r.password) }
+func (r keyring) HasPassword() bool { return r.password != "" }
+func (r keyring) Password() []byte  { return []byte(r.password) }
 
 func TestProofs(t *testing.T) {
-	closed := ring{[]string{"k"}, true, "p"}
+	closed := keyring{[]string{"k"}, true, "p"}
 	for _, tt := range []struct {
 		name             string
 		listener, dialer Keys
@@ -32,25 +32,25 @@ func TestProofs(t *testing.T) {
 		by               Proof
 		err              error
 	}{
-		{"an open cluster", ring{}, ring{}, "c", KindProxy, ProvedNothing, nil},
-		{"a node that knows of no keys, in an open cluster", ring{password: "p"}, nil, "c", KindProxy, ProvedNothing, nil},
-		{"a listener that knows of no keys", nil, ring{nil, false, "p"}, "c", KindProxy, ProvedNothing, nil},
-		{"joining by such a one", nil, ring{nil, false, "p"}, "", KindControl, ProvedNothing, nil},
+		{"an open cluster", keyring{}, keyring{}, "c", KindProxy, ProvedNothing, nil},
+		{"a node that knows of no keys, in an open cluster", keyring{password: "p"}, nil, "c", KindProxy, ProvedNothing, nil},
+		{"a listener that knows of no keys", nil, keyring{nil, false, "p"}, "c", KindProxy, ProvedNothing, nil},
+		{"joining by such a one", nil, keyring{nil, false, "p"}, "", KindControl, ProvedNothing, nil},
 		{"one key", closed, closed, "c", KindProxy, ProvedMember, nil},
-		{"the next key", ring{[]string{"k", "n"}, true, "p"}, ring{[]string{"n"}, true, "q"}, "c", KindProxy, ProvedMember, nil},
-		{"the listener has gone on to the next key", ring{[]string{"n"}, true, "p"}, ring{[]string{"k", "n"}, true, "p"}, "c", KindProxy, ProvedMember, nil},
-		{"the dialler has not heard that the key is in use", closed, ring{[]string{"k"}, false, "p"}, "c", KindProxy, ProvedMember, nil},
-		{"the listener has not heard it", ring{[]string{"k"}, false, "p"}, closed, "c", KindProxy, ProvedMember, nil},
+		{"the next key", keyring{[]string{"k", "n"}, true, "p"}, keyring{[]string{"n"}, true, "q"}, "c", KindProxy, ProvedMember, nil},
+		{"the listener has gone on to the next key", keyring{[]string{"n"}, true, "p"}, keyring{[]string{"k", "n"}, true, "p"}, "c", KindProxy, ProvedMember, nil},
+		{"the dialler has not heard that the key is in use", closed, keyring{[]string{"k"}, false, "p"}, "c", KindProxy, ProvedMember, nil},
+		{"the listener has not heard it", keyring{[]string{"k"}, false, "p"}, closed, "c", KindProxy, ProvedMember, nil},
 		{"nothing", closed, nil, "c", KindProxy, 0, ErrSecret},
 		{"nothing, in a control call", closed, nil, "c", KindControl, 0, ErrSecret},
 		{"joining with nothing", closed, nil, "", KindControl, 0, ErrSecret},
-		{"joining with the password", closed, ring{password: "p"}, "", KindControl, ProvedPassword, nil},
-		{"joining with another password", closed, ring{password: "q"}, "", KindControl, 0, ErrSecret},
-		{"joining where clients need no password", ring{[]string{"k"}, true, ""}, ring{}, "", KindControl, ProvedNothing, nil},
-		{"the password for data", closed, ring{password: "p"}, "c", KindProxy, 0, ErrSecret},
-		{"an older key, and the password", closed, ring{[]string{"o"}, true, "p"}, "c", KindControl, ProvedPassword, nil},
-		{"nothing, where it could prove only the password, and that is gone", closed, ring{nil, true, ""}, "c", KindControl, 0, ErrSecret},
-		{"a key, to a listener that has none", ring{}, ring{[]string{"k"}, true, ""}, "c", KindProxy, 0, ErrSecret},
+		{"joining with the password", closed, keyring{password: "p"}, "", KindControl, ProvedPassword, nil},
+		{"joining with another password", closed, keyring{password: "q"}, "", KindControl, 0, ErrSecret},
+		{"joining where clients need no password", keyring{[]string{"k"}, true, ""}, keyring{}, "", KindControl, ProvedNothing, nil},
+		{"the password for data", closed, keyring{password: "p"}, "c", KindProxy, 0, ErrSecret},
+		{"an older key, and the password", closed, keyring{[]string{"o"}, true, "p"}, "c", KindControl, ProvedPassword, nil},
+		{"nothing, where it could prove only the password, and that is gone", closed, keyring{nil, true, ""}, "c", KindControl, 0, ErrSecret},
+		{"a key, to a listener that has none", keyring{}, keyring{[]string{"k"}, true, ""}, "c", KindProxy, 0, ErrSecret},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			here, there := identity("a", "c", ""), identity("b", tt.cluster, "")
@@ -75,11 +75,11 @@ func TestProofs(t *testing.T) {
 // TestWrongPasswordIsNamed: a node that joins with another password tries without one, too, and is told what is wrong all the same.
 func TestWrongPasswordIsNamed(t *testing.T) {
 	here, there := identity("a", "c", ""), identity("b", "", "")
-	here.Keys = ring{[]string{"k"}, true, "p"}
+	here.Keys = keyring{[]string{"k"}, true, "p"}
 	l, _ := listen(t, here)
 	l.Handle(KindControl, echo(make(chan Peer, 1)))
 	for password, want := range map[string]error{"q": errWrongProof, "": errNoProof} {
-		there.Keys = ring{password: password}
+		there.Keys = keyring{password: password}
 		if _, _, err := dial(t, l, KindControl, there, ""); !errors.Is(err, ErrSecret) || !strings.Contains(err.Error(), want.Error()) {
 			t.Errorf("with password %q: %v, want %v", password, err, want)
 		}
@@ -87,7 +87,7 @@ func TestWrongPasswordIsNamed(t *testing.T) {
 }
 
 // takenAway is the keys of a node whose password is taken away between two looks at it.
-type takenAway struct{ ring }
+type takenAway struct{ keyring }
 
 func (takenAway) HasPassword() bool { return true }
 func (takenAway) Password() []byte  { return nil }
@@ -96,7 +96,7 @@ func (takenAway) Password() []byte  { return nil }
 // nowhere without a proof.
 func TestNoPasswordProvesNothing(t *testing.T) {
 	id := identity("a", "c", "")
-	id.Keys = takenAway{ring{keys: []string{"k"}, inUse: true}}
+	id.Keys = takenAway{keyring{keys: []string{"k"}, inUse: true}}
 	h, said := hello{Kind: KindControl, Auth: true, Node: "b"}, []byte("said")
 	if _, by, err := id.verify(&h, proof(nil, labelDialler, said), said); !errors.Is(err, ErrSecret) || by != ProvedNothing {
 		t.Errorf("an empty secret proves %d, with the error %v", by, err)

@@ -110,12 +110,6 @@ func (t *transport) read() {
 
 // accept takes a stream from the bus listener. Once shut down, it closes what still comes.
 func (t *transport) accept(nc net.Conn, _ bus.Peer) {
-	select {
-	case <-t.done:
-		_ = nc.Close()
-		return
-	default:
-	}
 	if t.label != "" {
 		nc = &checkedConn{Conn: nc, label: t.label, unread: &t.unread}
 	}
@@ -123,6 +117,23 @@ func (t *transport) accept(nc net.Conn, _ bus.Peer) {
 	case t.streams <- nc:
 	default:
 		_ = nc.Close()
+	}
+	select {
+	case <-t.done: // Shutdown may have emptied the queue before nc was added
+		t.closeQueued()
+	default:
+	}
+}
+
+// closeQueued closes the accepted streams that memberlist has not taken.
+func (t *transport) closeQueued() {
+	for {
+		select {
+		case nc := <-t.streams:
+			_ = nc.Close()
+		default:
+			return
+		}
 	}
 }
 
@@ -162,14 +173,7 @@ func (t *transport) Shutdown() error {
 		close(t.done)
 		_ = t.udp.Close()
 		t.wg.Wait()
-		for {
-			select {
-			case nc := <-t.streams:
-				_ = nc.Close()
-			default:
-				return
-			}
-		}
+		t.closeQueued()
 	})
 	return nil
 }

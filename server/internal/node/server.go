@@ -78,9 +78,6 @@ type Cluster interface {
 	Recover(ctx context.Context, plan string) (control.Recovery, error)
 }
 
-// Dialer opens a proxy link to a peer's bus address; the handshake is done when it returns.
-type Dialer func(ctx context.Context, addr string, id ring.NodeID) (net.Conn, error)
-
 // Settings are the run-time settings of the client side.
 type Settings = settings.Set
 
@@ -101,11 +98,11 @@ type Options struct {
 	Keyspace *store.Keyspace
 	Copies   *replicator.Replicator // the keyspace's sink; nil where slots never have replicas
 	Cluster  Cluster
-	Dial     Dialer
+	Dial     bus.Dialer
 	// DialTogether opens a connection for messages about transactions over several nodes, as Dial does; nil: there are none.
-	DialTogether Dialer
+	DialTogether bus.Dialer
 	// DialNews opens a connection on which this node gets messages for its subscribers; nil: it gets only its own.
-	DialNews Dialer
+	DialNews bus.Dialer
 	Settings Settings
 	Config   Config
 	// SetCluster is Config.Set for the client port: see [overview.Local.ConfigSetCluster]. nil: this node is alone.

@@ -30,7 +30,7 @@ type testNode struct {
 	addr   string
 	ks     *store.Keyspace
 	bus    *bus.Listener
-	dial   Dialer // nil = bus.Dial
+	dial   bus.Dialer // nil = bus.Dial
 	logger *slog.Logger
 
 	askRelief func(context.Context, ring.NodeID, maxmemory.ReliefRequest) (maxmemory.ReliefReply, error) // nil: nobody is asked

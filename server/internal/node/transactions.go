@@ -26,7 +26,7 @@ func (s *Server) newTogether() *driver.Driver {
 	return driver.New(driver.Options{
 		Self: s.opt.Self.ID, NodeTimeout: s.copies.Options().NodeTimeout, Context: s.ctx, Go: s.wg.Go, Logger: s.log,
 		Keyspace: s.opt.Keyspace, Table: s.opt.Table, Commands: (*node)(s), Watcher: s.copies, Stats: s.usage.Commands.NewLoop(), Log: s.copies.Log(),
-		Leased: s.leased, Newest: s.opt.Cluster.Map, Level: s.level, Hold: func() time.Duration { return s.settings.Load().Hold }, Dial: driver.Dialer(dial), WakeAll: s.serving.WakeAll,
+		Leased: s.leased, Newest: s.opt.Cluster.Map, Level: s.level, Hold: func() time.Duration { return s.settings.Load().Hold }, Dial: dial, WakeAll: s.serving.WakeAll,
 		Healthy:   s.primariesServe,
 		BusyAfter: func() int64 { return s.settings.Load().BusyAfter },
 		Waiters:   func() *command.Waiters { return s.owner.Waiters },

@@ -9,8 +9,8 @@ package proxy
 
 import (
 	"cmp"
-	"context"
 	"errors"
+	"net"
 	"slices"
 	"time"
 
@@ -32,25 +32,20 @@ const (
 	MaxInflight      = 64 << 10    // requests without a reply
 	maxInflightBytes = 64 << 20    // bytes of them, and of the long ones again; a single larger request may pass it
 	redialMax        = time.Second // the longest wait between two dials
-	linkPatience     = 2           // node timeouts for which the peer's system may say nothing to what it was sent
 )
 
 // Link carries one loop's requests to one peer. Requests of all the loop's clients leave in one write; replies come back
 // by id, in any order. What has no reply yet is kept, so that it can be sent elsewhere when the peer dies.
 type Link struct {
-	l    *Proxy
-	id   ring.NodeID
-	addr string
-	c    *netloop.Conn // nil while the link is down
+	l  *Proxy
+	id ring.NodeID
+	ch *bus.Channel
+	c  *netloop.Conn // nil while the link is down
 
-	redial   bus.Redial
 	loss     control.HeldWarning // about the last connection
-	removed  bool
-	saidDown bool          // the cluster held the peer for down at the last look
-	downAt   time.Duration // monotonic: since when the peer has been out of reach; 0 = it was never tried
-	upSince  int64         // unix ms
-	upAt     time.Duration // the same, monotonic
-	conn     uint16        // number of this connection among all that the loop has made, modulo 2^16
+	saidDown bool                // the cluster held the peer for down at the last look
+	downAt   time.Duration       // monotonic: since when the peer has been out of reach; 0 = it was never tried
+	conn     uint16              // number of this connection among all that the loop has made, modulo 2^16
 
 	flights      []flight
 	free         uint32 // first free flight + 1; 0 = none
@@ -65,7 +60,6 @@ type Link struct {
 	pieces       bus.Pieces    // of long replies
 	in           []byte        // the start of a frame that has not arrived whole
 	heard        time.Duration // monotonic: when something last came on this connection; 0 = nothing has
-	answered     time.Duration // monotonic: when its system last said something, or owed nothing
 	owes         time.Duration // monotonic: since when requests have been in flight without a break
 	starved      [2]bool       // somebody waits for it to drain: with a short request, or a long one
 }
@@ -99,17 +93,15 @@ var (
 )
 
 func newLink(l *Proxy, id ring.NodeID) *Link {
-	k := &Link{l: l, id: id, redial: bus.Redial{Most: redialMax}}
+	k := &Link{l: l, id: id}
+	k.ch = bus.NewChannel(l.n.Context, bus.ChannelConfig{
+		Peer: id, Dial: l.n.Dial, Go: l.n.Go, Now: l.ev.Mono, MaxBackoff: redialMax, NodeTimeout: l.n.Timeout,
+		DialFailed: k.dialFailed,
+		Adopt:      func(nc net.Conn) { l.ev.Adopt(nc, k.opened) },
+		Post:       func(fn func()) { l.ev.PostWait(l.n.Context, fn) },
+	})
 	k.pieces.Divert = k.collect
 	return k
-}
-
-func (k *Link) setAddr(addr string) {
-	if k.addr != addr {
-		k.addr = addr
-		k.redial.Soon()
-	}
-	k.dial(k.l.ev.Mono())
 }
 
 // Down reports whether nothing can be sent now. A connection that was closed in this batch is down although it still stands
@@ -311,15 +303,14 @@ func (k *Link) drop(id uint32) {
 func (k *Link) Close(c *netloop.Conn, err error) {
 	written := k.appended - uint64(c.Backlog())
 	k.c, k.in = nil, nil
-	now := k.l.ev.Mono()
-	k.downAt = now
-	k.redial.Lost(now, k.heard != 0 || now-k.upAt > redialMax)
+	k.downAt = k.l.ev.Mono()
+	k.ch.Lost(k.heard != 0)
 	k.l.n.changed(k.id, -1)
-	if k.l.n.Context.Err() == nil && !k.removed {
-		k.loss = k.l.n.witness().Warn("link to a node lost", k.id, err, "addr", k.addr, "in_flight", k.inflight)
+	if !k.ch.Closed() {
+		k.loss = k.l.n.witness().Warn("link to a node lost", k.id, err, "addr", k.ch.Addr(), "in_flight", k.inflight)
 	}
 	k.fail(written)
-	k.dial(now)
+	k.ch.Poll()
 }
 
 // fail sees to every request in flight once the first written bytes are all that the peer can have read.
@@ -402,7 +393,7 @@ func (k *Link) tooLate(ids []uint32, written uint64) map[uint32]bool {
 
 // remove closes the link of a node that has left.
 func (k *Link) remove() {
-	k.removed = true
+	k.ch.Close()
 	k.Cut(errLinkRemoved)
 }
 
@@ -413,51 +404,25 @@ func (k *Link) Cut(err error) {
 	}
 }
 
-// dial connects in the background unless the link stands or the last failure is too recent.
-func (k *Link) dial(now time.Duration) {
-	n := k.l.n
-	if k.c != nil || k.removed || n.Context.Err() != nil || !k.redial.Begin(now) {
-		return
-	}
-	addr := k.addr
-	n.Go(func() {
-		ctx, cancel := context.WithTimeout(n.Context, bus.DialTimeout)
-		defer cancel()
-		nc, err := n.Dial(ctx, addr, k.id)
-		if err != nil {
-			k.l.ev.PostWait(n.Context, func() { k.dialFailed(addr, err) })
-			return
-		}
-		k.l.ev.Adopt(nc, k.opened)
-	})
-}
-
-func (k *Link) dialFailed(addr string, err error) {
+func (k *Link) dialFailed(addr string, err error, persistent bool) {
 	k.loss.Dialled(err)
-	now := k.l.ev.Mono()
 	if k.downAt == 0 {
-		k.downAt = now
+		k.downAt = k.l.ev.Mono()
 	}
-	if k.redial.Failed(now) { // a node that has just started is not ready at the first try
+	if persistent { // a node that has just started is not ready at the first try
 		k.l.n.witness().Warn("cannot reach a node", k.id, err, "addr", addr)
-	}
-	if addr != k.addr {
-		k.redial.Soon()
 	}
 }
 
 // opened takes over the connection that a dial has made.
 func (k *Link) opened(c *netloop.Conn) netloop.Handler {
-	k.redial.Opened()
 	k.loss.Dialled(nil)
-	if k.removed || k.c != nil {
+	if !k.ch.Opened() {
 		return nil
 	}
 	k.c, k.downAt, k.heard = c, 0, 0
 	k.l.conns++
 	k.conn = k.l.conns
-	k.upSince, k.upAt = k.l.ev.Now(), k.l.ev.Mono()
-	k.answered = k.upAt
 	k.l.req.Wake = true
 	k.l.n.changed(k.id, +1)
 	return k

@@ -45,7 +45,8 @@ func (l *Proxy) SetNodes(m *ring.Map) {
 			k = newLink(l, n.ID)
 			l.links[n.ID] = k
 		}
-		k.setAddr(n.Bus)
+		k.ch.SetAddr(n.Bus)
+		k.ch.Poll()
 		l.byNode[i] = k
 	}
 	for id, k := range l.links {
@@ -69,16 +70,16 @@ func (l *Proxy) Check(now time.Duration, sendBack func(ring.NodeID)) {
 		k.saidDown = down
 		if k.c == nil {
 			if view.Nodes[k.id].State.Serving() {
-				k.redial.Soon()
+				k.ch.RetryNow()
 			}
-			k.dial(now)
+			k.ch.Poll()
 			continue
 		}
 		// A link that is younger is to the process that has come back, which the leader does not know to be up yet.
-		old := now-k.upAt > l.n.Timeout
+		old := k.ch.Uptime() > l.n.Timeout
 		if old && k.inflight+k.waiting > 0 && down || k.fallen(now) {
 			k.Cut(ErrPeerDown)
-		} else if k.unheard(now) {
+		} else if k.silent() {
 			k.Cut(errNoAnswer)
 		}
 	}
@@ -94,18 +95,12 @@ func (l *Proxy) Rest() bool {
 	return true
 }
 
-// unheard reports whether the peer's system has left what was sent without a word for too long. TCP alone repeats at ever longer intervals, for minutes, and after a cut
-// that has healed what was sent meanwhile would still wait for the next of them. How long a request takes on its way does not matter, nor whether the peer reads: its system
-// answers.
-func (k *Link) unheard(now time.Duration) bool {
-	if k.inflight+k.waiting > 0 {
-		if silence, owes := k.c.Silence(); owes {
-			k.answered = max(k.answered, now-silence)
-			return now-k.answered >= linkPatience*k.l.n.Timeout
-		}
+// silent reports whether the peer's kernel has stopped acknowledging requests. An idle link is never silent.
+func (k *Link) silent() bool {
+	if k.inflight+k.waiting == 0 {
+		return k.ch.Silent(0, false)
 	}
-	k.answered = now
-	return false
+	return k.ch.Silent(k.c.Silence())
 }
 
 // FallenSilence is the part of the node timeout for which a peer has owed replies and said nothing when its link is given up because it has lost all its slots.

@@ -4,11 +4,11 @@ import (
 	"context"
 	"log/slog"
 	"math/rand/v2"
-	"net"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/dispatch/ownership"
@@ -21,7 +21,7 @@ import (
 type Shared struct {
 	Context context.Context // ends when the server closes
 	Go      func(func())    // has something done beside the loops
-	Dial    func(ctx context.Context, addr string, id ring.NodeID) (net.Conn, error)
+	Dial    bus.Dialer
 	View    func() *control.View // the leader's last word on all nodes
 	Level   func() int           // the protocol level that all nodes speak
 	Timeout time.Duration        // node timeout

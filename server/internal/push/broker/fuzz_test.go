@@ -2,7 +2,6 @@ package broker
 
 import (
 	"bytes"
-	"context"
 	"io"
 	"net"
 	"testing"
@@ -68,14 +67,11 @@ func FuzzFromSource(f *testing.F) {
 		}
 		opt, stop := options("a", calm, func() *ring.Map { return twoNodes })
 		defer stop()
-		opt.Dial = func(context.Context, string, ring.NodeID) (net.Conn, error) {
-			return &recording{in: bytes.NewReader(p)}, nil
-		}
 		n, l, got := New(opt), new(Loop), new(picky)
 		n.AddLoop(l, func(func()) bool { return true })
 		l.SetAudience(got, Channel, Shard, Change, Tracked, Monitor)
 		l.Want(Channel, "c", 1)
-		(&source{n: n, id: "b"}).connect(opt.Context)
+		(&source{n: n, id: "b"}).serve(opt.Context, &recording{in: bytes.NewReader(p)})
 		done := false
 		for l.InTurn(func() { done = true }); !done; l.Work() {
 			l.Begin()

@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -145,8 +144,7 @@ func passed(marks []mark) bool {
 
 // Accept takes over a connection that another node has opened (bus kind 'N', handshake done), and returns when it ends.
 func (n *Broker) Accept(nc net.Conn, from ring.NodeID) {
-	defer context.AfterFunc(n.opt.Context, func() { _ = nc.Close() })()
-	defer nc.Close()
+	defer bus.CloseWith(n.opt.Context, nc)()
 	if err := n.serve(nc, from); errors.Is(err, errFrame) {
 		n.opt.Logger.Warn("closing the connection by which a node asks for messages", "node", from, "err", err)
 	}

@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/internal/seldom"
@@ -27,7 +27,7 @@ type Options struct {
 	Level       func() int             // the protocol level that all nodes speak
 	Down        func(ring.NodeID) bool // whether the leader says so
 	Warmed      func()                 // is called when [Broker.Warming] ends; it must not wait
-	Dial        func(ctx context.Context, addr string, id ring.NodeID) (net.Conn, error)
+	Dial        bus.Dialer
 }
 
 // Broker is a node's part in news. Any goroutine may use it, also under the lock of a slot.

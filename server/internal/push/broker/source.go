@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
@@ -23,10 +23,9 @@ const maxUntold = 128 << 20
 
 // source is another node, as far as this one wants its items.
 type source struct {
-	n    *Broker
-	id   ring.NodeID
-	stop context.CancelFunc
-	soon chan struct{} // ends the wait before the next dial
+	n  *Broker
+	id ring.NodeID
+	ch *bus.Channel
 
 	synced    atomic.Uint64 // the highest number that it has sent back
 	connected atomic.Bool
@@ -43,6 +42,18 @@ type source struct {
 	conn  net.Conn // nil = there is none
 	told  bool     // all wishes have been told on it
 	round uint64   // counts connections; only the goroutine that reads changes it
+}
+
+func newSource(n *Broker, id ring.NodeID) *source {
+	s := &source{n: n, id: id, dials: rand.Uint64()}
+	s.ch = bus.NewChannel(n.opt.Context, bus.ChannelConfig{
+		Peer: id, Dial: n.opt.Dial, MinBackoff: redialLeast, MaxBackoff: redialMost,
+		DialFailed: func(_ string, err error, _ bool) {
+			s.refused.Store(bus.Refused(err))
+			n.Look()
+		},
+	})
+	return s
 }
 
 // sharedConn is a connection on which wishes and acknowledgements take turns. The lock of a plain connection is not fair, so an acknowledgement would wait for all wishes.
@@ -95,57 +106,27 @@ func (s *source) dialSoon() {
 		s.sync() // if its machine has started anew, only a write shows that the connection is dead
 		return
 	}
-	select {
-	case s.soon <- struct{}{}:
-	default:
-	}
+	s.ch.RetryNow()
 }
 
-// run keeps a connection until the context ends.
-func (s *source) run(ctx context.Context) {
-	for wait := redialLeast; ctx.Err() == nil; wait = min(2*wait, redialMost) {
-		began := time.Now()
-		if err := s.connect(ctx); errors.Is(err, errFrame) {
-			s.n.opt.Logger.Warn("closing the connection by which a node sends messages", "node", s.id, "err", err)
-		} else if err == nil && time.Since(began) > wait {
-			wait = redialLeast
-		}
-		s.n.Look()
-		select {
-		case <-ctx.Done():
-		case <-s.soon:
-			wait = redialLeast
-		case <-time.After(wait):
-		}
-	}
-}
-
-// connect makes one connection, and reads it to its end. It returns nil if that was of use.
-func (s *source) connect(ctx context.Context) error {
-	m := s.n.opt.Map()
-	at := m.IndexOf(s.id)
-	if at == ring.None {
-		return net.ErrClosed
-	}
-	bounded, cancel := context.WithTimeout(ctx, bus.DialTimeout)
-	nc, err := s.n.opt.Dial(bounded, m.Nodes[at].Bus, s.id)
-	cancel()
-	if s.refused.Store(errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, bus.ErrKind)); err != nil {
-		return err
-	}
+// serve reads a new connection until it ends. It reports whether the peer kept to the protocol.
+func (s *source) serve(ctx context.Context, nc net.Conn) (useful bool) {
+	s.refused.Store(false)
+	defer s.n.Look()
 	nc = &sharedConn{Conn: nc}
-	defer context.AfterFunc(ctx, func() { _ = nc.Close() })()
-	defer nc.Close()
 	r := &reader{r: nc, heard: func() { s.silent.Store(0) }}
-	if err := s.greet(nc, r); err != nil {
-		return err
-	}
-	defer s.begin(nc)()
-	if err := s.read(ctx, nc, r); errors.Is(err, errFrame) {
+	err := s.greet(nc, r)
+	if err == nil {
+		defer s.begin(nc)()
+		if err = s.read(ctx, nc, r); !errors.Is(err, errFrame) {
+			return true
+		}
 		s.stream = 0 // the same would come again
-		return err
 	}
-	return nil
+	if errors.Is(err, errFrame) {
+		s.n.opt.Logger.Warn("closing the connection by which a node sends messages", "node", s.id, "err", err)
+	}
+	return false
 }
 
 // greet asks for the rest of the stream, or for a new one.

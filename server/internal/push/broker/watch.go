@@ -1,10 +1,8 @@
 package broker
 
 import (
-	"context"
 	"maps"
 	"math"
-	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -135,23 +133,26 @@ func (n *Broker) follow() bool {
 	n.mu.m = m
 	for id, s := range n.mu.sources {
 		if m.IndexOf(id) == ring.None {
-			s.stop()
+			s.ch.Close()
 			delete(n.mu.sources, id)
 		}
 	}
 	var added []*source
 	for i := range m.Nodes {
-		if id := m.Nodes[i].ID; id != n.opt.Self && n.mu.sources[id] == nil {
-			n.mu.sources[id] = &source{n: n, id: id, dials: rand.Uint64(), soon: make(chan struct{}, 1)}
+		id := m.Nodes[i].ID
+		if id == n.opt.Self {
+			continue
+		}
+		if n.mu.sources[id] == nil {
+			n.mu.sources[id] = newSource(n, id)
 			added = append(added, n.mu.sources[id])
 		}
+		n.mu.sources[id].ch.SetAddr(m.Nodes[i].Bus)
 	}
 	sources := slices.Collect(maps.Values(n.mu.sources))
 	n.sources.Store(&sources) // before they connect: from then on they must get each wish
 	for _, s := range added {
-		ctx, stop := context.WithCancel(n.opt.Context)
-		s.stop = stop
-		n.opt.Go(func() { s.run(ctx) })
+		n.opt.Go(func() { s.ch.Run(s.serve) })
 	}
 	if first {
 		n.awaitAll()

@@ -15,12 +15,12 @@ package replicator
 import (
 	"context"
 	"log/slog"
-	"net"
 	"sync"
 	"sync/atomic"
 	"time"
 	"unsafe"
 
+	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/prefetch"
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/replication"
@@ -61,16 +61,13 @@ type Replicator struct {
 	origins origins
 }
 
-// Dialer opens a stream to a replica's bus address; the handshake is done when it returns.
-type Dialer func(ctx context.Context, addr string, id ring.NodeID) (net.Conn, error)
-
 // Options are what a [Replicator] is made of.
 type Options struct {
 	Self        ring.NodeID
 	Incarnation uint64
 	NodeTimeout time.Duration
-	Buffer      int    // bytes that a replica may be behind: --replica-buffer
-	Dial        Dialer // nil: no stream is ever made
+	Buffer      int        // bytes that a replica may be behind: --replica-buffer
+	Dial        bus.Dialer // nil: no stream is ever made
 }
 
 // Cluster is what copies have to know of the cluster. *control.Plane is one.

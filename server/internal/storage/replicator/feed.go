@@ -1,10 +1,9 @@
 package replicator
 
 import (
-	"context"
 	"errors"
+	"net"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
@@ -24,17 +23,14 @@ type feed struct {
 	id     ring.NodeID
 	sender *replication.Sender
 	source *source
-	addr   atomic.Pointer[string]
+	ch     *bus.Channel
 	posted atomic.Bool // the loop has been told that there is something to send
 
 	full, resumed uint64 // of sender.Syncs, that the loop has counted
 
-	conn     *netloop.Conn // nil while it is down
-	in       []byte        // the start of a frame that has not arrived whole
-	redial   bus.Redial
-	loss     control.HeldWarning // about the last connection
-	openedAt time.Duration       // monotonic: when the connection was made, or the last one
-	ended    bool
+	conn *netloop.Conn       // nil while it is down
+	in   []byte              // the start of a frame that has not arrived whole
+	loss control.HeldWarning // about the last connection
 }
 
 // Bounds of one stream.
@@ -52,12 +48,18 @@ const (
 var errStreamEnded = errors.New("copies: the node has no copy any more")
 
 func newFeed(c *Replicator, id ring.NodeID) *feed {
-	f := &feed{c: c, id: id, redial: bus.Redial{Most: streamRedialMax}}
+	f := &feed{c: c, id: id}
 	n := 0
 	for _, b := range []byte(id) {
 		n += int(b)
 	}
 	f.l = c.loops[n%len(c.loops)]
+	f.ch = bus.NewChannel(c.node.Context, bus.ChannelConfig{
+		Peer: id, Dial: c.opt.Dial, Go: c.node.Go, MaxBackoff: streamRedialMax, DialFailed: f.dialFailed,
+		Now:   func() time.Duration { return f.l.ev.Mono() },
+		Adopt: func(nc net.Conn) { f.l.ev.Adopt(nc, f.opened) },
+		Post:  func(fn func()) { c.post(f.l, fn) },
+	})
 	f.source = &source{ks: c.node.Keyspace, cluster: c.node.Cluster, touched: map[touched]keyChange{}}
 	f.sender = replication.NewSender(replication.SenderOptions{
 		Self: c.opt.Self, Peer: id, Incarnation: c.opt.Incarnation, Buffer: c.opt.Buffer, NodeTimeout: c.opt.NodeTimeout,
@@ -69,14 +71,14 @@ func newFeed(c *Replicator, id ring.NodeID) *feed {
 
 // setAddr says where the replica is; the loop dials.
 func (f *feed) setAddr(addr string) {
-	f.addr.Store(&addr)
-	f.c.post(f.l, func() { f.dial(f.l.ev.Mono()) })
+	f.ch.SetAddr(addr)
+	f.c.post(f.l, f.dial)
 }
 
 // end closes the stream to a node that has left.
 func (f *feed) end() {
 	f.c.post(f.l, func() {
-		f.ended = true
+		f.ch.Close()
 		f.sender.LoseParcels()
 		f.tellCarried()
 		if f.conn != nil {
@@ -144,41 +146,27 @@ func (f *feed) goOnSyncing() {
 	}
 }
 
-// dial connects in the background unless the connection stands or the last failure is too recent.
-func (f *feed) dial(now time.Duration) {
-	if f.c.opt.Dial == nil || f.conn != nil || f.ended || f.c.node.Context.Err() != nil || !f.redial.Begin(now) {
-		return
+// dial reconnects in the background if that is due.
+func (f *feed) dial() {
+	if f.c.opt.Dial != nil {
+		f.ch.Poll()
 	}
-	addr := *f.addr.Load()
-	f.c.node.Go(func() {
-		ctx, cancel := context.WithTimeout(f.c.node.Context, bus.DialTimeout)
-		defer cancel()
-		nc, err := f.c.opt.Dial(ctx, addr, f.id)
-		if err != nil {
-			f.c.post(f.l, func() { f.dialFailed(err) })
-			return
-		}
-		f.l.ev.Adopt(nc, f.opened)
-	})
 }
 
-func (f *feed) dialFailed(err error) {
-	now := f.l.ev.Mono()
-	f.redial.Failed(now)
+func (f *feed) dialFailed(_ string, err error, _ bool) {
 	f.loss.Dialled(err)
 	// Who takes no streams is about to stop, or has just begun: it has no copy for long, or none yet.
-	f.sender.Closed(now, errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, bus.ErrKind))
+	f.sender.Closed(f.l.ev.Mono(), bus.Refused(err))
 	f.tellNews()
 }
 
 // opened takes over the connection that a dial has made.
 func (f *feed) opened(c *netloop.Conn) netloop.Handler {
-	f.redial.Opened()
 	f.loss.Dialled(nil)
-	if f.ended || f.conn != nil {
+	if !f.ch.Opened() {
 		return nil
 	}
-	f.conn, f.openedAt = c, f.l.ev.Mono()
+	f.conn = c
 	f.sender.Open(f.l.ev.Mono())
 	f.pump()
 	return f
@@ -218,14 +206,13 @@ func (f *feed) Drained(*netloop.Conn) { f.pump() }
 // Close implements front.Handler.
 func (f *feed) Close(_ *netloop.Conn, err error) {
 	f.conn, f.in = nil, nil
-	now := f.l.ev.Mono()
-	f.redial.Lost(now, now-f.openedAt > streamRedialMax)
-	if !f.ended && f.c.node.Context.Err() == nil {
+	f.ch.Lost(false)
+	if !f.ch.Closed() {
 		n := &f.c.node
 		f.loss = control.Witness{Context: n.Context, Log: n.Logger, View: n.Cluster.View, NodeTimeout: f.c.opt.NodeTimeout}.Warn("stream to a replica lost", f.id, err)
 	}
-	f.sender.Closed(now, false)
+	f.sender.Closed(f.l.ev.Mono(), false)
 	f.sender.LoseParcels()
 	f.tellCarried()
-	f.dial(now)
+	f.dial()
 }

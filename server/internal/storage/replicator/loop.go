@@ -102,7 +102,7 @@ func (l *Loop) Tick() {
 		if f.l != l {
 			return
 		}
-		f.dial(now)
+		f.dial()
 		f.sender.SetDown(view.Nodes[f.id].State == control.StateDown)
 		f.sender.Tick(now)
 		if times, patience, again := f.sender.Slow(view.Nodes[f.id].State.Serving()); again {

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
@@ -37,7 +38,7 @@ func (n *member) Kick()                     {}
 
 // startPair starts two members with so many loops each. The first is primary of slot 0, and the second its replica, in sync; the copy is equal. dial stands between the first
 // one's streams and the network.
-func startPair(t *testing.T, loops int, dial func(next Dialer) Dialer) (primary, replica *member) {
+func startPair(t *testing.T, loops int, dial func(next bus.Dialer) bus.Dialer) (primary, replica *member) {
 	t.Helper()
 	m := ring.NewMap()
 	m.Epoch, m.HashKey = 1, ring.HashKey{1, 2}
@@ -55,7 +56,7 @@ func startPair(t *testing.T, loops int, dial func(next Dialer) Dialer) (primary,
 	for i, ln := range listeners {
 		n := new(member)
 		both[i] = n
-		var next Dialer = func(ctx context.Context, addr string, _ ring.NodeID) (net.Conn, error) {
+		var next bus.Dialer = func(ctx context.Context, addr string, _ ring.NodeID) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "tcp", addr)
 		}
 		if dial != nil && i == 0 {
@@ -175,7 +176,7 @@ var keyInSlot0 = func() string {
 // TestLostStreamDial: a connection to a replica that could not be taken over, as where descriptors have run out, is dialled anew.
 func TestLostStreamDial(t *testing.T) {
 	var dials atomic.Int32
-	startPair(t, 1, func(next Dialer) Dialer {
+	startPair(t, 1, func(next bus.Dialer) bus.Dialer {
 		return func(ctx context.Context, addr string, id ring.NodeID) (net.Conn, error) {
 			if dials.Add(1) == 1 {
 				a, b := net.Pipe()
@@ -232,15 +233,15 @@ func TestLongEffectStopsOneLoop(t *testing.T) {
 	f.l.ev.Post(nothing)
 	waitFor(t, "the effect to be sent", func() bool { return f.sender.Last(0) > 0 && f.sender.Pending() == 0 })
 	for range 4 { // the replica's loops take connections in turn
-		var was, now atomic.Int64
-		f.l.ev.Post(func() { was.Store(int64(f.openedAt)); f.conn.Close(errStreamEnded) })
+		var was, now atomic.Pointer[netloop.Conn]
+		f.l.ev.Post(func() { was.Store(f.conn); f.conn.Close(errStreamEnded) })
 		waitFor(t, "another connection", func() bool {
 			f.l.ev.Post(func() {
 				if f.conn != nil {
-					now.Store(int64(f.openedAt))
+					now.Store(f.conn)
 				}
 			})
-			return was.Load() > 0 && now.Load() > was.Load()
+			return was.Load() != nil && now.Load() != nil && now.Load() != was.Load()
 		})
 	}
 	for range 3 { // a batch may have begun with what comes before the hello

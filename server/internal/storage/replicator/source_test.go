@@ -2,6 +2,7 @@ package replicator
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
@@ -67,7 +68,7 @@ func walkedFrom(t testing.TB, before *walked) *walked {
 	serve := func(id ring.NodeID) *Replicator {
 		c := New(Options{Self: id, Incarnation: 1, NodeTimeout: time.Hour, Buffer: 64 << 20})
 		ks := store.New(store.Options{Hash: m.HashKey.Func(), Sink: c})
-		c.Attach(Host{Keyspace: ks, Table: table, Cluster: levelled{level: 2}, Logger: slog.New(slog.DiscardHandler), Came: func(int64) {}})
+		c.Attach(Host{Context: context.Background(), Keyspace: ks, Table: table, Cluster: levelled{level: 2}, Logger: slog.New(slog.DiscardHandler), Came: func(int64) {}})
 		c.AddLoop(new(Loop), nil, nil, nil)
 		return c
 	}

@@ -3,11 +3,11 @@ package driver
 import (
 	"context"
 	"log/slog"
-	"net"
 	"sync"
 	"time"
 	"unsafe"
 
+	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/internal/prefetch"
@@ -20,9 +20,6 @@ import (
 	"github.com/ringcache/ringcache/server/internal/scripting/registry"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
-
-// Dialer opens a connection to a node's bus address; the handshake is done when it returns.
-type Dialer func(ctx context.Context, addr string, id ring.NodeID) (net.Conn, error)
 
 // Options are what a [Driver] is made of. All must be set.
 type Options struct {
@@ -43,7 +40,7 @@ type Options struct {
 	Level       func() int           // the protocol level that all nodes speak; 0 = not known
 	Hold        func() time.Duration // how long a request waits for slots that nobody serves
 	BusyAfter   func() (ms int64)    // how long a script may have slots before others who want them are refused
-	Dial        Dialer
+	Dial        bus.Dialer
 	Unreachable func(id ring.NodeID, addr string, err error) // logs that dials have failed for a while
 	WakeAll     func()                                       // has event loops try again what they hold
 	Waiters     func() *command.Waiters                      // commands that wait for keys; asked for by Start

@@ -2,14 +2,11 @@ package driver
 
 import (
 	"cmp"
-	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"net"
-	"sync"
-	"syscall"
 	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
@@ -25,8 +22,6 @@ const (
 	lengthBytes = 4
 	// maxMessage bounds a message in bytes: a command and its results are as long as a request between nodes may be.
 	maxMessage = bus.MaxPayload + 1<<20
-	// maxUnsent is how many bytes may wait for a node; a single longer message may pass it.
-	maxUnsent = 64 << 20
 	// readRoom is how many bytes are read at once. Messages are views of them.
 	readRoom  = 64 << 10
 	leastRoom = 4 << 10
@@ -38,20 +33,23 @@ const (
 type peer struct {
 	n  *Driver
 	id ring.NodeID
+	ch *bus.Channel
 
 	round []byte   // messages of this round, and of earlier ones that were not urgent: the driver's own, as named and soon
 	named *txn.Txn // the last transaction in them: other rounds may be lost
 	soon  bool     // one of them is urgent
+}
 
-	mu struct {
-		sync.Mutex
-		unsent  []byte
-		writing bool // a goroutine takes what is there
-		redial  bus.Redial
-		nc      net.Conn
-		raw     syscall.RawConn // of nc; nil if it has no descriptor
-		half    net.Conn        // has got the beginning of what is unsent: no other may get the rest; nil = nobody has
-	}
+func (n *Driver) newPeer(id ring.NodeID) *peer {
+	opt := &n.opt
+	return &peer{n: n, id: id, ch: bus.NewChannel(opt.Context, bus.ChannelConfig{
+		Peer: id, Dial: opt.Dial, Go: opt.Go, MaxBackoff: redialMost, NodeTimeout: opt.NodeTimeout,
+		DialFailed: func(addr string, err error, persistent bool) {
+			if persistent {
+				opt.Unreachable(id, addr, err)
+			}
+		},
+	})}
 }
 
 // send gives a message to the node that it is for.
@@ -61,8 +59,7 @@ func (n *Driver) send(m *txn.Message) {
 	}
 	p := n.peers[m.To]
 	if p == nil {
-		p = &peer{n: n, id: m.To}
-		p.mu.redial.Most = redialMost
+		p = n.newPeer(m.To)
 		n.peers[m.To] = p
 	}
 	start := len(p.round)
@@ -92,96 +89,10 @@ func (p *peer) flush(all bool) {
 		p.round = p.round[:0]
 		return
 	}
-	addr := p.n.m.Nodes[at].Bus
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	sent := 0
-	if !p.mu.writing && p.mu.nc != nil && p.mu.raw != nil {
-		if sent = writeNow(p.mu.raw, p.round); sent > 0 && sent < len(p.round) {
-			p.mu.half = p.mu.nc
-		}
-	}
-	if len(p.mu.unsent) < maxUnsent {
-		p.mu.unsent = longcopy.Append(p.mu.unsent, p.round[sent:])
-	}
+	p.ch.SetAddr(p.n.m.Nodes[at].Bus)
+	p.ch.Send(p.round)
 	if p.round = p.round[:0]; cap(p.round) > readRoom {
 		p.round = nil
-	}
-	if !p.mu.writing && len(p.mu.unsent) > 0 {
-		p.mu.writing = true
-		p.n.opt.Go(func() { p.write(addr) })
-	}
-}
-
-// write writes until nothing is left.
-func (p *peer) write(addr string) {
-	var spare []byte
-	for {
-		p.mu.Lock()
-		out := p.mu.unsent
-		p.mu.unsent = spare[:0]
-		if len(out) == 0 {
-			p.mu.writing = false
-			p.mu.Unlock()
-			return
-		}
-		nc, half := p.mu.nc, p.mu.half
-		p.mu.half = nil
-		p.mu.Unlock()
-		if nc == nil {
-			nc = p.dial(addr)
-		}
-		if nc != nil && (half == nil || half == nc) {
-			if _, err := nc.Write(out); err != nil {
-				p.lost(nc)
-			}
-		}
-		if spare = out; cap(spare) > readRoom {
-			spare = nil
-		}
-	}
-}
-
-// dial connects, unless the last failure is too recent.
-func (p *peer) dial(addr string) net.Conn {
-	p.mu.Lock()
-	begin := p.mu.redial.Begin(clock.Mono())
-	p.mu.Unlock()
-	if !begin {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(p.n.opt.Context, bus.DialTimeout)
-	defer cancel()
-	nc, err := p.n.opt.Dial(ctx, addr, p.id)
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if err != nil {
-		if p.mu.redial.Failed(clock.Mono()) {
-			p.n.opt.Unreachable(p.id, addr, err)
-		}
-		return nil
-	}
-	var raw syscall.RawConn
-	if sc, ok := nc.(syscall.Conn); ok {
-		raw, _ = sc.SyscallConn() // without it, all writes are left to a goroutine
-	}
-	p.mu.redial.Opened()
-	p.mu.nc, p.mu.raw = nc, raw
-	p.n.opt.Go(func() { // the other side says nothing here, but it may go
-		defer context.AfterFunc(p.n.opt.Context, func() { _ = nc.Close() })()
-		_, _ = nc.Read(make([]byte, 1))
-		p.lost(nc)
-	})
-	return nc
-}
-
-func (p *peer) lost(nc net.Conn) {
-	_ = nc.Close()
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.mu.nc == nc {
-		p.mu.nc = nil
-		p.mu.redial.Lost(clock.Mono(), true)
 	}
 }
 
@@ -189,8 +100,7 @@ var errMessage = errors.New("together: a message is too long")
 
 // Accept takes over a connection that another node has opened (bus kind 'T', handshake done), and returns when it ends.
 func (n *Driver) Accept(nc net.Conn, from ring.NodeID) {
-	defer context.AfterFunc(n.opt.Context, func() { _ = nc.Close() })()
-	defer nc.Close()
+	defer bus.CloseWith(n.opt.Context, nc)()
 	err := n.read(nc, from)
 	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) && n.opt.Context.Err() == nil {
 		n.opt.Logger.Warn("closing the connection by which a node sends messages about transactions", "node", from, "err", err)

@@ -1,0 +1,24 @@
+package bus
+
+import (
+	"syscall"
+	"testing"
+)
+
+// TestLimitSilence checks that Send sets TCP_USER_TIMEOUT to two node timeouts.
+func TestLimitSilence(t *testing.T) {
+	c, goroutines, _ := tcpChannel(t)
+	c.Send([]byte("message"))
+	(<-goroutines)()
+	defer (<-goroutines)()
+	defer c.Close()
+	want := int(2 * c.cfg.NodeTimeout.Milliseconds())
+	err := c.out.raw.Control(func(fd uintptr) {
+		if got, err := syscall.GetsockoptInt(int(fd), syscall.IPPROTO_TCP, tcpUserTimeout); err != nil || got != want {
+			t.Errorf("the limit is %d ms, %v; want %d ms", got, err, want)
+		}
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}

@@ -12,9 +12,6 @@ import (
 //
 // Such a transaction takes several exchanges between nodes. What the client has sent behind it goes on meanwhile, if it is about other slots: else it could be done first.
 
-// spreading are a session's transactions over several nodes that have no reply yet.
-type spreading struct{ apart []apartRequest }
-
 type apartRequest struct {
 	pos   uint32
 	slots []uint16
@@ -24,35 +21,35 @@ type apartRequest struct {
 const maxApart = 64
 
 // goesOn notes a transaction that others may pass, unless it has been answered already. Nothing passes a convoy.
-func (s *Session) goesOn(r *request.Request) {
+func (o *output) goesOn(r *request.Request) {
 	if !r.Sent {
 		return
 	}
 	if r.Row.IsConvoy() {
-		s.barrier = true
+		o.s.barrier = true
 		return
 	}
-	s.places.at(r.Tag).apart = true
-	s.apart = append(s.apart, apartRequest{r.Tag, slices.Clone(r.Slots)})
+	o.at(r.Tag).apart = true
+	o.apart = append(o.apart, apartRequest{r.Tag, slices.Clone(r.Slots)})
 }
 
 // apartEnded follows its reply.
-func (s *Session) apartEnded(pos uint32) {
-	s.apart = slices.DeleteFunc(s.apart, func(a apartRequest) bool { return a.pos == pos })
+func (o *output) apartEnded(pos uint32) {
+	o.apart = slices.DeleteFunc(o.apart, func(a apartRequest) bool { return a.pos == pos })
 }
 
 // overtakes reports whether a command could be done before such a transaction that the client has sent earlier.
-func (s *Session) overtakes(row *command.Row, args [][]byte) bool {
+func (o *output) overtakes(row *command.Row, args [][]byte) bool {
 	if !row.ArityOK(len(args)) || row.Route != command.ByKey {
 		return true
 	}
-	pos, err := row.KeyPositions(args, s.l.pos[:0])
-	s.l.pos = pos
-	return err != nil || slices.ContainsFunc(pos, func(i int) bool { return s.isApart(ring.SlotOf(args[i])) })
+	pos, err := row.KeyPositions(args, o.s.l.pos[:0])
+	o.s.l.pos = pos
+	return err != nil || slices.ContainsFunc(pos, func(i int) bool { return o.isApart(ring.SlotOf(args[i])) })
 }
 
-func (s *Session) isApart(slot uint16) bool {
-	return slices.ContainsFunc(s.apart, func(a apartRequest) bool { return slices.Contains(a.slots, slot) })
+func (o *output) isApart(slot uint16) bool {
+	return slices.ContainsFunc(o.apart, func(a apartRequest) bool { return slices.Contains(a.slots, slot) })
 }
 
 // WakeAtReply has the loop try what it holds when the next reply has come. A transaction that is held may wait for that one.
@@ -61,16 +58,16 @@ func (s *Session) WakeAtReply() { s.flags |= flagWakes }
 // MaySpread reports whether a transaction with keys in these slots may begin on several nodes: all that the client has asked before has been done, or is a transaction of that kind
 // which has other slots.
 func (s *Session) MaySpread(tag uint32, slots []uint16) bool {
-	if len(s.apart) >= maxApart && !s.places.at(tag).apart { // one that is sent again has been counted
+	if len(s.out.apart) >= maxApart && !s.out.at(tag).apart { // one that is sent again has been counted
 		return false
 	}
-	for i := range s.apart {
-		if a := &s.apart[i]; a.pos != tag && slices.ContainsFunc(slots, func(slot uint16) bool { return slices.Contains(a.slots, slot) }) {
+	for i := range s.out.apart {
+		if a := &s.out.apart[i]; a.pos != tag && slices.ContainsFunc(slots, func(slot uint16) bool { return slices.Contains(a.slots, slot) }) {
 			return false
 		}
 	}
-	for pos := s.places.head; pos != tag; pos++ {
-		if p := s.places.at(pos); !p.done && !p.apart && p.gate == nil {
+	for pos := s.out.head; pos != tag; pos++ {
+		if p := s.out.at(pos); !p.done && !p.apart && p.gate == nil {
 			return false
 		}
 	}

@@ -110,7 +110,7 @@ func (s *Session) await(ask *command.Await) {
 	a.ask()
 	switch {
 	case a.over:
-	case s.eof || s.shut:
+	case s.hangup.seen():
 		a.Leave()
 	case s.rd.Buffered() < maxBehindWait:
 		s.c.Resume() // else the end of the client would not be seen

@@ -10,7 +10,7 @@ import (
 func (s *Session) Wrote(tag uint32, slot uint16) {
 	s.wrote.add(slot)
 	if !s.closed && !s.l.view.Local(slot) { // a write that a worker has prepared is done though its client has gone
-		s.places.writesAlso(tag, slot)
+		s.out.writesAlso(tag, slot)
 	}
 }
 
@@ -27,7 +27,7 @@ func (s *Session) FarConn() command.Conn { return newFarConn(s) }
 func (s *Session) Stop() { s.barrier = true }
 
 // IsLast reports whether the client has asked for nothing behind the request at a place. One that has gone has not.
-func (s *Session) IsLast(tag uint32) bool { return s.closed || tag+1 == s.places.tail }
+func (s *Session) IsLast(tag uint32) bool { return s.closed || tag+1 == s.out.tail }
 
 // Cut closes the connection.
 func (s *Session) Cut(err error) { s.c.Close(err) }
@@ -38,14 +38,14 @@ func (s *Session) Unblock(why request.Ending) bool {
 }
 
 // Current names the reply to the command that runs now.
-func (s *Session) Current() request.ID { return request.ID{To: s, Tag: s.places.tail} }
+func (s *Session) Current() request.ID { return request.ID{To: s, Tag: s.out.tail} }
 
 // On is the event loop of the session.
 func (s *Session) On() *netloop.Loop { return s.l.ev }
 
 // LastWords gives a reply before the process ends, where it is its turn.
 func (s *Session) LastWords(tag uint32, reply []byte) {
-	if tag == s.places.head { // else others are owed before it
+	if tag == s.out.head { // else others are owed before it
 		s.c.LastWords(reply)
 	}
 }

@@ -99,8 +99,8 @@ func (s *Session) SetNoTouch(on bool) { s.caller.NoTouch = on }
 // Reset makes the session what it was when the client connected. Its transaction has ended before: see [Session.transact].
 func (s *Session) Reset() {
 	s.caller, s.flags = command.Caller{Proto: s.caller.Proto}, s.flags&flagShard
-	s.leaveChannels()
-	s.stopTracking()
+	s.subs.leaveChannels()
+	s.subs.stopTracking()
 	if s.mode != command.ReplySkip { // as in Redis, a reply to RESET itself is skipped nevertheless
 		s.mode = command.ReplyOn
 	}
@@ -117,22 +117,22 @@ func (s *Session) Info() command.ClientInfo {
 	now := s.l.ev.Now()
 	ci := command.ClientInfo{
 		ID: s.id, Addr: s.c.RemoteAddr(), LAddr: s.c.LocalAddr(), FD: s.c.FD(), Name: s.Name(),
-		AgeSec: (now - s.created) / 1000, IdleSec: (now - s.active) / 1000, DB: s.caller.DB,
-		QBuf: s.held(), OMem: s.c.Backlog() + s.places.bytes + s.pushed(), TotMem: s.memory(), Events: "r", User: s.User(), Proto: int(s.caller.Proto),
+		AgeSec: (now - s.created) / 1000, IdleSec: (now - s.flow.active) / 1000, DB: s.caller.DB,
+		QBuf: s.held(), OMem: s.c.Backlog() + s.out.bytes + s.pushes.bytes, TotMem: s.memory(), Events: "r", User: s.User(), Proto: int(s.caller.Proto),
 		NoEvict: s.flags&flagNoEvict != 0, NoTouch: s.caller.NoTouch, Type: "normal", Shard: s.OfShard(), Flags: s.flagLetters(),
 	}
-	if ci.Redirect = command.Redirect(s.Tracker()) + 1; s.subscribed() {
-		sub := s.listens.subscriber
+	if ci.Redirect = command.Redirect(s.Tracker()) + 1; s.subs.subscribed() {
+		sub := s.subs.listens.subscriber
 		ci.Type, ci.Sub, ci.PSub, ci.SSub = "pubsub", sub.Count(broker.Channel), sub.Count(broker.Pattern), sub.Count(broker.Shard)
 	}
 	if s.c.Backlog() > 0 {
 		ci.Events = "rw"
 	}
-	if s.multi != nil {
-		ci.Watched = len(s.multi.names)
+	if s.txn.multi != nil {
+		ci.Watched = len(s.txn.multi.names)
 	}
-	if s.inMulti() {
-		ci.InMulti, ci.Queued, ci.MultiMem = true, s.multi.queue.Len()+len(s.multi.apart), s.multi.bytes()
+	if s.txn.inMulti() {
+		ci.InMulti, ci.Queued, ci.MultiMem = true, s.txn.multi.queue.Len()+len(s.txn.multi.apart), s.txn.multi.bytes()
 	}
 	if s.row != nil {
 		ci.Cmd = s.row.FullName()
@@ -145,16 +145,16 @@ func (s *Session) Info() command.ClientInfo {
 
 func (s *Session) flagLetters() string {
 	f := ""
-	if s.monitors() {
+	if s.monitor.monitors() {
 		f += "O"
 	}
-	if s.subscribed() {
+	if s.subs.subscribed() {
 		f += "P"
 	}
-	if s.inMulti() {
+	if s.txn.inMulti() {
 		f += "x"
 	}
-	if s.park != notParked || s.waits() {
+	if s.parked.why != notParked || s.waits() {
 		f += "b"
 	}
 	if t := s.Tracker(); t != nil {
@@ -203,19 +203,11 @@ const sessionBytes = 768
 
 // memory is about how many bytes the session takes now.
 func (s *Session) memory() int {
-	n := sessionBytes + s.held() + s.c.Backlog() + s.places.bytes + cap(s.places.ring)*40 + s.multi.bytes() + s.pushed()
-	if s.listens != nil {
-		n += s.listens.subscriber.Bytes()
+	n := sessionBytes + s.held() + s.c.Backlog() + s.out.bytes + cap(s.out.ring)*40 + s.txn.multi.bytes() + s.pushes.bytes
+	if s.subs.listens != nil {
+		n += s.subs.listens.subscriber.Bytes()
 	}
 	return n
-}
-
-// pushed is how many bytes of pushes wait for replies.
-func (s *Session) pushed() int {
-	if s.listens == nil {
-		return 0
-	}
-	return s.listens.pushBytes
 }
 
 // farConn is a session for a command that runs beside its loop: what it reads was taken when the command began, what it

@@ -36,13 +36,13 @@ type follower struct {
 // mayLeadConvoy reports whether nothing but the reply depends on how the commands behind a request are run.
 func (s *Session) mayLeadConvoy(r *request.Request) bool {
 	l := s.l
-	if s.multi != nil && !r.Row.IsTransaction() { // the client watches keys for the next EXEC
+	if s.txn.multi != nil && !r.Row.IsTransaction() { // the client watches keys for the next EXEC
 		return false
 	}
 	if l.view.Settings.MaxMemory > 0 && l.own.Ctx.LacksMemory() { // commands are refused when they are queued
 		return false
 	}
-	return s.mode == command.ReplyOn && s.listens == nil && s.long == nil && !s.eof && !s.shut && l.pause == command.NoPause && !l.monitored()
+	return s.mode == command.ReplyOn && s.subs.listens == nil && s.long.value == nil && !s.hangup.seen() && l.pause == command.NoPause && !l.monitored()
 }
 
 // TakeAlong makes a convoy of a request, whose keys are in these slots, if the client has sent others behind it that have the same ones. The convoy has so many bytes at most.
@@ -171,7 +171,7 @@ func (v *convoy) Complete(tag uint32, reply []byte) {
 func (v *convoy) sendFirst() {
 	l, r := v.s.l, &v.first
 	r.Args, _ = l.req.Parse(r.Raw)
-	if v.s.late() || l.router.Dispatch(r) != request.Finished {
+	if v.s.hangup.late() || l.router.Dispatch(r) != request.Finished {
 		l.router.Hold(r, l.view.HoldFor(l.ev.Mono(), 0))
 		l.req.Wake = true
 	}

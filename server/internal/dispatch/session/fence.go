@@ -137,28 +137,28 @@ type ownFence struct {
 }
 
 // noteInput follows the arrival of n bytes. They wait for the fences that are raised now, and may need one themselves.
-func (s *Session) noteInput(n int) {
-	if s.c.MayOvertake() {
-		s.c.Overtakes(s.awaitRead)
+func (sb *subscriptions) noteInput(n int) {
+	if sb.s.c.MayOvertake() {
+		sb.s.c.Overtakes(sb.awaitRead)
 	}
-	if f := &s.l.node.fences; f.raised.Load() > 0 {
-		s.fence = f.last.Load()
+	if f := &sb.s.l.node.fences; f.raised.Load() > 0 {
+		sb.fence = f.last.Load()
 	}
-	if s.listens != nil {
-		if s.listens.fences.received += n; n >= maxWatchedRead {
-			s.c.Watch(false)
+	if sb.listens != nil {
+		if sb.listens.fences.received += n; n >= maxWatchedRead {
+			sb.s.c.Watch(false)
 		}
 	}
-	if s.changing() {
-		s.raiseFence()
+	if sb.changing() {
+		sb.raiseFence()
 	}
 }
 
 // awaitRead raises a fence until a loop has read its subscribers' input.
-func (s *Session) awaitRead(l *netloop.Loop) {
-	node, host := s.l.node, s.c.RemoteIP()
-	number := node.fences.raise(host, s.l.ev.Mono())
-	s.fenceAgain = true
+func (sb *subscriptions) awaitRead(l *netloop.Loop) {
+	node, host := sb.s.l.node, sb.s.c.RemoteIP()
+	number := node.fences.raise(host, sb.s.l.ev.Mono())
+	sb.fenceAgain = true
 	l.PostAfterRead(func() {
 		if node.fences.lower(host, number) {
 			node.WakeAll()
@@ -167,39 +167,40 @@ func (s *Session) awaitRead(l *netloop.Loop) {
 }
 
 // changing reports whether a command that subscribes or unsubscribes is under way, or parked.
-func (s *Session) changing() bool {
-	if s.listens == nil {
+func (sb *subscriptions) changing() bool {
+	if sb.listens == nil {
 		return false
 	}
-	return s.listens.fences.names > 0 || s.park == parkDrain && s.row != nil && s.row.ChangesSubscriptions()
+	return sb.listens.fences.names > 0 || sb.s.parked.why == parkDrain && sb.s.row != nil && sb.s.row.ChangesSubscriptions()
 }
 
 // raiseFence makes sure that a fence covers all input so far.
-func (s *Session) raiseFence() {
-	own := &s.listener().fences
+func (sb *subscriptions) raiseFence() {
+	own := &sb.listener().fences
 	switch n := len(own.list); {
-	case s.floods() || len(s.l.view.Map.Nodes) < 2:
+	case sb.floods() || len(sb.s.l.view.Map.Nodes) < 2:
 	case n == maxSessionFences || n > 0 && own.list[n-1].end == own.received:
 		own.list[n-1].end = own.received
 	default:
-		own.list = append(own.list, ownFence{s.l.node.fences.raise(s.c.RemoteIP(), s.l.ev.Mono()), own.received})
+		own.list = append(own.list, ownFence{sb.s.l.node.fences.raise(sb.s.c.RemoteIP(), sb.s.l.ev.Mono()), own.received})
 	}
 }
 
 // floods reports whether a subscriber is too far behind for others to wait for it, and then lowers its fences.
-func (s *Session) floods() bool {
-	own := &s.listens.fences
-	if !own.flood && (own.names >= maxFencedNames || s.rd.Buffered() >= maxBehindWait) {
+func (sb *subscriptions) floods() bool {
+	own := &sb.listens.fences
+	if !own.flood && (own.names >= maxFencedNames || sb.s.rd.Buffered() >= maxBehindWait) {
 		own.flood = true
-		s.c.Watch(false)
-		s.lowerFences(own.received)
+		sb.s.c.Watch(false)
+		sb.lowerFences(own.received)
 	}
 	return own.flood
 }
 
 // lowerFences lowers the fences that cover input up to an offset.
-func (s *Session) lowerFences(upTo int) {
-	own, wake := &s.listens.fences, false
+func (sb *subscriptions) lowerFences(upTo int) {
+	s := sb.s
+	own, wake := &sb.listens.fences, false
 	for ; len(own.list) > 0 && own.list[0].end <= upTo; own.list = own.list[1:] {
 		wake = s.l.node.fences.lower(s.c.RemoteIP(), own.list[0].number) || wake
 	}
@@ -209,26 +210,26 @@ func (s *Session) lowerFences(upTo int) {
 }
 
 // settleFences lowers all fences of a session that has closed, or has no subscription left to wait for.
-func (s *Session) settleFences() {
-	if s.listens != nil && (s.closed || !s.changing()) {
-		own := &s.listens.fences
-		own.flood = own.flood && s.rd.Buffered() > 0
-		s.lowerFences(own.received)
+func (sb *subscriptions) settleFences() {
+	if sb.listens != nil && (sb.s.closed || !sb.changing()) {
+		own := &sb.listens.fences
+		own.flood = own.flood && sb.s.rd.Buffered() > 0
+		sb.lowerFences(own.received)
 	}
 }
 
 // fenced reports whether a command has to wait for a subscription that arrived before it. A subscriber's own PING does
 // not, since a SUBSCRIBE may be behind it.
-func (s *Session) fenced(row *command.Row) bool {
-	if row.ChangesSubscriptions() || s.listens != nil && s.listens.subscriber != nil && !request.SeesKeys(row) {
+func (sb *subscriptions) fenced(row *command.Row) bool {
+	if row.ChangesSubscriptions() || sb.listens != nil && sb.listens.subscriber != nil && !request.SeesKeys(row) {
 		return false
 	}
-	for f := &s.l.node.fences; !f.holds(s.c.RemoteIP(), s.fence, s.l.ev.Mono()); {
-		if !s.fenceAgain {
-			s.fence = 0
+	for f := &sb.s.l.node.fences; !f.holds(sb.s.c.RemoteIP(), sb.fence, sb.s.l.ev.Mono()); {
+		if !sb.fenceAgain {
+			sb.fence = 0
 			return false
 		}
-		s.fence, s.fenceAgain = f.last.Load(), false
+		sb.fence, sb.fenceAgain = f.last.Load(), false
 	}
 	return true
 }

@@ -14,14 +14,17 @@ import (
 // A client may also send all of its commands before it reads any reply. So it is read on, up to maxBehindFlood. Beyond that it would wait for ever, so one that has taken nothing for a
 // second is given more at each look, until it reads or is over its limit. One that can send, or has sent all, has only to read: if it hangs, it costs no more.
 
-// outflow is a session's part in this.
-type outflow struct {
+// flowControl pauses a session whose client does not read its replies, and tracks when the client was last active.
+type flowControl struct {
+	s *Session
+
 	flooded bool          // much is unread: the next command waits
 	listed  bool          // in Loop.flooded
 	ahead   int           // bytes that may be unread, for a client that took none; 0 = as usual
 	unread  int           // bytes that were unread when it last took some, or at the last look
 	taken   time.Duration // monotonic: when that was
 
+	active    int64 // unix ms of the last input
 	written   int64 // offset up to which replies had been written when the session was last looked at
 	writtenAt int64 // unix ms: when that was found to be more than before
 }
@@ -40,12 +43,12 @@ const (
 )
 
 // mayLead is how many bytes may be unread before the next command waits: not so many that a client which reads comes near its limits.
-func (s *Session) mayLead() int {
-	if s.ahead > 0 {
-		return s.ahead
+func (fc *flowControl) mayLead() int {
+	if fc.ahead > 0 {
+		return fc.ahead
 	}
 	most := MaxAhead
-	for _, limit := range []int{s.l.view.Settings.OutputHard, s.l.view.Settings.OutputSoft} {
+	for _, limit := range []int{fc.s.l.view.Settings.OutputHard, fc.s.l.view.Settings.OutputSoft} {
 		if limit > 0 {
 			most = min(most, limit/2)
 		}
@@ -54,11 +57,12 @@ func (s *Session) mayLead() int {
 }
 
 // pace follows a command with much output unread or just written, and reports whether the session goes on with the next. start is where its turn began.
-func (s *Session) pace(start int64) bool {
-	if n := s.c.Backlog(); n > s.mayLead() {
-		s.flooded, s.unread, s.taken = true, n, s.l.ev.Mono()
-		if !s.listed {
-			s.listed = true
+func (fc *flowControl) pace(start int64) bool {
+	s := fc.s
+	if n := s.c.Backlog(); n > fc.mayLead() {
+		fc.flooded, fc.unread, fc.taken = true, n, s.l.ev.Mono()
+		if !fc.listed {
+			fc.listed = true
 			s.l.flooded = append(s.l.flooded, s)
 		}
 		if s.rd.Buffered() < maxBehindFlood {
@@ -74,39 +78,40 @@ func (s *Session) pace(start int64) bool {
 	return false
 }
 
-// flow looks whether a session that waits for its client may go on.
-func (s *Session) flow() {
-	if !s.flooded {
+// check looks whether a session that waits for its client may go on.
+func (fc *flowControl) check() {
+	s := fc.s
+	if !fc.flooded {
 		return
 	}
 	n := s.c.Backlog()
-	if n < s.unread {
-		s.active = s.l.ev.Now() // it is not idle, though it sends nothing
+	if n < fc.unread {
+		fc.active = s.l.ev.Now() // it is not idle, though it sends nothing
 	}
 	switch {
-	case n == 0, n <= s.mayLead()/2 && s.ahead == 0:
-		s.ahead = 0
-	case n < s.unread:
-		s.unread, s.taken = n, s.l.ev.Mono()
+	case n == 0, n <= fc.mayLead()/2 && fc.ahead == 0:
+		fc.ahead = 0
+	case n < fc.unread:
+		fc.unread, fc.taken = n, s.l.ev.Mono()
 		return
-	case !s.c.Paused() || s.eof || s.shut: // it is not held up in sending
+	case !s.c.Paused() || s.hangup.seen(): // it is not held up in sending
 		return
-	case s.ahead == 0 && s.l.ev.Mono()-s.taken < TakesNothing:
+	case fc.ahead == 0 && s.l.ev.Mono()-fc.taken < TakesNothing:
 		return
 	default:
-		s.ahead = n + min(max(n, MaxAhead), maxAheadStep)
+		fc.ahead = n + min(max(n, MaxAhead), maxAheadStep)
 	}
-	s.flooded = false
+	fc.flooded = false
 	s.l.enqueue(s)
 }
 
 // idleSince is when the client last sent or took something, in unix ms; now is when it is asked. It is to be asked again and again, as it is found out that way. A client that takes
 // a long reply over a slow network is not idle.
-func (s *Session) idleSince(now int64) int64 {
-	if n := s.c.Written(); n != s.written {
-		s.written, s.writtenAt = n, now
+func (fc *flowControl) idleSince(now int64) int64 {
+	if n := fc.s.c.Written(); n != fc.written {
+		fc.written, fc.writtenAt = n, now
 	}
-	return max(s.active, s.writtenAt)
+	return max(fc.active, fc.writtenAt)
 }
 
 // CheckFlooded looks at the sessions that wait for their clients.
@@ -114,8 +119,8 @@ func (l *Manager) CheckFlooded() {
 	list := l.flooded
 	l.flooded = l.flooded[:0]
 	for _, s := range list {
-		s.flow()
-		if s.listed = s.flooded && !s.closed; s.listed {
+		s.flow.check()
+		if s.flow.listed = s.flow.flooded && !s.closed; s.flow.listed {
 			l.flooded = append(l.flooded, s)
 		}
 	}
@@ -124,6 +129,6 @@ func (l *Manager) CheckFlooded() {
 
 // Drained implements front.Handler.
 func (s *Session) Drained(*netloop.Conn) {
-	s.ahead = 0
-	s.flow()
+	s.flow.ahead = 0
+	s.flow.check()
 }

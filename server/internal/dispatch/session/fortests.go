@@ -17,20 +17,20 @@ type State struct {
 
 // State answers how the session stands.
 func (s *Session) State() State {
-	return State{s.c.Backlog(), s.rd.Buffered(), s.places.len(), s.places.bytes, s.places.full(), s.eof, s.shut}
+	return State{s.c.Backlog(), s.rd.Buffered(), s.out.len(), s.out.bytes, s.out.full(), s.hangup.eof, s.hangup.shut}
 }
 
 // Backdate has all that the client has done be longer ago.
 func (s *Session) Backdate(by time.Duration) {
-	s.active -= by.Milliseconds()
-	s.taken -= by
+	s.flow.active -= by.Milliseconds()
+	s.flow.taken -= by
 	if s.login != nil {
 		s.login.since -= by.Milliseconds()
 	}
 }
 
 // MayOwe has the client have so many replies outstanding, as after many short ones.
-func (s *Session) MayOwe(n int) { s.places.most = n }
+func (s *Session) MayOwe(n int) { s.out.most = n }
 
 // Strangers is how many clients have yet to log in.
 func (d *Shared) Strangers() (count int) {

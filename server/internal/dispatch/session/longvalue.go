@@ -31,20 +31,27 @@ type longValue interface {
 	Discard()
 }
 
+// longInput diverts a long value from the session's reader while it arrives, and then runs its command.
+type longInput struct {
+	s     *Session
+	value longValue // nil if none is arriving
+}
+
 // receive looks whether a client has begun to send a long value, and takes that from the reader.
-func (s *Session) receive() {
-	if s.rd.Lacks() == 0 || s.long != nil || !s.authed || s.inMulti() || s.blocked() {
+func (in *longInput) receive() {
+	s := in.s
+	if s.rd.Lacks() == 0 || in.value != nil || !s.authed || s.txn.inMulti() || s.blocked() {
 		return
 	}
 	row, slot := s.l.longWrite(&s.rd)
 	switch {
 	case row == nil:
 	case s.l.view.Elsewhere(slot) >= 0:
-		s.long = &passing{longcopy.NewHeap(s.rd.Coming()), len(s.rd.Begun())}
-		s.long.Add(s.rd.Divert())
+		in.value = &passing{longcopy.NewHeap(s.rd.Coming()), len(s.rd.Begun())}
+		in.value.Add(s.rd.Divert())
 	default:
 		if b := s.l.place(&s.rd, row, slot, 0); b != nil {
-			s.long = b
+			in.value = b
 		}
 	}
 }
@@ -75,12 +82,13 @@ func (l *Manager) place(rd *resp.Reader, row *command.Row, slot uint16, hops uin
 }
 
 // execLong runs the command whose value has come, or has it run as any other.
-func (s *Session) execLong(args [][]byte, raw []byte) {
-	long := s.long
-	s.long = nil
+func (in *longInput) execLong(args [][]byte, raw []byte) {
+	s := in.s
+	long := in.value
+	in.value = nil
 	row, mode, size := s.l.req.Lookup(args), s.mode, long.Came()
-	mustWait := !s.places.empty() && s.routed != s.l.view.Map.Epoch || len(s.apart) > 0 && s.overtakes(row, args)
-	if !row.ArityOK(len(args)) || mustWait || s.forbidden(row) != "" || s.l.pause != command.NoPause || !s.begins(long, row, args, raw) {
+	mustWait := !s.out.empty() && s.out.routed != s.l.view.Map.Epoch || len(s.out.apart) > 0 && s.out.overtakes(row, args)
+	if !row.ArityOK(len(args)) || mustWait || s.subs.forbidden(row) != "" || s.l.pause != command.NoPause || !in.begins(long, row, args, raw) {
 		raw = long.Whole(args)
 		if args, ok := s.l.req.Parse(raw); ok {
 			s.exec(args, raw)
@@ -88,16 +96,17 @@ func (s *Session) execLong(args [][]byte, raw []byte) {
 		return
 	}
 	if s.row = row; s.l.monitored() {
-		s.showLong(row, args, size)
+		s.monitor.showLong(row, args, size)
 	}
 	s.l.usage.Count[stats.Writes]++
 	s.wrote.add(ring.SlotOf(args[row.FirstKey]))
-	s.barrier = !s.places.empty()
+	s.barrier = !s.out.empty()
 	s.ran(mode)
 }
 
 // begins gives a write with a long value to whoever runs it, and reports whether that was possible now.
-func (s *Session) begins(long longValue, row *command.Row, args [][]byte, raw []byte) bool {
+func (in *longInput) begins(long longValue, row *command.Row, args [][]byte, raw []byte) bool {
+	s := in.s
 	r := request.Request{Row: row, Raw: raw, Caller: s.caller, To: s}
 	switch long := long.(type) {
 	case *executor.Bringing:
@@ -110,7 +119,7 @@ func (s *Session) begins(long longValue, row *command.Row, args [][]byte, raw []
 			return false
 		}
 		r.Tag = s.Owe()
-		s.places.writes(r.Tag, slot)
+		s.out.writes(r.Tag, slot)
 		k.SendLong(&r, slot, long.request(args))
 	}
 	return true
@@ -119,8 +128,8 @@ func (s *Session) begins(long longValue, row *command.Row, args [][]byte, raw []
 // held is how many bytes of requests the session has that have not run.
 func (s *Session) held() int {
 	n := s.rd.Buffered()
-	if s.long != nil {
-		n += s.long.Came()
+	if s.long.value != nil {
+		n += s.long.value.Came()
 	}
 	return n
 }
@@ -150,20 +159,20 @@ func (v *passing) request(args [][]byte) *longcopy.Loan {
 
 // Borrow implements request.Borrower: a long reply leaves from where it lies.
 func (s *Session) Borrow(pos uint32, reply *longcopy.Loan) {
-	if s.closed || s.places.at(pos).mute {
+	if s.closed || s.out.at(pos).mute {
 		reply.End()
 		s.Complete(pos, nil)
 		return
 	}
-	p, size, before := s.places.at(pos), reply.Len(), s.places.halfFull()
+	p, size, before := s.out.at(pos), reply.Len(), s.out.halfFull()
 	if p.apart {
-		s.apartEnded(pos)
+		s.out.apartEnded(pos)
 	}
 	s.l.usage.Count[stats.BytesOut] += int64(size)
-	s.places.learn(size, s.mayLead()/2, before && pos == s.places.head)
+	s.out.learn(size, s.flow.mayLead()/2, before && pos == s.out.head)
 	p.lent, p.done = reply, true
-	s.places.bytes += size
-	if pos == s.places.head {
-		s.advance(before)
+	s.out.bytes += size
+	if pos == s.out.head {
+		s.out.advance(before)
 	}
 }

@@ -82,16 +82,16 @@ func (l *Manager) CheckSessions() {
 		}
 		in, out := s.held(), s.c.Backlog()
 		w.input, w.output = max(w.input, int64(in)), max(w.output, int64(out))
-		w.buffered += int64(in + out + s.multi.bytes())
-		idle := now - s.idleSince(now)
+		w.buffered += int64(in + out + s.txn.multi.bytes())
+		idle := now - s.flow.idleSince(now)
 		switch {
-		case idleAfter > 0 && idle > idleAfter && s.park == notParked && s.places.empty() && s.gates == 0 && !s.subscribed() && !s.monitors():
+		case idleAfter > 0 && idle > idleAfter && s.parked.why == notParked && s.out.empty() && s.out.gates == 0 && !s.subs.subscribed() && !s.monitor.monitors():
 			s.tell(&l.node.idle, slog.LevelInfo, "closing an idle client", slog.Int64("idle_sec", idle/1000))
 			c.Close(errIdle)
 		case s.login != nil && now-s.login.since > LoginWithin.Milliseconds() && l.view.Settings.RequirePass != "":
-			s.turnAway(errNoLogin)
+			s.login.turnAway(errNoLogin)
 		default:
-			s.checkOutput()
+			s.out.checkOutput()
 		}
 	})
 	if w.at == 0 {
@@ -117,21 +117,6 @@ func (l *Manager) eachSession(fn func(*Session)) {
 			fn(s)
 		}
 	})
-}
-
-// checkOutput closes a client that leaves more replies unread than it may.
-func (s *Session) checkOutput() {
-	if set := s.l.view.Settings; s.listens != nil || set.OutputHard|set.OutputSoft != 0 || s.softSince != 0 {
-		s.hasRoomFor(0)
-	}
-}
-
-func (s *Session) cutOff(bytes int) {
-	if s.c.Closed() {
-		return
-	}
-	s.tell(&s.l.node.unread, slog.LevelWarn, "closing a client that does not read: output buffer over its limit", slog.Int("bytes", bytes))
-	s.c.Close(errOutputFull)
 }
 
 // SetAlarm has the loop wake up for what comes next at a time of its own.

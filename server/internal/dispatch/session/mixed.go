@@ -77,15 +77,16 @@ const (
 )
 
 // executeMixed is EXEC for such a transaction, for one with commands about all keys, and for any while somebody monitors. The client's next command waits for it.
-func (s *Session) executeMixed() parkReason {
-	m := s.multi
+func (tx *multiState) executeMixed() parkReason {
+	s := tx.s
+	m := tx.multi
 	x := &mixed{s: s, tag: s.Owe(), apart: m.apart, count: m.queue.Len(), mute: s.mode != command.ReplyOn}
-	s.places.at(x.tag).mute = false // CLIENT REPLY ON may be among the commands
+	s.out.at(x.tag).mute = false // CLIENT REPLY ON may be among the commands
 	w := resp.Writer{}
 	w.Array(x.count + len(x.apart))
 	x.add(w.B)
 	if s.l.monitored() && len(m.watched) == 0 { // otherwise it is not known yet whether the commands run
-		s.showQueued(m)
+		s.monitor.showQueued(m)
 	}
 	switch {
 	case m.queue.Empty():
@@ -99,16 +100,16 @@ func (s *Session) executeMixed() parkReason {
 			return why
 		}
 	}
-	s.barrier, x.late = !s.places.empty(), true
+	s.barrier, x.late = !s.out.empty(), true
 	return notParked
 }
 
 // request is the owners' part of the transaction.
 func (x *mixed) request() request.Request {
 	s := x.s
-	r := s.transactionRequest(s.multi)
+	r := s.txn.transactionRequest(s.txn.multi)
 	r.To, r.Tag = x, mixedTheirs
-	if s.multi.queue.Writes() && (r.Row.AllSlots() || s.l.roams(r.Row, r.Args)) {
+	if s.txn.multi.queue.Writes() && (r.Row.AllSlots() || s.l.roams(r.Row, r.Args)) {
 		s.WroteAny()
 	} else if r.Row.Has(command.Write) {
 		pos, _ := r.Row.KeyPositions(r.Args, s.l.pos[:0])
@@ -155,8 +156,8 @@ func (x *mixed) Complete(tag uint32, reply []byte) {
 		x.endInVain()
 		return
 	}
-	if s := x.s; s.multi != nil && s.l.monitored() {
-		s.showQueued(s.multi)
+	if s := x.s; s.txn.multi != nil && s.l.monitored() {
+		s.monitor.showQueued(s.txn.multi)
 	}
 	x.theirs = bytes.Clone(body)
 	x.next()
@@ -165,13 +166,13 @@ func (x *mixed) Complete(tag uint32, reply []byte) {
 // end gives the client its reply.
 func (x *mixed) end() {
 	s := x.s
-	if s.multi != nil && s.l.monitored() {
-		s.showExec(s.multi)
+	if s.txn.multi != nil && s.l.monitored() {
+		s.monitor.showExec(s.txn.multi)
 	}
-	if s.multi != nil && s.multi.subscribes && s.caller.Proto == 2 && !s.subscribed() { // it would take a message for the next reply
-		s.dropPushes()
+	if s.txn.multi != nil && s.txn.multi.subscribes && s.caller.Proto == 2 && !s.subs.subscribed() { // it would take a message for the next reply
+		s.pushes.dropPushes()
 	}
-	s.endMulti()
+	s.txn.endMulti()
 	s.Complete(x.tag, x.reply)
 }
 

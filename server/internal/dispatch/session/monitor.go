@@ -21,36 +21,44 @@ const (
 	errMonitorInMulti = "-ERR MONITOR isn't allowed for DENY BLOCKING client\r\n"
 )
 
+// monitorState implements MONITOR for a session: it shows the session's commands to monitors, and may itself be one.
+type monitorState struct {
+	s     *Session
+	list  *monitorList // the monitors of the event loop, if this session is one of them
+	shown bool         // monitors have seen the command that is tried
+}
+
 // monitors reports whether the client has called MONITOR.
-func (s *Session) monitors() bool { return s.monitoring != nil }
+func (mon *monitorState) monitors() bool { return mon.list != nil }
 
 // monitored reports whether a client of any node has.
 func (l *Manager) monitored() bool { return l.news.Node().Wanted(broker.Monitor) }
 
-// monitor is MONITOR.
-func (s *Session) monitor(row *command.Row) parkReason {
+// start is MONITOR.
+func (mon *monitorState) start(row *command.Row) parkReason {
+	s := mon.s
 	switch {
-	case s.inMulti():
-		s.multi.setAnswered([]byte(errMonitorInMulti))
-		s.answerQueued()
+	case s.txn.inMulti():
+		s.txn.multi.setAnswered([]byte(errMonitorInMulti))
+		s.txn.answerQueued()
 		return notParked
-	case s.monitors(): // Redis does not answer either
+	case mon.monitors(): // Redis does not answer either
 		return notParked
 	case !s.l.news.Node().Possible():
-		return s.amongOld(row, errMonitorOld)
-	case !s.places.empty():
+		return s.subs.amongOld(row, errMonitorOld)
+	case !s.out.empty():
 		return parkDrain
 	}
-	s.listener() // so that listen sees its commands
+	s.subs.listener() // so that listen sees its commands
 	all := &s.l.monitors
 	all.node = s.l.news.Node()
 	s.l.news.SetAudience(all, broker.Monitor)
-	s.monitoring, s.barrier = all, true
+	mon.list, s.barrier = all, true
 	s.counted(row)
 	tag := s.Owe()
 	s.l.news.Want(broker.Monitor, "", 1)
 	s.l.news.WhenKnown(func() {
-		if s.Complete(tag, okReply); s.monitors() {
+		if s.Complete(tag, okReply); mon.monitors() {
 			all.sessions = append(all.sessions, s)
 		}
 	})
@@ -58,11 +66,11 @@ func (s *Session) monitor(row *command.Row) parkReason {
 }
 
 // endMonitor has the client see no more commands.
-func (s *Session) endMonitor() {
-	if all := s.monitoring; all != nil {
-		s.monitoring = nil
-		all.sessions = slices.DeleteFunc(slices.Clone(all.sessions), func(other *Session) bool { return other == s }) // Flush may be going through the old list
-		s.l.news.Want(broker.Monitor, "", -1)
+func (mon *monitorState) endMonitor() {
+	if all := mon.list; all != nil {
+		mon.list = nil
+		all.sessions = slices.DeleteFunc(slices.Clone(all.sessions), func(other *Session) bool { return other == mon.s }) // Flush may be going through the old list
+		mon.s.l.news.Want(broker.Monitor, "", -1)
 	}
 }
 
@@ -107,11 +115,11 @@ func (m *monitorList) Flush(budget *int) bool {
 			return false
 		}
 		s, lines := m.left[0], m.lines
-		if s.AtShardPort() {
+		if s.pushes.AtShardPort() {
 			lines = m.local
 		}
-		if s.monitors() && len(lines) > 0 {
-			s.Push(lines)
+		if s.monitor.monitors() && len(lines) > 0 {
+			s.pushes.Push(lines)
 		}
 		*budget -= monitorCost + len(m.lines)/2
 	}
@@ -122,44 +130,45 @@ func (m *monitorList) Flush(budget *int) bool {
 }
 
 // show gives the monitors the command that is about to be tried. It does not if the command will be refused, queued or paused.
-func (s *Session) show(args [][]byte) {
+func (mon *monitorState) show(args [][]byte) {
+	s := mon.s
 	row := s.l.node.Table.Lookup(args)
 	switch {
-	case s.shown, row == nil, !row.ArityOK(len(args)):
+	case mon.shown, row == nil, !row.ArityOK(len(args)):
 	case !s.authed && !row.Has(command.NoAuth) && !s.letIn():
-	case s.l.pause != command.NoPause && s.pauses(row, args) != notParked:
-	case s.forbidden(row) != "":
-	case s.inMulti() && (!row.Has(command.Unqueued) || row.Op == command.OpUnwatch):
-	case s.inMulti() && row.Op == command.OpExec && s.multi.hasWork(): // it is shown behind its commands
+	case s.l.pause != command.NoPause && s.parked.pauses(row, args) != notParked:
+	case s.subs.forbidden(row) != "":
+	case s.txn.inMulti() && (!row.Has(command.Unqueued) || row.Op == command.OpUnwatch):
+	case s.txn.inMulti() && row.Op == command.OpExec && s.txn.multi.hasWork(): // it is shown behind its commands
 	default:
-		s.showCall(row, args)
+		mon.showCall(row, args)
 	}
 }
 
-func (s *Session) showCall(row *command.Row, args [][]byte) {
+func (mon *monitorState) showCall(row *command.Row, args [][]byte) {
 	var lines command.Lines
-	lines.Add(row, args, s.caller.DB, s.shownAs())
-	lines.Show(s.l.news.Node())
-	s.shown = true
+	lines.Add(row, args, mon.s.caller.DB, mon.shownAs())
+	lines.Show(mon.s.l.news.Node())
+	mon.shown = true
 }
 
 // showLong is showCall for a write whose long value, of so many bytes, is not among the arguments.
-func (s *Session) showLong(row *command.Row, args [][]byte, size int) {
+func (mon *monitorState) showLong(row *command.Row, args [][]byte, size int) {
 	args = slices.Clone(args)
 	args[row.ValueAt()] = command.MoreBytes(size)
-	s.showCall(row, args)
+	mon.showCall(row, args)
 }
 
 // shownAs is what monitors see as the client's address.
-func (s *Session) shownAs() string {
-	if s.c.IsUnix() {
-		return "unix:" + strings.TrimSuffix(s.c.RemoteAddr(), ":0")
+func (mon *monitorState) shownAs() string {
+	if mon.s.c.IsUnix() {
+		return "unix:" + strings.TrimSuffix(mon.s.c.RemoteAddr(), ":0")
 	}
-	return s.c.RemoteAddr()
+	return mon.s.c.RemoteAddr()
 }
 
 // showQueued gives the monitors the commands of a transaction, once.
-func (s *Session) showQueued(m *multi) {
+func (mon *monitorState) showQueued(m *multi) {
 	if m.shown {
 		return
 	}
@@ -167,29 +176,29 @@ func (s *Session) showQueued(m *multi) {
 	var lines command.Lines
 	var theirs []command.Planned
 	if !m.queue.Empty() {
-		theirs, _ = s.l.node.Table.Plan(nil, parse(m.queue.Request()))
+		theirs, _ = mon.s.l.node.Table.Plan(nil, parse(m.queue.Request()))
 		theirs = slices.DeleteFunc(theirs, func(p command.Planned) bool { return p.Row == nil })
 	}
-	from, own := s.shownAs(), m.apart
+	from, own := mon.shownAs(), m.apart
 	for i := 0; i <= len(theirs); i++ {
 		for ; len(own) > 0 && own[0].after == i; own = own[1:] {
 			if args := parse(own[0].raw); args != nil {
-				lines.Add(s.l.node.Table.Lookup(args), args, int(own[0].db), from)
+				lines.Add(mon.s.l.node.Table.Lookup(args), args, int(own[0].db), from)
 			}
 		}
 		if i < len(theirs) {
 			lines.Add(theirs[i].Row, theirs[i].Args, int(theirs[i].DB), from)
 		}
 	}
-	lines.Show(s.l.news.Node())
+	lines.Show(mon.s.l.news.Node())
 }
 
 // showExec shows the end of a transaction.
-func (s *Session) showExec(m *multi) {
+func (mon *monitorState) showExec(m *multi) {
 	args := [][]byte{m.exec[:]}
 	var lines command.Lines
-	lines.Add(s.l.node.Table.Lookup(args), args, s.caller.DB, s.shownAs())
-	lines.Show(s.l.news.Node())
+	lines.Add(mon.s.l.node.Table.Lookup(args), args, mon.s.caller.DB, mon.shownAs())
+	lines.Show(mon.s.l.news.Node())
 }
 
 // parse returns the arguments of a request that was kept, or nil if there is none. It leaves the loop's own reader alone, which may have other arguments.

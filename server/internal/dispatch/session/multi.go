@@ -17,8 +17,9 @@ import (
 // other command: see server/internal/command/transaction.go. What is about the session or this node and has no keys, such as PING, SELECT or CONFIG, is not in that request. The session
 // runs it once the reply has come, and puts both together: see mixed.go.
 
-// transacting is a session's part in transactions.
-type transacting struct {
+// multiState implements MULTI, EXEC, DISCARD and WATCH for a session.
+type multiState struct {
+	s     *Session
 	multi *multi // what MULTI or WATCH have begun; nil mostly
 }
 
@@ -45,17 +46,17 @@ type multi struct {
 const maxSpareMulti = 64
 
 // inMulti reports whether commands are queued.
-func (s *Session) inMulti() bool { return s.multi != nil && s.multi.begun }
+func (tx *multiState) inMulti() bool { return tx.multi != nil && tx.multi.begun }
 
 // hasWork reports whether EXEC would do anything.
 func (m *multi) hasWork() bool { return !m.broken && (!m.queue.Empty() || len(m.apart) > 0) }
 
 // transaction answers the session's transaction, which it begins if there is none.
-func (s *Session) transaction() *multi {
-	if s.multi == nil {
-		s.multi = s.l.newMulti()
+func (tx *multiState) transaction() *multi {
+	if tx.multi == nil {
+		tx.multi = tx.s.l.newMulti()
 	}
-	return s.multi
+	return tx.multi
 }
 
 // newMulti is an empty transaction, which goes to recycle in the end.
@@ -69,10 +70,10 @@ func (l *Manager) newMulti() (m *multi) {
 }
 
 // endMulti ends the transaction, and the watching of keys.
-func (s *Session) endMulti() {
-	if s.multi != nil {
-		s.l.recycle(s.multi)
-		s.multi = nil
+func (tx *multiState) endMulti() {
+	if tx.multi != nil {
+		tx.s.l.recycle(tx.multi)
+		tx.multi = nil
 	}
 }
 
@@ -99,14 +100,15 @@ const (
 )
 
 // enqueue keeps a command of a transaction for EXEC.
-func (s *Session) enqueue(row *command.Row, args [][]byte, raw []byte) {
-	m := s.multi
+func (tx *multiState) enqueue(row *command.Row, args [][]byte, raw []byte) {
+	s := tx.s
+	m := tx.multi
 	m.mayWrite = m.mayWrite || row.MayWrite() && !row.RunsScript()
 	switch kind, ends := row.Subscription(); {
 	case row.Has(command.NoMulti):
 		s.reject(row, errNotInMulti)
 		return
-	case row.Has(command.DenyOOM) && s.l.view.Settings.MaxMemory > 0 && s.lacksMemory(row, args):
+	case row.Has(command.DenyOOM) && s.l.view.Settings.MaxMemory > 0 && tx.lacksMemory(row, args):
 		s.reject(row, resp.ErrOOM)
 		return
 	case m.broken: // it will not run
@@ -122,28 +124,28 @@ func (s *Session) enqueue(row *command.Row, args [][]byte, raw []byte) {
 		m.noteLoad(row, args)
 		m.setApart(row, args, raw)
 	}
-	s.answerQueued()
+	tx.answerQueued()
 }
 
 // answerQueued answers a command that the transaction has got, unless that takes too much memory now.
-func (s *Session) answerQueued() {
-	if s.multi.bytes()+s.rd.Buffered() > min(s.l.view.Settings.QueryBuffer, request.BusLimits.Buffer) {
-		s.overfull()
+func (tx *multiState) answerQueued() {
+	if tx.multi.bytes()+tx.s.rd.Buffered() > min(tx.s.l.view.Settings.QueryBuffer, request.BusLimits.Buffer) {
+		tx.overfull()
 		return
 	}
-	s.answer(queuedReply)
+	tx.s.out.answer(queuedReply)
 }
 
 // overfull closes the connection of a client whose transaction takes too much memory, as Redis does.
-func (s *Session) overfull() {
-	s.tell(&s.l.node.broken, slog.LevelWarn, "closing a client: its transaction is longer than client-query-buffer-limit", slog.Int("bytes", s.multi.bytes()))
-	s.c.Close(errLongMulti)
+func (tx *multiState) overfull() {
+	tx.s.tell(&tx.s.l.node.broken, slog.LevelWarn, "closing a client: its transaction is longer than client-query-buffer-limit", slog.Int("bytes", tx.multi.bytes()))
+	tx.s.c.Close(errLongMulti)
 }
 
 // lacksMemory reports whether a command would be refused if it ran now, since this node has its key and no memory.
-func (s *Session) lacksMemory(row *command.Row, args [][]byte) bool {
-	pos, err := row.KeyPositions(args, s.l.pos[:0])
-	return err == nil && len(pos) > 0 && s.l.view.Local(ring.SlotOf(args[pos[0]])) && s.l.own.Ctx.LacksMemory()
+func (tx *multiState) lacksMemory(row *command.Row, args [][]byte) bool {
+	pos, err := row.KeyPositions(args, tx.s.l.pos[:0])
+	return err == nil && len(pos) > 0 && tx.s.l.view.Local(ring.SlotOf(args[pos[0]])) && tx.s.l.own.Ctx.LacksMemory()
 }
 
 var errLongMulti = errors.New("server: the client's transaction is too long")
@@ -152,64 +154,59 @@ var unwatchCall = []byte("*1\r\n$7\r\nunwatch\r\n")
 
 var queuedReply, okReply, emptyReply = []byte("+QUEUED\r\n"), []byte("+OK\r\n"), []byte("*0\r\n")
 
-// answer gives a reply that this node knows.
-func (s *Session) answer(reply []byte) {
-	b := s.begin()
-	s.end(append(b, reply...), len(b))
-}
-
 // transact runs a command that is about the transaction. It reports false for others, and then has done nothing.
-func (s *Session) transact(row *command.Row, args [][]byte) (why parkReason, done bool) {
+func (tx *multiState) transact(row *command.Row, args [][]byte) (why parkReason, done bool) {
+	s := tx.s
 	switch row.Op {
 	case command.OpQuit:
 		return notParked, false
 	case command.OpReset: // it cannot do this itself: the owners are told by commands, and one would run inside the other
-		s.unwatch()
-		s.endMulti()
+		tx.unwatch()
+		tx.endMulti()
 		return notParked, false
 	case command.OpMonitor:
-		return s.monitor(row), true
+		return s.monitor.start(row), true
 	case command.OpMulti:
-		if s.inMulti() {
+		if tx.inMulti() {
 			s.fail(row, resp.ErrNestedMulti)
 			return notParked, true
 		}
-		m := s.transaction()
+		m := tx.transaction()
 		m.begun, m.db, m.proto = true, uint8(s.caller.DB), s.caller.Proto
 		for i := range m.watched {
 			m.queue.Watch(m.watched[i].key, m.watched[i].mark, m.watched[i].db)
 		}
 		s.count(row, okReply)
 	case command.OpDiscard:
-		if !s.inMulti() {
+		if !tx.inMulti() {
 			s.fail(row, resp.ErrDiscardMulti)
 			return notParked, true
 		}
-		s.unwatch()
-		s.endMulti()
+		tx.unwatch()
+		tx.endMulti()
 		s.count(row, okReply)
 	case command.OpUnwatch:
-		if s.inMulti() { // EXEC has ended the watching by the time it would run
-			s.multi.setAnswered(okReply).raw = unwatchCall
-			s.answerQueued()
+		if tx.inMulti() { // EXEC has ended the watching by the time it would run
+			tx.multi.setAnswered(okReply).raw = unwatchCall
+			tx.answerQueued()
 			return notParked, true
 		}
-		s.unwatch()
+		tx.unwatch()
 		s.count(row, okReply)
 	case command.OpWatch:
-		if s.inMulti() {
+		if tx.inMulti() {
 			s.fail(row, resp.ErrWatchInMulti)
 			return notParked, true
 		}
-		if len(s.apart) > 0 && !s.places.empty() {
+		if len(s.out.apart) > 0 && !s.out.empty() {
 			return parkDrain, true
 		}
-		return s.watch(args), true
+		return tx.watch(args), true
 	case command.OpExec:
-		if s.multi != nil {
-			copy(s.multi.exec[:], args[0])
+		if tx.multi != nil {
+			copy(tx.multi.exec[:], args[0])
 		}
-		return s.execute(row), true
+		return tx.execute(row), true
 	}
 	return notParked, true
 }
@@ -217,7 +214,7 @@ func (s *Session) transact(row *command.Row, args [][]byte) (why parkReason, don
 // count answers a command that only changes the session.
 func (s *Session) count(row *command.Row, reply []byte) {
 	s.counted(row)
-	s.answer(reply)
+	s.out.answer(reply)
 }
 
 // counted counts such a command. It takes no time that is worth a reading of the clock.
@@ -231,38 +228,39 @@ func (s *Session) counted(row *command.Row) {
 // fail is count for an error.
 func (s *Session) fail(row *command.Row, text string) {
 	s.counted(row)
-	b := s.begin()
+	b := s.out.begin()
 	w := resp.Writer{B: b, Proto: int(s.caller.Proto)}
 	w.Error(text)
 	s.l.usage.Commands.End(row, w.B[len(b):])
-	s.end(w.B, len(b))
+	s.out.end(w.B, len(b))
 }
 
 // execute is EXEC.
-func (s *Session) execute(row *command.Row) parkReason {
-	m := s.multi
+func (tx *multiState) execute(row *command.Row) parkReason {
+	s := tx.s
+	m := tx.multi
 	mixed := m != nil && (len(m.apart) > 0 || m.queue.Wide() || s.l.monitored())
 	switch {
-	case !s.inMulti():
+	case !tx.inMulti():
 		s.fail(row, resp.ErrExecNoMulti)
 		return notParked
 	case m.broken:
-		s.unwatch()
-		s.endMulti()
+		tx.unwatch()
+		tx.endMulti()
 		s.fail(row, resp.ErrExecAbort)
 		return notParked
 	case !m.hasWork():
-		s.endMulti()
+		tx.endMulti()
 		s.count(row, emptyReply)
 		return notParked
-	case !s.places.empty() && (s.routed != s.l.view.Map.Epoch || mixed || m.queue.Publishes()):
+	case !s.out.empty() && (s.out.routed != s.l.view.Map.Epoch || mixed || m.queue.Publishes()):
 		return parkDrain
 	case mixed:
-		return s.executeMixed()
+		return tx.executeMixed()
 	}
-	r := s.transactionRequest(m)
+	r := tx.transactionRequest(m)
 	roams := s.l.roams(r.Row, r.Args)
-	if roams && !s.places.allRun() || len(s.apart) > 0 && s.overtakes(r.Row, r.Args) {
+	if roams && !s.out.allRun() || len(s.out.apart) > 0 && s.out.overtakes(r.Row, r.Args) {
 		return parkDrain
 	}
 	r.To, r.Tag, r.Leads = s, s.Owe(), true
@@ -271,24 +269,24 @@ func (s *Session) execute(row *command.Row) parkReason {
 		if roams {
 			s.roamed(&r)
 		} else if r.Alone {
-			s.goesOn(&r)
+			s.out.goesOn(&r)
 		}
-		s.endMulti()
+		tx.endMulti()
 	}
 	return why
 }
 
 // transactionRequest is what the owner of the keys does.
-func (s *Session) transactionRequest(m *multi) request.Request {
+func (tx *multiState) transactionRequest(m *multi) request.Request {
 	raw := m.queue.Request()
-	args, _ := s.l.req.Parse(raw)
-	return request.Request{Row: s.l.req.Lookup(args), Args: args, Raw: raw, Caller: s.caller, HeldAt: s.heldSince()}
+	args, _ := tx.s.l.req.Parse(raw)
+	return request.Request{Row: tx.s.l.req.Lookup(args), Args: args, Raw: raw, Caller: tx.s.caller, HeldAt: tx.s.parked.heldSince()}
 }
 
 // wanted is the request that a command of the session stands for: EXEC for the whole transaction.
-func (s *Session) wanted(raw []byte) []byte {
-	if s.inMulti() && !s.multi.queue.Empty() {
-		return s.multi.queue.Request()
+func (tx *multiState) wanted(raw []byte) []byte {
+	if tx.inMulti() && !tx.multi.queue.Empty() {
+		return tx.multi.queue.Request()
 	}
 	return raw
 }
@@ -297,13 +295,13 @@ func (s *Session) wanted(raw []byte) []byte {
 func (s *Session) dispatched(v request.Verdict) parkReason {
 	switch v {
 	case request.MustHold:
-		s.disown()
+		s.out.disown()
 		return parkHold
 	case request.LinkFull:
-		s.disown()
+		s.out.disown()
 		return parkWait
 	case request.MustDrain:
-		s.disown()
+		s.out.disown()
 		return parkDrain
 	}
 	return notParked

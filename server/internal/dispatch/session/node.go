@@ -120,8 +120,7 @@ func (l *Manager) NewConn(c *netloop.Conn) netloop.Handler {
 		c.Out = append(c.Out, "-"+resp.ErrMaxClients+"\r\n"...)
 		return nil
 	}
-	now := l.ev.Now()
-	ss := &Session{l: l, c: c, id: d.ids.Next(time.Now(), d.Place()), caller: command.Caller{Proto: 2}, created: now, active: now, places: places{most: firstPlaces}}
+	ss := newSession(l, c, d.ids.Next(time.Now(), d.Place()))
 	ss.setFlag(flagShard, c.Side())
 	ss.authed = d.Settings.Load().RequirePass == ""
 	ss.setLimits()
@@ -151,11 +150,11 @@ func (s *Session) unknown(row *command.Row, args [][]byte) {
 		return
 	}
 	text := s.l.node.Table.CheckError(args)
-	if s.inMulti() && row != nil && row.LacksPair(len(args)) {
+	if s.txn.inMulti() && row != nil && row.LacksPair(len(args)) {
 		w := resp.Writer{}
 		w.Error(text)
-		s.multi.setAnswered(w.B)
-		s.answerQueued()
+		s.txn.multi.setAnswered(w.B)
+		s.txn.answerQueued()
 		return
 	}
 	s.reject(row, text)

@@ -10,12 +10,13 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// parking is a session's next command while that cannot run yet.
-type parking struct {
-	park      parkReason
-	parkUntil time.Duration // monotonic: when it is given up; 0 = it has not been held so far
-	heldAt    time.Duration // monotonic: since when it has been held; of use where parkUntil is set
-	parkedCmd []byte        // the command, as RESP; own copy
+// parkedCommand keeps the next command of a session while it cannot run, and retries it.
+type parkedCommand struct {
+	s      *Session
+	why    parkReason
+	until  time.Duration // monotonic: when it is given up; 0 = it has not been held so far
+	heldAt time.Duration // monotonic: since when it has been held; of use where until is set
+	raw    []byte        // the command, as RESP; own copy
 }
 
 // parkReason says what a session's next command waits for.
@@ -30,32 +31,33 @@ const (
 )
 
 // parkWith keeps a command until what it waits for has changed; nothing more is read from the client meanwhile.
-func (s *Session) parkWith(raw []byte, why parkReason) {
-	first := s.park == notParked
-	if s.park = why; first || why == parkPause {
-		s.parkUntil = 0
+func (pc *parkedCommand) parkWith(raw []byte, why parkReason) {
+	s := pc.s
+	first := pc.why == notParked
+	if pc.why = why; first || why == parkPause {
+		pc.until = 0
 	}
 	if first {
-		s.parkedCmd = longcopy.Append(s.l.req.Buffers.Get(), raw)
+		pc.raw = longcopy.Append(s.l.req.Buffers.Get(), raw)
 		s.l.parked = s.l.list(s.l.parked, s)
 	}
-	if why == parkHold && s.parkUntil == 0 {
-		s.heldAt = s.l.ev.Mono()
-		s.parkUntil = s.l.router.HoldUntil(s.heldAt)
+	if why == parkHold && pc.until == 0 {
+		pc.heldAt = s.l.ev.Mono()
+		pc.until = s.l.router.HoldUntil(pc.heldAt)
 	}
 }
 
 // heldSince is since when the command that is being tried has been held; 0 = it has not.
-func (s *Session) heldSince() time.Duration {
-	if s.park == notParked || s.parkUntil == 0 {
+func (pc *parkedCommand) heldSince() time.Duration {
+	if pc.why == notParked || pc.until == 0 {
 		return 0
 	}
-	return s.heldAt
+	return pc.heldAt
 }
 
 // list appends a session to a list of parked ones, unless it belongs in that of the paused.
 func (l *Manager) list(parked []*Session, s *Session) []*Session {
-	if s.sitsOut() {
+	if s.parked.sitsOut() {
 		l.paused = append(l.paused, s)
 		return parked
 	}
@@ -63,24 +65,25 @@ func (l *Manager) list(parked []*Session, s *Session) []*Session {
 }
 
 // retry runs the parked command again; it reports whether the session is free.
-func (s *Session) retry() bool {
+func (pc *parkedCommand) retry() bool {
+	s := pc.s
 	if s.closed {
 		return true
 	}
-	if s.park == parkPause && !s.sitsOut() {
-		s.unparked()
+	if pc.why == parkPause && !pc.sitsOut() {
+		pc.unparked()
 		s.finish()
 		return true
 	}
-	args, ok := s.l.req.Parse(s.parkedCmd)
+	args, ok := s.l.req.Parse(pc.raw)
 	if !ok { // cannot be: it was parsed before
 		s.c.Close(errors.New("server: a parked command does not parse"))
 		return true
 	}
-	if (s.late() || s.parkUntil != 0 && (s.eof || s.shut)) && s.withdraws(args) {
-		switch s.presence() {
+	if (s.hangup.late() || pc.until != 0 && s.hangup.seen()) && s.hangup.withdraws(args) {
+		switch s.hangup.presence() {
 		case router.Absent:
-			s.unparked()
+			pc.unparked()
 			s.finish()
 			return true
 		case router.Awaited:
@@ -88,27 +91,27 @@ func (s *Session) retry() bool {
 		}
 	}
 	if s.l.monitored() {
-		s.show(args)
+		s.monitor.show(args)
 	}
-	raw := s.parkedCmd
-	if row := s.l.req.Lookup(args); row != nil && row.Has(command.Blocking) && s.parkUntil != 0 {
-		args, raw = s.l.router.WithTimeLeft(row, args, raw, s.heldAt)
+	raw := pc.raw
+	if row := s.l.req.Lookup(args); row != nil && row.Has(command.Blocking) && pc.until != 0 {
+		args, raw = s.l.router.WithTimeLeft(row, args, raw, pc.heldAt)
 	}
 	mode := s.mode
 	if why := s.try(args, raw); why != notParked {
-		s.parkWith(nil, why)
+		pc.parkWith(nil, why)
 		return false
 	}
 	s.ran(mode)
-	s.unparked()
+	pc.unparked()
 	return true
 }
 
 // unparked lets the session go on after its parked command was answered.
-func (s *Session) unparked() {
-	s.l.req.Buffers.Put(s.parkedCmd)
-	s.parkedCmd, s.park = nil, notParked
-	s.l.enqueue(s)
+func (pc *parkedCommand) unparked() {
+	pc.s.l.req.Buffers.Put(pc.raw)
+	pc.raw, pc.why = nil, notParked
+	pc.s.l.enqueue(pc.s)
 }
 
 // enqueue lets a session go on at the end of the batch.
@@ -136,7 +139,7 @@ func (l *Manager) Unpark() {
 	l.parked = nil
 	keep := parked[:0]
 	for _, s := range parked {
-		if !s.retry() {
+		if !s.parked.retry() {
 			keep = l.list(keep, s)
 		}
 	}
@@ -151,27 +154,28 @@ func (l *Manager) ExpireParked(now time.Duration) {
 		if s.closed {
 			continue
 		}
-		if s.park != parkHold || !l.router.Overdue(s.wanted(s.parkedCmd), &s.parkUntil, now) {
+		if s.parked.why != parkHold || !l.router.Overdue(s.txn.wanted(s.parked.raw), &s.parked.until, now) {
 			keep = append(keep, s)
 			continue
 		}
-		s.refuse(s.parkedCmd)
+		s.parked.refuse(s.parked.raw)
 		s.ran(s.mode)
-		s.unparked()
+		s.parked.unparked()
 	}
 	clear(l.parked[len(keep):])
 	l.parked = keep
 }
 
 // refuse answers a command that cannot run. If it is EXEC, the transaction has ended.
-func (s *Session) refuse(raw []byte) {
-	text := s.l.router.DownError(s.wanted(raw))
-	if s.inMulti() {
-		s.unwatch()
-		s.endMulti()
+func (pc *parkedCommand) refuse(raw []byte) {
+	s := pc.s
+	text := s.l.router.DownError(s.txn.wanted(raw))
+	if s.txn.inMulti() {
+		s.txn.unwatch()
+		s.txn.endMulti()
 	}
-	b := s.begin()
+	b := s.out.begin()
 	w := resp.Writer{B: b, Proto: int(s.caller.Proto)}
 	w.Error(text)
-	s.end(w.B, len(b))
+	s.out.end(w.B, len(b))
 }

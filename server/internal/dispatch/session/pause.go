@@ -35,14 +35,15 @@ func (l *Manager) SetPause(what command.Pause) {
 func (l *Manager) Paused() int { return len(l.paused) }
 
 // pauses answers why a command has to wait during a pause, or notParked.
-func (s *Session) pauses(row *command.Row, args [][]byte) parkReason {
+func (pc *parkedCommand) pauses(row *command.Row, args [][]byte) parkReason {
+	s := pc.s
 	switch {
 	case row.Flags&(command.NoAuth|command.Unpaused) != 0:
 		return notParked
 	case s.l.pause == command.PauseAll:
 		return parkPause
-	case s.inMulti() && row.Op == command.OpExec:
-		return s.pausesExec()
+	case s.txn.inMulti() && row.Op == command.OpExec:
+		return s.txn.pausesExec()
 	case !row.MayWrite():
 		return notParked
 	}
@@ -56,26 +57,26 @@ func (s *Session) pauses(row *command.Row, args [][]byte) parkReason {
 }
 
 // pausesExec is pauses for the transaction, while writes are paused.
-func (s *Session) pausesExec() parkReason {
+func (tx *multiState) pausesExec() parkReason {
 	switch {
-	case s.multi.mayWrite:
+	case tx.multi.mayWrite:
 		return parkPause
-	case s.multi.queue.Empty():
+	case tx.multi.queue.Empty():
 		return notParked
 	}
 	var rd resp.Reader // the loop's own may have the arguments of EXEC
 	rd.SetLimits(request.BusLimits)
-	rd.Feed(s.multi.queue.Request())
+	rd.Feed(tx.multi.queue.Request())
 	cmd, ok, err := rd.Next()
 	if !ok || err != nil {
 		return parkPause
 	}
-	list, _ := s.l.node.Table.Plan(nil, cmd.Args)
+	list, _ := tx.s.l.node.Table.Plan(nil, cmd.Args)
 	for _, p := range list {
 		if p.Row == nil {
 			continue // a watched key
 		}
-		if why := s.pauses(p.Row, p.Args); why != notParked {
+		if why := tx.s.parked.pauses(p.Row, p.Args); why != notParked {
 			return why
 		}
 	}
@@ -83,11 +84,12 @@ func (s *Session) pausesExec() parkReason {
 }
 
 // sitsOut reports whether a parked session belongs in the list of paused ones.
-func (s *Session) sitsOut() bool { return s.park == parkPause && !s.eof && !s.shut }
+func (pc *parkedCommand) sitsOut() bool { return pc.why == parkPause && !pc.s.hangup.seen() }
 
 // leavePause has a paused session looked at whose client sends no more. As in Redis, its command is not run.
-func (s *Session) leavePause() {
-	if s.park != parkPause {
+func (pc *parkedCommand) leavePause() {
+	s := pc.s
+	if pc.why != parkPause {
 		return
 	}
 	if i := slices.Index(s.l.paused, s); i >= 0 {
@@ -102,7 +104,7 @@ func (s *Session) standsBy() bool {
 	case s.row == nil:
 		return false
 	case s.row.Op == command.OpExec:
-		return s.multi != nil && s.multi.pauses
+		return s.txn.multi != nil && s.txn.multi.pauses
 	}
 	return !request.SeesKeys(s.row) && !s.row.MayWrite()
 }
@@ -116,14 +118,14 @@ func (l *Manager) UnderWay() (still func() bool) {
 	}
 	var list []owed
 	l.eachSession(func(s *Session) {
-		tail := s.places.tail
+		tail := s.out.tail
 		if s.waits() || s.barrier && s.standsBy() {
 			tail--
 		}
 		list = append(list, owed{s, tail})
 	})
 	return func() bool {
-		list = slices.DeleteFunc(list, func(o owed) bool { return o.s.closed || int32(o.tail-o.s.places.head) <= 0 })
+		list = slices.DeleteFunc(list, func(o owed) bool { return o.s.closed || int32(o.tail-o.s.out.head) <= 0 })
 		return len(list) > 0
 	}
 }

@@ -53,14 +53,14 @@ func (s *Session) tryCopies(row *command.Row, args [][]byte) bool {
 	if !copies {
 		return false
 	}
-	b := s.begin()
+	b := s.out.begin()
 	start := len(b)
 	c := &l.own.Ctx
 	c.Args, c.Slot, c.Conn, c.Out.B = args, ring.SlotOf(args[pos[0]]), s, b
 	c.SetCaller(s.caller)
 	began := clock.Tick()
 	if !l.own.RunOnCopies(row, now) {
-		s.end(b, start)
+		s.out.end(b, start)
 		return false
 	}
 	l.usage.Count[stats.Executed]++
@@ -74,9 +74,9 @@ func (s *Session) tryCopies(row *command.Row, args [][]byte) bool {
 		held = l.view.Copied(slot) && l.own.NeedsAcks(slot) || held
 	}
 	if held {
-		s.endHeld(c.Out.B, start)
+		s.out.endHeld(c.Out.B, start)
 	} else {
-		s.end(c.Out.B, start)
+		s.out.end(c.Out.B, start)
 	}
 	return true
 }

@@ -27,11 +27,11 @@ func (s *Session) roamed(r *request.Request) {
 		s.WroteAny() // WAIT can't know where
 	}
 	switch {
-	case s.places.empty():
+	case s.out.empty():
 	case r.Sent:
 		s.barrier = true
 	default: // its reply may wait for replicas
-		s.places.at(r.Tag).ran = true
+		s.out.at(r.Tag).ran = true
 	}
 }
 

@@ -3,14 +3,14 @@ package session
 import "github.com/ringcache/ringcache/server/internal/command"
 
 // AtShardPort reports whether the client has connected to the shard port. Unlike OfShard, it never changes.
-func (s *Session) AtShardPort() bool { return s.c.Side() }
+func (q *pushQueue) AtShardPort() bool { return q.s.c.Side() }
 
 // opens looks at how a connection begins. redis-cli --cluster connects to the address that its user gave, asks INFO, then CLUSTER NODES, and then on the same
 // connection for what it adds up, with all other nodes' at their shard ports. No other client begins so, as a rule: those that ask INFO first write it otherwise,
 // or introduce themselves before. So that a program which does begin so goes on seeing one cache, it is for the next question only, and redis-cli asks no more.
 // last is the command before this one, or nil.
 func (s *Session) opens(last *command.Row, args [][]byte) {
-	if s.park == parkHold || s.park == parkWait {
+	if s.parked.why == parkHold || s.parked.why == parkWait {
 		return // it was looked at before it had to wait
 	}
 	after := command.OpNone

@@ -10,10 +10,10 @@ var clusterDisabledReply = []byte("-" + command.ErrClusterDisabled + "\r\n")
 // refuseCluster answers a command that a standalone server does not run. As in Redis, this does not abort a
 // transaction: the error is an element of the reply to EXEC.
 func (s *Session) refuseCluster(row *command.Row) {
-	if !s.inMulti() {
+	if !s.txn.inMulti() {
 		s.fail(row, command.ErrClusterDisabled)
 		return
 	}
-	s.multi.setAnswered(clusterDisabledReply)
-	s.answerQueued()
+	s.txn.multi.setAnswered(clusterDisabledReply)
+	s.txn.answerQueued()
 }

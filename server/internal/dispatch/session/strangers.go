@@ -111,7 +111,7 @@ func (q *strangers) makeRoom() bool {
 	q.mu.Unlock()
 	return st != nil && st.s.l.ev.Post(func() {
 		if st.s.login == st {
-			st.s.turnAway(errNoPlace)
+			st.turnAway(errNoPlace)
 		}
 	})
 }
@@ -148,20 +148,20 @@ func (s *Session) letIn() bool {
 }
 
 // heard follows what a stranger has said: it bounds what is kept of that, and sees to it that others are heard first.
-func (s *Session) heard() {
-	l, st := s.l, s.login
+func (st *stranger) heard() {
+	s, l := st.s, st.s.l
 	held := s.rd.Buffered()
 	l.lobby.held += held - st.held
 	st.held = held
 	if held > fairBytes && l.lobby.held > StrangerBytes/l.node.Loops {
-		s.turnAway(errTooMuch)
+		st.turnAway(errTooMuch)
 		return
 	}
 	if st.reads++; st.reads <= freeReads || s.blocked() {
 		return
 	}
 	if s.c.Untaken() > maxUnheard {
-		s.turnAway(errUnlistened)
+		st.turnAway(errUnlistened)
 		return
 	}
 	s.c.Pause()
@@ -194,7 +194,8 @@ func (l *Manager) HearStrangers() {
 }
 
 // turnAway closes the connection of a stranger.
-func (s *Session) turnAway(why error) {
+func (st *stranger) turnAway(why error) {
+	s := st.s
 	if s.c.Closed() {
 		return
 	}

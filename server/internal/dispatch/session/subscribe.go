@@ -18,6 +18,30 @@ import (
 // sent before. Otherwise a subscriber could get a message before the write that it tells of is done, or before an earlier message in another channel. Only commands that cannot
 // pass each other follow without waiting: they are a series.
 
+// subscriptions manages what a session has subscribed to: channels, patterns, and the invalidations of CLIENT TRACKING.
+// It also orders the session's commands after subscriptions that are not confirmed yet.
+type subscriptions struct {
+	s          *Session
+	listens    *listener // nil for most clients
+	fence      uint64    // the newest fence that was raised when its input arrived; 0 = none: see fence.go
+	fenceAgain bool      // when that is lowered, it also waits for those raised meanwhile
+}
+
+// listener is what a client has that subscribes, publishes, or gets other pushes.
+type listener struct {
+	subscriber *pubsub.Subscriber // nil until it subscribes
+	series     series
+	fences     ownFences
+	tracker
+}
+
+func (sb *subscriptions) listener() *listener {
+	if sb.listens == nil {
+		sb.listens = &listener{tracker: tracker{s: sb.s}}
+	}
+	return sb.listens
+}
+
 // series says that all outstanding replies of a session are of commands that take the same way.
 type series struct {
 	way  int    // 0 = none
@@ -32,82 +56,82 @@ const (
 )
 
 // follows reports whether a command that takes a way may run now.
-func (s *Session) follows(way int) bool {
-	return s.places.empty() || s.listener().series == series{way, s.places.tail} && s.routed == s.l.view.Map.Epoch
+func (sb *subscriptions) follows(way int) bool {
+	return sb.s.out.empty() || sb.listener().series == series{way, sb.s.out.tail} && sb.s.out.routed == sb.s.l.view.Map.Epoch
 }
 
 // subscribed reports whether the client has a subscription.
-func (s *Session) subscribed() bool { return s.listens != nil && s.listens.subscriber.Any() }
+func (sb *subscriptions) subscribed() bool { return sb.listens != nil && sb.listens.subscriber.Any() }
 
 // listen sees to the commands that subscribe, unsubscribe and publish, and to what a subscriber or a monitor must not call. It reports false for others, which then run as usual.
-func (s *Session) listen(row *command.Row, args [][]byte, raw []byte) (why parkReason, done bool) {
-	if text := s.forbidden(row); text != "" {
-		s.forbid(row, text)
+func (sb *subscriptions) listen(row *command.Row, args [][]byte, raw []byte) (why parkReason, done bool) {
+	if text := sb.forbidden(row); text != "" {
+		sb.forbid(row, text)
 		return notParked, true
 	}
 	kind, ends := row.Subscription()
 	if kind != 0 || request.SeesKeys(row) {
-		s.c.Watch(kind != 0 && !s.listener().fences.flood) // see fence.go
+		sb.s.c.Watch(kind != 0 && !sb.listener().fences.flood) // see fence.go
 	}
 	switch {
-	case kind == 0 && s.listens != nil && s.listens.series.way == waySubscribes: // it may cause a message, which the client must get
+	case kind == 0 && sb.listens != nil && sb.listens.series.way == waySubscribes: // it may cause a message, which the client must get
 		return parkDrain, true
 	case leaves(row):
-		s.leave()
+		sb.leave()
 		return notParked, false
-	case s.restricted() && row.Op == command.OpPing && len(args) <= 2:
-		s.pong(row, args)
+	case sb.restricted() && row.Op == command.OpPing && len(args) <= 2:
+		sb.pong(row, args)
 		return notParked, true
 	case kind == 0 && !row.Publishes():
 		return notParked, false
-	case !ends && !s.l.news.Node().Possible():
-		return s.amongOld(row, command.ErrOldNodes), true
-	case s.inMulti():
+	case !ends && !sb.s.l.news.Node().Possible():
+		return sb.amongOld(row, command.ErrOldNodes), true
+	case sb.s.txn.inMulti():
 		return notParked, false
 	case kind == 0:
-		return s.publish(row, args, raw), true
+		return sb.publish(row, args, raw), true
 	case ends:
-		return s.unsubscribe(row, args[1:]), true
+		return sb.unsubscribe(row, args[1:]), true
 	}
-	return s.subscribe(row, args[1:]), true
+	return sb.subscribe(row, args[1:]), true
 }
 
 // amongOld refuses a command that older nodes do not know.
-func (s *Session) amongOld(row *command.Row, text string) parkReason {
-	if !s.l.view.Leased { // it does not know yet which versions the others have
+func (sb *subscriptions) amongOld(row *command.Row, text string) parkReason {
+	if !sb.s.l.view.Leased { // it does not know yet which versions the others have
 		return parkHold
 	}
-	s.reject(row, text)
+	sb.s.reject(row, text)
 	return notParked
 }
 
 // restricted reports whether the client is a subscriber that speaks RESP2, which could not tell most replies from messages.
-func (s *Session) restricted() bool { return s.caller.Proto == 2 && s.subscribed() }
+func (sb *subscriptions) restricted() bool { return sb.s.caller.Proto == 2 && sb.subscribed() }
 
 // leaves reports whether a command ends all subscriptions.
 func leaves(row *command.Row) bool { return row.Op == command.OpQuit || row.Op == command.OpReset }
 
 // forbidden says why the client must not call a command now, or returns "".
-func (s *Session) forbidden(row *command.Row) string {
-	if kind, _ := row.Subscription(); s.restricted() && kind == 0 && !leaves(row) && row.Op != command.OpPing {
+func (sb *subscriptions) forbidden(row *command.Row) string {
+	if kind, _ := row.Subscription(); sb.restricted() && kind == 0 && !leaves(row) && row.Op != command.OpPing {
 		return "ERR Can't execute '" + row.FullName() + "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context"
 	}
-	if s.monitors() && (row.MayWrite() || row.Has(command.ReadOnly)) {
+	if sb.s.monitor.monitors() && (row.MayWrite() || row.Has(command.ReadOnly)) {
 		return errMonitorKeys
 	}
 	return ""
 }
 
 // forbid answers such a command.
-func (s *Session) forbid(row *command.Row, text string) {
+func (sb *subscriptions) forbid(row *command.Row, text string) {
 	if row.Op == command.OpExec {
 		text = "EXECABORT Transaction discarded because of: " + strings.TrimPrefix(text, "ERR ")
 	}
-	s.reject(row, text)
+	sb.s.reject(row, text)
 }
 
 // pong answers PING so that it looks like a message.
-func (s *Session) pong(row *command.Row, args [][]byte) {
+func (sb *subscriptions) pong(row *command.Row, args [][]byte) {
 	w := resp.Writer{}
 	w.Array(2)
 	w.BulkString("pong")
@@ -116,17 +140,18 @@ func (s *Session) pong(row *command.Row, args [][]byte) {
 	} else {
 		w.BulkString("")
 	}
-	s.count(row, w.B)
+	sb.s.count(row, w.B)
 }
 
 // leave ends all subscriptions. The next reply, and the command behind it, wait until no node counts the client any more.
-func (s *Session) leave() {
-	if !s.subscribed() {
+func (sb *subscriptions) leave() {
+	s := sb.s
+	if !sb.subscribed() {
 		return
 	}
-	sub, tag := s.listens.subscriber, s.Owe()
+	sub, tag := sb.listens.subscriber, s.Owe()
 	s.barrier = true
-	s.unsubscribeAll()
+	sb.unsubscribeAll()
 	s.l.news.InSteps(func() bool {
 		if sub.Any() { // many end in steps
 			return true
@@ -136,7 +161,8 @@ func (s *Session) leave() {
 	})
 }
 
-func (s *Session) publish(row *command.Row, args [][]byte, raw []byte) parkReason {
+func (sb *subscriptions) publish(row *command.Row, args [][]byte, raw []byte) parkReason {
+	s := sb.s
 	if len(args[1])+len(args[2]) > broker.MaxItem {
 		s.fail(row, command.ErrLongMessage)
 		return notParked
@@ -145,64 +171,58 @@ func (s *Session) publish(row *command.Row, args [][]byte, raw []byte) parkReaso
 	if slot := ring.SlotOf(args[1]); s.l.view.Map.Slots[slot].Primary != s.l.view.Self {
 		way = wayToSlot + int(slot)
 	}
-	if !s.follows(way) {
+	if !sb.follows(way) {
 		return parkDrain
 	}
-	r := request.Request{Row: row, Args: args, Raw: raw, Caller: s.caller, To: s, Tag: s.Owe(), HeldAt: s.heldSince()}
+	r := request.Request{Row: row, Args: args, Raw: raw, Caller: s.caller, To: s, Tag: s.Owe(), HeldAt: s.parked.heldSince()}
 	why := s.dispatched(s.l.router.Dispatch(&r))
-	if why == notParked && !s.places.empty() {
-		s.listener().series = series{way, s.places.tail}
+	if why == notParked && !s.out.empty() {
+		sb.listener().series = series{way, s.out.tail}
 	}
 	return why
 }
 
-func (s *Session) subscribe(row *command.Row, names [][]byte) parkReason {
-	if s.raiseFence(); !s.follows(waySubscribes) {
+func (sb *subscriptions) subscribe(row *command.Row, names [][]byte) parkReason {
+	if sb.raiseFence(); !sb.follows(waySubscribes) {
 		return parkDrain
 	}
-	tag := s.oweConfirmation()
-	s.listener().series = series{waySubscribes, s.places.tail}
+	tag := sb.s.out.oweConfirmation()
+	sb.listener().series = series{waySubscribes, sb.s.out.tail}
 	if len(names) >= broker.StepsAtOnce {
-		s.barrier = true
+		sb.s.barrier = true
 	}
-	s.runChange(row, names, tag)
+	sb.runChange(row, names, tag)
 	return notParked
 }
 
-func (s *Session) unsubscribe(row *command.Row, names [][]byte) parkReason {
-	if s.listener(); s.rd.Buffered() > 0 { // a SUBSCRIBE may follow
-		s.raiseFence()
+func (sb *subscriptions) unsubscribe(row *command.Row, names [][]byte) parkReason {
+	if sb.listener(); sb.s.rd.Buffered() > 0 { // a SUBSCRIBE may follow
+		sb.raiseFence()
 	}
-	if !s.places.empty() {
+	if !sb.s.out.empty() {
 		return parkDrain
 	}
-	tag := s.oweConfirmation()
-	s.barrier = true // so that the last messages come before the confirmation
-	s.runChange(row, names, tag)
+	tag := sb.s.out.oweConfirmation()
+	sb.s.barrier = true // so that the last messages come before the confirmation
+	sb.runChange(row, names, tag)
 	return notParked
 }
 
 // runChange subscribes or unsubscribes, and completes the pending reply tag when all nodes know of it.
-func (s *Session) runChange(row *command.Row, names [][]byte, tag uint32) {
-	own := &s.listener().fences
+func (sb *subscriptions) runChange(row *command.Row, names [][]byte, tag uint32) {
+	s := sb.s
+	own := &sb.listener().fences
 	end := own.received - s.rd.Buffered()
 	count := max(1, len(names))
 	own.names += count
-	s.floods()
-	s.beginChange(row, names, s.caller.Proto).finish(func(reply []byte) {
+	sb.floods()
+	sb.beginChange(row, names, s.caller.Proto).finish(func(reply []byte) {
 		own.names -= count
 		s.Keep(tag, reply)
-		if s.lowerFences(end); len(own.list) > 0 || own.flood {
+		if sb.lowerFences(end); len(own.list) > 0 || own.flood {
 			s.l.enqueue(s) // its remaining input may have no subscription
 		}
 	})
-}
-
-// oweConfirmation is Owe for confirmations. They are pushes, so CLIENT REPLY does not silence them.
-func (s *Session) oweConfirmation() uint32 {
-	tag := s.Owe()
-	s.places.at(tag).mute = false
-	return tag
 }
 
 // change is a command that subscribes or unsubscribes, while it runs. It may have a million names, so it takes one in each step, and other clients have their turn in between.
@@ -216,13 +236,13 @@ type change struct {
 }
 
 // beginChange begins such a command. It keeps no part of names beyond news.StepsAtOnce steps.
-func (s *Session) beginChange(row *command.Row, names [][]byte, proto uint8) *change {
-	s.counted(row)
-	ls := s.listener()
+func (sb *subscriptions) beginChange(row *command.Row, names [][]byte, proto uint8) *change {
+	sb.s.counted(row)
+	ls := sb.listener()
 	if ls.subscriber == nil {
-		ls.subscriber = pubsub.NewSubscriber(s)
+		ls.subscriber = pubsub.NewSubscriber(&sb.s.pushes)
 	}
-	c := &change{s: s, row: row, sub: ls.subscriber, names: names, w: resp.Writer{Proto: int(proto)}}
+	c := &change{s: sb.s, row: row, sub: ls.subscriber, names: names, w: resp.Writer{Proto: int(proto)}}
 	switch kind, _ := row.Subscription(); {
 	case len(names) >= broker.StepsAtOnce:
 		c.names = cloneNames(names)
@@ -298,14 +318,14 @@ func (c *change) confirm(name []byte, named bool) {
 }
 
 // leaveChannels ends all subscriptions, and MONITOR, without a word.
-func (s *Session) leaveChannels() {
-	s.unsubscribeAll()
-	s.endMonitor()
+func (sb *subscriptions) leaveChannels() {
+	sb.unsubscribeAll()
+	sb.s.monitor.endMonitor()
 }
 
-func (s *Session) unsubscribeAll() {
-	if ls := s.listens; ls != nil && ls.subscriber != nil {
-		s.l.channels.Leave(ls.subscriber)
+func (sb *subscriptions) unsubscribeAll() {
+	if ls := sb.listens; ls != nil && ls.subscriber != nil {
+		sb.s.l.channels.Leave(ls.subscriber)
 		ls.subscriber = nil
 	}
 }

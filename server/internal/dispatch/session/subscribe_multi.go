@@ -50,14 +50,14 @@ func (x *mixed) subscribeFirst() {
 
 func (x *mixed) beginChange(a *apartCommand) *change {
 	args := parse(a.raw)
-	return x.s.beginChange(x.s.l.node.Table.Lookup(args), args[1:], a.proto)
+	return x.s.subs.beginChange(x.s.l.node.Table.Lookup(args), args[1:], a.proto)
 }
 
 // endInVain ends a transaction that has done nothing, and the subscriptions that it has begun.
 func (x *mixed) endInVain() {
 	s := x.s
 	if len(x.early) > 0 && s.caller.Proto == 2 && !s.closed { // it had no subscription before, and must get no more messages
-		s.unsubscribeAll()
+		s.subs.unsubscribeAll()
 		x.early = nil
 	}
 	s.l.news.InSteps(func() bool {
@@ -65,7 +65,7 @@ func (x *mixed) endInVain() {
 			x.end()
 			return false
 		}
-		s.l.channels.Unsubscribe(s.listens.subscriber, x.early[0].kind, x.early[0].name)
+		s.l.channels.Unsubscribe(s.subs.listens.subscriber, x.early[0].kind, x.early[0].name)
 		x.early = x.early[1:]
 		return true
 	})

@@ -22,6 +22,7 @@ import (
 
 // tracker is a session's part in CLIENT TRACKING.
 type tracker struct {
+	s      *Session
 	client *tracking.Client // nil while it is off
 	trying bool             // tryTracked has called try
 
@@ -51,26 +52,26 @@ var errOldTracking = errors.New("ERR tracking is possible when all nodes have th
 
 // Tracker implements command.TrackingConn.
 func (s *Session) Tracker() *tracking.Client {
-	if s.listens == nil {
+	if s.subs.listens == nil {
 		return nil
 	}
-	return s.listens.client
+	return s.subs.listens.client
 }
 
 // tracks reports whether CLIENT TRACKING is on.
-func (s *Session) tracks() bool { return s.listens != nil && s.listens.client != nil }
+func (sb *subscriptions) tracks() bool { return sb.listens != nil && sb.listens.client != nil }
 
 // Track implements command.TrackingConn.
 func (s *Session) Track(m *tracking.Mode) (err error) {
 	switch {
 	case m == nil || s.closed:
-		s.stopTracking()
+		s.subs.stopTracking()
 		return nil
 	case !s.l.news.Node().Possible():
 		return errOldTracking
 	}
-	t := &s.listener().tracker
-	if t.client, err = s.l.tracking.On(s, t.client, *m); err == nil && s.inMulti() {
+	t := &s.subs.listener().tracker
+	if t.client, err = s.l.tracking.On(&s.pushes, t.client, *m); err == nil && s.txn.inMulti() {
 		c := t.client // the reads of this transaction have run already, and those behind it do not wait until all nodes know
 		s.l.tracking.WhenKnown(func() { s.l.tracking.Forget(c) })
 	}
@@ -96,7 +97,8 @@ func (f *farConn) Track(m *tracking.Mode) error {
 func (f *farConn) Tracker() *tracking.Client { return nil }
 
 // runTracking runs CLIENT TRACKING. Its reply, and the next command, wait until all nodes know of it.
-func (s *Session) runTracking(row *command.Row, args [][]byte) parkReason {
+func (sb *subscriptions) runTracking(row *command.Row, args [][]byte) parkReason {
+	s := sb.s
 	if !s.l.news.Node().Possible() && !s.l.view.Leased { // it does not know yet which versions the others have
 		s.l.router.ForNow()
 		return parkHold
@@ -104,22 +106,22 @@ func (s *Session) runTracking(row *command.Row, args [][]byte) parkReason {
 	tag := s.Owe()
 	s.runHere(row, args)
 	s.l.tracking.WhenKnown(func() { s.Complete(tag, nil) })
-	s.barrier = !s.Given(tag+1) && !s.places.at(tag).done
+	s.barrier = !s.pushes.Given(tag+1) && !s.out.at(tag).done
 	return notParked
 }
 
 // stopTracking ends CLIENT TRACKING without a word.
-func (s *Session) stopTracking() {
-	if s.tracks() {
-		s.l.tracking.Off(s.listens.client)
-		s.listens.tracker = tracker{}
+func (sb *subscriptions) stopTracking() {
+	if sb.tracks() {
+		sb.s.l.tracking.Off(sb.listens.client)
+		sb.listens.tracker = tracker{s: sb.s}
 	}
 }
 
 // endTracking is stopTracking for a client that has gone. Others cannot redirect to it any more.
-func (s *Session) endTracking() {
-	s.stopTracking()
-	s.l.tracking.Closed(s.id)
+func (sb *subscriptions) endTracking() {
+	sb.stopTracking()
+	sb.s.l.tracking.Closed(sb.s.id)
 }
 
 // Aim makes the client of an id the target of a client of some node. It reports false if this loop has no such client.
@@ -127,66 +129,72 @@ func (l *Manager) Aim(id uint64, from ring.NodeID) (found bool) {
 	l.eachSession(func(s *Session) {
 		if s.id == id {
 			found = true
-			l.tracking.Aim(s, from)
+			l.tracking.Aim(&s.pushes, from)
 		}
 	})
 	return found
 }
 
+// ID implements tracking.Conn.
+func (q *pushQueue) ID() uint64 { return q.s.id }
+
 // Subscribes implements tracking.Conn.
-func (s *Session) Subscribes() bool { return s.subscribed() }
+func (q *pushQueue) Subscribes() bool { return q.s.subs.subscribed() }
 
 // PushAhead implements tracking.Conn.
-func (s *Session) PushAhead(p []byte) {
-	if !s.c.Closed() && !s.ending && s.hasRoomFor(len(p)) {
+func (q *pushQueue) PushAhead(p []byte) {
+	s := q.s
+	if !s.c.Closed() && !s.ending && s.out.hasRoomFor(len(p)) {
 		s.l.usage.Count[stats.BytesOut] += int64(len(p))
-		s.write(p, nil)
+		q.write(p, nil)
 		s.c.Dirty()
 	}
 }
 
 // takesPlace reports whether the reply to a short command for a slot has to wait in a place if it waits for replicas. In the output it would hold up invalidations.
-func (s *Session) takesPlace(key, raw []byte) bool {
-	return len(raw) < replicator.LendFrom && s.l.view.Copied(ring.SlotOf(key))
+func (t *tracker) takesPlace(key, raw []byte) bool {
+	return len(raw) < replicator.LendFrom && t.s.l.view.Copied(ring.SlotOf(key))
 }
 
 // Owed implements tracking.Conn.
-func (s *Session) Owed(waiting bool) uint32 {
-	if !waiting && !s.places.empty() && s.barrier && s.park == notParked && s.row != nil && s.row.Flags&(command.Blocking|command.Awaits) != 0 {
-		return s.places.tail - 1
+func (q *pushQueue) Owed(waiting bool) uint32 {
+	s := q.s
+	if !waiting && !s.out.empty() && s.barrier && s.parked.why == notParked && s.row != nil && s.row.Flags&(command.Blocking|command.Awaits) != 0 {
+		return s.out.tail - 1
 	}
-	return s.places.tail
+	return s.out.tail
 }
 
 // Next implements tracking.Conn.
-func (s *Session) Next() uint32 { return s.places.head }
+func (q *pushQueue) Next() uint32 { return q.s.out.head }
 
 // Given implements tracking.Conn. Positions may have begun anew, so it looks whether the last one is among those that are owed.
-func (s *Session) Given(end uint32) bool {
-	return end-1-s.places.head >= uint32(s.places.len()) //nolint:gosec // a count
+func (q *pushQueue) Given(end uint32) bool {
+	return end-1-q.s.out.head >= uint32(q.s.out.len()) //nolint:gosec // a count
 }
 
 // tryTracked is try for a client that tracks.
-func (s *Session) tryTracked(args [][]byte, raw []byte) parkReason {
-	t, row := &s.listens.tracker, s.l.node.Table.Lookup(args)
+func (t *tracker) tryTracked(args [][]byte, raw []byte) parkReason {
+	s := t.s
+	row := s.l.node.Table.Lookup(args)
 	if row != nil && !row.ArityOK(len(args)) {
 		row = nil
 	}
-	if s.park == notParked {
-		s.noteKeys(row, args)
+	if s.parked.why == notParked {
+		t.noteKeys(row, args)
 	}
-	runs := row != nil && (!s.inMulti() || row.Op == command.OpExec)
+	runs := row != nil && (!s.txn.inMulti() || row.Op == command.OpExec)
 	if runs && len(t.reads) > 0 {
-		if why := s.markKeys(row); why != notParked {
+		if why := t.markKeys(row); why != notParked {
 			s.row = row
 			return why
 		}
-		if s.park != notParked { // its arguments are in a reader that others use as well
+		if s.parked.why != notParked { // its arguments are in a reader that others use as well
 			args, _ = s.l.req.Parse(raw)
 		}
 	}
 	// Other clients' commands may run before this one if some are left over. They must not pass for its writes.
-	signs := runs && t.client.NoLoop && (row.Has(command.Write) || row.RunsScript() || s.inMulti()) && len(t.slots) > 0 && !s.l.own.HasMore()
+	signs := runs && t.client.NoLoop && (row.Has(command.Write) || row.RunsScript() || s.txn.inMulti()) && len(t.slots) > 0 && !s.l.own.HasMore()
 	from := s.l.links.NextNumber()
 	if signs {
 		s.l.own.Ctx.Request = command.OfClient(s.id)
@@ -200,14 +208,14 @@ func (s *Session) tryTracked(args [][]byte, raw []byte) parkReason {
 	if signs {
 		t.client.Wrote(from, s.l.links.NextNumber())
 	}
-	s.sentKeys(row)
+	t.sentKeys(row)
 	return why
 }
 
 // noteKeys notes the keys of a command that is tried for the first time. The row is nil if it will be refused.
-func (s *Session) noteKeys(row *command.Row, args [][]byte) {
-	t := &s.listens.tracker
-	if t.client.Awaits(nil); !s.inMulti() {
+func (t *tracker) noteKeys(row *command.Row, args [][]byte) {
+	s := t.s
+	if t.client.Awaits(nil); !s.txn.inMulti() {
 		t.forgetKeys()
 		if s.row == nil || s.row.Parent() == nil || s.row.Parent().Op != command.OpClient { // the command before
 			t.client.Caching = false
@@ -216,10 +224,10 @@ func (s *Session) noteKeys(row *command.Row, args [][]byte) {
 	if row == nil {
 		return
 	}
-	if s.inMulti() && t.client.OptIn && row.Op == command.OpClientCaching { // it will run after the reads
+	if s.txn.inMulti() && t.client.OptIn && row.Op == command.OpClientCaching { // it will run after the reads
 		t.client.Caching = true
 	}
-	if row.Route != command.ByKey || s.inMulti() && s.multi.broken {
+	if row.Route != command.ByKey || s.txn.inMulti() && s.txn.multi.broken {
 		return
 	}
 	s.l.pos, _ = row.KeyPositions(args, s.l.pos[:0]) // if they are wrong, the run says so
@@ -246,8 +254,8 @@ func (t *tracker) forgetKeys() {
 }
 
 // markKeys sends the marks that the reads of a command need. It answers why the command cannot run yet.
-func (s *Session) markKeys(row *command.Row) parkReason {
-	l, t := s.l, &s.listens.tracker
+func (t *tracker) markKeys(row *command.Row) parkReason {
+	l := t.s.l
 	for ; t.marked < len(t.reads); t.marked++ {
 		key := t.reads[t.marked]
 		k := l.tracking.Read(t.client, key.name, key.slot)
@@ -255,7 +263,7 @@ func (s *Session) markKeys(row *command.Row) parkReason {
 			continue
 		}
 		if by := l.tracking.NeedsMark(t.client, k); by != nil {
-			r := request.Request{Caller: command.Caller{DB: s.caller.DB, Proto: 2}, To: &marking{l, k}}
+			r := request.Request{Caller: command.Caller{DB: t.s.caller.DB, Proto: 2}, To: &marking{l, k}}
 			l.markRaw, l.markArgs = command.TrackRequest(l.markRaw[:0], l.markArgs[:0], key.name, by)
 			r.Row, r.Raw, r.Args = l.req.Lookup(l.markArgs), l.markRaw, l.markArgs
 			switch l.router.Dispatch(&r) {
@@ -271,7 +279,7 @@ func (s *Session) markKeys(row *command.Row) parkReason {
 			t.marks = append(t.marks, k)
 		}
 	}
-	if t.marks = slices.DeleteFunc(t.marks, (*tracking.Key).Marked); len(t.marks) > 0 && s.mayPassMarks(row) {
+	if t.marks = slices.DeleteFunc(t.marks, (*tracking.Key).Marked); len(t.marks) > 0 && t.mayPassMarks(row) {
 		l.awaitsMarks = true
 		return parkDrain
 	}
@@ -279,19 +287,19 @@ func (s *Session) markKeys(row *command.Row) parkReason {
 }
 
 // mayPassMarks reports whether a command may take another way than the marks of its keys.
-func (s *Session) mayPassMarks(row *command.Row) bool {
-	slots, of := s.listens.slots, &s.l.view.Map.Slots
+func (t *tracker) mayPassMarks(row *command.Row) bool {
+	slots, of := t.slots, &t.s.l.view.Map.Slots
 	elsewhere := func(slot uint16) bool { return of[slot].Primary != of[slots[0]].Primary }
-	if s.inMulti() && (s.multi.queue.Wide() || slices.ContainsFunc(s.multi.watched, func(w watchedKey) bool { return elsewhere(ring.SlotOf(w.key)) })) {
+	if t.s.txn.inMulti() && (t.s.txn.multi.queue.Wide() || slices.ContainsFunc(t.s.txn.multi.watched, func(w watchedKey) bool { return elsewhere(ring.SlotOf(w.key)) })) {
 		return true
 	}
 	return row.Split == command.NoSplit && slices.ContainsFunc(slots, elsewhere)
 }
 
 // sentKeys follows a command that has been answered, or is on its way.
-func (s *Session) sentKeys(row *command.Row) {
-	l, t := s.l, &s.listens.tracker
-	if row.Has(command.Blocking) && !s.places.empty() {
+func (t *tracker) sentKeys(row *command.Row) {
+	l := t.s.l
+	if row.Has(command.Blocking) && !t.s.out.empty() {
 		names := make([]string, len(t.reads))
 		for i, key := range t.reads {
 			names[i] = key.name

@@ -13,8 +13,8 @@ import (
 // try runs one command of the session: here, at its owner, or over several. It answers why the command cannot run yet, or
 // notParked once its reply is written or owed.
 func (s *Session) try(args [][]byte, raw []byte) parkReason {
-	if s.tracks() && !s.listens.trying {
-		return s.tryTracked(args, raw)
+	if s.subs.tracks() && !s.subs.listens.trying {
+		return s.subs.listens.tryTracked(args, raw)
 	}
 	l := s.l
 	row, before := l.node.Table.Lookup(args), s.row
@@ -27,11 +27,11 @@ func (s *Session) try(args [][]byte, raw []byte) parkReason {
 		s.reject(row, resp.ErrNoAuth)
 		return notParked
 	}
-	if s.fence != 0 && s.fenced(row) {
+	if s.subs.fence != 0 && s.subs.fenced(row) {
 		return parkWait
 	}
 	if l.pause != command.NoPause {
-		if why := s.pauses(row, args); why != notParked {
+		if why := s.parked.pauses(row, args); why != notParked {
 			return why
 		}
 	}
@@ -47,57 +47,57 @@ func (s *Session) try(args [][]byte, raw []byte) parkReason {
 		s.refuseCluster(row)
 		return notParked
 	}
-	if s.listens != nil || row.Has(command.PubSub) {
-		if why, done := s.listen(row, args, raw); done {
+	if s.subs.listens != nil || row.Has(command.PubSub) {
+		if why, done := s.subs.listen(row, args, raw); done {
 			return why
 		}
 	}
-	if s.inMulti() && !row.Has(command.Unqueued) {
-		s.enqueue(row, args, raw)
+	if s.txn.inMulti() && !row.Has(command.Unqueued) {
+		s.txn.enqueue(row, args, raw)
 		return notParked
 	}
 	if !request.SeesKeys(row) && !row.IsSlow(args) {
-		if row.Has(command.Awaits) && !s.places.empty() {
+		if row.Has(command.Awaits) && !s.out.empty() {
 			return parkDrain
 		}
 		if row.Has(command.Unqueued) {
-			if why, done := s.transact(row, args); done {
+			if why, done := s.txn.transact(row, args); done {
 				return why
 			}
 		}
 		if row.Op == command.OpClientTracking {
-			return s.runTracking(row, args)
+			return s.subs.runTracking(row, args)
 		}
 		s.runHere(row, args)
 		return notParked
 	}
-	if !s.places.empty() && s.routed != l.view.Map.Epoch {
+	if !s.out.empty() && s.out.routed != l.view.Map.Epoch {
 		return parkDrain // the outstanding requests went by another map
 	}
 	roams := l.roams(row, args)
-	if roams && !s.places.allRun() || len(s.apart) > 0 && s.overtakes(row, args) {
+	if roams && !s.out.allRun() || len(s.out.apart) > 0 && s.out.overtakes(row, args) {
 		return parkDrain
 	}
-	if s.flags&flagReadOnly != 0 && s.multi == nil && !s.tracks() && readsHere(row, args) && s.tryCopies(row, args) {
+	if s.flags&flagReadOnly != 0 && s.txn.multi == nil && !s.subs.tracks() && readsHere(row, args) && s.tryCopies(row, args) {
 		return notParked
 	}
-	if row.OneKey() && row.Route == command.ByKey && (!s.tracks() || !s.takesPlace(args[row.FirstKey], raw)) {
+	if row.OneKey() && row.Route == command.ByKey && (!s.subs.tracks() || !s.subs.listens.takesPlace(args[row.FirstKey], raw)) {
 		return s.tryOneKey(row, args, raw)
 	}
 	alone := row.Route != command.ByKey && row.SlotArg == nil || row.Split == command.SplitGet && len(args) > row.FirstKey+1 || row.IsSlow(args)
-	if alone && !s.places.empty() {
+	if alone && !s.out.empty() {
 		return parkDrain
 	}
 	if alone {
 		s.opens(before, args)
 	}
-	r := request.Request{Row: row, Args: args, Raw: raw, Caller: s.caller, To: s, Tag: s.Owe(), HeldAt: s.heldSince(), Leads: true}
+	r := request.Request{Row: row, Args: args, Raw: raw, Caller: s.caller, To: s, Tag: s.Owe(), HeldAt: s.parked.heldSince(), Leads: true}
 	s.barrier = alone
 	stores := row.Has(command.Stores) && !row.Reads(args)
 	if why := s.dispatched(l.router.Dispatch(&r)); why != notParked {
 		return why
 	}
-	s.barrier = (s.barrier || r.Alone) && !s.places.empty() || r.Sent && stores // see feature.OrderedOffload
+	s.barrier = (s.barrier || r.Alone) && !s.out.empty() || r.Sent && stores // see feature.OrderedOffload
 	if roams {
 		s.roamed(&r)
 	}
@@ -116,8 +116,8 @@ func (s *Session) waitFor(tag uint32) {
 		return
 	}
 	s.barrier, s.waitTag = true, tag
-	if s.eof || s.shut {
-		s.leaveWaiting() // as Redis, which reads the end then
+	if s.hangup.seen() {
+		s.hangup.leaveWaiting() // as Redis, which reads the end then
 	} else if s.rd.Buffered() < maxBehindWait {
 		s.c.Resume() // else the end of the client would not be seen
 	}
@@ -126,12 +126,6 @@ func (s *Session) waitFor(tag uint32) {
 // waits reports whether the session waits for a command that blocks.
 func (s *Session) waits() bool {
 	return s.barrier && s.l.req.Waits.Get(request.ID{To: s, Tag: s.waitTag}) != nil
-}
-
-// disown takes back the place that owe gave last.
-func (s *Session) disown() {
-	s.places.tail--
-	s.barrier = false
 }
 
 // tryOneKey is the way of most requests: one key, one owner.
@@ -152,7 +146,7 @@ func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte) parkRea
 		if lent && s.bring(row, args, raw, slot) {
 			return notParked
 		}
-		b := s.begin()
+		b := s.out.begin()
 		c := &l.own.Ctx
 		c.Args, c.Slot, c.Conn, c.Out.B = args, slot, s, b
 		c.SetCaller(s.caller)
@@ -162,7 +156,7 @@ func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte) parkRea
 			l.own.Run(row, false, len(raw))
 		}
 		if c.HasLeft() {
-			s.end(c.Out.B, len(b))
+			s.out.end(c.Out.B, len(b))
 			if l.own.MustWait(row) {
 				l.router.ForNow()
 				return parkHold
@@ -171,9 +165,9 @@ func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte) parkRea
 			return notParked
 		}
 		if l.view.Copied(slot) && l.own.NeedsAcks(slot) {
-			s.endHeld(c.Out.B, len(b))
+			s.out.endHeld(c.Out.B, len(b))
 		} else {
-			s.end(c.Out.B, len(b))
+			s.out.end(c.Out.B, len(b))
 		}
 		return notParked
 	}
@@ -186,7 +180,7 @@ func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte) parkRea
 	}
 	r := request.Request{Row: row, Raw: raw, Caller: s.caller, To: s, Tag: s.Owe()}
 	if row.Has(command.Write) {
-		s.places.writes(r.Tag, slot)
+		s.out.writes(r.Tag, slot)
 	}
 	if len(raw) > proxy.ChunkBytes {
 		r.Kept = s.rd.Give(raw)
@@ -200,7 +194,7 @@ func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte) parkRea
 func (s *Session) bring(row *command.Row, args [][]byte, raw []byte, slot uint16) bool {
 	r := request.Request{Row: row, Args: args, Raw: raw, Caller: s.caller, To: s, Tag: s.Owe(), Kept: true}
 	if !s.l.own.Bring(&r, slot) {
-		s.disown()
+		s.out.disown()
 		return false
 	}
 	s.barrier = true
@@ -210,7 +204,7 @@ func (s *Session) bring(row *command.Row, args [][]byte, raw []byte, slot uint16
 // runHere executes a command that the receiving node answers itself.
 func (s *Session) runHere(row *command.Row, args [][]byte) {
 	c := &s.l.own.Ctx
-	b := s.begin()
+	b := s.out.begin()
 	start, before := len(b), s.mode
 	c.Args, c.Conn, c.Out.B = args, s, b
 	c.SetCaller(s.caller)
@@ -219,7 +213,7 @@ func (s *Session) runHere(row *command.Row, args [][]byte) {
 		s.await(a)
 		return
 	}
-	s.give(c.Out.B, start, before != command.ReplyOn && s.mode != command.ReplyOn)
+	s.out.give(c.Out.B, start, before != command.ReplyOn && s.mode != command.ReplyOn)
 	if s.ending {
 		s.finish()
 	}

@@ -19,21 +19,22 @@ type watchedKey struct {
 const watchedBytes = 128
 
 // watch is WATCH: the owners of the keys mark them. The client's next command waits for that.
-func (s *Session) watch(args [][]byte) parkReason {
-	if !s.places.empty() && s.routed != s.l.view.Map.Epoch {
+func (tx *multiState) watch(args [][]byte) parkReason {
+	s := tx.s
+	if !s.out.empty() && s.out.routed != s.l.view.Map.Epoch {
 		return parkDrain
 	}
 	w := &watching{s: s, db: uint8(s.caller.DB)}
 	for _, key := range args[1:] {
-		if !s.watches(key) {
+		if !tx.watches(key) {
 			w.keys = append(w.keys, bytes.Clone(key))
 		}
 	}
 	if len(w.keys) == 0 {
-		s.answer(okReply)
+		s.out.answer(okReply)
 		return notParked
 	}
-	if s.watchedKeys()+len(w.keys) > maxWatched {
+	if tx.watchedKeys()+len(w.keys) > maxWatched {
 		s.fail(s.row, errWatchMany)
 		return notParked
 	}
@@ -41,7 +42,7 @@ func (s *Session) watch(args [][]byte) parkReason {
 	parsed, _ := s.l.req.Parse(raw)
 	r := request.Request{Row: s.l.req.Lookup(parsed), Args: parsed, Raw: raw, Caller: command.Caller{DB: s.caller.DB, Proto: 2}, To: w, Tag: s.Owe()}
 	why := s.dispatched(s.l.router.Dispatch(&r))
-	s.barrier = why == notParked && !s.places.empty()
+	s.barrier = why == notParked && !s.out.empty()
 	return why
 }
 
@@ -50,19 +51,19 @@ const maxWatched = 1 << 14
 
 const errWatchMany = "ERR too many keys are watched"
 
-func (s *Session) watchedKeys() int {
-	if s.multi == nil {
+func (tx *multiState) watchedKeys() int {
+	if tx.multi == nil {
 		return 0
 	}
-	return len(s.multi.watched)
+	return len(tx.multi.watched)
 }
 
 // watches reports whether the client watches a key.
-func (s *Session) watches(key []byte) bool {
-	if s.multi == nil {
+func (tx *multiState) watches(key []byte) bool {
+	if tx.multi == nil {
 		return false
 	}
-	_, ok := s.multi.names[watchedName(uint8(s.caller.DB), key)]
+	_, ok := tx.multi.names[watchedName(uint8(tx.s.caller.DB), key)]
 	return ok
 }
 
@@ -89,7 +90,7 @@ func (w *watching) Complete(tag uint32, reply []byte) {
 		request.Fail(w.s, tag, resp.ErrInternal)
 		return
 	}
-	m := w.s.transaction()
+	m := w.s.txn.transaction()
 	if m.names == nil {
 		m.names = map[string]struct{}{}
 	}
@@ -100,7 +101,7 @@ func (w *watching) Complete(tag uint32, reply []byte) {
 	}
 	w.s.Complete(tag, okReply)
 	if m.bytes() > w.s.l.view.Settings.QueryBuffer {
-		w.s.overfull()
+		w.s.txn.overfull()
 	}
 }
 
@@ -114,14 +115,14 @@ func (w *watching) By(tag uint32) request.ID { return request.ID{To: w.s, Tag: t
 func (w *watching) Shares() bool { return false }
 
 // unwatch forgets the watched keys, and tells their owners. Nobody waits for that: an owner that does not hear of it notes changes of the keys in vain.
-func (s *Session) unwatch() {
-	if s.multi == nil {
+func (tx *multiState) unwatch() {
+	if tx.multi == nil {
 		return
 	}
-	watched := s.multi.watched
-	s.multi.watched, s.multi.names, s.multi.nameBytes = nil, nil, 0
-	if !s.multi.begun {
-		s.endMulti()
+	watched := tx.multi.watched
+	tx.multi.watched, tx.multi.names, tx.multi.nameBytes = nil, nil, 0
+	if !tx.multi.begun {
+		tx.endMulti()
 	}
 	for len(watched) > 0 {
 		var keys [][]byte
@@ -130,8 +131,8 @@ func (s *Session) unwatch() {
 			keys, watched = append(keys, watched[0].key), watched[1:]
 		}
 		raw := command.WatchRequest(nil, keys, true)
-		args, _ := s.l.req.Parse(raw)
-		s.l.router.Dispatch(&request.Request{Row: s.l.req.Lookup(args), Args: args, Raw: raw, Caller: command.Caller{DB: int(db), Proto: 2}, To: nobody{}})
+		args, _ := tx.s.l.req.Parse(raw)
+		tx.s.l.router.Dispatch(&request.Request{Row: tx.s.l.req.Lookup(args), Args: args, Raw: raw, Caller: command.Caller{DB: int(db), Proto: 2}, To: nobody{}})
 	}
 }
 

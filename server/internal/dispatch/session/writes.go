@@ -23,7 +23,7 @@ func (q *places) writesAlso(pos uint32, slot uint16) {
 
 // AnsweredWrites tells of the writes that have been answered though a reply before them is owed yet. first is the place of the first such reply.
 func (s *Session) AnsweredWrites() (w proxy.AnsweredWrites, first uint32) {
-	return s.places.answeredWrites(), s.places.head
+	return s.out.answeredWrites(), s.out.head
 }
 
 func (q *places) answeredWrites() (w proxy.AnsweredWrites) {

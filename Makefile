@@ -73,27 +73,15 @@ pgo: ## measure what the compiler is to optimize for: cmd/cached/default.pgo, wh
 microbench: ## run the Go benchmarks
 	go test -run '^$$' -bench . -benchmem ./...
 
-# What a request goes through, a package each: parsing and replies, dispatch, lookup, links between nodes, replication.
-STAGES    := server/resp server/internal/command server/internal/storage/store server/internal/node replication
-STAGE     ?= ^Benchmark(Reader|Writer|ReplyLen|Get|Set|Mget10|Route|Lookup|SetOverwrite|DeleteInsert|Local.et|Proxied.et|Effect|Append|Receive)$$
+# The stages of a request: parsing and replies, dispatch, lookup, forwarding, replication.
+STAGE     ?= Reader|Writer|ReplyLen|Get|Set|Mget10|Route|Lookup|SetOverwrite|DeleteInsert|Local.et|Proxied.et|Effect|Append|Receive
 COUNT     ?= 6
 BENCHTIME ?= 50ms
-COMPARE   := $(CURDIR)/bin/compare
 
 bench-compare: $(TOOLS)/benchstat ## compare the stages of a request with those of BASE=<git revision>: COUNT rounds, interleaved
 	@test -n "$(BASE)" || { echo "BASE=<git revision> is missing"; exit 2; }
-	@rm -rf $(COMPARE) && mkdir -p $(COMPARE)/tree
-	@git archive --format=tar "$(BASE)" | tar -x -C $(COMPARE)/tree
-	@set -e; for pkg in $(STAGES); do \
-		mkdir -p $(COMPARE)/base/$$pkg $(COMPARE)/now/$$pkg; \
-		(cd $(COMPARE)/tree && go test -c -o $(COMPARE)/base/$$pkg.test ./$$pkg); go test -c -o $(COMPARE)/now/$$pkg.test ./$$pkg; \
-	done; \
-	for round in $$(seq $(COUNT)); do for pkg in $(STAGES); do for side in base now; do \
-		echo "round $$round  $$pkg  $$side"; \
-		(cd $$pkg && $(COMPARE)/$$side/$$pkg.test -test.run '^$$' -test.short -test.benchmem -test.benchtime $(BENCHTIME) \
-			-test.bench '$(STAGE)' >>$(COMPARE)/$$side.txt); \
-	done; done; done
-	@$(TOOLS)/benchstat base=$(COMPARE)/base.txt now=$(COMPARE)/now.txt
+	@.ci/compare "$(BASE)" '$(STAGE)' $(COUNT) $(BENCHTIME)
+	@$(TOOLS)/benchstat base=bin/compare/base.txt now=bin/compare/now.txt
 
 check: ## all that CI runs: build, test, lint, race, checkptr, fuzz; prints the time of each
 	@.ci/check

@@ -58,22 +58,18 @@ type run struct {
 	stopped  bool             // it begins again at the next reminder
 	unasked  bool             // see Forsake
 	last     few[uint16, int] // number of the last command that needs a slot
-	first    int              // of the first command under way
-	batch    []Step
-	sent     []bool
-	results  [][]byte // of them; nil = none yet
-	left     int      // so many have none
-	thinks   bool     // the work has said Later
-	writes   bool     // a command may have changed something
-	saved    bool
-	reply    []byte
-	checks   *few[uint16, struct{}] // slots that have not said yet that what was read is safe
-	next     time.Duration
-	ahead    ahead
-	aside    aside
-	held     time.Duration // when the owners were last told that it goes on
-	ran      time.Duration // when the work of this attempt began
-	alive    time.Duration // when its script last did something, or it heard that it waits for one; 0 = never
+	round
+	thinks bool // the work has said Later
+	writes bool // a command may have changed something
+	saved  bool
+	reply  []byte
+	checks *few[uint16, struct{}] // slots that have not said yet that what was read is safe
+	next   time.Duration
+	ahead  ahead
+	aside  aside
+	held   time.Duration // when the owners were last told that it goes on
+	ran    time.Duration // when the work of this attempt began
+	alive  time.Duration // when its script last did something, or it heard that it waits for one; 0 = never
 
 	room struct { // for the lists of a transaction over two slots
 		slots [4]uint16
@@ -82,6 +78,15 @@ type run struct {
 		last  [2]pair[uint16, int]
 		sent  [2]bool
 	}
+}
+
+// A round is the group of commands that a coordinator has in flight.
+type round struct {
+	first   int // index of batch[0] among the transaction's commands
+	batch   []Step
+	sent    []bool
+	results [][]byte // nil until the command has answered
+	left    int      // commands that have not answered
 }
 
 // Begin runs a transaction of which this node is the home. Each request needs an id, which its repeats have as well. One that

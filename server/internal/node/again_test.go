@@ -110,7 +110,7 @@ func TestRepeatIsPrepared(t *testing.T) {
 		l.own.Ctx.Beside = func(room int64) bool {
 			l.ev.Post(func() { // before the worker is through: this node gets the effect of a later write of its own, as a replica of its owner
 				id := l.links.NewID(false)
-				l.links.Settled(nobody{}, id)
+				l.links.Finish(nobody{}, 0, id, nil)
 				nd.copies.Remember(writeid.ID{Origin: id.Origin, Number: id.Number, Low: id.Low}, slot+1, []byte("+OK\r\n"))
 			})
 			return take(room)

@@ -380,14 +380,13 @@ type nobody struct{}
 
 func (nobody) Complete(uint32, []byte)    {}
 func (nobody) Gone() bool                 { return false }
-func (nobody) Shares() bool               { return false }
 func (n nobody) By(tag uint32) request.ID { return request.ID{To: n, Tag: tag} }
 
 // allSettled reports whether no number of this loop's requests is open: each has had its reply, or will not be asked for again.
 func (l *loop) allSettled() bool {
 	for _, waits := range []bool{false, true} {
 		id := l.links.NewID(waits)
-		l.links.Settled(nobody{}, id)
+		l.links.Finish(nobody{}, 0, id, nil)
 		if id.Low != id.Number {
 			return false
 		}

@@ -20,7 +20,6 @@ func newCollector() *collector { return &collector{replies: make(chan string, 2)
 
 func (c *collector) Complete(_ uint32, reply []byte) { c.replies <- string(reply) }
 func (c *collector) By(tag uint32) request.ID        { return request.ID{To: c, Tag: tag} }
-func (c *collector) Shares() bool                    { return false }
 
 func (c *collector) Gone() bool {
 	if c.asked != nil {

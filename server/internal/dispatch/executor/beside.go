@@ -196,19 +196,15 @@ func (l *Executor) RunPrepared(r *request.Request, p *command.Prepared) {
 	}
 	args, ok := l.req.Parse(r.Raw)
 	if !ok {
-		l.links.Over(r.To, r.ID)
-		request.Fail(r.To, r.Tag, resp.ErrInternal)
+		l.links.Finish(r.To, r.Tag, r.ID, request.ErrorReply(resp.ErrInternal))
 		return
 	}
 	r.Args, l.Ctx.Prepared = args, p
 	v := l.onward.Dispatch(r)
 	l.Ctx.Prepared = nil // it may not have run here
-	switch {
-	case v != request.Finished:
+	if v != request.Finished {
 		r.InVain++
 		l.onward.Hold(r, l.view.HoldFor(l.ev.Mono(), 0)) // it is prepared anew
-	case !r.Sent:
-		l.links.Over(r.To, r.ID)
 	}
 }
 

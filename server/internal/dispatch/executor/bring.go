@@ -163,19 +163,15 @@ func (b *Bringing) run() {
 		args, ok = l.req.Parse(r.Raw)
 	}
 	if !ok {
-		l.links.Over(r.To, r.ID)
-		request.Fail(r.To, r.Tag, resp.ErrInternal)
+		l.links.Finish(r.To, r.Tag, r.ID, request.ErrorReply(resp.ErrInternal))
 		return
 	}
 	r.Args, r.Kept = args, true
 	l.copies.Lend(r.Raw)
 	v := l.onward.Dispatch(r)
 	l.copies.Lend(nil)
-	switch {
-	case v != request.Finished:
+	if v != request.Finished {
 		l.onward.Hold(r, l.view.HoldFor(l.ev.Mono(), 0))
-	case !r.Sent:
-		l.links.Over(r.To, r.ID)
 	}
 }
 

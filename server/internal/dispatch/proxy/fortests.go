@@ -28,5 +28,5 @@ func (l *Proxy) PassNumbers() { l.numbers[kindOf(true)].pass() }
 func (n *numbering) pass() {
 	n.open = append(n.open, make([]uint64, maxOpenNumbers/64-len(n.open))...)
 	n.next = n.base + maxOpenNumbers
-	n.done(n.id().Number)
+	n.skip()
 }

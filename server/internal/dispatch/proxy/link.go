@@ -144,7 +144,7 @@ func (k *Link) send(r *request.Request, slot uint16, long *longcopy.Loan, size i
 		if long != nil {
 			long.End()
 		}
-		request.Fail(r.To, r.Tag, request.ErrTooLarge)
+		k.l.Finish(r.To, r.Tag, r.ID, request.ErrorReply(request.ErrTooLarge))
 		return
 	}
 	r.Sent = true
@@ -339,11 +339,11 @@ func (k *Link) fail(written uint64) {
 		f.to = k.l.req.Heir(f.to, f.id, f.ck.buf[f.off:f.off+f.n])
 		switch {
 		case f.to.Gone():
-			k.l.Settled(f.to, f.id)
+			k.l.Finish(f.to, f.tag, f.id, nil)
 		case f.part && f.cover == nil: // a question about replicas, which is asked again anyway
-			request.Fail(f.to, f.tag, request.ErrLostRead)
+			k.l.Finish(f.to, f.tag, f.id, []byte(lostRead))
 		case f.end <= written && tooLate[id]:
-			request.Fail(f.to, f.tag, request.ErrLostRead)
+			k.l.Finish(f.to, f.tag, f.id, []byte(lostRead))
 		case f.waits:
 			k.retryWaiting(id, f.id, deadline)
 		default: // a write has an id

@@ -85,6 +85,9 @@ func (n *numbering) done(number uint64) {
 	}
 }
 
+// skip uses up the next number without giving it to a request.
+func (n *numbering) skip() { n.done(n.id().Number) }
+
 // advance drops the words in front that nobody waits in, but the last.
 func (n *numbering) advance() {
 	drop := 0
@@ -105,17 +108,6 @@ func (l *Proxy) numberingOf(id command.RequestID) *numbering {
 	return nil
 }
 
-// Settled notes that nobody will send a request again that completes to. One that came by a peer, be it one of this node's own that has come back to its keys'
-// next owner, is settled by who answers the client.
-func (l *Proxy) Settled(to request.Taker, id command.RequestID) {
-	if id.Origin == 0 || request.PeerOf(to) != nil {
-		return
-	}
-	if n := l.numberingOf(id); n != nil {
-		n.done(id.Number)
-	}
-}
-
 // NewID gives an id to a write that several nodes take part in. Whoever joins their replies has it settled.
 func (l *Proxy) NewID(waits bool) command.RequestID { return l.numbers[kindOf(waits)].id() }
 
@@ -132,7 +124,7 @@ func (l *Proxy) PreferID(suits func(command.RequestID) bool) command.RequestID {
 	for skipped := range uint64(maxSkipped) {
 		if suits(after(skipped)) {
 			for range skipped {
-				n.done(n.id().Number)
+				n.skip()
 			}
 			return after(skipped)
 		}
@@ -157,11 +149,4 @@ func kindOf(waits bool) int {
 		return 1
 	}
 	return 0
-}
-
-// Over notes that a request's reply has come, or that it is given up while its client still waits.
-func (l *Proxy) Over(to request.Taker, id command.RequestID) {
-	if id.Origin != 0 && !to.Shares() {
-		l.Settled(to, id)
-	}
 }

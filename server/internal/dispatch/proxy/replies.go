@@ -93,10 +93,9 @@ func (k *Link) replies(p []byte) ([]byte, error) {
 			p = p[end:]
 			continue
 		}
-		to, tag := f.to, f.tag
-		k.l.Over(to, f.id)
+		to, tag, id := f.to, f.tag, f.id
 		k.drop(h.ID)
-		to.Complete(tag, p[bus.HeaderSize:end])
+		k.l.Finish(to, tag, id, p[bus.HeaderSize:end])
 		p = p[end:]
 	}
 }
@@ -141,7 +140,7 @@ func (r *longReply) Add(p []byte, last bool) error {
 		return err
 	}
 	to, tag := f.to, f.tag
-	r.k.l.Over(to, f.id)
+	r.k.l.Finish(to, tag, f.id, nil)
 	r.k.drop(r.h.ID)
 	request.Lend(to, tag, r.heap.Lend(nil, nil))
 	return nil

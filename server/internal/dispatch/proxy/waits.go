@@ -130,17 +130,18 @@ func (k *Link) moved(id uint32, raw []byte) {
 	if ok && b.cancelled && (b.why == request.Superseded || request.Insists(b.ID.To, name)) {
 		b.cancelled, raw = false, k.l.req.Shortest(raw)
 	}
-	if !ok || b.ID.To.Gone() || b.cancelled || !passedOn && !name.Repeat {
-		k.l.Over(b.ID.To, name)
-		name = command.RequestID{}
-	} // else it keeps its id: an earlier owner may have served it, and the peer could not look; or another copy of it is under way
 	switch {
 	case !ok:
-		request.Fail(b.ID.To, b.ID.Tag, resp.ErrInternal)
+		k.l.Finish(b.ID.To, b.ID.Tag, name, request.ErrorReply(resp.ErrInternal))
 	case b.ID.To.Gone():
+		k.l.Finish(b.ID.To, b.ID.Tag, name, nil)
 	case b.cancelled: // the two have met on the way
-		b.ID.To.Complete(b.ID.Tag, b.why.Reply(b.Proto))
+		k.l.Finish(b.ID.To, b.ID.Tag, name, b.why.Reply(b.Proto))
 	default:
+		if !passedOn && !name.Repeat { // it has never run, so it starts again as a new request
+			k.l.Finish(b.ID.To, b.ID.Tag, name, nil)
+			name = command.RequestID{}
+		} // else it keeps its id: an earlier owner may have served it, and the peer could not look; or another copy of it is under way
 		there := clock.Mono() - b.since
 		until := held + there // it goes on being held, where the peer could not serve
 		if !passedOn || held == 0 || there > k.l.view.Settings.Hold {
@@ -181,8 +182,7 @@ func (k *Link) retryWaiting(id uint32, name command.RequestID, deadline time.Dur
 	b := k.waitOf(f)
 	if b != nil && b.cancelled {
 		if !request.Insists(f.to, name) {
-			l.Settled(f.to, name)
-			b.ID.End(f.Proto, b.why, name)
+			l.Finish(f.to, f.tag, name, b.why.ReplyInTransit(f.to, f.Proto, name))
 			return
 		}
 		raw = l.req.Shortest(raw)
@@ -191,8 +191,7 @@ func (k *Link) retryWaiting(id uint32, name command.RequestID, deadline time.Dur
 		row := l.req.Lookup(args)
 		left := row.TimeoutLeft(args, (clock.Mono() - b.since).Milliseconds())
 		if left <= 0 && !name.Repeat {
-			l.Settled(f.to, name)
-			f.to.Complete(f.tag, request.TimedOut.Reply(f.Proto))
+			l.Finish(f.to, f.tag, name, request.TimedOut.Reply(f.Proto))
 			return
 		}
 		left = max(left, 1)

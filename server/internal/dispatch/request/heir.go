@@ -12,7 +12,6 @@ type finisher struct{}
 
 func (finisher) Complete(uint32, []byte) {}
 func (finisher) Gone() bool              { return false }
-func (finisher) Shares() bool            { return false }
 func (f finisher) By(tag uint32) ID      { return ID{To: f, Tag: tag} }
 
 // Heir answers who takes the reply to a request: to, or somebody else where that is a client which has gone and the request may be half done. It has been sent to an

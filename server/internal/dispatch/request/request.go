@@ -23,8 +23,13 @@ type Taker interface {
 	Gone() bool
 	// By answers who asked for what the reply is, or is a part of.
 	By(tag uint32) ID
-	// Shares reports whether the reply is that of a part which has its id in common with others. Whoever joins them sees to the id then.
-	Shares() bool
+}
+
+// SharesID reports whether a sink joins the replies of parts that all carry one write ID. Such a sink finishes the
+// whole request itself, after the last part.
+func SharesID(to Taker) bool {
+	joiner, ok := to.(interface{ SharesID() bool })
+	return ok && joiner.SharesID()
 }
 
 // Keeper is a Taker that need not copy a reply which is nobody else's.
@@ -64,10 +69,13 @@ type ID struct {
 }
 
 // Fail completes a request with an error.
-func Fail(to Taker, tag uint32, text string) {
+func Fail(to Taker, tag uint32, text string) { to.Complete(tag, ErrorReply(text)) }
+
+// ErrorReply encodes an error as RESP.
+func ErrorReply(text string) []byte {
 	w := resp.Writer{Proto: 2}
 	w.Error(text)
-	to.Complete(tag, w.B)
+	return w.B
 }
 
 // MaxHops is how often a request is forwarded between nodes by any map: once by the node that received it, once more by a node that it

@@ -255,12 +255,11 @@ func (r *Reader) Shortest(raw []byte) []byte {
 	return r.Lookup(args).AppendWithTimeout(nil, args, 1)
 }
 
-// End completes a request that has been cancelled on its way. One of this node's clients that was sent before may have been served. One of a peer's comes as a
-// repeat also when it has only been passed on.
-func (id ID) End(proto uint8, why Ending, name command.RequestID) {
-	if name.Repeat && PeerOf(id.To) == nil {
-		Fail(id.To, id.Tag, ErrLostWrite)
-		return
+// ReplyInTransit is the reply to a request that was cancelled while it was queued or its link was down. A retried write
+// of a local client may already have run. A peer's request is marked as a retry even if it was only forwarded.
+func (why Ending) ReplyInTransit(to Taker, proto uint8, id command.RequestID) []byte {
+	if id.Repeat && PeerOf(to) == nil {
+		return ErrorReply(ErrLostWrite)
 	}
-	id.To.Complete(id.Tag, why.Reply(proto))
+	return why.Reply(proto)
 }

@@ -100,8 +100,7 @@ func (l *Router) ExpireHeld(now time.Duration) {
 	clear(list[len(keep):])
 	l.held.refill(keep)
 	for _, h := range over { // only now, because who gets an error may cancel or add held requests
-		l.links.Over(h.to, h.id)
-		request.Fail(h.to, h.tag, l.notDone(h.id, h.raw, h.cover))
+		l.links.Finish(h.to, h.tag, h.id, request.ErrorReply(l.notDone(h.id, h.raw, h.cover)))
 	}
 }
 

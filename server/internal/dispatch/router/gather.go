@@ -41,8 +41,8 @@ func (g *gather) Gone() bool {
 // By implements request.Taker.
 func (g *gather) By(uint32) request.ID { return g.to.By(g.tag) }
 
-// Shares implements request.Taker.
-func (g *gather) Shares() bool { return g.id.Origin != 0 || g.to.Shares() }
+// SharesID is called by request.SharesID.
+func (g *gather) SharesID() bool { return g.id.Origin != 0 || request.SharesID(g.to) }
 
 // Complete implements request.Taker: the reply of one part has come.
 func (g *gather) Complete(part uint32, reply []byte) {
@@ -96,8 +96,7 @@ func (g *gather) join(c *command.Ctx, args [][]byte, ok bool, b []byte) []byte {
 
 // finish gives the reply to whom it is for.
 func (g *gather) finish(reply []byte) {
-	g.l.links.Settled(g.to, g.id)
-	g.to.Complete(g.tag, reply)
+	g.l.links.Finish(g.to, g.tag, g.id, reply)
 	g.l.req.Buffers.Put(reply)
 	for _, p := range g.parts {
 		g.l.req.Buffers.Put(p)
@@ -237,7 +236,7 @@ func (l *Router) isSlotPart(r *request.Request) bool {
 // shareID keeps the id of r open until all its parts have been answered.
 func (l *Router) shareID(r *request.Request, g *gather) {
 	r.Sent = true
-	if !r.To.Shares() {
+	if !request.SharesID(r.To) {
 		g.to = &shared{l, r.To, r.ID}
 	}
 }
@@ -387,15 +386,12 @@ type shared struct {
 	id command.RequestID
 }
 
-func (s *shared) Complete(tag uint32, reply []byte) {
-	s.l.links.Settled(s.to, s.id)
-	s.to.Complete(tag, reply)
-}
+func (s *shared) Complete(tag uint32, reply []byte) { s.l.links.Finish(s.to, tag, s.id, reply) }
 
 func (s *shared) Gone() bool { return s.to.Gone() }
 
 // By implements request.Taker.
 func (s *shared) By(tag uint32) request.ID { return s.to.By(tag) }
 
-// Shares implements request.Taker.
-func (s *shared) Shares() bool { return true }
+// SharesID is called by request.SharesID.
+func (s *shared) SharesID() bool { return true }

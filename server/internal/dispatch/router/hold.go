@@ -60,8 +60,7 @@ func (l *Router) Hold(r *request.Request, deadline time.Duration) {
 		if text == resp.ErrSlotNotServed && l.hasPrimary(l.req.Slots(r.Raw)) {
 			text = request.ErrQueueFull
 		}
-		l.links.Over(r.To, r.ID)
-		request.Fail(r.To, r.Tag, text)
+		l.links.Finish(r.To, r.Tag, r.ID, request.ErrorReply(text))
 		return
 	}
 	l.usage.Count[stats.Held]++
@@ -148,13 +147,12 @@ func (l *Router) RetryHeld() {
 		keep = append(keep, l.held.drain()...) // the parts of the request before
 		h := &list[i]
 		if h.to = l.req.Heir(h.to, h.id, h.raw); h.to.Gone() {
-			l.links.Settled(h.to, h.id)
+			l.links.Finish(h.to, h.tag, h.id, nil)
 			continue
 		}
 		args, ok := l.req.Parse(h.raw)
 		if !ok {
-			l.links.Over(h.to, h.id)
-			request.Fail(h.to, h.tag, resp.ErrInternal)
+			l.links.Finish(h.to, h.tag, h.id, request.ErrorReply(resp.ErrInternal))
 			continue
 		}
 		r := request.Request{
@@ -175,13 +173,11 @@ func (l *Router) RetryHeld() {
 		}
 		switch {
 		case who == Absent: // the client has gone meanwhile
-			l.links.Settled(h.to, h.id)
+			l.links.Finish(h.to, h.tag, h.id, nil)
 			h.to.(client).Withdrawn(h.tag)
 		case who == Awaited || !l.dispatchHeld(&r, h):
 			l.keep(h)
 			keep = append(append(keep, l.held.drain()...), *h) // a read that it has found unfinished may have been held, and came before it
-		case !r.Sent:
-			l.links.Over(h.to, h.id)
 		}
 	}
 	clear(list)
@@ -289,8 +285,7 @@ func (l *Router) cancelHeld(id request.ID, why request.Ending) bool {
 		return true
 	}
 	was := l.held.remove(h)
-	l.links.Over(was.to, was.id)
-	id.End(was.Proto, why, was.id)
+	l.links.Finish(was.to, was.tag, was.id, why.ReplyInTransit(was.to, was.Proto, was.id))
 	return true
 }
 
@@ -301,7 +296,7 @@ func (l *Router) withdraw(id request.ID) bool {
 		return false
 	}
 	l.release(h)
-	l.links.Over(h.to, h.id)
+	l.links.Finish(h.to, h.tag, h.id, nil)
 	l.held.remove(h)
 	return true
 }

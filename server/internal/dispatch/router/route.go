@@ -120,6 +120,14 @@ func (l *Router) LinkTo(slot uint16) *proxy.Link {
 // Dispatch finds the node or nodes that run r and sees to it that r.To is completed exactly once, unless it answers that r
 // must be tried again later; then nothing has been done.
 func (l *Router) Dispatch(r *request.Request) request.Verdict {
+	v := l.dispatch(r)
+	if v == request.Finished && !r.Sent { // it was answered here, so it is never sent again
+		l.links.Finish(r.To, r.Tag, r.ID, nil)
+	}
+	return v
+}
+
+func (l *Router) dispatch(r *request.Request) request.Verdict {
 	r.Slots = nil
 	l.own.ReadBefore(r)
 	switch {

@@ -122,7 +122,7 @@ func (s *spread) Complete(tag uint32, reply []byte) {
 	case s.before.Origin == 0:
 		s.how.complete(tag, reply)
 	default: // the reply that the request got before, or that it got none
-		s.l.links.Settled(s.ID.To, s.before)
+		s.l.links.Finish(s.ID.To, s.ID.Tag, s.before, nil)
 		s.before = command.RequestID{}
 		switch {
 		case !command.IsNoPop(reply):
@@ -156,7 +156,7 @@ func (s *spread) end(reply []byte) {
 func (s *spread) Drop() {
 	s.over = true
 	s.l.req.Waits.Forget(s)
-	s.l.links.Settled(s.ID.To, s.before) // the answer to that question is of no use any more, and may never come
+	s.l.links.Finish(s.ID.To, s.ID.Tag, s.before, nil) // the answer to that question is of no use any more, and may never come
 	for tag := range s.how.tags() {
 		s.l.Cancel(request.ID{To: s, Tag: uint32(tag)}, request.TimedOut) //nolint:gosec // about as many as arguments
 	}
@@ -167,9 +167,6 @@ func (s *spread) Gone() bool { return s.over || s.ID.To.Gone() }
 
 // By implements request.Taker.
 func (s *spread) By(uint32) request.ID { return s.ID.To.By(s.ID.Tag) }
-
-// Shares implements request.Taker.
-func (s *spread) Shares() bool { return false }
 
 // Insists implements request.Insister. Once a stream has something, the reply has entries and no room for an error about another stream.
 func (s *spread) Insists() bool {

@@ -67,10 +67,10 @@ func (l *Router) EndTurn(id request.ID) bool {
 	return kept
 }
 
-// Answered notes that the driver has answered a request.
-func (l *Router) Answered(r *request.Request) {
-	l.links.Over(r.To, r.ID)
+// Answered finishes a request with the reply of the transaction driver.
+func (l *Router) Answered(r *request.Request, reply []byte) {
 	l.EndTurn(request.ID{To: r.To, Tag: r.Tag})
+	l.links.Finish(r.To, r.Tag, r.ID, reply)
 }
 
 // CameBack holds a request that the driver could not do. If it has kept its turn, it comes before those that have waited for it.

@@ -267,9 +267,6 @@ func (r *round) Gone() bool { return r.a.round != r || r.a.s.closed }
 // By implements request.Taker.
 func (r *round) By(tag uint32) request.ID { return request.ID{To: r, Tag: tag} }
 
-// Shares implements request.Taker.
-func (r *round) Shares() bool { return false }
-
 // took notes what a primary says.
 func (r *round) took(id ring.NodeID, n int64, ends []byte) {
 	r.least = min(r.least, n)

@@ -228,6 +228,3 @@ func (v *convoy) Gone() bool { return v.s.closed }
 
 // By implements request.Taker.
 func (v *convoy) By(tag uint32) request.ID { return request.ID{To: v.s, Tag: tag} }
-
-// Shares implements request.Taker.
-func (v *convoy) Shares() bool { return false }

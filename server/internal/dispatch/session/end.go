@@ -196,9 +196,6 @@ func (v leaving) Gone() bool { return v.s.closed }
 // By implements request.Taker.
 func (v leaving) By(tag uint32) request.ID { return request.ID{To: v.s, Tag: tag} }
 
-// Shares implements request.Taker.
-func (v leaving) Shares() bool { return false }
-
 // How the replies begin to what was withdrawn, and to what may have been served by an owner that failed.
 var unservedReply, lostReply = []byte("-UNBLOCKED "), []byte("-" + request.ErrLostWrite)
 

@@ -266,9 +266,6 @@ func (x *mixed) Gone() bool { return x.s.closed }
 // By implements request.Taker.
 func (x *mixed) By(uint32) request.ID { return request.ID{To: x.s, Tag: x.tag} }
 
-// Shares implements request.Taker.
-func (x *mixed) Shares() bool { return false }
-
 // FarConn is what a command that runs beside the loop may know and change of the session.
 func (x *mixed) FarConn() command.Conn { return x.s.FarConn() }
 

@@ -284,9 +284,6 @@ func (b *Peer) Gone() bool { return b.closed }
 // By implements request.Taker.
 func (b *Peer) By(id uint32) request.ID { return request.ID{To: b, Tag: id} }
 
-// Shares implements request.Taker.
-func (b *Peer) Shares() bool { return false }
-
 // Node is the id of the other node.
 func (b *Peer) Node() ring.NodeID { return ring.NodeID(b.peer) }
 

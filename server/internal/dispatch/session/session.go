@@ -252,9 +252,6 @@ func (s *Session) Gone() bool { return s.closed }
 // By implements request.Taker.
 func (s *Session) By(tag uint32) request.ID { return request.ID{To: s, Tag: tag} }
 
-// Shares implements request.Taker.
-func (s *Session) Shares() bool { return false }
-
 func (s *Session) protocolError(err error) {
 	s.tell(&s.l.node.broken, slog.LevelWarn, "protocol error, closing the connection", slog.Any("err", err))
 	s.l.usage.Count[stats.ProtocolErrors]++

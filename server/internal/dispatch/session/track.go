@@ -334,6 +334,3 @@ func (m *marking) Gone() bool { return false }
 
 // By implements request.Taker.
 func (m *marking) By(tag uint32) request.ID { return request.ID{To: m, Tag: tag} }
-
-// Shares implements request.Taker.
-func (m *marking) Shares() bool { return false }

@@ -111,9 +111,6 @@ func (w *watching) Gone() bool { return w.s.closed }
 // By implements request.Taker.
 func (w *watching) By(tag uint32) request.ID { return request.ID{To: w.s, Tag: tag} }
 
-// Shares implements request.Taker.
-func (w *watching) Shares() bool { return false }
-
 // unwatch forgets the watched keys, and tells their owners. Nobody waits for that: an owner that does not hear of it notes changes of the keys in vain.
 func (tx *multiState) unwatch() {
 	if tx.multi == nil {
@@ -147,6 +144,3 @@ func (nobody) Gone() bool { return true }
 
 // By implements request.Taker.
 func (n nobody) By(tag uint32) request.ID { return request.ID{To: n, Tag: tag} }
-
-// Shares implements request.Taker.
-func (nobody) Shares() bool { return false }

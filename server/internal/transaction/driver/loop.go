@@ -19,8 +19,8 @@ import (
 type Loop struct {
 	n    *Driver
 	post func(fn func()) bool
-	over func(r *request.Request) // the request's reply has come
-	hold func(r *request.Request) // keeps a request until it can be tried again
+	over func(r *request.Request, reply []byte) // see LoopOptions
+	hold func(r *request.Request)               // keeps a request until it can be tried again
 	ran  func(r *request.Request, took time.Duration, reply []byte)
 
 	underWay int // requests that the driver has
@@ -39,9 +39,9 @@ type Loop struct {
 
 // LoopOptions are what a [Loop] needs of its event loop.
 type LoopOptions struct {
-	Post func(fn func()) bool     // see front.Loop
-	Over func(r *request.Request) // notes that the reply to a request has come
-	Hold func(r *request.Request) // keeps a request until it can be tried again
+	Post func(fn func()) bool                   // see front.Loop
+	Over func(r *request.Request, reply []byte) // finishes a request
+	Hold func(r *request.Request)               // keeps a request until it can be tried again
 	// Ran notes how long the work of a request has taken, with all that it has waited for.
 	Ran func(r *request.Request, took time.Duration, reply []byte)
 }
@@ -132,8 +132,7 @@ func (l *Loop) Take() (wake bool) {
 			if b.work != nil {
 				l.ran(&b.r, clock.Tick().Since(b.given), b.reply)
 			}
-			l.over(&b.r)
-			b.r.To.Complete(b.r.Tag, b.reply)
+			l.over(&b.r, b.reply)
 			continue
 		}
 		b.r.ID.Repeat = b.r.ID.Repeat || b.r.ID.Origin != 0

@@ -3,9 +3,143 @@
 // Exit codes: 0 done, 1 refused or failed, with one line on standard error that says why, 2 usage.
 package main
 
-import "github.com/ringcache/ringcache/server"
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"os/signal"
+	"runtime"
+	"runtime/pprof"
+	"strconv"
+	"strings"
+
+	"github.com/ringcache/ringcache/internal/config"
+	"github.com/ringcache/ringcache/internal/process"
+	"github.com/ringcache/ringcache/server"
+)
 
 // version is set by the build.
 var version = "dev"
 
-func main() { server.Main(version) }
+// Exit codes.
+const (
+	exitDone   = 0
+	exitFailed = 1
+	exitUsage  = 2
+)
+
+const description = `A node of ringcache: a cluster that is one Redis-like cache.
+
+  cached                            a node at 127.0.0.1:7000, a cluster of its own
+  cached --join 10.0.0.4:7000 ...   a node that joins a cluster
+  cached local                      a cluster of three nodes on this machine (cached local -h)
+
+Every setting is a flag, a variable of the environment (--node-timeout is RINGCACHE_NODE_TIMEOUT), a line of the
+file that --config names (node-timeout 1s), and in CONFIG GET. Flags come first, then the environment, then the file.
+Secrets belong into files or the environment: others see flags in the list of processes for a moment.
+Sizes read 64mb, times 500ms or 5s.`
+
+// logLevel is the level of the process's log. CONFIG SET loglevel changes it while the node runs.
+var logLevel slog.LevelVar
+
+func main() {
+	args := config.HideArgs()
+	ctx, stop := signal.NotifyContext(context.Background(), stopSignals(isLocal(args[1:]))...)
+	context.AfterFunc(ctx, stop) // a second signal ends the process at once
+	os.Exit(run(ctx, args[1:], os.Stdout, os.Stderr))
+}
+
+// isLocal reports whether the arguments ask for a cluster on this machine.
+func isLocal(args []string) bool { return len(args) > 0 && args[0] == "local" }
+
+// run is the whole program. It returns the exit code.
+func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
+	if isLocal(args) {
+		cfg, done, err := parseLocal(args[1:], stdout)
+		switch {
+		case err != nil:
+			return fail(stderr, exitUsage, fmt.Errorf("%w (cached local -h shows how)", err))
+		case done:
+			return exitDone
+		}
+		return runLocal(ctx, cfg, stdout, stderr)
+	}
+	cfg, done, err := config.Parse(args, description, "cached "+version, stdout)
+	switch {
+	case err != nil:
+		return fail(stderr, exitUsage, fmt.Errorf("%w (cached -h shows how)", err))
+	case done:
+		return exitDone
+	}
+	out, err := logTo(&cfg, stderr)
+	if err != nil {
+		return fail(stderr, exitFailed, err)
+	}
+	log := newPatientLog(out, func(lost int) []byte {
+		var line bytes.Buffer
+		newLogger(cfg, &line).Warn("lines of the log are left out: nobody took them", "lines", lost)
+		return line.Bytes()
+	})
+	defer log.close()
+	profiled, err := profile(strings.ReplaceAll(cfg.Profile, "%p", strconv.Itoa(cfg.Port)))
+	if err != nil {
+		return fail(stderr, exitFailed, err)
+	}
+	defer profiled()
+	if err := runNode(ctx, &cfg, log, out == stderr); err != nil {
+		log.flush(logPatience) // the reason is to be the last line
+		return fail(stderr, exitFailed, err)
+	}
+	return exitDone
+}
+
+// runNode runs a node that owns this process, until the node stops or ctx ends.
+func runNode(ctx context.Context, cfg *config.Config, out *patientLog, logsToStderr bool) error {
+	threads := loops(cfg, processors(os.DirFS("/")))
+	runtime.GOMAXPROCS(threads + spareProcs)
+	node, err := server.Start(ctx, server.Config{Logger: newLogger(*cfg, out), Process: &process.Options{
+		Config: *cfg, Version: version, Loops: threads, IdleWhenRemoved: true,
+		LogLevel: &logLevel, FlushLog: func() { out.flush(logPatience) }, QuietFailure: logsToStderr,
+		OnBusOpen: func(log *slog.Logger) func() { return writePID(cfg, log) },
+		OnStarted: func(log *slog.Logger) { noteCrashes(log, cfg.DataDir()) },
+		OnServing: func(log *slog.Logger) func() { return supervise(ctx, cfg, log) },
+	}})
+	if err == ctx.Err() && err != nil { //nolint:errorlint // Start returns this very error after a clean stop
+		return nil
+	} else if err != nil {
+		return err
+	}
+	select {
+	case <-ctx.Done():
+	case <-node.Done():
+	}
+	return node.Shutdown(context.WithoutCancel(ctx)) // the shutdown-timeout setting limits it
+}
+
+// profile writes a CPU profile to the file at path until done is called. It does nothing if path is empty.
+func profile(path string) (done func(), err error) {
+	if path == "" {
+		return func() {}, nil
+	}
+	f, err := os.Create(path)
+	if err != nil {
+		return nil, fmt.Errorf("--cpu-profile: %w", err)
+	}
+	if err := pprof.StartCPUProfile(f); err != nil {
+		f.Close()
+		return nil, fmt.Errorf("--cpu-profile: %w", err)
+	}
+	return func() {
+		pprof.StopCPUProfile()
+		f.Close()
+	}, nil
+}
+
+// fail prints one line and returns the code.
+func fail(stderr io.Writer, code int, err error) int {
+	fmt.Fprintf(stderr, "cached: %s\n", strings.Join(strings.Fields(err.Error()), " "))
+	return code
+}

@@ -31,13 +31,34 @@ const helpColumns = 110
 // have the program name. If help or the version is asked for, it is written to stdout and done is true. An error is one
 // line that says which setting is wrong; the exit code is 2 then.
 func Parse(args []string, description, version string, stdout io.Writer) (c Config, done bool, err error) {
+	return parseWith(args, environment, description, version, stdout)
+}
+
+// FromValues is Parse for an embedded node: it takes the flags by name, and ignores the environment.
+func FromValues(values map[string]string) (Config, error) {
+	var args []string
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		if flagSetting("--"+name) == nil {
+			return Config{}, fmt.Errorf("unknown setting %q", printable(name))
+		}
+		args = append(args, "--"+name+"="+values[name])
+	}
+	noEnv := func() (map[string]string, []Note, error) { return nil, nil, nil }
+	c, _, err := parseWith(args, noEnv, "", "", io.Discard)
+	return c, err
+}
+
+// envReader returns the settings in the environment, by name.
+type envReader func() (map[string]string, []Note, error)
+
+func parseWith(args []string, env envReader, description, version string, stdout io.Writer) (c Config, done bool, err error) {
 	var cli struct {
 		Config
 
 		Version kong.VersionFlag `name:"version" help:"Show the version."`
 	}
 	args = joinArgs(args)
-	given, wrong := readSources(args)
+	given, wrong := readSources(args, env)
 	parser, err := kong.New(&cli,
 		kong.Name("cached"),
 		kong.Description(description),
@@ -128,8 +149,8 @@ type sources struct {
 }
 
 // readSources reads the environment, and the file that it or the command line names.
-func readSources(args []string) (*sources, error) {
-	values, notes, err := environment()
+func readSources(args []string, env envReader) (*sources, error) {
+	values, notes, err := env()
 	if err != nil {
 		return new(sources), err
 	}

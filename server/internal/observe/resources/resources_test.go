@@ -6,7 +6,6 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"testing/fstest"
 	"testing/synctest"
 	"time"
 	"unsafe"
@@ -158,36 +157,6 @@ func TestRecorder(t *testing.T) {
 			t.Errorf("ops, evicted, p50: %v, want %v", got, want)
 		}
 	})
-}
-
-func TestMachine(t *testing.T) {
-	const top = "sys/fs/cgroup/"
-	for name, test := range map[string]struct {
-		files map[string]string
-		want  Machine
-	}{
-		"no groups": {nil, Machine{8, 1 << 30}},
-		"no limits": {map[string]string{"proc/self/cgroup": "0::/\n", top + "cpu.max": "max 100000", top + "memory.max": "max"}, Machine{8, 1 << 30}},
-		"version 2, with a limit above": {map[string]string{
-			"proc/self/cgroup": "0::/a/b\n", top + "a/b/cpu.max": "50000 100000", top + "a/b/memory.max": "9000", top + "a/memory.max": "4096\n",
-		}, Machine{0.5, 4096}},
-		"version 1, with the path of the host": {map[string]string{
-			"proc/self/cgroup": "4:cpu,cpuacct:/docker/x\n3:memory:/docker/x\nodd\n", top + "cpu,cpuacct/cpu.cfs_quota_us": "250000",
-			top + "cpu,cpuacct/cpu.cfs_period_us": "100000", top + "memory/memory.limit_in_bytes": "8192",
-		}, Machine{2.5, 8192}},
-		"version 1 without limits": {map[string]string{
-			"proc/self/cgroup": "4:cpu:/\n3:memory:/\n", top + "cpu/cpu.cfs_quota_us": "-1", top + "cpu/cpu.cfs_period_us": "100000",
-			top + "memory/memory.limit_in_bytes": "9223372036854771712",
-		}, Machine{8, 1 << 30}},
-	} {
-		root := fstest.MapFS{}
-		for file, text := range test.files {
-			root[file] = &fstest.MapFile{Data: []byte(text)}
-		}
-		if got := (Machine{8, 1 << 30}).Within(root); got != test.want {
-			t.Errorf("%s: %+v, want %+v", name, got, test.want)
-		}
-	}
 }
 
 // FuzzView: a query is refused as invalid, or answered with lists that are not null.

@@ -144,7 +144,14 @@ func New(o Options) *Keyspace {
 
 // Close gives all memory back to the system. The keyspace, its items and their values must not be used any more. A keyspace that
 // the program forgets is closed by the garbage collector.
-func (ks *Keyspace) Close() { ks.maps.close() }
+//
+// If the caller holds all locks, other goroutines may still ask for statistics. They find the databases empty.
+func (ks *Keyspace) Close() {
+	for db := range ks.dbs {
+		ks.dbs[db].Store(nil)
+	}
+	ks.maps.close()
+}
 
 // database returns a database, made if it has never been used.
 func (ks *Keyspace) database(db int) *database {

@@ -1,0 +1,77 @@
+// Package cgroup reads the CPU and memory limits of the process from Linux control groups, versions 1 and 2.
+//
+// It only reads, and it never fails: a limit that cannot be read counts as no limit.
+package cgroup
+
+import (
+	"io/fs"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Machine is what a process may use.
+type Machine struct {
+	Processors float64 // may be a fraction, in a container
+	Memory     int64   // bytes; 0 = not known
+}
+
+// Within lowers m to the limits of the control groups that the process is in, such as those of its container or its service. root is the
+// system's root directory.
+func (m Machine) Within(root fs.FS) Machine {
+	for _, dir := range groups(root, "cpu") {
+		quota, period := number(root, dir+"/cpu.max", 0), number(root, dir+"/cpu.max", 1)
+		if quota == 0 { // version 1
+			quota, period = number(root, dir+"/cpu.cfs_quota_us", 0), number(root, dir+"/cpu.cfs_period_us", 0)
+		}
+		if quota > 0 && period > 0 {
+			m.Processors = min(m.Processors, float64(quota)/float64(period))
+		}
+	}
+	for _, dir := range groups(root, "memory") {
+		for _, file := range []string{"/memory.max", "/memory.limit_in_bytes"} {
+			if limit := number(root, dir+file, 0); limit > 0 {
+				m.Memory = min(m.Memory, limit)
+			}
+		}
+	}
+	return m
+}
+
+// groups lists the directories in which limits of a controller may stand: those of the process's group, and of all groups above it.
+func groups(root fs.FS, controller string) (dirs []string) {
+	text, _ := fs.ReadFile(root, "proc/self/cgroup") // nothing on other systems than Linux
+	for line := range strings.Lines(string(text)) {
+		fields := strings.SplitN(strings.TrimSpace(line), ":", 3) // number, controllers, path
+		var mounts []string
+		switch {
+		case len(fields) < 3:
+		case fields[1] == "": // version 2
+			mounts = []string{"", "unified"}
+		case slices.Contains(strings.Split(fields[1], ","), controller):
+			mounts = []string{controller, fields[1]}
+		}
+		for _, mount := range mounts {
+			// In a container the path may be that of the host, while the container's own group is at the top.
+			for group := path.Clean("/" + fields[2]); ; group = path.Dir(group) {
+				dirs = append(dirs, path.Join("sys/fs/cgroup", mount, group))
+				if group == "/" {
+					break
+				}
+			}
+		}
+	}
+	return dirs
+}
+
+// number is a word of a small file, counted from 0, if it is a positive number. Otherwise it is 0.
+func number(root fs.FS, file string, word int) int64 {
+	text, _ := fs.ReadFile(root, file)
+	if words := strings.Fields(string(text)); word < len(words) {
+		if n, err := strconv.ParseInt(words[word], 10, 64); err == nil {
+			return max(0, n)
+		}
+	}
+	return 0
+}

@@ -1,0 +1,35 @@
+// Package process is the contract between a node and the program that it runs in.
+//
+// A node is a library, so it must not change process-wide state. cmd/cached owns its process, and uses the hooks here
+// for the PID file, crash reports and systemd. The package is internal so that other programs cannot depend on them.
+package process
+
+import (
+	"log/slog"
+
+	"github.com/ringcache/ringcache/internal/config"
+)
+
+// Options are what a node gets from its program. All fields must be set. The hooks that take a logger run again when
+// the node restarts itself, and the logger is the node's own.
+type Options struct {
+	Config  config.Config
+	Version string
+	Loops   int // number of event loops
+
+	LogLevel *slog.LevelVar // the node keeps it equal to the loglevel setting
+	FlushLog func()         // writes buffered log lines; called before a panic ends the process
+	// QuietFailure keeps the error that ends the node out of the log, because the program prints it there itself.
+	QuietFailure bool
+
+	// IdleWhenRemoved keeps a node that was removed from its cluster running, without serving, until it is stopped.
+	// A supervisor would restart a process that exits, and the node would join again.
+	IdleWhenRemoved bool
+
+	// OnBusOpen runs once the node holds its data directory and bus port. undo runs before it releases the port.
+	OnBusOpen func(log *slog.Logger) (undo func())
+	// OnStarted runs once the node's parts are running, before the node joins its cluster.
+	OnStarted func(log *slog.Logger)
+	// OnServing runs once the client ports are open. undo runs after the clients have been disconnected.
+	OnServing func(log *slog.Logger) (undo func())
+}

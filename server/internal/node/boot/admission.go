@@ -1,0 +1,77 @@
+package boot
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"net"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/config"
+	"github.com/ringcache/ringcache/internal/ports"
+	"github.com/ringcache/ringcache/ring/control"
+	"github.com/ringcache/ringcache/server/internal/node"
+)
+
+// A node that cannot join its cluster must not look healthy: a rolling restart would go on and stop the nodes that have
+// the data. So the client ports stay closed, and systemd is told nothing, until control.Plane.AwaitAdmission returns.
+// Before that, awaitOthers keeps a node whose settings differ from its cluster's out of elections.
+
+// othersRetry is the wait before a node checks again whether its settings match those of its cluster.
+const othersRetry = time.Second
+
+// awaitOthers returns when this node may open its bus port. A node whose --node-timeout or secret differs from that of
+// the running nodes waits until they have ended. If it became the leader, they could not rejoin with their data.
+func awaitOthers(ctx context.Context, log *slog.Logger, dir *control.Dir, id bus.Identity, cfg *config.Config) error {
+	for told := false; ; told = true {
+		err := dir.RefuseTwin(ctx, id, cfg.Join, cfg.NodeTimeout.Of())
+		switch {
+		case !errors.Is(err, control.ErrNodeTimeout) && !errors.Is(err, control.ErrRefused):
+			return err
+		case told:
+		case errors.Is(err, control.ErrNodeTimeout):
+			log.Error("waiting until the nodes with another --node-timeout have ended", "err", err)
+		default:
+			log.Error("waiting until the nodes with another cluster secret or password have ended", "err", err)
+		}
+		select {
+		case <-ctx.Done():
+			return err
+		case <-time.After(othersRetry):
+		}
+	}
+}
+
+// listenForClients has the server accept clients wherever the settings say.
+func listenForClients(ctx context.Context, s *node.Server, cfg *config.Config, log *slog.Logger) error {
+	for _, addr := range cfg.ListenAddrs() {
+		var bound net.Addr
+		if err := ports.Listen(ctx, log, addr, func() (err error) {
+			bound, err = s.ListenTCP(addr)
+			return err
+		}); err != nil {
+			return err
+		}
+		log.Info("serving clients", "addr", bound.String())
+	}
+	if cfg.UnixSocket != "" {
+		if err := s.ListenUnix(cfg.UnixSocket, fs.FileMode(cfg.UnixSocketPerm)); err != nil {
+			return err
+		}
+		log.Info("serving clients", "socket", cfg.UnixSocket)
+	}
+	return nil
+}
+
+// clientAddrs returns where the node's own program reaches its client port, or else its Unix socket, and its HTTP port.
+func clientAddrs(cfg *config.Config, advertised string) (addr, httpAddr string) {
+	if addr = advertised; cfg.Port == 0 {
+		addr = cfg.UnixSocket
+	}
+	if addrs, _ := cfg.HTTPAddrs(); len(addrs) > 0 { // awaitHTTPPort has reported the error
+		httpAddr = addrs[0]
+	}
+	return addr, httpAddr
+}

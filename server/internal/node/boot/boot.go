@@ -1,0 +1,320 @@
+// Package boot starts the parts of a node in order, connects them, and stops them in reverse order.
+//
+// It must not change process-wide state or keep any of its own, because several nodes can run in one process. Whatever
+// belongs to the process goes through [process.Options]. When [Run] returns, with or without an error, everything that
+// it has started or opened is gone.
+package boot
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"os"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/config"
+	"github.com/ringcache/ringcache/internal/ports"
+	"github.com/ringcache/ringcache/internal/process"
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control"
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/node"
+	"github.com/ringcache/ringcache/server/internal/storage/replicator"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+)
+
+// maxStarts limits how often a node is started again because it was removed, or because a backup had been restored. Each
+// can be the reason only once.
+const maxStarts = 4
+
+// Options configure [Run].
+type Options struct {
+	process.Options
+	Log slog.Handler
+
+	// Serving is called when the client ports are open, and Ready when the node is a member and has had a lease. Both are
+	// called again after the node has restarted itself.
+	Serving func(addr, httpAddr string)
+	Ready   func()
+}
+
+// Run runs a node until it stops. The end of ctx begins a graceful shutdown. The end of aborted, from which ctx must be
+// derived, stops the node without a handover.
+func Run(ctx, aborted context.Context, o Options) (err error) {
+	o.LogLevel.Set(o.Config.SlogLevel())
+	handler := newNodeLog(&o)
+	log := slog.New(handler)
+	o.Config.Log(log)
+	for range maxStarts {
+		if err = runNode(ctx, aborted, &o, handler); !again(err) {
+			break
+		}
+	}
+	if err != nil && !o.QuietFailure {
+		log.Error("the node ends", "err", err)
+	}
+	return err
+}
+
+// errRemovedWhileRunning ends a node that must not join again by itself, because an operator has just removed it.
+var errRemovedWhileRunning = fmt.Errorf("%w", control.ErrRemoved)
+
+// errRejoin is returned by runNode if the cluster had removed the node before this start. If the node is started again, it
+// joins like a new one.
+var errRejoin = errors.New("the cluster has removed this node")
+
+// again reports whether a node that ended with err is to be started once more.
+func again(err error) bool { return errors.Is(err, errRejoin) || errors.Is(err, control.ErrStartAnew) }
+
+// runNode runs one node until ctx ends, in this order:
+//
+//  1. the data directory: who this node is, before anybody is told; and no second process on it
+//  2. the bus, refusing every kind of connection until its handler stands
+//  3. the keyspace and the command table
+//  4. the control plane, which begins to look for the cluster; without a lease nothing is served yet
+//  5. the server, which follows the control plane's map, and then the bus's proxy links
+//  6. what shows the node to people: logs, resources, the HTTP port
+//  7. the clients' sockets last, once the node has joined or has found its cluster down: see admission.go
+//
+// The stop runs the other way.
+func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
+	cfg, log, stops := o.Config, slog.New(handler), newStops(ctx, aborted)
+	settings := config.NewStore(cfg)
+	dir, err := control.OpenDir(cfg.DataDir())
+	if err != nil {
+		return err
+	}
+	self, err := selfNode(&cfg, dir.NodeID())
+	if err != nil {
+		return errors.Join(err, dir.Close())
+	}
+	log = log.With("self", self.Addr)
+
+	identity := bus.Identity{ClusterID: dir.ClusterID, NodeID: string(self.ID), Secret: []byte(cfg.ClusterSecret)}
+	identity.Keys = dir.Keys(func() string { return settings.Load().RequirePass })
+	if err := awaitOthers(ctx, log, dir, identity, &cfg); err != nil {
+		return errors.Join(err, dir.Close())
+	}
+	if err := ports.Await(ctx, log, cfg.ListenAddrs()); err != nil {
+		return errors.Join(orShardPort(err, cfg.ListenAddrs()[0]), dir.Close())
+	}
+	if err := awaitHTTPPort(ctx, log, &cfg); err != nil {
+		return errors.Join(err, dir.Close())
+	}
+	shard := newShardPort(log, &cfg, dir, &self)
+	var listener *bus.Listener
+	busAddr := cfg.BusAddrs()[0]
+	if err := ports.Listen(ctx, log, busAddr, func() (err error) {
+		listener, err = bus.Listen(busAddr, identity, log)
+		return err
+	}); err != nil {
+		return errors.Join(orShardPort(err, busAddr), dir.Close())
+	}
+	defer listener.Close()
+	defer o.OnBusOpen(log)()
+
+	sink := replicator.New(replicator.Options{
+		Self: self.ID, Incarnation: dir.Incarnation(), NodeTimeout: cfg.NodeTimeout.Of(), Buffer: int(cfg.ReplicaBuffer),
+		Dial: dialer(identity, bus.KindReplication),
+	})
+	keyspace := store.New(store.Options{Hash: ring.Hash, Sink: sink}) // the cluster's own hash replaces this one before the first key is stored
+	defer func() {
+		const all = ^store.LockSet(0) // a request for statistics that has timed out may still be reading
+		keyspace.Lock(all)
+		defer keyspace.Unlock(all)
+		keyspace.Close()
+	}()
+	table := command.NewTable()
+
+	var srv atomic.Pointer[node.Server]
+	var warn busWarning
+	ctl, err := control.Start(control.Config{
+		Self: self, Dir: dir, Join: cfg.Join, Replicas: cfg.Replicas, Settings: sharedFlags(&cfg), NodeFlags: nodeFlags(&cfg),
+		NodeTimeout: cfg.NodeTimeout.Of(), Bus: listener, Logger: log,
+		LostSlotsAfter: cfg.LostAfter.Of(), AutoRebalance: cfg.AutoRebalance == config.Yes,
+		AutoColocate: cfg.AutoColocate == config.Yes,
+		Report: func() control.Report {
+			r := report(srv.Load(), settings.Load())
+			r.OpenBus, r.ShardPort, r.ShardPortAssumed = openBus(&identity), shard.told(), cfg.ShardPortAssumed()
+			warn.look(log, r.OpenBus, time.Now())
+			return r
+		},
+		Costs: func() *[ring.Slots]ring.Cost {
+			if s := srv.Load(); s != nil {
+				return s.Costs()
+			}
+			return new([ring.Slots]ring.Cost)
+		},
+		Heard: func(r control.Report) {
+			if s := srv.Load(); s != nil {
+				s.Heard(r)
+			}
+		},
+		Formed: func(m *ring.Map) { keyspace.SetHash(m.HashKey.Func()) },
+	})
+	if err != nil {
+		return err
+	}
+	handler.names.follow(ctl.Map)
+	conf := shared{settings, ctl, log}
+	conf.follow()
+	defer func() {
+		bounded, cancel := context.WithTimeout(aborted, leaveTimeout)
+		defer cancel()
+		if err := ctl.Stop(bounded); err != nil {
+			log.Warn("stopping the control plane", "err", err)
+		}
+	}()
+
+	if err := tune(keyspace, &cfg); err != nil {
+		return err
+	}
+	exe, _ := os.Executable()
+	all := newSurvey(ctl, &self)
+	s, err := node.New(node.Options{
+		Self: self, Loops: o.Loops, Table: table, Keyspace: keyspace, Copies: sink, Cluster: ctl,
+		Dial: dialer(identity, bus.KindProxy), DialTogether: dialer(identity, bus.KindTogether), DialNews: dialer(identity, bus.KindNews),
+		Settings: clientSettings(settings.Load()), Config: conf, SetCluster: conf.SetCluster,
+		Stop: stops.ask, CallOff: stops.callOff, Logger: log, AskRelief: askRelief(ctl),
+		AskScripts: askScripts(ctl), Survey: all,
+		Info: node.Info{Version: o.Version, ConfigFile: cfg.File, Executable: exe, Port: cfg.Port},
+	})
+	if err != nil {
+		return err
+	}
+	defer s.Close()
+	srv.Store(s)
+	settings.Follow(func(now *config.Config) { // the map may have changed them already
+		if err := tune(keyspace, now); err != nil {
+			log.Error("CONFIG SET", "err", err)
+		}
+		s.Apply(clientSettings(now))
+		s.SetNotifications(string(now.Notify))
+	})
+	giveRelief(ctl, s)
+	answerScripts(ctl, s)
+	warnOpen(log, new(config.Config), &cfg)
+	settings.OnSet(func(old, now *config.Config) {
+		now.Log(log)
+		warnOpen(log, old, now)
+		o.LogLevel.Set(now.SlogLevel())
+	})
+	listener.Handle(bus.KindProxy, s.AcceptLink)
+	listener.Handle(bus.KindReplication, s.AcceptStream)
+	listener.Handle(bus.KindTogether, s.AcceptTogether)
+	listener.Handle(bus.KindNews, s.AcceptNews)
+
+	stopShowing, err := watched{server: s, control: ctl, survey: all, settings: settings, log: log}.show(ctx, o, handler)
+	defer stopShowing()
+	admitted := err == nil && ctl.AwaitAdmission(ctx) // else the node ends, and stops.await finds the reason
+	if admitted {
+		err = listenForClients(ctx, s, &cfg, log.With("loops", o.Loops, "version", o.Version))
+	}
+	if err == nil {
+		looking, end := context.WithCancel(ctx)
+		var opening sync.WaitGroup
+		if admitted {
+			defer o.OnServing(log)()
+			opening.Go(func() { shard.listen(looking, s.ListenShard) })
+			o.Serving(clientAddrs(&cfg, self.Addr))
+		}
+		err = stops.await(ctx, o, s, ctl, settings, log)
+		end()
+		opening.Wait()
+	} else {
+		err = errors.Join(err, stops.giveUp(s, ctl, cfg.ShutdownTimeout.Of(), log))
+	}
+	if aborted.Err() == nil {
+		s.CloseClients()
+	}
+	switch {
+	case !errors.Is(err, control.ErrRemoved), errors.Is(err, errRemovedWhileRunning):
+	case len(cfg.Join) > 0:
+		err = errRejoin
+	default:
+		err = fmt.Errorf("%w %s", err, dir.ClusterID())
+	}
+	// From here on nobody is to come back: the listener stands until this node has left the control plane.
+	listener.Handle(bus.KindProxy, nil)
+	listener.Handle(bus.KindReplication, nil)
+	listener.Handle(bus.KindTogether, nil)
+	listener.Handle(bus.KindNews, nil)
+	return err
+}
+
+// dialer opens connections of one kind to other nodes.
+func dialer(identity bus.Identity, kind bus.Kind) func(context.Context, string, ring.NodeID) (net.Conn, error) {
+	return func(ctx context.Context, addr string, id ring.NodeID) (net.Conn, error) {
+		nc, _, err := bus.Dial(ctx, addr, kind, identity, string(id))
+		return nc, err
+	}
+}
+
+// selfNode describes this node as it will stand in the map.
+func selfNode(cfg *config.Config, id ring.NodeID) (ring.Node, error) {
+	addr, err := cfg.Advertised(net.InterfaceAddrs)
+	if err != nil {
+		return ring.Node{}, err
+	}
+	host, port, err := net.SplitHostPort(addr)
+	if err != nil {
+		return ring.Node{}, fmt.Errorf("advertised address: %w", err)
+	}
+	p, err := strconv.Atoi(port)
+	if err != nil {
+		return ring.Node{}, fmt.Errorf("advertised address: %w", err)
+	}
+	return ring.Node{
+		ID: id, Addr: addr, Bus: net.JoinHostPort(host, strconv.Itoa(p+control.BusOffset)), Weight: cfg.Weight, Zone: cfg.Zone,
+	}, nil
+}
+
+// report is what the node tells the leader about itself; s is nil until the server is ready.
+func report(s *node.Server, c *config.Config) control.Report {
+	if s == nil {
+		return control.Report{PID: os.Getpid(), Open: c.Open(), MemoryLimit: int64(c.MaxMemory), Warming: true}
+	}
+	load := s.Load()
+	r := control.Report{
+		PID: os.Getpid(), Keys: load.Keys, MemoryBytes: load.MemoryBytes, OpsPerSec: load.OpsPerSec, NonEmpty: s.NonEmpty(), Open: c.Open(),
+		MemoryLimit: int64(c.MaxMemory), Meetings: s.Meetings(),
+	}
+	s.Report(&r)
+	return r
+}
+
+// clientSettings are the settings that the server goes by at run time.
+func clientSettings(c *config.Config) node.Settings {
+	normal, subscribers := c.OutputLimits[config.ClassNormal], c.OutputLimits[config.ClassPubSub]
+	return node.Settings{
+		RequirePass: c.RequirePass, MaxClients: c.MaxClients, Timeout: c.Timeout.Of(), KeepAlive: c.TCPKeepAlive.Of(), Hold: c.Hold.Of(),
+		QueryBuffer: int(c.QueryBufferLimit), MaxBulk: int(c.ProtoMaxBulkLen), OutputHard: int(normal.Hard), OutputSoft: int(normal.Soft),
+		OutputSoftFor: time.Duration(normal.SoftSeconds) * time.Second, MaxMemory: int64(c.MaxMemory),
+		AcksPrimary: c.Acks == config.AcksPrimary, Policy: c.MaxMemoryPolicy, MinReplicas: c.MinReplicas, Debug: c.EnableDebug, BusyAfter: int64(c.BusyAfter),
+		TrackedKeys: c.TrackedKeys, Standalone: c.ClientMode == config.ClientModeStandalone,
+		Subscribers: node.Limit{Hard: int(subscribers.Hard), Soft: int(subscribers.Soft), SoftFor: time.Duration(subscribers.SoftSeconds) * time.Second},
+	}
+}
+
+// tune applies the settings of encodings and eviction to the keyspace. It fails only if config accepts a policy that store
+// does not know.
+func tune(ks *store.Keyspace, c *config.Config) error {
+	policy, err := store.ParsePolicy(c.MaxMemoryPolicy)
+	if err != nil {
+		return err
+	}
+	ks.SetThresholds(store.Thresholds{
+		HashEntries: c.HashEntries, HashValue: int(c.HashValue), SetIntset: c.SetIntset, SetEntries: c.SetEntries, SetValue: int(c.SetValue),
+		ZsetEntries: c.ZsetEntries, ZsetValue: int(c.ZsetValue), ListSize: c.ListSize, StreamBytes: int(c.StreamBytes),
+		StreamLength: c.StreamEntries, HLLSparse: int(c.HLLSparse),
+	})
+	ks.SetLFU(c.LFULogFactor, c.LFUDecayTime)
+	ks.SetEviction(policy, c.MaxMemorySamples)
+	return nil
+}

@@ -1,0 +1,99 @@
+package boot
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"net"
+
+	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/internal/config"
+	"github.com/ringcache/ringcache/internal/feature"
+	"github.com/ringcache/ringcache/internal/ports"
+	"github.com/ringcache/ringcache/ring/control"
+	"github.com/ringcache/ringcache/server/internal/observe/health"
+	"github.com/ringcache/ringcache/server/internal/observe/httpd"
+	"github.com/ringcache/ringcache/server/internal/observe/metrics"
+)
+
+// awaitHTTPPort returns when the HTTP port is free. A node asks before it joins, so that a port that is taken causes no failover.
+func awaitHTTPPort(ctx context.Context, log *slog.Logger, cfg *config.Config) error {
+	addrs, err := cfg.HTTPAddrs()
+	if err != nil {
+		return err
+	}
+	if err := ports.Await(ctx, log, addrs); err != nil {
+		return fmt.Errorf("--http-port %d: %w", cfg.HTTPPort, err)
+	}
+	return nil
+}
+
+// serveHTTP opens the HTTP port, if the node has one. stop closes it. ctx ends when a signal tells the node to stop.
+func serveHTTP(ctx context.Context, w watched) (stop func(), err error) {
+	// Other nodes ask the checker, even if this one has no HTTP port.
+	checker := health.New(func() health.State { return readyState(ctx, w) }, w.survey, w.control.RunsAsMapped)
+	cfg := w.settings.Load()
+	addrs, err := cfg.HTTPAddrs()
+	if err != nil || len(addrs) == 0 {
+		return func() {}, err
+	}
+	hosts, guesses := httpd.ParseHosts(cfg.HTTPHosts), new(httpd.Guesses)
+	s := httpd.New(&httpd.Routes{
+		Metrics: metrics.Handler(w.server.Table(), func() *metrics.Snapshot { return metricsSnapshot(ctx, w) }),
+		Page:    newPage(w, hosts, guesses), Ready: checker, Login: w.server.Node(), Hosts: hosts, Guesses: guesses,
+	}, w.log)
+	for _, addr := range addrs {
+		var l net.Listener
+		if err := ports.Listen(ctx, w.log, addr, func() (err error) {
+			l, err = net.Listen("tcp", addr)
+			return err
+		}); err != nil {
+			s.Close()
+			return nil, fmt.Errorf("--http-port %d: %w", cfg.HTTPPort, err)
+		}
+		s.Serve(l)
+		w.log.Info("serving HTTP", "addr", l.Addr().String())
+	}
+	if cfg.HTTPOpen() {
+		w.log.Warn("whoever can reach the HTTP port may watch and steer the cluster: set a password with requirepass", "port", cfg.HTTPPort)
+	}
+	return s.Close, nil
+}
+
+// readyState is what the node knows of itself and of the cluster.
+func readyState(ctx context.Context, w watched) health.State {
+	self, view := w.control.Self(), w.control.View()
+	s := health.State{
+		Self: string(self), Listening: w.server.HasListened(), Stopping: ctx.Err() != nil || view.Nodes[self].Leaving,
+		Leased: control.Mono() < w.control.LeaseUntil(), Status: new(client.Status),
+		Copying: w.control.Level() >= feature.Scripts && !w.server.HasScripts(), // older nodes have none to give
+	}
+	select {
+	case <-w.control.Removed():
+		s.Removed = true
+	default:
+	}
+	for _, n := range view.Nodes {
+		if n.Leaving && n.State != control.StateDown {
+			s.Leaving++
+		}
+	}
+	_ = json.Unmarshal(w.server.Node().StatusJSON(), s.Status) // it is the node's own JSON; without it the node counts as no member
+	return s
+}
+
+// metricsSnapshot reads what a scrape shows.
+func metricsSnapshot(ctx context.Context, w watched) *metrics.Snapshot {
+	state := readyState(ctx, w)
+	s := &metrics.Snapshot{
+		Stats: w.server.Node().Stats(), Cluster: state.Status, Serving: state.NotServing() == "",
+		Self: client.NodeStatus{ID: state.Self, Addr: w.survey.Self().Addr, Zone: w.settings.Load().Zone},
+	}
+	for _, n := range state.Status.Nodes {
+		if n.ID == state.Self {
+			s.Self = n
+		}
+	}
+	return s
+}

@@ -1,0 +1,102 @@
+package boot
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+
+	"github.com/ringcache/ringcache/internal/config"
+	"github.com/ringcache/ringcache/ring/control"
+	"github.com/ringcache/ringcache/server/internal/observe/logs"
+)
+
+// nodeLog is the handler of a node's log. Each line goes to the program's handler, and into the buffer from which
+// `cachectl logs` reads.
+type nodeLog struct {
+	written, kept slog.Handler
+	*logParts
+}
+
+// logParts is shared by a nodeLog and the handlers derived from it.
+type logParts struct {
+	flush   func()
+	book    *logs.Book
+	secrets secrets
+	names   names
+}
+
+func newNodeLog(o *Options) *nodeLog {
+	p := &logParts{flush: o.FlushLog, book: logs.NewBook()}
+	p.secrets.learn(&o.Config)
+	return &nodeLog{o.Log, p.book.Handler(o.LogLevel), p}
+}
+
+// shown is an attribute as people see it: with addresses for the ids of nodes, and without secrets. This is not left to the option
+// ReplaceAttr of each handler, which would double the cost of a line.
+func (p *logParts) shown(a slog.Attr) slog.Attr {
+	if a.Value = a.Value.Resolve(); a.Value.Kind() == slog.KindGroup {
+		return slog.GroupAttrs(a.Key, p.allShown(a.Value.Group())...)
+	}
+	return p.secrets.inAttr(p.names.replace(nil, a))
+}
+
+func (p *logParts) allShown(attrs []slog.Attr) []slog.Attr {
+	shown := make([]slog.Attr, len(attrs))
+	for i, a := range attrs {
+		shown[i] = p.shown(a)
+	}
+	return shown
+}
+
+// Enabled implements slog.Handler.
+func (p *nodeLog) Enabled(ctx context.Context, level slog.Level) bool {
+	return p.kept.Enabled(ctx, level)
+}
+
+// Handle implements slog.Handler.
+func (p *nodeLog) Handle(ctx context.Context, r slog.Record) error {
+	shown := slog.NewRecord(r.Time, r.Level, p.secrets.inMessage(r.Message), r.PC)
+	r.Attrs(func(a slog.Attr) bool {
+		shown.AddAttrs(p.shown(a))
+		return true
+	})
+	var err error
+	if p.written.Enabled(ctx, r.Level) {
+		err = p.written.Handle(ctx, shown)
+	}
+	if logs.AreLastWords(ctx) {
+		p.flush()
+	}
+	return errors.Join(err, p.kept.Handle(ctx, shown))
+}
+
+// WithAttrs implements slog.Handler. The book does without the attribute "self", because the merged log names the node of each line.
+func (p *nodeLog) WithAttrs(attrs []slog.Attr) slog.Handler {
+	written := p.written.WithAttrs(p.allShown(attrs))
+	kept := slices.DeleteFunc(p.allShown(attrs), func(a slog.Attr) bool { return a.Key == "self" })
+	return &nodeLog{written, p.kept.WithAttrs(kept), p.logParts}
+}
+
+// WithGroup implements slog.Handler.
+func (p *nodeLog) WithGroup(name string) slog.Handler {
+	return &nodeLog{p.written.WithGroup(name), p.kept.WithGroup(name), p.logParts}
+}
+
+// shareLogs lets the cluster read the log of this node, and passes its warnings on until stop is called.
+func shareLogs(w watched, p *nodeLog) (stop func()) {
+	p.secrets.learn(w.settings.Load())
+	w.settings.OnSet(func(_, now *config.Config) { p.secrets.learn(now) })
+	return logs.Share(p.book, w.survey, w.control.Ready()).Close
+}
+
+// keepEnd notes for the other nodes why this one ends, if that is an error. It has to be called while the node can still reach them.
+// Standard error gets its own line later, as the very last one.
+func keepEnd(log *slog.Logger, err error) {
+	if again(err) || errors.Is(err, control.ErrRemoved) { // the process goes on, or has nobody to tell
+		return
+	}
+	if p, ok := log.Handler().(*nodeLog); ok && err != nil {
+		slog.New(&nodeLog{slog.DiscardHandler, p.kept, p.logParts}).Error("the node ends", "err", err)
+	}
+}

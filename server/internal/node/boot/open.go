@@ -1,0 +1,54 @@
+package boot
+
+import (
+	"log/slog"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/config"
+)
+
+// warnOpen logs a warning when a change of the settings lets everybody use the node who can reach it.
+func warnOpen(log *slog.Logger, old, now *config.Config) {
+	if now.Open() && !old.Open() {
+		log.Warn("whoever can reach this node may read and write all keys: set a password with requirepass", "bind", strings.Join(now.Bind, ","))
+	}
+}
+
+// openBus reports whether clients need a password while other nodes need none.
+func openBus(id *bus.Identity) bool {
+	if len(id.Secret) > 0 || !id.Keys.HasPassword() {
+		return false
+	}
+	_, inUse := id.Keys.Members()
+	return !inUse
+}
+
+// busPatience is how long the bus may be open before the log warns of it. After a new password has been set on all nodes,
+// they still have to agree on a key.
+const busPatience = 15 * time.Second
+
+// busWarning warns of an open bus, once each time.
+type busWarning struct {
+	mu     sync.Mutex // guards what follows
+	since  time.Time  // zero while the bus is not open
+	warned bool
+}
+
+// look is called regularly, and told whether the bus is open.
+func (w *busWarning) look(log *slog.Logger, open bool, now time.Time) {
+	w.mu.Lock()
+	if !open {
+		w.since, w.warned = time.Time{}, false
+	} else if w.since.IsZero() {
+		w.since = now
+	}
+	due := open && !w.warned && now.Sub(w.since) >= busPatience
+	w.warned = w.warned || due
+	w.mu.Unlock()
+	if due {
+		log.Warn("the password does not protect the bus: set the same requirepass on all nodes, of this version, or a cluster secret")
+	}
+}

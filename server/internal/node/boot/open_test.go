@@ -1,0 +1,38 @@
+package boot
+
+import (
+	"bytes"
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+)
+
+// TestBusWarning: an open bus is told of once it has been open for a while, and once each time.
+func TestBusWarning(t *testing.T) {
+	var text bytes.Buffer
+	log := slog.New(slog.NewTextHandler(&text, nil))
+	var w busWarning
+	now := time.Unix(1, 0)
+	for i, step := range []struct {
+		open  bool
+		after time.Duration
+		lines int
+	}{
+		{true, 0, 0},
+		{true, busPatience / 2, 0},
+		{false, busPatience, 0},
+		{true, 0, 0},
+		{true, busPatience, 1},
+		{true, busPatience, 1},
+		{false, 0, 1},
+		{true, busPatience, 1},
+		{true, busPatience, 2},
+	} {
+		now = now.Add(step.after)
+		w.look(log, step.open, now)
+		if n := strings.Count(text.String(), "requirepass"); n != step.lines {
+			t.Errorf("step %d: %d lines, not %d", i, n, step.lines)
+		}
+	}
+}

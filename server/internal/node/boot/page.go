@@ -1,0 +1,23 @@
+package boot
+
+import (
+	"net/http"
+
+	"github.com/ringcache/ringcache/internal/config"
+	"github.com/ringcache/ringcache/server/internal/observe/dashboard"
+	"github.com/ringcache/ringcache/server/internal/observe/httpd"
+)
+
+// offerPageViews tells the pages of all nodes about this node's slots and hot keys. A node without an HTTP port needs that, too.
+func offerPageViews(w watched) { dashboard.OfferViews(w.survey, w.server.Node()) }
+
+// newPage is what the HTTP port serves beside /metrics, /healthz and /readyz.
+func newPage(w watched, hosts httpd.Hosts, guesses *httpd.Guesses) http.Handler {
+	p := dashboard.New(dashboard.Options{Node: w.server.Node(), Views: w.survey, Hosts: hosts, Guesses: guesses, Log: w.log})
+	w.settings.OnSet(func(old, now *config.Config) {
+		if old.RequirePass != now.RequirePass {
+			p.EndSessions()
+		}
+	})
+	return p
+}

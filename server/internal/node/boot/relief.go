@@ -1,0 +1,31 @@
+package boot
+
+import (
+	"context"
+
+	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/feature"
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control"
+	"github.com/ringcache/ringcache/server/internal/node"
+	"github.com/ringcache/ringcache/server/internal/storage/maxmemory"
+)
+
+const reliefCall = "relief"
+
+// askRelief asks another node to evict keys of which this node has copies.
+func askRelief(ctl *control.Plane) func(context.Context, ring.NodeID, maxmemory.ReliefRequest) (maxmemory.ReliefReply, error) {
+	return func(ctx context.Context, to ring.NodeID, req maxmemory.ReliefRequest) (maxmemory.ReliefReply, error) {
+		if ctl.Level() < feature.RemoteEviction {
+			return maxmemory.ReliefReply{}, nil
+		}
+		return control.Call[maxmemory.ReliefReply](ctx, ctl, to, reliefCall, req)
+	}
+}
+
+// giveRelief answers such questions of others.
+func giveRelief(ctl *control.Plane, s *node.Server) {
+	control.HandleCall(ctl, reliefCall, func(_ context.Context, from bus.Peer, req maxmemory.ReliefRequest) (maxmemory.ReliefReply, error) {
+		return s.Relieve(ring.NodeID(from.NodeID), &req)
+	})
+}

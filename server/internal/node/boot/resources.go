@@ -1,0 +1,35 @@
+package boot
+
+import (
+	"os"
+	"runtime"
+
+	"github.com/ringcache/ringcache/internal/cgroup"
+	"github.com/ringcache/ringcache/server/internal/observe/advice"
+	"github.com/ringcache/ringcache/server/internal/observe/doctor"
+	"github.com/ringcache/ringcache/server/internal/observe/resources"
+)
+
+// recordResources records what the node uses, and offers the views that follow from it.
+func recordResources(w watched) (stop func()) {
+	root := os.DirFS("/")
+	disk := resources.NewDisk(w.settings.Load().DataDir())
+	recorder := resources.Record(w.server, disk)
+	capacity := func() resources.Capacity { // read each time: the limits of a container can change while it runs
+		c := w.server.Capacity()
+		m := cgroup.Machine{Processors: float64(runtime.NumCPU()), Memory: c.MemoryMachine}.Within(root)
+		c.Processors, c.MemoryMachine = m.Processors, m.Memory
+		_, c.DiskTotal = disk.Space()
+		return c
+	}
+	resources.Offer(w.survey, recorder, capacity)
+	advice.Offer(w.survey, advice.Self{
+		Node: w.server.Node(), Recorder: recorder, Capacity: capacity, AwaitLoops: w.server.AwaitLoops,
+		KeyRateShare: w.server.KeyRateShare, KeySamples: w.server.KeySamples,
+	})
+	doctor.Offer(w.survey, doctor.Self{
+		Node: w.server.Node(), Root: root, OpenFiles: w.server.OpenFiles(), Capacity: capacity,
+		WantedClients: func() int { return w.settings.Load().MaxClients },
+	})
+	return recorder.Stop
+}

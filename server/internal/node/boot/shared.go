@@ -1,0 +1,173 @@
+package boot
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/config"
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control"
+)
+
+// shared is the settings of a node as clients read and change them. Some belong to the whole cluster: the number of copies, and those
+// that package config calls shared or cluster-wide.
+type shared struct {
+	*config.Store
+	ctl *control.Plane
+	log *slog.Logger
+}
+
+// shareTimeout bounds how long CONFIG SET waits for the cluster to agree.
+const shareTimeout = 5 * time.Second
+
+// Get is CONFIG GET, one pattern.
+func (s shared) Get(pattern string) [][2]string {
+	pairs := s.Store.Get(pattern)
+	for i := range pairs {
+		if pairs[i][0] == config.ReplicasSetting {
+			pairs[i][1] = strconv.Itoa(s.ctl.Replicas())
+		}
+	}
+	return pairs
+}
+
+// Set is CONFIG SET at the shard port. If a value is invalid, it changes nothing.
+func (s shared) Set(pairs [][2]string) error {
+	_, err := s.set(pairs, false)
+	return err
+}
+
+// SetCluster is CONFIG SET at the client port: Set, with the cluster-wide settings changed on all nodes.
+func (s shared) SetCluster(pairs [][2]string) (localOnly bool, err error) { return s.set(pairs, true) }
+
+// set changes the cluster first, because only that step can fail after the check. The store gets the cluster's values
+// from the map, in the order in which all other nodes get them: see follow and followOverrides.
+func (s shared) set(pairs [][2]string, allNodes bool) (localOnly bool, err error) {
+	now, err := s.Check(pairs)
+	if err != nil {
+		return false, err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), shareTimeout)
+	defer cancel()
+	var own, wide [][2]string
+	overrides := map[string]string{}
+	for _, pair := range pairs {
+		name := strings.ToLower(pair[0])
+		switch current, clusterWide := config.ClusterWideName(name); {
+		case clusterWide && allNodes:
+			overrides[current], wide = now.ClusterWide()[current], append(wide, pair)
+		case config.IsShared(name):
+			err = s.ctl.SetSetting(ctx, name, now.Shared()[name])
+		case name == config.ReplicasSetting:
+			err = s.ctl.SetReplicas(ctx, now.Replicas)
+			fallthrough
+		default:
+			own = append(own, pair)
+		}
+		if err != nil {
+			return false, setFailed(name, err)
+		}
+	}
+	if len(wide) > 0 {
+		err = s.ctl.SetOverrides(ctx, overrides)
+		if localOnly = errors.Is(err, control.ErrNoOverrides); localOnly {
+			s.log.Warn("CONFIG SET is not cluster-wide while some nodes run an older version; repeat it after the upgrade", "settings", overrides)
+			own = append(own, wide...)
+		} else if err != nil {
+			return false, setFailed(wide[0][0], err)
+		}
+	}
+	return localOnly, s.Store.Set(own)
+}
+
+// setFailed is the reply to a CONFIG SET that the cluster has not committed.
+func setFailed(name string, err error) error {
+	why := strings.TrimPrefix(err.Error(), "control: ")
+	return fmt.Errorf("ERR CONFIG SET failed (possibly related to argument '%s') - %s", strings.ToLower(name), why)
+}
+
+// nodeFlags returns the cluster-wide settings that a node was started with, without defaults. The leader only compares
+// them, so a value that is too long for a report is truncated.
+func nodeFlags(c *config.Config) map[string]string {
+	defaults, flags := new(config.Default()).ClusterWide(), map[string]string{}
+	for name, value := range c.ClusterWide() {
+		if value != defaults[name] {
+			flags[name] = value[:min(len(value), ring.MaxSettingValue)]
+		}
+	}
+	return flags
+}
+
+// sharedFlags returns what a node was started with of the settings of the whole cluster, without defaults.
+func sharedFlags(c *config.Config) map[string]string {
+	flags := c.Shared()
+	maps.DeleteFunc(flags, func(_, value string) bool { return value == "" })
+	return flags
+}
+
+// follow has the store take the values that the cluster has agreed on. Call it before the server is made, so that they count before the server gets the same map.
+func (s shared) follow() {
+	log := s.log
+	s.ctl.Subscribe(followOverrides(s.Store, log))
+	flags := s.Load().Shared()
+	taken := maps.Clone(flags)
+	s.ctl.Subscribe(func(*ring.Map) {
+		for name, flag := range flags {
+			value := s.ctl.Setting(name)
+			if value == taken[name] {
+				continue
+			}
+			taken[name] = value
+			switch err := s.Store.Set([][2]string{{name, value}}); {
+			case err != nil:
+				log.Error("this node can't use a setting of the cluster", "setting", name, "value", value, "err", err)
+			case flag != "" && flag != value:
+				log.Warn("a setting of the cluster differs from the flag of this node; the flag counts when all nodes have it anew, and CONFIG SET changes it for all",
+					"setting", name, "value", value, "flag", flag)
+			default:
+				log.Info("a setting of the cluster has changed", "setting", name, "value", value)
+			}
+		}
+	})
+}
+
+// followOverrides returns a subscriber to maps that applies each new override to the store, and restores the node's own
+// flag when an override ends. Otherwise it leaves the store alone, so that a change at the shard port lasts.
+func followOverrides(store *config.Store, log *slog.Logger) func(*ring.Map) {
+	flags, defaults := store.Load().ClusterWide(), new(config.Default()).ClusterWide()
+	applied := map[string]control.Override{}
+	return func(m *ring.Map) {
+		var pairs [][2]string
+		for name, flag := range flags {
+			o := control.OverrideIn(m, name)
+			if o == applied[name] {
+				continue
+			}
+			applied[name] = o
+			if o.Epoch == 0 {
+				o.Value = flag
+			}
+			pair := [2]string{name, o.Value}
+			switch _, err := store.Check([][2]string{pair}); {
+			case err != nil: // from a newer version
+				log.Error("this node can't use a setting of the cluster", "setting", name, "value", o.Value, "err", err)
+				continue
+			case o.Value == store.Get(name)[0][1]:
+			case flag != defaults[name] && flag != o.Value:
+				log.Warn("CONFIG SET overrides a flag of this node, until all nodes have the same new flag", "setting", name, "value", o.Value, "flag", flag)
+			default:
+				log.Info("a setting of the cluster has changed", "setting", name, "value", o.Value)
+			}
+			pairs = append(pairs, pair)
+		}
+		if err := store.Set(pairs); err != nil {
+			log.Error("this node can't use the settings of the cluster", "err", err)
+		}
+	}
+}

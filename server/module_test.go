@@ -1,0 +1,43 @@
+package server_test
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/ringcache/ringcache/internal/testenv"
+)
+
+// TestOtherModule builds and runs testdata/embedder as a module of its own, from the module cache alone.
+func TestOtherModule(t *testing.T) {
+	testenv.CheckOnly(t, "builds a program")
+	const module = "github.com/ringcache/ringcache"
+	root, err := filepath.Abs("..")
+	must(t, err)
+	dir := t.TempDir()
+	for _, path := range []string{"../go.mod", "../go.sum", "testdata/embedder/main.go"} {
+		text, err := os.ReadFile(path)
+		must(t, err)
+		if path == "../go.mod" { // keep the requirements, so that the go command has nothing to look up
+			text = bytes.Replace(text, []byte("module "+module), []byte("module example.com/embedder"), 1)
+			text = fmt.Appendf(text, "\nrequire %s v0.0.0\n\nreplace %[1]s => %q\n", module, root)
+		}
+		must(t, os.WriteFile(filepath.Join(dir, filepath.Base(path)), text, 0o600))
+	}
+
+	build := testenv.Command("go", "build", "-C", dir, "-buildvcs=false", "-o", "embedder", ".")
+	build.Env = append(build.Environ(), "GOPROXY=off", "GOWORK=off")
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("go build: %v\n%s", err, out)
+	}
+	var log bytes.Buffer
+	run := testenv.Command(filepath.Join(dir, "embedder"))
+	run.Stderr = &log
+	got, err := run.Output()
+	const want = "plain client: 4950\ncluster client: 5050\nafter a shutdown: 5050\n"
+	if err != nil || string(got) != want {
+		t.Errorf("got %q and error %v, want %q; the log:\n%s", got, err, want, &log)
+	}
+}

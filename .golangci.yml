@@ -53,7 +53,7 @@ linters:
     presets:
       - std-error-handling
     rules:
-      - path: _test\.go
+      - path: _test\.go|/nodetest/
         # In a test an ignored error shows in what is checked next; deadlines, Close and Kill fill the rest.
         linters: [unparam, errcheck, errorlint, mirror, predeclared]
 

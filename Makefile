@@ -26,9 +26,12 @@ REPORT := go run ./internal/testenv/report
 TESTFLAGS ?=
 BUDGET    ?= 4m
 
+# The tests that run whole nodes in one process, through package nodetest.
+SCENARIOS := ./server/internal/e2e/... ./server/internal/node
+
 # The longest packages start first. Four run at a time, because tests of clusters mostly wait.
-ALL     := -timeout 20m -p 4 ./internal/clustertest ./server/internal/node ./server/internal/command ./...
-VIRTUAL := -tags front_portable -run '^TestVirtual' ./server/internal/node
+ALL     := -timeout 20m -p 4 ./internal/clustertest $(SCENARIOS) ./server/internal/command ./...
+VIRTUAL := -tags front_portable -run '^TestVirtual' $(SCENARIOS)
 
 test: ## run the tests that every change must pass
 	@$(REPORT) -budget $(BUDGET) -- $(TESTFLAGS) $(ALL) -- $(TESTFLAGS) $(VIRTUAL)
@@ -47,7 +50,7 @@ UNRACED    := ./bench ./internal/tidy ./replication/txn ./ring
 RACED       = $(filter-out $(shell go list $(SEQUENTIAL) $(UNRACED)),$(shell go list ./...))
 
 race: ## run the tests under the race detector, which needs a C compiler
-	@CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(REPORT) -- $(TESTFLAGS) -race -timeout 20m -p 3 ./internal/clustertest ./server/internal/node $(RACED) \
+	@CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(REPORT) -- $(TESTFLAGS) -race -timeout 20m -p 3 ./internal/clustertest $(SCENARIOS) $(RACED) \
 		-- $(TESTFLAGS) -race -run '^TestConcurrent' $(SEQUENTIAL) -- $(TESTFLAGS) -race $(VIRTUAL)
 
 checkptr: ## run the tests of the store, which manages its own memory, with the compiler's pointer checks

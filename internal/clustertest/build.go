@@ -81,8 +81,10 @@ func Tool(t testing.TB, name string) string {
 }
 
 // Main runs a package's tests and removes what Binary has built: call it from TestMain.
-func Main(m *testing.M) {
-	code := m.Run()
+func Main(m *testing.M) { Exit(m.Run()) }
+
+// Exit removes what Binary has built and ends the test process. It is for a TestMain that cannot call [Main].
+func Exit(code int) {
 	built.Lock()
 	os.RemoveAll(built.dir)
 	built.Unlock()

@@ -2,7 +2,7 @@
 
 // The portable transport allocates for each write, and the race detector as it likes.
 
-package node
+package node_test
 
 import (
 	"runtime"

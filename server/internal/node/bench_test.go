@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"io"
@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
 // pipelined is a client that sends the same bytes again and again and knows how many come back: it allocates nothing, so that what
@@ -20,18 +22,18 @@ type pipelined struct {
 // steady starts nodes and answers a client of the first that has set its keys, which are those of the last node.
 func steady(tb testing.TB, nodes, depth int, request func(key string) (raw, reply string)) *pipelined {
 	tb.Helper()
-	list := startNodes(tb, nodes, 1)
-	c := list[0].client(tb)
+	list := nodetest.Start(tb, nodes, 1)
+	c := list[0].Client(tb)
 	var send, reply strings.Builder
 	for i := range depth {
-		key := keyOn(nodes-1, nodes, "key:"+string(rune('a'+i)))
-		c.want("SET "+key+" "+benchValue, "+OK|")
+		key := nodetest.KeyOn(nodes-1, nodes, "key:"+string(rune('a'+i)))
+		c.Want("SET "+key+" "+benchValue, "+OK|")
 		raw, want := request(key)
 		send.WriteString(raw)
 		reply.WriteString(want)
 	}
-	p := &pipelined{nc: c.nc, send: []byte(send.String()), reply: make([]byte, reply.Len()), n: depth}
-	if err := c.nc.SetDeadline(time.Time{}); err != nil {
+	p := &pipelined{nc: c.Conn, send: []byte(send.String()), reply: make([]byte, reply.Len()), n: depth}
+	if err := c.Conn.SetDeadline(time.Time{}); err != nil {
 		tb.Fatal(err)
 	}
 	for range 200 { // buffers, pools and counters find their sizes
@@ -58,19 +60,26 @@ const (
 	benchDepth = 16
 )
 
-func get(key string) (raw, reply string) { return cmd("GET " + key), "$32\r\n" + benchValue + "\r\n" }
-func set(key string) (raw, reply string) { return cmd("SET " + key + " " + benchValue), "+OK\r\n" }
+func get(key string) (raw, reply string) {
+	return nodetest.Cmd("GET " + key), "$32\r\n" + benchValue + "\r\n"
+}
 
-func exists(key string) (raw, reply string) { return cmd("EXISTS " + key + " other"), ":1\r\n" }
+func set(key string) (raw, reply string) {
+	return nodetest.Cmd("SET " + key + " " + benchValue), "+OK\r\n"
+}
+
+func exists(key string) (raw, reply string) {
+	return nodetest.Cmd("EXISTS " + key + " other"), ":1\r\n"
+}
 
 func publication(channel string) (raw, reply string) {
-	return cmd("PUBLISH " + channel + " hello"), ":0\r\n"
+	return nodetest.Cmd("PUBLISH " + channel + " hello"), ":0\r\n"
 }
 
 func transaction(key string) (raw, reply string) {
 	write, written := set(key)
 	read, value := get(key)
-	return cmd("MULTI") + write + read + cmd("EXEC"), "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n" + written + value
+	return nodetest.Cmd("MULTI") + write + read + nodetest.Cmd("EXEC"), "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n" + written + value
 }
 
 func benchmark(b *testing.B, nodes int, request func(string) (string, string)) {

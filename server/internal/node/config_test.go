@@ -7,7 +7,7 @@ import (
 
 // askedConfig has two settings, and counts how often it is asked.
 type askedConfig struct {
-	noConfig
+	Config
 	times int
 }
 

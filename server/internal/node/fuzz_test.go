@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"bufio"
@@ -14,37 +14,32 @@ import (
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/dispatch/executor"
+	"github.com/ringcache/ringcache/server/internal/nodetest"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
 // fuzzNode is one node for all inputs of a fuzz target; the other node of its cluster is the fuzzer.
 type fuzzNode struct {
-	nodes []*testNode
-	links <-chan *peerLink
+	nodes []*nodetest.Node
+	links <-chan *nodetest.PeerConn
 }
 
 func startFuzzNode(f *testing.F, hold time.Duration) *fuzzNode {
 	n := &fuzzNode{}
-	settings := testSettings
+	settings := nodetest.DefaultSettings()
 	settings.Hold = hold
 	settings.MaxBulk, settings.QueryBuffer, settings.OutputHard = 1<<20, 4<<20, 64<<20
-	n.nodes = startSomeWith(f, 2, 1, 1, settings, func(nodes []*testNode) { n.links = nodes[1].play(f) })
+	n.nodes = nodetest.StartWith(f, 2, 1, 1, settings, func(nodes []*nodetest.Node) { n.links = nodes[1].FakePeer(f) })
 	return n
 }
 
 // alive checks that the node still serves.
 func (n *fuzzNode) alive(t *testing.T) {
 	t.Helper()
-	c := n.nodes[0].client(t)
-	c.want("PING", "+PONG|")
-	c.want("SET "+keyOn(0, 2, "alive")+" v", "+OK|")
-	c.nc.Close()
-}
-
-// frame is one frame of a link.
-func frame(h bus.Header, payload string) string {
-	h.Bytes = uint32(len(payload))
-	return string(bus.AppendHeader(nil, h)) + payload
+	c := n.nodes[0].Client(t)
+	c.Want("PING", "+PONG|")
+	c.Want("SET "+nodetest.KeyOn(0, 2, "alive")+" v", "+OK|")
+	c.Conn.Close()
 }
 
 // dozing are commands that wait by design, or end the process: a fuzzer would only learn that they do.
@@ -56,7 +51,7 @@ func dozing(p []byte) bool {
 // FuzzInboundFrames sends arbitrary bytes to the receiving end of a link: the node answers or closes it, and lives.
 func FuzzInboundFrames(f *testing.F) {
 	request := func(id uint32, flags uint8, raw string) string {
-		return frame(bus.Header{ID: id, Type: bus.FrameRequest, Flags: flags, Hops: 1, Epoch: 1}, raw)
+		return nodetest.EncodeFrame(bus.Header{ID: id, Type: bus.FrameRequest, Flags: flags, Hops: 1, Epoch: 1}, raw)
 	}
 	numbered := func(number uint64, flags uint8, raw string) string {
 		id := writeid.ID{Origin: 7, Number: number, Low: 1}.Append(nil)
@@ -65,20 +60,20 @@ func FuzzInboundFrames(f *testing.F) {
 	part := func(raw string) string {
 		return request(1, bus.FlagPart|bus.FlagSlots, string(ring.EverySlot().Append(nil))+raw)
 	}
-	near := keyOn(0, 2, "k")
+	near := nodetest.KeyOn(0, 2, "k")
 	for _, seed := range []string{
-		"", "x", request(1, 0, cmd("GET "+near)), request(0, 0, cmd("SET "+near+" v")) + request(0, bus.FlagProto3, cmd("GET "+near)),
-		part(cmd("DBSIZE")), part(cmd("KEYS *")), part(cmd("GET a")), part(cmd("FLUSHALL")), request(1, bus.FlagPart, cmd("DBSIZE")),
-		part(cmd("SCAN 0 COUNT 9")), part(""), request(1, bus.FlagSlots, "x"), request(1, 0, cmd("MGET a b c")), request(1, 0, "PING\r\n"), request(1, 0, cmd("CLIENT LIST")),
-		request(1, 0, cmd("CLUSTER GETKEYSINSLOT 5 9999")), request(1, 0, "*3\r\n$3\r\n"), frame(bus.Header{ID: 1, Type: bus.FrameReply}, "+OK\r\n"),
-		frame(bus.Header{ID: 1, Type: bus.FrameRequest, DB: 15, Hops: 255, Slot: 16383, Epoch: 1 << 60}, cmd("GET "+near)),
-		string(bus.AppendHeader(nil, bus.Header{Bytes: 1 << 30, ID: 1, Type: bus.FrameRequest})) + "*1\r\n", strings.Repeat(request(1, 0, cmd("INCR "+near)), 50),
-		request(1, 0, cmd("TAKE "+near+" 0")) + frame(bus.Header{ID: 1, Type: bus.FrameCancel}, "") + request(2, 0, cmd("PEEK "+near+" 0.01")),
-		string(bus.AppendClient(nil, 1, "a:1", "n")) + frame(bus.Header{ID: 1, Type: bus.FrameWho}, ""),
-		numbered(1, 0, cmd("INCR "+near)) + numbered(1, bus.FlagRepeat, cmd("INCR "+near)) + numbered(2, bus.FlagRepeat, cmd("DEL "+near+" a b c")),
-		numbered(1, 0, cmd("TAKE "+near+" 0")) + numbered(1, bus.FlagRepeat, cmd("TAKE "+near+" 0")) + request(1, bus.FlagNumbered, cmd("INCR "+near)),
-		request(1, 0, cmd("TAKE "+near+" 0")) + request(1, 0, cmd("TAKE "+near+" 0")) + frame(bus.Header{ID: 1, Type: bus.FrameCancel}, "x"),
-		request(1, 0, cmd("TAKE "+near+" 0")) + frame(bus.Header{ID: 1, Type: bus.FrameCancel, Flags: bus.FlagTimedOut}, "") + request(3, 0, cmd("SET "+near+" v")),
+		"", "x", request(1, 0, nodetest.Cmd("GET "+near)), request(0, 0, nodetest.Cmd("SET "+near+" v")) + request(0, bus.FlagProto3, nodetest.Cmd("GET "+near)),
+		part(nodetest.Cmd("DBSIZE")), part(nodetest.Cmd("KEYS *")), part(nodetest.Cmd("GET a")), part(nodetest.Cmd("FLUSHALL")), request(1, bus.FlagPart, nodetest.Cmd("DBSIZE")),
+		part(nodetest.Cmd("SCAN 0 COUNT 9")), part(""), request(1, bus.FlagSlots, "x"), request(1, 0, nodetest.Cmd("MGET a b c")), request(1, 0, "PING\r\n"), request(1, 0, nodetest.Cmd("CLIENT LIST")),
+		request(1, 0, nodetest.Cmd("CLUSTER GETKEYSINSLOT 5 9999")), request(1, 0, "*3\r\n$3\r\n"), nodetest.EncodeFrame(bus.Header{ID: 1, Type: bus.FrameReply}, "+OK\r\n"),
+		nodetest.EncodeFrame(bus.Header{ID: 1, Type: bus.FrameRequest, DB: 15, Hops: 255, Slot: 16383, Epoch: 1 << 60}, nodetest.Cmd("GET "+near)),
+		string(bus.AppendHeader(nil, bus.Header{Bytes: 1 << 30, ID: 1, Type: bus.FrameRequest})) + "*1\r\n", strings.Repeat(request(1, 0, nodetest.Cmd("INCR "+near)), 50),
+		request(1, 0, nodetest.Cmd("TAKE "+near+" 0")) + nodetest.EncodeFrame(bus.Header{ID: 1, Type: bus.FrameCancel}, "") + request(2, 0, nodetest.Cmd("PEEK "+near+" 0.01")),
+		string(bus.AppendClient(nil, 1, "a:1", "n")) + nodetest.EncodeFrame(bus.Header{ID: 1, Type: bus.FrameWho}, ""),
+		numbered(1, 0, nodetest.Cmd("INCR "+near)) + numbered(1, bus.FlagRepeat, nodetest.Cmd("INCR "+near)) + numbered(2, bus.FlagRepeat, nodetest.Cmd("DEL "+near+" a b c")),
+		numbered(1, 0, nodetest.Cmd("TAKE "+near+" 0")) + numbered(1, bus.FlagRepeat, nodetest.Cmd("TAKE "+near+" 0")) + request(1, bus.FlagNumbered, nodetest.Cmd("INCR "+near)),
+		request(1, 0, nodetest.Cmd("TAKE "+near+" 0")) + request(1, 0, nodetest.Cmd("TAKE "+near+" 0")) + nodetest.EncodeFrame(bus.Header{ID: 1, Type: bus.FrameCancel}, "x"),
+		request(1, 0, nodetest.Cmd("TAKE "+near+" 0")) + nodetest.EncodeFrame(bus.Header{ID: 1, Type: bus.FrameCancel, Flags: bus.FlagTimedOut}, "") + request(3, 0, nodetest.Cmd("SET "+near+" v")),
 	} {
 		f.Add([]byte(seed))
 	}
@@ -87,13 +82,13 @@ func FuzzInboundFrames(f *testing.F) {
 		if dozing(p) {
 			t.Skip()
 		}
-		in := n.nodes[1].dialAs(t, n.nodes[0])
-		in.nc.SetDeadline(time.Now().Add(patience))
-		if _, err := in.nc.Write(p); err != nil && !gone(err) {
+		in := n.nodes[1].DialPeer(t, n.nodes[0])
+		in.Conn.SetDeadline(time.Now().Add(nodetest.Timeout))
+		if _, err := in.Conn.Write(p); err != nil && !gone(err) {
 			t.Fatal(err)
 		}
-		in.nc.(*net.TCPConn).CloseWrite()
-		out, err := io.ReadAll(in.rd)
+		in.Conn.(*net.TCPConn).CloseWrite()
+		out, err := io.ReadAll(in.Reader)
 		if err != nil && !gone(err) {
 			t.Fatal(err)
 		}
@@ -110,12 +105,12 @@ func FuzzInboundFrames(f *testing.F) {
 			if reply, _, _, ok := executor.CutLeft(body); ok {
 				body = reply
 			}
-			if k, rest, err := countReplies(body); k != 1 || len(rest) != 0 || err != nil {
+			if k, rest, err := nodetest.CountReplies(body); k != 1 || len(rest) != 0 || err != nil {
 				t.Fatalf("%q is not one reply", body)
 			}
 			out = out[bus.HeaderSize+int(h.Bytes):]
 		}
-		in.nc.Close()
+		in.Conn.Close()
 		n.alive(t)
 	})
 }
@@ -129,77 +124,79 @@ func gone(err error) bool {
 // FuzzLinkReplies answers requests of all kinds with arbitrary bytes: clients get something or lose nothing but these replies, and
 // the node lives.
 func FuzzLinkReplies(f *testing.F) {
-	reply := func(id uint32, body string) string { return frame(bus.Header{ID: id, Type: bus.FrameReply}, body) }
+	reply := func(id uint32, body string) string {
+		return nodetest.EncodeFrame(bus.Header{ID: id, Type: bus.FrameReply}, body)
+	}
 	moved := func(id uint32, body string) string {
-		return frame(bus.Header{ID: id, Type: bus.FrameReply, Flags: bus.FlagMoved}, body)
+		return nodetest.EncodeFrame(bus.Header{ID: id, Type: bus.FrameReply, Flags: bus.FlagMoved}, body)
 	}
 	resolved := func(id uint32, line string) string {
-		return frame(bus.Header{ID: id, Type: bus.FrameReply, Flags: bus.FlagResolved}, cmd(line))
+		return nodetest.EncodeFrame(bus.Header{ID: id, Type: bus.FrameReply, Flags: bus.FlagResolved}, nodetest.Cmd(line))
 	}
 	for _, seed := range []string{
 		resolved(1, "GET a"), resolved(8, "TAKE a 0"), resolved(8, "GET a b"), resolved(8, "TAKE"), resolved(9, "TAKE a 0"),
-		reply(3, string(executor.AppendLeft([]byte(":1\r\n"), slotsOn(1, 2), still(0)))) + reply(5, string(executor.AppendLeft(nil, slotsOn(0, 2), still(1<<60)))),
+		reply(3, string(executor.AppendLeft([]byte(":1\r\n"), nodetest.SlotsOn(1, 2), nodetest.StableMap(0)))) + reply(5, string(executor.AppendLeft(nil, nodetest.SlotsOn(0, 2), nodetest.StableMap(1<<60)))),
 		"", "x", reply(1, "$1\r\nv\r\n"), reply(1, "") + reply(2, "*2\r\n:1\r\n"), reply(9, "+OK\r\n"), reply(0, "+OK\r\n"),
 		reply(1, "$-1\r\n") + reply(2, "*1\r\n$1\r\nx\r\n") + reply(3, ":5\r\n") + reply(4, "$3\r\nabc\r\n"), reply(1, "a") + reply(1, "b"),
 		reply(4, "*0\r\n") + reply(3, "_\r\n") + reply(2, "*-1\r\n") + reply(1, "*1\r\n*1\r\n*1\r\n"),
-		frame(bus.Header{ID: 1, Type: bus.FrameRequest}, cmd("GET a")),
+		nodetest.EncodeFrame(bus.Header{ID: 1, Type: bus.FrameRequest}, nodetest.Cmd("GET a")),
 		string(bus.AppendHeader(nil, bus.Header{Bytes: 1 << 30, ID: 1, Type: bus.FrameReply})) + "+", moved(1, "*1\r\n"), moved(9, ""), moved(0, ""),
-		moved(1, cmd("GET a")) + moved(2, cmd("TAKE far 1")) + moved(3, cmd("TAKE")) + moved(4, cmd("PEEK a 0.1")),
+		moved(1, nodetest.Cmd("GET a")) + moved(2, nodetest.Cmd("TAKE far 1")) + moved(3, nodetest.Cmd("TAKE")) + moved(4, nodetest.Cmd("PEEK a 0.1")),
 	} {
 		f.Add([]byte(seed))
 	}
-	n := startFuzzNode(f, patience)
-	far, near := keyOn(1, 2, "far"), keyOn(0, 2, "near")
+	n := startFuzzNode(f, nodetest.Timeout)
+	far, near := nodetest.KeyOn(1, 2, "far"), nodetest.KeyOn(0, 2, "near")
 	f.Fuzz(func(t *testing.T, p []byte) {
 		nd := n.nodes[0]
-		waitFor(t, "a link", func() bool { return nd.links.Peer(n.nodes[1].id).Links.Load() == 1 })
-		peer := accept(t, n.links)
+		nodetest.WaitFor(t, "a link", func() bool { return nd.Proxy.Peer(n.nodes[1].ID).Links.Load() == 1 })
+		peer := nodetest.AcceptPeer(t, n.links)
 		for len(n.links) > 0 { // the last one stands
-			peer.nc.Close()
-			peer = accept(t, n.links)
+			peer.Conn.Close()
+			peer = nodetest.AcceptPeer(t, n.links)
 		}
-		var clients []*tclient
+		var clients []*nodetest.Client
 		var wg sync.WaitGroup
 		for _, line := range []string{"GET " + far, "MGET " + near + " " + far, "DBSIZE", "LCS " + near + " " + far, "SCAN 0", "RANDOMKEY", "KEYS *", "TAKE " + far + " 0"} {
-			c := nd.client(t)
-			c.send(cmd(line))
+			c := nd.Client(t)
+			c.Send(nodetest.Cmd(line))
 			clients = append(clients, c)
 		}
 		wg.Go(func() {
 			for range clients {
-				if _, _, err := peer.tryRequest(); err != nil {
+				if _, _, err := peer.TryReadRequest(); err != nil {
 					return
 				}
 			}
 		})
-		peer.nc.SetDeadline(time.Now().Add(patience))
+		peer.Conn.SetDeadline(time.Now().Add(nodetest.Timeout))
 		wg.Wait()
-		_, _ = peer.nc.Write(p)
+		_, _ = peer.Conn.Write(p)
 		for _, c := range clients { // with a reset: one that only shuts its side is waited for
-			_ = c.nc.(*net.TCPConn).SetLinger(0)
-			c.nc.Close()
+			_ = c.Conn.(*net.TCPConn).SetLinger(0)
+			c.Conn.Close()
 		}
-		peer.nc.Close()
+		peer.Conn.Close()
 		n.alive(t)
-		waitFor(t, "nothing to be left", func() bool { return nd.sessions.Clients() == 0 })
+		nodetest.WaitFor(t, "nothing to be left", func() bool { return nd.Sessions.Clients() == 0 })
 	})
 }
 
 // FuzzSessionBytes sends arbitrary bytes of a client through a whole session: it never panics, and there is one reply for each
 // command that a reader finds in the bytes, and one for a protocol error.
 func FuzzSessionBytes(f *testing.F) {
-	near := keyOn(0, 2, "k")
+	near := nodetest.KeyOn(0, 2, "k")
 	for _, seed := range []string{
-		"", "PING\r\n", "\r\n\r\nPING\r\n", cmd("SET "+near+" v") + cmd("GET "+near), cmd("MGET " + near + " " + near + "{" + near + "}"), cmd("HELLO 3") + cmd("GET "+near),
-		"*1\r\n$9223372036854775807\r\n", "*9223372036854775807\r\n", "*0\r\n*-1\r\nPING\r\n", cmd("CLUSTER SLOTS") + cmd("INFO") + cmd("COMMAND COUNT"),
-		cmd("CLIENT LIST") + cmd("PING") + "*1\r\n!", "SET " + near + " \"a\\x00\"\r\nGET " + near + "\r\n", "GET 'x\r\n",
-		cmd("RESET") + cmd("SELECT 3") + cmd("DEL "+near) + cmd("SELECT 99"), cmd("QUIT") + cmd("PING"), "*3\r\n$3\r\nSET\r\n$1\r\n",
+		"", "PING\r\n", "\r\n\r\nPING\r\n", nodetest.Cmd("SET "+near+" v") + nodetest.Cmd("GET "+near), nodetest.Cmd("MGET " + near + " " + near + "{" + near + "}"), nodetest.Cmd("HELLO 3") + nodetest.Cmd("GET "+near),
+		"*1\r\n$9223372036854775807\r\n", "*9223372036854775807\r\n", "*0\r\n*-1\r\nPING\r\n", nodetest.Cmd("CLUSTER SLOTS") + nodetest.Cmd("INFO") + nodetest.Cmd("COMMAND COUNT"),
+		nodetest.Cmd("CLIENT LIST") + nodetest.Cmd("PING") + "*1\r\n!", "SET " + near + " \"a\\x00\"\r\nGET " + near + "\r\n", "GET 'x\r\n",
+		nodetest.Cmd("RESET") + nodetest.Cmd("SELECT 3") + nodetest.Cmd("DEL "+near) + nodetest.Cmd("SELECT 99"), nodetest.Cmd("QUIT") + nodetest.Cmd("PING"), "*3\r\n$3\r\nSET\r\n$1\r\n",
 	} {
 		f.Add([]byte(seed))
 	}
-	settings := testSettings
+	settings := nodetest.DefaultSettings()
 	settings.MaxBulk, settings.QueryBuffer, settings.OutputHard = 1<<20, 4<<20, 64<<20
-	nd := startSome(f, 1, 1, 1, settings)[0]
+	nd := nodetest.StartPartial(f, 1, 1, 1, settings)[0]
 	f.Fuzz(func(t *testing.T, p []byte) {
 		if dozing(p) {
 			t.Skip()
@@ -228,14 +225,16 @@ func FuzzSessionBytes(f *testing.F) {
 		if rd.Buffered() > 0 { // the beginning of a command: it would swallow the last one
 			t.Skip()
 		}
-		c := nd.client(t)
-		c.nc.SetDeadline(time.Now().Add(patience))
-		go func() { _, _ = c.nc.Write([]byte(string(p) + cmd("CLIENT REPLY ON") + cmd("QUIT"))) }()
-		out, err := io.ReadAll(bufio.NewReader(c.nc))
+		c := nd.Client(t)
+		c.Conn.SetDeadline(time.Now().Add(nodetest.Timeout))
+		go func() {
+			_, _ = c.Conn.Write([]byte(string(p) + nodetest.Cmd("CLIENT REPLY ON") + nodetest.Cmd("QUIT")))
+		}()
+		out, err := io.ReadAll(bufio.NewReader(c.Conn))
 		if err != nil && !gone(err) {
 			t.Fatal(err)
 		}
-		got, rest, err := countReplies(out)
+		got, rest, err := nodetest.CountReplies(out)
 		if err != nil || len(rest) > 0 {
 			t.Fatalf("the replies are malformed from %q on: %v", rest, err)
 		}
@@ -245,19 +244,7 @@ func FuzzSessionBytes(f *testing.F) {
 		if got != want {
 			t.Fatalf("%d replies to %d commands: %q", got, want, out)
 		}
-		c.nc.Close()
-		waitFor(t, "the session to end", func() bool { return nd.sessions.Clients() == 0 })
+		c.Conn.Close()
+		nodetest.WaitFor(t, "the session to end", func() bool { return nd.Sessions.Clients() == 0 })
 	})
-}
-
-// countReplies answers how many whole replies there are in p, and what is left over.
-func countReplies(p []byte) (n int, rest []byte, err error) {
-	for len(p) > 0 {
-		k, ok, err := resp.ReplyLen(p)
-		if err != nil || !ok {
-			return n, p, err
-		}
-		n, p = n+1, p[k:]
-	}
-	return n, nil, nil
 }

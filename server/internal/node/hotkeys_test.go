@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"fmt"
@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/testenv"
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
 // TestHotKeysOfCluster: under a load of a Zipf distribution that goes through all nodes, the nodes together name the keys that are truly
@@ -17,10 +18,10 @@ import (
 func TestHotKeysOfCluster(t *testing.T) {
 	testenv.SkipUnderRace(t, "what it measures has no more goroutines than other tests")
 	const nodes, top, pipeline, rounds, population = 3, 3, 64, 600, 10000
-	list := startNodes(t, nodes, 2)
-	clients := make([]*tclient, nodes)
+	list := nodetest.Start(t, nodes, 2)
+	clients := make([]*nodetest.Client, nodes)
 	for i := range clients {
-		clients[i] = list[i].client(t)
+		clients[i] = list[i].Client(t)
 	}
 	seed := testenv.Seed(t)
 	zipf := rand.NewZipf(rand.New(rand.NewPCG(seed, 2)), 1.3, 1, population)
@@ -32,11 +33,11 @@ func TestHotKeysOfCluster(t *testing.T) {
 		for range pipeline {
 			key := fmt.Sprint("key:", zipf.Uint64())
 			truth[key]++
-			raw = append(raw, cmd("GET "+key))
+			raw = append(raw, nodetest.Cmd("GET "+key))
 		}
-		c.send(raw...)
+		c.Send(raw...)
 		for range pipeline {
-			c.reply()
+			c.Reply()
 		}
 	}
 	var found []command.HotKey
@@ -52,7 +53,7 @@ func TestHotKeysOfCluster(t *testing.T) {
 			t.Fatalf("seed %d: %q, used %v times, is number %d: %v", seed, key, truth[key], at, found[:min(len(found), 10)])
 		}
 		k, rate := found[at], truth[key]/seconds
-		if k.Slot != slotOf(key) || k.DB != 0 || k.Length != len(key) {
+		if k.Slot != nodetest.SlotOf(key) || k.DB != 0 || k.Length != len(key) {
 			t.Errorf("%+v", k)
 		}
 		// Three deviations where the error is of two, and what the bias at the start of the clock leaves.

@@ -1,20 +1,21 @@
-package node
+package node_test
 
 import (
 	"testing"
 
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
 // BenchmarkMapChange is what a change of the map costs one node of four beside its control plane: 256 slots of a rebalance get a copy more, and lose it
 // again. The loop and the streams follow.
 func BenchmarkMapChange(b *testing.B) {
-	nd := startSome(b, 4, 1, 1, testSettings)[0]
+	nd := nodetest.StartPartial(b, 4, 1, 1, nodetest.DefaultSettings())[0]
 	all := ring.SlotRange{Start: 0, End: ring.Slots - 1}
 	m := nd.Map()
 	for i := range m.Nodes {
 		c := ring.SetSlots{From: m.Nodes[i].ID, Add: []ring.NodeID{m.Nodes[(i+1)%4].ID}, InSync: []ring.NodeID{m.Nodes[(i+1)%4].ID}}
-		for slot := i; slot <= int(all.End); slot += 4 { // as startSome spreads them
+		for slot := i; slot <= int(all.End); slot += 4 { // as nodetest.StartPartial spreads them
 			c.Slots = append(c.Slots, ring.SlotRange{Start: uint16(slot), End: uint16(slot)})
 		}
 		var err error
@@ -22,13 +23,13 @@ func BenchmarkMapChange(b *testing.B) {
 			b.Fatal(err)
 		}
 	}
-	change := ring.SetSlots{From: nd.id}
+	change := ring.SetSlots{From: nd.ID}
 	for slot := range uint16(256) {
 		change.Slots = append(change.Slots, ring.SlotRange{Start: 32 * slot, End: 32 * slot})
 	}
 	follow := func() {
-		nd.setMap(m)
-		nd.serving.Barrier()
+		nd.SetMap(m)
+		nd.Ownership.Barrier()
 	}
 	follow()
 	b.ReportAllocs()

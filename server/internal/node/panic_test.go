@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"bufio"
@@ -12,17 +12,9 @@ import (
 
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/testenv"
-	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/node"
+	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
-
-// panicRow is PANIC key value, over which a node panics.
-func panicRow() *command.Row {
-	return &command.Row{
-		Name: "panic", Arity: 3, Flags: command.Write, FirstKey: 1, LastKey: 1, KeyStep: 1, Group: "string", Since: "1.0.0", Summary: "A test",
-		Specs: []command.KeySpec{{Flags: command.KeyRW | command.KeyUpdate, Search: command.SearchIndex, Index: 1, Find: command.FindRange, KeyStep: 1}},
-		Fn:    func(*command.Ctx) { panic("a test") },
-	}
-}
 
 const panicEnv = "RINGCACHE_TEST_PANICS"
 
@@ -31,9 +23,10 @@ func TestPanicChild(t *testing.T) {
 	if os.Getenv(panicEnv) == "" {
 		return // it is a part of others
 	}
-	nd := startSome(t, 2, 1, 1, testSettings)[0]
-	onLoop(t, nd.loops[0], func() { nd.log = slog.New(slog.NewTextHandler(os.Stderr, nil)) })
-	fmt.Println("addresses", nd.addr, nd.bus.Addr(), nd.id)
+	nd := nodetest.StartWith(t, 2, 1, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) {
+		nodes[0].Logger = slog.New(slog.NewTextHandler(os.Stderr, nil))
+	})[0]
+	fmt.Println("addresses", nd.Addr, nd.Bus.Addr(), nd.ID)
 	io.Copy(io.Discard, os.Stdin)
 }
 
@@ -88,17 +81,17 @@ func TestPanicOverAPeersRequest(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer nc.Close()
-	p := &peerLink{tb: t, nc: nc, rd: bufio.NewReader(nc)}
-	mine := keyOn(0, 2, "a")
-	p.ask(bus.Header{ID: 3, Hops: 1, Epoch: 1}, cmd("SET "+mine+" v"))
-	if n, reply := p.answered(); n != 3 || reply != "+OK\r\n" {
+	p := &nodetest.PeerConn{TB: t, Conn: nc, Reader: bufio.NewReader(nc)}
+	mine := nodetest.KeyOn(0, 2, "a")
+	p.SendRequest(bus.Header{ID: 3, Hops: 1, Epoch: 1}, nodetest.Cmd("SET "+mine+" v"))
+	if n, reply := p.ReadReply(); n != 3 || reply != "+OK\r\n" {
 		t.Fatalf("reply %d %q", n, reply)
 	}
-	p.ask(bus.Header{ID: 4, Hops: 1, Epoch: 1}, encode("PANIC", keyToPanic(), "secret"))
-	if n, reply := p.answered(); n != 4 || reply != "-"+errPanicked+"\r\n" {
+	p.SendRequest(bus.Header{ID: 4, Hops: 1, Epoch: 1}, nodetest.Encode("PANIC", keyToPanic(), "secret"))
+	if n, reply := p.ReadReply(); n != 4 || reply != "-"+node.ErrPanicked+"\r\n" {
 		t.Errorf("reply %d %q", n, reply)
 	}
-	if _, _, err := p.tryRequest(); err == nil {
+	if _, _, err := p.TryReadRequest(); err == nil {
 		t.Error("the node goes on")
 	}
 	checkPanicLog(t, wait(), log.String())
@@ -107,7 +100,7 @@ func TestPanicOverAPeersRequest(t *testing.T) {
 // keyToPanic is a key of the node.
 func keyToPanic() string {
 	for i := 0; ; i++ {
-		if key := "the key" + strings.Repeat(" ", i); slotOf(key)%2 == 0 {
+		if key := "the key" + strings.Repeat(" ", i); nodetest.SlotOf(key)%2 == 0 {
 			return key
 		}
 	}
@@ -116,23 +109,23 @@ func keyToPanic() string {
 // TestPanicOverAClientsRequest: the node's own client is told, too.
 func TestPanicOverAClientsRequest(t *testing.T) {
 	addr, _, _, log, wait := panicking(t)
-	c := dialClient(t, addr)
-	c.send(encode("SET", keyOn(0, 2, "a"), "v"), encode("PANIC", keyToPanic(), "secret"), encode("PING"))
-	c.wantReply("+OK|")
-	c.wantReply("-" + errPanicked + "|")
-	c.wantEnd()
+	c := nodetest.Dial(t, addr)
+	c.Send(nodetest.Encode("SET", nodetest.KeyOn(0, 2, "a"), "v"), nodetest.Encode("PANIC", keyToPanic(), "secret"), nodetest.Encode("PING"))
+	c.WantReply("+OK|")
+	c.WantReply("-" + node.ErrPanicked + "|")
+	c.WantClosed()
 	checkPanicLog(t, wait(), log.String())
 }
 
 // TestPanicWithinATransaction: so is a client whose transaction has keys of several nodes. Nobody repeats that.
 func TestPanicWithinATransaction(t *testing.T) {
 	addr, _, _, log, wait := panicking(t)
-	c := dialClient(t, addr)
-	c.send(cmd("MULTI"), encode("PANIC", keyToPanic(), "secret"), encode("SET", keyOn(1, 2, "b"), "v"), cmd("EXEC"))
-	c.wantReply("+OK|")
-	c.wantReply("+QUEUED|")
-	c.wantReply("+QUEUED|")
-	c.wantReply("-" + errPanicked + "|")
-	c.wantEnd()
+	c := nodetest.Dial(t, addr)
+	c.Send(nodetest.Cmd("MULTI"), nodetest.Encode("PANIC", keyToPanic(), "secret"), nodetest.Encode("SET", nodetest.KeyOn(1, 2, "b"), "v"), nodetest.Cmd("EXEC"))
+	c.WantReply("+OK|")
+	c.WantReply("+QUEUED|")
+	c.WantReply("+QUEUED|")
+	c.WantReply("-" + node.ErrPanicked + "|")
+	c.WantClosed()
 	checkPanicLog(t, wait(), log.String())
 }

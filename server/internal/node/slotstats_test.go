@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"fmt"
@@ -9,31 +9,32 @@ import (
 
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
 // TestSlotStats: what runs on a slot counts at its primary, whichever node was asked, and at no other.
 func TestSlotStats(t *testing.T) {
 	const nodes = 3
-	list := startNodes(t, nodes, 2)
-	c := list[0].client(t)
+	list := nodetest.Start(t, nodes, 2)
+	c := list[0].Client(t)
 	type want struct{ keys, ops, in, out int }
 	wants := map[uint16]want{}
 	for i := range nodes {
-		key := keyOn(i, nodes, "one")
-		slot := slotOf(key)
+		key := nodetest.KeyOn(i, nodes, "one")
+		slot := nodetest.SlotOf(key)
 		w := wants[slot]
 		for _, do := range [][2]string{{"SET " + key + " value", "+OK|"}, {"GET " + key, "$5|value|"}, {"STRLEN " + key, ":5|"}} {
-			c.want(do[0], do[1])
+			c.Want(do[0], do[1])
 			w.ops++
-			w.in += len(cmd(do[0]))
+			w.in += len(nodetest.Cmd(do[0]))
 			w.out += len(strings.ReplaceAll(do[1], "|", "\r\n"))
 		}
 		w.keys = 1
 		wants[slot] = w
 	}
-	c.want("PING", "+PONG|") // no slot's
+	c.Want("PING", "+PONG|") // no slot's
 	for i, n := range list {
-		self := n.Map().IndexOf(n.id)
+		self := n.Map().IndexOf(n.ID)
 		for slot, st := range n.SlotStats() {
 			w := wants[uint16(slot)]
 			if n.Map().Slots[slot].Primary != self {
@@ -47,8 +48,8 @@ func TestSlotStats(t *testing.T) {
 			}
 		}
 	}
-	c.want("CONFIG RESETSTAT", "+OK|")
-	waitFor(t, "the counts to be forgotten", func() bool {
+	c.Want("CONFIG RESETSTAT", "+OK|")
+	nodetest.WaitFor(t, "the counts to be forgotten", func() bool {
 		for _, st := range list[0].SlotStats() {
 			if st.Ops != 0 || st.NetIn != 0 || st.NetOut != 0 || st.CPUMicros != 0 {
 				return false
@@ -61,18 +62,18 @@ func TestSlotStats(t *testing.T) {
 // TestSlotStatsOfSeveralSlots: a command with keys in several slots is an operation of each, and its bytes are divided; one that runs beside
 // the loops counts too.
 func TestSlotStatsOfSeveralSlots(t *testing.T) {
-	n := startNodes(t, 1, 1)[0]
-	c := n.client(t)
+	n := nodetest.Start(t, 1, 1)[0]
+	c := n.Client(t)
 	mset := "MSET {a}1 x {a}2 x {b}1 x {c}1 x"
-	c.want(mset, "+OK|")
+	c.Want(mset, "+OK|")
 	lcs := "LCS {a}1 {a}2"
-	c.want(lcs, "$1|x|")
+	c.Want(lcs, "$1|x|")
 	st := n.SlotStats()
-	a, b, d := st[slotOf("a")], st[slotOf("b")], st[slotOf("c")]
+	a, b, d := st[nodetest.SlotOf("a")], st[nodetest.SlotOf("b")], st[nodetest.SlotOf("c")]
 	if a.Ops != 2 || b.Ops != 1 || d.Ops != 1 || a.Keys != 2 {
 		t.Errorf("%+v %+v %+v", a, b, d)
 	}
-	if in, want := a.NetIn+b.NetIn+d.NetIn, len(cmd(mset))+len(cmd(lcs)); in != uint64(want) {
+	if in, want := a.NetIn+b.NetIn+d.NetIn, len(nodetest.Cmd(mset))+len(nodetest.Cmd(lcs)); in != uint64(want) {
 		t.Errorf("%d bytes in, want %d", in, want)
 	}
 	if out := a.NetOut + b.NetOut + d.NetOut; out != uint64(len("+OK\r\n")+len("$1\r\nx\r\n")) {
@@ -83,25 +84,25 @@ func TestSlotStatsOfSeveralSlots(t *testing.T) {
 // TestSlotStatsTime: the time of dear commands is their slot's, though they come in one read with cheap ones of another. What a command
 // takes is estimated from some of its calls, which the system may interrupt: in one node of five or two, not in most.
 func TestSlotStatsTime(t *testing.T) {
-	slowUnderRace(t)
+	nodetest.SkipSlowUnderRace(t)
 	const nodes, elements, rounds, least = 5, 2000, 100, 5
 	ratios := make([]float64, nodes)
 	for i := range ratios {
-		n := startNodes(t, 1, 1)[0]
-		c := n.client(t)
-		c.want("RPUSH dear"+strings.Repeat(" 0123456789", elements), fmt.Sprintf(":%d|", elements))
-		c.want("SET cheap x", "+OK|")
-		c.want("CONFIG RESETSTAT", "+OK|")
+		n := nodetest.Start(t, 1, 1)[0]
+		c := n.Client(t)
+		c.Want("RPUSH dear"+strings.Repeat(" 0123456789", elements), fmt.Sprintf(":%d|", elements))
+		c.Want("SET cheap x", "+OK|")
+		c.Want("CONFIG RESETSTAT", "+OK|")
 		began := time.Now()
 		for range rounds {
-			c.send(cmd("GET cheap"), cmd("LRANGE dear 0 -1"), cmd("GET cheap"), cmd("GET cheap"))
+			c.Send(nodetest.Cmd("GET cheap"), nodetest.Cmd("LRANGE dear 0 -1"), nodetest.Cmd("GET cheap"), nodetest.Cmd("GET cheap"))
 			for range 4 {
-				c.reply()
+				c.Reply()
 			}
 		}
 		took := time.Since(began)
 		st := n.SlotStats()
-		dear, cheap := st[slotOf("dear")].CPUMicros, st[slotOf("cheap")].CPUMicros
+		dear, cheap := st[nodetest.SlotOf("dear")].CPUMicros, st[nodetest.SlotOf("cheap")].CPUMicros
 		if cheap == 0 || dear+cheap > uint64(took.Microseconds()) {
 			t.Errorf("dear %d us, cheap %d us in %v", dear, cheap, took)
 		}
@@ -114,24 +115,24 @@ func TestSlotStatsTime(t *testing.T) {
 
 // TestSlotStatsGone: a slot that the node is no longer primary of has no numbers, and begins anew when it comes back.
 func TestSlotStatsGone(t *testing.T) {
-	list := startNodes(t, 2, 1)
-	key := keyOn(0, 2, "k")
-	slot := slotOf(key)
-	c := list[0].client(t)
-	c.want("SET "+key+" v", "+OK|")
+	list := nodetest.Start(t, 2, 1)
+	key := nodetest.KeyOn(0, 2, "k")
+	slot := nodetest.SlotOf(key)
+	c := list[0].Client(t)
+	c.Want("SET "+key+" v", "+OK|")
 	if st := list[0].SlotStats()[slot]; st.Ops != 1 {
 		t.Fatalf("%+v", st)
 	}
 	to := func(i int) {
-		change(list, func(m *ring.Map) { m.Slots[slot].Primary = m.IndexOf(list[i].id) })
+		nodetest.ChangeMap(list, func(m *ring.Map) { m.Slots[slot].Primary = m.IndexOf(list[i].ID) })
 	}
 	to(1)
 	if st := list[0].SlotStats()[slot]; st != (command.SlotStat{}) {
 		t.Errorf("of another's slot: %+v", st)
 	}
-	waitFor(t, "what it held to be dropped", func() bool { return list[0].opt.Keyspace.SlotKeys(slot) == 0 })
+	nodetest.WaitFor(t, "what it held to be dropped", func() bool { return list[0].Options.Keyspace.SlotKeys(slot) == 0 })
 	to(0)
-	c.want("EXISTS "+key, ":0|")
+	c.Want("EXISTS "+key, ":0|")
 	if st := list[0].SlotStats()[slot]; st.Ops != 1 || st.Keys != 0 || st.Bytes != 0 {
 		t.Errorf("of a slot that came back: %+v", st)
 	}
@@ -142,7 +143,7 @@ func TestSlotStatsGone(t *testing.T) {
 	)
 	began := time.Now()
 	for range more {
-		c.want("EXISTS "+key, ":0|")
+		c.Want("EXISTS "+key, ":0|")
 	}
 	st := list[0].SlotStats()[slot]
 	if least := more / 2 / max(minAge, time.Since(began)).Seconds(); st.OpsPerSec < least {
@@ -152,14 +153,14 @@ func TestSlotStatsGone(t *testing.T) {
 
 // BenchmarkSlotStats asks a node of two loops, most of whose slots hold keys and have been used.
 func BenchmarkSlotStats(b *testing.B) {
-	n := startNodes(b, 1, 2)[0]
-	c := n.client(b)
+	n := nodetest.Start(b, 1, 2)[0]
+	c := n.Client(b)
 	for i := range ring.Slots {
 		key := fmt.Sprint("key:", i)
-		c.send(cmd("SET " + key + " x"))
+		c.Send(nodetest.Cmd("SET " + key + " x"))
 		if i%128 == 127 {
 			for range 128 {
-				c.reply()
+				c.Reply()
 			}
 		}
 	}

@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"encoding/json"
@@ -7,21 +7,23 @@ import (
 
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
+	"github.com/ringcache/ringcache/server/internal/node"
+	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
 // TestStatusOfAMinority: a node that no majority answers shows the others as unknown, no leader, and no slot as served.
 func TestStatusOfAMinority(t *testing.T) {
-	nodes := startNodes(t, 3, 1)
+	nodes := nodetest.Start(t, 3, 1)
 	n := nodes[0]
-	n.mu.Lock()
-	n.lease = 0
-	n.view = &control.View{Leader: n.id, Since: 1_700_000_000_123, Nodes: map[ring.NodeID]control.NodeView{}}
+	n.Mu.Lock()
+	n.Lease = 0
+	n.CurrentView = &control.View{Leader: n.ID, Since: 1_700_000_000_123, Nodes: map[ring.NodeID]control.NodeView{}}
 	for _, x := range nodes {
-		n.view.Nodes[x.id] = control.NodeView{State: control.StateUp}
+		n.CurrentView.Nodes[x.ID] = control.NodeView{State: control.StateUp}
 	}
-	n.mu.Unlock()
-	var st status
-	if err := json.Unmarshal(n.statusJSON(), &st); err != nil {
+	n.Mu.Unlock()
+	var st node.StatusReport
+	if err := json.Unmarshal(n.StatusReportJSON(), &st); err != nil {
 		t.Fatal(err)
 	}
 	if st.UnknownSince != 1_700_000_000_123 || st.Leader != "" || st.Slots.Unserved != ring.Slots {
@@ -32,7 +34,7 @@ func TestStatusOfAMinority(t *testing.T) {
 			t.Errorf("node %d is %s, not %s; it leads: %v", i, st.Nodes[i].State, want, st.Nodes[i].Leader)
 		}
 	}
-	info := n.client(t).do("CLUSTER INFO")
+	info := n.Client(t).Do("CLUSTER INFO")
 	for _, want := range []string{"cluster_state:fail", "cluster_slots_ok:0", "cluster_slots_pfail:16384", "cluster_unknown_since:1700000000123"} {
 		if !strings.Contains(info, want) {
 			t.Errorf("CLUSTER INFO lacks %s: %q", want, info)
@@ -43,11 +45,11 @@ func TestStatusOfAMinority(t *testing.T) {
 // TestViewsOfWhoIsNoMember: a node whose map has other nodes alone, since it has just been removed or is about to be accepted, answers what clients ask of the
 // cluster. It has no slots, and takes none of the others' for its own.
 func TestViewsOfWhoIsNoMember(t *testing.T) {
-	nodes := startNodes(t, 3, 1)
+	nodes := nodetest.Start(t, 3, 1)
 	n := nodes[2]
-	c := n.client(t)
-	n.setLease(0)
-	change(nodes, func(m *ring.Map) {
+	c := n.Client(t)
+	n.SetLease(0)
+	nodetest.ChangeMap(nodes, func(m *ring.Map) {
 		m.Nodes = m.Nodes[:2]
 		for slot := range m.Slots {
 			if e := &m.Slots[slot]; e.Primary == 2 {
@@ -55,15 +57,15 @@ func TestViewsOfWhoIsNoMember(t *testing.T) {
 			}
 		}
 	})
-	c.want("CLUSTER SLOTS", "*0|")
+	c.Want("CLUSTER SLOTS", "*0|")
 	for line, want := range map[string]string{
-		"CLUSTER NODES":  string(n.id),
-		"CLUSTER SHARDS": string(n.id),
+		"CLUSTER NODES":  string(n.ID),
+		"CLUSTER SHARDS": string(n.ID),
 		"CLUSTER INFO":   "cluster_slots_assigned:0|",
 		"INFO":           "role:master|",
 		"ROLE":           "master",
 	} {
-		if reply := c.do(line); !strings.Contains(reply, want) || strings.Contains(reply, string(nodes[0].id)) {
+		if reply := c.Do(line); !strings.Contains(reply, want) || strings.Contains(reply, string(nodes[0].ID)) {
 			t.Errorf("%s lacks %s, or tells of other nodes: %q", line, want, reply)
 		}
 	}

@@ -1,10 +1,12 @@
-package node
+package node_test
 
 import (
 	"runtime"
 	"strconv"
 	"testing"
 	"time"
+
+	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
 // BenchmarkTrackedReads sends pipelines as rueidis does for keys that are not in its cache, through one of three nodes. Each key is new, so each needs a mark. It also says how much
@@ -13,13 +15,13 @@ func BenchmarkTrackedReads(b *testing.B) {
 	const pipeline = 100
 	for _, mode := range []string{"OFF", "ON OPTIN"} {
 		b.Run(mode, func(b *testing.B) {
-			nodes := hearing(b, startNodes(b, 3, 1))
-			c := nodes[0].client(b)
-			c.do("HELLO 3")
-			c.want("CLIENT TRACKING "+mode, "+OK|")
-			first := cmd("CLIENT CACHING YES")
+			nodes := nodetest.WaitForBrokers(b, nodetest.Start(b, 3, 1))
+			c := nodes[0].Client(b)
+			c.Do("HELLO 3")
+			c.Want("CLIENT TRACKING "+mode, "+OK|")
+			first := nodetest.Cmd("CLIENT CACHING YES")
 			if mode == "OFF" {
-				first = cmd("CLIENT ID")
+				first = nodetest.Cmd("CLIENT ID")
 			}
 			heap := func() float64 {
 				var m runtime.MemStats
@@ -32,24 +34,24 @@ func BenchmarkTrackedReads(b *testing.B) {
 			for n := 0; n < b.N; n += pipeline {
 				for i := range pipeline {
 					key := "user:" + strconv.Itoa(1e9+n+i)
-					p = append(p, first+encode("MULTI")+encode("PTTL", key)+encode("GET", key)+encode("EXEC")...)
+					p = append(p, first+nodetest.Encode("MULTI")+nodetest.Encode("PTTL", key)+nodetest.Encode("GET", key)+nodetest.Encode("EXEC")...)
 				}
-				c.send(string(p))
+				c.Send(string(p))
 				for range 5*pipeline - 1 {
-					c.reply()
+					c.Reply()
 				}
-				c.wantReply("*2|:-2|_|")
+				c.WantReply("*2|:-2|_|")
 				p = p[:0]
 			}
 			b.StopTimer()
 			full := heap()
-			c.want("CLIENT TRACKING OFF", "+OK|")
+			c.Want("CLIENT TRACKING OFF", "+OK|")
 			now := time.Duration(0)
 			for _, nd := range nodes {
-				waitFor(b, "the marks to be dropped", func() bool {
+				nodetest.WaitFor(b, "the marks to be dropped", func() bool {
 					now += time.Hour
-					nd.tracking.Tidy(now, nd.Map())
-					return nd.tracking.Marked() == 0
+					nd.Tracking.Tidy(now, nd.Map())
+					return nd.Tracking.Marked() == 0
 				})
 			}
 			b.ReportMetric(max(0, full-heap())/float64(b.N), "B/key")

@@ -1,0 +1,62 @@
+package blocking
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/dispatch/router"
+	"github.com/ringcache/ringcache/server/internal/nodetest"
+)
+
+// TestSpreadLimit: a command may wait for so many keys of several owners, and gets an error for more. Keys of one slot are not limited in this way.
+func TestSpreadLimit(t *testing.T) {
+	nodetest.SkipSlowUnderRace(t)
+	nodes, _ := spreadKeys(t)
+	c := nodes[0].Client(t)
+	names := func(prefix string, n int) string {
+		var b strings.Builder
+		for i := range n {
+			fmt.Fprint(&b, " ", prefix, i)
+		}
+		return b.String()
+	}
+	for _, line := range []func(prefix string, n int) string{
+		func(prefix string, n int) string { return "BLPOP" + names(prefix, n) + " 0.001" },
+		func(prefix string, n int) string { return fmt.Sprint("BZMPOP 0.001 ", n, names(prefix, n), " MIN") },
+		func(prefix string, n int) string {
+			return "XREAD BLOCK 1 STREAMS" + names(prefix, n) + strings.Repeat(" 0", n)
+		},
+	} {
+		for _, test := range []struct {
+			prefix string
+			keys   int
+			want   string
+		}{
+			{"k", router.MaxSpreadKeys, "*-1|"},
+			{"k", router.MaxSpreadKeys + 1, "-ERR a command can wait for 4096 keys at most, unless they have a common hash tag|"},
+			{"{k}", router.MaxSpreadKeys + 1, "*-1|"},
+		} {
+			c.Send(nodetest.Cmd(line(test.prefix, test.keys)))
+			c.WantReply(test.want)
+		}
+	}
+	waitAllWaiters(t, nodes, 0)
+}
+
+// TestLinkCarriesAllWaiters: the documented number of commands can wait at one primary, even if all come over one link.
+func TestLinkCarriesAllWaiters(t *testing.T) {
+	nodetest.SkipHeavy(t)
+	nodes := nodetest.Start(t, 2, 1)
+	args := []string{"BLPOP", nodetest.KeyOn(0, 2, "near")}
+	const far = 2048
+	for i := range far {
+		args = append(args, nodetest.KeyOn(1, 2, fmt.Sprint(i)))
+	}
+	request := nodetest.Encode(append(args, "0")...)
+	for waiting := far; waiting <= int(command.DefaultWaitLimits.Number); waiting += far {
+		nodes[0].Client(t).Send(request)
+		nodetest.WaitForWaiters(t, nodes[1], waiting)
+	}
+}

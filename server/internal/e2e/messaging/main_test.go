@@ -1,0 +1,11 @@
+// Package messaging tests Pub/Sub, MONITOR and the invalidations of client-side caching. The tests run whole nodes in
+// this process through package nodetest. The package must contain only tests.
+package messaging
+
+import (
+	"testing"
+
+	"go.uber.org/goleak"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

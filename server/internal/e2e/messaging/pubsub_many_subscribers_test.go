@@ -1,0 +1,55 @@
+package messaging
+
+import (
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/ringcache/ringcache/server/internal/nodetest"
+)
+
+// TestCrowdOfSubscribers has so many subscribers of one channel on one loop that their writes wait for each other. Messages come in quick succession, and two thirds of the
+// subscribers send commands meanwhile. Each must get all messages and all replies in their order. Nothing follows the last message, so the loop has to wake for it by itself.
+func TestCrowdOfSubscribers(t *testing.T) {
+	nodetest.SkipHeavy(t)
+	const subscribers, messages, long = 24, 300, 100
+	nodes := nodetest.StartReplicated(t)
+	channel := nodetest.KeyOn(1, 3, "ch")
+	body := func(n int) string {
+		if n%long == long/2 {
+			return strings.Repeat("x", 70<<10) // it is not copied, and must not pass those that wait
+		}
+		return strconv.Itoa(n)
+	}
+	var wg sync.WaitGroup
+	for i := range subscribers * len(nodes[0].Loops) {
+		c, counter := nodes[0].Client(t), nodetest.KeyOn(i/3%3, 3, "n"+strconv.Itoa(i))
+		c.Do("HELLO 3")
+		c.Do("SUBSCRIBE " + channel)
+		wg.Go(func() {
+			for heard, sent, answered := 0, 0, 0; heard < messages || answered < sent; {
+				switch got, err := c.TryReply(); {
+				case err != nil:
+					t.Errorf("subscriber %d, after %d messages and %d of %d replies: %v", i, heard, answered, sent, err)
+					return
+				case got == ":"+strconv.Itoa(answered+1)+"|":
+					answered++
+				case got != nodetest.Push(">", "message", channel, body(heard)):
+					t.Errorf("subscriber %d, after %d messages and %d replies: %.100q", i, heard, answered, got)
+					return
+				default:
+					if heard++; i%3 != 0 && heard%7 == i%7 {
+						c.Send(nodetest.Cmd("INCR " + counter))
+						sent++
+					}
+				}
+			}
+		})
+	}
+	publisher, all := nodes[1].Client(t), ":"+strconv.Itoa(subscribers*len(nodes[0].Loops))+"|"
+	for n := range messages {
+		publisher.Want("PUBLISH "+channel+" "+body(n), all)
+	}
+	wg.Wait()
+}

@@ -1,0 +1,144 @@
+package messaging
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/nodetest"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
+)
+
+// stall has a node hold all requests until the result is called.
+func stall(nd *nodetest.Node) (goOn func()) {
+	nd.SetLease(0)
+	return func() { nd.SetLease(1 << 62) }
+}
+
+func waitStalled(t *testing.T, nd *nodetest.Node) {
+	t.Helper()
+	nodetest.WaitFor(t, "a request to be held", func() bool { return nd.Count(stats.Holding) == 1 })
+}
+
+// wantEntries reads up to the reply of XREAD. Invalidations may come before it.
+func wantEntries(t *testing.T, c *nodetest.Client, key string) {
+	t.Helper()
+	reply := c.Reply()
+	for reply == invalidation(key) {
+		reply = c.Reply()
+	}
+	if !strings.HasPrefix(reply, "%1|") {
+		t.Fatalf("XREAD: %q", reply)
+	}
+}
+
+// TestParkedWaitingReadIsInvalidated ends the mark of an XREAD BLOCK that cannot leave yet. Nothing tracks its reply then, so the client must be told behind it.
+func TestParkedWaitingReadIsInvalidated(t *testing.T) {
+	nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 3, 1))
+	key, c := nodetest.KeyOn(1, 3, "s"), nodes[0].TrackingClient(t, "")
+	goOn := stall(nodes[2])
+	c.Send(nodetest.Cmd("SET " + nodetest.KeyOn(2, 3, "stuck") + " 1"))
+	waitStalled(t, nodes[2])
+	nodetest.ChangeMap(nodes, func(*ring.Map) {}) // what follows waits for the replies by the older map
+	nodes[0].Client(t).Want("GET "+key, "$-1|")
+	c.Send(nodetest.Cmd("XREAD BLOCK 0 STREAMS " + key + " 0"))
+	nodetest.WaitFor(t, "the mark", func() bool { return nodes[1].Tracking.Marked() == 1 })
+	nodes[1].Client(t).Do("XADD " + key + " 1-1 f v")
+	c.WantReply(invalidation(key))
+	goOn()
+	c.WantReply("+OK|")
+	wantEntries(t, c, key)
+	c.WantReply(invalidation(key))
+}
+
+// TestWaitingReadIsInvalidatedAtOnce has a late reply follow that of XREAD BLOCK. The invalidation of the stream must not wait for it.
+func TestWaitingReadIsInvalidatedAtOnce(t *testing.T) {
+	nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 3, 1))
+	key, c, w := nodetest.KeyOn(1, 3, "s"), nodes[0].TrackingClient(t, ""), nodes[1].Client(t)
+	w.Do("XADD " + key + " 1-1 f v")
+	stall(nodes[2])
+	c.Send(nodetest.Cmd("XREAD BLOCK 0 STREAMS "+key+" 1-1"), nodetest.Cmd("SET "+nodetest.KeyOn(2, 3, "stuck")+" 1"))
+	nodetest.WaitForWaiters(t, nodes[1], 1)
+	w.Do("XDEL " + key + " 1-1")
+	c.WantReply(invalidation(key))
+	w.Do("XADD " + key + " 2-1 f v")
+	wantEntries(t, c, key)
+	c.WantReply(invalidation(key))
+}
+
+// TestOldValueBetweenLateReplies has an invalidation pass a reply with the old value. The client must be told again behind that one, although a later reply is still owed.
+func TestOldValueBetweenLateReplies(t *testing.T) {
+	nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 4, 1))
+	key, c := nodetest.KeyOn(0, 4, "k"), nodes[0].TrackingClient(t, "")
+	goOn := stall(nodes[1])
+	stall(nodes[2])
+	c.Send(nodetest.Cmd("SET "+nodetest.KeyOn(1, 4, "first")+" 1"), nodetest.Cmd("GET "+key), nodetest.Cmd("SET "+nodetest.KeyOn(2, 4, "last")+" 1"))
+	waitStalled(t, nodes[2])
+	nodes[3].Client(t).Want("SET "+key+" 1", "+OK|")
+	c.WantReply(invalidation(key))
+	goOn()
+	c.WantReply("+OK|")
+	c.WantReply("_|")
+	c.WantReply(invalidation(key))
+}
+
+// TestNoLoopTellsOfWhomItWakes: what a waiting client does is not the write of the client that has woken it.
+func TestNoLoopTellsOfWhomItWakes(t *testing.T) {
+	nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 2, 1))
+	for owner, nd := range nodes {
+		from := nodetest.KeyOn(owner, 2, "l")
+		to, c := "{"+from+"}to", nodes[0].TrackingClient(t, "NOLOOP")
+		c.Want("LLEN "+to, ":0|")
+		nodes[0].Client(t).Block(t, nd, 1, "BLMOVE "+from+" "+to+" LEFT LEFT 0")
+		c.Send(nodetest.Cmd("LPUSH " + from + " x"))
+		if got := c.Reply() + c.Reply(); !strings.Contains(got, invalidation(to)) {
+			t.Errorf("the client has got %q", got)
+		}
+	}
+}
+
+// handOverAll gives all slots to the first node, as a drain does.
+func handOverAll(t *testing.T, nodes []*nodetest.Node, c *nodetest.Client) {
+	t.Helper()
+	nodetest.ChangeMap(nodes, func(m *ring.Map) {
+		for slot := range m.Slots {
+			if s := &m.Slots[slot]; s.Primary != 0 {
+				s.Next = 0
+			}
+		}
+	})
+	c.Want("PING", "+PONG|")
+	nodetest.ChangeMap(nodes, func(m *ring.Map) {
+		for slot := range m.Slots {
+			if s := &m.Slots[slot]; s.Primary != 0 {
+				s.Primary, s.Next, s.Epoch = 0, ring.None, s.Epoch+1
+			}
+		}
+	})
+}
+
+// TestPrefixesOfDrainedNode: a client with BCAST may miss the last changes of a node that gives all its slots away.
+func TestPrefixesOfDrainedNode(t *testing.T) {
+	t.Run("it was not heard", func(t *testing.T) {
+		nodes := nodetest.StartPartial(t, 2, 1, 1, nodetest.DefaultSettings())[:1]
+		c := nodes[0].TrackingClient(t, "BCAST")
+		handOverAll(t, nodes, c)
+		c.WantReply(forgetAll)
+	})
+	t.Run("it is lost afterwards", func(t *testing.T) {
+		nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 2, 1))
+		c := nodes[0].TrackingClient(t, "BCAST")
+		handOverAll(t, nodes, c)
+		c.Want("PING", "+PONG|")
+		nodes[1].Close()
+		c.WantReply(forgetAll)
+	})
+}
+
+// TestPrefixesBeginInMulti: EXEC is answered before the owners know the prefixes, so reads that follow it may miss a change.
+func TestPrefixesBeginInMulti(t *testing.T) {
+	c := nodetest.WaitForBrokers(t, nodetest.Start(t, 2, 1))[0].Client(t)
+	c.Do("HELLO 3")
+	c.WantMulti("*1|+OK|", "CLIENT TRACKING ON BCAST")
+	c.WantReply(forgetAll)
+}

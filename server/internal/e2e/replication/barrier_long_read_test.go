@@ -1,0 +1,29 @@
+package replication
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/nodetest"
+)
+
+// TestLostGateOfLongRead: a long GET that waited for a replica when its slot went to another node is asked again, or its client is disconnected. It is no write.
+func TestLostGateOfLongRead(t *testing.T) {
+	nodes := nodetest.Start(t, 2, 1)
+	key := nodetest.KeysOnFirstNode(1)[0]
+	f := nodetest.WithFakeReplica(t, nodes, nodetest.SlotOf(key))
+	c := nodes[0].Client(t)
+	c.Want("SET "+key+" "+strings.Repeat("v", 300<<10), "+OK|")
+	f.LastSeq.Store(10)
+	c.Send(nodetest.Cmd("GET " + key))
+	nodetest.WaitFor(t, "the reply to wait", func() bool { return nodes[0].Loops[0].Executor.Gates() > 0 })
+	nodetest.ChangeMap(nodes, func(m *ring.Map) {
+		e := &m.Slots[nodetest.SlotOf(key)]
+		e.Primary, e.Epoch = 1, m.Epoch
+		e.Replicas[0], e.ReplicaCount, e.InSync = ring.None, 0, 0
+	})
+	if got, err := c.TryReply(); err == nil && got[0] == '-' {
+		t.Errorf("GET: %q", got)
+	}
+}

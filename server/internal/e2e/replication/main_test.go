@@ -1,0 +1,11 @@
+// Package replication tests synchronous replication, WAIT, slot handoff and replicas that fall behind. The tests run
+// whole nodes in this process through package nodetest. The package must contain only tests.
+package replication
+
+import (
+	"testing"
+
+	"go.uber.org/goleak"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

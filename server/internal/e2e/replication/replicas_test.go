@@ -1,0 +1,150 @@
+package replication
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control"
+	"github.com/ringcache/ringcache/server/internal/nodetest"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+)
+
+// TestNothingIsDroppedFromSlotsThatLeave: who evicts, or removes what has expired, has asked before which slots are the node's. What has changed since
+// counts: a removal that is in no stream would leave a copy that lacks keys and passes for equal.
+func TestNothingIsDroppedFromSlotsThatLeave(t *testing.T) {
+	settings := nodetest.DefaultSettings()
+	settings.Policy = "allkeys-random"
+	for name, leave := range map[string]func(nodes []*nodetest.Node, slot uint16){
+		"to another node": func(nodes []*nodetest.Node, slot uint16) {
+			nodetest.ChangeMap(nodes, func(m *ring.Map) { nodetest.SetReplica(m, slot, 1, 0) })
+		},
+		"soon": func(nodes []*nodetest.Node, slot uint16) {
+			nodetest.ChangeMap(nodes, func(m *ring.Map) { m.Slots[slot].Next = 1 })
+		},
+		"with the lease": func(nodes []*nodetest.Node, _ uint16) { nodes[0].SetLease(0) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			nodes := nodetest.StartPartial(t, 2, 2, 1, settings)
+			nd, c := nodes[0], nodes[0].Client(t)
+			keys := make([]string, 3)
+			for i := range keys {
+				keys[i] = nodetest.KeyOn(0, 2, fmt.Sprint("k", i))
+			}
+			c.Want("SET "+keys[0]+" 10", "+OK|")
+			c.Want("SET "+keys[1]+" 10 EX 1000", "+OK|")
+			c.Want("HSET "+keys[2]+" f 1 g 2", ":2|")
+			c.Want("HEXPIRE "+keys[2]+" 1000 FIELDS 1 f", "*1|:1|")
+			nd.Keyspace.SetEviction(store.AllKeysRandom, 5)
+			picked := func(uint16) bool { return true } // as somebody found before
+			for _, key := range keys {
+				leave(nodes, nodetest.SlotOf(key))
+			}
+			late := time.Now().Add(time.Hour).UnixMilli()
+			for range 10 {
+				nd.Keyspace.ExpireSlice(late, time.Second, picked)
+				nd.Keyspace.Evict(late, 1, 10*time.Millisecond, picked)
+			}
+			for _, key := range keys {
+				slot := nodetest.SlotOf(key)
+				nd.Keyspace.LockSlot(slot)
+				it := nd.Keyspace.Lookup(nd.Keyspace.Ref(slot, 0, []byte(key)), 0, store.Expired)
+				if !it.Exists() {
+					t.Errorf("%s has been removed", key)
+				} else if h := it.Hash(); it.Type() == store.TypeHash && h.Stored() != 2 {
+					t.Errorf("%s has %d fields", key, h.Stored())
+				}
+				nd.Keyspace.UnlockSlot(slot)
+			}
+		})
+	}
+}
+
+// TestNothingIsDroppedBeforeCopiesAreCompared: a node that has just become primary removes nothing of a slot before the copies in sync have been told where its own is. They would
+// pass for different, though they lack nothing, and the slot would have one copy until they are made anew.
+func TestNothingIsDroppedBeforeCopiesAreCompared(t *testing.T) {
+	key := nodetest.KeyOn(0, 2, "k")
+	slot := nodetest.SlotOf(key)
+	old, heir := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), key)
+	old.Client(t).Want("SET "+key+" 10 EX 1000", "+OK|")
+	m := nodetest.ChangeMap([]*nodetest.Node{heir}, func(m *ring.Map) { nodetest.SetReplica(m, slot, 1, 0) }) // the other node has not heard of it, so that its copy cannot be compared yet
+	late := time.Now().Add(time.Hour).UnixMilli()
+	for range 10 {
+		heir.Keyspace.ExpireSlice(late, time.Second, heir.Replicator.Primary())
+	}
+	old.SetMap(m)
+	nodetest.WaitFor(t, "the copy to be equal", func() bool { return heir.ReplicaIsLive(old, slot) })
+
+	// From now on what has expired goes, at both.
+	nodetest.WaitFor(t, "the key to be removed", func() bool {
+		heir.Keyspace.ExpireSlice(late, time.Second, heir.Replicator.Primary())
+		return heir.Keyspace.SlotKeys(slot) == 0
+	})
+	nodetest.WaitFor(t, "the copy to follow", func() bool { return old.Keyspace.SlotKeys(slot) == 0 })
+}
+
+// TestDropsWaitForNoLostReplica: a new primary whose other copy never hears of it removes what has expired, and evicts, once the map has that copy out of sync.
+func TestDropsWaitForNoLostReplica(t *testing.T) {
+	key := nodetest.KeyOn(0, 2, "k")
+	slot := nodetest.SlotOf(key)
+	old, heir := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), key)
+	old.Client(t).Want("SET "+key+" 10", "+OK|")
+	nodetest.ChangeMap([]*nodetest.Node{heir}, func(m *ring.Map) { nodetest.SetReplica(m, slot, 1, 0) })
+	heir.Keyspace.SetEviction(store.AllKeysRandom, 5)
+	evict := func() { heir.Keyspace.Evict(time.Now().UnixMilli(), 1, 10*time.Millisecond, heir.Replicator.Primary()) }
+	if evict(); heir.Keyspace.SlotKeys(slot) != 1 {
+		t.Fatal("the key is gone before the copies were compared")
+	}
+	nodetest.ChangeMap([]*nodetest.Node{heir}, func(m *ring.Map) { m.Slots[slot].InSync = 0 })
+	nodetest.WaitFor(t, "the key to be evicted", func() bool { evict(); return heir.Keyspace.SlotKeys(slot) == 0 })
+}
+
+// TestChangeOfNoTermIsTold: a copy that its node has changed itself does not pass for equal, though its primary has nothing to send that would show it.
+func TestChangeOfNoTermIsTold(t *testing.T) {
+	key := nodetest.KeyOn(0, 2, "counter")
+	slot := nodetest.SlotOf(key)
+	primary, replica := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), key)
+	primary.Client(t).Want("SET "+key+" 10", "+OK|")
+	replica.Keyspace.LockSlot(slot)
+	r := replica.Keyspace.Ref(slot, 0, []byte(key))
+	replica.Keyspace.Delete(r, replica.Keyspace.Lookup(r, 0, store.Expired))
+	replica.Keyspace.Effect(slot, 0, [][]byte{[]byte("DEL"), []byte(key)})
+	replica.Keyspace.UnlockSlot(slot)
+	nodetest.WaitFor(t, "the primary to hear of it", func() bool { return !primary.ReplicaIsLive(replica, slot) })
+	var report control.Report
+	if primary.Report(&report); !report.Behind[replica.ID].Has(slot) {
+		t.Error("the copy is not reported as unequal")
+	}
+
+	// The leader has it out of sync then, and it is made anew.
+	nodetest.ChangeMap([]*nodetest.Node{primary, replica}, func(m *ring.Map) { m.Slots[slot].InSync = 0 })
+	nodetest.WaitFor(t, "the copy to be made anew", func() bool { return primary.ReplicaIsLive(replica, slot) })
+	nodetest.ChangeMap([]*nodetest.Node{primary, replica}, func(m *ring.Map) { nodetest.SetReplica(m, slot, 1, 0) })
+	if got := replica.Client(t).Do("GET " + key); !strings.Contains(got, "10") {
+		t.Errorf("the copy has %q", got)
+	}
+}
+
+// TestReplicaIsRemoved: a node that is down is removed in one step with its copies, while replies wait for it. They wait no more.
+func TestReplicaIsRemoved(t *testing.T) {
+	key := nodetest.KeyOn(0, 2, "k")
+	slot := nodetest.SlotOf(key)
+	primary, replica := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), key)
+	replica.Keyspace.LockSlot(slot) // it acknowledges nothing
+	t.Cleanup(func() { replica.Keyspace.UnlockSlot(slot) })
+	c := primary.Client(t)
+	c.Send(nodetest.Cmd("SET " + key + " v"))
+	nodetest.WaitFor(t, "the reply to wait", func() bool { return primary.Loops[0].Executor.Gates() > 0 })
+	nodetest.ChangeMap([]*nodetest.Node{primary}, func(m *ring.Map) {
+		m.Nodes = m.Nodes[:1]
+		for i := range m.Slots {
+			if s := &m.Slots[i]; s.Primary != 0 {
+				s.Primary, s.Epoch = 0, m.Epoch
+			}
+		}
+		m.Slots[slot].ReplicaCount, m.Slots[slot].InSync = 0, 0
+	})
+	c.WantReply("+OK|")
+}

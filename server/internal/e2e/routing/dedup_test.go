@@ -1,0 +1,226 @@
+package routing
+
+import (
+	"testing"
+
+	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/writeid"
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/nodetest"
+	"github.com/ringcache/ringcache/server/internal/storage/replicator"
+)
+
+// TestAppliedOnce plays a node that sends its writes again.
+func TestAppliedOnce(t *testing.T) {
+	nodes := nodetest.StartPartial(t, 2, 1, 1, nodetest.DefaultSettings())
+	nd := nodes[0]
+	o := &nodetest.WriteOrigin{PeerConn: nodes[1].DialPeer(t, nd), ConnID: 1}
+	a, b, c := nodetest.KeyOn(0, 2, "a"), nodetest.KeyOn(0, 2, "b"), nodetest.KeyOn(0, 2, "c")
+	want := func(got, want string) {
+		t.Helper()
+		if got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+	want(o.Call(1, 1, 0, "INCR "+a), ":1\r\n")
+	want(o.Call(1, 1, bus.FlagRepeat, "INCR "+a), ":1\r\n")
+	want(o.Call(2, 1, 0, "INCR "+a), ":2\r\n")
+	want(o.Call(3, 1, bus.FlagRepeat, "INCR "+a), ":3\r\n") // it had not come before
+	want(o.Call(3, 1, bus.FlagRepeat, "INCR "+a), ":3\r\n")
+	want(o.Call(1, 1, bus.FlagRepeat, "INCR "+a), ":1\r\n")
+
+	// What has changed nothing is not done again either: the same client may have written since.
+	want(o.Call(4, 1, 0, "DEL "+c), ":0\r\n")
+	want(o.Call(14, 1, 0, "SET "+c+" v"), "+OK\r\n")
+	want(o.Call(4, 1, bus.FlagRepeat, "DEL "+c), ":0\r\n")
+	want(o.Call(14, 1, bus.FlagRepeat, "SET "+c+" v"), "+OK\r\n")
+	want(o.Call(6, 1, 0, "GET "+c), "$1\r\nv\r\n")
+	want(o.Call(15, 1, 0, "DEL "+c), ":1\r\n")
+
+	// Several slots: the one that it was done in, as a replica knows it that has lost its primary in between, is left out.
+	nd.Replicator.Remember(writeid.ID{Origin: 7, Number: 5, Low: 1}, nodetest.SlotOf(b), []byte("+OK\r\n"))
+	want(o.Call(5, 1, bus.FlagRepeat, "MSET "+b+" 1 "+c+" 2"), "+OK\r\n")
+	want(o.Call(6, 1, 0, "GET "+b), "$-1\r\n")
+	want(o.Call(6, 1, 0, "GET "+c), "$1\r\n2\r\n")
+	want(o.Call(5, 1, bus.FlagRepeat, "MSET "+b+" 3 "+c+" 3"), "+OK\r\n")
+	want(o.Call(6, 1, 0, "GET "+c), "$1\r\n2\r\n")
+
+	// Sums are known for each slot.
+	want(o.Call(7, 1, 0, "DEL "+a+" "+b+" "+c), ":2\r\n")
+	want(o.Call(7, 1, bus.FlagRepeat, "DEL "+a+" "+b+" "+c), ":2\r\n")
+	nd.Replicator.Remember(writeid.ID{Origin: 7, Number: 8, Low: 1}, nodetest.SlotOf(a), []byte(":1\r\n"))
+	want(o.Call(9, 1, 0, "MSET "+a+" 1 "+b+" 1"), "+OK\r\n")
+	want(o.Call(8, 1, bus.FlagRepeat, "DEL "+a+" "+b), ":2\r\n")
+	want(o.Call(10, 1, 0, "EXISTS "+a+" "+b), ":1\r\n")
+
+	// A reply that was too long to be kept.
+	nd.Replicator.Remember(writeid.ID{Origin: 7, Number: 11, Low: 1}, nodetest.SlotOf(a), nil)
+	want(o.Call(11, 1, bus.FlagRepeat, "INCR "+a), "-"+replicator.ErrLostReply+"\r\n")
+
+	// Answered long ago: only an old copy of it can still come.
+	want(o.Call(12, 12, 0, "INCR "+a), ":2\r\n")
+	want(o.Call(3, 3, bus.FlagRepeat, "INCR "+a), "-"+replicator.ErrOldCopy+"\r\n")
+
+	// Served after it had waited, and asked again.
+	w := nd.Client(t)
+	o.NextID++
+	o.SendWithID(bus.Header{ID: o.NextID, Hops: 1, Epoch: 1, Conn: 1}, writeid.ID{Origin: 9, Number: 1, Low: 1}, nodetest.Cmd("TAKE "+c+" 0"))
+	nodetest.WaitForWaiters(t, nd, 1)
+	w.Want("SET "+c+" served", "+OK|")
+	_, first := o.ReadReply()
+	o.NextID++
+	o.SendWithID(bus.Header{ID: o.NextID, Hops: 1, Epoch: 1, Conn: 1, Flags: bus.FlagRepeat}, writeid.ID{Origin: 9, Number: 1, Low: 1}, nodetest.Cmd("TAKE "+c+" 0"))
+	_, second := o.ReadReply()
+	want(second, first)
+	w.Want("SET "+c+" kept", "+OK|")
+	w.Want("GET "+c, "$4|kept|")
+
+	// A newer connection: what is still read from the old one was sent again.
+	newer := &nodetest.WriteOrigin{PeerConn: nodes[1].DialPeer(t, nd), ConnID: 2}
+	want(newer.Call(20, 20, 0, "INCR "+a), ":3\r\n")
+	o.NextID++
+	o.SendWithID(bus.Header{ID: o.NextID, Hops: 1, Epoch: 1, Conn: 1}, writeid.ID{Origin: 7, Number: 21, Low: 20}, nodetest.Cmd("INCR "+a))
+	if _, _, err := o.TryReadRequest(); err == nil {
+		t.Error("an old connection was answered")
+	}
+	older := nodes[1].DialPeer(t, nd)
+	older.SendWithID(bus.Header{ID: 1, Hops: 1, Epoch: 1, Conn: 1}, writeid.ID{Origin: 7, Number: 22, Low: 20}, nodetest.Cmd("INCR "+a))
+	if _, _, err := older.TryReadRequest(); err == nil {
+		t.Error("a connection older than one that was there before was answered")
+	}
+	want(newer.Call(23, 20, 0, "GET "+a), "$1\r\n3\r\n")
+}
+
+// TestRepeatIsCutAnew: the slots of a DEL whose owner has failed have two heirs, of which one is the client's own node. What was done in some slots there counts for each,
+// and the others are done.
+func TestRepeatIsCutAnew(t *testing.T) {
+	var links [3]<-chan *nodetest.PeerConn
+	nodes := nodetest.StartWith(t, 3, 1, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) { links[1], links[2] = nodes[1].FakePeer(t), nodes[2].FakePeer(t) })
+	nd := nodes[0]
+	owner, heir := nodetest.AwaitPeer(t, nd, links[1], nodes[1]), nodetest.AwaitPeer(t, nd, links[2], nodes[2])
+	a, b, left, far := nodetest.KeyOn(0, 3, "a"), nodetest.KeyOn(0, 3, "b"), nodetest.KeyOn(0, 3, "left"), nodetest.KeyOn(1, 3, "far")
+	here := []string{a, b, left}
+	c := nd.Client(t)
+	c.Want("SET "+left+" v", "+OK|")
+	nodetest.ChangeMap(nodes, func(m *ring.Map) {
+		for _, key := range here {
+			nodetest.SetReplica(m, nodetest.SlotOf(key), 1, 0)
+		}
+	})
+	line := "DEL " + a + " " + b + " " + left + " " + far
+	c.Send(nodetest.Cmd(line))
+	owner.Expect(line)
+	for _, key := range []string{a, b} { // whose effects have come
+		nd.Replicator.Remember(owner.LastID, nodetest.SlotOf(key), []byte(":1\r\n"))
+	}
+	nodetest.ChangeMap(nodes, func(m *ring.Map) {
+		for _, key := range here {
+			m.Slots[nodetest.SlotOf(key)] = ring.Slot{Epoch: m.Epoch, Next: ring.None}
+		}
+		m.Slots[nodetest.SlotOf(far)].Primary, m.Slots[nodetest.SlotOf(far)].Epoch = 2, m.Epoch
+	})
+	owner.Conn.Close()
+	heir.SendReply(heir.Expect("DEL "+far).ID, ":1\r\n")
+	c.WantReply(":4|")
+	c.Want("EXISTS "+left, ":0|")
+
+	// A node that cuts another's request knows for each slot as well what it has done: the next time they may have two owners.
+	c.Want("MSET "+a+" v "+b+" v", "+OK|")
+	o := &nodetest.WriteOrigin{PeerConn: nodes[1].DialPeer(t, nd), ConnID: 1, NextID: 1}
+	o.SendWithID(bus.Header{ID: 1, Hops: 1, Epoch: 1, Conn: 1}, writeid.ID{Origin: 7, Number: 1, Low: 1}, nodetest.Cmd("DEL "+a+" "+b+" "+far))
+	heir.SendReply(heir.Expect("DEL "+far).ID, ":0\r\n")
+	if _, reply := o.ReadReply(); reply != ":2\r\n" {
+		t.Errorf("the first time: %q", reply)
+	}
+	for _, key := range []string{a, b} {
+		if reply := o.Call(1, 1, bus.FlagRepeat, "DEL "+key); reply != ":1\r\n" {
+			t.Errorf("%s again: %q", key, reply)
+		}
+	}
+}
+
+// TestPartAppliedOnce: a cluster-wide write that comes again is done in those slots only in which it was not.
+func TestPartAppliedOnce(t *testing.T) {
+	nodes := nodetest.Start(t, 2, 1)
+	nd := nodes[0]
+	peer := nodes[1].DialPeer(t, nd)
+	c := nd.Client(t)
+	a, b := nodetest.KeyOn(0, 2, "a"), nodetest.KeyOn(0, 2, "b")
+	last := uint32(0)
+	call := func(number uint64, flags uint8, line string) {
+		t.Helper()
+		last++
+		h := bus.Header{ID: last, Hops: 1, Epoch: 1, Conn: 1, Flags: flags | bus.FlagPart | bus.FlagSlots}
+		peer.SendWithID(h, writeid.ID{Origin: 7, Number: number, Low: 1}, string(nodetest.SlotsOn(0, 2).Append(nil))+nodetest.Cmd(line))
+		if _, reply := peer.ReadReply(); reply != "+OK\r\n" {
+			t.Errorf("%s: %q", line, reply)
+		}
+	}
+	set := func(key, value string) {
+		t.Helper()
+		c.Want("SET "+key+" "+value, "+OK|")
+	}
+	set(a, "1")
+	set(b, "1")
+	call(1, 0, "SWAPDB 0 1")
+	c.Want("DBSIZE", ":0|")
+	call(1, bus.FlagRepeat, "SWAPDB 0 1")
+	c.Want("DBSIZE", ":0|")
+	call(2, 0, "SWAPDB 0 1")
+	c.Want("DBSIZE", ":2|")
+
+	// What has been written since stays, in another slot than the replica had it done in that is primary now.
+	call(3, 0, "FLUSHALL")
+	set(a, "2")
+	call(3, bus.FlagRepeat, "FLUSHALL")
+	c.Want("GET "+a, "$1|2|")
+	set(b, "2")
+	nd.Replicator.Remember(writeid.ID{Origin: 7, Number: 4, Low: 1}, nodetest.SlotOf(a), []byte("+OK\r\n"))
+	call(4, bus.FlagRepeat, "FLUSHDB")
+	c.Want("GET "+a, "$1|2|")
+	c.Want("EXISTS "+b, ":0|")
+
+	// Answered long ago, or read from a connection that has been replaced: only old copies, of which no slot is to be emptied again.
+	set(b, "3")
+	nd.Replicator.Remember(writeid.ID{Origin: 7, Number: 9, Low: 9}, nodetest.SlotOf(a), []byte("+OK\r\n"))
+	call(5, bus.FlagRepeat, "FLUSHALL")
+	c.Want("GET "+b, "$1|3|")
+	call(10, bus.FlagRepeat, "FLUSHDB")
+	c.Want("EXISTS "+b, ":0|")
+	set(b, "4")
+	by := &replicator.Caller{Replaced: func() {}}
+	nd.Replicator.Joined(by, 8, 1)
+	nd.Replicator.Joined(&replicator.Caller{}, 8, 2)
+	stale := nd.Replicator.Once(by)
+	ctx := command.Ctx{KS: nd.Options.Keyspace, Request: command.RequestID{ID: writeid.ID{Origin: 7, Number: 11, Low: 9}, Repeat: true}}
+	stale.BeginPart(&ctx)
+	if !stale.BeforeSlot(&ctx, nodetest.SlotOf(b)) {
+		t.Error("a copy on a connection that has been replaced is run")
+	}
+}
+
+// TestPartTooOldToRemember: a swap comes again when so much has been done since that its slots are not known any more. Done twice, it would be undone.
+func TestPartTooOldToRemember(t *testing.T) {
+	nodes := nodetest.Start(t, 2, 1)
+	nd := nodes[0]
+	peer, c := nodes[1].DialPeer(t, nd), nd.Client(t)
+	c.Want("SET "+nodetest.KeyOn(0, 2, "a")+" 1", "+OK|")
+	swap := func(id uint32, number uint64, flags uint8, want string) {
+		t.Helper()
+		h := bus.Header{ID: id, Hops: 1, Epoch: 1, Conn: 1, Flags: flags | bus.FlagPart | bus.FlagSlots}
+		peer.SendWithID(h, writeid.ID{Origin: 7, Number: number, Low: 1}, string(nodetest.SlotsOn(0, 2).Append(nil))+nodetest.Cmd("SWAPDB 0 1"))
+		if _, reply := peer.ReadReply(); reply != want+"\r\n" {
+			t.Errorf("request %d is answered %q", id, reply)
+		}
+	}
+	swap(1, 1, 0, "+OK")
+	for slot := range uint32(1 << 18) {
+		nd.Replicator.Remember(writeid.ID{Origin: 7, Number: 2, Low: 1}, uint16(slot%ring.Slots), []byte("+OK\r\n"))
+	}
+	swap(2, 1, bus.FlagRepeat, "-"+request.ErrLostWrite)
+	c.Want("DBSIZE", ":0|")
+	swap(3, 3, bus.FlagRepeat, "+OK") // it had not come before
+	c.Want("DBSIZE", ":1|")
+}

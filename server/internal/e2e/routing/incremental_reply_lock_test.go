@@ -1,0 +1,50 @@
+package routing
+
+import (
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/nodetest"
+)
+
+// TestReplyInStepsOutlivesTransaction: a write wants a long reply to be finished first, but a transaction has the slot just then. It ends before the next step. The
+// reply must still have its beginning.
+func TestReplyInStepsOutlivesTransaction(t *testing.T) {
+	nd := nodetest.Start(t, 1, 1)[0]
+	l, reader, whole := nd.Loops[0], nodetest.NewReplyCollector(), nodetest.FillLongList(t, nd, "list")
+	nodetest.OnLoop(t, l, func() {
+		l.Router.Dispatch(reader.NewRequest(l, "LRANGE list 0 -1"))
+		if !l.Executor.HasMore() {
+			t.Error("the reply is not written in steps")
+			return
+		}
+		l.Executor.ReadOn()
+		nodetest.SetSlotLocked(nd, "list", true)
+		if l.Executor.RunNow(nodetest.NewReplyCollector().NewRequest(l, "RPUSH list more"), nodetest.SlotOf("list")) != request.MustHold {
+			t.Error("the write has not waited")
+		}
+		nodetest.SetSlotLocked(nd, "list", false)
+	})
+	reader.Want(t, whole)
+}
+
+// TestReplyInStepsKeepsItsPlace: a long read and a write of one client have been held. A transaction takes the slot when the read has begun, so both are held again. The
+// read must not see the write.
+func TestReplyInStepsKeepsItsPlace(t *testing.T) {
+	nd := nodetest.Start(t, 1, 1)[0]
+	l, c, between, whole := nd.Loops[0], nodetest.NewReplyCollector(), nodetest.NewReplyCollector(), nodetest.FillLongList(t, nd, "list")
+	between.OnGone = func() { nodetest.SetSlotLocked(nd, "list", true) }
+	nodetest.OnLoop(t, l, func() {
+		until := l.Events.Mono() + time.Hour
+		l.Router.Hold(c.NewRequest(l, "LRANGE list 0 -1"), until)
+		l.Router.Hold(between.NewRequest(l, "GET other"), until)
+		l.Router.Hold(c.NewRequest(l, "RPUSH list more"), until)
+		l.Router.RetryHeld()
+		between.OnGone = nil
+		nodetest.SetSlotLocked(nd, "list", false)
+		l.Router.RetryHeld()
+	})
+	c.Want(t, ":40001\r\n") // the read is whole by then, but is given at the end of the batch
+	c.Want(t, whole)
+}

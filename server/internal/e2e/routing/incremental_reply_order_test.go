@@ -1,0 +1,125 @@
+package routing
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/dispatch/executor"
+	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/dispatch/session"
+	"github.com/ringcache/ringcache/server/internal/nodetest"
+)
+
+// takeForLooks has a transaction take the slot of a key, and end right after so many runs have found it taken. It is called on the loop.
+func takeForLooks(nd *nodetest.Node, key string, looks int) {
+	nd.Keyspace.OnAwaited(func(slot uint16) {
+		nd.Keyspace.GiveBack(slot)
+		if looks--; looks > 0 {
+			nd.Keyspace.Take(slot)
+		}
+	})
+	nodetest.SetSlotLocked(nd, key, true)
+}
+
+// peerOf returns the node's end of a link that the test has opened. The loop finds it by a request that waits.
+func peerOf(t *testing.T, nd *nodetest.Node, p *nodetest.PeerConn) (peer *session.Peer) {
+	t.Helper()
+	p.SendRequest(bus.Header{ID: 99, Hops: 1}, nodetest.Cmd("BLPOP "+nodetest.KeyOn(0, 2, "never")+" 0"))
+	nodetest.WaitFor(t, "the request to wait", func() bool {
+		nodetest.OnLoop(t, nd.Loops[0], func() {
+			for w := range nd.Loops[0].Requests.Waits.All() {
+				peer = w.(*executor.Waiter).ID.To.(*session.Peer)
+			}
+		})
+		return peer != nil
+	})
+	return peer
+}
+
+// TestWriteOfPeerStaysBehindSteps: another node sends a long read and a write. A transaction has the slot when the read is to be finished, but not when the write runs.
+func TestWriteOfPeerStaysBehindSteps(t *testing.T) {
+	nodetest.SkipSlowUnderRace(t)
+	for looks := 1; looks <= 3; looks++ {
+		t.Run(fmt.Sprint(looks), func(t *testing.T) {
+			nodes, key := nodetest.StartPartial(t, 2, 1, 1, nodetest.DefaultSettings()), nodetest.KeyOn(0, 2, "list")
+			nd, p := nodes[0], nodes[1].DialPeer(t, nodes[0])
+			nodetest.FillLongList(t, nd, key)
+			peer := peerOf(t, nd, p)
+			ask := func(id uint32, line string) {
+				raw := nodetest.Cmd(line)
+				peer.Data(nil, append(bus.AppendHeader(nil, bus.Header{Bytes: uint32(len(raw)), ID: id, Type: bus.FrameRequest, Hops: 1}), raw...))
+			}
+			nodetest.OnLoop(t, nd.Loops[0], func() {
+				ask(1, "LRANGE "+key+" 0 -1")
+				takeForLooks(nd, key, looks)
+				ask(2, "RPUSH "+key+" more")
+			})
+			for range 2 {
+				if id, reply := p.ReadReply(); id == 1 && !strings.HasPrefix(reply, "*40000") {
+					t.Errorf("LRANGE: %.20q", reply)
+				}
+			}
+		})
+	}
+}
+
+// TestLongValueStaysBehindSteps is the same for a write whose value has come to its place.
+func TestLongValueStaysBehindSteps(t *testing.T) {
+	nodetest.SkipSlowUnderRace(t)
+	for looks := 1; looks <= 3; looks++ {
+		t.Run(fmt.Sprint(looks), func(t *testing.T) {
+			nd := nodetest.Start(t, 1, 1)[0]
+			l, reader, writer, whole := nd.Loops[0], nodetest.NewReplyCollector(), nodetest.NewReplyCollector(), nodetest.FillLongList(t, nd, "list")
+			nodetest.OnLoop(t, l, func() {
+				l.Events.Post(func() { // right before the write
+					l.Router.Dispatch(reader.NewRequest(l, "LRANGE list 0 -1"))
+					takeForLooks(nd, "list", looks)
+				})
+				r, value := writer.NewRequest(l, "SET list -"), longValue("v")
+				b := l.Executor.Receive(r.Row, nodetest.SlotOf("list"), len(value))
+				b.Add([]byte(value))
+				b.Run(r)
+			})
+			reader.Want(t, whole)
+			writer.Want(t, "+OK\r\n")
+		})
+	}
+}
+
+// TestStepsOutliveHandoff: a long read has seen a write that the replica lacks, and the next write comes behind it. Before that, or right after it, a handoff begins. No
+// request may fail for that.
+func TestStepsOutliveHandoff(t *testing.T) {
+	nodetest.SkipSlowUnderRace(t)
+	for _, early := range []bool{true, false} {
+		t.Run(fmt.Sprint("early=", early), func(t *testing.T) {
+			key := nodetest.KeyOn(0, 2, "list")
+			nd, replica := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), key)
+			l, reader, writer, whole := nd.Loops[0], nodetest.NewReplyCollector(), nodetest.NewReplyCollector(), nodetest.FillLongList(t, nd, key)
+			m := *nd.Map()
+			m.Epoch++
+			m.Slots[nodetest.SlotOf(key)].Next = 1
+			nodetest.OnLoop(t, l, func() {
+				l.Router.Dispatch(writer.NewRequest(l, "LSET "+key+" 0 e0")) // it leaves for the replica at the end of the batch
+				l.Router.Dispatch(reader.NewRequest(l, "LRANGE "+key+" 0 -1"))
+				if early {
+					nd.SetMapSilently(&m)
+					l.Follow(&m)
+				}
+				if r := writer.NewRequest(l, "RPUSH "+key+" more"); l.Router.Dispatch(r) != request.Finished {
+					l.Router.Hold(r, l.Ownership.HoldFor(l.Events.Mono(), 0))
+				}
+				nd.SetMapSilently(&m)
+				l.Follow(&m)
+			})
+			nd.SetMap(&m)
+			nodetest.WaitFor(t, "the slot to be released", func() bool { released, _ := nd.HandoffDecision(nodetest.SlotOf(key)); return released })
+			nodetest.ChangeMap([]*nodetest.Node{nd, replica}, func(m *ring.Map) { nodetest.SetReplica(m, nodetest.SlotOf(key), 1, 0) })
+			reader.Want(t, whole)
+			writer.Want(t, "+OK\r\n")
+			writer.Want(t, ":40001\r\n")
+		})
+	}
+}

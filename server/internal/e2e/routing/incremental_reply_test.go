@@ -1,0 +1,186 @@
+package routing
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/dispatch/executor"
+	"github.com/ringcache/ringcache/server/internal/netloop"
+	"github.com/ringcache/ringcache/server/internal/node"
+	"github.com/ringcache/ringcache/server/internal/nodetest"
+)
+
+// fillHash gives a key a hash of so many fields.
+func fillHash(c *nodetest.Client, key string, n int) {
+	const step = 10000
+	for i := 0; i < n; i += step {
+		var b strings.Builder
+		for j := i; j < min(i+step, n); j++ {
+			fmt.Fprint(&b, " f", j, " v")
+		}
+		c.Want("HSET "+key+b.String(), fmt.Sprint(":", min(step, n-i), "|"))
+	}
+}
+
+// TestOthersAreServedBetweenSteps has clients of the owner and of another node read a large hash, and another client ask something meanwhile.
+func TestOthersAreServedBetweenSteps(t *testing.T) {
+	nodetest.SkipSlowUnderRace(t)
+	nodes := nodetest.Start(t, 2, 1)
+	key, other := nodetest.KeyOn(0, 2, "h"), nodes[0].Client(t)
+	const size = 50000
+	fillHash(other, key, size)
+	left := nodetest.CountOffloads(nodes[0])
+	for _, nd := range nodes {
+		c := nd.Client(t)
+		nodetest.WaitFor(t, "a PING to be answered before the hash", func() bool {
+			was := left.Load()
+			c.Send(nodetest.Cmd("HGETALL " + key))
+			nodetest.WaitFor(t, "the reply to begin", func() bool { return left.Load() > was })
+			other.Want("PING", "+PONG|")
+			between := nodes[0].Executor.Tasks.Running() == 1
+			if reply := c.Reply(); !strings.HasPrefix(reply, fmt.Sprint("*", 2*size, "|")) {
+				t.Fatalf("HGETALL: %.60s", reply)
+			}
+			return between
+		})
+	}
+	nodetest.WaitFor(t, "the room to be given back", func() bool {
+		room, _ := nodes[0].Executor.Workroom.Taken()
+		return room == 0 && nodes[0].Executor.Tasks.Running() == 0
+	})
+}
+
+// TestNothingLaterIsSeenBetweenSteps has clients change what they have read in the next command of a pipeline, and others change it meanwhile.
+func TestNothingLaterIsSeenBetweenSteps(t *testing.T) {
+	nodetest.SkipHeavy(t)
+	testenv.SkipUnderRace(t, "each loop does its steps by itself")
+	nodes := nodetest.Start(t, 2, 2)
+	key, stranger := nodetest.KeyOn(0, 2, "h"), nodes[0].Client(t)
+	const size = 20000
+	for _, nd := range nodes {
+		for _, change := range []string{"DEL " + key, "HDEL " + key + " f1 f2", "RENAME " + key + " {" + key + "}2", "FLUSHALL"} {
+			c := nd.Client(t)
+			c.Do("DEL " + key)
+			fillHash(c, key, size)
+			c.Send(nodetest.Cmd("HGETALL "+key), nodetest.Cmd("HKEYS "+key), nodetest.Cmd(change), nodetest.Cmd("HLEN "+key))
+			stranger.Want("HSET "+key+"x f v", ":1|")
+			stranger.Do("DEL " + key + "x")
+			for n, want := range []int{2 * size, size} {
+				if reply := c.Reply(); !strings.HasPrefix(reply, fmt.Sprint("*", want, "|")) {
+					t.Errorf("%s, reply %d: %.60s", change, n, reply)
+				}
+			}
+			c.Reply()
+			left := 0
+			if strings.HasPrefix(change, "HDEL") {
+				left = size - 2
+			}
+			c.WantReply(fmt.Sprint(":", left, "|"))
+		}
+	}
+
+	// Another client's change may be seen, but as a whole.
+	c := nodes[1].Client(t)
+	fillHash(c, key, size)
+	for i := range 20 {
+		c.Send(nodetest.Cmd("HGETALL " + key))
+		stranger.Want(fmt.Sprint("HSET ", key, " new", i, " v"), ":1|")
+		reply := c.Reply()
+		lines := strings.Count(reply, "|") - 1
+		if !strings.HasPrefix(reply, fmt.Sprint("*", lines/2, "|")) || lines/4 != size+i && lines/4 != size+i+1 {
+			t.Errorf("with %d or %d fields: %.60s, %d lines", size+i, size+i+1, reply, lines)
+		}
+	}
+}
+
+// TestSlotMovesBetweenSteps has a slot move, and leave nothing behind, while its hash is read: the reply is whole, or the next owner's.
+func TestSlotMovesBetweenSteps(t *testing.T) {
+	testenv.SkipUnderRace(t, "each loop does its steps by itself")
+	nodes := nodetest.Start(t, 2, 1)
+	key, ks := nodetest.KeyOn(0, 2, "h"), nodes[0].Options.Keyspace
+	c := nodes[0].Client(t)
+	const size = 100000
+	fillHash(c, key, size)
+	left := nodetest.CountOffloads(nodes[0])
+	c.Send(nodetest.Cmd("HGETALL "+key), nodetest.Cmd("HSET "+key+" later v"), nodetest.Cmd("HLEN "+key))
+	nodetest.WaitFor(t, "the reply to begin", func() bool { return left.Load() > 0 })
+	nodetest.ChangeMap(nodes, func(m *ring.Map) {
+		m.Slots[nodetest.SlotOf(key)].Primary, m.Slots[nodetest.SlotOf(key)].Epoch = 1, m.Epoch
+	})
+	ks.LockSlot(nodetest.SlotOf(key))
+	ks.FlushSlot(nodetest.SlotOf(key))
+	ks.UnlockSlot(nodetest.SlotOf(key))
+	if reply := c.Reply(); reply != "*0|" && !strings.HasPrefix(reply, fmt.Sprint("*", 2*size, "|")) {
+		t.Errorf("HGETALL: %.60s", reply)
+	}
+	for range 2 { // the write may have been done by either node
+		if reply := c.Reply(); reply[0] != ':' {
+			t.Errorf("behind it: %.60s", reply)
+		}
+	}
+}
+
+// TestVirtualStepsHaveTheirShare has a loop be busy with others for long between two steps: then it writes several at a time. When the reply has left, the loop has nothing of it.
+func TestVirtualStepsHaveTheirShare(t *testing.T) {
+	if !netloop.Portable {
+		t.Skip("only with -tags front_portable: it needs steps that take no time")
+	}
+	nodetest.InVirtualTime(t, func(t *testing.T) {
+		nd := nodetest.Start(t, 1, 1)[0]
+		c := nd.Client(t)
+		fillHash(c, "h", 50000)
+		const step = 512 * len("$6||f12345||$1||v||")
+		nd.OnLoops(func(l *node.LoopComponents) {
+			take := l.Executor.Ctx.Beside
+			l.Executor.Ctx.Beside = func(room int64) bool { // the reply begins
+				l.Executor.Backdate(-time.Hour)
+				l.Events.Post(func() {
+					before := l.Executor.InSteps()
+					if l.Executor.ReadOn(); l.Executor.InSteps() <= before || l.Executor.InSteps() > before+2*step {
+						t.Errorf("others took no time, and the reply grew from %d to %d bytes", before, l.Executor.InSteps())
+					}
+					l.Executor.Backdate(executor.LongestTurn)
+					if l.Executor.ReadOn(); l.Executor.InSteps() > 0 {
+						t.Errorf("its share of the time is not used up, and the reply has only %d bytes", l.Executor.InSteps())
+					}
+				})
+				return take(room)
+			}
+		})
+		if reply := c.Do("HGETALL h"); !strings.HasPrefix(reply, "*100000|") {
+			t.Errorf("got %.40q", reply)
+		}
+	})
+}
+
+// TestReadsDoNotGoBack has a client read a large hash and its length behind that, while others add fields: the second reply is no older than the first.
+func TestReadsDoNotGoBack(t *testing.T) {
+	nodetest.SkipSlowUnderRace(t)
+	nodes := nodetest.Start(t, 2, 2)
+	key := nodetest.KeyOn(0, 2, "h")
+	fillHash(nodes[0].Client(t), key, 20000)
+	var writers []*nodetest.Client
+	for range 8 { // on both loops
+		writers = append(writers, nodes[0].Client(t))
+	}
+	for i, nd := range nodes {
+		c := nd.Client(t)
+		for n := range 12 {
+			c.Send(nodetest.Cmd("HGETALL "+key), nodetest.Cmd("HLEN "+key))
+			for w, wr := range writers {
+				wr.Want(fmt.Sprint("HSET ", key, " new", i, ".", n, ".", w, " v"), ":1|")
+			}
+			all, later := c.Reply(), c.Reply()
+			var fields, size int
+			fmt.Sscanf(all, "*%d|", &fields)
+			fmt.Sscanf(later, ":%d|", &size)
+			if fields/2 > size {
+				t.Fatalf("node %d: HGETALL has %d fields, HLEN behind it says %d", i, fields/2, size)
+			}
+		}
+	}
+}

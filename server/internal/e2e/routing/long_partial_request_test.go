@@ -1,0 +1,21 @@
+package routing
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/ringcache/ringcache/server/internal/nodetest"
+)
+
+// TestLongPartIsNotKept: a loop writes the parts of an MSET into a buffer. It must not keep one of hundreds of megabytes, of which maxmemory knows nothing.
+func TestLongPartIsNotKept(t *testing.T) {
+	nodetest.SkipSlowUnderRace(t)
+	const size = 32 << 20
+	nodes := nodetest.Start(t, 2, 1)
+	c, near, far := nodes[0].Client(t), nodetest.KeyOn(0, 2, "near"), nodetest.KeyOn(1, 2, "far")
+	before := nodetest.LiveHeap()
+	c.Send(nodetest.Encode("MSET", far, "v", near, strings.Repeat("v", size)))
+	c.WantReply("+OK|")
+	c.Want("MSET "+far+" v "+near+" v", "+OK|")
+	nodetest.WaitFor(t, "the memory to be free", func() bool { return nodetest.LiveHeap()-before < size/2 })
+}

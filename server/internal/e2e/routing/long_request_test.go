@@ -1,0 +1,143 @@
+package routing
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/server/internal/nodetest"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
+)
+
+// longerThanBuffers is more than the system takes of a connection whose other end reads nothing.
+const longerThanBuffers = 80 << 20
+
+// TestRequestsPassLongOnes: a request does not wait until the long one of another client is through, though that is more than a link has room for. One of
+// the same client comes when that has been answered.
+func TestRequestsPassLongOnes(t *testing.T) {
+	nodetest.SkipSlowUnderRace(t)
+	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
+	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
+	key, other := nodetest.KeyOn(1, 2, "large"), nodetest.KeyOn(1, 2, "other")
+	sender, passer := nd.Client(t), nd.Client(t)
+	set := nodetest.Encode("SET", key, strings.Repeat("v", longerThanBuffers))
+	go sender.Send(set, nodetest.Cmd("GET "+key))
+	nodetest.WaitFor(t, "the first to be on its way", func() bool { return nd.Count(stats.InFlight) == 1 })
+	passer.Send(nodetest.Cmd("GET " + other))
+	nodetest.WaitFor(t, "another one to be, too", func() bool { return nd.Count(stats.InFlight) == 2 })
+
+	get := peer.Expect("GET " + other)
+	peer.SendReply(get.ID, "$1\r\no\r\n")
+	passer.WantReply("$1|o|")
+	h, body := peer.ReadRequest()
+	if body != set {
+		t.Errorf("the second request has %d bytes and begins with %.40q", len(body), body)
+	}
+	peer.SendReply(h.ID, "+OK\r\n")
+	peer.SendReply(peer.Expect("GET "+key).ID, "$-1\r\n")
+	sender.WantReply("+OK|")
+	sender.WantReply("$-1|")
+}
+
+// TestRepliesPassLongOnes is the same for replies.
+func TestRepliesPassLongOnes(t *testing.T) {
+	nodetest.SkipHeavy(t)
+	nodes := nodetest.StartPartial(t, 2, 1, 1, nodetest.DefaultSettings())
+	key, other := nodetest.KeyOn(0, 2, "large"), nodetest.KeyOn(0, 2, "other")
+	value := strings.Repeat("v", longerThanBuffers)
+	c := nodes[0].Client(t)
+	c.Send(nodetest.Encode("SET", key, value), nodetest.Cmd("SET "+other+" o"))
+	c.WantReply("+OK|")
+	c.WantReply("+OK|")
+	in := nodes[1].DialPeer(t, nodes[0])
+	in.SendRequest(bus.Header{ID: 1, Epoch: 1, Hops: 1, Slot: nodetest.SlotOf(key)}, nodetest.Cmd("GET "+key))
+	nodetest.WaitFor(t, "it to be run", func() bool { return nodes[0].Count(stats.Served) == 1 })
+	in.SendRequest(bus.Header{ID: 2, Epoch: 1, Hops: 1, Slot: nodetest.SlotOf(other)}, nodetest.Cmd("GET "+other))
+	nodetest.WaitFor(t, "the second to be run", func() bool { return nodes[0].Count(stats.Served) == 2 })
+	if id, reply := in.ReadReply(); id != 2 || reply != "$1\r\no\r\n" {
+		t.Errorf("the first reply is to request %d, and begins with %.40q", id, reply)
+	}
+	if id, reply := in.ReadReply(); id != 1 || len(reply) != len(value)+len("$83886080\r\n\r\n") {
+		t.Errorf("the second reply is to request %d, and has %d bytes", id, len(reply))
+	}
+}
+
+// TestLongRequestOutlivesItsLink: a long request whose link breaks is sent again, and so are the short ones beside it.
+func TestLongRequestOutlivesItsLink(t *testing.T) {
+	nodetest.SkipSlowUnderRace(t)
+	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
+	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
+	sender, passer := nd.Client(t), nd.Client(t)
+	set, other := nodetest.Encode("SET", nodetest.KeyOn(1, 2, "large"), strings.Repeat("v", longerThanBuffers)), nodetest.KeyOn(1, 2, "other")
+	sender.Send(set)
+	nodetest.WaitFor(t, "it to be on its way", func() bool { return nd.Count(stats.InFlight) == 1 })
+	passer.Send(nodetest.Cmd("INCR " + other))
+	peer.Expect("INCR " + other)
+	peer.Conn.Close()
+	peer = nodetest.AcceptPeer(t, links)
+	for range 2 {
+		h, body := peer.ReadRequest()
+		if long := body == set; long == (h.Flags&bus.FlagRepeat != 0) {
+			t.Errorf("%d bytes came again with the flags %b", len(body), h.Flags)
+		}
+		peer.SendReply(h.ID, "+OK\r\n")
+	}
+	sender.WantReply("+OK|")
+	passer.WantReply("+OK|")
+}
+
+// TestLongWritesAreCountedApart: other nodes need not remember what has been answered since a long write began to leave.
+func TestLongWritesAreCountedApart(t *testing.T) {
+	nodetest.SkipSlowUnderRace(t)
+	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
+	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
+	sender, passer := nd.Client(t), nd.Client(t)
+	sender.Send(nodetest.Encode("SET", nodetest.KeyOn(1, 2, "large"), strings.Repeat("v", bus.LongFrame)))
+	peer.ReadRequest()
+	key := nodetest.KeyOn(1, 2, "other")
+	passer.Send(nodetest.Cmd("INCR " + key))
+	if peer.Expect("INCR " + key); peer.LastID.Low != peer.LastID.Number {
+		t.Errorf("what is to be remembered begins at %d, not at %d", peer.LastID.Low, peer.LastID.Number)
+	}
+}
+
+// TestReplyBeforeRequest: a node that answers a request before it has all of it is not believed, and the request is sent again.
+func TestReplyBeforeRequest(t *testing.T) {
+	nodetest.SkipHeavy(t)
+	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
+	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
+	c := nd.Client(t)
+	set := nodetest.Encode("SET", nodetest.KeyOn(1, 2, "large"), strings.Repeat("v", longerThanBuffers))
+	c.Send(set)
+	nodetest.WaitFor(t, "it to be on its way", func() bool { return nd.Count(stats.InFlight) == 1 })
+	peer.SendReply(1, "+OK\r\n")
+	peer = nodetest.AcceptPeer(t, links)
+	h, body := peer.ReadRequest()
+	if body != set {
+		t.Errorf("%d bytes came again", len(body))
+	}
+	peer.SendReply(h.ID, "+OK\r\n")
+	c.WantReply("+OK|")
+}
+
+// TestFullWindowKeepsLink: a peer that reads nothing for long keeps its link, as long as its system answers: it may have much to send first.
+func TestFullWindowKeepsLink(t *testing.T) {
+	nodetest.SkipHeavy(t)
+	const nodeTimeout = 200 * time.Millisecond
+	nd, links, nodes := nodetest.StartWithFakePeerTimeout(t, nodeTimeout, nodetest.DefaultSettings())
+	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
+	c := nd.Client(t)
+	set := nodetest.Encode("SET", nodetest.KeyOn(1, 2, "large"), strings.Repeat("v", longerThanBuffers))
+	c.Send(set)
+	nodetest.WaitFor(t, "it to be on its way", func() bool { return nd.Count(stats.InFlight) == 1 })
+	began := clock.Mono()
+	nodetest.WaitFor(t, "the link to be full for long", func() bool { return clock.Mono()-began > 10*nodeTimeout })
+	h, body := peer.ReadRequest()
+	if body != set || h.Flags&bus.FlagRepeat != 0 {
+		t.Errorf("%d bytes came, flags %b", len(body), h.Flags)
+	}
+	peer.SendReply(h.ID, "+OK\r\n")
+	c.WantReply("+OK|")
+}

@@ -1,0 +1,12 @@
+// Package routing tests how a request reaches the primary of its slot and how its reply returns: forwarding, retries,
+// deduplication, ordering, flow control and offloaded commands. The tests run whole nodes in this process through
+// package nodetest. The package must contain only tests.
+package routing
+
+import (
+	"testing"
+
+	"go.uber.org/goleak"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -1,0 +1,238 @@
+package routing
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/nodetest"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
+)
+
+// giveTo has some nodes learn that the slots of keys have other primaries.
+func giveTo(nodes []*nodetest.Node, owners map[string]int) {
+	nodetest.ChangeMap(nodes, func(m *ring.Map) {
+		for key, owner := range owners {
+			m.Slots[nodetest.SlotOf(key)] = ring.Slot{Primary: ring.Index(owner), Next: ring.None, Epoch: m.Epoch}
+		}
+	})
+}
+
+// addCountUp adds transactions on two keys, and commands before and behind each.
+func addCountUp(p *nodetest.Pipeline, a, b string, rounds int) {
+	for n := 1; n < 4*rounds; n += 4 {
+		p.Add(fmt.Sprintf(":%d|", n), "INCR", a)
+		p.Add(fmt.Sprintf(":%d|", n), "INCR", b)
+		p.AddMulti(fmt.Sprintf("*2|:%d|:%d|", n+1, n+1), []string{"INCR", a}, []string{"INCR", b})
+		p.Add(fmt.Sprintf("*2|:%d|:%d|", n+2, n+2), "EVAL", "return {redis.call('INCR', KEYS[2]), redis.call('INCR', KEYS[1])}", "2", b, a)
+		p.Add(fmt.Sprintf(":%d|", n+3), "INCR", b)
+		p.Add(fmt.Sprintf(":%d|", n+3), "INCR", a)
+	}
+}
+
+// TestOldMapKeepsOrder: by the map of the client's node, node 0 has both keys. In truth they are at any two nodes.
+func TestOldMapKeepsOrder(t *testing.T) {
+	nodes := nodetest.Start(t, 4, 1)
+	for at := range 9 {
+		a, b := nodetest.KeyOn(0, 4, fmt.Sprint("a", at)), nodetest.KeyOn(0, 4, fmt.Sprint("b", at))
+		giveTo(nodes[:3], map[string]int{a: at / 3, b: at % 3})
+		var p nodetest.Pipeline
+		addCountUp(&p, a, b, 5)
+		p.Check(t, nodes[3].Client(t), fmt.Sprintf("keys on nodes %d and %d", at/3, at%3))
+	}
+}
+
+// TestOldMapWaitsForWhatWasPassedOn: the command before a transaction has been passed on to a node that is slow. The transaction does not begin meanwhile.
+func TestOldMapWaitsForWhatWasPassedOn(t *testing.T) {
+	nodes := nodetest.Start(t, 3, 1)
+	a, b := nodetest.KeyOn(0, 3, "a"), nodetest.KeyOn(0, 3, "b")
+	giveTo(nodes[:2], map[string]int{b: 1})
+	nodes[1].SetLease(0)
+	var p nodetest.Pipeline
+	p.Add(":1|", "INCR", b)
+	p.AddMulti("*2|:1|:2|", []string{"INCR", a}, []string{"INCR", b})
+	c := nodes[2].Client(t)
+	c.Send(p.Commands...)
+	nodetest.WaitForHeld(t, nodes[0], 1, 0)
+	nodes[1].SetLease(1 << 62)
+	for _, reply := range p.Replies {
+		c.WantReply(reply)
+	}
+}
+
+// TestFailoverKeepsOrder: the owner of two keys fails, and they get two owners. The clients' nodes send their pipelines again. Each is the home of transactions of the other.
+func TestFailoverKeepsOrder(t *testing.T) {
+	nodes := nodetest.Start(t, 3, 1)
+	var keys [2][2]string
+	var lists [2]nodetest.Pipeline
+	var clients [2]*nodetest.Client
+	nodes[2].SetLease(0)
+	tags := [2]string{nodetest.KeyOn(2, 3, "a"), nodetest.KeyOn(2, 3, "b")}
+	for i := range clients {
+		keys[i] = [2]string{fmt.Sprintf("{%s}%d", tags[1-i], i), fmt.Sprintf("{%s}%d", tags[i], i)}
+		lists[i].AddMulti("*2|:0|:0|", []string{"DEL", keys[i][0]}, []string{"DEL", keys[i][1]})
+		addCountUp(&lists[i], keys[i][0], keys[i][1], 2)
+		clients[i] = nodes[i].Client(t)
+		clients[i].Send(lists[i].Commands...)
+	}
+	nodetest.WaitFor(t, "the requests to be held", func() bool { return nodes[2].Count(stats.Holding) == 2*13 })
+	giveTo(nodes[:2], map[string]int{tags[0]: 0, tags[1]: 1})
+	nodes[2].Bus.Close()
+	nodes[2].Close()
+	for i, c := range clients {
+		for _, reply := range lists[i].Replies {
+			c.WantReply(reply)
+		}
+	}
+}
+
+// TestPassedOnCommandComesBackFirst: a transaction waits for a command that has been passed on to a node, which fails. The command still comes first.
+func TestPassedOnCommandComesBackFirst(t *testing.T) {
+	nodes := nodetest.Start(t, 3, 1)
+	a, b := nodetest.KeyOn(0, 3, "a"), nodetest.KeyOn(0, 3, "b")
+	giveTo(nodes[:2], map[string]int{b: 1})
+	nodes[1].SetLease(0)
+	var p nodetest.Pipeline
+	p.Add(":1|", "INCR", b)
+	p.AddMulti("*2|:1|:2|", []string{"INCR", a}, []string{"INCR", b})
+	c := nodes[2].Client(t)
+	c.Send(p.Commands...)
+	nodetest.WaitForHeld(t, nodes[0], 1, 0)
+	nodes[1].Bus.Close()
+	nodes[1].Close()
+	nodetest.WaitForHeld(t, nodes[0], 2, 0)
+	giveTo(nodes[:1], map[string]int{b: 0})
+	for _, reply := range p.Replies {
+		c.WantReply(reply)
+	}
+}
+
+// TestVirtualLongPipelineGoesOnAfterFailover: a pipeline is sent again, and its transactions have two owners now. Each begins as soon as the commands before it are answered. If
+// each waited for a tick of the loop, the last ones would be held for too long.
+func TestVirtualLongPipelineGoesOnAfterFailover(t *testing.T) {
+	nodetest.InVirtualTime(t, func(t *testing.T) {
+		const rounds = 80
+		settings := nodetest.DefaultSettings()
+		settings.Hold = 5 * time.Second
+		nodes := nodetest.StartPartial(t, 3, 3, 1, settings)
+		a, b, c := nodetest.KeyOn(2, 3, "a"), nodetest.KeyOn(2, 3, "b"), nodes[0].Client(t)
+		var warm, p nodetest.Pipeline
+		for range 4000 { // so many replies let the client have the whole pipeline under way
+			warm.Add(":0|", "EXISTS", a)
+		}
+		warm.Check(t, c, "before")
+		nodes[2].SetLease(0)
+		addCountUp(&p, a, b, rounds)
+		c.Send(p.Commands...)
+		nodetest.WaitFor(t, "the requests to be held", func() bool { return nodes[2].Count(stats.Holding) >= 4*rounds })
+		giveTo(nodes[:2], map[string]int{a: 0, b: 1})
+		nodes[2].Bus.Close()
+		nodes[2].Close()
+		for i, want := range p.Replies {
+			if got := c.Reply(); got != want {
+				t.Fatalf("command %d: got %q, want %q", i, got, want)
+			}
+		}
+	})
+}
+
+// TestNewMapOnTheWayKeepsOrder: a node has passed on a command by its map, and gets a newer one. The next command of that client does not take the shorter way meanwhile.
+func TestNewMapOnTheWayKeepsOrder(t *testing.T) {
+	nodes := nodetest.Start(t, 4, 1)
+	for _, last := range []int{2, 0} {
+		key, c := nodetest.KeyOn(0, 4, fmt.Sprint("n", last)), nodes[3].Client(t)
+		giveTo(nodes[:3], map[string]int{key: 1})
+		nodes[1].SetLease(0)
+		c.Send(nodetest.Cmd("INCR " + key))
+		nodetest.WaitForHeld(t, nodes[1], 1, 0)
+		giveTo([]*nodetest.Node{nodes[0], nodes[2]}, map[string]int{key: last})
+		served := nodes[0].Count(stats.Served)
+		c.Send(nodetest.Cmd("INCR " + key))
+		nodetest.WaitFor(t, "the second command to come", func() bool { return nodes[0].Count(stats.Served) > served })
+		giveTo(nodes[1:2], map[string]int{key: last})
+		nodes[1].SetLease(1 << 62)
+		c.WantReply(":1|")
+		c.WantReply(":2|")
+	}
+}
+
+// TestPassedOnPartNamesItsOwnSlots: a command is cut into parts on its way. Each counts as passed on only for its own keys. Else PFCOUNT, which has a part for each key, would
+// take a time that grows with the square of their number.
+func TestPassedOnPartNamesItsOwnSlots(t *testing.T) {
+	nodes := nodetest.Start(t, 3, 1)
+	a, b, c := nodetest.KeyOn(0, 3, "a"), nodetest.KeyOn(0, 3, "b"), nodes[2].Client(t)
+	giveTo(nodes[:2], map[string]int{b: 1})
+	nodes[1].SetLease(0)
+	c.Send(nodetest.Cmd("PFCOUNT " + a + " " + b))
+	nodetest.WaitForHeld(t, nodes[1], 1, 0)
+	l := nodes[0].Loops[0]
+	nodetest.OnLoop(t, l, func() {
+		if here, there := l.Proxy.PassedOn([]uint16{nodetest.SlotOf(a)}, 1), l.Proxy.PassedOn([]uint16{nodetest.SlotOf(b)}, 1); here || !there {
+			t.Errorf("passed on: %v for the key that is here, %v for the other", here, there)
+		}
+	})
+	nodes[1].SetLease(1 << 62)
+	c.WantReply(":0|")
+}
+
+// TestVirtualTurnOutlastsHold: a command that is held behind one which another node has does not fail while that one may still be done.
+func TestVirtualTurnOutlastsHold(t *testing.T) {
+	nodetest.InVirtualTime(t, func(t *testing.T) {
+		nodes := nodetest.Start(t, 4, 1)
+		nodes[0].SetHold(20 * time.Millisecond)
+		key, c := nodetest.KeyOn(0, 4, "n"), nodes[3].Client(t)
+		giveTo(nodes[:3], map[string]int{key: 1})
+		nodes[1].SetLease(0)
+		c.Send(nodetest.Cmd("INCR " + key))
+		nodetest.WaitForHeld(t, nodes[1], 1, 0)
+		giveTo([]*nodetest.Node{nodes[0], nodes[2]}, map[string]int{key: 2})
+		served := nodes[0].Count(stats.Served)
+		c.Send(nodetest.Cmd("INCR " + key))
+		nodetest.WaitFor(t, "the second command to come", func() bool { return nodes[0].Count(stats.Served) > served })
+		for range 6 { // more than two ticks
+			if !c.Silent() {
+				t.Fatalf("it did not wait: %q", c.Reply())
+			}
+		}
+		giveTo(nodes[1:2], map[string]int{key: 2})
+		nodes[1].SetLease(1 << 62)
+		c.WantReply(":1|")
+		c.WantReply(":2|")
+	})
+}
+
+// TestVirtualMostTransactionsGoOnAfterFailover: a client has as many transactions over several nodes under way as it may, and their home fails.
+func TestVirtualMostTransactionsGoOnAfterFailover(t *testing.T) {
+	nodetest.InVirtualTime(t, func(t *testing.T) {
+		const most = 64
+		settings := nodetest.DefaultSettings()
+		settings.Hold = 5 * time.Second
+		nodes := nodetest.StartPartial(t, 3, 3, 1, settings)
+		c, heirs := nodes[0].Client(t), map[string]int{}
+		var warm, p nodetest.Pipeline
+		for range 4000 { // so many replies let the client have the whole pipeline under way
+			warm.Add(":0|", "EXISTS", nodetest.KeyOn(2, 3, "a"))
+		}
+		warm.Check(t, c, "before")
+		for i, used := 0, map[uint16]bool{}; len(heirs) < most; i++ {
+			a, b := nodetest.KeyOn(2, 3, fmt.Sprint("a", i)), nodetest.KeyOn(1, 3, fmt.Sprint("b", i))
+			if used[nodetest.SlotOf(a)] || used[nodetest.SlotOf(b)] {
+				continue
+			}
+			heirs[a], used[nodetest.SlotOf(a)], used[nodetest.SlotOf(b)] = 0, true, true
+			p.AddMulti("*2|:1|:1|", []string{"INCR", a}, []string{"INCR", b})
+		}
+		nodes[2].SetLease(0)
+		c.Send(p.Commands...)
+		nodetest.WaitForHeld(t, nodes[2], most, 0)
+		giveTo(nodes[:2], heirs)
+		nodes[2].Bus.Close()
+		nodes[2].Close()
+		for i, want := range p.Replies {
+			if got := c.Reply(); got != want {
+				t.Fatalf("command %d: got %q, want %q", i, got, want)
+			}
+		}
+	})
+}

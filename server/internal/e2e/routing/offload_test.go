@@ -1,0 +1,195 @@
+package routing
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/dispatch/session"
+	"github.com/ringcache/ringcache/server/internal/nodetest"
+)
+
+// TestLargeWorkIsDoneBeside has clients of the owner and of another node sort and search what is large, and change it in the next command of the pipeline.
+func TestLargeWorkIsDoneBeside(t *testing.T) {
+	nodetest.SkipSlowUnderRace(t)
+	nodes := nodetest.Start(t, 2, 1)
+	key, other := "", "" // of the first node, and of the second
+	for i := 0; key == "" || other == ""; i++ {
+		name := fmt.Sprint("{", i, "}")
+		if nodes[0].Map().Slots[nodetest.SlotOf(name)].Primary == nodes[0].Map().IndexOf(nodes[0].ID) {
+			key = name
+		} else {
+			other = name
+		}
+	}
+	const size = 20000
+	var list, places strings.Builder
+	for i := range size {
+		fmt.Fprint(&list, " ", size-1-i)
+		fmt.Fprint(&places, " ", float64(i%100)/10, " ", float64(i/100)/10, " m", i)
+	}
+	left := nodetest.CountOffloads(nodes[0])
+	for i, nd := range nodes {
+		c := nd.Client(t)
+		was := left.Load()
+		c.Want("SET "+other+" v", "+OK|")
+		c.Want("RPUSH "+key+"l"+list.String(), fmt.Sprint(":", size, "|"))
+		c.Want("GEOADD "+key+"g"+places.String(), fmt.Sprint(":", size, "|"))
+		c.Send(nodetest.Cmd("GET "+other), nodetest.Cmd("SORT_RO "+key+"l"), nodetest.Cmd("DEL "+key+"l"), nodetest.Cmd("EXISTS "+key+"l"), nodetest.Cmd("GET "+other),
+			nodetest.Cmd("GEORADIUS_RO "+key+"g 5 5 20000 km COUNT 1"), nodetest.Cmd("DEL "+key+"g"), nodetest.Cmd("CLIENT REPLY SKIP"), nodetest.Cmd("SORT "+key+"l"), nodetest.Cmd("PING"))
+		c.WantReply("$1|v|")
+		if reply := c.Reply(); !strings.HasPrefix(reply, fmt.Sprint("*", size, "|$1|0|$1|1|$1|2|")) {
+			t.Errorf("SORT: %.60s", reply)
+		}
+		for n, want := range []string{":1|", ":0|", "$1|v|", "*1|...", ":1|", "+PONG|"} {
+			if reply := c.Reply(); reply != want && !strings.HasPrefix(reply, strings.TrimSuffix(want, "...")) {
+				t.Errorf("node %d, reply %d: %q, want %q", i, n, reply, want)
+			}
+		}
+		c.Want("RPUSH "+key+"l"+list.String(), fmt.Sprint(":", size, "|"))
+		c.Send(nodetest.Cmd("SORT "+key+"l STORE "+key+"l"), nodetest.Cmd("LINDEX "+key+"l 1"), nodetest.Cmd("GET "+other), nodetest.Cmd("DEL "+key+"l"))
+		for _, want := range []string{fmt.Sprint(":", size, "|"), "$1|1|", "$1|v|", ":1|"} {
+			c.WantReply(want)
+		}
+		if n := left.Load() - was; n != 3 {
+			t.Errorf("node %d: %d runs have left their work, not 3", i, n)
+		}
+	}
+	for _, nd := range nodes {
+		nodetest.WaitFor(t, "the work to end", func() bool {
+			room, waiting := nd.Executor.Workroom.Taken()
+			return nd.Executor.Tasks.Running() == 0 && room == 0 && waiting == 0
+		})
+	}
+}
+
+// TestLargeCopyIsPrepared has clients copy a large hash, and change it in the next command of the pipeline. A worker makes the copy. Only where other nodes may be of an
+// earlier version, whose clients send on behind it, the loop makes it for them.
+func TestLargeCopyIsPrepared(t *testing.T) {
+	nodes := nodetest.Start(t, 2, 1)
+	key := nodetest.KeyOn(0, 2, "h")
+	to := "{" + key + "}copy"
+	const size = 20000
+	left := nodetest.CountOffloads(nodes[0])
+	for i, nd := range []*nodetest.Node{nodes[0], nodes[1], nodes[1]} {
+		prepared := int64(1)
+		if i == 2 {
+			nodes[0].SetLevel(5)
+			prepared = 0
+		}
+		c := nd.Client(t)
+		fillHash(c, key, size)
+		was := left.Load()
+		c.Send(nodetest.Cmd("COPY "+key+" "+to), nodetest.Cmd("HDEL "+key+" f1"), nodetest.Cmd("HLEN "+to), nodetest.Cmd("HLEN "+key), nodetest.Cmd("COPY "+key+" "+to), nodetest.Cmd("DEL "+key+" "+to))
+		for _, want := range []string{":1|", ":1|", fmt.Sprint(":", size, "|"), fmt.Sprint(":", size-1, "|"), ":0|", ":2|"} {
+			c.WantReply(want)
+		}
+		if n := left.Load() - was; n != prepared {
+			t.Errorf("client %d: %d runs have left their work, not %d", i, n, prepared)
+		}
+	}
+}
+
+// TestSortAskedAgain has a node ask again for what had been sorted before its client's next command removed it. SORT counts as a write, so its reply is kept.
+func TestSortAskedAgain(t *testing.T) {
+	nodes := nodetest.StartPartial(t, 2, 1, 1, nodetest.DefaultSettings())
+	o := &nodetest.WriteOrigin{PeerConn: nodes[1].DialPeer(t, nodes[0]), ConnID: 1}
+	key := nodetest.KeyOn(0, 2, "l")
+	const size = 20000
+	o.Call(1, 1, 0, "RPUSH "+key+strings.Repeat(" 5 3", size/2))
+	first := o.Call(2, 1, 0, "SORT "+key)
+	if !strings.HasPrefix(first, fmt.Sprint("*", size, "\r\n$1\r\n3\r\n")) {
+		t.Fatalf("SORT: %.60q", first)
+	}
+	o.Call(3, 1, 0, "DEL "+key)
+	if again := o.Call(2, 1, bus.FlagRepeat, "SORT "+key); again != first {
+		t.Errorf("the same SORT again: %.60q", again)
+	}
+}
+
+// TestLargeWorkBesideOldNodes has nodes of an earlier version ask for what is large: they would let the client's next command overtake it.
+func TestLargeWorkBesideOldNodes(t *testing.T) {
+	nodes := nodetest.StartWith(t, 2, 2, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) { nodes[0].OldProtocol = true })
+	left := nodetest.CountOffloads(nodes[0])
+	key := nodetest.KeyOn(0, 2, "l")
+	for i, nd := range nodes {
+		c := nd.Client(t)
+		c.Do("DEL " + key)
+		c.Want("RPUSH "+key+strings.Repeat(" 5 3", 10000), ":20000|")
+		if reply := c.Do("SORT_RO " + key); !strings.HasPrefix(reply, "*20000|$1|3|") {
+			t.Errorf("node %d: SORT_RO: %.60s", i, reply)
+		}
+		if n := left.Load(); n != 1 {
+			t.Errorf("after node %d: %d runs have left their work, not 1", i, n)
+		}
+	}
+}
+
+// TestNothingOvertakesLongWrites has a client send more behind a command that may be long, for keys of another node.
+func TestNothingOvertakesLongWrites(t *testing.T) {
+	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
+	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
+	c := nd.Client(t)
+	far := "{" + nodetest.KeyOn(1, 2, "far") + "}"
+	c.Send(nodetest.Cmd("GET "+far), nodetest.Cmd("SORT "+far), nodetest.Cmd("SORT "+far+" STORE "+far+"d"), nodetest.Cmd("GET "+far+"d"))
+	get, read := peer.Expect("GET "+far), peer.Expect("SORT "+far)
+	if read.Flags&bus.FlagNumbered != 0 {
+		t.Error("a SORT that stores nothing is sent as a write")
+	}
+	write := peer.Expect("SORT " + far + " STORE " + far + "d")
+	if write.Flags&bus.FlagNumbered == 0 {
+		t.Error("a SORT that stores is sent as a read")
+	}
+	d := nd.Client(t)
+	d.Send(nodetest.Cmd("STRLEN " + far))
+	peer.SendReply(peer.Expect("STRLEN "+far).ID, ":5\r\n") // and not what the other client has sent before
+	d.WantReply(":5|")
+	peer.SendReply(write.ID, ":1\r\n")
+	peer.SendReply(read.ID, "*0\r\n")
+	peer.SendReply(get.ID, "$1\r\nv\r\n")
+	peer.SendReply(peer.Expect("GET "+far+"d").ID, "$1\r\nw\r\n")
+	for _, want := range []string{"$1|v|", "*0|", ":1|", "$1|w|"} {
+		c.WantReply(want)
+	}
+}
+
+// TestPreparedForWhoHasGone has a worker prepare a write whose client has gone and whose keys have moved meanwhile: it is done at their new owner.
+func TestPreparedForWhoHasGone(t *testing.T) {
+	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
+	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
+	c := nd.Client(t)
+	c.Want("PING", "+PONG|")
+	var gone *session.Session
+	nodetest.OnSessions(t, nd, func(s *session.Session) { gone = s })
+	c.Conn.Close()
+	nodetest.WaitFor(t, "the session to end", func() bool { return nd.Sessions.Clients() == 0 })
+	far := "{" + nodetest.KeyOn(1, 2, "far") + "}"
+	line := "SUNIONSTORE " + far + "d " + far + "a " + far + "b"
+	nodetest.OnLoop(t, nd.Loops[0], func() {
+		row := nd.Options.Table.Lookup([][]byte{[]byte("SUNIONSTORE")})
+		nd.Loops[0].Executor.RunPrepared(&request.Request{Row: row, Raw: []byte(nodetest.Cmd(line)), Caller: command.Caller{Proto: 2}, To: gone, Tag: 0}, &command.Prepared{})
+	})
+	peer.SendReply(peer.Expect(line).ID, ":1\r\n")
+	nd.Client(t).Want("PING", "+PONG|")
+}
+
+// TestNothingOvertakesCopiesAskedAgain has this node run what another owed a client when it failed: the copy is of what was there before the client's next command removed it.
+func TestNothingOvertakesCopiesAskedAgain(t *testing.T) {
+	nd := nodetest.Start(t, 1, 1)[0]
+	c := nd.Client(t)
+	const size = 20000
+	fillHash(c, "{h}", size)
+	nodetest.OnSessions(t, nd, func(s *session.Session) {
+		l := nd.Loops[0]
+		for _, line := range []string{"COPY {h} {h}copy", "DEL {h}", "HLEN {h}copy"} { // as link.fail does
+			l.Router.Hold(&request.Request{Raw: []byte(nodetest.Cmd(line)), Caller: command.Caller{Proto: 2}, To: s, Tag: s.Owe()}, l.Ownership.HoldFor(l.Events.Mono(), 0))
+		}
+		l.Requests.Wake = true
+	})
+	for _, want := range []string{":1|", ":1|", fmt.Sprint(":", size, "|")} {
+		c.WantReply(want)
+	}
+}

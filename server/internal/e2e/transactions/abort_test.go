@@ -1,0 +1,226 @@
+package transactions
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/nodetest"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// Transactions and scripts that are cut short. Their reply must not tell of anything that is taken back, and nothing of them may go on.
+
+const execAborted = "-EXECABORT Transaction discarded because of: "
+
+// waitFree returns once no transaction has a slot.
+func waitFree(t *testing.T, nodes []*nodetest.Node) {
+	t.Helper()
+	for _, nd := range nodes {
+		nodetest.WaitFor(t, "the slots to be free", func() bool { return !nd.Keyspace.AnyTaken() })
+	}
+}
+
+// TestKillInTransaction: SCRIPT KILL takes back the whole transaction of the script. So its other commands must not be answered as if they were done.
+func TestKillInTransaction(t *testing.T) {
+	nodes := nodetest.Start(t, 2, 1)
+	a, b := nodetest.KeyOn(0, 2, "a"), nodetest.KeyOn(1, 2, "b")
+	c, admin := nodes[0].Client(t), nodes[0].Client(t)
+	c.SendRawMulti(nodetest.Cmd("INCR "+a), nodetest.Eval("while true do end", a), nodetest.Cmd("INCR "+b))
+	nodetest.WaitFor(t, "the script to be killed", func() bool { return admin.Do("SCRIPT KILL") == "+OK|" })
+	if got := c.Reply(); !strings.HasPrefix(got, execAborted+"ERR Script killed") {
+		t.Errorf("EXEC answers %q", got)
+	}
+	c.Want("MGET "+a+" "+b, "*2|$-1|$-1|")
+}
+
+// TestKillWhileScriptWaits kills a script that waits for an owner, and has nothing else left to do.
+func TestKillWhileScriptWaits(t *testing.T) {
+	nodes := nodetest.StartWithNodeTimeout(t, 2, 2, 1, nodetest.DefaultSettings())
+	a, b := nodetest.KeyOn(0, 2, "a"), nodetest.KeyOn(1, 2, "b")
+	c, admin := nodes[0].Client(t), nodes[0].Client(t)
+	for _, source := range []string{"return redis.call('incr', KEYS[2])", "redis.pcall('incr', KEYS[2]) return 1", "return 1"} {
+		nodes[1].SetLease(0) // it does not answer
+		c.Send(nodetest.Eval(source, a, b))
+		nodetest.WaitFor(t, "the script to be killed", func() bool { return admin.Do("SCRIPT KILL") == "+OK|" })
+		nodes[1].SetLease(1 << 62)
+		if got := c.Reply(); !strings.Contains(got, "killed") && source != "return 1" {
+			t.Errorf("%s: got %q", source, got)
+		}
+		c.Want("GET "+b, "$-1|")
+	}
+}
+
+// TestOwnerWithoutMemory: an owner refuses a write of a script, or of a transaction with a script, when others have been done. Redis would not refuse that one. None remains.
+func TestOwnerWithoutMemory(t *testing.T) {
+	nodes := nodetest.Start(t, 2, 1)
+	a, b := nodetest.KeyOn(0, 2, "a"), nodetest.KeyOn(1, 2, "b")
+	c := nodes[0].Client(t)
+	c.Want("SET "+b+" 10", "+OK|")
+	fillNode(nodes[1])
+	check := func(what, reply string) {
+		t.Helper()
+		if got := c.Reply(); !strings.HasPrefix(got, reply) {
+			t.Errorf("%s: got %q, want %q", what, got, reply)
+		}
+		c.Want("MGET "+a+" "+b, "*2|$2|10|$2|10|")
+		c.Want("SET "+a+" 10", "+OK|")
+	}
+	c.Want("SET "+a+" 10", "+OK|")
+	c.Send(nodetest.Eval("redis.call('decr', KEYS[1]) return redis.call('incr', KEYS[2])", a, b))
+	check("a script", "-"+resp.ErrOOM)
+	c.SendRawMulti(nodetest.Cmd("DECR "+a), nodetest.Eval("return 1", a), nodetest.Cmd("INCR "+b))
+	check("a transaction", execAborted+resp.ErrOOM)
+	c.SendRawMulti(nodetest.Cmd("INCR "+b), nodetest.Eval("return 1", a), nodetest.Cmd("DECR "+a))
+	check("a transaction that begins with that write", execAborted+resp.ErrOOM)
+	c.Send(nodetest.Eval("return type(redis.pcall('incr', KEYS[2]).err)", a, b))
+	check("a script that has not written, and goes on", "$6|string|")
+}
+
+// TestNothingGoesOnAfterLostLease: the home has no lease for longer than --hold, and its client gets an error. When the lease is back, the request does not begin again. Nobody
+// would wait for it, and nothing could end a script.
+func TestNothingGoesOnAfterLostLease(t *testing.T) {
+	a, b := nodetest.KeyOn(0, 2, "a"), nodetest.KeyOn(1, 2, "b")
+	for name, send := range map[string]func(*nodetest.Client){
+		"transaction": func(c *nodetest.Client) { c.SendRawMulti(nodetest.Cmd("INCR "+a), nodetest.Cmd("INCR "+b)) },
+		"script":      func(c *nodetest.Client) { c.Send(nodetest.Eval("while true do redis.call('incr', KEYS[2]) end", a, b)) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			nodes := nodetest.StartWithNodeTimeout(t, 2, 2, 1, nodetest.DefaultSettings())
+			c := nodes[0].Client(t)
+			nodes[1].SetLease(0) // it does not answer
+			send(c)
+			nodetest.WaitFor(t, "the transaction to begin", nodes[0].Keyspace.AnyTaken)
+			nodes[0].SetLease(0)
+			nodes[0].SetHold(50 * time.Millisecond)
+			if got := c.Reply(); got[0] != '-' {
+				t.Fatalf("got %q", got)
+			}
+			nodes[0].SetHold(nodetest.DefaultSettings().Hold)
+			nodes[0].SetLease(1 << 62)
+			waitFree(t, nodes[:1])
+			nodes[1].SetLease(1 << 62)
+			c.Want("MGET "+a+" "+b, "*2|$-1|$-1|")
+			waitFree(t, nodes)
+		})
+	}
+}
+
+// TestVirtualRepeatWaitsInVain: the home dies when all parts are made, and the other owner is silent for longer than --hold. The client must not be told that nothing was done.
+// Many send a request again after CLUSTERDOWN.
+func TestVirtualRepeatWaitsInVain(t *testing.T) {
+	nodetest.InVirtualTime(t, func(t *testing.T) {
+		l, keys := layout{primary: [2]ring.Index{0, 2}, replica: [2]ring.Index{1, 0}}, [2]string{"from", "to"}
+		nodes, cutters := startCut(t, l, keys, nodetest.ShortNodeTimeout)
+		c := nodes[1].Client(t)
+		c.Want("MSET from 5 to 5", "+OK|")
+		cutters[0].allow(-1)
+		cutters[1].allow(0)
+		c.SendRawMulti(nodetest.Cmd("DECR from"), nodetest.Cmd("INCR to"))
+		nodetest.WaitFor(t, "the parts to be made", func() bool { return cutters[0].passed() >= 2 && cutters[1].isCut() })
+		nodes[2].SetLease(0)
+		killFirst(nodes, cutters, l, keys)
+		nodetest.ChangeMap(nodes[1:], func(m *ring.Map) { e := &m.Slots[nodetest.SlotOf("to")]; e.ReplicaCount, e.InSync = 0, 0 })
+		nodetest.WaitFor(t, "the request to be at its new home", func() (is bool) {
+			nodetest.OnLoop(t, nodes[1].Loops[0], func() { is = nodes[1].Loops[0].Driver.UnderWay() > 0 })
+			return is
+		})
+		nodes[1].SetHold(50 * time.Millisecond)
+		c.WantReply("-" + request.ErrLostWrite + "|")
+		nodes[1].SetHold(nodetest.DefaultSettings().Hold)
+		nodes[2].SetLease(1 << 62)
+		if got := c.Multi("GET from", "GET to"); got != "*2|$1|4|$1|6|" && got != "*2|$1|5|$1|5|" {
+			t.Errorf("the keys are %q", got)
+		}
+	})
+}
+
+// homeDies has a client of node 1 send a request about the keys "from" and "to", which hold 5. Its home dies when all parts are made, or else before any is. Both slots
+// are left without replicas. The owner of "to" is node 2, which has no lease when homeDies returns.
+func homeDies(t *testing.T, minReplicas int, made bool, send func(c *nodetest.Client, home *nodetest.Node)) ([]*nodetest.Node, *nodetest.Client) {
+	t.Helper()
+	l, keys := layout{primary: [2]ring.Index{0, 2}, replica: [2]ring.Index{1, 0}}, [2]string{"from", "to"}
+	nodes, cutters := startCut(t, l, keys, nodetest.ShortNodeTimeout)
+	c := nodes[1].Client(t)
+	c.Want("MSET from 5 to 5", "+OK|")
+	set := nodetest.DefaultSettings()
+	set.MinReplicas = minReplicas
+	for _, nd := range nodes {
+		nd.Apply(set)
+	}
+	if made {
+		cutters[0].allow(-1)
+		cutters[1].allow(0)
+		send(c, nodes[0])
+		nodetest.WaitFor(t, "the parts to be made", func() bool { return cutters[0].passed() >= 2 && cutters[1].isCut() })
+		nodes[2].SetLease(0)
+	} else {
+		nodes[2].SetLease(0)
+		send(c, nodes[0])
+		nodetest.WaitFor(t, "the transaction to begin", nodes[0].Keyspace.AnyTaken)
+	}
+	killFirst(nodes, cutters, l, keys)
+	nodetest.ChangeMap(nodes[1:], func(m *ring.Map) { e := &m.Slots[nodetest.SlotOf("to")]; e.ReplicaCount, e.InSync = 0, 0 })
+	return nodes, c
+}
+
+// TestKillOfRepeat: a script has been done, and its home dies before that is known. The repeat is killed before it has called anything. The client must not be told that all
+// was taken back.
+func TestKillOfRepeat(t *testing.T) {
+	const source = "if redis.call('cluster', 'myid') ~= '%s' then while true do end end redis.call('decr', KEYS[1]) return redis.call('incr', KEYS[2])"
+	nodes, c := homeDies(t, 0, true, func(c *nodetest.Client, home *nodetest.Node) {
+		id := strings.Split(home.Client(t).Do("CLUSTER MYID"), "|")[1]
+		c.Send(nodetest.Eval(fmt.Sprintf(source, id), "from", "to"))
+	})
+	admin := nodes[1].Client(t)
+	nodetest.WaitFor(t, "the repeat to be killed", func() bool { return admin.Do("SCRIPT KILL") == "+OK|" })
+	nodes[1].SetHold(50 * time.Millisecond)
+	c.WantReply("-" + request.ErrLostWrite + "|")
+	nodes[1].SetHold(nodetest.DefaultSettings().Hold)
+	nodes[2].SetLease(1 << 62)
+	if got := c.Multi("GET from", "GET to"); got != "*2|$1|4|$1|6|" && got != "*2|$1|5|$1|5|" {
+		t.Errorf("the keys are %q", got)
+	}
+}
+
+// TestRepeatLacksReplicas: the death of the home leaves too few replicas for min-replicas-to-write. A transaction that has been done gets its reply. Of any other, nothing is done.
+func TestRepeatLacksReplicas(t *testing.T) {
+	nodetest.SkipSlowUnderRace(t)
+	for name, second := range map[string]string{"commands": nodetest.Cmd("INCR to"), "script": nodetest.Eval("return redis.call('incr', KEYS[1])", "to")} {
+		for _, made := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, " ", made), func(t *testing.T) {
+				nodes, c := homeDies(t, 1, made, func(c *nodetest.Client, _ *nodetest.Node) { c.SendRawMulti(nodetest.Cmd("DECR from"), second) })
+				nodes[2].SetLease(1 << 62)
+				reply, keys := c.Reply(), c.Multi("GET from", "GET to")
+				done, refused := reply == "*2|:4|:6|" && keys == "*2|$1|4|$1|6|", reply == "-"+resp.ErrNoReplicas+"|" && keys == "*2|$1|5|$1|5|"
+				if !refused && (!made || !done) {
+					t.Errorf("the reply is %q, and the keys are %q", reply, keys)
+				}
+			})
+		}
+	}
+}
+
+// TestWriteBehindLongReply: a write over two owners has to look at its keys, and an owner refuses that because the reply is too long. The write must not take the refusal
+// for an answer, nor be left out of a transaction whose other writes stay.
+func TestWriteBehindLongReply(t *testing.T) {
+	t.Cleanup(command.SetLongReply(1500))
+	c := nodetest.Start(t, 2, 1)[0].Client(t)
+	long, n, list, set, free := nodetest.KeyOn(0, 2, "long"), nodetest.KeyOn(1, 2, "n"), nodetest.KeyOn(0, 2, "list"), nodetest.KeyOn(0, 2, "set"), nodetest.KeyOn(0, 2, "free")
+	word, other := nodetest.KeyOn(1, 2, "word"), nodetest.KeyOn(1, 2, "other")
+	c.Want("MSET "+long+" "+strings.Repeat("x", 2000)+" "+word+" x", "+OK|")
+	c.Want("RPUSH "+list+" x", ":1|")
+	c.Want("SADD "+set+" x", ":1|")
+	for _, write := range []string{
+		"LMOVE " + list + " " + other + " LEFT LEFT", "SMOVE " + set + " " + other + " x", "RENAMENX " + word + " " + free, "LMPOP 2 " + list + " " + other + " LEFT",
+	} {
+		if got := c.Multi("GET "+long, "INCR "+n, write); got != execAborted+command.ErrLongTransaction+"|" {
+			t.Errorf("%s: the reply ends with %q", write, got[max(0, len(got)-90):])
+		}
+		c.Want("DEL "+n, ":0|")
+	}
+}

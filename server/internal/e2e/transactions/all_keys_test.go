@@ -1,0 +1,64 @@
+package transactions
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/nodetest"
+)
+
+// These tests are about replies, so their nodes are patient. A transaction tells each of its slots eight times in a node timeout that it goes on. With all slots, and
+// under the race detector, that would take all the time of two processors.
+
+// TestManyKeysCommandsInOneTransaction: each KEYS finds each key once, whether an owner has few keys or so many that it goes through them in pieces.
+func TestManyKeysCommandsInOneTransaction(t *testing.T) {
+	nodetest.SkipHeavy(t)
+	c := nodetest.Start(t, 2, 1)[1].Client(t)
+	for _, n := range []struct{ keys, times int }{{100, 100}, {40_000, 2}} {
+		set, want := []string{"MSET"}, []string{}
+		for i := range n.keys {
+			if set = append(set, fmt.Sprint("k", i), "1"); i%10 == 7 {
+				want = append(want, slices.Repeat([]string{fmt.Sprint("k", i)}, n.times)...)
+			}
+		}
+		c.Send(nodetest.Encode(set...))
+		c.WantReply("+OK|")
+		reply := c.Multi(slices.Repeat([]string{"KEYS *7"}, n.times)...)
+		got := slices.DeleteFunc(strings.Split(reply, "|"), func(line string) bool { return !strings.HasPrefix(line, "k") })
+		slices.Sort(got)
+		if slices.Sort(want); !slices.Equal(got, want) {
+			t.Errorf("%d keys: found %d, want %d: %.100q", n.keys, len(got), len(want), reply)
+		}
+	}
+}
+
+// TestLongReplyBesideScript: a transaction with a script gets no more reads either when its reply is too long. Its writes are done.
+func TestLongReplyBesideScript(t *testing.T) {
+	nodetest.SkipSlowUnderRace(t)
+	t.Cleanup(command.SetLongReply(1500))
+	c := nodetest.Start(t, 2, 1)[0].Client(t)
+	c.Want("SET "+strings.Repeat("k", 1000)+" 1", "+OK|")
+	reply := c.Multi("EVAL return(1) 0", "KEYS *", "KEYS *", "KEYS *", "INCR n")
+	if !strings.HasSuffix(reply, "k|-"+command.ErrLongTransaction+"|:1|") {
+		t.Errorf("the reply ends with %q", reply[max(0, len(reply)-80):])
+	}
+}
+
+// TestKeysBetweenWrites: commands about all keys that share a step see the writes before them, and not those behind them.
+func TestKeysBetweenWrites(t *testing.T) {
+	nodetest.SkipSlowUnderRace(t)
+	c := nodetest.Start(t, 3, 1)[1].Client(t)
+	c.WantMulti("*13|*0|*0|+OK|*1|$1|a|:1|$1|a|*1|$1|a|+OK|*0|:0|+OK|:1|:0|",
+		"KEYS *", "KEYS *", "SET a 1", "KEYS *", "DBSIZE", "RANDOMKEY", "KEYS a", "SELECT 1", "KEYS *", "DBSIZE", "SELECT 0", "DEL a", "DBSIZE")
+	c.WantMulti("*5|:0|-ERR invalid cursor|-ERR invalid cursor|:0|*2|$1|0|*0|", "DBSIZE", "SCAN x", "SCAN x", "DBSIZE", "SCAN 0")
+	c.WantMulti("*3|:0|-ERR invalid cursor|+OK|", "DBSIZE", "SCAN x", "SET a 1")
+}
+
+// TestTransactionOfWrongCounts: commands whose number of keys is wrong have no keys. A transaction with nothing else gets their errors.
+func TestTransactionOfWrongCounts(t *testing.T) {
+	c := nodetest.Start(t, 2, 1)[0].Client(t)
+	c.WantMulti("*2|-ERR value is not an integer or out of range|-ERR syntax error|", "ZDIFFSTORE 2 a b WITHSCORES", "ZUNIONSTORE d 9223372036854775807 a")
+}

@@ -1,0 +1,212 @@
+package transactions
+
+import (
+	"fmt"
+	"net"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/nodetest"
+	"github.com/ringcache/ringcache/server/internal/storage/replicator"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// pair is a cluster in which node 0 has all slots, and node 1 their copies. A cutter stands in the stream.
+type pair struct {
+	nodes []*nodetest.Node
+	*cutter
+}
+
+func startPair(t *testing.T) pair {
+	p := pair{cutter: &cutter{allowed: -1}}
+	p.healed = sync.NewCond(p.cutter)
+	p.nodes = nodetest.StartWith(t, 2, 2, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) {
+		for _, nd := range nodes {
+			nd.Replicate, nd.NodeTimeout = true, nodetest.ShortNodeTimeout
+		}
+		nodes[0].NodeTimeout = nodetest.Timeout
+	})
+	p.nodes[1].Bus.Handle(bus.KindReplication, func(nc net.Conn, from bus.Peer) { p.nodes[1].AcceptStream(p.serve(t, nc), from) })
+	t.Cleanup(func() {
+		p.allow(-1)
+		p.nodes[0].Close()
+		p.open.Wait()
+	})
+	nodetest.ChangeMap(p.nodes, func(m *ring.Map) {
+		for slot := range uint16(ring.Slots) {
+			nodetest.SetReplica(m, slot, 0, 1)
+		}
+	})
+	for slot := range uint16(ring.Slots) {
+		nodetest.WaitFor(t, "the copies to be equal", func() bool { return p.nodes[0].ReplicaIsLive(p.nodes[1], slot) })
+	}
+	return p
+}
+
+// cutAfter lets so many frames pass, of which node 0 hears nothing.
+func (p pair) cutAfter(frames int) {
+	p.allow(frames)
+	p.deafAfter(1)
+}
+
+// failOver has node 0 die, and node 1 take over.
+func (p pair) failOver() {
+	p.nodes[0].SetLease(0)
+	p.nodes[0].Bus.Close()
+	p.nodes[0].Close()
+	p.lose()
+	nodetest.ChangeMap(p.nodes[1:], func(m *ring.Map) {
+		for slot := range m.Slots {
+			m.Slots[slot] = ring.Slot{Primary: 1, Next: ring.None, Epoch: m.Epoch}
+		}
+	})
+}
+
+// TestAllKeysOfOneOwner: one node has all slots, and dies while the parts of FLUSHALL are on their way to its replica. The transaction is whole or absent.
+func TestAllKeysOfOneOwner(t *testing.T) {
+	nodetest.SkipHeavy(t)
+	between := 1 + int(nodetest.SlotOf("from")+nodetest.SlotOf("to"))/2 // the name of the transaction comes first
+	for frames, want := range map[int]string{between: "*2|$1|1|$1|1|", 1 + ring.Slots: "*2|$-1|$-1|"} {
+		p := startPair(t)
+		c := p.nodes[0].Client(t)
+		c.Want("MSET from 1 to 1", "+OK|")
+		p.cutAfter(frames)
+		c.SendMulti("FLUSHALL")
+		nodetest.WaitFor(t, "the stream to come to its cut", func() bool { return p.passed() == frames })
+		p.failOver()
+		p.nodes[1].Client(t).Want("MGET from to", want)
+	}
+}
+
+// TestBatchWithLongReplyInManySlots: the owner dies before it answers a batch. The request is done once. A node need not keep so many copies of its reply.
+func TestBatchWithLongReplyInManySlots(t *testing.T) {
+	nodetest.SkipSlowUnderRace(t)
+	p := startPair(t)
+	c, long := p.nodes[1].Client(t), strings.Repeat("x", 400<<10)
+	c.Want("SET long "+long, "+OK|")
+	lines, slots := []string{"GET long"}, map[uint16]bool{nodetest.SlotOf("long"): true}
+	for i := range 60 {
+		key := fmt.Sprint("n", i)
+		lines, slots[nodetest.SlotOf(key)] = append(lines, "INCR "+key), true
+	}
+	p.cutAfter(1 + len(slots))
+	c.SendMulti(lines...)
+	nodetest.WaitFor(t, "the parts to leave", func() bool { return p.passed() == 1+len(slots) })
+	p.failOver()
+	if reply := c.Reply(); !strings.HasSuffix(reply, "x|"+strings.Repeat(":1|", 60)) && reply != "-"+replicator.ErrLostReply+"|" {
+		t.Errorf("the reply ends with %q", reply[max(0, len(reply)-60):])
+	}
+	c.Want("GET n0", "$1|1|")
+}
+
+// keyIn is a key whose slot is at least from, and less than to. Node 0 of n has it.
+func keyIn(from, to uint16, n int) string {
+	for i := 0; ; i++ {
+		if key := nodetest.KeyOn(0, n, fmt.Sprint("k", i)); nodetest.SlotOf(key) >= from && nodetest.SlotOf(key) < to {
+			return key
+		}
+	}
+}
+
+// endless has a script keep the slot of a key, until the result is called.
+func endless(t *testing.T, nd *nodetest.Node, key string) (kill func()) {
+	c := nd.Client(t)
+	c.Send(nodetest.Eval("while true do redis.call('get', KEYS[1]) end", key))
+	nodetest.WaitFor(t, "the script to have its slot", nd.Keyspace.AnyHolder)
+	return func() {
+		nd.Client(t).Want("SCRIPT KILL", "+OK|")
+		c.Reply()
+	}
+}
+
+// TestAllSlotsBehindScript: a transaction needs all slots, and a script has one of them. Others go on meanwhile.
+func TestAllSlotsBehindScript(t *testing.T) {
+	nodetest.SkipSlowUnderRace(t)
+	nodes := nodetest.StartWithNodeTimeout(t, 2, 2, 1, nodetest.DefaultSettings())
+	kill := endless(t, nodes[0], keyIn(1000, 2000, 2))
+	wide, other := nodes[1].Client(t), nodes[1].Client(t)
+	wide.SendMulti("DBSIZE")
+	for range 3 {
+		if !wide.Silent() {
+			t.Fatal("the transaction has not waited for the script")
+		}
+		other.Want("SET "+keyIn(0, 500, 2)+" 1", "+OK|")
+	}
+	kill()
+	wide.WantReply("*1|:1|")
+}
+
+// TestVirtualAllSlotsWithoutOwner: a transaction needs all slots, and the owner of some is silent. The slots of the other nodes are served meanwhile.
+func TestVirtualAllSlotsWithoutOwner(t *testing.T) {
+	nodetest.InVirtualTime(t, func(t *testing.T) {
+		nodes := nodetest.StartWithNodeTimeout(t, 3, 2, 1, nodetest.DefaultSettings())
+		wide, other := nodes[0].Client(t), nodes[0].Client(t)
+		wide.SendMulti("DBSIZE")
+		for range 3 {
+			if !wide.Silent() {
+				t.Fatal("the transaction has not waited for the owner")
+			}
+			other.Want("SET "+nodetest.KeyOn(1, 3, "k")+" 1", "+OK|")
+		}
+		nodetest.ChangeMap(nodes, func(m *ring.Map) {
+			for slot := 2; slot < ring.Slots; slot += 3 {
+				m.Slots[slot] = ring.Slot{Primary: 0, Next: ring.None, Epoch: m.Epoch}
+			}
+		})
+		wide.WantReply("*1|:1|")
+	})
+}
+
+// TestScriptEndsBeforeItHasItsSlots: a script with many keys calls nothing. All its slots are free afterwards, without a time-out.
+func TestScriptEndsBeforeItHasItsSlots(t *testing.T) {
+	nodetest.SkipSlowUnderRace(t)
+	nodes := nodetest.StartWith(t, 3, 3, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) {
+		for _, nd := range nodes {
+			nd.NodeTimeout = 100 * nodetest.Timeout
+		}
+	})
+	keys := make([]string, 2000)
+	for i := range keys {
+		keys[i] = fmt.Sprint("k", i)
+	}
+	c := nodes[0].Client(t)
+	for range 10 {
+		c.Send(nodetest.Eval("return 1", keys...))
+		c.WantReply(":1|")
+		for _, nd := range nodes {
+			nodetest.WaitFor(t, "the slots to be free", func() bool { return !nd.Keyspace.AnyTaken() })
+		}
+	}
+}
+
+// TestAllKeysNeedReplicas: min-replicas-to-write refuses a transaction with commands about all keys only if it writes.
+func TestAllKeysNeedReplicas(t *testing.T) {
+	settings := nodetest.DefaultSettings()
+	settings.MinReplicas = 1
+	for n := 1; n <= 2; n++ {
+		c := nodetest.StartPartial(t, n, n, 1, settings)[0].Client(t)
+		c.WantMulti("*2|$-1|:0|", "GET a", "DBSIZE")
+		for _, write := range []string{"FLUSHALL", "SET a 1"} {
+			if reply := c.Multi(write, "DBSIZE"); reply[0] != '-' || !strings.Contains(reply, resp.ErrNoReplicas) {
+				t.Errorf("%d nodes, %s: got %q", n, write, reply)
+			}
+		}
+	}
+}
+
+// TestNeverBusy: with a busy-reply-threshold of 0, others wait for a script however long it takes, as in Redis.
+func TestNeverBusy(t *testing.T) {
+	settings := nodetest.DefaultSettings()
+	settings.BusyAfter = 0
+	nd := nodetest.StartWithNodeTimeout(t, 1, 1, 1, settings)[0]
+	defer endless(t, nd, "k")()
+	nd.Keyspace.LockSlot(nodetest.SlotOf("k"))
+	defer nd.Keyspace.UnlockSlot(nodetest.SlotOf("k"))
+	const notBusy = 1 // txn.Script
+	if nd.Keyspace.Holder(nodetest.SlotOf("k")) != notBusy {
+		t.Error("those who need the slot are refused")
+	}
+}

@@ -1,0 +1,50 @@
+package transactions
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/nodetest"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+)
+
+// TestKeysGoBetweenTransactions: expiry and eviction have their turn in a slot that goes straight from one transaction to the next.
+func TestKeysGoBetweenTransactions(t *testing.T) {
+	const keys, untilThere = 100, "while redis.call('exists', KEYS[1]) == 0 do end return 1"
+	for _, why := range []string{"expiry", "eviction"} {
+		t.Run(why, func(t *testing.T) {
+			settings, expireAt := nodetest.DefaultSettings(), int64(1)
+			if why == "eviction" {
+				settings.MaxMemory, settings.Policy, expireAt = 1<<20, "volatile-lru", time.Now().Add(time.Hour).UnixMilli()
+			}
+			nd := nodetest.StartWithNodeTimeout(t, 2, 2, 1, settings)[0]
+			nd.Keyspace.SetEviction(store.VolatileLRU, 5)
+			tag := "{" + nodetest.KeyOn(0, 2, "busy") + "}"
+			slot := ring.SlotOf([]byte(tag))
+			put := func(name string, size int, at int64) {
+				nd.Keyspace.LockSlot(slot)
+				defer nd.Keyspace.UnlockSlot(slot)
+				nd.Keyspace.Set(nd.Keyspace.Ref(slot, 0, []byte(tag+name)), store.Item{}, make([]byte, size), at, 0)
+			}
+			first, second := nd.Client(t), nd.Client(t)
+			first.Send(nodetest.Eval(untilThere, tag+"first", nodetest.KeyOn(1, 2, "far")))
+			nodetest.WaitFor(t, "the first script to have the slot", func() bool {
+				nd.Keyspace.LockSlot(slot)
+				defer nd.Keyspace.UnlockSlot(slot)
+				return nd.Keyspace.Holder(slot) != 0
+			})
+			second.Send(nodetest.Eval(untilThere, tag+"second", nodetest.KeyOn(1, 2, "far")))
+			for i := range keys {
+				put(fmt.Sprint(i), 20_000, expireAt)
+			}
+			nodetest.WaitFor(t, "the slot to be passed over", func() bool { return nd.Keyspace.Misses() > 0 })
+			put("first", 1, 0)
+			first.WantReply(":1|")
+			nodetest.WaitFor(t, "keys to go", func() bool { return nd.Keyspace.SlotKeys(slot) <= keys })
+			put("second", 1, 0)
+			second.WantReply(":1|")
+		})
+	}
+}

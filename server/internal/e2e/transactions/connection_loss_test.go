@@ -1,0 +1,451 @@
+package transactions
+
+import (
+	"bufio"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"net"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/nodetest"
+)
+
+// cutter stands in the stream from a primary to a replica, and lets only so many frames pass.
+type cutter struct {
+	sync.Mutex
+	healed  *sync.Cond
+	allowed int // frames that may still pass; less than 0 = all
+	seen    int // frames since the cut was set
+	gone    int // of these, so many have passed
+	heard   int // if it is not 0, the replica's answers are dropped once more frames have passed
+	cut     bool
+	lost    bool    // the primary is dead: what has not passed never will
+	open    running // connections of which the replica may still apply something
+}
+
+// running counts goroutines. Unlike with a sync.WaitGroup, one may begin while somebody waits: a primary connects whenever it likes.
+type running struct {
+	mu    sync.Mutex
+	n     int
+	ended chan struct{} // closed when none is left
+}
+
+func (r *running) Go(fn func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.n++; r.n == 1 {
+		r.ended = make(chan struct{})
+	}
+	go func() {
+		fn()
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		if r.n--; r.n == 0 {
+			close(r.ended)
+		}
+	}()
+}
+
+func (r *running) Wait() {
+	r.mu.Lock()
+	ended := r.ended
+	r.mu.Unlock()
+	if ended != nil {
+		<-ended
+	}
+}
+
+// framePing is the type of frames that carry nothing.
+const framePing = 11
+
+// serve passes on what comes by a connection, frame by frame. It returns the replica's end.
+func (c *cutter) serve(t testing.TB, from net.Conn) net.Conn {
+	network := nodetest.NewNetwork()
+	ln, err := network.Listen(nodetest.AnyPort)
+	if err != nil {
+		t.Error(err)
+		return from
+	}
+	defer ln.Close()
+	to, err := network.Dial(context.Background(), ln.Addr().String())
+	if err != nil {
+		t.Error(err)
+		return from
+	}
+	end, err := ln.Accept()
+	if err != nil {
+		t.Error(err)
+		return from
+	}
+	c.open.Go(func() {
+		defer to.(interface{ CloseWrite() error }).CloseWrite()
+		for rd := bufio.NewReader(from); ; {
+			head, err := rd.Peek(8)
+			if err != nil {
+				return
+			}
+			frame := make([]byte, len(head)+int(binary.LittleEndian.Uint32(head)))
+			if _, err := io.ReadFull(rd, frame); err != nil || frame[4] != framePing && !c.passes() {
+				return
+			}
+			to.Write(frame)
+		}
+	})
+	c.open.Go(func() {
+		defer from.Close()
+		defer to.Close()
+		for answer := make([]byte, 1<<10); ; {
+			n, err := to.Read(answer)
+			if err != nil { // the replica closes when it has read everything
+				return
+			}
+			if c.hears() {
+				from.Write(answer[:n])
+			}
+		}
+	})
+	return end
+}
+
+// passes waits until a frame may pass, or answers false if it never will.
+func (c *cutter) passes() bool {
+	c.Lock()
+	defer c.Unlock()
+	for c.seen++; c.allowed == 0; c.healed.Wait() {
+		if c.cut = true; c.lost {
+			return false
+		}
+	}
+	c.allowed--
+	c.gone++
+	return true
+}
+
+// allow lets so many frames pass from now on.
+func (c *cutter) allow(frames int) {
+	c.Lock()
+	defer c.Unlock()
+	c.allowed, c.seen, c.gone, c.cut = frames, 0, 0, false
+	c.healed.Broadcast()
+}
+
+// deafAfter has the primary hear nothing of the replica once more than so many frames have passed.
+func (c *cutter) deafAfter(frames int) {
+	c.Lock()
+	defer c.Unlock()
+	c.heard = frames
+}
+
+func (c *cutter) hears() bool {
+	c.Lock()
+	defer c.Unlock()
+	return c.heard == 0 || c.gone <= c.heard
+}
+
+func (c *cutter) passed() int {
+	c.Lock()
+	defer c.Unlock()
+	return c.gone
+}
+
+func (c *cutter) isCut() bool {
+	c.Lock()
+	defer c.Unlock()
+	return c.cut
+}
+
+// lose ends the stream of a primary that has died, and returns when the replica has applied what has passed.
+func (c *cutter) lose() {
+	c.Lock()
+	c.allowed, c.lost = 0, true
+	c.healed.Broadcast()
+	c.Unlock()
+	c.open.Wait()
+}
+
+// layout says which nodes have the slots of two keys. Node 0 dies.
+type layout struct {
+	name             string
+	primary, replica [2]ring.Index
+}
+
+// oneStream reports whether both slots go by the same stream.
+func (l layout) oneStream() bool { return l.primary[0] == l.primary[1] && l.replica[0] == l.replica[1] }
+
+var layouts = []layout{
+	{"one owner and two replicas", [2]ring.Index{0, 0}, [2]ring.Index{1, 2}},
+	{"one owner and one replica", [2]ring.Index{0, 0}, [2]ring.Index{1, 1}},
+	{"the home dies", [2]ring.Index{0, 1}, [2]ring.Index{1, 2}},
+	{"another owner dies", [2]ring.Index{1, 0}, [2]ring.Index{2, 1}},
+}
+
+// twoSlots is a write that changes the keys "from" and "to", or reads one and changes the other.
+type twoSlots struct {
+	name          string
+	before, write []string // the last of write has the reply
+	push          string   // serves the write, which waits
+	reply, look   string   // look is a command that is asked of both keys
+	absent, whole string   // what it answers
+}
+
+const (
+	moveScript   = "redis.call('DECR',KEYS[1]);return(redis.call('INCR',KEYS[2]))"
+	hiddenScript = "redis.call('DECR',KEYS[1]);return(redis.call('INCR','to'))"
+)
+
+var writesInTwoSlots = []twoSlots{
+	{"MULTI", []string{"SET from 5", "SET to 5"}, []string{"MULTI", "DECR from", "INCR to", "EXEC"}, "", "*2|:4|:6|", "GET", "$1|5|$1|5|", "$1|4|$1|6|"},
+	{"a script", []string{"SET from 5", "SET to 5"}, []string{"EVAL " + moveScript + " 2 from to"}, "", ":6|", "GET", "$1|5|$1|5|", "$1|4|$1|6|"},
+	{"a key that is not declared", []string{"SET from 5", "SET to 5"}, []string{"EVAL " + hiddenScript + " 1 from"}, "", ":6|", "GET", "$1|5|$1|5|", "$1|4|$1|6|"},
+	{"LMOVE", []string{"RPUSH from a b", "RPUSH to c d"}, []string{"LMOVE from to LEFT LEFT"}, "", "$1|a|", "LLEN", ":2|:2|", ":1|:3|"},
+	{"SMOVE", []string{"SADD from a b", "SADD to c d"}, []string{"SMOVE from to a"}, "", ":1|", "SCARD", ":2|:2|", ":1|:3|"},
+	{"RENAME", []string{"SET from a", "SET to b"}, []string{"RENAME from to"}, "", "+OK|", "GET", "$1|a|$1|b|", "$-1|$1|a|"},
+	{"SUNIONSTORE", []string{"SADD from a", "SADD to c d"}, []string{"SUNIONSTORE from from to"}, "", ":3|", "SCARD", ":1|:2|", ":3|:2|"},
+	{"BLMOVE", []string{"RPUSH from a", "LPOP from", "RPUSH to c"}, []string{"BLMOVE from to LEFT LEFT 0"}, "RPUSH from a", "$1|a|", "LLEN", ":1|:1|", ":0|:2|"},
+}
+
+// TestCutBetweenFrames cuts the streams between any two frames of a write in two slots, and has a primary die. If the client has died with it, the write is whole or absent.
+// If the client has asked another node, it gets its reply, and the write is done once.
+func TestCutBetweenFrames(t *testing.T) {
+	nodetest.SkipHeavy(t)
+	const frames = 3     // of one slot: the name of the transaction, the part, and the outcome
+	turn, every := 0, 29 // a prime, so that usual runs have cases of each kind
+	if testenv.Soak() {
+		every = 1
+	}
+	for _, l := range layouts {
+		var cuts [][2]int
+		for i := range (frames + 1) * (frames + 1) {
+			if !l.oneStream() {
+				cuts = append(cuts, [2]int{i / (frames + 1), i % (frames + 1)})
+			} else if i < 2*frames { // the name comes once
+				cuts = append(cuts, [2]int{i, i})
+			}
+		}
+		for _, w := range writesInTwoSlots {
+			for _, cut := range cuts {
+				for _, via := range []int{0, 2} {
+					if turn++; turn%every == 0 {
+						t.Run(fmt.Sprintf("%s/%s/%v through %d", l.name, w.name, cut, via), func(t *testing.T) { cutWrite(t, l, &w, cut, via) })
+					}
+				}
+			}
+		}
+	}
+}
+
+// startCut starts three nodes, and answers the cutters in the streams of both keys. timeout is that of node 0.
+func startCut(t testing.TB, l layout, keys [2]string, timeout time.Duration) (nodes []*nodetest.Node, cutters [2]*cutter) {
+	return startCutWith(t, l, keys, timeout, nodetest.ShortNodeTimeout)
+}
+
+// startCutWith is startCut with a node timeout for the other nodes.
+func startCutWith(t testing.TB, l layout, keys [2]string, timeout, others time.Duration) (nodes []*nodetest.Node, cutters [2]*cutter) {
+	nodes = nodetest.StartWith(t, 3, 3, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) {
+		for _, nd := range nodes {
+			nd.Replicate, nd.NodeTimeout = true, others
+		}
+		nodes[0].NodeTimeout = timeout
+	})
+	for i := range cutters {
+		c := &cutter{allowed: -1}
+		c.healed = sync.NewCond(c)
+		if cutters[i] = c; l.oneStream() {
+			cutters[0] = c
+		}
+		replica := nodes[l.replica[i]]
+		replica.Bus.Handle(bus.KindReplication, func(nc net.Conn, from bus.Peer) { replica.AcceptStream(c.serve(t, nc), from) })
+		t.Cleanup(func() {
+			c.allow(-1)
+			nodes[l.primary[i]].Close()
+			c.open.Wait()
+		})
+	}
+	nodetest.ChangeMap(nodes, func(m *ring.Map) {
+		for i, key := range keys {
+			nodetest.SetReplica(m, nodetest.SlotOf(key), l.primary[i], l.replica[i])
+		}
+	})
+	for i, key := range keys {
+		nodetest.WaitFor(t, "the copy to be equal", func() bool { return nodes[l.primary[i]].ReplicaIsLive(nodes[l.replica[i]], nodetest.SlotOf(key)) })
+	}
+	return nodes, cutters
+}
+
+// killFirst has node 0 die, and its replicas take over.
+func killFirst(nodes []*nodetest.Node, cutters [2]*cutter, l layout, keys [2]string) {
+	nodes[0].SetLease(0)
+	nodes[0].Bus.Close()
+	nodes[0].Close()
+	for i, c := range cutters {
+		if l.primary[i] == 0 {
+			c.lose()
+		} else {
+			c.allow(-1)
+		}
+	}
+	nodetest.ChangeMap(nodes[1:], func(m *ring.Map) {
+		for i, key := range keys {
+			if l.primary[i] == 0 {
+				m.Slots[nodetest.SlotOf(key)] = ring.Slot{Primary: l.replica[i], Next: ring.None, Epoch: m.Epoch}
+			}
+		}
+	})
+}
+
+func cutWrite(t *testing.T, l layout, w *twoSlots, cut [2]int, via int) {
+	keys := [2]string{"from", "to"}
+	nodes, cutters := startCut(t, l, keys, nodetest.ShortNodeTimeout)
+	c, other := nodes[via].Client(t), nodes[2].Client(t)
+	for _, line := range w.before {
+		other.Do(line)
+	}
+	if w.push != "" {
+		cut[0]++
+	}
+	cutters[1].allow(cut[1])
+	cutters[0].allow(cut[0])
+	for _, line := range w.write {
+		c.Send(nodetest.Cmd(line))
+	}
+	if w.push != "" {
+		nodetest.WaitForWaiters(t, nodes[l.primary[0]], 1)
+		other.Do(w.push)
+	}
+	nodetest.WaitFor(t, "the streams to come to their cuts", func() bool {
+		begun, isCut, used := true, false, true
+		for i, c := range cutters {
+			nodes[l.primary[i]].Ownership.WakeAll() // outcomes leave with the next batch
+			c.Lock()
+			begun, isCut, used = begun && c.seen > 0, isCut || c.cut, used && c.allowed == 0
+			c.Unlock()
+		}
+		return begun && (isCut || used)
+	})
+
+	killFirst(nodes, cutters, l, keys)
+	allowed := []string{w.whole, w.absent}
+	if via != 0 {
+		for range w.write[1:] {
+			c.Reply()
+		}
+		c.WantReply(w.reply)
+		allowed = allowed[:1]
+	}
+	got := strings.TrimPrefix(other.Multi(w.look+" from", w.look+" to"), "*2|")
+	if got != allowed[0] && got != allowed[len(allowed)-1] {
+		t.Errorf("%s of both keys is %q, want one of %q", w.look, got, allowed)
+	}
+}
+
+// TestHandoffWaitsForLastEntry: a slot forgets the outcome of a transaction in the moment before it is released. The next primary must have that entry, too. Else the two
+// copies would differ, and the slot would have only one until the other is made anew.
+func TestHandoffWaitsForLastEntry(t *testing.T) {
+	nodes, cutters := startCut(t, layouts[2], [2]string{"from", "to"}, nodetest.ShortNodeTimeout)
+	nd, slot, c := nodes[0], nodetest.SlotOf("from"), nodes[0].Client(t)
+	c.Want("MSET from 5 to 5", "+OK|")
+	cutters[1].allow(2) // the outcome does not come to the replica of the other slot, so this one has to keep it
+	c.WantMulti("*2|:4|:6|", "DECR from", "INCR to")
+
+	release, due, forgotten := nd.Ownership.Released, make(chan struct{}), make(chan struct{})
+	nd.Ownership.Released = func(slots []uint16) {
+		close(due)
+		<-forgotten
+		release(slots)
+	}
+	nodetest.ChangeMap(nodes, func(m *ring.Map) { m.Slots[slot].Next = 1 })
+	<-due
+	cutters[0].allow(0)
+	cutters[1].allow(-1)
+	nodetest.WaitFor(t, "the outcome to be forgotten", func() bool {
+		nd.Keyspace.LockSlot(slot)
+		defer nd.Keyspace.UnlockSlot(slot)
+		return nd.Replicator.Plain(slot)
+	})
+	close(forgotten)
+	c.Silent() // takes a while
+	if released, _ := nd.HandoffDecision(slot); released {
+		t.Fatal("the slot is released while the next primary lacks an entry")
+	}
+	cutters[0].allow(-1)
+	nodetest.WaitFor(t, "the slot to be released", func() bool { released, _ := nd.HandoffDecision(slot); return released })
+	nodetest.ChangeMap(nodes, func(m *ring.Map) { nodetest.SetReplica(m, slot, 1, 0) })
+	nodetest.WaitFor(t, "the copies to be equal", func() bool { return nodes[1].ReplicaIsLive(nd, slot) })
+}
+
+// TestNoPartBeforeCopiesAreCompared: a node that has just become primary gives transactions the slot when the copies in sync have been told where its own is. With a part
+// before that, they would pass for different, and the slot would have one copy until they are made anew.
+func TestNoPartBeforeCopiesAreCompared(t *testing.T) {
+	nodes, _ := startCut(t, layouts[2], [2]string{"from", "to"}, nodetest.ShortNodeTimeout)
+	old, heir, slot := nodes[0], nodes[1], nodetest.SlotOf("from")
+	c := heir.Client(t)
+	c.Want("MSET from 5 to 5", "+OK|")
+	m := nodetest.ChangeMap(nodes[1:], func(m *ring.Map) { nodetest.SetReplica(m, slot, 1, 0) }) // the old primary has not heard of it, so its copy cannot be compared yet
+	home := nodetest.KeyOn(2, 3, "home")
+	c.Send(nodetest.Cmd("MULTI"), nodetest.Cmd("INCR "+home), nodetest.Cmd("INCR from"), nodetest.Cmd("EXEC"))
+	for range 3 {
+		c.Reply()
+	}
+	if !c.Silent() {
+		t.Fatal("the reply has not waited for the replica")
+	}
+	old.SetMap(m)
+	c.WantReply("*2|:1|:6|")
+	if !heir.ReplicaIsLive(old, slot) {
+		t.Error("the copies differ")
+	}
+}
+
+// TestDeposedDriverServesNothing: a node has been deposed, and has a lease again. That lease is for the newest map, which its transactions do not follow yet. A home with an old
+// map must not get old values from it.
+func TestDeposedDriverServesNothing(t *testing.T) {
+	nodes, _ := startCut(t, layouts[2], [2]string{"from", "to"}, nodetest.ShortNodeTimeout)
+	old, c := nodes[0], nodes[2].Client(t)
+	c.Want("SET from 5", "+OK|")
+	m := nodetest.ChangeMap(nodes[1:2], func(m *ring.Map) {
+		m.Slots[nodetest.SlotOf("from")] = ring.Slot{Primary: 1, Next: ring.None, Epoch: m.Epoch}
+	})
+	nodes[1].Client(t).Want("INCR from", ":6|")
+	old.Mu.Lock()
+	old.CurrentMap = m // who has subscribed is told later
+	old.Mu.Unlock()
+	c.Send(nodetest.Cmd("MULTI"), nodetest.Cmd("GET "+nodetest.KeyOn(2, 3, "home")), nodetest.Cmd("GET from"), nodetest.Cmd("EXEC"))
+	for range 3 {
+		c.Reply()
+	}
+	c.Silent() // takes a while
+	old.SetMap(m)
+	nodes[2].SetMap(m)
+	c.WantReply("*2|$-1|$1|6|")
+}
+
+// TestDeposedPrimaryTellsNothingUndecided: a node loses a slot whose part of a transaction has reached no replica. That transaction never exists, and does not begin again, since
+// its WATCH has ended with the failover. So subscribers must get neither its message nor its events.
+func TestDeposedPrimaryTellsNothingUndecided(t *testing.T) {
+	nodes, cutters := startCut(t, layouts[2], [2]string{"from", "to"}, nodetest.ShortNodeTimeout)
+	old, last := nodes[0], nodetest.KeyOn(0, 3, "last")
+	old.SetNotifications("K$")
+	sub, c := old.Subscriber(t, "from", "__keyspace@0__:from", last), nodes[2].Client(t)
+	c.Want("WATCH from", "+OK|")
+	cutters[0].allow(0)
+	c.Send(nodetest.Cmd("MULTI"), nodetest.Cmd("INCR from"), nodetest.Cmd("PUBLISH from counted"), nodetest.Cmd("INCR to"), nodetest.Cmd("EXEC"))
+	nodetest.WaitFor(t, "the part to be on its way", cutters[0].isCut)
+	nodetest.ChangeMap(nodes, func(m *ring.Map) {
+		m.Slots[nodetest.SlotOf("from")] = ring.Slot{Primary: 1, Next: ring.None, Epoch: m.Epoch}
+	})
+	for range 4 {
+		c.Reply()
+	}
+	c.WantReply("*-1|")
+	c.WantMulti("*2|$-1|$-1|", "GET from", "GET to")
+	c.Want("PUBLISH "+last+" end", ":1|")
+	sub.WantReply(nodetest.Push("*", "message", last, "end"))
+}

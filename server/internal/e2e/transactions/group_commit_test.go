@@ -1,0 +1,255 @@
+package transactions
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/nodetest"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// jam is a cluster in which node 0 has the keys "from" and "to". A first transaction has their slots, and waits for a replica. So what comes next is put into one batch.
+type jam struct {
+	*testing.T
+	nodes   []*nodetest.Node
+	cutters [2]*cutter
+	first   *nodetest.Client
+}
+
+func startJam(t *testing.T, before func(j *jam)) *jam {
+	return startJamFor(t, 100*nodetest.Timeout, before)
+}
+
+// startJamFor is startJam with a node timeout.
+func startJamFor(t *testing.T, timeout time.Duration, before func(j *jam)) *jam {
+	j := &jam{T: t}
+	j.nodes, j.cutters = startCut(t, layouts[0], [2]string{"from", "to"}, timeout)
+	j.first = j.nodes[0].Client(t)
+	j.first.Want("MSET from 100 to 100", "+OK|")
+	before(j)
+	j.cutters[0].allow(0)
+	j.cutters[1].allow(-1)
+	j.first.Send(nodetest.Cmd("MSETNX from 1 to 1"))
+	nodetest.WaitFor(t, "the first transaction to wait", j.cutters[0].isCut)
+	return j
+}
+
+// queue has a client send a write, and waits until the owner has it. It reads all replies but the last.
+func (j *jam) queue(c *nodetest.Client, lines ...string) *nodetest.Client {
+	underWay := func() (n int) {
+		nodetest.OnLoop(j, j.nodes[0].Loops[0], func() { n = j.nodes[0].Loops[0].Driver.UnderWay() })
+		return n
+	}
+	before := underWay()
+	for _, line := range lines {
+		c.Send(nodetest.Cmd(line))
+	}
+	for range lines[1:] {
+		c.Reply()
+	}
+	nodetest.WaitFor(j, "the request to arrive", func() bool { return underWay() > before })
+	return c
+}
+
+var transferLines = []string{"MULTI", "DECR from", "INCR to", "EXEC"}
+
+// sendBatch has six clients send transfers that become one batch. One replica gets so many frames, and acknowledges none of the batch.
+func sendBatch(t *testing.T, frames int) (j *jam, clients []*nodetest.Client) {
+	j = startJam(t, func(*jam) {})
+	for i := range 6 {
+		lines := [][]string{transferLines, {"EVAL " + moveScript + " 2 from to"}}[i%2]
+		clients = append(clients, j.queue(j.nodes[1+i%2].Client(t), lines...))
+	}
+	j.cutters[0].deafAfter(3)
+	j.cutters[0].allow(frames)
+	j.first.WantReply(":0|")
+	nodetest.WaitFor(t, "the batch to leave", func() bool {
+		return j.cutters[0].passed() == frames && j.cutters[1].passed() >= 5
+	})
+	return j, clients
+}
+
+// wasLong reports whether a script has passed its budget at the owner.
+func (j *jam) wasLong(source string) bool {
+	s, err := j.nodes[0].Executor.Scripts.Compile([]byte(source))
+	return err == nil && s.IsLong()
+}
+
+// TestBatchIsOneTransaction: requests that have waited for the same slots cost one exchange with the replicas. When the owner dies before it answers, each is done once.
+func TestBatchIsOneTransaction(t *testing.T) {
+	for _, frames := range []int{4, 5} { // of the first transaction three; then the name of the batch, and its part
+		j, clients := sendBatch(t, frames)
+		for try := 0; try < 20 && j.wasLong(moveScript); try++ { // a busy machine has made a script leave the batch
+			j, clients = sendBatch(t, frames)
+		}
+		killFirst(j.nodes, j.cutters, layouts[0], [2]string{"from", "to"})
+		seen := map[string]bool{}
+		for i, c := range clients {
+			reply := c.Reply()
+			seen[reply[len(reply)-5:]] = true
+			if want := fmt.Sprintf(":%d|", 101+i); frames == 5 && !strings.HasSuffix(reply, want) {
+				t.Errorf("client %d has got %q, and the batch had %q for it", i, reply, want)
+			}
+		}
+		if len(seen) != len(clients) {
+			t.Errorf("%d frames: the replies end with %v", frames, seen)
+		}
+		j.nodes[2].Client(t).Want("MGET from to", "*2|$2|94|$3|106|")
+	}
+}
+
+// TestWatchInBatch: a watched key is changed by an earlier request of the same batch.
+func TestWatchInBatch(t *testing.T) {
+	var watchers [3]*nodetest.Client
+	j := startJam(t, func(j *jam) {
+		for i, key := range []string{"to", "to", "{to}other"} {
+			watchers[i] = j.nodes[i].Client(t)
+			watchers[i].Want("WATCH "+key, "+OK|")
+		}
+	})
+	for _, c := range watchers {
+		j.queue(c, transferLines...)
+	}
+	j.cutters[0].allow(-1)
+	for i, reply := range []string{"*2|:99|:101|", "*-1|", "*2|:98|:102|"} {
+		watchers[i].WantReply(reply)
+	}
+}
+
+// TestScriptLeavesBatch: scripts of a batch need a key that they have not declared, before and after they have written. The others do not notice.
+func TestScriptLeavesBatch(t *testing.T) {
+	j := startJam(t, func(*jam) {})
+	var clients []*nodetest.Client
+	for i, lines := range [][]string{
+		transferLines,
+		{"EVAL redis.call('INCR','far');" + moveScript + " 2 from to"},
+		transferLines,
+		{"EVAL redis.call('INCR',KEYS[2]);redis.call('INCR','far');return(redis.call('DECR',KEYS[1])) 2 from to"},
+		transferLines,
+	} {
+		clients = append(clients, j.queue(j.nodes[i%3].Client(t), lines...))
+	}
+	j.cutters[0].allow(-1)
+	for i, c := range clients {
+		if reply := c.Reply(); reply[0] == '-' {
+			t.Errorf("client %d: %s", i, reply)
+		}
+	}
+	j.nodes[2].Client(t).Want("MGET from to far", "*3|$2|95|$3|105|$1|2|")
+}
+
+// TestLongRepliesInBatch: a batch ends when its replies are long, and the rest follows in the next one.
+func TestLongRepliesInBatch(t *testing.T) {
+	long := strings.Repeat("x", 300<<10)
+	j := startJam(t, func(j *jam) { j.first.Want("SET {from}long "+long, "+OK|") })
+	var clients []*nodetest.Client
+	for i := range 5 {
+		clients = append(clients, j.queue(j.nodes[i%3].Client(t), "MULTI", "GET {from}long", "INCR to", "EXEC"))
+	}
+	j.cutters[0].allow(-1)
+	for i, c := range clients {
+		if reply, want := c.Reply(), fmt.Sprintf("*2|$%d|%s|:%d|", len(long), long, 101+i); reply != want {
+			t.Errorf("client %d has got %d bytes that end with %q", i, len(reply), reply[max(0, len(reply)-20):])
+		}
+	}
+}
+
+// TestBatchLosesSlot: a slot gets another primary while requests wait for their batch.
+func TestBatchLosesSlot(t *testing.T) {
+	j := startJam(t, func(*jam) {})
+	var clients []*nodetest.Client
+	for i := range 3 {
+		clients = append(clients, j.queue(j.nodes[i].Client(t), transferLines...))
+	}
+	nodetest.WaitFor(t, "the other replica to have its part", func() bool { return j.cutters[1].passed() == 2 })
+	heirFirst := []*nodetest.Node{j.nodes[2], j.nodes[1], j.nodes[0]} // node 0 asks it only once
+	nodetest.ChangeMap(heirFirst, func(m *ring.Map) {
+		m.Slots[nodetest.SlotOf("to")] = ring.Slot{Primary: 2, Next: ring.None, Epoch: m.Epoch}
+	})
+	j.cutters[0].allow(-1)
+	for _, c := range clients {
+		c.Reply()
+	}
+	j.nodes[1].Client(t).Want("MGET from to", "*2|$2|97|$3|103|")
+}
+
+// TestBatchesLeaveTurns: clients keep two slots busy with batches. Others write to one of them, and wait for its elements. Nothing waits for a tick or a time-out.
+func TestBatchesLeaveTurns(t *testing.T) {
+	nodetest.SkipSlowUnderRace(t)
+	nodes := nodetest.StartReplicated(t)
+	from, to := nodetest.KeyOn(0, 3, "from"), nodetest.KeyOn(0, 3, "to")
+	over := make(chan struct{})
+	var busy sync.WaitGroup
+	for i := range 6 {
+		c := nodes[i%3].Client(t)
+		busy.Go(func() {
+			for {
+				select {
+				case <-over:
+					return
+				default:
+					c.Multi("INCR {"+from+"}n", "INCR {"+to+"}n")
+				}
+			}
+		})
+	}
+	pusher, mover := nodes[0].Client(t), nodes[1].Client(t)
+	for i := range 50 {
+		mover.Send(nodetest.Cmd("BLMOVE " + from + " " + to + " LEFT RIGHT 0"))
+		pusher.Want(fmt.Sprintf("RPUSH %s %02d", from, i), ":1|")
+		mover.WantReply(fmt.Sprintf("$2|%02d|", i))
+	}
+	close(over)
+	busy.Wait()
+}
+
+// TestWaiterGetsReplicas: a command that waits between two slots began when there were no replicas. It does not stay where an event loop would serve it.
+func TestWaiterGetsReplicas(t *testing.T) {
+	nodes := nodetest.StartWith(t, 2, 2, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) { nodes[0].Replicate, nodes[1].Replicate = true, true })
+	from, to := nodetest.KeyOn(0, 2, "from"), nodetest.KeyOn(0, 2, "to")
+	c := nodes[1].Client(t)
+	c.Send(nodetest.Cmd("BLMOVE " + from + " " + to + " LEFT RIGHT 0"))
+	nodetest.WaitForWaiters(t, nodes[0], 1)
+	nodetest.ChangeMap(nodes, func(m *ring.Map) { nodetest.SetReplica(m, nodetest.SlotOf(to), 0, 1) })
+	nodetest.WaitFor(t, "a lookout to follow it", func() bool { return nodes[0].Count(stats.Served) > 1 })
+	nodes[0].Client(t).Want("RPUSH "+from+" a", ":1|")
+	c.WantReply("$1|a|")
+}
+
+// TestBatchBehindScript: one request of a batch needs a slot that a script has. The other one does not wait for the script. The first one gets BUSY in the end.
+func TestBatchBehindScript(t *testing.T) {
+	held := keyIn(0, min(nodetest.SlotOf("from"), nodetest.SlotOf("to")), 3) // who waits for the lowest slot has no other
+	j := startJamFor(t, 2*time.Second, func(j *jam) { t.Cleanup(endless(t, j.nodes[0], held)) })
+	free, behind := j.nodes[1].Client(t), j.nodes[2].Client(t)
+	free.SendMulti("DECR from", "INCR to")
+	behind.SendMulti("INCR to", "INCR "+held)
+	behind.Silent() // takes a while
+	j.cutters[0].allow(-1)
+	free.WantReply("*2|:99|:101|")
+
+	settings := nodetest.DefaultSettings()
+	settings.BusyAfter = 1
+	j.nodes[0].Apply(settings)
+	busy := "-EXECABORT Transaction discarded because of: " + resp.ErrBusy + "|"
+	behind.WantReply(busy)
+	behind.WantMulti(busy, "INCR to", "INCR "+held)
+	free.Want("GET to", "$3|101|")
+}
+
+// TestScriptOutOfBatchNeedsReplicas: min-replicas-to-write holds for a script in a batch, and for one that has left its batch.
+func TestScriptOutOfBatchNeedsReplicas(t *testing.T) {
+	nodes, _ := startCut(t, layouts[0], [2]string{"from", "to"}, nodetest.ShortNodeTimeout)
+	settings := nodetest.DefaultSettings()
+	settings.MinReplicas = 2
+	nodes[0].Apply(settings)
+	c := nodes[0].Client(t)
+	for _, first := range []string{"", "redis.call('get', 'far')"} {
+		c.Send(nodetest.Eval(first+" return redis.pcall('set', KEYS[2], 1)", "from", "to"))
+		c.WantReply("-" + resp.ErrNoReplicas + "|")
+	}
+}

@@ -1,0 +1,206 @@
+package transactions
+
+import (
+	"net"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/nodetest"
+)
+
+// handOverWithoutLease has node 0 hand the slot of "from" over while it has no lease. Its next lease comes together with the map that ends the handoff, and which node 2 does not
+// have yet. The transactions of node 0 must not take the slot back by the map before, which they have not followed. Else node 2 would read and write a replica.
+func handOverWithoutLease(t *testing.T, nodes []*nodetest.Node) *ring.Map {
+	old, slot := nodes[0], nodetest.SlotOf("from")
+	old.SetLease(0)
+	nodetest.ChangeMap(nodes, func(m *ring.Map) { m.Slots[slot].Next = 1 })
+	nodetest.WaitFor(t, "the slot to be released", func() bool { released, _ := old.HandoffDecision(slot); return released })
+	m := nodetest.ChangeMap(nodes[1:2], func(m *ring.Map) { nodetest.SetReplica(m, slot, 1, 0) })
+	old.Mu.Lock()
+	old.CurrentMap, old.Lease = m, 1<<62
+	old.Mu.Unlock()
+	old.SetMap(m)
+	nodetest.WaitFor(t, "the copies to be equal", func() bool { return nodes[1].ReplicaIsLive(old, slot) })
+	return m
+}
+
+// multiByOldMap sends a transaction whose home is node 2, and gives that node a map a while later.
+func multiByOldMap(t *testing.T, nodes []*nodetest.Node, m *ring.Map, lines ...string) *nodetest.Client {
+	c := nodes[2].Client(t)
+	c.Send(nodetest.Cmd("MULTI"), nodetest.Cmd("EXISTS "+nodetest.KeyOn(2, 3, "home")))
+	for _, line := range lines {
+		c.Send(nodetest.Cmd(line))
+	}
+	c.Send(nodetest.Cmd("EXEC"))
+	for range 2 + len(lines) {
+		c.Reply()
+	}
+	c.Silent() // takes a while
+	nodes[2].SetMap(m)
+	return c
+}
+
+func TestNoWriteAfterHandoffWithoutLease(t *testing.T) {
+	nodes, _ := startCut(t, layouts[2], [2]string{"from", "to"}, nodetest.ShortNodeTimeout)
+	nodes[2].Client(t).Want("SET from 5", "+OK|")
+	c := multiByOldMap(t, nodes, handOverWithoutLease(t, nodes), "INCR from")
+	c.WantReply("*2|:0|:6|")
+	c.Want("GET from", "$1|6|")
+}
+
+// TestNoReadAfterHandoffWithoutLease: the replica has not applied its part of SMOVE yet. Who read there would find the member in both sets.
+func TestNoReadAfterHandoffWithoutLease(t *testing.T) {
+	nodes, _ := startCut(t, layouts[2], [2]string{"from", "to"}, nodetest.ShortNodeTimeout)
+	back := &cutter{allowed: -1}
+	back.healed = sync.NewCond(back)
+	nodes[0].Bus.Handle(bus.KindReplication, func(nc net.Conn, from bus.Peer) { nodes[0].AcceptStream(back.serve(t, nc), from) })
+	defer func() {
+		back.allow(-1)
+		nodes[1].Close()
+		back.open.Wait()
+	}()
+	mover := nodes[1].Client(t)
+	mover.Want("SADD from a b", ":2|")
+	m := handOverWithoutLease(t, nodes)
+	back.allow(2) // the name of the transaction, and the part
+	mover.Want("SMOVE from to a", ":1|")
+	c := multiByOldMap(t, nodes, m, "SISMEMBER from a", "SISMEMBER to a")
+	back.allow(-1)
+	c.WantReply("*3|:0|:0|:1|")
+}
+
+// TestReleaseComesLate: a handoff is called off in the moment before its slot is released. The node stays primary. So it keeps the slot for transactions, also for one that
+// has a part there by now.
+func TestReleaseComesLate(t *testing.T) {
+	for _, again := range []bool{false, true} { // the handoff has begun anew
+		nodes, cutters := startCut(t, layouts[2], [2]string{"from", "to"}, nodetest.ShortNodeTimeout)
+		nd, slot, c := nodes[0], nodetest.SlotOf("from"), nodes[0].Client(t)
+		c.Want("MSET from 5 to 5", "+OK|")
+		var late []uint16
+		release, due := nd.Ownership.Released, make(chan struct{})
+		nd.Ownership.Released = func(slots []uint16) {
+			if late != nil {
+				release(slots)
+				return
+			}
+			late = slots
+			close(due)
+		}
+		nodetest.ChangeMap(nodes, func(m *ring.Map) { m.Slots[slot].Next = 1 })
+		<-due
+		nodetest.ChangeMap(nodes, func(m *ring.Map) { m.Slots[slot].Next = ring.None })
+		cutters[1].allow(0)
+		c.Send(nodetest.Cmd("MULTI"), nodetest.Cmd("DECR from"), nodetest.Cmd("INCR to"), nodetest.Cmd("EXEC"))
+		for range 3 {
+			c.Reply()
+		}
+		nodetest.WaitFor(t, "the parts to be on their way", cutters[1].isCut)
+		if again {
+			nodetest.ChangeMap(nodes, func(m *ring.Map) { m.Slots[slot].Next = 1 })
+		}
+		release(late)
+		if again {
+			nodetest.ChangeMap(nodes, func(m *ring.Map) { m.Slots[slot].Next = ring.None })
+		}
+		cutters[1].allow(-1)
+		c.WantReply("*2|:4|:6|")
+		if !again {
+			release(late) // no transaction has the slot now
+		}
+		c.WantMulti("*2|:3|:7|", "DECR from", "INCR to")
+	}
+}
+
+// TestReleasedSlotGetsNoEntry: a map about something else comes after the leader has been told that a slot is released. The slot still has the outcome of a transaction. It must
+// not forget that now: the leader may give it away at any moment, and the next primary would lack the entry.
+func TestReleasedSlotGetsNoEntry(t *testing.T) {
+	nodes, cutters := startCut(t, layouts[2], [2]string{"from", "to"}, nodetest.ShortNodeTimeout)
+	nd, slot, c := nodes[0], nodetest.SlotOf("from"), nodes[0].Client(t)
+	plain := func(n *nodetest.Node) bool {
+		n.Keyspace.LockSlot(slot)
+		defer n.Keyspace.UnlockSlot(slot)
+		return n.Replicator.Plain(slot)
+	}
+	c.Want("MSET from 5 to 5", "+OK|")
+	nodetest.WaitFor(t, "the outcome to be forgotten", func() bool { return plain(nd) && plain(nodes[1]) })
+	cutters[1].allow(2) // the outcome does not come to the replica of the other slot, so this one has to keep it
+	c.WantMulti("*2|:4|:6|", "DECR from", "INCR to")
+
+	release, given := nd.Ownership.Released, make(chan struct{})
+	defer close(given)
+	var told atomic.Bool
+	nd.Ownership.Released = func(slots []uint16) {
+		if told.Load() { // the leader is faster than the second release
+			<-given
+		}
+		release(slots)
+	}
+	nodetest.ChangeMap(nodes, func(m *ring.Map) { m.Slots[slot].Next = 1 })
+	nodetest.WaitFor(t, "the slot to be released", func() bool { released, _ := nd.HandoffDecision(slot); return released })
+	told.Store(true)
+	cutters[0].allow(0)
+	cutters[1].allow(-1)
+	nodetest.ChangeMap(nodes, func(*ring.Map) {})
+	c.Silent() // takes a while
+	nodetest.ChangeMap(nodes, func(m *ring.Map) { nodetest.SetReplica(m, slot, 1, 0) })
+	cutters[0].allow(-1)
+	nodetest.WaitFor(t, "the copies to be equal", func() bool { return nodes[1].ReplicaIsLive(nd, slot) })
+	c.WantMulti("*2|:3|:7|", "DECR from", "INCR to")
+}
+
+// TestTransactionIsPassedOnToItsHome: the client's node has an old map, so a transaction comes to its home by way of a third node. It need not go further, and waits for no map.
+func TestTransactionIsPassedOnToItsHome(t *testing.T) {
+	nodes := nodetest.Start(t, 3, 1)
+	a, b := nodetest.KeyOn(0, 3, "a"), nodetest.KeyOn(0, 3, "b")
+	nodetest.ChangeMap(nodes[:2], func(m *ring.Map) {
+		m.Slots[nodetest.SlotOf(a)] = ring.Slot{Primary: 1, Next: ring.None, Epoch: m.Epoch}
+	})
+	nodes[2].Client(t).WantMulti("*2|:1|:1|", "INCR "+a, "INCR "+b)
+}
+
+// TestVirtualHandoffWaitsForLateMessages: a transaction ends after the handoff of its slot has begun, and the node of a subscriber is behind for a while. The old primary stops as soon as
+// it may. The subscriber must get all messages of the transaction, and before those of the next primary.
+func TestVirtualHandoffWaitsForLateMessages(t *testing.T) {
+	nodetest.InVirtualTime(t, func(t *testing.T) {
+		const timeout, messages = 8 * time.Second, 8
+		nodes, cutters := startCutWith(t, layouts[1], [2]string{"from", "to"}, timeout, nodetest.Timeout)
+		old, slot, c := nodes[0], nodetest.SlotOf("from"), nodes[1].Client(t)
+		sub := nodes[2].Subscriber(t, "from")
+		nodetest.WaitFor(t, "the wishes to be known", old.Broker.Ready)
+		body := func(i int) string { return strconv.Itoa(i) + strings.Repeat("x", 256<<10) }
+
+		cutters[0].allow(0)
+		c.Send(nodetest.Cmd("MULTI"), nodetest.Cmd("INCR from"), nodetest.Cmd("INCR to"))
+		for i := range messages {
+			c.Send(nodetest.Encode("PUBLISH", "from", body(i)))
+		}
+		c.Send(nodetest.Cmd("EXEC"))
+		nodetest.WaitFor(t, "the parts to be on their way", cutters[0].isCut)
+		nodetest.ChangeMap(nodes, func(m *ring.Map) { m.Slots[slot].Next = 1 })
+
+		behind := make(chan struct{})
+		goOn := sync.OnceFunc(func() { close(behind) })
+		defer goOn()
+		nodes[2].Loops[0].Events.Post(func() { <-behind })
+		cutters[0].allow(-1)
+		// That is twice as long as a node waits at the last moment of a handoff.
+		defer time.AfterFunc(timeout/4, goOn).Stop()
+		nodetest.WaitFor(t, "the slot to be released", func() bool { released, _ := old.HandoffDecision(slot); return released })
+		nodetest.ChangeMap(nodes[:2], func(m *ring.Map) { m.Slots[slot] = ring.Slot{Primary: 1, Next: ring.None, Epoch: m.Epoch} })
+		old.Close()
+		nodes[1].Client(t).Send(nodetest.Cmd("PUBLISH from last"))
+		goOn()
+		for i := range messages {
+			if got := sub.Reply(); got != nodetest.Push("*", "message", "from", body(i)) {
+				t.Fatalf("message %d is %.50q", i, got)
+			}
+		}
+		sub.WantReply(nodetest.Push("*", "message", "from", "last"))
+	})
+}

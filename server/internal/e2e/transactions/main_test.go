@@ -1,0 +1,11 @@
+// Package transactions tests MULTI, WATCH and scripts, on one node and across nodes, including failovers during a
+// commit. The tests run whole nodes in this process through package nodetest. The package must contain only tests.
+package transactions
+
+import (
+	"testing"
+
+	"go.uber.org/goleak"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -1,0 +1,70 @@
+package transactions
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/nodetest"
+)
+
+// farScript counts its key up, and needs another one that it has not declared.
+func farScript(key, far string) string {
+	return fmt.Sprintf("EVAL redis.call('INCR','%s');return(redis.call('INCR',KEYS[1])) 1 %s", far, key)
+}
+
+// TestScriptThatGoesApartKeepsItsTurn: only the owner finds out that a script has to run as a transaction. The node of the client has sent the next commands by then.
+func TestScriptThatGoesApartKeepsItsTurn(t *testing.T) {
+	nodetest.SkipSlowUnderRace(t)
+	nodes := nodetest.StartReplicated(t)
+	for via := range nodes {
+		for owner := range 2 {
+			key, far := nodetest.KeyOn(0, 3, fmt.Sprintf("key%d%d", via, owner)), nodetest.KeyOn(owner, 3, "far")
+			c := nodes[via].Client(t)
+			for range 10 {
+				c.Send(nodetest.Cmd(farScript(key, far)), nodetest.Cmd("INCR "+key))
+			}
+			for n := range 20 {
+				c.WantReply(fmt.Sprintf(":%d|", n+1))
+			}
+		}
+	}
+}
+
+// TestScriptThatComesBackKeepsItsTurn: a script has gone to the driver, which the client's node does not know by its old map. Its slot gets another primary while the script
+// waits. It goes there before the commands that have waited behind it.
+func TestScriptThatComesBackKeepsItsTurn(t *testing.T) {
+	nodes := nodetest.Start(t, 3, 1)
+	key, far, c := nodetest.KeyOn(0, 3, "key"), nodetest.KeyOn(0, 3, "far"), nodes[2].Client(t)
+	nodetest.ChangeMap(nodes[:2], func(m *ring.Map) {
+		m.Slots[nodetest.SlotOf(far)] = ring.Slot{Primary: 1, Next: ring.None, Epoch: m.Epoch}
+	})
+	nodes[1].SetLease(0)
+	c.Send(nodetest.Eval("redis.call('INCR', KEYS[2]) return redis.call('INCR', KEYS[1])", key, far), nodetest.Cmd("INCR "+key))
+	nodetest.WaitFor(t, "the second command to wait", func() (held bool) {
+		nodetest.OnLoop(t, nodes[0].Loops[0], func() { held = nodes[0].Loops[0].Router.Holding().Requests == 1 })
+		return held
+	})
+	nodetest.ChangeMap(nodes, func(m *ring.Map) {
+		m.Slots[nodetest.SlotOf(key)] = ring.Slot{Primary: 2, Next: ring.None, Epoch: m.Epoch}
+	})
+	nodes[1].SetLease(1 << 62)
+	c.WantReply(":1|")
+	c.WantReply(":2|")
+}
+
+// TestOldMapKeepsTurns: by the map of the client's node, the keys of a transaction have one owner. So that node does not keep the next command back.
+func TestOldMapKeepsTurns(t *testing.T) {
+	nodes := nodetest.Start(t, 3, 1)
+	a, b := nodetest.KeyOn(0, 3, "a"), nodetest.KeyOn(0, 3, "b")
+	nodetest.ChangeMap(nodes[:2], func(m *ring.Map) {
+		m.Slots[nodetest.SlotOf(b)] = ring.Slot{Primary: 1, Next: ring.None, Epoch: m.Epoch}
+	})
+	c := nodes[2].Client(t)
+	for n := 1; n < 20; n += 2 {
+		c.Send(nodetest.Cmd("MULTI"), nodetest.Cmd("INCR "+a), nodetest.Cmd("INCR "+b), nodetest.Cmd("EXEC"), nodetest.Cmd("INCR "+a), nodetest.Cmd("INCR "+b))
+		for _, reply := range []string{"+OK|", "+QUEUED|", "+QUEUED|", fmt.Sprintf("*2|:%d|:%d|", n, n), fmt.Sprintf(":%d|", n+1), fmt.Sprintf(":%d|", n+1)} {
+			c.WantReply(reply)
+		}
+	}
+}

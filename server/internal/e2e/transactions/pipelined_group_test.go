@@ -1,0 +1,306 @@
+package transactions
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"strings"
+	"testing"
+
+	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/writeid"
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/nodetest"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
+)
+
+// atOnce is a pipeline that has some commands so many times.
+func atOnce(times int, lines ...string) string {
+	var b strings.Builder
+	for _, line := range lines {
+		b.WriteString(nodetest.Cmd(line))
+	}
+	return strings.Repeat(b.String(), times)
+}
+
+// wantTransfers reads the replies to the first transfers.
+func wantTransfers(c *nodetest.Client, n int) {
+	c.TB.Helper()
+	for i := 1; i <= n; i++ {
+		if got, want := c.ExecReply(2), fmt.Sprintf("*2|:%d|:%d|", 100-i, 100+i); got != want {
+			c.TB.Errorf("transfer %d has got %q, not %q", i, got, want)
+		}
+	}
+}
+
+// sendInJam has a client of a node send a pipeline, and waits until the owner has the first of it.
+func (j *jam) sendInJam(via int, raw string) *nodetest.Client {
+	c, l := j.nodes[via].Client(j), j.nodes[0].Loops[0]
+	c.Send(raw)
+	nodetest.WaitFor(j, "the pipeline to arrive", func() (arrived bool) {
+		nodetest.OnLoop(j, l, func() { arrived = l.Driver.UnderWay() > 1 })
+		return arrived
+	})
+	return c
+}
+
+// TestConvoyIsOneRequest: transactions of a pipeline that have the same slots are passed on together, unless a node is too old for that.
+func TestConvoyIsOneRequest(t *testing.T) {
+	for level, requests := range map[int]int64{8: 20, 9: 1} {
+		nodes, _ := startCut(t, layouts[0], [2]string{"from", "to"}, 100*nodetest.Timeout)
+		for _, nd := range nodes {
+			nd.SetLevel(level)
+		}
+		nodetest.ChangeMap(nodes, func(*ring.Map) {})
+		nodes[0].Client(t).Want("MSET from 100 to 100", "+OK|")
+		c := nodes[1].Client(t)
+		c.Send(atOnce(20, transferLines...))
+		wantTransfers(c, 20)
+		var n int64
+		nodetest.OnLoop(t, nodes[1].Loops[0], func() { n = nodes[1].Loops[0].Stats.Count[stats.Forwarded] })
+		if n != requests {
+			t.Errorf("at level %d, %d requests were passed on", level, n)
+		}
+	}
+}
+
+// TestConvoyIsDoneOnce: the owner dies before it answers. Whether the replicas have the convoy or not, each member is done once, and in its order.
+func TestConvoyIsDoneOnce(t *testing.T) {
+	for _, frames := range []int{4, 5} { // as in TestBatchIsOneTransaction
+		for via := 1; via < 3; via++ {
+			j := startJam(t, func(*jam) {})
+			c := j.sendInJam(via, atOnce(10, transferLines...)+nodetest.Cmd("GET to"))
+			j.cutters[0].deafAfter(3)
+			j.cutters[0].allow(frames)
+			j.first.WantReply(":0|")
+			nodetest.WaitFor(t, "the batch to leave", func() bool { return j.cutters[0].passed() == frames && j.cutters[1].passed() >= 5 })
+			killFirst(j.nodes, j.cutters, layouts[0], [2]string{"from", "to"})
+			wantTransfers(c, 10)
+			c.WantReply("$3|110|")
+		}
+	}
+}
+
+// TestLongRepliesInConvoy: the owner stops when the replies are long. If it dies then, only a member whose own reply was too long loses it.
+func TestLongRepliesInConvoy(t *testing.T) {
+	long := strings.Repeat("x", 2<<20)
+	for _, dies := range []bool{false, true} {
+		j := startJam(t, func(*jam) {})
+		j.cutters[0].allow(-1)
+		j.first.WantReply(":0|")
+		j.first.Want("SET {from}long "+long, "+OK|")
+		c := j.nodes[1].Client(t)
+		before := [2]int{j.cutters[0].passed(), j.cutters[1].passed()}
+		if dies {
+			j.cutters[0].deafAfter(before[0])
+		}
+		c.Send(atOnce(2, transferLines...) + atOnce(2, "MULTI", "GET {from}long", "INCR to", "EXEC"))
+		if dies {
+			nodetest.WaitFor(t, "the parts to leave", func() bool { return j.cutters[0].passed() >= before[0]+2 && j.cutters[1].passed() >= before[1]+2 })
+			killFirst(j.nodes, j.cutters, layouts[0], [2]string{"from", "to"})
+		}
+		wantTransfers(c, 2)
+		for i := 103; i <= 104; i++ {
+			want := fmt.Sprintf("*2|$%d|%s|:%d|", len(long), long, i)
+			if dies && i == 103 {
+				want = "-" + request.ErrLostReply + "|"
+			}
+			if got := c.ExecReply(2); got != want {
+				t.Errorf("dies=%v: reply %d has %d bytes that end with %q", dies, i, len(got), got[max(0, len(got)-40):])
+			}
+		}
+	}
+}
+
+// TestConvoyLosesSlot: a slot gets another primary while a convoy waits for its batch.
+func TestConvoyLosesSlot(t *testing.T) {
+	nodetest.SkipSlowUnderRace(t)
+	for via := range 3 {
+		j := startJam(t, func(*jam) {})
+		c := j.sendInJam(via, atOnce(10, transferLines...))
+		nodetest.WaitFor(t, "the other replica to have its part", func() bool { return j.cutters[1].passed() == 2 })
+		nodetest.ChangeMap([]*nodetest.Node{j.nodes[2], j.nodes[1], j.nodes[0]}, func(m *ring.Map) {
+			m.Slots[nodetest.SlotOf("to")] = ring.Slot{Primary: 2, Next: ring.None, Epoch: m.Epoch}
+		})
+		j.cutters[0].allow(-1)
+		wantTransfers(c, 10)
+	}
+}
+
+// TestWatchOutlastsConvoy: a client watches a key. Its next transaction must not follow another write unchecked.
+func TestWatchOutlastsConvoy(t *testing.T) {
+	nodes, _ := startCut(t, layouts[0], [2]string{"from", "to"}, 100*nodetest.Timeout)
+	for _, nd := range nodes {
+		c := nd.Client(t)
+		c.Want("MSET from 100 to 100", "+OK|")
+		c.Want("WATCH to", "+OK|")
+		c.Send(nodetest.Cmd("COPY from to REPLACE") + atOnce(1, transferLines...))
+		c.WantReply(":1|")
+		if got := c.ExecReply(2); got != "*-1|" {
+			t.Errorf("EXEC has got %q", got)
+		}
+	}
+}
+
+// TestConvoyOfShutClient: a client has sent all, and waits for the replies. Its convoy comes back unrun, because it was held at the owner for a moment.
+func TestConvoyOfShutClient(t *testing.T) {
+	j := startJam(t, func(j *jam) { j.first.Want("RPUSH {from}l a b c", ":3|") })
+	held := func(n int64) {
+		nodetest.WaitFor(t, "the owner to hold a request", func() bool { return j.nodes[0].Count(stats.Held) >= n })
+	}
+	before, c := j.nodes[0].Count(stats.Held), j.nodes[1].Client(t)
+	j.nodes[1].Client(t).Send(nodetest.Cmd("GET from"))
+	held(before + 1)
+	c.Send(atOnce(3, "LMPOP 2 {from}l {to}l LEFT"))
+	held(before + 2)
+	c.Conn.(*net.TCPConn).CloseWrite()
+	c.Silent() // its node sees the end meanwhile
+	j.cutters[0].allow(-1)
+	for _, element := range []string{"a", "b", "c"} {
+		c.WantReply("*2|$7|{from}l|*1|$1|" + element + "|")
+	}
+	c.WantClosed()
+}
+
+// TestConvoyLeavesWaitersTheirTurn: a member pushes what a client waits for. That client is served before a later member can take the element away.
+func TestConvoyLeavesWaitersTheirTurn(t *testing.T) {
+	nodes, _ := startCut(t, layouts[0], [2]string{"from", "to"}, 100*nodetest.Timeout)
+	push := []string{"MULTI", "INCR from", "RPUSH {to}l x", "EXEC"}
+	for _, lines := range [][]string{
+		{"LMOVE {from}l {to}l LEFT RIGHT", "LMOVE {to}l {from}l LEFT RIGHT"},
+		append(push, "MULTI", "INCR from", "DEL {to}l", "EXEC"),
+		append(push, "MULTI", "INCR from", "INCR to", "EXEC", "LMPOP 2 {to}l {from}l LEFT"),
+	} {
+		for _, nd := range nodes[:2] {
+			c, waiter := nd.Client(t), nodes[2].Client(t)
+			c.Do("RPUSH {from}l x")
+			waiter.Block(t, nodes[0], 1, "BLPOP {to}l 0")
+			c.Send(atOnce(1, lines...))
+			for range lines {
+				c.Reply()
+			}
+			waiter.WantReply("*2|$5|{to}l|$1|x|")
+		}
+	}
+}
+
+// TestPushesStayInConvoy: a pipeline that only fills a queue is one request, even if a worker waits.
+func TestPushesStayInConvoy(t *testing.T) {
+	nodes, _ := startCut(t, layouts[0], [2]string{"from", "to"}, 100*nodetest.Timeout)
+	c := nodes[1].Client(t)
+	nodes[0].Client(t).Block(t, nodes[0], 1, "BRPOP to 0")
+	c.Send(atOnce(20, "MULTI", "INCR from", "LPUSH to job", "EXEC"))
+	for range 20 {
+		c.ExecReply(2)
+	}
+	if n := nodes[1].Count(stats.Forwarded); n != 1 {
+		t.Errorf("%d requests were passed on", n)
+	}
+}
+
+// TestConvoyWithoutItsReply: the owner knows only that it has answered a convoy. Some members may not have run, so none is told that it has been done.
+func TestConvoyWithoutItsReply(t *testing.T) {
+	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
+	owner := nodetest.AwaitPeer(t, nd, links, nodes[1])
+	from, to := nodetest.KeyOn(1, 2, "from"), nodetest.KeyOn(1, 2, "to")
+	nodetest.ChangeMap(nodes[:1], func(m *ring.Map) { nodetest.SetReplica(m, nodetest.SlotOf(to), 1, 0) })
+	c := nd.Client(t)
+	c.Send(atOnce(2, "SMOVE "+from+" "+to+" a"))
+	h, _ := owner.ReadRequest()
+	owner.SendReply(h.ID, "-"+request.ErrLostReply+"\r\n")
+	for range 2 {
+		c.WantReply("-" + request.ErrLostWrite + "|")
+	}
+}
+
+// convoyLines is a random pipeline, mostly of writes in the slots of two keys.
+func convoyLines(rng *rand.Rand) (lines []string) {
+	pick := func(list ...string) string { return list[rng.IntN(len(list))] }
+	key := func(tag string) string { return "{" + tag + "}" + pick("a", "b") }
+	write := func() string {
+		a, b := key("from"), key("to")
+		if rng.IntN(2) == 0 {
+			a, b = b, a
+		}
+		return strings.NewReplacer("A!", a, "B!", b).Replace(pick("RENAME A! B!", "COPY A! B!", "LMOVE A! B! LEFT RIGHT", "SMOVE A! B! 1", "MSETNX A! 1 B! 2", "LMPOP 2 A! B! LEFT"))
+	}
+	one := func(tag string) string {
+		return strings.ReplaceAll(pick("INCR K!", "RPUSH K! x", "SADD K! 1", "DEL K!", "GET K!", "LRANGE K! 0 -1", "TYPE K!", "HGETALL K!"), "K!", key(tag))
+	}
+	odd := func() string {
+		return pick("SELECT 1", "SELECT 0", "PING", "NOSUCH", "INCR", "WATCH "+key("to"), "UNWATCH", "MULTI", "DISCARD", "EXEC", "INCR far", "MGET {from}a {to}a",
+			"DEL {from}a {to}a", "MSET {from}b 1 {to}b 2", "EVAL return(redis.call('TYPE',KEYS[2])) 2 {from}a {to}a", "PUBLISH c m", "RENAME {from}a", one("from"))
+	}
+	for range 1 + rng.IntN(30) {
+		switch rng.IntN(8) {
+		case 0:
+			lines = append(lines, odd())
+		case 1:
+			lines = append(lines, "MULTI", one("from"), odd(), one("to"), "EXEC")
+		case 2, 3, 4:
+			lines = append(lines, write())
+		default:
+			lines = append(lines, "MULTI", one("from"), pick(write(), one("to")), one("to"), "EXEC")
+		}
+	}
+	return append(lines, "DISCARD", "UNWATCH", "SELECT 0")
+}
+
+// TestConvoysChangeNoReply: random pipelines get the replies that their commands get one by one, also when writes are refused.
+func TestConvoysChangeNoReply(t *testing.T) {
+	nodetest.SkipHeavy(t)
+	full, lacking := nodetest.DefaultSettings(), nodetest.DefaultSettings()
+	full.MaxMemory, full.Policy = 1, "noeviction"
+	lacking.MinReplicas = 2
+	var clusters [2][]*nodetest.Node
+	for i := range clusters {
+		clusters[i], _ = startCut(t, layouts[0], [2]string{"from", "to"}, 100*nodetest.Timeout)
+	}
+	sixth := testenv.Often(25, 8)
+	for seed := range 6 * sixth {
+		rng := rand.New(rand.NewPCG(uint64(seed), 0))
+		var clients [2]*nodetest.Client
+		for i, nodes := range clusters {
+			for _, nd := range nodes {
+				switch seed {
+				case 4 * sixth:
+					nd.Apply(full)
+				case 5 * sixth:
+					nd.Apply(lacking)
+				}
+			}
+			if clients[i] = nodes[seed%3].Client(t); seed%2 == 0 {
+				clients[i].Do("HELLO 3")
+			}
+		}
+		lines := convoyLines(rng)
+		clients[0].Send(atOnce(1, lines...))
+		for i, line := range lines {
+			if got, want := clients[0].Reply(), clients[1].Do(line); got != want {
+				t.Fatalf("seed %d: got %q, not %q, after\n%s", seed, got, want, strings.Join(lines[:i+1], "\n"))
+			}
+		}
+	}
+}
+
+// FuzzConvoy gives the owner of two slots a convoy of any bytes. It gets one reply.
+func FuzzConvoy(f *testing.F) {
+	for _, seed := range []string{"", "x", "*1\r\n", nodetest.Cmd("RENAME from to"), atOnce(3, "COPY from to", "INCR far"), nodetest.Cmd("EXEC"), nodetest.Cmd("exec-convoy from to x"), nodetest.Cmd("BLPOP from to 0")} {
+		f.Add([]byte(seed))
+	}
+	nodes, _ := startCut(f, layouts[0], [2]string{"from", "to"}, 100*nodetest.Timeout)
+	var number uint64
+	f.Fuzz(func(t *testing.T, members []byte) {
+		number++
+		id := writeid.ID{Origin: 7, Number: number, Low: number}.Append(nil)
+		in := nodes[1].DialPeer(t, nodes[0])
+		in.Conn.Write([]byte(nodetest.EncodeFrame(bus.Header{ID: 1, Type: bus.FrameRequest, Flags: bus.FlagNumbered, Hops: 1, Epoch: 1}, string(id)+nodetest.Encode("exec-convoy", "from", "to", string(members)))))
+		_, reply := in.ReadReply()
+		if n, rest, err := nodetest.CountReplies([]byte(reply)); n != 1 || len(rest) > 0 || err != nil || reply[0] != '*' {
+			t.Errorf("%q is not one array", reply)
+		}
+		nodes[0].Client(t).Want("EXISTS far", ":0|")
+	})
+}

@@ -1,0 +1,35 @@
+package transactions
+
+import (
+	"strconv"
+	"testing"
+
+	"github.com/ringcache/ringcache/server/internal/nodetest"
+	"github.com/ringcache/ringcache/server/internal/scripting/registry"
+)
+
+// TestOwnClientsGetPlaces: the script of a node's own client does not wait until no other node has one that wants a place.
+func TestOwnClientsGetPlaces(t *testing.T) {
+	const others, count = 8, "return redis.call('incr', KEYS[1])"
+	nodes := nodetest.Start(t, 2, 1)
+	home, call := nodes[0], nodetest.Eval(count, nodetest.KeyOn(0, 2, "turn"), nodetest.KeyOn(1, 2, "far"))
+	for range registry.Places {
+		home.Executor.Scripts.TakePlace()
+	}
+	var far []*nodetest.Client
+	for range others {
+		c := nodes[1].Client(t)
+		c.Send(call)
+		far = append(far, c)
+	}
+	own := home.Client(t)
+	own.Send(call)
+	nodetest.WaitForHeld(t, home, others, 1)
+	home.Executor.Scripts.LeavePlace()
+	if got := own.Reply(); got == ":"+strconv.Itoa(others+1)+"|" {
+		t.Errorf("the node's own client was served last: %q", got)
+	}
+	for _, c := range far {
+		c.Reply()
+	}
+}

@@ -1,0 +1,150 @@
+package transactions
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/nodetest"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+)
+
+// watching is a client that watches a key of node 0, and one more.
+type watching struct {
+	*testing.T
+	nodes     []*nodetest.Node
+	c, other  *nodetest.Client
+	key, more string
+}
+
+// watch makes the key by a command, and has the client watch.
+func (w *watching) watch(line string) {
+	w.other.Do("DEL " + w.key)
+	w.other.Do(line)
+	w.c.Want("WATCH "+w.more+" "+w.key, "+OK|")
+}
+
+// expire has something of the key expire after the client has begun to watch. Nobody looks at the key then.
+func (w *watching) expire(create, expire, isThere string) {
+	for ms := 10; ; ms *= 2 {
+		w.other.Do("DEL " + w.key)
+		w.other.Do(create)
+		w.other.Do(fmt.Sprintf(expire, ms))
+		end := time.Now().Add(time.Duration(ms+2) * time.Millisecond)
+		if w.c.Want("WATCH "+w.more+" "+w.key, "+OK|"); w.other.Do(isThere) == ":1|" {
+			nodetest.WaitFor(w, "the time to pass", func() bool { return time.Now().After(end) })
+			return
+		}
+		w.c.Want("UNWATCH", "+OK|")
+	}
+}
+
+// swap has the primary and the replica of the key's slot change places.
+func (w *watching) swap(from, to ring.Index) {
+	slot := nodetest.SlotOf(w.key)
+	nodetest.WaitFor(w, "the replica to have everything", func() bool {
+		w.nodes[from].Ownership.WakeAll()
+		return w.nodes[from].Replicator.Quiet(slot)
+	})
+	nodetest.ChangeMap(w.nodes, func(m *ring.Map) { nodetest.SetReplica(m, slot, to, from) })
+	nodetest.WaitFor(w, "the copies to be equal", func() bool { return w.nodes[to].ReplicaIsLive(w.nodes[from], slot) })
+}
+
+// watchedChanges begin the watching, and change the key. What they return is called when the transaction has ended.
+var watchedChanges = []struct {
+	name string
+	do   func(w *watching) (after func())
+}{
+	{"it expires", func(w *watching) func() {
+		w.expire("SET "+w.key+" 1", "PEXPIRE "+w.key+" %d", "EXISTS "+w.key)
+		return nil
+	}},
+	{"a field expires", func(w *watching) func() {
+		w.expire("HSET "+w.key+" f 1 g 2", "HPEXPIRE "+w.key+" %d FIELDS 1 f", "HEXISTS "+w.key+" f")
+		return nil
+	}},
+	{"it is removed when it has expired", func(w *watching) func() {
+		w.watch("SET " + w.key + " 1 EX 1000")
+		w.remove(func(nd *nodetest.Node) {
+			nd.Keyspace.ExpireSlice(time.Now().Add(time.Hour).UnixMilli(), time.Second, w.isSlot)
+		})
+		return nil
+	}},
+	{"it is evicted", func(w *watching) func() {
+		w.watch("SET " + w.key + " 1")
+		w.nodes[0].Keyspace.SetEviction(store.AllKeysRandom, 5)
+		w.remove(func(nd *nodetest.Node) { nd.Keyspace.Evict(time.Now().UnixMilli(), 1, 10*time.Millisecond, w.isSlot) })
+		return nil
+	}},
+	{"FLUSHALL", func(w *watching) func() { return w.by("FLUSHALL") }},
+	{"FLUSHDB", func(w *watching) func() { return w.by("FLUSHDB") }},
+	{"SWAPDB", func(w *watching) func() { return w.by("SWAPDB 0 1") }},
+	{"a command with keys of one owner", func(w *watching) func() { return w.by("RENAME " + w.key + " " + nodetest.KeyOn(0, 3, "new")) }},
+	{"a command with keys of two owners", func(w *watching) func() { return w.by("RENAME " + w.key + " " + nodetest.KeyOn(2, 3, "new")) }},
+	{"a script that has not declared it", func(w *watching) func() {
+		return w.by("EVAL return(redis.call('INCR','" + w.key + "')) 1 " + nodetest.KeyOn(2, 3, "new"))
+	}},
+	{"its replica takes over, and changes it", func(w *watching) func() {
+		w.watch("SET " + w.key + " 1")
+		w.swap(0, 1)
+		w.other.Want("INCR "+w.key, ":2|")
+		return func() { w.swap(1, 0) }
+	}},
+	{"it changes while its slot is elsewhere", func(w *watching) func() {
+		w.watch("SET " + w.key + " 1")
+		w.swap(0, 1)
+		w.other.Want("INCR "+w.key, ":2|")
+		w.swap(1, 0)
+		return nil
+	}},
+}
+
+func (w *watching) by(line string) func() {
+	w.watch("SET " + w.key + " 1")
+	if reply := w.other.Do(line); reply[0] == '-' {
+		w.Fatalf("%s: %s", line, reply)
+	}
+	return nil
+}
+
+func (w *watching) isSlot(slot uint16) bool { return slot == nodetest.SlotOf(w.key) }
+
+// remove has the owner do some background work until the key's slot is empty.
+func (w *watching) remove(work func(nd *nodetest.Node)) {
+	nodetest.WaitFor(w, "the key to be removed", func() bool {
+		work(w.nodes[0])
+		return w.nodes[0].Keyspace.SlotKeys(nodetest.SlotOf(w.key)) == 0
+	})
+}
+
+// TestWatchMissesNothing changes a watched key in all ways in which no client writes to it, and in some in which one does. The transaction has its keys in one slot, at one
+// owner, or at several. It writes, only reads, or calls a script.
+func TestWatchMissesNothing(t *testing.T) {
+	nodetest.SkipSlowUnderRace(t)
+	nodes := nodetest.StartReplicated(t)
+	key := nodetest.KeyOn(0, 3, "watched")
+	turn := 0
+	for _, where := range []struct{ name, more string }{
+		{"one slot", "{" + key + "}"}, {"one owner", nodetest.KeyOn(0, 3, "more")}, {"two owners", nodetest.KeyOn(1, 3, "more")},
+	} {
+		for _, line := range []string{"SET " + where.more + " 1", "EXISTS " + where.more, "EVAL return(redis.call('DEL',KEYS[1])) 1 " + where.more} {
+			for _, change := range watchedChanges {
+				turn++
+				t.Run(where.name+"/"+line[:3]+"/"+change.name, func(t *testing.T) {
+					w := &watching{T: t, nodes: nodes, c: nodes[(turn+turn/3)%3].Client(t), other: nodes[2].Client(t), key: key, more: where.more}
+					w.other.Want("FLUSHALL", "+OK|")
+					after := change.do(w)
+					w.c.WantMulti("*-1|", line)
+					if after != nil {
+						after()
+					}
+					w.watch("SET " + key + " 1")
+					if reply := w.c.Multi(line); reply[:3] != "*1|" {
+						t.Errorf("without a change: %q", reply)
+					}
+				})
+			}
+		}
+	}
+}

@@ -1,0 +1,32 @@
+package transactions
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/ringcache/ringcache/server/internal/nodetest"
+)
+
+// TestWatchIgnoresWhatWasTakenBack: a transaction changes its watched key on the event loop, is taken back, and begins again beside the loops. That is no change, for
+// this transaction or for a later one.
+func TestWatchIgnoresWhatWasTakenBack(t *testing.T) {
+	for name, call := range map[string]string{
+		"long script": nodetest.Encode("EVAL", "for i = 1, 1000000 do end", "1", "k"),
+		"unknown sum": nodetest.Encode("EVALSHA", strings.Repeat("f", 40), "1", "k"),
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := nodetest.Start(t, 1, 1)[0].Client(t)
+			for _, line := range []string{"INCR k", "GET k"} {
+				c.Want("WATCH k", "+OK|")
+				c.Want("SET {k}other 1", "+OK|")
+				c.Want("MULTI", "+OK|")
+				c.Want(line, "+QUEUED|")
+				c.Send(call)
+				c.WantReply("+QUEUED|")
+				if got := c.Do("EXEC"); !strings.HasPrefix(got, "*2|") {
+					t.Errorf("with %s: got %q", line, got)
+				}
+			}
+		})
+	}
+}

@@ -1,0 +1,56 @@
+package transactions
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/ringcache/ringcache/server/internal/nodetest"
+)
+
+// TestWatchUnchangedFromAfar: what changes nothing is no change of a watched key, though it came from another node. Else clients that all watch one key
+// could have each other's transactions fail for ever.
+func TestWatchUnchangedFromAfar(t *testing.T) {
+	nodes := nodetest.Start(t, 2, 1)
+	a := nodetest.KeyOn(0, 2, "a")
+	watcher, far, owner := nodes[1].Client(t), nodes[1].Client(t), nodes[0].Client(t)
+	owner.Want("SET "+a+" 1", "+OK|")
+	for _, by := range []struct{ line, reply string }{{"SETNX " + a + " 2", ":0|"}, {"PERSIST " + a, ":0|"}} {
+		watcher.Want("WATCH "+a, "+OK|")
+		far.Want(by.line, by.reply)
+		watcher.WantMulti("*1|$1|1|", "GET "+a)
+	}
+
+	far.Want("WATCH "+a, "+OK|")
+	owner.Want("SET "+a+" 2", "+OK|")
+	watcher.Want("WATCH "+a, "+OK|")
+	far.WantMulti("*-1|", "SET "+a+" 3")
+	watcher.WantMulti("*1|+OK|", "SET "+a+" 4")
+}
+
+// TestWatchAmongRivals has transactions compete for a counter, so that they begin again. The watched keys have one slot. Each is changed only by its client, so none may fail.
+func TestWatchAmongRivals(t *testing.T) {
+	nodetest.SkipSlowUnderRace(t)
+	nodes := nodetest.StartReplicated(t)
+	tag, counter := "{"+nodetest.KeyOn(0, 3, "own")+"}", nodetest.KeyOn(1, 3, "counter")
+	clients := make([]*nodetest.Client, 9)
+	own := make([]string, len(clients))
+	for i := range clients {
+		if clients[i], own[i] = nodes[i%3].Client(t), fmt.Sprint(tag, i); i < 3 {
+			own[i] = nodetest.KeyOn(2, 3, fmt.Sprint("rival", i))
+		}
+	}
+	for range 50 {
+		for i, c := range clients {
+			c.Want("WATCH "+own[i], "+OK|")
+		}
+		for i, c := range clients {
+			c.SendMulti("INCR "+own[i], "INCR "+counter)
+		}
+		for i, c := range clients {
+			if reply := c.Reply(); !strings.HasPrefix(reply, "*2|") {
+				t.Fatalf("client %d got %q", i, reply)
+			}
+		}
+	}
+}

@@ -1,0 +1,19 @@
+package node
+
+import "context"
+
+// Private names for the tests of package node_test. Those tests cannot be in this package, because nodetest imports it.
+
+const (
+	ErrPanicked    = errPanicked
+	MaxLinger      = lingerMost
+	UpkeepInterval = roundEvery
+)
+
+type StatusReport = status
+
+func (s *Server) StatusReportJSON() []byte { return s.statusJSON() }
+
+func (s *Server) Linger(ctx context.Context) { s.linger(ctx) }
+
+func (s *Server) LimitChanged() chan struct{} { return s.newLimit }

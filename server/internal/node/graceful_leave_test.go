@@ -1,0 +1,191 @@
+package node_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control"
+	"github.com/ringcache/ringcache/server/internal/dispatch/executor"
+	"github.com/ringcache/ringcache/server/internal/node"
+	"github.com/ringcache/ringcache/server/internal/nodetest"
+)
+
+func patient() bool { return false }
+
+// TestVirtualLeave: a node waits until the cluster says that it may end, and ends without an answer only where it has nothing, or is alone.
+func TestVirtualLeave(t *testing.T) {
+	nodetest.InVirtualTime(t, func(t *testing.T) {
+		nodes := nodetest.Start(t, 2, 1)
+		nd := nodes[0]
+		asked := 0
+		nd.DepartFunc = func() control.Departure {
+			if asked++; asked < 3 {
+				return control.Departure{Left: 7, Taken: true}
+			}
+			return control.Departure{Safe: true}
+		}
+		if d := nd.Leave(t.Context(), clock.Mono(), patient); !d.Safe || asked != 3 {
+			t.Errorf("%+v after %d questions", d, asked)
+		}
+
+		// Without a lease nobody may know what it has; but it knows that it has nothing.
+		nd.SetLease(0)
+		asked = 0
+		if d := nd.Leave(t.Context(), clock.Mono(), patient); !d.Safe || asked != 0 {
+			t.Errorf("without a key: %+v after %d questions", d, asked)
+		}
+		nd.SetLease(1 << 62)
+		nd.Client(t).Want("SET "+nodetest.KeyOn(0, 2, "k")+" v", "+OK|")
+		nd.SetLease(0)
+		nd.DepartFunc = func() control.Departure {
+			asked++
+			return control.Departure{Left: -1, Alone: asked == 4}
+		}
+		if d := nd.Leave(t.Context(), clock.Mono(), patient); !d.Alone || asked != 4 {
+			t.Errorf("with a key: %+v after %d questions", d, asked)
+		}
+		nd.SetLease(1 << 62)
+
+		// The time runs out: what was known last counts, also if the last question had no answer.
+		ctx, cancel := context.WithCancel(t.Context())
+		asked = 0
+		nd.DepartFunc = func() control.Departure {
+			if asked++; asked == 3 {
+				cancel()
+				return control.Departure{Left: -1}
+			}
+			return control.Departure{Left: 9 - asked, Taken: true}
+		}
+		if d := nd.Leave(ctx, clock.Mono(), patient); d != (control.Departure{Left: 7, Taken: true}) {
+			t.Errorf("at the end: %+v", d)
+		}
+	})
+}
+
+// TestVirtualLeaveQuickly: copies are not waited for, but slots that others have in sync are handed over.
+func TestVirtualLeaveQuickly(t *testing.T) {
+	nodetest.InVirtualTime(t, func(t *testing.T) {
+		nd := nodetest.Start(t, 2, 1)[0]
+		asked := 0
+		view := func(toHandOver int) {
+			nd.SetView(func(v *control.View) { v.Nodes[nd.ID] = control.NodeView{Leaving: true, ToHandOver: toHandOver} })
+		}
+		nd.DepartFunc = func() control.Departure {
+			if asked++; asked == 2 {
+				view(0)
+			}
+			return control.Departure{Left: 5, Taken: true}
+		}
+		view(3)
+		if d := nd.Leave(t.Context(), clock.Mono(), func() bool { return true }); d != (control.Departure{Left: 5, Taken: true}) || asked != 2 {
+			t.Errorf("%+v after %d questions", d, asked)
+		}
+	})
+}
+
+// TestVirtualLeaveDuringAnElection: of two nodes the one that votes hands that over when it leaves. For a moment nobody leads, and the other one needs its vote. So it stays until a
+// leader answers, also without a key.
+func TestVirtualLeaveDuringAnElection(t *testing.T) {
+	nodetest.InVirtualTime(t, func(t *testing.T) {
+		nd := nodetest.Start(t, 2, 1)[0]
+		asked := 0
+		nd.DepartFunc = func() control.Departure {
+			if asked++; asked < 3 {
+				return control.Departure{Left: -1}
+			}
+			return control.Departure{Safe: true, Taken: true}
+		}
+		if d := nd.Leave(t.Context(), clock.Mono(), patient); !d.Safe || asked != 3 {
+			t.Errorf("%+v after %d questions", d, asked)
+		}
+		nd.DepartFunc = func() control.Departure {
+			nd.SetLease(0) // nobody has come to lead
+			return control.Departure{Left: -1}
+		}
+		if d := nd.Leave(t.Context(), clock.Mono(), patient); !d.Safe {
+			t.Errorf("without a lease: %+v", d)
+		}
+	})
+}
+
+// TestVirtualLeaveAlone: a node whose cluster has no other asks nobody.
+func TestVirtualLeaveAlone(t *testing.T) {
+	nodetest.InVirtualTime(t, func(t *testing.T) {
+		nd := nodetest.Start(t, 1, 1)[0]
+		nd.Client(t).Want("SET k v", "+OK|")
+		nd.DepartFunc = func() control.Departure { t.Error("it asks"); return control.Departure{Safe: true} }
+		began := time.Now()
+		if d := nd.Leave(t.Context(), clock.Mono(), patient); !d.Alone || d.Safe {
+			t.Errorf("%+v after %v", d, time.Since(began))
+		}
+		m := *nd.Map()
+		m.Nodes, m.Slots = nil, ring.NewMap().Slots
+		nd.SetMap(&m)
+		if d := nd.Leave(t.Context(), clock.Mono(), patient); !d.Alone {
+			t.Errorf("a node that is no member: %+v", d)
+		}
+	})
+}
+
+// TestLingerForLongReplies: a node that leaves still gives what it works out for other nodes' clients beside its loops. Asked for again elsewhere, it might come too late.
+func TestLingerForLongReplies(t *testing.T) {
+	nd := nodetest.Start(t, 2, 1)[0]
+	nd.Executor.Tasks[executor.SlowData].Add(1)
+	defer nd.Executor.Tasks[executor.SlowData].Add(-1)
+	began := time.Now()
+	if nd.Linger(t.Context()); time.Since(began) < node.MaxLinger {
+		t.Errorf("it has waited for %v, not %v", time.Since(began), node.MaxLinger)
+	}
+}
+
+// TestVirtualLeaveWhilePrimaryIsGone: the stream of a primary ends with its process, which the leader takes to serve for a while longer. Until another node has the
+// slot, the copy here may be the last one.
+func TestVirtualLeaveWhilePrimaryIsGone(t *testing.T) {
+	nodetest.InVirtualTime(t, func(t *testing.T) {
+		key := nodetest.KeyOn(0, 2, "k")
+		primary, replica := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), key)
+		primary.Client(t).Want("SET "+key+" v", "+OK|")
+		if replica.Replicator.Forsaken(replica.Map()) {
+			t.Error("the primary's stream stands, and seems to have ended")
+		}
+		primary.Close()
+		nodetest.WaitFor(t, "the stream to end", func() bool { return !replica.Replicator.Intakes()[0].Open })
+		asked := 0
+		replica.DepartFunc = func() control.Departure {
+			if asked++; asked == 3 {
+				nodetest.ChangeMap([]*nodetest.Node{replica}, func(m *ring.Map) { m.Slots[nodetest.SlotOf(key)].InSync = 0 }) // it is another's by now
+			}
+			return control.Departure{Safe: true}
+		}
+		if d := replica.Leave(t.Context(), clock.Mono(), patient); !d.Safe || asked != 3 {
+			t.Errorf("%+v after %d questions", d, asked)
+		}
+	})
+}
+
+// TestVirtualLeaveInDoubt: the leader has said that the node may end, and the stream of a primary has ended since. Where nobody answers any more until the time runs out, that word
+// is no proof that nothing is lost.
+func TestVirtualLeaveInDoubt(t *testing.T) {
+	nodetest.InVirtualTime(t, func(t *testing.T) {
+		key := nodetest.KeyOn(0, 2, "k")
+		primary, replica := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), key)
+		primary.Client(t).Want("SET "+key+" v", "+OK|")
+		primary.Close()
+		nodetest.WaitFor(t, "the stream to end", func() bool { return !replica.Replicator.Intakes()[0].Open })
+		ctx, cancel := context.WithCancel(t.Context())
+		asked := 0
+		replica.DepartFunc = func() control.Departure {
+			if asked++; asked == 1 {
+				return control.Departure{Safe: true}
+			}
+			cancel()
+			return control.Departure{Left: -1}
+		}
+		if d := replica.Leave(ctx, clock.Mono(), patient); d.Safe {
+			t.Errorf("%+v after %d questions", d, asked)
+		}
+	})
+}

@@ -1,0 +1,63 @@
+//go:build linux && !front_portable && !race
+
+// The portable transport allocates for each write, and the race detector as it likes.
+
+package node_test
+
+import (
+	"fmt"
+	"io"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/server/internal/nodetest"
+)
+
+// TestLargeValuesTakeLittleMemory counts the bytes that the nodes allocate together for a large value, in lengths of the value. What the keyspaces keep
+// is not among them.
+func TestLargeValuesTakeLittleMemory(t *testing.T) {
+	nodetest.SkipHeavy(t)
+	const size = 32 << 20
+	key := nodetest.KeyOn(0, 2, "large")
+	primary, replica := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), key)
+	value := strings.Repeat("v", size)
+	set, get, bulk := []byte(nodetest.Encode("SET", key, value)), []byte(nodetest.Cmd("GET "+key)), fmt.Sprintf("$%d\r\n%s\r\n", size, value)
+	for _, test := range []struct {
+		name        string
+		through     *nodetest.Node
+		send, reply []byte
+		most        float64
+	}{
+		{"SET at the owner", primary, set, []byte("+OK\r\n"), 0.6},
+		{"SET through another node", replica, set, []byte("+OK\r\n"), 1.6},
+		{"GET at the owner", primary, get, []byte(bulk), 0.2},
+		{"GET through another node", replica, get, []byte(bulk), 1.3},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			c := test.through.Client(t)
+			if err := c.Conn.SetDeadline(time.Now().Add(nodetest.Timeout)); err != nil {
+				t.Fatal(err)
+			}
+			reply := make([]byte, len(test.reply))
+			var before, after runtime.MemStats
+			runtime.ReadMemStats(&before)
+			if _, err := c.Conn.Write(test.send); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := io.ReadFull(c.Conn, reply); err != nil {
+				t.Fatal(err)
+			}
+			runtime.ReadMemStats(&after)
+			if string(reply) != string(test.reply) {
+				t.Errorf("the reply begins with %.40q", reply)
+			}
+			took := float64(after.TotalAlloc-before.TotalAlloc) / size
+			t.Logf("%.2f times the value", took)
+			if took > test.most {
+				t.Errorf("the nodes allocated %.2f times the value, at most %.2f is needed", took, test.most)
+			}
+		})
+	}
+}

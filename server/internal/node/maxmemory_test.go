@@ -1,0 +1,217 @@
+package node_test
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/dispatch/router"
+	"github.com/ringcache/ringcache/server/internal/nodetest"
+	"github.com/ringcache/ringcache/server/internal/storage/maxmemory"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+)
+
+// startFull starts a node whose memory is full of small values, and answers a client of it.
+func startFull(t *testing.T, limit int64, policy store.Policy) (*nodetest.Node, *nodetest.Client) {
+	t.Helper()
+	settings := nodetest.DefaultSettings()
+	settings.MaxMemory, settings.Policy = limit, policy.String()
+	nd := nodetest.StartPartial(t, 1, 1, 1, settings)[0]
+	nd.Keyspace.SetEviction(policy, 5)
+	c := nd.Client(t)
+	const batch = 1000
+	value := strings.Repeat("x", 300)
+	for i := 0; nd.Keyspace.MemoryUsed() < limit*97/100; i += batch {
+		var b strings.Builder
+		for j := range batch {
+			b.WriteString(nodetest.Encode("SET", fmt.Sprint("small", i+j), value))
+		}
+		c.Send(b.String())
+		for range batch {
+			c.WantReply("+OK|")
+		}
+	}
+	return nd, c
+}
+
+// TestLargeAfterSmall: when memory full of small values is written over with large ones, neither keys nor what the system has given for
+// them go far beyond the limit, no write fails, and other clients go on.
+func TestLargeAfterSmall(t *testing.T) {
+	nodetest.SkipHeavy(t)
+	testenv.SkipUnderRace(t, "what it measures has no more goroutines than other tests")
+	const limit, size = 64 << 20, 400_000
+	nd, c := startFull(t, limit, store.AllKeysLRU)
+	other := nd.Client(t)
+	large := strings.Repeat("y", size)
+	used, footprint := int64(0), int64(0)
+	for i := range limit / size {
+		c.Send(nodetest.Encode("SET", fmt.Sprint("large", i), large))
+		other.Want("PING", "+PONG|")
+		c.WantReply("+OK|")
+		used, footprint = max(used, nd.Keyspace.MemoryUsed()), max(footprint, nd.Keyspace.Footprint())
+	}
+	t.Logf("keys took up to %.3f of the limit, the system gave up to %.3f", float64(used)/limit, float64(footprint)/limit)
+	// At this size the partly used pages of 64 shards, each of some classes, are a good part of the limit.
+	if used > limit*108/100 || footprint > limit*130/100 {
+		t.Errorf("%d bytes used and %d given by the system at most, limit %d", used, footprint, limit)
+	}
+}
+
+// TestLargerThanAllRoom: a value that no eviction makes room for is written all the same, as long as keys may give way; where none may,
+// writes are refused, and none waits for ever.
+func TestLargerThanAllRoom(t *testing.T) {
+	nodetest.SkipSlowUnderRace(t)
+	const limit = 8 << 20
+	nd, c := startFull(t, limit, store.AllKeysLRU)
+	c.Send(nodetest.Encode("SET", "huge", strings.Repeat("z", limit)))
+	c.WantReply("+OK|")
+	c.Send(nodetest.Encode("SET", "large", strings.Repeat("z", limit/4)))
+	c.WantReply("+OK|")
+	nd.Keyspace.SetEviction(store.VolatileLRU, 5)
+	const oom = "-OOM command not allowed when used memory > 'maxmemory'.|"
+	for refused := false; !refused; {
+		c.Send(nodetest.Encode("APPEND", "large", strings.Repeat("z", limit/4)))
+		refused = c.Reply() == oom
+	}
+	c.Want("SET more 1", oom)
+	c.Want("DEL large", ":1|")
+	c.Want("SET more 1", "+OK|")
+}
+
+// TestLargeBesideCopies: where memory is full of copies, room for a large write is made by their primary. If that cannot help, the write does not wait for it.
+func TestLargeBesideCopies(t *testing.T) {
+	nodetest.SkipSlowUnderRace(t)
+	const limit, size = 16 << 20, 4 << 20
+	var helps atomic.Bool
+	settings := nodetest.DefaultSettings()
+	settings.MaxMemory, settings.Policy = limit, store.AllKeysLRU.String()
+	nd := nodetest.StartWith(t, 2, 1, 1, settings, func(nodes []*nodetest.Node) {
+		e := &nodes[0].CurrentMap.Slots[1] // node 1 is its primary
+		e.Replicas[0], e.ReplicaCount = 0, 1
+		nodes[0].RemoteEvict = func(context.Context, ring.NodeID, maxmemory.ReliefRequest) (maxmemory.ReliefReply, error) {
+			if !helps.Load() {
+				return maxmemory.ReliefReply{}, nil
+			}
+			before := nodes[0].Keyspace.MemoryUsed()
+			nodes[0].Keyspace.LockSlot(1)
+			nodes[0].Keyspace.FlushSlot(1)
+			nodes[0].Keyspace.UnlockSlot(1)
+			return maxmemory.ReliefReply{Freed: before - nodes[0].Keyspace.MemoryUsed()}, nil
+		}
+	})[0]
+	nd.Keyspace.SetEviction(store.AllKeysLRU, 5)
+	nd.Keyspace.LockSlot(1)
+	for i := range 15 {
+		nd.Keyspace.Set(nd.Keyspace.Ref(1, 0, fmt.Append(nil, i)), store.Item{}, make([]byte, 1<<20), 0, 1)
+	}
+	nd.Keyspace.UnlockSlot(1)
+	c, key := nd.Client(t), nodetest.KeyOn(0, 2, "large")
+	for _, help := range []bool{false, true} {
+		helps.Store(help)
+		c.Send(nodetest.Encode("SET", key, strings.Repeat("z", size)))
+		c.WantReply("+OK|")
+	}
+	nodetest.WaitFor(t, "room that others made", func() bool { return nd.Keyspace.MemoryUsed() < limit/2 })
+}
+
+// TestLargeFromAnotherNode: a write that is larger than all that is kept of requests which wait goes on without room, as a client's own does.
+func TestLargeFromAnotherNode(t *testing.T) {
+	nodetest.SkipHeavy(t)
+	const limit = 2 * router.MaxHeldBytes
+	settings := nodetest.DefaultSettings()
+	settings.MaxMemory, settings.Policy = limit, store.AllKeysLRU.String()
+	nodes := nodetest.StartPartial(t, 2, 2, 1, settings)
+	ks := nodes[0].Keyspace
+	ks.SetEviction(store.AllKeysLRU, 5)
+	slot := nodetest.SlotOf(nodetest.KeyOn(0, 2, "small"))
+	ks.LockSlot(slot)
+	for i := range limit>>20 - 2 {
+		ks.Set(ks.Ref(slot, 0, fmt.Append(nil, i)), store.Item{}, make([]byte, 1<<20), 0, 1)
+	}
+	ks.UnlockSlot(slot)
+	c := nodes[1].Client(t)
+	c.Send(nodetest.Encode("SET", nodetest.KeyOn(0, 2, "large"), strings.Repeat("z", router.MaxHeldBytes)))
+	c.WantReply("+OK|")
+}
+
+// TestWritesGoOnBeyondTheLimit: memory is beyond the limit since that was lowered, or since copies have come. Small writes go on though it will never come within the limit: most
+// keys are of a slot which is about to be handed over, so that they may not go.
+func TestWritesGoOnBeyondTheLimit(t *testing.T) {
+	const limit = 2 << 20
+	for _, copies := range []bool{false, true} {
+		settings := nodetest.DefaultSettings()
+		settings.Policy = store.AllKeysLRU.String()
+		if copies {
+			settings.MaxMemory = limit
+		}
+		nd := nodetest.StartWith(t, 2, 1, 1, settings, func(nodes []*nodetest.Node) { nodes[0].CurrentMap.Slots[0].Next = 1 })[0]
+		nd.Keyspace.SetEviction(store.AllKeysLRU, 5)
+		fill := func(slot uint16, n int) {
+			nd.Keyspace.LockSlot(slot)
+			defer nd.Keyspace.UnlockSlot(slot)
+			for i := range n {
+				nd.Keyspace.Set(nd.Keyspace.Ref(slot, 0, fmt.Append(nil, i)), store.Item{}, make([]byte, 10_000), 0, 1)
+			}
+			if slot == 1 { // node 1 is its primary
+				nd.MaxMemory.CopiesCame(nd.Keyspace.SlotBytes(slot))
+			}
+		}
+		if fill(0, 205); copies {
+			fill(1, 200)
+		} else {
+			fill(0, 400)
+			fill(2, 20) // these go
+			settings.MaxMemory = limit
+			nd.Apply(settings)
+		}
+		c := nd.Client(t)
+		for i := range 20 {
+			c.Want("SET "+nodetest.KeyOn(0, 2, fmt.Sprint("small", i))+" v", "+OK|")
+		}
+		if used := nd.Keyspace.MemoryUsed(); used <= limit+limit/20 {
+			t.Errorf("%d bytes are used, limit %d: no write had to go on beyond it", used, limit)
+		}
+	}
+}
+
+// TestHeldWriteWaitsWhileKeysGiveWay: a write that waits for room is refused when nothing has given way during --hold, and not before. The loop is told other times than there are.
+func TestHeldWriteWaitsWhileKeysGiveWay(t *testing.T) {
+	const limit = 2 << 20
+	settings := nodetest.DefaultSettings()
+	settings.MaxMemory, settings.Policy, settings.Hold = limit, store.AllKeysLRU.String(), time.Hour
+	nd := nodetest.StartWith(t, 2, 1, 1, settings, func(nodes []*nodetest.Node) { nodes[0].CurrentMap.Slots[0].Next = 1 })[0]
+	nd.Keyspace.SetEviction(store.AllKeysLRU, 5)
+	nd.Keyspace.LockSlot(0)
+	for i := range 400 { // they may not go
+		nd.Keyspace.Set(nd.Keyspace.Ref(0, 0, fmt.Append(nil, i)), store.Item{}, make([]byte, 10_000), 0, 1)
+	}
+	nd.Keyspace.UnlockSlot(0)
+	c := nd.Client(t)
+	c.Send(nodetest.Encode("SET", nodetest.KeyOn(0, 2, "small"), "v"))
+	parked := func(after time.Duration) (n int) {
+		for _, l := range nd.Loops {
+			nodetest.OnLoop(t, l, func() {
+				if after > 0 {
+					l.Sessions.ExpireParked(clock.Mono() + after)
+				}
+				n += l.Sessions.Parked()
+			})
+		}
+		return n
+	}
+	nodetest.WaitFor(t, "the write to wait", func() bool { return parked(0) == 1 })
+	nd.MaxMemory.Freed(clock.Mono() + 30*time.Minute)
+	if parked(80*time.Minute) != 1 {
+		t.Error("a write was refused while keys gave way")
+	}
+	if parked(100*time.Minute) != 0 {
+		t.Error("a write waits for what does not give way")
+	}
+	c.WantReply("-OOM command not allowed when used memory > 'maxmemory'.|")
+}

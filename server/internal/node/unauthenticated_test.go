@@ -1,0 +1,199 @@
+package node_test
+
+import (
+	"io"
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/server/internal/dispatch/session"
+	"github.com/ringcache/ringcache/server/internal/node"
+	"github.com/ringcache/ringcache/server/internal/nodetest"
+)
+
+// guarded are the settings of a node with a password, and no other limits.
+func guarded() node.Settings {
+	set := nodetest.DefaultSettings()
+	set.RequirePass, set.OutputHard = "secret", 0
+	return set
+}
+
+// strangersOf counts those whom a node lists.
+func strangersOf(n *nodetest.Node) (count int) {
+	return n.Sessions.Strangers()
+}
+
+// TestStrangersMakeRoom: silent clients keep nobody out who has the password, and nobody is put out who has given it.
+func TestStrangersMakeRoom(t *testing.T) {
+	const places = 8
+	set := guarded()
+	set.MaxClients = places
+	nd := nodetest.StartPartial(t, 1, 1, 2, set)[0]
+	var silent, known []*nodetest.Client
+	for i := range places {
+		silent = append(silent, nd.Client(t))
+		nodetest.WaitFor(t, "the client to be listed", func() bool { return strangersOf(nd) == i+1 })
+	}
+	for i := range places {
+		c := nd.Client(t)
+		c.Want("AUTH secret", "+OK|")
+		silent[i].WantClosed() // the one that came first
+		known = append(known, c)
+		nodetest.WaitFor(t, "the place to be free", func() bool { return nd.Sessions.Clients() == places })
+	}
+	c := nd.Client(t)
+	c.WantReply("-ERR max number of clients reached|")
+	c.WantClosed()
+	for _, c := range known {
+		c.Want("PING", "+PONG|")
+	}
+	known[0].Want("RESET", "+RESET|") // it is a stranger again
+	nd.Client(t).Want("AUTH secret", "+OK|")
+	known[0].WantClosed()
+}
+
+func TestStrangersGoInTime(t *testing.T) {
+	nd := nodetest.StartPartial(t, 1, 1, 1, guarded())[0]
+	known, silent, busy := nd.Client(t), nd.Client(t), nd.Client(t)
+	known.Want("AUTH secret", "+OK|")
+	busy.Want("PING", "-NOAUTH Authentication required.|")
+	nodetest.WaitFor(t, "the others to be listed", func() bool { return strangersOf(nd) == 2 })
+	nodetest.OnSessions(t, nd, func(s *session.Session) { s.Backdate(2 * session.LoginWithin) })
+	silent.WantClosed()
+	busy.WantClosed()
+	known.Want("PING", "+PONG|")
+	if n := strangersOf(nd); n != 0 {
+		t.Errorf("%d are listed still", n)
+	}
+}
+
+// TestUnreadStrangers: a client that has not logged in and reads nothing is cut off soon, where the settings have no limit; others are not.
+func TestUnreadStrangers(t *testing.T) {
+	nd := nodetest.StartPartial(t, 1, 1, 1, guarded())[0]
+	c := nd.Client(t)
+	if err := c.Conn.(*net.TCPConn).SetReadBuffer(4096); err != nil {
+		t.Fatal(err)
+	}
+	reader := nd.Client(t)
+	const pings = 5000
+	go reader.Conn.Write([]byte(strings.Repeat("PING\r\n", pings)))
+	c.Conn.SetDeadline(time.Now().Add(nodetest.Timeout))
+	junk := []byte(strings.Repeat("x\r\n", 10_000))
+	for sent := 0; ; sent += len(junk) {
+		if _, err := c.Conn.Write(junk); err != nil {
+			if ne, ok := err.(net.Error); ok && ne.Timeout() {
+				t.Fatal("the client is not cut off")
+			}
+			break
+		}
+		if sent > 64<<20 {
+			t.Fatal("the node takes all that a client sends which reads nothing")
+		}
+	}
+	for range pings {
+		reader.WantReply("-NOAUTH Authentication required.|")
+	}
+	reader.Want("AUTH secret", "+OK|")
+	reader.Want("PING", "+PONG|")
+}
+
+// TestStrangersShareMemory: where strangers hold much already, no more is kept of one than a login needs.
+func TestStrangersShareMemory(t *testing.T) {
+	nd := nodetest.StartPartial(t, 1, 1, 1, guarded())[0]
+	half := func(n int) *nodetest.Client {
+		c := nd.Client(t)
+		c.Send("*3\r\n$4\r\nAUTH\r\n$7\r\ndefault\r\n$16000\r\n", strings.Repeat("p", n))
+		return c
+	}
+	l := nd.Loops[0]
+	held := func() (n int) { nodetest.OnLoop(t, l, func() { n = l.Sessions.HeldByStrangers() }); return n }
+	first := half(4000)
+	nodetest.WaitFor(t, "the request to have arrived", func() bool { return held() > 4000 })
+	nodetest.OnLoop(t, l, func() { l.Sessions.HoldMoreOfStrangers(session.StrangerBytes) })
+	small, large := half(100), half(4000)
+	large.WantClosed()
+	first.Send("p")
+	first.WantClosed()
+	nodetest.OnLoop(t, l, func() { l.Sessions.HoldMoreOfStrangers(-session.StrangerBytes) })
+	nodetest.WaitFor(t, "the small one alone to be left", func() bool { return strangersOf(nd) == 1 })
+	small.Send(strings.Repeat("p", 15_900), "\r\n")
+	small.WantReply("-WRONGPASS invalid username-password pair or user is disabled.|")
+	small.Want("AUTH secret", "+OK|")
+	if n := held(); n != 0 {
+		t.Errorf("%d bytes are counted for nobody", n)
+	}
+}
+
+// TestFilesAreKept: clients leave some of the process's open files to the bus and the disk.
+func TestFilesAreKept(t *testing.T) {
+	nd := nodetest.Start(t, 1, 1)[0]
+	const files = 10
+	nodetest.OnLoop(t, nd.Loops[0], func() { nd.Sessions.Files = files })
+	var all []*nodetest.Client
+	for range files / 2 {
+		c := nd.Client(t)
+		c.Want("PING", "+PONG|")
+		all = append(all, c)
+	}
+	c := nd.Client(t)
+	c.WantReply("-ERR max number of clients reached|")
+	c.WantClosed()
+	if got := all[0].Do("INFO clients"); !strings.Contains(got, "maxclients:5|") {
+		t.Errorf("INFO clients: %q", got)
+	}
+	if a, b := nd.Sessions.MaxClients(3), nd.Sessions.MaxClients(100); a != files/2 || b != files/2 {
+		t.Errorf("room for %d and %d clients", a, b)
+	}
+}
+
+// TestMoreClientsThanFiles: the log tells an operator who asks for more clients than there may be open files.
+func TestMoreClientsThanFiles(t *testing.T) {
+	nd, log := startLogged(t, nodetest.DefaultSettings())
+	nodetest.OnLoop(t, nd.Loops[0], func() { nd.Sessions.Files = 1024 })
+	set := nodetest.DefaultSettings()
+	set.MaxClients = 640
+	nd.Apply(set)
+	const line = "allows fewer clients than maxclients"
+	before := log.Count(line) // the machine's own limit may have caused one
+	set.MaxClients = 641
+	nd.Apply(set)
+	nd.Apply(set)
+	if n := log.Count(line) - before; n != 1 || log.Count("maxclients=641 clients=640 open_files=1024") != 1 {
+		t.Errorf("%d lines tell of the limit", n)
+	}
+}
+
+// TestPasswordIsTakenAway: who came while there was one is served without.
+func TestPasswordIsTakenAway(t *testing.T) {
+	set := guarded()
+	nd := nodetest.StartPartial(t, 1, 1, 1, set)[0]
+	c := nd.Client(t)
+	c.Want("GET k", "-NOAUTH Authentication required.|")
+	set.RequirePass = ""
+	nd.Apply(set)
+	c.Want("GET k", "$-1|")
+	c.Send(nodetest.Encode("SET", "k", strings.Repeat("v", 100_000))) // more than a stranger may send
+	c.WantReply("+OK|")
+	if strangersOf(nd) != 0 {
+		t.Error("the client is listed still")
+	}
+}
+
+// TestManyRequestsBeforeLogin: whoever asks much without logging in is answered in the end, in order, and may log in then.
+func TestManyRequestsBeforeLogin(t *testing.T) {
+	nd := nodetest.StartPartial(t, 1, 1, 1, guarded())[0]
+	const clients, requests = 20, 200
+	for range clients {
+		c := nd.Client(t)
+		go io.WriteString(c.Conn, strings.Repeat(nodetest.Cmd("GET k")+nodetest.Cmd("HELLO 9"), requests)+nodetest.Cmd("AUTH secret")+nodetest.Cmd("PING"))
+		t.Cleanup(func() {
+			for range requests {
+				c.WantReply("-NOAUTH Authentication required.|")
+				c.WantReply("-NOPROTO unsupported protocol version|")
+			}
+			c.WantReply("+OK|")
+			c.WantReply("+PONG|")
+		})
+	}
+}

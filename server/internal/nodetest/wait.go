@@ -1,0 +1,72 @@
+package nodetest
+
+import (
+	"fmt"
+	"runtime"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
+)
+
+// Timeout bounds every wait in a test. No passing test waits for it to expire.
+const Timeout = 60 * time.Second
+
+// SkipSlowUnderRace leaves the race-detector run of a test to `make soak`. It marks tests with large values or with all
+// slots, which take seconds there. The stress tests and one test of each family still run in `make race`.
+func SkipSlowUnderRace(t *testing.T) {
+	t.Helper()
+	testenv.SkipUnderRace(t, "it takes seconds there")
+}
+
+// SkipHeavy leaves a test that takes a second or more to `make check`, and its race-detector run to `make soak`.
+func SkipHeavy(t *testing.T) {
+	t.Helper()
+	testenv.CheckOnly(t, "it takes a second or more")
+	SkipSlowUnderRace(t)
+}
+
+// WaitFor polls until cond holds, and fails the test after [Timeout].
+func WaitFor(tb testing.TB, what string, cond func() bool) {
+	tb.Helper()
+	for end := time.Now().Add(Timeout); !cond(); time.Sleep(time.Millisecond) {
+		if time.Now().After(end) {
+			tb.Fatalf("waited %v for %s", Timeout, what)
+		}
+	}
+}
+
+// WaitForWaiters returns once n commands are blocked at nd.
+func WaitForWaiters(t *testing.T, nd *Node, n int) {
+	t.Helper()
+	WaitFor(t, fmt.Sprintf("%d commands to wait", n), func() bool { return nd.Executor.Waiters.Len() == n })
+}
+
+// WaitForHeld returns once the only loop of nd has the given numbers of held requests and parked sessions.
+func WaitForHeld(t *testing.T, nd *Node, held, parked int64) {
+	t.Helper()
+	WaitFor(t, "requests to be held", func() bool { return nd.Count(stats.Holding) == held && nd.Count(stats.Parked) == parked })
+}
+
+// WaitForBrokers returns nodes once each is connected to the event streams of all others. Before that, a tracking
+// client gets an invalidation for every key that it reads.
+func WaitForBrokers(tb testing.TB, nodes []*Node) []*Node {
+	tb.Helper()
+	WaitFor(tb, "the nodes to hear each other", func() bool {
+		return !slices.ContainsFunc(nodes, func(n *Node) bool {
+			return slices.ContainsFunc(nodes, func(other *Node) bool { return !n.Broker.Hears(other.ID) })
+		})
+	})
+	return nodes
+}
+
+// LiveHeap returns the size of the heap in bytes after a garbage collection.
+func LiveHeap() int {
+	var m runtime.MemStats
+	runtime.GC()
+	runtime.GC()
+	runtime.ReadMemStats(&m)
+	return int(m.HeapAlloc)
+}

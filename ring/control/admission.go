@@ -84,7 +84,7 @@ func (n *Plane) AwaitAdmission(ctx context.Context) bool {
 func (n *Plane) awaitClusterDown(ctx context.Context) bool {
 	for round := 1; ; round++ {
 		if cluster := n.dir.ClusterID(); cluster != "" {
-			addrs := slices.Compact(slices.Sorted(slices.Values(n.peerAddrs())))
+			addrs := slices.Compact(slices.Sorted(slices.Values(n.peers.peerAddrs())))
 			rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
 			probes := probePeers(ctx, n.calls, addrs[:min(len(addrs), maxTwinAsked)], "")
 			running := slices.IndexFunc(probes, func(p peerProbe) bool { return p.serves(cluster) || p.refused() })

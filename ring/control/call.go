@@ -28,7 +28,7 @@ func Call[Resp any](ctx context.Context, n *Plane, to ring.NodeID, name string, 
 		err := n.calls.CallLocal(ctx, name, req, &resp)
 		return resp, err
 	}
-	addr, err := n.busAddr(to)
+	addr, err := n.peers.busAddr(to)
 	if err != nil {
 		return resp, err
 	}

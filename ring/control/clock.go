@@ -15,10 +15,10 @@ func Mono() time.Duration { return clock.Mono() }
 
 // watchClock ends the lease when the machine may have been suspended for a time that Mono does not count. It also makes a
 // lease void that has just been asked for.
-func (n *Plane) watchClock() (end func()) {
+func (lc *leaseClient) watchClock() (end func()) {
 	return clock.Jumped(func() {
-		n.jumps.Add(1)
-		n.leaseUntil.Store(0)
-		signal(n.kick)
+		lc.jumps.Add(1)
+		lc.n.leaseUntil.Store(0)
+		signal(lc.kick)
 	})
 }

@@ -34,17 +34,17 @@ type contact struct {
 
 // outOfTouch is called while no leader answers. It makes View say what this node knows itself: nothing about the others,
 // and since when. View also tells how this node's disk is, because that may be the reason.
-func (n *Plane) outOfTouch(why error) {
-	disk, old, now := n.diskTrouble(), n.View(), Mono()
-	self, since := old.Nodes[n.Self()], old.Since
-	if since == 0 && now > n.contact.until {
-		since = time.Now().Add(n.contact.until - now).UnixMilli()
+func (lc *leaseClient) outOfTouch(why error) {
+	disk, old, now := lc.n.diskTrouble(), lc.n.View(), Mono()
+	self, since := old.Nodes[lc.n.Self()], old.Since
+	if since == 0 && now > lc.contact.until {
+		since = time.Now().Add(lc.contact.until - now).UnixMilli()
 	}
 	// Of an objection, complain tells.
-	if without := now - n.contact.until; !objection(why) && !n.contact.told && without > lostAfter*n.cfg.NodeTimeout {
-		n.contact.told = true
-		votes, silent := n.silentVoters()
-		n.log.Error("no leader with a majority answers: nothing is served here. Where nodes are gone for good, cachectl recover goes on without them",
+	if without := now - lc.contact.until; !objection(why) && !lc.contact.told && without > lostAfter*lc.n.cfg.NodeTimeout {
+		lc.contact.told = true
+		votes, silent := lc.silentVoters()
+		lc.n.log.Error("no leader with a majority answers: nothing is served here. Where nodes are gone for good, cachectl recover goes on without them",
 			"for", without.Round(time.Millisecond), "voters", votes, "silent", silent)
 	}
 	if self.State == "" { // no leader has spoken to it since it started
@@ -56,33 +56,33 @@ func (n *Plane) outOfTouch(why error) {
 	v := *old
 	v.Nodes = maps.Clone(old.Nodes)
 	self.Disk, v.Since = disk, since
-	v.Nodes[n.Self()] = self
-	n.view.Store(&v)
+	v.Nodes[lc.n.Self()] = self
+	lc.n.view.Store(&v)
 }
 
 // inTouch notes a lease that runs until then.
-func (n *Plane) inTouch(until time.Duration) {
-	if n.contact.told {
-		n.log.Info("a leader with a majority answers again", "after", (Mono() - n.contact.until).Round(time.Millisecond))
+func (lc *leaseClient) inTouch(until time.Duration) {
+	if lc.contact.told {
+		lc.n.log.Info("a leader with a majority answers again", "after", (Mono() - lc.contact.until).Round(time.Millisecond))
 	}
-	n.heritage.served.add(n.cfg.NodeTimeout, period{Mono(), until})
-	n.contact.until, n.contact.told = until, false
+	lc.n.heritage.served.add(lc.n.cfg.NodeTimeout, period{Mono(), until})
+	lc.contact.until, lc.contact.told = until, false
 }
 
 // tellNeeded logs which of two nodes may fail.
-func (n *Plane) tellNeeded(v *View) {
+func (lc *leaseClient) tellNeeded(v *View) {
 	now := Mono()
 	switch {
-	case v.Needed == n.contact.needed:
-		n.contact.another = 0
+	case v.Needed == lc.contact.needed:
+		lc.contact.another = 0
 		return
-	case n.contact.another == 0:
-		n.contact.another = now
+	case lc.contact.another == 0:
+		lc.contact.another = now
 		return
-	case now-n.contact.another < neededAfter*n.cfg.NodeTimeout:
+	case now-lc.contact.another < neededAfter*lc.n.cfg.NodeTimeout:
 		return
 	}
-	m := n.Map()
+	m := lc.n.Map()
 	needed, other := m.Node(m.IndexOf(v.Needed)), (*ring.Node)(nil)
 	for i := range m.Nodes {
 		if x := &m.Nodes[i]; x.ID != v.Needed && !x.Draining && v.Nodes[x.ID].State != StateDown { // one that was replaced may be there still
@@ -92,23 +92,23 @@ func (n *Plane) tellNeeded(v *View) {
 	if v.Needed != "" && (needed == nil || other == nil) {
 		return
 	}
-	if n.contact.needed = v.Needed; needed == nil {
+	if lc.contact.needed = v.Needed; needed == nil {
 		return
 	}
-	n.log.Warn("two nodes survive the loss of only one of them, and three that of any: without the one that is needed, cachectl recover has the other go on",
+	lc.n.log.Warn("two nodes survive the loss of only one of them, and three that of any: without the one that is needed, cachectl recover has the other go on",
 		"may_fail", other.Addr, "needed", needed.Addr)
 }
 
 // silentVoters is the number of nodes that vote, and the addresses of those that gossip does not hear.
-func (n *Plane) silentVoters() (votes int, silent []string) {
-	m, g := n.Map(), n.gossip.Load()
-	for _, s := range n.cons.Load().GetConfiguration().Configuration().Servers {
+func (lc *leaseClient) silentVoters() (votes int, silent []string) {
+	m, g := lc.n.Map(), lc.n.gossip.Load()
+	for _, s := range lc.n.cons.Load().GetConfiguration().Configuration().Servers {
 		if s.Suffrage != raft.Voter {
 			continue
 		}
 		votes++
 		id := ring.NodeID(s.ID)
-		if heard, known := g.Lookup(id); id == n.Self() || known && heard.State != gossip.Dead {
+		if heard, known := g.Lookup(id); id == lc.n.Self() || known && heard.State != gossip.Dead {
 			continue
 		}
 		at := id.Short()

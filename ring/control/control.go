@@ -121,34 +121,19 @@ type Plane struct {
 	end   context.CancelFunc
 	wg    sync.WaitGroup
 
-	cur           atomic.Pointer[ring.Map]
-	view          atomic.Pointer[View]
-	leaseUntil    atomic.Int64  // Mono in nanoseconds; 0 none
-	jumps         atomic.Uint64 // see watchClock
-	cons          atomic.Pointer[consensus]
-	gossip        atomic.Pointer[gossip.List]
-	lead          atomic.Pointer[leadership]     // nil while another node leads
-	hint          atomic.Pointer[rpc.LeaderHint] // who led when last heard, for a node that Raft tells nothing
-	levels        levels                         // which protocol levels the members speak
-	shards        shardPorts                     // where members count their own keys
-	relieved      atomic.Bool                    // see primaries.go
-	keeper        keeper                         // of the members' keys, which the data directory has
-	askCancel     atomic.Pointer[context.CancelFunc]
-	fromRaft      atomic.Bool   // a map has come from Raft, so Raft has state
-	complained    time.Duration // Mono at the last warning about a lease; keepLease's own
-	asked         uint64        // requests for a lease so far; keepLease's own
-	contact       contact       // keepLease's own
-	mistaken      mistaken      // keepLease's own
-	otherReplicas otherReplicas
-	followed      atomic.Uint64 // epoch of the newest map that the subscribers have had
-	askNext       time.Duration // see leaseReply.Next; keepLease's own
-	lastAnswer    struct {      // to them: which request it was to, and the term of the leader who gave it; keepLease's own
-		number, by uint64
-		newest     uint64 // the latest term of all answers
-	}
-	askedAt atomic.Int64 // Mono at the last request for a lease
-	onBeat  atomic.Bool  // see leaseReply.OnBeat
-	needMap bool         // Raft does not bring the map, or not yet, so the node asks the leader for it; keepLease's own
+	cur        atomic.Pointer[ring.Map]
+	view       atomic.Pointer[View]
+	leaseUntil atomic.Int64 // Mono in nanoseconds; 0 none
+	cons       atomic.Pointer[consensus]
+	gossip     atomic.Pointer[gossip.List]
+	lead       atomic.Pointer[leadership]     // nil while another node leads
+	hint       atomic.Pointer[rpc.LeaderHint] // who led when last heard, for a node that Raft tells nothing
+	levels     levels                         // which protocol levels the members speak
+	shards     shardPorts                     // where members count their own keys
+	relieved   atomic.Bool                    // see primaries.go
+	keeper     keeper                         // of the members' keys, which the data directory has
+	fromRaft   atomic.Bool                    // a map has come from Raft, so Raft has state
+	followed   atomic.Uint64                  // epoch of the newest map that the subscribers have had
 
 	ready     chan struct{}
 	readyOnce sync.Once
@@ -157,12 +142,7 @@ type Plane struct {
 	failed    chan struct{} // closed when this process can't be its node any more
 	failure   error         // why; written before failed is closed
 	failOnce  sync.Once
-	kick      chan struct{} // capacity 1: ask for a lease soon
-	answered  chan struct{} // capacity 1: ask for a lease now, as handoffs are answered
-	beat      chan struct{} // capacity 1: the next lease is due, and the process awake
 	changed   chan struct{} // capacity 1: the map has changed
-	stale     chan struct{} // capacity 1: addresses may have changed
-	fresh     chan struct{} // capacity 1: the map has changed; keepLease alone waits for it
 	stopOnce  sync.Once
 	stopErr   error
 
@@ -182,13 +162,8 @@ type Plane struct {
 	farewells farewells
 	part      part       // in the cluster that the node is of now
 	heritage  succession // of clusters that have lost their majority
-
-	// peers is where other nodes were when this one last knew, from the peers file.
-	peers struct {
-		sync.Mutex
-		bus     map[ring.NodeID]string
-		unsaved bool // the file has something else
-	}
+	lease     leaseClient
+	peers     addressBook
 }
 
 // Start starts the control plane on an opened data directory and answers at once; Ready says when the node is a member with a
@@ -246,26 +221,21 @@ func newNode(cfg Config) (*Plane, error) {
 	}
 	n := &Plane{
 		cfg: cfg, dir: cfg.Dir, bus: cfg.Bus, log: cfg.Logger,
-		ready:    make(chan struct{}),
-		removed:  make(chan struct{}),
-		failed:   make(chan struct{}),
-		kick:     make(chan struct{}, 1),
-		answered: make(chan struct{}, 1),
-		beat:     make(chan struct{}, 1),
-		changed:  make(chan struct{}, 1),
-		stale:    make(chan struct{}, 1),
-		fresh:    make(chan struct{}, 1),
-		needMap:  true,
+		ready:   make(chan struct{}),
+		removed: make(chan struct{}),
+		failed:  make(chan struct{}),
+		changed: make(chan struct{}, 1),
 	}
 	n.ctx, n.end = context.WithCancel(context.Background())
-	n.keeper.wake = make(chan struct{}, 1)
-	n.heritage.wake, n.heritage.begin = make(chan struct{}, 1), make(chan *recovery)
+	n.lease.init(n)
+	n.keeper = keeper{n: n, wake: make(chan struct{}, 1)}
+	n.heritage = succession{n: n, wake: make(chan struct{}, 1), begin: make(chan *recovery)}
+	n.peers = addressBook{n: n, stale: make(chan struct{}, 1), bus: map[ring.NodeID]string{}}
 	n.calls = rpc.NewEndpoint(n.ctx, cfg.Bus.Identity(), n.log)
 	n.cur.Store(ring.NewMap())
 	n.view.Store(&View{Nodes: map[ring.NodeID]NodeView{}})
 	n.hint.Store(&rpc.LeaderHint{})
 	n.pub.marks = map[uint16]bool{}
-	n.peers.bus = map[ring.NodeID]string{}
 	return n, nil
 }
 
@@ -298,7 +268,7 @@ func (n *Plane) start() error {
 	rpc.HandleOpen(n.calls, "answers", n.handleAnswers)
 	rpc.Handle(n.calls, "lease", n.handleLease)
 	rpc.HandleOpen(n.calls, "join", n.handleJoin)
-	rpc.Handle(n.calls, "keys", n.handleKeys)
+	rpc.Handle(n.calls, "keys", n.keeper.handleKeys)
 	rpc.Handle(n.calls, "failover", n.handleFailover)
 	rpc.Handle(n.calls, "leaving", n.handleLeaving)
 	rpc.Handle(n.calls, "farewell", n.handleFarewell)
@@ -312,9 +282,9 @@ func (n *Plane) start() error {
 	rpc.Handle(n.calls, "overrides", n.handleOverrides)
 	rpc.Handle(n.calls, "followed", n.handleFollowed)
 	rpc.Handle(n.calls, "relieved", n.handleRelieved)
-	rpc.HandleOpen(n.calls, "successor", n.handleSuccessor)
-	rpc.Handle(n.calls, "witness", n.handleWitness)
-	rpc.Handle(n.calls, "promise", n.handlePromise)
+	rpc.HandleOpen(n.calls, "successor", n.heritage.handleSuccessor)
+	rpc.Handle(n.calls, "witness", n.heritage.handleWitness)
+	rpc.Handle(n.calls, "promise", n.heritage.handlePromise)
 	n.bus.Handle(bus.KindControl, n.calls.Serve)
 	n.spawn(n.dispatch)
 
@@ -330,13 +300,13 @@ func (n *Plane) start() error {
 	case p == phaseNone:
 		id := newClusterID()
 		n.log.Info("founding a new cluster", "cluster", id)
-		if err := errors.Join(n.found(), n.dir.setShardPorts(true), n.dir.enter(id, phaseBootstrapping)); err != nil {
+		if err := errors.Join(n.keeper.found(), n.dir.setShardPorts(true), n.dir.enter(id, phaseBootstrapping)); err != nil {
 			return err
 		}
 	default:
 		checked := make(chan error, 1)
 		go func() { checked <- n.checkJoin() }()
-		moved := n.succeedAtStart()
+		moved := n.heritage.succeedAtStart()
 		if err := <-checked; err != nil && !moved && !n.isRemoved() {
 			return err
 		}
@@ -393,7 +363,7 @@ func (n *Plane) Resign(ctx context.Context) bool {
 		case <-ctx.Done():
 			return false
 		case <-tick.C:
-			signal(n.kick)
+			signal(n.lease.kick)
 		}
 	}
 	return true

@@ -127,7 +127,7 @@ func (l *leadership) grant(req leaseRequest) (leaseReply, error) {
 		reply.View, reply.SameView = nil, true
 	}
 	if same {
-		reply.Keys = l.n.hearKeys(req.Node.ID, req.Keys)
+		reply.Keys = l.n.keeper.hearKeys(req.Node.ID, req.Keys)
 	}
 	if req.NeedMap && req.Report.Epoch < m.Epoch {
 		if l.mu.of != m.Epoch {
@@ -232,7 +232,7 @@ func (l *leadership) verify() {
 			next += leaseEvery(l.n.cfg.NodeTimeout) / beatsPerLease
 		}
 		beat.Reset(next)
-		l.n.askAlong()
+		l.n.lease.askAlong()
 		clock.Along()
 	}
 }

@@ -148,7 +148,7 @@ func (n *Plane) joinBy(ctx context.Context, client string) error {
 func (n *Plane) handleJoin(ctx context.Context, from bus.Peer, req joinRequest) (joinReply, error) {
 	reply, err := n.accept(ctx, from, req)
 	if err == nil && !req.Forwarded {
-		reply.Keys, err = n.keyFor(from)
+		reply.Keys, err = n.keeper.keyFor(from)
 	}
 	return reply, err
 }
@@ -190,7 +190,7 @@ func (n *Plane) accept(ctx context.Context, from bus.Peer, req joinRequest) (joi
 	reply.Former, reply.ShardPorts = turnFormer(*n.dir.former.Load()), n.dir.NamesShardPorts()
 	reply.Served = n.heritage.served.ago(Mono())
 	for i := range m.Nodes {
-		if addr, err := n.busAddr(m.Nodes[i].ID); err == nil {
+		if addr, err := n.peers.busAddr(m.Nodes[i].ID); err == nil {
 			reply.Peers[m.Nodes[i].ID] = addr
 		}
 	}

@@ -17,12 +17,12 @@ type keyReport struct {
 	Exposed  string `json:"exposed,omitempty"`
 }
 
-func (n *Plane) keyReport() *keyReport {
-	if !n.guarded() {
+func (k *keeper) keyReport() *keyReport {
+	if !k.guarded() {
 		return nil
 	}
-	s := n.dir.keys.now()
-	return &keyReport{Password: n.dir.keys.HasPassword(), Key: keyName(s.Key), Next: keyName(s.Next), Exposed: s.Exposed}
+	s := k.n.dir.keys.now()
+	return &keyReport{Password: k.n.dir.keys.HasPassword(), Key: keyName(s.Key), Next: keyName(s.Next), Exposed: s.Exposed}
 }
 
 // lacks reports whether a key has a name and the node has not got it.
@@ -37,6 +37,7 @@ type keyWord struct {
 // keeper leads the members from one key to the next, or follows the leader there. Each change is written to the disk, so
 // it runs on its own goroutine, and no lease waits for it.
 type keeper struct {
+	n    *Plane
 	wake chan struct{} // capacity 1: there may be something to do
 
 	sync.Mutex
@@ -53,60 +54,60 @@ func (k *keeper) begin() {
 }
 
 // hearKeys takes a node's report on the leader, and returns what the node has to know.
-func (n *Plane) hearKeys(from ring.NodeID, r *keyReport) *keyWord {
-	if !n.guarded() {
+func (k *keeper) hearKeys(from ring.NodeID, r *keyReport) *keyWord {
+	if !k.guarded() {
 		return nil
 	}
 	if r == nil {
 		r = &keyReport{} // the node speaks protocol level 1
 	}
-	n.keeper.Lock()
-	was, heard := n.keeper.said[from]
-	if n.keeper.said != nil {
-		n.keeper.said[from] = *r
+	k.Lock()
+	was, heard := k.said[from]
+	if k.said != nil {
+		k.said[from] = *r
 	}
-	n.keeper.Unlock()
+	k.Unlock()
 	if !heard || was != *r {
-		signal(n.keeper.wake)
+		signal(k.wake)
 	}
-	s := n.dir.keys.now()
+	s := k.n.dir.keys.now()
 	return &keyWord{Key: keyName(s.Key), Next: keyName(s.Next)}
 }
 
 // learnKeys takes the leader's word.
-func (n *Plane) learnKeys(w *keyWord, leader ring.NodeID) {
-	if w == nil || !n.guarded() || leader == n.Self() {
+func (k *keeper) learnKeys(w *keyWord, leader ring.NodeID) {
+	if w == nil || !k.guarded() || leader == k.n.Self() {
 		return
 	}
-	n.keeper.Lock()
-	n.keeper.word, n.keeper.leader = *w, leader
-	n.keeper.Unlock()
-	if has := n.keyReport(); has.lacks(w.Next) || has.Key != w.Key {
-		signal(n.keeper.wake)
+	k.Lock()
+	k.word, k.leader = *w, leader
+	k.Unlock()
+	if has := k.keyReport(); has.lacks(w.Next) || has.Key != w.Key {
+		signal(k.wake)
 	}
 }
 
 // keepKeys does whatever has to be done about the members' keys, again and again.
-func (n *Plane) keepKeys(ctx context.Context) {
-	rounds, regular := clock.Rounds(n.cfg.NodeTimeout)
+func (k *keeper) keepKeys(ctx context.Context) {
+	rounds, regular := clock.Rounds(k.n.cfg.NodeTimeout)
 	defer regular.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-n.keeper.wake:
+		case <-k.wake:
 		case <-rounds: // a member may have been removed
 		}
 		var err error
-		if n.lead.Load() != nil {
-			err = n.stepKeys()
+		if k.n.lead.Load() != nil {
+			err = k.stepKeys()
 		} else {
-			err = n.followKeys(ctx)
+			err = k.followKeys(ctx)
 		}
 		if err == nil {
 			continue
 		}
-		n.log.Debug("the members' keys", "err", err)
+		k.n.log.Debug("the members' keys", "err", err)
 		select {
 		case <-ctx.Done():
 		case <-time.After(fetchEvery):
@@ -115,23 +116,23 @@ func (n *Plane) keepKeys(ctx context.Context) {
 }
 
 // stepKeys does the next step on the leader, if all members are ready for it.
-func (n *Plane) stepKeys() error {
-	now, m := n.dir.keys.now(), n.Map()
-	if !n.guarded() || m.Epoch == 0 {
+func (k *keeper) stepKeys() error {
+	now, m := k.n.dir.keys.now(), k.n.Map()
+	if !k.guarded() || m.Epoch == 0 {
 		return nil
 	}
 	ready, have, exposed := true, len(now.Next) > 0, now.Exposed
-	n.keeper.Lock()
+	k.Lock()
 	for i := range m.Nodes {
-		s, heard := n.keeper.said[m.Nodes[i].ID]
+		s, heard := k.said[m.Nodes[i].ID]
 		ready = ready && heard && s.Password
 		have = have && heard && !s.lacks(keyName(now.Next))
 		if heard && s.Exposed != "" && s.Exposed == keyName(now.Key) {
 			exposed = s.Exposed
 		}
 	}
-	n.keeper.Unlock()
-	err := n.dir.keys.change(func(s *keyState) {
+	k.Unlock()
+	err := k.n.dir.keys.change(func(s *keyState) {
 		if exposed != "" {
 			s.Exposed = exposed
 		}
@@ -143,26 +144,26 @@ func (n *Plane) stepKeys() error {
 			s.Next = newKey()
 		}
 	})
-	if err == nil && len(now.Key) == 0 && len(n.dir.keys.now().Key) > 0 {
-		n.log.Info("the password protects the bus from now on: all members have a key")
+	if err == nil && len(now.Key) == 0 && len(k.n.dir.keys.now().Key) > 0 {
+		k.n.log.Info("the password protects the bus from now on: all members have a key")
 	}
 	return err
 }
 
 // followKeys goes by the leader's last word.
-func (n *Plane) followKeys(ctx context.Context) error {
-	n.keeper.Lock()
-	w, leader := n.keeper.word, n.keeper.leader
-	n.keeper.Unlock()
-	err := n.dir.keys.change(func(s *keyState) {
+func (k *keeper) followKeys(ctx context.Context) error {
+	k.Lock()
+	w, leader := k.word, k.leader
+	k.Unlock()
+	err := k.n.dir.keys.change(func(s *keyState) {
 		if w.Key != "" && w.Key == keyName(s.Next) {
 			*s = keyState{Key: s.Next}
 		}
 	})
-	has := n.keyReport()
+	has := k.keyReport()
 	// Whose key is to be the next one by that word has heard more than the leader.
 	if err != nil || has == nil || !has.Password || !has.lacks(w.Next) && (!has.lacks(w.Key) || w.Next != "" && w.Next == has.Key) {
 		return err
 	}
-	return n.fetchKeys(ctx, leader)
+	return k.fetchKeys(ctx, leader)
 }

@@ -135,28 +135,28 @@ type byPassword struct{ *keyring }
 func (byPassword) Members() ([][]byte, bool) { return nil, true }
 
 // guarded reports whether this node uses keys at all. It does not if there is a cluster secret.
-func (n *Plane) guarded() bool {
-	id := n.bus.Identity()
+func (k *keeper) guarded() bool {
+	id := k.n.bus.Identity()
 	return len(id.Secret) == 0 && id.Keys != nil
 }
 
 // found draws the key of a cluster that begins with a password, before anybody is served.
-func (n *Plane) found() error {
-	if !n.guarded() || !n.dir.keys.HasPassword() {
+func (k *keeper) found() error {
+	if !k.guarded() || !k.n.dir.keys.HasPassword() {
 		return nil
 	}
-	return n.dir.keys.change(func(s *keyState) { *s = keyState{Key: newKey()} })
+	return k.n.dir.keys.change(func(s *keyState) { *s = keyState{Key: newKey()} })
 }
 
 // fetchKeys gets the keys from the leader, to whom this node proves the password.
-func (n *Plane) fetchKeys(ctx context.Context, leader ring.NodeID) error {
-	addr, err := n.busAddr(leader)
+func (k *keeper) fetchKeys(ctx context.Context, leader ring.NodeID) error {
+	addr, err := k.n.peers.busAddr(leader)
 	if err != nil {
 		return err
 	}
-	id := n.bus.Identity()
-	id.Keys = byPassword{&n.dir.keys}
-	c := rpc.NewEndpoint(ctx, id, n.log)
+	id := k.n.bus.Identity()
+	id.Keys = byPassword{&k.n.dir.keys}
+	c := rpc.NewEndpoint(ctx, id, k.n.log)
 	defer c.Close()
 	var got keyState
 	if err := c.Call(ctx, addr, leader, "keys", struct{}{}, &got); err != nil {
@@ -165,10 +165,10 @@ func (n *Plane) fetchKeys(ctx context.Context, leader ring.NodeID) error {
 	if err := got.validate(); err != nil {
 		return err
 	}
-	if err := n.dir.keys.change(func(s *keyState) { *s = got }); err != nil {
+	if err := k.n.dir.keys.change(func(s *keyState) { *s = got }); err != nil {
 		return err
 	}
-	signal(n.kick) // the leader waits to hear of it
+	signal(k.n.lease.kick) // the leader waits to hear of it
 	return nil
 }
 
@@ -187,26 +187,26 @@ func (s *keyState) validate() error {
 }
 
 // handleKeys tells the keys to who has proved the password.
-func (n *Plane) handleKeys(_ context.Context, from bus.Peer, _ struct{}) (keyState, error) {
-	if from.Proof != bus.ProvedPassword || !n.guarded() {
+func (k *keeper) handleKeys(_ context.Context, from bus.Peer, _ struct{}) (keyState, error) {
+	if from.Proof != bus.ProvedPassword || !k.guarded() {
 		return keyState{}, errors.New("control: the keys are for who proves the password")
 	}
-	return n.dir.keys.now(), nil
+	return k.n.dir.keys.now(), nil
 }
 
 // keyFor is the key for a node that has been accepted into the cluster. If clients need no password, anybody can be
 // accepted, so the key counts as known to strangers.
-func (n *Plane) keyFor(from bus.Peer) (*keyState, error) {
-	s := n.dir.keys.now()
-	if !n.guarded() || len(s.Key) == 0 || from.Proof == bus.ProvedMember {
+func (k *keeper) keyFor(from bus.Peer) (*keyState, error) {
+	s := k.n.dir.keys.now()
+	if !k.guarded() || len(s.Key) == 0 || from.Proof == bus.ProvedMember {
 		return nil, nil
 	}
 	if from.Proof == bus.ProvedPassword {
 		return &s, nil
 	}
-	if n.dir.keys.HasPassword() {
+	if k.n.dir.keys.HasPassword() {
 		return nil, errors.New("control: the password was set just now: prove it")
 	}
-	err := n.dir.keys.change(func(s *keyState) { s.Exposed = keyName(s.Key) })
+	err := k.n.dir.keys.change(func(s *keyState) { s.Exposed = keyName(s.Key) })
 	return &keyState{Key: s.Key, Exposed: keyName(s.Key)}, err
 }

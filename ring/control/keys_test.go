@@ -156,7 +156,7 @@ func TestPasswordComesLater(t *testing.T) {
 				heard := len(k.said) == len(all) && k.said[a.node.Self()].Password && k.said[b.node.Self()].Password
 				k.Unlock()
 				if heard && g.node.lead.Load() != nil {
-					return errors.Join(g.node.stepKeys(), g.node.stepKeys()) == nil // two steps
+					return errors.Join(g.node.keeper.stepKeys(), g.node.keeper.stepKeys()) == nil // two steps
 				}
 			}
 			return false

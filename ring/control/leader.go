@@ -137,7 +137,7 @@ func (l *leadership) control() {
 	n.lead.Store(l)
 	defer n.lead.CompareAndSwap(l, nil)
 	n.log.Info("this node is the leader now", "term", l.term, "epoch", n.Map().Epoch)
-	signal(n.kick)
+	signal(n.lease.kick)
 
 	ticks, tick := clock.Rounds(timeout / ticksPerTimeout)
 	defer tick.Stop()

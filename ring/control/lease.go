@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
@@ -80,11 +81,53 @@ type leaseReply struct {
 	Foreign bool `json:"foreign,omitempty"` // the asker's log has a term of another leader than the cluster's: see backup.go
 }
 
+// leaseClient renews this node's lease with the leader, and applies the map and the view that come with each reply.
+type leaseClient struct {
+	n *Plane
+
+	// Each of these channels has capacity 1, and wakes keepLease.
+	kick     chan struct{} // renew soon: there is something to report
+	answered chan struct{} // renew now: this node has answered handoffs
+	beat     chan struct{} // renew now: a renewal is due, and a heartbeat has woken the process
+	fresh    chan struct{} // the map has changed
+
+	askCancel atomic.Pointer[context.CancelFunc] // aborts the request in flight
+	askedAt   atomic.Int64                       // Mono at the last request
+	onBeat    atomic.Bool                        // see leaseReply.OnBeat
+	jumps     atomic.Uint64                      // counts jumps of the clock; see watchClock
+
+	// Only the goroutine of keepLease uses the fields below.
+	asked      uint64        // number of the last request
+	askNext    time.Duration // see leaseReply.Next
+	needMap    bool          // Raft has not delivered the map, so the next request asks for it
+	complained time.Duration // Mono at the last warning about a refused lease
+	lastAnswer struct {
+		number, by uint64 // the last request that was answered, and the term of the leader that answered it
+		newest     uint64 // the highest term in any reply
+	}
+	contact       contact
+	mistaken      mistaken
+	otherReplicas otherReplicas
+}
+
+func (lc *leaseClient) init(n *Plane) {
+	lc.n, lc.needMap = n, true
+	for _, c := range []*chan struct{}{&lc.kick, &lc.answered, &lc.beat, &lc.fresh} {
+		*c = make(chan struct{}, 1)
+	}
+}
+
+// reset forgets the state that belongs to the node's previous cluster. keepLease must not be running.
+func (lc *leaseClient) reset() {
+	lc.needMap, lc.mistaken = true, mistaken{}
+	lc.lastAnswer.number, lc.lastAnswer.by, lc.lastAnswer.newest = 0, 0, 0
+}
+
 // keepLease asks the leader for a lease every quarter of NodeTimeout, and at once when there is something to say.
-func (n *Plane) keepLease(ctx context.Context) {
-	every := leaseEvery(n.cfg.NodeTimeout)
-	if n.contact.until == 0 {
-		n.contact.until = Mono()
+func (lc *leaseClient) keepLease(ctx context.Context) {
+	every := leaseEvery(lc.n.cfg.NodeTimeout)
+	if lc.contact.until == 0 {
+		lc.contact.until = Mono()
 	}
 	timer := clock.NewAlarm(0)
 	defer timer.Stop()
@@ -93,99 +136,99 @@ func (n *Plane) keepLease(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-timer.C:
-		case <-n.beat:
-		case <-n.answered:
-		case <-n.kick:
+		case <-lc.beat:
+		case <-lc.answered:
+		case <-lc.kick:
 			select {
 			case <-ctx.Done():
 				return
-			case <-n.answered:
+			case <-lc.answered:
 			case <-time.After(askGather):
 			}
 		}
-		ok := n.ask(ctx)
-		if n.isRemoved() || n.Err() != nil {
+		ok := lc.ask(ctx)
+		if lc.n.isRemoved() || lc.n.Err() != nil {
 			return
 		}
 		switch {
 		case !ok:
 			timer.Reset(min(every, askRetry))
-		case n.onBeat.Load():
+		case lc.onBeat.Load():
 			timer.Reset(every + every/beatLate) // it may hear no heartbeats, and reach the leader all the same
 		default:
-			timer.Reset(n.askIn(every))
+			timer.Reset(lc.askIn(every))
 		}
 	}
 }
 
 // askAlong has the node ask for its next lease, if that is due. It is called when a heartbeat of the leader has come, because the process is awake then. Where none
 // comes, keepLease asks a little later.
-func (n *Plane) askAlong() {
-	if n.onBeat.Load() && Mono()-time.Duration(n.askedAt.Load()) >= leaseEvery(n.cfg.NodeTimeout)*3/4 {
-		signal(n.beat)
+func (lc *leaseClient) askAlong() {
+	if lc.onBeat.Load() && Mono()-time.Duration(lc.askedAt.Load()) >= leaseEvery(lc.n.cfg.NodeTimeout)*3/4 {
+		signal(lc.beat)
 	}
 }
 
 // askIn is in how long the next request is due: when the leader wants it, which is never later than every.
-func (n *Plane) askIn(every time.Duration) time.Duration {
-	if n.askNext > 0 && n.askNext < every {
-		return n.askNext
+func (lc *leaseClient) askIn(every time.Duration) time.Duration {
+	if lc.askNext > 0 && lc.askNext < every {
+		return lc.askNext
 	}
 	return every
 }
 
 // ask asks once; true when the node now has a new lease.
-func (n *Plane) ask(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, n.cfg.NodeTimeout/2)
+func (lc *leaseClient) ask(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, lc.n.cfg.NodeTimeout/2)
 	defer cancel()
-	n.askCancel.Store(&cancel)
-	n.asked++
-	view := n.View()
+	lc.askCancel.Store(&cancel)
+	lc.asked++
+	view := lc.n.View()
 	term := view.Term
 	req := leaseRequest{
-		Node: n.cfg.Self, Timeout: n.cfg.NodeTimeout, Report: n.report(), Number: n.asked, Term: term, NeedMap: n.needMap,
-		Answered: n.lastAnswer.number, AnsweredBy: n.lastAnswer.by, Level: feature.Current, Ages: true, Keys: n.keyReport(),
+		Node: lc.n.cfg.Self, Timeout: lc.n.cfg.NodeTimeout, Report: lc.report(), Number: lc.asked, Term: term, NeedMap: lc.needMap,
+		Answered: lc.lastAnswer.number, AnsweredBy: lc.lastAnswer.by, Level: feature.Current, Ages: true, Keys: lc.n.keeper.keyReport(),
 	}
-	if view.Since == 0 && term == n.lastAnswer.by {
+	if view.Since == 0 && term == lc.lastAnswer.by {
 		req.Viewed = view.Number
 	}
-	asked, jumps := Mono(), n.jumps.Load()
-	n.askedAt.Store(int64(asked))
-	if n.LeaseUntil() < asked+leaseFor(n.cfg.NodeTimeout)/2 {
-		req.Began = lastBeginning(n.cons.Load().disk)
+	asked, jumps := Mono(), lc.jumps.Load()
+	lc.askedAt.Store(int64(asked))
+	if lc.n.LeaseUntil() < asked+leaseFor(lc.n.cfg.NodeTimeout)/2 {
+		req.Began = lastBeginning(lc.n.cons.Load().disk)
 	}
-	reply, err := n.askLeader(ctx, req)
+	reply, err := lc.askLeader(ctx, req)
 	if err != nil {
-		n.complain(err)
-		n.outOfTouch(err)
+		lc.complain(err)
+		lc.outOfTouch(err)
 		return false
 	}
-	if n.outlived(reply) {
+	if lc.outlived(reply) {
 		return false
 	}
-	if reply.Age < 0 || reply.Age > 0 && reply.Term < n.lastAnswer.newest {
+	if reply.Age < 0 || reply.Age > 0 && reply.Term < lc.lastAnswer.newest {
 		return false // its quorum may follow another leader by now, who has answered this node already: see heardBy
 	}
-	n.lastAnswer.number, n.lastAnswer.by, n.lastAnswer.newest = n.asked, reply.Term, max(reply.Term, n.lastAnswer.newest)
-	n.askNext = reply.Next
-	n.onBeat.Store(reply.OnBeat)
+	lc.lastAnswer.number, lc.lastAnswer.by, lc.lastAnswer.newest = lc.asked, reply.Term, max(reply.Term, lc.lastAnswer.newest)
+	lc.askNext = reply.Next
+	lc.onBeat.Store(reply.OnBeat)
 	if reply.SameView {
 		reply.View = view
 	}
 	if reply.View != nil && reply.View.Term != term && len(req.Report.Synced) > 0 {
-		signal(n.kick) // another leader than the report was for: what it claims did not count
+		signal(lc.kick) // another leader than the report was for: what it claims did not count
 	}
-	if n.needMap = reply.Granted && len(reply.Map) == 0 && !n.catchUp(ctx, reply.Epoch); n.needMap {
+	if lc.needMap = reply.Granted && len(reply.Map) == 0 && !lc.catchUp(ctx, reply.Epoch); lc.needMap {
 		return false
 	}
-	if !n.take(asked-reply.Age, jumps, reply) {
+	if !lc.take(asked-reply.Age, jumps, reply) {
 		return false
 	}
 	if reply.View != nil {
-		n.learnKeys(reply.Keys, reply.View.Leader)
+		lc.n.keeper.learnKeys(reply.Keys, reply.View.Leader)
 	}
-	n.otherReplicas.look(n)
-	n.heardBy(req.Report)
+	lc.otherReplicas.look(lc.n)
+	lc.heardBy(req.Report)
 	return true
 }
 
@@ -202,9 +245,9 @@ func (n *Plane) ask(ctx context.Context) bool {
 //     Where the quorum followed the granter before that (leaseReply.Age), ask sees to it that no later leader had answered.
 //
 // The claims of an earlier process of this node do not count either: it is not the one that the map speaks of.
-func (n *Plane) heardBy(r Report) {
-	if n.cfg.Heard != nil {
-		n.cfg.Heard(r)
+func (lc *leaseClient) heardBy(r Report) {
+	if lc.n.cfg.Heard != nil {
+		lc.n.cfg.Heard(r)
 	}
 }
 
@@ -217,95 +260,95 @@ func objection(err error) bool {
 
 // complain logs why a request failed. What the leader said against it is a warning, but not at every try. All else is due
 // to elections and nodes that are down, which others report.
-func (n *Plane) complain(err error) {
-	if now := Mono(); objection(err) && now-n.complained > complainEvery {
-		n.complained = now
-		n.log.Warn("the leader gives no lease", "err", err)
+func (lc *leaseClient) complain(err error) {
+	if now := Mono(); objection(err) && now-lc.complained > complainEvery {
+		lc.complained = now
+		lc.n.log.Warn("the leader gives no lease", "err", err)
 		return
 	}
-	n.log.Debug("asking for a lease", "err", err)
+	lc.n.log.Debug("asking for a lease", "err", err)
 }
 
 // catchUp waits until the map is of an epoch at least; false when that takes too long. Raft brings maps nearly as soon as a leader answers by them, and at
 // a fraction of the cost of sending them whole.
-func (n *Plane) catchUp(ctx context.Context, epoch uint64) bool {
-	if n.Map().Epoch >= epoch {
+func (lc *leaseClient) catchUp(ctx context.Context, epoch uint64) bool {
+	if lc.n.Map().Epoch >= epoch {
 		return true
 	}
-	late := time.NewTimer(n.cfg.NodeTimeout / mapLateAfter)
+	late := time.NewTimer(lc.n.cfg.NodeTimeout / mapLateAfter)
 	defer late.Stop()
-	for n.Map().Epoch < epoch {
+	for lc.n.Map().Epoch < epoch {
 		select {
 		case <-ctx.Done():
 			return false
 		case <-late.C:
 			return false
-		case <-n.fresh:
+		case <-lc.fresh:
 		}
 	}
 	return true
 }
 
 // take uses the leader's answer. The lease counts from asked on.
-func (n *Plane) take(asked time.Duration, jumps uint64, reply leaseReply) bool {
+func (lc *leaseClient) take(asked time.Duration, jumps uint64, reply leaseReply) bool {
 	if len(reply.Map) > 0 {
 		m, err := ring.UnmarshalMap(reply.Map)
-		if err != nil || m.ClusterID != n.dir.ClusterID() {
-			n.log.Error("the leader sent a map that cannot be used", "err", err)
+		if err != nil || m.ClusterID != lc.n.dir.ClusterID() {
+			lc.n.log.Error("the leader sent a map that cannot be used", "err", err)
 			return false
 		}
-		n.publish(m)
+		lc.n.publish(m)
 	}
 	if reply.View != nil {
-		n.tellNeeded(reply.View)
+		lc.tellNeeded(reply.View)
 	}
 	if reply.View != nil && !reply.SameView {
-		n.view.Store(reply.View)
-		if n.levels.learn(reply.View, reply.View.Leader == n.Self()) || n.shards.news(n, reply.View) {
-			signal(n.stale)
+		lc.n.view.Store(reply.View)
+		if lc.n.levels.learn(reply.View, reply.View.Leader == lc.n.Self()) || lc.n.shards.news(lc.n, reply.View) {
+			signal(lc.n.peers.stale)
 		}
 	}
-	m := n.Map()
-	if reply.Removed && n.leave(reply.Epoch) {
+	m := lc.n.Map()
+	if reply.Removed && lc.n.leave(reply.Epoch) {
 		return false
 	}
-	if !reply.Granted || m.Epoch < reply.Epoch || m.IndexOf(n.Self()) == ring.None || n.ctx.Err() != nil {
+	if !reply.Granted || m.Epoch < reply.Epoch || m.IndexOf(lc.n.Self()) == ring.None || lc.n.ctx.Err() != nil {
 		return false
 	}
-	n.leaseUntil.Store(int64(asked + leaseFor(n.cfg.NodeTimeout)))
-	if n.jumps.Load() != jumps || n.Err() != nil || n.isRemoved() {
-		n.leaseUntil.Store(0)
+	lc.n.leaseUntil.Store(int64(asked + leaseFor(lc.n.cfg.NodeTimeout)))
+	if lc.jumps.Load() != jumps || lc.n.Err() != nil || lc.n.isRemoved() {
+		lc.n.leaseUntil.Store(0)
 		return false
 	}
-	n.inTouch(asked + leaseFor(n.cfg.NodeTimeout))
-	n.readyOnce.Do(func() { close(n.ready) })
+	lc.inTouch(asked + leaseFor(lc.n.cfg.NodeTimeout))
+	lc.n.readyOnce.Do(func() { close(lc.n.ready) })
 	return true
 }
 
 // report is the server's report with what the control plane knows.
-func (n *Plane) report() Report {
+func (lc *leaseClient) report() Report {
 	// The epoch is read before the server looks at its slots: what it reports holds for a map at least as new.
-	n.pub.Lock()
-	epoch := n.cur.Load().Epoch
+	lc.n.pub.Lock()
+	epoch := lc.n.cur.Load().Epoch
 	var released, refused SlotSet
-	for slot, free := range n.pub.marks {
+	for slot, free := range lc.n.pub.marks {
 		if free {
 			released.Add(slot)
 		} else {
 			refused.Add(slot)
 		}
 	}
-	n.pub.Unlock()
-	r := n.cfg.Report()
+	lc.n.pub.Unlock()
+	r := lc.n.cfg.Report()
 	r.Epoch, r.Released, r.Refused = epoch, released, refused
-	if r.ShardPortAssumed && !n.dir.NamesShardPorts() {
+	if r.ShardPortAssumed && !lc.n.dir.NamesShardPorts() {
 		r.ShardPort = 0
 	}
-	r.Disk = n.diskTrouble()
-	r.Replicas, r.Settings, r.NodeFlags = &n.cfg.Replicas, n.cfg.Settings, n.cfg.NodeFlags
-	r.Leaving = r.Leaving || n.farewells.leaving.Load()
-	r.MayEnd = n.farewells.mayEnd.Load()
-	r.Relieved = n.relieved.Load()
+	r.Disk = lc.n.diskTrouble()
+	r.Replicas, r.Settings, r.NodeFlags = &lc.n.cfg.Replicas, lc.n.cfg.Settings, lc.n.cfg.NodeFlags
+	r.Leaving = r.Leaving || lc.n.farewells.leaving.Load()
+	r.MayEnd = lc.n.farewells.mayEnd.Load()
+	r.Relieved = lc.n.relieved.Load()
 	if r.CopiesEpoch == 0 {
 		r.CopiesEpoch = epoch
 	}
@@ -321,27 +364,27 @@ func (n *Plane) diskTrouble() string {
 }
 
 // askLeader asks the node that this one takes for the leader. If that fails, it asks others, which may know better.
-func (n *Plane) askLeader(ctx context.Context, req leaseRequest) (leaseReply, error) {
-	reply, err := CallLeader[leaseReply](ctx, n, "lease", req)
+func (lc *leaseClient) askLeader(ctx context.Context, req leaseRequest) (leaseReply, error) {
+	reply, err := CallLeader[leaseReply](ctx, lc.n, "lease", req)
 	var remote *rpc.RemoteError
 	if err == nil || errors.As(err, &remote) || ctx.Err() != nil {
 		return reply, err
 	}
-	peers := n.peerAddrs()
+	peers := lc.n.peers.peerAddrs()
 	if len(peers) == 0 {
 		return reply, err
 	}
 	addr := peers[rand.IntN(len(peers))]
 	var not *rpc.NotLeaderError
-	err = n.calls.Call(ctx, addr, "", "lease", req, &reply)
+	err = lc.n.calls.Call(ctx, addr, "", "lease", req, &reply)
 	switch {
 	case err == nil:
 		return reply, nil
-	case errors.As(err, &not) && not.Leader.ID == n.Self():
-		return reply, n.mistook(ctx, not.Leader)
+	case errors.As(err, &not) && not.Leader.ID == lc.n.Self():
+		return reply, lc.mistook(ctx, not.Leader)
 	case errors.As(err, &not) && not.Leader.ID != "":
-		n.hint.Store(&not.Leader)
-		err = n.calls.Call(ctx, not.Leader.Bus, not.Leader.ID, "lease", req, &reply)
+		lc.n.hint.Store(&not.Leader)
+		err = lc.n.calls.Call(ctx, not.Leader.Bus, not.Leader.ID, "lease", req, &reply)
 	}
 	return reply, err
 }

@@ -71,7 +71,7 @@ type farewells struct {
 // called again and again.
 func (n *Plane) Depart(ctx context.Context, since time.Duration) Departure {
 	if !n.farewells.leaving.Swap(true) {
-		signal(n.kick)
+		signal(n.lease.kick)
 		n.spawn(func(ctx context.Context) { n.alone(ctx, since) }) // others that are about to leave need not wait for this one
 	}
 	asking, cancel := context.WithTimeout(ctx, n.cfg.NodeTimeout)
@@ -96,7 +96,7 @@ func (n *Plane) Depart(ctx context.Context, since time.Duration) Departure {
 func (n *Plane) Stay() {
 	n.farewells.leaving.Store(false)
 	n.farewells.mayEnd.Store(false)
-	signal(n.kick)
+	signal(n.lease.kick)
 }
 
 // alone tells all other nodes that this one leaves, and reports whether none of them stays.
@@ -167,7 +167,7 @@ func (f *farewells) hears(id ring.NodeID, now, nodeTimeout time.Duration) bool {
 // handleFarewell hears that a node leaves, and says whether this one does.
 func (n *Plane) handleFarewell(_ context.Context, from bus.Peer, req farewell) (farewell, error) {
 	if id := ring.NodeID(from.NodeID); req.Leaving && n.Map().IndexOf(id) != ring.None && n.farewells.hears(id, Mono(), n.cfg.NodeTimeout) {
-		signal(n.kick) // the leader waits to hear of all nodes that stay
+		signal(n.lease.kick) // the leader waits to hear of all nodes that stay
 	}
 	return farewell{Leaving: n.farewells.leaving.Load()}, nil
 }

@@ -36,7 +36,7 @@ func (n *Plane) enterCluster() error {
 	if err := n.takePart(); err != nil {
 		return err
 	}
-	n.spawn(n.keepCluster)
+	n.spawn(n.heritage.keepCluster)
 	return nil
 }
 
@@ -65,7 +65,7 @@ func (n *Plane) takePart() error {
 		Bus:         n.bus,
 		NodeTimeout: n.cfg.NodeTimeout,
 		ProbeEvery:  n.cfg.NodeTimeout * probesEvery,
-		Peers:       n.peerAddrs,
+		Peers:       n.peers.peerAddrs,
 		Belongs:     func(id ring.NodeID) bool { return n.Map().IndexOf(id) != ring.None },
 		Hint:        n.heard,
 		Logger:      n.log,
@@ -80,11 +80,11 @@ func (n *Plane) takePart() error {
 	p.spawn(n.observe)
 	p.spawn(n.watch)
 	p.spawn(n.takeTurns)
-	p.spawn(n.keepPeers)
-	p.spawn(n.keepKeys)
+	p.spawn(n.peers.keepPeers)
+	p.spawn(n.keeper.keepKeys)
 	p.spawn(func(ctx context.Context) {
-		defer n.watchClock()()
-		n.keepLease(ctx)
+		defer n.lease.watchClock()()
+		n.lease.keepLease(ctx)
 	})
 	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -18,18 +19,28 @@ import (
 // hears from the nodes themselves. The last resort is the peers file, which lets a cluster find itself again after all nodes
 // were stopped.
 
+// addressBook resolves node IDs to bus addresses, and keeps the last known addresses in the peers file.
+type addressBook struct {
+	n     *Plane
+	stale chan struct{} // capacity 1: addresses may have changed
+
+	sync.Mutex
+	bus     map[ring.NodeID]string // last known addresses
+	unsaved bool                   // bus differs from the file
+}
+
 // busAddr is where a node's bus is to be reached.
-func (n *Plane) busAddr(id ring.NodeID) (string, error) {
-	if id == n.Self() {
-		return n.cfg.Self.Bus, nil
+func (b *addressBook) busAddr(id ring.NodeID) (string, error) {
+	if id == b.n.Self() {
+		return b.n.cfg.Self.Bus, nil
 	}
-	m := n.Map()
+	m := b.n.Map()
 	agreed := m.Node(m.IndexOf(id))
-	if agreed != nil && agreed.Bus != "" && n.LeaseUntil() > Mono() {
+	if agreed != nil && agreed.Bus != "" && b.n.LeaseUntil() > Mono() {
 		return agreed.Bus, nil
 	}
 	var heard gossip.Member
-	if g := n.gossip.Load(); g != nil {
+	if g := b.n.gossip.Load(); g != nil {
 		heard, _ = g.Lookup(id)
 	}
 	if heard.Bus != "" && heard.State != gossip.Dead && (agreed == nil || agreed.Incarnation <= heard.Incarnation) {
@@ -38,9 +49,9 @@ func (n *Plane) busAddr(id ring.NodeID) (string, error) {
 	if agreed != nil && agreed.Bus != "" {
 		return agreed.Bus, nil
 	}
-	n.peers.Lock()
-	addr := n.peers.bus[id]
-	n.peers.Unlock()
+	b.Lock()
+	addr := b.bus[id]
+	b.Unlock()
 	if addr == "" {
 		return "", fmt.Errorf("%w %s", errNoAddress, id.Short())
 	}
@@ -48,21 +59,21 @@ func (n *Plane) busAddr(id ring.NodeID) (string, error) {
 }
 
 // peerAddrs lists where other nodes of the cluster may be: by the map, the peers file and --join.
-func (n *Plane) peerAddrs() []string {
+func (b *addressBook) peerAddrs() []string {
 	var out []string
-	m := n.Map()
+	m := b.n.Map()
 	for i := range m.Nodes {
-		if m.Nodes[i].ID != n.Self() {
+		if m.Nodes[i].ID != b.n.Self() {
 			out = append(out, m.Nodes[i].Bus)
 		}
 	}
-	n.peers.Lock()
-	for _, addr := range n.peers.bus {
+	b.Lock()
+	for _, addr := range b.bus {
 		out = append(out, addr)
 	}
-	n.peers.Unlock()
-	for _, client := range n.cfg.Join {
-		if addr, err := busOf(client); err == nil && addr != n.cfg.Self.Bus {
+	b.Unlock()
+	for _, client := range b.n.cfg.Join {
+		if addr, err := busOf(client); err == nil && addr != b.n.cfg.Self.Bus {
 			out = append(out, addr)
 		}
 	}
@@ -71,12 +82,12 @@ func (n *Plane) peerAddrs() []string {
 
 // heard takes a hint of gossip.
 func (n *Plane) heard(e gossip.Event) {
-	signal(n.stale)
+	signal(n.peers.stale)
 	if l := n.lead.Load(); l != nil {
 		signal(l.events)
 	}
 	if e.Member.State == gossip.Alive && e.Member.ID != n.Self() && n.lead.Load() == nil && n.leader().ID == "" {
-		signal(n.kick) // perhaps it knows who leads
+		signal(n.lease.kick) // perhaps it knows who leads
 	}
 }
 
@@ -91,71 +102,71 @@ func (n *Plane) ReportFailure(id ring.NodeID) {
 const saveAgain = 2 * time.Second
 
 // keepPeers writes the files of peers, levels and shard ports when they have become untrue, at most once every NodeTimeout, and a last time at the end.
-func (n *Plane) keepPeers(ctx context.Context) {
+func (b *addressBook) keepPeers(ctx context.Context) {
 	var again <-chan time.Time
 	for {
 		select {
 		case <-ctx.Done():
-			n.savePeers()
+			b.savePeers()
 			return
-		case <-n.stale:
+		case <-b.stale:
 		case <-again:
 		}
 		again = nil
-		if !n.savePeers() {
+		if !b.savePeers() {
 			again = time.After(saveAgain)
 		}
 		select {
 		case <-ctx.Done():
-		case <-time.After(n.cfg.NodeTimeout):
+		case <-time.After(b.n.cfg.NodeTimeout):
 		}
 	}
 }
 
 // savePeers reports false if it could not write.
-func (n *Plane) savePeers() bool {
-	if err := n.levels.save(n.dir); err != nil {
-		n.log.Error("writing the levels file", "err", err)
+func (b *addressBook) savePeers() bool {
+	if err := b.n.levels.save(b.n.dir); err != nil {
+		b.n.log.Error("writing the levels file", "err", err)
 		return false
 	}
-	if err := n.shards.save(n); err != nil {
-		n.log.Error("writing where shard ports are", "err", err)
+	if err := b.n.shards.save(b.n); err != nil {
+		b.n.log.Error("writing where shard ports are", "err", err)
 		return false
 	}
-	m := n.Map()
+	m := b.n.Map()
 	if m.Epoch == 0 {
 		return true // not a member yet: the file keeps what it knew
 	}
 	now := map[ring.NodeID]string{}
 	for i := range m.Nodes {
-		if id := m.Nodes[i].ID; id != n.Self() {
-			if addr, err := n.busAddr(id); err == nil {
+		if id := m.Nodes[i].ID; id != b.n.Self() {
+			if addr, err := b.busAddr(id); err == nil {
 				now[id] = addr
 			}
 		}
 	}
-	n.peers.Lock()
-	if n.LeaseUntil() < Mono() {
+	b.Lock()
+	if b.n.LeaseUntil() < Mono() {
 		// Out of touch, the map may be an old one, as after a start: it adds to what the file knows and takes nothing away.
-		for id, addr := range n.peers.bus {
+		for id, addr := range b.bus {
 			if now[id] == "" {
 				now[id] = addr
 			}
 		}
 	}
-	same := maps.Equal(now, n.peers.bus) && !n.peers.unsaved
-	n.peers.bus, n.peers.unsaved = now, !same
-	n.peers.Unlock()
+	same := maps.Equal(now, b.bus) && !b.unsaved
+	b.bus, b.unsaved = now, !same
+	b.Unlock()
 	if same {
 		return true
 	}
-	if err := n.dir.write(peersFile, now); err != nil {
-		n.log.Error("writing the peers file", "err", err)
+	if err := b.n.dir.write(peersFile, now); err != nil {
+		b.n.log.Error("writing the peers file", "err", err)
 		return false
 	}
-	n.peers.Lock()
-	n.peers.unsaved = false
-	n.peers.Unlock()
+	b.Lock()
+	b.unsaved = false
+	b.Unlock()
 	return true
 }
 
@@ -164,7 +175,7 @@ func (n *Plane) leader() rpc.LeaderHint {
 	if c := n.cons.Load(); c != nil {
 		// A Raft that waits for its disk does not know that another leads.
 		if _, id := c.LeaderWithID(); id != "" && (ring.NodeID(id) != n.Self() || n.lead.Load() != nil || !c.trans.silent.Load()) {
-			addr, _ := n.busAddr(ring.NodeID(id))
+			addr, _ := n.peers.busAddr(ring.NodeID(id))
 			return rpc.LeaderHint{ID: ring.NodeID(id), Bus: addr}
 		}
 	}
@@ -189,10 +200,10 @@ func (n *Plane) observe(ctx context.Context) {
 			if ob.Data.(raft.LeaderObservation).LeaderID == "" {
 				continue
 			}
-			if cancel := n.askCancel.Load(); cancel != nil {
+			if cancel := n.lease.askCancel.Load(); cancel != nil {
 				(*cancel)()
 			}
-			signal(n.kick)
+			signal(n.lease.kick)
 		}
 	}
 }

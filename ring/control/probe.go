@@ -80,7 +80,7 @@ func (l *leadership) noteProbe(r probeResult) {
 // for a node that has just died would leave no majority, and the cluster could decide nothing from then on. That somebody listens there says too little: it may be another node, which
 // was started in the place of this one, or a process that stands still.
 func (l *leadership) isThere(id ring.NodeID) bool {
-	addr, err := l.n.busAddr(id)
+	addr, err := l.n.peers.busAddr(id)
 	if err != nil {
 		return false
 	}

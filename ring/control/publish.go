@@ -21,7 +21,7 @@ func (n *Plane) Subscribe(fn func(*ring.Map)) {
 }
 
 // Kick makes the next report go to the leader now, because there is something new to say.
-func (n *Plane) Kick() { signal(n.kick) }
+func (n *Plane) Kick() { signal(n.lease.kick) }
 
 // Answer tells the leader what this node has done about handoffs of its slots (Slot.Next) that it has seen in the map of
 // that epoch.
@@ -37,7 +37,7 @@ func (n *Plane) Answer(epoch uint64, released, refused []uint16) {
 	n.markLocked(epoch, released, true)
 	n.markLocked(epoch, refused, false)
 	n.pub.Unlock()
-	signal(n.answered)
+	signal(n.lease.answered)
 }
 
 func (n *Plane) markLocked(epoch uint64, slots []uint16, released bool) {
@@ -84,10 +84,10 @@ func (n *Plane) publish(m *ring.Map) {
 	n.cur.Store(m)
 	n.pub.Unlock()
 	signal(n.changed)
-	signal(n.stale)
-	signal(n.fresh)
+	signal(n.peers.stale)
+	signal(n.lease.fresh)
 	if gained {
-		signal(n.kick) // the leader waits to hear that the new slots are empty
+		signal(n.lease.kick) // the leader waits to hear that the new slots are empty
 	}
 	if l := n.lead.Load(); l != nil {
 		signal(l.events)

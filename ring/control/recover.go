@@ -94,9 +94,9 @@ func (w *witness) newer(m *ring.Map, voters []ring.NodeID) (*ring.Map, []ring.No
 }
 
 // handleWitness answers a member.
-func (n *Plane) handleWitness(context.Context, bus.Peer, struct{}) (witness, error) {
-	b, err := n.Map().MarshalBinary()
-	return witness{Incarnation: n.dir.Incarnation(), Leased: n.LeaseUntil() > Mono(), Map: b, Alone: n.View().alone(), Voters: n.voters()}, err
+func (h *succession) handleWitness(context.Context, bus.Peer, struct{}) (witness, error) {
+	b, err := h.n.Map().MarshalBinary()
+	return witness{Incarnation: h.n.dir.Incarnation(), Leased: h.n.LeaseUntil() > Mono(), Map: b, Alone: h.n.View().alone(), Voters: h.n.voters()}, err
 }
 
 // voters is who votes, as far as this node's Raft knows.
@@ -124,7 +124,7 @@ type prospect struct {
 
 // PlanRecovery says what Recover would do now.
 func (n *Plane) PlanRecovery(ctx context.Context) (Recovery, error) {
-	p, err := n.prospect(ctx)
+	p, err := n.heritage.prospect(ctx)
 	if err != nil {
 		return Recovery{}, err
 	}
@@ -132,24 +132,24 @@ func (n *Plane) PlanRecovery(ctx context.Context) (Recovery, error) {
 }
 
 // prospect asks everybody.
-func (n *Plane) prospect(ctx context.Context) (*prospect, error) {
-	was, m, voters := n.dir.ClusterID(), n.Map(), n.voters()
-	if n.cons.Load() == nil || m.Epoch == 0 {
+func (h *succession) prospect(ctx context.Context) (*prospect, error) {
+	was, m, voters := h.n.dir.ClusterID(), h.n.Map(), h.n.voters()
+	if h.n.cons.Load() == nil || m.Epoch == 0 {
 		return nil, errNoCluster
 	}
-	if n.LeaseUntil() > Mono() {
+	if h.n.LeaseUntil() > Mono() {
 		return nil, errLed
 	}
 	// By then the leases of all who were only stopped have run out: it shows that they were gone when the new cluster began. See served.
-	if n.View().alone() < lostAfter*n.cfg.NodeTimeout {
+	if h.n.View().alone() < lostAfter*h.n.cfg.NodeTimeout {
 		return nil, errSoon
 	}
-	if r := n.seek(ctx, n.peerAddrs()); r.Cluster != "" {
+	if r := h.seek(ctx, h.n.peers.peerAddrs()); r.Cluster != "" {
 		return nil, fmt.Errorf("control: the cluster goes on already, as %s, and this node is about to know", r.Cluster)
 	}
 	stay, since := map[ring.NodeID]uint64{}, map[ring.NodeID]int64{}
 	for asked := map[ring.NodeID]bool{}; ; {
-		heard, err := n.askWitnesses(ctx, m, asked)
+		heard, err := h.askWitnesses(ctx, m, asked)
 		if err != nil {
 			return nil, err
 		}
@@ -161,10 +161,10 @@ func (n *Plane) prospect(ctx context.Context) (*prospect, error) {
 			break
 		}
 	}
-	if m.IndexOf(n.Self()) == ring.None {
+	if m.IndexOf(h.n.Self()) == ring.None {
 		return nil, errGone
 	}
-	if _, ok := stay[n.Self()]; !ok || ctx.Err() != nil { // the process was stopped for a while, say: the plan would be one for others, or for nobody
+	if _, ok := stay[h.n.Self()]; !ok || ctx.Err() != nil { // the process was stopped for a while, say: the plan would be one for others, or for nobody
 		return nil, errSlow
 	}
 	answer := 0
@@ -182,15 +182,15 @@ func (n *Plane) prospect(ctx context.Context) (*prospect, error) {
 	}
 	p.was = was
 	for i := range p.Nodes {
-		if n := &p.Nodes[i]; !n.Empty {
-			n.Since = since[n.ID]
+		if node := &p.Nodes[i]; !node.Empty {
+			node.Since = since[node.ID]
 		}
 	}
 	return p, nil
 }
 
 // askWitnesses asks those of a map that have not been asked.
-func (n *Plane) askWitnesses(ctx context.Context, m *ring.Map, asked map[ring.NodeID]bool) (map[ring.NodeID]witness, error) {
+func (h *succession) askWitnesses(ctx context.Context, m *ring.Map, asked map[ring.NodeID]bool) (map[ring.NodeID]witness, error) {
 	var ids []ring.NodeID
 	for i := range m.Nodes {
 		if id := m.Nodes[i].ID; !asked[id] {
@@ -199,7 +199,7 @@ func (n *Plane) askWitnesses(ctx context.Context, m *ring.Map, asked map[ring.No
 		}
 	}
 	ask := func(ctx context.Context, id ring.NodeID) (witness, error) {
-		return Call[witness](ctx, n, id, "witness", struct{}{})
+		return Call[witness](ctx, h.n, id, "witness", struct{}{})
 	}
 	heard := map[ring.NodeID]witness{}
 	var bad error
@@ -208,10 +208,10 @@ func (n *Plane) askWitnesses(ctx context.Context, m *ring.Map, asked map[ring.No
 		case errors.Is(err, rpc.ErrUnknownCall):
 			bad = fmt.Errorf("control: node %s is of an older version, which cannot follow: stop it first", m.Node(m.IndexOf(ids[i])).Addr)
 		case err != nil:
-			n.log.Debug("a node does not answer", "node", ids[i], "err", err)
+			h.n.log.Debug("a node does not answer", "node", ids[i], "err", err)
 		case w.Leased:
 			bad = errLed
-		case w.Alone < lostAfter*n.cfg.NodeTimeout:
+		case w.Alone < lostAfter*h.n.cfg.NodeTimeout:
 			bad = errSoon
 		default:
 			heard[ids[i]] = w
@@ -244,14 +244,13 @@ type promise struct {
 }
 
 // handlePromise agrees, if the node has not promised itself to another.
-func (n *Plane) handlePromise(_ context.Context, from bus.Peer, req promiseRequest) (struct{}, error) {
-	if n.LeaseUntil() > Mono() {
+func (h *succession) handlePromise(_ context.Context, from bus.Peer, req promiseRequest) (struct{}, error) {
+	if h.n.LeaseUntil() > Mono() {
 		return struct{}{}, errLed
 	}
 	if string(req.By) != from.NodeID || !isID(req.Cluster) || len(req.At) > maxAddr {
 		return struct{}{}, fmt.Errorf("%w: a promise", rpc.ErrCall)
 	}
-	h := &n.heritage
 	h.Lock()
 	defer h.Unlock()
 	if h.promise.until > Mono() && h.promise.By != req.By {
@@ -266,11 +265,10 @@ func (n *Plane) handlePromise(_ context.Context, from bus.Peer, req promiseReque
 }
 
 // promised is the promise that holds; zero for none, and where this node is to begin the cluster itself.
-func (n *Plane) promised() promiseRequest {
-	h := &n.heritage
+func (h *succession) promised() promiseRequest {
 	h.Lock()
 	defer h.Unlock()
-	if h.promise.until <= Mono() || h.promise.By == n.Self() {
+	if h.promise.until <= Mono() || h.promise.By == h.n.Self() {
 		return promiseRequest{}
 	}
 	return h.promise.promiseRequest
@@ -288,7 +286,7 @@ type recovery struct {
 
 // Recover has the nodes that answer go on as a new cluster, by a plan that PlanRecovery has made, and returns when this node has a lease there.
 func (n *Plane) Recover(ctx context.Context, plan string) (Recovery, error) {
-	p, err := n.prospect(ctx)
+	p, err := n.heritage.prospect(ctx)
 	if err != nil {
 		return Recovery{}, err
 	}
@@ -341,14 +339,14 @@ type anew struct {
 
 // refound begins the new cluster. After a crash, the node is either in the old cluster or in the new one, because the note
 // of the map counts only in the new one.
-func (n *Plane) refound(ctx context.Context, r *recovery) error {
+func (h *succession) refound(ctx context.Context, r *recovery) error {
 	switch {
-	case n.LeaseUntil() > Mono():
+	case h.n.LeaseUntil() > Mono():
 		return errLed
-	case Mono() > r.by, n.dir.ClusterID() != r.was:
+	case Mono() > r.by, h.n.dir.ClusterID() != r.was:
 		return errTooLate
 	}
-	if trouble := n.diskTrouble(); trouble != "" {
+	if trouble := h.n.diskTrouble(); trouble != "" {
 		return fmt.Errorf("control: the data directory cannot be written: %s", trouble)
 	}
 	b, err := r.first.MarshalBinary()
@@ -356,19 +354,19 @@ func (n *Plane) refound(ctx context.Context, r *recovery) error {
 		return err
 	}
 	now := time.Now().UnixMilli()
-	former := append(n.heritage.others(r.cluster, now), forerunner{ID: r.was, At: now, Left: r.left})
-	if err := n.dir.write(anewFile, anew{r.cluster, b}); err != nil {
+	former := append(h.others(r.cluster, now), forerunner{ID: r.was, At: now, Left: r.left})
+	if err := h.n.dir.write(anewFile, anew{r.cluster, b}); err != nil {
 		return err
 	}
-	if err := n.dir.succeed(former...); err != nil {
+	if err := h.n.dir.succeed(former...); err != nil {
 		return err
 	}
-	if err := n.dir.enter(r.cluster, phaseBootstrapping); err != nil {
+	if err := h.n.dir.enter(r.cluster, phaseBootstrapping); err != nil {
 		return err
 	}
-	n.log.Warn("the cluster has lost its majority for good, and goes on as another with the nodes that answer", "was", r.was, "is", r.cluster, "nodes", len(r.first.Nodes))
-	n.hint.Store(&rpc.LeaderHint{})
-	n.changePart(ctx)
+	h.n.log.Warn("the cluster has lost its majority for good, and goes on as another with the nodes that answer", "was", r.was, "is", r.cluster, "nodes", len(r.first.Nodes))
+	h.n.hint.Store(&rpc.LeaderHint{})
+	h.n.changePart(ctx)
 	return nil
 }
 

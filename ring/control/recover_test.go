@@ -318,14 +318,14 @@ func TestRecoveredOnTheWrongSide(t *testing.T) {
 		nodes[1].stop()
 		nodes[1].mustStart()
 		ready(t, nodes[1])
-		keepsPlace(t, nodes[1], other, nodes[1].node.successor) // the others remember for it
+		keepsPlace(t, nodes[1], other, nodes[1].node.heritage.successor) // the others remember for it
 		settled(t, nodes...)
 
 		nodes[1].kill()
 		nodes[2].kill()
 		wait(t, "the majority to be missed", func() bool { return x.node.View().Since != 0 })
-		keepsPlace(t, x, other, x.node.seek)
-		x.node.follow(context.Background(), losesPlace(t, x, other))
+		keepsPlace(t, x, other, x.node.heritage.seek)
+		x.node.heritage.follow(context.Background(), losesPlace(t, x, other))
 		forgotten(t, x)
 	})
 }
@@ -338,7 +338,7 @@ func claimPlace(t *testing.T, other, x *testNode) {
 		if err := other.node.dir.succeed(forerunner{ID: x.node.dir.ClusterID(), At: time.Now().UnixMilli()}); err != nil {
 			t.Fatal(err)
 		}
-		return x.node.seek(context.Background(), []string{addrOf(other.port + BusOffset)}).Cluster == "" && x.node.heritage.warned.Load() != 0
+		return x.node.heritage.seek(context.Background(), []string{addrOf(other.port + BusOffset)}).Cluster == "" && x.node.heritage.warned.Load() != 0
 	})
 }
 
@@ -361,7 +361,7 @@ func losesPlace(t *testing.T, x, other *testNode) (r successorReply) {
 		t.Fatal(err)
 	}
 	wait(t, "it to hear that it was given up", func() bool {
-		r = x.node.seek(context.Background(), []string{addrOf(other.port + BusOffset)})
+		r = x.node.heritage.seek(context.Background(), []string{addrOf(other.port + BusOffset)})
 		return r.Cluster == other.node.dir.ClusterID() && !r.Stays
 	})
 	return r
@@ -437,10 +437,10 @@ func TestRecoverAfterTheFirstOfTheNew(t *testing.T) {
 		first.kill()
 		wait(t, "the majority to be missed", func() bool { return second.node.View().Since != 0 })
 		promised := newClusterID() // by another node, which was gone as soon
-		if _, err := second.node.handlePromise(context.Background(), bus.Peer{NodeID: string(id)}, promiseRequest{By: id, Cluster: promised}); err != nil {
+		if _, err := second.node.heritage.handlePromise(context.Background(), bus.Peer{NodeID: string(id)}, promiseRequest{By: id, Cluster: promised}); err != nil {
 			t.Fatal(err)
 		}
-		second.node.follow(context.Background(), successorReply{Cluster: newClusterID(), Stays: true})
+		second.node.heritage.follow(context.Background(), successorReply{Cluster: newClusterID(), Stays: true})
 		if !second.node.dir.tookPlaceOf(promised) {
 			t.Error("it does not know the cluster that it had promised to follow into")
 		}
@@ -488,7 +488,7 @@ func TestJoinAfterTheWrongSide(t *testing.T) {
 		claimPlace(t, other, x)
 		late := newTestNode(t, x.addr()).mustStart()
 		ready(t, late)
-		keepsPlace(t, late, other, late.node.seek)
+		keepsPlace(t, late, other, late.node.heritage.seek)
 	})
 }
 
@@ -499,6 +499,6 @@ func TestServedLongSince(t *testing.T) {
 		ready(t, other, x)
 		losesPlace(t, x, other) // it is back for a moment
 		x.node.heritage.served.add(testTimeout, period{Mono() - 2*keepsAfter, Mono()})
-		keepsPlace(t, x, other, x.node.seek)
+		keepsPlace(t, x, other, x.node.heritage.seek)
 	})
 }

@@ -43,6 +43,7 @@ const (
 
 // succession is what a node knows and does when another cluster takes the place of its own.
 type succession struct {
+	n     *Plane
 	wake  chan struct{}  // capacity 1: there is a promise
 	begin chan *recovery // for keepCluster, the only one that moves the node from one cluster to another
 
@@ -114,21 +115,21 @@ type successorReply struct {
 }
 
 // handleSuccessor answers a node, of whichever cluster.
-func (n *Plane) handleSuccessor(_ context.Context, from bus.Peer, req successorRequest) (successorReply, error) {
-	m, own, former := n.Map(), n.dir.ClusterID(), *n.dir.former.Load()
+func (h *succession) handleSuccessor(_ context.Context, from bus.Peer, req successorRequest) (successorReply, error) {
+	m, own, former := h.n.Map(), h.n.dir.ClusterID(), *h.n.dir.former.Load()
 	if req.Cluster == own {
-		return successorReply{Served: n.heritage.served.ago(Mono())}, nil
+		return successorReply{Served: h.served.ago(Mono())}, nil
 	}
 	at := slices.IndexFunc(former, func(f forerunner) bool { return f.ID == req.Cluster })
 	switch {
 	case m.ClusterID != own:
 		return successorReply{}, nil
-	case at < 0 && n.isRival(req.Former):
+	case at < 0 && h.isRival(req.Former):
 		return successorReply{Rival: own}, nil
 	case at < 0:
 		return successorReply{}, nil
 	}
-	leader, stays := n.leader(), m.IndexOf(ring.NodeID(from.NodeID)) != ring.None
+	leader, stays := h.n.leader(), m.IndexOf(ring.NodeID(from.NodeID)) != ring.None
 	if stays && leader.ID == "" {
 		return successorReply{}, nil // it asks again, and need not look for the leader then
 	}
@@ -139,41 +140,41 @@ func (n *Plane) handleSuccessor(_ context.Context, from bus.Peer, req successorR
 
 // isRival reports whether two clusters go on in the place of one: this node's cluster, and that of the asker, which has
 // replaced the clusters in former.
-func (n *Plane) isRival(former []string) bool {
+func (h *succession) isRival(former []string) bool {
 	switch {
-	case n.LeaseUntil() <= Mono():
+	case h.n.LeaseUntil() <= Mono():
 		return false
-	case slices.Contains(former, n.dir.ClusterID()): // it finds out by itself whether it is to end
-		return n.heritage.warned.Load() != 0
+	case slices.Contains(former, h.n.dir.ClusterID()): // it finds out by itself whether it is to end
+		return h.warned.Load() != 0
 	}
-	return slices.ContainsFunc(former, n.dir.tookPlaceOf)
+	return slices.ContainsFunc(former, h.n.dir.tookPlaceOf)
 }
 
 // keepCluster moves the node to another cluster if its own has gone on as that one.
-func (n *Plane) keepCluster(ctx context.Context) {
-	timer := time.NewTimer(seekAlone * n.cfg.NodeTimeout)
+func (h *succession) keepCluster(ctx context.Context) {
+	timer := time.NewTimer(seekAlone * h.n.cfg.NodeTimeout)
 	defer timer.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-n.removed:
+		case <-h.n.removed:
 			return
-		case r := <-n.heritage.begin:
-			r.done <- n.refound(ctx, r)
-		case <-n.heritage.wake:
+		case r := <-h.begin:
+			r.done <- h.refound(ctx, r)
+		case <-h.wake:
 		case <-timer.C:
 		}
-		next := seekAlone * n.cfg.NodeTimeout
-		if n.LeaseUntil() > Mono() {
-			next = seekLed * n.cfg.NodeTimeout
+		next := seekAlone * h.n.cfg.NodeTimeout
+		if h.n.LeaseUntil() > Mono() {
+			next = seekLed * h.n.cfg.NodeTimeout
 		}
-		addrs := n.missing()
-		if p := n.promised(); p.At != "" {
+		addrs := h.missing()
+		if p := h.promised(); p.At != "" {
 			addrs, next = []string{p.At}, followEvery
 		}
-		if r := n.successor(ctx, addrs); r.Cluster != "" {
-			n.follow(ctx, r)
+		if r := h.successor(ctx, addrs); r.Cluster != "" {
+			h.follow(ctx, r)
 		}
 		timer.Reset(next)
 	}
@@ -181,17 +182,17 @@ func (n *Plane) keepCluster(ctx context.Context) {
 
 // missing returns the addresses of nodes that are not known to serve. If this node has a lease, the leader says which
 // nodes serve. Nodes that were given up in a recovery count too, because they may have gone on without this cluster.
-func (n *Plane) missing() (addrs []string) {
-	if n.LeaseUntil() <= Mono() {
-		addrs = n.peerAddrs()
+func (h *succession) missing() (addrs []string) {
+	if h.n.LeaseUntil() <= Mono() {
+		addrs = h.n.peers.peerAddrs()
 	} else {
-		m, v := n.Map(), n.View()
+		m, v := h.n.Map(), h.n.View()
 		for i := range m.Nodes {
-			if id := m.Nodes[i].ID; id != n.Self() && v.Nodes[id].State == StateDown {
+			if id := m.Nodes[i].ID; id != h.n.Self() && v.Nodes[id].State == StateDown {
 				addrs = append(addrs, m.Nodes[i].Bus)
 			}
 		}
-		for _, f := range *n.dir.former.Load() {
+		for _, f := range *h.n.dir.former.Load() {
 			if time.Since(time.UnixMilli(f.At)) < seekLeftFor {
 				addrs = append(addrs, f.Left...)
 			}
@@ -211,25 +212,25 @@ func (n *Plane) anybody() bus.Identity {
 
 // successor is seek for a node that acts on the result. Before the node gives up what it has, it also asks the other nodes
 // of its cluster. It may have started after the time that matters, and may not have heard of it from them.
-func (n *Plane) successor(ctx context.Context, addrs []string) successorReply {
-	r := n.seek(ctx, addrs)
+func (h *succession) successor(ctx context.Context, addrs []string) successorReply {
+	r := h.seek(ctx, addrs)
 	if r.Cluster == "" || r.Stays {
 		return r
 	}
-	others := n.peerAddrs()
+	others := h.n.peers.peerAddrs()
 	rand.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
-	return n.seek(ctx, append(others[:min(len(others), atStart)], addrs...))
+	return h.seek(ctx, append(others[:min(len(others), atStart)], addrs...))
 }
 
 // seek asks at some addresses what has become of this node's cluster.
-func (n *Plane) seek(ctx context.Context, addrs []string) (found successorReply) {
+func (h *succession) seek(ctx context.Context, addrs []string) (found successorReply) {
 	if len(addrs) == 0 {
 		return found
 	}
-	c := rpc.NewEndpoint(ctx, n.anybody(), n.log)
+	c := rpc.NewEndpoint(ctx, h.n.anybody(), h.n.log)
 	defer c.Close()
-	req := successorRequest{Cluster: n.dir.ClusterID()}
-	for _, f := range *n.dir.former.Load() {
+	req := successorRequest{Cluster: h.n.dir.ClusterID()}
+	for _, f := range *h.n.dir.former.Load() {
 		req.Former = append(req.Former, f.ID)
 	}
 	ask := func(ctx context.Context, addr string) (reply successorReply, err error) {
@@ -252,14 +253,14 @@ func (n *Plane) seek(ctx context.Context, addrs []string) (found successorReply)
 			found, began = r, now-r.Ago
 		}
 	})
-	if n.cons.Load() == nil { // it has just started: the others remember for it
-		n.heritage.served.add(n.cfg.NodeTimeout, others...)
+	if h.n.cons.Load() == nil { // it has just started: the others remember for it
+		h.served.add(h.n.cfg.NodeTimeout, others...)
 	}
-	if found.Cluster != "" && (n.heritage.served.at(began, others) || n.heritage.served.since(began) > keepsAfter) {
+	if found.Cluster != "" && (h.served.at(began, others) || h.served.since(began) > keepsAfter) {
 		rival, found = found.Cluster, successorReply{}
 	}
 	if rival != "" {
-		n.warnTwo(rival)
+		h.warnTwo(rival)
 	}
 	return found
 }
@@ -271,16 +272,16 @@ func (r *successorReply) valid() bool {
 
 // succeedAtStart asks before Raft begins, so that nodes of the old cluster that start together do not elect a leader
 // first. An address that does not answer is no problem. It reports whether the node belongs to another cluster now.
-func (n *Plane) succeedAtStart() (moved bool) {
-	addrs := n.peerAddrs()
-	r := n.seek(n.ctx, addrs[:min(len(addrs), atStart)])
+func (h *succession) succeedAtStart() (moved bool) {
+	addrs := h.n.peers.peerAddrs()
+	r := h.seek(h.n.ctx, addrs[:min(len(addrs), atStart)])
 	switch {
 	case r.Cluster == "":
 	case !r.Stays:
-		n.leftOut(r)
+		h.leftOut(r)
 	default:
-		if err := n.moveTo(r); err != nil {
-			n.log.Error("going on in the cluster that has taken the place of this node's", "err", err)
+		if err := h.moveTo(r); err != nil {
+			h.n.log.Error("going on in the cluster that has taken the place of this node's", "err", err)
 			return false
 		}
 		return true
@@ -289,57 +290,57 @@ func (n *Plane) succeedAtStart() (moved bool) {
 }
 
 // follow moves the node to the new cluster.
-func (n *Plane) follow(ctx context.Context, r successorReply) {
+func (h *succession) follow(ctx context.Context, r successorReply) {
 	if !r.Stays {
-		n.leftOut(r)
+		h.leftOut(r)
 		return
 	}
-	n.log.Warn("the cluster has lost its majority and goes on as another: this node follows with what it has", "was", n.dir.ClusterID(), "is", r.Cluster)
-	if err := n.moveTo(r); err != nil {
-		n.log.Error("following the cluster", "err", err)
+	h.n.log.Warn("the cluster has lost its majority and goes on as another: this node follows with what it has", "was", h.n.dir.ClusterID(), "is", r.Cluster)
+	if err := h.moveTo(r); err != nil {
+		h.n.log.Error("following the cluster", "err", err)
 		return
 	}
-	n.heritage.Lock()
-	n.heritage.promise, n.heritage.earlier = promise{}, nil
-	n.heritage.Unlock()
-	n.changePart(ctx)
+	h.Lock()
+	h.promise, h.earlier = promise{}, nil
+	h.Unlock()
+	h.n.changePart(ctx)
 }
 
 // leftOut notes that the cluster goes on without this node.
-func (n *Plane) leftOut(r successorReply) {
-	n.log.Error("this node was given up when its cluster had lost the majority: what it has is of no use any more", "was", n.dir.ClusterID(), "is", r.Cluster)
-	if err := n.dir.enter(n.dir.ClusterID(), phaseRemoved); err != nil {
-		n.log.Error("removed from the cluster", "err", err) // the next start hears of it again
+func (h *succession) leftOut(r successorReply) {
+	h.n.log.Error("this node was given up when its cluster had lost the majority: what it has is of no use any more", "was", h.n.dir.ClusterID(), "is", r.Cluster)
+	if err := h.n.dir.enter(h.n.dir.ClusterID(), phaseRemoved); err != nil {
+		h.n.log.Error("removed from the cluster", "err", err) // the next start hears of it again
 	}
-	n.leaseUntil.Store(0) // and once more below, as one may just be coming
-	n.removeOne.Do(func() { close(n.removed) })
-	n.leaseUntil.Store(0)
+	h.n.leaseUntil.Store(0) // and once more below, as one may just be coming
+	h.n.removeOne.Do(func() { close(h.n.removed) })
+	h.n.leaseUntil.Store(0)
 }
 
 // warnTwo logs that two clusters have taken the place of one, because the network was cut when somebody ran cachectl
 // recover. Each may have data that the other lacks, so a person must decide which of them is to end.
-func (n *Plane) warnTwo(other string) {
+func (h *succession) warnTwo(other string) {
 	now := Mono()
-	if was := n.heritage.warned.Load(); (was == 0 || now-time.Duration(was) > warnTwoEvery) && n.heritage.warned.CompareAndSwap(was, int64(now)) {
-		n.log.Error("there are two clusters in the place of one, and both live: since cachectl recover was used, each has served without the other. End the nodes of one of them, and start them on new directories with --join",
-			"this", n.dir.ClusterID(), "other", other)
+	if was := h.warned.Load(); (was == 0 || now-time.Duration(was) > warnTwoEvery) && h.warned.CompareAndSwap(was, int64(now)) {
+		h.n.log.Error("there are two clusters in the place of one, and both live: since cachectl recover was used, each has served without the other. End the nodes of one of them, and start them on new directories with --join",
+			"this", h.n.dir.ClusterID(), "other", other)
 	}
 }
 
 // moveTo makes the data directory belong to the new cluster, which has no use for Raft's log.
-func (n *Plane) moveTo(r successorReply) error {
+func (h *succession) moveTo(r successorReply) error {
 	began := time.Now().Add(-r.Ago).UnixMilli()
-	former := append(n.heritage.others(r.Cluster, began), forerunner{ID: n.dir.ClusterID(), At: began})
+	former := append(h.others(r.Cluster, began), forerunner{ID: h.n.dir.ClusterID(), At: began})
 	for _, step := range []func() error{
-		func() error { return n.dir.succeed(append(former, turnFormer(r.Former)...)...) },
-		func() error { return n.dir.write(foreignFile, foreignNote{Cluster: r.Cluster}) },
-		func() error { return n.dir.enter(r.Cluster, phaseJoining) },
+		func() error { return h.n.dir.succeed(append(former, turnFormer(r.Former)...)...) },
+		func() error { return h.n.dir.write(foreignFile, foreignNote{Cluster: r.Cluster}) },
+		func() error { return h.n.dir.enter(r.Cluster, phaseJoining) },
 	} {
 		if err := step(); err != nil {
 			return err
 		}
 	}
-	n.hint.Store(&r.Leader)
+	h.n.hint.Store(&r.Leader)
 	return nil
 }
 
@@ -361,8 +362,7 @@ func (h *succession) others(than string, at int64) (former []forerunner) {
 func (n *Plane) changePart(ctx context.Context) {
 	n.endPart()
 	n.fromRaft.Store(false)
-	n.needMap, n.mistaken = true, mistaken{}
-	n.lastAnswer.number, n.lastAnswer.by, n.lastAnswer.newest = 0, 0, 0
+	n.lease.reset()
 	v := *n.View()
 	v.Term = 0 // the terms are those of another cluster from now on
 	n.view.Store(&v)

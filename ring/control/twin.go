@@ -116,7 +116,7 @@ func (n *Plane) handleAnswers(ctx context.Context, _ bus.Peer, req answersReques
 	if n.LeaseUntil() > Mono() {
 		reply.Cluster, reply.Timeout = n.dir.ClusterID(), n.cfg.NodeTimeout
 	}
-	if addr, err := n.busAddr(req.Node); err == nil && n.answers(ctx, req.Node, addr) {
+	if addr, err := n.peers.busAddr(req.Node); err == nil && n.answers(ctx, req.Node, addr) {
 		reply.Bus = addr
 	}
 	return reply, nil
@@ -177,19 +177,19 @@ func (l *leadership) twinReply(at string, req leaseRequest) (leaseReply, error) 
 }
 
 // outlived decides what this node does when the leader names another start of it.
-func (n *Plane) outlived(reply leaseReply) bool {
+func (lc *leaseClient) outlived(reply leaseReply) bool {
 	switch {
 	case reply.Twin != "":
-		n.fail(n.dir.twinAt(reply.Twin))
+		lc.n.fail(lc.n.dir.twinAt(reply.Twin))
 	case reply.Later != 0:
-		if err := n.dir.outgrow(reply.Later); err != nil {
-			n.log.Error("noting a later start of this node", "err", err)
+		if err := lc.n.dir.outgrow(reply.Later); err != nil {
+			lc.n.log.Error("noting a later start of this node", "err", err)
 		} else {
-			n.fail(ErrStartAnew)
+			lc.n.fail(ErrStartAnew)
 		}
 	case reply.Foreign:
-		if err := n.foreign(); err != nil {
-			n.log.Error("noting that the log is of a backup", "err", err)
+		if err := lc.n.foreign(); err != nil {
+			lc.n.log.Error("noting that the log is of a backup", "err", err)
 		}
 	default:
 		return false
@@ -206,21 +206,21 @@ const mistakenFor = 5
 type mistaken struct{ since, last time.Duration }
 
 // mistook is called when another node has said that this one leads, at that address.
-func (n *Plane) mistook(ctx context.Context, said rpc.LeaderHint) error {
-	now, was := Mono(), n.mistaken
-	n.mistaken.last = now
+func (lc *leaseClient) mistook(ctx context.Context, said rpc.LeaderHint) error {
+	now, was := Mono(), lc.mistaken
+	lc.mistaken.last = now
 	switch {
-	case n.cons.Load().State() == raft.Leader || now-was.last > n.cfg.NodeTimeout:
-		n.mistaken.since = now
-	case now-was.since > mistakenFor*n.cfg.NodeTimeout && n.twinAnswers(ctx, said.Bus):
-		n.fail(n.dir.twinAt(said.Bus))
+	case lc.n.cons.Load().State() == raft.Leader || now-was.last > lc.n.cfg.NodeTimeout:
+		lc.mistaken.since = now
+	case now-was.since > mistakenFor*lc.n.cfg.NodeTimeout && lc.twinAnswers(ctx, said.Bus):
+		lc.n.fail(lc.n.dir.twinAt(said.Bus))
 	}
 	return ErrNoLeader
 }
 
 // twinAnswers reports whether another process with this node's id answers at a bus address.
-func (n *Plane) twinAnswers(ctx context.Context, addr string) bool {
-	return addr != "" && addr != n.cfg.Self.Bus && errors.Is(n.calls.Call(ctx, addr, "", "answers", answersRequest{n.Self()}, &answersReply{}), bus.ErrSelf)
+func (lc *leaseClient) twinAnswers(ctx context.Context, addr string) bool {
+	return addr != "" && addr != lc.n.cfg.Self.Bus && errors.Is(lc.n.calls.Call(ctx, addr, "", "answers", answersRequest{lc.n.Self()}, &answersReply{}), bus.ErrSelf)
 }
 
 // fail ends this node's part in the cluster. It has no lease from now on.

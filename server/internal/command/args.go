@@ -10,8 +10,8 @@ import (
 // is reports whether an argument is word (in lower case), in any case.
 func is(arg []byte, word string) bool { return len(arg) == len(word) && equalFold(arg, word) }
 
-// intArg reads argument i as an integer, or replies the error.
-func intArg(c *Ctx, i int) (int64, bool) {
+// IntArg reads argument i as an integer, or replies the error.
+func IntArg(c *Ctx, i int) (int64, bool) {
 	n, ok := store.ParseInt(c.Args[i])
 	if !ok {
 		c.Out.Error(resp.ErrNotInteger)
@@ -21,7 +21,7 @@ func intArg(c *Ctx, i int) (int64, bool) {
 
 // int32Arg reads argument i as an integer of 32 bits, or replies the error.
 func int32Arg(c *Ctx, i int) (int, bool) {
-	n, ok := intArg(c, i)
+	n, ok := IntArg(c, i)
 	if ok && (n < math.MinInt32 || n > math.MaxInt32) {
 		c.Out.Error("ERR value is out of range, value must between -2147483648 and 2147483647")
 		return 0, false
@@ -45,7 +45,7 @@ func (u expiryUnit) relative() bool { return u == afterSeconds || u == afterMill
 // expiryArg reads argument i as the expiry of a value that is being set: a moment in unix milliseconds, above 0. It replies
 // the error where there is none.
 func expiryArg(c *Ctx, i int, unit expiryUnit) (at int64, ok bool) {
-	at, ok = intArg(c, i)
+	at, ok = IntArg(c, i)
 	if !ok {
 		return 0, false
 	}
@@ -83,4 +83,17 @@ func stringFits(c *Ctx, size, more int64) bool {
 		return false
 	}
 	return true
+}
+
+// Inspect looks up the key in argument i without counting the lookup as an access. The caller holds the key's lock.
+func Inspect(c *Ctx, i int) store.Item { return c.inspect(c.ref(i)) }
+
+func count(conditions ...bool) int {
+	n := 0
+	for _, b := range conditions {
+		if b {
+			n++
+		}
+	}
+	return n
 }

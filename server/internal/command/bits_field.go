@@ -79,7 +79,7 @@ func fieldOps(c *Ctx, room []fieldOp) (ops []fieldOp, need int, ok bool) {
 		}
 		i += 3
 		if op.kind != 'g' {
-			if op.value, ok = intArg(c, i); !ok {
+			if op.value, ok = IntArg(c, i); !ok {
 				return nil, 0, false
 			}
 			i++

@@ -195,7 +195,7 @@ func countBits(val []byte, first, last int64) int64 {
 
 // bitBitpos is BITPOS: https://redis.io/docs/latest/commands/bitpos/
 func bitBitpos(c *Ctx) {
-	bit, ok := intArg(c, 2)
+	bit, ok := IntArg(c, 2)
 	if !ok {
 		return
 	}
@@ -218,7 +218,7 @@ func bitBitpos(c *Ctx) {
 			c.Out.Error(resp.ErrSyntax)
 			return
 		}
-		start, ok := intArg(c, 3)
+		start, ok := IntArg(c, 3)
 		if !ok {
 			return
 		}
@@ -229,7 +229,7 @@ func bitBitpos(c *Ctx) {
 			}
 		}
 		if bounded = n >= 5; bounded {
-			if end, ok = intArg(c, 4); !ok {
+			if end, ok = IntArg(c, 4); !ok {
 				return
 			}
 		}

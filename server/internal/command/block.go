@@ -220,3 +220,13 @@ func (r *Row) TimeoutLeft(args [][]byte, waited int64) int64 {
 	millis, _ := r.timeout(args[r.TimeoutAt(args)])
 	return millis - waited
 }
+
+// Asleep is for how long the reply of the last run has to be held back.
+func (c *Ctx) Asleep() time.Duration {
+	d := c.wait.asleep
+	c.wait.asleep = 0
+	return d
+}
+
+// DelayReply has the node hold back the reply of the current call for d.
+func DelayReply(c *Ctx, d time.Duration) { c.wait.asleep = d }

@@ -16,8 +16,8 @@ import (
 // What several of the rows have.
 var (
 	floatTimeout    = [][2]string{{"6.0.0", "Takes a time-out with decimals."}}
-	timeoutParam    = typedParam("timeout", TypeDouble)
-	keysThenTimeout = []Param{keyParam("key", 0).multiple(), timeoutParam}
+	timeoutParam    = TypedParam("timeout", TypeDouble)
+	keysThenTimeout = []Param{KeyParam("key", 0).Repeated(), timeoutParam}
 	takenSpecs      = []KeySpec{rangeSpec(KeyRW|KeyAccess|KeyDelete, 1, -2, 1)}
 	countedSpecs    = []KeySpec{{
 		Flags: KeyRW | KeyAccess | KeyDelete, Search: SearchIndex, Index: 2, Find: FindKeyNum, FirstKeyN: 1, KeyStep: 1,
@@ -27,15 +27,15 @@ var (
 // countedParams is the syntax of BLMPOP and BZMPOP.
 func countedParams(where Param) []Param {
 	return []Param{
-		timeoutParam, intParam("numkeys"), keyParam("key", 0).multiple(), where, intParam("count").withToken("COUNT").optional(),
+		timeoutParam, IntParam("numkeys"), KeyParam("key", 0).Repeated(), where, IntParam("count").WithToken("COUNT").Opt(),
 	}
 }
 
 // blockingListRows are the commands of lists that wait.
 func blockingListRows() []*Row {
-	sourceAndTarget := []KeySpec{oneKeySpec(KeyRW|KeyAccess|KeyDelete, 1), oneKeySpec(KeyRW|KeyInsert, 2)}
+	sourceAndTarget := []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyDelete, 1), OneKeySpec(KeyRW|KeyInsert, 2)}
 	leftRight := func(name string) Param {
-		return oneOf(name, tokenParam("left", "LEFT"), tokenParam("right", "RIGHT"))
+		return OneOf(name, TokenParam("left", "LEFT"), TokenParam("right", "RIGHT"))
 	}
 	return []*Row{
 		{
@@ -57,7 +57,7 @@ func blockingListRows() []*Row {
 			Group: "list", Since: "6.2.0", Complexity: "O(1)",
 			Summary: "Moves an element from an end of one list to an end of another. Waits for one if the first list is empty.",
 			Specs:   sourceAndTarget, Params: []Param{
-				keyParam("source", 0), keyParam("destination", 1), leftRight("wherefrom"), leftRight("whereto"), timeoutParam,
+				KeyParam("source", 0), KeyParam("destination", 1), leftRight("wherefrom"), leftRight("whereto"), timeoutParam,
 			},
 			Block: Block{TimeoutAt: lastArg, Pops: "LMOVE"}, Fn: listBlmove,
 		},
@@ -65,7 +65,7 @@ func blockingListRows() []*Row {
 			Name: "brpoplpush", Arity: 4, Flags: Write | DenyOOM | Blocking, FirstKey: 1, LastKey: 2, KeyStep: 1, ACL: []string{"list"},
 			Group: "list", Since: "2.2.0", Complexity: "O(1)",
 			Summary: "Moves the last element of a list to the front of another. Waits for one if the first list is empty.",
-			Specs:   sourceAndTarget, Params: []Param{keyParam("source", 0), keyParam("destination", 1), timeoutParam}, History: floatTimeout,
+			Specs:   sourceAndTarget, Params: []Param{KeyParam("source", 0), KeyParam("destination", 1), timeoutParam}, History: floatTimeout,
 			Deprecated: Deprecation{Since: "6.2.0", By: "`BLMOVE` with `RIGHT` and `LEFT`"},
 			Block:      Block{TimeoutAt: lastArg, Pops: "RPOPLPUSH"}, Fn: func(c *Ctx) { moveList(c, false, true) },
 		},
@@ -101,7 +101,7 @@ func blockingZsetRows() []*Row {
 			Group: "sorted-set", Since: "7.0.0",
 			Complexity: "O(K)+O(M*log(N)), K being the keys, N the members of the sorted set and M those taken",
 			Summary:    "Takes members with the lowest or highest scores out of the first sorted set that has any. Waits for one if all are empty.",
-			Specs:      countedSpecs, Params: countedParams(oneOf("where", tokenParam("min", "MIN"), tokenParam("max", "MAX"))),
+			Specs:      countedSpecs, Params: countedParams(OneOf("where", TokenParam("min", "MIN"), TokenParam("max", "MAX"))),
 			Block: Block{TimeoutAt: firstArg, Pops: "ZMPOP"}, Fn: zsetBzmpop,
 		},
 	}

@@ -1,33 +1,23 @@
 package command
 
 import (
+	"time"
+
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// helloVersion is the version that HELLO names. It is later than [CompatVersion], because redis-py keeps no values in a cache of its own with an earlier one.
-const helloVersion = "7.4.0"
-
 // DefaultUser is the only user there is: the one that --requirepass gives a password.
 const DefaultUser = "default"
 
-// Replies of the connection family, as Redis words them.
-const (
-	errNoPassSet = "ERR AUTH <password> called without any password configured for the default user. " +
-		"Are you sure your configuration is correct?"
-	errHelloProto = "ERR Protocol version is not an integer or out of range"
-	errHelloAuth  = "NOAUTH HELLO must be called with the client already authenticated, otherwise the " +
-		"HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol " +
-		"version at the same time"
-	errClientName = "ERR Client names cannot contain spaces, newlines or special characters."
-	errNoSession  = "ERR this command needs a client connection"
-)
+// ErrClusterDisabled is the reply to a ClusterOnly command in standalone mode. Clients detect the mode by this text.
+const ErrClusterDisabled = "ERR This instance has cluster support disabled"
 
-// beforeLogin are the flags of the commands that make a session: they work at any time, even before login.
-const beforeLogin = NoScript | Loading | Stale | Fast | NoAuth | AllowBusy
+// ErrNoConn is the reply of a command that needs a connection, if another node or a script sent it.
+const ErrNoConn = "ERR this command needs a client connection"
 
-// connRows are the commands about the session itself, group "connection", and those of the cluster group that set a state
-// of the session.
+// connRows are the commands without keys that scripts and transactions commonly use. The rest of their groups is in
+// package admin.
 func connRows() []*Row {
 	conn := []string{"connection"}
 	return []*Row{
@@ -35,93 +25,46 @@ func connRows() []*Row {
 			Name: "ping", Arity: -1, Flags: Fast, Op: OpPing, ACL: conn,
 			Tips:  []string{"request_policy:all_shards", "response_policy:all_succeeded"},
 			Group: "connection", Since: "1.0.0", Complexity: "O(1)", Summary: "Answers `PONG`, or the message.",
-			Params: []Param{strParam("message").optional()}, Route: Here, Fn: ping,
+			Params: []Param{StrParam("message").Opt()}, Route: Here, Fn: ping,
 		},
 		{
 			Name: "echo", Arity: 2, Flags: Loading | Stale | Fast, ACL: conn,
 			Group: "connection", Since: "1.0.0", Complexity: "O(1)", Summary: "Answers the message.",
-			Params: []Param{strParam("message")}, Route: Here, Fn: func(c *Ctx) { c.Out.Bulk(c.Args[1]) },
-		},
-		{
-			Name: "hello", Arity: -1, Flags: beforeLogin, Op: OpHello, ACL: conn, Secret: helloSecret,
-			Group: "connection", Since: "6.0.0", Complexity: "O(1)", Summary: "Chooses the protocol of the connection, and tells about the server. Can log in, too.",
-			History: [][2]string{{"6.2.0", "Needs no arguments. Without them, it only tells about the server."}},
-			Params: []Param{{
-				Name: "arguments", Type: TypeBlock, Optional: true, Sub: []Param{
-					intParam("protover"),
-					{
-						Name: "auth", Type: TypeBlock, Token: "AUTH", Optional: true,
-						Sub: []Param{strParam("username"), strParam("password")},
-					},
-					strParam("clientname").withToken("SETNAME").optional(),
-				},
-			}},
-			Route: Here, Fn: hello,
-		},
-		{
-			Name: "auth", Arity: -2, Flags: beforeLogin, Op: OpAuth, ACL: conn, Secret: authSecret,
-			Group: "connection", Since: "1.0.0", Complexity: "O(1)",
-			Summary: "Logs the connection in.", History: [][2]string{{"6.0.0", "Takes the name of a user."}},
-			Params: []Param{strParam("username").since("6.0.0").optional(), strParam("password")},
-			Note:   "The only user is `default`.",
-			Route:  Here, Fn: auth,
+			Params: []Param{StrParam("message")}, Route: Here, Fn: func(c *Ctx) { c.Out.Bulk(c.Args[1]) },
 		},
 		{
 			Name: "select", Arity: 2, Flags: Loading | Stale | Fast, Op: OpSelect, ACL: conn,
 			Group: "connection", Since: "1.0.0", Complexity: "O(1)",
-			Summary: "Chooses the database that the connection uses.", Params: []Param{intParam("index")},
+			Summary: "Chooses the database that the connection uses.", Params: []Param{IntParam("index")},
 			Note:  "There are 16 databases, although Redis Cluster has only one.",
 			Route: Here, Fn: selectDB,
 		},
 		{
-			Name: "quit", Arity: -1, Flags: beforeLogin | Unqueued, Op: OpQuit, ACL: conn,
-			Group: "connection", Since: "1.0.0", Complexity: "O(1)", Summary: "Ends the connection.",
-			Deprecated: Deprecation{Since: "7.2.0", By: "closing the connection"},
-			Route:      Here, Fn: session(func(c *Ctx) { c.Out.OK(); c.Conn.CloseAfterReply() }),
-		},
-		{
-			Name: "reset", Arity: 1, Flags: beforeLogin | Unqueued, Op: OpReset, ACL: conn,
-			Group: "connection", Since: "6.2.0", Complexity: "O(1)", Summary: "Makes the connection as if it were new.",
-			Route: Here, Fn: session(func(c *Ctx) {
-				c.Conn.Reset()
-				c.Out.Proto = 2
-				c.Out.Simple("RESET")
-			}),
-		},
-		clientRow(),
-		{
-			Name: "readonly", Arity: 1, Flags: Loading | Stale | Fast | ClusterOnly, ACL: conn,
-			Group: "cluster", Since: "3.0.0", Complexity: "O(1)",
-			Summary: "Lets the connection read from copies.",
-			Note: "Reads are answered from the copies of this node if it has all the keys, and if the copies are at most three " +
-				"quarters of `--node-timeout` old. All other requests, and all scripts, go to the primary.",
-			Route: Here, Fn: session(func(c *Ctx) { c.Conn.SetReadOnly(true); c.Out.OK() }),
-		},
-		{
-			Name: "readwrite", Arity: 1, Flags: Loading | Stale | Fast | ClusterOnly, ACL: conn,
-			Group: "cluster", Since: "3.0.0", Complexity: "O(1)",
-			Summary: "Ends what `READONLY` has begun.",
-			Route:   Here, Fn: session(func(c *Ctx) { c.Conn.SetReadOnly(false); c.Out.OK() }),
-		},
-		{
-			Name: "asking", Arity: 1, Flags: Fast | ClusterOnly, ACL: conn,
-			Group: "cluster", Since: "3.0.0", Complexity: "O(1)", Summary: "Says that the next command follows an `-ASK` redirect.",
-			Note:  "Accepted, and changes nothing that you could notice, since no node answers `-ASK`.",
-			Route: Here, Fn: session(func(c *Ctx) { c.Conn.SetAsking(); c.Out.OK() }),
+			Name: "time", Arity: 1, Flags: Loading | Stale | Fast, Tips: []string{"nondeterministic_output"},
+			Group: "server", Since: "2.6.0", Complexity: "O(1)", Summary: "Tells the time of the node's clock, in seconds and microseconds.",
+			Note:  "The clock of the node that answers.",
+			Route: Here, Fn: timeOfDay,
 		},
 	}
 }
 
-// session wraps a handler that needs c.Conn: a command that came over the bus has none, and is refused.
-func session(fn Func) Func {
+// NeedsConn wraps a handler that needs c.Conn: a command that came over the bus has none, and is refused.
+func NeedsConn(fn Func) Func {
 	return func(c *Ctx) {
 		if c.Conn == nil {
-			c.Out.Error(errNoSession)
+			c.Out.Error(ErrNoConn)
 			return
 		}
 		fn(c)
 	}
 }
+
+// AtShardPort reports whether the client addresses this node alone, as it would a node of a Redis Cluster.
+func AtShardPort(c *Ctx) bool { return c.Conn != nil && c.Conn.Info().Shard }
+
+// LocalOnly reports whether an administrative command covers this node only, and not the whole cluster. That is so at
+// the shard port, and in a script, which holds its slots and so must not wait for another node.
+func LocalOnly(c *Ctx) bool { return c.inScript || AtShardPort(c) }
 
 func ping(c *Ctx) {
 	switch len(c.Args) {
@@ -154,121 +97,13 @@ func selectDB(c *Ctx) {
 	}
 }
 
-func auth(c *Ctx) {
-	var user, pass string
-	switch len(c.Args) {
-	case 2:
-		if !c.Node.PasswordSet() {
-			c.Out.Error(errNoPassSet)
-			return
-		}
-		user, pass = DefaultUser, string(c.Args[1])
-	case 3:
-		user, pass = string(c.Args[1]), string(c.Args[2])
-	default:
-		c.Out.Error(resp.ErrSyntax)
-		return
+func timeOfDay(c *Ctx) {
+	// The clock of the command has milliseconds; the microseconds below them come from the node's clock.
+	now := time.Now().UnixMicro()
+	if c.inScript {
+		now = c.script.time(now)
 	}
-	if login(c, user, pass) {
-		c.Out.OK()
-	}
-}
-
-// login authenticates the session, or writes the error and reports false.
-func login(c *Ctx, user, pass string) bool {
-	if user != DefaultUser || c.Node.PasswordSet() && !c.Node.CheckPassword(user, pass) {
-		if c.Conn != nil {
-			c.Conn.Denied(user)
-		}
-		c.Out.Error(resp.ErrWrongPass)
-		return false
-	}
-	if c.Conn != nil {
-		c.Conn.SetAuthenticated(user)
-	}
-	return true
-}
-
-// hello is HELLO [proto [AUTH user password] [SETNAME name]]: https://redis.io/docs/latest/commands/hello/. Nothing of the
-// session changes when any part of it is refused, except that AUTH, once right, holds.
-var hello = session(func(c *Ctx) {
-	var proto int64
-	if len(c.Args) > 1 {
-		var ok bool
-		if proto, ok = store.ParseInt(c.Args[1]); !ok {
-			c.Out.Error(errHelloProto)
-			return
-		}
-		if proto != 2 && proto != 3 {
-			c.Out.Error(resp.ErrNoProto)
-			return
-		}
-	}
-	var name []byte
-	var user, pass string
-	withAuth, withName := false, false
-	for i := 2; i < len(c.Args); i++ {
-		left := len(c.Args) - 1 - i
-		switch {
-		case is(c.Args[i], "auth") && left >= 2:
-			user, pass, withAuth = string(c.Args[i+1]), string(c.Args[i+2]), true
-			i += 2
-		case is(c.Args[i], "setname") && left >= 1:
-			name, withName = c.Args[i+1], true
-			if !validName(name) {
-				c.Out.Error(errClientName)
-				return
-			}
-			i++
-		default:
-			c.Out.Error("ERR Syntax error in HELLO option '" + string(c.Args[i]) + "'")
-			return
-		}
-	}
-	if withAuth && !login(c, user, pass) {
-		return
-	}
-	if !c.Conn.Authenticated() {
-		c.Out.Error(errHelloAuth)
-		return
-	}
-	if withName {
-		c.Conn.SetName(string(name))
-	}
-	if proto != 0 {
-		c.Conn.SetProto(int(proto))
-		c.Out.Proto = int(proto)
-	}
-	writeHello(c)
-})
-
-// writeHello writes the map of HELLO. Server and version are what clients compare with Redis's.
-func writeHello(c *Ctx) {
-	w := &c.Out
-	w.Map(7)
-	w.BulkString("server")
-	w.BulkString("redis")
-	w.BulkString("version")
-	w.BulkString(helloVersion)
-	w.BulkString("proto")
-	w.Int(int64(max(w.Proto, 2)))
-	w.BulkString("id")
-	w.Int(int64(c.Conn.ID()))
-	w.BulkString("mode")
-	w.BulkString(serverMode(c))
-	w.BulkString("role")
-	w.BulkString("master")
-	w.BulkString("modules")
-	w.Array(0)
-}
-
-// validName reports whether b may name a session or a library: printable ASCII without the space, so that the lines of
-// CLIENT LIST can be cut at spaces.
-func validName(b []byte) bool {
-	for _, ch := range b {
-		if ch < '!' || ch > '~' {
-			return false
-		}
-	}
-	return true
+	c.Out.Array(2)
+	c.Out.BulkInt(now / 1e6)
+	c.Out.BulkInt(now % 1e6)
 }

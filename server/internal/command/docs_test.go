@@ -1,4 +1,4 @@
-package command
+package command_test
 
 import (
 	"bytes"
@@ -7,13 +7,18 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/admin"
 )
+
+var testTable = command.NewTable(admin.Rows())
 
 var update = flag.Bool("update", false, "write generated files anew")
 
 func TestDocsAreCurrent(t *testing.T) {
 	var b bytes.Buffer
-	if err := GenerateDocs(&b, NewTable()); err != nil {
+	if err := command.GenerateDocs(&b, testTable); err != nil {
 		t.Fatal(err)
 	}
 	path := filepath.Join("..", "..", "..", "docs", "commands.md")

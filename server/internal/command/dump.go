@@ -163,7 +163,7 @@ func parseRestoreOptions(c *Ctx) (o restoreOptions, ok bool) {
 
 // intWithin reads argument i as an integer from 0 to most, or replies an error: refusal where it is another integer.
 func intWithin(c *Ctx, i int, most int64, refusal string) (int64, bool) {
-	n, ok := intArg(c, i)
+	n, ok := IntArg(c, i)
 	if ok && (n < 0 || n > most) {
 		c.Out.Error(refusal)
 		return 0, false
@@ -243,9 +243,9 @@ func dumpRows() []*Row {
 			Complexity: "O(N*M), N being the elements and M their average size",
 			Summary:    "Gets a value in a form that `RESTORE` reads.",
 			Tips:       []string{"nondeterministic_output"},
-			Specs:      []KeySpec{oneKeySpec(KeyRO|KeyAccess, 1)},
+			Specs:      []KeySpec{OneKeySpec(KeyRO|KeyAccess, 1)},
 			Params: []Param{
-				keyParam("key", 0),
+				KeyParam("key", 0),
 			},
 			Note: "Writes the format of Redis 7.0. Compressed strings may have other bytes than in Redis, but give the same value.",
 			Fn:   keyDump,
@@ -256,15 +256,15 @@ func dumpRows() []*Row {
 			Group: "generic", Since: "2.6.0",
 			Complexity: "O(N*M), N being the elements and M their average size; O(N*M*log(N)) for sorted sets",
 			Summary:    "Makes a key from what `DUMP` returned.",
-			Specs:      []KeySpec{oneKeySpec(KeyOW|KeyUpdate, 1)},
+			Specs:      []KeySpec{OneKeySpec(KeyOW|KeyUpdate, 1)},
 			Params: []Param{
-				keyParam("key", 0),
-				intParam("ttl"),
-				strParam("serialized-value"),
-				tokenParam("replace", "REPLACE").since("3.0.0").optional(),
-				tokenParam("absttl", "ABSTTL").since("5.0.0").optional(),
-				intParam("seconds").withToken("IDLETIME").since("5.0.0").optional(),
-				intParam("frequency").withToken("FREQ").since("5.0.0").optional(),
+				KeyParam("key", 0),
+				IntParam("ttl"),
+				StrParam("serialized-value"),
+				TokenParam("replace", "REPLACE").AddedIn("3.0.0").Opt(),
+				TokenParam("absttl", "ABSTTL").AddedIn("5.0.0").Opt(),
+				IntParam("seconds").WithToken("IDLETIME").AddedIn("5.0.0").Opt(),
+				IntParam("frequency").WithToken("FREQ").AddedIn("5.0.0").Opt(),
 			},
 			History: [][2]string{
 				{"3.0.0", "Takes `REPLACE`."},
@@ -274,5 +274,32 @@ func dumpRows() []*Row {
 			Note: "Reads values of Redis up to 8.0 and of Valkey up to 9. Refuses a value with more bytes behind it.",
 			Fn:   keyRestore,
 		},
+	}
+}
+
+// SerializedLength is how many bytes Redis's file format would spend on the value, uncompressed: small integers take 2, 3 or
+// 5, strings their length and a prefix of 1, 2 or 5.
+func SerializedLength(it store.Item) int {
+	if it.Type() != store.TypeString {
+		return len(appendValue(nil, it)) - 1 // without the code
+	}
+	n := it.Len()
+	if v, ok := it.Int(); ok && n <= 11 {
+		switch {
+		case v == int64(int8(v)):
+			return 2
+		case v == int64(int16(v)):
+			return 3
+		case v == int64(int32(v)):
+			return 5
+		}
+	}
+	switch {
+	case n < 1<<6:
+		return n + 1
+	case n < 1<<14:
+		return n + 2
+	default:
+		return n + 5
 	}
 }

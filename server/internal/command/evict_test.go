@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"strconv"
-	"strings"
 	"testing"
 
 	redisoracle "github.com/ringcache/ringcache/internal/oracle"
@@ -124,22 +123,6 @@ func TestEvictsOwnedOnly(t *testing.T) {
 	wantReply(t, cl, "SET k v", "-"+resp.ErrOOM)
 	if n := c.KS.Keys(); n != 100 {
 		t.Errorf("%d keys are left of 100", n)
-	}
-}
-
-func TestInfoEviction(t *testing.T) {
-	a := newAdmin(t)
-	a.node.stats = Stats{
-		Evicted: 7, OverLimitMilli: 1500, OverLimitNowMilli: 20, MaxMemory: 1 << 20, EvictionPolicy: "allkeys-lru",
-	}
-	text := a.do("INFO everything")
-	for _, want := range []string{
-		"evicted_keys:7\r\n", "total_eviction_exceeded_time:1500\r\n", "current_eviction_exceeded_time:20\r\n",
-		"maxmemory:1048576\r\n", "maxmemory_human:1.00M\r\n", "maxmemory_policy:allkeys-lru\r\n",
-	} {
-		if !strings.Contains(text, want) {
-			t.Errorf("INFO lacks %q", want)
-		}
 	}
 }
 

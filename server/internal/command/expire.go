@@ -65,7 +65,7 @@ func setExpiry(c *Ctx, unit expiryUnit) {
 	if !ok {
 		return
 	}
-	at, ok := intArg(c, 2)
+	at, ok := IntArg(c, 2)
 	if !ok {
 		return
 	}

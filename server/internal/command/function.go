@@ -45,7 +45,7 @@ func callFunction(c *Ctx) {
 
 // changeLibraries changes the libraries of the whole cluster.
 func changeLibraries(c *Ctx, change *registry.Change) error {
-	if atShardPort(c) {
+	if AtShardPort(c) {
 		return c.Scripts.ChangeAtShard(change)
 	}
 	return c.Scripts.Change(change)
@@ -54,7 +54,7 @@ func changeLibraries(c *Ctx, change *registry.Change) error {
 // replyLibraryChange answers a change of the libraries.
 func replyLibraryChange(c *Ctx, change *registry.Change) {
 	if err := changeLibraries(c, change); err != nil {
-		c.Out.Error(oneLine(err.Error()))
+		c.Out.Error(OneLine(err.Error()))
 		return
 	}
 	c.Out.OK()
@@ -66,7 +66,7 @@ func functionLoad(c *Ctx) {
 	change := registry.Change{Load: true, Add: [][]byte{c.Args[last]}}
 	for _, arg := range c.Args[2:last] {
 		if !is(arg, "replace") {
-			c.Out.Error(oneLine("ERR Unknown option given: " + cstring(arg)))
+			c.Out.Error(OneLine("ERR Unknown option given: " + cstring(arg)))
 			return
 		}
 		change.Replace = true
@@ -76,7 +76,7 @@ func functionLoad(c *Ctx) {
 		err = changeLibraries(c, &change)
 	}
 	if err != nil {
-		c.Out.Error(oneLine(err.Error()))
+		c.Out.Error(OneLine(err.Error()))
 		return
 	}
 	c.Out.BulkString(name)
@@ -93,7 +93,7 @@ func functionDelete(c *Ctx) {
 func functionFlush(c *Ctx) {
 	switch {
 	case len(c.Args) > 3:
-		c.Out.Error(oneLine("ERR unknown subcommand or wrong number of arguments for '" + cstring(c.Args[1]) + "'. Try FUNCTION HELP."))
+		c.Out.Error(OneLine("ERR unknown subcommand or wrong number of arguments for '" + cstring(c.Args[1]) + "'. Try FUNCTION HELP."))
 	case len(c.Args) == 3 && !is(c.Args[2], "sync") && !is(c.Args[2], "async"):
 		c.Out.Error("ERR FUNCTION FLUSH only supports SYNC|ASYNC option")
 	default:
@@ -116,7 +116,7 @@ func functionList(c *Ctx) {
 			}
 			pattern = c.Args[i]
 		default:
-			c.Out.Error(oneLine("ERR Unknown argument " + cstring(arg)))
+			c.Out.Error(OneLine("ERR Unknown argument " + cstring(arg)))
 			return
 		}
 	}
@@ -171,7 +171,10 @@ func describeFunction(c *Ctx, fn *engine.Function) {
 			flags = append(flags, name)
 		}
 	}
-	writeStatusSet(c, flags, "")
+	c.Out.Set(len(flags))
+	for _, name := range flags {
+		c.Out.Simple(name)
+	}
 }
 
 // functionStats is FUNCTION STATS.
@@ -180,7 +183,7 @@ func functionStats(c *Ctx) {
 	w.Map(2)
 	w.BulkString("running_script")
 	longest := c.Scripts.Longest
-	if atShardPort(c) {
+	if AtShardPort(c) {
 		longest = c.Scripts.LongestLocal
 	}
 	if run := longest(); run == nil {
@@ -226,7 +229,7 @@ func functionRestore(c *Ctx) {
 	change := registry.Change{}
 	switch {
 	case len(c.Args) > 4:
-		c.Out.Error(oneLine("ERR unknown subcommand or wrong number of arguments for '" + cstring(c.Args[1]) + "'. Try FUNCTION HELP."))
+		c.Out.Error(OneLine("ERR unknown subcommand or wrong number of arguments for '" + cstring(c.Args[1]) + "'. Try FUNCTION HELP."))
 		return
 	case len(c.Args) == 3 || is(c.Args[3], "append"):
 	case is(c.Args[3], "replace"):

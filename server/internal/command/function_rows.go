@@ -5,28 +5,28 @@ import "github.com/ringcache/ringcache/server/internal/scripting/registry"
 // functionRow is the container FUNCTION: https://redis.io/docs/latest/develop/interact/programmability/functions-intro/
 func functionRow() *Row {
 	primaries := []string{"request_policy:all_shards", "response_policy:all_succeeded"}
-	return helpSince(container(&Row{
+	return HelpSince(Container(&Row{
 		Name: "function", Arity: -2, Group: "scripting", Since: "7.0.0", Complexity: "Depends on the subcommand",
 		Summary: "Shows and controls the libraries of functions.",
 		Note:    "About the whole cluster. At the shard port, `KILL` and `STATS` see only what runs on that node.",
 	}, []string{"scripting"}, functionHelp, []*Row{
 		{
 			Name: "load", Arity: -3, Flags: NoScript | Write | DenyOOM | Slow, Since: "7.0.0", Complexity: "O(1)", Tips: primaries,
-			Summary: "Loads a library.", Params: []Param{tokenParam("replace", "REPLACE").optional(), strParam("function-code")}, Fn: functionLoad,
+			Summary: "Loads a library.", Params: []Param{TokenParam("replace", "REPLACE").Opt(), StrParam("function-code")}, Fn: functionLoad,
 		},
 		{
 			Name: "delete", Arity: 3, Flags: NoScript | Write | Slow, Since: "7.0.0", Complexity: "O(1)", Tips: primaries,
-			Summary: "Removes a library.", Params: []Param{strParam("library-name")}, Fn: functionDelete,
+			Summary: "Removes a library.", Params: []Param{StrParam("library-name")}, Fn: functionDelete,
 		},
 		{
 			Name: "flush", Arity: -2, Flags: NoScript | Write | Slow, Since: "7.0.0", Complexity: "O(N), N being the functions", Tips: primaries,
 			Summary: "Removes all libraries.",
-			Params:  []Param{oneOf("flush-type", tokenParam("async", "ASYNC"), tokenParam("sync", "SYNC")).optional()}, Fn: functionFlush,
+			Params:  []Param{OneOf("flush-type", TokenParam("async", "ASYNC"), TokenParam("sync", "SYNC")).Opt()}, Fn: functionFlush,
 		},
 		{
 			Name: "list", Arity: -2, Flags: NoScript | Slow, Since: "7.0.0", Complexity: "O(N), N being the functions",
 			Tips: []string{"nondeterministic_output_order"}, Summary: "Lists the libraries with their functions.",
-			Params: []Param{strParam("library-name-pattern").withToken("LIBRARYNAME").optional(), tokenParam("withcode", "WITHCODE").optional()},
+			Params: []Param{StrParam("library-name-pattern").WithToken("LIBRARYNAME").Opt(), TokenParam("withcode", "WITHCODE").Opt()},
 			Fn:     functionList,
 		},
 		{
@@ -47,8 +47,8 @@ func functionRow() *Row {
 		{
 			Name: "restore", Arity: -3, Flags: NoScript | Write | DenyOOM | Slow, Since: "7.0.0", Complexity: "O(N), N being the functions", Tips: primaries,
 			Summary: "Loads the libraries that `FUNCTION DUMP` has returned.",
-			Params: []Param{strParam("serialized-value"), oneOf("policy", tokenParam("flush", "FLUSH"), tokenParam("append", "APPEND"),
-				tokenParam("replace", "REPLACE")).optional()},
+			Params: []Param{StrParam("serialized-value"), OneOf("policy", TokenParam("flush", "FLUSH"), TokenParam("append", "APPEND"),
+				TokenParam("replace", "REPLACE")).Opt()},
 			Fn: functionRestore,
 		},
 	}), "7.0.0")

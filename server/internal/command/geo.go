@@ -7,13 +7,13 @@ func geoRows() []*Row {
 			Name: "geoadd", Arity: -5, Flags: Write | DenyOOM, Since: "3.2.0",
 			Complexity: "O(log(N)) for each member, N being the members of the sorted set",
 			Summary:    "Adds members with their positions, or moves them.",
-			Specs:      []KeySpec{oneKeySpec(KeyRW|KeyUpdate, 1)},
+			Specs:      []KeySpec{OneKeySpec(KeyRW|KeyUpdate, 1)},
 			Params: []Param{
-				keyParam("key", 0),
-				oneOf("condition", tokenParam("nx", "NX"), tokenParam("xx", "XX")).since("6.2.0").optional(),
-				tokenParam("change", "CH").since("6.2.0").optional(),
-				block("data",
-					typedParam("longitude", TypeDouble), typedParam("latitude", TypeDouble), strParam("member")).multiple(),
+				KeyParam("key", 0),
+				OneOf("condition", TokenParam("nx", "NX"), TokenParam("xx", "XX")).AddedIn("6.2.0").Opt(),
+				TokenParam("change", "CH").AddedIn("6.2.0").Opt(),
+				BlockParam("data",
+					TypedParam("longitude", TypeDouble), TypedParam("latitude", TypeDouble), StrParam("member")).Repeated(),
 			},
 			History: [][2]string{{"6.2.0", "Takes `CH`, `NX` and `XX`."}},
 			Fn:      geoAdd,
@@ -22,35 +22,35 @@ func geoRows() []*Row {
 			Name: "geopos", Arity: -2, Flags: ReadOnly, Since: "3.2.0",
 			Complexity: "O(N), N being the members asked for",
 			Summary:    "Gets the positions of members.",
-			Params:     []Param{keyParam("key", 0), strParam("member").optional().multiple()},
+			Params:     []Param{KeyParam("key", 0), StrParam("member").Opt().Repeated()},
 			Fn:         geoPos,
 		}),
 		geoRow(Row{
 			Name: "geodist", Arity: -4, Flags: ReadOnly, Since: "3.2.0", Complexity: "O(1)",
 			Summary: "Measures how far two members are from each other.",
-			Params:  []Param{keyParam("key", 0), strParam("member1"), strParam("member2"), unitParam().optional()},
+			Params:  []Param{KeyParam("key", 0), StrParam("member1"), StrParam("member2"), unitParam().Opt()},
 			Fn:      geoDist,
 		}),
 		geoRow(Row{
 			Name: "geohash", Arity: -2, Flags: ReadOnly, Since: "3.2.0",
 			Complexity: "O(N), N being the members asked for",
 			Summary:    "Gets the positions of members as geohashes.",
-			Params:     []Param{keyParam("key", 0), strParam("member").optional().multiple()},
+			Params:     []Param{KeyParam("key", 0), StrParam("member").Opt().Repeated()},
 			Fn:         geoHash,
 		}),
 		geoRow(Row{
 			Name: "geosearch", Arity: -7, Flags: ReadOnly, Since: "6.2.0", Complexity: searchComplexity,
 			Summary: "Finds the members in a circle or a rectangle.",
-			Params:  append(append([]Param{keyParam("key", 0)}, searchParams()...), withParams()...),
+			Params:  append(append([]Param{KeyParam("key", 0)}, searchParams()...), withParams()...),
 			History: [][2]string{upperUnits},
 			Fn:      geoSearch,
 		}),
 		geoRow(Row{
 			Name: "geosearchstore", Arity: -8, Flags: Write | DenyOOM | Stores, LastKey: 2, Since: "6.2.0", Complexity: searchComplexity,
 			Summary: "Finds the members in a circle or a rectangle, and stores them.",
-			Specs:   []KeySpec{oneKeySpec(KeyOW|KeyUpdate, 1), oneKeySpec(KeyRO|KeyAccess, 2)},
-			Params: append(append([]Param{keyParam("destination", 0), keyParam("source", 1)}, searchParams()...),
-				tokenParam("storedist", "STOREDIST").optional()),
+			Specs:   []KeySpec{OneKeySpec(KeyOW|KeyUpdate, 1), OneKeySpec(KeyRO|KeyAccess, 2)},
+			Params: append(append([]Param{KeyParam("destination", 0), KeyParam("source", 1)}, searchParams()...),
+				TokenParam("storedist", "STOREDIST").Opt()),
 			History: [][2]string{upperUnits},
 			Note:    digitsNote,
 			Effect:  Effect{Room: copiesKey}, Fn: geoSearchStore,
@@ -102,7 +102,7 @@ func geoRow(r Row) *Row {
 		r.LastKey = 1
 	}
 	if r.Specs == nil {
-		r.Specs = []KeySpec{oneKeySpec(KeyRO|KeyAccess, 1)}
+		r.Specs = []KeySpec{OneKeySpec(KeyRO|KeyAccess, 1)}
 	}
 	return &r
 }
@@ -110,22 +110,22 @@ func geoRow(r Row) *Row {
 // radiusRow fills in what GEORADIUS and its variants share.
 func radiusRow(r Row, byMember bool) *Row {
 	r.Arity, r.Complexity, r.Deprecated.Since = -6, searchComplexity, "6.2.0"
-	r.Params = []Param{keyParam("key", 0), typedParam("longitude", TypeDouble), typedParam("latitude", TypeDouble)}
+	r.Params = []Param{KeyParam("key", 0), TypedParam("longitude", TypeDouble), TypedParam("latitude", TypeDouble)}
 	count := countParam("6.2.0")
 	if byMember {
 		r.Arity = -5
-		r.Params = []Param{keyParam("key", 0), strParam("member")}
+		r.Params = []Param{KeyParam("key", 0), StrParam("member")}
 		count = countParam("")
 	}
-	r.Params = append(r.Params, typedParam("radius", TypeDouble), unitParam())
+	r.Params = append(r.Params, TypedParam("radius", TypeDouble), unitParam())
 	r.Params = append(append(r.Params, withParams()...), count, orderParam())
 	if r.Has(Write) {
 		r.Keys, r.Note = radiusKeys, digitsNote
 		r.Specs = []KeySpec{
-			oneKeySpec(KeyRO|KeyAccess, 1), radiusStoreSpec("STORE", -r.Arity), radiusStoreSpec("STOREDIST", -r.Arity),
+			OneKeySpec(KeyRO|KeyAccess, 1), radiusStoreSpec("STORE", -r.Arity), radiusStoreSpec("STOREDIST", -r.Arity),
 		}
-		r.Params = append(r.Params, oneOf("store", keyParam("storekey", 1).shownAs("key").withToken("STORE"),
-			keyParam("storedistkey", 2).shownAs("key").withToken("STOREDIST")).optional())
+		r.Params = append(r.Params, OneOf("store", KeyParam("storekey", 1).ShownAs("key").WithToken("STORE"),
+			KeyParam("storedistkey", 2).ShownAs("key").WithToken("STOREDIST")).Opt())
 	}
 	return geoRow(r)
 }
@@ -135,34 +135,34 @@ func radiusStoreSpec(word string, from int) KeySpec {
 }
 
 func unitParam() Param {
-	return oneOf("unit", tokenParam("m", "M"), tokenParam("km", "KM"), tokenParam("ft", "FT"), tokenParam("mi", "MI"))
+	return OneOf("unit", TokenParam("m", "M"), TokenParam("km", "KM"), TokenParam("ft", "FT"), TokenParam("mi", "MI"))
 }
 
 func countParam(anySince string) Param {
-	return block("count-block", intParam("count").withToken("COUNT"), tokenParam("any", "ANY").since(anySince).optional()).optional()
+	return BlockParam("count-block", IntParam("count").WithToken("COUNT"), TokenParam("any", "ANY").AddedIn(anySince).Opt()).Opt()
 }
 
 func orderParam() Param {
-	return oneOf("order", tokenParam("asc", "ASC"), tokenParam("desc", "DESC")).optional()
+	return OneOf("order", TokenParam("asc", "ASC"), TokenParam("desc", "DESC")).Opt()
 }
 
 // withParams ask for more than the names of members.
 func withParams() []Param {
 	return []Param{
-		tokenParam("withcoord", "WITHCOORD").optional(), tokenParam("withdist", "WITHDIST").optional(),
-		tokenParam("withhash", "WITHHASH").optional(),
+		TokenParam("withcoord", "WITHCOORD").Opt(), TokenParam("withdist", "WITHDIST").Opt(),
+		TokenParam("withhash", "WITHHASH").Opt(),
 	}
 }
 
 // searchParams are those of GEOSEARCH and GEOSEARCHSTORE.
 func searchParams() []Param {
 	return []Param{
-		oneOf("from",
-			strParam("member").withToken("FROMMEMBER"),
-			block("fromlonlat", typedParam("longitude", TypeDouble), typedParam("latitude", TypeDouble)).withToken("FROMLONLAT")),
-		oneOf("by",
-			block("circle", typedParam("radius", TypeDouble).withToken("BYRADIUS"), unitParam()),
-			block("box", typedParam("width", TypeDouble).withToken("BYBOX"), typedParam("height", TypeDouble), unitParam())),
+		OneOf("from",
+			StrParam("member").WithToken("FROMMEMBER"),
+			BlockParam("fromlonlat", TypedParam("longitude", TypeDouble), TypedParam("latitude", TypeDouble)).WithToken("FROMLONLAT")),
+		OneOf("by",
+			BlockParam("circle", TypedParam("radius", TypeDouble).WithToken("BYRADIUS"), unitParam()),
+			BlockParam("box", TypedParam("width", TypeDouble).WithToken("BYBOX"), TypedParam("height", TypeDouble), unitParam())),
 		orderParam(), countParam(""),
 	}
 }

@@ -109,7 +109,7 @@ func (q *geoQuery) plainOption(c *Ctx, i int) (n int, known, ok bool) {
 	case is(arg, "storedist") && q.kind&toKey != 0:
 		q.storeDist = true
 	case is(arg, "count") && left >= 1:
-		if q.count, ok = intArg(c, i+1); ok && q.count <= 0 {
+		if q.count, ok = IntArg(c, i+1); ok && q.count <= 0 {
 			c.Out.Error("ERR COUNT must be > 0")
 			ok = false
 		}

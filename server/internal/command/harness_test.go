@@ -8,6 +8,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/ringcache/ringcache/server/internal/push/broker"
 	"github.com/ringcache/ringcache/server/internal/scripting/registry"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
@@ -27,7 +28,7 @@ func testSlot(key []byte) uint16 {
 }
 
 var (
-	testTable   = NewTable()
+	testTable   = NewTable(nil)
 	testScripts = registry.New(registry.Options{})
 )
 
@@ -183,3 +184,6 @@ func wantReply(t *testing.T, cl *cluster, line, want string) {
 }
 
 func newKeyspaceWithoutSink() *store.Keyspace { return store.New(store.Options{Hash: testHash}) }
+
+// noNews is a part in news that no client wants anything of.
+var noNews = broker.New(broker.Options{})

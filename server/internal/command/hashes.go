@@ -13,14 +13,14 @@ func hashRows() []*Row {
 }
 
 func hashBasicRows() []*Row {
-	pair := block("data", strParam("field"), strParam("value")).multiple()
+	pair := BlockParam("data", StrParam("field"), StrParam("value")).Repeated()
 	return []*Row{
 		{
 			Name: "hset", Arity: -4, Flags: Write | DenyOOM | Fast, Since: "2.0.0",
 			Complexity: "O(N), N being the fields",
 			Summary:    "Sets fields of a hash.",
-			Specs:      []KeySpec{oneKeySpec(KeyRW|KeyUpdate, 1)},
-			Params:     []Param{keyParam("key", 0), pair},
+			Specs:      []KeySpec{OneKeySpec(KeyRW|KeyUpdate, 1)},
+			Params:     []Param{KeyParam("key", 0), pair},
 			History:    [][2]string{{"4.0.0", "Takes several fields."}},
 			Effect:     Effect{Edit: editMembers}, Fn: hashHset,
 		},
@@ -29,96 +29,96 @@ func hashBasicRows() []*Row {
 			Complexity: "O(N), N being the fields",
 			Summary:    "Sets fields of a hash.",
 			Deprecated: Deprecation{Since: "4.0.0", By: "`HSET`"},
-			Specs:      []KeySpec{oneKeySpec(KeyRW|KeyUpdate, 1)},
-			Params:     []Param{keyParam("key", 0), pair},
+			Specs:      []KeySpec{OneKeySpec(KeyRW|KeyUpdate, 1)},
+			Params:     []Param{KeyParam("key", 0), pair},
 			Effect:     Effect{Edit: editMembers}, Fn: hashHmset,
 		},
 		{
 			Name: "hsetnx", Arity: 4, Flags: Write | DenyOOM | Fast, Since: "2.0.0", Complexity: "O(1)",
 			Summary: "Sets a field of a hash, unless it exists.",
-			Specs:   []KeySpec{oneKeySpec(KeyRW|KeyInsert, 1)},
-			Params:  []Param{keyParam("key", 0), strParam("field"), strParam("value")},
+			Specs:   []KeySpec{OneKeySpec(KeyRW|KeyInsert, 1)},
+			Params:  []Param{KeyParam("key", 0), StrParam("field"), StrParam("value")},
 			Effect:  Effect{Edit: editMembers}, Fn: hashHsetnx,
 		},
 		{
 			Name: "hdel", Arity: -3, Flags: Write | Fast | reclaims, Since: "2.0.0",
 			Complexity: "O(N), N being the fields",
 			Summary:    "Deletes fields of a hash.",
-			Specs:      []KeySpec{oneKeySpec(KeyRW|KeyDelete, 1)},
-			Params:     []Param{keyParam("key", 0), strParam("field").multiple()},
+			Specs:      []KeySpec{OneKeySpec(KeyRW|KeyDelete, 1)},
+			Params:     []Param{KeyParam("key", 0), StrParam("field").Repeated()},
 			History:    [][2]string{{"2.4.0", "Takes several fields."}},
 			Effect:     Effect{Edit: editDeleteFields}, Fn: hashHdel,
 		},
 		{
 			Name: "hincrby", Arity: 4, Flags: Write | DenyOOM | Fast, Since: "2.0.0", Complexity: "O(1)",
 			Summary: "Adds an integer to a field of a hash. A missing field counts as 0.",
-			Specs:   []KeySpec{oneKeySpec(KeyRW|KeyAccess|KeyUpdate, 1)},
-			Params:  []Param{keyParam("key", 0), strParam("field"), intParam("increment")},
+			Specs:   []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyUpdate, 1)},
+			Params:  []Param{KeyParam("key", 0), StrParam("field"), IntParam("increment")},
 			Effect:  Effect{Edit: editMembers}, Fn: hashHincrby,
 		},
 		{
 			Name: "hincrbyfloat", Arity: 4, Flags: Write | DenyOOM | Fast, Since: "2.6.0", Complexity: "O(1)",
 			Summary: "Adds a decimal number to a field of a hash. A missing field counts as 0.",
-			Specs:   []KeySpec{oneKeySpec(KeyRW|KeyAccess|KeyUpdate, 1)},
-			Params:  []Param{keyParam("key", 0), strParam("field"), typedParam("increment", TypeDouble)},
+			Specs:   []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyUpdate, 1)},
+			Params:  []Param{KeyParam("key", 0), StrParam("field"), TypedParam("increment", TypeDouble)},
 			Effect:  Effect{Edit: editMembers}, Fn: hashHincrbyfloat,
 		},
 	}
 }
 
 func hashLookRows() []*Row {
-	access := []KeySpec{oneKeySpec(KeyRO|KeyAccess, 1)}
-	look := []KeySpec{oneKeySpec(KeyRO, 1)}
+	access := []KeySpec{OneKeySpec(KeyRO|KeyAccess, 1)}
+	look := []KeySpec{OneKeySpec(KeyRO, 1)}
 	unordered := []string{"nondeterministic_output_order"}
 	whole := "O(N), N being the fields"
 	return []*Row{
 		{
 			Name: "hget", Arity: 3, Flags: ReadOnly | Fast, Since: "2.0.0", Complexity: "O(1)",
 			Summary: "Gets the value of a field.", Specs: access,
-			Params: []Param{keyParam("key", 0), strParam("field")},
+			Params: []Param{KeyParam("key", 0), StrParam("field")},
 			Fn:     hashHget,
 		},
 		{
 			Name: "hmget", Arity: -3, Flags: ReadOnly | Fast, Since: "2.0.0",
 			Complexity: "O(N), N being the fields",
 			Summary:    "Gets the values of fields.", Specs: access,
-			Params: []Param{keyParam("key", 0), strParam("field").multiple()},
+			Params: []Param{KeyParam("key", 0), StrParam("field").Repeated()},
 			Fn:     hashHmget,
 		},
 		{
 			Name: "hgetall", Arity: 2, Flags: ReadOnly, Since: "2.0.0", Complexity: whole, Tips: unordered,
 			Summary: "Gets all fields of a hash with their values.", Specs: access,
-			Params: []Param{keyParam("key", 0)},
+			Params: []Param{KeyParam("key", 0)},
 			Fn:     hashHgetall,
 		},
 		{
 			Name: "hkeys", Arity: 2, Flags: ReadOnly, Since: "2.0.0", Complexity: whole, Tips: unordered,
 			Summary: "Gets the names of all fields of a hash.", Specs: access,
-			Params: []Param{keyParam("key", 0)},
+			Params: []Param{KeyParam("key", 0)},
 			Fn:     hashHkeys,
 		},
 		{
 			Name: "hvals", Arity: 2, Flags: ReadOnly, Since: "2.0.0", Complexity: whole, Tips: unordered,
 			Summary: "Gets the values of all fields of a hash.", Specs: access,
-			Params: []Param{keyParam("key", 0)},
+			Params: []Param{KeyParam("key", 0)},
 			Fn:     hashHvals,
 		},
 		{
 			Name: "hlen", Arity: 2, Flags: ReadOnly | Fast, Since: "2.0.0", Complexity: "O(1)",
 			Summary: "Counts the fields of a hash.", Specs: look,
-			Params: []Param{keyParam("key", 0)},
+			Params: []Param{KeyParam("key", 0)},
 			Fn:     hashHlen,
 		},
 		{
 			Name: "hstrlen", Arity: 3, Flags: ReadOnly | Fast, Since: "3.2.0", Complexity: "O(1)",
 			Summary: "Tells how long the value of a field is, in bytes.", Specs: look,
-			Params: []Param{keyParam("key", 0), strParam("field")},
+			Params: []Param{KeyParam("key", 0), StrParam("field")},
 			Fn:     hashHstrlen,
 		},
 		{
 			Name: "hexists", Arity: 3, Flags: ReadOnly | Fast, Since: "2.0.0", Complexity: "O(1)",
 			Summary: "Tells whether a hash has a field.", Specs: look,
-			Params: []Param{keyParam("key", 0), strParam("field")},
+			Params: []Param{KeyParam("key", 0), StrParam("field")},
 			Fn:     hashHexists,
 		},
 		{
@@ -126,8 +126,8 @@ func hashLookRows() []*Row {
 			Complexity: "O(N), N being the fields returned",
 			Summary:    "Picks fields of a hash at random.", Specs: access,
 			Params: []Param{
-				keyParam("key", 0),
-				block("options", intParam("count"), tokenParam("withvalues", "WITHVALUES").optional()).optional(),
+				KeyParam("key", 0),
+				BlockParam("options", IntParam("count"), TokenParam("withvalues", "WITHVALUES").Opt()).Opt(),
 			},
 			Note: "A count below -1048576 is out of range.",
 			Fn:   hashHrandfield,
@@ -137,8 +137,8 @@ func hashLookRows() []*Row {
 			Complexity: "O(1) for a call, and O(N) for all calls together, N being the fields",
 			Summary:    "Goes through the fields of a hash, some at a time.", Specs: access,
 			Params: []Param{
-				keyParam("key", 0), intParam("cursor"), typedParam("pattern", TypePattern).withToken("MATCH").optional(),
-				intParam("count").withToken("COUNT").optional(), tokenParam("novalues", "NOVALUES").since("7.4.0").optional(),
+				KeyParam("key", 0), IntParam("cursor"), TypedParam("pattern", TypePattern).WithToken("MATCH").Opt(),
+				IntParam("count").WithToken("COUNT").Opt(), TokenParam("novalues", "NOVALUES").AddedIn("7.4.0").Opt(),
 			},
 			Note: "A field that is there all the time is returned exactly once.",
 			Fn:   hashHscan,

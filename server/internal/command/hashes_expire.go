@@ -49,7 +49,7 @@ func fieldsArg(c *Ctx, i int, few string) (fields [][]byte, ok bool) {
 
 // fieldExpiry reads argument i as the expiry of fields, in unix ms, or replies the error.
 func fieldExpiry(c *Ctx, i int, unit expiryUnit) (at int64, ok bool) {
-	if at, ok = intArg(c, i); !ok {
+	if at, ok = IntArg(c, i); !ok {
 		return 0, false
 	}
 	if at < 0 {

@@ -2,21 +2,21 @@ package command
 
 // fieldsParam is FIELDS, a number, and so many of what follows.
 func fieldsParam(each Param) Param {
-	return block("fields", intParam("numfields"), each.multiple()).withToken("FIELDS")
+	return BlockParam("fields", IntParam("numfields"), each.Repeated()).WithToken("FIELDS")
 }
 
 // hashExpireRows are the commands about the expiry of fields, of Redis 7.4.
 func hashExpireRows() []*Row {
 	const perField = "O(N), N being the fields"
-	update, access := []KeySpec{oneKeySpec(KeyRW|KeyUpdate, 1)}, []KeySpec{oneKeySpec(KeyRO|KeyAccess, 1)}
-	fields := fieldsParam(strParam("field"))
+	update, access := []KeySpec{OneKeySpec(KeyRW|KeyUpdate, 1)}, []KeySpec{OneKeySpec(KeyRO|KeyAccess, 1)}
+	fields := fieldsParam(StrParam("field"))
 	expire := func(name, summary string, when Param, fn Func) *Row {
 		return &Row{
 			Name: name, Arity: -6, Flags: Write | DenyOOM | Fast, Since: "7.4.0", Complexity: perField, Summary: summary, Specs: update,
 			Params: []Param{
-				keyParam("key", 0), when,
-				oneOf("condition", tokenParam("nx", "NX"), tokenParam("xx", "XX"), tokenParam("gt", "GT"),
-					tokenParam("lt", "LT")).optional(),
+				KeyParam("key", 0), when,
+				OneOf("condition", TokenParam("nx", "NX"), TokenParam("xx", "XX"), TokenParam("gt", "GT"),
+					TokenParam("lt", "LT")).Opt(),
 				fields,
 			},
 			Fn: fn,
@@ -25,17 +25,17 @@ func hashExpireRows() []*Row {
 	look := func(name, summary string, fn Func) *Row {
 		return &Row{
 			Name: name, Arity: -5, Flags: ReadOnly | Fast, Since: "7.4.0", Complexity: perField, Summary: summary, Specs: access,
-			Params: []Param{keyParam("key", 0), fields}, Fn: fn,
+			Params: []Param{KeyParam("key", 0), fields}, Fn: fn,
 		}
 	}
 	pexpireat := expire("hpexpireat", "Has fields of a hash expire at a Unix time in milliseconds.",
-		typedParam("unix-time-milliseconds", TypeUnixTime), hashHpexpireat)
+		TypedParam("unix-time-milliseconds", TypeUnixTime), hashHpexpireat)
 	pexpireat.Edit = editMembers
 	rows := []*Row{
-		expire("hexpire", "Has fields of a hash expire after some seconds.", intParam("seconds"), hashHexpire),
-		expire("hpexpire", "Has fields of a hash expire after some milliseconds.", intParam("milliseconds"), hashHpexpire),
+		expire("hexpire", "Has fields of a hash expire after some seconds.", IntParam("seconds"), hashHexpire),
+		expire("hpexpire", "Has fields of a hash expire after some milliseconds.", IntParam("milliseconds"), hashHpexpire),
 		expire("hexpireat", "Has fields of a hash expire at a Unix time in seconds.",
-			typedParam("unix-time-seconds", TypeUnixTime), hashHexpireat),
+			TypedParam("unix-time-seconds", TypeUnixTime), hashHexpireat),
 		pexpireat,
 		look("httl", "Tells how many seconds fields of a hash have left.", hashHttl),
 		look("hpttl", "Tells how many milliseconds fields of a hash have left.", hashHpttl),
@@ -44,7 +44,7 @@ func hashExpireRows() []*Row {
 		{
 			Name: "hpersist", Arity: -5, Flags: Write | Fast, Since: "7.4.0", Complexity: perField,
 			Summary: "Has fields of a hash expire no more.", Specs: update,
-			Params: []Param{keyParam("key", 0), fields}, Fn: hashHpersist,
+			Params: []Param{KeyParam("key", 0), fields}, Fn: hashHpersist,
 		},
 	}
 	rows[4].Tips = []string{"nondeterministic_output"}
@@ -55,40 +55,40 @@ func hashExpireRows() []*Row {
 // hashExRows are the commands that read or write fields and change their expiry, of Redis 8.0.
 func hashExRows() []*Row {
 	units := func(last Param) Param {
-		return oneOf("expiration",
-			intParam("seconds").withToken("EX"),
-			intParam("milliseconds").withToken("PX"),
-			typedParam("unix-time-seconds", TypeUnixTime).withToken("EXAT"),
-			typedParam("unix-time-milliseconds", TypeUnixTime).withToken("PXAT"),
-			last).optional()
+		return OneOf("expiration",
+			IntParam("seconds").WithToken("EX"),
+			IntParam("milliseconds").WithToken("PX"),
+			TypedParam("unix-time-seconds", TypeUnixTime).WithToken("EXAT"),
+			TypedParam("unix-time-milliseconds", TypeUnixTime).WithToken("PXAT"),
+			last).Opt()
 	}
-	fields := fieldsParam(strParam("field"))
+	fields := fieldsParam(StrParam("field"))
 	return []*Row{
 		{
 			Name: "hgetdel", Arity: -5, Flags: Write | Fast, Since: "8.0.0",
 			Complexity: "O(N), N being the fields",
 			Summary:    "Gets the values of fields, and deletes the fields.",
-			Specs:      []KeySpec{oneKeySpec(KeyRW|KeyAccess|KeyDelete, 1)},
-			Params:     []Param{keyParam("key", 0), fields},
+			Specs:      []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyDelete, 1)},
+			Params:     []Param{KeyParam("key", 0), fields},
 			Fn:         hashHgetdel,
 		},
 		{
 			Name: "hgetex", Arity: -5, Flags: Write | Fast, Since: "8.0.0",
 			Complexity: "O(N), N being the fields",
 			Summary:    "Gets the values of fields. Can change when they expire, too.",
-			Specs: []KeySpec{oneKeySpec(KeyRW|KeyAccess|KeyUpdate, 1).noted(
+			Specs: []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyUpdate, 1).noted(
 				"Can change when fields expire")},
-			Params: []Param{keyParam("key", 0), units(tokenParam("persist", "PERSIST")), fields},
+			Params: []Param{KeyParam("key", 0), units(TokenParam("persist", "PERSIST")), fields},
 			Fn:     hashHgetex,
 		},
 		{
 			Name: "hsetex", Arity: -6, Flags: Write | DenyOOM | Fast, Since: "8.0.0",
 			Complexity: "O(N), N being the fields",
 			Summary:    "Sets fields of a hash. Can say when they expire, too.",
-			Specs:      []KeySpec{oneKeySpec(KeyRW|KeyUpdate, 1)},
+			Specs:      []KeySpec{OneKeySpec(KeyRW|KeyUpdate, 1)},
 			Params: []Param{
-				keyParam("key", 0), oneOf("condition", tokenParam("fnx", "FNX"), tokenParam("fxx", "FXX")).optional(),
-				units(tokenParam("keepttl", "KEEPTTL")), fieldsParam(block("data", strParam("field"), strParam("value"))),
+				KeyParam("key", 0), OneOf("condition", TokenParam("fnx", "FNX"), TokenParam("fxx", "FXX")).Opt(),
+				units(TokenParam("keepttl", "KEEPTTL")), fieldsParam(BlockParam("data", StrParam("field"), StrParam("value"))),
 			},
 			Fn: hashHsetex,
 		},

@@ -3,7 +3,6 @@ package command
 import (
 	"fmt"
 	"maps"
-	"strings"
 	"testing"
 	"time"
 )
@@ -223,10 +222,5 @@ func TestFieldsThatExpiredCount(t *testing.T) {
 		if got := cl.nodes[0].KS.Stats().Fields; got != tc.want {
 			t.Errorf("%s: %d have expired, want %d", tc.line, got, tc.want)
 		}
-	}
-	a := newAdmin(t)
-	a.node.stats.Expired, a.node.stats.ExpiredFields = 7, 3
-	if text := a.do("INFO stats"); !strings.Contains(text, "\r\nexpired_subkeys:3\r\nexpired_keys:7\r\n") {
-		t.Errorf("INFO says %q", text)
 	}
 }

@@ -75,7 +75,7 @@ func randomField(c *Ctx, field, val store.Element, withValues bool) {
 
 // randomOptions reads the arguments of HRANDFIELD from position 2 on, or replies the error.
 func randomOptions(c *Ctx) (n int64, withValues, ok bool) {
-	n, ok = intArg(c, 2)
+	n, ok = IntArg(c, 2)
 	switch {
 	case !ok:
 		return 0, false, false
@@ -170,7 +170,7 @@ func parseHscanOptions(c *Ctx) (o hscanOptions, ok bool) {
 		switch {
 		case is(arg, "count") && !last:
 			i++
-			if o.count, ok = intArg(c, i); !ok {
+			if o.count, ok = IntArg(c, i); !ok {
 				return o, false
 			}
 			if o.count < 1 {

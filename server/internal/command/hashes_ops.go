@@ -231,7 +231,7 @@ func delEmptied(c *Ctx, r store.Ref, h *store.Hash) bool {
 
 // hashHincrby is HINCRBY: https://redis.io/docs/latest/commands/hincrby/
 func hashHincrby(c *Ctx) {
-	delta, ok := intArg(c, 3)
+	delta, ok := IntArg(c, 3)
 	if !ok {
 		return
 	}

@@ -13,10 +13,10 @@ func hllRows() []*Row {
 			Group: "hyperloglog", Since: "2.8.9",
 			Complexity: "O(N), N being the elements",
 			Summary:    "Adds elements to a HyperLogLog.",
-			Specs:      []KeySpec{oneKeySpec(KeyRW|KeyInsert, 1)},
+			Specs:      []KeySpec{OneKeySpec(KeyRW|KeyInsert, 1)},
 			Params: []Param{
-				keyParam("key", 0),
-				strParam("element").optional().multiple(),
+				KeyParam("key", 0),
+				StrParam("element").Opt().Repeated(),
 			},
 			Fn: hllPfadd,
 		},
@@ -29,7 +29,7 @@ func hllRows() []*Row {
 			Specs: []KeySpec{rangeSpec(KeyRW|KeyAccess, 1, -1, 1).noted(
 				"Keeps the count with the value")},
 			Params: []Param{
-				keyParam("key", 0).multiple(),
+				KeyParam("key", 0).Repeated(),
 			},
 			Fanout: Fanout{Split: SplitGet, Gather: gatherPfcount}, Fn: hllPfcount,
 		},
@@ -40,12 +40,12 @@ func hllRows() []*Row {
 			Complexity: "O(N), N being the keys",
 			Summary:    "Joins HyperLogLogs into one.",
 			Specs: []KeySpec{
-				oneKeySpec(KeyRW|KeyAccess|KeyInsert, 1),
+				OneKeySpec(KeyRW|KeyAccess|KeyInsert, 1),
 				rangeSpec(KeyRO|KeyAccess, 2, -1, 1),
 			},
 			Params: []Param{
-				keyParam("destkey", 0),
-				keyParam("sourcekey", 1).optional().multiple(),
+				KeyParam("destkey", 0),
+				KeyParam("sourcekey", 1).Opt().Repeated(),
 			},
 			Effect: Effect{eventClass: store.EventString, event: "pfadd"}, Fn: hllPfmerge,
 		},
@@ -55,10 +55,10 @@ func hllRows() []*Row {
 			Group: "hyperloglog", Since: "2.8.9",
 			Complexity: "N/A",
 			Summary:    "Shows how a HyperLogLog is stored. For tests only.",
-			Specs:      []KeySpec{oneKeySpec(KeyRW|KeyAccess, 2)},
+			Specs:      []KeySpec{OneKeySpec(KeyRW|KeyAccess, 2)},
 			Params: []Param{
-				strParam("subcommand"),
-				keyParam("key", 0),
+				StrParam("subcommand"),
+				KeyParam("key", 0),
 			},
 			Fn: hllPfdebug,
 		},

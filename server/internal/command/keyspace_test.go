@@ -187,3 +187,14 @@ func TestLFU(t *testing.T) {
 	wantReply(t, cl, "OBJECT FREQ k", ":5")
 	wantReply(t, cl, "OBJECT IDLETIME k", "-"+errNoLRU)
 }
+
+// TestChangesAreCounted: INFO shows them as rdb_changes_since_last_save.
+func TestChangesAreCounted(t *testing.T) {
+	cl := newCluster(1)
+	for i, line := range []string{"SET k v", "GET k", "SETBIT b 1 1", "SETBIT b 1 1", "DEL k", "DEL k", "BITFIELD b SET u8 0 64", "BITFIELD b SET u8 0 1"} {
+		cl.text(line)
+		if got, want := cl.nodes[0].KS.Stats().Changes, []uint64{1, 1, 2, 2, 3, 3, 3, 4}[i]; got != want {
+			t.Errorf("after %s: %d changes, want %d", line, got, want)
+		}
+	}
+}

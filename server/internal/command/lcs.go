@@ -122,7 +122,7 @@ func parseLCSOptions(c *Ctx) (o lcsOptions, ok bool) {
 			o.withLength = true
 		case is(arg, "minmatchlen") && i+1 < len(c.Args):
 			i++
-			if o.minLength, ok = intArg(c, i); !ok {
+			if o.minLength, ok = IntArg(c, i); !ok {
 				return o, false
 			}
 		default:

@@ -185,7 +185,7 @@ func listLset(c *Ctx) {
 		c.Out.Error(resp.ErrNoSuchKey)
 		return
 	}
-	index, ok := intArg(c, 2)
+	index, ok := IntArg(c, 2)
 	if !ok {
 		return
 	}
@@ -206,7 +206,7 @@ func listLset(c *Ctx) {
 
 // listLrem is LREM: https://redis.io/docs/latest/commands/lrem/
 func listLrem(c *Ctx) {
-	count, ok := intArg(c, 2)
+	count, ok := IntArg(c, 2)
 	if !ok {
 		return
 	}
@@ -258,10 +258,10 @@ func listLtrim(c *Ctx) {
 
 // listBounds reads two indexes from argument i on.
 func listBounds(c *Ctx, i int) (start, end int64, ok bool) {
-	if start, ok = intArg(c, i); !ok {
+	if start, ok = IntArg(c, i); !ok {
 		return 0, 0, false
 	}
-	end, ok = intArg(c, i+1)
+	end, ok = IntArg(c, i+1)
 	return start, end, ok
 }
 

@@ -25,7 +25,7 @@ func listLindex(c *Ctx) {
 		c.Out.Null()
 		return
 	}
-	index, ok := intArg(c, 2)
+	index, ok := IntArg(c, 2)
 	if !ok {
 		return
 	}
@@ -85,7 +85,7 @@ func parsePosOptions(c *Ctx) (o posOptions, ok bool) {
 		}
 		switch {
 		case is(arg, "rank"):
-			if o.rank, ok = intArg(c, i+1); !ok {
+			if o.rank, ok = IntArg(c, i+1); !ok {
 				return o, false
 			}
 			if o.rank == 0 {

@@ -12,13 +12,6 @@ import (
 // The node of a client shows that client's commands: see server/internal/dispatch/session/monitor.go. The node that runs a script shows what the script has called, when it has ended. So nothing is
 // shown of a run that is taken back and begins again.
 
-func monitorRow() *Row {
-	return &Row{
-		Name: "monitor", Arity: 1, Flags: Admin | NoScript | Loading | Stale | Unqueued, Op: OpMonitor, Route: Here, Group: "server", Since: "1.0.0",
-		Summary: "Has the client see the commands of all clients.", Note: scopeNote + " See [MONITOR](pubsub.md#monitor).",
-	}
-}
-
 // Bounds of what MONITOR shows, in bytes. An event loop writes it, and must not take long.
 const (
 	MaxShownCall = 64 << 10 // of the arguments of one command

@@ -24,7 +24,7 @@ func multiRows() []*Row {
 			FirstKey: 1, LastKey: -1, KeyStep: 1, Specs: []KeySpec{rangeSpec(KeyRO, 1, -1, 1)},
 			Group: "transactions", Since: "2.2.0", Complexity: "O(N), N being the keys",
 			Summary: "Has the next `EXEC` run nothing if one of the keys changes before it.",
-			Params:  []Param{keyParam("key", 0).multiple()},
+			Params:  []Param{KeyParam("key", 0).Repeated()},
 		},
 		{
 			Name: "unwatch", Arity: 1, Flags: flags | Fast | AllowBusy, Op: OpUnwatch, ACL: []string{"transaction"}, Route: Here,

@@ -19,7 +19,7 @@ func (l *eventLog) Event(name string, r store.Ref, _ *store.Notes) {
 }
 
 func eventCtx() *Ctx {
-	return &Ctx{KS: store.New(store.Options{Hash: testHash}), SlotOf: testSlot, Table: NewTable(), Now: 1}
+	return &Ctx{KS: store.New(store.Options{Hash: testHash}), SlotOf: testSlot, Table: NewTable(nil), Now: 1}
 }
 
 func runWords(c *Ctx, args [][]byte) {

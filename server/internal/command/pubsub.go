@@ -34,37 +34,37 @@ func pubsubRows() []*Row {
 		{
 			Name: "publish", Arity: 3, Flags: sends | publishes, Fn: func(c *Ctx) { publishMessage(c, broker.Channel) },
 			Since: "2.0.0", Complexity: "O(N), N being the subscribers", Summary: "Sends a message to the subscribers of a channel.",
-			Params: []Param{strParam("channel"), strParam("message")},
+			Params: []Param{StrParam("channel"), StrParam("message")},
 		},
 		{
 			Name: "spublish", Arity: 3, Flags: sends | publishes, Fn: func(c *Ctx) { publishMessage(c, broker.Shard) },
-			FirstKey: 1, LastKey: 1, KeyStep: 1, Specs: []KeySpec{oneKeySpec(KeyNotKey, 1)},
+			FirstKey: 1, LastKey: 1, KeyStep: 1, Specs: []KeySpec{OneKeySpec(KeyNotKey, 1)},
 			Since: "7.0.0", Complexity: "O(N), N being the subscribers", Summary: "Sends a message to the subscribers of a sharded channel.",
-			Params: []Param{strParam("shardchannel"), strParam("message")},
+			Params: []Param{StrParam("shardchannel"), StrParam("message")},
 		},
 		{
 			Name: "subscribe", Arity: -2, Flags: listens, Op: opChannels,
-			Since: "2.0.0", Summary: "Has the client get the messages of channels.", Params: []Param{strParam("channel").multiple()},
+			Since: "2.0.0", Summary: "Has the client get the messages of channels.", Params: []Param{StrParam("channel").Repeated()},
 		},
 		{
 			Name: "unsubscribe", Arity: -1, Flags: listens, Op: opChannels,
-			Since: "2.0.0", Summary: "Ends subscriptions to channels.", Params: []Param{strParam("channel").optional().multiple()},
+			Since: "2.0.0", Summary: "Ends subscriptions to channels.", Params: []Param{StrParam("channel").Opt().Repeated()},
 		},
 		{
 			Name: "psubscribe", Arity: -2, Flags: listens, Op: opPatterns,
-			Since: "2.0.0", Summary: "Has the client get the messages of all channels that match patterns.", Params: []Param{typedParam("pattern", TypePattern).multiple()},
+			Since: "2.0.0", Summary: "Has the client get the messages of all channels that match patterns.", Params: []Param{TypedParam("pattern", TypePattern).Repeated()},
 		},
 		{
 			Name: "punsubscribe", Arity: -1, Flags: listens, Op: opPatterns,
-			Since: "2.0.0", Summary: "Ends subscriptions to patterns.", Params: []Param{typedParam("pattern", TypePattern).optional().multiple()},
+			Since: "2.0.0", Summary: "Ends subscriptions to patterns.", Params: []Param{TypedParam("pattern", TypePattern).Opt().Repeated()},
 		},
 		{
 			Name: "ssubscribe", Arity: -2, Flags: listens, Op: opShards, FirstKey: 1, LastKey: -1, KeyStep: 1, Specs: shards,
-			Since: "7.0.0", Summary: "Has the client get the messages of sharded channels.", Params: []Param{strParam("shardchannel").multiple()},
+			Since: "7.0.0", Summary: "Has the client get the messages of sharded channels.", Params: []Param{StrParam("shardchannel").Repeated()},
 		},
 		{
 			Name: "sunsubscribe", Arity: -1, Flags: listens, Op: opShards, FirstKey: 1, LastKey: -1, KeyStep: 1, Specs: shards,
-			Since: "7.0.0", Summary: "Ends subscriptions to sharded channels.", Params: []Param{strParam("shardchannel").optional().multiple()},
+			Since: "7.0.0", Summary: "Ends subscriptions to sharded channels.", Params: []Param{StrParam("shardchannel").Opt().Repeated()},
 		},
 	}
 	for _, r := range rows {
@@ -73,7 +73,7 @@ func pubsubRows() []*Row {
 			r.Fn = func(c *Ctx) { c.Out.Error(resp.ErrInternal) } // the session runs it
 		}
 	}
-	return append(rows, pubsubRow(), monitorRow())
+	return rows
 }
 
 // Publishes reports whether the row publishes a message.

@@ -18,7 +18,8 @@ import (
 // longReply is the length in bytes from which a reply is checked for repetitions, and also how many bytes may repeat.
 var longReply = maxString // a variable for tests
 
-const errRepeats = "ERR the reply would be too long: the request names the same thing too often"
+// ErrRepeats refuses a request whose reply would be huge because it names the same things many times.
+const ErrRepeats = "ERR the reply would be too long: the request names the same thing too often"
 
 // repeats bounds a reply of which each part is what a name stands for.
 type repeats struct {
@@ -39,7 +40,7 @@ func (r *repeats) tooMany(out *resp.Writer, names [][]byte, size func(name []byt
 			seen[string(name)] = struct{}{}
 		} else if left -= size(name); left < 0 {
 			out.B = out.B[:r.start]
-			out.Error(errRepeats)
+			out.Error(ErrRepeats)
 			return true
 		}
 	}
@@ -50,27 +51,6 @@ func (r *repeats) tooMany(out *resp.Writer, names [][]byte, size func(name []byt
 func (r *repeats) tooManyAlike(out *resp.Writer, names [][]byte, few int) bool {
 	each := (len(out.B) - r.start) / few
 	return r.tooMany(out, names, func([]byte) int { return each })
-}
-
-// maxShownAgain is how many bytes may repeat in a reply that describes clients or commands.
-const maxShownAgain = 16 << 20
-
-// shown bounds a reply that describes things of this node, each of which a request can name any number of times.
-type shown struct {
-	before []bool // by the number of the thing
-	left   int    // bytes that may repeat
-}
-
-func newShown(things int) shown { return shown{make([]bool, things), maxShownAgain} }
-
-// tooOften notes that the description of a thing, which has so many bytes, is in the reply. It reports whether too much
-// repeats by now.
-func (s *shown) tooOften(thing, size int) bool {
-	if s.before[thing] {
-		s.left -= size
-	}
-	s.before[thing] = true
-	return s.left < 0
 }
 
 // fieldSize returns how long the value of a field is.
@@ -154,7 +134,7 @@ func claimsRepeat(c *Ctx, s *store.Stream, ids []store.StreamID) bool {
 			}
 		}
 		if left < 0 {
-			c.Out.Error(errRepeats)
+			c.Out.Error(ErrRepeats)
 			return true
 		}
 	}

@@ -32,7 +32,7 @@ func TestRepeatsAreBounded(t *testing.T) {
 			line := func(n int) string {
 				return strings.Replace(c.line, "%d", strconv.Itoa(n), 1) + strings.Repeat(c.name, n) + strings.Repeat(c.after, n)
 			}
-			wantReply(t, cl, line(times), "-"+errRepeats)
+			wantReply(t, cl, line(times), "-"+ErrRepeats)
 			if got := cl.text(line(2)); strings.Count(got, long) < 2 {
 				t.Errorf("%s: the reply has %d bytes", line(2), len(got))
 			}
@@ -49,22 +49,6 @@ func TestRepeatsAreBounded(t *testing.T) {
 	}
 }
 
-// TestDescriptionsAreBounded: a request that names the same command or client again and again is refused after some megabytes. One that
-// names each a few times, or names what does not exist, is answered.
-func TestDescriptionsAreBounded(t *testing.T) {
-	a := newAdmin(t)
-	for _, name := range []string{"COMMAND DOCS client", "COMMAND INFO client", "CLIENT LIST ID 8"} {
-		begin, again := name[:strings.LastIndexByte(name, ' ')], name[strings.LastIndexByte(name, ' '):]
-		a.expect(begin+strings.Repeat(again, 100_000), "-"+errRepeats+"|")
-		if got := a.do(begin + strings.Repeat(again, 100)); len(got) < 90*len(a.do(name)) {
-			t.Errorf("%s, a hundred times: %.100q", name, got)
-		}
-		if got := a.do(begin + strings.Repeat(" 99", 100_000) + again); got[0] == '-' || len(got) < 100 {
-			t.Errorf("%s, after many that do not exist: %.100q", name, got)
-		}
-	}
-}
-
 // TestFewFieldsRepeat: HGETEX may not repeat more than others do, however few fields it names, and has changed nothing where it is refused.
 func TestFewFieldsRepeat(t *testing.T) {
 	defer func(n int) { longReply = n }(longReply)
@@ -72,7 +56,7 @@ func TestFewFieldsRepeat(t *testing.T) {
 	cl := newCluster(1)
 	long := strings.Repeat("x", 1<<20)
 	cl.text("HSET h f " + long)
-	wantReply(t, cl, "HGETEX h EX 100 FIELDS 8"+strings.Repeat(" f", 8), "-"+errRepeats)
+	wantReply(t, cl, "HGETEX h EX 100 FIELDS 8"+strings.Repeat(" f", 8), "-"+ErrRepeats)
 	wantReply(t, cl, "HTTL h FIELDS 1 f", "*1|:-1")
 	if got := cl.text("HGETEX h EX 100 FIELDS 2 f f"); strings.Count(got, long) != 2 {
 		t.Errorf("the reply has %d bytes", len(got))

@@ -51,7 +51,7 @@ func parseScanOptions(c *Ctx) (o scanOptions, ok bool) {
 			c.Out.Error(resp.ErrSyntax)
 			return o, false
 		case is(arg, "count"):
-			if o.count, ok = intArg(c, i+1); !ok {
+			if o.count, ok = IntArg(c, i+1); !ok {
 				return o, false
 			}
 			if o.count < 1 {

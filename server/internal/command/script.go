@@ -90,7 +90,7 @@ func eval(c *Ctx) {
 		return
 	}
 	if err != nil {
-		c.Out.Error(oneLine(err.Error()))
+		c.Out.Error(OneLine(err.Error()))
 		return
 	}
 	if !c.inTransaction && s.IsLong() || c.multi.isLong() {
@@ -210,7 +210,7 @@ func endScript(c *Ctx, r *scriptRun, outer *outerRun, reply []byte) (long bool) 
 	switch {
 	case !long:
 		if c.Stats != nil {
-			c.Stats.passedOn = PassesOn(reply[start:], r.out)
+			c.Stats.PassedOn(PassesOn(reply[start:], r.out))
 		}
 	default:
 		c.Out.B = c.Out.B[:start]

@@ -5,19 +5,19 @@ import "github.com/ringcache/ringcache/server/internal/scripting/registry"
 // scriptRow is the container SCRIPT.
 func scriptRow() *Row {
 	nodes := []string{"request_policy:all_nodes", "response_policy:all_succeeded"}
-	modes := []Param{oneOf("flush-type", tokenParam("async", "ASYNC"), tokenParam("sync", "SYNC")).since("6.2.0").optional()}
-	return container(&Row{
+	modes := []Param{OneOf("flush-type", TokenParam("async", "ASYNC"), TokenParam("sync", "SYNC")).AddedIn("6.2.0").Opt()}
+	return Container(&Row{
 		Name: "script", Arity: -2, Group: "scripting", Since: "2.6.0", Complexity: "Depends on the subcommand",
 		Summary: "Shows and controls the scripts that are loaded.", Note: "About the whole cluster.",
 	}, []string{"scripting"}, scriptHelp, []*Row{
 		{
 			Name: "load", Arity: 3, Flags: NoScript | Stale | Slow, Op: OpScriptLoad, Since: "2.6.0", Complexity: "O(N), N being the length of the script", Tips: nodes,
-			Summary: "Gives a script to all nodes, without running it.", Params: []Param{strParam("script")}, Fn: scriptLoad,
+			Summary: "Gives a script to all nodes, without running it.", Params: []Param{StrParam("script")}, Fn: scriptLoad,
 		},
 		{
 			Name: "exists", Arity: -3, Flags: NoScript | Slow, Since: "2.6.0", Complexity: "O(N), N being the scripts that are asked for",
 			Tips:    []string{"request_policy:all_shards", "response_policy:agg_logical_and"},
-			Summary: "Tells which scripts are loaded.", Params: []Param{strParam("sha1").multiple()},
+			Summary: "Tells which scripts are loaded.", Params: []Param{StrParam("sha1").Repeated()},
 			Fn: func(c *Ctx) {
 				known := c.Scripts.Exist(c.Args[2:])
 				c.Out.Array(len(known))
@@ -53,7 +53,7 @@ func scriptRow() *Row {
 		{
 			Name: "debug", Arity: 3, Flags: NoScript, Since: "3.2.0", Complexity: "O(1)",
 			Summary: "Has scripts run as always. Redis can debug them here.", Note: "Only `NO` works.",
-			Params: []Param{oneOf("mode", tokenParam("yes", "YES"), tokenParam("sync", "SYNC"), tokenParam("no", "NO"))},
+			Params: []Param{OneOf("mode", TokenParam("yes", "YES"), TokenParam("sync", "SYNC"), TokenParam("no", "NO"))},
 			Fn: func(c *Ctx) {
 				switch {
 				case is(c.Args[2], "no"):
@@ -70,18 +70,18 @@ func scriptRow() *Row {
 
 // killScript is SCRIPT KILL and FUNCTION KILL.
 func killScript(c *Ctx, kind registry.Kind) {
-	if atShardPort(c) {
-		replyDone(c, c.Scripts.KillLocal(kind))
+	if AtShardPort(c) {
+		ReplyDone(c, c.Scripts.KillLocal(kind))
 		return
 	}
-	replyDone(c, c.Scripts.Kill(kind))
+	ReplyDone(c, c.Scripts.Kill(kind))
 }
 
 // scriptLoad is SCRIPT LOAD.
 func scriptLoad(c *Ctx) {
 	sum, err := c.Scripts.Load(c.Args[2])
 	if err != nil {
-		c.Out.Error(oneLine(err.Error()))
+		c.Out.Error(OneLine(err.Error()))
 		return
 	}
 	c.Out.BulkString(sum)

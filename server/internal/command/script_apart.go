@@ -47,7 +47,7 @@ func (c *Ctx) RunApart(kept *registry.Kept, stopper *engine.Stopper, slots []uin
 	default:
 		s, err := findScriptBy(c, kept.Script)
 		if err != nil {
-			c.Out.Error(oneLine(err.Error()))
+			c.Out.Error(OneLine(err.Error()))
 			return
 		}
 		flags = s.Flags

@@ -18,7 +18,7 @@ const (
 
 // errNoBlock refuses a script to wait for streams.
 func errNoBlock(name []byte) string {
-	return oneLine("ERR " + cstring(name) + " command is not allowed with BLOCK option from scripts")
+	return OneLine("ERR " + cstring(name) + " command is not allowed with BLOCK option from scripts")
 }
 
 // Call implements script.Caller: it runs a command that the script calls.

@@ -28,7 +28,7 @@ func scriptRows() []*Row {
 		return &Row{
 			Name: name, Arity: -3, Flags: flags | scripted, Keys: scriptKeys, ACL: []string{"scripting"}, Specs: []KeySpec{spec},
 			Group: "scripting", Since: since, Complexity: "Depends on the script",
-			Params: []Param{strParam(what), intParam("numkeys"), keyParam("key", 0).optional().multiple(), strParam("arg").optional().multiple()},
+			Params: []Param{StrParam(what), IntParam("numkeys"), KeyParam("key", 0).Opt().Repeated(), StrParam("arg").Opt().Repeated()},
 			Fn:     fn,
 		}
 	}

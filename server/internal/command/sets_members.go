@@ -267,7 +267,7 @@ func setRandom(c *Ctx) {
 		}
 		return
 	}
-	count, ok := intArg(c, 2)
+	count, ok := IntArg(c, 2)
 	if !ok {
 		return
 	}

@@ -16,7 +16,7 @@ func sortRows() []*Row {
 		Notes: "The key after `STORE`, wherever that stands",
 		Flags: KeyOW | KeyUpdate, Positions: sortStoreKey,
 	})
-	r.Params = append(r.Params, keyParam("destination", 2).withToken("STORE").optional())
+	r.Params = append(r.Params, KeyParam("destination", 2).WithToken("STORE").Opt())
 	ro := sortRow(Row{
 		Name: "sort_ro", Flags: ReadOnly | MovableKeys | sorts, Since: "7.0.0",
 		Summary: "Sorts the elements of a list, set or sorted set.",
@@ -31,19 +31,19 @@ func sortRow(r Row) *Row {
 	r.Group, r.ACL = "generic", []string{"set", "sortedset", "list", "dangerous"}
 	r.Complexity = "O(N+M*log(M)), N being the elements of the key and M those returned; O(N) if they are not sorted"
 	r.Specs = []KeySpec{
-		oneKeySpec(KeyRO|KeyAccess, 1),
+		OneKeySpec(KeyRO|KeyAccess, 1),
 		{
 			Notes: "The keys to which the patterns of `BY` and `GET` lead",
 			Flags: KeyRO | KeyAccess,
 		},
 	}
 	r.Params = []Param{
-		keyParam("key", 0),
-		Param{Name: "by-pattern", Display: "pattern", Type: TypePattern, Spec: 1}.withToken("BY").optional(),
-		block("limit", intParam("offset"), intParam("count")).withToken("LIMIT").optional(),
-		Param{Name: "get-pattern", Display: "pattern", Type: TypePattern, Spec: 1, MultipleToken: true}.withToken("GET").optional().multiple(),
+		KeyParam("key", 0),
+		Param{Name: "by-pattern", Display: "pattern", Type: TypePattern, Spec: 1}.WithToken("BY").Opt(),
+		BlockParam("limit", IntParam("offset"), IntParam("count")).WithToken("LIMIT").Opt(),
+		Param{Name: "get-pattern", Display: "pattern", Type: TypePattern, Spec: 1, MultipleToken: true}.WithToken("GET").Opt().Repeated(),
 		orderParam(),
-		tokenParam("sorting", "ALPHA").optional(),
+		TokenParam("sorting", "ALPHA").Opt(),
 	}
 	r.Note = "`ALPHA` compares bytes, whatever the locale."
 	return &r

@@ -96,10 +96,10 @@ func (s *sorting) parse(c *Ctx) bool {
 			s.alpha = true
 		case is(arg, "limit") && left >= 2:
 			var ok, ok2 bool
-			if s.offset, ok = intArg(c, i+1); !ok {
+			if s.offset, ok = IntArg(c, i+1); !ok {
 				return false
 			}
-			if s.count, ok2 = intArg(c, i+2); !ok2 {
+			if s.count, ok2 = IntArg(c, i+2); !ok2 {
 				return false
 			}
 			i += 2
@@ -200,7 +200,7 @@ func (s *sorting) finish(c *Ctx, first, end int) {
 	}
 	list, ok := s.list(c, s.order[first:end])
 	if !ok {
-		c.Out.Error(errRepeats)
+		c.Out.Error(ErrRepeats)
 		return
 	}
 	s.store(c, list)
@@ -328,7 +328,7 @@ func (s *sorting) reply(c *Ctx, order []int) {
 			if again.long(&c.Out) {
 				if again.looked = true; s.findsTooMuch(c, order) {
 					c.Out.B = c.Out.B[:again.start]
-					c.Out.Error(errRepeats)
+					c.Out.Error(ErrRepeats)
 					return
 				}
 			}

@@ -75,26 +75,6 @@ func TestSortPatternsKeepToTheSlot(t *testing.T) {
 	}
 }
 
-// TestSortedKeys: where SORT finds its keys, as redis-server says.
-func TestSortedKeys(t *testing.T) {
-	redis, ours := startRedis(t), newAdmin(t)
-	redis.do("HELLO 3")
-	ours.do("HELLO 3")
-	for _, call := range []string{
-		"SORT k", "SORT k STORE d", "SORT k STORE d STORE e", "SORT k BY store GET store LIMIT store store", "SORT k STORE",
-		"SORT k GET STORE d", "SORT k limit 0 1 store d asc", "SORT k store store", "SORT_RO k STORE d", "SORT_RO k BY a GET b",
-		"GEORADIUS k 1 2 3 m", "GEORADIUS k 1 2 3 m STORE d", "GEORADIUS k 1 2 3 m STOREDIST d", "GEORADIUS k 1 2 3 m asc STORE",
-		"GEORADIUSBYMEMBER k m 3 m STORE d", "GEORADIUSBYMEMBER k m 3 m COUNT 1 STOREDIST d", "GEORADIUS_RO k 1 2 3 m STORE d",
-		"GEOSEARCHSTORE d k FROMMEMBER m BYRADIUS 1 m", "GEOSEARCH k FROMMEMBER m BYRADIUS 1 m", "GEOADD k 1 2 m",
-	} {
-		for _, ask := range []string{"COMMAND GETKEYS ", "COMMAND GETKEYSANDFLAGS "} {
-			if want, got := redis.do(ask+call), ours.do(ask+call); got != want {
-				t.Errorf("%s%s\n got %q\nwant %q", ask, call, got, want)
-			}
-		}
-	}
-}
-
 // TestPartialSort: the part that is asked for is that of the sorted whole, for many shapes of input.
 func TestPartialSort(t *testing.T) {
 	seed := testenv.Seed(t)

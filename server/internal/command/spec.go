@@ -1,5 +1,12 @@
 package command
 
+import (
+	"errors"
+	"strings"
+
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+)
+
 // KeyFlag is a set of facts about the keys that one [KeySpec] finds: what a command does to them. The names are Redis's.
 type KeyFlag uint16
 
@@ -74,8 +81,8 @@ type KeySpec struct {
 	Positions func(args [][]byte) []int
 }
 
-// oneKeySpec is the spec of a single key at argument index.
-func oneKeySpec(flags KeyFlag, index int) KeySpec { return rangeSpec(flags, index, 0, 1) }
+// OneKeySpec is the spec of a single key at argument index.
+func OneKeySpec(flags KeyFlag, index int) KeySpec { return rangeSpec(flags, index, 0, 1) }
 
 // rangeSpec is the spec of the keys from argument index to last (relative to index; negative: from the end), every step.
 func rangeSpec(flags KeyFlag, index, last, step int) KeySpec {
@@ -114,31 +121,44 @@ type Param struct {
 	Sub             []Param
 }
 
-func keyParam(name string, spec int) Param { return Param{Name: name, Type: TypeKey, Spec: spec} }
+// KeyParam is a key, which Row.Specs[spec] describes.
+func KeyParam(name string, spec int) Param { return Param{Name: name, Type: TypeKey, Spec: spec} }
 
-func strParam(name string) Param { return Param{Name: name, Type: TypeString} }
-func intParam(name string) Param { return Param{Name: name, Type: TypeInteger} }
+// StrParam is a string.
+func StrParam(name string) Param { return Param{Name: name, Type: TypeString} }
 
-// tokenParam is a bare word; its name is the word in lower case.
-func tokenParam(name, token string) Param {
+// IntParam is an integer.
+func IntParam(name string) Param { return Param{Name: name, Type: TypeInteger} }
+
+// TokenParam is a bare word; its name is the word in lower case.
+func TokenParam(name, token string) Param {
 	return Param{Name: name, Type: TypePureToken, Token: token}
 }
 
-func oneOf(name string, choices ...Param) Param {
+// OneOf is a choice between parameters.
+func OneOf(name string, choices ...Param) Param {
 	return Param{Name: name, Type: TypeOneOf, Sub: choices}
 }
 
-// shownAs gives the syntax another word than the name.
-func (p Param) shownAs(word string) Param { p.Display = word; return p }
+// ShownAs gives the syntax another word than the name.
+func (p Param) ShownAs(word string) Param { p.Display = word; return p }
 
-func (p Param) optional() Param             { p.Optional = true; return p }
-func (p Param) multiple() Param             { p.Multiple = true; return p }
-func (p Param) multipleToken() Param        { p.MultipleToken = true; return p }
-func (p Param) since(version string) Param  { p.Since = version; return p }
-func (p Param) withToken(word string) Param { p.Token = word; return p }
+// Opt marks the parameter as optional.
+func (p Param) Opt() Param { p.Optional = true; return p }
 
-// typedParam is a value of a type that has no helper of its own.
-func typedParam(name string, t ParamType) Param { return Param{Name: name, Type: t} }
+// Repeated lets the parameter occur several times.
+func (p Param) Repeated() Param { p.Multiple = true; return p }
+
+// AddedIn sets the version of Redis that introduced the parameter.
+func (p Param) AddedIn(version string) Param { p.Since = version; return p }
+
+// WithToken puts a keyword before the value.
+func (p Param) WithToken(word string) Param { p.Token = word; return p }
+
+func (p Param) multipleToken() Param { p.MultipleToken = true; return p }
+
+// TypedParam is a value of a type that has no helper of its own.
+func TypedParam(name string, t ParamType) Param { return Param{Name: name, Type: t} }
 
 func (s KeySpec) noted(notes string) KeySpec { s.Notes = notes; return s }
 
@@ -148,5 +168,106 @@ func (s KeySpec) varying(flags func(args [][]byte) KeyFlag) KeySpec {
 	return s
 }
 
-// block is a sequence of parameters.
-func block(name string, parts ...Param) Param { return Param{Name: name, Type: TypeBlock, Sub: parts} }
+// BlockParam is a sequence of parameters.
+func BlockParam(name string, parts ...Param) Param {
+	return Param{Name: name, Type: TypeBlock, Sub: parts}
+}
+
+// Target is the position of the key in which a call stores what it makes of others, whatever that key holds, or 0.
+func (r *Row) Target(args [][]byte) int {
+	if r.Has(overwritesFirstKey) {
+		return 1
+	}
+	for i := range r.Specs {
+		if r.Specs[i].Flags&KeyOW == 0 {
+			continue
+		}
+		if found := r.Specs[i].AppendKeys(args, nil); len(found) > 0 {
+			return found[len(found)-1].Pos
+		}
+	}
+	return 0
+}
+
+// KeysAsked is KeyPositions for somebody who asks. What is no number of keys for a script then counts as none.
+func (r *Row) KeysAsked(args [][]byte) ([]int, error) {
+	pos, err := r.KeyPositions(args, nil)
+	if errors.Is(err, errKeysNumber) || errors.Is(err, errKeysBad) {
+		err = nil
+	}
+	return pos, err
+}
+
+// SpecKey is one key that a KeySpec found.
+type SpecKey struct {
+	Pos   int
+	Flags KeyFlag
+}
+
+// AppendKeys appends to dst the keys that s finds in args. A spec that does not fit the arguments finds none.
+func (s *KeySpec) AppendKeys(args [][]byte, dst []SpecKey) []SpecKey {
+	if s.Positions != nil {
+		for _, at := range s.Positions(args) {
+			dst = append(dst, SpecKey{at, s.Flags})
+		}
+		return dst
+	}
+	first, ok := s.begin(args)
+	if !ok || s.Flags&KeyNotKey != 0 {
+		return dst
+	}
+	flags := s.Flags &^ KeyVariableFlags
+	if s.FlagsFor != nil {
+		flags = s.FlagsFor(args)
+	}
+	var last int // inclusive
+	switch s.Find {
+	case FindRange:
+		last = first + s.LastKey
+		if s.LastKey < 0 {
+			last = len(args) + s.LastKey
+			if s.Limit > 1 {
+				last = first + (len(args)-first)/s.Limit + s.LastKey
+			}
+		}
+	case FindKeyNum:
+		at := first + s.KeyNumIndex
+		if at >= len(args) {
+			return dst
+		}
+		n, ok := store.ParseInt(args[at])
+		if !ok || n < 0 || n > int64(len(args)) {
+			return dst
+		}
+		first += s.FirstKeyN
+		last = first + (int(n)-1)*s.KeyStep
+	default:
+		return dst
+	}
+	if last >= len(args) || s.KeyStep < 1 {
+		return dst
+	}
+	for i := first; i <= last; i += s.KeyStep {
+		dst = append(dst, SpecKey{i, flags})
+	}
+	return dst
+}
+
+// begin returns where the keys of s begin.
+func (s *KeySpec) begin(args [][]byte) (int, bool) {
+	switch s.Search {
+	case SearchIndex:
+		return s.Index, s.Index < len(args)
+	case SearchKeyword:
+		i, step := s.StartFrom, 1
+		if i < 0 {
+			i, step = len(args)+i, -1
+		}
+		for ; i > 0 && i < len(args); i += step {
+			if is(args[i], strings.ToLower(s.Keyword)) {
+				return i + 1, i+1 < len(args)
+			}
+		}
+	}
+	return 0, false
+}

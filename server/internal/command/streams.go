@@ -2,28 +2,28 @@ package command
 
 // What several of the rows have.
 var (
-	trimParam = block("trim",
-		oneOf("strategy", tokenParam("maxlen", "MAXLEN"), tokenParam("minid", "MINID").since("6.2.0")),
-		oneOf("operator", tokenParam("equal", "="), tokenParam("approximately", "~")).optional(),
-		strParam("threshold"),
-		intParam("count").withToken("LIMIT").since("6.2.0").optional())
-	streamCountParam = intParam("count").withToken("COUNT").optional()
-	blockParam       = intParam("milliseconds").withToken("BLOCK").optional()
-	streamsParam     = block("streams", keyParam("key", 0).multiple(), strParam("id").multiple()).withToken("STREAMS")
-	groupIDParam     = oneOf("id-selector", strParam("id"), tokenParam("new-id", "$"))
-	readParam        = intParam("entries-read").withToken("ENTRIESREAD").optional()
-	setidReadParam   = intParam("entriesread").shownAs("entries-read").withToken("ENTRIESREAD").optional()
+	trimParam = BlockParam("trim",
+		OneOf("strategy", TokenParam("maxlen", "MAXLEN"), TokenParam("minid", "MINID").AddedIn("6.2.0")),
+		OneOf("operator", TokenParam("equal", "="), TokenParam("approximately", "~")).Opt(),
+		StrParam("threshold"),
+		IntParam("count").WithToken("LIMIT").AddedIn("6.2.0").Opt())
+	streamCountParam = IntParam("count").WithToken("COUNT").Opt()
+	blockParam       = IntParam("milliseconds").WithToken("BLOCK").Opt()
+	streamsParam     = BlockParam("streams", KeyParam("key", 0).Repeated(), StrParam("id").Repeated()).WithToken("STREAMS")
+	groupIDParam     = OneOf("id-selector", StrParam("id"), TokenParam("new-id", "$"))
+	readParam        = IntParam("entries-read").WithToken("ENTRIESREAD").Opt()
+	setidReadParam   = IntParam("entriesread").ShownAs("entries-read").WithToken("ENTRIESREAD").Opt()
 	exclusiveSince   = [][2]string{{"6.2.0", "Takes `(` before an id, which leaves that id out."}}
 	readSince        = [][2]string{{"7.0.0", "Shows `entries-read` and `lag`."}}
-	groupKeyParams   = []Param{keyParam("key", 0), strParam("group")}
+	groupKeyParams   = []Param{KeyParam("key", 0), StrParam("group")}
 )
 
 // keyPlus is the syntax of a command with a key in front.
-func keyPlus(more ...Param) []Param { return append([]Param{keyParam("key", 0)}, more...) }
+func keyPlus(more ...Param) []Param { return append([]Param{KeyParam("key", 0)}, more...) }
 
 // groupPlus is the syntax of a command with a key and a group in front.
 func groupPlus(more ...Param) []Param {
-	return append([]Param{keyParam("key", 0), strParam("group")}, more...)
+	return append([]Param{KeyParam("key", 0), StrParam("group")}, more...)
 }
 
 // readSpec is where XREAD and XREADGROUP have their keys.
@@ -42,11 +42,11 @@ func streamRows() []*Row {
 			Group: "stream", Since: "5.0.0",
 			Complexity: "O(1); O(N) if old entries are deleted, N being those",
 			Summary:    "Adds an entry to a stream.", Tips: []string{"nondeterministic_output"},
-			Specs: []KeySpec{oneKeySpec(KeyRW|KeyUpdate, 1).noted(
+			Specs: []KeySpec{OneKeySpec(KeyRW|KeyUpdate, 1).noted(
 				"Can delete old entries, too")},
-			Params: keyPlus(tokenParam("nomkstream", "NOMKSTREAM").since("6.2.0").optional(), trimParam.optional(),
-				oneOf("id-selector", tokenParam("auto-id", "*"), strParam("id")),
-				block("data", strParam("field"), strParam("value")).multiple()),
+			Params: keyPlus(TokenParam("nomkstream", "NOMKSTREAM").AddedIn("6.2.0").Opt(), trimParam.Opt(),
+				OneOf("id-selector", TokenParam("auto-id", "*"), StrParam("id")),
+				BlockParam("data", StrParam("field"), StrParam("value")).Repeated()),
 			History: [][2]string{
 				{"6.2.0", "Takes `NOMKSTREAM`, `MINID` and `LIMIT`."},
 				{"7.0.0", "Takes ids such as `5-*`, where the second number is chosen."},
@@ -56,14 +56,14 @@ func streamRows() []*Row {
 		{
 			Name: "xlen", Arity: 2, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"stream"},
 			Group: "stream", Since: "5.0.0", Complexity: "O(1)", Summary: "Counts the entries of a stream.",
-			Specs: []KeySpec{oneKeySpec(KeyRO, 1)}, Params: keyPlus(), Fn: streamLen,
+			Specs: []KeySpec{OneKeySpec(KeyRO, 1)}, Params: keyPlus(), Fn: streamLen,
 		},
 		{
 			Name: "xrange", Arity: -4, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"stream"},
 			Group: "stream", Since: "5.0.0",
 			Complexity: "O(N), N being the entries returned",
 			Summary:    "Gets the entries between two ids.",
-			Specs:      []KeySpec{oneKeySpec(KeyRO|KeyAccess, 1)}, Params: keyPlus(strParam("start"), strParam("end"), streamCountParam),
+			Specs:      []KeySpec{OneKeySpec(KeyRO|KeyAccess, 1)}, Params: keyPlus(StrParam("start"), StrParam("end"), streamCountParam),
 			History: exclusiveSince, Fn: streamRange,
 		},
 		{
@@ -71,7 +71,7 @@ func streamRows() []*Row {
 			Group: "stream", Since: "5.0.0",
 			Complexity: "O(N), N being the entries returned",
 			Summary:    "Gets the entries between two ids, the newest first.",
-			Specs:      []KeySpec{oneKeySpec(KeyRO|KeyAccess, 1)}, Params: keyPlus(strParam("end"), strParam("start"), streamCountParam),
+			Specs:      []KeySpec{OneKeySpec(KeyRO|KeyAccess, 1)}, Params: keyPlus(StrParam("end"), StrParam("start"), streamCountParam),
 			History: exclusiveSince, Fn: streamRevrange,
 		},
 		{
@@ -79,14 +79,14 @@ func streamRows() []*Row {
 			Group: "stream", Since: "5.0.0",
 			Complexity: "O(N), N being the ids",
 			Summary:    "Deletes entries of a stream.",
-			Specs:      []KeySpec{oneKeySpec(KeyRW|KeyDelete, 1)}, Params: keyPlus(strParam("id").multiple()), Fn: streamDel,
+			Specs:      []KeySpec{OneKeySpec(KeyRW|KeyDelete, 1)}, Params: keyPlus(StrParam("id").Repeated()), Fn: streamDel,
 		},
 		{
 			Name: "xtrim", Arity: -4, Flags: Write, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"stream"},
 			Group: "stream", Since: "5.0.0",
 			Complexity: "O(N), N being the entries deleted",
 			Summary:    "Deletes the oldest entries of a stream.", Tips: []string{"nondeterministic_output"},
-			Specs: []KeySpec{oneKeySpec(KeyRW|KeyDelete, 1)}, Params: keyPlus(trimParam),
+			Specs: []KeySpec{OneKeySpec(KeyRW|KeyDelete, 1)}, Params: keyPlus(trimParam),
 			History: [][2]string{{"6.2.0", "Takes `MINID` and `LIMIT`."}}, Fn: streamTrim,
 		},
 		{
@@ -102,8 +102,8 @@ func streamRows() []*Row {
 			Summary:    "Gets entries of streams for a consumer of a group. Can wait for them, too.",
 			Specs:      readSpec(4),
 			Params: []Param{
-				block("group-block", strParam("group"), strParam("consumer")).withToken("GROUP"), streamCountParam, blockParam,
-				tokenParam("noack", "NOACK").optional(), streamsParam,
+				BlockParam("group-block", StrParam("group"), StrParam("consumer")).WithToken("GROUP"), streamCountParam, blockParam,
+				TokenParam("noack", "NOACK").Opt(), streamsParam,
 			},
 			Note:  "Delivery times and counts survive a failover.",
 			Block: Block{TimeoutAt: blockAt}, Effect: Effect{Room: deliversNew}, Fn: streamReadgroup,
@@ -111,9 +111,9 @@ func streamRows() []*Row {
 		{
 			Name: "xsetid", Arity: -3, Flags: Write | DenyOOM | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"stream"},
 			Group: "stream", Since: "5.0.0", Complexity: "O(1)", Summary: "Sets the last id of a stream, and its counters.",
-			Specs: []KeySpec{oneKeySpec(KeyRW|KeyUpdate, 1)},
-			Params: keyPlus(strParam("last-id"), intParam("entries-added").withToken("ENTRIESADDED").since("7.0.0").optional(),
-				strParam("max-deleted-id").withToken("MAXDELETEDID").since("7.0.0").optional()),
+			Specs: []KeySpec{OneKeySpec(KeyRW|KeyUpdate, 1)},
+			Params: keyPlus(StrParam("last-id"), IntParam("entries-added").WithToken("ENTRIESADDED").AddedIn("7.0.0").Opt(),
+				StrParam("max-deleted-id").WithToken("MAXDELETEDID").AddedIn("7.0.0").Opt()),
 			History: [][2]string{{"7.0.0", "Takes `ENTRIESADDED` and `MAXDELETEDID`."}}, Fn: streamSetid,
 		},
 	}
@@ -127,17 +127,17 @@ func pendingRows() []*Row {
 			Name: "xack", Arity: -4, Flags: Write | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"stream"},
 			Group: "stream", Since: "5.0.0", Complexity: "O(N), N being the ids",
 			Summary: "Confirms that a group has dealt with entries.",
-			Specs:   []KeySpec{oneKeySpec(KeyRW|KeyUpdate, 1)}, Params: keyPlus(strParam("group"), strParam("id").multiple()), Fn: streamAck,
+			Specs:   []KeySpec{OneKeySpec(KeyRW|KeyUpdate, 1)}, Params: keyPlus(StrParam("group"), StrParam("id").Repeated()), Fn: streamAck,
 		},
 		{
 			Name: "xpending", Arity: -3, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"stream"},
 			Group: "stream", Since: "5.0.0",
 			Complexity: "O(N), N being the entries looked at, or the consumers if only the key and the group are named",
 			Summary:    "Tells which entries a group has received but not confirmed.",
-			Tips:       []string{"nondeterministic_output"}, Specs: []KeySpec{oneKeySpec(KeyRO|KeyAccess, 1)},
-			Params: keyPlus(strParam("group"), block("filters",
-				intParam("min-idle-time").withToken("IDLE").since("6.2.0").optional(), strParam("start"), strParam("end"),
-				intParam("count"), strParam("consumer").optional()).optional()),
+			Tips:       []string{"nondeterministic_output"}, Specs: []KeySpec{OneKeySpec(KeyRO|KeyAccess, 1)},
+			Params: keyPlus(StrParam("group"), BlockParam("filters",
+				IntParam("min-idle-time").WithToken("IDLE").AddedIn("6.2.0").Opt(), StrParam("start"), StrParam("end"),
+				IntParam("count"), StrParam("consumer").Opt()).Opt()),
 			History: [][2]string{{"6.2.0", "Takes `IDLE`, and `(` before an id, which leaves that id out."}}, Fn: streamPending,
 		},
 		{
@@ -145,21 +145,21 @@ func pendingRows() []*Row {
 			Group: "stream", Since: "5.0.0",
 			Complexity: "O(log(N)) for each id, N being the entries that the group has not confirmed",
 			Summary:    "Hands unconfirmed entries of a group to another consumer.",
-			Tips:       []string{"nondeterministic_output"}, Specs: []KeySpec{oneKeySpec(KeyRW|KeyUpdate, 1)},
-			Params: keyPlus(strParam("group"), strParam("consumer"), strParam("min-idle-time"), strParam("id").multiple(),
-				intParam("ms").withToken("IDLE").optional(),
-				typedParam("unix-time-milliseconds", TypeUnixTime).withToken("TIME").optional(),
-				intParam("count").withToken("RETRYCOUNT").optional(), tokenParam("force", "FORCE").optional(),
-				tokenParam("justid", "JUSTID").optional(), strParam("lastid").withToken("LASTID").optional()),
+			Tips:       []string{"nondeterministic_output"}, Specs: []KeySpec{OneKeySpec(KeyRW|KeyUpdate, 1)},
+			Params: keyPlus(StrParam("group"), StrParam("consumer"), StrParam("min-idle-time"), StrParam("id").Repeated(),
+				IntParam("ms").WithToken("IDLE").Opt(),
+				TypedParam("unix-time-milliseconds", TypeUnixTime).WithToken("TIME").Opt(),
+				IntParam("count").WithToken("RETRYCOUNT").Opt(), TokenParam("force", "FORCE").Opt(),
+				TokenParam("justid", "JUSTID").Opt(), StrParam("lastid").WithToken("LASTID").Opt()),
 			Fn: streamClaim,
 		},
 		{
 			Name: "xautoclaim", Arity: -6, Flags: Write | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"stream"},
 			Group: "stream", Since: "6.2.0", Complexity: "O(N), N being the `COUNT`",
 			Summary: "Finds entries of a group that have long been unconfirmed, and hands them to another consumer.",
-			Tips:    []string{"nondeterministic_output"}, Specs: []KeySpec{oneKeySpec(KeyRW|KeyDelete, 1)},
-			Params: keyPlus(strParam("group"), strParam("consumer"), strParam("min-idle-time"), strParam("start"), streamCountParam,
-				tokenParam("justid", "JUSTID").optional()),
+			Tips:    []string{"nondeterministic_output"}, Specs: []KeySpec{OneKeySpec(KeyRW|KeyDelete, 1)},
+			Params: keyPlus(StrParam("group"), StrParam("consumer"), StrParam("min-idle-time"), StrParam("start"), streamCountParam,
+				TokenParam("justid", "JUSTID").Opt()),
 			History: [][2]string{
 				{"7.0.0", "Also returns the ids of entries that were deleted meanwhile."},
 			},
@@ -183,32 +183,32 @@ func groupRows() *Row {
 		Name: "xgroup", Arity: -2, Group: "stream", Since: "5.0.0", Complexity: "Depends on the subcommand",
 		Summary: "Controls the groups of a stream, and their consumers.",
 	}
-	return container(row, []string{"stream"}, help, []*Row{
+	return Container(row, []string{"stream"}, help, []*Row{
 		{
 			Name: "create", Arity: -5, Flags: Write | DenyOOM, FirstKey: 2, LastKey: 2, KeyStep: 1, Since: "5.0.0", Complexity: "O(1)",
-			Summary: "Makes a group.", Specs: []KeySpec{oneKeySpec(KeyRW|KeyInsert, 2)},
-			Params:  groupPlus(groupIDParam, tokenParam("mkstream", "MKSTREAM").optional(), readParam),
+			Summary: "Makes a group.", Specs: []KeySpec{OneKeySpec(KeyRW|KeyInsert, 2)},
+			Params:  groupPlus(groupIDParam, TokenParam("mkstream", "MKSTREAM").Opt(), readParam),
 			History: [][2]string{{"7.0.0", "Takes `ENTRIESREAD`."}}, Fn: streamGroupCreate,
 		},
 		{
 			Name: "createconsumer", Arity: 5, Flags: Write | DenyOOM, FirstKey: 2, LastKey: 2, KeyStep: 1, Since: "6.2.0",
-			Complexity: "O(1)", Summary: "Adds a consumer to a group.", Specs: []KeySpec{oneKeySpec(KeyRW|KeyInsert, 2)},
-			Params: groupPlus(strParam("consumer")), Fn: streamGroupCreateconsumer,
+			Complexity: "O(1)", Summary: "Adds a consumer to a group.", Specs: []KeySpec{OneKeySpec(KeyRW|KeyInsert, 2)},
+			Params: groupPlus(StrParam("consumer")), Fn: streamGroupCreateconsumer,
 		},
 		{
 			Name: "delconsumer", Arity: 5, Flags: Write, FirstKey: 2, LastKey: 2, KeyStep: 1, Since: "5.0.0", Complexity: "O(1)",
-			Summary: "Removes a consumer from a group.", Specs: []KeySpec{oneKeySpec(KeyRW|KeyDelete, 2)},
-			Params: groupPlus(strParam("consumer")), Fn: streamGroupDelconsumer,
+			Summary: "Removes a consumer from a group.", Specs: []KeySpec{OneKeySpec(KeyRW|KeyDelete, 2)},
+			Params: groupPlus(StrParam("consumer")), Fn: streamGroupDelconsumer,
 		},
 		{
 			Name: "destroy", Arity: 4, Flags: Write, FirstKey: 2, LastKey: 2, KeyStep: 1, Since: "5.0.0",
 			Complexity: "O(N), N being the entries that the group has not confirmed",
-			Summary:    "Deletes a group.", Specs: []KeySpec{oneKeySpec(KeyRW|KeyDelete, 2)}, Params: groupKeyParams,
+			Summary:    "Deletes a group.", Specs: []KeySpec{OneKeySpec(KeyRW|KeyDelete, 2)}, Params: groupKeyParams,
 			Fn: streamGroupDestroy,
 		},
 		{
 			Name: "setid", Arity: -5, Flags: Write, FirstKey: 2, LastKey: 2, KeyStep: 1, Since: "5.0.0", Complexity: "O(1)",
-			Summary: "Sets after which entry a group goes on.", Specs: []KeySpec{oneKeySpec(KeyRW|KeyUpdate, 2)},
+			Summary: "Sets after which entry a group goes on.", Specs: []KeySpec{OneKeySpec(KeyRW|KeyUpdate, 2)},
 			Params:  groupPlus(groupIDParam, setidReadParam),
 			History: [][2]string{{"7.0.0", "Takes `ENTRIESREAD`."}}, Fn: streamGroupSetid,
 		},
@@ -226,8 +226,8 @@ func infoRows() *Row {
 		Name: "xinfo", Arity: -2, Group: "stream", Since: "5.0.0", Complexity: "Depends on the subcommand",
 		Summary: "Describes streams, groups and consumers.",
 	}
-	spec := []KeySpec{oneKeySpec(KeyRO|KeyAccess, 2)}
-	return container(row, []string{"stream"}, help, []*Row{
+	spec := []KeySpec{OneKeySpec(KeyRO|KeyAccess, 2)}
+	return Container(row, []string{"stream"}, help, []*Row{
 		{
 			Name: "consumers", Arity: 4, Flags: ReadOnly, FirstKey: 2, LastKey: 2, KeyStep: 1, Since: "5.0.0", Complexity: "O(1)",
 			Summary: "Describes the consumers of a group.", Tips: []string{"nondeterministic_output"}, Specs: spec,
@@ -242,7 +242,7 @@ func infoRows() *Row {
 		{
 			Name: "stream", Arity: -3, Flags: ReadOnly, FirstKey: 2, LastKey: 2, KeyStep: 1, Since: "5.0.0", Complexity: "O(1)",
 			Summary: "Describes a stream.", Specs: spec,
-			Params: keyPlus(block("full-block", tokenParam("full", "FULL"), streamCountParam).optional()),
+			Params: keyPlus(BlockParam("full-block", TokenParam("full", "FULL"), streamCountParam).Opt()),
 			History: [][2]string{
 				{"6.0.0", "Takes `FULL`."},
 				{

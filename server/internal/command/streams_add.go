@@ -61,7 +61,7 @@ options:
 			}
 		case is(arg, "limit") && !last:
 			i++
-			if o.trim.AtMost, ok = intArg(c, i); !ok {
+			if o.trim.AtMost, ok = IntArg(c, i); !ok {
 				return o, false
 			}
 			if o.trim.AtMost < 0 {
@@ -102,7 +102,7 @@ func trimArg(c *Ctx, o *addArgs, i int) (end int, ok bool) {
 		o.trim.ID, ok = idArg(c, i)
 		return i, ok
 	}
-	if o.trim.MaxLen, ok = intArg(c, i); ok && o.trim.MaxLen < 0 {
+	if o.trim.MaxLen, ok = IntArg(c, i); ok && o.trim.MaxLen < 0 {
 		c.Out.Error(errMaxlen)
 		return i, false
 	}
@@ -356,7 +356,7 @@ func streamSetid(c *Ctx) {
 	for i := 3; i < len(c.Args); i += 2 {
 		switch arg, last := c.Args[i], i == len(c.Args)-1; {
 		case is(arg, "entriesadded") && !last:
-			if added, ok = intArg(c, i+1); !ok {
+			if added, ok = IntArg(c, i+1); !ok {
 				return
 			}
 			if added < 0 {

@@ -170,7 +170,7 @@ func asStream(it store.Item) *store.Stream {
 	return s
 }
 
-// intArgOr is intArg with an error of its own.
+// intArgOr is IntArg with an error of its own.
 func intArgOr(c *Ctx, i int, refusal string) (int64, bool) {
 	n, ok := store.ParseInt(c.Args[i])
 	if !ok {

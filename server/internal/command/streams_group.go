@@ -29,7 +29,7 @@ func parseGroupArgs(c *Ctx, create bool) (o groupArgs, ok bool) {
 			o.mkstream = true
 		case is(c.Args[i], "entriesread") && i+1 < len(c.Args):
 			i++
-			if o.read, ok = intArg(c, i); !ok {
+			if o.read, ok = IntArg(c, i); !ok {
 				return o, false
 			}
 			if o.read < store.ReadUnknown && c.eff.applying {
@@ -204,7 +204,7 @@ type pendingArgs struct {
 func parsePendingArgs(c *Ctx) (o pendingArgs, ok bool) {
 	at := 3
 	if is(c.Args[at], "idle") {
-		if o.minIdle, ok = intArg(c, at+1); !ok {
+		if o.minIdle, ok = IntArg(c, at+1); !ok {
 			return o, false
 		}
 		if at += 2; len(c.Args) < at+3 {
@@ -212,7 +212,7 @@ func parsePendingArgs(c *Ctx) (o pendingArgs, ok bool) {
 			return o, false
 		}
 	}
-	if o.count, ok = intArg(c, at+2); !ok {
+	if o.count, ok = IntArg(c, at+2); !ok {
 		return o, false
 	}
 	if o.from, ok = startArg(c, at); !ok {

@@ -100,7 +100,7 @@ func streamInfoStream(c *Ctx) {
 		}
 		if n == 6 {
 			var ok bool
-			if count, ok = intArg(c, 5); !ok {
+			if count, ok = IntArg(c, 5); !ok {
 				return
 			}
 			if count < 0 {

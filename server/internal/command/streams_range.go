@@ -40,7 +40,7 @@ func intervalArgs(c *Ctx, loAt, hiAt int, rev bool) {
 			c.Out.Error(resp.ErrSyntax)
 			return
 		}
-		if count, ok = intArg(c, i+1); !ok {
+		if count, ok = IntArg(c, i+1); !ok {
 			return
 		}
 		count = max(count, 0)

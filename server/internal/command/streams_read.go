@@ -83,7 +83,7 @@ func parseReadArgs(c *Ctx, ofGroup bool) (o readArgs, ok bool) {
 			}
 		case is(arg, "count") && more > 0:
 			i++
-			if o.count, ok = intArg(c, i); !ok {
+			if o.count, ok = IntArg(c, i); !ok {
 				return o, false
 			}
 			o.count = max(o.count, 0)

@@ -15,14 +15,14 @@ func stringDecr(c *Ctx) { incrementBy(c, -1) }
 
 // stringIncrby is INCRBY: https://redis.io/docs/latest/commands/incrby/
 func stringIncrby(c *Ctx) {
-	if n, ok := intArg(c, 2); ok {
+	if n, ok := IntArg(c, 2); ok {
 		incrementBy(c, n)
 	}
 }
 
 // stringDecrby is DECRBY: https://redis.io/docs/latest/commands/decrby/
 func stringDecrby(c *Ctx) {
-	n, ok := intArg(c, 2)
+	n, ok := IntArg(c, 2)
 	switch {
 	case !ok:
 	case n == math.MinInt64: // it has no opposite

@@ -49,11 +49,11 @@ func stringAppend(c *Ctx) {
 
 // stringGetrange is GETRANGE, and SUBSTR: https://redis.io/docs/latest/commands/getrange/
 func stringGetrange(c *Ctx) {
-	start, ok := intArg(c, 2)
+	start, ok := IntArg(c, 2)
 	if !ok {
 		return
 	}
-	end, ok := intArg(c, 3)
+	end, ok := IntArg(c, 3)
 	if !ok {
 		return
 	}
@@ -85,7 +85,7 @@ func fromStart(i, size int64) int64 {
 
 // stringSetrange is SETRANGE: https://redis.io/docs/latest/commands/setrange/
 func stringSetrange(c *Ctx) {
-	offset, ok := intArg(c, 2)
+	offset, ok := IntArg(c, 2)
 	if !ok {
 		return
 	}

@@ -17,13 +17,10 @@ type Table struct {
 }
 
 // NewTable builds the table from its families. It panics on a malformed row: a mistake in a row is a mistake in the program,
-// and shows at the first start. More rows are for tests.
-func NewTable(more ...*Row) *Table {
-	rows := more
+// and shows at the first start. admin is admin.Rows(), or nil for data commands only. More rows are for tests.
+func NewTable(admin []*Row, more ...*Row) *Table {
+	rows := slices.Concat(admin, more)
 	rows = append(rows, connRows()...)
-	rows = append(rows, serverRows()...)
-	rows = append(rows, clusterRows()...)
-	rows = append(rows, introspectRows()...)
 	rows = append(rows, keyRows()...)
 	rows = append(rows, expireRows()...)
 	rows = append(rows, waitRows()...)
@@ -241,14 +238,14 @@ func (t *Table) CheckError(args [][]byte) string {
 		return "ERR wrong number of arguments for '" + r.full + "' command"
 	}
 	if t.index.find(args[0]) != nil {
-		return oneLine(fmt.Sprintf("ERR unknown subcommand '%s'. Try %s HELP.",
+		return OneLine(fmt.Sprintf("ERR unknown subcommand '%s'. Try %s HELP.",
 			clip(args[1], previewMax), strings.ToUpper(cstring(args[0]))))
 	}
 	var preview []byte
 	for i := 1; i < len(args) && len(preview) < previewMax; i++ {
 		preview = fmt.Appendf(preview, "'%s' ", clip(args[i], previewMax-len(preview)))
 	}
-	return oneLine(fmt.Sprintf("ERR unknown command '%s', with args beginning with: %s", clip(args[0], previewMax), preview))
+	return OneLine(fmt.Sprintf("ERR unknown command '%s', with args beginning with: %s", clip(args[0], previewMax), preview))
 }
 
 // previewMax is how many bytes of a name, and of all arguments, errors show.
@@ -264,8 +261,8 @@ func cstring(b []byte) string {
 
 func clip(b []byte, most int) string { return cstring(b[:min(len(b), most)]) }
 
-// oneLine keeps what a client sent from ending the reply's line.
-func oneLine(s string) string { return lineEnds.Replace(s) }
+// OneLine keeps what a client sent from ending the reply's line.
+func OneLine(s string) string { return lineEnds.Replace(s) }
 
 var lineEnds = strings.NewReplacer("\r", " ", "\n", " ")
 
@@ -351,3 +348,6 @@ func equalFold(b []byte, s string) bool {
 	}
 	return true
 }
+
+// Preview is the beginning of an argument, as an error reply quotes it.
+func Preview(arg []byte) string { return OneLine(clip(arg, previewMax)) }

@@ -73,7 +73,7 @@ func TestMalformedRows(t *testing.T) {
 	fn := func(*Ctx) {}
 	good := func() *Row {
 		return &Row{
-			Name: "x", Arity: 2, FirstKey: 1, LastKey: 1, KeyStep: 1, Specs: []KeySpec{oneKeySpec(KeyRO, 1)},
+			Name: "x", Arity: 2, FirstKey: 1, LastKey: 1, KeyStep: 1, Specs: []KeySpec{OneKeySpec(KeyRO, 1)},
 			Group: "string", Summary: "s", Since: "1", Fn: fn,
 		}
 	}
@@ -99,10 +99,10 @@ func TestMalformedRows(t *testing.T) {
 		"no first key":    func(r *Row) { r.Route, r.FirstKey = Here, 0 },
 		"without specs":   func(r *Row) { r.Specs = nil },
 		"MovableKeys":     func(r *Row) { r.Keys = func(_ [][]byte, dst []int) ([]int, error) { return dst, nil } },
-		"names no key":    func(r *Row) { r.Params = []Param{keyParam("key", 1)} },
+		"names no key":    func(r *Row) { r.Params = []Param{KeyParam("key", 1)} },
 		"without a name":  func(r *Row) { r.Params = []Param{{Type: TypeString}} },
-		"choice or block": func(r *Row) { r.Params = []Param{oneOf("x")} },
-		"without a word":  func(r *Row) { r.Params = []Param{tokenParam("x", "")} },
+		"choice or block": func(r *Row) { r.Params = []Param{OneOf("x")} },
+		"without a word":  func(r *Row) { r.Params = []Param{TokenParam("x", "")} },
 		"has subcommands": func(r *Row) { s := good(); s.Sub = []*Row{good()}; r.Sub = []*Row{s} },
 		"needs an ApplyFn": func(r *Row) {
 			*r = Row{

@@ -62,3 +62,14 @@ func (c *Ctx) leaves(slot uint16) bool {
 	c.Leave(slot)
 	return true
 }
+
+// LatchSlot takes the latch of a slot for a command without keys. If a transaction has locked the slot, LatchSlot
+// returns false and holds nothing: the handler must return without a reply, and is run again later.
+func LatchSlot(c *Ctx, slot uint16) bool {
+	c.KS.LockSlot(slot)
+	if c.meets(slot) {
+		c.KS.UnlockSlot(slot)
+		return false
+	}
+	return true
+}

@@ -315,9 +315,7 @@ func (c *Ctx) runQueued(row *Row) {
 	c.Stats.Begin(row)
 	began := clock.Tick()
 	c.runLocked(row, set)
-	if took := clock.Tick().Since(began); c.Stats.End(row, c.Out.B[start:]) && !c.Stats.Quick(row, took) {
-		c.Stats.Took(row, args, took)
-	}
+	c.Stats.Ran(row, args, c.Out.B[start:], clock.Tick().Since(began))
 }
 
 // runLocked runs one command of a transaction whose keys are in the shards of a set.

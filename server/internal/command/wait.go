@@ -22,25 +22,25 @@ const (
 
 // waitRows are WAIT and WAITAOF.
 func waitRows() []*Row {
-	timeout := intParam("timeout")
+	timeout := IntParam("timeout")
 	tips := []string{"request_policy:all_shards", "response_policy:agg_min"}
 	return []*Row{
 		{
 			Name: "wait", Arity: 3, Flags: Awaits, ACL: []string{"connection"}, Tips: tips,
 			Group: "generic", Since: "3.0.0", Complexity: "O(1)",
 			Summary: "Waits until replicas have what the connection has written.",
-			Params:  []Param{intParam("numreplicas"), timeout},
+			Params:  []Param{IntParam("numreplicas"), timeout},
 			Note: "Counts the replicas that have everything that this connection has written, through any node. With `--acks " +
 				"in-sync`, all replicas in sync have a write before its reply leaves.",
-			Route: Here, Fn: session(wait),
+			Route: Here, Fn: NeedsConn(wait),
 		},
 		{
 			Name: "waitaof", Arity: 4, Flags: NoScript | Awaits, ACL: []string{"connection"}, Tips: tips,
 			Group: "generic", Since: "7.2.0", Complexity: "O(1)",
 			Summary: "Waits until writes are on disk.",
-			Params:  []Param{intParam("numlocal"), intParam("numreplicas"), timeout},
+			Params:  []Param{IntParam("numlocal"), IntParam("numreplicas"), timeout},
 			Note:    "Nothing is on disk. So a `numlocal` of 1 is refused, as in Redis without `appendonly`, and no replica ever counts.",
-			Route:   Here, Fn: session(waitaof),
+			Route:   Here, Fn: NeedsConn(waitaof),
 		},
 	}
 }

@@ -114,7 +114,7 @@ type operation struct {
 // parseOperation reads numkeys, the keys and the options from position i on, or replies the error. The keys come first: so it is in Redis.
 func parseOperation(c *Ctx, op setOperation, i int, storing bool) (o operation, ok bool) {
 	o.op = op
-	n, ok := intArg(c, i)
+	n, ok := IntArg(c, i)
 	if !ok {
 		return o, false
 	}

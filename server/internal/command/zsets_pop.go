@@ -201,7 +201,7 @@ func zsetRandom(c *Ctx) {
 		}
 		return
 	}
-	count, ok := intArg(c, 2)
+	count, ok := IntArg(c, 2)
 	if !ok {
 		return
 	}

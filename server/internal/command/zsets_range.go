@@ -53,10 +53,10 @@ func rangeEnds(c *Ctx, s *rangeSpan, low, high int) (ok bool) {
 			return false
 		}
 	default:
-		if s.start, ok = intArg(c, low); !ok {
+		if s.start, ok = IntArg(c, low); !ok {
 			return false
 		}
-		if s.stop, ok = intArg(c, high); !ok {
+		if s.stop, ok = IntArg(c, high); !ok {
 			return false
 		}
 	}
@@ -147,10 +147,10 @@ func parseRangeSpan(c *Ctx, i int, kind rangeKind, reverse, storing bool) (s ran
 		case !storing && is(arg, "withscores"):
 			s.withScores = true
 		case is(arg, "limit") && j+2 < len(c.Args):
-			if s.offset, ok = intArg(c, j+1); !ok {
+			if s.offset, ok = IntArg(c, j+1); !ok {
 				return s, false
 			}
-			if s.limit, ok = intArg(c, j+2); !ok {
+			if s.limit, ok = IntArg(c, j+2); !ok {
 				return s, false
 			}
 			s.limited = true

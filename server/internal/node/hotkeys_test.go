@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/testenv"
-	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
 // TestHotKeysOfCluster: under a load of a Zipf distribution that goes through all nodes, the nodes together name the keys that are truly
@@ -40,15 +40,15 @@ func TestHotKeysOfCluster(t *testing.T) {
 			c.Reply()
 		}
 	}
-	var found []command.HotKey
+	var found []stats.HotKey
 	for _, n := range list {
 		found = append(found, n.HotKeys(100)...)
 	}
-	slices.SortFunc(found, func(a, b command.HotKey) int { return int(b.OpsPerSec - a.OpsPerSec) })
+	slices.SortFunc(found, func(a, b stats.HotKey) int { return int(b.OpsPerSec - a.OpsPerSec) })
 	seconds := time.Since(began).Seconds()
 	for i := range top {
 		key := fmt.Sprint("key:", i) // the distribution's order
-		at := slices.IndexFunc(found, func(k command.HotKey) bool { return string(k.Key) == key })
+		at := slices.IndexFunc(found, func(k stats.HotKey) bool { return string(k.Key) == key })
 		if at < 0 || at >= 10 {
 			t.Fatalf("seed %d: %q, used %v times, is number %d: %v", seed, key, truth[key], at, found[:min(len(found), 10)])
 		}

@@ -16,16 +16,17 @@ import (
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/admin"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/dispatch/session"
 	"github.com/ringcache/ringcache/server/internal/netloop"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
-// node is the server as the connection, server and cluster families see it: command.Node.
+// node is the server as the connection, server and cluster families see it: admin.Node.
 type node Server
 
-var _ command.Node = (*node)(nil)
+var _ admin.Node = (*node)(nil)
 
 func (n *node) srv() *Server { return (*Server)(n) }
 
@@ -184,11 +185,11 @@ func (n *node) CheckPassword(user, password string) bool {
 }
 
 // Topology is the cluster by this node's current map.
-func (n *node) Topology() *command.Topology {
+func (n *node) Topology() *admin.Topology {
 	s := n.srv()
 	m, view := s.opt.Cluster.Map(), s.opt.Cluster.View()
 	self := m.IndexOf(s.opt.Self.ID)
-	t := &command.Topology{Epoch: m.Epoch, ClusterID: m.ClusterID, Self: int(self), OK: s.leased(), UnknownSince: view.Since}
+	t := &admin.Topology{Epoch: m.Epoch, ClusterID: m.ClusterID, Self: int(self), OK: s.leased(), UnknownSince: view.Since}
 	nodes := m.Nodes
 	if self == ring.None { // not accepted yet, or removed: it speaks of itself alone
 		nodes, t.Self, t.OK = []ring.Node{s.opt.Self}, 0, false
@@ -197,7 +198,7 @@ func (n *node) Topology() *command.Topology {
 		nd := &nodes[i]
 		host, port := splitAddr(nd.Addr)
 		_, busPort := splitAddr(nd.Bus)
-		tn := command.TopologyNode{
+		tn := admin.TopologyNode{
 			ID: string(nd.ID), Host: host, Port: port, BusPort: busPort, State: string(view.StateOf(nd.ID, s.opt.Self.ID)), Zone: nd.Zone,
 			Weight: nd.Weight, Leader: view.Leads(nd.ID), Linked: ring.Index(i) == self, ShardPort: view.Nodes[nd.ID].ShardPort,
 		}
@@ -233,7 +234,7 @@ func (n *node) Topology() *command.Topology {
 }
 
 // slotRanges is the slots of a map, neighbours with the same primary and the same copies, in sync or not, as one.
-func slotRanges(m *ring.Map) (out []command.SlotRange) {
+func slotRanges(m *ring.Map) (out []admin.SlotRange) {
 	var last *ring.Slot
 	for slot := range m.Slots {
 		e := &m.Slots[slot]
@@ -242,7 +243,7 @@ func slotRanges(m *ring.Map) (out []command.SlotRange) {
 			continue
 		}
 		last = e
-		r := command.SlotRange{Start: uint16(slot), End: uint16(slot), Primary: int(e.Primary)}
+		r := admin.SlotRange{Start: uint16(slot), End: uint16(slot), Primary: int(e.Primary)}
 		for _, c := range e.Copies() {
 			if e.IsInSync(c) {
 				r.Replicas = append(r.Replicas, int(c))
@@ -272,7 +273,7 @@ func splitAddr(addr string) (string, int) {
 
 // SlotStats answers what each slot holds and is used for, by slot, of those that this node is primary of; the others are zero. It asks every
 // loop, which takes about a millisecond, and must not be called on one.
-func (s *Server) SlotStats() []command.SlotStat {
+func (s *Server) SlotStats() []stats.SlotStat {
 	sizes := s.opt.Keyspace.SlotSizes()
 	parts := perLoop(s, func(l *loop) stats.SlotPart { return l.usage.SlotPart(l.view.Map, l.view.Self) })
 	m := s.opt.Cluster.Map()
@@ -281,15 +282,15 @@ func (s *Server) SlotStats() []command.SlotStat {
 
 // HotKeys answers up to most of the keys that this node's commands use most, the most used first. It asks every loop, and must not be called
 // on one.
-func (s *Server) HotKeys(most int) []command.HotKey {
+func (s *Server) HotKeys(most int) []stats.HotKey {
 	return s.usage.Keys(perLoop(s, func(l *loop) stats.KeyPart { return l.usage.KeyPart() }), most)
 }
 
-func (n *node) SlotStats() []command.SlotStat     { return n.srv().SlotStats() }
-func (n *node) HotKeys(most int) []command.HotKey { return n.srv().HotKeys(most) }
+func (n *node) SlotStats() []stats.SlotStat     { return n.srv().SlotStats() }
+func (n *node) HotKeys(most int) []stats.HotKey { return n.srv().HotKeys(most) }
 
 // Stats fills in what INFO shows.
-func (n *node) Stats() command.Stats {
+func (n *node) Stats() stats.Snapshot {
 	s := n.srv()
 	set := s.settings.Load()
 	ks := s.opt.Keyspace
@@ -305,7 +306,7 @@ func (n *node) Stats() command.Stats {
 	counts := s.usage.Totals()
 	sum := func(f stats.Figure) uint64 { return uint64(counts[f]) }
 	left := s.opt.Cluster.LeaseUntil() - clock.Mono()
-	st := command.Stats{
+	st := stats.Snapshot{
 		Version: s.opt.Info.Version, RunID: s.runID, Executable: s.opt.Info.Executable, ConfigFile: s.opt.Info.ConfigFile,
 		TCPPort: s.opt.Info.Port, PID: process.PID, Loops: len(s.loops), StartMilli: s.started.UnixMilli(),
 		Clients: int(s.sessions.Clients()), PeerLinks: int(sum(stats.Links)), MaxClients: int(s.sessions.MaxClients(len(s.opt.Cluster.Map().Nodes))),
@@ -331,7 +332,7 @@ func (n *node) Stats() command.Stats {
 	st.PrimarySlots = *own
 	for db := range st.Databases {
 		expires := ks.VolatileIn(db, own)
-		st.Databases[db] = command.DatabaseStats{
+		st.Databases[db] = stats.DatabaseStats{
 			Keys: ks.CountIn(db, own), Expires: expires, AvgTTLMilli: ks.MeanTTL(db, own, expires, time.Now().UnixMilli()),
 		}
 	}

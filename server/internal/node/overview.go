@@ -6,8 +6,9 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/clock"
-	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/admin"
 	"github.com/ringcache/ringcache/server/internal/observe/clusterview"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
 // startOverview makes what answers CLIENT, SLOWLOG and LATENCY for all nodes.
@@ -43,13 +44,13 @@ func (s *Server) startOverview() {
 // knownAfter is how long the others may still hold a node for down that is back. It asks a second time then.
 const knownAfter = 2 * time.Second
 
-// Scope implements command.Node.
-func (n *node) Scope(alone bool) command.Scope { return n.overview.Scope(alone) }
+// Scope implements admin.Node.
+func (n *node) Scope(alone bool) admin.Scope { return n.overview.Scope(alone) }
 
 // Usage implements overview.Local.
-func (n *node) Usage() *command.Usage {
+func (n *node) Usage() *stats.Usage {
 	g := n.usage.Commands
-	return command.UsageOf(n.opt.Table, g.Totals(), g.Times(), g.Errors.Counts())
+	return stats.UsageOf(n.opt.Table, g.Totals(), g.Times(), g.Errors.Counts())
 }
 
 // ConfigSetCluster implements overview.Local.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
-	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
 // planTimeout bounds how long the leader may take to plan: a second or two for a hundred nodes, and many times as much on a busy machine.
@@ -54,13 +54,13 @@ func adminError(err error) error {
 }
 
 // rebalanceOf is how far the rebalance of a map is, at a time in unix ms.
-func rebalanceOf(m *ring.Map, now int64) command.RebalanceStatus {
+func rebalanceOf(m *ring.Map, now int64) stats.RebalanceStatus {
 	r := m.Rebalance
 	if r == nil {
-		return command.RebalanceStatus{State: "none"}
+		return stats.RebalanceStatus{State: "none"}
 	}
 	p := m.Progress()
-	st := command.RebalanceStatus{
+	st := stats.RebalanceStatus{
 		State: r.State.String(), ID: r.ID, Slots: r.Slots, SlotsDone: p.Slots, Bytes: r.Bytes, BytesDone: p.Bytes, Rate: r.Rate,
 		BeganMs: r.Began, ElapsedMs: max(r.Ended-r.Began, 0),
 	}

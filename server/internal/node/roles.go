@@ -10,13 +10,13 @@ import (
 	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
-	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
 // replicationStats is what INFO and ROLE show of this node's streams, those to its replicas and those of which it applies the effects.
-func (s *Server) replicationStats() command.ReplicationStats {
+func (s *Server) replicationStats() stats.ReplicationStats {
 	m, now := s.opt.Cluster.Map(), clock.Mono()
-	r := command.ReplicationStats{KeptAtMost: int64(s.copies.Options().Buffer), MinReplicas: s.settings.Load().MinReplicas, Good: s.leastInSync(m)}
+	r := stats.ReplicationStats{KeptAtMost: int64(s.copies.Options().Buffer), MinReplicas: s.settings.Load().MinReplicas, Good: s.leastInSync(m)}
 	r.Offset, r.MinInSync = int64(s.copies.Offset()), m.MinInSync()
 	for id, state := range s.copies.Feeds() {
 		r.Kept += int64(state.LagBytes)
@@ -24,24 +24,24 @@ func (s *Server) replicationStats() command.ReplicationStats {
 		if !state.Connected || n == nil {
 			continue
 		}
-		rep := command.ReplicaStats{State: command.ReplicaOnline, Offset: int64(state.LagBytes), LagSec: seconds(now - state.Heard)}
+		rep := stats.ReplicaStats{State: stats.ReplicaOnline, Offset: int64(state.LagBytes), LagSec: seconds(now - state.Heard)}
 		rep.Host, rep.Port = splitAddr(n.Addr)
 		switch {
 		case state.Syncing > 0:
-			rep.State = command.ReplicaCopies
+			rep.State = stats.ReplicaCopies
 		case state.Waiting > 0:
-			rep.State = command.ReplicaWaits
+			rep.State = stats.ReplicaWaits
 		}
 		r.Replicas = append(r.Replicas, rep)
 	}
-	slices.SortFunc(r.Replicas, func(a, b command.ReplicaStats) int {
+	slices.SortFunc(r.Replicas, func(a, b stats.ReplicaStats) int {
 		return cmp.Or(cmp.Compare(a.Host, b.Host), cmp.Compare(a.Port, b.Port))
 	})
 	for i := range r.Replicas {
 		r.Replicas[i].Offset = max(0, r.Offset-r.Replicas[i].Offset)
 	}
 	for _, in := range s.copies.Intakes() {
-		src := command.SourceStats{ID: string(in.Sender), Connected: in.Open, Copies: in.Syncing > 0, LastSec: -1, Offset: int64(in.Offset)}
+		src := stats.SourceStats{ID: string(in.Sender), Connected: in.Open, Copies: in.Syncing > 0, LastSec: -1, Offset: int64(in.Offset)}
 		if in.Heard > 0 {
 			src.LastSec = seconds(now - in.Heard)
 		}

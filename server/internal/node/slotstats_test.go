@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/ring"
-	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
 // TestSlotStats: what runs on a slot counts at its primary, whichever node was asked, and at no other.
@@ -127,7 +127,7 @@ func TestSlotStatsGone(t *testing.T) {
 		nodetest.ChangeMap(list, func(m *ring.Map) { m.Slots[slot].Primary = m.IndexOf(list[i].ID) })
 	}
 	to(1)
-	if st := list[0].SlotStats()[slot]; st != (command.SlotStat{}) {
+	if st := list[0].SlotStats()[slot]; st != (stats.SlotStat{}) {
 		t.Errorf("of another's slot: %+v", st)
 	}
 	nodetest.WaitFor(t, "what it held to be dropped", func() bool { return list[0].Options.Keyspace.SlotKeys(slot) == 0 })

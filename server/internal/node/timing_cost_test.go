@@ -10,6 +10,8 @@ import (
 	"github.com/ringcache/ringcache/internal/clustertest"
 	"github.com/ringcache/ringcache/internal/testenv"
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/admin"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
 // TestTimingIsCheap compares what a loop does to time a command with the processor time of a whole request, at 16 requests in a pipeline. Comparing two whole nodes would
@@ -34,8 +36,8 @@ func TestTimingIsCheap(t *testing.T) {
 	}
 	request := (used() - before) * 1e9 / requests
 
-	table := command.NewTable()
-	stats, row := command.NewStatsGroup(table).NewLoop(), table.LookupName("get")
+	table := command.NewTable(admin.Rows())
+	stats, row := stats.NewStatsGroup(table).NewLoop(), table.LookupName("get")
 	const pipelines = 1000
 	timing := math.Inf(1)
 	for range 100 { // the fastest round is one that nothing has interrupted

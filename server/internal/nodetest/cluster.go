@@ -12,6 +12,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/admin"
 	"github.com/ringcache/ringcache/server/internal/node"
 	"github.com/ringcache/ringcache/server/internal/storage/replicator"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
@@ -104,7 +105,7 @@ func (n *Node) Serve(tb testing.TB, loops int, settings node.Settings) {
 		}
 	}
 	srv, err := node.New(node.Options{
-		Self: ring.Node{ID: n.ID, Addr: "127.0.0.1:1"}, Loops: loops, Table: command.NewTable(testRows(&n.LongCommands)...), Keyspace: n.Keyspace, Copies: sink, Cluster: n,
+		Self: ring.Node{ID: n.ID, Addr: "127.0.0.1:1"}, Loops: loops, Table: command.NewTable(admin.Rows(), testRows(&n.LongCommands)...), Keyspace: n.Keyspace, Copies: sink, Cluster: n,
 		Config: EmptyConfig{}, Settings: settings, Stop: func(bool) <-chan struct{} { return nil }, CallOff: func() bool { return false },
 		Dial: dial, DialTogether: func(ctx context.Context, addr string, id ring.NodeID) (net.Conn, error) {
 			nc, _, err := bus.Dial(ctx, addr, bus.KindTogether, n.Bus.Identity(), string(id))

@@ -10,6 +10,7 @@ import (
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/admin"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
@@ -80,7 +81,7 @@ func TestMultiOnce(t *testing.T) {
 	nodes := nodetest.StartPartial(t, 2, 1, 1, nodetest.DefaultSettings())
 	a, b := nodetest.KeyOn(0, 2, "a"), nodetest.KeyOn(0, 2, "b")
 	var q command.Queue
-	table := command.NewTable()
+	table := command.NewTable(admin.Rows())
 	for _, line := range []string{"INCR " + a, "LPUSH " + b + " x"} {
 		args := strings.Fields(line)
 		q.Add(table.LookupName(strings.ToLower(args[0])), []byte(nodetest.Cmd(line)), len(args), 0, 2)

@@ -8,6 +8,7 @@ import (
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/admin"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
@@ -29,7 +30,7 @@ func startWithAllSlots(t *testing.T) (*nodetest.Client, *nodetest.WriteOrigin) {
 func TestScriptWithoutKeysIsDoneOnce(t *testing.T) {
 	c, o := startWithAllSlots(t)
 	var q command.Queue
-	q.Add(command.NewTable().Lookup([][]byte{[]byte("eval")}), []byte(nodetest.Eval("return redis.call('incr', 'queued')")), 3, 0, 2)
+	q.Add(command.NewTable(admin.Rows()).Lookup([][]byte{[]byte("eval")}), []byte(nodetest.Eval("return redis.call('incr', 'queued')")), 3, 0, 2)
 	for i, test := range []struct{ request, key, reply string }{
 		{nodetest.Eval("return redis.call('incr', 'short')"), "short", ":1\r\n"},
 		{nodetest.Eval(tooLongForLoop + "return redis.call('incr', 'long')"), "long", ":1\r\n"},

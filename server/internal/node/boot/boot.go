@@ -24,6 +24,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/admin"
 	"github.com/ringcache/ringcache/server/internal/node"
 	"github.com/ringcache/ringcache/server/internal/storage/replicator"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
@@ -130,7 +131,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 		defer keyspace.Unlock(all)
 		keyspace.Close()
 	}()
-	table := command.NewTable()
+	table := command.NewTable(admin.Rows())
 
 	var srv atomic.Pointer[node.Server]
 	var warn busWarning

@@ -87,7 +87,7 @@ func readyState(ctx context.Context, w watched) health.State {
 func metricsSnapshot(ctx context.Context, w watched) *metrics.Snapshot {
 	state := readyState(ctx, w)
 	s := &metrics.Snapshot{
-		Stats: w.server.Node().Stats(), Cluster: state.Status, Serving: state.NotServing() == "",
+		Snapshot: w.server.Node().Stats(), Cluster: state.Status, Serving: state.NotServing() == "",
 		Self: client.NodeStatus{ID: state.Self, Addr: w.survey.Self().Addr, Zone: w.settings.Load().Zone},
 	}
 	for _, n := range state.Status.Nodes {

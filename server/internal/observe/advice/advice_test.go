@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/observe/resources"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
 const mb, gb = 1 << 20, 1 << 30
@@ -294,7 +294,7 @@ func TestStalled(t *testing.T) {
 }
 
 func TestKeyText(t *testing.T) {
-	if got := keyText(&command.HotKey{Key: []byte("ä  `\x1b[2J\xff\n"), Length: 200, DB: 3}); got != `"ä\x20\x20\x60\x1b[2J\xff\n"... of database 3` {
+	if got := keyText(&stats.HotKey{Key: []byte("ä  `\x1b[2J\xff\n"), Length: 200, DB: 3}); got != `"ä\x20\x20\x60\x1b[2J\xff\n"... of database 3` {
 		t.Error(got)
 	}
 }

@@ -11,8 +11,9 @@ import (
 
 	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
-	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/admin"
 	"github.com/ringcache/ringcache/server/internal/observe/resources"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
 // Names of the view and of its topics.
@@ -42,7 +43,7 @@ type View struct {
 
 // Self is the node that this process is.
 type Self struct {
-	Node       command.Node
+	Node       admin.Node
 	Recorder   *resources.Recorder
 	Capacity   func() resources.Capacity
 	AwaitLoops func() // returns when each event loop has had a turn
@@ -69,15 +70,15 @@ func (s Self) collect(ctx context.Context, all *rpc.Registry) (*Cluster, []rpc.M
 	said := rpc.AskAll[Figures](ctx, all, name, struct{}{})
 	missing, topology := rpc.Missing(said), s.Node.Topology()
 	c := &Cluster{Moving: s.Node.Stats().Rebalance.State == "running", NoMajority: topology.UnknownSince != 0}
-	c.Moving = c.Moving || slices.ContainsFunc(topology.Slots, func(r command.SlotRange) bool { return len(r.Lagging) > 0 })
+	c.Moving = c.Moving || slices.ContainsFunc(topology.Slots, func(r admin.SlotRange) bool { return len(r.Lagging) > 0 })
 	var answering []rpc.Member
 	for i := range said {
 		switch a := &said[i]; {
 		case a.Err == nil:
 			n := Node{Figures: a.Value, Addr: a.Addr}
-			if i := slices.IndexFunc(topology.Nodes, func(t command.TopologyNode) bool { return t.ID == string(a.ID) }); i >= 0 {
+			if i := slices.IndexFunc(topology.Nodes, func(t admin.TopologyNode) bool { return t.ID == string(a.ID) }); i >= 0 {
 				t := &topology.Nodes[i]
-				n.Zone, n.Weight, n.Resting = t.Zone, t.Weight, t.State == command.NodeDraining || t.State == command.NodeStandby
+				n.Zone, n.Weight, n.Resting = t.Zone, t.Weight, t.State == admin.NodeDraining || t.State == admin.NodeStandby
 			}
 			c.Nodes, answering = append(c.Nodes, n), append(answering, a.Member)
 		case errors.Is(a.Err, rpc.ErrDown):
@@ -151,7 +152,7 @@ func (s Self) figures() Figures {
 	for i := range f.HotSlots {
 		slot := &f.HotSlots[i]
 		slot.FewSamples = s.KeySamples(slot.Slot, slot.Ops) < leastSamples
-		if at := slices.IndexFunc(keys, func(k command.HotKey) bool { return int(k.Slot) == slot.Slot }); at >= 0 {
+		if at := slices.IndexFunc(keys, func(k stats.HotKey) bool { return int(k.Slot) == slot.Slot }); at >= 0 {
 			k, share := &keys[at], s.KeyRateShare(slot.Slot)
 			slot.Key, slot.KeyOps, slot.KeyError = keyText(k), min(slot.Ops, k.OpsPerSec/share), k.Error/share
 		}
@@ -160,7 +161,7 @@ func (s Self) figures() Figures {
 }
 
 // evicts reports whether a full node makes room by itself. With a volatile policy it can do so only if many keys have an expiry.
-func evicts(st command.Stats) bool {
+func evicts(st stats.Snapshot) bool {
 	keys, expiring := int64(0), int64(0)
 	for _, db := range &st.Databases {
 		keys, expiring = keys+db.Keys, expiring+db.Expires
@@ -169,7 +170,7 @@ func evicts(st command.Stats) bool {
 }
 
 // keyText is a key in quotes, with escapes for what is not printable. Spaces and backquotes are escaped too, as lines are broken by them.
-func keyText(k *command.HotKey) string {
+func keyText(k *stats.HotKey) string {
 	text := strings.NewReplacer(" ", `\x20`, "`", `\x60`).Replace(strconv.Quote(string(k.Key)))
 	if k.Length > len(k.Key) {
 		text += "..."

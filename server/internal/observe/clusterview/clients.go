@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/admin"
 )
 
 const (
@@ -61,7 +62,7 @@ func (n *Collector) clientsAfter(id uint64) (page clientPage) {
 
 func cut(text string, most int) string { return text[:min(len(text), most)] }
 
-// Clients implements command.Scope.
+// Clients implements admin.Scope.
 func (s scope) Clients() (all []command.ClientInfo) {
 	for _, said := range each(s, s.clientsOf) {
 		all = append(all, said.Value...)
@@ -82,10 +83,10 @@ func (s scope) clientsOf(m rpc.Member) (all []command.ClientInfo, err error) {
 	}
 }
 
-func (n *Collector) kill(f command.KillFilter) int { return n.opt.Local.KillClients(f.Matches, f.Self) }
+func (n *Collector) kill(f admin.KillFilter) int { return n.opt.Local.KillClients(f.Matches, f.Self) }
 
-// KillClients implements command.Scope.
-func (s scope) KillClients(f *command.KillFilter) (killed int) {
+// KillClients implements admin.Scope.
+func (s scope) KillClients(f *admin.KillFilter) (killed int) {
 	if f.ID != 0 && s.kill(*f) > 0 {
 		return 1 // no other node has that id
 	}
@@ -95,7 +96,7 @@ func (s scope) KillClients(f *command.KillFilter) (killed int) {
 	return killed
 }
 
-// UnblockClient implements command.Scope.
+// UnblockClient implements admin.Scope.
 func (s scope) UnblockClient(id uint64, asError bool) bool {
 	if here := s.opt.Local.UnblockClient(id, asError); here || len(s.members()) == 1 {
 		return here

@@ -14,7 +14,9 @@ import (
 	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/admin"
 	"github.com/ringcache/ringcache/server/internal/observe/slowlog"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
 // Local is this node alone.
@@ -27,8 +29,8 @@ type Local interface {
 	// older nodes prevented this, so that only this node has changed.
 	ConfigSetCluster(pairs [][2]string) (localOnly bool, err error)
 	ConfigResetStat()
-	Stats() command.Stats
-	Usage() *command.Usage
+	Stats() stats.Snapshot
+	Usage() *stats.Usage
 	// FollowPause has all event loops go by [Collector.Paused], and returns when they do.
 	FollowPause()
 	// AwaitRequests returns when the requests of clients that are under way have been answered, or after so long.
@@ -67,9 +69,9 @@ func New(opt Options) *Collector {
 }
 
 // Scope is all nodes, or this one alone.
-func (n *Collector) Scope(alone bool) command.Scope { return scope{n, alone} }
+func (n *Collector) Scope(alone bool) admin.Scope { return scope{n, alone} }
 
-// scope implements command.Scope.
+// scope implements admin.Scope.
 type scope struct {
 	*Collector
 	alone bool

@@ -144,7 +144,7 @@ func (n *Collector) CatchUp() {
 	})
 }
 
-// Pause implements command.Scope. Whoever pauses writes relies on it, so a node that may have clients and has not obeyed is an error.
+// Pause implements admin.Scope. Whoever pauses writes relies on it, so a node that may have clients and has not obeyed is an error.
 func (s scope) Pause(what command.Pause, d time.Duration) error {
 	var failed []string
 	o := pausing{What: what, For: d, Shared: !s.alone, At: max(time.Now().UnixNano(), s.pause.known().At+1)}
@@ -159,5 +159,5 @@ func (s scope) Pause(what command.Pause, d time.Duration) error {
 	return nil
 }
 
-// Unpause implements command.Scope.
+// Unpause implements admin.Scope.
 func (s scope) Unpause() error { return s.Pause(command.NoPause, 0) }

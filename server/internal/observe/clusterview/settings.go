@@ -20,7 +20,7 @@ func (n *Collector) handleSettings() {
 	})
 }
 
-// ConfigSet implements command.Scope.
+// ConfigSet implements admin.Scope.
 func (s scope) ConfigSet(pairs [][2]string) error {
 	if s.alone {
 		return s.opt.Local.ConfigSet(pairs)

@@ -35,10 +35,10 @@ func (n *Collector) handleSlow() {
 	obey(n, topicEventsReset, log.Events.Reset)
 }
 
-// SlowSettings implements command.Scope.
+// SlowSettings implements admin.Scope.
 func (s scope) SlowSettings() *slowlog.Settings { return s.opt.Slow.Settings() }
 
-// SlowLog implements command.Scope.
+// SlowLog implements admin.Scope.
 func (s scope) SlowLog(count int) []slowlog.Entry {
 	entries, _ := s.slowLog(s.opt.Context, count)
 	return entries
@@ -67,7 +67,7 @@ func (s scope) slowOf(ctx context.Context, m rpc.Member, count int) (all []slowl
 	}
 }
 
-// SlowLen implements command.Scope.
+// SlowLen implements admin.Scope.
 func (s scope) SlowLen() (n int) {
 	for _, said := range ask[int](s, topicSlowLen, none{}) {
 		n += said.Value
@@ -75,10 +75,10 @@ func (s scope) SlowLen() (n int) {
 	return min(n, s.SlowSettings().MaxLen)
 }
 
-// ResetSlowLog implements command.Scope.
+// ResetSlowLog implements admin.Scope.
 func (s scope) ResetSlowLog() { tell[none](s, topicSlowReset, none{}) }
 
-// Events implements command.Scope.
+// Events implements admin.Scope.
 func (s scope) Events() (events []slowlog.Event, missing []string) {
 	var all slowlog.Events
 	for _, said := range ask[[]slowlog.Event](s, topicEvents, none{}) {
@@ -92,7 +92,7 @@ func (s scope) Events() (events []slowlog.Event, missing []string) {
 	return all.List(), missing
 }
 
-// ResetEvents implements command.Scope.
+// ResetEvents implements admin.Scope.
 func (s scope) ResetEvents(names []string) int {
 	were := map[string]bool{}
 	for _, said := range tell[[]string](s, topicEventsReset, names) {

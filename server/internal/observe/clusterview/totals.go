@@ -8,7 +8,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
-	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
 const topicStats = "stats"
@@ -24,19 +24,19 @@ const (
 type totals struct {
 	begun atomic.Uint64 // surveys
 	mu    struct {
-		sync.Mutex               // held during a survey
-		last       command.Stats // its result
-		ended      uint64        // surveys
-		inexact    bool          // the last one timed out, so the next does not wait for the same outage
+		sync.Mutex                // held during a survey
+		last       stats.Snapshot // its result
+		ended      uint64         // surveys
+		inexact    bool           // the last one timed out, so the next does not wait for the same outage
 	}
 }
 
 func (n *Collector) handleTotals() {
-	answer(n, topicStats, func(none) *command.Stats { return new(n.opt.Local.Stats()).Summary() })
+	answer(n, topicStats, func(none) *stats.Snapshot { return new(n.opt.Local.Stats()).Summary() })
 }
 
-// Stats implements command.Scope. The survey that it returns has begun after the call.
-func (s scope) Stats() command.Stats {
+// Stats implements admin.Scope. The survey that it returns has begun after the call.
+func (s scope) Stats() stats.Snapshot {
 	if s.alone {
 		return s.opt.Local.Stats()
 	}
@@ -62,13 +62,13 @@ func (s scope) Stats() command.Stats {
 }
 
 // sumStats asks all nodes once. retry reports that not every slot was counted once, and that this may change soon.
-func (s scope) sumStats() (sum command.Stats, retry bool) {
+func (s scope) sumStats() (sum stats.Snapshot, retry bool) {
 	self := s.opt.Survey.Self().ID
-	others := each(s, func(m rpc.Member) (stats command.Stats, err error) {
+	others := each(s, func(m rpc.Member) (own stats.Snapshot, err error) {
 		if m.ID == self {
-			return stats, nil
+			return own, nil
 		}
-		return rpc.Ask[command.Stats](s.opt.Context, s.opt.Survey, m, topicStats, none{})
+		return rpc.Ask[stats.Snapshot](s.opt.Context, s.opt.Survey, m, topicStats, none{})
 	})
 	sum = s.opt.Local.Stats()
 	covered, counted, older := sum.PrimarySlots, sum.PrimarySlots.Len(), false

@@ -9,12 +9,12 @@ import (
 
 	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
-	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
 // statsOf is a node with a lease and one key in each of the slots [from, to).
-func statsOf(from, to int) *command.Stats {
-	s := &command.Stats{LeaseMilli: 1}
+func statsOf(from, to int) *stats.Snapshot {
+	s := &stats.Snapshot{LeaseMilli: 1}
 	for slot := from; slot < to; slot++ {
 		s.PrimarySlots.Add(uint16(slot))
 		s.Databases[0].Keys++
@@ -25,11 +25,11 @@ func statsOf(from, to int) *command.Stats {
 // twoNodes is this node and another one. The other gives its answers in turn, and repeats the last; nil is no answer.
 type twoNodes struct {
 	Local
-	own     *command.Stats
-	answers []*command.Stats
+	own     *stats.Snapshot
+	answers []*stats.Snapshot
 }
 
-func (c *twoNodes) Stats() command.Stats  { return *c.own }
+func (c *twoNodes) Stats() stats.Snapshot { return *c.own }
 func (c *twoNodes) Members() []rpc.Member { return []rpc.Member{{ID: "self"}, {ID: "other"}} }
 
 func (c *twoNodes) Ask(context.Context, ring.NodeID, *rpc.TopicRequest) (*rpc.TopicReply, error) {
@@ -51,18 +51,18 @@ func TestTotalsCountEachSlotOnce(t *testing.T) {
 	deposed.LeaseMilli = 0
 	for _, tc := range []struct {
 		name    string
-		own     *command.Stats
-		answers []*command.Stats
+		own     *stats.Snapshot
+		answers []*stats.Snapshot
 		keys    int64
 		missing int
 		wait    time.Duration // of two calls
 	}{
-		{"stable", statsOf(0, own), []*command.Stats{statsOf(own, all)}, all, 0, 0},
-		{"handoffs", statsOf(0, own), []*command.Stats{statsOf(own+1, all), statsOf(own-1, all), statsOf(own-1, all-1), statsOf(own, all)}, all, 0, 3 * totalsRetry},
-		{"after a failover", statsOf(0, all), []*command.Stats{nil}, all, 1, 0},
-		{"a former primary", statsOf(0, all), []*command.Stats{deposed}, all, 0, 0},
-		{"lost slots", statsOf(0, own), []*command.Stats{nil}, own, 1, totalsTimeout},
-		{"no quorum", deposed, []*command.Stats{nil}, all - own, 1, 0},
+		{"stable", statsOf(0, own), []*stats.Snapshot{statsOf(own, all)}, all, 0, 0},
+		{"handoffs", statsOf(0, own), []*stats.Snapshot{statsOf(own+1, all), statsOf(own-1, all), statsOf(own-1, all-1), statsOf(own, all)}, all, 0, 3 * totalsRetry},
+		{"after a failover", statsOf(0, all), []*stats.Snapshot{nil}, all, 1, 0},
+		{"a former primary", statsOf(0, all), []*stats.Snapshot{deposed}, all, 0, 0},
+		{"lost slots", statsOf(0, own), []*stats.Snapshot{nil}, own, 1, totalsTimeout},
+		{"no quorum", deposed, []*stats.Snapshot{nil}, all - own, 1, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			c := &twoNodes{own: tc.own, answers: tc.answers}

@@ -1,6 +1,8 @@
 package clusterview
 
-import "github.com/ringcache/ringcache/server/internal/command"
+import (
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
+)
 
 const (
 	topicUsage      = "usage"
@@ -8,18 +10,18 @@ const (
 )
 
 func (n *Collector) handleUsage() {
-	answer(n, topicUsage, func(none) *command.Usage { return n.opt.Local.Usage() })
+	answer(n, topicUsage, func(none) *stats.Usage { return n.opt.Local.Usage() })
 	obey(n, topicUsageReset, func(none) none { n.opt.Local.ConfigResetStat(); return none{} })
 }
 
-// Usage implements command.Scope.
-func (s scope) Usage() *command.Usage {
-	sum := command.NewUsage()
-	for _, said := range ask[command.Usage](s, topicUsage, none{}) {
+// Usage implements admin.Scope.
+func (s scope) Usage() *stats.Usage {
+	sum := stats.NewUsage()
+	for _, said := range ask[stats.Usage](s, topicUsage, none{}) {
 		sum.Add(&said.Value)
 	}
 	return sum
 }
 
-// ResetStats implements command.Scope.
+// ResetStats implements admin.Scope.
 func (s scope) ResetStats() { tell[none](s, topicUsageReset, none{}) }

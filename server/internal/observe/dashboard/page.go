@@ -28,7 +28,7 @@ import (
 // maxBody bounds the body of a request, in bytes. The longest thing in it is a password.
 const maxBody = 64 << 10
 
-// Node is what the page needs of the node that serves it. The methods are those of command.Node.
+// Node is what the page needs of the node that serves it. The methods are those of admin.Node.
 type Node interface {
 	PasswordSet() bool
 	CheckPassword(user, password string) bool

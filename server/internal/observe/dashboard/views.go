@@ -9,7 +9,8 @@ import (
 
 	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
-	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/admin"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
 const (
@@ -17,11 +18,11 @@ const (
 	maxKeys   = 1024 // as for CLUSTER HOTKEYS
 )
 
-// Keeper is what the views of slots and hot keys need of a node. The methods are those of command.Node.
+// Keeper is what the views of slots and hot keys need of a node. The methods are those of admin.Node.
 type Keeper interface {
-	Topology() *command.Topology
-	SlotStats() []command.SlotStat
-	HotKeys(n int) []command.HotKey
+	Topology() *admin.Topology
+	SlotStats() []stats.SlotStat
+	HotKeys(n int) []stats.HotKey
 }
 
 // OfferViews offers the views slots, slotload and hotkeys, and answers for this node when others make them. Every node needs that, even one without a page.
@@ -65,7 +66,7 @@ type slotRange struct {
 	Lagging  []int  `json:"lagging"`  // copies that are being made
 }
 
-func slotsOf(t *command.Topology) slotsView {
+func slotsOf(t *admin.Topology) slotsView {
 	v := slotsView{Epoch: t.Epoch, Nodes: []string{}, Ranges: make([]slotRange, 0, len(t.Slots)), Missing: []rpc.MissingNode{}}
 	for i := range t.Nodes {
 		v.Nodes = append(v.Nodes, t.Nodes[i].ID)
@@ -85,7 +86,7 @@ type loadView struct {
 	Missing []rpc.MissingNode `json:"missing"`
 }
 
-func loadOf(stats []command.SlotStat) []slotLoad {
+func loadOf(stats []stats.SlotStat) []slotLoad {
 	load := []slotLoad{}
 	for slot := range stats {
 		if s := &stats[slot]; s.Keys > 0 || s.OpsPerSec >= 0.5 {
@@ -109,7 +110,7 @@ type keysQuery struct {
 	Count int `json:"count"`
 }
 
-// usedKey is a [command.HotKey] on its way between nodes.
+// usedKey is a [stats.HotKey] on its way between nodes.
 type usedKey struct {
 	Key    []byte  `json:"key"`
 	Length int     `json:"length"`

@@ -8,25 +8,26 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/ringcache/ringcache/internal/rpc"
-	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/admin"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
 // keeper is a node that has what its fields say.
 type keeper struct {
-	topology command.Topology
-	stats    []command.SlotStat
-	keys     []command.HotKey
+	topology admin.Topology
+	stats    []stats.SlotStat
+	keys     []stats.HotKey
 }
 
-func (k *keeper) Topology() *command.Topology    { return &k.topology }
-func (k *keeper) SlotStats() []command.SlotStat  { return k.stats }
-func (k *keeper) HotKeys(n int) []command.HotKey { return k.keys[:min(n, len(k.keys))] }
+func (k *keeper) Topology() *admin.Topology    { return &k.topology }
+func (k *keeper) SlotStats() []stats.SlotStat  { return k.stats }
+func (k *keeper) HotKeys(n int) []stats.HotKey { return k.keys[:min(n, len(k.keys))] }
 
 func TestViews(t *testing.T) {
 	full := &keeper{
-		command.Topology{Epoch: 3, Nodes: []command.TopologyNode{{ID: "a"}, {ID: "b"}}, Slots: []command.SlotRange{{End: 9, Lagging: []int{1}}}},
-		[]command.SlotStat{{}, {Keys: 2, Bytes: 90}, {OpsPerSec: 6.7}},
-		[]command.HotKey{{Key: []byte("é\xff\n\u202e"), Length: 200, Slot: 2, OpsPerSec: 5}, {Key: []byte("b"), Length: 1, OpsPerSec: 1}},
+		admin.Topology{Epoch: 3, Nodes: []admin.TopologyNode{{ID: "a"}, {ID: "b"}}, Slots: []admin.SlotRange{{End: 9, Lagging: []int{1}}}},
+		[]stats.SlotStat{{}, {Keys: 2, Bytes: 90}, {OpsPerSec: 6.7}},
+		[]stats.HotKey{{Key: []byte("é\xff\n\u202e"), Length: 200, Slot: 2, OpsPerSec: 5}, {Key: []byte("b"), Length: 1, OpsPerSec: 1}},
 	}
 	for _, c := range []struct {
 		node              *keeper

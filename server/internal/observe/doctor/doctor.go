@@ -12,7 +12,7 @@ import (
 
 	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/internal/words"
-	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/admin"
 	"github.com/ringcache/ringcache/server/internal/observe/resources"
 )
 
@@ -35,7 +35,7 @@ type Finding struct {
 // Facts are what the checks know.
 type Facts struct {
 	Status client.Status
-	Slots  []command.SlotRange
+	Slots  []admin.SlotRange
 	Zones  []string // of the nodes, by their numbers in Slots
 
 	Nodes  []Node   // that have answered

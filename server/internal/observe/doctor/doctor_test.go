@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/client"
-	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/admin"
 	"github.com/ringcache/ringcache/server/internal/observe/resources"
 )
 
@@ -15,7 +15,7 @@ import (
 func healthy() *Facts {
 	f := &Facts{
 		Status: client.Status{Replicas: 1}, Zones: []string{"east", "east", "west"},
-		Slots: []command.SlotRange{{End: 99, Primary: 0, Replicas: []int{2}}, {Start: 100, End: 16383, Primary: 2, Replicas: []int{1}}},
+		Slots: []admin.SlotRange{{End: 99, Primary: 0, Replicas: []int{2}}, {Start: 100, End: 16383, Primary: 2, Replicas: []int{1}}},
 	}
 	for i, addr := range []string{"a", "b", "c"} {
 		f.Status.Nodes = append(f.Status.Nodes, client.NodeStatus{Addr: addr, State: client.StateUp, Weight: 1, Zone: f.Zones[i]})

@@ -10,7 +10,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
-	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/admin"
 	"github.com/ringcache/ringcache/server/internal/observe/resources"
 )
 
@@ -25,7 +25,7 @@ type View struct {
 
 // Self is the node that this process is.
 type Self struct {
-	Node          command.Node
+	Node          admin.Node
 	Root          fs.FS // the system's root directory
 	OpenFiles     int64
 	Capacity      func() resources.Capacity

@@ -5,11 +5,11 @@ import (
 	"strconv"
 
 	"github.com/ringcache/ringcache/client"
-	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
 func replicationFamilies() []family {
-	eachReplica := func(name, help string, value func(*Snapshot, *command.ReplicaStats) float64) family {
+	eachReplica := func(name, help string, value func(*Snapshot, *stats.ReplicaStats) float64) family {
 		return gauges(name, help, []string{"replica"}, func(s *Snapshot, add adder) {
 			for i := range s.Replication.Replicas {
 				r := &s.Replication.Replicas[i]
@@ -19,11 +19,11 @@ func replicationFamilies() []family {
 	}
 	return []family{
 		gauge("replication_replicas_connected", "Nodes to which this one sends its writes.", func(s *Snapshot) int { return len(s.Replication.Replicas) }),
-		eachReplica("replication_lag_bytes", "Bytes of writes that a replica has not acknowledged yet.", func(s *Snapshot, r *command.ReplicaStats) float64 {
+		eachReplica("replication_lag_bytes", "Bytes of writes that a replica has not acknowledged yet.", func(s *Snapshot, r *stats.ReplicaStats) float64 {
 			return float64(s.Replication.Offset - r.Offset)
 		}),
-		eachReplica("replication_copying", "1 while whole slots are being copied to a replica, or wait for that.", func(_ *Snapshot, r *command.ReplicaStats) float64 {
-			return is(r.State != command.ReplicaOnline)
+		eachReplica("replication_copying", "1 while whole slots are being copied to a replica, or wait for that.", func(_ *Snapshot, r *stats.ReplicaStats) float64 {
+			return is(r.State != stats.ReplicaOnline)
 		}),
 		gauge("replication_lag_limit_bytes", "The setting replica-buffer: a replica that lags more gets its slots anew.", func(s *Snapshot) int64 { return s.Replication.KeptAtMost }),
 		counter("replication_slots_copied_total", "Slots that this node has sent whole to replicas.", func(s *Snapshot) uint64 { return s.SyncFull }),

@@ -6,17 +6,18 @@ import (
 	"strconv"
 
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
-// fineBuckets is the last bucket of [command.Latencies] up to which all are shown: 64 microseconds. Few commands take longer.
+// fineBuckets is the last bucket of [stats.Latencies] up to which all are shown: 64 microseconds. Few commands take longer.
 // Above it every second bucket is shown, because each is one more series for each command.
 const fineBuckets = 6
 
 // commandWriter writes the series of the commands. There can be 6,000 of them. Prometheus's library needs 12 ms for so many,
 // which is why they are written here. Nothing in them needs escaping: their only text is the names of the table.
 type commandWriter struct {
-	labels []string                       // by row: {command="get"
-	bounds [command.LatencyBuckets]string // by bucket: ,le="1e-06"; "" if it is not shown
+	labels []string                     // by row: {command="get"
+	bounds [stats.LatencyBuckets]string // by bucket: ,le="1e-06"; "" if it is not shown
 }
 
 func newCommandWriter(table *command.Table) (c commandWriter) {
@@ -34,7 +35,7 @@ func newCommandWriter(table *command.Table) (c commandWriter) {
 
 // write writes the series of each command that has been used.
 func (c *commandWriter) write(out *bufio.Writer, s *Snapshot) {
-	counter := func(name, help string, value func(*command.CommandCount) uint64) {
+	counter := func(name, help string, value func(*stats.CommandCount) uint64) {
 		writeHead(out, name, "counter", help)
 		for i := range s.PerCommand {
 			if n := &s.PerCommand[i]; n.Calls > 0 || n.Rejected > 0 {
@@ -42,14 +43,14 @@ func (c *commandWriter) write(out *bufio.Writer, s *Snapshot) {
 			}
 		}
 	}
-	counter("commands_total", "Commands that this node has run.", func(n *command.CommandCount) uint64 { return n.Calls })
-	counter("commands_failed_total", "Commands that ran and answered with an error.", func(n *command.CommandCount) uint64 { return n.Failed })
-	counter("commands_rejected_total", "Commands that were refused before they ran.", func(n *command.CommandCount) uint64 { return n.Rejected })
+	counter("commands_total", "Commands that this node has run.", func(n *stats.CommandCount) uint64 { return n.Calls })
+	counter("commands_failed_total", "Commands that ran and answered with an error.", func(n *stats.CommandCount) uint64 { return n.Failed })
+	counter("commands_rejected_total", "Commands that were refused before they ran.", func(n *stats.CommandCount) uint64 { return n.Rejected })
 
 	const name = "command_duration_seconds"
 	writeHead(out, name, "histogram", "How long commands ran on this node, without the time on the network and the wait for replicas.")
 	for i := range min(len(s.Latency), len(s.PerCommand)) {
-		if s.Latency[i] == (command.Latencies{}) {
+		if s.Latency[i] == (stats.Latencies{}) {
 			continue
 		}
 		total := uint64(0)

@@ -19,6 +19,7 @@ import (
 
 	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
 const (
@@ -30,7 +31,7 @@ const (
 
 // Snapshot is a node at one moment.
 type Snapshot struct {
-	command.Stats
+	stats.Snapshot
 	Self    client.NodeStatus // at least its id, address and zone
 	Cluster *client.Status    // as this node knows it
 	Serving bool

@@ -13,11 +13,13 @@ import (
 
 	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/admin"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
 func idle(table *command.Table) *Snapshot {
 	s := &Snapshot{Cluster: new(client.Status)}
-	s.PerCommand, s.Latency = make([]command.CommandCount, table.Len()), make([]command.Latencies, table.Len())
+	s.PerCommand, s.Latency = make([]stats.CommandCount, table.Len()), make([]stats.Latencies, table.Len())
 	return s
 }
 
@@ -31,12 +33,12 @@ func scrape(t testing.TB, h http.Handler) string {
 }
 
 func TestValues(t *testing.T) {
-	table := command.NewTable()
+	table := command.NewTable(admin.Rows())
 	s, get := idle(table), table.LookupName("get").Index()
-	s.PerCommand[get] = command.CommandCount{Calls: 15, Nanos: 3e9}
-	s.Latency[get] = command.Latencies{0: 1, 7: 2, 8: 4, command.LatencyBuckets - 1: 8}
-	s.Replication = command.ReplicationStats{Offset: 100, Replicas: []command.ReplicaStats{{Host: "::1", Port: 7001, Offset: 60, State: command.ReplicaCopies}}}
-	s.Rebalance = command.RebalanceStatus{State: "running", Slots: 9, SlotsDone: 4}
+	s.PerCommand[get] = stats.CommandCount{Calls: 15, Nanos: 3e9}
+	s.Latency[get] = stats.Latencies{0: 1, 7: 2, 8: 4, stats.LatencyBuckets - 1: 8}
+	s.Replication = stats.ReplicationStats{Offset: 100, Replicas: []stats.ReplicaStats{{Host: "::1", Port: 7001, Offset: 60, State: stats.ReplicaCopies}}}
+	s.Rebalance = stats.RebalanceStatus{State: "running", Slots: 9, SlotsDone: 4}
 	s.Databases[3].Keys, s.Evicted, s.OverLimitMilli = 5, 6, 1500
 	s.Cluster.Nodes = []client.NodeStatus{{State: client.StateDown}, {}}
 	text := scrape(t, Handler(table, func() *Snapshot { return s }))
@@ -63,12 +65,12 @@ func FuzzErrorWords(f *testing.F) {
 	for _, word := range []string{"", "other", "OOM", "user:17", "\xff\xfe", "a\"} 1\nb"} {
 		f.Add(word)
 	}
-	table := command.NewTable()
+	table := command.NewTable(admin.Rows())
 	s := idle(table)
 	h := Handler(table, func() *Snapshot { return s })
 	want := strings.Count(scrape(f, h), "\nringcache_")
 	f.Fuzz(func(t *testing.T, word string) {
-		s.PerError = []command.ErrorCount{{Prefix: word, Count: 77}}
+		s.PerError = []stats.ErrorCount{{Prefix: word, Count: 77}}
 		text := scrape(t, h)
 		if got := strings.Count(text, "\nringcache_"); got != want {
 			t.Errorf("%d series, want %d", got, want)
@@ -83,14 +85,14 @@ func FuzzErrorWords(f *testing.F) {
 func busiest(table *command.Table) http.Handler {
 	s := idle(table)
 	for i := range table.Len() {
-		s.PerCommand[i], s.Latency[i][1] = command.CommandCount{Calls: 12345678, Nanos: 1234}, 12345678
+		s.PerCommand[i], s.Latency[i][1] = stats.CommandCount{Calls: 12345678, Nanos: 1234}, 12345678
 	}
 	return Handler(table, func() *Snapshot { return s })
 }
 
 // TestAllCommands: Prometheus's parser reads the series of all commands, also from scrapes that run at the same time.
 func TestAllCommands(t *testing.T) {
-	table := command.NewTable()
+	table := command.NewTable(admin.Rows())
 	h := busiest(table)
 	var scrapes sync.WaitGroup
 	for range maxScrapes {
@@ -109,7 +111,7 @@ func TestAllCommands(t *testing.T) {
 
 func TestTooManyScrapes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		table, hang := command.NewTable(), make(chan struct{})
+		table, hang := command.NewTable(admin.Rows()), make(chan struct{})
 		h := Handler(table, func() *Snapshot { <-hang; return idle(table) })
 		var scrapes sync.WaitGroup
 		for range maxScrapes {
@@ -127,7 +129,7 @@ func TestTooManyScrapes(t *testing.T) {
 }
 
 func BenchmarkScrape(b *testing.B) {
-	table := command.NewTable()
+	table := command.NewTable(admin.Rows())
 	h := busiest(table)
 	b.ReportAllocs()
 	for b.Loop() {

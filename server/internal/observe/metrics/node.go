@@ -3,7 +3,7 @@ package metrics
 import (
 	"strconv"
 
-	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
 func nodeFamilies() []family {
@@ -49,7 +49,7 @@ func clientFamilies() []family {
 }
 
 func memoryFamilies() []family {
-	eachDB := func(name, help string, value func(command.DatabaseStats) int64) family {
+	eachDB := func(name, help string, value func(stats.DatabaseStats) int64) family {
 		return gauges(name, help, []string{"db"}, func(s *Snapshot, add adder) {
 			for db, d := range s.Databases {
 				if db == 0 || d.Keys > 0 {
@@ -70,8 +70,8 @@ func memoryFamilies() []family {
 		}),
 		gauges("memory_policy_info", "The setting maxmemory-policy. The value is always 1.", []string{"policy"}, func(s *Snapshot, add adder) { add(1, s.EvictionPolicy) }),
 		counter("memory_over_limit_seconds_total", "Time for which keys used more than maxmemory.", func(s *Snapshot) float64 { return seconds(s.OverLimitMilli) }),
-		eachDB("keys", "Keys of which this node is the primary.", func(d command.DatabaseStats) int64 { return d.Keys }),
-		eachDB("keys_expiring", "Keys with an expiry of which this node is the primary.", func(d command.DatabaseStats) int64 { return d.Expires }),
+		eachDB("keys", "Keys of which this node is the primary.", func(d stats.DatabaseStats) int64 { return d.Keys }),
+		eachDB("keys_expiring", "Keys with an expiry of which this node is the primary.", func(d stats.DatabaseStats) int64 { return d.Expires }),
 		counter("keys_evicted_total", "Keys that were removed to make room.", func(s *Snapshot) uint64 { return s.Evicted }),
 		counter("keys_expired_total", "Keys that were removed because their time was over.", func(s *Snapshot) uint64 { return s.Expired }),
 		counter("keyspace_hits_total", "Reads that found their key.", func(s *Snapshot) uint64 { return s.Hits }),

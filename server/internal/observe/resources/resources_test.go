@@ -11,7 +11,7 @@ import (
 	"unsafe"
 
 	"github.com/ringcache/ringcache/internal/rpc"
-	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
 var midnight = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -87,9 +87,9 @@ func TestClockIsSet(t *testing.T) {
 
 func TestQuantile(t *testing.T) {
 	for _, test := range []struct {
-		calls       command.Latencies
+		calls       stats.Latencies
 		share, want float64
-	}{{command.Latencies{}, 0.5, 0}, {command.Latencies{0: 1}, 0.5, 0.5}, {command.Latencies{3: 10}, 0.5, 6}, {command.Latencies{0: 1, 25: 1}, 1, 1 << 25}} {
+	}{{stats.Latencies{}, 0.5, 0}, {stats.Latencies{0: 1}, 0.5, 0.5}, {stats.Latencies{3: 10}, 0.5, 6}, {stats.Latencies{0: 1, 25: 1}, 1, 1 << 25}} {
 		if got := quantile(&test.calls, test.share); got != test.want {
 			t.Errorf("%+v: %v", test, got)
 		}

@@ -8,7 +8,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
 // Reading is the state of a node at one moment.
@@ -33,7 +33,7 @@ type Resettable struct {
 	Resets  uint32 // how often they have been reset
 	Evicted uint64 // keys
 	Refused uint64 // commands, for lack of memory
-	Latency command.Latencies
+	Latency stats.Latencies
 }
 
 // add adds to r what was counted between two moments.
@@ -87,7 +87,7 @@ func between(from, to *Reading) Sample {
 func rounded(f, parts float64) float32 { return float32(math.Round(f*parts) / parts) }
 
 // quantile is the time in microseconds within which a share of the calls has ended. The calls of a bucket count as evenly spread over it.
-func quantile(calls *command.Latencies, share float64) float64 {
+func quantile(calls *stats.Latencies, share float64) float64 {
 	total := 0.0
 	for _, n := range calls {
 		total += float64(n)

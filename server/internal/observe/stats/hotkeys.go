@@ -187,7 +187,7 @@ func (u *Counters) KeyPart() KeyPart {
 }
 
 // Keys answers up to most of the keys that are used most, the most used first, by what the loops have answered.
-func (n *Totals) Keys(parts iter.Seq[KeyPart], most int) []command.HotKey {
+func (n *Totals) Keys(parts iter.Seq[KeyPart], most int) []HotKey {
 	type sum struct {
 		hotEntry
 		loops float64 // the sum of least over the loops that know it
@@ -208,17 +208,17 @@ func (n *Totals) Keys(parts iter.Seq[KeyPart], most int) []command.HotKey {
 	}
 	age := (clock.Mono() - n.began).Seconds()
 	perSample := hotEvery / (rateTau.Seconds() * -math.Expm1(-age/rateTau.Seconds()))
-	keys := make([]command.HotKey, 0, len(all))
+	keys := make([]HotKey, 0, len(all))
 	for _, k := range all {
 		if sure := k.count - k.over; sure >= minHotSamples {
-			keys = append(keys, command.HotKey{
+			keys = append(keys, HotKey{
 				Key: append([]byte(nil), k.key[:k.kept]...), Length: k.length, Slot: k.slot, DB: int(k.db), OpsPerSec: sure * perSample,
 				// The deviation of a count of independent samples is its root; that they decay makes it smaller yet.
 				Error: (k.over + least - k.loops + 2*math.Sqrt(k.count)) * perSample,
 			})
 		}
 	}
-	slices.SortFunc(keys, func(a, b command.HotKey) int {
+	slices.SortFunc(keys, func(a, b HotKey) int {
 		return cmp.Or(cmp.Compare(b.OpsPerSec, a.OpsPerSec), slices.Compare(a.Key, b.Key), cmp.Compare(a.DB, b.DB))
 	})
 	return keys[:min(most, len(keys))]

@@ -83,7 +83,7 @@ func TestHotSketch(t *testing.T) {
 
 // TestHotSampling: each use of a key is looked at with the same chance, whatever the number of keys of a command.
 func TestHotSampling(t *testing.T) {
-	row := command.NewTable().LookupName("mget")
+	row := command.NewTable(nil).LookupName("mget")
 	for _, keys := range []int{1, 2, 64, 64 * hotEvery} {
 		h := newHotKeys(maphash.MakeSeed(), 0)
 		args := [][]byte{[]byte("MGET")}

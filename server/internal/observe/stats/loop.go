@@ -61,8 +61,8 @@ type Counts [numFigures]int64
 
 // Counters counts what one event loop does, and belongs to its goroutine. The zero value counts nothing: see [Totals.Add].
 type Counters struct {
-	Count    Counts                // the loop changes these itself; others see them after Publish
-	Commands *command.CommandStats // by command
+	Count    Counts        // the loop changes these itself; others see them after Publish
+	Commands *CommandStats // by command
 
 	slots *slotStats
 	hot   *hotKeys

@@ -17,7 +17,7 @@ import (
 
 // Totals adds up what the loops of a node count. Its methods may be called from any goroutine.
 type Totals struct {
-	Commands *command.StatsGroup // by command
+	Commands *StatsGroup // by command
 
 	loops   []*Counters   // all that Add was given
 	began   time.Duration // monotonic: since when they count
@@ -37,7 +37,7 @@ type Totals struct {
 
 // NewNode returns a node without loops that counts the commands of a table.
 func NewNode(t *command.Table) *Totals {
-	return &Totals{Commands: command.NewStatsGroup(t), began: clock.Mono(), hotSeed: maphash.MakeSeed()}
+	return &Totals{Commands: NewStatsGroup(t), began: clock.Mono(), hotSeed: maphash.MakeSeed()}
 }
 
 // Add has u count, as one of the node's loops. All are added before one runs.

@@ -11,7 +11,6 @@ import (
 	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/internal/prefetch"
 	"github.com/ringcache/ringcache/ring"
-	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
@@ -205,8 +204,8 @@ func (u *Counters) foldSlots(now time.Duration, m *ring.Map, self ring.Index) {
 
 // Slots puts together what the slots of the node self in the map m hold, which is in sizes, and what they are used for, which the loops have
 // answered. The others are zero. Counts begin when the node becomes the slot's primary, or at the last CONFIG RESETSTAT.
-func (n *Totals) Slots(parts iter.Seq[SlotPart], sizes *[store.Slots]store.SlotSize, m *ring.Map, self ring.Index) []command.SlotStat {
-	list, nanos := make([]command.SlotStat, ring.Slots), make([]uint64, ring.Slots)
+func (n *Totals) Slots(parts iter.Seq[SlotPart], sizes *[store.Slots]store.SlotSize, m *ring.Map, self ring.Index) []SlotStat {
+	list, nanos := make([]SlotStat, ring.Slots), make([]uint64, ring.Slots)
 	for part := range parts {
 		for slot := range part.totals {
 			st, sum := &list[slot], &part.totals[slot]
@@ -222,7 +221,7 @@ func (n *Totals) Slots(parts iter.Seq[SlotPart], sizes *[store.Slots]store.SlotS
 	defer n.tenure.Unlock()
 	for slot := range list {
 		if self == ring.None || m.Slots[slot].Primary != self {
-			list[slot] = command.SlotStat{}
+			list[slot] = SlotStat{}
 			continue
 		}
 		list[slot].Keys, list[slot].Bytes = sizes[slot].Keys, sizes[slot].Bytes

@@ -84,7 +84,7 @@ func TestDivide(t *testing.T) {
 func BenchmarkRan(b *testing.B) {
 	rng := testenv.Rand(b)
 	const together = 16
-	table := command.NewTable()
+	table := command.NewTable(nil)
 	row, u := table.LookupName("get"), new(Counters)
 	NewNode(table).Add(u)
 	slots := make([]uint16, 1<<14)

@@ -14,6 +14,7 @@ import (
 	"github.com/ringcache/ringcache/replication"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/admin"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -44,7 +45,7 @@ func newCopiedKeyspace(tb testing.TB, buffer int) *copiedKeyspace {
 	for i := range m.Slots {
 		m.Slots[i] = ring.Slot{Primary: 0, Epoch: 1, Replicas: [ring.MaxReplicas]ring.Index{1}, ReplicaCount: 1, InSync: 1}
 	}
-	table, hash := command.NewTable(), m.HashKey.Func()
+	table, hash := command.NewTable(admin.Rows()), m.HashKey.Func()
 	k := &copiedKeyspace{tb: tb, copies: New(Options{Self: m.Nodes[0].ID, Incarnation: 1}), replica: store.New(store.Options{Hash: hash})}
 	ks := store.New(store.Options{Hash: hash, Sink: k.copies})
 	k.copies.Attach(Host{Keyspace: ks, Table: table})

@@ -10,9 +10,9 @@ import (
 	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/replication/txn"
-	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/observe/slowlog"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
 // Loop is an event loop's part in transactions over several nodes. Its exported methods are called on that loop.
@@ -169,7 +169,7 @@ type opening struct {
 }
 
 // Stats counts what works do, on the driver's goroutine.
-func (l *Loop) Stats() *command.CommandStats { return l.n.opt.Stats }
+func (l *Loop) Stats() *stats.CommandStats { return l.n.opt.Stats }
 
 // Owner is [Driver.Owner], for the works that are given to Begin.
 func (l *Loop) Owner(slot uint16) int { return l.n.Owner(slot) }

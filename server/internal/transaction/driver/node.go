@@ -17,6 +17,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
 	"github.com/ringcache/ringcache/server/internal/scripting/registry"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
@@ -30,9 +31,9 @@ type Options struct {
 	Logger      *slog.Logger
 	Keyspace    *store.Keyspace
 	Table       *command.Table
-	Commands    command.Node          // what commands ask of the node
-	Watcher     command.Watcher       // notes changes of watched keys
-	Stats       *command.CommandStats // the driver's own
+	Commands    command.Node        // what commands ask of the node
+	Watcher     command.Watcher     // notes changes of watched keys
+	Stats       *stats.CommandStats // the driver's own
 	Log         Log
 	Leased      func() bool          // the node may serve now
 	Healthy     func() bool          // every slot has a primary that serves, and that this node reaches

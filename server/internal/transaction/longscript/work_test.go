@@ -11,6 +11,7 @@ import (
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/admin"
 	"github.com/ringcache/ringcache/server/internal/scripting/engine"
 	"github.com/ringcache/ringcache/server/internal/scripting/registry"
 	"github.com/ringcache/ringcache/server/internal/transaction/planner"
@@ -19,7 +20,7 @@ import (
 // TestGivenUpTransactionAsksNoMore gives a transaction up in its first command, as the end of the node does, while the driver goes on for a moment. Nobody would take the replies
 // to further commands, so the driver would wait for ever to hand them over.
 func TestGivenUpTransactionAsksNoMore(t *testing.T) {
-	table := command.NewTable()
+	table := command.NewTable(admin.Rows())
 	incr := [][]byte{[]byte("INCR"), []byte("k")}
 	m := &Maker{Works: &planner.Maker{Table: table}, Scripts: registry.New(registry.Options{}), Owner: func(uint16) int { return 0 }}
 	w := &Work{m: m, exec: true, slots: []uint16{ring.SlotOf(incr[1])}}
@@ -47,7 +48,7 @@ func TestGivenUpTransactionAsksNoMore(t *testing.T) {
 // TestScriptEndsWithItsNode closes the node while a script computes. The driver may go on for a moment, and must not save what the script has done so far.
 func TestScriptEndsWithItsNode(t *testing.T) {
 	ctx, closeNode := context.WithCancel(t.Context())
-	table := command.NewTable()
+	table := command.NewTable(admin.Rows())
 	m := &Maker{Works: &planner.Maker{Table: table}, Scripts: registry.New(registry.Options{Context: ctx}), Closed: ctx.Done()}
 	m.Go = func(do func()) { do() }
 	m.GoOn = func(writeid.ID) {}
@@ -64,7 +65,7 @@ func TestScriptEndsWithItsNode(t *testing.T) {
 // TestLockWaitIsNotRunTime: the time limit of a script counts what all attempts have run, but not their wait for locks.
 func TestLockWaitIsNotRunTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		table := command.NewTable()
+		table := command.NewTable(admin.Rows())
 		m := &Maker{Works: &planner.Maker{Table: table}, Scripts: registry.New(registry.Options{}), Go: func(func()) {}}
 		args := [][]byte{[]byte("EVAL"), []byte("return 1"), []byte("0")}
 		w := m.New(table.Lookup(args), args, command.Caller{Proto: 2}, []uint16{0})
@@ -83,7 +84,7 @@ func TestLockWaitIsNotRunTime(t *testing.T) {
 
 // TestKilledAtItsEnd kills a script too late to stop it. It is taken back, so its result is no reply.
 func TestKilledAtItsEnd(t *testing.T) {
-	table := command.NewTable()
+	table := command.NewTable(admin.Rows())
 	m := &Maker{Works: &planner.Maker{Table: table}, Scripts: registry.New(registry.Options{}), GoOn: func(writeid.ID) {}}
 	args := [][]byte{[]byte("EVAL"), []byte("return 1"), []byte("0")}
 	w := m.New(table.Lookup(args), args, command.Caller{Proto: 2}, []uint16{0})
@@ -104,7 +105,7 @@ func TestKilledAtItsEnd(t *testing.T) {
 // drive runs a work as the driver would, with owners that answer each step with OK. It calls step before each.
 func drive(t *testing.T, n *registry.Registry, step func(), lines ...[]string) (reply string, undo bool) {
 	t.Helper()
-	table, more := command.NewTable(), make(chan struct{}, 1)
+	table, more := command.NewTable(admin.Rows()), make(chan struct{}, 1)
 	m := &Maker{Works: &planner.Maker{Table: table}, Scripts: n, Owner: func(uint16) int { return 0 }, Go: func(do func()) { go do() }}
 	m.GoOn = func(writeid.ID) {
 		select {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
 // TestTable: each command that may have several keys has a way of being done whose keys have several owners.
@@ -204,7 +205,7 @@ func TestManySlots(t *testing.T) {
 // TestCounted: a command that is made of others counts, and they do not.
 func TestCounted(t *testing.T) {
 	s := three(t)
-	group := command.NewStatsGroup(table)
+	group := stats.NewStatsGroup(table)
 	s.m.Stats = group.NewLoop()
 	for _, node := range s.ctx {
 		node.Stats = s.m.Stats

@@ -13,11 +13,12 @@ import (
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/admin"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-var table = command.NewTable()
+var table = command.NewTable(admin.Rows())
 
 func hash(key []byte) uint64 { return xxhash.Sum64(key) }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -20,7 +21,7 @@ type Maker struct {
 	Table *command.Table
 	Like  *store.Keyspace // values are made as this keyspace would
 
-	Stats *command.CommandStats // counts commands that are made of others; nil = nobody does
+	Stats *stats.CommandStats // counts commands that are made of others; nil = nobody does
 
 	// Go runs what takes long, and GoOn then says that a work can tell more. nil = it is done at once.
 	Go   func(func())

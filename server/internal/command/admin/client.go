@@ -1,0 +1,351 @@
+package admin
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// Replies of CLIENT, as Redis words them.
+const (
+	errClientID     = "ERR Invalid client ID"
+	errClientIDZero = "ERR client-id should be greater than 0"
+	errNoSuchClient = "ERR No such client"
+	errMaxAge       = "ERR maxage is not an integer or out of range"
+	errMaxAgeZero   = "ERR maxage should be greater than 0"
+)
+
+// clientTypes are the kinds of connections that CLIENT LIST and CLIENT KILL can pick. Sessions here are normal or pubsub: nodes talk
+// to each other over the bus, not over the client port.
+var clientTypes = []string{"normal", "master", "replica", "slave", "pubsub"}
+
+// clientRow is the container CLIENT: https://redis.io/docs/latest/commands/client/
+func clientRow() *command.Row {
+	const plain, admin = command.NoScript | command.Loading | command.Stale, command.Admin | command.NoScript | command.Loading | command.Stale
+	onOff := []command.Param{command.OneOf("enabled", command.TokenParam("on", "ON"), command.TokenParam("off", "OFF"))}
+	return command.Container(&command.Row{
+		Name: "client", Arity: -2, Op: command.OpClient, Group: "connection", Since: "2.4.0", Complexity: "Depends on the subcommand",
+		Summary: "Shows and controls the connections of clients.",
+		Note: "`LIST`, `KILL`, `UNBLOCK`, `PAUSE` and `UNPAUSE` are about the clients of all nodes. At the shard port they are about those of the node that answers. " +
+			"See [clients](watching/clients.md).",
+	}, []string{"connection"}, clientHelp, append([]*command.Row{
+		{
+			Name: "id", Arity: 2, Flags: plain, Since: "5.0.0", Complexity: "O(1)",
+			Summary: "Tells the id of the connection.",
+			Fn:      command.NeedsConn(func(c *command.Ctx) { c.Out.Int(int64(c.Conn.ID())) }),
+		},
+		{
+			Name: "info", Arity: 2, Flags: plain, Since: "6.2.0", Complexity: "O(1)",
+			Tips:    []string{"nondeterministic_output"},
+			Summary: "Describes the connection.",
+			Fn: command.NeedsConn(func(c *command.Ctx) {
+				info := c.Conn.Info()
+				c.Out.Verbatim("txt", string(appendClient(nil, &info)))
+			}),
+		},
+		{
+			Name: "list", Arity: -2, Flags: admin | command.Slow, Since: "2.4.0",
+			Complexity: "O(N), N being the connections", Tips: []string{"nondeterministic_output"},
+			Summary: "Describes the connections of clients, one a line.", History: clientListHistory,
+			Params: []command.Param{
+				{
+					Name: "client-type", Type: command.TypeOneOf, Token: "TYPE", Since: "5.0.0", Optional: true,
+					Sub: []command.Param{
+						command.TokenParam("normal", "NORMAL"), command.TokenParam("master", "MASTER"), command.TokenParam("replica", "REPLICA"),
+						command.TokenParam("pubsub", "PUBSUB"),
+					},
+				},
+				command.IntParam("client-id").WithToken("ID").AddedIn("6.2.0").Opt().Repeated(),
+			},
+			Fn: clientList,
+		},
+		{
+			Name: "getname", Arity: 2, Flags: plain, Since: "2.6.9", Complexity: "O(1)", Summary: "Tells the name that the connection has been given.",
+			Fn: command.NeedsConn(func(c *command.Ctx) {
+				if name := c.Conn.Name(); name != "" {
+					c.Out.BulkString(name)
+				} else {
+					c.Out.Null()
+				}
+			}),
+		},
+		{
+			Name: "setname", Arity: 3, Flags: plain, Since: "2.6.9", Complexity: "O(1)", Summary: "Gives the connection a name.",
+			Tips:   []string{"request_policy:all_nodes", "response_policy:all_succeeded"},
+			Params: []command.Param{command.StrParam("connection-name")},
+			Fn: command.NeedsConn(func(c *command.Ctx) {
+				if !validName(c.Args[2]) {
+					c.Out.Error(errClientName)
+					return
+				}
+				c.Conn.SetName(string(c.Args[2]))
+				c.Out.OK()
+			}),
+		},
+		{
+			Name: "setinfo", Arity: 4, Flags: plain, Since: "7.2.0", Complexity: "O(1)",
+			Tips:    []string{"request_policy:all_nodes", "response_policy:all_succeeded"},
+			Summary: "Says which client library the connection uses.",
+			Params: []command.Param{command.OneOf("attr", command.StrParam("libname").WithToken("LIB-NAME"),
+				command.StrParam("libver").WithToken("LIB-VER"))},
+			Fn: command.NeedsConn(clientSetInfo),
+		},
+		{
+			Name: "kill", Arity: -3, Flags: admin | command.Slow, Since: "2.4.0",
+			Complexity: "O(N), N being the connections", Summary: "Closes connections of clients.",
+			History: clientKillHistory, Params: clientKillParams(), Fn: clientKill,
+		},
+		{
+			Name: "reply", Arity: 3, Flags: plain, Since: "3.2.0", Complexity: "O(1)",
+			Summary: "Turns the replies to the connection on or off, or leaves out the next one.",
+			Params: []command.Param{command.OneOf("action", command.TokenParam("on", "ON"), command.TokenParam("off", "OFF"),
+				command.TokenParam("skip", "SKIP"))},
+			Fn: command.NeedsConn(clientReply),
+		},
+		unblockRow(admin),
+		pauseRow(admin),
+		unpauseRow(admin),
+		{
+			Name: "no-evict", Arity: 3, Flags: admin, Since: "7.0.0", Complexity: "O(1)", Params: onOff,
+			Summary: "Sets a flag that `CLIENT LIST` shows. No client is ever evicted, with or without it.",
+			Fn:      command.NeedsConn(func(c *command.Ctx) { onOffArg(c, c.Conn.SetNoEvict) }),
+		},
+		{
+			Name: "no-touch", Arity: 3, Flags: plain, Since: "7.2.0", Complexity: "O(1)", Params: onOff,
+			Summary: "Keeps the connection's commands from counting as use of their keys.",
+			Fn:      command.NeedsConn(func(c *command.Ctx) { onOffArg(c, c.Conn.SetNoTouch) }),
+		},
+	}, trackingRows(plain)...))
+}
+
+// onOffArg calls set as the argument ON or OFF says.
+func onOffArg(c *command.Ctx, set func(bool)) {
+	switch {
+	case is(c.Args[2], "on"):
+		set(true)
+	case is(c.Args[2], "off"):
+		set(false)
+	default:
+		c.Out.Error(resp.ErrSyntax)
+		return
+	}
+	c.Out.OK()
+}
+
+// clientReply is CLIENT REPLY ON|OFF|SKIP. Only ON is answered.
+func clientReply(c *command.Ctx) {
+	switch {
+	case is(c.Args[2], "on"):
+		c.Conn.SetReplyMode(command.ReplyOn)
+		c.Out.OK()
+	case is(c.Args[2], "off"):
+		c.Conn.SetReplyMode(command.ReplyOff)
+	case is(c.Args[2], "skip"):
+		c.Conn.SetReplyMode(command.ReplySkip)
+	default:
+		c.Out.Error(resp.ErrSyntax)
+	}
+}
+
+func clientSetInfo(c *command.Ctx) {
+	attr, value := c.Args[2], c.Args[3]
+	isName := is(attr, "lib-name")
+	if !isName && !is(attr, "lib-ver") {
+		c.Out.Error("ERR Unrecognized option '" + string(attr) + "'")
+		return
+	}
+	if !validName(value) {
+		c.Out.Error("ERR " + string(attr) + " cannot contain spaces, newlines or special characters.")
+		return
+	}
+	info := c.Conn.Info()
+	if isName {
+		c.Conn.SetLib(string(value), info.LibVer)
+	} else {
+		c.Conn.SetLib(info.LibName, string(value))
+	}
+	c.Out.OK()
+}
+
+// clientType resolves the argument of TYPE, or writes the error.
+func clientType(c *command.Ctx, arg []byte) (string, bool) {
+	for _, t := range clientTypes {
+		if is(arg, t) {
+			if t == "slave" {
+				t = "replica"
+			}
+			return t, true
+		}
+	}
+	c.Out.Error("ERR Unknown client type '" + string(arg) + "'")
+	return "", false
+}
+
+// clientList is CLIENT LIST [TYPE type] | [ID id ...].
+func clientList(c *command.Ctx) {
+	var clients []command.ClientInfo
+	switch args := c.Args[2:]; {
+	case len(args) == 0:
+		clients = scopeOf(c).Clients()
+	case is(args[0], "type") && len(args) == 2:
+		want, ok := clientType(c, args[1])
+		if !ok {
+			return
+		}
+		clients = slices.DeleteFunc(scopeOf(c).Clients(), func(i command.ClientInfo) bool { return i.Type != want })
+	case is(args[0], "id") && len(args) > 1:
+		if clients = clientsByID(c, args[1:]); clients == nil {
+			return
+		}
+	default:
+		c.Out.Error(resp.ErrSyntax)
+		return
+	}
+	text := make([]byte, 0, len(clients)*clientLine)
+	for i := range clients {
+		text = appendClient(text, &clients[i])
+	}
+	c.Out.Verbatim("txt", string(text))
+}
+
+// clientsByID is the clients of these ids, in this order. It returns nil if it has written an error.
+func clientsByID(c *command.Ctx, args [][]byte) []command.ClientInfo {
+	ids := make([]int64, 0, len(args))
+	for _, a := range args {
+		id, ok := store.ParseInt(a)
+		if !ok {
+			c.Out.Error(errClientID)
+			return nil
+		}
+		ids = append(ids, id)
+	}
+	all := scopeOf(c).Clients() // once, however many are asked for: every loop looks at each of its clients for it
+	again, clients := newShown(len(all)), make([]command.ClientInfo, 0, min(len(ids), len(all)))
+	for _, id := range ids {
+		i, ok := slices.BinarySearchFunc(all, uint64(max(id, 0)), func(i command.ClientInfo, id uint64) int { return cmp.Compare(i.ID, id) })
+		if !ok {
+			continue
+		}
+		if again.tooOften(i, clientLine+len(all[i].Name)+len(all[i].LibName)+len(all[i].LibVer)) {
+			c.Out.Error(command.ErrRepeats)
+			return nil
+		}
+		clients = append(clients, all[i])
+	}
+	return clients
+}
+
+// clientLine is about how many bytes a line of CLIENT LIST has.
+const clientLine = 320
+
+// appendClient appends one line of CLIENT LIST: the fields of Redis 7.4, in its order. Those of features that this
+// node does not have show what a session of Redis that uses none of them shows.
+func appendClient(b []byte, i *command.ClientInfo) []byte {
+	num := func(name string, v int64) {
+		b = strconv.AppendInt(append(append(b, ' '), name...), v, 10)
+	}
+	str := func(name, v string) {
+		b = append(append(append(b, ' '), name...), v...)
+	}
+	b = strconv.AppendUint(append(b, "id="...), i.ID, 10)
+	str("addr=", i.Addr)
+	str("laddr=", i.LAddr)
+	num("fd=", int64(i.FD))
+	str("name=", i.Name)
+	num("age=", i.AgeSec)
+	num("idle=", i.IdleSec)
+	str("flags=", clientFlags(i))
+	num("db=", int64(i.DB))
+	num("sub=", int64(i.Sub))
+	num("psub=", int64(i.PSub))
+	num("ssub=", int64(i.SSub))
+	queued := -1
+	if i.InMulti {
+		queued = i.Queued
+	}
+	num("multi=", int64(queued))
+	num("watch=", int64(i.Watched))
+	num("qbuf=", int64(i.QBuf))
+	num("qbuf-free=", int64(i.QBufFree))
+	str("argv-mem=0", "")
+	num("multi-mem=", int64(i.MultiMem))
+	str("rbs=0 rbp=0", "")
+	num("obl=", int64(i.OBL))
+	num("oll=", int64(i.OLL))
+	num("omem=", int64(i.OMem))
+	num("tot-mem=", int64(i.TotMem))
+	str("events=", i.Events)
+	cmd := i.Cmd
+	if cmd == "" {
+		cmd = "NULL"
+	}
+	str("cmd=", cmd)
+	str("user=", i.User)
+	num("redir=", i.Redirect-1)
+	num("resp=", int64(i.Proto))
+	str("lib-name=", i.LibName)
+	str("lib-ver=", i.LibVer)
+	return append(b, '\n')
+}
+
+// clientFlags is the flags field: N stands for none.
+func clientFlags(i *command.ClientInfo) string {
+	f := i.Flags
+	if f == "N" {
+		f = ""
+	}
+	if i.NoEvict {
+		f += "e"
+	}
+	if i.NoTouch {
+		f += "T"
+	}
+	if f == "" {
+		return "N"
+	}
+	return f
+}
+
+var clientListHistory = [][2]string{
+	{"2.8.12", "Shows `id`."},
+	{"5.0.0", "Takes `TYPE`."},
+	{"6.0.0", "Shows `user`."},
+	{"6.2.0", "Takes `ID`. Shows `argv-mem`, `tot-mem`, `laddr` and `redir`."},
+	{"7.0.0", "Shows `resp`, `multi-mem`, `rbs` and `rbp`."},
+	{"7.0.3", "Shows `ssub`."},
+	{"7.4.0", "Shows `watch`."},
+}
+
+var clientHelp = []string{
+	"CACHING (YES|NO)", "    Say whether the keys of the next command are tracked, in the modes OPTIN and OPTOUT.",
+	"GETREDIR", "    Return the ID of the client that is told of changed keys in place of this one.",
+	"GETNAME", "    Return the name of the current connection.",
+	"ID", "    Return the ID of the current connection.",
+	"INFO", "    Return information about the current client connection.",
+	"KILL <ip:port>", "    Kill connection made from <ip:port>.",
+	"KILL <option> <value> [<option> <value> [...]]", "    Kill connections. Options are:",
+	"    * ADDR (<ip:port>|<unixsocket>:0)", "      Kill connections made from the specified address",
+	"    * LADDR (<ip:port>|<unixsocket>:0)", "      Kill connections made to specified local address",
+	"    * TYPE (NORMAL|MASTER|REPLICA|PUBSUB)", "      Kill connections by type.",
+	"    * USER <username>", "      Kill connections authenticated by <username>.",
+	"    * SKIPME (YES|NO)", "      Skip killing current connection (default: yes).",
+	"    * ID <client-id>", "      Kill the connection with this id.",
+	"    * MAXAGE <seconds>", "      Kill connections at least so many seconds old.",
+	"LIST [options ...]", "    Return information about client connections. Options:",
+	"    * TYPE (NORMAL|MASTER|REPLICA|PUBSUB)", "      Return clients of specified type.",
+	"    * ID <client-id> [<client-id> ...]", "      Return the clients with these ids.",
+	"PAUSE <timeout> [WRITE|ALL]", "    Hold back all commands, or those that write, for <timeout> milliseconds.",
+	"UNPAUSE", "    End the pause.",
+	"REPLY (ON|OFF|SKIP)", "    Control the replies sent to the current connection.",
+	"SETINFO (LIB-NAME|LIB-VER) <value>", "    Set the name or the version of the client library of the current connection.",
+	"SETNAME <name>", "    Assign the name <name> to the current connection.",
+	"TRACKING (ON|OFF) [REDIRECT <id>] [BCAST] [PREFIX <prefix> [...]] [OPTIN] [OPTOUT] [NOLOOP]", "    Have the client told when keys change that it may have cached.",
+	"TRACKINGINFO", "    Describe what the current connection tracks.",
+	"UNBLOCK <clientid> [TIMEOUT|ERROR]", "    Unblock the specified blocked client.",
+	"NO-EVICT (ON|OFF)", "    Protect current client connection from eviction.",
+	"NO-TOUCH (ON|OFF)", "    Keep the current connection's reads from counting as use of the keys.",
+}

@@ -1,0 +1,187 @@
+package admin
+
+import (
+	"slices"
+
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/push/tracking"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// CLIENT TRACKING and what belongs to it. Package tracking does the work.
+
+// Replies, as Redis words them.
+const (
+	errTwoRedirects = "ERR A client can only redirect to a single other client"
+	errNoRedirect   = "ERR The client ID you want redirect to does not exist"
+	errNoCaching    = "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled"
+	errCachingYes   = "ERR CLIENT CACHING YES is only valid when tracking is enabled in OPTIN mode."
+	errCachingNo    = "ERR CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode."
+)
+
+// trackingRows are subcommands of CLIENT.
+func trackingRows(flags command.Flag) []*command.Row {
+	return []*command.Row{
+		{
+			Name: "tracking", Arity: -3, Flags: flags, Op: command.OpClientTracking, Since: "6.0.0", Complexity: "O(1). O(N*N) with N prefixes.",
+			Summary: "Has the client told when keys change that it may have cached.",
+			Note:    "It covers the keys of all nodes, and `REDIRECT` may name a client of any node. See [tracking](tracking.md).",
+			Params: []command.Param{
+				command.OneOf("status", command.TokenParam("on", "ON"), command.TokenParam("off", "OFF")),
+				command.IntParam("client-id").WithToken("REDIRECT").Opt(),
+				{Name: "prefix", Type: command.TypeString, Token: "PREFIX", Optional: true, Multiple: true, MultipleToken: true},
+				command.TokenParam("bcast", "BCAST").Opt(), command.TokenParam("optin", "OPTIN").Opt(),
+				command.TokenParam("optout", "OPTOUT").Opt(), command.TokenParam("noloop", "NOLOOP").Opt(),
+			},
+			SlowIf: redirects, Fn: tracked(clientTracking),
+			AsksPeers: func(args [][]byte, _ bool) bool { return redirects(args) },
+		},
+		{
+			Name: "caching", Arity: 3, Flags: flags, Op: command.OpClientCaching, Since: "6.0.0", Complexity: "O(1)", Summary: "Says whether the keys of the next command are tracked.",
+			Params: []command.Param{command.OneOf("mode", command.TokenParam("yes", "YES"), command.TokenParam("no", "NO"))}, Fn: tracked(clientCaching),
+		},
+		{
+			Name: "getredir", Arity: 2, Flags: flags, Since: "6.0.0", Complexity: "O(1)", Summary: "Tells which client is told of changed keys in place of this one.",
+			Fn: tracked(func(c *command.Ctx, conn command.TrackingConn) { c.Out.Int(command.Redirect(conn.Tracker())) }),
+		},
+		{
+			Name: "trackinginfo", Arity: 2, Flags: flags, Since: "6.2.0", Complexity: "O(1)", Summary: "Describes what the connection tracks.",
+			Fn: tracked(clientTrackingInfo),
+		},
+	}
+}
+
+func tracked(fn func(*command.Ctx, command.TrackingConn)) command.Func {
+	return func(c *command.Ctx) {
+		if conn, ok := c.Conn.(command.TrackingConn); ok {
+			fn(c, conn)
+		} else {
+			c.Out.Error(command.ErrNoConn)
+		}
+	}
+}
+
+// redirects reports whether a call of CLIENT TRACKING may name another client. That may be on another node.
+func redirects(args [][]byte) bool {
+	return slices.ContainsFunc(args, func(arg []byte) bool { return is(arg, "redirect") })
+}
+
+func clientTracking(c *command.Ctx, conn command.TrackingConn) {
+	m := new(tracking.Mode)
+	if !parseTracking(c, m) {
+		return
+	}
+	if is(c.Args[2], "off") {
+		m = nil
+	} else if !is(c.Args[2], "on") {
+		c.Out.Error(resp.ErrSyntax)
+		return
+	}
+	if err := conn.Track(m); err != nil {
+		c.Out.Error(err.Error())
+		return
+	}
+	c.Out.OK()
+}
+
+// parseTracking reads the options of CLIENT TRACKING, or writes the error.
+func parseTracking(c *command.Ctx, m *tracking.Mode) bool {
+	for i := 3; i < len(c.Args); i++ {
+		switch opt, more := c.Args[i], i+1 < len(c.Args); {
+		case is(opt, "redirect") && more:
+			if i++; !parseRedirect(c, m, i) {
+				return false
+			}
+		case is(opt, "prefix") && more:
+			i++
+			m.Prefixes = append(m.Prefixes, string(clipPrefix(c.Args[i])))
+		case is(opt, "bcast"):
+			m.Bcast = true
+		case is(opt, "optin"):
+			m.OptIn = true
+		case is(opt, "optout"):
+			m.OptOut = true
+		case is(opt, "noloop"):
+			m.NoLoop = true
+		default:
+			c.Out.Error(resp.ErrSyntax)
+			return false
+		}
+	}
+	return true
+}
+
+// clipPrefix spares the copy of a long prefix. What is left of it is still too long.
+func clipPrefix(p []byte) []byte { return p[:min(len(p), tracking.MaxPrefix+1)] }
+
+func parseRedirect(c *command.Ctx, m *tracking.Mode, at int) bool {
+	if m.Redirect != 0 {
+		c.Out.Error(errTwoRedirects)
+		return false
+	}
+	id, ok := command.IntArg(c, at)
+	if !ok {
+		return false
+	}
+	if n, ok := c.Node.(command.TrackingNode); !ok || id <= 0 || !n.Aim(uint64(id)) {
+		c.Out.Error(errNoRedirect)
+		return false
+	}
+	m.Redirect = uint64(id)
+	return true
+}
+
+func clientCaching(c *command.Ctx, conn command.TrackingConn) {
+	switch t, yes, no := conn.Tracker(), is(c.Args[2], "yes"), is(c.Args[2], "no"); {
+	case t == nil:
+		c.Out.Error(errNoCaching)
+	case yes && !t.OptIn:
+		c.Out.Error(errCachingYes)
+	case no && !t.OptOut:
+		c.Out.Error(errCachingNo)
+	case yes || no:
+		t.Caching = true
+		c.Out.OK()
+	default:
+		c.Out.Error(resp.ErrSyntax)
+	}
+}
+
+func clientTrackingInfo(c *command.Ctx, conn command.TrackingConn) {
+	t, flags := conn.Tracker(), []string{"off"}
+	var prefixes []string
+	if t != nil {
+		flags, prefixes = trackingFlags(t), t.Prefixes
+	}
+	w := &c.Out
+	w.Map(3)
+	w.BulkString("flags")
+	w.Set(len(flags))
+	for _, flag := range flags {
+		w.BulkString(flag)
+	}
+	w.BulkString("redirect")
+	w.Int(command.Redirect(t))
+	w.BulkString("prefixes")
+	w.Array(len(prefixes))
+	for _, prefix := range prefixes {
+		w.BulkString(prefix)
+	}
+}
+
+func trackingFlags(t *tracking.Client) (flags []string) {
+	add := func(name string, on bool) {
+		if on {
+			flags = append(flags, name)
+		}
+	}
+	add("on", true)
+	add("bcast", t.Bcast)
+	add("optin", t.OptIn)
+	add("caching-yes", t.OptIn && t.Caching)
+	add("optout", t.OptOut)
+	add("caching-no", t.OptOut && t.Caching)
+	add("noloop", t.NoLoop)
+	add("broken_redirect", t.Broken)
+	return flags
+}

@@ -1,0 +1,417 @@
+package admin
+
+import (
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// Replies of CLUSTER, as Redis words them.
+const (
+	errSlot      = "ERR Invalid slot"
+	errSlotCount = "ERR Invalid slot or number of keys"
+	errNotMaster = "ERR The specified node is not a master"
+)
+
+// clusterRows is the group "cluster", except for the commands that set a state of the session (see connRows). Rows that
+// ask for the Topology are Slow: it may have hundreds of ranges, and thousands after an upgrade from a version that
+// scattered the slots.
+//
+// Redis has no words for some of what is so here, and the replies are chosen so that its clients do the right thing. Every
+// node that is primary of a slot is a master, although it is also replica of other slots. SLOTS names the true replicas of
+// each range.
+func clusterRows() []*command.Row {
+	return []*command.Row{clusterOnly(command.Container(&command.Row{
+		Name: "cluster", Arity: -2, Group: "cluster", Since: "3.0.0", Complexity: "Depends on the subcommand",
+		Summary: "Shows and controls the cluster.",
+		Note: "Subcommands that change the cluster, such as `ADDSLOTS`, do not exist: the cluster does that itself, or `cachectl` " +
+			"does. With `--client-mode standalone`, the client port answers only the subcommands that are only in ringcache.",
+	}, nil, clusterHelp, []*command.Row{
+		clusterAdminRow(),
+		{
+			Name: "countkeysinslot", Arity: 3, Flags: command.Stale, Since: "3.0.0", Complexity: "O(1)",
+			Summary: "Counts the keys in a slot.", Params: []command.Param{command.IntParam("slot")},
+			Note:    "Works at any node. Counts the selected database.",
+			SlotArg: slotArg, Fn: clusterCountKeys,
+		},
+		{
+			Name: "getkeysinslot", Arity: 4, Flags: command.Stale | command.SelfLock, Since: "3.0.0",
+			Complexity: "O(N), N being the keys returned", Tips: []string{"nondeterministic_output"},
+			Summary: "Lists keys of a slot.",
+			Params:  []command.Param{command.IntParam("slot"), command.IntParam("count")},
+			Note:    "Works at any node. Lists the selected database.",
+			SlotArg: slotArg, SlowIf: manyKeysWanted, Fn: clusterGetKeys,
+		},
+		{
+			Name: "info", Arity: 2, Flags: command.Stale | command.Slow, Since: "3.0.0", Complexity: "O(1)",
+			Tips: []string{"nondeterministic_output"}, Summary: "Tells whether the cluster works, and how large it is.",
+			Fn: clusterInfo,
+		},
+		{
+			Name: "keyslot", Arity: 3, Flags: command.Stale, Since: "3.0.0",
+			Complexity: "O(N), N being the bytes of the key", Params: []command.Param{command.StrParam("key")},
+			Summary: "Tells in which slot a key is.",
+			Fn:      func(c *command.Ctx) { c.Out.Int(int64(c.SlotOf(c.Args[2]))) },
+		},
+		{
+			Name: "links", Arity: 2, Flags: command.Stale | command.Slow, Since: "7.0.0",
+			Complexity: "O(N), N being the nodes", Tips: []string{"nondeterministic_output"},
+			Summary: "Lists the connections of a node to the others.",
+			Note:    "One entry for each other node, for all connections to it together.",
+			Fn:      clusterLinks,
+		},
+		{
+			Name: "myid", Arity: 2, Flags: command.Stale | command.Slow, Since: "3.0.0", Complexity: "O(1)", Summary: "Tells the id of a node.",
+			Fn: func(c *command.Ctx) { c.Out.BulkString(nodeOf(c).Topology().self().ID) },
+		},
+		{
+			Name: "myshardid", Arity: 2, Flags: command.Stale | command.Slow, Since: "7.2.0", Complexity: "O(1)",
+			Tips: []string{"nondeterministic_output"}, Summary: "Tells the id of a node's shard.",
+			Note: "The node's own id, or that of its primary if `CLUSTER NODES` lists it as a replica.",
+			Fn:   clusterMyShardID,
+		},
+		{
+			Name: "count-failure-reports", Arity: 3, Flags: command.Admin | command.Stale | command.Slow, Since: "3.0.0", Complexity: "O(N), N being the nodes",
+			Tips: []string{"nondeterministic_output"}, Summary: "Counts the reports that a node has failed.",
+			Params: []command.Param{command.StrParam("node-id")},
+			Note:   "Only the leader reports failures, so the count is 1 for a node that is suspect or down, and otherwise 0.",
+			Fn:     clusterFailureReports,
+		},
+		{
+			Name: "nodes", Arity: 2, Flags: command.Stale | command.Slow, Op: command.OpClusterNodes, Since: "3.0.0",
+			Complexity: "O(N), N being the nodes", Tips: []string{"nondeterministic_output"},
+			Summary: "Lists the nodes, one a line, with their roles and slots.", Fn: clusterNodes,
+		},
+		{
+			Name: "handover", Arity: 3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow, Since: "0.1.0", Complexity: "O(1)",
+			Summary: "Has a node hand over the slots that it is primary of.", Params: []command.Param{command.StrParam("node-id")},
+			Note: "Only in ringcache. `cachectl failover` uses it. Replies with the number of slots that are handed over, and of " +
+				"those that stay because no other node has them in sync.",
+			Fn: func(c *command.Ctx) {
+				handed, stuck, err := nodeOf(c).Failover(string(c.Args[2]))
+				replyHandover(c, handed, stuck, err)
+			},
+		},
+		{
+			Name: "drain", Arity: 3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow, Since: "0.1.0", Complexity: "O(1)",
+			Summary: "Has a node hand over the slots that it is primary of, and get none from then on.",
+			Params:  []command.Param{command.StrParam("node-id")},
+			Note:    "Only in ringcache. `cachectl drain` uses it. Replies as `CLUSTER HANDOVER` does.",
+			Fn: func(c *command.Ctx) {
+				handed, stuck, err := nodeOf(c).Drain(string(c.Args[2]), true)
+				replyHandover(c, handed, stuck, err)
+			},
+		},
+		{
+			Name: "undrain", Arity: 3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow, Since: "0.1.0", Complexity: "O(1)",
+			Summary: "Lets a node that was drained get slots again.", Params: []command.Param{command.StrParam("node-id")},
+			Note: "Only in ringcache. `cachectl drain --undo` uses it.",
+			Fn: func(c *command.Ctx) {
+				_, _, err := nodeOf(c).Drain(string(c.Args[2]), false)
+				command.ReplyDone(c, err)
+			},
+		},
+		hotKeysRow(),
+		viewRow(),
+		{
+			Name: "forget", Arity: 3, Flags: command.Admin | command.Stale | command.NoAsyncLoading | command.Slow, Since: "3.0.0", Complexity: "O(1)",
+			Summary: "Removes a node from the cluster.", Params: []command.Param{command.StrParam("node-id")},
+			Note: "Works at any node, for the whole cluster. `cachectl remove` uses it. Refuses a node that is up and holds data (see " +
+				"`CLUSTER DRAIN`), and the last node that may have the data of a slot.",
+			Fn: func(c *command.Ctx) { command.ReplyDone(c, nodeOf(c).Remove(string(c.Args[2]))) },
+		},
+		{
+			Name: "rebalance", Arity: -3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow, Since: "0.1.0", Complexity: "O(N), N being the slots",
+			Tips: []string{"nondeterministic_output"}, Summary: "Has slots move to where they should be.",
+			Params: []command.Param{
+				command.OneOf("action", command.TokenParam("start", "START"), command.TokenParam("dryrun", "DRYRUN"), command.TokenParam("status", "STATUS"),
+					command.TokenParam("cancel", "CANCEL")),
+				command.IntParam("bytes-per-second").WithToken("RATE").Opt(),
+			},
+			Note: "Only in ringcache. `cachectl rebalance` uses it. `START` and `DRYRUN` reply with the plan as JSON, `STATUS` with " +
+				"the progress of the last rebalance. `RATE` goes with `START` and limits what each node sends; 0 is no limit.",
+			Fn: clusterRebalance,
+		},
+		{
+			Name: "recover", Arity: -3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow, Since: "0.1.0", Complexity: "O(N), N being the slots",
+			Tips: []string{"nondeterministic_output"}, Summary: "Has the nodes that are left go on where a majority is gone for good.",
+			Params: []command.Param{command.OneOf("action", command.TokenParam("plan", "PLAN"), command.StrParam("start").WithToken("START"))},
+			Note: "Only in ringcache. `cachectl recover` uses it. `PLAN` replies with JSON: a name for the plan, the nodes that would " +
+				"go on, and the slots that would be lost. `START` carries out the plan of that name.",
+			Fn: clusterRecover,
+		},
+		replicasRow("replicas", "5.0.0", command.Deprecation{}),
+		replicasRow("slaves", "3.0.0", command.Deprecation{Since: "5.0.0", By: "`CLUSTER REPLICAS`"}),
+		{
+			Name: "shards", Arity: 2, Flags: command.Loading | command.Stale | command.Slow, Since: "7.0.0",
+			Complexity: "O(N), N being the nodes", Tips: []string{"nondeterministic_output"},
+			Summary: "Tells which nodes have which slots, by primary.",
+			Note: "One entry for each primary, with every node that has copies of some of its slots. A node is `online` if all these " +
+				"copies are in sync, else `loading`.",
+			Fn: clusterShards,
+		},
+		slotStatsRow(),
+		{
+			Name: "slots", Arity: 2, Flags: command.Loading | command.Stale | command.Slow, Since: "3.0.0",
+			Complexity: "O(N), N being the nodes", Tips: []string{"nondeterministic_output"},
+			Summary: "Tells which nodes have which slots, by range of slots.",
+			History: [][2]string{
+				{"4.0.0", "Shows the ids of the nodes."}, {"7.0.0", "Shows more addresses of each node."},
+			},
+			Deprecated: command.Deprecation{Since: "7.0.0", By: "`CLUSTER SHARDS`"}, Fn: clusterSlots,
+		},
+		{
+			Name: "status", Arity: 2, Flags: command.Stale | command.Slow, Since: "0.1.0", Complexity: "O(N), N being the nodes",
+			Tips: []string{"nondeterministic_output"}, Summary: "Describes the cluster as JSON, as `cachectl status -o json` shows it.",
+			Note: "Only in ringcache.",
+			Fn:   func(c *command.Ctx) { c.Out.Bulk(nodeOf(c).StatusJSON()) },
+		},
+	}))}
+}
+
+// clusterRebalance is CLUSTER REBALANCE, ours.
+func clusterRebalance(c *command.Ctx) {
+	action, rate := c.Args[2], int64(0)
+	switch {
+	case len(c.Args) == 5 && is(action, "start") && is(c.Args[3], "rate"):
+		n, ok := store.ParseInt(c.Args[4])
+		if !ok || n < 0 {
+			c.Out.Error(errRate)
+			return
+		}
+		rate = n
+	case len(c.Args) != 3:
+		c.Out.Error(resp.ErrSyntax)
+		return
+	}
+	switch {
+	case is(action, "start"), is(action, "dryrun"):
+		plan, err := nodeOf(c).Rebalance(is(action, "dryrun"), rate)
+		if err != nil {
+			c.Out.Error(err.Error())
+			return
+		}
+		c.Out.Bulk(plan)
+	case is(action, "status"):
+		c.Out.Bulk(nodeOf(c).RebalanceStatus())
+	case is(action, "cancel"):
+		command.ReplyDone(c, nodeOf(c).CancelRebalance())
+	default:
+		c.Out.Error(resp.ErrSyntax)
+	}
+}
+
+// clusterRecover is CLUSTER RECOVER, ours.
+func clusterRecover(c *command.Ctx) {
+	plan := ""
+	switch {
+	case len(c.Args) == 3 && is(c.Args[2], "plan"):
+	case len(c.Args) == 4 && is(c.Args[2], "start") && len(c.Args[3]) > 0:
+		plan = string(c.Args[3])
+	default:
+		c.Out.Error(resp.ErrSyntax)
+		return
+	}
+	text, err := nodeOf(c).Recover(plan)
+	if err != nil {
+		c.Out.Error(err.Error())
+		return
+	}
+	c.Out.Bulk(text)
+}
+
+// errRate refuses a rate of CLUSTER REBALANCE.
+const errRate = "ERR the rate is a number of bytes per second, not below 0"
+
+// replyHandover replies what becomes of a node's slots.
+func replyHandover(c *command.Ctx, handed, stuck int, err error) {
+	if err != nil {
+		c.Out.Error(err.Error())
+		return
+	}
+	c.Out.Array(2)
+	c.Out.Int(int64(handed))
+	c.Out.Int(int64(stuck))
+}
+
+// replicasRow is CLUSTER REPLICAS, and CLUSTER SLAVES, its older name.
+func replicasRow(name, since string, old command.Deprecation) *command.Row {
+	return &command.Row{
+		Name: name, Arity: 3, Flags: command.Admin | command.Stale | command.Slow, Since: since, Deprecated: old, Complexity: "O(N), N being the replicas",
+		Tips: []string{"nondeterministic_output"}, Summary: "Lists the replicas of a node.",
+		Params: []command.Param{command.StrParam("node-id")},
+		Note:   "Lists every node that has copies of slots of this one, even if it is primary of other slots.",
+		Fn:     clusterReplicas,
+	}
+}
+
+// slotArg is the Row.SlotArg of rows whose first argument is a slot.
+func slotArg(args [][]byte) (slot uint16, ok bool) {
+	if len(args) < 3 {
+		return 0, false
+	}
+	n, ok := store.ParseInt(args[2])
+	if !ok || n < 0 || n >= store.Slots {
+		return 0, false
+	}
+	return uint16(n), true
+}
+
+func clusterCountKeys(c *command.Ctx) {
+	if _, ok := store.ParseInt(c.Args[2]); !ok {
+		c.Out.Error(resp.ErrNotInteger)
+		return
+	}
+	slot, ok := slotArg(c.Args)
+	if !ok {
+		c.Out.Error(errSlot)
+		return
+	}
+	if command.LatchSlot(c, slot) {
+		defer c.KS.UnlockSlot(slot)
+		c.Out.Int(int64(c.KS.SlotLen(slot, c.DB)))
+	}
+}
+
+// slotKeysStep is how many keys GETKEYSINSLOT lists under one hold of the slot's lock; slotKeysInline how many a loop lists by
+// itself before the work goes to a worker goroutine.
+const (
+	slotKeysStep   = 256
+	slotKeysInline = 1024
+)
+
+func manyKeysWanted(args [][]byte) bool {
+	n, ok := store.ParseInt(args[3])
+	return ok && n > slotKeysInline
+}
+
+func clusterGetKeys(c *command.Ctx) {
+	_, slotOK := store.ParseInt(c.Args[2])
+	count, countOK := store.ParseInt(c.Args[3])
+	if !slotOK || !countOK {
+		c.Out.Error(resp.ErrNotInteger)
+		return
+	}
+	slot, ok := slotArg(c.Args)
+	if !ok || count < 0 {
+		c.Out.Error(errSlotCount)
+		return
+	}
+	var keys [][]byte
+	var from uint64
+	for done := count == 0; !done; {
+		if !command.LatchSlot(c, slot) {
+			return
+		}
+		from, done = c.KS.Walk(slot, c.DB, from, int(min(slotKeysStep, count-int64(len(keys)))), c.Now, func(it store.Item) {
+			if int64(len(keys)) < count {
+				keys = append(keys, append([]byte(nil), it.Key()...))
+			}
+		})
+		c.KS.UnlockSlot(slot)
+		done = done || int64(len(keys)) >= count
+	}
+	c.Out.Array(len(keys))
+	for _, k := range keys {
+		c.Out.Bulk(k)
+	}
+}
+
+// topologyCount is what CLUSTER INFO, INFO and CLUSTER NODES count of a [Topology].
+type topologyCount struct {
+	primary, replica []int // slots of each node, by index
+	assigned         int
+	suspect, down    int // slots whose primary is suspect or down; where no majority answers, all are suspect
+	masters          int // nodes that are primary of slots
+}
+
+func countTopology(t *Topology) topologyCount {
+	n := topologyCount{primary: make([]int, len(t.Nodes)), replica: make([]int, len(t.Nodes))}
+	for i := range t.Slots {
+		r := &t.Slots[i]
+		size := int(r.End) - int(r.Start) + 1
+		if r.Primary < 0 {
+			continue
+		}
+		n.assigned += size
+		n.primary[r.Primary] += size
+		for _, list := range [2][]int{r.Replicas, r.Lagging} {
+			for _, rep := range list {
+				n.replica[rep] += size
+			}
+		}
+		switch state := t.Nodes[r.Primary].State; {
+		case t.UnknownSince != 0, state == NodeSuspect:
+			n.suspect += size
+		case state == NodeDown:
+			n.down += size
+		}
+	}
+	for _, slots := range n.primary {
+		if slots > 0 {
+			n.masters++
+		}
+	}
+	return n
+}
+
+func (t *Topology) self() *TopologyNode { return &t.Nodes[t.Self] }
+
+// clusterInfo is CLUSTER INFO. A failed slot is one whose primary is down; it is served again once a replica has taken over.
+func clusterInfo(c *command.Ctx) {
+	t := nodeOf(c).Topology()
+	stats := nodeOf(c).Stats()
+	n := countTopology(t)
+	state := "fail"
+	if t.OK {
+		state = "ok"
+	}
+	var w infoWriter
+	w.str("cluster_state", state)
+	w.int("cluster_slots_assigned", int64(n.assigned))
+	w.int("cluster_slots_ok", int64(n.assigned-n.suspect-n.down))
+	w.int("cluster_slots_pfail", int64(n.suspect))
+	w.int("cluster_slots_fail", int64(n.down))
+	w.int("cluster_known_nodes", int64(len(t.Nodes)))
+	w.int("cluster_size", int64(n.masters))
+	w.uint("cluster_current_epoch", t.Epoch)
+	w.uint("cluster_my_epoch", t.Epoch)
+	w.uint("cluster_stats_messages_sent", stats.BusSent)
+	w.uint("cluster_stats_messages_received", stats.BusRecv)
+	w.int("total_cluster_links_buffer_limit_exceeded", 0)
+	if t.UnknownSince != 0 {
+		w.int("cluster_unknown_since", t.UnknownSince)
+	}
+	c.Out.Verbatim("txt", string(w.b))
+}
+
+var clusterHelp = []string{
+	"ADMIN <subcommand> [<arg> ...]", "    Run a subcommand that --client-mode standalone refuses.",
+	"COUNT-FAILURE-REPORTS <node-id>", "    Return 1 if the leader reports <node-id> as suspect or down, otherwise 0.",
+	"COUNTKEYSINSLOT <slot>", "    Return the number of keys in <slot>.",
+	"DRAIN <node-id>", "    Have a node hand over the slots that it is primary of, and get none from then on.",
+	"GETKEYSINSLOT <slot> <count>", "    Return key names stored in a slot, by whichever node owns it.",
+	"FORGET <node-id>", "    Remove a node that holds nothing, or is down, from the cluster.",
+	"HANDOVER <node-id>", "    Have a node hand over the slots that it is primary of.",
+	"HOTKEYS [COUNT <count>]", "    Return the keys that this node's commands use most.",
+	"REBALANCE <START [RATE <bytes-per-second>]|DRYRUN|STATUS|CANCEL>", "    Have slots move to where they should be.",
+	"RECOVER <PLAN|START <plan>>", "    Have the nodes that are left go on where a majority is gone for good.",
+	"INFO", "    Return information about the cluster.",
+	"KEYSLOT <key>", "    Return the hash slot for <key>.",
+	"MYID", "    Return the node id.",
+	"MYSHARDID", "    Return the id of the node's shard.",
+	"REPLICAS <node-id>", "    Return the nodes that have copies of the slots of <node-id>, in the form of NODES.",
+	"SLAVES <node-id>", "    The older name of REPLICAS.",
+	"NODES", "    Return cluster configuration seen by node. Output format:",
+	"    <id> <ip:port> <flags> <master> <pings> <pongs> <epoch> <link> <slot> ...",
+	"SLOT-STATS <SLOTSRANGE start-slot end-slot | ORDERBY metric [LIMIT limit] [ASC | DESC]>",
+	"    Return what the slots that this node is primary of hold and are used for.",
+	"SLOTS", "    Return information about slots range mappings. Each range is made of:",
+	"    start, end, master and replicas IP addresses, ports and ids",
+	"SHARDS", "    Return information about slot range mappings and the nodes associated with them.",
+	"STATUS", "    Describe the cluster as JSON, as cachectl status -o json shows it.",
+	"UNDRAIN <node-id>", "    Let a node that was drained get slots again.",
+	"VIEW <name> [<query>]", "    Describe one aspect of all nodes as JSON, such as their logs.",
+	"LINKS", "    Return information about all network links between this node and its peers.",
+	"    Output format is an array where each array element is a map containing attributes of a link",
+}

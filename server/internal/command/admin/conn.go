@@ -1,0 +1,219 @@
+package admin
+
+import (
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// helloVersion is the version that HELLO names. It is later than [CompatVersion], because redis-py keeps no values in a cache of its own with an earlier one.
+const helloVersion = "7.4.0"
+
+// Replies of the connection family, as Redis words them.
+const (
+	errNoPassSet = "ERR AUTH <password> called without any password configured for the default user. " +
+		"Are you sure your configuration is correct?"
+	errHelloProto = "ERR Protocol version is not an integer or out of range"
+	errHelloAuth  = "NOAUTH HELLO must be called with the client already authenticated, otherwise the " +
+		"HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol " +
+		"version at the same time"
+	errClientName = "ERR Client names cannot contain spaces, newlines or special characters."
+)
+
+// beforeLogin are the flags of the commands that make a session: they work at any time, even before login.
+const beforeLogin = command.NoScript | command.Loading | command.Stale | command.Fast | command.NoAuth | command.AllowBusy
+
+// connRows are the commands about the session itself, group "connection", and those of the cluster group that set a state
+// of the session.
+func connRows() []*command.Row {
+	conn := []string{"connection"}
+	return []*command.Row{
+		{
+			Name: "hello", Arity: -1, Flags: beforeLogin, Op: command.OpHello, ACL: conn, Secret: helloSecret,
+			Group: "connection", Since: "6.0.0", Complexity: "O(1)", Summary: "Chooses the protocol of the connection, and tells about the server. Can log in, too.",
+			History: [][2]string{{"6.2.0", "Needs no arguments. Without them, it only tells about the server."}},
+			Params: []command.Param{{
+				Name: "arguments", Type: command.TypeBlock, Optional: true, Sub: []command.Param{
+					command.IntParam("protover"),
+					{
+						Name: "auth", Type: command.TypeBlock, Token: "AUTH", Optional: true,
+						Sub: []command.Param{command.StrParam("username"), command.StrParam("password")},
+					},
+					command.StrParam("clientname").WithToken("SETNAME").Opt(),
+				},
+			}},
+			Route: command.Here, Fn: hello,
+		},
+		{
+			Name: "auth", Arity: -2, Flags: beforeLogin, Op: command.OpAuth, ACL: conn, Secret: authSecret,
+			Group: "connection", Since: "1.0.0", Complexity: "O(1)",
+			Summary: "Logs the connection in.", History: [][2]string{{"6.0.0", "Takes the name of a user."}},
+			Params: []command.Param{command.StrParam("username").AddedIn("6.0.0").Opt(), command.StrParam("password")},
+			Note:   "The only user is `default`.",
+			Route:  command.Here, Fn: auth,
+		},
+		{
+			Name: "quit", Arity: -1, Flags: beforeLogin | command.Unqueued, Op: command.OpQuit, ACL: conn,
+			Group: "connection", Since: "1.0.0", Complexity: "O(1)", Summary: "Ends the connection.",
+			Deprecated: command.Deprecation{Since: "7.2.0", By: "closing the connection"},
+			Route:      command.Here, Fn: command.NeedsConn(func(c *command.Ctx) { c.Out.OK(); c.Conn.CloseAfterReply() }),
+		},
+		{
+			Name: "reset", Arity: 1, Flags: beforeLogin | command.Unqueued, Op: command.OpReset, ACL: conn,
+			Group: "connection", Since: "6.2.0", Complexity: "O(1)", Summary: "Makes the connection as if it were new.",
+			Route: command.Here, Fn: command.NeedsConn(func(c *command.Ctx) {
+				c.Conn.Reset()
+				c.Out.Proto = 2
+				c.Out.Simple("RESET")
+			}),
+		},
+		clientRow(),
+		{
+			Name: "readonly", Arity: 1, Flags: command.Loading | command.Stale | command.Fast | command.ClusterOnly, ACL: conn,
+			Group: "cluster", Since: "3.0.0", Complexity: "O(1)",
+			Summary: "Lets the connection read from copies.",
+			Note: "Reads are answered from the copies of this node if it has all the keys, and if the copies are at most three " +
+				"quarters of `--node-timeout` old. All other requests, and all scripts, go to the primary.",
+			Route: command.Here, Fn: command.NeedsConn(func(c *command.Ctx) { c.Conn.SetReadOnly(true); c.Out.OK() }),
+		},
+		{
+			Name: "readwrite", Arity: 1, Flags: command.Loading | command.Stale | command.Fast | command.ClusterOnly, ACL: conn,
+			Group: "cluster", Since: "3.0.0", Complexity: "O(1)",
+			Summary: "Ends what `READONLY` has begun.",
+			Route:   command.Here, Fn: command.NeedsConn(func(c *command.Ctx) { c.Conn.SetReadOnly(false); c.Out.OK() }),
+		},
+		{
+			Name: "asking", Arity: 1, Flags: command.Fast | command.ClusterOnly, ACL: conn,
+			Group: "cluster", Since: "3.0.0", Complexity: "O(1)", Summary: "Says that the next command follows an `-ASK` redirect.",
+			Note:  "Accepted, and changes nothing that you could notice, since no node answers `-ASK`.",
+			Route: command.Here, Fn: command.NeedsConn(func(c *command.Ctx) { c.Conn.SetAsking(); c.Out.OK() }),
+		},
+	}
+}
+
+func auth(c *command.Ctx) {
+	var user, pass string
+	switch len(c.Args) {
+	case 2:
+		if !nodeOf(c).PasswordSet() {
+			c.Out.Error(errNoPassSet)
+			return
+		}
+		user, pass = command.DefaultUser, string(c.Args[1])
+	case 3:
+		user, pass = string(c.Args[1]), string(c.Args[2])
+	default:
+		c.Out.Error(resp.ErrSyntax)
+		return
+	}
+	if login(c, user, pass) {
+		c.Out.OK()
+	}
+}
+
+// login authenticates the session, or writes the error and reports false.
+func login(c *command.Ctx, user, pass string) bool {
+	if user != command.DefaultUser || nodeOf(c).PasswordSet() && !nodeOf(c).CheckPassword(user, pass) {
+		if c.Conn != nil {
+			c.Conn.Denied(user)
+		}
+		c.Out.Error(resp.ErrWrongPass)
+		return false
+	}
+	if c.Conn != nil {
+		c.Conn.SetAuthenticated(user)
+	}
+	return true
+}
+
+// hello is HELLO [proto [AUTH user password] [SETNAME name]]: https://redis.io/docs/latest/commands/hello/. Nothing of the
+// session changes when any part of it is refused, except that AUTH, once right, holds.
+var hello = command.NeedsConn(func(c *command.Ctx) {
+	var proto int64
+	if len(c.Args) > 1 {
+		var ok bool
+		if proto, ok = store.ParseInt(c.Args[1]); !ok {
+			c.Out.Error(errHelloProto)
+			return
+		}
+		if proto != 2 && proto != 3 {
+			c.Out.Error(resp.ErrNoProto)
+			return
+		}
+	}
+	var name []byte
+	var user, pass string
+	withAuth, withName := false, false
+	for i := 2; i < len(c.Args); i++ {
+		left := len(c.Args) - 1 - i
+		switch {
+		case is(c.Args[i], "auth") && left >= 2:
+			user, pass, withAuth = string(c.Args[i+1]), string(c.Args[i+2]), true
+			i += 2
+		case is(c.Args[i], "setname") && left >= 1:
+			name, withName = c.Args[i+1], true
+			if !validName(name) {
+				c.Out.Error(errClientName)
+				return
+			}
+			i++
+		default:
+			c.Out.Error("ERR Syntax error in HELLO option '" + string(c.Args[i]) + "'")
+			return
+		}
+	}
+	if withAuth && !login(c, user, pass) {
+		return
+	}
+	if !c.Conn.Authenticated() {
+		c.Out.Error(errHelloAuth)
+		return
+	}
+	if withName {
+		c.Conn.SetName(string(name))
+	}
+	if proto != 0 {
+		c.Conn.SetProto(int(proto))
+		c.Out.Proto = int(proto)
+	}
+	writeHello(c)
+})
+
+// writeHello writes the map of HELLO. Server and version are what clients compare with Redis's.
+func writeHello(c *command.Ctx) {
+	w := &c.Out
+	w.Map(7)
+	w.BulkString("server")
+	w.BulkString("redis")
+	w.BulkString("version")
+	w.BulkString(helloVersion)
+	w.BulkString("proto")
+	w.Int(int64(max(w.Proto, 2)))
+	w.BulkString("id")
+	w.Int(int64(c.Conn.ID()))
+	w.BulkString("mode")
+	w.BulkString(serverMode(c))
+	w.BulkString("role")
+	w.BulkString("master")
+	w.BulkString("modules")
+	w.Array(0)
+}
+
+// validName reports whether b may name a session or a library: printable ASCII without the space, so that the lines of
+// CLIENT LIST can be cut at spaces.
+func validName(b []byte) bool {
+	for _, ch := range b {
+		if ch < '!' || ch > '~' {
+			return false
+		}
+	}
+	return true
+}
+
+// authSecret is Row.Secret of AUTH.
+func authSecret(_ [][]byte, i int) bool { return i > 0 }
+
+// helloSecret is Row.Secret of HELLO: the two arguments behind AUTH.
+func helloSecret(args [][]byte, i int) bool {
+	return i > 1 && (is(args[i-1], "auth") || is(args[i-2], "auth"))
+}

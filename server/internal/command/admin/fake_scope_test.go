@@ -1,0 +1,28 @@
+package admin
+
+import (
+	"time"
+
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/observe/slowlog"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
+)
+
+// fakeScope is a fakeNode as a cluster of its own, in which nothing has been slow.
+type fakeScope struct{ *fakeNode }
+
+func (n *fakeNode) Scope(bool) Scope { n.mayWait(); return fakeScope{n} }
+
+func (s fakeScope) KillClients(f *KillFilter) int            { return s.fakeNode.KillClients(f.Matches, f.Self) }
+func (s fakeScope) Pause(command.Pause, time.Duration) error { return nil }
+func (s fakeScope) Unpause() error                           { return nil }
+func (s fakeScope) SlowSettings() *slowlog.Settings          { return new(slowlog.Defaults()) }
+func (s fakeScope) SlowLog(int) []slowlog.Entry              { return nil }
+func (s fakeScope) SlowLen() int                             { return 0 }
+func (s fakeScope) ResetSlowLog()                            {}
+func (s fakeScope) Events() ([]slowlog.Event, []string)      { return nil, nil }
+func (s fakeScope) ResetEvents([]string) int                 { return 0 }
+func (s fakeScope) ResetStats()                              { s.ConfigResetStat() }
+func (s fakeScope) Usage() *stats.Usage {
+	return stats.UsageOf(testTable, s.stats.PerCommand, nil, s.stats.PerError)
+}

@@ -1,0 +1,350 @@
+package admin
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/ringcache/ringcache/internal/glob"
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// Replies of COMMAND, as Redis words them.
+const (
+	errGetKeysCommand = "ERR Invalid command specified"
+	errGetKeysNone    = "ERR The command has no key arguments"
+	errGetKeysArity   = "ERR Invalid number of arguments specified for command"
+	errGetKeysArgs    = "ERR Invalid arguments specified for command"
+)
+
+// introspectRows is COMMAND, which tells what the table holds: https://redis.io/docs/latest/commands/command/
+func introspectRows() []*command.Row {
+	const open = command.Loading | command.Stale
+	connection := []string{"connection"}
+	r := command.Container(&command.Row{
+		Name: "command", Arity: -1, Flags: open, ACL: connection, Tips: []string{"nondeterministic_output_order"},
+		Group: "server", Since: "2.8.13", Complexity: "O(N), N being the commands",
+		Summary: "Describes the commands that exist.", SlowIf: manyNames, Fn: commandAll,
+	}, connection, commandHelp, []*command.Row{
+		{
+			Name: "count", Arity: 2, Flags: open, Since: "2.8.13", Complexity: "O(1)",
+			Summary: "Counts the commands that exist.",
+			Fn:      func(c *command.Ctx) { c.Out.Int(int64(len(c.Table.Rows()))) },
+		},
+		{
+			Name: "docs", Arity: -2, Flags: open, Since: "7.0.0", Tips: []string{"nondeterministic_output_order"},
+			Complexity: "O(N), N being the commands asked for",
+			Summary:    "Explains commands, with their arguments.",
+			Params:     []command.Param{command.StrParam("command-name").Opt().Repeated()}, SlowIf: manyNames, Fn: commandDocs,
+		},
+		{
+			Name: "getkeys", Arity: -3, Flags: open, Since: "2.8.13",
+			Complexity: "O(N), N being the arguments",
+			Summary:    "Finds the keys in a call of a command.",
+			Params:     []command.Param{command.StrParam("command"), command.StrParam("arg").Opt().Repeated()}, SlowIf: manyNames, Fn: commandGetKeys,
+		},
+		{
+			Name: "getkeysandflags", Arity: -3, Flags: open, Since: "7.0.0",
+			Complexity: "O(N), N being the arguments",
+			Summary:    "Finds the keys in a call of a command, and tells what the call does to them.",
+			Params:     []command.Param{command.StrParam("command"), command.StrParam("arg").Opt().Repeated()}, SlowIf: manyNames, Fn: commandGetKeysAndFlags,
+		},
+		{
+			Name: "info", Arity: -2, Flags: open, Since: "2.8.13", Tips: []string{"nondeterministic_output_order"},
+			Complexity: "O(N), N being the commands asked for",
+			Summary:    "Describes commands for programs: arguments, keys and flags.",
+			History:    [][2]string{{"7.0.0", "Describes all commands if none is named."}},
+			Params:     []command.Param{command.StrParam("command-name").Opt().Repeated()}, SlowIf: manyNames, Fn: commandInfo,
+		},
+		{
+			Name: "list", Arity: -2, Flags: open, Since: "7.0.0", Tips: []string{"nondeterministic_output_order"},
+			Complexity: "O(N), N being the commands",
+			Summary:    "Lists the names of commands.",
+			Params: []command.Param{{
+				Name: "filterby", Type: command.TypeOneOf, Token: "FILTERBY", Optional: true, Sub: []command.Param{
+					command.StrParam("module-name").WithToken("MODULE"),
+					command.StrParam("category").WithToken("ACLCAT"),
+					{Name: "pattern", Type: command.TypePattern, Token: "PATTERN"},
+				},
+			}},
+			Fn: commandList,
+		},
+	})
+	return []*command.Row{r}
+}
+
+// shownFlags are the names of the flags that COMMAND INFO shows, in its order. MayReplicate and TouchesArbitraryKeys are facts
+// that Redis keeps to itself.
+var shownFlags = []struct {
+	flag command.Flag
+	name string
+}{
+	{command.Write, "write"},
+	{command.ReadOnly, "readonly"},
+	{command.DenyOOM, "denyoom"},
+	{command.Admin, "admin"},
+	{command.PubSub, "pubsub"},
+	{command.NoScript, "noscript"},
+	{command.Blocking, "blocking"},
+	{command.Loading, "loading"},
+	{command.Stale, "stale"},
+	{command.SkipMonitor, "skip_monitor"},
+	{command.SkipSlowlog, "skip_slowlog"},
+	{command.Asking, "asking"},
+	{command.Fast, "fast"},
+	{command.NoAuth, "no_auth"},
+	{command.NoMandatoryKeys, "no_mandatory_keys"},
+	{command.NoAsyncLoading, "no_async_loading"},
+	{command.NoMulti, "no_multi"},
+	{command.MovableKeys, "movablekeys"},
+	{command.AllowBusy, "allow_busy"},
+}
+
+// aclCategories are all categories, in the order in which COMMAND INFO shows them.
+var aclCategories = []string{
+	"keyspace", "read", "write", "set", "sortedset", "list", "hash", "string", "bitmap", "hyperloglog", "geo", "stream",
+	"pubsub", "admin", "fast", "slow", "blocking", "dangerous", "connection", "transaction", "scripting",
+}
+
+// categoriesOf are the row's categories without '@': those it names and those that its flags imply, by Redis's rules.
+func categoriesOf(r *command.Row) []string {
+	implied := func(cat string) bool {
+		switch cat {
+		case "write":
+			return r.Has(command.Write) && !r.RunsScript()
+		case "read":
+			return r.Has(command.ReadOnly) && !slices.Contains(r.ACL, "scripting")
+		case "admin", "dangerous":
+			return r.Has(command.Admin)
+		case "pubsub":
+			return r.Has(command.PubSub)
+		case "blocking":
+			return r.Has(command.Blocking)
+		case "fast":
+			return r.Has(command.Fast)
+		case "slow":
+			return !r.Has(command.Fast)
+		}
+		return false
+	}
+	var cats []string
+	for _, cat := range aclCategories {
+		if slices.Contains(r.ACL, cat) || implied(cat) {
+			cats = append(cats, cat)
+		}
+	}
+	return cats
+}
+
+// flagNames are the names of the row's flags as COMMAND INFO shows them.
+func flagNames(r *command.Row) []string {
+	var names []string
+	for _, f := range shownFlags {
+		if r.Has(f.flag) && (!r.RunsScript() || f.flag != command.Write) { // a script may write, but need not
+			names = append(names, f.name)
+		}
+	}
+	return names
+}
+
+func commandAll(c *command.Ctx) {
+	rows := c.Table.Rows()
+	c.Out.Array(len(rows))
+	for _, r := range rows {
+		writeInfo(c, r)
+	}
+}
+
+// commandInfo is COMMAND INFO [name ...].
+func commandInfo(c *command.Ctx) {
+	names := c.Args[2:]
+	if len(names) == 0 {
+		commandAll(c)
+		return
+	}
+	rows := make([]*command.Row, len(names))
+	for i, name := range names {
+		rows[i] = c.Table.LookupName(string(name))
+	}
+	start := len(c.Out.B)
+	c.Out.Array(len(names))
+	describeRow(c, rows, start, writeInfo)
+}
+
+// describeRow calls write for each of the rows that a request names, and replaces the reply, which begins at start, by an error
+// if it names the same ones too often. nil is a command that does not exist.
+func describeRow(c *command.Ctx, rows []*command.Row, start int, write func(*command.Ctx, *command.Row)) {
+	again := newShown(c.Table.Len())
+	for _, r := range rows {
+		if r == nil {
+			c.Out.Null()
+			continue
+		}
+		before := len(c.Out.B)
+		write(c, r)
+		if again.tooOften(r.Index(), len(c.Out.B)-before) {
+			c.Out.B = c.Out.B[:start]
+			c.Out.Error(command.ErrRepeats)
+			return
+		}
+	}
+}
+
+// fewNames is how many names of commands, or arguments of a command, a loop looks at itself.
+const fewNames = 64
+
+// manyNames reports whether a call of COMMAND is about so much that it takes milliseconds: many names, or all commands.
+func manyNames(args [][]byte) bool { return len(args) > 2+fewNames || len(args) < 3 }
+
+// writeInfo writes one entry of COMMAND INFO: an array of ten.
+func writeInfo(c *command.Ctx, r *command.Row) {
+	w := &c.Out
+	w.Array(10)
+	w.BulkString(r.FullName())
+	w.Int(int64(r.Arity))
+	writeStatusSet(c, flagNames(r), "")
+	w.Int(int64(r.FirstKey))
+	w.Int(int64(r.LastKey))
+	w.Int(int64(r.KeyStep))
+	writeStatusSet(c, categoriesOf(r), "@")
+	w.Set(len(r.Tips))
+	for _, tip := range r.Tips {
+		w.BulkString(tip)
+	}
+	w.Set(len(r.Specs))
+	for i := range r.Specs {
+		writeSpec(c, &r.Specs[i])
+	}
+	w.Set(len(r.Sub))
+	for _, s := range r.Sub {
+		writeInfo(c, s)
+	}
+}
+
+func writeStatusSet(c *command.Ctx, names []string, prefix string) {
+	c.Out.Set(len(names))
+	for _, n := range names {
+		c.Out.Simple(prefix + n)
+	}
+}
+
+// writeSpec writes one key specification: https://redis.io/docs/reference/key-specs
+func writeSpec(c *command.Ctx, s *command.KeySpec) {
+	w := &c.Out
+	if s.Notes == "" {
+		w.Map(3)
+	} else {
+		w.Map(4)
+		w.BulkString("notes")
+		w.BulkString(s.Notes)
+	}
+	w.BulkString("flags")
+	writeStatusSet(c, s.Flags.Names(nil), "")
+	w.BulkString("begin_search")
+	switch s.Search {
+	case command.SearchIndex:
+		specPart(c, "index", 1)
+		writePair(c, "index", s.Index)
+	case command.SearchKeyword:
+		specPart(c, "keyword", 2)
+		w.BulkString("keyword")
+		w.BulkString(s.Keyword)
+		writePair(c, "startfrom", s.StartFrom)
+	default:
+		specPart(c, "unknown", 0)
+	}
+	w.BulkString("find_keys")
+	switch s.Find {
+	case command.FindRange:
+		specPart(c, "range", 3)
+		writePair(c, "lastkey", s.LastKey)
+		writePair(c, "keystep", s.KeyStep)
+		writePair(c, "limit", s.Limit)
+	case command.FindKeyNum:
+		specPart(c, "keynum", 3)
+		writePair(c, "keynumidx", s.KeyNumIndex)
+		writePair(c, "firstkey", s.FirstKeyN)
+		writePair(c, "keystep", s.KeyStep)
+	default:
+		specPart(c, "unknown", 0)
+	}
+}
+
+// specPart begins one half of a key specification, whose spec has n pairs.
+func specPart(c *command.Ctx, kind string, n int) {
+	c.Out.Map(2)
+	c.Out.BulkString("type")
+	c.Out.BulkString(kind)
+	c.Out.BulkString("spec")
+	c.Out.Map(n)
+}
+
+func writePair(c *command.Ctx, name string, v int) {
+	c.Out.BulkString(name)
+	c.Out.Int(int64(v))
+}
+
+// commandList is COMMAND LIST [FILTERBY MODULE name | ACLCAT category | PATTERN pattern]: names of commands and subcommands.
+func commandList(c *command.Ctx) {
+	keep := func(*command.Row) bool { return true }
+	switch args := c.Args[2:]; {
+	case len(args) == 0:
+	case len(args) != 3 || !is(args[0], "filterby"):
+		c.Out.Error(resp.ErrSyntax)
+		return
+	case is(args[1], "module"):
+		keep = func(*command.Row) bool { return false } // there are no modules
+	case is(args[1], "aclcat"):
+		cat := strings.ToLower(string(args[2]))
+		keep = func(r *command.Row) bool { return slices.Contains(categoriesOf(r), cat) }
+	case is(args[1], "pattern"):
+		pattern := []byte(strings.ToLower(string(args[2]))) // names are in lower case
+		keep = func(r *command.Row) bool { return glob.Match(pattern, []byte(r.FullName())) }
+	default:
+		c.Out.Error(resp.ErrSyntax)
+		return
+	}
+	var names []string
+	for i := range c.Table.Len() {
+		if r := c.Table.At(i); keep(r) {
+			names = append(names, r.FullName())
+		}
+	}
+	c.Out.Array(len(names))
+	for _, n := range names {
+		c.Out.BulkString(n)
+	}
+}
+
+var commandHelp = []string{
+	"(no subcommand)", "    Return details about all Redis commands.",
+	"COUNT", "    Return the total number of commands in this Redis server.",
+	"LIST", "    Return a list of all commands in this Redis server.",
+	"INFO [<command-name> ...]", "    Return details about multiple Redis commands.",
+	"    If no command names are given, documentation details for all", "    commands are returned.",
+	"DOCS [<command-name> ...]", "    Return documentation details about multiple Redis commands.",
+	"    If no command names are given, documentation details for all", "    commands are returned.",
+	"GETKEYS <full-command>", "    Return the keys from a full Redis command.",
+	"GETKEYSANDFLAGS <full-command>", "    Return the keys and the access flags from a full Redis command.",
+}
+
+// maxShownAgain is how many bytes may repeat in a reply that describes clients or commands.
+const maxShownAgain = 16 << 20
+
+// shown bounds a reply that describes things of this node, each of which a request can name any number of times.
+type shown struct {
+	before []bool // by the number of the thing
+	left   int    // bytes that may repeat
+}
+
+func newShown(things int) shown { return shown{make([]bool, things), maxShownAgain} }
+
+// tooOften notes that the description of a thing, which has so many bytes, is in the reply. It reports whether too much
+// repeats by now.
+func (s *shown) tooOften(thing, size int) bool {
+	if s.before[thing] {
+		s.left -= size
+	}
+	s.before[thing] = true
+	return s.left < 0
+}

@@ -1,0 +1,75 @@
+package admin
+
+import (
+	"github.com/ringcache/ringcache/server/internal/command"
+)
+
+// COMMAND GETKEYS and GETKEYSANDFLAGS: the keys of a call, and what it does to them.
+
+// commandOf resolves the command that GETKEYS is asked about, or writes the error.
+func commandOf(c *command.Ctx, args [][]byte) *command.Row {
+	r := c.Table.Lookup(args)
+	switch {
+	case r == nil:
+		c.Out.Error(errGetKeysCommand)
+	case !r.Keyed() || r.Publishes():
+		c.Out.Error(errGetKeysNone)
+	case len(args) != r.Arity && (r.Arity > 0 || len(args) < -r.Arity): // an odd pair is no matter of Redis's arity
+		c.Out.Error(errGetKeysArity)
+	default:
+		return r
+	}
+	return nil
+}
+
+// commandGetKeys is COMMAND GETKEYS command [argument ...].
+func commandGetKeys(c *command.Ctx) {
+	args := c.Args[2:]
+	r := commandOf(c, args)
+	if r == nil {
+		return
+	}
+	pos, err := r.KeysAsked(args)
+	if err != nil || specMissing(r, args) || len(pos) == 0 && !r.Has(command.NoMandatoryKeys) {
+		c.Out.Error(errGetKeysArgs)
+		return
+	}
+	c.Out.Array(len(pos))
+	for _, i := range pos {
+		c.Out.Bulk(args[i])
+	}
+}
+
+// specMissing reports whether a call ends before the keys that one of the specs tells of: PFMERGE of one key. Redis calls that wrong.
+func specMissing(r *command.Row, args [][]byte) bool {
+	for i := range r.Specs {
+		if s := &r.Specs[i]; s.Search == command.SearchIndex && s.Find == command.FindRange && s.Index >= len(args) {
+			return true
+		}
+	}
+	return false
+}
+
+// commandGetKeysAndFlags is COMMAND GETKEYSANDFLAGS command [argument ...]: each key with what is done to it.
+func commandGetKeysAndFlags(c *command.Ctx) {
+	args := c.Args[2:]
+	r := commandOf(c, args)
+	if r == nil {
+		return
+	}
+	var found []command.SpecKey
+	for i := range r.Specs {
+		found = r.Specs[i].AppendKeys(args, found)
+	}
+	pos, err := r.KeysAsked(args)
+	if err != nil || specMissing(r, args) || min(len(found), len(pos)) == 0 && !r.Has(command.NoMandatoryKeys) {
+		c.Out.Error(errGetKeysArgs)
+		return
+	}
+	c.Out.Array(len(found))
+	for _, k := range found {
+		c.Out.Array(2)
+		c.Out.Bulk(args[k.Pos])
+		writeStatusSet(c, k.Flags.Names(nil), "")
+	}
+}

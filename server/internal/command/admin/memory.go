@@ -1,0 +1,231 @@
+package admin
+
+import (
+	"fmt"
+	"runtime/debug"
+	"strconv"
+
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// MEMORY, and what else tools ask a Redis about itself: MODULE LIST, LASTSAVE and LOLWUT.
+
+// memoryRow is the container MEMORY.
+func memoryRow() *command.Row {
+	const note = "About the node that answers, or in standalone mode about all nodes."
+	tips := []string{"nondeterministic_output", "request_policy:all_shards", "response_policy:special"}
+	ifStandalone := func(_ [][]byte, standalone bool) bool { return standalone }
+	return command.HelpSince(command.Container(&command.Row{
+		Name: "memory", Arity: -2, Group: "server", Since: "4.0.0", Complexity: "Depends on the subcommand",
+		Summary: "Tells how memory is used.",
+	}, nil, memoryHelp, []*command.Row{
+		{
+			Name: "usage", Arity: -3, Flags: command.ReadOnly, Since: "4.0.0", Complexity: "O(N), N being the samples",
+			FirstKey: 2, LastKey: 2, KeyStep: 1, Specs: []command.KeySpec{command.OneKeySpec(command.KeyRO, 2)},
+			Summary: "Tells how many bytes a key needs.",
+			Params:  []command.Param{command.KeyParam("key", 0), command.IntParam("count").WithToken("SAMPLES").Opt()},
+			Note:    "Counts what ringcache needs for the key, not what Redis would need.",
+			Fn:      memoryUsage,
+		},
+		{
+			Name: "stats", Arity: 2, Flags: command.Slow, Since: "4.0.0", Complexity: "O(1)", Tips: tips,
+			Summary: "Tells what a node needs its memory for.", Note: note,
+			Fn: memoryStats, AsksPeers: ifStandalone,
+		},
+		{
+			Name: "doctor", Arity: 2, Flags: command.Slow, Since: "4.0.0", Complexity: "O(1)", Tips: tips,
+			Summary: "Looks for trouble with the memory of a node.", Note: note,
+			Fn: memoryDoctor, AsksPeers: ifStandalone,
+		},
+		{
+			Name: "malloc-stats", Arity: 2, Flags: command.Slow, Since: "4.0.0", Complexity: "O(1)", Tips: tips,
+			Summary: "Describes the allocators of a node.", Note: "About the node that answers. The text is not jemalloc's.",
+			Fn: memoryMallocStats,
+		},
+		{
+			Name: "purge", Arity: 2, Flags: command.Slow, Since: "4.0.0", Complexity: "O(N), N being the size of the Go heap",
+			Tips:    []string{"request_policy:all_shards", "response_policy:all_succeeded"},
+			Summary: "Returns free memory to the operating system.",
+			Note:    "Collects the garbage of the Go heap at the node that answers. The memory of deleted keys is returned in the background anyway.",
+			Fn: func(c *command.Ctx) {
+				debug.FreeOSMemory()
+				c.Out.OK()
+			},
+		},
+	}), "4.0.0")
+}
+
+func memoryUsage(c *command.Ctx) {
+	for i := 3; i < len(c.Args); i += 2 {
+		if !is(c.Args[i], "samples") || i+1 == len(c.Args) {
+			c.Out.Error(resp.ErrSyntax)
+			return
+		}
+		n, ok := store.ParseInt(c.Args[i+1])
+		if !ok {
+			c.Out.Error(resp.ErrNotInteger)
+			return
+		}
+		if n < 0 {
+			c.Out.Error(resp.ErrSyntax)
+			return
+		}
+	}
+	it := command.Inspect(c, 2)
+	if !it.Exists() {
+		c.Out.Null()
+		return
+	}
+	c.Out.Int(int64(it.Size()))
+}
+
+// memoryStats is MEMORY STATS: https://redis.io/docs/latest/commands/memory-stats/
+func memoryStats(c *command.Ctx) {
+	s := statsOf(c)
+	keys, used := int64(0), 0
+	for i := range s.Databases {
+		if n := s.Databases[i].Keys; n > 0 {
+			keys, used = keys+n, used+1
+		}
+	}
+	peak := max(s.MemoryPeak, s.MemoryUsed)
+	data := max(s.MemoryUsed-s.MemoryOverhead, 0)
+	f := fragmentationOf(&s)
+	const fields = 27 // besides the databases
+	c.Out.Map(fields + used)
+	writeName(c, "peak.allocated").Int(peak)
+	writeName(c, "total.allocated").Int(s.MemoryUsed)
+	writeName(c, "startup.allocated").Int(0)
+	writeName(c, "replication.backlog").Int(0)
+	writeName(c, "clients.slaves").Int(0)
+	writeName(c, "clients.normal").Int(s.ClientBuffers)
+	writeName(c, "cluster.links").Int(s.LinkBuffers)
+	writeName(c, "aof.buffer").Int(0)
+	writeName(c, "lua.caches").Int(0)
+	writeName(c, "functions.caches").Int(0)
+	for i := range s.Databases {
+		if n := s.Databases[i].Keys; n > 0 {
+			writeName(c, "db."+strconv.Itoa(i)).Map(3)
+			writeName(c, "overhead.hashtable.main").Int(int64(float64(s.MemoryOverhead) * ratio(n, keys)))
+			writeName(c, "overhead.hashtable.expires").Int(0)
+			writeName(c, "overhead.hashtable.slot-to-keys").Int(0)
+		}
+	}
+	writeName(c, "overhead.total").Int(s.MemoryOverhead)
+	writeName(c, "keys.count").Int(keys)
+	writeName(c, "keys.bytes-per-key").Int(s.MemoryUsed / max(keys, 1))
+	writeName(c, "dataset.bytes").Int(data)
+	writeName(c, "dataset.percentage").Double(100 * ratio(data, s.MemoryUsed))
+	writeName(c, "peak.percentage").Double(100 * ratio(s.MemoryUsed, peak))
+	writeName(c, "allocator.allocated").Int(f.allocated)
+	writeName(c, "allocator.active").Int(f.active)
+	writeName(c, "allocator.resident").Int(f.resident)
+	writeName(c, "allocator-fragmentation.ratio").Double(ratio(f.active, f.allocated))
+	writeName(c, "allocator-fragmentation.bytes").Int(f.active - f.allocated)
+	writeName(c, "allocator-rss.ratio").Double(ratio(f.resident, f.active))
+	writeName(c, "allocator-rss.bytes").Int(f.resident - f.active)
+	writeName(c, "rss-overhead.ratio").Double(ratio(s.MemoryRSS, f.resident))
+	writeName(c, "rss-overhead.bytes").Int(s.MemoryRSS - f.resident)
+	writeName(c, "fragmentation").Double(ratio(s.MemoryRSS, s.MemoryUsed))
+	writeName(c, "fragmentation.bytes").Int(s.MemoryRSS - s.MemoryUsed)
+}
+
+// memoryMallocStats is MEMORY MALLOC-STATS: https://redis.io/docs/latest/commands/memory-malloc-stats/
+func memoryMallocStats(c *command.Ctx) {
+	s := nodeOf(c).Stats()
+	c.Out.Verbatim("txt", fmt.Sprintf("keyspace: allocated %d, active %d, resident %d\nGo heap: in use %d, reserved %d\n",
+		s.Memory.Used, s.Memory.Active, s.Memory.Resident, s.GoHeapInUse, s.GoHeapSys))
+}
+
+// fragmentation is how much memory the node's allocators, for keys and for all else, have given out, use in whole pages, and have of the system, in bytes.
+type fragmentation struct{ allocated, active, resident int64 }
+
+func fragmentationOf(s *stats.Snapshot) fragmentation {
+	return fragmentation{s.MemoryUsed + s.GoHeapInUse, s.Memory.Active + s.GoHeapInUse, s.Memory.Resident + s.GoHeapSys}
+}
+
+// From when on MEMORY DOCTOR finds fault, as in Redis.
+const (
+	doctorLeast     = 5 << 20 // bytes of keys: less tells nothing
+	doctorPeak      = 1.5     // the most memory that was used, by what is used now
+	doctorFragments = 1.4     // resident memory, by what is used
+	doctorWaste     = 10 << 20
+	doctorBuffers   = 200 << 10 // bytes of buffers for each client
+)
+
+// memoryDoctor is MEMORY DOCTOR: https://redis.io/docs/latest/commands/memory-doctor/
+func memoryDoctor(c *command.Ctx) {
+	s := statsOf(c)
+	report := ""
+	if ratio(s.MemoryPeak, s.MemoryUsed) > doctorPeak {
+		report += " * Peak memory: This node has used more than 150% of the memory that it uses now. It gives the difference back by and by.\n\n"
+	}
+	if ratio(s.MemoryRSS, s.MemoryUsed) > doctorFragments && s.MemoryRSS-s.MemoryUsed > doctorWaste {
+		report += " * High total RSS: The process has more than 140% of the memory that its keys need. Go's heap and buffers of connections are in it, too.\n\n"
+	}
+	if s.ClientBuffers/int64(max(s.Clients, 1)) > doctorBuffers {
+		report += " * Big client buffers: Clients have more than 200 KB of buffers each, on average. CLIENT LIST shows which.\n\n"
+	}
+	switch {
+	case s.MemoryUsed < doctorLeast:
+		report = "Hi Sam, this instance is empty or is using very little memory, my issues detector can't be used in these conditions. " +
+			"Please, leave for your mission on Earth and fill it with some data. The new Sam and I will be back to our programming as soon as I " +
+			"finished rebooting.\n"
+	case report == "":
+		report = "Hi Sam, I can't find any memory issue in your instance. I can only account for what occurs on this base.\n"
+	default:
+		report = "Sam, I detected a few issues in this Redis instance memory implants:\n\n" + report + "I'm here to keep you safe, Sam. I want to help you.\n"
+	}
+	c.Out.Verbatim("txt", report)
+}
+
+var memoryHelp = []string{
+	"DOCTOR", "    Return memory problems reports.",
+	"MALLOC-STATS", "    Return the figures of the memory allocators.",
+	"PURGE", "    Return free memory to the operating system.",
+	"STATS", "    Return information about the memory usage of the server.",
+	"USAGE <key> [SAMPLES <count>]", "    Return memory in bytes used by <key> and its value. Nested values are",
+	"    sampled up to <count> times (default: 5, 0 means sample all).",
+}
+
+// moduleRow is the container MODULE. There are no modules, which tools want to be told.
+func moduleRow() *command.Row {
+	return command.HelpSince(command.Container(&command.Row{
+		Name: "module", Arity: -2, Group: "server", Since: "4.0.0", Complexity: "Depends on the subcommand",
+		Summary: "Tells about modules.", Note: "Has `LIST` only, which is empty.",
+	}, nil, []string{"LIST", "    Return a list of loaded modules."}, []*command.Row{{
+		Name: "list", Arity: 2, Flags: command.Admin | command.NoScript, Since: "4.0.0", Complexity: "O(1)",
+		Tips: []string{"nondeterministic_output_order"}, Summary: "Lists the modules.",
+		Fn: func(c *command.Ctx) { c.Out.Array(0) },
+	}}), "5.0.0")
+}
+
+// lastsaveRow is LASTSAVE: https://redis.io/docs/latest/commands/lastsave/
+func lastsaveRow() *command.Row {
+	return &command.Row{
+		Name: "lastsave", Arity: 1, Flags: command.Loading | command.Stale | command.Fast | command.Slow, ACL: []string{"admin", "dangerous"}, Tips: []string{"nondeterministic_output"},
+		Group: "server", Since: "1.0.0", Complexity: "O(1)", Summary: "Tells when the node started, as a Unix time in seconds.",
+		Note:  "Redis answers this, too, where nothing was saved.",
+		Route: command.Here, Fn: func(c *command.Ctx) { c.Out.Int(nodeOf(c).Stats().StartMilli / 1000) },
+	}
+}
+
+// lolwutRow is LOLWUT: https://redis.io/docs/latest/commands/lolwut/
+func lolwutRow() *command.Row {
+	return &command.Row{
+		Name: "lolwut", Arity: -1, Flags: command.ReadOnly | command.Fast, Group: "server", Since: "5.0.0",
+		Params:  []command.Param{command.IntParam("version").WithToken("VERSION").Opt()},
+		Summary: "Tells the version of Redis that the node is compatible with.", Note: "Draws no picture.",
+		Route: command.Here, Fn: func(c *command.Ctx) {
+			if len(c.Args) > 2 && is(c.Args[1], "version") {
+				if _, ok := command.IntArg(c, 2); !ok {
+					return
+				}
+			}
+			c.Out.Verbatim("txt", "Redis ver. "+CompatVersion+"\n")
+		},
+	}
+}

@@ -1,0 +1,252 @@
+package admin
+
+import (
+	"bytes"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// Replies of the server family, as Redis words them.
+const (
+	errShutdownAbort = "ERR No shutdown in progress."
+	errShutdownSave  = "ERR Errors trying to SHUTDOWN. Check logs."
+	errNotDouble     = "ERR value is not a valid float"
+)
+
+// serverRows are the commands about the node: group "server", but for COMMAND (see introspectRows) and those of the keyspace.
+func serverRows() []*command.Row {
+	return []*command.Row{
+		infoRow(),
+		roleRow(),
+		configRow(),
+		memoryRow(),
+		moduleRow(),
+		lastsaveRow(),
+		lolwutRow(),
+		debugRow(),
+		slowlogRow(),
+		latencyRow(),
+		{
+			Name: "shutdown", Arity: -1, Flags: command.Admin | command.NoScript | command.Loading | command.Stale | command.NoMulti | command.AllowBusy,
+			Group: "server", Since: "1.0.0", Summary: "Stops a node.",
+			Complexity: "O(N), N being the keys that other nodes still need",
+			History:    [][2]string{{"7.0.0", "Takes `NOW`, `FORCE` and `ABORT`."}},
+			Params: []command.Param{
+				command.OneOf("save-selector", command.TokenParam("nosave", "NOSAVE"), command.TokenParam("save", "SAVE")).Opt(),
+				command.TokenParam("now", "NOW").AddedIn("7.0.0").Opt(),
+				command.TokenParam("force", "FORCE").AddedIn("7.0.0").Opt(),
+				command.TokenParam("abort", "ABORT").AddedIn("7.0.0").Opt(),
+			},
+			Note: "Stops the node that answers, when other nodes have all its data or `--shutdown-timeout` is over. `NOW` does not " +
+				"wait for that. `SAVE` is refused unless `FORCE` is given too, because nothing is ever saved.",
+			Route: command.Here, SlowIf: func(args [][]byte) bool { return len(args) != 2 || !is(args[1], "abort") }, Fn: shutdown,
+		},
+	}
+}
+
+// shutdown is SHUTDOWN [NOSAVE|SAVE] [NOW] [FORCE] [ABORT]. When the node obeys, there is no reply: the connection closes.
+// ABORT runs on the loop, because clients that wait for the stop could take up all workers.
+func shutdown(c *command.Ctx) {
+	var save, nosave, now, force, abort bool
+	for _, a := range c.Args[1:] {
+		switch {
+		case is(a, "nosave"):
+			nosave = true
+		case is(a, "save"):
+			save = true
+		case is(a, "now"):
+			now = true
+		case is(a, "force"):
+			force = true
+		case is(a, "abort"):
+			abort = true
+		default:
+			c.Out.Error(resp.ErrSyntax)
+			return
+		}
+	}
+	switch {
+	case abort && (save || nosave || now || force) || save && nosave:
+		c.Out.Error(resp.ErrSyntax)
+	case abort && nodeOf(c).ShutdownAbort():
+		c.Out.OK()
+	case abort:
+		c.Out.Error(errShutdownAbort)
+	case save && !force:
+		c.Out.Error(errShutdownSave)
+	default:
+		if nodeOf(c).Shutdown(now) != nil {
+			c.Out.Error(errShutdownSave)
+			return
+		}
+		if c.Conn != nil {
+			c.Conn.CloseAfterReply()
+		}
+	}
+}
+
+// configRow is the container CONFIG. The node knows which settings there are.
+func configRow() *command.Row {
+	const admin = command.Admin | command.NoScript | command.Loading | command.Stale
+	return command.Container(&command.Row{
+		Name: "config", Arity: -2, Group: "server", Since: "2.0.0", Complexity: "Depends on the subcommand",
+		Summary: "Reads and changes the settings of a node.",
+		Note: "At the client port, `SET` changes the settings that govern data or replies on all nodes. " +
+			"[settings.md](settings.md#changes-at-run-time) says which these are. `GET` is about the node that answers.",
+	}, nil, configHelp, []*command.Row{
+		{
+			Name: "get", Arity: -3, Flags: admin, Since: "2.0.0", Summary: "Shows the settings whose names match a pattern.",
+			Complexity: "O(N), N being the settings",
+			History:    [][2]string{{"7.0.0", "Takes several patterns."}},
+			Params:     []command.Param{command.StrParam("parameter").Repeated()},
+			SlowIf:     manyPatterns,
+			Fn:         configGet,
+		},
+		{
+			Name: "set", Arity: -4, Flags: admin | command.Slow, Since: "2.0.0", Summary: "Changes settings while the node runs.",
+			Complexity: "O(N), N being the settings",
+			Tips:       []string{"request_policy:all_nodes", "response_policy:all_succeeded"},
+			History:    [][2]string{{"7.0.0", "Takes several settings."}},
+			Params: []command.Param{{
+				Name: "data", Type: command.TypeBlock, Multiple: true,
+				Sub: []command.Param{command.StrParam("parameter"), command.StrParam("value")},
+			}},
+			Fn: configSet, Secret: settingSecret,
+		},
+		{
+			Name: "resetstat", Arity: 2, Flags: admin | command.Slow, Since: "2.0.0", Complexity: "O(1)", Tips: []string{"request_policy:all_nodes", "response_policy:all_succeeded"},
+			Summary: "Sets the counters of `INFO` back to zero.", Note: scopeNote,
+			Fn: func(c *command.Ctx) { scopeOf(c).ResetStats(); c.Out.OK() },
+		},
+		{
+			Name: "rewrite", Arity: 2, Flags: admin, Since: "2.8.0", Complexity: "O(1)", Tips: []string{"request_policy:all_nodes", "response_policy:all_succeeded"},
+			Summary: "Is refused, because a node never writes to its config file.",
+			Fn:      func(c *command.Ctx) { command.ReplyDone(c, nodeOf(c).ConfigRewrite()) },
+		},
+	})
+}
+
+// Patterns of CONFIG GET that a loop looks up itself. Each is compared with every setting.
+const (
+	fewPatterns      = 16
+	shortPatternSize = 256 // bytes; a name has less
+)
+
+func manyPatterns(args [][]byte) bool {
+	return len(args) > 2+fewPatterns || slices.ContainsFunc(args, func(a []byte) bool { return len(a) > shortPatternSize })
+}
+
+func configGet(c *command.Ctx) {
+	patterns := make([]string, 0, len(c.Args)-2)
+	for _, a := range c.Args[2:] {
+		patterns = append(patterns, string(a))
+	}
+	pairs := nodeOf(c).ConfigGet(patterns)
+	c.Out.Map(len(pairs))
+	for i := range pairs {
+		if strings.EqualFold(pairs[i][0], "cluster-enabled") && isStandalone(c) {
+			pairs[i][1] = "no"
+		}
+		c.Out.BulkString(pairs[i][0])
+		c.Out.BulkString(pairs[i][1])
+	}
+}
+
+func configSet(c *command.Ctx) {
+	args := c.Args[2:]
+	if len(args)%2 != 0 {
+		c.Out.Error(resp.ErrSyntax)
+		return
+	}
+	pairs := make([][2]string, 0, len(args)/2)
+	for ; len(args) > 0; args = args[2:] {
+		pairs = append(pairs, [2]string{string(args[0]), string(args[1])})
+	}
+	command.ReplyDone(c, scopeOf(c).ConfigSet(pairs))
+}
+
+// debugRow is the container DEBUG, with what tests and tools use of it.
+func debugRow() *command.Row {
+	const debug = command.Admin | command.NoScript | command.Loading | command.Stale | command.Guarded
+	return command.Container(&command.Row{
+		Name: "debug", Arity: -2, Flags: debug | command.SysCmd, Group: "server", Since: "1.0.0",
+		Complexity: "Depends on the subcommand", Summary: "Helps to look into a node.",
+		Note: "Has `OBJECT` and `SLEEP` only. `SLEEP` delays its own client, and not the node. `--enable-debug-command` says who " +
+			"may use it; the default is clients on the same machine.",
+	}, nil, debugHelp, []*command.Row{
+		{
+			Name: "object", Arity: 3, Flags: debug, Since: "1.0.0", Complexity: "O(1)",
+			FirstKey: 2, LastKey: 2, KeyStep: 1, Specs: []command.KeySpec{command.OneKeySpec(command.KeyRO, 2)},
+			Summary: "Shows how a value is stored.", Params: []command.Param{command.KeyParam("key", 0)},
+			Fn: debugObject,
+		},
+		{
+			Name: "sleep", Arity: 3, Flags: debug | command.Slow, Since: "1.0.0", Complexity: "O(1)",
+			Summary: "Holds the reply back for some seconds.", Params: []command.Param{{Name: "seconds", Type: command.TypeDouble}},
+			Fn: debugSleep,
+		},
+	})
+}
+
+// debugObject answers in Redis's form, which tools cut at spaces and colons.
+func debugObject(c *command.Ctx) {
+	it := command.Inspect(c, 2)
+	if !it.Exists() {
+		c.Out.Error(resp.ErrNoSuchKey)
+		return
+	}
+	idle := it.Idle(c.Now)
+	b := append(make([]byte, 0, 128), "Value at:0x0 refcount:1 encoding:"...)
+	b = append(b, it.Encoding().String()...)
+	b = strconv.AppendInt(append(b, " serializedlength:"...), int64(command.SerializedLength(it)), 10)
+	b = strconv.AppendInt(append(b, " lru:"...), (c.Now/1000-idle)&(1<<24-1), 10)
+	b = strconv.AppendInt(append(b, " lru_seconds_idle:"...), idle, 10)
+	c.Out.Simple(string(b))
+}
+
+// debugSleepMax bounds DEBUG SLEEP.
+const debugSleepMax = 10 * time.Minute
+
+// debugSleep is DEBUG SLEEP seconds. Nothing sleeps here: the node holds the reply back for so long.
+func debugSleep(c *command.Ctx) {
+	sec, err := strconv.ParseFloat(string(c.Args[2]), 64)
+	if err != nil || sec != sec || sec < 0 {
+		c.Out.Error(errNotDouble)
+		return
+	}
+	d := debugSleepMax
+	if sec < debugSleepMax.Seconds() {
+		d = time.Duration(sec * float64(time.Second))
+	}
+	command.DelayReply(c, d)
+	c.Out.OK()
+}
+
+var configHelp = []string{
+	"GET <pattern>", "    Return parameters matching the glob-like <pattern> and their values.",
+	"SET <directive> <value>", "    Set the configuration <directive> to <value>.",
+	"RESETSTAT", "    Reset statistics reported by the INFO command.",
+	"REWRITE", "    Rewrite the configuration file.",
+}
+
+var debugHelp = []string{
+	"OBJECT <key>", "    Show low level info about `key` and associated value.",
+	"SLEEP <seconds>", "    Answer after <seconds>. Decimals allowed. Only this connection waits.",
+}
+
+// secretWords are parts of the names of settings whose values are hidden. So the value behind most misspelt names is hidden as well.
+var secretWords = []string{"pass", "secret", "auth", "user"}
+
+// settingSecret is Row.Secret of CONFIG SET.
+func settingSecret(args [][]byte, i int) bool {
+	if i < 3 {
+		return false
+	}
+	name := bytes.ToLower(args[i-1][:min(len(args[i-1]), shortPatternSize)])
+	return slices.ContainsFunc(secretWords, func(word string) bool { return bytes.Contains(name, []byte(word)) })
+}

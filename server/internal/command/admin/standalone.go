@@ -1,0 +1,86 @@
+package admin
+
+import (
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
+)
+
+// With --client-mode standalone, the client port answers as a Redis without cluster support. The shard port is a
+// cluster node in both modes.
+//
+// The session refuses rows with the flag ClusterOnly, because some of them run on other nodes. Handlers that describe
+// the server ask isStandalone.
+
+// isStandalone reports whether the client sees a single server. A script has no connection, and gets the mode of the
+// node that runs it.
+func isStandalone(c *command.Ctx) bool { return nodeOf(c).Standalone() && !command.AtShardPort(c) }
+
+// serverMode is the server's mode in HELLO and INFO.
+func serverMode(c *command.Ctx) string {
+	if isStandalone(c) {
+		return "standalone"
+	}
+	return "cluster"
+}
+
+// statsOf returns the figures of the server that the client sees: in standalone mode the totals of all nodes, which may
+// take seconds.
+func statsOf(c *command.Ctx) stats.Snapshot {
+	if !isStandalone(c) {
+		return nodeOf(c).Stats()
+	}
+	s := scopeOf(c).Stats()
+	s.PeerLinks, s.LinkBuffers = 0, 0
+	return s
+}
+
+// replicationRole returns the replication state that ROLE and INFO show, and the primary of this node if it only has
+// replicas. A standalone server is a primary without replicas: clients would send reads to the nodes that it lists,
+// and would not write to a replica.
+func replicationRole(c *command.Ctx, s *stats.Snapshot) (r *stats.ReplicationStats, primary *TopologyNode) {
+	if isStandalone(c) {
+		return &stats.ReplicationStats{Offset: s.Replication.Offset, KeptAtMost: s.Replication.KeptAtMost}, nil
+	}
+	t := nodeOf(c).Topology()
+	if from := mastersOf(t)[t.Self]; from >= 0 {
+		primary = &t.Nodes[from]
+	}
+	return &s.Replication, primary
+}
+
+// ownVersion is Row.Since of the commands that Redis does not have.
+const ownVersion = "0.1.0"
+
+// clusterOnly marks the subcommands that CLUSTER has in Redis. Those of ringcache work in both modes.
+func clusterOnly(cluster *command.Row) *command.Row {
+	for _, sub := range cluster.Sub {
+		if sub.Since != ownVersion {
+			sub.Flags |= command.ClusterOnly
+		}
+	}
+	return cluster
+}
+
+// clusterAdminRow is CLUSTER ADMIN.
+func clusterAdminRow() *command.Row {
+	return &command.Row{
+		Name: "admin", Arity: -3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow, Since: ownVersion, Complexity: "Depends on the subcommand",
+		Tips: []string{"nondeterministic_output"}, Summary: "Runs a subcommand that `--client-mode standalone` refuses.",
+		Params: []command.Param{command.StrParam("subcommand"), command.StrParam("arg").Opt().Repeated()},
+		Note: "Only in ringcache. `cachectl` and the Go client use it, as in `CLUSTER ADMIN SLOTS`. `COUNTKEYSINSLOT` and " +
+			"`GETKEYSINSLOT` need the shard port.",
+		Fn: clusterAdmin,
+	}
+}
+
+func clusterAdmin(c *command.Ctx) {
+	args := append([][]byte{c.Args[0]}, c.Args[2:]...)
+	switch row := c.Table.Lookup(args); {
+	case row == nil || !row.Has(command.ClusterOnly) || row.SlotArg != nil:
+		c.Out.Error("ERR CLUSTER ADMIN can't run this subcommand")
+	case !row.ArityOK(len(args)):
+		c.Out.Error("ERR wrong number of arguments for '" + row.FullName() + "' command")
+	default:
+		c.Delegate(row, args)
+	}
+}

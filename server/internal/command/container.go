@@ -1,0 +1,46 @@
+package command
+
+// Container completes a container of subcommands: subs get its group, the ACL categories acl and, where they have no keys, the
+// route Here. help is the text of its HELP, without the frame that all containers share.
+func Container(r *Row, acl, help []string, subs []*Row) *Row {
+	subs = append(subs, &Row{
+		Name: "help", Arity: 2, Flags: Loading | Stale, Since: "5.0.0", Complexity: "O(1)",
+		Summary: "Lists the subcommands, with a line about each.",
+		Fn:      func(c *Ctx) { replyHelp(c, upper(r.Name), help) },
+	})
+	for _, s := range subs {
+		s.Group = r.Group
+		s.ACL = append(s.ACL, acl...)
+		if s.FirstKey == 0 && s.Keys == nil {
+			s.Route = Here
+		}
+	}
+	r.Sub, r.Route = subs, Here
+	return r
+}
+
+// HelpSince sets since when a container has its subcommand HELP.
+func HelpSince(r *Row, since string) *Row {
+	r.Sub[len(r.Sub)-1].Since = since
+	return r
+}
+
+// ReplyDone answers OK, or err's text.
+func ReplyDone(c *Ctx, err error) {
+	if err != nil {
+		c.Out.Error(err.Error())
+		return
+	}
+	c.Out.OK()
+}
+
+// upper is strings.ToUpper for the ASCII names of commands.
+func upper(s string) string {
+	b := []byte(s)
+	for i, ch := range b {
+		if 'a' <= ch && ch <= 'z' {
+			b[i] = ch - 'a' + 'A'
+		}
+	}
+	return string(b)
+}

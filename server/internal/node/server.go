@@ -16,7 +16,6 @@ import (
 	"io/fs"
 	"log/slog"
 	"net"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -156,7 +155,7 @@ type Server struct {
 
 	ctx    context.Context // ends when the server closes
 	cancel context.CancelFunc
-	wg     sync.WaitGroup // dials, slow tasks, the expiry goroutine
+	wg     taskGroup // dials, slow tasks, the expiry goroutine
 }
 
 // New makes a server and starts its loops; it accepts nobody before [Server.ListenTCP] or [Server.ListenUnix].

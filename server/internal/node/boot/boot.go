@@ -39,8 +39,8 @@ type Options struct {
 	process.Options
 	Log slog.Handler
 
-	// Serving is called when the client ports are open, and Ready when the node is a member and has had a lease. Both are
-	// called again after the node has restarted itself.
+	// Serving is called when the client ports are open, and Ready when the node is a member and has had a lease.
+	// Both are called again after the node has restarted itself.
 	Serving func(addr, httpAddr string)
 	Ready   func()
 }
@@ -125,7 +125,11 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 		Dial: dialer(identity, bus.KindReplication),
 	})
 	keyspace := store.New(store.Options{Hash: ring.Hash, Sink: sink}) // the cluster's own hash replaces this one before the first key is stored
+	var srv atomic.Pointer[node.Server]
 	defer func() {
+		if s := srv.Load(); s != nil {
+			s.Close() // waits for the tasks that the control plane has started since the first Close
+		}
 		const all = ^store.LockSet(0) // a request for statistics that has timed out may still be reading
 		keyspace.Lock(all)
 		defer keyspace.Unlock(all)
@@ -133,7 +137,6 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 	}()
 	table := command.NewTable(admin.Rows())
 
-	var srv atomic.Pointer[node.Server]
 	var warn busWarning
 	ctl, err := control.Start(control.Config{
 		Self: self, Dir: dir, Join: cfg.Join, Replicas: cfg.Replicas, Settings: sharedFlags(&cfg), NodeFlags: nodeFlags(&cfg),

@@ -9,7 +9,7 @@
 package feature
 
 // Current is the highest level that this version speaks. It also speaks all lower levels.
-const Current = 11
+const Current = 12
 
 // Each constant is the lowest level at which every node supports the feature.
 const (
@@ -60,4 +60,7 @@ const (
 
 	// ResolvedStreamIDs: a primary tells the forwarding node which IDs "$" stands for in a blocked XREAD.
 	ResolvedStreamIDs = 11
+
+	// StepCaller: a step of a cross-node transaction can carry the client's flags, such as NO-TOUCH.
+	StepCaller = 12
 )

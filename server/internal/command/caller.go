@@ -2,6 +2,9 @@ package command
 
 // Caller is the state of a client connection that affects how its commands run. Every type that represents a request
 // embeds it and copies it as a whole, so that a new field reaches every node and goroutine that runs the request.
+//
+// A new field must also be added to the two wire encodings: request.Request.Header and request.CallerOf for forwarded
+// requests, [Queue.SetCaller] and [StepCaller] for the steps of a distributed transaction.
 type Caller struct {
 	DB      int   // selected database, 0..15
 	Proto   uint8 // RESP version of the reply, 2 or 3
@@ -10,3 +13,29 @@ type Caller struct {
 
 // SetCaller makes c run commands for a client, and write replies in that client's RESP version.
 func (c *Ctx) SetCaller(caller Caller) { c.Caller, c.Out.Proto = caller, int(caller.Proto) }
+
+// stepNoTouch is the flag for Caller.NoTouch in the trailer of a plan.
+const stepNoTouch = 1
+
+// SetCaller makes the queue a step of a distributed transaction that runs for caller. The database and RESP version
+// are encoded with each command. The flags, if any are set, go into a trailer of the plan that older nodes reject.
+func (q *Queue) SetCaller(caller Caller) {
+	if q.trailer = 0; caller.NoTouch {
+		q.trailer = stepNoTouch
+	}
+}
+
+// StepCaller decodes what [Queue.SetCaller] has added to the request with these arguments.
+func StepCaller(args [][]byte) Caller {
+	_, flags := cutTrailer(args[len(args)-1])
+	return Caller{Proto: 2, NoTouch: flags&stepNoTouch != 0}
+}
+
+// cutTrailer splits a plan into its commands and the caller's flags. The trailer is a byte of flags followed by a zero.
+// Without a trailer, a plan ends in an argument count, which is never zero.
+func cutTrailer(plan []byte) (commands []byte, flags uint8) {
+	if n := len(plan) - 2; n >= 0 && plan[n+1] == 0 {
+		return plan[:n], plan[n]
+	}
+	return plan, 0
+}

@@ -18,6 +18,8 @@ type Queue struct {
 	wide  bool // a command is about all keys
 	own   bool // see Widen
 	takes bool // a command replies with what it removes
+
+	trailer uint8 // see SetCaller
 }
 
 // queueHead is room for what stands before the arguments in the request.
@@ -157,7 +159,11 @@ func (q *Queue) Request() []byte {
 	copy(q.buf[start:], w.B)
 	q.grow(len(q.plan) + queueHead)
 	w.B = q.buf
-	w.Bulk(q.plan)
+	plan := q.plan
+	if q.trailer != 0 {
+		plan = append(plan, q.trailer, 0)
+	}
+	w.Bulk(plan)
 	q.buf = w.B[:len(q.buf)] // the plan is written anew if the request is asked for again
 	return w.B[start:]
 }

@@ -104,7 +104,8 @@ type planReader struct {
 
 func readPlan(args [][]byte) planReader {
 	last := len(args) - 1
-	return planReader{all: args[:last], plan: args[last], end: 1}
+	plan, _ := cutTrailer(args[last])
+	return planReader{all: args[:last], plan: plan, end: 1}
 }
 
 // next goes to the next command. It answers false behind the last, and if the plan does not fit.

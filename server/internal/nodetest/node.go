@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/node"
@@ -95,7 +96,7 @@ func (n *Node) Level() int {
 	case n.ProtocolLevel > 0:
 		return n.ProtocolLevel
 	}
-	return 11
+	return feature.Current
 }
 
 // Failover implements node.Cluster.

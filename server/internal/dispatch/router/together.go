@@ -70,12 +70,12 @@ func (l *Router) together(r *request.Request) request.Verdict {
 		if !l.takePlace(r) {
 			return request.LinkFull
 		}
-		script := l.n.Apart.New(r.Row, cloneArgs(r.Args), r.Caller, slices.Clone(l.slots))
+		script := l.n.Apart.New(r.Row, cloneArgs(r.Args), l.stepCaller(r), slices.Clone(l.slots))
 		script.Good = l.own.GoodNow() // for a repeat, too: if it has been done, its slots have its reply
 		work = script
 	default:
 		var err error
-		if work, err = l.n.works.New(r.Row, cloneArgs(r.Args), r.Caller, l.txns.Owner); err != nil {
+		if work, err = l.n.works.New(r.Row, cloneArgs(r.Args), l.stepCaller(r), l.txns.Owner); err != nil {
 			request.Fail(r.To, r.Tag, err.Error())
 			return request.Finished
 		}
@@ -83,6 +83,13 @@ func (l *Router) together(r *request.Request) request.Verdict {
 	l.toDriver(r)
 	l.txns.Begin(r, work)
 	return request.Finished
+}
+
+// stepCaller returns the caller for the steps of r's transaction, without the flags that an older node would reject.
+func (l *Router) stepCaller(r *request.Request) command.Caller {
+	caller := r.Caller
+	caller.NoTouch = caller.NoTouch && l.own.Level() >= feature.StepCaller
+	return caller
 }
 
 // lacksReplicas reports whether r, whose keys are in l.slots, would be refused for min-replicas-to-write if it came for the first time.

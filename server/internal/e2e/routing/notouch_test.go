@@ -1,9 +1,11 @@
 package routing
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
@@ -89,4 +91,69 @@ func TestNoTouchIsSentAgain(t *testing.T) {
 	}
 	peer.SendReply(h.ID, "$-1\r\n")
 	reader.WantReply("$-1|")
+}
+
+// TestNoTouchInTransactions checks that CLIENT NO-TOUCH holds for every key of a distributed transaction or script,
+// whether or not the client's node is the coordinator. While a node is too old for that, the requests still succeed.
+func TestNoTouchInTransactions(t *testing.T) {
+	settings := nodetest.DefaultSettings()
+	settings.Policy = "allkeys-lfu"
+	policy, err := store.ParsePolicy(settings.Policy)
+	if err != nil {
+		t.Fatal(err)
+	}
+	a, b := nodetest.KeyOn(0, 2, "a"), nodetest.KeyOn(1, 2, "b")
+	const getBoth = "return{redis.call('GET',KEYS[1]),redis.call('GET',KEYS[2])}"
+	set := "SET " + nodetest.KeyOn(0, 2, "c") + " v" // a write itself always touches its key
+	eval := "EVAL " + getBoth + " 2 " + a + " " + b
+	requests := map[string][]string{
+		"reads":           {"MULTI", "GET " + a, "GET " + b, "EXEC"},
+		"writes":          {"MULTI", "GET " + a, set, "GET " + b, "EXEC"},
+		"split command":   {"MULTI", "MGET " + a + " " + b, "EXEC"},
+		"watch":           {"WATCH " + a + " " + b, "MULTI", "GET " + a, "GET " + b, set, "EXEC"},
+		"local command":   {"MULTI", "GET " + a, "PING", "GET " + b, "EXEC"},
+		"all keys":        {"MULTI", "GET " + a, "DBSIZE", "GET " + b, "EXEC"},
+		"script":          {eval},
+		"script in MULTI": {"MULTI", "GET " + b, eval, "EXEC"},
+		"undeclared key":  {"EVAL return{redis.call('GET',KEYS[1]),redis.call('GET',ARGV[1])} 1 " + a + " " + b},
+	}
+	for _, tc := range []struct {
+		name    string
+		level   int
+		noTouch string
+		touches bool
+	}{
+		{"on", 0, "ON", false},
+		{"off", 0, "OFF", true},
+		{"older nodes", feature.StepCaller - 1, "ON", true},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			nodes := nodetest.StartWith(t, 2, 2, 1, settings, func(nodes []*nodetest.Node) {
+				for _, nd := range nodes {
+					nd.ProtocolLevel, nd.Replicate = tc.level, true // WATCH needs the replicator
+				}
+			})
+			for _, nd := range nodes {
+				nd.Keyspace.SetEviction(policy, 5)
+			}
+			for i, nd := range nodes {
+				c := nd.Client(t)
+				c.Want("CLIENT NO-TOUCH "+tc.noTouch, "+OK|")
+				for name, lines := range requests {
+					c.Want("MSET "+a+" v "+b+" v", "+OK|") // a new key starts at a frequency of 5
+					for _, line := range lines {
+						if reply := c.Do(line); strings.Contains("|"+reply, "|-") || reply == "*-1|" {
+							t.Fatalf("%s through node %d: %s returned %s", name, i, line, reply)
+						}
+					}
+					for _, key := range []string{a, b} {
+						if freq := c.Do("OBJECT FREQ " + key); (freq != ":5|") != tc.touches {
+							t.Errorf("%s through node %d: frequency of %s is %s", name, i, key, freq)
+						}
+						c.Want("DEL "+key, ":1|")
+					}
+				}
+			}
+		})
+	}
 }

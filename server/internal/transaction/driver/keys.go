@@ -158,7 +158,7 @@ func (k *keys) Run(slots []uint16, raw []byte) []byte {
 		c.Out.Error(errNoPart)
 		return c.Out.B
 	}
-	c.Args, c.DB, c.Slot, c.Conn = cmd.Args, 0, slots[0], nil
+	c.Args, c.Caller, c.Slot, c.Conn = cmd.Args, command.StepCaller(cmd.Args), slots[0], nil
 	if row.AllSlots() {
 		defer k.cover(row, slots)()
 	}

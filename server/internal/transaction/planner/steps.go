@@ -47,6 +47,7 @@ func (w *work) Next(results [][]byte) []txn.Step {
 	for i := range w.steps {
 		s := &w.steps[i]
 		slices.Sort(s.slots)
+		s.queue.SetCaller(w.caller)
 		list[i] = txn.Step{Slots: slices.Compact(s.slots), Command: s.queue.Request(), Reads: !s.queue.Writes()}
 	}
 	return list

@@ -107,7 +107,7 @@ func (ln *listener) acceptOne() (fd int, sa unix.Sockaddr, err error) {
 // accepted hands a new connection to its loop; l is the calling one.
 func (g *Group) accepted(l *Loop, ln *listener, fd int, sa unix.Sockaddr) {
 	target := g.pick()
-	c := &Conn{loop: target, ln: ln, accepted: true, isUnix: ln.path != "", sock: sock{fd: int32(fd)}}
+	c := &Conn{loop: target, ln: ln, isUnix: ln.path != "", sock: sock{fd: int32(fd)}}
 	if !c.isUnix {
 		c.remote = addrPortOfSockaddr(sa)
 		setTCPOptions(fd, time.Duration(g.keepAlive.Load()))

@@ -22,7 +22,7 @@ type Conn struct {
 	loop    *Loop
 	err     error // for the Close callback
 	sock    sock
-	ln      *listener // that accepted it; nil if adopted
+	ln      *listener // nil if adopted; otherwise it counts in Loop.load
 	remote  netip.AddrPort
 
 	lent       *lent         // output that comes before Out; nil mostly
@@ -34,21 +34,20 @@ type Conn struct {
 	slot       int32         // in Loop.conns
 	generation uint32        // tells apart connections that had the same slot
 
-	usual    usual
-	accepted bool // counted in Loop.load
-	isUnix   bool
-	dirty    bool // in Loop.dirty
-	inCrowd  bool // in Loop.crowd
-	blocked  bool // the peer takes no more for now: waiting until it does
-	held     bool // Hold was called, and Release of all since then was not
-	paused   bool // Pause was called
-	closing  bool // CloseAfterFlush was called
-	eof      bool // the peer will send no more
-	stays    bool // and the handler closes nevertheless when it is through (Ender)
-	closed   bool // in Loop.dead, or past it
-	short    bool // ReadShort is on
-	long     bool // ReadLong is on
-	tells    bool // TellDrained was called, and Drained has not been since
+	usual   usual
+	isUnix  bool
+	dirty   bool // in Loop.dirty
+	inCrowd bool // in Loop.crowd
+	blocked bool // the peer takes no more for now: waiting until it does
+	held    bool // Hold was called, and Release of all since then was not
+	paused  bool // Pause was called
+	closing bool // CloseAfterFlush was called
+	eof     bool // the peer will send no more
+	stays   bool // and the handler closes nevertheless when it is through (Ender)
+	closed  bool // in Loop.dead, or past it
+	short   bool // ReadShort is on
+	long    bool // ReadLong is on
+	tells   bool // TellDrained was called, and Drained has not been since
 }
 
 // lent is output that lies in the memory of others: see [Conn.Lend].

@@ -111,7 +111,7 @@ func (g *Group) Close() {
 // pick chooses the loop for an accepted connection: the one that serves the fewest, ties going round. Leaving the
 // choice to the kernel (SO_REUSEPORT hashes, EPOLLEXCLUSIVE prefers the latest waiter) was no alternative: of four
 // clients all four may land on one of two loops, and stay there for as long as they live.
-// The caller owes the loop's load one decrement, normally through Conn.accepted.
+// The caller owes the loop's load one decrement, normally when a Conn with a listener closes.
 func (g *Group) pick() *Loop {
 	g.mu.Lock()
 	defer g.mu.Unlock()

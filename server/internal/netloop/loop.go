@@ -413,7 +413,7 @@ func (l *Loop) reap() {
 		c.Out, c.sent = nil, 0
 		l.conns[c.slot] = nil
 		l.free = append(l.free, c.slot)
-		if c.accepted {
+		if c.ln != nil {
 			l.load.Add(-1)
 		}
 	}

@@ -335,7 +335,7 @@ func (g *Group) accept(ln *listener, _ int) error {
 
 func (g *Group) accepted(ln *listener, nc net.Conn) {
 	l := g.pick()
-	c := &Conn{loop: l, ln: ln, accepted: true, sock: sock{nc: nc}}
+	c := &Conn{loop: l, ln: ln, sock: sock{nc: nc}}
 	c.remote, c.isUnix = addrPortOf(nc.RemoteAddr())
 	if tcp, ok := nc.(*net.TCPConn); ok {
 		if d := time.Duration(g.keepAlive.Load()); d > 0 {

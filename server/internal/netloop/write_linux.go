@@ -59,7 +59,7 @@ func (c *Conn) due() []byte {
 
 // turn is how many bytes may be written now. A client gets a long output in turns, unless there will be no next batch for its connection.
 func (c *Conn) turn() int {
-	if !c.accepted || c.loop.stopping || c.eof && !c.stays {
+	if c.ln == nil || c.loop.stopping || c.eof && !c.stays {
 		return math.MaxInt
 	}
 	return writeTurn
@@ -89,7 +89,7 @@ func (c *Conn) flushed(grown bool) {
 	case c.sent == len(c.Out):
 		c.written()
 		if c.closing {
-			if c.discardInput(); !c.loop.linger || !c.accepted || c.sock.unread() == 0 {
+			if c.discardInput(); !c.loop.linger || c.ln == nil || c.sock.unread() == 0 {
 				c.Close(nil)
 			}
 			return

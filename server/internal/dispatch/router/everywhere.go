@@ -138,9 +138,7 @@ func (g *gather) goOn() {
 		fewer = true
 		g.fewest, g.until = n, l.view.HoldFor(l.ev.Mono(), 0)
 	} else if now := l.ev.Mono(); now >= g.until && l.overdue(g.raw, rest, 0, &g.until, now) {
-		w := resp.Writer{}
-		w.Error(l.downError(g.raw, rest))
-		g.finish(w.B)
+		g.finish(request.ErrorReply(l.downError(g.raw, rest)))
 		return
 	}
 	r := request.Request{Row: g.row, Raw: g.raw, Caller: g.Caller, Cover: rest, Epoch: g.restBy, To: g, Tag: uint32(len(g.parts)), ID: g.id}

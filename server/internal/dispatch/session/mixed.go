@@ -134,13 +134,6 @@ func (x *mixed) add(reply []byte) {
 	}
 }
 
-// addError is add for an error.
-func (x *mixed) addError(text string) {
-	w := resp.Writer{}
-	w.Error(text)
-	x.add(w.B)
-}
-
 // Complete implements request.Taker.
 func (x *mixed) Complete(tag uint32, reply []byte) {
 	if tag == mixedOwn {
@@ -205,7 +198,7 @@ func (x *mixed) next() {
 				continue
 			}
 			if command.IsLongReply(len(x.reply)) {
-				x.addError(command.ErrLongTransaction)
+				x.add(request.ErrorReply(command.ErrLongTransaction))
 				continue
 			}
 			if next.subscribes || next.unsubscribes {
@@ -217,7 +210,7 @@ func (x *mixed) next() {
 			n, ok, err := resp.ReplyLen(x.theirs)
 			if !ok || err != nil {
 				x.reply = x.reply[:0]
-				x.addError(resp.ErrInternal)
+				x.add(request.ErrorReply(resp.ErrInternal))
 				x.end()
 				return
 			}

@@ -151,9 +151,7 @@ func (s *Session) unknown(row *command.Row, args [][]byte) {
 	}
 	text := s.l.node.Table.CheckError(args)
 	if s.txn.inMulti() && row != nil && row.LacksPair(len(args)) {
-		w := resp.Writer{}
-		w.Error(text)
-		s.txn.multi.setAnswered(w.B)
+		s.txn.multi.setAnswered(request.ErrorReply(text))
 		s.txn.answerQueued()
 		return
 	}

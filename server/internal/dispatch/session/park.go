@@ -6,8 +6,8 @@ import (
 
 	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/dispatch/router"
-	"github.com/ringcache/ringcache/server/resp"
 )
 
 // parkedCommand keeps the next command of a session while it cannot run, and retries it.
@@ -174,8 +174,5 @@ func (pc *parkedCommand) refuse(raw []byte) {
 		s.txn.unwatch()
 		s.txn.endMulti()
 	}
-	b := s.out.begin()
-	w := resp.Writer{B: b, Proto: int(s.caller.Proto)}
-	w.Error(text)
-	s.out.end(w.B, len(b))
+	s.out.answer(request.ErrorReply(text))
 }

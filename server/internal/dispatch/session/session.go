@@ -255,10 +255,7 @@ func (s *Session) By(tag uint32) request.ID { return request.ID{To: s, Tag: tag}
 func (s *Session) protocolError(err error) {
 	s.tell(&s.l.node.broken, slog.LevelWarn, "protocol error, closing the connection", slog.Any("err", err))
 	s.l.usage.Count[stats.ProtocolErrors]++
-	b := s.out.begin()
-	w := resp.Writer{B: b, Proto: int(s.caller.Proto)}
-	w.Error("ERR " + err.Error())
-	s.out.end(w.B, len(b))
+	s.out.answer(request.ErrorReply("ERR " + err.Error()))
 	s.finish()
 }
 

@@ -71,7 +71,7 @@ func invalidExpiry(c *Ctx) bool {
 
 // hasPassed reports whether a key that is to expire at the given time has expired already. On a replica it never has: the
 // primary sends a DEL.
-func hasPassed(c *Ctx, at int64) bool { return at <= c.Now && !c.eff.applying }
+func hasPassed(c *Ctx, at int64) bool { return at <= c.Now && !c.Applying() }
 
 // maxString is the longest string value in bytes: Redis's proto-max-bulk-len.
 const maxString = 512 << 20

@@ -28,7 +28,7 @@ func benchCtx(tb testing.TB, n int) (*Ctx, [][]byte) {
 		keys[i] = fmt.Appendf(nil, "memtier-%010d", i)
 		c.Args, c.Slot = [][]byte{[]byte("SET"), keys[i], value}, testSlot(keys[i])
 		c.Out.B = c.Out.B[:0]
-		c.Run(set)
+		c.Execute(set)
 	}
 	return c, keys
 }
@@ -46,7 +46,7 @@ func bench(b *testing.B, line string, each func(c *Ctx, keys [][]byte, i int)) {
 				each(c, keys, i*7919%n)
 				c.Out.B = c.Out.B[:0]
 				c.Slot = testSlot(c.Args[1])
-				c.Run(testTable.Lookup(c.Args))
+				c.Execute(testTable.Lookup(c.Args))
 			}
 		})
 	}
@@ -79,7 +79,7 @@ func BenchmarkPart(b *testing.B) {
 			row := testTable.Lookup(c.Args)
 			for b.Loop() {
 				c.Out.B = c.Out.B[:0]
-				c.RunPart(row)
+				c.Execute(row)
 			}
 		})
 	}
@@ -115,7 +115,7 @@ func TestNoAllocations(t *testing.T) {
 		c.Slot = testSlot(keys[1])
 		if n := testing.AllocsPerRun(100, func() {
 			c.Out.B = c.Out.B[:0]
-			c.Run(testTable.Lookup(args))
+			c.Execute(testTable.Lookup(args))
 		}); n != 0 {
 			t.Errorf("%s: %v allocations", line, n)
 		}

@@ -90,7 +90,7 @@ func takeBeside(c *Ctx, elements, first, end int) bool {
 
 // longEnough reports whether work over so many elements should leave the loop, if a worker is free.
 func longEnough(c *Ctx, elements int) bool {
-	return elements >= besideElements && c.Beside != nil && !c.eff.applying && !c.onCopies
+	return elements >= besideElements && c.Beside != nil && c.mode == modeNormal
 }
 
 // leave may be called after mayLeave has returned true. It makes a worker call do, without locks. do must use only what it

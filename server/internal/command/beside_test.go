@@ -31,7 +31,7 @@ func TestWorkIsLeft(t *testing.T) {
 	run := func(line string, beside func(int64) bool) (reply string, left bool) {
 		c.Args, c.Out.B = words(line), nil
 		c.Slot, c.Beside = testSlot([]byte("{s}")), beside
-		c.Run(testTable.Lookup(c.Args))
+		c.Execute(testTable.Lookup(c.Args))
 		if !c.HasLeft() {
 			return string(c.Out.B), false
 		}
@@ -43,7 +43,7 @@ func TestWorkIsLeft(t *testing.T) {
 				arg[i] = '?'
 			}
 		}
-		worker := Ctx{Workroom: testWorkroom(1<<30, testPatience)}
+		worker := Ctx{Env: Env{Workroom: testWorkroom(1<<30, testPatience)}}
 		rest := c.TakeRest()
 		worker.Workroom.Try(rest.room)
 		worker.Finish(rest)
@@ -135,9 +135,9 @@ func TestPreparingChecksEachSourceOnce(t *testing.T) {
 	c, checks := cl.nodes[0], 0
 	c.Args, c.Slot, c.Beside = words(line), testSlot([]byte("{s}")), func(int64) bool { return true }
 	c.StampOf = func(uint16) Stamp { checks++; return Stamp{} }
-	c.Run(testTable.Lookup(c.Args))
+	c.Execute(testTable.Lookup(c.Args))
 	rest := c.TakeRest()
-	worker := Ctx{Workroom: testWorkroom(1<<30, testPatience), KS: c.KS, SlotOf: c.SlotOf, StampOf: c.StampOf}
+	worker := Ctx{Env: Env{Workroom: testWorkroom(1<<30, testPatience), KS: c.KS, SlotOf: c.SlotOf, StampOf: c.StampOf}}
 	worker.Workroom.Try(rest.room)
 	checks = 0
 	if worker.Finish(rest); worker.Prepared.value == nil || checks > 2*sources {

@@ -41,7 +41,7 @@ func TestBitsChangeInPlace(t *testing.T) {
 		c.Args, c.Slot = args, testSlot([]byte("k"))
 		if n := testing.AllocsPerRun(20, func() {
 			c.Out.B = c.Out.B[:0]
-			c.Run(row)
+			c.Execute(row)
 		}); n != 0 {
 			t.Errorf("%s: %v allocations", line, n)
 		}
@@ -126,7 +126,7 @@ func BenchmarkBits1MB(b *testing.B) {
 					c.Args[3][0] = on
 				}
 				c.Out.B = c.Out.B[:0]
-				c.Run(testTable.Lookup(c.Args))
+				c.Execute(testTable.Lookup(c.Args))
 			}
 		})
 	}

@@ -66,7 +66,7 @@ type waitState struct {
 	asleep  time.Duration // of DEBUG SLEEP
 }
 
-func mayBlock(c *Ctx) bool { return c.Waiters != nil && !c.NoBlock && !c.eff.applying }
+func mayBlock(c *Ctx) bool { return c.Waiters != nil && !c.NoBlock && !c.nested() && !c.Applying() }
 
 // hasWaited reports whether the command runs again after it has waited.
 func hasWaited(c *Ctx) bool { return c.wait.retried != nil }
@@ -103,7 +103,7 @@ func queuesUp(c *Ctx, r store.Ref) bool {
 // an entry, or has lost a group. It is not needed when a key is created, deleted or changes its type. The caller holds the
 // key's lock. It costs next to nothing if no command waits.
 func signalKey(c *Ctx, r store.Ref) {
-	if c.Waiters != nil && !c.eff.applying {
+	if c.Waiters != nil && !c.Applying() {
 		c.Waiters.KeyChanged(r.Slot, r.DB, r.Key)
 	}
 }

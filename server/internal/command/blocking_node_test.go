@@ -40,8 +40,11 @@ func (n *waitingNode) useKeyspace(ks *store.Keyspace) {
 
 func (n *waitingNode) ctx() *Ctx {
 	return &Ctx{
-		KS: n.nodes[0].KS, SlotOf: testSlot, Table: testTable, Owned: func(uint16) bool { return true }, Now: testNow, Waiters: n.waiters,
-		Home: func(w *Waiter) { n.served = append(n.served, w) },
+		Env: Env{
+			KS: n.nodes[0].KS, SlotOf: testSlot, Table: testTable, Owned: func(uint16) bool { return true }, Waiters: n.waiters,
+			Home: func(w *Waiter) { n.served = append(n.served, w) },
+		},
+		Call: Call{Now: testNow},
 	}
 }
 
@@ -72,7 +75,7 @@ func (n *waitingNode) run(cl *waitingClient, line string) {
 	if pos, _ := row.KeyPositions(c.Args, nil); len(pos) > 0 {
 		c.Slot = testSlot(c.Args[pos[0]])
 	}
-	c.Run(row)
+	c.Execute(row)
 	if w := c.Waiting(); w != nil {
 		w.User = cl
 		cl.waiter = w

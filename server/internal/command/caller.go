@@ -11,9 +11,6 @@ type Caller struct {
 	NoTouch bool  // CLIENT NO-TOUCH: lookups do not update the LRU or LFU data of keys
 }
 
-// SetCaller makes c run commands for a client, and write replies in that client's RESP version.
-func (c *Ctx) SetCaller(caller Caller) { c.Caller, c.Out.Proto = caller, int(caller.Proto) }
-
 // stepNoTouch is the flag for Caller.NoTouch in the trailer of a plan.
 const stepNoTouch = 1
 

@@ -64,7 +64,7 @@ func AtShardPort(c *Ctx) bool { return c.Conn != nil && c.Conn.Info().Shard }
 
 // LocalOnly reports whether an administrative command covers this node only, and not the whole cluster. That is so at
 // the shard port, and in a script, which holds its slots and so must not wait for another node.
-func LocalOnly(c *Ctx) bool { return c.inScript || AtShardPort(c) }
+func LocalOnly(c *Ctx) bool { return c.mode == modeScript || AtShardPort(c) }
 
 func ping(c *Ctx) {
 	switch len(c.Args) {
@@ -100,7 +100,7 @@ func selectDB(c *Ctx) {
 func timeOfDay(c *Ctx) {
 	// The clock of the command has milliseconds; the microseconds below them come from the node's clock.
 	now := time.Now().UnixMicro()
-	if c.inScript {
+	if c.mode == modeScript {
 		now = c.script.time(now)
 	}
 	c.Out.Array(2)

@@ -19,9 +19,9 @@ func (c *Ctx) RunOnCopies(row *Row, live func(slot uint16) bool) bool {
 	if !allLive(c, row, live) {
 		return false
 	}
-	c.onCopies = true
-	row.Fn(c)
-	c.onCopies = false
+	c.mode = modeReplicaRead
+	c.invoke(row)
+	c.mode = modeNormal
 	return true
 }
 

@@ -25,12 +25,12 @@ func TestCopyOfWhatIsGone(t *testing.T) {
 		}
 		c.Beside, c.StampOf = nil, nil
 		looks := 0
-		worker := Ctx{KS: c.KS, SlotOf: c.SlotOf, Workroom: testWorkroom(1<<40, testPatience), StampOf: func(slot uint16) Stamp {
+		worker := Ctx{Env: Env{KS: c.KS, SlotOf: c.SlotOf, Workroom: testWorkroom(1<<40, testPatience), StampOf: func(slot uint16) Stamp {
 			if looks++; looks > holds {
 				c.KS.FlushSlot(slot)
 			}
 			return Stamp{}
-		}}
+		}}}
 		rest := c.TakeRest()
 		worker.Workroom.Try(rest.room)
 		worker.Finish(rest)
@@ -63,7 +63,7 @@ func TestCopyHasItsRoom(t *testing.T) {
 		if !c.HasLeft() {
 			t.Fatal("nothing was left")
 		}
-		worker := Ctx{KS: c.KS, SlotOf: c.SlotOf, StampOf: stamp, Workroom: testWorkroom(1<<40, testPatience)}
+		worker := Ctx{Env: Env{KS: c.KS, SlotOf: c.SlotOf, StampOf: stamp, Workroom: testWorkroom(1<<40, testPatience)}}
 		rest := c.TakeRest()
 		worker.Workroom.Try(rest.room)
 		worker.Finish(rest)

@@ -137,9 +137,9 @@ func parseRestoreOptions(c *Ctx) (o restoreOptions, ok bool) {
 			o.replace = true
 		case is(arg, "absttl"):
 			o.absTTL = true
-		case (c.eff.applying || c.eff.made) && is(arg, "large"): // see emitValue
+		case (c.Applying() || c.eff.made) && is(arg, "large"): // see emitValue
 			o.large = true
-		case c.eff.applying && is(arg, "extend"):
+		case c.Applying() && is(arg, "extend"):
 			o.extend = true
 		case is(arg, "idletime") && !last && o.freq < 0:
 			i++
@@ -190,7 +190,7 @@ func keyRestore(c *Ctx) {
 		return
 	}
 	most := restoreLimit
-	if c.eff.applying || c.eff.made {
+	if c.Applying() || c.eff.made {
 		most = math.MaxInt
 	}
 	val := restoredValue(c, c.Args[3], most)

@@ -219,7 +219,7 @@ func TestDumpAllocations(t *testing.T) {
 		out := make([]byte, 0, 4096)
 		if n := testing.AllocsPerRun(100, func() {
 			c.Out.B = out
-			c.Run(row)
+			c.Execute(row)
 		}); n != 0 {
 			t.Errorf("DUMP of %.20q: %v allocations", value, n)
 		}

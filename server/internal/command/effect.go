@@ -33,7 +33,6 @@ type effectState struct {
 	large    bool          // what RESTORE makes takes its large form: see emitValue
 	made     bool          // the command is one that a node has made: see planMade
 	aside    bool          // the result of the command is not kept: see resultOf
-	applying bool          // effects of a primary are applied: nothing expires by this node's clock, nothing is emitted
 	heldBack store.LockSet // the shards whose effects wait for the end of the run: see Once
 	args     [][]byte      // scratch: what is emitted, so that the sink's argument need not be allocated each time
 	num      [24]byte
@@ -63,7 +62,7 @@ func (c *Ctx) begin(row *Row) {
 
 // end emits a one-key row that changed its key. Under the key's lock.
 func (c *Ctx) end() {
-	if c.eff.changed && !c.eff.applying {
+	if c.eff.changed && !c.Applying() {
 		c.KS.Effect(c.Slot, c.DB, c.Args)
 	}
 }
@@ -78,7 +77,7 @@ func (c *Ctx) ReplicateAs(slot uint16, db int, args ...[]byte) {
 }
 
 func (c *Ctx) emit(slot uint16, db int, args ...[]byte) {
-	if c.KS.HasSink() && !c.eff.applying && !c.eff.aside {
+	if c.KS.HasSink() && !c.Applying() && !c.eff.aside {
 		c.holdBack(slot)
 		c.eff.args = append(c.eff.args[:0], args...)
 		c.KS.Effect(slot, db, c.eff.args)
@@ -97,15 +96,15 @@ func (c *Ctx) ref(i int) store.Ref {
 	return c.KS.Ref(c.SlotOf(c.Args[i]), c.DB, c.Args[i])
 }
 
-// mode adds to a lookup's mode what this run asks for.
-func (c *Ctx) mode(m store.Mode) store.Mode {
+// lookupMode adds to a lookup's mode what this run asks for.
+func (c *Ctx) lookupMode(m store.Mode) store.Mode {
 	if c.NoTouch {
 		m &^= store.Touch
 	}
-	if c.onCopies {
+	if c.mode == modeReplicaRead {
 		m |= store.Hide
 	}
-	if c.eff.applying {
+	if c.Applying() {
 		m = m&^store.Count | store.Expired
 	}
 	return m
@@ -113,7 +112,7 @@ func (c *Ctx) mode(m store.Mode) store.Mode {
 
 // read finds a key whose value is read: it counts as accessed.
 func (c *Ctx) read(r store.Ref) store.Item {
-	it := c.KS.Lookup(r, c.Now, c.mode(store.Touch|store.Count))
+	it := c.KS.Lookup(r, c.Now, c.lookupMode(store.Touch|store.Count))
 	notifyMiss(c, r, it)
 	return it
 }
@@ -126,10 +125,12 @@ func (c *Ctx) peek(r store.Ref) store.Item {
 }
 
 // inspect is peek for a command that asks how a key is stored. No event tells if it is not there.
-func (c *Ctx) inspect(r store.Ref) store.Item { return c.KS.Lookup(r, c.Now, c.mode(store.Count)) }
+func (c *Ctx) inspect(r store.Ref) store.Item {
+	return c.KS.Lookup(r, c.Now, c.lookupMode(store.Count))
+}
 
 // find finds a key that is about to be changed.
-func (c *Ctx) find(r store.Ref) store.Item { return c.KS.Lookup(r, c.Now, c.mode(store.Touch)) }
+func (c *Ctx) find(r store.Ref) store.Item { return c.KS.Lookup(r, c.Now, c.lookupMode(store.Touch)) }
 
 // set gives a key a string and an expiry (unix ms, 0 = none).
 func (c *Ctx) set(r store.Ref, it store.Item, val []byte, at int64) {
@@ -246,9 +247,9 @@ func (c *Ctx) ApplyLocked(slot uint16, db int, args [][]byte) bool {
 		return false
 	}
 	c.Args, c.DB, c.Slot, c.Row = args, db, slot, row
-	c.eff.applying = true
+	c.mode = modeReplicaApply
 	if !hasRoom(c, row, c.KS.SetOf(slot)) {
-		c.eff.applying = false
+		c.mode = modeNormal
 		return false
 	}
 	c.begin(row)
@@ -256,18 +257,14 @@ func (c *Ctx) ApplyLocked(slot uint16, db int, args [][]byte) bool {
 		noteKeys(c, row)
 	}
 	setNoting(c, slot, true)
-	if row.ApplyFn != nil {
-		row.ApplyFn(c)
-	} else {
-		row.Fn(c)
-	}
+	c.invoke(row)
 	setNoting(c, slot, false)
-	c.eff.applying = false
+	c.mode = modeNormal
 	return true
 }
 
 // Applying reports whether an effect is being applied.
-func (c *Ctx) Applying() bool { return c.eff.applying }
+func (c *Ctx) Applying() bool { return c.mode == modeReplicaApply }
 
 // within reports whether an effect stays within slot: whether all its keys do, or it is meant for whole slots.
 func (c *Ctx) within(row *Row, args [][]byte, slot uint16) bool {

@@ -67,7 +67,7 @@ func TestOutOfMemoryAsRedis(t *testing.T) {
 					t.Fatal(err)
 				}
 				got := cl.do(words(line)...)
-				for cl.nodes[0].MustRunApart() { // on a busy machine a script may pass its budget, and is undone
+				for cl.nodes[0].needsTxn { // on a busy machine a script may pass its budget, and is undone
 					got = cl.do(words(line)...)
 				}
 				if string(got) != string(want) {
@@ -150,7 +150,7 @@ func BenchmarkSetLimit(b *testing.B) {
 				c.Args[1] = fmt.Appendf(key[:0], "memtier-%010d", n)
 				c.Slot = testSlot(c.Args[1])
 				c.Out.B = c.Out.B[:0]
-				c.Run(set)
+				c.Execute(set)
 			}
 		})
 	}

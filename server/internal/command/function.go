@@ -28,8 +28,8 @@ func callFunction(c *Ctx) {
 		return
 	}
 	// Transactions heed IsLong, too: an attempt that is interrupted here costs the library its Lua state.
-	if (!c.inTransaction || c.multi.on) && fn.IsLong() || c.multi.isLong() {
-		c.rest = scriptLong
+	if (!c.nested() || c.multi.on) && fn.IsLong() || c.multi.isLong() {
+		c.needsTxn = true
 		return
 	}
 	r := beginScript(c, fn.Flags)

@@ -19,7 +19,7 @@ func TestGeoSearchAllocates(t *testing.T) {
 		c.Args, c.Slot = args, testSlot(args[1])
 		allocs := testing.AllocsPerRun(100, func() {
 			c.Out.B = c.Out.B[:0]
-			c.Run(row)
+			c.Execute(row)
 		})
 		if allocs > 0 {
 			t.Errorf("%s: %.0f allocations", line, allocs)

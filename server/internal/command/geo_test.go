@@ -97,7 +97,7 @@ func BenchmarkGeoSearch(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
 				c.Out.B = c.Out.B[:0]
-				c.Run(row)
+				c.Execute(row)
 			}
 		})
 	}
@@ -118,7 +118,7 @@ func BenchmarkSort(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
 				c.Out.B = c.Out.B[:0]
-				c.Run(row)
+				c.Execute(row)
 			}
 		})
 	}

@@ -75,8 +75,10 @@ func newCluster(n int) *cluster {
 		sink := new(recorder)
 		cl.sinks = append(cl.sinks, sink)
 		cl.nodes = append(cl.nodes, &Ctx{
-			KS: store.New(store.Options{Hash: testHash, Sink: sink}), SlotOf: testSlot, Table: testTable, Scripts: testScripts,
-			Owned: func(slot uint16) bool { return int(slot)%n == i },
+			Env: Env{
+				KS: store.New(store.Options{Hash: testHash, Sink: sink}), SlotOf: testSlot, Table: testTable, Scripts: testScripts,
+				Owned: func(slot uint16) bool { return int(slot)%n == i },
+			},
 		})
 	}
 	return cl
@@ -100,7 +102,7 @@ func (cl *cluster) do(args ...[]byte) []byte {
 	if row.Route == Everywhere {
 		var parts [][]byte
 		for i := range cl.nodes {
-			parts = append(parts, cl.on(i, args, func(c *Ctx) { c.RunPart(row) }))
+			parts = append(parts, cl.on(i, args, func(c *Ctx) { c.Execute(row) }))
 		}
 		return cl.on(0, args, func(c *Ctx) { c.Join(row, parts, nil) })
 	}
@@ -109,7 +111,7 @@ func (cl *cluster) do(args ...[]byte) []byte {
 		return []byte("-" + err.Error() + "\r\n")
 	}
 	if len(pos) == 0 {
-		return cl.on(0, args, func(c *Ctx) { c.Run(row) })
+		return cl.on(0, args, func(c *Ctx) { c.Execute(row) })
 	}
 	owners := make([]int, len(pos))
 	several := false
@@ -120,7 +122,7 @@ func (cl *cluster) do(args ...[]byte) []byte {
 	if !several {
 		return cl.on(owners[0], args, func(c *Ctx) {
 			c.Slot = testSlot(args[pos[0]])
-			c.Run(row)
+			c.Execute(row)
 		})
 	}
 	return cl.split(row, args, pos, owners)
@@ -136,7 +138,7 @@ func (cl *cluster) split(row *Row, args [][]byte, pos, owners []int) []byte {
 		for i, p := range pos {
 			replies = append(replies, cl.on(owners[i], [][]byte{[]byte("GET"), args[p]}, func(c *Ctx) {
 				c.Slot = testSlot(args[p])
-				c.Run(get)
+				c.Execute(get)
 			}))
 		}
 		return cl.on(0, args, func(c *Ctx) { row.Gather(c, replies) })
@@ -155,7 +157,7 @@ func (cl *cluster) split(row *Row, args [][]byte, pos, owners []int) []byte {
 			partIndex[node] = len(parts)
 			parts = append(parts, cl.on(node, part, func(c *Ctx) {
 				c.Slot = testSlot(part[1])
-				c.Run(row)
+				c.Execute(row)
 			}))
 		}
 	}

@@ -56,7 +56,7 @@ func fieldExpiry(c *Ctx, i int, unit expiryUnit) (at int64, ok bool) {
 		c.Out.Error(errPastExpiry)
 		return 0, false
 	}
-	if c.eff.applying { // a moment that its primary worked out
+	if c.Applying() { // a moment that its primary worked out
 		return at, true
 	}
 	most, base := int64(maxFieldExpiry), int64(0)

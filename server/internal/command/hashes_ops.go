@@ -15,7 +15,7 @@ func readHash(c *Ctx) (h store.Hash, ok bool) {
 	if wrongType(c, it, store.TypeHash) {
 		return h, false
 	}
-	return c.KS.Hash(r, it, c.Now, c.eff.applying), true
+	return c.KS.Hash(r, it, c.Now, c.Applying()), true
 }
 
 // findHash finds the hash that is about to be changed, as readHash does.
@@ -25,7 +25,7 @@ func findHash(c *Ctx) (r store.Ref, h store.Hash, ok bool) {
 	if wrongType(c, it, store.TypeHash) {
 		return r, h, false
 	}
-	h = c.KS.Hash(r, it, c.Now, c.eff.applying)
+	h = c.KS.Hash(r, it, c.Now, c.Applying())
 	h.Reap()
 	return r, h, true
 }

@@ -165,7 +165,7 @@ func TestHashNoAllocations(t *testing.T) {
 			c.Args = words(line)
 			if n := testing.AllocsPerRun(100, func() {
 				c.Out.B = c.Out.B[:0]
-				c.Run(testTable.Lookup(c.Args))
+				c.Execute(testTable.Lookup(c.Args))
 			}); n > 0 && (fields == 12 || line != "HRANDFIELD k 3") { // which has to remember what it met
 				t.Errorf("%s of %d fields: %v allocations", line, fields, n)
 			}
@@ -196,7 +196,7 @@ func benchHash(b *testing.B, line string) {
 			for i := 0; b.Loop(); i++ {
 				c.Args[2] = names[i*7919%n]
 				c.Out.B = c.Out.B[:0]
-				c.Run(testTable.Lookup(c.Args))
+				c.Execute(testTable.Lookup(c.Args))
 			}
 		})
 	}

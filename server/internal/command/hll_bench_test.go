@@ -25,7 +25,7 @@ func BenchmarkHLL(b *testing.B) {
 			for b.Loop() {
 				c.Args, c.Now, c.Slot = l, testNow, testSlot(l[1])
 				c.Out.B = c.Out.B[:0]
-				c.Run(row)
+				c.Execute(row)
 			}
 		})
 	}
@@ -36,5 +36,5 @@ func runLine(c *Ctx, line [][]byte) {
 	c.Out.B = c.Out.B[:0]
 	row := testTable.Lookup(line)
 	c.Slot = testSlot(line[row.FirstKey])
-	c.Run(row)
+	c.Execute(row)
 }

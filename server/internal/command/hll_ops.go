@@ -21,7 +21,7 @@ var setrangeName = []byte("SETRANGE")
 // hllSparseMax is how many bytes a sparse HyperLogLog may have before it becomes dense. There is no limit while an effect
 // of a primary is applied: a sketch that became dense there because of its length is sent by value.
 func hllSparseMax(c *Ctx) int {
-	if c.eff.applying {
+	if c.Applying() {
 		return math.MaxInt
 	}
 	return c.KS.Thresholds().HLLSparse
@@ -155,7 +155,7 @@ func countOne(c *Ctx) {
 	}
 	var s hll.Sketch
 	var ok bool
-	if c.onCopies {
+	if c.mode == modeReplicaRead {
 		s, ok = loadSketch(c, it)
 	} else {
 		it, s, ok = ownSketch(c, r, it)
@@ -170,7 +170,7 @@ func countOne(c *Ctx) {
 			c.Out.Error(errCorruptHLL)
 			return
 		}
-		if n != was && !c.onCopies {
+		if n != was && c.mode != modeReplicaRead {
 			_, s = c.KS.Resize(r, it, len(s), c.Now)
 			offset, cached := s.SetCached(n)
 			c.emit(r.Slot, r.DB, setrangeName, r.Key, strconv.AppendInt(c.eff.num[:0], offset, 10), cached)

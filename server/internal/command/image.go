@@ -73,7 +73,7 @@ func resultOf(c *Ctx) {
 	r := c.KS.Ref(slot, c.DB, key)
 	noteKey(c, r)
 	if hasRoom(c, c.Row, keySet(c)) {
-		c.Row.Fn(c)
+		c.invoke(c.Row)
 	}
 	if !resp.IsError(c.Out.B[at:]) {
 		if it := c.KS.Lookup(r, c.Now, store.Expired); it.Exists() {

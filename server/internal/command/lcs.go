@@ -20,7 +20,7 @@ const (
 //
 // The work grows with the product of the lengths, so it is done on copies, with no lock held: see package lcs.
 func stringLcs(c *Ctx) {
-	if c.inTransaction {
+	if c.nested() {
 		lcsAmongOthers(c)
 		return
 	}
@@ -38,7 +38,7 @@ func stringLcs(c *Ctx) {
 		}
 		strings := true
 		for i := range items {
-			if items[i] = c.KS.Lookup(c.ref(1+i), c.Now, c.mode(store.Touch|store.Count)); items[i].Exists() {
+			if items[i] = c.KS.Lookup(c.ref(1+i), c.Now, c.lookupMode(store.Touch|store.Count)); items[i].Exists() {
 				strings = strings && items[i].Type() == store.TypeString
 				sizes[i] = items[i].Len()
 			}

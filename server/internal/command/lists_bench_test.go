@@ -23,7 +23,7 @@ func listBench(n int) *Ctx {
 // runOnce runs a command with one key, at argument 1, and leaves its reply in Out.
 func runOnce(c *Ctx, args [][]byte) {
 	c.Args, c.Slot, c.Out.B = args, testSlot(args[1]), c.Out.B[:0]
-	c.Run(testTable.Lookup(args))
+	c.Execute(testTable.Lookup(args))
 }
 
 // listLines are the commands on lists that must not allocate, in the order in which they can be repeated.

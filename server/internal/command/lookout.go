@@ -93,7 +93,7 @@ var wrongTypeReply = []byte("-WRONGTYPE ")
 func (c *Ctx) WaitsFor(row *Row) (w Wait, ok bool) {
 	c.Row = row
 	c.wait.asked, c.wait.blind = false, true
-	row.Fn(c)
+	c.invoke(row)
 	w, ok = c.wait.Wait, c.wait.asked
 	c.wait.asked, c.wait.blind, c.wait.Wait = false, false, Wait{}
 	return w, ok

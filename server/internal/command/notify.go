@@ -186,7 +186,7 @@ func missAtOnce(c *Ctx, class store.EventClass, slot uint16) bool {
 // wantsEvent reports whether an event of the run is one of a client's command, and has not been told before.
 func wantsEvent(c *Ctx, class store.EventClass) bool {
 	switch miss := class == store.EventMiss; {
-	case c.eff.applying, c.onCopies:
+	case c.Applying(), c.mode == modeReplicaRead:
 		return false
 	case miss && c.Prepared != nil: // the first run has told it
 		return false

@@ -19,12 +19,12 @@ func (l *eventLog) Event(name string, r store.Ref, _ *store.Notes) {
 }
 
 func eventCtx() *Ctx {
-	return &Ctx{KS: store.New(store.Options{Hash: testHash}), SlotOf: testSlot, Table: NewTable(nil), Now: 1}
+	return &Ctx{Env: Env{KS: store.New(store.Options{Hash: testHash}), SlotOf: testSlot, Table: NewTable(nil)}, Call: Call{Now: 1}}
 }
 
 func runWords(c *Ctx, args [][]byte) {
 	c.Args, c.Slot, c.Out.B = args, c.SlotOf(args[1]), c.Out.B[:0]
-	c.Run(c.Table.Lookup(args))
+	c.Execute(c.Table.Lookup(args))
 }
 
 // TestCopiesTellNothing holds that only a primary has events.

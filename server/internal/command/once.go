@@ -74,7 +74,7 @@ func (c *Ctx) perform(row *Row) {
 	} else {
 		c.handle(row)
 	}
-	if c.rest == scriptLong { // it has done nothing
+	if c.needsTxn { // it has done nothing
 		c.Once.Send()
 		return
 	}
@@ -93,17 +93,10 @@ func (c *Ctx) sign() {
 	}
 }
 
+// handle runs the handler. A retried request is checked for memory only now that it is known not to be a duplicate.
 func (c *Ctx) handle(row *Row) {
-	if c.Request.Repeat && !hasRoom(c, row, keySet(c)) { // before, it was not known whether it has been done
-		return
-	}
-	if c.Notes == nil {
-		row.Fn(c)
-	} else {
-		c.runNoted(row)
-	}
-	if row.keyed == keyOne {
-		c.end()
+	if !c.Request.Repeat || hasRoom(c, row, keySet(c)) {
+		c.runHandler(row)
 	}
 }
 

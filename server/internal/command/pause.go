@@ -33,7 +33,6 @@ func (r *Row) DeclaresNoWrites(n *registry.Registry, args [][]byte, lost time.Du
 		fn := n.Function(args[1])
 		return fn != nil && fn.Flags&engine.NoWrites != 0, true
 	}
-	c := Ctx{Row: r, Args: args, Scripts: n}
-	s, _ := findScript(&c) // the run says what is wrong
+	s, _ := findScript(n, r, args, n.Script) // the run says what is wrong
 	return s != nil && s.Flags&engine.NoWrites != 0, true
 }

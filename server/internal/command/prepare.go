@@ -41,7 +41,7 @@ func (c *Ctx) mayPrepare(elements, first, end int) bool {
 
 // mayUnlock reports whether the run has work over so many elements that it should give back its locks meanwhile, and may, because all its slots are taken for it.
 func mayUnlock(c *Ctx, elements int) bool {
-	return elements >= besideElements && c.Takes && len(c.locked) > 0 && !c.inScript && c.Once == nil && c.held != everyLock &&
+	return elements >= besideElements && c.Takes && len(c.locked) > 0 && c.mode != modeScript && c.Once == nil && c.held != everyLock &&
 		!slices.ContainsFunc(c.locked, func(slot uint16) bool { return !c.KS.IsTaken(slot) })
 }
 
@@ -71,10 +71,11 @@ func prepareFrom(c *Ctx, from func() stamped, build func(c *Ctx) any) {
 // prepareHere does the work without the locks, and runs the handler again. mayUnlock must have returned true.
 func prepareHere(c *Ctx, build func(c *Ctx) any) {
 	p := &Prepared{tries: maxPrepared}
-	worker := &Ctx{Caller: c.Caller, Now: c.Now, Slot: c.Slot, Row: c.Row, KS: c.KS, SlotOf: c.SlotOf, Prepared: p}
-	c.KS.Unlocked(c.held, func() { p.value = build(worker) })
+	worker := c.Fork(nil)
+	worker.Prepared = p
+	c.KS.Unlocked(c.held, func() { p.value = build(&worker) })
 	c.Prepared = p
-	c.Row.Fn(c)
+	c.invoke(c.Row)
 	c.Prepared = nil
 	if b, ok := p.value.(*built); ok {
 		b.made.Discard()

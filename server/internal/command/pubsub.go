@@ -140,7 +140,7 @@ func publishMessage(c *Ctx, kind broker.Kind) {
 		c.Out.Error(errManyMessages)
 		return
 	}
-	if !c.inTransaction && !c.inScript {
+	if !c.nested() {
 		it.Stamp = broker.Stamp{Origin: c.Request.Origin, Number: c.Request.Number}
 	}
 	c.Out.Int(int64(announceMessage(c, c.SlotOf(it.Name), &it)))

@@ -14,7 +14,7 @@ const (
 // repeatsMuch refuses a request whose keys at positions from first up to end repeat too much. size returns how many
 // elements the n-th of them has.
 func repeatsMuch(c *Ctx, first, end int, size func(n int) int) bool {
-	if end-first <= fewRepeats || c.eff.applying {
+	if end-first <= fewRepeats || c.Applying() {
 		return false
 	}
 	all := 0

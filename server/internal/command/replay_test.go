@@ -31,7 +31,7 @@ func bySlot(effects []effect) (slots []uint16, streams map[uint16][]effect) {
 
 // replica is an empty keyspace for effects, with a clock of its own: it must not matter.
 func replica(now int64) *Ctx {
-	return &Ctx{KS: store.New(store.Options{Hash: testHash}), SlotOf: testSlot, Table: testTable, Now: now}
+	return &Ctx{Env: Env{KS: store.New(store.Options{Hash: testHash}), SlotOf: testSlot, Table: testTable}, Call: Call{Now: now}}
 }
 
 // replayed is what effects make of an empty keyspace.

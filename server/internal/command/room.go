@@ -19,7 +19,7 @@ func hasRoom(c *Ctx, row *Row, set store.LockSet) bool {
 	if row.Flags&(Write|Frees) != Write || (row.Room == nil || c.KS.Little(set)) && c.KS.Ample(set) {
 		return true
 	}
-	if row.Has(DenyOOM) && !c.eff.applying && c.KS.Full(set) || !c.KS.Room(set, neededBytes(c, row)) {
+	if row.Has(DenyOOM) && !c.Applying() && c.KS.Full(set) || !c.KS.Room(set, neededBytes(c, row)) {
 		c.Out.Error(resp.ErrOOM)
 		return false
 	}

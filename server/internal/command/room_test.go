@@ -35,7 +35,7 @@ func newFullShard(t *testing.T, seed uint64, arena int) *fullShard {
 	side := func(arena int, sink store.Sink) *Ctx {
 		ks := store.New(store.Options{Hash: testHash, Sink: sink, Arena: arena})
 		t.Cleanup(ks.Close)
-		return &Ctx{KS: ks, SlotOf: oneShard, Table: testTable, Owned: func(uint16) bool { return true }, Now: testNow}
+		return &Ctx{Env: Env{KS: ks, SlotOf: oneShard, Table: testTable, Owned: func(uint16) bool { return true }}, Call: Call{Now: testNow}}
 	}
 	f.node, f.replica = side(arena, &f.sink), side(arena/2, nil)
 	return f
@@ -53,7 +53,7 @@ func (f *fullShard) do(args ...[]byte) (refused bool) {
 		return false
 	}
 	c.Args, c.Slot, c.Out = args, oneShard(args[pos[0]]), resp.Writer{}
-	c.Run(row)
+	c.Execute(row)
 	if !f.behind {
 		for _, e := range f.sink.effects {
 			f.replica.Out = resp.Writer{}

@@ -27,7 +27,7 @@ func TestWorkerWaitsForScript(t *testing.T) {
 		ks.Take(slot)
 		ks.SetHolder(slot, holder)
 
-		w := slotWalk{c: &Ctx{KS: ks, Leave: func(uint16) {}, Still: func(uint16) bool { return true }}}
+		w := slotWalk{c: &Ctx{Env: Env{KS: ks}, Call: Call{Leave: func(uint16) {}, Still: func(uint16) bool { return true }}}}
 		_, seen, _ := w.walk(slot, 0, math.MaxInt, func(store.Item) {})
 		if got := w.keeps(slot); got != want || want && seen != 1 {
 			t.Errorf("holder %d: the slot is done: %v, with %d keys", holder, got, seen)

@@ -154,7 +154,7 @@ func FuzzJoins(f *testing.F) {
 // TestScanShareOfBusySlot: a slot that a transaction has is asked for again, alone. COUNT holds for it too, whether the sample has the slot or not.
 func TestScanShareOfBusySlot(t *testing.T) {
 	for _, busy := range []uint16{scanStride, scanStride + 1} {
-		c := Ctx{Owned: func(slot uint16) bool { return slot == busy }}
+		c := Ctx{Env: Env{Owned: func(slot uint16) bool { return slot == busy }}}
 		if got := scanShare(&c, 1000); got != 1000 {
 			t.Errorf("slot %d: %d keys of 1000", busy, got)
 		}

@@ -24,18 +24,6 @@ const (
 	scriptsTime = 50 * time.Millisecond
 )
 
-// scriptLong is what a run leaves whose script has to run beside the event loops.
-var scriptLong = &Rest{}
-
-// MustRunApart reports whether the last run has done nothing, since its script has to run beside the event loops, and forgets that.
-func (c *Ctx) MustRunApart() bool {
-	if c.rest != scriptLong {
-		return false
-	}
-	c.rest = nil
-	return true
-}
-
 // scriptRun is a script or a function that runs. A Ctx has one, which it uses again.
 type scriptRun struct {
 	c       *Ctx
@@ -60,15 +48,12 @@ type scriptRun struct {
 // errNoScript is Redis's answer to a sum that it does not know.
 var errNoScript = errors.New("NOSCRIPT No matching script. Please use EVAL.") //nolint:staticcheck // Redis's words
 
-// findScript finds the script that c.Args name, by its source or its sum. The error is a reply.
-func findScript(c *Ctx) (*engine.Script, error) { return findScriptBy(c, c.Scripts.Script) }
-
-// findScriptBy is findScript with another way to look up a sum.
-func findScriptBy(c *Ctx, lookup func([]byte) *engine.Script) (*engine.Script, error) {
-	if !c.Row.Has(bySum) {
-		return c.Scripts.Compile(c.Args[1])
+// findScript finds the script that a call names: by its source, or by its SHA1 sum through lookup. The error is a reply.
+func findScript(reg *registry.Registry, row *Row, args [][]byte, lookup func([]byte) *engine.Script) (*engine.Script, error) {
+	if !row.HasSum() {
+		return reg.Compile(args[1])
 	}
-	if s := lookup(c.Args[1]); s != nil {
+	if s := lookup(args[1]); s != nil {
 		return s, nil
 	}
 	return nil, errNoScript
@@ -84,7 +69,7 @@ func eval(c *Ctx) {
 		leaveLoop(c)
 		return
 	}
-	s, err := findScript(c)
+	s, err := findScript(c.Scripts, c.Row, c.Args, c.Scripts.Script)
 	if c.multi.on && errors.Is(err, errNoScript) { // it may have been removed since the transaction began: beside the loops, that cannot happen
 		leaveLoop(c)
 		return
@@ -93,8 +78,8 @@ func eval(c *Ctx) {
 		c.Out.Error(OneLine(err.Error()))
 		return
 	}
-	if !c.inTransaction && s.IsLong() || c.multi.isLong() {
-		c.rest = scriptLong
+	if !c.nested() && s.IsLong() || c.multi.isLong() {
+		c.needsTxn = true
 		return
 	}
 	r := beginScript(c, s.Flags)
@@ -110,26 +95,25 @@ func eval(c *Ctx) {
 
 // outerRun is what a run has set that runs other commands inside.
 type outerRun struct {
-	row             *Row
-	args            [][]byte
-	db              int
-	slot            uint16
-	out             resp.Writer
-	conn            Conn
-	noBlock, inside bool // see inTransaction
-	beside          func(int64) bool
+	row  *Row
+	args [][]byte
+	db   int
+	slot uint16
+	out  resp.Writer
+	conn Conn
+	mode mode
 }
 
 // beginInner readies the Ctx for commands that a script calls.
 func beginInner(c *Ctx) outerRun {
-	o := outerRun{c.Row, c.Args, c.DB, c.Slot, c.Out, c.Conn, c.NoBlock, c.inTransaction, c.Beside}
-	c.Conn, c.NoBlock, c.inTransaction, c.inScript, c.Beside = nil, true, true, true, nil
+	o := outerRun{c.Row, c.Args, c.DB, c.Slot, c.Out, c.Conn, c.mode}
+	c.Conn, c.mode = nil, modeScript
 	return o
 }
 
 func endInner(c *Ctx, o *outerRun) {
-	c.Row, c.Args, c.DB, c.Slot, c.Out, c.Conn, c.NoBlock, c.inTransaction, c.Beside = o.row, o.args, o.db, o.slot, o.out, o.conn, o.noBlock, o.inside, o.beside
-	c.eff.changed, c.eff.values, c.inScript = false, true, false
+	c.Row, c.Args, c.DB, c.Slot, c.Out, c.Conn, c.mode = o.row, o.args, o.db, o.slot, o.out, o.conn, o.mode
+	c.eff.changed, c.eff.values = false, true
 }
 
 // errWritesInRO and errFlagOOM refuse scripts by their flags.
@@ -172,7 +156,7 @@ func beginScript(c *Ctx, flags engine.Flags) *scriptRun {
 	if !c.Row.Has(Write) {
 		return r
 	}
-	if !c.inTransaction && c.Request.Origin == 0 {
+	if !c.nested() && c.Request.Origin == 0 {
 		keepBack(c, c.held)
 	}
 	if r.noted = c.Notes == nil; r.noted {
@@ -189,11 +173,11 @@ const errTooLong = "ERR the script takes too long for a transaction"
 
 // leaveLoop has the request begin again beside the loops. Its script has done nothing.
 func leaveLoop(c *Ctx) {
-	if c.inTransaction && !c.multi.on {
+	if c.nested() && !c.multi.on {
 		c.Out.Error(errTooLong)
 		return
 	}
-	c.rest = scriptLong
+	c.needsTxn = true
 }
 
 // endScript takes the reply of a script. It answers true if the script was too long: then nothing of it is left.

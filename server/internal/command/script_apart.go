@@ -45,7 +45,7 @@ func (c *Ctx) RunApart(kept *registry.Kept, stopper *engine.Stopper, slots []uin
 		flags = fn.Flags
 		run = func(dst []byte, r *engine.Request) []byte { return c.Scripts.CallApart(dst, fn, r) }
 	default:
-		s, err := findScriptBy(c, kept.Script)
+		s, err := findScript(c.Scripts, c.Row, c.Args, kept.Script)
 		if err != nil {
 			c.Out.Error(OneLine(err.Error()))
 			return
@@ -143,7 +143,7 @@ func noteScripts(c *Ctx, p *planReader) bool {
 
 // settleScripts has what was noted stay, or takes it back if a script was too long. The reply begins at start.
 func settleScripts(c *Ctx, start int) {
-	undo := c.rest == scriptLong
+	undo := c.needsTxn
 	c.multi.on, c.multi.functions, c.Notes = false, nil, nil
 	c.multi.notes.settle(c, undo)
 	if undo {

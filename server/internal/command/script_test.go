@@ -25,7 +25,7 @@ func (cl *cluster) eval(script string, args ...string) string {
 func (cl *cluster) evalHere(script string, args ...string) string {
 	sink := cl.sinks[0]
 	for before := len(sink.effects); ; sink.effects = sink.effects[:before] {
-		if reply := cl.eval(script, args...); !cl.nodes[0].MustRunApart() {
+		if reply := cl.eval(script, args...); !cl.nodes[0].needsTxn {
 			return reply
 		}
 	}
@@ -91,7 +91,7 @@ func TestScriptBudget(t *testing.T) {
 		"while true do end", "while true do redis.call('incr', KEYS[1]) end", "return string.rep('x', 1e8)", "while true do pcall(function() while true do end end) end",
 		"redis.call('set', KEYS[1], 'x', 'EX', 100) redis.call('lpush', 'list', 1) while true do end", "redis.call('del', KEYS[1]) while true do end",
 	} {
-		if got := cl.eval(script, "1", "a"); got != "" || !c.MustRunApart() {
+		if got := cl.eval(script, "1", "a"); got != "" || !c.needsTxn {
 			t.Errorf("%s: %q", script, got)
 		}
 		if got := cl.text("GET a") + cl.text("TTL a") + cl.text("EXISTS list"); got != "$1\r\n5\r\n:-1\r\n:0\r\n" {
@@ -123,7 +123,7 @@ func (cl *cluster) execOf(t *testing.T, lines ...[]string) string {
 	if !ok || err != nil {
 		t.Fatal(err)
 	}
-	return string(cl.on(0, cmd.Args, func(c *Ctx) { c.Run(testTable.LookupInner(cmd.Args)) }))
+	return string(cl.on(0, cmd.Args, func(c *Ctx) { c.Execute(testTable.LookupInner(cmd.Args)) }))
 }
 
 // slowSink makes each write take longer than a transaction may begin scripts.
@@ -137,7 +137,7 @@ func TestScriptsShareABudget(t *testing.T) {
 	c := cl.nodes[0]
 	c.KS = store.New(store.Options{Hash: testHash, Sink: slowSink{}})
 	cl.evalHere("return 1", "0")
-	if got := cl.execOf(t, []string{"INCR", "a"}, []string{"EVAL", "return 1", "1", "a"}); got != "" || !c.MustRunApart() || cl.text("EXISTS a") != ":0\r\n" {
+	if got := cl.execOf(t, []string{"INCR", "a"}, []string{"EVAL", "return 1", "1", "a"}); got != "" || !c.needsTxn || cl.text("EXISTS a") != ":0\r\n" {
 		t.Errorf("got %q", got)
 	}
 }
@@ -153,10 +153,10 @@ func TestLoopsCompileNothingLong(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, line := range [][]string{{"EVAL", long + "}", "1", "a"}, {"EVALSHA", sum, "1", "a"}} {
-		if got := cl.do([]byte(line[0]), []byte(line[1]), []byte("0")); len(got) > 0 || !c.MustRunApart() {
+		if got := cl.do([]byte(line[0]), []byte(line[1]), []byte("0")); len(got) > 0 || !c.needsTxn {
 			t.Errorf("%s: got %q", line[0], got)
 		}
-		if got := cl.execOf(t, line); got != "" || !c.MustRunApart() {
+		if got := cl.execOf(t, line); got != "" || !c.needsTxn {
 			t.Errorf("%s in a transaction: got %q", line[0], got)
 		}
 	}
@@ -181,7 +181,7 @@ func TestTransactionKeepsItsScripts(t *testing.T) {
 		}
 		call := []string{name, called, "1", "a"}
 		got := cl.execOf(t, call, call)
-		if got != "*2\r\n:1\r\n:2\r\n" && (!c.MustRunApart() || cl.text("EXISTS undeclared") != ":0\r\n") {
+		if got != "*2\r\n:1\r\n:2\r\n" && (!c.needsTxn || cl.text("EXISTS undeclared") != ":0\r\n") {
 			t.Fatalf("%s: got %q", name, got)
 		}
 	}
@@ -200,7 +200,7 @@ func TestLongFunctionKeepsItsStateInTransactions(t *testing.T) {
 	fn := n.Function([]byte("f"))
 	fn.WasLong()
 	for _, want := range []string{":1\r\n", ":2\r\n", ":3\r\n"} {
-		if got := cl.execOf(t, []string{"INCR", "a"}, []string{"FCALL", "f", "1", "a", "spin"}); got != "" || !c.MustRunApart() {
+		if got := cl.execOf(t, []string{"INCR", "a"}, []string{"FCALL", "f", "1", "a", "spin"}); got != "" || !c.needsTxn {
 			t.Fatalf("the transaction replies %q", got)
 		}
 		if got := string(n.CallApart(nil, fn, &engine.Request{Proto: 2})); got != want {

@@ -30,7 +30,7 @@ func runSet(c *Ctx, args [][]byte) {
 	c.Args, c.Out.B = args, c.Out.B[:0]
 	row := testTable.Lookup(args)
 	c.Slot = testSlot(args[row.FirstKey])
-	c.Run(row)
+	c.Execute(row)
 }
 
 // BenchmarkSets are commands as redis-benchmark has them, and those on small sets.

@@ -68,7 +68,7 @@ func (s *sorting) meaning(c *Ctx, p *sortPattern, elem []byte) (val store.Elemen
 	switch it := c.read(r); {
 	case !it.Exists():
 	case p.field != nil && it.Type() == store.TypeHash:
-		h := c.KS.Hash(r, it, c.Now, c.eff.applying)
+		h := c.KS.Hash(r, it, c.Now, c.Applying())
 		return h.Get(p.field)
 	case p.field == nil && it.Type() == store.TypeString:
 		return store.Element{Str: it.Value()}, true

@@ -83,7 +83,7 @@ func (r *Row) CalledByScript(args [][]byte) [][]byte {
 
 // parse reads the options, or replies the error.
 func (s *sorting) parse(c *Ctx) bool {
-	s.scripted = c.inScript
+	s.scripted = c.mode == modeScript
 	for i := 2; i < len(c.Args); i++ {
 		switch arg, left := c.Args[i], len(c.Args)-i-1; {
 		case is(arg, "asc"):

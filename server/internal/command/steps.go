@@ -51,18 +51,15 @@ func replyInSteps(c *Ctx, some, all int, write func(c *Ctx, it store.Item) (done
 	return true
 }
 
-// wantsSteps is what a run has left while it asks for a place to write its reply in steps.
-var wantsSteps = &Rest{}
-
 // takeSteps reserves a place and memory for a reply in steps, or returns false.
 func takeSteps(c *Ctx, room int64) bool {
-	c.rest = wantsSteps
-	defer func() { c.rest = nil }()
+	c.wantsSteps = true
+	defer func() { c.wantsSteps = false }()
 	return c.Beside(room)
 }
 
 // WantsSteps tells Beside whether it is asked for a reply in steps, and not for a worker.
-func (c *Ctx) WantsSteps() bool { return c.rest == wantsSteps }
+func (c *Ctx) WantsSteps() bool { return c.wantsSteps }
 
 // InSteps reports whether the run has left its reply, which Step goes on with.
 func (r *Rest) InSteps() bool { return r.step != nil }

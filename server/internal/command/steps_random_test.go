@@ -28,12 +28,12 @@ func TestRandomRepliesInSteps(t *testing.T) {
 		t.Helper()
 		c.Args, c.Out.B, c.Out.Proto, c.Slot = args, nil, proto, testSlot([]byte("{s}"))
 		c.Beside = func(int64) bool { return true }
-		c.Run(testTable.Lookup(c.Args))
+		c.Execute(testTable.Lookup(c.Args))
 		rest := c.TakeRest()
 		if rest == nil || !rest.InSteps() || len(c.Out.B) > 0 {
 			t.Fatalf("%s: no steps, %.60q", args, c.Out.B)
 		}
-		other := &Ctx{Row: c.Row, Now: c.Now, Slot: c.Slot, KS: c.KS, SlotOf: c.SlotOf, StampOf: c.StampOf}
+		other := &Ctx{Env: Env{KS: c.KS, SlotOf: c.SlotOf, StampOf: c.StampOf}, Call: Call{Row: c.Row, Now: c.Now, Slot: c.Slot}}
 		other.Out.Proto = proto
 		return rest, other
 	}
@@ -59,7 +59,7 @@ func TestRandomRepliesInSteps(t *testing.T) {
 		}
 	}
 	c.Args = words(fmt.Sprint("SRANDMEMBER {s}s ", besideElements-1))
-	if c.Run(testTable.Lookup(c.Args)); c.HasLeft() {
+	if c.Execute(testTable.Lookup(c.Args)); c.HasLeft() {
 		t.Error("few members are replied in steps")
 	}
 	// A member that is as long as all others together makes a reply too long for steps if it is drawn more often than most members are. It may take some attempts.
@@ -134,7 +134,7 @@ func TestTooManyRandomElements(t *testing.T) {
 		return false
 	}
 	c.Args, c.Out.B, c.Out.Proto, c.Slot = words("SRANDMEMBER {s}s -1000000"), nil, 2, testSlot([]byte("{s}"))
-	if c.Run(testTable.Lookup(c.Args)); string(c.Out.B) != "-"+errCountRepeats+"\r\n" {
+	if c.Execute(testTable.Lookup(c.Args)); string(c.Out.B) != "-"+errCountRepeats+"\r\n" {
 		t.Errorf("reply %.60q", c.Out.B)
 	}
 }

@@ -31,7 +31,7 @@ func TestRepliesInSteps(t *testing.T) {
 	run := func(line string, proto int, beside func(int64) bool) (string, *Rest) {
 		c.Args, c.Out.B, c.Out.Proto = words(line), nil, proto
 		c.Slot, c.Beside = testSlot([]byte("{s}")), beside
-		c.Run(testTable.Lookup(c.Args))
+		c.Execute(testTable.Lookup(c.Args))
 		return string(c.Out.B), c.TakeRest()
 	}
 	yes := func(int64) bool { return true }
@@ -44,7 +44,7 @@ func TestRepliesInSteps(t *testing.T) {
 		for _, arg := range c.Args { // what the client has sent is overwritten by then
 			clear(arg)
 		}
-		other := &Ctx{Row: c.Row, Now: c.Now, Slot: c.Slot, KS: c.KS, SlotOf: c.SlotOf, StampOf: c.StampOf}
+		other := &Ctx{Env: Env{KS: c.KS, SlotOf: c.SlotOf, StampOf: c.StampOf}, Call: Call{Row: c.Row, Now: c.Now, Slot: c.Slot}}
 		other.Out.Proto = proto
 		return rest, other
 	}

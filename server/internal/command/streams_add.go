@@ -95,7 +95,7 @@ func trimArg(c *Ctx, o *addArgs, i int) (end int, ok bool) {
 	i++
 	if op := string(text(c.Args[i])); i+1 < len(c.Args) && (op == "~" || op == "=") {
 		o.trim.Approx = op == "~"
-		o.trim.Nodes = o.trim.Approx && c.eff.applying // see appendTrim
+		o.trim.Nodes = o.trim.Approx && c.Applying() // see appendTrim
 		i++
 	}
 	if o.trim.MinID {
@@ -248,7 +248,7 @@ func emitAdded(c *Ctx, r store.Ref, s *store.Stream, id store.StreamID, o *addAr
 		markChanged(c)
 		return
 	}
-	if !c.KS.HasSink() || c.eff.applying {
+	if !c.KS.HasSink() || c.Applying() {
 		return
 	}
 	args := append(c.stream.args[:0], xaddName, r.Key)
@@ -388,7 +388,7 @@ func streamSetid(c *Ctx) {
 	}
 	top, filled := s.LastEntry()
 	switch {
-	case id.Less(s.MaxDeletedID()) && !c.eff.applying: // a primary of an older version may have done it
+	case id.Less(s.MaxDeletedID()) && !c.Applying(): // a primary of an older version may have done it
 		c.Out.Error(errSetidGone)
 	case filled && id.Less(top):
 		c.Out.Error(errSetidTop)

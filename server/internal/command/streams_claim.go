@@ -36,7 +36,7 @@ type claimWriter struct {
 const claimBatch = 1024
 
 func (w *claimWriter) add(id store.StreamID, count int64) {
-	if !w.c.KS.HasSink() || w.c.eff.applying {
+	if !w.c.KS.HasSink() || w.c.Applying() {
 		return
 	}
 	if count != w.count || len(w.ids) == claimBatch {
@@ -72,7 +72,7 @@ func appendIDs(args [][]byte, ids []store.StreamID) [][]byte {
 
 // emitAck emits that entries are pending no more.
 func emitAck(c *Ctx, r store.Ref, g *store.StreamGroup, ids []store.StreamID) {
-	if len(ids) > 0 && c.KS.HasSink() && !c.eff.applying {
+	if len(ids) > 0 && c.KS.HasSink() && !c.Applying() {
 		c.ReplicateAs(r.Slot, r.DB, appendIDs([][]byte{xackName, r.Key, []byte(g.Name)}, ids)...)
 	}
 }
@@ -150,7 +150,7 @@ func parseClaimArgs(c *Ctx) (o claimArgs, ok bool) {
 		case is(arg, "time") && more:
 			o.time, ok = intArgOr(c, i+1, errClaimTime)
 		case is(arg, "retrycount") && more:
-			if o.count, ok = intArgOr(c, i+1, errClaimCount); o.count < 0 && c.eff.applying {
+			if o.count, ok = intArgOr(c, i+1, errClaimCount); o.count < 0 && c.Applying() {
 				o.count = math.MaxInt64 // it has overflowed at a primary of an older version
 			}
 		case is(arg, "lastid") && more:
@@ -164,7 +164,7 @@ func parseClaimArgs(c *Ctx) (o claimArgs, ok bool) {
 		}
 		i++
 	}
-	if !c.eff.applying && (o.time < 0 || o.time > c.Now) { // clocks of clients may be wrong; that of a primary is right
+	if !c.Applying() && (o.time < 0 || o.time > c.Now) { // clocks of clients may be wrong; that of a primary is right
 		o.time = c.Now
 	}
 	return o, true
@@ -255,7 +255,7 @@ func touchConsumer(c *Ctx, r store.Ref, g *store.StreamGroup, name []byte) *stor
 // claimEntry gives an entry to the consumer, of whom it may be pending already. A read of what is pending is replicated as such a claim, and is no
 // activity.
 func claimEntry(c *Ctx, w *claimWriter, id store.StreamID, count int64, of *store.StreamConsumer) {
-	if of != w.to || !c.eff.applying {
+	if of != w.to || !c.Applying() {
 		w.to.Active = c.Now
 	}
 	w.g.Deliver(id, w.to, w.time, count)

@@ -32,7 +32,7 @@ func parseGroupArgs(c *Ctx, create bool) (o groupArgs, ok bool) {
 			if o.read, ok = IntArg(c, i); !ok {
 				return o, false
 			}
-			if o.read < store.ReadUnknown && c.eff.applying {
+			if o.read < store.ReadUnknown && c.Applying() {
 				o.read = math.MaxInt64 // it has overflowed at a primary of an older version
 			}
 			if o.read < store.ReadUnknown {

@@ -72,7 +72,7 @@ func parseReadArgs(c *Ctx, ofGroup bool) (o readArgs, ok bool) {
 	for i := 1; i < len(c.Args) && o.keyAt == 0; i++ {
 		arg, more := c.Args[i], len(c.Args)-i-1
 		switch {
-		case is(arg, "block") && more > 0 && c.inScript:
+		case is(arg, "block") && more > 0 && c.mode == modeScript:
 			c.Out.Error(errNoBlock(c.Args[0]))
 			return o, false
 		case is(arg, "block") && more > 0:
@@ -394,7 +394,7 @@ func serveHistory(c *Ctx, r store.Ref, s *store.Stream, g *store.StreamGroup, of
 
 // emitGroup emits how far a group is.
 func emitGroup(c *Ctx, r store.Ref, g *store.StreamGroup) {
-	if !c.KS.HasSink() || c.eff.applying {
+	if !c.KS.HasSink() || c.Applying() {
 		return
 	}
 	c.emit(r.Slot, r.DB, xgroupName, setidName, r.Key, []byte(g.Name), g.Last.Append(nil), readName, strconv.AppendInt(nil, g.Read, 10))

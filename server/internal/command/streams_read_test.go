@@ -67,7 +67,7 @@ func TestStreamReadsAllocateNothing(t *testing.T) {
 		c.Args, c.Slot = args, testSlot([]byte("{t}s"))
 		run := func() {
 			c.Out.B = c.Out.B[:0]
-			c.Run(row)
+			c.Execute(row)
 		}
 		if n := testing.AllocsPerRun(100, run); n != 0 {
 			t.Errorf("%s: %v allocations", tc.line, n)

@@ -5,20 +5,7 @@ import "github.com/ringcache/ringcache/server/internal/storage/store"
 // Slots that a transaction over several nodes has for itself: see [store.Keyspace.Take].
 //
 // Between the moment at which a request is routed and that at which its run has the locks, a transaction may have taken a slot. So the run looks, under the locks. If it finds
-// a taken slot, it does nothing and leaves no reply, and MustWait tells the caller to try again. While no slot of the node is taken, this costs a load and a branch.
-
-// slotTaken is what a run leaves that has found a taken slot. So callers that look for work that was left find it, too.
-var slotTaken = &Rest{}
-
-// MustWait reports whether the last run has done nothing, since a transaction has one of its slots, and forgets that. The store tells when it is worthwhile to
-// run the command again: see [store.Keyspace.OnAwaited].
-func (c *Ctx) MustWait() bool {
-	if c.rest != slotTaken {
-		return false
-	}
-	c.rest = nil
-	return true
-}
+// a taken slot, it does nothing and leaves no reply, and its outcome is [Locked]. While no slot of the node is taken, this costs a load and a branch.
 
 // meets reports whether a slot is taken, by another transaction than the one that the run belongs to. Under the slot's lock.
 func (c *Ctx) meets(slot uint16) bool {
@@ -26,7 +13,6 @@ func (c *Ctx) meets(slot uint16) bool {
 		return false
 	}
 	c.KS.AwaitTaken(slot)
-	c.rest = slotTaken
 	return true
 }
 

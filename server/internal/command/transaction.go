@@ -244,12 +244,12 @@ func transact(c *Ctx) {
 		c.eff.heldBack |= set
 		c.Once.HoldBack(set)
 	}
-	args, db, slot, proto, noBlock, beside := c.Args, c.DB, c.Slot, c.Out.Proto, c.NoBlock, c.Beside
-	c.NoBlock, c.Beside, c.inTransaction = true, nil, true
+	args, db, slot, proto := c.Args, c.DB, c.Slot, c.Out.Proto
+	c.mode = modeTransaction
 	start := len(c.Out.B)
 	c.Out.Array(count)
 	noted := noteScripts(c, &p)
-	for c.rest != scriptLong && p.next() {
+	for !c.needsTxn && p.next() {
 		if p.watched() {
 			continue
 		}
@@ -266,8 +266,8 @@ func transact(c *Ctx) {
 		c.runQueued(row)
 	}
 	c.eff.made = false
-	c.Row, c.Args, c.DB, c.Slot, c.Out.Proto, c.NoBlock, c.Beside = whole, args, db, slot, proto, noBlock, beside
-	c.eff.changed, c.eff.values, c.inTransaction = false, true, false
+	c.Row, c.Args, c.DB, c.Slot, c.Out.Proto = whole, args, db, slot, proto
+	c.eff.changed, c.eff.values, c.mode = false, true, modeNormal
 	if noted {
 		settleScripts(c, start)
 	}
@@ -321,16 +321,8 @@ func (c *Ctx) runQueued(row *Row) {
 
 // runLocked runs one command of a transaction whose keys are in the shards of a set.
 func (c *Ctx) runLocked(row *Row, set store.LockSet) {
-	if row.Flags&Write != 0 && !hasRoom(c, row, set) {
-		return
-	}
-	if c.Notes == nil {
-		row.Fn(c)
-	} else {
-		c.runNoted(row)
-	}
-	if row.keyed == keyOne {
-		c.end()
+	if row.Flags&Write == 0 || hasRoom(c, row, set) {
+		c.runHandler(row)
 	}
 }
 

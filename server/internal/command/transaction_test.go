@@ -77,7 +77,7 @@ func TestTransactionEffects(t *testing.T) {
 	cl.nodes[0].Watcher = noWatcher{}
 	args := request(t, "SET a 1", "INCR a", "GET a", "LPUSH a x", "SET b 2 EX 100")
 	row := testTable.LookupInner(args)
-	reply := string(cl.on(0, args, func(c *Ctx) { c.Run(row) }))
+	reply := string(cl.on(0, args, func(c *Ctx) { c.Execute(row) }))
 	if want := "*5\r\n+OK\r\n:2\r\n$1\r\n2\r\n"; !strings.HasPrefix(reply, want) {
 		t.Errorf("got %q, want %q...", reply, want)
 	}
@@ -103,7 +103,7 @@ func TestWatchedFieldExpires(t *testing.T) {
 	var rd resp.Reader
 	rd.Feed(q.Request())
 	cmd, _, _ := rd.Next()
-	cl.on(0, cmd.Args, func(c *Ctx) { c.Run(testTable.LookupInner(cmd.Args)) })
+	cl.on(0, cmd.Args, func(c *Ctx) { c.Execute(testTable.LookupInner(cmd.Args)) })
 	if got := cl.sinks[0].effects; len(got) != 1 || got[0].String() != `0: ["HDEL" "h" "f"]` {
 		t.Errorf("effects: %v", got)
 	}
@@ -129,7 +129,7 @@ func FuzzTransaction(f *testing.F) {
 		}
 		cl := newCluster(1)
 		cl.nodes[0].Watcher = noWatcher{}
-		reply := cl.on(0, args, func(c *Ctx) { c.Run(row) })
+		reply := cl.on(0, args, func(c *Ctx) { c.Execute(row) })
 		if n, ok, err := resp.ReplyLen(reply); !ok || err != nil || n != len(reply) {
 			t.Errorf("%q, plan %q: the reply is not one: %q", line, plan, reply)
 		}

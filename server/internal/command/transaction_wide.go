@@ -40,12 +40,12 @@ func (t *Table) OnlyLooks(row *Row, args [][]byte) bool {
 func (c *Ctx) runWide(row *Row) {
 	if c.eff.made {
 		c.Alone = false
-		row.PartFn(c)
+		c.invoke(row)
 		return
 	}
 	out := c.Out
 	c.Out.B, c.Alone = nil, true
-	row.PartFn(c)
+	c.invoke(row)
 	part := c.Out.B
 	c.Out, c.Alone = out, false
 	c.Join(row, [][]byte{part}, nil)
@@ -53,13 +53,13 @@ func (c *Ctx) runWide(row *Row) {
 
 // lockSlot locks a slot for a command about all keys, unless it is a part of a transaction, for which all are locked.
 func lockSlot(c *Ctx, slot uint16) {
-	if !c.inTransaction {
+	if !c.nested() {
 		c.KS.LockSlot(slot)
 	}
 }
 
 func unlockSlot(c *Ctx, slot uint16) {
-	if !c.inTransaction {
+	if !c.nested() {
 		c.KS.UnlockSlot(slot)
 	}
 }

@@ -39,18 +39,6 @@ func (n *Notes) ofStore() *store.Notes {
 	return &n.store
 }
 
-// runNoted runs the row's handler with notes. The locks of its keys are held.
-func (c *Ctx) runNoted(row *Row) {
-	if row.IsInner() { // the commands of a transaction are noted one by one
-		row.Fn(c)
-		return
-	}
-	set := noteKeys(c, row)
-	c.KS.Noting(set, c.Notes.ofStore())
-	row.Fn(c)
-	c.KS.Noting(set, nil)
-}
-
 // noteKeys notes the keys of a call, if it writes, and returns their shards. What a read removes because it has expired is noted by the store.
 // A script's keys are noted by the commands that it calls.
 func noteKeys(c *Ctx, row *Row) (set store.LockSet) {

@@ -16,7 +16,7 @@ func notedRuns(b *testing.B, c *Ctx, line string, keys [][]byte) {
 		c.Args[1] = keys[i%len(keys)]
 		c.Out.B = c.Out.B[:0]
 		c.Slot = testSlot(c.Args[1])
-		c.Run(row)
+		c.Execute(row)
 		had[i%len(had)] = c.Slot
 		if c.Notes != nil && i%len(had) == len(had)-1 {
 			for _, slot := range had {
@@ -56,7 +56,7 @@ func BenchmarkNotesOfList(b *testing.B) {
 				}
 				for range max(elements/1000, 1) {
 					c.Args, c.Slot, c.Out.B = args, testSlot(key), nil
-					c.Run(testTable.LookupName("rpush"))
+					c.Execute(testTable.LookupName("rpush"))
 				}
 				if noted {
 					c.Notes = new(Notes)

@@ -75,7 +75,7 @@ func (u *undoing) transaction() {
 			continue
 		}
 		mark := len(u.sink.effects)
-		u.cl.on(0, req, func(c *Ctx) { c.Run(testTable.LookupInner(req)) })
+		u.cl.on(0, req, func(c *Ctx) { c.Execute(testTable.LookupInner(req)) })
 		if len(u.sink.effects) > mark {
 			u.changed[testTable.Lookup(args)]++
 		}

@@ -29,7 +29,7 @@ func emitValue(c *Ctx, r store.Ref, it store.Item) {
 	switch {
 	case !c.eff.values:
 		c.eff.changed = true
-	case !c.KS.HasSink() || c.eff.applying || c.eff.aside:
+	case !c.KS.HasSink() || c.Applying() || c.eff.aside:
 	case !it.Exists():
 		c.emit(r.Slot, r.DB, delName, r.Key)
 	default:

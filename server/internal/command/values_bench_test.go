@@ -22,13 +22,13 @@ func BenchmarkCopy(b *testing.B) {
 				}
 				c.Args = append([][]byte{line[0], []byte("k")}, line[1:]...)
 				c.Now, c.Slot, c.Out.B = testNow, testSlot([]byte("k")), c.Out.B[:0]
-				c.Run(testTable.Lookup(c.Args))
+				c.Execute(testTable.Lookup(c.Args))
 				cl.sinks[0].effects = nil
 			}
 			c.Args = words("COPY k other REPLACE")
 			for b.Loop() {
 				cl.sinks[0].effects, c.Out.B = nil, c.Out.B[:0]
-				c.Run(testTable.Lookup(c.Args))
+				c.Execute(testTable.Lookup(c.Args))
 			}
 			if got := string(c.Out.B); got != ":1\r\n" {
 				b.Fatalf("%q", got)

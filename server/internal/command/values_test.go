@@ -79,7 +79,7 @@ func TestLargeValuesAreMadeInBulk(t *testing.T) {
 		c.KS = newKeyspaceWithoutSink()
 		run := func(args [][]byte) {
 			c.Now, c.Args, c.Slot, c.Out.B = testNow, args, testSlot(args[1]), nil
-			c.Run(testTable.Lookup(args))
+			c.Execute(testTable.Lookup(args))
 			if len(c.Out.B) == 0 || c.Out.B[0] == '-' {
 				t.Fatalf("%.20q: %.100q", args, c.Out.B)
 			}

@@ -5,7 +5,6 @@ import (
 
 	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
-	"github.com/ringcache/ringcache/server/resp"
 )
 
 // How commands that wait are served: a run collects the queues of the keys that it has changed, and its loop runs the
@@ -54,7 +53,11 @@ func (c *Ctx) CollectAll() {
 // holds no lock. Only the run that has collected a queue serves it.
 func (c *Ctx) Serve(q *WaitQueue) {
 	later := false
-	for w := nextWaiter(c, q); w != nil; w = nextWaiter(c, q) {
+	for {
+		w, locked := nextWaiter(c, q)
+		if later = later || locked; w == nil {
+			break
+		}
 		if !ownsAll(c, w.Slots) {
 			later = true
 			continue
@@ -67,7 +70,6 @@ func (c *Ctx) Serve(q *WaitQueue) {
 		}
 		c.KS.Lock(w.set)
 		if c.KS.AnyTaken() && slices.ContainsFunc(w.Slots, c.meets) {
-			c.rest = nil
 			c.KS.Unlock(w.set)
 			later = true
 			continue
@@ -84,7 +86,7 @@ func (c *Ctx) Serve(q *WaitQueue) {
 		clear(c.wait.served)
 		c.wait.served = c.wait.served[:0]
 	}
-	if c.MustWait() || later {
+	if later {
 		c.KS.LockSlot(q.ref.Slot)
 		if !q.later {
 			q.later = true
@@ -118,15 +120,16 @@ func ownsAll(c *Ctx, slots []uint16) bool {
 	return true
 }
 
-// nextWaiter is the waiter that the key of q may serve next; nil ends the service.
-func nextWaiter(c *Ctx, q *WaitQueue) *Waiter {
+// nextWaiter is the waiter that the key of q may serve next; nil ends the service. locked reports that a
+// transaction holds the slot lock.
+func nextWaiter(c *Ctx, q *WaitQueue) (_ *Waiter, locked bool) {
 	c.KS.LockSlot(q.ref.Slot)
 	defer c.KS.UnlockSlot(q.ref.Slot)
 	q.by = c.Loop // it may have been collected beside the loops
 	if c.KS.AnyTaken() && c.meets(q.ref.Slot) {
 		q.marked = false
 		c.Waiters.drop(q)
-		return nil
+		return nil, true
 	}
 	it := c.KS.Lookup(q.ref, c.Now, 0)
 	for {
@@ -148,13 +151,13 @@ func nextWaiter(c *Ctx, q *WaitQueue) *Waiter {
 				fits = false
 			}
 			if fits || n.w.gone {
-				return n.w
+				return n.w, false
 			}
 		}
 		if !q.again {
 			q.marked = false
 			c.Waiters.drop(q)
-			return nil
+			return nil, false
 		}
 		q.begin()
 	}
@@ -162,8 +165,8 @@ func nextWaiter(c *Ctx, q *WaitQueue) *Waiter {
 
 // retry runs a waiter's command again, and reports whether it was served. Under its locks.
 func (c *Ctx) retry(w *Waiter) (served bool) {
-	c.Args, c.Caller, c.Row, c.Conn, c.Slot = w.Args, w.Caller, w.Row, nil, w.Slots[0]
-	c.Out = resp.Writer{B: c.Out.B[:0], Proto: int(w.Proto)}
+	c.Load(w.Caller, nil, w.Args, w.Slots[0], c.Out.B[:0])
+	c.Row = w.Row
 	c.begin(w.Row)
 	c.wait.retried, c.wait.asked = w, false
 	c.Request = w.request

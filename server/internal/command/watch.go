@@ -134,7 +134,7 @@ func watchOn(c *Ctx, p planReader) (end func()) {
 		keys = append(keys, r)
 	}
 	return func() {
-		if c.rest == scriptLong {
+		if c.needsTxn {
 			return
 		}
 		for _, r := range keys {

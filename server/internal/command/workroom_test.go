@@ -78,7 +78,7 @@ func TestConcurrentWorkroomDoesNotLockUp(t *testing.T) {
 	var wg sync.WaitGroup
 	for range runs {
 		wg.Go(func() {
-			c := &Ctx{Workroom: w}
+			c := &Ctx{Env: Env{Workroom: w}}
 			defer c.LeaveRoom()
 			for n := 0; n < most; n += 1 << 20 {
 				if growRoom(c, n) {
@@ -127,10 +127,10 @@ func TestConcurrentLCSAndKeysWaitForRoom(t *testing.T) {
 			go func() {
 				row := testTable.Lookup(c.Args)
 				if row.Route == Everywhere {
-					c.RunPart(row)
+					c.Execute(row)
 				} else {
 					c.Slot = testSlot(c.Args[1])
-					c.Run(row)
+					c.Execute(row)
 				}
 				c.LeaveRoom()
 				done <- string(c.Out.B)

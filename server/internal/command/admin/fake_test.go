@@ -256,17 +256,19 @@ func newAdmin(tb testing.TB) *admin {
 	}
 	a := &admin{tb: tb, conn: conn, node: node, now: 1_700_000_000_123}
 	a.ctx = command.Ctx{
-		KS: store.New(store.Options{Hash: xxhash.Sum64}),
-		SlotOf: func(k []byte) uint16 {
-			if i := strings.IndexByte(string(k), ':'); i >= 0 { // "12:name" lives in slot 12
-				if n, err := strconv.Atoi(string(k[:i])); err == nil {
-					return uint16(n)
+		Env: command.Env{
+			KS: store.New(store.Options{Hash: xxhash.Sum64}),
+			SlotOf: func(k []byte) uint16 {
+				if i := strings.IndexByte(string(k), ':'); i >= 0 { // "12:name" lives in slot 12
+					if n, err := strconv.Atoi(string(k[:i])); err == nil {
+						return uint16(n)
+					}
 				}
-			}
-			return 0
+				return 0
+			},
+			Owned: func(uint16) bool { return true }, Node: node, Table: command.NewTable(Rows()), Scripts: testScripts,
 		},
-		Owned: func(uint16) bool { return true },
-		Conn:  conn, Node: node, Table: command.NewTable(Rows()), Scripts: testScripts,
+		Call: command.Call{Conn: conn},
 	}
 	node.mayWait = func() {
 		if !a.ctx.Row.IsSlow(a.ctx.Args) {
@@ -294,7 +296,7 @@ func (a *admin) run(args [][]byte) string {
 	if row.SlotArg != nil {
 		c.Slot, _ = row.SlotArg(args)
 	}
-	c.Run(row)
+	c.Execute(row)
 	return string(c.Out.B)
 }
 

@@ -150,11 +150,8 @@ func (l *Executor) FinishBeside(to request.Taker, tag uint32, r *request.Request
 			c.Stop() // what it asks next finds this done
 		}
 	}
-	ctx := command.Ctx{
-		Args: [][]byte{[]byte(row.FullName())}, Row: row, Now: l.Ctx.Now, Slot: l.Ctx.Slot, Workroom: n.Workroom,
-		KS: l.Ctx.KS, SlotOf: l.Ctx.SlotOf, StampOf: l.Ctx.StampOf,
-	}
-	ctx.SetCaller(l.Ctx.Caller)
+	ctx := l.Ctx.Fork(n.Workroom)
+	ctx.Args = [][]byte{[]byte(row.FullName())}
 	shown, before := l.usage.Commands.Shown(row, l.Ctx.Args), l.timing.left
 	n.Go(func() {
 		began, done := time.Now(), false

@@ -48,6 +48,31 @@ func CutLeft(b []byte) (reply []byte, left *ring.SlotSet, by uint64, ok bool) {
 	return reply, left, binary.LittleEndian.Uint64(tail), !left.Empty()
 }
 
+// coverage divides the slots of one node's part of an Everywhere command into those that it handles now and those
+// that it leaves to another node or to a later attempt.
+type coverage struct {
+	cover ring.SlotSet
+	left  *ring.SlotSet // nil if there are none
+}
+
+// leave postpones a slot. It stays postponed even if this node serves it again before the part ends.
+func (p *coverage) leave(slot uint16) {
+	if p.left == nil {
+		p.left = new(ring.SlotSet)
+	}
+	p.left.Add(slot)
+	p.cover.Remove(slot)
+}
+
+// cover starts p with those of the requested slots that this node serves and that no transaction has locked.
+func (l *Executor) cover(p *coverage, requested *ring.SlotSet) {
+	p.cover = *requested
+	p.left = l.view.TakeLeft(&p.cover)
+	if l.n.Keyspace.AnyTaken() {
+		l.n.Keyspace.EachTaken(&p.cover, p.leave)
+	}
+}
+
 // farPart is what a part covers that runs beside the loops, for long maybe. A slot counts as done if it was this node's from before the command
 // looked at it until after.
 type farPart struct {
@@ -58,14 +83,9 @@ type farPart struct {
 	self    ring.Index
 	settled uint64 // epoch up to which the streams go by the map
 
-	cover, done ring.SlotSet
-	rest        *ring.SlotSet // what it leaves out; nil = nothing
-	at          uint64        // epoch of the slot that is being looked at
-}
-
-// newFarPart begins a part that covers some slots, by the map that the loop has.
-func newFarPart(n *Shared, begun *ring.Map, cover *ring.SlotSet) *farPart {
-	return &farPart{n: n, begun: begun, cover: *cover}
+	coverage
+	done ring.SlotSet
+	at   uint64 // epoch of the slot that is being looked at
 }
 
 func (f *farPart) renew() {
@@ -82,7 +102,7 @@ func (f *farPart) serves(slot uint16) bool {
 	return f.self != ring.None && e.Primary == f.self && e.Next == ring.None && e.Epoch <= f.settled && f.n.Serving.IsLeased()
 }
 
-// owned is [command.Ctx.Owned].
+// owned is [command.Env.Owned].
 func (f *farPart) owned(slot uint16) bool {
 	if !f.cover.Has(slot) {
 		return false
@@ -95,7 +115,7 @@ func (f *farPart) owned(slot uint16) bool {
 	return true
 }
 
-// still is [command.Ctx.Still].
+// still is [command.Call.Still].
 func (f *farPart) still(slot uint16) bool {
 	if !f.serves(slot) || f.m.Slots[slot].Epoch != f.at {
 		f.leave(slot)
@@ -105,17 +125,8 @@ func (f *farPart) still(slot uint16) bool {
 	return true
 }
 
-// anew is [command.Ctx.Anew].
+// anew is [command.Call.Anew].
 func (f *farPart) anew() { f.done = ring.SlotSet{} }
-
-// leave has others do a slot, or this node later: it was passed over, though it may be served here again by the end.
-func (f *farPart) leave(slot uint16) {
-	if f.rest == nil {
-		f.rest = new(ring.SlotSet)
-	}
-	f.rest.Add(slot)
-	f.cover.Remove(slot)
-}
 
 // finish appends to the reply what the part has not done. What it never looked at had no keys, or none that mattered, if it has been this node's all
 // the time.
@@ -126,5 +137,5 @@ func (f *farPart) finish(c *command.Ctx) {
 			f.leave(slot)
 		}
 	}
-	c.Out.B = AppendLeft(c.Out.B, f.rest, f.m)
+	c.Out.B = AppendLeft(c.Out.B, f.left, f.m)
 }

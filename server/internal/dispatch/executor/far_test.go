@@ -49,7 +49,8 @@ func TestSlotsThatMoveUnderASlowPart(t *testing.T) {
 	}
 	move(0)
 
-	far := newFarPart(&Shared{Map: cluster.Map, Serving: &ownership.Manager{Self: "a", Cluster: cluster, Copies: c}}, cluster.m, cover)
+	far := &farPart{n: &Shared{Map: cluster.Map, Serving: &ownership.Manager{Self: "a", Cluster: cluster, Copies: c}}, begun: cluster.m}
+	far.cover = *cover
 	if far.owned(1) {
 		t.Error("it does what it was not asked for")
 	}

@@ -188,7 +188,7 @@ func (l *Executor) needsAcksFor(r *request.Request, slot uint16) bool {
 		return false
 	}
 	if r.Part {
-		return l.needsAcksOfMany(&l.cover)
+		return l.needsAcksOfMany(&l.part.cover)
 	}
 	if r.Row.Route != command.ByKey || r.Row.AllSlots() {
 		return l.needsAcksOfMany(nil)

@@ -35,12 +35,8 @@ type Executor struct {
 	once    *replicator.Once
 	out     []byte // scratch: replies to takers
 
-	cover   ring.SlotSet           // of the part that is run
-	left    *ring.SlotSet          // what it leaves out; nil = nothing
-	covered func(slot uint16) bool // cover.Has
-	leave   func(slot uint16)      // leaveSlot
-	owned   func(slot uint16) bool // owned of view
-	good    func(slot uint16) bool // whether a slot has the replicas that writes to it ask for
+	part coverage               // of the Everywhere command that is run
+	good func(slot uint16) bool // whether a slot has the replicas that writes to it ask for
 
 	live  func(slot uint16) bool // liveHere
 	fresh time.Duration          // monotonic: since when a stream must have stood, that its copies may be read
@@ -65,8 +61,9 @@ func (l *Executor) Begin() {
 	}
 }
 
-// Run executes row, or this node's part of it, with l.Ctx, and counts it. The caller has set the arguments there, and finds the reply there. The request had so many bytes.
-func (l *Executor) Run(row *command.Row, part bool, bytes int) {
+// Execute runs the call in l.Ctx as a command of row, and counts it. bytes is the size of the request. A command
+// that has to be run again, because it is Locked or NeedsTransaction, is not counted.
+func (l *Executor) Execute(row *command.Row, bytes int) (outcome command.Outcome) {
 	c, st, began := &l.Ctx, l.usage.Commands, l.timing.from
 	l.timing.from = 0
 	if len(l.waiting.toServe) > 0 {
@@ -84,18 +81,16 @@ func (l *Executor) Run(row *command.Row, part bool, bytes int) {
 	if began == 0 {
 		began = clock.Tick()
 	}
-	if part {
-		c.Owned, c.Cover, c.Leave = l.covered, &l.cover, l.leave
-		c.RunPart(row)
-		c.Owned, c.Cover, c.Leave = l.owned, nil, nil
+	if row.Route == command.Everywhere {
+		outcome = l.executePart(row)
 	} else {
-		c.Run(row)
+		outcome = c.Execute(row)
 	}
 	l.running = nil
 	l.timing.ended = clock.Tick()
 	took := l.timing.ended.Since(began)
-	if b := c.Out.B; len(b) <= start || b[start] == '-' || c.HasLeft() || !st.Quick(row, took+l.timing.before) {
-		l.count(row, b[start:], took)
+	if b := c.Out.B; outcome != command.Done || len(b) <= start || b[start] == '-' || !st.Quick(row, took+l.timing.before) {
+		l.count(row, outcome, b[start:], took)
 	}
 	if row.Keyed() {
 		l.usage.Ran(c, row, bytes, len(c.Out.B)-start+c.LentBytes(), int(took))
@@ -103,23 +98,24 @@ func (l *Executor) Run(row *command.Row, part bool, bytes int) {
 	if len(c.Ready) > 0 {
 		l.takeReady(c)
 	}
+	return outcome
 }
 
-// RunLent is Run of a request whose bytes nobody changes any more: replicas are sent a long value from there.
-func (l *Executor) RunLent(row *command.Row, raw []byte) {
+// executePart restricts an Everywhere command to the slots of l.part.
+func (l *Executor) executePart(row *command.Row) command.Outcome {
+	c, owned := &l.Ctx, l.Ctx.Owned
+	c.Owned, c.Cover, c.Leave = l.part.cover.Has, &l.part.cover, l.part.leave
+	outcome := c.Execute(row)
+	c.Owned, c.Cover, c.Leave = owned, nil, nil
+	return outcome
+}
+
+// ExecuteZeroCopy is Execute for a request whose bytes no longer change, so that replication need not copy its value.
+func (l *Executor) ExecuteZeroCopy(row *command.Row, raw []byte) command.Outcome {
 	l.copies.Lend(raw)
-	l.Run(row, false, len(raw))
+	outcome := l.Execute(row, len(raw))
 	l.copies.Lend(nil)
-}
-
-// MustWait reports whether the last run, of row, has done nothing, since a transaction over several nodes has its slot. Then it did not count.
-func (l *Executor) MustWait(row *command.Row) bool {
-	if !l.Ctx.MustWait() {
-		return false
-	}
-	l.usage.Count[stats.Executed]--
-	l.usage.Commands.Again(row)
-	return true
+	return outcome
 }
 
 // RunNow executes r on this node and completes it. MustHold: it has to be tried again when a transaction has given the slot back, or when messages may be published.
@@ -131,8 +127,7 @@ func (l *Executor) RunNow(r *request.Request, slot uint16) request.Verdict {
 		l.news.Gather()
 	}
 	c := &l.Ctx
-	c.Args, c.Slot, c.Conn, c.Out.B = r.Args, slot, nil, l.out[:0]
-	c.SetCaller(r.Caller)
+	c.Load(r.Caller, nil, r.Args, slot, l.out[:0])
 	if r.Part {
 		c.Alone = isAlone(r.To)
 	}
@@ -141,31 +136,26 @@ func (l *Executor) RunNow(r *request.Request, slot uint16) request.Verdict {
 		c.Request.Own = l.once.By == nil
 	}
 	l.asker = asker{request.ID{To: r.To, Tag: r.Tag}, r.Hops, r.InVain, r.Kept && l.Brings(r.Row, len(r.Raw))}
-	l.Run(r.Row, r.Part, len(r.Raw))
+	outcome := l.Execute(r.Row, len(r.Raw))
 	c.Request = command.RequestID{}
 	if c.Prepared != nil {
 		c.Prepared = nil // a taker may run commands of its own
 	}
-	if c.HasLeft() {
-		if l.MustWait(r.Row) {
-			return request.MustHold
-		}
-		if c.MustRunApart() {
-			l.usage.Count[stats.Executed]--
-			l.usage.Commands.Again(r.Row)
-			return request.MustRunApart
-		}
+	switch outcome {
+	case command.Locked:
+		return request.MustHold
+	case command.NeedsTransaction:
+		return request.MustRunApart
+	case command.Offload:
 		l.FinishBeside(r.To, r.Tag, r)
 		return request.Finished
+	case command.Blocked:
+		l.wait(r, c.Waiting())
+		return request.Finished
+	case command.Done:
 	}
 	if r.Part {
-		c.Out.B = AppendLeft(c.Out.B, l.left, l.view.Map)
-	}
-	if r.Row.Has(command.Blocking) {
-		if w := c.Waiting(); w != nil {
-			l.wait(r, w)
-			return request.Finished
-		}
+		c.Out.B = AppendLeft(c.Out.B, l.part.left, l.view.Map)
 	}
 	if r.Row.Publishes() && l.news.Delays() && string(c.Out.B) != nobody {
 		l.news.Owe(r.To, r.Tag, c.Out.B)
@@ -205,21 +195,8 @@ func (l *Executor) AwaitsAll(cover *ring.SlotSet) bool {
 
 // RunPart runs this node's own part of a cluster-wide command for those of its slots that this node serves.
 func (l *Executor) RunPart(r *request.Request) {
-	l.cover = *r.Cover
-	l.left = l.view.TakeLeft(&l.cover)
-	if l.n.Keyspace.AnyTaken() {
-		l.n.Keyspace.EachTaken(&l.cover, l.leave)
-	}
+	l.cover(&l.part, r.Cover)
 	l.RunNow(r, 0)
-}
-
-// leaveSlot has the part that runs leave out a slot, which a transaction has.
-func (l *Executor) leaveSlot(slot uint16) {
-	if l.left == nil {
-		l.left = new(ring.SlotSet)
-	}
-	l.left.Add(slot)
-	l.cover.Remove(slot)
 }
 
 // GoodNow is Ctx.Good for any goroutine. It goes by the map and the settings of this moment.

@@ -1,6 +1,6 @@
 // Package executor runs commands for the slots that this node serves, and keeps their replies until replicas have what these tell.
 //
-// [Executor.Run] has a command run on its event loop, one at a time, and counts it. What comes of a request then is in one of these files:
+// [Executor.Execute] has a command run on its event loop, one at a time, and counts it. What comes of a request then is in one of these files:
 //
 //	gates.go     the reply waits for replicas
 //	waits.go     the command waits for a key, as BLPOP does
@@ -42,7 +42,7 @@ type Shared struct {
 	Keyspace *store.Keyspace
 	Table    *command.Table
 	Commands command.Node                        // what commands ask of the node
-	Relief   func() bool                         // see [command.Ctx.Relief]
+	Relief   func() bool                         // see [command.Env.Relief]
 	Panicked func(c *command.Ctx, by request.ID) // answers a request over which a worker has panicked
 	Slow     *slowlog.Log                        // gets what takes long
 	Scripts  *registry.Registry                  // what clients have loaded
@@ -73,17 +73,22 @@ type Rooms struct {
 // AddLoop has an event loop run commands.
 func (n *Shared) AddLoop(l *Executor, r Rooms) {
 	l.n, l.ev, l.usage, l.req, l.copies, l.view, l.links, l.onward = n, r.Events, r.Usage, r.Request, r.Copies, r.Serving, r.Links, r.Onward
-	l.Ctx = command.Ctx{KS: n.Keyspace, SlotOf: ring.SlotOf, Node: n.Commands, Table: n.Table, Relief: n.Relief}
 	l.Gate, l.news = &Gate{}, r.News
 	l.once = n.Serving.Copies.Once(nil)
-	l.Ctx.Once, l.Ctx.Watcher, l.Ctx.Stats = l.once, n.Serving.Copies, r.Usage.Commands
 	l.good = func(slot uint16) bool { return enough(l.view.Map, slot, l.view.Settings.MinReplicas) }
 	l.live = l.liveHere
-	l.covered, l.owned, l.leave = l.cover.Has, l.view.Owned, l.leaveSlot
-	l.Ctx.Owned = l.owned
-	l.initWaiting()
-	l.Ctx.Beside, l.Ctx.StampOf = l.mayBeside, n.Serving.Copies.StampOf // not where others run what has waited
-	l.Ctx.Scripts, l.Ctx.Serves = n.Scripts, l.mayReach
+
+	env := command.Env{
+		KS: n.Keyspace, SlotOf: ring.SlotOf, Table: n.Table, Node: n.Commands, Relief: n.Relief,
+		Waiters: n.Waiters, Loop: l, Home: l.served, Watcher: n.Serving.Copies, Stats: r.Usage.Commands,
+	}
+	// A blocked command that is woken never offloads its work. Its keys may be in a slot that has just been released.
+	env.Once, env.Owned = n.Serving.Copies.Once(nil), l.view.Local
+	l.waiting.ctx = command.NewCtx(env)
+
+	env.Once, env.Owned = l.once, l.view.Owned
+	env.Beside, env.StampOf, env.Scripts, env.Serves = l.mayBeside, n.Serving.Copies.StampOf, n.Scripts, l.mayReach
+	l.Ctx = command.NewCtx(env)
 }
 
 // Level is the protocol level of the cluster; 0 = not known.

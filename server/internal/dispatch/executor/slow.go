@@ -71,18 +71,14 @@ func (l *Executor) RunSlow(r *request.Request, part bool, slot uint16) request.V
 	l.usage.Count[stats.Executed]++
 	l.usage.Commands.Publish() // it may show or reset the counts of the commands before it
 	m, self, settled := l.view.Map, l.view.Self, n.Serving.Copies.Settled()
-	ctx := command.Ctx{
-		Now: l.ev.Now(), KS: n.Keyspace, SlotOf: l.Ctx.SlotOf, Node: l.Ctx.Node, Table: n.Table,
-		Waiters: n.Waiters, NoBlock: true, Slot: slot, Workroom: n.Workroom, Scripts: n.Scripts,
-		Owned: func(slot uint16) bool { return m.Slots[slot].Primary == self && m.Slots[slot].Epoch <= settled },
-	}
+	ctx := l.Ctx.Fork(n.Workroom)
+	ctx.Load(r.Caller, nil, nil, slot, nil) // the worker parses the arguments
+	ctx.Row, ctx.Now, ctx.Waiters, ctx.NoBlock = r.Row, l.ev.Now(), n.Waiters, true
+	ctx.Owned = func(slot uint16) bool { return m.Slots[slot].Primary == self && m.Slots[slot].Epoch <= settled }
 	var far *farPart
 	if part {
-		far = newFarPart(n, m, r.Cover)
-		far.rest = l.view.TakeLeft(&far.cover)
-		if n.Keyspace.AnyTaken() {
-			n.Keyspace.EachTaken(&far.cover, far.leave)
-		}
+		far = &farPart{n: n, begun: m}
+		l.cover(&far.coverage, r.Cover)
 		ctx.Owned, ctx.Still, ctx.Leave, ctx.Anew, ctx.Alone = far.owned, far.still, far.leave, far.anew, isAlone(r.To)
 	}
 	if least := l.view.Settings.MinReplicas; least > 0 {
@@ -94,7 +90,6 @@ func (l *Executor) RunSlow(r *request.Request, part bool, slot uint16) request.V
 	if r.ID.Origin != 0 {
 		ctx.Request, ctx.Once = r.ID, n.Serving.Copies.Once(callerOf(r.To))
 	}
-	ctx.SetCaller(r.Caller)
 	if len(l.waiting.toServe) > 0 {
 		l.serveReady()
 	}
@@ -112,20 +107,18 @@ func (l *Executor) RunSlow(r *request.Request, part bool, slot uint16) request.V
 		rd.SetLimits(request.BusLimits)
 		rd.Feed(raw)
 		cmd, ok, err := rd.Next()
-		switch {
-		case err != nil || !ok:
+		outcome := command.Done
+		if err != nil || !ok {
 			ctx.Out.Error(resp.ErrInternal)
-		case part:
+		} else {
 			ctx.Args = cmd.Args
-			ctx.RunPart(row)
-			far.finish(&ctx)
-		default:
-			ctx.Args = cmd.Args
-			ctx.Run(row)
+			if outcome = ctx.Execute(row); part {
+				far.finish(&ctx)
+			}
 		}
 		done = true
 		ctx.LeaveRoom()
-		if ctx.MustWait() { // a transaction has a slot of its keys
+		if outcome == command.Locked {
 			n.Tasks[kind].Add(-1)
 			again.Raw = raw
 			l.ev.PostWait(n.Context, func() {
@@ -180,7 +173,8 @@ func (n *Shared) postAfter(ev *netloop.Loop, d time.Duration, to request.Taker, 
 // WorkBeside has a worker do what a command has left to do that has been given a place before, and then tells the loop.
 func (l *Executor) WorkBeside(work func(c *command.Ctx), then func()) {
 	n := l.n
-	ctx := command.Ctx{Now: l.ev.Now(), KS: n.Keyspace, SlotOf: l.Ctx.SlotOf, Node: l.Ctx.Node, Table: n.Table, Workroom: n.Workroom}
+	ctx := l.Ctx.Fork(n.Workroom)
+	ctx.Now = l.ev.Now()
 	n.Tasks[SlowData].Add(1) // not refused here: what it was asked for has been fetched
 	n.Go(func() {
 		work(&ctx)

@@ -57,17 +57,14 @@ func (r *readings) bytes() (n int) {
 // readInSteps begins with what the run in l.Ctx has left. Its reply completes to.
 func (l *Executor) readInSteps(to request.Taker, tag uint32, rest *command.Rest) {
 	c := &l.Ctx
-	rd := &reading{rest: rest, took: l.timing.left, ctx: command.Ctx{
-		Row: c.Row, Now: c.Now, Slot: c.Slot, KS: c.KS, SlotOf: c.SlotOf, Owned: c.Owned, StampOf: c.StampOf, Node: c.Node, Table: c.Table,
-		Workroom: l.n.Workroom,
-	}}
+	rd := &reading{rest: rest, took: l.timing.left, ctx: c.Fork(l.n.Workroom)}
+	rd.ctx.Owned = c.Owned
 	raw := resp.Writer{}
 	raw.Array(len(c.Args))
 	for _, arg := range c.Args {
 		raw.Bulk(arg)
 		rd.ctx.Args = append(rd.ctx.Args, slices.Clone(arg))
 	}
-	rd.ctx.SetCaller(c.Caller)
 	rd.again = request.Request{Caller: c.Caller, Row: c.Row, Args: rd.ctx.Args, Raw: raw.B, To: to, Tag: tag}
 	if c.Conn == nil {
 		rd.again.Hops, rd.again.InVain = l.asker.hops, l.asker.inVain
@@ -179,9 +176,9 @@ func (l *Executor) finish(rd *reading) bool {
 			}
 			rd.ctx.Out.B, rd.ctx.Now, rd.void = rd.ctx.Out.B[:0], l.Ctx.Now, true
 			l.readings.now = rd
-			rd.ctx.Run(rd.ctx.Row)
+			outcome := rd.ctx.Execute(rd.ctx.Row)
 			l.readings.now = nil
-			if rd.ctx.MustWait() {
+			if outcome == command.Locked {
 				return false
 			}
 			l.noteRead(rd)

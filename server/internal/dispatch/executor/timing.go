@@ -6,6 +6,7 @@ import (
 	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
 // How commands are timed.
@@ -39,16 +40,20 @@ func (l *Executor) Ended() clock.Ticks {
 }
 
 // count notes the end of a run that was not quick and plain: it has taken longer than a microsecond, has failed, or is not over.
-func (l *Executor) count(row *command.Row, reply []byte, took time.Duration) {
+func (l *Executor) count(row *command.Row, outcome command.Outcome, reply []byte, took time.Duration) {
 	st, t := l.usage.Commands, &l.timing
 	if took > briefRun {
 		t.ended = 0
 	}
 	took, t.before = took+t.before, 0
-	if ran := st.End(row, reply); !l.Ctx.IsOver() {
+	if ran := st.End(row, reply); outcome != command.Done {
 		t.left = took
 	} else if ran {
 		st.Took(row, l.Ctx.Args, took)
+	}
+	if outcome == command.Locked || outcome == command.NeedsTransaction { // it counts when it runs again
+		l.usage.Count[stats.Executed]--
+		st.Again(row)
 	}
 	if st.HasSlow() {
 		l.nameSlow(l.runFor())
@@ -56,7 +61,7 @@ func (l *Executor) count(row *command.Row, reply []byte, took time.Duration) {
 	}
 }
 
-// Took adds the time of a call that has ended outside of [Executor.Run]. Its request has not been answered yet.
+// Took adds the time of a call that has ended outside of [Executor.Execute]. Its request has not been answered yet.
 func (l *Executor) Took(row *command.Row, args [][]byte, took time.Duration, of request.ID) {
 	l.usage.Commands.Took(row, args, took)
 	l.nameSlow(of)

@@ -70,18 +70,10 @@ type servedWaiter struct {
 	by *ring.Map // the newest then
 }
 
-func (l *Executor) initWaiting() {
-	l.Ctx.Waiters, l.Ctx.Home, l.Ctx.Loop = l.n.Waiters, l.served, l
-	l.waiting.ctx = l.Ctx
-	l.waiting.ctx.Once = l.n.Serving.Copies.Once(nil)
-	l.waiting.ctx.Owned = l.view.Local // it may have keys in a slot that has just been released
-}
-
 // WaitsFor says what a request waits for when none of its keys can serve it. Where its arguments are wrong it answers the error, which is valid until the next run.
 func (l *Executor) WaitsFor(r *request.Request) (w command.Wait, refusal []byte) {
 	c := &l.Ctx
-	c.Args, c.Conn, c.Out.B = r.Args, nil, l.out[:0]
-	c.SetCaller(r.Caller)
+	c.Load(r.Caller, nil, r.Args, 0, l.out[:0])
 	w, ok := c.WaitsFor(r.Row)
 	if !ok {
 		refusal = c.Out.B

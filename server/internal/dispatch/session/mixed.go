@@ -236,11 +236,10 @@ func (x *mixed) run(raw []byte) {
 		return
 	}
 	c := &l.own.Ctx
-	c.Args, c.Conn, c.Out.B = args, s, x.reply
-	c.SetCaller(s.caller)
+	c.Load(s.caller, s, args, 0, x.reply)
 	start, before := len(x.reply), s.modeSet
 	s.modeSet = false
-	l.own.Run(row, false, 0)
+	l.own.Execute(row, 0)
 	if a := c.Awaiting(); a != nil {
 		c.Out.B = a.AppendReply(c.Out.B, int(s.caller.Proto), s.surelyAcked())
 	}

@@ -201,21 +201,21 @@ func (b *Peer) runLocal(row *command.Row, args [][]byte, slot uint16, h *bus.Hea
 	b.c.Reserve(minReplyRoom)
 	start := len(b.c.Out)
 	c := &b.l.own.Ctx
-	c.Args, c.Slot, c.Conn = args, slot, nil
-	c.SetCaller(request.CallerOf(h))
-	c.Out.B = bus.AppendHeader(b.c.Out, bus.Header{ID: h.ID, Type: bus.FrameReply})
+	out := bus.AppendHeader(b.c.Out, bus.Header{ID: h.ID, Type: bus.FrameReply})
+	c.Load(request.CallerOf(h), nil, args, slot, out)
 	b.l.own.AskedBy(request.ID{To: b, Tag: h.ID}, h.Hops, id, &b.caller)
 	b.who.later = true
+	var outcome command.Outcome
 	if b.whole && len(payload) >= replicator.LendFrom {
-		b.l.own.RunLent(row, payload)
+		outcome = b.l.own.ExecuteZeroCopy(row, payload)
 	} else {
-		b.l.own.Run(row, false, len(payload))
+		outcome = b.l.own.Execute(row, len(payload))
 	}
 	c.Request, b.who.later = command.RequestID{}, false
-	if c.HasLeft() {
+	if outcome != command.Done {
 		b.c.Out = c.Out.B[:start]
 		b.ask()
-		if b.l.own.MustWait(row) {
+		if outcome == command.Locked {
 			return false
 		}
 		b.l.own.FinishBeside(b, h.ID, nil)

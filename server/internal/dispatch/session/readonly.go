@@ -56,8 +56,7 @@ func (s *Session) tryCopies(row *command.Row, args [][]byte) bool {
 	b := s.out.begin()
 	start := len(b)
 	c := &l.own.Ctx
-	c.Args, c.Slot, c.Conn, c.Out.B = args, ring.SlotOf(args[pos[0]]), s, b
-	c.SetCaller(s.caller)
+	c.Load(s.caller, s, args, ring.SlotOf(args[pos[0]]), b)
 	began := clock.Tick()
 	if !l.own.RunOnCopies(row, now) {
 		s.out.end(b, start)

@@ -148,16 +148,16 @@ func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte) parkRea
 		}
 		b := s.out.begin()
 		c := &l.own.Ctx
-		c.Args, c.Slot, c.Conn, c.Out.B = args, slot, s, b
-		c.SetCaller(s.caller)
+		c.Load(s.caller, s, args, slot, b)
+		var outcome command.Outcome
 		if lent {
-			l.own.RunLent(row, raw)
+			outcome = l.own.ExecuteZeroCopy(row, raw)
 		} else {
-			l.own.Run(row, false, len(raw))
+			outcome = l.own.Execute(row, len(raw))
 		}
-		if c.HasLeft() {
+		if outcome != command.Done {
 			s.out.end(c.Out.B, len(b))
-			if l.own.MustWait(row) {
+			if outcome == command.Locked {
 				l.router.ForNow()
 				return parkHold
 			}
@@ -206,9 +206,8 @@ func (s *Session) runHere(row *command.Row, args [][]byte) {
 	c := &s.l.own.Ctx
 	b := s.out.begin()
 	start, before := len(b), s.mode
-	c.Args, c.Conn, c.Out.B = args, s, b
-	c.SetCaller(s.caller)
-	s.l.own.Run(row, false, 0)
+	c.Load(s.caller, s, args, 0, b)
+	s.l.own.Execute(row, 0)
 	if a := c.Awaiting(); a != nil {
 		s.await(a)
 		return

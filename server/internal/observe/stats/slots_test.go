@@ -91,7 +91,7 @@ func BenchmarkRan(b *testing.B) {
 	for i := range slots {
 		slots[i] = uint16(rng.IntN(ring.Slots))
 	}
-	c := command.Ctx{Args: [][]byte{[]byte("GET"), []byte("key:12345")}}
+	c := command.Ctx{Call: command.Call{Args: [][]byte{[]byte("GET"), []byte("key:12345")}}}
 	b.ReportAllocs()
 	b.ResetTimer()
 	for i := range b.N {

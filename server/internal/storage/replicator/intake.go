@@ -137,7 +137,7 @@ type lostCopy struct {
 }
 
 func newTarget(c *Replicator) *target {
-	return &target{c: c, ctx: command.Ctx{KS: c.node.Keyspace, SlotOf: ring.SlotOf, Table: c.node.Table}}
+	return &target{c: c, ctx: command.NewCtx(command.Env{KS: c.node.Keyspace, SlotOf: ring.SlotOf, Table: c.node.Table})}
 }
 
 // Lock implements replication.Target.

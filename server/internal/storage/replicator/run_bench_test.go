@@ -25,7 +25,7 @@ func BenchmarkEffects(b *testing.B) {
 				b.ReportAllocs()
 				for i := range b.N {
 					c.Out.B = c.Out.B[:0]
-					c.Run(row)
+					c.Execute(row)
 					if i%4096 == 0 {
 						b.StopTimer()
 						k.deliver(nil)

@@ -50,8 +50,11 @@ func newCopiedKeyspace(tb testing.TB, buffer int) *copiedKeyspace {
 	ks := store.New(store.Options{Hash: hash, Sink: k.copies})
 	k.copies.Attach(Host{Keyspace: ks, Table: table})
 	k.ctx = command.Ctx{
-		Now: 1_750_000_000_000, KS: ks, SlotOf: ring.SlotOf, Table: table, Owned: func(uint16) bool { return true }, Once: k.copies.Once(nil),
-		Waiters: command.NewWaiters(ks, command.DefaultWaitLimits), Home: func(*command.Waiter) {},
+		Env: command.Env{
+			KS: ks, SlotOf: ring.SlotOf, Table: table, Owned: func(uint16) bool { return true }, Once: k.copies.Once(nil),
+			Waiters: command.NewWaiters(ks, command.DefaultWaitLimits), Home: func(*command.Waiter) {},
+		},
+		Call: command.Call{Now: 1_750_000_000_000},
 	}
 	src := &source{ks: ks, touched: map[touched]keyChange{}}
 	k.sender = replication.NewSender(replication.SenderOptions{
@@ -185,7 +188,7 @@ func (k *copiedKeyspace) do(id command.RequestID, args ...string) bool {
 		c.Slot = ring.SlotOf(c.Args[pos[0]])
 	}
 	c.Out, c.Request = resp.Writer{Proto: 2}, id
-	c.Run(row)
+	c.Execute(row)
 	c.Request = command.RequestID{}
 	return true
 }

@@ -84,7 +84,7 @@ func walkedFrom(t testing.TB, before *walked) *walked {
 	o := &outgoing{m: m, sets: [][]*feed{{w.feed}, nil, {w.feed}}}
 	o.term[slot], o.of[slot] = s.Epoch, 2
 	w.from.out.Store(o)
-	w.ctx = command.Ctx{KS: w.from.node.Keyspace, SlotOf: one, Table: table, Slot: slot, Owned: func(s uint16) bool { return s == slot }}
+	w.ctx = command.Ctx{Env: command.Env{KS: w.from.node.Keyspace, SlotOf: one, Table: table, Owned: func(s uint16) bool { return s == slot }}, Call: command.Call{Slot: slot}}
 
 	w.target = newTarget(w.to)
 	w.target.ctx.SlotOf = one
@@ -108,9 +108,9 @@ func (w *walked) do(args ...[]byte) []byte {
 	}
 	row := w.ctx.Table.Lookup(args)
 	if row.Route == command.Everywhere {
-		w.ctx.RunPart(row)
+		w.ctx.Execute(row)
 	} else if row.Keyed() {
-		w.ctx.Run(row)
+		w.ctx.Execute(row)
 	}
 	return w.ctx.Out.B
 }
@@ -165,14 +165,14 @@ func bulks(reply string) (all []string) {
 
 // contents is what a keyspace has, read by commands.
 func (w *walked) contents(at *Replicator) map[string]string {
-	c := command.Ctx{KS: at.node.Keyspace, SlotOf: w.ctx.SlotOf, Table: w.ctx.Table, Slot: w.slot}
+	c := command.Ctx{Env: command.Env{KS: at.node.Keyspace, SlotOf: w.ctx.SlotOf, Table: w.ctx.Table}, Call: command.Call{Slot: w.slot}}
 	run := func(words ...string) string {
 		c.Out = resp.Writer{Proto: 2}
 		c.Args = nil
 		for _, word := range words {
 			c.Args = append(c.Args, []byte(word))
 		}
-		c.Run(c.Table.Lookup(c.Args))
+		c.Execute(c.Table.Lookup(c.Args))
 		return string(c.Out.B)
 	}
 	all := map[string]string{}

@@ -21,7 +21,7 @@ func TestNeighboursDisturbNoWork(t *testing.T) {
 	c := &w.ctx
 	c.Beside, c.StampOf, c.Watcher = room.Try, w.from.StampOf, w.from
 	work := func() *command.Prepared {
-		worker := command.Ctx{KS: c.KS, SlotOf: c.SlotOf, StampOf: c.StampOf, Workroom: room}
+		worker := command.Ctx{Env: command.Env{KS: c.KS, SlotOf: c.SlotOf, StampOf: c.StampOf, Workroom: room}}
 		worker.Finish(c.TakeRest())
 		return worker.Prepared
 	}

@@ -94,8 +94,7 @@ func (b *batch) run(k *keys) {
 			before = k.changed(m.slots)
 		}
 		start := len(c.Out.B)
-		k.runMember(m)
-		if m.alone = c.MustRunApart(); m.alone {
+		if m.alone = k.runMember(m) == command.NeedsTransaction; m.alone {
 			spoiled = !script || k.changed(m.slots) != before
 			continue
 		}
@@ -124,24 +123,24 @@ func (k *keys) changed(slots []uint16) int {
 }
 
 // runMember runs a request as an event loop would.
-func (k *keys) runMember(m *begun) {
+func (k *keys) runMember(m *begun) command.Outcome {
 	k.rd.Feed(m.r.Raw)
 	switch cmd, ok, err := k.rd.Next(); {
 	case !ok || err != nil:
 		k.rd.Release()
 		k.inBatch.Out.Error(resp.ErrInternal)
+		return command.Done
 	case m.r.Row.IsConvoy():
-		k.runConvoy(m, cmd.Args[len(cmd.Args)-1])
+		return k.runConvoy(m, cmd.Args[len(cmd.Args)-1])
 	default:
-		k.runCall(m, m.r.Row, cmd.Args)
+		return k.runCall(m, m.r.Row, cmd.Args)
 	}
 }
 
 // runCall runs what a member asks for.
-func (k *keys) runCall(m *begun, row *command.Row, args [][]byte) {
+func (k *keys) runCall(m *begun, row *command.Row, args [][]byte) command.Outcome {
 	c, r, stats := &k.inBatch, &m.r, k.n.opt.Stats
-	c.Args, c.Slot = args, m.slots[0]
-	c.SetCaller(r.Caller)
+	c.Load(r.Caller, nil, args, m.slots[0], c.Out.B)
 	if c.Good = nil; m.lacksReplicas {
 		c.Good = noSlot
 	}
@@ -155,9 +154,9 @@ func (k *keys) runCall(m *begun, row *command.Row, args [][]byte) {
 	stats.Quiet(false)
 	stats.Begin(row)
 	began := clock.Tick()
-	c.Run(row)
+	outcome := c.Execute(row)
 	done = true
-	if took := clock.Tick().Since(began); c.HasLeft() {
+	if took := clock.Tick().Since(began); outcome != command.Done {
 		stats.Again(row)
 	} else if stats.End(row, c.Out.B[start:]) {
 		stats.Took(row, args, took)
@@ -166,14 +165,7 @@ func (k *keys) runCall(m *begun, row *command.Row, args [][]byte) {
 	if by := stats.TakeSlow(); by != nil {
 		m.slow = append(m.slow, by)
 	}
+	return outcome
 }
 
 func noSlot(uint16) bool { return false }
-
-// batchCtx is what members run with. Scripts may touch only the slots of their keys there.
-func batchCtx(of *command.Ctx, o *Options) command.Ctx {
-	return command.Ctx{
-		KS: of.KS, SlotOf: of.SlotOf, Node: of.Node, Table: of.Table, Watcher: of.Watcher, Stats: of.Stats, Owned: of.Owned, Takes: true, NoBlock: true,
-		Notes: of.Notes, Waiters: of.Waiters, Relief: o.Relief, Scripts: o.Scripts(), Serves: noSlot,
-	}
-}

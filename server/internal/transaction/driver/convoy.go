@@ -3,19 +3,20 @@ package driver
 import (
 	"slices"
 
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
 // runConvoy runs members of a convoy, until their replies are long: see server/internal/command/convoy.go. Those who wait for a key are served only after the batch. So it also stops
 // before a member that could take away what an earlier one has added for them.
-func (k *keys) runConvoy(m *begun, members []byte) {
+func (k *keys) runConvoy(m *begun, members []byte) (outcome command.Outcome) {
 	c := &k.inBatch
 	var rd resp.Reader
 	defer rd.Release()
 	rd.Feed(members)
 	start, ran, fed := len(c.Out.B), 0, false
-	for ; len(c.Out.B)-start <= batchReplies && !c.HasLeft(); ran++ {
+	for ; len(c.Out.B)-start <= batchReplies && outcome == command.Done; ran++ {
 		cmd, ok, _ := rd.Next() // after an error, nothing more is run
 		if !ok {
 			break
@@ -29,9 +30,10 @@ func (k *keys) runConvoy(m *begun, members []byte) {
 			break
 		}
 		fed = fed || feeds
-		k.runCall(m, row, cmd.Args)
+		outcome = k.runCall(m, row, cmd.Args)
 	}
 	c.Out.InsertArray(start, ran)
+	return outcome
 }
 
 // withoutLast is the reply to a convoy with an error in the place of its last member's. That one has made it too long to be kept, and the other members must not suffer for it.

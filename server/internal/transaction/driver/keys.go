@@ -37,11 +37,11 @@ func (k *keys) init(n *Driver) {
 	o := &n.opt
 	k.n, k.times = n, stopped{}
 	k.rd.SetLimits(request.BusLimits)
-	k.ctx = command.Ctx{
+	k.ctx = command.NewCtx(command.Env{
 		KS: o.Keyspace, SlotOf: ring.SlotOf, Node: o.Commands, Table: o.Table, Watcher: o.Watcher, Stats: o.Stats,
 		Owned: func(slot uint16) bool { return n.own.Has(slot) }, Takes: true, NoBlock: true, Relief: o.Relief,
-	}
-	k.ctx.Notes = &k.notes
+		Notes: &k.notes,
+	})
 	o.Stats.Quiet(true)
 }
 
@@ -170,7 +170,7 @@ func (k *keys) Run(slots []uint16, raw []byte) []byte {
 	}()
 	now := c.Now
 	c.Now = k.times.time(k.n.txn.Running(), slots[0], now)
-	k.n.running(func() { c.Run(row) })
+	k.n.running(func() { c.Execute(row) })
 	c.Now = now
 	done = true
 	reply := c.Out.B

@@ -138,7 +138,9 @@ func New(opt Options) *Driver {
 // Start begins to work, once all loops have been added.
 func (n *Driver) Start() {
 	n.keys.ctx.Waiters = n.opt.Waiters()
-	n.keys.inBatch = batchCtx(&n.keys.ctx, &n.opt)
+	env := n.keys.ctx.Env
+	env.Scripts, env.Serves = n.opt.Scripts(), noSlot // in a batch, scripts may use only the slots of their keys
+	n.keys.inBatch = command.NewCtx(env)
 	n.opt.Go(n.drive)
 }
 

@@ -277,10 +277,12 @@ func (r *run) one(p *command.Planned) []byte {
 		return r.ask(p.Row, p.Args, int(p.DB), int(p.Proto), byTransaction)
 	}
 	m := r.w.m
-	ctx := command.Ctx{
-		Row: p.Row, Args: p.Args, Caller: p.Caller(r.w.caller), Now: time.Now().UnixMilli(), KS: m.Works.Like, SlotOf: ring.SlotOf, Node: m.Node, Table: m.Works.Table,
-		Scripts: m.Scripts, Good: r.w.Good, NoBlock: true, Out: resp.Writer{Proto: int(p.Proto)},
-	}
+	ctx := command.NewCtx(command.Env{
+		KS: m.Works.Like, SlotOf: ring.SlotOf, Table: m.Works.Table, Node: m.Node, Scripts: m.Scripts,
+		Good: r.w.Good, NoBlock: true,
+	})
+	ctx.Load(p.Caller(r.w.caller), nil, p.Args, 0, nil)
+	ctx.Row, ctx.Now = p.Row, time.Now().UnixMilli()
 	if _, err := p.Row.KeyPositions(p.Args, nil); err != nil {
 		return failed(err.Error())
 	}

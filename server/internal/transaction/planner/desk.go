@@ -44,7 +44,7 @@ func (m *Maker) desk() *desk {
 	}
 	d := &desk{like: m.Like}
 	ks := store.New(store.Options{Hash: func(key []byte) uint64 { return m.Like.Ref(0, 0, key).Hash }, Sink: d})
-	d.ctx = command.Ctx{KS: ks, SlotOf: ring.SlotOf, Table: m.Table, NoBlock: true, Takes: true}
+	d.ctx = command.NewCtx(command.Env{KS: ks, SlotOf: ring.SlotOf, Table: m.Table, NoBlock: true, Takes: true})
 	return d
 }
 
@@ -94,7 +94,7 @@ func (d *desk) run(c *call) []byte {
 	if len(c.slots) > 0 {
 		d.ctx.Slot = c.slots[0]
 	}
-	d.ctx.Run(c.Row)
+	d.ctx.Execute(c.Row)
 	return d.ctx.Out.B
 }
 

@@ -139,7 +139,7 @@ func (w *work) dryPart(c *call) []byte {
 	d := w.m.desk()
 	defer w.m.leave(d)
 	d.ctx.Args, d.ctx.DB, d.ctx.Out = c.Args, int(c.DB), resp.Writer{Proto: int(c.Proto)}
-	d.ctx.RunPart(c.Row)
+	d.ctx.Execute(c.Row)
 	return d.ctx.Out.B
 }
 

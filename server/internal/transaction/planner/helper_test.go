@@ -41,7 +41,7 @@ type nodes struct {
 func newNodes(t testing.TB, n int) *nodes {
 	s := &nodes{t: t, proto: 2, now: 1_750_000_000_000}
 	for range n {
-		s.ctx = append(s.ctx, &command.Ctx{KS: store.New(store.Options{Hash: hash, Sink: nobody{}}), SlotOf: ring.SlotOf, Table: table, Watcher: new(watcher)})
+		s.ctx = append(s.ctx, &command.Ctx{Env: command.Env{KS: store.New(store.Options{Hash: hash, Sink: nobody{}}), SlotOf: ring.SlotOf, Table: table, Watcher: new(watcher)}})
 	}
 	s.m = &Maker{Table: table, Like: s.ctx[0].KS}
 	return s
@@ -89,7 +89,7 @@ func (s *nodes) do(args ...[]byte) []byte {
 func (s *nodes) at(node int, row *command.Row, args [][]byte, slot uint16) []byte {
 	c := s.ctx[node]
 	c.Args, c.DB, c.Now, c.Slot, c.Out, c.NoBlock = args, int(s.db), s.now, slot, resp.Writer{Proto: int(s.proto)}, true
-	c.Run(row)
+	c.Execute(row)
 	return c.Out.B
 }
 

@@ -1,0 +1,273 @@
+package command
+
+import (
+	"time"
+
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// Outcome tells the caller of [Ctx.Execute] how to go on with the request.
+type Outcome uint8
+
+const (
+	// Done means that the reply is in Out. It may be an error.
+	Done Outcome = iota
+	// Blocked means that a blocking command waits for a key. The caller takes the waiter from [Ctx.Waiting].
+	Blocked
+	// Locked means that a distributed transaction holds a slot lock that the command needs. Nothing has happened.
+	// The caller retries once the lock is released: see [store.Keyspace.OnAwaited].
+	Locked
+	// Offload means that the remaining work is too long for an event loop. The caller takes it from [Ctx.TakeRest].
+	Offload
+	// NeedsTransaction means that a script ran too long, or needed a key that it could not lock at once. Its
+	// changes are rolled back, and the caller restarts the request as a distributed transaction.
+	NeedsTransaction
+)
+
+// mode says on whose behalf a handler runs.
+type mode uint8
+
+const (
+	modeNormal       mode = iota // a client sent the command
+	modeTransaction              // EXEC runs it, and holds the latches of all keys
+	modeScript                   // a script called it, and holds the latches of all keys
+	modeReplicaRead              // a READONLY client reads a replica; nothing may change, not even by expiry
+	modeReplicaApply             // it is an effect from the primary; nothing expires, and nothing is emitted
+)
+
+// nested reports whether the command is part of a transaction or a script, which has taken the latches for it.
+func (c *Ctx) nested() bool { return c.mode == modeTransaction || c.mode == modeScript }
+
+// Execute runs the loaded call as a command of row: it checks the limits on memory and replicas, takes the latches,
+// and invokes the handler. If the row has keys, the caller has checked that this node serves all of them. Of an
+// Everywhere row it runs this node's part, and [Ctx.Join] merges the replies of all parts.
+func (c *Ctx) Execute(row *Row) Outcome {
+	c.Row, c.needsTxn = row, false
+	if row.Route == Everywhere {
+		c.runPart(row)
+		return Done
+	}
+	c.locked = c.locked[:0]
+	c.more.reset()
+	c.full = row.Flags&(Write|DenyOOM) != 0 && !c.makeRoom()
+	if c.full && row.Has(DenyOOM) && !c.Request.Repeat {
+		replyRefusal(c, row, resp.ErrOOM)
+		return Done
+	}
+	if !c.Request.Repeat && !c.mayWrite(row) { // of a repeat it is not known yet whether anything is written
+		replyRefusal(c, row, resp.ErrNoReplicas)
+		return Done
+	}
+	c.begin(row)
+	switch {
+	case row.Flags&SelfLock != 0 || row.keyed == keyNone:
+		c.invoke(row)
+		c.CollectAll()
+	case row.keyed == keyOne:
+		c.KS.LockSlot(c.Slot)
+		if c.KS.AnyTaken() && c.meets(c.Slot) {
+			c.KS.UnlockSlot(c.Slot)
+			return Locked
+		}
+		if row.Flags&Write == 0 || c.Request.Repeat || hasRoom(c, row, c.KS.SetOf(c.Slot)) {
+			c.perform(row)
+		}
+		c.collect(c.KS.SetOf(c.Slot))
+		c.KS.UnlockSlot(c.Slot)
+	default:
+		return c.runMany(row)
+	}
+	return c.outcome()
+}
+
+// outcome is the outcome of a handler that has run and has not blocked.
+func (c *Ctx) outcome() Outcome {
+	switch {
+	case c.needsTxn:
+		return NeedsTransaction
+	case c.rest != nil:
+		return Offload
+	}
+	return Done
+}
+
+// invoke is the only place that calls a row's handler. Commands of clients, transactions, scripts and replicas all
+// pass through it.
+func (c *Ctx) invoke(row *Row) {
+	fn := row.Fn
+	if fn == nil { // an Everywhere row
+		if fn = row.PartFn; c.Applying() {
+			fn = row.ApplyFn
+		}
+	}
+	fn(c)
+}
+
+// runHandler invokes the handler under the latches of its keys, keeps the undo log if there is one, and emits the
+// effect of a command with one key.
+func (c *Ctx) runHandler(row *Row) {
+	if c.Notes == nil || row.IsInner() { // the commands of a transaction are logged one by one
+		c.invoke(row)
+	} else {
+		set := noteKeys(c, row)
+		c.KS.Noting(set, c.Notes.ofStore())
+		c.invoke(row)
+		c.KS.Noting(set, nil)
+	}
+	if row.keyed == keyOne {
+		c.end()
+	}
+}
+
+// runPart runs this node's part of an Everywhere row. The handler takes its own latches.
+func (c *Ctx) runPart(row *Row) {
+	if c.Good != nil && row.Has(Write) && !c.ownGood() {
+		c.Out.Error(resp.ErrNoReplicas)
+		return
+	}
+	c.begin(row)
+	c.invoke(row)
+	c.CollectAll()
+}
+
+// Delegate lets the running handler answer with the handler of another command, which must have no keys.
+func (c *Ctx) Delegate(row *Row, args [][]byte) {
+	outer := c.Args
+	c.Args = args
+	c.invoke(row)
+	c.Args = outer
+}
+
+// mayWrite reports whether, if the row writes, the slots of all its keys have enough replicas.
+func (c *Ctx) mayWrite(row *Row) bool {
+	if c.Good == nil || !row.Has(Write) || row.Has(scripted) || c.Table.OnlyLooks(row, c.Args) { // what a script writes is seen when it does
+		return true
+	}
+	if row.keyed == keyOne {
+		return c.Good(c.Slot)
+	}
+	pos, err := row.KeyPositions(c.Args, c.pos[:0])
+	if cap(pos) <= keepPositions {
+		c.pos = pos[:0]
+	}
+	if err != nil {
+		return true // the run says what is wrong
+	}
+	for _, i := range pos {
+		if !c.Good(c.SlotOf(c.Args[i])) {
+			return false
+		}
+	}
+	return true
+}
+
+// ownGood reports whether all slots of this node have enough replicas.
+func (c *Ctx) ownGood() bool {
+	for slot := range uint16(store.Slots) {
+		if c.Owned(slot) && !c.Good(slot) {
+			return false
+		}
+	}
+	return true
+}
+
+// runMany is Execute for a row that may have several keys.
+func (c *Ctx) runMany(row *Row) Outcome {
+	c.wait.waiter, c.wait.asked = nil, false
+	set, ok := c.lockSet(row)
+	if !ok {
+		return Done
+	}
+	if row.Has(allSlots) {
+		set = everyLock
+	}
+	c.KS.Lock(set)
+	if c.KS.AnyTaken() && c.meetsAny(row) {
+		c.KS.Unlock(set)
+		return Locked
+	}
+	c.held = set
+	if row.Flags&Write == 0 || c.Request.Repeat || hasRoom(c, row, set) {
+		c.perform(row)
+	}
+	if c.wait.asked {
+		joinQueues(c, set)
+	}
+	c.collect(c.held) // a script may have taken more
+	c.KS.Unlock(c.held)
+	if c.wait.waiter != nil {
+		return Blocked
+	}
+	return c.outcome()
+}
+
+// lockSet is the set of the locks of all keys, or false after an error reply.
+func (c *Ctx) lockSet(row *Row) (set store.LockSet, ok bool) {
+	pos, err := row.KeyPositions(c.Args, c.pos[:0])
+	if cap(pos) <= keepPositions {
+		c.pos = pos[:0]
+	}
+	if err != nil {
+		c.Out.Error(err.Error())
+		return 0, false
+	}
+	if c.locked = c.locked[:0]; cap(c.locked) > keepPositions {
+		c.locked = nil
+	}
+	for n, i := range pos {
+		slot := c.SlotOf(c.Args[i])
+		set |= c.KS.SetOf(slot)
+		c.locked = append(c.locked, slot)
+		if len(pos) > 1 && n < maxFetched {
+			c.fetch(slot, c.Args[i], n == min(len(pos), maxFetched)-1)
+		}
+	}
+	return set, true
+}
+
+// maxFetched is how many keys of one command are fetched ahead. They should still be in the processor's second cache when
+// their turn comes.
+const maxFetched = 8 * store.MaxFetch
+
+// fetch has lookups wait together: see [store.Keyspace.Fetch].
+func (c *Ctx) fetch(slot uint16, key []byte, last bool) {
+	c.fetched = append(c.fetched, c.KS.Ref(slot, c.DB, key))
+	if last || len(c.fetched) == store.MaxFetch {
+		c.KS.Fetch(c.fetched)
+		clear(c.fetched) // the keys are the caller's
+		c.fetched = c.fetched[:0]
+	}
+}
+
+// Locked returns the slots of the keys that the last run has locked, one for each key, if the row may have several keys.
+// It is valid until the next run. A row with OneKey has only c.Slot.
+func (c *Ctx) Locked() []uint16 { return c.locked }
+
+// keepPositions is for how many key positions a Ctx keeps memory. Commands have few keys, and one with a million must
+// leave nothing behind.
+const keepPositions = 1024
+
+// EvictBudget limits how long eviction may hold up a command or other work. It equals Redis's maxmemory-eviction-tenacity
+// of 10.
+const EvictBudget = 500 * time.Microsecond
+
+// LacksMemory reports whether a command that needs memory would be refused now.
+func (c *Ctx) LacksMemory() bool { return !c.makeRoom() }
+
+// makeRoom evicts keys before a write if memory is over its limit. It returns false if no key may be evicted; then
+// commands that need memory are refused. It returns true if only the time was too short, because the next writes go on
+// evicting.
+//
+// Redis does this before reads as well. Here reads do not check, and the node's background work evicts what the last write
+// has left over the limit.
+func (c *Ctx) makeRoom() bool {
+	if c.Node == nil {
+		return true
+	}
+	limit := c.Node.MaxMemory()
+	if limit <= 0 || !c.KS.OverMemory(limit) {
+		return true
+	}
+	return c.KS.Evict(c.Now, limit, EvictBudget, c.Owned) != store.EvictNothing || c.Relief != nil && c.Relief()
+}

@@ -9,10 +9,7 @@ import (
 	"testing"
 
 	"github.com/ringcache/ringcache/server/internal/command"
-	"github.com/ringcache/ringcache/server/internal/command/admin"
 )
-
-var testTable = command.NewTable(admin.Rows())
 
 var update = flag.Bool("update", false, "write generated files anew")
 

@@ -28,9 +28,12 @@ func testSlot(key []byte) uint16 {
 }
 
 var (
-	testTable   = NewTable(nil)
+	testTable   *Table // set by TestMain
 	testScripts = registry.New(registry.Options{})
 )
+
+// UseTable sets the table of the internal tests.
+func UseTable(t *Table) { testTable = t }
 
 // effect is one call of a [store.Sink].
 type effect struct {

@@ -11,7 +11,7 @@ import (
 func FuzzMonitorLine(f *testing.F) {
 	f.Add([]byte("a\"\\\r\n+OK\x1b[2J\x00\a\b\t\v\xff"), "unix:/tmp/a\nb")
 	f.Add([]byte{}, "lua")
-	echo := NewTable(nil).LookupName("echo")
+	echo := testTable.LookupName("echo")
 	f.Fuzz(func(t *testing.T, arg []byte, from string) {
 		var lines Lines
 		lines.Add(echo, [][]byte{[]byte("echo"), arg}, 0, from)

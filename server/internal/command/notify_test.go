@@ -19,7 +19,7 @@ func (l *eventLog) Event(name string, r store.Ref, _ *store.Notes) {
 }
 
 func eventCtx() *Ctx {
-	return &Ctx{Env: Env{KS: store.New(store.Options{Hash: testHash}), SlotOf: testSlot, Table: NewTable(nil)}, Call: Call{Now: 1}}
+	return &Ctx{Env: Env{KS: store.New(store.Options{Hash: testHash}), SlotOf: testSlot, Table: testTable}, Call: Call{Now: 1}}
 }
 
 func runWords(c *Ctx, args [][]byte) {

@@ -64,7 +64,7 @@ var confinedSources = map[string]bool{
 }
 
 func TestConfined(t *testing.T) {
-	table, n := NewTable(nil), registry.New(registry.Options{})
+	table, n := testTable, registry.New(registry.Options{})
 	is := func(k *Confined, name, what string) bool {
 		args := [][]byte{[]byte(name), []byte(what), []byte("0")}
 		return k.Is(table, n, table.Lookup(args), args)
@@ -89,7 +89,7 @@ func TestConfined(t *testing.T) {
 
 // TestConfinedTakesLittleTime asks about one new script after the other, as a long transaction does. Only so many are read as the time allows, and more later.
 func TestConfinedTakesLittleTime(t *testing.T) {
-	table, n := NewTable(nil), registry.New(registry.Options{})
+	table, n := testTable, registry.New(registry.Options{})
 	var k Confined
 	is := func(i int) bool {
 		args := [][]byte{[]byte("EVAL"), fmt.Appendf(nil, "return %4000d", i), []byte("0")}
@@ -118,7 +118,7 @@ func FuzzConfined(f *testing.F) {
 	for source := range confinedSources {
 		f.Add(source)
 	}
-	table := NewTable(nil)
+	table := testTable
 	f.Fuzz(func(t *testing.T, source string) {
 		if len(source) > confinedSource {
 			return

@@ -15,7 +15,8 @@ import (
 
 // Rows returns new rows for all commands of this package, for [command.NewTable].
 func Rows() []*command.Row {
-	return slices.Concat(connRows(), serverRows(), clusterRows(), introspectRows(), []*command.Row{pubsubRow(), monitorRow()})
+	rows := slices.Concat(connRows(), serverRows(), clusterRows(), introspectRows())
+	return append(rows, pubsubRow(), monitorRow())
 }
 
 // is reports whether an argument is the keyword word, in any case.

@@ -31,7 +31,7 @@ type Scope interface {
 	// error's text is Redis's, without "-".
 	ConfigSet(pairs [][2]string) error
 
-	Stats() stats.Snapshot // the totals: see [Stats.Add]
+	Stats() stats.Snapshot // the totals: see [stats.Snapshot.Add]
 	Usage() *stats.Usage
 	ResetStats()
 }

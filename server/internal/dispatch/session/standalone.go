@@ -2,7 +2,7 @@ package session
 
 import "github.com/ringcache/ringcache/server/internal/command"
 
-// Standalone reports whether the client sees a single server: see server/internal/command/standalone.go.
+// Standalone reports whether the client sees a single server: see command/admin/standalone.go.
 func (s *Session) Standalone() bool { return s.l.view.Settings.Standalone && !s.OfShard() }
 
 var clusterDisabledReply = []byte("-" + command.ErrClusterDisabled + "\r\n")

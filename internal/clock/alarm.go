@@ -21,7 +21,7 @@ type Alarm struct {
 func NewAlarm(after time.Duration) *Alarm {
 	a := &Alarm{ring: make(chan struct{}, 1)}
 	a.C = a.ring
-	if !virtual {
+	if !Simulated() { // a system timer does not follow virtual time
 		a.own = newSystemTimer(a.fire)
 	}
 	if a.own == nil {

@@ -28,12 +28,31 @@ var (
 )
 
 // Start is the zero of Mono.
-func Start() time.Time { return start }
+func Start() time.Time {
+	if Simulated() {
+		return simulatedStart
+	}
+	return start
+}
+
+// simulatedStart is the zero of Mono in a testing/synctest bubble, whose clock starts in the year 2000. It is a little
+// earlier than that, because callers take a Mono of zero for "never".
+var simulatedStart = time.Date(2000, time.January, 1, 0, 0, 0, 0, time.UTC).Add(-time.Millisecond)
+
+// Simulated reports whether the caller runs in a testing/synctest bubble. Only there, time.Now has no monotonic reading.
+func Simulated() bool {
+	now := time.Now()
+	return now == now.Round(0) //nolint:staticcheck // Equal ignores the monotonic reading
+}
 
 // Mono is the time since the start of the process, including the time for which the machine was suspended.
 func Mono() time.Duration {
 	now := time.Now()
-	return now.Sub(start) + machine.slept(now)
+	since := now.Sub(start)
+	if since < 0 { // a monotonic clock cannot go back, so this is a bubble
+		return now.Sub(simulatedStart)
+	}
+	return since + machine.slept(now)
 }
 
 // Slept is how long the machine has been suspended since the start of the process. now must be a time that time.Now has

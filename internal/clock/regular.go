@@ -36,13 +36,23 @@ type schedule struct {
 	at    time.Time   // when it fires; zero = it is not set
 }
 
-var regulars = &schedule{}
+// The timers of a testing/synctest bubble cannot be used outside it, so bubbles have a schedule of their own.
+var realSchedule, simulatedSchedule schedule
+
+// currentSchedule returns the schedule for the caller's clock.
+func currentSchedule() *schedule {
+	if Simulated() {
+		return &simulatedSchedule
+	}
+	return &realSchedule
+}
 
 // Regularly calls do again and again until Stop. The time from one call to the next is every, or up to half as long again. When what has called Along ceases to
 // do so, it is pacedFor once. do must be quick, and must not call Stop. Calls may overlap with the return of Stop, but not with each other.
 func Regularly(every time.Duration, do func()) *Regular {
 	r := &Regular{every: every, do: do}
 	r.mu.last = time.Now()
+	regulars := currentSchedule()
 	regulars.Lock()
 	defer regulars.Unlock()
 	if regulars.all == nil {
@@ -92,7 +102,7 @@ func (s *schedule) byItself() {
 	}
 	s.Lock()
 	defer s.Unlock()
-	if at := time.Now().Add(next); s.at.IsZero() || at.Before(s.at) { // another may have come meanwhile
+	if at := time.Now().Add(next); len(s.all) > 0 && (s.at.IsZero() || at.Before(s.at)) { // another may have come meanwhile
 		s.setTimer(at)
 	}
 }
@@ -121,8 +131,11 @@ func Rounds(every time.Duration) (rounds <-chan struct{}, r *Regular) {
 // Along does all regular work that is due. Whatever wakes the process several times a second calls it, such as the
 // heartbeats of the cluster's leader.
 func Along() {
+	regulars := currentSchedule()
 	regulars.Lock()
-	regulars.along = time.Now()
+	if len(regulars.all) > 0 {
+		regulars.along = time.Now()
+	}
 	regulars.Unlock()
 	for _, r := range regulars.list() {
 		r.look(r.every)
@@ -148,8 +161,13 @@ func (r *Regular) look(least time.Duration) (next time.Duration) {
 
 // Stop ends the calls.
 func (r *Regular) Stop() {
+	regulars := currentSchedule()
 	regulars.Lock()
 	delete(regulars.all, r)
+	if len(regulars.all) == 0 && regulars.timer != nil { // an empty schedule keeps no state
+		regulars.timer.Stop()
+		regulars.along, regulars.timer, regulars.at = time.Time{}, nil, time.Time{}
+	}
 	regulars.Unlock()
 	r.mu.Lock()
 	defer r.mu.Unlock()

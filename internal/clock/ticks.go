@@ -17,7 +17,9 @@ const tickShift = 32
 func runtimeTicks() Ticks { return Ticks(time.Since(start)) }
 
 // Since is the time from an earlier reading to this one. It is never negative.
-func (t Ticks) Since(earlier Ticks) time.Duration {
+func (t Ticks) Since(earlier Ticks) time.Duration { return t.since(earlier, tickNanos) }
+
+func (t Ticks) since(earlier Ticks, tickNanos uint64) time.Duration {
 	high, low := bits.Mul64(uint64(max(t-earlier, 0)), tickNanos)
 	return time.Duration(high<<(64-tickShift) | low>>tickShift)
 }

@@ -3,9 +3,9 @@ package nodetest
 import (
 	"net"
 	"testing"
-	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/internal/testenv"
 	"github.com/ringcache/ringcache/internal/testenv/memnet"
 	"github.com/ringcache/ringcache/server/internal/netloop"
@@ -31,7 +31,7 @@ const AnyPort = "127.0.0.1:0"
 
 // NewNetwork returns an empty in-memory network if the test runs in virtual time, and the real network otherwise.
 func NewNetwork() bus.Network {
-	if now := time.Now(); now == now.Round(0) { //nolint:staticcheck // only a synctest bubble has no monotonic clock
+	if clock.Simulated() {
 		return &memnet.Network{}
 	}
 	return bus.Identity{}.Net()

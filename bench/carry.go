@@ -27,7 +27,7 @@ const (
 // measureLarge starts a subject, and has a large value set and read while other clients work. What fails there is said to progress and counted; an error
 // is only what keeps the whole run from going on.
 func measureLarge(ctx context.Context, o *largeOptions, dir string, k way, progress io.Writer) (*carried, error) {
-	s, err := startSubject(ctx, dir, k.subject, o.threads)
+	s, err := o.startSubject(ctx, dir, k.subject, o.threads)
 	if err != nil {
 		return nil, err
 	}

@@ -19,7 +19,7 @@ type facts struct {
 }
 
 // gatherFacts looks at the machine and asks the programs for their versions. What cannot be found out is said to be unknown.
-func gatherFacts(ctx context.Context, subjects []string) facts {
+func (l launcher) gatherFacts(ctx context.Context, subjects []string) facts {
 	f := facts{processors: runtime.NumCPU(), processor: "unknown", kernel: runtime.GOOS}
 	if text, err := os.ReadFile("/proc/cpuinfo"); err == nil {
 		f.processor = field(string(text), "model name")
@@ -34,8 +34,8 @@ func gatherFacts(ctx context.Context, subjects []string) facts {
 		f.kernel = "Linux " + strings.TrimSpace(string(text))
 	}
 	f.versions = []string{
-		"ringcache " + firstOutput(ctx, "git", "describe", "--tags", "--always", "--dirty") + ", built with " + runtime.Version(),
-		firstOutput(ctx, "redis-benchmark", "--version"),
+		"ringcache " + l.firstOutput(ctx, "git", "describe", "--tags", "--always", "--dirty") + ", built with " + runtime.Version(),
+		l.firstOutput(ctx, "redis-benchmark", "--version"),
 	}
 	programs := map[string][]string{
 		subjectRedis: {"redis-server"}, subjectRedisCluster: {"redis-server"}, subjectProxy: {"redis-server", "nutcracker"},
@@ -46,7 +46,7 @@ func gatherFacts(ctx context.Context, subjects []string) facts {
 		for _, program := range programs[s] {
 			if !seen[program] {
 				seen[program] = true
-				f.versions = append(f.versions, firstOutput(ctx, program, "--version"))
+				f.versions = append(f.versions, l.firstOutput(ctx, program, "--version"))
 			}
 		}
 	}
@@ -64,8 +64,8 @@ func field(text, name string) string {
 }
 
 // firstOutput is the first line that a program prints.
-func firstOutput(ctx context.Context, program string, args ...string) string {
-	out, _ := newCommand(ctx, program, args...).CombinedOutput() // some answer their version with a status that is not 0
+func (l launcher) firstOutput(ctx context.Context, program string, args ...string) string {
+	out, _ := l.command(ctx, program, args...).CombinedOutput() // some answer their version with a status that is not 0
 	line, _, _ := bytes.Cut(bytes.TrimSpace(out), []byte("\n"))
 	if len(line) == 0 {
 		return program + ", version unknown"

@@ -15,10 +15,10 @@ func TestField(t *testing.T) {
 }
 
 func TestFirstOutput(t *testing.T) {
-	if got := firstOutput(t.Context(), "go", "version"); !strings.HasPrefix(got, "go version") {
+	if got := testLauncher().firstOutput(t.Context(), "go", "version"); !strings.HasPrefix(got, "go version") {
 		t.Errorf("%q", got)
 	}
-	if got := firstOutput(t.Context(), "no-such-program"); got != "no-such-program, version unknown" {
+	if got := testLauncher().firstOutput(t.Context(), "no-such-program"); got != "no-such-program, version unknown" {
 		t.Errorf("%q", got)
 	}
 }

@@ -57,7 +57,7 @@ func runIdle(ctx context.Context, o *idleOptions, stdout, stderr io.Writer) erro
 		return err
 	}
 	defer os.RemoveAll(dir)
-	if err := buildCached(ctx, dir, o.subjects); err != nil {
+	if err := o.buildCached(ctx, dir, o.subjects); err != nil {
 		return err
 	}
 	runs := make(map[idlers][]float64)
@@ -100,7 +100,7 @@ func runIdle(ctx context.Context, o *idleOptions, stdout, stderr io.Writer) erro
 
 // measureIdle starts nodes, leaves them alone, and returns what they take together, in percent of a processor.
 func (o *idleOptions) measureIdle(ctx context.Context, dir string, k idlers) (float64, error) {
-	s, err := newSubject(dir, k.subject)
+	s, err := o.newSubject(dir, k.subject)
 	if err != nil {
 		return 0, err
 	}

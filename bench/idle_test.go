@@ -17,6 +17,7 @@ func TestIdle(t *testing.T) {
 		t.Fatal(err)
 	}
 	var out strings.Builder
+	o.launcher = testLauncher()
 	if err := runIdle(t.Context(), o, &out, t.Output()); err != nil {
 		t.Fatal(err)
 	}

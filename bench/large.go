@@ -94,7 +94,7 @@ func runLarge(ctx context.Context, o *largeOptions, stdout, stderr io.Writer) er
 		return err
 	}
 	defer os.RemoveAll(dir)
-	if err := buildCached(ctx, dir, o.subjects); err != nil {
+	if err := o.buildCached(ctx, dir, o.subjects); err != nil {
 		return err
 	}
 	runs := make(map[way][]*carried)

@@ -24,6 +24,7 @@ func TestLarge(t *testing.T) {
 		t.Fatal(err)
 	}
 	var out strings.Builder
+	o.launcher = testLauncher()
 	if err := runLarge(t.Context(), o, &out, t.Output()); err != nil {
 		t.Fatal(err)
 	}

@@ -156,7 +156,7 @@ func runLatency(ctx context.Context, o *latencyOptions, stdout, stderr io.Writer
 		return err
 	}
 	defer os.RemoveAll(dir)
-	if err := buildCached(ctx, dir, o.subjects); err != nil {
+	if err := o.buildCached(ctx, dir, o.subjects); err != nil {
 		return err
 	}
 	all := offers{runs: make(map[offer][]offered)}

@@ -113,6 +113,7 @@ func TestLatency(t *testing.T) {
 		t.Fatal(err)
 	}
 	var out strings.Builder
+	o.launcher = testLauncher()
 	if err := runLatency(t.Context(), o, &out, t.Output()); err != nil {
 		t.Fatal(err)
 	}
@@ -146,6 +147,7 @@ func TestScaling(t *testing.T) {
 		t.Fatal(err)
 	}
 	var out strings.Builder
+	o.launcher = testLauncher()
 	if err := runScaling(t.Context(), o, &out, t.Output()); err != nil {
 		t.Fatal(err)
 	}

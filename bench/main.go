@@ -48,6 +48,7 @@ import (
 )
 
 type options struct {
+	launcher
 	rounds, requests, keys, memoryKeys int
 	threads                            int
 	pipelines, sizes, clients          []int

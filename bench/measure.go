@@ -57,7 +57,7 @@ func (o *options) driveRedis(ctx context.Context, s *subject, p *point, requests
 		return m, err
 	}
 	args := p.arguments(s, requests, o.keysAt(p.size), scenarios[p.test].command)
-	out, err := redisBenchmark(ctx, patience(requests), args)
+	out, err := s.redisBenchmark(ctx, patience(requests), args)
 	if err != nil {
 		return m, err
 	}
@@ -77,10 +77,10 @@ func patience(requests int) time.Duration {
 }
 
 // redisBenchmark returns what redis-benchmark prints. By itself it would wait for replies for ever.
-func redisBenchmark(ctx context.Context, limit time.Duration, args []string) (string, error) {
+func (l launcher) redisBenchmark(ctx context.Context, limit time.Duration, args []string) (string, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("the server did not answer all requests within %v", limit))
 	defer cancel()
-	out, err := newCommand(ctx, "redis-benchmark", args...).CombinedOutput()
+	out, err := l.command(ctx, "redis-benchmark", args...).CombinedOutput()
 	if err != nil {
 		return "", fmt.Errorf("redis-benchmark: %w\n%s", cmp.Or(context.Cause(ctx), err), out)
 	}

@@ -65,7 +65,7 @@ func TestParseClusterRate(t *testing.T) {
 func TestErrorsOfCluster(t *testing.T) {
 	testenv.Tool(t, "redis-server")
 	testenv.Tool(t, "redis-benchmark")
-	s, err := newSubject(t.TempDir(), subjectRedisCluster)
+	s, err := testLauncher().newSubject(t.TempDir(), subjectRedisCluster)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -111,7 +111,7 @@ func TestSilentServer(t *testing.T) {
 	}
 	defer ln.Close()
 	_, port, _ := net.SplitHostPort(ln.Addr().String())
-	out, err := redisBenchmark(t.Context(), 200*time.Millisecond, []string{"-p", port, "-n", "10", "-t", "get"})
+	out, err := testLauncher().redisBenchmark(t.Context(), 200*time.Millisecond, []string{"-p", port, "-n", "10", "-t", "get"})
 	if err == nil || !strings.Contains(err.Error(), "did not answer") {
 		t.Errorf("%q, %v", out, err)
 	}

@@ -16,6 +16,7 @@ import (
 
 // memoryOptions are what `bench memory` may be told.
 type memoryOptions struct {
+	launcher
 	sizes    []int // numbers of keys
 	subjects []string
 	threads  int
@@ -76,7 +77,7 @@ func runMemory(ctx context.Context, o *memoryOptions, stdout, stderr io.Writer) 
 		return err
 	}
 	defer os.RemoveAll(dir)
-	if err := buildCached(ctx, dir, o.subjects); err != nil {
+	if err := o.buildCached(ctx, dir, o.subjects); err != nil {
 		return err
 	}
 	var all []footprint
@@ -103,7 +104,7 @@ func measureMemory(ctx context.Context, o *memoryOptions, dir, name string, keys
 	d := o.data
 	d.keys = keys
 	f = footprint{subject: name, keys: int64(keys)}
-	s, err := startSubject(ctx, dir, name, o.threads)
+	s, err := o.startSubject(ctx, dir, name, o.threads)
 	if err != nil {
 		return f, err
 	}
@@ -123,7 +124,7 @@ func measureMemory(ctx context.Context, o *memoryOptions, dir, name string, keys
 	s.stop()
 	fmt.Fprintf(progress, "%-14s %9d keys  %7.1f MB resident after the others were deleted; steady: %v\n", name, f.reduced.keys,
 		mb(f.reduced.resident.bytes), f.reduced.resident)
-	rest, err := startSubject(ctx, dir, name, o.threads)
+	rest, err := o.startSubject(ctx, dir, name, o.threads)
 	if err != nil {
 		return f, err
 	}

@@ -70,7 +70,7 @@ func (s *subject) startRedisCluster(ctx context.Context) error {
 		create = append(create, addr(s.ports[i]))
 	}
 	create = append(create, "--cluster-replicas", "1", "--cluster-yes")
-	if out, err := newCommand(ctx, "redis-cli", create...).CombinedOutput(); err != nil {
+	if out, err := s.command(ctx, "redis-cli", create...).CombinedOutput(); err != nil {
 		return fmt.Errorf("redis-cli: %w\n%s", err, out)
 	}
 	for _, port := range s.ports {

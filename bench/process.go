@@ -12,8 +12,19 @@ import (
 	"time"
 )
 
-// newCommand prepares every child process. Tests replace it, so that no child outlives them.
-var newCommand = exec.CommandContext
+// launcher starts child processes and builds cached. The zero value uses os/exec and go build. Tests set the fields so
+// that no child outlives them, and so that they build only once.
+type launcher struct {
+	newCommand func(ctx context.Context, name string, args ...string) *exec.Cmd
+	build      func(ctx context.Context, dir string) error
+}
+
+func (l launcher) command(ctx context.Context, name string, args ...string) *exec.Cmd {
+	if l.newCommand != nil {
+		return l.newCommand(ctx, name, args...)
+	}
+	return exec.CommandContext(ctx, name, args...)
+}
 
 // process is one of a subject's.
 type process struct {
@@ -24,7 +35,7 @@ type process struct {
 
 func (s *subject) start(path string, args ...string) error {
 	p := &process{
-		Cmd: newCommand(context.Background(), path, args...), log: filepath.Join(s.dir, fmt.Sprintf("%d-%d.log", s.port, len(s.procs))), ended: make(chan struct{}),
+		Cmd: s.command(context.Background(), path, args...), log: filepath.Join(s.dir, fmt.Sprintf("%d-%d.log", s.port, len(s.procs))), ended: make(chan struct{}),
 	}
 	log, err := os.Create(p.log)
 	if err != nil {

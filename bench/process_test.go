@@ -8,7 +8,7 @@ import (
 
 // TestProcessEnds: when one of a subject's processes has ended by itself, nothing is measured of the others, and its last words are in the error.
 func TestProcessEnds(t *testing.T) {
-	s, err := newSubject(t.TempDir(), "two")
+	s, err := testLauncher().newSubject(t.TempDir(), "two")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -70,7 +70,7 @@ func runPubSub(ctx context.Context, o *pubSubOptions, stdout, stderr io.Writer) 
 		return err
 	}
 	defer os.RemoveAll(dir)
-	if err := buildCached(ctx, dir, o.subjects); err != nil {
+	if err := o.buildCached(ctx, dir, o.subjects); err != nil {
 		return err
 	}
 	runs := make(map[audience][]delivery)

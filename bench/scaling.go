@@ -52,7 +52,7 @@ func runScaling(ctx context.Context, o *scalingOptions, stdout, stderr io.Writer
 		return err
 	}
 	defer os.RemoveAll(dir)
-	if err := buildCached(ctx, dir, o.subjects); err != nil {
+	if err := o.buildCached(ctx, dir, o.subjects); err != nil {
 		return err
 	}
 	t, direct, proxied := newTable(), []offered(nil), []offered(nil)
@@ -93,7 +93,7 @@ func runScaling(ctx context.Context, o *scalingOptions, stdout, stderr io.Writer
 
 // measureCluster starts a cluster, and measures it once.
 func (o *scalingOptions) measureCluster(ctx context.Context, dir string, t *table, nodes, threads int) error {
-	s, err := newSubject(dir, fmt.Sprintf("%d nodes with %d threads", nodes, threads))
+	s, err := o.newSubject(dir, fmt.Sprintf("%d nodes with %d threads", nodes, threads))
 	if err != nil {
 		return err
 	}
@@ -116,7 +116,7 @@ func (o *scalingOptions) measureCluster(ctx context.Context, dir string, t *tabl
 
 // compareWays asks one of two nodes for keys of its own, and then for keys of the other.
 func (o *scalingOptions) compareWays(ctx context.Context, dir string) (direct, proxied offered, err error) {
-	s, err := newSubject(dir, "two nodes")
+	s, err := o.newSubject(dir, "two nodes")
 	if err != nil {
 		return direct, proxied, err
 	}

@@ -108,7 +108,7 @@ func (o *options) prepare(ctx context.Context, s *subject, p *point) error {
 		if err := s.fillAll(ctx, o.dataset(p.size)); err != nil {
 			return err
 		}
-	} else if _, err := redisBenchmark(ctx, patience(requests), fill.arguments(s, requests, keys, nil)); err != nil {
+	} else if _, err := s.redisBenchmark(ctx, patience(requests), fill.arguments(s, requests, keys, nil)); err != nil {
 		return err
 	}
 	s.holds = state

@@ -19,7 +19,7 @@ func run(ctx context.Context, o *options, args []string, stdout, stderr io.Write
 	if _, err := exec.LookPath("redis-benchmark"); err != nil {
 		return fmt.Errorf("%w (Debian: apt-get install redis-tools)", err)
 	}
-	if err := buildCached(ctx, dir, o.subjects); err != nil {
+	if err := o.buildCached(ctx, dir, o.subjects); err != nil {
 		return err
 	}
 	r := report{date: time.Now(), args: args, options: o, table: newTable()}
@@ -40,7 +40,7 @@ func run(ctx context.Context, o *options, args []string, stdout, stderr io.Write
 		})
 	}
 	// Who stops a long run sees what it has found until then.
-	r.facts = gatherFacts(context.WithoutCancel(ctx), r.table.subjects)
+	r.facts = o.gatherFacts(context.WithoutCancel(ctx), r.table.subjects)
 	r.write(stdout, nil)
 	if err != nil {
 		return fmt.Errorf("not all was measured: %w", err)

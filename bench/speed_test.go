@@ -146,6 +146,7 @@ func TestRun(t *testing.T) {
 		t.Fatal(err)
 	}
 	var out strings.Builder
+	o.launcher = testLauncher()
 	if err := run(t.Context(), o, args, &out, t.Output()); err != nil {
 		t.Fatal(err)
 	}

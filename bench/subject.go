@@ -47,6 +47,7 @@ const (
 
 // subject is one server, or one cluster, under load.
 type subject struct {
+	launcher
 	name      string
 	dir       string // its files; nothing of those that ran before is in it
 	port      int    // clients go here
@@ -62,7 +63,7 @@ type subject struct {
 // a cluster as much as a tenth of a processor. missing says what is left out, as it is not installed.
 func (o *options) visit(ctx context.Context, dir string, fn func(*subject) error) (missing []string, err error) {
 	for _, name := range o.subjects {
-		s, err := startSubject(ctx, dir, name, o.threads)
+		s, err := o.startSubject(ctx, dir, name, o.threads)
 		if errors.Is(err, errMissing) {
 			missing = append(missing, strings.TrimPrefix(err.Error(), "start "))
 			continue
@@ -83,16 +84,14 @@ func (o *options) visit(ctx context.Context, dir string, fn func(*subject) error
 }
 
 // buildCached builds this tree's cached into dir, if one of the subjects needs it.
-func buildCached(ctx context.Context, dir string, subjects []string) error {
+func (l launcher) buildCached(ctx context.Context, dir string, subjects []string) error {
 	if !slices.ContainsFunc(subjects, func(s string) bool { _, cached := cutBuild(s); return ours(s) && cached == "" }) {
 		return nil
 	}
-	return goBuild(ctx, dir)
-}
-
-// goBuild writes this tree's cached into dir. Tests replace it, so that they build only once.
-var goBuild = func(ctx context.Context, dir string) error {
-	out, err := newCommand(ctx, "go", "build", "-o", dir, "github.com/ringcache/ringcache/cmd/cached").CombinedOutput()
+	if l.build != nil {
+		return l.build(ctx, dir)
+	}
+	out, err := l.command(ctx, "go", "build", "-o", dir, "github.com/ringcache/ringcache/cmd/cached").CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("go build: %w\n%s", err, out)
 	}
@@ -103,14 +102,14 @@ var goBuild = func(ctx context.Context, dir string) error {
 var errMissing = errors.New("not installed")
 
 // newSubject is a subject of which nothing runs yet, with a directory of its own in dir, which stop removes.
-func newSubject(dir, name string) (*subject, error) {
+func (l launcher) newSubject(dir, name string) (*subject, error) {
 	files, err := os.MkdirTemp(dir, "run-")
-	return &subject{name: name, dir: files, copies: 1}, err
+	return &subject{launcher: l, name: name, dir: files, copies: 1}, err
 }
 
 // startSubject starts one subject. dir has this tree's cached, if that is needed. After an error nothing of it runs.
-func startSubject(ctx context.Context, dir, name string, threads int) (*subject, error) {
-	s, err := newSubject(dir, name)
+func (l launcher) startSubject(ctx context.Context, dir, name string, threads int) (*subject, error) {
+	s, err := l.newSubject(dir, name)
 	if err != nil {
 		return nil, err
 	}

@@ -18,6 +18,7 @@ import (
 
 // syncOptions are what `bench sync` may be told.
 type syncOptions struct {
+	launcher
 	rounds   int
 	subjects []string
 	rate     float64 // requests per second
@@ -91,7 +92,7 @@ func runSync(ctx context.Context, o *syncOptions, stdout, stderr io.Writer) erro
 		return err
 	}
 	defer os.RemoveAll(dir)
-	if err := buildCached(ctx, dir, o.subjects); err != nil {
+	if err := o.buildCached(ctx, dir, o.subjects); err != nil {
 		return err
 	}
 	runs := make(map[string][]*synced)
@@ -166,7 +167,7 @@ func (o *syncOptions) write(w io.Writer, runs map[string][]*synced) {
 
 // measureSync fills a subject, puts it under load and gives it one more node.
 func measureSync(ctx context.Context, o *syncOptions, dir, name string) (*synced, error) {
-	s, err := startSubject(ctx, dir, name, o.threads)
+	s, err := o.startSubject(ctx, dir, name, o.threads)
 	if err != nil {
 		return nil, err
 	}

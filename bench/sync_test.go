@@ -21,6 +21,7 @@ func TestSync(t *testing.T) {
 		t.Fatal(err)
 	}
 	var out strings.Builder
+	o.launcher = testLauncher()
 	if err := runSync(t.Context(), o, &out, t.Output()); err != nil {
 		t.Fatal(err)
 	}
@@ -42,7 +43,7 @@ func TestReplicaIsWhole(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := startSubject(t.Context(), t.TempDir(), subjectRedis, 0)
+	s, err := testLauncher().startSubject(t.Context(), t.TempDir(), subjectRedis, 0)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,7 +8,7 @@ import (
 func TestSetAccess(t *testing.T) {
 	const now = int64(1_750_000_000_000)
 	for _, lfu := range []bool{false, true} {
-		ks := New(Options{Hash: func(key []byte) uint64 { return uint64(len(key)) }})
+		ks := newKeyspace(Options{Hash: func(key []byte) uint64 { return uint64(len(key)) }})
 		ks.TrackLFU(lfu)
 		ks.LockSlot(7)
 		r := ks.Ref(7, 0, []byte("k"))

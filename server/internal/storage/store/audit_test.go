@@ -253,7 +253,7 @@ func (p *pool) audit() error {
 	for name, c := range map[string]struct {
 		head    uint32
 		n, each int
-	}{"dirty": {p.dirty, p.nDirty, sheetPages()}, "clean": {p.clean, p.nClean, sheetPages()}, "loose": {p.loose, p.nLoose - held, 1}} {
+	}{"dirty": {p.dirty, p.nDirty, p.sheetPages()}, "clean": {p.clean, p.nClean, p.sheetPages()}, "loose": {p.loose, p.nLoose - held, 1}} {
 		if n, err := follow(name, c.head); err != nil || n*c.each != c.n {
 			return fmt.Errorf("%d pages are %s, %d counted: %w", n*c.each, name, c.n, err)
 		}
@@ -266,7 +266,7 @@ func (p *pool) audit() error {
 	live, used := 0, 0
 	for i := range p.pages {
 		pg := &p.pages[i]
-		if i < wholeSheets(1+int(p.color%colors)) {
+		if i < p.wholeSheets(1+int(p.color%colors)) {
 			continue
 		}
 		name := chained[uint32(i)]
@@ -306,8 +306,8 @@ func (p *pool) audit() error {
 
 // auditFree is in which chains a free page may be: it is loose beside pages in use; else the first of its sheet is dirty or clean, and stands for the others.
 func (p *pool) auditFree(n int) []string {
-	first := n &^ (sheetPages() - 1)
-	for i := range sheetPages() {
+	first := n &^ (p.sheetPages() - 1)
+	for i := range p.sheetPages() {
 		if p.pages[first+i].state != pageFree {
 			return []string{"loose"}
 		}

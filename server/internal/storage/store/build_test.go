@@ -9,7 +9,7 @@ import (
 func TestIndexIsBuiltInSteps(t *testing.T) {
 	const slot, members, most = 7, 200_000, 256 << 10
 	for _, steps := range []int{0, 1, 5, members} {
-		ks := New(Options{Hash: hash, Poison: true})
+		ks := newKeyspace(Options{Hash: hash, Poison: true})
 		ks.LockSlot(slot)
 		before := ks.Footprint()
 		b := ks.Build(slot, TypeSet, members)

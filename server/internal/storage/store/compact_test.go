@@ -65,7 +65,7 @@ func TestCompactionGivesMemoryBack(t *testing.T) {
 		keys = 100_000
 	}
 	// Without poison, which would touch every page.
-	ks, fresh := New(Options{Hash: goodHash}), New(Options{Hash: goodHash})
+	ks, fresh := newKeyspace(Options{Hash: goodHash}), newKeyspace(Options{Hash: goodHash})
 	defer ks.Close()
 	defer fresh.Close()
 	for i := range keys {
@@ -118,7 +118,7 @@ func TestConcurrentMaintenanceBesideOthers(t *testing.T) {
 	if !testenv.Soak() || raceEnabled {
 		keys, rounds = 10_000, 2
 	}
-	ks := New(Options{Hash: goodHash, Poison: true})
+	ks := newKeyspace(Options{Hash: goodHash, Poison: true})
 	defer ks.Close()
 	var done atomic.Bool
 	var wg sync.WaitGroup
@@ -237,7 +237,7 @@ func TestMaintenanceStepsAreShort(t *testing.T) {
 	if raceEnabled {
 		keys /= 4
 	}
-	ks := New(Options{Hash: goodHash})
+	ks := newKeyspace(Options{Hash: goodHash})
 	defer ks.Close()
 	for i := range keys {
 		_, key := compactKey(i)
@@ -288,7 +288,7 @@ func TestCompactionForgetsItsPlace(t *testing.T) {
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			ks := New(Options{Hash: goodHash, Poison: true})
+			ks := newKeyspace(Options{Hash: goodHash, Poison: true})
 			defer ks.Close()
 			sh := ks.shardOf(slot)
 			set := ks.Ref(slot, 0, []byte("set"))

@@ -9,7 +9,7 @@ import (
 
 // TestCountIn counts the keys of some slots, and finds the slot of each.
 func TestCountIn(t *testing.T) {
-	ks := New(Options{Hash: hash})
+	ks := newKeyspace(Options{Hash: hash})
 	in := new(slots.Set)
 	var each []int // of the keys in the set, in order
 	for slot := 0; slot < Slots; slot += 977 {

@@ -27,7 +27,7 @@ type dictModel struct {
 
 func newDictModel(t *testing.T, seed uint64) *dictModel {
 	m := &dictModel{
-		t: t, rnd: rand.New(rand.NewPCG(seed, 4)), ks: New(Options{Hash: goodHash, Poison: true}), want: map[string]modelField{},
+		t: t, rnd: rand.New(rand.NewPCG(seed, 4)), ks: newKeyspace(Options{Hash: goodHash, Poison: true}), want: map[string]modelField{},
 	}
 	m.r = m.ks.Ref(0, 0, []byte("dictionary"))
 	m.d = &dictObject{Dict: m.ks.newDict(0)}

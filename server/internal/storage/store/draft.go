@@ -32,14 +32,14 @@ type drafts struct {
 
 // NewDraft makes room for a string of n bytes, draftFrom at least. They are to be written to Bytes, and the value of a key is to be set to these very bytes. No lock is needed.
 func (ks *Keyspace) NewDraft(n int) *Draft {
-	d := &Draft{ks: ks, p: ks.large.alloc(n), n: n, came: n, class: largeClass(n)}
+	d := &Draft{ks: ks, p: ks.large.alloc(n), n: n, came: n, class: ks.maps.largeClass(n)}
 	d.enter(&d.Bytes()[0])
 	return d
 }
 
 // DraftOf copies a value, so that a key can be given it in no time. Nobody may change the value until the draft has been discarded. No lock is needed.
 func (ks *Keyspace) DraftOf(val []byte) *Draft {
-	d := &Draft{ks: ks, p: ks.large.alloc(len(val)), n: len(val), came: len(val), class: largeClass(len(val))}
+	d := &Draft{ks: ks, p: ks.large.alloc(len(val)), n: len(val), came: len(val), class: ks.maps.largeClass(len(val))}
 	longcopy.Copy(d.Bytes(), val)
 	d.enter(&val[0])
 	return d
@@ -53,7 +53,7 @@ func (d *Draft) enter(of *byte) {
 		all.of = map[*byte]*Draft{}
 	}
 	d.of, all.of[of] = of, d
-	all.bytes.Add(int64(largeSize(d.came)))
+	all.bytes.Add(int64(d.ks.maps.largeSize(d.came)))
 	all.n.Store(int32(len(all.of)))
 }
 
@@ -64,7 +64,7 @@ func (d *Draft) Bytes() []byte { return bytesAt(d.p, d.n) }
 func (d *Draft) Came(n int) { d.ks.drafts.bytes.Add(d.grow(n)) }
 
 func (d *Draft) grow(n int) (bytes int64) {
-	bytes = int64(largeSize(n) - largeSize(d.came))
+	bytes = int64(d.ks.maps.largeSize(n) - d.ks.maps.largeSize(d.came))
 	d.ks.maps.resident.Add(bytes)
 	d.came = n
 	return bytes
@@ -76,7 +76,7 @@ func (d *Draft) Discard() {
 		return
 	}
 	if at := (d.came + trimStep - 1) &^ (trimStep - 1); at < d.n { // an older value may have left memory there
-		decommit(bytesAt(unsafe.Add(d.p, at), roundUp(d.n-at)))
+		d.ks.maps.decommit(bytesAt(unsafe.Add(d.p, at), d.ks.maps.roundUp(d.n-at)))
 	}
 	d.ks.large.free(d.p, d.class, d.came)
 }
@@ -91,7 +91,7 @@ func (d *Draft) leave() bool {
 	}
 	delete(all.of, d.of)
 	d.of = nil
-	all.bytes.Add(-int64(largeSize(d.came)))
+	all.bytes.Add(-int64(d.ks.maps.largeSize(d.came)))
 	all.n.Store(int32(len(all.of)))
 	return true
 }

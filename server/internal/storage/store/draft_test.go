@@ -7,7 +7,7 @@ import (
 
 // TestDrafts: a key takes the memory of a draft that was made for its value, whether it is new, overwrites a value as long or a short one; and no draft takes or loses memory that is not its own.
 func TestDrafts(t *testing.T) {
-	ks := New(Options{Hash: hash, Poison: true})
+	ks := newKeyspace(Options{Hash: hash, Poison: true})
 	defer ks.Close()
 	r := ks.Ref(7, 0, []byte("key"))
 	set := func(val []byte) []byte {

@@ -22,7 +22,7 @@ const (
 const engineNow = 1_750_000_000_000
 
 // newEngine returns an empty keyspace with the hash that nodes use.
-func newEngine() *store.Keyspace { return store.New(store.Options{Hash: xxhash.Sum64}) }
+func newEngine() *store.Keyspace { return store.NewOnTestSystem(store.Options{Hash: xxhash.Sum64}) }
 
 // release gives back what a keyspace holds outside the Go heap, if it does: a benchmark makes one after another.
 func release(ks *store.Keyspace) {

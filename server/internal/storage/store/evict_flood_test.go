@@ -101,8 +101,8 @@ func TestConcurrentFlood(t *testing.T) {
 		limit, writes = 16<<20, 20_000
 	}
 	for _, p := range evicting[:testenv.Raced(len(evicting), 3)] {
-		sink := &floodSink{copy: New(Options{Hash: hash})}
-		f := &flood{ks: New(Options{Hash: hash, Sink: sink}), limit: limit}
+		sink := &floodSink{copy: newKeyspace(Options{Hash: hash})}
+		f := &flood{ks: newKeyspace(Options{Hash: hash, Sink: sink}), limit: limit}
 		f.ks.SetEviction(p, 5)
 		f.run(writes, func(i int) int64 {
 			if p.Volatile() && i%100 != 0 {
@@ -133,7 +133,7 @@ func TestConcurrentFlood(t *testing.T) {
 // TestConcurrentFloodRefused: where nothing may go, writes are refused and nothing is lost.
 func TestConcurrentFloodRefused(t *testing.T) {
 	for _, p := range []Policy{NoEviction, VolatileLRU, VolatileTTL} {
-		f := &flood{ks: New(Options{Hash: hash}), limit: 4 << 20}
+		f := &flood{ks: newKeyspace(Options{Hash: hash}), limit: 4 << 20}
 		f.ks.SetEviction(p, 5)
 		f.run(2000, func(int) int64 { return 0 })
 		if f.highest.Load() > f.limit*102/100 || f.refused.Load() == 0 || f.ks.Stats().Evicted != 0 {
@@ -147,7 +147,7 @@ func TestConcurrentFloodRefused(t *testing.T) {
 func TestFairness(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine does it all")
 	rounds, perRound := 400, 100
-	ks := New(Options{Hash: goodHash, Random: testenv.Rand(t)})
+	ks := newKeyspace(Options{Hash: goodHash, Random: testenv.Rand(t)})
 	ks.SetEviction(AllKeysRandom, 5)
 	type group struct {
 		name       string
@@ -209,7 +209,7 @@ func TestFairness(t *testing.T) {
 func BenchmarkEvict(b *testing.B) {
 	for _, p := range append([]Policy{NoEviction}, evicting...) {
 		b.Run(p.String(), func(b *testing.B) {
-			ks := New(Options{Hash: hash})
+			ks := newKeyspace(Options{Hash: hash})
 			ks.SetEviction(p, 5)
 			const n = 200_000
 			val := make([]byte, 32)

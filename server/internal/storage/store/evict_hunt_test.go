@@ -10,7 +10,7 @@ import (
 
 // TestFewLargeExpire: a few large keys that expire among many that live long go soon, though they are no share of the keys.
 func TestFewLargeExpire(t *testing.T) {
-	ks := New(Options{Hash: hash})
+	ks := newKeyspace(Options{Hash: hash})
 	defer ks.Close()
 	for i := range 1000 {
 		put(ks, 5, 0, fmt.Sprint("k", i), now+86_400_000)
@@ -44,7 +44,7 @@ func TestExpiredBeforeOthers(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine does it all")
 	even := func(slot uint16) bool { return slot%2 == 0 }
 	for p := NoEviction; p <= VolatileTTL; p++ {
-		ks := New(Options{Hash: hash})
+		ks := newKeyspace(Options{Hash: hash})
 		ks.SetEviction(p, 5)
 		for i := range 5000 {
 			put(ks, spread(i), i%3, fmt.Sprint("k", i), now+86_400_000)
@@ -55,7 +55,7 @@ func TestExpiredBeforeOthers(t *testing.T) {
 			setLong(ks, uint16(1000*i), fmt.Sprint("large", i), now+1000)
 		}
 		setLong(ks, 7, "of another", now+1000)
-		limit := small + int64(largeSize(longValue)) + 8000 // room for one of them
+		limit := small + int64(testSystem.largeSize(longValue)) + 8000 // room for one of them
 		if got := ks.Evict(now+1001, limit, long, even); got != EvictDone || ks.Stats().Evicted != 0 || ks.Stats().Expired != 5 {
 			t.Errorf("%v: result %v, %+v", p, got, ks.Stats())
 		}
@@ -70,7 +70,7 @@ func TestExpiredBeforeOthers(t *testing.T) {
 
 // TestHuntIsBounded: a write that finds memory full goes on with the search for what has expired, and is not refused before that ends.
 func TestHuntIsBounded(t *testing.T) {
-	ks := New(Options{Hash: hash})
+	ks := newKeyspace(Options{Hash: hash})
 	defer ks.Close()
 	const n = 20_000
 	for i := range n {
@@ -95,7 +95,7 @@ func TestHuntIsBounded(t *testing.T) {
 
 // TestExpireEndsRest: once no key may give way, the next that gains an expiry does at once.
 func TestExpireEndsRest(t *testing.T) {
-	ks := New(Options{Hash: hash})
+	ks := newKeyspace(Options{Hash: hash})
 	defer ks.Close()
 	ks.SetEviction(VolatileLRU, 5)
 	even := func(slot uint16) bool { return slot%2 == 0 }

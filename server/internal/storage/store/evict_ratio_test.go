@@ -46,7 +46,7 @@ type storeCache struct {
 }
 
 func newStoreCache(p Policy, decayMinutes, keys, size int) *storeCache {
-	c := &storeCache{ks: New(Options{Hash: goodHash, Random: rand.New(rand.NewPCG(1, 4))}), size: int64(size), refs: make([]Ref, keys)}
+	c := &storeCache{ks: newKeyspace(Options{Hash: goodHash, Random: rand.New(rand.NewPCG(1, 4))}), size: int64(size), refs: make([]Ref, keys)}
 	c.ks.SetEviction(p, defaultSamples)
 	c.ks.SetLFU(lfuLogFactor, decayMinutes)
 	for i := range c.refs {

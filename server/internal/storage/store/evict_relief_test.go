@@ -25,7 +25,7 @@ func newTwins(p Policy, limit int64) *twins {
 	w := &twins{limit: limit, at: now}
 	sinks := [2]*floodSink{{}, {}}
 	for i := range w.ks {
-		w.ks[i] = New(Options{Hash: hash, Sink: sinks[i]})
+		w.ks[i] = newKeyspace(Options{Hash: hash, Sink: sinks[i]})
 		w.ks[i].SetEviction(p, 5)
 	}
 	sinks[0].copy, sinks[1].copy = w.ks[1], w.ks[0]
@@ -93,7 +93,7 @@ func TestRelief(t *testing.T) {
 func TestReliefBounds(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine does it all")
 	for _, p := range evicting {
-		ks := New(Options{Hash: hash})
+		ks := newKeyspace(Options{Hash: hash})
 		ks.SetEviction(p, 5)
 		for i := range 1000 {
 			r := put(ks, spread(i), 0, fmt.Sprint("k", i), now+1e6)
@@ -145,7 +145,7 @@ func TestReliefBounds(t *testing.T) {
 
 // TestReliefKnowsItsEnd: a keyspace that has nothing to free says so, however short the time and however many keys are looked at for each that goes.
 func TestReliefKnowsItsEnd(t *testing.T) {
-	ks := New(Options{Hash: hash})
+	ks := newKeyspace(Options{Hash: hash})
 	defer ks.Close()
 	ks.SetEviction(AllKeysLRU, 1000)
 	for i := range 20_000 {
@@ -161,7 +161,7 @@ func TestReliefKnowsItsEnd(t *testing.T) {
 // no key may go, the next that may is found before a write is refused.
 func TestSearchesAreApart(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine does it all")
-	ks := New(Options{Hash: hash, Sink: keeper(twinOwned(0))})
+	ks := newKeyspace(Options{Hash: hash, Sink: keeper(twinOwned(0))})
 	defer ks.Close()
 	ks.SetEviction(VolatileLRU, 5)
 	for i := range 30_000 {

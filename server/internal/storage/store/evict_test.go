@@ -55,7 +55,7 @@ func TestPolicyNames(t *testing.T) {
 }
 
 func TestSetEviction(t *testing.T) {
-	ks := New(Options{Hash: hash})
+	ks := newKeyspace(Options{Hash: hash})
 	if p, n := ks.Eviction(); p != NoEviction || n != defaultSamples {
 		t.Errorf("at first %v with %d samples", p, n)
 	}
@@ -112,7 +112,7 @@ func TestPool(t *testing.T) {
 // TestNothingToEvict: where no key may go, none does, and Evict says so.
 func TestNothingToEvict(t *testing.T) {
 	for p := NoEviction; p <= VolatileTTL; p++ {
-		ks := New(Options{Hash: hash})
+		ks := newKeyspace(Options{Hash: hash})
 		ks.SetEviction(p, 5)
 		if got := ks.Evict(now, 1, long, nil); got != EvictDone {
 			t.Errorf("%v: an empty keyspace: %v", p, got)
@@ -148,7 +148,7 @@ func TestEvictAll(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine does it all")
 	for _, p := range evicting {
 		var gone []string
-		ks := New(Options{Hash: hash, Sink: sinkFunc(func(slot uint16, db int, args [][]byte) {
+		ks := newKeyspace(Options{Hash: hash, Sink: sinkFunc(func(slot uint16, db int, args [][]byte) {
 			gone = append(gone, fmt.Sprintf("%d/%d %s", slot, db, args))
 		})})
 		ks.SetEviction(p, 5)
@@ -195,7 +195,7 @@ func TestEvictOrder(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine does it all")
 	const n = 2000
 	for _, p := range []Policy{AllKeysLRU, VolatileLRU, AllKeysLFU, VolatileLFU, VolatileTTL} {
-		ks := New(Options{Hash: hash})
+		ks := newKeyspace(Options{Hash: hash})
 		ks.SetEviction(p, 10)
 		ks.SetLFU(0, 0) // an exact counter, up to 255
 		refs := make([]Ref, n)
@@ -233,7 +233,7 @@ func TestEvictOrder(t *testing.T) {
 
 // TestUsedSinceSampled: a candidate that has been used since it was looked at stays.
 func TestUsedSinceSampled(t *testing.T) {
-	ks := New(Options{Hash: hash})
+	ks := newKeyspace(Options{Hash: hash})
 	ks.SetEviction(AllKeysLRU, 64)
 	var refs []Ref
 	for i := range 12 { // few enough that the pool knows them all
@@ -262,7 +262,7 @@ func TestUsedSinceSampled(t *testing.T) {
 // TestExpiredGoFirst: keys that have expired go before any other, as expired ones.
 func TestExpiredGoFirst(t *testing.T) {
 	for _, p := range evicting {
-		ks := New(Options{Hash: hash})
+		ks := newKeyspace(Options{Hash: hash})
 		ks.SetEviction(p, 64)
 		for i := range 10 {
 			put(ks, 5, 0, fmt.Sprint("k", i), now+1e6)
@@ -283,7 +283,7 @@ func TestRareVolatile(t *testing.T) {
 		n = 20_000
 	}
 	for _, p := range []Policy{VolatileLRU, VolatileTTL, VolatileRandom} {
-		ks := New(Options{Hash: hash})
+		ks := newKeyspace(Options{Hash: hash})
 		ks.SetEviction(p, 5)
 		for i := range n {
 			put(ks, spread(i), i%2, fmt.Sprint("k", i), 0)
@@ -319,7 +319,7 @@ func TestRareVolatile(t *testing.T) {
 // TestVolatileOfOthers: keys with an expiry that are copies of other nodes' are no reason to search at every call.
 func TestVolatileOfOthers(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine does it all")
-	ks := New(Options{Hash: hash})
+	ks := newKeyspace(Options{Hash: hash})
 	ks.SetEviction(VolatileLRU, 5)
 	for i := range 50_000 {
 		at := int64(0)
@@ -352,7 +352,7 @@ func TestVolatileOfOthers(t *testing.T) {
 
 // TestEvictBudget: a call stops when its time is spent, and says that there is more.
 func TestEvictBudget(t *testing.T) {
-	ks := New(Options{Hash: hash})
+	ks := newKeyspace(Options{Hash: hash})
 	ks.SetEviction(AllKeysLRU, 5)
 	for i := range 4000 {
 		put(ks, spread(i), 0, fmt.Sprint("k", i), 0)
@@ -373,7 +373,7 @@ func TestEvictBudget(t *testing.T) {
 }
 
 func TestSetLFU(t *testing.T) {
-	ks := New(Options{Hash: hash})
+	ks := newKeyspace(Options{Hash: hash})
 	ks.TrackLFU(true)
 	r := put(ks, 1, 0, "k", 0)
 	it := ks.Lookup(r, now, 0)
@@ -402,7 +402,7 @@ func TestSetLFU(t *testing.T) {
 
 // TestStaleCandidate: a remembered candidate that now ranks behind the next one goes back to the pool, and the next one goes.
 func TestStaleCandidate(t *testing.T) {
-	ks := New(Options{Hash: hash})
+	ks := newKeyspace(Options{Hash: hash})
 	used, idle := put(ks, 5, 0, "used", 0), put(ks, 5, 0, "idle", 0)
 	e := &ks.eviction.parts[0]
 	e.begin(ks, AllKeysLRU, 5, now, 0, long, nil)

@@ -75,7 +75,7 @@ func TestExpiredKeysGoSoon(t *testing.T) {
 		t.Run(fmt.Sprintf("%d slots, %d0%% forever", l.slots, l.forever), func(t *testing.T) {
 			runtime.LockOSThread()
 			defer runtime.UnlockOSThread()
-			l.ks, l.rnd, l.byMs = New(Options{Hash: goodHash}), rand.New(rand.NewPCG(1, 2)), make([]int, 2*loadMinute+2)
+			l.ks, l.rnd, l.byMs = newKeyspace(Options{Hash: goodHash}), rand.New(rand.NewPCG(1, 2)), make([]int, 2*loadMinute+2)
 			defer l.ks.Close()
 			for range keys {
 				l.set(now + 1 + l.rnd.Int64N(loadMinute))
@@ -124,7 +124,7 @@ func TestExpiredKeysGoSoon(t *testing.T) {
 func TestOneKeyAmongMany(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine does it all")
 	const keys = 100_000
-	l := &expireLoad{ks: New(Options{Hash: goodHash}), slots: 1}
+	l := &expireLoad{ks: newKeyspace(Options{Hash: goodHash}), slots: 1}
 	defer l.ks.Close()
 	for i := range keys {
 		l.ks.Set(l.ks.Ref(0, 0, strconv.AppendInt(nil, int64(i), 10)), Item{}, []byte("value"), 0, now)
@@ -152,7 +152,7 @@ func TestOneKeyAmongMany(t *testing.T) {
 // expire has nobody look at the table before its time.
 func TestPassEndsWithTheLastExpiry(t *testing.T) {
 	const keys = 10_000
-	ks := New(Options{Hash: goodHash})
+	ks := newKeyspace(Options{Hash: goodHash})
 	defer ks.Close()
 	for i := range keys {
 		ks.Set(ks.Ref(0, 0, strconv.AppendInt(nil, int64(i), 10)), Item{}, []byte("value"), 0, now)
@@ -180,7 +180,7 @@ func TestNoExpiryIsForgotten(t *testing.T) {
 	rounds := testenv.Often(2000, 200)
 	seed := testenv.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 3))
-	ks := New(Options{Hash: goodHash})
+	ks := newKeyspace(Options{Hash: goodHash})
 	defer ks.Close()
 	at := int64(now)
 	for round := range rounds {
@@ -232,7 +232,7 @@ func TestNoExpiryIsForgotten(t *testing.T) {
 
 // TestSwapDuringPass: keys that move to another database while a pass goes through them expire there.
 func TestSwapDuringPass(t *testing.T) {
-	ks := New(Options{Hash: goodHash})
+	ks := newKeyspace(Options{Hash: goodHash})
 	defer ks.Close()
 	const keys = 1000
 	for i := range keys {

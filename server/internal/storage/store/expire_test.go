@@ -15,7 +15,7 @@ func (f sinkFunc) Effect(slot uint16, db int, args [][]byte) { f(slot, db, args)
 
 func TestLazyExpiry(t *testing.T) {
 	var effects []string
-	ks := New(Options{Hash: hash, Sink: sinkFunc(func(slot uint16, db int, args [][]byte) {
+	ks := newKeyspace(Options{Hash: hash, Sink: sinkFunc(func(slot uint16, db int, args [][]byte) {
 		effects = append(effects, fmt.Sprintf("%d/%d %s", slot, db, args))
 	})})
 	r := ks.Ref(7, 2, []byte("k"))
@@ -37,7 +37,7 @@ func TestLazyExpiry(t *testing.T) {
 func TestExpireSlice(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine does it all")
 	deleted := 0
-	ks := New(Options{Hash: hash, Sink: sinkFunc(func(uint16, int, [][]byte) { deleted++ })})
+	ks := newKeyspace(Options{Hash: hash, Sink: sinkFunc(func(uint16, int, [][]byte) { deleted++ })})
 	const n = 50_000
 	for i := range n {
 		key := fmt.Appendf(nil, "key%d", i)
@@ -83,7 +83,7 @@ func TestExpireSlice(t *testing.T) {
 // TestExpiryAtTheEndOfTime: a key that expires at the end of time, or near it, keeps no slice busy.
 func TestExpiryAtTheEndOfTime(t *testing.T) {
 	for _, at := range []int64{math.MaxInt64, math.MaxInt64 - 1, math.MaxInt64 - minPatience/2} {
-		ks := New(Options{Hash: hash})
+		ks := newKeyspace(Options{Hash: hash})
 		put(ks, 5, 0, "nearly for ever", at)
 		put(ks, 5, 0, "soon", now+10)
 		if n, _ := ks.ExpireSlice(now+2*minPatience, long, nil); n != 1 {
@@ -102,7 +102,7 @@ func TestExpiryAtTheEndOfTime(t *testing.T) {
 // TestExpireSliceBudget: a slice stops soon after its budget, and the next goes on.
 func TestExpireSliceBudget(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine does it all")
-	ks := New(Options{Hash: hash})
+	ks := newKeyspace(Options{Hash: hash})
 	const n = 200_000
 	for i := range n {
 		key := fmt.Appendf(nil, "key%d", i)
@@ -121,7 +121,7 @@ func TestExpireSliceBudget(t *testing.T) {
 
 // TestExpireGoesOnBesideOthers: a pass that was cut short goes on, though another database of the slot has lost its last key that expires.
 func TestExpireGoesOnBesideOthers(t *testing.T) {
-	ks := New(Options{Hash: hash})
+	ks := newKeyspace(Options{Hash: hash})
 	defer ks.Close()
 	for i := range 100 * expireStep {
 		put(ks, 3, 0, fmt.Sprint("key", i), now+10)
@@ -140,7 +140,7 @@ func TestExpireGoesOnBesideOthers(t *testing.T) {
 }
 
 func BenchmarkExpireSliceIdle(b *testing.B) {
-	ks := New(Options{Hash: hash})
+	ks := newKeyspace(Options{Hash: hash})
 	for i := range 200_000 {
 		key := fmt.Appendf(nil, "key%d", i)
 		ks.Set(ks.Ref(uint16(hash(key)%Slots), 0, key), Item{}, key, now+1_000_000, now)

@@ -10,7 +10,7 @@ import (
 
 // TestFootprint: what the system has given for strings is known at every moment, whatever their sizes do, and falls when they go.
 func TestFootprint(t *testing.T) {
-	ks := New(Options{Hash: hash})
+	ks := newKeyspace(Options{Hash: hash})
 	defer ks.Close()
 	rnd := rand.New(rand.NewPCG(testenv.Seed(t), 9))
 	check := func(when string) {

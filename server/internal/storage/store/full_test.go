@@ -9,7 +9,7 @@ import (
 // TestFullShard: a shard that nears the end of its arena says so in time, others do not, and room that comes back counts.
 func TestFullShard(t *testing.T) {
 	const pages, slot = 512, 5
-	ks := New(Options{Hash: hash, Poison: true, Arena: pages * pageSize})
+	ks := newKeyspace(Options{Hash: hash, Poison: true, Arena: pages * pageSize})
 	defer ks.Close()
 	set := ks.SetOf(slot) | ks.SetOf(slot+1)
 	value := make([]byte, 1000)
@@ -43,7 +43,7 @@ func TestFullShard(t *testing.T) {
 // TestLoadOfFullShard: copies of slots that were not full at their primaries may be too much for one shard of a replica, which says so before it changes
 // anything.
 func TestLoadOfFullShard(t *testing.T) {
-	from, to := New(Options{Hash: goodHash}), New(Options{Hash: goodHash, Poison: true, Arena: 8 << 20})
+	from, to := newKeyspace(Options{Hash: goodHash}), newKeyspace(Options{Hash: goodHash, Poison: true, Arena: 8 << 20})
 	defer from.Close()
 	defer to.Close()
 	var refused error

@@ -14,7 +14,7 @@ func (t *hashTable) auditPool() (inPool int, err error) {
 	all := t.due.all(&t.parts)
 	heap := 0
 	if t.due.at.large != 0 {
-		heap = largeSize(int(t.due.at.n))
+		heap = testSystem.largeSize(int(t.due.at.n))
 	} else if t.due.at.at != 0 {
 		heap = t.room(ref(t.due.at.at))
 		a.inPool += heap

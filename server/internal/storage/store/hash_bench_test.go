@@ -7,7 +7,7 @@ import (
 
 // benchHash is a hash of n fields with values of 10 bytes.
 func benchHash(n int) (*Keyspace, Ref, [][]byte) {
-	ks := New(Options{Hash: goodHash})
+	ks := newKeyspace(Options{Hash: goodHash})
 	r := ks.Ref(1, 0, []byte("hash"))
 	fields := make([][]byte, n)
 	for i := range fields {

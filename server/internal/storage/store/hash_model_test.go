@@ -265,7 +265,7 @@ func TestHashModel(t *testing.T) {
 	first := testenv.Seed(t)
 	for round := range uint64(4) {
 		m := &hashModel{
-			t: t, rnd: rand.New(rand.NewPCG(first+round, 3)), ks: New(Options{Hash: goodHash, Poison: true}),
+			t: t, rnd: rand.New(rand.NewPCG(first+round, 3)), ks: newKeyspace(Options{Hash: goodHash, Poison: true}),
 			want: map[modelKey]map[string]modelField{}, now: now, big: round%2 == 1,
 		}
 		th := DefaultThresholds

@@ -7,7 +7,7 @@ import (
 
 // TestSetHash: an empty keyspace takes another hash, and from then on goes by it; one with keys refuses.
 func TestSetHash(t *testing.T) {
-	ks := New(Options{Hash: hash})
+	ks := newKeyspace(Options{Hash: hash})
 	other := goodHash
 	ks.SetHash(other)
 	const keys = 100

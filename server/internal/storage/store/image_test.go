@@ -11,7 +11,7 @@ func anyKey([]byte) bool { return true }
 
 // TestLoad: copies made of images are what their originals are, their access included.
 func TestLoad(t *testing.T) {
-	from, to, counts := New(Options{Hash: goodHash}), New(Options{Hash: goodHash}), New(Options{Hash: goodHash})
+	from, to, counts := newKeyspace(Options{Hash: goodHash}), newKeyspace(Options{Hash: goodHash}), newKeyspace(Options{Hash: goodHash})
 	defer from.Close()
 	defer to.Close()
 	defer counts.Close()
@@ -54,7 +54,7 @@ func TestLoad(t *testing.T) {
 
 // FuzzLoad loads anything. What is accepted can be looked up, changed, and has the same image again.
 func FuzzLoad(f *testing.F) {
-	ks := New(Options{Hash: goodHash})
+	ks := newKeyspace(Options{Hash: goodHash})
 	for i, val := range []string{"", "x", "42", "-70000", "5000000000", string(make([]byte, 300))} {
 		r := ks.Ref(1, 0, []byte{byte(i)})
 		it := ks.Set(r, ks.Lookup(r, now, 0), []byte(val), int64(i%2*now), now)
@@ -66,7 +66,7 @@ func FuzzLoad(f *testing.F) {
 	long := ks.Ref(1, 0, make([]byte, 256))
 	f.Add(bytes.Clone(ks.Set(long, Item{}, []byte("1"), 0, now).Image()))
 	f.Fuzz(func(t *testing.T, p []byte) {
-		ks := New(Options{Hash: goodHash, Poison: true})
+		ks := newKeyspace(Options{Hash: goodHash, Poison: true})
 		defer ks.Close()
 		err := ks.Load(5, 1, bytes.Clone(p), false, now, anyKey)
 		if auditErr := ks.audit(); auditErr != nil {
@@ -101,7 +101,7 @@ func FuzzLoad(f *testing.F) {
 // BenchmarkCopySlot: what a replica does for each key of a full sync, where it comes as an image and where a SET is run for it.
 func BenchmarkCopySlot(b *testing.B) {
 	const keys = 128 // of 17 bytes, with 32
-	from := New(Options{Hash: goodHash})
+	from := newKeyspace(Options{Hash: goodHash})
 	defer from.Close()
 	var images []byte
 	var refs []Ref
@@ -112,7 +112,7 @@ func BenchmarkCopySlot(b *testing.B) {
 		refs = append(refs, r)
 	}
 	from.Walk(1, 0, 0, keys, 0, func(it Item) { images = append(images, it.Image()...) })
-	to := New(Options{Hash: goodHash})
+	to := newKeyspace(Options{Hash: goodHash})
 	defer to.Close()
 	copies := func(b *testing.B, fill func()) {
 		for i := 0; i < b.N; i += keys {

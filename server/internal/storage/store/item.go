@@ -124,7 +124,7 @@ func (sh *shard) entryBytes(r ref) int {
 	e := entry{p.at(r)}
 	n := classSize(p.classAt(r))
 	if e.flags()&formMask == formLarge {
-		n += largeSize(e.besideLen())
+		n += p.maps.largeSize(e.besideLen())
 	}
 	return n
 }

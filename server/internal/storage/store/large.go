@@ -28,7 +28,7 @@ const (
 // block is a piece of address space.
 type block struct {
 	p       unsafe.Pointer
-	touched int // bytes that may be resident, from its beginning; a multiple of osPage
+	touched int // bytes that may be resident, from its beginning; a multiple of the system's page
 	freed   time.Time
 }
 
@@ -46,14 +46,14 @@ type large struct {
 }
 
 // largeClass is the log2 of the address space for n bytes. No two blocks share one of the system's pages.
-func largeClass(n int) int { return max(minLarge, bits.Len(uint(max(n, osPage)-1))) }
+func (s *system) largeClass(n int) int { return max(minLarge, bits.Len(uint(max(n, s.page)-1))) }
 
 // largeSize is what n bytes of a large block take, in bytes.
-func largeSize(n int) int { return roundUp(n) }
+func (s *system) largeSize(n int) int { return s.roundUp(n) }
 
 // alloc returns room for n bytes; more of the block of that class may be used, up to 1<<class. Its content is undefined.
 func (l *large) alloc(n int) unsafe.Pointer {
-	c := largeClass(n)
+	c := l.maps.largeClass(n)
 	if c > maxLarge {
 		panic("store: a value beyond all bounds")
 	}
@@ -76,7 +76,7 @@ func (l *large) alloc(n int) unsafe.Pointer {
 	}
 	b := (*free)[len(*free)-1]
 	*free = (*free)[:len(*free)-1]
-	l.maps.resident.Add(int64(largeSize(n)))
+	l.maps.resident.Add(int64(l.maps.largeSize(n)))
 	l.back(b.p, c, n)
 	return b.p
 }
@@ -84,14 +84,14 @@ func (l *large) alloc(n int) unsafe.Pointer {
 // back chooses the pages for n bytes in a block of class c.
 func (l *large) back(p unsafe.Pointer, c, n int) {
 	if c >= hugeClass {
-		hugePages(bytesAt(p, 1<<c), n)
+		l.maps.hugePages(bytesAt(p, 1<<c), n)
 	}
 }
 
 // carve reserves a region and makes blocks of it.
 func (l *large) carve(c int) {
 	region := l.maps.reserve(max(largeRegion, 1<<c))
-	if err := commit(region); err != nil {
+	if err := l.maps.commit(region); err != nil {
 		panic(err)
 	}
 	for at := len(region) - 1<<c; at >= 0; at -= 1 << c { // the lowest comes out first
@@ -105,10 +105,10 @@ const trimStep = 64 << 10
 
 // trim notes that n bytes of a block are used of which was bytes were, and gives back what lies behind them.
 func (l *large) trim(p unsafe.Pointer, n, was int) {
-	l.maps.resident.Add(int64(largeSize(n) - largeSize(was)))
+	l.maps.resident.Add(int64(l.maps.largeSize(n) - l.maps.largeSize(was)))
 	n, was = (n+trimStep-1)&^(trimStep-1), (was+trimStep-1)&^(trimStep-1)
 	if was > n {
-		decommit(bytesAt(unsafe.Add(p, n), was-n))
+		l.maps.decommit(bytesAt(unsafe.Add(p, n), was-n))
 	}
 }
 
@@ -120,7 +120,7 @@ func (l *large) free(p unsafe.Pointer, c, n int) {
 	if l.poison {
 		fill(bytesAt(p, n), poisonFreed)
 	}
-	touched := roundUp(n)
+	touched := l.maps.roundUp(n)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	b := block{p: p, touched: touched}
@@ -168,7 +168,7 @@ func (l *large) purgeOld(age time.Duration) (more bool) {
 			l.maps.resident.Add(-int64(piece))
 			taken, class = block{p: unsafe.Add(b.p, b.touched), touched: min(piece+trimStep, 1<<c-b.touched)}, c
 			if b.touched > 0 {
-				decommit(bytesAt(taken.p, taken.touched))
+				l.maps.decommit(bytesAt(taken.p, taken.touched))
 				taken.p = nil
 			} else {
 				l.mu.dirty[c] = slices.Delete(l.mu.dirty[c], i, i+1)
@@ -182,7 +182,7 @@ func (l *large) purgeOld(age time.Duration) (more bool) {
 	if taken.p == nil {
 		return more
 	}
-	decommit(bytesAt(taken.p, taken.touched)) // nobody else knows of the block now
+	l.maps.decommit(bytesAt(taken.p, taken.touched)) // nobody else knows of the block now
 	l.mu.Lock()
 	taken.touched = 0
 	l.mu.clean[class] = append(l.mu.clean[class], taken)

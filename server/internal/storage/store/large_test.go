@@ -7,7 +7,7 @@ import (
 	"unsafe"
 )
 
-func newLarge() *large { return &large{maps: new(mappings), poison: true} }
+func newLarge() *large { return &large{maps: &mappings{system: *testSystem}, poison: true} }
 
 // residentIn is what of all that an allocator reserved is resident, in bytes.
 func (l *large) residentIn(t *testing.T) int {
@@ -57,7 +57,7 @@ func TestLargeBlocks(t *testing.T) {
 		switch n := rnd.IntN(10); {
 		case n < 4 && len(blocks) < 60 || len(blocks) == 0:
 			b := &held{n: maxBlock + rnd.IntN(1<<(14+rnd.IntN(8))), random: new(rand.PCG), seed: rnd.Uint64()}
-			b.p, b.class = l.alloc(b.n), largeClass(b.n)
+			b.p, b.class = l.alloc(b.n), testSystem.largeClass(b.n)
 			write(b)
 			blocks = append(blocks, b)
 		case n < 8: // another length in place, of the same class
@@ -80,7 +80,7 @@ func TestLargeBlocks(t *testing.T) {
 		if i%100 == 0 {
 			most := l.mu.nDirty
 			for _, b := range blocks {
-				most += largeSize(b.n) + trimStep
+				most += testSystem.largeSize(b.n) + trimStep
 			}
 			for _, free := range l.mu.dirty {
 				most += len(free) * trimStep
@@ -114,7 +114,7 @@ func TestLargePurgeInSteps(t *testing.T) {
 	if got := l.residentIn(t); got != n {
 		t.Fatalf("%d bytes resident of a block of %d", got, n)
 	}
-	l.free(p, largeClass(n), n)
+	l.free(p, testSystem.largeClass(n), n)
 	steps := 0
 	for last := l.residentIn(t); l.purge(); steps++ {
 		now := l.residentIn(t)
@@ -129,7 +129,7 @@ func TestLargePurgeInSteps(t *testing.T) {
 	if q := l.alloc(n - 1); q != p {
 		t.Error("a clean block is not used again")
 	} else {
-		l.free(q, largeClass(n), n-1)
+		l.free(q, testSystem.largeClass(n), n-1)
 	}
 	if q := l.alloc(n); q != p || l.mu.nDirty != 0 {
 		t.Error("a dirty block is not used again")
@@ -138,7 +138,7 @@ func TestLargePurgeInSteps(t *testing.T) {
 
 // TestLargeValueInPlace: a value that grows by little stays where it is, new bytes are zero, and memory follows.
 func TestLargeValueInPlace(t *testing.T) {
-	ks := New(Options{Hash: hash, Poison: true})
+	ks := newKeyspace(Options{Hash: hash, Poison: true})
 	defer ks.Close()
 	r := ks.Ref(1, 0, []byte("k"))
 	ks.Set(r, ks.Lookup(r, now, 0), bytes.Repeat([]byte{7}, 600_000), 0, now)

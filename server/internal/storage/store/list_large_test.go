@@ -13,7 +13,7 @@ import (
 
 // listOf is a list of n elements of a size, in slot 7 of a new keyspace. Each begins with its index.
 func listOf(tb testing.TB, n, size, limit int) (*Keyspace, Ref) {
-	ks := New(Options{Hash: goodHash})
+	ks := newKeyspace(Options{Hash: goodHash})
 	tb.Cleanup(ks.Close)
 	th := DefaultThresholds
 	th.ListSize = limit

@@ -201,7 +201,7 @@ func TestListModel(t *testing.T) {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			seed := testenv.Seed(t)
 			rnd := rand.New(rand.NewPCG(seed, 0))
-			ks := New(Options{Hash: goodHash, Poison: true})
+			ks := newKeyspace(Options{Hash: goodHash, Poison: true})
 			defer ks.Close()
 			th := DefaultThresholds
 			th.ListSize = size

@@ -9,7 +9,7 @@ import (
 
 // TestMeanTTL: each key with an expiry counts alike, however the keys are spread over the slots.
 func TestMeanTTL(t *testing.T) {
-	ks := New(Options{Hash: hash})
+	ks := newKeyspace(Options{Hash: hash})
 	in := new(slots.Set)
 	for slot := range uint16(2000) {
 		in.Add(slot)

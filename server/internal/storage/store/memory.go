@@ -13,42 +13,52 @@ import (
 
 // Memory outside the Go heap: the system's pages, by mmap. The garbage collector neither scans nor counts it.
 
-// osPage is the system's page in bytes: mostly 4 KB, 16 or 64 KB on some machines. What begins or ends within one cannot be given back.
-var osPage = os.Getpagesize()
+// system is the operating system's virtual memory. Tests pass one that simulates larger pages.
+type system struct {
+	// page is the page size in bytes: usually 4 KB, on some machines 16 or 64 KB. Only whole pages can be released.
+	page int
 
-// The system's calls. They are variables for tests, which simulate a system with larger pages.
-var mmap, munmap, mprotect, madvise = unix.Mmap, unix.Munmap, unix.Mprotect, unix.Madvise
+	mmap     func(fd int, offset int64, length, prot, flags int) ([]byte, error)
+	munmap   func(b []byte) error
+	mprotect func(b []byte, prot int) error
+	madvise  func(b []byte, advice int) error
+}
+
+func realSystem() *system {
+	return &system{os.Getpagesize(), unix.Mmap, unix.Munmap, unix.Mprotect, unix.Madvise}
+}
 
 // reserve takes n bytes of address space that nothing may touch until commit. It costs no memory.
-func reserve(n int) ([]byte, error) {
-	m, err := mmap(-1, 0, n, unix.PROT_NONE, unix.MAP_ANON|unix.MAP_PRIVATE|unix.MAP_NORESERVE)
+func (s *system) reserve(n int) ([]byte, error) {
+	m, err := s.mmap(-1, 0, n, unix.PROT_NONE, unix.MAP_ANON|unix.MAP_PRIVATE|unix.MAP_NORESERVE)
 	if err != nil {
 		return nil, fmt.Errorf("store: reserving %d bytes of address space: %w", n, err)
 	}
-	smallPages(m)
+	s.smallPages(m)
 	return m, nil
 }
 
-// commit makes reserved memory usable. It is zero, and resident only once it is touched. It must begin and end at osPage bounds.
-func commit(m []byte) error {
-	if err := mprotect(m, unix.PROT_READ|unix.PROT_WRITE); err != nil {
+// commit makes reserved memory usable. It is zero, and resident only once it is touched. It must begin and end at page boundaries.
+func (s *system) commit(m []byte) error {
+	if err := s.mprotect(m, unix.PROT_READ|unix.PROT_WRITE); err != nil {
 		return fmt.Errorf("store: making %d bytes of memory usable: %w", len(m), err)
 	}
 	return nil
 }
 
-// decommit gives memory back to the system; it stays usable, its content is lost. It must begin and end at osPage bounds.
-func decommit(m []byte) {
+// decommit gives memory back to the system; it stays usable, its content is lost. It must begin and end at page boundaries.
+func (s *system) decommit(m []byte) {
 	// An error leaves the memory resident, and nothing else: there is nothing to do about it.
-	_ = madvise(m, unix.MADV_DONTNEED)
+	_ = s.madvise(m, unix.MADV_DONTNEED)
 }
 
 // roundUp is the least multiple of the system's page that is at least n.
-func roundUp(n int) int { return (n + osPage - 1) &^ (osPage - 1) }
+func (s *system) roundUp(n int) int { return (n + s.page - 1) &^ (s.page - 1) }
 
 // mappings are what a keyspace has reserved. It is a struct of its own so that a keyspace which nobody has closed can be cleaned
 // up after.
 type mappings struct {
+	system
 	resident atomic.Int64 // bytes of pages and large blocks that the system has given and not got back
 
 	mu struct { // taken with the lock of a shard, or of the large blocks, held; no other lock is taken under it
@@ -61,7 +71,7 @@ type mappings struct {
 // reserve is reserve, to be undone by close. Memory that cannot be had ends the process, as the Go heap's own would: there is no
 // way to go on.
 func (m *mappings) reserve(n int) []byte {
-	b, err := reserve(n)
+	b, err := m.system.reserve(n)
 	if err != nil {
 		panic(err)
 	}
@@ -79,7 +89,7 @@ func (m *mappings) close() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, b := range m.mu.all {
-		_ = munmap(b)
+		_ = m.munmap(b)
 	}
 	m.mu.all, m.mu.closed = nil, true
 }

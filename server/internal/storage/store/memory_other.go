@@ -3,9 +3,9 @@
 package store
 
 // smallPages does nothing: other systems do not use huge pages unasked.
-func smallPages([]byte) {}
+func (*system) smallPages([]byte) {}
 
-func hugePages([]byte, int) {}
+func (*system) hugePages([]byte, int) {}
 
 // populate is of use on Linux.
-func populate([]byte) {}
+func (*system) populate([]byte) {}

@@ -12,7 +12,7 @@ type busySlots struct{ *Keyspace }
 func newBusySlots(t *testing.T, slots ...uint16) busySlots {
 	t.Helper()
 	var ks *Keyspace
-	ks = New(Options{Hash: hash, Sink: keeper(func(slot uint16) bool { return !ks.Keeps(slot) })})
+	ks = newKeyspace(Options{Hash: hash, Sink: keeper(func(slot uint16) bool { return !ks.Keeps(slot) })})
 	t.Cleanup(ks.Close)
 	for _, slot := range slots {
 		ks.Take(slot)

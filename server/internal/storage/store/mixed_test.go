@@ -392,7 +392,7 @@ func TestMixedTypes(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(400))
 	m := &mixed{t: t, want: map[modelKey]*mixedValue{}}
 	m.rnd = rand.New(rand.NewPCG(testenv.Seed(t), 17))
-	m.ks = New(Options{Hash: goodHash, Poison: true})
+	m.ks = newKeyspace(Options{Hash: goodHash, Poison: true})
 	defer m.ks.Close()
 	for range testenv.Often(48, 12) {
 		for range mixedSteps {

@@ -64,7 +64,7 @@ func (n *Notes) keepBlock(e entry) bool {
 		return false
 	}
 	b.aside, b.used = true, e.besideLen()
-	n.bytes += largeSize(b.used)
+	n.bytes += n.ks.maps.largeSize(b.used)
 	return true
 }
 
@@ -100,6 +100,6 @@ func (n *Notes) dropBlock(p unsafe.Pointer, b *blockNote) {
 		n.bytes -= len(b.ranges[i].was)
 	}
 	if b.aside {
-		n.bytes -= largeSize(b.used)
+		n.bytes -= n.ks.maps.largeSize(b.used)
 	}
 }

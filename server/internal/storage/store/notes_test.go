@@ -29,7 +29,7 @@ func TestNotes(t *testing.T) {
 	const changes, audits = 60, 10
 	seed := testenv.Seed(t)
 	for round := range uint64(testenv.Often(120, 6)) {
-		u := &undoer{t: t, rnd: rand.New(rand.NewPCG(seed, round)), ks: New(Options{Hash: goodHash, Poison: true}), now: now}
+		u := &undoer{t: t, rnd: rand.New(rand.NewPCG(seed, round)), ks: newKeyspace(Options{Hash: goodHash, Poison: true}), now: now}
 		if round%3 > 0 {
 			u.ks.SetThresholds(Thresholds{
 				HashEntries: 3, HashValue: 30, SetIntset: 3, SetEntries: 3, SetValue: 30, ZsetEntries: 3, ZsetValue: 30, ListSize: 3, StreamBytes: 300, StreamLength: 4,

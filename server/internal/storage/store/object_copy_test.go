@@ -56,7 +56,7 @@ func TestCopyObject(t *testing.T) {
 	for name, add := range fill {
 		for _, n := range []int{3, 400, 5000} {
 			t.Run(fmt.Sprint(name, n), func(t *testing.T) {
-				ks := New(Options{Hash: goodHash, Poison: true})
+				ks := newKeyspace(Options{Hash: goodHash, Poison: true})
 				defer ks.Close()
 				ks.SetThresholds(Thresholds{ListSize: 2}) // all but the least are large
 				from, to := ks.Ref(7, 0, []byte("from")), ks.Ref(70, 1, []byte("to"))

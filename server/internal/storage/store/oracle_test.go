@@ -81,7 +81,7 @@ func newOracle(t *testing.T, seed uint64, keys int, hash func([]byte) uint64) *o
 		o.ids[name] = int32(i)
 		o.hash = append(o.hash, hash([]byte(name)))
 	}
-	o.ks = New(Options{Hash: hash, Sink: sinkFunc(o.effect), Poison: true})
+	o.ks = newKeyspace(Options{Hash: hash, Sink: sinkFunc(o.effect), Poison: true})
 	for _, slot := range []uint16{0, 64, 16320, 1, 16383} { // three share a shard
 		for _, db := range []int{0, 1, 15} {
 			o.places = append(o.places, &place{slot: slot, db: db, content: &content{}, keys: 100, mood: steady})

@@ -19,19 +19,40 @@ import (
 
 const pageVariable = "RINGCACHE_PAGE"
 
-func init() {
-	text := os.Getenv(pageVariable)
+// testSystem is the system of this package's tests, and osPage is its page size.
+var (
+	testSystem = newTestSystem(osPage)
+	osPage     = testPageSize()
+)
+
+func testPageSize() int {
+	text, own := os.Getenv(pageVariable), os.Getpagesize()
 	if text == "" {
-		return
+		return own
 	}
 	n, err := strconv.Atoi(text)
-	if err != nil || n < osPage || n > trimStep || n&(n-1) != 0 {
-		panic(fmt.Sprintf("%s=%s: a power of two from %d to %d is wanted", pageVariable, text, osPage, trimStep))
+	if err != nil || n < own || n > trimStep || n&(n-1) != 0 {
+		panic(fmt.Sprintf("%s=%s: a power of two from %d to %d is wanted", pageVariable, text, own, trimStep))
 	}
-	osPage = n
-	s := &pagedSystem{maps: map[*byte][]byte{}}
-	mmap, munmap, mprotect, madvise = s.mmap, s.munmap, s.mprotect, s.madvise
+	return n
 }
+
+func newTestSystem(page int) *system {
+	if os.Getenv(pageVariable) == "" {
+		return realSystem()
+	}
+	s := &pagedSystem{maps: map[*byte][]byte{}}
+	return &system{page, s.mmap, s.munmap, s.mprotect, s.madvise}
+}
+
+// newKeyspace is [New] on testSystem.
+func newKeyspace(o Options) *Keyspace {
+	o.system = testSystem
+	return New(o)
+}
+
+// NewOnTestSystem is newKeyspace for package store_test.
+func NewOnTestSystem(o Options) *Keyspace { return newKeyspace(o) }
 
 // ofPages is the tests that TestPagesOfOtherSystems runs: what takes memory from the system and gives it back, and random commands on top of it.
 const ofPages = "^(TestPool.*|TestLarge.*|TestCompaction.*|TestMaintenanceGivesAllBack|TestFullShard|TestFootprint|TestOracle|TestSizesThatGo|TestLastPages)$"

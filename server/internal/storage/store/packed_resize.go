@@ -14,13 +14,13 @@ func (ks *Keyspace) resizePacked(r Ref, it Item, n int) Item {
 		return ks.movePacked(r, it, l)
 	case l.flags&formMask == formLarge:
 		p, _, class := it.e.large()
-		if l.beside > 1<<class || largeClass(l.beside) < class-1 {
+		if l.beside > 1<<class || ks.maps.largeClass(l.beside) < class-1 {
 			return ks.movePacked(r, it, l)
 		}
 		old := it.e.besideLen()
 		it.e.putLarge(p, n, class)
 		ks.large.trim(p, l.beside, old)
-		ks.grew(it.sh, r.Slot, r.DB, largeSize(l.beside)-largeSize(old))
+		ks.grew(it.sh, r.Slot, r.DB, ks.maps.largeSize(l.beside)-ks.maps.largeSize(old))
 	default:
 		if room := classSize(it.sh.mu.pool.classAt(it.r)); l.size > room || room > 2*l.size+wasteMin {
 			return ks.movePacked(r, it, l)

@@ -89,7 +89,7 @@ func (s *span) resize(m *parts, n, extra int) []byte {
 	if s.at != 0 && s.fits(m, n) {
 		if s.large != 0 {
 			m.ks.large.trim(s.pointer(m), n, int(s.n))
-			m.bytes += largeSize(n) - largeSize(int(s.n))
+			m.bytes += m.ks.maps.largeSize(n) - m.ks.maps.largeSize(int(s.n))
 		}
 		s.n = uint32(n)
 		return s.data(m)
@@ -104,7 +104,7 @@ func (s *span) resize(m *parts, n, extra int) []byte {
 // fits reports whether n bytes belong into the block that is there: they have room in it, and do not leave most of it empty.
 func (s *span) fits(m *parts, n int) bool {
 	if s.large != 0 {
-		return n > maxBlock && n <= 1<<s.large && largeClass(n) >= int(s.large)-1
+		return n > maxBlock && n <= 1<<s.large && m.ks.maps.largeClass(n) >= int(s.large)-1
 	}
 	room := m.room(ref(s.at))
 	return n <= room && room <= 2*n+wasteMin
@@ -115,8 +115,8 @@ func newSpan(m *parts, n, extra int) span {
 		return span{}
 	}
 	if n > maxBlock {
-		m.bytes += largeSize(n)
-		return span{at: uintptr(m.ks.large.alloc(n)), n: uint32(n), large: uint8(largeClass(n))}
+		m.bytes += m.ks.maps.largeSize(n)
+		return span{at: uintptr(m.ks.large.alloc(n)), n: uint32(n), large: uint8(m.ks.maps.largeClass(n))}
 	}
 	return span{at: uintptr(m.alloc(min(n+extra, maxBlock))), n: uint32(n)}
 }
@@ -127,7 +127,7 @@ func (s *span) memory(m *parts) int {
 	case s.at == 0:
 		return 0
 	case s.large != 0:
-		return largeSize(int(s.n))
+		return m.ks.maps.largeSize(int(s.n))
 	}
 	return m.room(ref(s.at))
 }
@@ -137,7 +137,7 @@ func (s *span) free(m *parts) {
 	switch {
 	case s.at == 0:
 	case s.large != 0:
-		m.bytes -= largeSize(int(s.n))
+		m.bytes -= m.ks.maps.largeSize(int(s.n))
 		m.ks.large.free(s.pointer(m), int(s.large), int(s.n))
 	default:
 		m.free(ref(s.at))

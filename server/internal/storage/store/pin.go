@@ -50,7 +50,7 @@ func (l *large) unpin(p unsafe.Pointer) {
 	}
 	l.mu.Unlock()
 	if last && n.freed {
-		l.maps.resident.Add(int64(largeSize(n.used)))
+		l.maps.resident.Add(int64(l.maps.largeSize(n.used)))
 		l.free(p, n.class, n.used)
 	}
 }
@@ -76,7 +76,7 @@ func (l *large) freeLater(p unsafe.Pointer, used int) bool {
 	n := l.mu.pins[p]
 	if n != nil {
 		n.freed, n.used = true, used
-		l.maps.resident.Add(-int64(largeSize(used)))
+		l.maps.resident.Add(-int64(l.maps.largeSize(used)))
 	}
 	return n != nil
 }

@@ -7,7 +7,7 @@ import (
 
 // TestPins: a pinned string stays as it is until its last reader is done, however its key is changed. Once no key has it, it does not count as memory of keys.
 func TestPins(t *testing.T) {
-	ks := New(Options{Hash: hash, Poison: true})
+	ks := newKeyspace(Options{Hash: hash, Poison: true})
 	defer ks.Close()
 	r := ks.Ref(7, 0, []byte("key"))
 	old := bytes.Repeat([]byte("o"), 4*PinFrom)

@@ -19,7 +19,7 @@ func TestFreedItemsPanic(t *testing.T) {
 		"FlushSlot": func(ks *Keyspace, r Ref, _ Item) { ks.FlushSlot(r.Slot); ks.MaintainSlice(1 << 40) },
 	} {
 		for _, val := range []string{"", "some value", "12", "123456789012345", strings.Repeat("v", 300), long} {
-			ks := New(Options{Hash: hash, Poison: true})
+			ks := newKeyspace(Options{Hash: hash, Poison: true})
 			ks.database(3)
 			const keys = 700
 			at := int64(0)

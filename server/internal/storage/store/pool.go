@@ -176,7 +176,7 @@ func (p *pool) newPage(c uint8) uint32 {
 		p.nClean -= taken
 		p.maps.resident.Add(int64(taken) * pageSize)
 		p.populate(n, c)
-	case p.nLoose != 0 && len(p.pages)+sheetPages() > p.limit:
+	case p.nLoose != 0 && len(p.pages)+p.sheetPages() > p.limit:
 		p.unmark() // the last pages are those that compaction holds back
 		return p.newPage(c)
 	default:
@@ -194,8 +194,8 @@ func (p *pool) newPage(c uint8) uint32 {
 const populateFrom = 2
 
 func (p *pool) populate(n uint32, c uint8) {
-	if p.filled[c] >= populateFrom && osPage < pageSize {
-		populate(p.memory(n, 1))
+	if p.filled[c] >= populateFrom && p.maps.page < pageSize {
+		p.maps.populate(p.memory(n, 1))
 	}
 }
 
@@ -204,16 +204,16 @@ func (p *pool) extend(n int) uint32 {
 	if p.base == nil {
 		p.arena = p.maps.reserve(arenaSize)
 		p.base = unsafe.Pointer(&p.arena[0])
-		p.pages = make([]page, wholeSheets(1+int(p.color%colors))) // page 0 among them
+		p.pages = make([]page, p.wholeSheets(1+int(p.color%colors))) // page 0 among them
 	}
 	first := len(p.pages)
-	end := first + wholeSheets(n)
+	end := first + p.wholeSheets(n)
 	if end > p.limit {
 		panic("store: a shard outgrew its arena") // Keyspace.Room tells of it in time
 	}
 	if end > int(p.committed) {
-		upto := wholeSheets(min(max(end, first+commitMin, first+p.nUsed/commitShare), p.limit))
-		if err := commit(p.arena[int(p.committed)*pageSize : upto*pageSize]); err != nil {
+		upto := p.wholeSheets(min(max(end, first+commitMin, first+p.nUsed/commitShare), p.limit))
+		if err := p.maps.commit(p.arena[int(p.committed)*pageSize : upto*pageSize]); err != nil {
 			panic(err)
 		}
 		p.committed = uint32(upto)
@@ -252,7 +252,7 @@ func (p *pool) release(n uint32) {
 	if p.poison {
 		fill(p.memory(n, 1), poisonFreed)
 	}
-	if sheetPages() > 1 {
+	if p.sheetPages() > 1 {
 		p.spread(n, marked)
 		return
 	}
@@ -300,7 +300,7 @@ type purged struct {
 
 // takeDirty takes some free sheets out, for decommit and giveClean, and reports whether there are more.
 func (p *pool) takeDirty() (batch purged, more bool) {
-	keep, sheet := p.nUsed/keepShare, sheetPages()
+	keep, sheet := p.nUsed/keepShare, p.sheetPages()
 	batch.n = max(0, min((p.nDirty-keep)/sheet, purgeBatch))
 	for i := range batch.n {
 		batch.first[i] = p.dirty
@@ -314,13 +314,13 @@ func (p *pool) takeDirty() (batch purged, more bool) {
 // decommit gives the memory of sheets back to the system. The lock need not be held, and should not: the system stops all processors of the process for it,
 // and on a busy machine waits for one that does not run.
 func (p *pool) decommit(batch *purged) {
-	sheet := sheetPages()
+	sheet := p.sheetPages()
 	for i := 0; i < batch.n; { // those that lie side by side in one call
 		run := 1
 		for i+run < batch.n && batch.first[i+run] == batch.first[i]+uint32(run*sheet) {
 			run++
 		}
-		decommit(p.memory(batch.first[i], run*sheet))
+		p.maps.decommit(p.memory(batch.first[i], run*sheet))
 		i += run
 	}
 }
@@ -330,7 +330,7 @@ func (p *pool) giveClean(batch *purged) {
 	for i := batch.n - 1; i >= 0; i-- { // the lowest first in the chain: use stays dense
 		p.link(&p.clean, batch.first[i])
 	}
-	n := batch.n * sheetPages()
+	n := batch.n * p.sheetPages()
 	p.nClean += n
 	p.maps.resident.Add(-int64(n) * pageSize)
 }

@@ -33,7 +33,7 @@ func TestClassesFit(t *testing.T) {
 
 // TestWritesReadOneLine: a lookup has the arena's address in the processor's cache, and with it all that a write asks for to know whether there is room.
 func TestWritesReadOneLine(t *testing.T) {
-	ks := New(Options{Hash: hash})
+	ks := newKeyspace(Options{Hash: hash})
 	defer ks.Close()
 	line := func(p unsafe.Pointer) uintptr { return uintptr(p) / 64 }
 	for i := range ks.shards {
@@ -45,7 +45,7 @@ func TestWritesReadOneLine(t *testing.T) {
 }
 
 func newPool(color uint32) *pool {
-	return &pool{maps: new(mappings), poison: true, color: color, limit: maxPages}
+	return &pool{maps: &mappings{system: *testSystem}, poison: true, color: color, limit: maxPages}
 }
 
 // TestPoolBlocks: blocks that are allocated and freed at random keep what is in them, so they do not overlap; the pool's counts
@@ -205,7 +205,7 @@ func TestPoolFull(t *testing.T) {
 	p.poison = false
 	p.limit = 256
 	defer p.maps.close()
-	for used := range p.limit - wholeSheets(1) {
+	for used := range p.limit - p.wholeSheets(1) {
 		if full := p.full(); full != (used > 240) {
 			t.Fatalf("with %d pages of %d: full %v", used, p.limit, full)
 		}

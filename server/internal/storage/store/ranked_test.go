@@ -309,7 +309,7 @@ func TestZsetModel(t *testing.T) {
 		t.Run(fmt.Sprintf("%d names, %d packed", tc.names, tc.entries), func(t *testing.T) {
 			seed := testenv.Seed(t)
 			m := &zsetModel{
-				t: t, ks: New(Options{Hash: goodHash, Poison: true}), rnd: rand.New(rand.NewPCG(seed, 3)), names: tc.names,
+				t: t, ks: newKeyspace(Options{Hash: goodHash, Poison: true}), rnd: rand.New(rand.NewPCG(seed, 3)), names: tc.names,
 			}
 			defer m.ks.Close()
 			th := DefaultThresholds
@@ -394,7 +394,7 @@ func TestRanksFill(t *testing.T) {
 		"thinned out": {func(int) float64 { return rng.Float64() }, func(int) bool { return rng.IntN(10) > 0 }, 0.6},
 	} {
 		t.Run(name, func(t *testing.T) {
-			ks := New(Options{Hash: goodHash, Poison: true})
+			ks := newKeyspace(Options{Hash: goodHash, Poison: true})
 			defer ks.Close()
 			r := ks.Ref(7, 0, []byte("key"))
 			z := ks.OpenZset(r, Item{}, now)
@@ -431,7 +431,7 @@ func TestRankedGoesQuickly(t *testing.T) {
 	if !testenv.Soak() || raceEnabled {
 		n /= 4
 	}
-	ks := New(Options{Hash: goodHash})
+	ks := newKeyspace(Options{Hash: goodHash})
 	defer ks.Close()
 	r := ks.Ref(7, 0, []byte("key"))
 	z := ks.OpenZset(r, Item{}, now)

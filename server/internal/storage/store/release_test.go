@@ -22,7 +22,7 @@ func TestFlushIsLazy(t *testing.T) {
 	for i, n := range sizes {
 		took[i] = time.Hour
 		for range tries { // the best of some: others use the machine too
-			ks := New(Options{Hash: goodHash})
+			ks := newKeyspace(Options{Hash: goodHash})
 			for k := range n {
 				ks.Set(ks.Ref(7, 0, strconv.AppendInt(nil, int64(k), 10)), Item{}, []byte("some value that is a little longer"), now+1000, now)
 			}
@@ -77,7 +77,7 @@ func TestObjectsAreReleasedInSteps(t *testing.T) {
 		"FlushSlot": func(ks *Keyspace, r Ref, _ Item) { ks.FlushSlot(r.Slot) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			ks := New(Options{Hash: hash, Poison: true})
+			ks := newKeyspace(Options{Hash: hash, Poison: true})
 			defer ks.Close()
 			r := ks.Ref(12, 3, []byte("large"))
 			obj := &fakeObject{typ: TypeZset, enc: EncSkiplist, members: members}
@@ -112,7 +112,7 @@ func TestObjectsAreReleasedInSteps(t *testing.T) {
 
 // TestMaintenanceGivesAllBack: what is released last of all, in the shard after the large blocks' turn, is given back to the system, too.
 func TestMaintenanceGivesAllBack(t *testing.T) {
-	ks := New(Options{Hash: goodHash})
+	ks := newKeyspace(Options{Hash: goodHash})
 	defer ks.Close()
 	for k := range 20 * releaseAtOnce {
 		ks.Set(ks.Ref(0, 0, strconv.AppendInt(nil, int64(k), 10)), Item{}, make([]byte, 20_000), 0, now)

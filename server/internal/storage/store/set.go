@@ -191,11 +191,11 @@ func (ks *Keyspace) newEntry(sh *shard, key []byte, v *value) Item {
 	case form == formLarge:
 		p := ks.drafted(v)
 		if p != nil {
-			e.putLarge(p, v.vlen, largeClass(v.beside))
+			e.putLarge(p, v.vlen, ks.maps.largeClass(v.beside))
 			break
 		}
 		p = ks.large.alloc(v.beside)
-		e.putLarge(p, v.vlen, largeClass(v.beside))
+		e.putLarge(p, v.vlen, ks.maps.largeClass(v.beside))
 		if v.flags&flagFar != 0 {
 			copy(bytesAt(p, v.klen), key)
 			p = unsafe.Add(p, v.klen)
@@ -244,7 +244,7 @@ func (ks *Keyspace) fits(it Item, l *layout) bool {
 	}
 	if f&formMask == formLarge {
 		p, _, class := it.e.large()
-		return class == largeClass(l.beside) && it.sh.mu.notes == nil && !ks.large.isPinned(p) // what was noted stays as it is
+		return class == ks.maps.largeClass(l.beside) && it.sh.mu.notes == nil && !ks.large.isPinned(p) // what was noted stays as it is
 	}
 	size := l.size
 	if f&flagExpiry > l.flags&flagExpiry {
@@ -276,7 +276,7 @@ func (ks *Keyspace) overwrite(it Item, v *value) (bytes int) {
 			e.putLarge(p, v.vlen, class)
 			ks.large.trim(p, v.beside, was)
 		}
-		return largeSize(v.beside) - largeSize(was)
+		return ks.maps.largeSize(v.beside) - ks.maps.largeSize(was)
 	default:
 		e.putInt(v.n)
 	}
@@ -294,14 +294,14 @@ func (ks *Keyspace) Resize(r Ref, it Item, n int, now int64) (Item, []byte) {
 		it = ks.rewrite(r, it, l, it.Value())
 	case l.flags&formMask == formLarge:
 		p, _, class := it.e.large()
-		if notes := it.sh.mu.notes; l.beside > 1<<class || largeClass(l.beside) < class-1 || notes != nil && !notes.mayChange(it.e) || ks.large.isPinned(p) {
+		if notes := it.sh.mu.notes; l.beside > 1<<class || ks.maps.largeClass(l.beside) < class-1 || notes != nil && !notes.mayChange(it.e) || ks.large.isPinned(p) {
 			it = ks.rewrite(r, it, l, it.Value())
 			break
 		}
 		old := it.e.besideLen()
 		it.e.putLarge(p, n, class)
 		ks.large.trim(p, l.beside, old)
-		ks.grew(it.sh, r.Slot, r.DB, largeSize(l.beside)-largeSize(old))
+		ks.grew(it.sh, r.Slot, r.DB, ks.maps.largeSize(l.beside)-ks.maps.largeSize(old))
 	default:
 		if room := classSize(it.sh.mu.pool.classAt(it.r)); l.size > room || room > 2*l.size+wasteMin {
 			it = ks.rewrite(r, it, l, it.Value())

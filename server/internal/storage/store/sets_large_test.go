@@ -48,7 +48,7 @@ func unevenly(counts map[string]int, members, draws int) float64 {
 func TestRandomMembersAreFair(t *testing.T) {
 	seed := testenv.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 0))
-	ks := New(Options{Hash: goodHash, Random: rnd})
+	ks := newKeyspace(Options{Hash: goodHash, Random: rnd})
 	defer ks.Close()
 	most := 3000
 	if testenv.Soak() && !raceEnabled {
@@ -125,7 +125,7 @@ func TestRandomMembersAreFair(t *testing.T) {
 // TestPopIsFair: of a set in each form every member is popped equally often, whether few are popped or nearly all.
 func TestPopIsFair(t *testing.T) {
 	seed := testenv.Seed(t)
-	ks := New(Options{Hash: goodHash, Random: rand.New(rand.NewPCG(seed, 0))})
+	ks := newKeyspace(Options{Hash: goodHash, Random: rand.New(rand.NewPCG(seed, 0))})
 	defer ks.Close()
 	const members = 40
 	rounds := 5000
@@ -163,7 +163,7 @@ func TestPopIsFair(t *testing.T) {
 // every member that is there throughout is seen exactly once.
 func TestSetScanGuarantee(t *testing.T) {
 	testenv.Property(t, 100, func(t *rapid.T) {
-		ks := New(Options{Hash: hash, Poison: true})
+		ks := newKeyspace(Options{Hash: hash, Poison: true})
 		defer ks.Close()
 		r := ks.Ref(0, 0, []byte("set"))
 		s := largeOf(ks, r, rapid.IntRange(1, 300).Draw(t, "stay"))
@@ -215,7 +215,7 @@ func TestSetIsReleasedInSteps(t *testing.T) {
 	case testenv.Soak():
 		members = 10_000_000
 	}
-	ks := New(Options{Hash: goodHash})
+	ks := newKeyspace(Options{Hash: goodHash})
 	defer ks.Close()
 	r := ks.Ref(12, 3, []byte("large"))
 	s := largeOf(ks, r, members)
@@ -254,7 +254,7 @@ func TestSetIsReleasedInSteps(t *testing.T) {
 // TestRandomMemberIsQuick: one member of a large set costs no more than of a small one, but for what is not in the caches, though most
 // members are gone.
 func TestRandomMemberIsQuick(t *testing.T) {
-	ks := New(Options{Hash: goodHash})
+	ks := newKeyspace(Options{Hash: goodHash})
 	defer ks.Close()
 	members := 200_000
 	if raceEnabled {

@@ -50,7 +50,7 @@ func TestSetsModel(t *testing.T) {
 	} {
 		m := setModel{
 			t: t, rnd: rand.New(rand.NewPCG(seed, uint64(i))), sets: map[modelKey]map[string]bool{},
-			ks: New(Options{Hash: [...]func([]byte) uint64{goodHash, poorHash}[i&1], Poison: true}),
+			ks: newKeyspace(Options{Hash: [...]func([]byte) uint64{goodHash, poorHash}[i&1], Poison: true}),
 		}
 		m.ks.SetThresholds(th)
 		for k := range 12 {

@@ -16,15 +16,15 @@ package store
 // they are marked and are in no chain.
 
 // sheetPages is how many pages a sheet has: a power of two.
-func sheetPages() int { return max(1, osPage/pageSize) }
+func (p *pool) sheetPages() int { return max(1, p.maps.page/pageSize) }
 
 // wholeSheets is the least number of pages in whole sheets that is at least n.
-func wholeSheets(n int) int { return (n + sheetPages() - 1) &^ (sheetPages() - 1) }
+func (p *pool) wholeSheets(n int) int { return (n + p.sheetPages() - 1) &^ (p.sheetPages() - 1) }
 
 // open makes the other pages of a free sheet the next ones to be used; the first page is taken now. It returns how many
 // pages the sheet has.
 func (p *pool) open(first uint32) int {
-	n := sheetPages()
+	n := p.sheetPages()
 	p.addLoose(int(first)+1, int(first)+n)
 	return n
 }
@@ -39,7 +39,7 @@ func (p *pool) addLoose(from, to int) {
 
 // spread is release where a sheet has several pages: this one has just become free, and was marked or not.
 func (p *pool) spread(n uint32, marked bool) {
-	size := uint32(sheetPages())
+	size := uint32(p.sheetPages())
 	first := n &^ (size - 1)
 	sheet := p.pages[first : first+size]
 	p.nLoose++
@@ -70,7 +70,7 @@ func (pg *page) held() bool { return pg.state == pageMarked && pg.used == 0 }
 
 // markSheets marks the pages of sheets that can be emptied into the loose pages of others, if it pays, and reports whether there are any.
 func (p *pool) markSheets() bool {
-	size := sheetPages()
+	size := p.sheetPages()
 	left := p.nLoose / size // sheets: each of them takes its own loose pages away, and needs one for each other page that it has
 	if n := left * size; n < compactMin || n < p.nUsed/compactShare {
 		return false

@@ -13,7 +13,7 @@ import (
 func TestSizesThatGo(t *testing.T) {
 	const slot, keys = 5, 6000
 	sizes := []int{20, 600, 1000, 1800, 3000, 5000}
-	ks := New(Options{Hash: goodHash})
+	ks := newKeyspace(Options{Hash: goodHash})
 	defer ks.Close()
 	ref := func(i int) Ref { return ks.Ref(slot, 0, fmt.Appendf(nil, "key:%d", i)) }
 	value := func(i int) []byte { return bytes.Repeat([]byte{byte(i)}, sizes[i%len(sizes)]) }
@@ -30,7 +30,7 @@ func TestSizesThatGo(t *testing.T) {
 		t.Error(err)
 	}
 	used, more := ks.pages()
-	if most := compactMin + used/compactShare + used/keepShare + 2*sheetPages(); more > most {
+	if most := compactMin + used/compactShare + used/keepShare + 2*ks.shards[0].mu.pool.sheetPages(); more > most {
 		t.Errorf("%d pages are in use, and %d more are resident; it should be %d at most", used, more, most)
 	}
 	if there, told := residentOf(t, ks), int(ks.Footprint()); there > told || told != (used+more)*pageSize {
@@ -48,7 +48,7 @@ func TestLastPages(t *testing.T) {
 	p := newPool(0)
 	defer p.maps.close()
 	p.limit = 64
-	room := p.limit - wholeSheets(1)
+	room := p.limit - p.wholeSheets(1)
 	var blocks []ref
 	for range room {
 		blocks = append(blocks, p.alloc(numClasses-1)) // each takes a page
@@ -58,7 +58,7 @@ func TestLastPages(t *testing.T) {
 		p.free(blocks[i])
 		freed++
 	}
-	if p.markSheets() != (sheetPages() > 1) {
+	if p.markSheets() != (p.sheetPages() > 1) {
 		t.Error("sheets can be emptied where they have several pages, and only there")
 	}
 	for i := range freed {

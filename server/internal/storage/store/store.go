@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"math/bits"
 	"math/rand/v2"
 	"runtime"
@@ -38,6 +39,8 @@ type Options struct {
 
 	// Random makes random members, eviction samples and LFU counters repeatable. For tests: it is used under any lock. nil = the runtime's numbers.
 	Random *rand.Rand
+
+	system *system // nil means the real one
 }
 
 // Keyspace holds all keys of a node. Methods say whether they want the slot's lock held.
@@ -123,7 +126,7 @@ func New(o Options) *Keyspace {
 	if o.Hash == nil {
 		panic("store: Options.Hash is nil")
 	}
-	ks := &Keyspace{hash: o.Hash, sink: o.Sink, maps: new(mappings), chance: chance{o.Random}}
+	ks := &Keyspace{hash: o.Hash, sink: o.Sink, maps: &mappings{system: *cmp.Or(o.system, realSystem())}, chance: chance{o.Random}}
 	poison := o.Poison || raceEnabled
 	ks.large.maps, ks.large.poison = ks.maps, poison
 	for i := range ks.shards {

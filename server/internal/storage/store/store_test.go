@@ -29,7 +29,7 @@ type modelKey struct {
 // throughout is seen exactly once.
 func TestWalkGuarantee(t *testing.T) {
 	testenv.Property(t, 100, func(t *rapid.T) {
-		ks := New(Options{Hash: hash, Poison: true})
+		ks := newKeyspace(Options{Hash: hash, Poison: true})
 		lock, unlock := func() { ks.LockSlot(5) }, func() { ks.UnlockSlot(5) }
 		put := func(name string) {
 			r := ks.Ref(5, 0, []byte(name))
@@ -85,7 +85,7 @@ func TestWalkGuarantee(t *testing.T) {
 }
 
 func TestTableShrinks(t *testing.T) {
-	ks := New(Options{Hash: hash, Poison: true})
+	ks := newKeyspace(Options{Hash: hash, Poison: true})
 	const n = 10000
 	for i := range n {
 		ks.Set(ks.Ref(9, 0, []byte(strconv.Itoa(i))), Item{}, []byte("v"), 0, now)
@@ -114,7 +114,7 @@ func TestTableShrinks(t *testing.T) {
 }
 
 func TestRandomIsUniform(t *testing.T) {
-	ks := New(Options{Hash: hash, Poison: true})
+	ks := newKeyspace(Options{Hash: hash, Poison: true})
 	const keys, draws = 20, 40000
 	for i := range keys {
 		ks.Set(ks.Ref(9, 0, []byte(strconv.Itoa(i))), Item{}, []byte("v"), 0, now)
@@ -171,7 +171,7 @@ func FuzzParseInt(f *testing.F) {
 }
 
 func TestAccess(t *testing.T) {
-	ks := New(Options{Hash: hash, Poison: true})
+	ks := newKeyspace(Options{Hash: hash, Poison: true})
 	r := ks.Ref(1, 0, []byte("k"))
 	ks.Set(r, Item{}, []byte("v"), 0, now)
 	it := ks.Lookup(r, now+90_000, Count)
@@ -205,7 +205,7 @@ func TestAccess(t *testing.T) {
 }
 
 func TestOverMemory(t *testing.T) {
-	ks := New(Options{Hash: hash, Poison: true})
+	ks := newKeyspace(Options{Hash: hash, Poison: true})
 	for i := range 100_000 {
 		key := []byte(strconv.Itoa(i))
 		ks.Set(ks.Ref(uint16(hash(key)%Slots), 0, key), Item{}, key, 0, now)
@@ -217,7 +217,7 @@ func TestOverMemory(t *testing.T) {
 }
 
 func TestNoAllocations(t *testing.T) {
-	ks := New(Options{Hash: hash, Poison: true})
+	ks := newKeyspace(Options{Hash: hash, Poison: true})
 	key, short, long := []byte("some key"), []byte("value"), []byte("a longer value")
 	r := ks.Ref(7, 0, key)
 	ks.Set(r, Item{}, long, 0, now)
@@ -237,7 +237,7 @@ func TestNoAllocations(t *testing.T) {
 // TestConcurrentLockSets has many goroutines move one unit between two slots' keys under sets of locks, while others walk, count and
 // expire: the sum never changes.
 func TestConcurrentLockSets(t *testing.T) {
-	ks := New(Options{Hash: hash, Poison: true})
+	ks := newKeyspace(Options{Hash: hash, Poison: true})
 	slots := []uint16{3, 67, 4, 131, 9000, 16383} // 3, 67 and 131 share a shard
 	for _, s := range slots {
 		ks.Set(ks.Ref(s, 0, []byte("n")), Item{}, []byte("1000"), 0, now)

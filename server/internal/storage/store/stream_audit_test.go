@@ -11,7 +11,7 @@ func (s *Stream) auditPool() (inPool int, err error) {
 		switch {
 		case d.at == 0:
 		case d.large != 0:
-			bytes += largeSize(int(d.n))
+			bytes += testSystem.largeSize(int(d.n))
 		default:
 			n := s.room(ref(d.at))
 			bytes, inPool = bytes+n, inPool+n

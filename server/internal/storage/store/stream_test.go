@@ -238,7 +238,7 @@ func (m *streamModel) compare(s *Stream, w *modelStream) {
 func TestStreamModel(t *testing.T) {
 	steps := testenv.Often(30_000, 6000)
 	for seed := range testenv.Seeds(t, 3) {
-		ks := New(Options{Hash: goodHash, Poison: true})
+		ks := newKeyspace(Options{Hash: goodHash, Poison: true})
 		limits := *ks.Thresholds()
 		m := &streamModel{t: t, ks: ks, seed: seed, rnd: rand.New(rand.NewPCG(seed, 0)), has: map[string]*modelStream{}}
 		limits.StreamLength = []int{0, 5, 100}[m.rnd.IntN(3)]
@@ -294,7 +294,7 @@ func forceCompaction(ks *Keyspace) {
 // TestStreamRelease: a large stream with a large group goes in small steps.
 func TestStreamRelease(t *testing.T) {
 	const entries = 200_000
-	ks := New(Options{Hash: goodHash})
+	ks := newKeyspace(Options{Hash: goodHash})
 	defer ks.Close()
 	r := ks.Ref(3, 0, []byte("s"))
 	s := ks.NewStream(3)

@@ -31,7 +31,7 @@ func TestDegenerateHashes(t *testing.T) {
 	}
 	for name, hash := range degenerate {
 		t.Run(name, func(t *testing.T) {
-			ks := New(Options{Hash: hash, Poison: true})
+			ks := newKeyspace(Options{Hash: hash, Poison: true})
 			defer ks.Close()
 			ref := func(i int) Ref { return ks.Ref(9, 0, strconv.AppendInt([]byte("key"), int64(i), 10)) }
 			audit := func() {
@@ -97,7 +97,7 @@ func TestDegenerateHashes(t *testing.T) {
 func TestWalkIsExact(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(5, 6))
 	for _, n := range []int{1, 5, 12, 13, 40, 170, 1000, 20_000} {
-		ks := New(Options{Hash: hash})
+		ks := newKeyspace(Options{Hash: hash})
 		hashes := make([]uint64, n)
 		for i := range hashes {
 			key := fmt.Appendf(nil, "key%d", i)
@@ -137,7 +137,7 @@ func TestWalkIsExact(t *testing.T) {
 // TestDirectoryFollowsKeys: a slot of a hundred thousand keys has a directory in proportion, and none any more when they are gone,
 // even if those of one half go first.
 func TestDirectoryFollowsKeys(t *testing.T) {
-	ks := New(Options{Hash: goodHash, Poison: true})
+	ks := newKeyspace(Options{Hash: goodHash, Poison: true})
 	defer ks.Close()
 	const n = 100_000
 	key := func(i int) []byte { return strconv.AppendInt(nil, int64(i), 36) }
@@ -170,7 +170,7 @@ func TestDirectoryFollowsKeys(t *testing.T) {
 func TestReserve(t *testing.T) {
 	for _, promised := range []int{0, 1, 12, 168, 169, 300, 5000, maxReserved, 1 << 20} {
 		for _, keys := range []int{1, 100, 3000} {
-			ks := New(Options{Hash: goodHash})
+			ks := newKeyspace(Options{Hash: goodHash})
 			ks.LockSlot(7)
 			ks.Reserve(7, promised)
 			names := make([][]byte, keys)
@@ -202,7 +202,7 @@ func TestReserve(t *testing.T) {
 func TestReserveSpares(t *testing.T) {
 	for _, keys := range []int{122, 488, 1220, 10_000} {
 		size := func(promised int) int64 {
-			ks := New(Options{Hash: goodHash})
+			ks := newKeyspace(Options{Hash: goodHash})
 			defer ks.Close()
 			ks.Reserve(7, promised)
 			for i := range keys {

@@ -9,7 +9,7 @@ import (
 
 // TestTaken: who wants a taken slot is told once, and whoever gives it back learns of that.
 func TestTaken(t *testing.T) {
-	ks := New(Options{Hash: func([]byte) uint64 { return 0 }})
+	ks := newKeyspace(Options{Hash: func([]byte) uint64 { return 0 }})
 	defer ks.Close()
 	var told []uint16
 	ks.OnAwaited(func(slot uint16) { told = append(told, slot) })

@@ -10,7 +10,7 @@ import (
 
 // TestTakenSlotIsNotEmpty: the transaction that has it may have removed its keys only for the moment.
 func TestTakenSlotIsNotEmpty(t *testing.T) {
-	ks := New(Options{Hash: goodHash})
+	ks := newKeyspace(Options{Hash: goodHash})
 	ks.Set(ks.Ref(9, 0, []byte("k")), Item{}, []byte("v"), 0, 0)
 	ks.Take(5)
 	for _, c := range []struct {
@@ -33,7 +33,7 @@ func TestTakenSlotIsNotEmpty(t *testing.T) {
 
 // TestConcurrentVisit: a read is done between two transactions that have no gap, and never once it has been given up.
 func TestConcurrentVisit(t *testing.T) {
-	ks, reads := New(Options{Hash: goodHash}), 0
+	ks, reads := newKeyspace(Options{Hash: goodHash}), 0
 	next := func() {
 		ks.LockSlot(5)
 		defer ks.UnlockSlot(5)
@@ -66,7 +66,7 @@ func TestConcurrentLockedSlotIsNotEmpty(t *testing.T) {
 		"FLUSHALL": func(ks *Keyspace) bool { return ks.NextUsed(slot, AnyDB, true) == slot },
 		"DBSIZE":   func(ks *Keyspace) bool { return ks.CountUntaken(0, &set, nil) == 1 },
 	} {
-		ks, found := New(Options{Hash: goodHash}), make(chan bool, 1)
+		ks, found := newKeyspace(Options{Hash: goodHash}), make(chan bool, 1)
 		ks.LockSlot(slot)
 		go func() { found <- finds(ks) }()
 		select {

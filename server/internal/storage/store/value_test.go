@@ -7,7 +7,7 @@ import (
 
 // TestEncodings: what a key holds has the encoding that it was set with, however long the key.
 func TestEncodings(t *testing.T) {
-	ks := New(Options{Hash: hash, Poison: true})
+	ks := newKeyspace(Options{Hash: hash, Poison: true})
 	defer ks.Close()
 	for _, klen := range []int{1, 255, 256, maxIntKey, maxIntKey + 1, 16_000, 17_000} {
 		r := ks.Ref(1, 0, bytes.Repeat([]byte("k"), klen))

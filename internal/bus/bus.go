@@ -77,12 +77,13 @@ type Peer struct {
 
 // Listener accepts the connections of other nodes on one TCP port and hands each to the handler of its kind.
 type Listener struct {
-	ln      net.Listener
-	id      Identity
-	log     *slog.Logger
-	pending pending
-	done    chan struct{}
-	wg      sync.WaitGroup // the accept loop and the handshakes
+	ln       net.Listener
+	id       Identity
+	log      *slog.Logger
+	pending  pending
+	done     chan struct{}
+	wg       sync.WaitGroup // the accept loop and the handshakes
+	handlers sync.WaitGroup // running handlers
 
 	mu struct {
 		sync.Mutex
@@ -147,6 +148,9 @@ func (l *Listener) Close() {
 	l.wg.Wait()
 }
 
+// Wait blocks until all handlers have returned. Call it after Close, once the owners of the handlers have stopped.
+func (l *Listener) Wait() { l.handlers.Wait() }
+
 func (l *Listener) accept() {
 	defer l.wg.Done()
 	for {
@@ -202,7 +206,8 @@ func (l *Listener) shake(g *guest) {
 		l.refused(nc.RemoteAddr().String(), err)
 		return
 	}
-	go fn(nc, Peer{NodeID: h.Node, ClusterID: h.Cluster, Addr: nc.RemoteAddr().String(), Proof: by})
+	from := Peer{NodeID: h.Node, ClusterID: h.Cluster, Addr: nc.RemoteAddr().String(), Proof: by}
+	l.handlers.Go(func() { fn(nc, from) })
 }
 
 var errNoCluster = fmt.Errorf("%w: this node has no cluster yet", ErrKind)

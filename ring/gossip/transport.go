@@ -36,7 +36,8 @@ type transport struct {
 	udp       net.PacketConn
 	packets   chan *memberlist.Packet
 	streams   chan net.Conn
-	done      chan struct{}
+	ctx       context.Context // ends at Shutdown
+	cancel    context.CancelFunc
 	once      sync.Once
 	wg        sync.WaitGroup
 }
@@ -52,8 +53,8 @@ func newTransport(l *bus.Listener, advertise, cluster string, log *log.Logger) (
 		bus: l, advertise: advertise, udp: udp, refused: log,
 		packets: make(chan *memberlist.Packet, packetQueue),
 		streams: make(chan net.Conn, streamQueue),
-		done:    make(chan struct{}),
 	}
+	t.ctx, t.cancel = context.WithCancel(context.Background())
 	if len(l.Identity().Secret) == 0 {
 		t.label = cluster
 	}
@@ -85,7 +86,7 @@ func (t *transport) read() {
 				return
 			}
 			select {
-			case <-t.done:
+			case <-t.ctx.Done():
 				return
 			case <-time.After(readPause):
 			}
@@ -110,6 +111,7 @@ func (t *transport) read() {
 
 // accept takes a stream from the bus listener. Once shut down, it closes what still comes.
 func (t *transport) accept(nc net.Conn, _ bus.Peer) {
+	nc = t.own(nc)
 	if t.label != "" {
 		nc = &checkedConn{Conn: nc, label: t.label, unread: &t.unread}
 	}
@@ -118,23 +120,28 @@ func (t *transport) accept(nc net.Conn, _ bus.Peer) {
 	default:
 		_ = nc.Close()
 	}
-	select {
-	case <-t.done: // Shutdown may have emptied the queue before nc was added
-		t.closeQueued()
-	default:
-	}
 }
 
-// closeQueued closes the accepted streams that memberlist has not taken.
-func (t *transport) closeQueued() {
-	for {
-		select {
-		case nc := <-t.streams:
-			_ = nc.Close()
-		default:
-			return
-		}
+// own returns nc as a connection that Shutdown closes. memberlist would keep it until its deadline.
+func (t *transport) own(nc net.Conn) net.Conn { return &ownedConn{nc, bus.CloseWith(t.ctx, nc)} }
+
+type ownedConn struct {
+	net.Conn
+	release func()
+}
+
+// Write closes the connection on an error, because memberlist forgets to if it cannot write its label header.
+func (c *ownedConn) Write(p []byte) (int, error) {
+	n, err := c.Conn.Write(p)
+	if err != nil {
+		c.release()
 	}
+	return n, err
+}
+
+func (c *ownedConn) Close() error {
+	c.release()
+	return nil
 }
 
 func (t *transport) PacketCh() <-chan *memberlist.Packet { return t.packets }
@@ -158,22 +165,33 @@ func (t *transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, e
 }
 
 func (t *transport) DialAddressTimeout(a memberlist.Address, timeout time.Duration) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	ctx, cancel := context.WithTimeout(t.ctx, timeout)
 	defer cancel()
 	nc, _, err := bus.Dial(ctx, a.Addr, bus.KindGossip, t.bus.Identity(), a.Name)
-	if err == nil && t.label != "" {
+	if err != nil {
+		return nil, err
+	}
+	nc = t.own(nc)
+	if t.label != "" {
 		nc = &checkedConn{Conn: nc, unread: &t.unread}
 	}
-	return nc, err
+	return nc, nil
 }
 
 func (t *transport) Shutdown() error {
 	t.once.Do(func() {
 		t.bus.Handle(bus.KindGossip, nil)
-		close(t.done)
+		t.cancel()
 		_ = t.udp.Close()
 		t.wg.Wait()
-		t.closeQueued()
+		for {
+			select {
+			case nc := <-t.streams:
+				_ = nc.Close()
+			default:
+				return
+			}
+		}
 	})
 	return nil
 }

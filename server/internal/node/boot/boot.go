@@ -117,6 +117,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 	}); err != nil {
 		return errors.Join(orShardPort(err, busAddr), dir.Close())
 	}
+	defer listener.Wait()
 	defer listener.Close()
 	defer o.OnBusOpen(log)()
 

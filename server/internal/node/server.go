@@ -292,6 +292,7 @@ func (s *Server) Close() {
 	s.cancel()
 	s.group.Close()
 	s.wg.Wait()
+	s.owner.Scripts.Close()
 }
 
 // Report adds to a node's report what it says of its replicas, and whether it can take over slots.

@@ -70,6 +70,16 @@ func (n *Registry) End(r *Running) {
 	delete(n.running.list, r)
 }
 
+// Close stops the timers of the scripts that the node's shutdown has interrupted. Each would keep the node's memory
+// reachable until it fires. Call it after the transaction driver has ended.
+func (n *Registry) Close() {
+	n.running.Lock()
+	defer n.running.Unlock()
+	for r := range n.running.list {
+		r.end.Stop()
+	}
+}
+
 // Pause stops the clock of the time limit, while the script waits for its slot locks.
 func (r *Running) Pause() {
 	if !r.resumed.IsZero() {

@@ -43,7 +43,7 @@ func TestWorkIsLeft(t *testing.T) {
 				arg[i] = '?'
 			}
 		}
-		worker := Ctx{Env: Env{Workroom: testWorkroom(1<<30, testPatience)}}
+		worker := Ctx{Env: Env{Table: testTable, Workroom: testWorkroom(1<<30, testPatience)}}
 		rest := c.TakeRest()
 		worker.Workroom.Try(rest.room)
 		worker.Finish(rest)
@@ -137,7 +137,7 @@ func TestPreparingChecksEachSourceOnce(t *testing.T) {
 	c.StampOf = func(uint16) Stamp { checks++; return Stamp{} }
 	c.Execute(testTable.Lookup(c.Args))
 	rest := c.TakeRest()
-	worker := Ctx{Env: Env{Workroom: testWorkroom(1<<30, testPatience), KS: c.KS, SlotOf: c.SlotOf, StampOf: c.StampOf}}
+	worker := Ctx{Env: Env{Table: testTable, Workroom: testWorkroom(1<<30, testPatience), KS: c.KS, SlotOf: c.SlotOf, StampOf: c.StampOf}}
 	worker.Workroom.Try(rest.room)
 	checks = 0
 	if worker.Finish(rest); worker.Prepared.value == nil || checks > 2*sources {

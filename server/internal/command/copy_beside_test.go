@@ -25,7 +25,7 @@ func TestCopyOfWhatIsGone(t *testing.T) {
 		}
 		c.Beside, c.StampOf = nil, nil
 		looks := 0
-		worker := Ctx{Env: Env{KS: c.KS, SlotOf: c.SlotOf, Workroom: testWorkroom(1<<40, testPatience), StampOf: func(slot uint16) Stamp {
+		worker := Ctx{Env: Env{KS: c.KS, Table: c.Table, SlotOf: c.SlotOf, Workroom: testWorkroom(1<<40, testPatience), StampOf: func(slot uint16) Stamp {
 			if looks++; looks > holds {
 				c.KS.FlushSlot(slot)
 			}
@@ -63,7 +63,7 @@ func TestCopyHasItsRoom(t *testing.T) {
 		if !c.HasLeft() {
 			t.Fatal("nothing was left")
 		}
-		worker := Ctx{Env: Env{KS: c.KS, SlotOf: c.SlotOf, StampOf: stamp, Workroom: testWorkroom(1<<40, testPatience)}}
+		worker := Ctx{Env: Env{KS: c.KS, Table: c.Table, SlotOf: c.SlotOf, StampOf: stamp, Workroom: testWorkroom(1<<40, testPatience)}}
 		rest := c.TakeRest()
 		worker.Workroom.Try(rest.room)
 		worker.Finish(rest)

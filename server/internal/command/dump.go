@@ -93,10 +93,6 @@ func keyDump(c *Ctx) {
 	c.Out.InsertBulk(at)
 }
 
-// restoreLimit is how many bytes the strings of a payload that a client sends may have together. What this cluster has made has no limit: a
-// collection may hold more than a client can send at once. It is a variable for tests.
-var restoreLimit = maxString
-
 // undump is the value of a payload whose strings have at most so many bytes, or the error to reply.
 func undump(payload []byte, most int) (val restored, refusal string) {
 	r, err := rdb.Open(payload, most)
@@ -189,7 +185,7 @@ func keyRestore(c *Ctx) {
 	if !ok {
 		return
 	}
-	most := restoreLimit
+	most := c.Table.Limits.Restore
 	if c.Applying() || c.eff.made {
 		most = math.MaxInt
 	}

@@ -87,6 +87,15 @@ func newCluster(n int) *cluster {
 	return cl
 }
 
+// setLimits gives the cluster a table of its own, with the limits that edit sets.
+func (cl *cluster) setLimits(edit func(*Limits)) {
+	table := *cl.nodes[0].Table
+	edit(&table.Limits)
+	for _, c := range cl.nodes {
+		c.Table = &table
+	}
+}
+
 // on runs one command on one node.
 func (cl *cluster) on(node int, args [][]byte, run func(*Ctx)) []byte {
 	c := cl.nodes[node]

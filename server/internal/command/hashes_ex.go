@@ -42,8 +42,8 @@ func hashHgetex(c *Ctx) {
 		return
 	}
 	var room [fewFields][]byte
-	if n := len(o.fields); n > 1 && h.Exists() && h.Item().Size() > longReply/n { // before any is changed
-		again := repeats{start: len(c.Out.B)}
+	if n := len(o.fields); n > 1 && h.Exists() && h.Item().Size() > c.Table.Limits.LongReply/n { // before any is changed
+		again := repeats{start: len(c.Out.B), limit: c.Table.Limits.LongReply}
 		if again.tooMany(&c.Out, o.fields, func(field []byte) int { return fieldSize(&h, field) }) {
 			return
 		}

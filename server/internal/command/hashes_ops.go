@@ -113,7 +113,7 @@ func hashHmget(c *Ctx) {
 	if !ok {
 		return
 	}
-	again := repeats{start: len(c.Out.B)}
+	again := repeats{start: len(c.Out.B), limit: c.Table.Limits.LongReply}
 	c.Out.Array(len(c.Args) - 2)
 	for _, field := range c.Args[2:] {
 		fieldValue(c, &h, field)

@@ -51,7 +51,7 @@ func TestWritesArePrepared(t *testing.T) {
 			if !c.HasLeft() {
 				return reply, left
 			}
-			worker := Ctx{Env: Env{KS: c.KS, SlotOf: c.SlotOf, StampOf: stamp, Workroom: testWorkroom(1<<40, testPatience)}}
+			worker := Ctx{Env: Env{KS: c.KS, Table: c.Table, SlotOf: c.SlotOf, StampOf: stamp, Workroom: testWorkroom(1<<40, testPatience)}}
 			rest := c.TakeRest()
 			if !rest.Writes() || reply != "" {
 				t.Fatalf("%s: a write has left its work as a read does, or replied %q", line, reply)
@@ -147,7 +147,7 @@ func TestSourcesAreCopiedInSteps(t *testing.T) {
 				t.Fatalf("%s: nothing was left, and the reply is %q", line, reply)
 			}
 			c.Beside, c.StampOf = nil, nil
-			worker := Ctx{Env: Env{KS: c.KS, SlotOf: c.SlotOf, Workroom: testWorkroom(1<<40, testPatience)}}
+			worker := Ctx{Env: Env{KS: c.KS, Table: c.Table, SlotOf: c.SlotOf, Workroom: testWorkroom(1<<40, testPatience)}}
 			worker.StampOf = func(uint16) Stamp {
 				holds++
 				if changes && holds > n/keepStep/2 {

@@ -15,8 +15,14 @@ import (
 // grown long, it is checked for repetitions, and refused if there are too many. Otherwise the node would run out of memory
 // and end, with everybody's keys.
 
-// longReply is the length in bytes from which a reply is checked for repetitions, and also how many bytes may repeat.
-var longReply = maxString // a variable for tests
+// Limits are the size limits of commands, in bytes. Tests lower them to avoid values of hundreds of megabytes.
+type Limits struct {
+	// LongReply is the length from which a reply is checked for repetitions, and also how many bytes may repeat.
+	LongReply int
+	// Restore bounds the total size of the strings in a RESTORE payload from a client. Payloads that the cluster creates
+	// have no limit, because a collection may hold more than a client can send at once.
+	Restore int
+}
 
 // ErrRepeats refuses a request whose reply would be huge because it names the same things many times.
 const ErrRepeats = "ERR the reply would be too long: the request names the same thing too often"
@@ -24,17 +30,18 @@ const ErrRepeats = "ERR the reply would be too long: the request names the same 
 // repeats bounds a reply of which each part is what a name stands for.
 type repeats struct {
 	start  int // of the reply in the output
+	limit  int // Limits.LongReply
 	looked bool
 }
 
 // long reports whether the reply has grown so long that it has to be checked for repetitions.
-func (r *repeats) long(out *resp.Writer) bool { return len(out.B)-r.start > longReply && !r.looked }
+func (r *repeats) long(out *resp.Writer) bool { return len(out.B)-r.start > r.limit && !r.looked }
 
 // tooMany does the check, and replaces the reply by an error if too much repeats. size returns how many bytes a name
 // stands for.
 func (r *repeats) tooMany(out *resp.Writer, names [][]byte, size func(name []byte) int) bool {
 	r.looked = true
-	seen, left := make(map[string]struct{}, len(names)), longReply
+	seen, left := make(map[string]struct{}, len(names)), r.limit
 	for _, name := range names {
 		if _, again := seen[string(name)]; !again {
 			seen[string(name)] = struct{}{}
@@ -71,14 +78,14 @@ func (c *Ctx) stringSize(key []byte) int {
 func (s *sorting) repeatsTooMuch(c *Ctx, n, length int) bool {
 	const header = 16 // bytes of each in a reply; a list that is to be stored takes more
 	all := n * (length + header)
-	if all*len(s.get) <= longReply {
+	if all*len(s.get) <= c.Table.Limits.LongReply {
 		return false
 	}
 	names := make([][]byte, len(s.get))
 	for i := range names {
 		names[i] = []byte(s.get[i].name())
 	}
-	again := repeats{start: len(c.Out.B)}
+	again := repeats{start: len(c.Out.B), limit: c.Table.Limits.LongReply}
 	return again.tooMany(&c.Out, names, func([]byte) int { return all })
 }
 
@@ -92,7 +99,7 @@ func (s *sorting) findsTooMuch(c *Ctx, order []int) bool {
 		_, again[j] = patterns[name]
 		patterns[name] = struct{}{}
 	}
-	seed, seen, left := maphash.MakeSeed(), make(map[uint64]struct{}, len(order)), longReply // hashes take less than elements, which may be long
+	seed, seen, left := maphash.MakeSeed(), make(map[uint64]struct{}, len(order)), c.Table.Limits.LongReply // hashes take less than elements, which may be long
 	for _, i := range order {
 		elem := s.elems[i].elem
 		hash := maphash.Bytes(seed, elem)
@@ -118,10 +125,10 @@ func (p *sortPattern) name() string {
 
 // claimsRepeat refuses an XCLAIM that names the same long entries too often, before anything is changed.
 func claimsRepeat(c *Ctx, s *store.Stream, ids []store.StreamID) bool {
-	if s.Size() <= longReply/max(1, len(ids)) { // no entry is longer than all are together
+	if s.Size() <= c.Table.Limits.LongReply/max(1, len(ids)) { // no entry is longer than all are together
 		return false
 	}
-	seen, left := make(map[store.StreamID]struct{}, len(ids)), longReply
+	seen, left := make(map[store.StreamID]struct{}, len(ids)), c.Table.Limits.LongReply
 	for _, id := range ids {
 		if _, again := seen[id]; !again {
 			seen[id] = struct{}{}

@@ -9,9 +9,9 @@ import (
 // TestRepeatsAreBounded: a request that names one long string again and again is refused before the reply has taken all memory. One that names many strings, or one a
 // few times, is answered.
 func TestRepeatsAreBounded(t *testing.T) {
-	defer func(n int) { longReply = n }(longReply)
-	longReply = 8 << 20
+	const longReply = 8 << 20
 	cl := newCluster(1)
+	cl.setLimits(func(l *Limits) { l.LongReply = longReply })
 	for _, size := range []int{1 << 10, 2 << 20} {
 		long, times := strings.Repeat("x", size), 3*longReply/size
 		cl.text("MSET k " + long + " other " + long)
@@ -51,9 +51,9 @@ func TestRepeatsAreBounded(t *testing.T) {
 
 // TestFewFieldsRepeat: HGETEX may not repeat more than others do, however few fields it names, and has changed nothing where it is refused.
 func TestFewFieldsRepeat(t *testing.T) {
-	defer func(n int) { longReply = n }(longReply)
-	longReply = 4 << 20
+	const longReply = 4 << 20
 	cl := newCluster(1)
+	cl.setLimits(func(l *Limits) { l.LongReply = longReply })
 	long := strings.Repeat("x", 1<<20)
 	cl.text("HSET h f " + long)
 	wantReply(t, cl, "HGETEX h EX 100 FIELDS 8"+strings.Repeat(" f", 8), "-"+ErrRepeats)

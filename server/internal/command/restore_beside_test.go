@@ -38,7 +38,7 @@ func TestRestoreIsPrepared(t *testing.T) {
 		if reply := cl.runArgs(args...); reply != "" || !c.HasLeft() {
 			t.Fatalf("nothing was left, and the reply is %q", reply)
 		}
-		rest, worker := c.TakeRest(), Ctx{Env: Env{KS: c.KS, SlotOf: c.SlotOf, StampOf: stamp, Workroom: testWorkroom(1<<40, testPatience)}}
+		rest, worker := c.TakeRest(), Ctx{Env: Env{KS: c.KS, Table: c.Table, SlotOf: c.SlotOf, StampOf: stamp, Workroom: testWorkroom(1<<40, testPatience)}}
 		worker.Workroom.Try(rest.room)
 		worker.Finish(rest)
 		cl.text(meanwhile)

@@ -9,10 +9,10 @@ import (
 // TestSortFindsAreBounded: what GET finds may be much longer than the elements, and come again with each equal element or pattern. Such a reply is refused before it has taken all
 // memory, and so is such a list. What the keys hold once is replied, however long it is.
 func TestSortFindsAreBounded(t *testing.T) {
-	defer func(n int) { longReply = n }(longReply)
-	longReply = 4 << 20
+	const longReply = 4 << 20
 	const many = 12
 	cl := newCluster(1)
+	cl.setLimits(func(l *Limits) { l.LongReply = longReply })
 	long := strings.Repeat("x", 1<<20)
 	cl.text("RPUSH {s}one 1")
 	cl.text("RPUSH {s}two 1 1")

@@ -313,7 +313,7 @@ func (s *sorting) compare(x, y *sortElem) (order int) {
 }
 
 func (s *sorting) reply(c *Ctx, order []int) {
-	again := repeats{start: len(c.Out.B)}
+	again := repeats{start: len(c.Out.B), limit: c.Table.Limits.LongReply}
 	c.Out.Array(len(order) * max(1, len(s.get)))
 	for _, i := range order {
 		if len(s.get) == 0 {
@@ -351,7 +351,7 @@ func (s *sorting) list(c *Ctx, order []int) (list [][]byte, ok bool) {
 		for j := range s.get {
 			val, _ := s.meaning(c, &s.get[j], s.elems[i].elem)
 			list = append(list, s.keep(val))
-			if size += len(val.Str) + header; size > longReply && !looked {
+			if size += len(val.Str) + header; size > c.Table.Limits.LongReply && !looked {
 				if looked = true; s.findsTooMuch(c, order) {
 					return nil, false
 				}

@@ -33,7 +33,7 @@ func TestRandomRepliesInSteps(t *testing.T) {
 		if rest == nil || !rest.InSteps() || len(c.Out.B) > 0 {
 			t.Fatalf("%s: no steps, %.60q", args, c.Out.B)
 		}
-		other := &Ctx{Env: Env{KS: c.KS, SlotOf: c.SlotOf, StampOf: c.StampOf}, Call: Call{Row: c.Row, Now: c.Now, Slot: c.Slot}}
+		other := &Ctx{Env: Env{KS: c.KS, Table: c.Table, SlotOf: c.SlotOf, StampOf: c.StampOf}, Call: Call{Row: c.Row, Now: c.Now, Slot: c.Slot}}
 		other.Out.Proto = proto
 		return rest, other
 	}

@@ -44,7 +44,7 @@ func TestRepliesInSteps(t *testing.T) {
 		for _, arg := range c.Args { // what the client has sent is overwritten by then
 			clear(arg)
 		}
-		other := &Ctx{Env: Env{KS: c.KS, SlotOf: c.SlotOf, StampOf: c.StampOf}, Call: Call{Row: c.Row, Now: c.Now, Slot: c.Slot}}
+		other := &Ctx{Env: Env{KS: c.KS, Table: c.Table, SlotOf: c.SlotOf, StampOf: c.StampOf}, Call: Call{Row: c.Row, Now: c.Now, Slot: c.Slot}}
 		other.Out.Proto = proto
 		return rest, other
 	}

@@ -226,7 +226,7 @@ func readStreams(c *Ctx, ofGroup bool) {
 		return
 	}
 	at, served := len(c.Out.B), 0
-	again := repeats{start: at}
+	again := repeats{start: at, limit: c.Table.Limits.LongReply}
 	if ofGroup && slices.Contains(ids, store.MaxStreamID) { // what is new to a group has been given out once the reply is long
 		if o.keys > 2 && historiesRepeat(c, &o, ids, &again) {
 			return

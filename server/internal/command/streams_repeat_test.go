@@ -8,10 +8,10 @@ import (
 // TestClaimsThatRepeat: an XCLAIM that names one long entry again and again is refused, and so is an XREADGROUP that asks for one history again and again, and for new entries, too.
 // Neither has changed anything then.
 func TestClaimsThatRepeat(t *testing.T) {
-	defer func(n int) { longReply = n }(longReply)
-	longReply = 4 << 20
+	const longReply = 4 << 20
 	const many = 12
 	cl := newCluster(1)
+	cl.setLimits(func(l *Limits) { l.LongReply = longReply })
 	long := strings.Repeat("x", 1<<20)
 	cl.text("XADD s 1-1 f " + long)
 	cl.text("XGROUP CREATE s g 0")

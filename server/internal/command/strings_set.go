@@ -210,7 +210,7 @@ func setWithExpiry(c *Ctx, unit expiryUnit) {
 
 // stringMget is MGET: https://redis.io/docs/latest/commands/mget/
 func stringMget(c *Ctx) {
-	again := repeats{start: len(c.Out.B)}
+	again := repeats{start: len(c.Out.B), limit: c.Table.Limits.LongReply}
 	c.Out.Array(len(c.Args) - 1)
 	for i := 1; i < len(c.Args); i++ {
 		if it := c.read(c.ref(i)); it.Exists() && it.Type() == store.TypeString {
@@ -246,7 +246,7 @@ func growForAll(c *Ctx, i int, again *repeats) bool {
 	for ; i < len(c.Args); i++ {
 		n += c.stringSize(c.Args[i]) + header
 	}
-	if n > longReply && again.tooMany(&c.Out, c.Args[1:], c.stringSize) {
+	if n > c.Table.Limits.LongReply && again.tooMany(&c.Out, c.Args[1:], c.stringSize) {
 		return false
 	}
 	growReply(c, n)

@@ -10,6 +10,8 @@ import (
 
 // Table holds every command of a node.
 type Table struct {
+	Limits Limits // may be changed only before the first command runs
+
 	rows  []*Row // commands, by name
 	all   []*Row // commands and subcommands, by Index
 	index index
@@ -44,7 +46,7 @@ func NewTable(admin []*Row, more ...*Row) *Table {
 }
 
 func newTable(rows []*Row) *Table {
-	t := &Table{rows: rows}
+	t := &Table{rows: rows, Limits: Limits{LongReply: maxString, Restore: maxString}}
 	slices.SortFunc(t.rows, func(a, b *Row) int { return strings.Compare(a.Name, b.Name) })
 	for _, r := range t.rows {
 		t.add(r, nil)

@@ -258,7 +258,7 @@ func transact(c *Ctx) {
 			c.Out.Proto = 3
 		}
 		row := c.Table.planned(&p)
-		if row.Has(ReadOnly) && IsLongReply(len(c.Out.B)-start) {
+		if row.Has(ReadOnly) && c.Table.IsLongReply(len(c.Out.B)-start) {
 			c.Out.Error(ErrLongTransaction)
 			continue
 		}
@@ -277,7 +277,7 @@ func transact(c *Ctx) {
 const ErrLongTransaction = "ERR the reply to the transaction would be too long"
 
 // IsLongReply reports whether the reply to a transaction has grown so long that it gets no more reads.
-func IsLongReply(n int) bool { return n > longReply }
+func (t *Table) IsLongReply(n int) bool { return n > t.Limits.LongReply }
 
 // runQueued runs one command of a transaction. Its arguments and its database are set, and its keys are locked.
 func (c *Ctx) runQueued(row *Row) {

@@ -43,10 +43,9 @@ func TestWrongType(t *testing.T) {
 
 // TestCopyBeyondTheLimitOfPayloads: a collection may hold more than a client can send. It is copied and moved all the same, here and at replicas.
 func TestCopyBeyondTheLimitOfPayloads(t *testing.T) {
-	defer func(most int) { restoreLimit = most }(restoreLimit)
-	restoreLimit = 1000
 	for _, add := range []string{"RPUSH l", "SADD l", "HSET l f", "ZADD l 1", "XADD l * f"} {
 		cl := newCluster(1)
+		cl.setLimits(func(l *Limits) { l.Restore = 1000 })
 		for i := range 200 {
 			line := fmt.Sprint(add, " ", i, strings.Repeat("x", 100))
 			if add == "HSET l f" {

@@ -78,7 +78,7 @@ func TestConcurrentWorkroomDoesNotLockUp(t *testing.T) {
 	var wg sync.WaitGroup
 	for range runs {
 		wg.Go(func() {
-			c := &Ctx{Env: Env{Workroom: w}}
+			c := &Ctx{Env: Env{Table: testTable, Workroom: w}}
 			defer c.LeaveRoom()
 			for n := 0; n < most; n += 1 << 20 {
 				if growRoom(c, n) {

@@ -159,3 +159,6 @@ func removeStaleSocket(path string) error {
 	}
 	return os.Remove(path)
 }
+
+// Serve accepts connections from a listener that the caller has opened, such as one in memory. It needs [Portable].
+func (g *Group) Serve(nl net.Listener) error { return g.serve(&listener{addr: nl.Addr()}, nl) }

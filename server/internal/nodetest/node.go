@@ -40,6 +40,7 @@ type Node struct {
 	OldProtocol bool                     // it takes the others for nodes of protocol level 1
 	Replicate   bool                     // streams to replicas are made
 	NodeTimeout time.Duration            // --node-timeout; 0 = longer than any test waits
+	LongReply   int                      // replaces command.Limits.LongReply unless it is 0
 	DepartFunc  func() control.Departure // nil: it may end at once
 
 	// LongCommands is the number of LINGER commands that are running.
@@ -227,8 +228,13 @@ func (n *Node) SetLease(until time.Duration) {
 
 // SetHold changes the --hold setting from the next batch on.
 func (n *Node) SetHold(d time.Duration) {
+	n.ChangeSettings(func(s *node.Settings) { s.Hold = d })
+}
+
+// ChangeSettings applies an edited copy of the node's settings from the next batch on.
+func (n *Node) ChangeSettings(edit func(*node.Settings)) {
 	set := *n.Settings.Load()
-	set.Hold = d
+	edit(&set)
 	n.Apply(set)
 }
 

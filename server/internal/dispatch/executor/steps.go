@@ -298,3 +298,17 @@ func (l *Executor) readBeforeAll(r *request.Request) {
 	}
 	l.ReadBefore(r) // if the transaction has ended meanwhile, they have begun anew here
 }
+
+// InSteps returns the buffered bytes of the replies that are being written incrementally.
+func (l *Executor) InSteps() (n int) {
+	for _, rd := range l.readings.list[:cap(l.readings.list)] { // behind its end, too: nothing may be kept there
+		if rd != nil {
+			n += len(rd.ctx.Out.B)
+		}
+	}
+	return n
+}
+
+// Backdate moves the end of the last step into the past, as if other requests had taken that much longer. Tests use it
+// to control the length of the next turn.
+func (l *Executor) Backdate(by time.Duration) { l.readings.since = l.readings.since.Add(-by) }

@@ -330,3 +330,12 @@ func (b *Waiter) moved() {
 	l.onward.Hold(b.Request(raw, command.RequestID{}), l.view.HoldFor(l.ev.Mono(), 0))
 	l.req.Wake = true
 }
+
+// Serve completes the blocked command with reply, as if another loop had served it. Tests use it to order that event
+// against a map change.
+func (b *Waiter) Serve(reply []byte) {
+	if b.w.End() {
+		b.w.Reply = reply
+		b.l.served(b.w)
+	}
+}

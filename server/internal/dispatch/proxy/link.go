@@ -140,7 +140,7 @@ func (k *Link) Send(r *request.Request, slot uint16) { k.send(r, slot, nil, len(
 
 // send forwards a request of so many bytes. They are those of long, or of r if that is nil.
 func (k *Link) send(r *request.Request, slot uint16, long *longcopy.Loan, size int) {
-	if size > request.MaxFrame-writeid.Size-slots.Bytes {
+	if size > request.MaxFrame(k.l.view.Settings)-writeid.Size-slots.Bytes {
 		if long != nil {
 			long.End()
 		}
@@ -435,4 +435,13 @@ func (k *Link) DownSince() time.Duration {
 		return k.downAt
 	}
 	return 0
+}
+
+// InFlight returns the number and the size of the unanswered requests, except blocked ones, and the capacity of the
+// buffer for the next requests.
+func (k *Link) InFlight() (requests, bytes, kept int) {
+	if k.cur != nil {
+		kept = cap(k.cur.buf)
+	}
+	return k.inflight, k.bytes[0] + k.bytes[1], kept
 }

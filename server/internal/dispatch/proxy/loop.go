@@ -149,3 +149,6 @@ func (l *Proxy) InFlight() (n int) {
 	}
 	return n
 }
+
+// Len returns the number of links, including those that are down.
+func (l *Proxy) Len() int { return len(l.links) }

@@ -150,3 +150,12 @@ func kindOf(waits bool) int {
 	}
 	return 0
 }
+
+// PassNumbers uses up as many write IDs as the bitmap holds, so that a test need not send millions of requests.
+func (l *Proxy) PassNumbers() { l.numbers[kindOf(true)].pass() }
+
+func (n *numbering) pass() {
+	n.open = append(n.open, make([]uint64, maxOpenNumbers/64-len(n.open))...)
+	n.next = n.base + maxOpenNumbers
+	n.skip()
+}

@@ -201,3 +201,9 @@ func (k *Link) retryWaiting(id uint32, name command.RequestID, deadline time.Dur
 		Raw: raw, Caller: f.Caller, Hops: f.hops, To: f.to, Tag: f.tag, ID: name,
 	}, deadline)
 }
+
+// Backdate makes the wait older, so that a test need not block for hours.
+func (b *Wait) Backdate(by time.Duration) {
+	b.since -= by
+	b.k.flights[b.flight-1].deadline -= by
+}

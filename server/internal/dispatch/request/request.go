@@ -5,12 +5,14 @@
 package request
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/dispatch/settings"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
@@ -145,7 +147,7 @@ const (
 
 // MaxFrame bounds a request or a reply between nodes, in bytes. A longer one is an error of its sender alone: the peer that got it
 // would take the link for broken, with everybody's requests on it.
-var MaxFrame = bus.MaxPayload // a variable for tests
+func MaxFrame(s *settings.Set) int { return cmp.Or(s.MaxFrame, bus.MaxPayload) }
 
 // What a client, or a peer, is told of a request that fails on its way.
 const (

@@ -1,6 +1,7 @@
 package router
 
 import (
+	"cmp"
 	"iter"
 	"slices"
 	"time"
@@ -19,13 +20,13 @@ import (
 // again. It is as much as one link has in flight.
 const MaxHeldBytes = 64 << 20
 
-// HeldLimit bounds all requests that a loop holds: those that wait in the middle of a pipeline, came over the bus, or
+// heldLimit bounds all requests that a loop holds: those that wait in the middle of a pipeline, came over the bus, or
 // have lost their link. Short and long ones count separately, and a single request may pass the limit.
 //
 // The backpressure comes from the senders, whose clients wait when a link is full. So the limit has capacity for
 // several full links, and only protects the memory of a node that many others send to. To stop reading from the links
 // instead would stall the requests and cancels of all other clients.
-var HeldLimit = 4 * MaxHeldBytes // a variable for tests
+const heldLimit = 4 * MaxHeldBytes
 
 // held is a request that waits for the map, a link or the lease to change. It owns its bytes.
 type held struct {
@@ -55,7 +56,7 @@ func (l *Router) mayHold(n int) bool { return l.heldBytes[proxy.KindBySize(n)]+n
 
 // Hold implements request.Later.
 func (l *Router) Hold(r *request.Request, deadline time.Duration) {
-	if l.heldBytes[proxy.KindBySize(len(r.Raw))] >= HeldLimit {
+	if l.heldBytes[proxy.KindBySize(len(r.Raw))] >= cmp.Or(l.view.Settings.MaxHeld, heldLimit) {
 		text := l.notDone(r.ID, r.Raw, r.Cover)
 		if text == resp.ErrSlotNotServed && l.hasPrimary(l.req.Slots(r.Raw)) {
 			text = request.ErrQueueFull

@@ -132,3 +132,28 @@ func (s *Session) Drained(*netloop.Conn) {
 	s.flow.ahead = 0
 	s.flow.check()
 }
+
+// State is a snapshot of a session's buffers and flow control.
+type State struct {
+	Unread int  // bytes of replies that the client has not taken
+	Unrun  int  // bytes of requests that have come, and wait
+	Owed   int  // replies that wait, for another node or for one before them
+	Kept   int  // bytes of those that are ready
+	Full   bool // no more is asked for until some have left
+	Ended  bool // all that the client will ever send has come
+	Shut   bool // it sends no more, but not all has been read
+}
+
+// State returns the current state. It must be called on the loop.
+func (s *Session) State() State {
+	return State{s.c.Backlog(), s.rd.Buffered(), s.out.len(), s.out.bytes, s.out.full(), s.hangup.eof, s.hangup.shut}
+}
+
+// Backdate moves the client's activity into the past. Tests that need real sockets use it instead of virtual time.
+func (s *Session) Backdate(by time.Duration) {
+	s.flow.active -= by.Milliseconds()
+	s.flow.taken -= by
+	if s.login != nil {
+		s.login.since -= by.Milliseconds()
+	}
+}

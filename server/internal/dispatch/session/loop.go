@@ -133,3 +133,11 @@ func (l *Manager) Parked() int { return len(l.parked) }
 
 // HasReady reports whether sessions can go on.
 func (l *Manager) HasReady() bool { return len(l.ready) > 0 }
+
+// Stalled returns the number of peers that are paused because they do not read their replies, and the unread bytes.
+func (l *Manager) Stalled() (peers, bytes int) {
+	for _, b := range l.stalled {
+		bytes += b.c.Backlog()
+	}
+	return len(l.stalled), bytes
+}

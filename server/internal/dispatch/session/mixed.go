@@ -197,7 +197,7 @@ func (x *mixed) next() {
 				x.add(next.reply)
 				continue
 			}
-			if command.IsLongReply(len(x.reply)) {
+			if x.s.l.node.Table.IsLongReply(len(x.reply)) {
 				x.add(request.ErrorReply(command.ErrLongTransaction))
 				continue
 			}

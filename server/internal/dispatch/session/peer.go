@@ -228,7 +228,7 @@ func (b *Peer) runLocal(row *command.Row, args [][]byte, slot uint16, h *bus.Hea
 		return true
 	}
 	body := start + bus.HeaderSize
-	if len(c.Out.B)-body > request.MaxFrame {
+	if len(c.Out.B)-body > request.MaxFrame(b.l.view.Settings) {
 		c.Out.B = c.Out.B[:body]
 		c.Out.Error(request.ErrReplyTooLarge)
 	}
@@ -261,7 +261,7 @@ func (b *Peer) complete(id uint32, reply []byte, own bool) {
 	if b.closed {
 		return
 	}
-	if len(reply) > request.MaxFrame {
+	if len(reply) > request.MaxFrame(b.l.view.Settings) {
 		request.Fail(b, id, request.ErrReplyTooLarge)
 		return
 	}

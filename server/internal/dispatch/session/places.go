@@ -97,3 +97,6 @@ func (q *places) last(g *executor.Gate) *place {
 	}
 	return nil
 }
+
+// MayOwe sets the window of pending replies, which otherwise grows with each short reply. Tests use it to skip that.
+func (s *Session) MayOwe(n int) { s.out.most = n }

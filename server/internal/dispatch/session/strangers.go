@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"errors"
 	"log/slog"
 	"sync"
@@ -153,7 +154,7 @@ func (st *stranger) heard() {
 	held := s.rd.Buffered()
 	l.lobby.held += held - st.held
 	st.held = held
-	if held > fairBytes && l.lobby.held > StrangerBytes/l.node.Loops {
+	if held > fairBytes && l.lobby.held > cmp.Or(l.view.Settings.MaxUnauthenticated, StrangerBytes)/l.node.Loops {
 		st.turnAway(errTooMuch)
 		return
 	}
@@ -203,3 +204,17 @@ func (st *stranger) turnAway(why error) {
 	s.ending = true
 	s.c.Close(why)
 }
+
+// Strangers returns the number of unauthenticated clients.
+func (d *Shared) Strangers() (count int) {
+	q := &d.strangers
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for st := q.first; st != nil; st = st.behind {
+		count++
+	}
+	return count
+}
+
+// HeldByStrangers returns the bytes of incomplete requests that this loop buffers for unauthenticated clients.
+func (l *Manager) HeldByStrangers() int { return l.lobby.held }

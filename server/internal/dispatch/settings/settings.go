@@ -24,6 +24,11 @@ type Set struct {
 	MaxMemory     int64  // bytes; 0 = no limit
 	Policy        string // maxmemory-policy, to be shown: the keyspace goes by its SetEviction
 	Debug         string // who may run DEBUG: "yes", "no", or "local", also where it is "", for clients on this machine
+
+	// These limits are in bytes, and no flag sets them. Zero selects the default; tests use smaller values.
+	MaxFrame           int // of a request or reply between nodes; see request.MaxFrame
+	MaxHeld            int // of the requests that a loop holds
+	MaxUnauthenticated int // of the incomplete requests of all unauthenticated clients
 }
 
 // Limit bounds the bytes that a client may leave unread before it is closed. 0 is no bound.

@@ -281,10 +281,9 @@ func unread(*testing.T, *nodetest.Node, *node.LoopComponents) bool {
 
 func TestLargeFramesCostTheirSenderAlone(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
-	whole := request.MaxFrame
-	t.Cleanup(func() { request.MaxFrame = whole }) // after the nodes have stopped
-	request.MaxFrame = 64 << 10
-	nodes := nodetest.Start(t, 2, 1)
+	settings := nodetest.DefaultSettings()
+	settings.MaxFrame = 64 << 10
+	nodes := nodetest.StartPartial(t, 2, 2, 1, settings)
 	c := nodes[0].Client(t)
 	far, near := nodetest.KeyOn(1, 2, "far"), nodetest.KeyOn(0, 2, "near")
 	big := strings.Repeat("x", 100<<10)

@@ -12,6 +12,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/dispatch/router"
+	"github.com/ringcache/ringcache/server/internal/node"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 	"github.com/ringcache/ringcache/server/resp"
@@ -60,10 +61,8 @@ func startWithLockedSlot(t *testing.T) (nodes []*nodetest.Node, key string) {
 
 // TestHeldLimitIsNoClusterError: a request that a healthy node has no capacity to queue is told so, and is not applied.
 func TestHeldLimitIsNoClusterError(t *testing.T) {
-	limit := router.HeldLimit
-	t.Cleanup(func() { router.HeldLimit = limit })
-	router.HeldLimit = 1
 	nodes, key := startWithLockedSlot(t)
+	nodes[0].ChangeSettings(func(s *node.Settings) { s.MaxHeld = 1 })
 	first, second := nodes[1].Client(t), nodes[2].Client(t)
 	first.Send(nodetest.Cmd("INCR " + key))
 	nodetest.WaitForHeld(t, nodes[0], 1, 0)

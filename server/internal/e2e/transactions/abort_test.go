@@ -208,8 +208,7 @@ func TestRepeatLacksReplicas(t *testing.T) {
 // TestWriteBehindLongReply: a write over two owners has to look at its keys, and an owner refuses that because the reply is too long. The write must not take the refusal
 // for an answer, nor be left out of a transaction whose other writes stay.
 func TestWriteBehindLongReply(t *testing.T) {
-	t.Cleanup(command.SetLongReply(1500))
-	c := nodetest.Start(t, 2, 1)[0].Client(t)
+	c := startWithLongReply(t, 1500)[0].Client(t)
 	long, n, list, set, free := nodetest.KeyOn(0, 2, "long"), nodetest.KeyOn(1, 2, "n"), nodetest.KeyOn(0, 2, "list"), nodetest.KeyOn(0, 2, "set"), nodetest.KeyOn(0, 2, "free")
 	word, other := nodetest.KeyOn(1, 2, "word"), nodetest.KeyOn(1, 2, "other")
 	c.Want("MSET "+long+" "+strings.Repeat("x", 2000)+" "+word+" x", "+OK|")

@@ -38,8 +38,7 @@ func TestManyKeysCommandsInOneTransaction(t *testing.T) {
 // TestLongReplyBesideScript: a transaction with a script gets no more reads either when its reply is too long. Its writes are done.
 func TestLongReplyBesideScript(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
-	t.Cleanup(command.SetLongReply(1500))
-	c := nodetest.Start(t, 2, 1)[0].Client(t)
+	c := startWithLongReply(t, 1500)[0].Client(t)
 	c.Want("SET "+strings.Repeat("k", 1000)+" 1", "+OK|")
 	reply := c.Multi("EVAL return(1) 0", "KEYS *", "KEYS *", "KEYS *", "INCR n")
 	if !strings.HasSuffix(reply, "k|-"+command.ErrLongTransaction+"|:1|") {
@@ -61,4 +60,14 @@ func TestKeysBetweenWrites(t *testing.T) {
 func TestTransactionOfWrongCounts(t *testing.T) {
 	c := nodetest.Start(t, 2, 1)[0].Client(t)
 	c.WantMulti("*2|-ERR value is not an integer or out of range|-ERR syntax error|", "ZDIFFSTORE 2 a b WITHSCORES", "ZUNIONSTORE d 9223372036854775807 a")
+}
+
+// startWithLongReply starts two nodes at which a reply counts as long from limit bytes on.
+func startWithLongReply(t *testing.T, limit int) []*nodetest.Node {
+	t.Helper()
+	return nodetest.StartWith(t, 2, 2, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) {
+		for _, nd := range nodes {
+			nd.LongReply = limit
+		}
+	})
 }

@@ -68,6 +68,8 @@ type Options struct {
 	NodeTimeout time.Duration
 	Buffer      int        // bytes that a replica may be behind: --replica-buffer
 	Dial        bus.Dialer // nil: no stream is ever made
+
+	largeFrom int // replaces the constant of that name unless it is 0
 }
 
 // Cluster is what copies have to know of the cluster. *control.Plane is one.

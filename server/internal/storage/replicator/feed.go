@@ -60,7 +60,7 @@ func newFeed(c *Replicator, id ring.NodeID) *feed {
 		Adopt: func(nc net.Conn) { f.l.ev.Adopt(nc, f.opened) },
 		Post:  func(fn func()) { c.post(f.l, fn) },
 	})
-	f.source = &source{ks: c.node.Keyspace, cluster: c.node.Cluster, touched: map[touched]keyChange{}}
+	f.source = &source{ks: c.node.Keyspace, largeFrom: c.opt.largeFrom, cluster: c.node.Cluster, touched: map[touched]keyChange{}}
 	f.sender = replication.NewSender(replication.SenderOptions{
 		Self: c.opt.Self, Peer: id, Incarnation: c.opt.Incarnation, Buffer: c.opt.Buffer, NodeTimeout: c.opt.NodeTimeout,
 		Source: f.source, Stride: store.Shards, Positions: &c.positions, Requests: &c.requests,

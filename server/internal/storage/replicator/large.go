@@ -1,6 +1,7 @@
 package replicator
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/ringcache/ringcache/internal/writeid"
@@ -15,8 +16,8 @@ import (
 // each by itself, may come meanwhile, as they may for keys: a member that has been sent is changed at the copy, and one that has not comes later, as it is then.
 // So may pushes and pops of a list. After any other effect the collection begins again. One that goes on changing so is read at once in the end.
 
-// largeFrom is the size in bytes from which a collection is sent in pieces. It is a variable for tests.
-var largeFrom = 4 << 20
+// largeFrom is the size in bytes from which a collection is sent in pieces.
+const largeFrom = 4 << 20
 
 const (
 	// largeTries is how often a collection is begun before it is sent without giving back its slot's lock.
@@ -34,7 +35,7 @@ type largeKey struct {
 
 // isLarge reports whether an item is sent in pieces.
 func (s *source) isLarge(it store.Item) bool {
-	return it.Object() != nil && it.Size() > largeFrom && command.HasPieces(it, s.streams())
+	return it.Object() != nil && it.Size() > cmp.Or(s.largeFrom, largeFrom) && command.HasPieces(it, s.streams())
 }
 
 // streamPieces is the protocol level from which on nodes know the pieces of streams.

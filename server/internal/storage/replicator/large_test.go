@@ -16,9 +16,8 @@ import (
 // as long as that takes. One that is emptied meanwhile keeps its expiry.
 func TestLargeCollectionsThatChange(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine does it all")
-	defer func(was int) { largeFrom = was }(largeFrom)
-	largeFrom = 64 << 10
-	w := newWalked(t)
+	const largeFrom = 64 << 10
+	w := walkedFrom(t, nil, largeFrom)
 	run := func(format string, args ...any) {
 		t.Helper()
 		var words [][]byte
@@ -70,11 +69,10 @@ func TestLargeCollectionsThatChange(t *testing.T) {
 
 // TestLargeCollectionEmptied: a collection that is emptied and filled again while it is sent is at the copy as it is at its primary.
 func TestLargeCollectionEmptied(t *testing.T) {
-	defer func(was int) { largeFrom = was }(largeFrom)
-	largeFrom = 16 << 10
+	const largeFrom = 16 << 10
 	long := strings.Repeat("v", 100)
 	for _, again := range []int{0, 10, 1000} {
-		w := newWalked(t)
+		w := walkedFrom(t, nil, largeFrom)
 		add := func(name string, from, to int) {
 			for i := from; i < to; i++ {
 				w.do([]byte(name), []byte("set"), fmt.Append(nil, long, i))
@@ -102,12 +100,11 @@ func TestLargeCollectionEmptied(t *testing.T) {
 // TestLargeListsThatChange: a list that is used as a queue, at either end, is sent in pieces, and never at once. Effects that are taken back leave no trace.
 func TestLargeListsThatChange(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine does it all")
-	defer func(was int) { largeFrom = was }(largeFrom)
-	largeFrom = 16 << 10
+	const largeFrom = 16 << 10
 	ends := []string{"LPUSH list a b c", "RPUSH list d e f", "LPOP list", "RPOP list", "LPOP list 2", "RPOP list 2", "LMOVE list list RIGHT LEFT", "PEXPIREAT list 5000000000000"}
 	others := []string{"LTRIM list 1 -1", "LTRIM list 0 250", "LTRIM list 2 40", "LTRIM list 1 -3", "LSET list 30 x", "LPOP list 30", "RPOP list 30", "taken back"}
 	for seed := range uint64(60) {
-		w, random := newWalked(t), rand.New(rand.NewPCG(seed, 1))
+		w, random := walkedFrom(t, nil, largeFrom), rand.New(rand.NewPCG(seed, 1))
 		for i := range 300 {
 			w.say("RPUSH list %d%s", i, strings.Repeat("v", 100))
 		}

@@ -16,6 +16,8 @@ type source struct {
 	cluster Cluster
 	whole   command.Whole
 
+	largeFrom int // see Options
+
 	mu      sync.Mutex            // guards what follows: an effect may be noted yet of a slot whose walk has just been given up for that of another
 	slot    uint16                // that is walked
 	touched map[touched]keyChange // since the last step, or the beginning

@@ -44,13 +44,13 @@ type levelled struct {
 
 func (l levelled) Level() int { return l.level }
 
-func newWalked(t testing.TB) *walked { return walkedFrom(t, nil) }
+func newWalked(t testing.TB) *walked { return walkedFrom(t, nil, 0) }
 
 // promoted makes the replica the primary, and answers the pair of it and a new replica.
-func (w *walked) promoted() *walked { return walkedFrom(w.t, w) }
+func (w *walked) promoted() *walked { return walkedFrom(w.t, w, w.from.opt.largeFrom) }
 
 // walkedFrom makes a pair. Its primary is the replica of another pair, if there is one.
-func walkedFrom(t testing.TB, before *walked) *walked {
+func walkedFrom(t testing.TB, before *walked, largeFrom int) *walked {
 	const slot = 7
 	w := &walked{t: t, slot: slot, now: time.Hour}
 	m := ring.NewMap()
@@ -67,7 +67,7 @@ func walkedFrom(t testing.TB, before *walked) *walked {
 	table := command.NewTable(admin.Rows())
 	one := func([]byte) uint16 { return slot }
 	serve := func(id ring.NodeID) *Replicator {
-		c := New(Options{Self: id, Incarnation: 1, NodeTimeout: time.Hour, Buffer: 64 << 20})
+		c := New(Options{Self: id, Incarnation: 1, NodeTimeout: time.Hour, Buffer: 64 << 20, largeFrom: largeFrom})
 		ks := store.New(store.Options{Hash: m.HashKey.Func(), Sink: c})
 		c.Attach(Host{Context: context.Background(), Keyspace: ks, Table: table, Cluster: levelled{level: 2}, Logger: slog.New(slog.DiscardHandler), Came: func(int64) {}})
 		c.AddLoop(new(Loop), nil, nil, nil)
@@ -217,18 +217,14 @@ func (w *walked) contents(at *Replicator) map[string]string {
 
 // TestWritesDuringAWalk: whatever commands come while a slot is synced, the copy is equal in the end, and the sync ends.
 func TestWritesDuringAWalk(t *testing.T) {
-	t.Run("whole", testWritesDuringAWalk)
-	t.Run("in pieces", func(t *testing.T) {
-		defer func(was int) { largeFrom = was }(largeFrom)
-		largeFrom = 100
-		testWritesDuringAWalk(t)
-	})
+	t.Run("whole", func(t *testing.T) { testWritesDuringAWalk(t, 0) })
+	t.Run("in pieces", func(t *testing.T) { testWritesDuringAWalk(t, 100) })
 }
 
-func testWritesDuringAWalk(t *testing.T) {
+func testWritesDuringAWalk(t *testing.T, largeFrom int) {
 	seed := testenv.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 1))
-	w := newWalked(t)
+	w := walkedFrom(t, nil, largeFrom)
 	gen := oracle.NewGen(seed, oracle.Options{CrossSlot: true, Families: []oracle.Family{
 		oracle.Strings, oracle.Keys, oracle.Hashes, oracle.HashTTL, oracle.Lists, oracle.Sets, oracle.Pops, oracle.Zsets, oracle.Geo, oracle.Bits, oracle.HLLs,
 		oracle.Streams, oracle.Sort,
@@ -386,9 +382,8 @@ func TestCopyThatRefuses(t *testing.T) {
 // count; and one that changes all the time is sent at last.
 func TestLargeCollectionsInPieces(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine does it all")
-	defer func(was int) { largeFrom = was }(largeFrom)
-	largeFrom = 64 << 10
-	w := newWalked(t)
+	const largeFrom = 64 << 10
+	w := walkedFrom(t, nil, largeFrom)
 	const n = 3000
 	fill := func(name, key string, words func(i int) []string) {
 		for i := range n {

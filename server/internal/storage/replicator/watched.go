@@ -182,3 +182,17 @@ func (c *Replicator) eachWatched(w *watchedKeys, slot uint16, db int, args [][]b
 		}
 	}
 }
+
+// WatchedKeys returns the slot of each key that is under WATCH.
+func (c *Replicator) WatchedKeys() (slots []uint16) {
+	for shard := range c.watched {
+		c.node.Keyspace.LockSlot(uint16(shard))
+		if w := c.watched[shard]; w != nil {
+			for key := range w.of {
+				slots = append(slots, key.slot)
+			}
+		}
+		c.node.Keyspace.UnlockSlot(uint16(shard))
+	}
+	return slots
+}

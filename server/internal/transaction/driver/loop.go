@@ -173,3 +173,6 @@ func (l *Loop) Stats() *stats.CommandStats { return l.n.opt.Stats }
 
 // Owner is [Driver.Owner], for the works that are given to Begin.
 func (l *Loop) Owner(slot uint16) int { return l.n.Owner(slot) }
+
+// UnderWay returns the number of this loop's requests that the driver has not finished.
+func (l *Loop) UnderWay() int { return l.underWay }

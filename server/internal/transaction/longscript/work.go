@@ -258,9 +258,9 @@ func (r *run) all() (reply []byte, undo bool) {
 		switch {
 		case p.Row == nil:
 			continue
-		case p.Row.Has(command.ReadOnly) && command.IsLongReply(len(out.B)):
+		case p.Row.Has(command.ReadOnly) && w.m.Works.Table.IsLongReply(len(out.B)):
 			out.Error(command.ErrLongTransaction)
-		case p.Row.RunsScript() && command.IsLongReply(len(out.B)): // it may write, and make a reply of any length
+		case p.Row.RunsScript() && w.m.Works.Table.IsLongReply(len(out.B)): // it may write, and make a reply of any length
 			return failed(w.row.Refusal(command.ErrLongTransaction)), true
 		default:
 			out.Raw(r.one(p))

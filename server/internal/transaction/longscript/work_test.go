@@ -105,7 +105,13 @@ func TestKilledAtItsEnd(t *testing.T) {
 // drive runs a work as the driver would, with owners that answer each step with OK. It calls step before each.
 func drive(t *testing.T, n *registry.Registry, step func(), lines ...[]string) (reply string, undo bool) {
 	t.Helper()
-	table, more := command.NewTable(admin.Rows()), make(chan struct{}, 1)
+	return driveWith(t, command.NewTable(admin.Rows()), n, step, lines...)
+}
+
+// driveWith is drive with a given command table.
+func driveWith(t *testing.T, table *command.Table, n *registry.Registry, step func(), lines ...[]string) (reply string, undo bool) {
+	t.Helper()
+	more := make(chan struct{}, 1)
 	m := &Maker{Works: &planner.Maker{Table: table}, Scripts: n, Owner: func(uint16) int { return 0 }, Go: func(do func()) { go do() }}
 	m.GoOn = func(writeid.ID) {
 		select {
@@ -148,9 +154,10 @@ func TestEndlessWrites(t *testing.T) {
 
 // TestLongRepliesAddUp: each script of a transaction may have a long reply, but not all of them.
 func TestLongRepliesAddUp(t *testing.T) {
-	defer command.SetLongReply(1000)()
+	table := command.NewTable(admin.Rows())
+	table.Limits.LongReply = 1000
 	long := []string{"EVAL", `return ("x"):rep(600)`, "0"}
-	if reply, undo := drive(t, registry.New(registry.Options{}), func() {}, long, long, long, long); !undo || !strings.Contains(reply, command.ErrLongTransaction) {
+	if reply, undo := driveWith(t, table, registry.New(registry.Options{}), func() {}, long, long, long, long); !undo || !strings.Contains(reply, command.ErrLongTransaction) {
 		t.Errorf("got %.30q, and undo is %v", reply, undo)
 	}
 }

@@ -58,8 +58,9 @@ func workOf(t *testing.T, lines ...string) txn.Work {
 }
 
 // play runs a transaction whose owners are played: each has so many keys, and answers others than DBSIZE with a reply. It returns the reply, and the steps.
-func play(t *testing.T, keys int, other string, lines ...string) (reply []byte, all []txn.Step) {
+func play(t *testing.T, table *command.Table, keys int, other string, lines ...string) (reply []byte, all []txn.Step) {
 	w := workOf(t, lines...)
+	w.(*work).m.Table = table
 	w.Begin()
 	for steps := w.Next(nil); len(steps) > 0; {
 		var results [][]byte
@@ -89,7 +90,7 @@ func TestKeysCostWhatTheKeysCost(t *testing.T) {
 		{"KEYS *", 5 * pieceKeys / 2, 120, 11*ring.Slots + 27},
 		{"KEYS *", 1 << 40, 690, 11*ring.Slots + 27},
 	} {
-		_, steps := play(t, c.keys, "*1\r\n:0\r\n", slices.Repeat([]string{c.line}, 10)...)
+		_, steps := play(t, table, c.keys, "*1\r\n:0\r\n", slices.Repeat([]string{c.line}, 10)...)
 		named := 0
 		for _, step := range steps {
 			named += len(step.Slots)
@@ -102,9 +103,10 @@ func TestKeysCostWhatTheKeysCost(t *testing.T) {
 
 // TestNoReadsBehindLongReply: once the reply to a transaction is too long, its further reads are not asked for. The home would have to keep all their replies.
 func TestNoReadsBehindLongReply(t *testing.T) {
-	defer command.SetLongReply(5000)()
+	limited := *table
+	limited.Limits.LongReply = 5000
 	part := fmt.Sprintf("*1\r\n$1000\r\n%s\r\n", make([]byte, 1000))
-	reply, steps := play(t, pieceKeys, part, slices.Repeat([]string{"KEYS *"}, 100)...)
+	reply, steps := play(t, &limited, pieceKeys, part, slices.Repeat([]string{"KEYS *"}, 100)...)
 	if refused := bytes.Count(reply, []byte(command.ErrLongTransaction)); refused != 98 || len(steps) != 9 {
 		t.Errorf("%d commands are refused, after %d steps", refused, len(steps))
 	}

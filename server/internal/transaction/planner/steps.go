@@ -67,7 +67,7 @@ func (w *work) gather() (thinks bool) {
 			}
 			continue
 		}
-		if !c.begun && command.IsLongReply(replied) && c.Row.Has(command.ReadOnly) { // the home would have to keep its reply in vain
+		if !c.begun && w.m.Table.IsLongReply(replied) && c.Row.Has(command.ReadOnly) { // the home would have to keep its reply in vain
 			c.begun = true
 			c.enter(over(tooLong))
 			continue

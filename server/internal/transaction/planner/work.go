@@ -202,7 +202,7 @@ func (w *work) Reply() (reply []byte, undo bool) {
 	out := resp.Writer{B: make([]byte, 0, replyRoom)}
 	out.Array(len(w.calls))
 	for i := range w.calls {
-		if reply := w.calls[i].stage.reply; command.IsLongReply(len(out.B)) && w.calls[i].Row.Has(command.ReadOnly) {
+		if reply := w.calls[i].stage.reply; w.m.Table.IsLongReply(len(out.B)) && w.calls[i].Row.Has(command.ReadOnly) {
 			out.Error(command.ErrLongTransaction)
 		} else {
 			out.Raw(reply)

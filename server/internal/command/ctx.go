@@ -81,6 +81,7 @@ type Ctx struct {
 
 	mode       mode
 	needsTxn   bool // the outcome is NeedsTransaction
+	slotLocked bool // the outcome is Locked
 	wantsSteps bool // see WantsSteps
 	full       bool // memory was over its limit when the run began, and no key could be evicted
 

@@ -43,7 +43,7 @@ func (c *Ctx) nested() bool { return c.mode == modeTransaction || c.mode == mode
 // and invokes the handler. If the row has keys, the caller has checked that this node serves all of them. Of an
 // Everywhere row it runs this node's part, and [Ctx.Join] merges the replies of all parts.
 func (c *Ctx) Execute(row *Row) Outcome {
-	c.Row, c.needsTxn = row, false
+	c.Row, c.needsTxn, c.slotLocked = row, false, false
 	if row.Route == Everywhere {
 		c.runPart(row)
 		return Done
@@ -84,6 +84,8 @@ func (c *Ctx) Execute(row *Row) Outcome {
 // outcome is the outcome of a handler that has run and has not blocked.
 func (c *Ctx) outcome() Outcome {
 	switch {
+	case c.slotLocked: // found by a handler that takes its latches itself
+		return Locked
 	case c.needsTxn:
 		return NeedsTransaction
 	case c.rest != nil:

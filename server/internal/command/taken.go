@@ -13,6 +13,7 @@ func (c *Ctx) meets(slot uint16) bool {
 		return false
 	}
 	c.KS.AwaitTaken(slot)
+	c.slotLocked = true
 	return true
 }
 

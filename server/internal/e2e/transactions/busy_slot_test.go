@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
@@ -47,4 +48,17 @@ func TestKeysGoBetweenTransactions(t *testing.T) {
 			second.WantReply(":1|")
 		})
 	}
+}
+
+// TestSelfLockingCommandWaitsForSlotLock checks that LCS, which takes its latches itself, is retried after a
+// transaction has unlocked its slot.
+func TestSelfLockingCommandWaitsForSlotLock(t *testing.T) {
+	nd := nodetest.Start(t, 1, 1)[0]
+	c := nd.Client(t)
+	c.Want("MSET {k}a text {k}b test", "+OK|")
+	nodetest.SetSlotLocked(nd, "{k}", true)
+	c.Send(nodetest.Cmd("LCS {k}a {k}b"))
+	nodetest.WaitFor(t, "the command to wait", func() bool { return nd.Count(stats.Holding)+nd.Count(stats.Parked) > 0 })
+	nodetest.SetSlotLocked(nd, "{k}", false)
+	c.WantReply("$3|tet|")
 }

@@ -131,9 +131,7 @@ func (l *Executor) RunSlow(r *request.Request, part bool, slot uint16) request.V
 		took := time.Since(began) + asleep
 		n.postAfter(l.ev, asleep, to, func() {
 			reply := ctx.Out.B
-			if l.usage.Commands.Begin(row); l.usage.Commands.End(row, reply) {
-				l.Took(row, cmd.Args, took, request.ID{To: to, Tag: tag})
-			}
+			l.record(row, cmd.Args, reply, took, request.ID{To: to, Tag: tag})
 			l.usage.RanBeside(&ctx, row, len(raw), len(reply), took)
 			if part || request.SeesKeys(row) {
 				l.deliver(to, tag, reply)

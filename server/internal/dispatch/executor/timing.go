@@ -67,6 +67,13 @@ func (l *Executor) Took(row *command.Row, args [][]byte, took time.Duration, of 
 	l.nameSlow(of)
 }
 
+// record counts a whole call that did not go through [Executor.Execute]: one on a worker, or a read of a replica.
+func (l *Executor) record(row *command.Row, args [][]byte, reply []byte, took time.Duration, of request.ID) {
+	l.usage.Commands.Begin(row)
+	l.usage.Commands.Ran(row, args, reply, took)
+	l.nameSlow(of)
+}
+
 // Slow is Took without the counting.
 func (l *Executor) Slow(row *command.Row, args [][]byte, took time.Duration, of request.ID) {
 	l.usage.Commands.Slow(row, args, took)

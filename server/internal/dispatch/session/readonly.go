@@ -4,7 +4,6 @@ import (
 	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
-	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
 // READONLY.
@@ -57,15 +56,9 @@ func (s *Session) tryCopies(row *command.Row, args [][]byte) bool {
 	start := len(b)
 	c := &l.own.Ctx
 	c.Load(s.caller, s, args, ring.SlotOf(args[pos[0]]), b)
-	began := clock.Tick()
-	if !l.own.RunOnCopies(row, now) {
+	if !l.own.RunOnCopies(row, now, s.Current()) {
 		s.out.end(b, start)
 		return false
-	}
-	l.usage.Count[stats.Executed]++
-	l.usage.Commands.Begin(row)
-	if l.usage.Commands.End(row, c.Out.B[start:]) {
-		l.own.Took(row, args, clock.Tick().Since(began), s.Current())
 	}
 	l.usage.ReadCopies(row, args, s.caller.DB, len(pos))
 	held := false

@@ -158,8 +158,8 @@ func (k *keys) runCall(m *begun, row *command.Row, args [][]byte) command.Outcom
 	done = true
 	if took := clock.Tick().Since(began); outcome != command.Done {
 		stats.Again(row)
-	} else if stats.End(row, c.Out.B[start:]) {
-		stats.Took(row, args, took)
+	} else {
+		stats.Ran(row, args, c.Out.B[start:], took)
 	}
 	stats.Quiet(true)
 	if by := stats.TakeSlow(); by != nil {

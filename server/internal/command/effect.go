@@ -60,13 +60,6 @@ func (c *Ctx) begin(row *Row) {
 	c.eff.values = row.keyed != keyOne
 }
 
-// end emits a one-key row that changed its key. Under the key's lock.
-func (c *Ctx) end() {
-	if c.eff.changed && !c.Applying() {
-		c.KS.Effect(c.Slot, c.DB, c.Args)
-	}
-}
-
 // byValue makes this run emit its changes as values, not as the command that was sent. Handlers call it before any change.
 func (c *Ctx) byValue() { c.eff.values = true }
 

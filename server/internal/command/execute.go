@@ -98,10 +98,12 @@ func (c *Ctx) outcome() Outcome {
 // pass through it.
 func (c *Ctx) invoke(row *Row) {
 	fn := row.Fn
-	if fn == nil { // an Everywhere row
-		if fn = row.PartFn; c.Applying() {
-			fn = row.ApplyFn
-		}
+	switch {
+	case fn != nil:
+	case c.mode == modeReplicaApply:
+		fn = row.ApplyFn
+	default:
+		fn = row.PartFn
 	}
 	fn(c)
 }
@@ -117,8 +119,8 @@ func (c *Ctx) runHandler(row *Row) {
 		c.invoke(row)
 		c.KS.Noting(set, nil)
 	}
-	if row.keyed == keyOne {
-		c.end()
+	if row.keyed == keyOne && c.eff.changed {
+		c.KS.Effect(c.Slot, c.DB, c.Args)
 	}
 }
 

@@ -58,7 +58,9 @@ func (c *Ctx) perform(row *Row) {
 		if c.Request.Number != 0 {
 			c.sign()
 		}
-		c.handle(row)
+		if !c.Request.Repeat || retryFits(c, row) {
+			c.runHandler(row)
+		}
 		if c.eff.heldBack != 0 {
 			c.eff.heldBack = 0
 			c.Once.Send()
@@ -71,8 +73,8 @@ func (c *Ctx) perform(row *Row) {
 	}
 	if c.Request.Repeat && !hasWaited(c) && !c.mayWrite(row) {
 		c.Out.Error(resp.ErrNoReplicas)
-	} else {
-		c.handle(row)
+	} else if !c.Request.Repeat || retryFits(c, row) {
+		c.runHandler(row)
 	}
 	if c.needsTxn { // it has done nothing
 		c.Once.Send()
@@ -93,12 +95,9 @@ func (c *Ctx) sign() {
 	}
 }
 
-// handle runs the handler. A retried request is checked for memory only now that it is known not to be a duplicate.
-func (c *Ctx) handle(row *Row) {
-	if !c.Request.Repeat || hasRoom(c, row, keySet(c)) {
-		c.runHandler(row)
-	}
-}
+// retryFits reports whether a retried request has the memory that it needs, or else replies with the error. Execute
+// cannot check that earlier, because a duplicate needs none.
+func retryFits(c *Ctx, row *Row) bool { return hasRoom(c, row, keySet(c)) }
 
 // keySlots returns the slots of the run's keys, each once, ascending.
 func (c *Ctx) keySlots() []uint16 {

@@ -291,5 +291,7 @@ func setKeyFlags(args [][]byte) KeyFlag {
 // putString is set with the events of SET.
 func putString(c *Ctx, r store.Ref, it store.Item, val []byte, at int64) {
 	c.set(r, it, val, at)
-	notifyWrite(c, store.EventString, "set", r, it)
+	if c.KS.Events() != nil { // notifyWrite by hand: it is too large to be inlined, and this is the path of SET
+		eventOfWrite(c, store.EventString, "set", r, it)
+	}
 }

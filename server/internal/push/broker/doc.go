@@ -20,5 +20,5 @@
 //	inbox.go     what has come
 //	loop.go      an event loop's part
 //
-// docs/design/news.md has the reasons.
+// docs/design/events.md has the reasons.
 package broker

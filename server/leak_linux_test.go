@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
+	"runtime"
 	"runtime/debug"
 	"runtime/pprof"
 	"slices"
@@ -14,6 +17,7 @@ import (
 	"sync"
 	"testing"
 	"time"
+	"weak"
 
 	"github.com/redis/go-redis/v9"
 	"go.uber.org/goleak"
@@ -295,4 +299,22 @@ func occupy(t *testing.T, port int) net.Listener {
 	must(t, err)
 	t.Cleanup(func() { l.Close() })
 	return l
+}
+
+// TestPausedNodeIsCollected checks that the timer of a long CLIENT PAUSE does not keep a closed node reachable. The
+// node's log handler stands for its whole heap.
+func TestPausedNodeIsCollected(t *testing.T) {
+	handler := slog.NewTextHandler(io.Discard, nil)
+	reachable := weak.Make(handler)
+	node, err := server.Start(t.Context(), server.Config{Port: server.FreePort, Logger: slog.New(handler)})
+	must(t, err)
+	must(t, node.WaitReady(t.Context()))
+	err = connect(t, node, "").Do(t.Context(), "CLIENT", "PAUSE", time.Hour.Milliseconds(), "WRITE").Err()
+	must(t, errors.Join(err, node.Close()))
+	eventually(t, func() error {
+		if runtime.GC(); reachable.Value() != nil {
+			return errors.New("the closed node is still reachable")
+		}
+		return nil
+	})
 }

@@ -293,6 +293,7 @@ func (s *Server) Close() {
 	s.group.Close()
 	s.wg.Wait()
 	s.owner.Scripts.Close()
+	s.overview.Close()
 }
 
 // Report adds to a node's report what it says of its replicas, and whether it can take over slots.

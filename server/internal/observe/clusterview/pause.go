@@ -120,6 +120,13 @@ func (p *pause) setLocked(s span, over func()) {
 	}
 }
 
+// Close ends a pause on this node and stops its timer, which would keep the node's memory reachable until it fires.
+func (n *Collector) Close() {
+	n.pause.mu.Lock()
+	defer n.pause.mu.Unlock()
+	n.pause.setLocked(span{}, nil)
+}
+
 func (n *Collector) handlePause() {
 	answer(n, topicPaused, func(none) pausing { return n.pause.known() })
 	obey(n, topicPause, func(o pausing) none {

@@ -128,7 +128,7 @@ func (l *Executor) mayBeside(room int64) bool {
 }
 
 // FinishBeside has a worker do what the run in l.Ctx has left, and completes to with the reply. A write runs again then: it is r.
-func (l *Executor) FinishBeside(to request.Taker, tag uint32, r *request.Request) {
+func (l *Executor) FinishBeside(to request.ReplySink, tag uint32, r *request.Request) {
 	n, row, rest := l.n, l.Ctx.Row, l.Ctx.TakeRest()
 	if reply := rest.Lent(); reply != nil {
 		l.Took(row, l.Ctx.Args, l.timing.left, request.ID{To: to, Tag: tag})
@@ -206,7 +206,7 @@ func (l *Executor) RunPrepared(r *request.Request, p *command.Prepared) {
 }
 
 // callerOf answers the connection of another node that a request came by, as the copies know it, or nil: it is this node's own.
-func callerOf(to request.Taker) *replicator.Caller {
+func callerOf(to request.ReplySink) *replicator.Caller {
 	if peer, ok := to.By(0).To.(interface{ Caller() *replicator.Caller }); ok {
 		return peer.Caller()
 	}

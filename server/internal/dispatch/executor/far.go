@@ -10,7 +10,7 @@ import (
 )
 
 // isAlone reports whether the part that is to be answered there is the only one of its command.
-func isAlone(to request.Taker) bool {
+func isAlone(to request.ReplySink) bool {
 	all, ok := to.(whole)
 	return ok && all.IsOnly()
 }

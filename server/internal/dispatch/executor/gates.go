@@ -33,8 +33,8 @@ type need struct {
 	end uint64
 }
 
-// Gate holds the replies of one batch.
-type Gate struct {
+// Barrier holds the replies of one batch.
+type Barrier struct {
 	needs   []need
 	slots   []uint16     // of all commands with keys whose replies it holds, with repetitions
 	many    ring.SlotSet // of the commands about many slots, those that they may have seen or changed
@@ -51,10 +51,10 @@ type Gate struct {
 
 // output is a connection whose replies gates hold. While any gate does, nothing leaves that was written behind what it holds.
 type output interface {
-	// GateClosed answers where the output ends now: up to there the gate of the batch holds it.
-	GateClosed() (end int64)
-	// GateOpened gives the output up to end, or all if no other gate holds it. With an error it closes the connection.
-	GateOpened(end int64, lost error)
+	// BarrierClosed answers where the output ends now: up to there the gate of the batch holds it.
+	BarrierClosed() (end int64)
+	// BarrierOpened gives the output up to end, or all if no other gate holds it. With an error it closes the connection.
+	BarrierOpened(end int64, lost error)
 	// PlaceReady gives a reply that waited behind those of other nodes as well. With an error it closes the connection.
 	PlaceReady(pos uint32, lost error)
 }
@@ -75,7 +75,7 @@ type heldPlace struct {
 
 // owedReply is a reply in gate.bytes for a taker.
 type owedReply struct {
-	to         request.Taker
+	to         request.ReplySink
 	tag        uint32
 	begin, end int
 	lent       *longcopy.Loan // the reply, if it is not there
@@ -90,13 +90,13 @@ const maxGateBytes = 64 << 10
 // errGateLost is what a request gets that was run here, and whose outcome the new primary decides.
 const errGateLost = "ERR the node that owned this key has lost it before its replicas had answered: the write may or may not have been done"
 
-func (g *Gate) empty() bool { return len(g.outputs) == 0 && len(g.places) == 0 && len(g.owed) == 0 }
+func (g *Barrier) empty() bool { return len(g.outputs) == 0 && len(g.places) == 0 && len(g.owed) == 0 }
 
 // owedBytes is how long its owed replies are together.
-func (g *Gate) owedBytes() int { return len(g.bytes) + g.lent }
+func (g *Barrier) owedBytes() int { return len(g.bytes) + g.lent }
 
 // require adds what a reply needs of one replica.
-func (g *Gate) require(of replicator.Replica, end uint64) {
+func (g *Barrier) require(of replicator.Replica, end uint64) {
 	for i := range g.needs {
 		if n := &g.needs[i]; n.of == of {
 			n.end = max(n.end, end)
@@ -210,7 +210,7 @@ func (l *Executor) needsAcksFor(r *request.Request, slot uint16) bool {
 }
 
 // owe keeps a reply for a taker.
-func (g *Gate) owe(to request.Taker, tag uint32, reply []byte) {
+func (g *Barrier) owe(to request.ReplySink, tag uint32, reply []byte) {
 	begin := len(g.bytes)
 	g.bytes = longcopy.Append(g.bytes, reply)
 	g.owed = append(g.owed, owedReply{to, tag, begin, len(g.bytes), nil})
@@ -220,7 +220,7 @@ func (g *Gate) owe(to request.Taker, tag uint32, reply []byte) {
 //
 // A reply that waits costs as much as a copy, because the next write to its key makes one. So it counts as owed, which limits what other nodes ask for. A client of this node
 // asks for nothing more until it has the reply.
-func (l *Executor) giveLent(to request.Taker, tag uint32, reply *longcopy.Loan) {
+func (l *Executor) giveLent(to request.ReplySink, tag uint32, reply *longcopy.Loan) {
 	if slot := l.Ctx.Slot; l.view.Copied(slot) && l.NeedsAcks(slot) {
 		l.Gate.owed = append(l.Gate.owed, owedReply{to: to, tag: tag, lent: reply})
 		l.Gate.lent += reply.Len()
@@ -233,7 +233,7 @@ func (l *Executor) giveLent(to request.Taker, tag uint32, reply *longcopy.Loan) 
 }
 
 // deliver completes with the reply to a command that has run beside the loop, or on another: at once, or when the gate opens.
-func (l *Executor) deliver(to request.Taker, tag uint32, reply []byte) {
+func (l *Executor) deliver(to request.ReplySink, tag uint32, reply []byte) {
 	if !l.view.NoReplicas && l.needsAcksOfMany(nil) {
 		l.Gate.owe(to, tag, reply)
 		return
@@ -253,7 +253,7 @@ func (l *Executor) CloseGate() {
 	}
 	g.m = l.view.Map
 	for _, o := range g.outputs {
-		g.ends = append(g.ends, o.GateClosed())
+		g.ends = append(g.ends, o.BarrierClosed())
 	}
 	l.gates = append(l.gates, g)
 	l.gatedBytes += g.owedBytes()
@@ -261,13 +261,13 @@ func (l *Executor) CloseGate() {
 	l.Gate = l.freeGate()
 }
 
-func (l *Executor) freeGate() *Gate {
+func (l *Executor) freeGate() *Barrier {
 	if n := len(l.spareGates); n > 0 {
 		g := l.spareGates[n-1]
 		l.spareGates = l.spareGates[:n-1]
 		return g
 	}
-	return &Gate{}
+	return &Barrier{}
 }
 
 // maxSpareGates is how many gates a loop keeps for later batches.
@@ -277,13 +277,13 @@ const maxSpareGates = 16
 func (l *Executor) Gates() int { return int(l.gated.Load()) }
 
 // Owe has the gate of this batch hold a reply.
-func (l *Executor) Owe(to request.Taker, tag uint32, reply []byte) { l.Gate.owe(to, tag, reply) }
+func (l *Executor) Owe(to request.ReplySink, tag uint32, reply []byte) { l.Gate.owe(to, tag, reply) }
 
 // Hold has the gate hold an output from where it ends now.
-func (g *Gate) Hold(o output) { g.outputs = append(g.outputs, o) }
+func (g *Barrier) Hold(o output) { g.outputs = append(g.outputs, o) }
 
 // HoldPlace has the gate hold a reply that waits for others of its output as well.
-func (g *Gate) HoldPlace(o output, pos uint32) { g.places = append(g.places, heldPlace{o, pos}) }
+func (g *Barrier) HoldPlace(o output, pos uint32) { g.places = append(g.places, heldPlace{o, pos}) }
 
 // OpenGates gives the replies whose gates may open.
 func (l *Executor) OpenGates() {
@@ -314,7 +314,7 @@ func (l *Executor) OpenGates() {
 }
 
 // mayOpen reports whether a gate waits for nothing more; lost: since this node has been deposed.
-func (l *Executor) mayOpen(g *Gate) (ok, lost bool) {
+func (l *Executor) mayOpen(g *Barrier) (ok, lost bool) {
 	ok = true
 	for _, n := range g.needs {
 		acked := n.of.Acked()
@@ -330,17 +330,17 @@ func (l *Executor) mayOpen(g *Gate) (ok, lost bool) {
 }
 
 // darkIn reports whether a slot of the gate is dark at a replica.
-func darkIn(f replicator.Replica, g *Gate) bool {
+func darkIn(f replicator.Replica, g *Barrier) bool {
 	return f.AnyDark() && g.has(f.Dark)
 }
 
 // waitsFor reports whether a replica is still waited for in a slot of the gate.
-func (l *Executor) waitsFor(f replicator.Replica, g *Gate) bool {
+func (l *Executor) waitsFor(f replicator.Replica, g *Barrier) bool {
 	return g.has(f.Waits)
 }
 
 // has reports whether ok holds for a slot of the gate.
-func (g *Gate) has(ok func(slot uint16) bool) bool {
+func (g *Barrier) has(ok func(slot uint16) bool) bool {
 	if slices.ContainsFunc(g.slots, ok) {
 		return true
 	}
@@ -356,7 +356,7 @@ func (g *Gate) has(ok func(slot uint16) bool) bool {
 
 // deposed reports whether this node is no more the primary, of the same term, that it was when the gate's commands ran. It asks the
 // newest map: what replicas are waited for follows that, and not this batch's.
-func (l *Executor) deposed(g *Gate) bool {
+func (l *Executor) deposed(g *Barrier) bool {
 	now := l.n.Map()
 	if now == g.m {
 		return false
@@ -370,9 +370,9 @@ func (l *Executor) deposed(g *Gate) bool {
 }
 
 // openGate gives the replies of a gate.
-func (l *Executor) openGate(g *Gate) {
+func (l *Executor) openGate(g *Barrier) {
 	for i, o := range g.outputs {
-		o.GateOpened(g.ends[i], nil)
+		o.BarrierOpened(g.ends[i], nil)
 	}
 	for _, p := range g.places {
 		p.of.PlaceReady(p.pos, nil)
@@ -390,11 +390,11 @@ func (l *Executor) openGate(g *Gate) {
 }
 
 // loseGate ends what a gate holds whose outcome is another node's to decide.
-func (l *Executor) loseGate(g *Gate) {
+func (l *Executor) loseGate(g *Barrier) {
 	l.n.Logger.Warn("closing connections whose replies waited for replicas when slots went to another node", "clients", len(g.outputs)+len(g.places),
 		"owed", len(g.owed), "slots", len(g.slots), "epoch", g.m.Epoch, "now", l.n.Map().Epoch)
 	for i, o := range g.outputs {
-		o.GateOpened(g.ends[i], errDeposed)
+		o.BarrierOpened(g.ends[i], errDeposed)
 	}
 	for _, p := range g.places {
 		p.of.PlaceReady(p.pos, errDeposed)
@@ -419,7 +419,7 @@ func (l *Executor) loseGate(g *Gate) {
 
 // redone has a cluster-wide write go on whose part of this node has waited for replicas when slots went to another node: it is asked of the slots' primaries as
 // a repeat, so that each is done once.
-func (g *Gate) redone(to request.Taker, part uint32, now *ring.Map) bool {
+func (g *Barrier) redone(to request.ReplySink, part uint32, now *ring.Map) bool {
 	all, ok := to.(whole)
 	if !ok {
 		return false
@@ -431,7 +431,7 @@ func (g *Gate) redone(to request.Taker, part uint32, now *ring.Map) bool {
 	return all.Redo(part, &left, now)
 }
 
-func (g *Gate) reset() {
+func (g *Barrier) reset() {
 	clear(g.needs)
 	clear(g.outputs)
 	clear(g.places)

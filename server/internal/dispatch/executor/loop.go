@@ -41,11 +41,11 @@ type Executor struct {
 	live  func(slot uint16) bool // liveHere
 	fresh time.Duration          // monotonic: since when a stream must have stood, that its copies may be read
 
-	Gate       *Gate        // of this batch
-	gates      []*Gate      // of earlier ones, in their order: closed
+	Gate       *Barrier     // of this batch
+	gates      []*Barrier   // of earlier ones, in their order: closed
 	gated      atomic.Int32 // how many; other loops look at it
 	gatedBytes int          // of replies in gates
-	spareGates []*Gate
+	spareGates []*Barrier
 
 	waiting  waiting
 	readings readings
@@ -170,7 +170,7 @@ func (l *Executor) RunNow(r *request.Request, slot uint16) request.Verdict {
 const nobody = ":0\r\n"
 
 // giveReply completes with b, at once or when the gate of this batch opens; b then is this loop's buffer for the next such reply.
-func (l *Executor) giveReply(to request.Taker, tag uint32, b []byte, held bool) {
+func (l *Executor) giveReply(to request.ReplySink, tag uint32, b []byte, held bool) {
 	if held {
 		l.Gate.owe(to, tag, b)
 		if cap(b) <= maxKeptReply {

@@ -73,7 +73,7 @@ type Rooms struct {
 // AddLoop has an event loop run commands.
 func (n *Shared) AddLoop(l *Executor, r Rooms) {
 	l.n, l.ev, l.usage, l.req, l.copies, l.view, l.links, l.onward = n, r.Events, r.Usage, r.Request, r.Copies, r.Serving, r.Links, r.Onward
-	l.Gate, l.news = &Gate{}, r.News
+	l.Gate, l.news = &Barrier{}, r.News
 	l.once = n.Serving.Copies.Once(nil)
 	l.good = func(slot uint16) bool { return enough(l.view.Map, slot, l.view.Settings.MinReplicas) }
 	l.live = l.liveHere

@@ -149,7 +149,7 @@ func (l *Executor) RunSlow(r *request.Request, part bool, slot uint16) request.V
 const sleepLook = time.Second
 
 // postAfter has the loop run fn after some time, unless whom it is for has gone. A timer is all that waits.
-func (n *Shared) postAfter(ev *netloop.Loop, d time.Duration, to request.Taker, fn func()) {
+func (n *Shared) postAfter(ev *netloop.Loop, d time.Duration, to request.ReplySink, fn func()) {
 	if d <= 0 {
 		ev.PostWait(n.Context, fn)
 		return

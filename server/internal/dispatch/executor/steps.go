@@ -55,7 +55,7 @@ func (r *readings) bytes() (n int) {
 }
 
 // readInSteps begins with what the run in l.Ctx has left. Its reply completes to.
-func (l *Executor) readInSteps(to request.Taker, tag uint32, rest *command.Rest) {
+func (l *Executor) readInSteps(to request.ReplySink, tag uint32, rest *command.Rest) {
 	c := &l.Ctx
 	rd := &reading{rest: rest, took: l.timing.left, ctx: c.Fork(l.n.Workroom)}
 	rd.ctx.Owned = c.Owned
@@ -225,7 +225,7 @@ func (l *Executor) askAgain(rd *reading) {
 
 // precedes reports whether the reply has to be whole before a command of the same slot runs that completes to: a write, or a read that may be the same client's. If the reply
 // were made anew later, that read would have seen less. A command about one other key may go ahead, as one of another slot does.
-func (rd *reading) precedes(row *command.Row, args [][]byte, to request.Taker) bool {
+func (rd *reading) precedes(row *command.Row, args [][]byte, to request.ReplySink) bool {
 	if row.OneKey() && !bytes.Equal(args[row.FirstKey], rd.ctx.Args[1]) {
 		return false
 	}
@@ -233,7 +233,7 @@ func (rd *reading) precedes(row *command.Row, args [][]byte, to request.Taker) b
 }
 
 // IsBehindSteps reports whether a command of that slot has to come after a reply in steps. Then it must be dispatched, because the read may have to be held first.
-func (l *Executor) IsBehindSteps(row *command.Row, args [][]byte, slot uint16, to request.Taker) bool {
+func (l *Executor) IsBehindSteps(row *command.Row, args [][]byte, slot uint16, to request.ReplySink) bool {
 	for _, rd := range l.readings.list {
 		if rd.ctx.Slot == slot && rd.precedes(row, args, to) {
 			return true

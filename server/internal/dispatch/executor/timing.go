@@ -89,7 +89,7 @@ func (l *Executor) nameSlow(of request.ID) {
 
 // runFor is whose request the last run was. A session is its own taker.
 func (l *Executor) runFor() request.ID {
-	if to, ok := l.Ctx.Conn.(request.Taker); ok {
+	if to, ok := l.Ctx.Conn.(request.ReplySink); ok {
 		return request.ID{To: to}
 	}
 	return l.asker.ID

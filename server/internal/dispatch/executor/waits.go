@@ -297,7 +297,7 @@ func (l *Executor) ownsAll(slots iter.Seq[uint16]) bool {
 }
 
 // SendBack sends those back that wait here for whom the answer is yes.
-func (l *Executor) SendBack(of func(request.Taker) bool) {
+func (l *Executor) SendBack(of func(request.ReplySink) bool) {
 	l.sendOn(func(b *Waiter) bool { return of(b.ID.To) })
 }
 

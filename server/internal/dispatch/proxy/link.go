@@ -68,7 +68,7 @@ type Link struct {
 type flight struct {
 	command.Caller
 
-	to       request.Taker
+	to       request.ReplySink
 	ck       *chunk
 	cover    *ring.SlotSet // of a part
 	passage  *passage      // nil mostly
@@ -370,7 +370,7 @@ func (k *Link) hold(f *flight, deadline time.Duration) {
 // them: its client's next command waits for the reply, and a lookout may see what its own command has taken.
 func (k *Link) tooLate(ids []uint32, written uint64) map[uint32]bool {
 	type lost struct {
-		by   request.Taker
+		by   request.ReplySink
 		slot uint16
 	}
 	writes, reads := map[lost]bool{}, map[uint32]bool{}

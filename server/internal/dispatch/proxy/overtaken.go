@@ -9,7 +9,7 @@ import (
 
 // writer is the session of one of this node's clients, as far as its writes go.
 type writer interface {
-	request.Taker
+	request.ReplySink
 	// AnsweredWrites tells of the writes that have been answered though a reply before them is owed yet; first is the tag of the first such reply.
 	AnsweredWrites() (w AnsweredWrites, first uint32)
 	// IsLast reports whether the client has asked for nothing behind the request of that tag.

@@ -16,7 +16,7 @@ func (f finisher) By(tag uint32) ID      { return ID{To: f, Tag: tag} }
 
 // Heir answers who takes the reply to a request: to, or somebody else where that is a client which has gone and the request may be half done. It has been sent to an
 // owner of several slots, which has failed.
-func (r *Reader) Heir(to Taker, id command.RequestID, raw []byte) Taker {
+func (r *Reader) Heir(to ReplySink, id command.RequestID, raw []byte) ReplySink {
 	if _, ok := to.(Client); !ok || !to.Gone() || !id.Repeat {
 		return to
 	}

@@ -30,16 +30,16 @@ type Line struct {
 
 // Client is the session of one of this node's clients.
 type Client interface {
-	Taker
+	ReplySink
 	// Withdrawn ends the session in place of a reply: the client has gone, and was not served.
 	Withdrawn(tag uint32)
 	// Leaving answers who takes the reply to what has been withdrawn at another node: it may have been served before.
-	Leaving() Taker
+	Leaving() ReplySink
 }
 
 // Peer is another node's connection, which asks for its clients.
 type Peer interface {
-	Taker
+	ReplySink
 	Node() ring.NodeID
 	// Moved answers a request that has waited here, in vain and without any change, with what is to be sent to the new owner.
 	Moved(tag uint32, raw []byte)
@@ -50,7 +50,7 @@ type Peer interface {
 }
 
 // PeerOf answers the connection that a request came by, or nil: it is this node's own.
-func PeerOf(to Taker) Peer {
+func PeerOf(to ReplySink) Peer {
 	p, _ := to.By(0).To.(Peer)
 	return p
 }

@@ -16,9 +16,9 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// Taker takes the reply to a request that was not answered at once. tag is what it chose when it asked: a place in a session, a part of a gather, an
+// ReplySink takes the reply to a request that was not answered at once. tag is what it chose when it asked: a place in a session, a part of a gather, an
 // id on an inbound link.
-type Taker interface {
+type ReplySink interface {
 	// Complete gives the reply, which is valid during the call only.
 	Complete(tag uint32, reply []byte)
 	// Gone reports that nobody waits for the reply any more; the request need not be repeated.
@@ -29,27 +29,27 @@ type Taker interface {
 
 // SharesID reports whether a sink joins the replies of parts that all carry one write ID. Such a sink finishes the
 // whole request itself, after the last part.
-func SharesID(to Taker) bool {
+func SharesID(to ReplySink) bool {
 	joiner, ok := to.(interface{ SharesID() bool })
 	return ok && joiner.SharesID()
 }
 
 // Keeper is a Taker that need not copy a reply which is nobody else's.
 type Keeper interface {
-	Taker
+	ReplySink
 	// Keep is Complete with a reply that is the taker's from now on.
 	Keep(tag uint32, reply []byte)
 }
 
 // Borrower is a Taker that need not copy a long reply which is lent to it.
 type Borrower interface {
-	Taker
+	ReplySink
 	// Borrow is Complete with a reply whose loan the taker ends.
 	Borrow(tag uint32, reply *longcopy.Loan)
 }
 
 // Lend completes a request with a reply that is a loan.
-func Lend(to Taker, tag uint32, reply *longcopy.Loan) {
+func Lend(to ReplySink, tag uint32, reply *longcopy.Loan) {
 	if b, ok := to.(Borrower); ok {
 		b.Borrow(tag, reply)
 		return
@@ -59,19 +59,19 @@ func Lend(to Taker, tag uint32, reply *longcopy.Loan) {
 
 // Chooser is a Taker that has lookouts.
 type Chooser interface {
-	Taker
+	ReplySink
 	// Offered says whether the key of the lookout of that tag has something for it. It is told when the lookout begins, and later whenever there is something.
 	Offered(tag uint32, something bool)
 }
 
 // ID names a request whose reply is owed: who gets it, and by which tag.
 type ID struct {
-	To  Taker
+	To  ReplySink
 	Tag uint32
 }
 
 // Fail completes a request with an error.
-func Fail(to Taker, tag uint32, text string) { to.Complete(tag, ErrorReply(text)) }
+func Fail(to ReplySink, tag uint32, text string) { to.Complete(tag, ErrorReply(text)) }
 
 // ErrorReply encodes an error as RESP.
 func ErrorReply(text string) []byte {
@@ -96,7 +96,7 @@ type Request struct {
 	Part   bool          // run one node's own part of a cluster-wide command
 	Cover  *ring.SlotSet // what a part is for, or what is left of a cluster-wide command that has begun
 	Epoch  uint64        // the requester's map, 0 for a client's own request
-	To     Taker
+	To     ReplySink
 	Tag    uint32
 	Slots  []uint16 // of its keys, once it is dispatched: whose replicas the reply waits for
 

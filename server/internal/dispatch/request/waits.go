@@ -140,7 +140,7 @@ func (w *Waits) Forget(p Pending) {
 }
 
 // CancelAll ends all that waits for somebody who is gone.
-func (w *Waits) CancelAll(to Taker) {
+func (w *Waits) CancelAll(to ReplySink) {
 	for id, p := range w.of {
 		if id.To == to {
 			p.Cancel(ClientGone)
@@ -234,14 +234,14 @@ func (why Ending) Reply(proto uint8) []byte {
 
 // Insister is a Taker that cannot always tell its client that a write may or may not have been done.
 type Insister interface {
-	Taker
+	ReplySink
 	// Insists reports whether that is so now.
 	Insists() bool
 }
 
 // Insists reports whether a request that waits, and has been cancelled, must be asked for all the same: an owner may have served it, and its taker needs that reply.
 // It then goes on with the shortest time-out: see [Reader.Shortest].
-func Insists(to Taker, name command.RequestID) bool {
+func Insists(to ReplySink, name command.RequestID) bool {
 	i, ok := to.(Insister)
 	return ok && name.Repeat && i.Insists()
 }
@@ -257,7 +257,7 @@ func (r *Reader) Shortest(raw []byte) []byte {
 
 // ReplyInTransit is the reply to a request that was cancelled while it was queued or its link was down. A retried write
 // of a local client may already have run. A peer's request is marked as a retry even if it was only forwarded.
-func (why Ending) ReplyInTransit(to Taker, proto uint8, id command.RequestID) []byte {
+func (why Ending) ReplyInTransit(to ReplySink, proto uint8, id command.RequestID) []byte {
 	if id.Repeat && PeerOf(to) == nil {
 		return ErrorReply(ErrLostWrite)
 	}

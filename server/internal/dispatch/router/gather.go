@@ -18,7 +18,7 @@ type gather struct {
 
 	l   *Router
 	row *command.Row
-	to  request.Taker
+	to  request.ReplySink
 	tag uint32
 	raw []byte // the whole command; own copy
 
@@ -382,7 +382,7 @@ func (g *gather) joinBeside() {
 // shared completes a request with an id that was cut into parts when it was tried again, and then has the id settled that they share.
 type shared struct {
 	l  *Router
-	to request.Taker
+	to request.ReplySink
 	id command.RequestID
 }
 

@@ -40,7 +40,7 @@ type held struct {
 	drains   bool // at the last try, it had to wait for earlier requests of its client
 	cover    *ring.SlotSet
 	epoch    uint64
-	to       request.Taker
+	to       request.ReplySink
 	tag      uint32
 	id       command.RequestID
 	slots    []uint16      // of its keys: what comes later for one of them waits behind it
@@ -304,13 +304,13 @@ func (l *Router) withdraw(id request.ID) bool {
 
 // SendBack gives a node back what waits here for its clients. It is down for the cluster: what they got would be lost. Where it only hangs, it asks again later.
 func (l *Router) SendBack(id ring.NodeID) {
-	from := func(to request.Taker) request.Peer {
+	from := func(to request.ReplySink) request.Peer {
 		if peer, ok := to.(request.Peer); ok && peer.Node() == id {
 			return peer
 		}
 		return nil
 	}
-	l.own.SendBack(func(to request.Taker) bool { return from(to) != nil })
+	l.own.SendBack(func(to request.ReplySink) bool { return from(to) != nil })
 	for p := range l.req.Waits.All() {
 		if b, ok := p.(*proxy.Wait); ok {
 			if peer := from(b.ID.To); peer != nil {

@@ -168,7 +168,7 @@ func (h *hangup) withdraws(args [][]byte) bool {
 }
 
 // Leaving implements request.Client.
-func (s *Session) Leaving() request.Taker { return leaving{s} }
+func (s *Session) Leaving() request.ReplySink { return leaving{s} }
 
 // leaving takes the reply to a command that was at a peer when its client sent no more. Those of one session are equal, so the session finds the command again.
 type leaving struct{ s *Session }

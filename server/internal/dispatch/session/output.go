@@ -18,11 +18,11 @@ type output struct {
 	s *Session
 	places
 
-	apart     []apartRequest // distributed transactions that have no reply yet
-	routed    uint64         // epoch of the map that the outstanding requests were routed by
-	gate      *executor.Gate // replication barrier of the current batch, if it holds this output
-	gates     int32          // number of barriers that hold this output
-	softSince int64          // unix ms since when the output is over the soft limit; 0 = it is not
+	apart     []apartRequest    // distributed transactions that have no reply yet
+	routed    uint64            // epoch of the map that the outstanding requests were routed by
+	gate      *executor.Barrier // replication barrier of the current batch, if it holds this output
+	gates     int32             // number of barriers that hold this output
+	softSince int64             // unix ms since when the output is over the soft limit; 0 = it is not
 }
 
 // minReplyRoom is the room, in bytes, that a reply finds in its output: most need no more, and then nothing has to grow.
@@ -119,7 +119,7 @@ func (o *output) complete(pos uint32, reply []byte, own bool) {
 }
 
 // holdBy has the gate of this batch hold the output.
-func (o *output) holdBy(g *executor.Gate) {
+func (o *output) holdBy(g *executor.Barrier) {
 	if o.gate == g {
 		return
 	}
@@ -128,14 +128,14 @@ func (o *output) holdBy(g *executor.Gate) {
 	g.Hold(o)
 }
 
-// GateClosed answers where the output ends now: up to there the gate of this batch holds it.
-func (o *output) GateClosed() (end int64) {
+// BarrierClosed answers where the output ends now: up to there the gate of this batch holds it.
+func (o *output) BarrierClosed() (end int64) {
 	o.gate = nil
 	return o.s.c.Produced()
 }
 
-// GateOpened gives the output up to end, or all if no other gate holds it. With an error it closes the connection.
-func (o *output) GateOpened(end int64, lost error) {
+// BarrierOpened gives the output up to end, or all if no other gate holds it. With an error it closes the connection.
+func (o *output) BarrierOpened(end int64, lost error) {
 	s := o.s
 	o.gates--
 	switch {

@@ -24,11 +24,11 @@ const MaxPlaceBytes = 4 << 20
 type place struct {
 	lent  *longcopy.Loan // a long reply, which comes before buf; nil mostly
 	buf   []byte
-	gate  *executor.Gate // buf is the whole reply, and waits for this gate; compared only
-	done  bool           // buf is the whole reply, and may leave; else another node still owes it, or it waits for a gate
-	apart bool           // it is that of a transaction over several nodes: see apart.go
-	ran   bool           // its command has run, and so have all before it: see roaming.go
-	mute  bool           // CLIENT REPLY OFF or SKIP: the reply is dropped when it comes
+	gate  *executor.Barrier // buf is the whole reply, and waits for this gate; compared only
+	done  bool              // buf is the whole reply, and may leave; else another node still owes it, or it waits for a gate
+	apart bool              // it is that of a transaction over several nodes: see apart.go
+	ran   bool              // its command has run, and so have all before it: see roaming.go
+	mute  bool              // CLIENT REPLY OFF or SKIP: the reply is dropped when it comes
 
 	writes uint8  // whether the request writes what other nodes have: see server/internal/dispatch/proxy/overtaken.go
 	slots  uint32 // those of them that it writes to
@@ -88,7 +88,7 @@ func (q *places) grow() {
 }
 
 // last answers the place at the end where it is done, or waits for that gate, so that another local reply may be appended to it; else nil.
-func (q *places) last(g *executor.Gate) *place {
+func (q *places) last(g *executor.Barrier) *place {
 	if q.empty() {
 		return nil
 	}

@@ -78,7 +78,7 @@ func TestAnsweredWritesBehindGates(t *testing.T) {
 	if w := q.answeredWrites(); w.Last(slot) != 1 {
 		t.Error("an answered write does not count")
 	}
-	q.at(write).done, q.at(write).gate = false, &executor.Gate{} // as endHeld does
+	q.at(write).done, q.at(write).gate = false, &executor.Barrier{} // as endHeld does
 	if w := q.answeredWrites(); w.Last(slot) != 1 {
 		t.Error("an answered write does not count while its place waits for a gate")
 	}

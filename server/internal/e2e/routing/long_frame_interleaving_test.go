@@ -49,7 +49,7 @@ func TestLongRequestLeavesBesideShortOnes(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
 	l, key := nd.Loops[0], nodetest.KeyOn(1, 2, "key")
-	send := func(to request.Taker, words ...string) {
+	send := func(to request.ReplySink, words ...string) {
 		var args [][]byte
 		for _, w := range words {
 			args = append(args, []byte(w))

@@ -10,8 +10,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// TestNoTouchReachesOwners: a client's CLIENT NO-TOUCH holds for all keys, whichever node has them and however its commands get there.
-func TestNoTouchReachesOwners(t *testing.T) {
+// CLIENT NO-TOUCH holds for local, forwarded and split commands.
+func TestNoTouchReachesPrimaries(t *testing.T) {
 	settings := nodetest.DefaultSettings()
 	settings.Policy = "allkeys-lfu"
 	nodes := nodetest.StartPartial(t, 2, 2, 1, settings)
@@ -21,6 +21,7 @@ func TestNoTouchReachesOwners(t *testing.T) {
 	}
 	for _, nd := range nodes {
 		nd.Keyspace.SetEviction(policy, 5)
+		nd.Keyspace.SetLFU(0, 0) // otherwise counters decay at each full minute of the clock
 	}
 	c := nodes[0].Client(t)
 	near, far, far2 := nodetest.KeyOn(0, 2, "near"), nodetest.KeyOn(1, 2, "far"), nodetest.KeyOn(1, 2, "other")
@@ -31,7 +32,7 @@ func TestNoTouchReachesOwners(t *testing.T) {
 	}
 	for _, read := range reads {
 		for _, key := range keys {
-			c.Want("SET "+key+" v", "+OK|") // a new key has been used 5 times
+			c.Want("SET "+key+" v", "+OK|") // a new key starts at a frequency of 5
 		}
 		c.Want("CLIENT NO-TOUCH ON", "+OK|")
 		c.Do(read)
@@ -53,8 +54,8 @@ func TestNoTouchReachesOwners(t *testing.T) {
 	}
 }
 
-// TestNoTouchIsSentAgain: it also holds for what is sent again, as its link was lost or its key has moved.
-func TestNoTouchIsSentAgain(t *testing.T) {
+// CLIENT NO-TOUCH holds for a request that is retried after its link broke or its slot moved.
+func TestNoTouchSurvivesRetries(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
 	far := nodetest.KeyOn(1, 2, "far")
@@ -135,6 +136,7 @@ func TestNoTouchInTransactions(t *testing.T) {
 			})
 			for _, nd := range nodes {
 				nd.Keyspace.SetEviction(policy, 5)
+				nd.Keyspace.SetLFU(0, 0) // otherwise counters decay at each full minute of the clock
 			}
 			for i, nd := range nodes {
 				c := nd.Client(t)

@@ -17,7 +17,7 @@ import (
 	"github.com/ringcache/ringcache/internal/process"
 )
 
-// FreePort, as [Config.Port] or [Config.HTTPPort], makes [Start] choose a port that is not in use.
+// FreePort is the value of [Config.Port] or [Config.HTTPPort] that makes [Start] choose an unused port.
 const FreePort = -1
 
 // Config configures a node. A field with its zero value leaves the setting at its default, so the zero Config is a

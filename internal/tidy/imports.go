@@ -2,33 +2,37 @@ package tidy
 
 import (
 	"go/ast"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
 )
 
-// ArchitecturePage holds the two tables that Imports tests.
-const ArchitecturePage = "docs/ARCHITECTURE.md"
+// PackagesPage holds the two tables that Imports enforces.
+const PackagesPage = "docs/packages.md"
 
 // The headings of the tables' first columns.
 const (
-	roomsHead     = "room"
+	packagesHead  = "package"
 	librariesHead = "library"
 )
 
-// words in the tables beside names.
+// Keywords in the tables' second columns.
 const (
-	anyRoom   = "any"   // the room may import all others
-	testsWord = "tests" // the library is for tests and the helper rooms
+	anyPackage = "any"   // the package may import all others
+	testsWord  = "tests" // the library is for tests and the helper packages
 )
 
-// helperRooms are for tests: any test may import them, and they may import the libraries of tests.
-var helperRooms = []string{"internal/testenv", "internal/oracle", "internal/clustertest"}
+// Any test may import the testHelpers, and they may import test libraries.
+var testHelpers = []string{"internal/testenv", "internal/oracle", "internal/clustertest", "server/internal/nodetest"}
 
-// table is a page's table: the names in its first column, each with the words of its second.
+// adminCommands completes the command table, so the tests of all packages that run commands may import it.
+const adminCommands = "server/internal/command/admin"
+
+// A table maps each name in the first column of a Markdown table to the words in its second column.
 type table map[string][]string
 
-// readTable reads the table whose first column is headed head from a page: names stand in backquotes.
+// readTable parses the tables whose first column has the heading head. Names are in backquotes.
 func readTable(page, head string) table {
 	out, in := table{}, false
 	for line := range strings.Lines(page) {
@@ -47,7 +51,7 @@ func readTable(page, head string) table {
 	return out
 }
 
-// quoted are the names in backquotes of a table's cell.
+// quoted returns the names in backquotes.
 func quoted(cell string) (names []string) {
 	for i, part := range strings.Split(cell, "`") {
 		if i%2 == 1 {
@@ -57,7 +61,7 @@ func quoted(cell string) (names []string) {
 	return names
 }
 
-// plain are the words of a cell outside backquotes.
+// plain returns the words outside backquotes.
 func plain(cell string) (words []string) {
 	for i, part := range strings.Split(cell, "`") {
 		if i%2 == 0 {
@@ -67,7 +71,7 @@ func plain(cell string) (words []string) {
 	return words
 }
 
-// find is the entry whose name is p or the longest parent directory of p.
+// find returns the entry for p, or else for its nearest parent directory.
 func (t table) find(p string) (name string, words []string, ok bool) {
 	for p != "" {
 		if words, ok = t[p]; ok {
@@ -82,27 +86,27 @@ func (t table) find(p string) (name string, words []string, ok bool) {
 	return "", nil, false
 }
 
-// Imports checks each import against the tables of ArchitecturePage: a room imports what its row names; a library is
-// imported in its home rooms. Tests obey the first too, but may import the helper rooms; they may import every library that
-// is listed, and so may the helper rooms those of tests.
+// Imports checks each import against PackagesPage. A package may import the packages that its row names by their last
+// path element, and the libraries whose row names it. Tests may also import the testHelpers, subpackages and all listed
+// libraries.
 func Imports(t *Tree) (problems []Problem) {
-	rooms := readTable(t.textOf(ArchitecturePage), roomsHead)
-	libraries := readTable(t.textOf(ArchitecturePage), librariesHead)
-	if len(rooms) == 0 || len(libraries) == 0 {
-		return []Problem{{ArchitecturePage, 0, "the tables of rooms and of libraries are not found"}}
+	packages := readTable(t.textOf(PackagesPage), packagesHead)
+	libraries := readTable(t.textOf(PackagesPage), librariesHead)
+	if len(packages) == 0 || len(libraries) == 0 {
+		return []Problem{{PackagesPage, 0, "the tables of packages and of libraries are not found"}}
 	}
 	unknown := map[string]bool{}
 	for _, f := range t.Go {
-		room, may, ok := rooms.find(f.Room())
+		dir, allowed, ok := packages.find(f.Dir())
 		if !ok {
-			if !unknown[f.Room()] {
-				problems = append(problems, Problem{f.Room(), 0, "this room is not in the table of " + ArchitecturePage})
+			if !unknown[f.Dir()] {
+				problems = append(problems, Problem{f.Dir(), 0, "this package is not in the table of " + PackagesPage})
 			}
-			unknown[f.Room()] = true
+			unknown[f.Dir()] = true
 			continue
 		}
 		for _, spec := range f.AST.Imports {
-			if text := importFault(t.Module, f, room, may, rooms, libraries, spec); text != "" {
+			if text := importProblem(t.Module, f, dir, allowed, packages, libraries, spec); text != "" {
 				problems = append(problems, t.at(f, spec.Pos(), "%s", text))
 			}
 		}
@@ -110,31 +114,33 @@ func Imports(t *Tree) (problems []Problem) {
 	return problems
 }
 
-// importFault says why f must not have the import, or "".
-func importFault(module string, f *File, room string, may []string, rooms, libraries table, spec *ast.ImportSpec) string {
+// importProblem returns why f must not have the import, or "".
+func importProblem(module string, f *File, dir string, allowed []string, packages, libraries table, spec *ast.ImportSpec) string {
 	p, _ := strconv.Unquote(spec.Path.Value)
 	first, _, _ := strings.Cut(p, "/")
 	ours, isOurs := strings.CutPrefix(p, module+"/")
-	inTest := f.Test || slices.Contains(helperRooms, room)
+	inTest := f.Test || slices.Contains(testHelpers, dir)
 	switch {
 	case isOurs:
-		to, _, ok := rooms.find(ours)
+		to, _, ok := packages.find(ours)
 		switch {
 		case !ok:
-			return p + " is not in the table of rooms"
-		case to == room, slices.Contains(may, to), slices.Contains(may, anyRoom), inTest && slices.Contains(helperRooms, to):
+			return p + " is not in the table of packages"
+		case to == dir, slices.Contains(allowed, path.Base(to)), slices.Contains(allowed, anyPackage),
+			inTest && slices.Contains(testHelpers, to), inTest && to == adminCommands && slices.Contains(allowed, "command"),
+			inTest && strings.HasPrefix(to, dir+"/"):
 			return ""
 		}
-		return room + " must not import " + to
+		return dir + " must not import " + to
 	case !strings.Contains(first, "."):
 		return "" // the standard library
 	}
-	name, homes, ok := libraries.find(p)
+	name, users, ok := libraries.find(p)
 	switch {
 	case !ok:
 		return p + " is not in the table of libraries"
-	case f.Test, slices.Contains(homes, room), inTest && slices.Contains(homes, testsWord):
+	case f.Test, slices.Contains(users, dir), inTest && slices.Contains(users, testsWord):
 		return ""
 	}
-	return name + " is at home in " + strings.Join(homes, ", ") + ", not in " + room
+	return name + " is allowed in " + strings.Join(users, ", ") + ", not in " + dir
 }

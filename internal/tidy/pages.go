@@ -6,21 +6,21 @@ import (
 	"strings"
 )
 
-// OperationsPage has the tables of errors that QuotedErrors tests.
+// OperationsPage has the tables of errors that QuotedErrors checks.
 const OperationsPage = "docs/operations.md"
 
-// errorHeads are the headings of their first columns.
+// errorHeads identifies the error tables by the headings of their first columns.
 var errorHeads = []string{"error", "`cached` says", "line"}
 
 var (
 	fenced  = regexp.MustCompile("(?ms)^```.*?^```$")
 	linked  = regexp.MustCompile(`\]\(([^)\s]+)\)`)
 	heading = regexp.MustCompile(`(?m)^#+ +(.*)$`)
-	// notInAnchor is what a heading loses when it becomes the end of an address.
+	// notInAnchor matches the characters that are dropped from a heading to form its anchor.
 	notInAnchor = regexp.MustCompile(`[^\p{L}\p{N}_ -]`)
 )
 
-// Links checks that a link from one page to another finds that page, and the heading that it names.
+// Links checks that links between Markdown pages point to existing pages and headings.
 func Links(t *Tree) (problems []Problem) {
 	for _, f := range t.Text {
 		if path.Ext(f.Path) != ".md" || strings.Contains(f.Path, "testdata/") {
@@ -30,7 +30,7 @@ func Links(t *Tree) (problems []Problem) {
 			link := f.Body[at[2]:at[3]]
 			to, anchor, _ := strings.Cut(link, "#")
 			if strings.Contains(to, ":") || to != "" && path.Ext(to) != ".md" {
-				continue // elsewhere, or no page
+				continue // an external link, or not Markdown
 			}
 			page := f.Path
 			if to != "" {
@@ -48,7 +48,6 @@ func Links(t *Tree) (problems []Problem) {
 	return problems
 }
 
-// hasAnchor reports whether one of a page's headings has that address.
 func hasAnchor(page, anchor string) bool {
 	for _, m := range heading.FindAllStringSubmatch(fenced.ReplaceAllString(page, ""), -1) {
 		if strings.ReplaceAll(notInAnchor.ReplaceAllString(strings.ToLower(strings.TrimSpace(m[1])), ""), " ", "-") == anchor {
@@ -58,8 +57,8 @@ func hasAnchor(page, anchor string) bool {
 	return false
 }
 
-// QuotedErrors checks that the errors which OperationsPage explains are those of the source: people search the page for what they see. Where the page has
-// " ... " there is more between.
+// QuotedErrors checks that the errors quoted on OperationsPage occur in the source, because operators search the page
+// for them. " ... " stands for omitted text.
 func QuotedErrors(t *Tree) (problems []Problem) {
 	page := t.textOf(OperationsPage)
 	for _, head := range errorHeads {
@@ -69,8 +68,8 @@ func QuotedErrors(t *Tree) (problems []Problem) {
 		}
 		for name := range rows {
 			for part := range strings.SplitSeq(name, " ... ") {
-				if !t.says(part) {
-					problems = append(problems, Problem{OperationsPage, 0, "no source says " + part})
+				if !t.contains(part) {
+					problems = append(problems, Problem{OperationsPage, 0, "no source contains " + part})
 				}
 			}
 		}
@@ -78,8 +77,8 @@ func QuotedErrors(t *Tree) (problems []Problem) {
 	return problems
 }
 
-// says reports whether a Go file that is no test has the text.
-func (t *Tree) says(text string) bool {
+// contains reports whether text occurs in the non-test source.
+func (t *Tree) contains(text string) bool {
 	for _, f := range t.Go {
 		if !f.Test && strings.Contains(f.Body, text) {
 			return true

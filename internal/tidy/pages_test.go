@@ -24,7 +24,7 @@ func TestQuotedErrors(t *testing.T) {
 	}
 	want(
 		t, QuotedErrors(tree(t, source)),
-		OperationsPage+": no source says it never failed",
+		OperationsPage+": no source contains it never failed",
 		OperationsPage+": no table begins with `cached` says",
 	)
 }

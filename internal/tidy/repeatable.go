@@ -6,14 +6,14 @@ import (
 	"strings"
 )
 
-// testenvRoom implements what Repeatable asks tests to use.
-const testenvRoom = "internal/testenv"
+// testenvDir implements what Repeatable asks tests to use.
+const testenvDir = "internal/testenv"
 
 // Repeatable checks that tests take their seeds and start their processes through testenv. The global generators of
 // package rand, and seeds from the clock, differ in every run; a child of os/exec outlives a test that is killed.
 func Repeatable(t *Tree) (problems []Problem) {
 	for _, f := range t.Go {
-		if !f.Test && !slices.Contains(helperRooms, f.Room()) || f.Room() == testenvRoom {
+		if !f.Test && !slices.Contains(testHelpers, f.Dir()) || f.Dir() == testenvDir {
 			continue
 		}
 		ast.Inspect(f.AST, func(n ast.Node) bool {

@@ -1,61 +1,40 @@
 package tidy
 
 import (
-	"fmt"
 	"go/ast"
 	"go/token"
+	"go/types"
 	"regexp"
 	"strings"
 )
 
-// Lengths of Go files in lines: what is longer is not read in one sitting.
-const (
-	maxLines     = 500
-	maxTestLines = 600
-)
-
-// Lengths checks how long Go files are. Generated ones are not read by people.
-func Lengths(t *Tree) (problems []Problem) {
-	for _, f := range t.Go {
-		limit := maxLines
-		if f.Test {
-			limit = maxTestLines
-		}
-		if n := strings.Count(f.Body, "\n"); n > limit && !ast.IsGenerated(f.AST) {
-			problems = append(problems, Problem{f.Path, 0, fmt.Sprintf("%d lines; at most %d", n, limit)})
-		}
-	}
-	return problems
-}
-
-// PackageComments checks that one file of each package says what the package is.
+// PackageComments checks that each package has a package comment.
 func PackageComments(t *Tree) (problems []Problem) {
 	commented, order := map[string]bool{}, []string{}
 	for _, f := range t.Go {
 		if strings.HasSuffix(f.AST.Name.Name, "_test") {
 			continue
 		}
-		if _, seen := commented[f.Room()]; !seen {
-			order = append(order, f.Room())
+		if _, seen := commented[f.Dir()]; !seen {
+			order = append(order, f.Dir())
 		}
-		commented[f.Room()] = commented[f.Room()] || f.AST.Doc != nil
+		commented[f.Dir()] = commented[f.Dir()] || f.AST.Doc != nil
 	}
-	for _, room := range order {
-		if !commented[room] {
-			problems = append(problems, Problem{room, 0, "no file has a package comment"})
+	for _, dir := range order {
+		if !commented[dir] {
+			problems = append(problems, Problem{dir, 0, "no file has a package comment"})
 		}
 	}
 	return problems
 }
 
-// noInit are the rooms in which everything is built by explicit calls.
 var noInit = []string{"server/internal/command"}
 
-// Inits checks that no init function registers anything in the rooms of noInit: what exists must not depend on imports.
+// Inits forbids init functions in the noInit packages: which commands exist must not depend on what is imported.
 func Inits(t *Tree) (problems []Problem) {
 	for _, f := range t.Go {
-		for _, room := range noInit {
-			if f.Room() != room && !strings.HasPrefix(f.Room(), room+"/") {
+		for _, dir := range noInit {
+			if f.Dir() != dir && !strings.HasPrefix(f.Dir(), dir+"/") {
 				continue
 			}
 			for _, d := range f.AST.Decls {
@@ -68,18 +47,16 @@ func Inits(t *Tree) (problems []Problem) {
 	return problems
 }
 
-// Patterns of what no text may hold. They are put together from pieces, or they would find themselves.
+// Forbidden text. Some patterns are concatenated so that they do not match themselves.
 var (
 	marks = regexp.MustCompile(`\b(TO` + `DO|FIX` + `ME|XX` + `X|HA` + `CK)\b`)
 	// An issue number means nothing to a reader of the source; what it says belongs in the comment.
-	issues = regexp.MustCompile(`(?i)\b(issues?|pull requests?|PR|tickets?|bugs?|GH)[ -]?#?\d+\b|\bgithub\.com/[^ )]+/(issues|pull)/\d+|(^|\s)#\d+\b`)
-	// A path of the machine that a text was written on.
-	paths = regexp.MustCompile(`(^|[\s"'` + "`" + `=(:])/(work|root|home|Users)/[a-zA-Z]`)
-	// What a merge leaves where both sides changed a text.
+	issues    = regexp.MustCompile(`(?i)\b(issues?|pull requests?|PR|tickets?|bugs?|GH)[ -]?#?\d+\b|\bgithub\.com/[^ )]+/(issues|pull)/\d+|(^|\s)#\d+\b`)
+	paths     = regexp.MustCompile(`(^|[\s"'` + "`" + `=(:])/(work|root|home|Users)/[a-zA-Z]`)
 	conflicts = regexp.MustCompile(`^(<{7}|\|{7}|>{7}) `)
 )
 
-// Marks checks that nothing is left for later, that every merge is finished, and that no text refers to issue numbers or to paths of someone's machine.
+// Marks rejects to-do markers, merge conflict markers, issue numbers and machine-specific paths.
 func Marks(t *Tree) (problems []Problem) {
 	for _, f := range t.Text {
 		line := 0
@@ -103,8 +80,7 @@ func Marks(t *Tree) (problems []Problem) {
 	return problems
 }
 
-// Sleeps checks that tests wait for conditions: none calls time.Sleep, except the files in allowed, which maps a path to
-// the reason. An entry of allowed that is no longer needed is a problem as well.
+// Sleeps forbids time.Sleep in tests. allowed maps exempt files to the reason; unused entries are reported too.
 func Sleeps(t *Tree, allowed map[string]string) (problems []Problem) {
 	used := map[string]bool{}
 	for _, f := range t.Go {
@@ -144,7 +120,7 @@ func Documented(t *Tree) (problems []Problem) {
 		for _, d := range f.AST.Decls {
 			switch d := d.(type) {
 			case *ast.FuncDecl:
-				if d.Doc == nil && d.Name.IsExported() && receiverExported(d) {
+				if d.Doc == nil && d.Name.IsExported() && (d.Recv == nil || ast.IsExported(receiverType(d))) {
 					problems = append(problems, t.at(f, d.Pos(), "%s is exported and has no comment", d.Name.Name))
 				}
 			case *ast.GenDecl:
@@ -155,7 +131,6 @@ func Documented(t *Tree) (problems []Problem) {
 	return problems
 }
 
-// undocumented are the problems of one group of types, constants or variables.
 func (t *Tree) undocumented(f *File, d *ast.GenDecl) (problems []Problem) {
 	if d.Tok == token.IMPORT {
 		return nil
@@ -180,24 +155,11 @@ func (t *Tree) undocumented(f *File, d *ast.GenDecl) (problems []Problem) {
 	return problems
 }
 
-// receiverExported says whether a function is one that other packages can call: no method, or a method of an exported type.
-func receiverExported(d *ast.FuncDecl) bool {
-	if d.Recv == nil || len(d.Recv.List) == 0 {
-		return true
+// receiverType returns the name of a method's type, or "" for a function.
+func receiverType(d *ast.FuncDecl) string {
+	if d.Recv.NumFields() == 0 {
+		return ""
 	}
-	x := d.Recv.List[0].Type
-	for {
-		switch e := x.(type) {
-		case *ast.StarExpr:
-			x = e.X
-		case *ast.IndexExpr:
-			x = e.X
-		case *ast.IndexListExpr:
-			x = e.X
-		case *ast.Ident:
-			return e.IsExported()
-		default:
-			return true
-		}
-	}
+	name, _, _ := strings.Cut(types.ExprString(d.Recv.List[0].Type), "[")
+	return strings.TrimPrefix(name, "*")
 }

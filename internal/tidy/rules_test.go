@@ -9,14 +9,14 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-const page = "# Rooms\n\n| room | may import of ours |\n|---|---|\n" +
-	"| `ring`, `server/resp` | nothing |\n| `server` | `ring`, `server/resp` |\n| `cmd/node` | any |\n| `internal/testenv` | nothing |\n\n" +
+const page = "# Packages\n\n| package | may import of ours |\n|---|---|\n" +
+	"| `ring`, `server/resp` | nothing |\n| `server` | `ring`, `resp` |\n| `cmd/node` | any |\n| `internal/testenv` | nothing |\n\n" +
 	"| library | home |\n|---|---|\n| `example.org/ring/v2` | `ring` |\n| `example.org/check` | tests |\n"
 
 // tree makes a tree of files; one whose text does not say it is a package gets a package clause with a comment.
 func tree(t *testing.T, files map[string]string) *Tree {
 	t.Helper()
-	m := fstest.MapFS{"go.mod": {Data: []byte("module app\n\ngo 1.26\n")}, ArchitecturePage: {Data: []byte(page)}}
+	m := fstest.MapFS{"go.mod": {Data: []byte("module app\n\ngo 1.26\n")}, PackagesPage: {Data: []byte(page)}}
 	for name, body := range files {
 		if strings.HasSuffix(name, ".go") && !strings.Contains(body, "package ") {
 			body = "// Package p is one.\npackage p\n\n" + body
@@ -65,18 +65,18 @@ func TestImports(t *testing.T) {
 			"server/a.go":      `import ("example.org/ring/v2"; "app/lost")`,
 			"server/resp/a.go": `import "app/ring"`,
 		})),
-		"lost: this room is not in the table",
+		"lost: this package is not in the table",
 		"ring/a.go:4: ring must not import server/resp",
 		"ring/a.go:4: example.org/other is not in the table of libraries",
-		"ring/a.go:4: example.org/check is at home in tests, not in ring",
+		"ring/a.go:4: example.org/check is allowed in tests, not in ring",
 		"ring/a.go:4: ring must not import internal/testenv",
 		"ring/a_test.go:4: ring must not import server",
-		"server/a.go:4: example.org/ring/v2 is at home in ring, not in server",
-		"server/a.go:4: app/lost is not in the table of rooms",
+		"server/a.go:4: example.org/ring/v2 is allowed in ring, not in server",
+		"server/a.go:4: app/lost is not in the table of packages",
 		"server/resp/a.go:4: server/resp must not import ring",
 	)
-	noTables := tree(t, map[string]string{ArchitecturePage: "nothing here"})
-	want(t, Imports(noTables), ArchitecturePage+": the tables")
+	noTables := tree(t, map[string]string{PackagesPage: "nothing here"})
+	want(t, Imports(noTables), PackagesPage+": the tables")
 }
 
 func TestLengths(t *testing.T) {

@@ -1,19 +1,6 @@
 package tidy
 
-import (
-	"os"
-	"testing"
-)
-
-func TestSourceHasNoSeams(t *testing.T) {
-	source, err := Read(os.DirFS(root(t)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, p := range Seams(source) {
-		t.Error(p)
-	}
-}
+import "testing"
 
 func TestSeams(t *testing.T) {
 	want(t, Seams(tree(t, map[string]string{

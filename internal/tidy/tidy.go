@@ -1,8 +1,7 @@
-// Package tidy checks the source itself: who imports whom, where each library is at home, how long files are, what is
-// documented. Its rules run as a test of this package, so `go test ./...` fails where a rule is broken.
+// Package tidy checks the repository's conventions: import directions, the sizes of files and types, comments, links
+// and deterministic tests. TestSource runs all rules. They only parse the source, and must not build it.
 //
-// The tables of allowed imports are not repeated here: they are read from docs/ARCHITECTURE.md, so the page that people
-// read is the one that holds.
+// The allowed imports are read from docs/packages.md, so that page cannot go stale.
 package tidy
 
 import (
@@ -17,14 +16,14 @@ import (
 	"strings"
 )
 
-// Problem is one breach of a rule.
+// Problem is a violation of a rule.
 type Problem struct {
-	File string // from the root of the tree, with slashes
-	Line int    // from 1; 0 is the file as a whole
+	File string // slash-separated, relative to the root
+	Line int    // 1-based; 0 for the whole file
 	Text string // what is wrong, and what to do
 }
 
-// String is file:line: text, as compilers write it.
+// String formats the problem as file:line: text.
 func (p Problem) String() string {
 	if p.Line == 0 {
 		return p.File + ": " + p.Text
@@ -35,8 +34,8 @@ func (p Problem) String() string {
 // Tree is a source tree, read and parsed once for all rules.
 type Tree struct {
 	Module string  // the module path of go.mod
-	Go     []*File // Go files, in the order of their paths
-	Text   []*File // Go files and every other text that people write: pages, scripts, settings
+	Go     []*File // sorted by path
+	Text   []*File // Go files, docs, scripts and config files
 	files  *token.FileSet
 }
 
@@ -44,17 +43,17 @@ type Tree struct {
 type File struct {
 	Path string
 	Body string
-	AST  *ast.File // nil unless it is Go
+	AST  *ast.File // nil for files other than Go source
 	Test bool      // a _test.go file
 }
 
-// Room is the directory of the file's package, from the root.
-func (f *File) Room() string { return path.Dir(f.Path) }
+// Dir returns the file's directory, relative to the root.
+func (f *File) Dir() string { return path.Dir(f.Path) }
 
-// textFiles are the endings, or whole names, of the files besides Go that rules about text read.
+// textFiles lists the name suffixes of the other files in Tree.Text.
 var textFiles = []string{".md", ".yml", ".yaml", ".sh", ".mod", ".toml", ".service", ".conf", "Makefile", "Dockerfile", ".ci/run", ".txtar", ".dockerignore"}
 
-// skipped are directories at the root that hold nothing written by hand.
+// skipped lists the top-level directories that hold no source.
 var skipped = []string{".git", "bin", "dist"}
 
 // Read reads and parses the tree below root, which holds go.mod.
@@ -112,7 +111,7 @@ func (t *Tree) at(f *File, pos token.Pos, format string, args ...any) Problem {
 	return Problem{f.Path, t.files.Position(pos).Line, fmt.Sprintf(format, args...)}
 }
 
-// textOf is the body of a page, or "".
+// textOf returns a file's content, or "" if it does not exist.
 func (t *Tree) textOf(name string) string {
 	for _, f := range t.Text {
 		if f.Path == name {

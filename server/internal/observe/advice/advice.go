@@ -1,8 +1,8 @@
-// Package advice says what limits a cluster, when that limit is reached, and what to do about it.
+// Package advice finds a cluster's bottlenecks, predicts when limits will be reached, and recommends actions.
 //
-// Each node sums up its own history ([Summarize]). The node that is asked collects these [Figures], and [Judge] applies the rules to them.
-// Both are pure functions; only view.go talks to nodes. A false alarm teaches people to ignore advice. So each rule has a floor below
-// which nothing matters, and compares a node with its limit or with the other nodes.
+// Each node summarizes its history as [NodeStats]. The queried node collects them, and [Evaluate] applies the rules.
+// Both steps are pure; only view.go contacts nodes. False alarms teach people to ignore advice, so every rule has a
+// minimum threshold, and compares a node with its own limit or with the other nodes.
 package advice
 
 import (
@@ -20,14 +20,14 @@ type Severity string
 
 // The severities.
 const (
-	Info     Severity = "info"     // nothing suffers yet
+	Info     Severity = "info"     // no impact yet
 	Warning  Severity = "warning"  // act today
 	Critical Severity = "critical" // act now
 )
 
 func (s Severity) rank() int { return slices.Index([]Severity{Critical, Warning, Info}, s) }
 
-// Advice is one thing to do. Other tools rely on the names, and on the kinds.
+// Advice is one recommendation. Its JSON names and the values of Kind are a public interface.
 type Advice struct {
 	Severity Severity `json:"severity"`
 	Kind     string   `json:"kind"`
@@ -37,16 +37,16 @@ type Advice struct {
 	Action   string   `json:"action"`
 }
 
-// Cluster is what the rules know.
+// Cluster is the input of the rules.
 type Cluster struct {
-	Nodes  []Node   // that have answered
+	Nodes  []Node   // the nodes that replied
 	Down   []string // addresses
-	Silent []string // addresses of nodes that have not answered, though they are not down, nor of an older version
-	// Partial says that some nodes that may have slots have not answered. Shares of the whole cluster are not known then.
+	Silent []string // addresses of nodes that did not reply, but are neither down nor too old
+	// Partial is set if a node that may own slots did not reply, so cluster-wide shares are unknown.
 	Partial bool
-	// Moving says that slots or copies are on their way between nodes. Memory grows then, and loads are uneven, without a fault.
+	// Moving is set during a rebalance or full sync, when memory growth and uneven load are expected.
 	Moving bool
-	// NoMajority says that the asking node has lost touch with the majority. It cannot tell then which nodes are down.
+	// NoQuorum is set if the queried node cannot reach a quorum, and so cannot tell which nodes are down.
 	NoMajority bool
 }
 
@@ -56,41 +56,41 @@ type Node struct {
 	Addr    string
 	Zone    string
 	Weight  int
-	Resting bool // it is drained, or has weight 0: it is not meant to have a share
+	Resting bool // drained or of weight 0, so not expected to carry load
 
-	Stalled   float64       // the share of the time in which its loops could not be reached, when it was asked
-	RoundTrip time.Duration // the shortest from the asking node; 0 at that node itself
+	Stalled   float64       // fraction of the probe time that its event loops were unresponsive
+	RoundTrip time.Duration // shortest from the queried node; 0 for that node itself
 }
 
-// Figures are what a node says of itself.
+// NodeStats is what a node reports about itself. It is sent as JSON, so its field names must not change.
 type Figures struct {
 	resources.Capacity
-	Evicts bool // at maxmemory it evicts keys, and refuses no writes
+	Evicts bool // at maxmemory the node evicts keys instead of rejecting writes
 
-	Now    resources.Sample // the newest
+	Now    resources.Sample // latest sample
 	Recent Recent
 	Growth struct{ Memory, Processor, Clients Trend }
 
-	SlotOps   float64 // requests a second for the slots of which it is primary
-	SlotBytes int64   // in these slots. A rebalance evens these out; with weights or zones, copies can be uneven on purpose.
-	HotSlots  []Slot  // the most used first
+	SlotOps   float64 // ops/s on its primary slots
+	SlotBytes int64   // bytes in its primary slots; replicas are left out, as weights and zones skew them by design
+	HotSlots  []Slot  // hottest first
 	Largest   Slot    // by bytes
 }
 
-// Slot is a slot at its primary.
+// Slot is the size and load of a slot on its primary.
 type Slot struct {
 	Slot        int
 	Keys, Bytes int64
-	Ops         float64 // a second
+	Ops         float64 // per second
 
-	Key      string  // its most used key, as quoted text; "" = none stands out
-	KeyOps   float64 // at least
-	KeyError float64 // so many more at most, as nodes only sample the keys
+	Key      string  // hottest key, quoted; "" if none stands out
+	KeyOps   float64 // lower bound on the ops/s of Key
+	KeyError float64 // sampling error: the true rate may exceed KeyOps by this much
 
-	FewSamples bool // the slot is so new at its node that the samples cannot show whether one key stands out
+	FewSamples bool // the slot arrived too recently to tell whether one key dominates
 }
 
-// Judge applies all rules. The most urgent advice comes first. The list is never nil.
+// Evaluate applies all rules and returns the advice, most urgent first. The result is never nil.
 func Judge(c *Cluster) []Advice {
 	all := []Advice{}
 	for _, rule := range []func(*Cluster) []Advice{absent, memory, hotSpots, slowNodes, processor, clients, unevenLoad, unevenMemory, unevenClients, disk} {
@@ -100,8 +100,8 @@ func Judge(c *Cluster) []Advice {
 	return all
 }
 
-// worst applies a rule to each node. Where several nodes need the same kind of advice, it keeps that for the most urgent one, and names the others.
-// So a hundred nodes that fill up evenly give one piece of advice. Of nodes with the same severity, the one with the highest urgency counts.
+// worstPerKind applies rule to every node. For each kind of advice it keeps the worst node's, by severity and then
+// urgency, and only lists the other nodes. So a hundred nodes that fill up evenly produce a single item.
 func worst(c *Cluster, rule func(*Node) (a *Advice, urgency float64)) (list []Advice) {
 	type found struct {
 		Advice
@@ -133,8 +133,8 @@ func worst(c *Cluster, rule func(*Node) (a *Advice, urgency float64)) (list []Ad
 	return list
 }
 
-// others is a figure of the other nodes that work: its median, or the higher of the two in the middle. Nodes for which the figure has no
-// meaning say so with a negative number. ok is false if no node is left.
+// medianOfOthers returns the upper median of metric over the active nodes other than n. It skips negative values, which
+// mean "not applicable". ok is false if no value remains.
 func (c *Cluster) others(n *Node, figure func(*Node) float64) (typical float64, ok bool) {
 	var list []float64
 	for i := range c.Nodes {
@@ -145,7 +145,7 @@ func (c *Cluster) others(n *Node, figure func(*Node) float64) (typical float64, 
 	return median(list), len(list) > 0
 }
 
-// overShare is how many times its share a node has of a figure, by the weights of the nodes that work.
+// shareRatio returns n's metric divided by its fair share, given the weights of the active nodes.
 func (c *Cluster) overShare(n *Node, figure func(*Node) float64) float64 {
 	total, weights := 0.0, 0
 	for i := range c.Nodes {
@@ -159,8 +159,8 @@ func (c *Cluster) overShare(n *Node, figure func(*Node) float64) float64 {
 	return figure(n) / total * float64(weights) / float64(max(1, n.Weight))
 }
 
-// rebalanceHelps reports whether a rebalance would take some of a figure from a node: because it has far more than its share, or because
-// another node has next to nothing, as a new one does.
+// rebalanceHelps reports whether a rebalance would lower metric on n: either n has far more than its share, or another
+// node, such as a new one, has very little.
 func (c *Cluster) rebalanceHelps(n *Node, figure func(*Node) float64) bool {
 	if c.Partial || c.sparesSlowNode() {
 		return false
@@ -171,7 +171,7 @@ func (c *Cluster) rebalanceHelps(n *Node, figure func(*Node) float64) bool {
 	})
 }
 
-// sparesSlowNode reports whether a slow node has handed its slots over. A rebalance would give them back.
+// hasEvacuatedSlowNode reports whether a slow node has handed off its slots. A rebalance would give them back.
 func (c *Cluster) sparesSlowNode() bool {
 	for i := range c.Nodes {
 		if n := &c.Nodes[i]; !n.Resting && n.SlotBytes == 0 && c.slow(n) != nil {
@@ -181,7 +181,7 @@ func (c *Cluster) sparesSlowNode() bool {
 	return false
 }
 
-// sharers is how many nodes run on the machine of a node, itself included.
+// nodesOnMachine returns the number of nodes on n's machine, including n.
 func (c *Cluster) sharers(n *Node) (count int) {
 	machine := n.MachineAt(n.Addr)
 	for i := range c.Nodes {
@@ -192,7 +192,6 @@ func (c *Cluster) sharers(n *Node) (count int) {
 	return count
 }
 
-// absent tells of nodes of which nothing else can be said.
 func absent(c *Cluster) (list []Advice) {
 	if len(c.Down) > 0 {
 		list = append(list, Advice{

@@ -30,7 +30,7 @@ func healthy() *Cluster {
 	return c
 }
 
-// change makes a situation of a healthy cluster.
+// change turns a healthy cluster into a test scenario.
 type change func(c *Cluster, a, b *Node)
 
 func everywhere(fn func(*Node)) change {
@@ -93,7 +93,7 @@ func TestSituations(t *testing.T) {
 	for name, test := range map[string]struct {
 		change change
 		want   string // severity, kind and node of the only advice
-		says   string // pieces of its text, between bars
+		says   string // expected substrings, separated by |
 	}{
 		"memory grows": {growing, "warning memory-growing b", "in about 42 min|400mb of 1gb|15mb a minute|15 min|refuses writes|maxmemory 2048mb` at this node"},
 		"memory grows everywhere": {
@@ -101,7 +101,7 @@ func TestSituations(t *testing.T) {
 		},
 		"memory grows fast":      {func(_ *Cluster, a, _ *Node) { a.Growth.Memory = Trend{10 * mb, time.Minute} }, "critical memory-growing a", "63 s"},
 		"a cache fills":          {both(growing, everywhere(func(n *Node) { n.Evicts = true })), "info memory-growing b", "evicts keys|needs nothing"},
-		"a small machine":        {both(growing, everywhere(func(n *Node) { n.MemoryMachine = 3 * gb / 2 })), "warning memory-growing b", "no room|add a node"},
+		"a small machine":        {both(growing, everywhere(func(n *Node) { n.MemoryMachine = 3 * gb / 2 })), "warning memory-growing b", "no memory for|add a node"},
 		"no maxmemory":           {both(growing, everywhere(func(n *Node) { n.MemoryLimit = 0 })), "warning memory-growing b", "450mb of 8gb|kills|Set `maxmemory` to 6144mb"},
 		"maxmemory is too large": {func(_ *Cluster, _, b *Node) { b.Evicts, b.MemoryMachine = true, 480*mb }, "warning memory-full b", "94%|kills"},
 		"full": {
@@ -139,13 +139,13 @@ func TestSituations(t *testing.T) {
 			"warning slow-node b", "its machine",
 		},
 		"nodes share a machine": {
-			both(growing, everywhere(func(n *Node) { n.Addr, n.MemoryMachine = "h:"+n.Addr, 4*gb })), "warning memory-growing h:b", "no room|3 nodes share",
+			both(growing, everywhere(func(n *Node) { n.Addr, n.MemoryMachine = "h:"+n.Addr, 4*gb })), "warning memory-growing h:b", "no memory for|3 nodes share",
 		},
 		"nodes share processors": {
 			both(func(_ *Cluster, _, b *Node) { b.Recent.CPU = 1.9 }, everywhere(func(n *Node) { n.Addr, n.Processors = "h:"+n.Addr, 6 })),
 			"warning processor h:b", "more processors",
 		},
-		"no majority": {func(c *Cluster, _, _ *Node) { c.NoMajority, c.Silent = true, []string{"d"} }, "critical node-silent d", "nothing is served|recover"},
+		"no quorum":   {func(c *Cluster, _, _ *Node) { c.NoMajority, c.Silent = true, []string{"d"} }, "critical node-silent d", "nothing is served|recover"},
 		"uneven load": {func(_ *Cluster, _, b *Node) { b.SlotOps = 30000 }, "info uneven-load b", "1.8 times|rebalance"},
 		"a new node":  {func(_ *Cluster, _, b *Node) { b.SlotBytes, b.Largest = 0, Slot{} }, "info uneven-memory b", "much less|200mb|rebalance"},
 		"a large slot": {
@@ -176,7 +176,7 @@ func TestSituations(t *testing.T) {
 	}
 }
 
-// TestEmptyNodeComesFirst: who has added a node is told to rebalance, and not to add one more.
+// If there is an empty node, the advice is to rebalance, not to add another node.
 func TestEmptyNodeComesFirst(t *testing.T) {
 	c := healthy()
 	c.Nodes = append(c.Nodes, c.Nodes...)
@@ -193,7 +193,7 @@ func TestEmptyNodeComesFirst(t *testing.T) {
 	}
 }
 
-// TestSawTooth: keys that expire together, again and again, are no growth at any moment. Growth beneath them is.
+// Keys that periodically expire together never count as growth, but an underlying trend does.
 func TestSawTooth(t *testing.T) {
 	for _, period := range []int{30, 60, 270, 300, 600, 900, 3600} {
 		for _, beneath := range []int{0, 50000} {
@@ -216,7 +216,7 @@ func TestSawTooth(t *testing.T) {
 	}
 }
 
-// TestOrder: what is urgent comes first, and a limit that growth reaches soon comes before one that is only near.
+// Urgent advice comes first, and a limit that will be reached soon precedes one that is merely close.
 func TestOrder(t *testing.T) {
 	c := healthy()
 	c.Nodes[0].Recent.CPU, c.Nodes[1].SlotOps, c.Nodes[2].Growth.Memory = 1.8, 30000, Trend{2 * mb, time.Minute}
@@ -238,7 +238,7 @@ func TestGrowth(t *testing.T) {
 	for name, test := range map[string]struct {
 		age    int // seconds
 		memory func(s int) int
-		want   float64 // bytes a second, within a fifth
+		want   float64 // bytes per second, ±20%
 	}{
 		"just started":          {10, func(s int) int { return 1000 * s }, 0},
 		"for 20 seconds":        {20, func(s int) int { return 1000 * s }, 1000},

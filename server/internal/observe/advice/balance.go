@@ -8,31 +8,31 @@ import (
 )
 
 const (
-	unevenBy = 1.3 // times its share
-	muchLess = 0.5 // times its share
+	unevenBy = 1.3 // multiple of a node's fair share
+	muchLess = 0.5 // multiple of a node's fair share
 
-	leastHot  = 200  // requests a second, below which no slot is hot
-	leastLoad = 1000 // requests a second, below which a node has no load to speak of
-	hotShare  = 0.5  // of what one node should get: a slot with as much cannot be evened out by other slots
-	cooledBy  = 4    // times fewer commands at the whole node, just now, than a slot has had of late
-	keyShare  = 0.6  // of the requests for a slot: then the key is the cause
+	leastHot  = 200  // ops/s below which no slot is hot
+	leastLoad = 1000 // ops/s below which a node's load is negligible
+	hotShare  = 0.5  // a slot with this fraction of a node's fair load cannot be balanced out
+	cooledBy  = 4    // a slot has cooled if its average is this many times its node's current rate
+	keyShare  = 0.6  // a key with this fraction of a hot slot's requests is the cause
 
 	leastMemory  = 64 << 20 // bytes, below which uneven memory does not matter
-	leastClients = 60       // connections more than the others have: more than the pool of one client
-	busyShare    = 0.5      // of its processors: below it, many connections cost a node's clients nothing
-	clientsBy    = 3        // times what the others have
+	leastClients = 60       // connections above the other nodes' median; exceeds one client's pool
+	busyShare    = 0.5      // CPU utilization below which extra connections are harmless
+	clientsBy    = 3        // multiple of the other nodes' median connections
 
-	leastStalled   = 0.25 // of the time
+	leastStalled   = 0.25 // fraction of the time
 	leastRoundTrip = 20 * time.Millisecond
 	leastP99       = 2000 // microseconds
 	leastP50       = 200  // microseconds
-	slowBy         = 8    // times what the others take
+	slowBy         = 8    // multiple of the other nodes' median latency
 )
 
 func slotOps(n *Node) float64   { return n.SlotOps }
 func slotBytes(n *Node) float64 { return float64(n.SlotBytes) }
 
-// load is the requests a second of the whole cluster, and the number of nodes that work.
+// load returns the cluster's ops/s and the number of active nodes.
 func (c *Cluster) load() (ops float64, nodes int) {
 	for i := range c.Nodes {
 		if ops += c.Nodes[i].SlotOps; !c.Nodes[i].Resting {
@@ -42,7 +42,7 @@ func (c *Cluster) load() (ops float64, nodes int) {
 	return ops, max(1, nodes)
 }
 
-// hot are the hot slots of a node. Rates of slots fade slowly, so the newest sample must show that the requests still come.
+// hot returns n's hot slots. Slot rates decay slowly, so the latest sample must confirm that the load persists.
 func (c *Cluster) hot(n *Node) (list []Slot) {
 	total, nodes := c.load()
 	for _, s := range n.HotSlots {
@@ -53,13 +53,13 @@ func (c *Cluster) hot(n *Node) (list []Slot) {
 	return list
 }
 
-// hotSpots tells of single keys and slots that get so many requests that no rebalance can spread them.
+// hotSpots reports single keys and slots whose load is too high for a rebalance to spread.
 func hotSpots(c *Cluster) (list []Advice) {
 	total, nodes := c.load()
 	for i := range c.Nodes {
 		n := &c.Nodes[i]
 		for _, s := range c.hot(n) {
-			if s.FewSamples { // the two causes ask for different actions
+			if s.FewSamples { // cannot tell a hot key from a hot slot, and the remedies differ
 				continue
 			}
 			a := Advice{Severity: Warning, Node: n.Addr}
@@ -91,7 +91,7 @@ func hotSpots(c *Cluster) (list []Advice) {
 	return list
 }
 
-// unevenLoad tells of a node that has more requests than its share, spread over many slots.
+// unevenLoad reports nodes with more than their share of requests, spread over many slots.
 func unevenLoad(c *Cluster) []Advice {
 	if c.Moving || c.Partial || c.sparesSlowNode() {
 		return nil
@@ -118,7 +118,7 @@ func splitSlot(n *Node) string {
 		n.Largest.Slot, words.Bytes(n.Largest.Bytes), n.Largest.Keys)
 }
 
-// unevenMemory tells of a node that holds more than its share, and of one that holds much less, as a new node does.
+// unevenMemory reports nodes that hold more than their share of data, or much less, as a new node does.
 func unevenMemory(c *Cluster) []Advice {
 	if c.Moving || c.Partial || c.sparesSlowNode() {
 		return nil
@@ -141,7 +141,7 @@ func unevenMemory(c *Cluster) []Advice {
 		case over >= unevenBy && n.hasLargeSlot():
 			a.Kind, a.Title, a.Action = "large-slot", fmt.Sprintf("Slot %d fills %s", n.Largest.Slot, n.Addr), splitSlot(n)
 			return a, over
-		case large: // beside it all other nodes hold little, and no rebalance changes that
+		case large: // a large slot elsewhere skews the shares, and no rebalance fixes that
 			return nil, 0
 		case over >= unevenBy:
 			a.Title = n.Addr + " holds more than its share"
@@ -154,7 +154,7 @@ func unevenMemory(c *Cluster) []Advice {
 	})
 }
 
-// unevenClients tells of a node to which most clients connect. It reads and passes on the requests for all others.
+// unevenClients reports a node that most clients connect to, and that must forward their requests.
 func unevenClients(c *Cluster) []Advice {
 	return worst(c, func(n *Node) (*Advice, float64) {
 		has := float64(n.Now.Clients)
@@ -177,13 +177,12 @@ func unevenClients(c *Cluster) []Advice {
 	})
 }
 
-// slowNodes tells of nodes that are much slower than the others: because they do not get to run, because the way to them is long, or
-// because their commands take long.
+// slowNodes reports nodes that are much slower than the rest because of stalls, network latency or slow commands.
 func slowNodes(c *Cluster) []Advice {
 	return worst(c, func(n *Node) (*Advice, float64) { return c.slow(n), n.Stalled })
 }
 
-// slow is the advice for a node that is slow, or nil.
+// slow returns the advice for n if it is slow, and nil otherwise.
 func (c *Cluster) slow(n *Node) *Advice {
 	a := &Advice{Severity: Warning, Kind: "slow-node", Title: n.Addr + " is slower than the other nodes"}
 	if typical, ok := c.others(n, func(o *Node) float64 { return o.Stalled }); ok && n.Stalled >= max(leastStalled, 3*typical) {
@@ -192,7 +191,7 @@ func (c *Cluster) slow(n *Node) *Advice {
 		a.Action = "Look at its machine: other processes, the processor limit of its container, swap. `SLOWLOG GET` shows whether commands are the cause."
 	}
 	trip := func(o *Node) float64 {
-		if o.RoundTrip == 0 || o.Zone != n.Zone { // other zones are meant to be far away
+		if o.RoundTrip == 0 || o.Zone != n.Zone { // latency to other zones is expected
 			return -1
 		}
 		return float64(o.RoundTrip.Microseconds())

@@ -8,26 +8,26 @@ import (
 )
 
 const (
-	// recentSteps is how many of the newest fine samples say how a node is doing. One odd step changes no median of them.
+	// recentSteps is the number of fine samples behind Recent. A single outlier cannot dominate their median.
 	recentSteps = 5
-	// leastSteps is how many of them there must be. Before that, a node has only just started.
+	// minSteps is the fewest samples from which Recent is computed.
 	leastSteps = 3
 )
 
-// Recent has the medians of the newest samples. All is 0 for a node that has only just started.
+// Recent holds the medians of the latest samples. It is zero for a node that has just started.
 type Recent struct {
 	Over               time.Duration
 	CPU, Ops, P50, P99 float64
 	Refused            float64 // commands a second
 }
 
-// Trend is steady growth. The zero value says that there is none.
+// Trend describes steady growth. The zero value means no growth.
 type Trend struct {
 	PerSecond float64
-	Over      time.Duration // for how long it has been seen
+	Over      time.Duration // length of the observation
 }
 
-// Summarize fills in Recent and Growth, from the samples in fine steps and from those of the day.
+// Summarize fills in Recent and Growth from the fine-grained and the day-long history.
 func (f *Figures) Summarize(fine, day []resources.Sample) {
 	if recent := fine[max(0, len(fine)-recentSteps):]; len(recent) >= leastSteps {
 		of := func(figure func(*resources.Sample) float32) float64 {
@@ -48,16 +48,16 @@ func (f *Figures) Summarize(fine, day []resources.Sample) {
 	}
 	fine, day = settled(fine), settled(day)
 	last := func(samples []resources.Sample, n int) []resources.Sample { return samples[max(0, len(samples)-n):] }
-	// Memory changes smoothly, so seconds of it tell something. Requests and connections come in bursts, and follow the time of day.
+	// Memory changes smoothly, so short windows suffice. CPU and connections are bursty and have a daily cycle.
 	f.Growth.Memory = fastest(func(s *resources.Sample) float64 { return float64(s.MemoryUsed) }, 3*resources.FineStep,
 		day, last(day, 37), fine, last(fine, 25), last(fine, 4))
 	f.Growth.Clients = fastest(func(s *resources.Sample) float64 { return float64(s.Clients) }, 10*time.Minute, day, last(day, 37), fine)
 	f.Growth.Processor = fastest(func(s *resources.Sample) float64 { return float64(s.CPU) }, time.Hour, day, last(day, 37))
 }
 
-// settled are the samples since the node got or lost many slots. What changed before that was not the doing of clients.
+// sinceLastSlotMove drops the samples before the node last gained or lost many slots, which is not real growth.
 func settled(samples []resources.Sample) []resources.Sample {
-	const many = 50 // one in so many
+	const many = 50 // a change of more than 1/50 of the slots
 	for i := len(samples) - 1; i >= 0; i-- {
 		if now := samples[len(samples)-1].Slots; many*max(now-samples[i].Slots, samples[i].Slots-now) > now {
 			return samples[i+1:]
@@ -66,10 +66,10 @@ func settled(samples []resources.Sample) []resources.Sample {
 	return samples
 }
 
-// fastest is the growth of a figure in the longest window that shows one. A shorter window counts instead if growth is much faster in it.
-// The longest window comes first.
+// bestTrend returns the growth of metric in the longest window that shows any, unless a shorter window shows much
+// faster growth. windows must be ordered longest first.
 func fastest(figure func(*resources.Sample) float64, least time.Duration, windows ...[]resources.Sample) (best Trend) {
-	const much = 2 // times
+	const much = 2 // factor
 	for _, w := range windows {
 		t := trend(w, figure)
 		usual := func(samples []resources.Sample) bool {
@@ -82,13 +82,13 @@ func fastest(figure func(*resources.Sample) float64, least time.Duration, window
 	return best
 }
 
-// usualFalls is how often a figure must have fallen by half of a rise, so that this rise is no growth, but a tooth of a saw. Keys that expire
-// together make such teeth.
+// A rise is a sawtooth rather than growth if the metric has dropped by half of it sawtoothDrops times. Keys that expire
+// together cause this pattern.
 const usualFalls = 2
 
-// falls is how often a figure has fallen by at least so much. A fall ends when the figure has risen by as much again.
+// countDrops counts how often metric fell by at least by. A drop ends when metric has risen by as much again.
 func falls(samples []resources.Sample, figure func(*resources.Sample) float64, by float64) (count int) {
-	falling, turn := false, 0.0 // the highest value while it rises, the lowest while it falls
+	falling, turn := false, 0.0 // turn is the peak while rising, and the trough while falling
 	for i := range samples {
 		switch v := figure(&samples[i]); {
 		case falling && v < turn, !falling && v > turn:
@@ -102,8 +102,9 @@ func falls(samples []resources.Sample, figure func(*resources.Sample) float64, b
 	return count
 }
 
-// trend is the growth of a figure if it is steady: in each third of the samples it has at least half of its mean pace, and it still goes on.
-// So a load that has ended is no growth, nor is a single jump. Where there are enough samples, medians of neighbours take the place of single ones.
+// trend returns the growth of metric if it is steady: each third of the samples grows at half the mean rate or more,
+// and the growth continues. This excludes a finished bulk load and a single jump. Long windows are smoothed with
+// medians.
 func trend(samples []resources.Sample, figure func(*resources.Sample) float64) Trend {
 	const parts = 3
 	end := len(samples) - 1
@@ -130,10 +131,10 @@ func trend(samples []resources.Sample, figure func(*resources.Sample) float64) T
 	return Trend{mean, time.Duration(samples[end].TimeMilli-samples[0].TimeMilli) * time.Millisecond}
 }
 
-// foresight is how many times as far as a trend has been seen it is carried into the future. Half a minute tells nothing of tomorrow.
+// maxExtrapolation limits a forecast to this multiple of the observation time.
 const foresight = 200
 
-// reaches is when the trend has used up the room that is left. ok is false if it cannot tell.
+// timeToExhaust returns when the trend will use up remaining. ok is false if no forecast is possible.
 func (t Trend) reaches(room float64) (in time.Duration, ok bool) {
 	if t.PerSecond <= 0 || room <= 0 || room/t.PerSecond > foresight*t.Over.Seconds() {
 		return 0, false
@@ -141,7 +142,7 @@ func (t Trend) reaches(room float64) (in time.Duration, ok bool) {
 	return time.Duration(room / t.PerSecond * float64(time.Second)), true
 }
 
-// median sorts the list. Of two numbers in the middle it takes the higher one. It is 0 for an empty list.
+// median sorts list and returns its upper median, or 0 if it is empty.
 func median(list []float64) float64 {
 	if len(list) == 0 {
 		return 0

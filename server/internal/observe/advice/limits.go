@@ -11,23 +11,23 @@ import (
 )
 
 const (
-	nearlyFull = 0.9            // of a limit
-	saturated  = 0.85           // of the processors: beyond it, requests queue up
+	nearlyFull = 0.9            // fraction of a limit
+	saturated  = 0.85           // CPU utilization above which requests queue up
 	soon       = 24 * time.Hour // growth that reaches a limit within this time is a warning
 	verySoon   = 10 * time.Minute
-	keysShare  = 0.75     // of the machine's memory may be given to keys
+	keysShare  = 0.75     // fraction of the machine's memory that keys may use
 	leastDisk  = 64 << 20 // bytes that should be free: the data directory takes a few megabytes
 )
 
-// Limit says how near a node is to the end of one resource. Other tools rely on the names.
+// Limit describes how close a node is to exhausting one resource. Its JSON names are a public interface.
 type Limit struct {
 	Resource string  `json:"resource"` // memory, processor or clients
 	Node     string  `json:"node"`
 	Used     float64 `json:"used"` // bytes, processors or connections
 	Limit    float64 `json:"limit"`
-	Share    float64 `json:"share"`                  // 1 = all is used
-	Reached  int64   `json:"reached_in_s,omitempty"` // at this growth; left out if there is no steady growth
-	Text     string  `json:"text"`                   // Used and Limit for people
+	Share    float64 `json:"share"`                  // Used / Limit
+	Reached  int64   `json:"reached_in_s,omitempty"` // forecast; omitted without steady growth
+	Text     string  `json:"text"`                   // Used and Limit in human-readable form
 }
 
 func (n *Node) limit(resource string, used, most float64, growth Trend, text string) Limit {
@@ -43,10 +43,10 @@ func (n *Node) limit(resource string, used, most float64, growth Trend, text str
 
 func (l *Limit) in() time.Duration { return time.Duration(l.Reached) * time.Second }
 
-// within reports whether growth reaches the limit within a time.
+// within reports whether the limit is forecast to be reached within d.
 func (l *Limit) within(d time.Duration) bool { return l.Reached > 0 && l.in() <= d }
 
-// urgency is higher the sooner the limit is reached. Without growth it is the share.
+// urgency is higher the sooner the limit is reached. Without growth it equals Share.
 func (l *Limit) urgency() float64 {
 	if l.within(soon) {
 		return 1 + 1/float64(l.Reached)
@@ -54,7 +54,7 @@ func (l *Limit) urgency() float64 {
 	return l.Share
 }
 
-// Limits has, for each resource, the node that is nearest to its end. The nearest limit comes first. The list is never nil.
+// Limits returns, for each resource, the node closest to exhausting it, most urgent first. It never returns nil.
 func Limits(c *Cluster) []Limit {
 	list := []Limit{}
 	nearer := func(a, b Limit) int { return cmp.Compare(b.urgency(), a.urgency()) }
@@ -91,7 +91,7 @@ func (c *Cluster) memoryLimit(n *Node) Limit {
 	return n.limit("memory", float64(used), float64(most), growth, fmt.Sprintf("%s of %s (%s)", words.Bytes(used), words.Bytes(most), name))
 }
 
-// processorLimit counts event loops too: each can use one processor, however many the machine has.
+// processorLimit caps the usable CPUs at the number of event loops, since each loop uses at most one.
 func processorLimit(n *Node) Limit {
 	most := min(n.Processors, float64(n.Loops))
 	used := min(n.Recent.CPU, most)
@@ -103,7 +103,7 @@ func clientLimit(n *Node) Limit {
 	return n.limit("clients", float64(n.Now.Clients), float64(n.MaxClients), n.Growth.Clients, text)
 }
 
-// memory tells of nodes that are full, or will be soon. A node that evicts is meant to be full.
+// memory reports nodes that are full or soon will be. A node that evicts is expected to be full.
 func memory(c *Cluster) []Advice {
 	return worst(c, func(n *Node) (*Advice, float64) {
 		l := c.memoryLimit(n)
@@ -144,9 +144,9 @@ func memory(c *Cluster) []Advice {
 
 const addNode = "add a node and run `cachectl rebalance`"
 
-// moreMemory says how a node gets room, the cheapest way first.
+// memoryAction recommends the cheapest way to relieve n's memory.
 func (c *Cluster) moreMemory(n *Node) string {
-	const worthRaising = 1.2 // times the present limit
+	const worthRaising = 1.2 // multiple of the current limit
 	sharers, shared := c.sharers(n), ""
 	if sharers > 1 {
 		shared = fmt.Sprintf(", which %d nodes share", sharers)
@@ -159,19 +159,19 @@ func (c *Cluster) moreMemory(n *Node) string {
 	case c.rebalanceHelps(n, slotBytes):
 		return "Run `cachectl rebalance`: other nodes hold less."
 	case !n.capped():
-		return fmt.Sprintf("%s Set `maxmemory` to %s at most: beyond it, the node refuses writes or evicts keys, but stays alive. For more room, %s.",
+		return fmt.Sprintf("%s Set `maxmemory` to %s at most: beyond it, the node refuses writes or evicts keys, but stays alive. For more capacity, %s.",
 			machine, megabytes(room), addNode)
 	case float64(room) >= worthRaising*float64(n.MemoryLimit):
 		return fmt.Sprintf("Raise `maxmemory`, as with `CONFIG SET maxmemory %s` at this node. %s Or %s.",
 			megabytes(min(room, 2*n.MemoryLimit)), machine, addNode)
 	}
-	return machine + " That leaves no room for a higher `maxmemory`, so " + addNode + "."
+	return machine + " That leaves no memory for a higher `maxmemory`, so " + addNode + "."
 }
 
-// megabytes is a size as a setting takes it.
+// megabytes formats n bytes as a setting value.
 func megabytes(n int64) string { return fmt.Sprintf("%dmb", max(1, n>>20)) }
 
-// processor tells of nodes that cannot work faster, or soon cannot.
+// processor reports nodes that are CPU-bound or soon will be.
 func processor(c *Cluster) []Advice {
 	return worst(c, func(n *Node) (*Advice, float64) {
 		l := processorLimit(n)
@@ -201,7 +201,7 @@ func processor(c *Cluster) []Advice {
 	})
 }
 
-// clients tells of nodes that cannot take many more connections.
+// clients reports nodes that are close to their connection limit.
 func clients(c *Cluster) []Advice {
 	return worst(c, func(n *Node) (*Advice, float64) {
 		l := clientLimit(n)
@@ -222,7 +222,7 @@ func clients(c *Cluster) []Advice {
 	})
 }
 
-// disk tells of nodes that may soon be unable to write the cluster's map.
+// disk reports nodes that may soon be unable to persist the cluster map.
 func disk(c *Cluster) []Advice {
 	return worst(c, func(n *Node) (*Advice, float64) {
 		if n.DiskTotal == 0 || n.Now.TimeMilli == 0 || n.Now.DiskFree >= min(leastDisk, n.DiskTotal/10) {
@@ -231,7 +231,7 @@ func disk(c *Cluster) []Advice {
 		return &Advice{
 			Severity: Warning, Kind: "disk", Title: "The disk of " + n.Addr + " is nearly full",
 			Figures: []string{fmt.Sprintf("%s of %s are free.", words.Bytes(n.Now.DiskFree), words.Bytes(n.DiskTotal))},
-			Action:  "Make room on the disk of its data directory. The node keeps the cluster's map there.",
+			Action:  "Free up space on the disk of its data directory. The node keeps the cluster's map there.",
 		}, -float64(n.Now.DiskFree)
 	})
 }

@@ -23,37 +23,37 @@ const (
 )
 
 const (
-	hotSlots = 3   // of a node that are looked at
-	hotKeys  = 256 // among which the most used keys of those slots are looked for
+	hotSlots = 3   // slots examined per node
+	hotKeys  = 256 // keys searched for the hottest key of those slots
 
-	// leastSamples is how many samples of a slot's keys show whether one of them gets most requests. A slot with leastHot requests a second has 31 in the long run.
+	// minKeySamples suffice to tell whether one key dominates a slot. A slot at minHotOps converges to 31 samples.
 	leastSamples = 25
 
-	probeFor   = 600 * time.Millisecond // how long a node watches whether its loops get to run
+	probeFor   = 600 * time.Millisecond // duration of the event loop stall probe
 	probeEvery = 10 * time.Millisecond
 	stall      = 10 * time.Millisecond // a delay that clients notice
 )
 
-// View is the view "advice".
+// View is the response of the "advice" view.
 type View struct {
 	Advice  []Advice          `json:"advice"`
 	Limits  []Limit           `json:"limits"`
 	Missing []rpc.MissingNode `json:"missing"`
 }
 
-// Self is the node that this process is.
+// Source gives access to the local node.
 type Self struct {
 	Node       admin.Node
 	Recorder   *resources.Recorder
 	Capacity   func() resources.Capacity
-	AwaitLoops func() // returns when each event loop has had a turn
-	// KeyRateShare is the share of their true rate that HotKeys tells of the keys of a slot that has just come to this node.
+	AwaitLoops func() // returns when every event loop has run an iteration
+	// KeyRateShare is [stats.Totals.KeyRateShare].
 	KeyRateShare func(slot int) float64
-	// KeySamples is about how many samples HotKeys has of the keys of a slot with so many requests a second.
+	// KeySamples is [stats.Totals.KeySamples].
 	KeySamples func(slot int, opsPerSec float64) float64
 }
 
-// Offer has this node tell others its figures, and offers the view. The view takes about a second, as nodes watch their loops meanwhile.
+// Register installs the "advice" view and its RPC handlers. Stall probes make the view take about a second.
 func Offer(all *rpc.Registry, self Self) {
 	rpc.HandleTopic(all, name, func(context.Context, ring.NodeID, struct{}) (Figures, error) { return self.figures(), nil })
 	rpc.HandleTopic(all, stallsTopic, func(ctx context.Context, _ ring.NodeID, _ struct{}) (float64, error) {
@@ -65,7 +65,7 @@ func Offer(all *rpc.Registry, self Self) {
 	})
 }
 
-// collect asks all nodes.
+// collect queries all nodes for the input of the rules.
 func (s Self) collect(ctx context.Context, all *rpc.Registry) (*Cluster, []rpc.MissingNode) {
 	said := rpc.AskAll[Figures](ctx, all, name, struct{}{})
 	missing, topology := rpc.Missing(said), s.Node.Topology()
@@ -96,11 +96,11 @@ func (s Self) collect(ctx context.Context, all *rpc.Registry) (*Cluster, []rpc.M
 	return c, missing
 }
 
-// askStalled asks a node how much it stalls. One pause can happen to any process, so a node that stalls is asked twice more, and the mean
-// counts only if it stalled in two of the three looks.
+// askStalled returns the fraction of time that m is stalled. Any process can pause briefly, so a stall must be
+// confirmed by one of two further probes.
 func askStalled(ctx context.Context, all *rpc.Registry, m rpc.Member) float64 {
 	ask := func() float64 {
-		share, _ := rpc.Ask[float64](ctx, all, m, stallsTopic, struct{}{}) // without an answer nothing is known against it
+		share, _ := rpc.Ask[float64](ctx, all, m, stallsTopic, struct{}{}) // a failed probe counts as no stall
 		return share
 	}
 	first := ask()
@@ -113,8 +113,8 @@ func askStalled(ctx context.Context, all *rpc.Registry, m rpc.Member) float64 {
 	return min(first, ask())
 }
 
-// stalled is the share of the time in which a request would have waited for long. It sees what the times of commands do not show: a process
-// that is stopped, throttled or swapped out, and loops that are busy with something else. It costs nothing while nobody asks.
+// stalled probes the event loops and returns the fraction of time they were unresponsive. Unlike command latencies,
+// this reveals a stopped, throttled or swapped process, and loops busy with other work. It runs only on demand.
 func stalled(ctx context.Context, awaitLoops func()) float64 {
 	began, lost := time.Now(), time.Duration(0)
 	for time.Since(began) < probeFor && ctx.Err() == nil {
@@ -128,7 +128,6 @@ func stalled(ctx context.Context, awaitLoops func()) float64 {
 	return float64(lost) / float64(max(probeFor, time.Since(began)))
 }
 
-// figures are those of this node.
 func (s Self) figures() Figures {
 	f := Figures{Capacity: s.Capacity(), Evicts: evicts(s.Node.Stats())}
 	if newest := s.Recorder.Samples(0); len(newest) > 0 {
@@ -160,7 +159,7 @@ func (s Self) figures() Figures {
 	return f
 }
 
-// evicts reports whether a full node makes room by itself. With a volatile policy it can do so only if many keys have an expiry.
+// evicts reports whether a full node can free memory by eviction. A volatile policy needs enough keys with a TTL.
 func evicts(st stats.Snapshot) bool {
 	keys, expiring := int64(0), int64(0)
 	for _, db := range &st.Databases {
@@ -169,7 +168,7 @@ func evicts(st stats.Snapshot) bool {
 	return strings.HasPrefix(st.EvictionPolicy, "allkeys") || strings.HasPrefix(st.EvictionPolicy, "volatile") && 10*expiring >= keys
 }
 
-// keyText is a key in quotes, with escapes for what is not printable. Spaces and backquotes are escaped too, as lines are broken by them.
+// keyText quotes a key for display. It also escapes spaces and backquotes, which affect line wrapping.
 func keyText(k *stats.HotKey) string {
 	text := strings.NewReplacer(" ", `\x20`, "`", `\x60`).Replace(strconv.Quote(string(k.Key)))
 	if k.Length > len(k.Key) {

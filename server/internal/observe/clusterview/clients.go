@@ -17,12 +17,12 @@ const (
 
 // Bounds of a page of clients, in bytes.
 const (
-	maxClientText = 16 << 10 // of a name, or of what a client says about its library; more is left out
-	clientBytes   = 2 << 10  // of JSON for a client at most, without these texts
-	escapedBytes  = 6        // of JSON for one byte of text at most
+	maxClientText = 16 << 10 // longer client names and library strings are truncated
+	clientBytes   = 2 << 10  // maximum JSON size of a client, without those strings
+	escapedBytes  = 6        // maximum JSON size of one byte of text
 )
 
-// clientPage is some clients of a node, ascending by id.
+// clientPage is one page of a node's clients, in ascending ID order.
 type clientPage struct {
 	Clients []command.ClientInfo
 	More    bool
@@ -40,7 +40,7 @@ func (n *Collector) handleClients() {
 	obey(n, topicUnblock, func(u unblocking) bool { return n.opt.Local.UnblockClient(u.ID, u.AsError) })
 }
 
-// clientsAfter answers as many clients as fit into an answer, of those whose ids are above an id.
+// clientsAfter returns as many clients with IDs above id as fit into one RPC reply.
 func (n *Collector) clientsAfter(id uint64) (page clientPage) {
 	room := rpc.MaxAnswer
 	for _, c := range n.opt.Local.Clients() {

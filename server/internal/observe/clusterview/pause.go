@@ -16,25 +16,23 @@ const (
 	topicPaused = "paused"
 )
 
-// settlePatience is how long a pause waits for the requests that are under way. It is less than rpc.AskTimeout.
+// drainTimeout is how long a pause waits for in-flight requests. It must be shorter than the RPC timeout.
 const settlePatience = time.Second
 
-// pausing begins a pause, or with NoPause ends it. Each node counts the time by its own clock.
+// pauseRequest starts a pause or, with NoPause, ends it. Each node times the pause with its own clock.
 type pausing struct {
 	What   command.Pause
 	For    time.Duration
-	Shared bool // it is for all nodes
-	// At tells the order of the orders for all nodes. It is the sender's time in unix nanoseconds, but later than each order that the sender knows.
+	Shared bool // cluster-wide
+	// At orders cluster-wide requests. It is the sender's Unix time in nanoseconds, raised above any At it has seen.
 	At int64
 }
 
-// span is a pause and its end.
 type span struct {
 	what  command.Pause
 	until time.Time
 }
 
-// left is the rest of the pause.
 func (s span) left() pausing {
 	if left := time.Until(s.until); left > 0 {
 		return pausing{What: s.what, For: left}
@@ -42,7 +40,7 @@ func (s span) left() pausing {
 	return pausing{}
 }
 
-// after is the span after an order. As in Redis, a second pause neither shortens the first nor lets more through.
+// merge returns the window after applying o. As in Redis, a second pause neither shortens nor weakens the first.
 func (s span) after(o pausing) span {
 	if o.What == command.NoPause {
 		return span{}
@@ -51,29 +49,28 @@ func (s span) after(o pausing) span {
 	return span{max(rest.What, o.What), time.Now().Add(max(rest.For, o.For))}
 }
 
-// pause is what CLIENT PAUSE has asked of this node.
+// pause is this node's CLIENT PAUSE state.
 type pause struct {
 	mu struct {
-		sync.Mutex       // a leaf
-		here       span  // by which this node goes
-		shared     span  // the same without what was asked at the shard port
-		last       int64 // At of the newest order for all nodes
-		ended      int64 // and of the newest that has ended a pause
+		sync.Mutex       // leaf lock
+		here       span  // the pause that this node enforces
+		shared     span  // cluster-wide requests only, without those from the shard port
+		last       int64 // At of the latest cluster-wide request
+		ended      int64 // At of the latest cluster-wide unpause
 		timer      *time.Timer
 	}
 }
 
-// Paused is what is held back now. It may be called on an event loop.
+// Paused returns which commands are currently paused. It may be called on an event loop.
 func (n *Collector) Paused() command.Pause { return n.pause.left().What }
 
-// left is the rest of the pause.
 func (p *pause) left() pausing {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.mu.here.left()
 }
 
-// known is what all orders for all nodes come to, as one order.
+// clusterState returns the combined effect of all cluster-wide requests as a single request.
 func (p *pause) known() pausing {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -82,7 +79,7 @@ func (p *pause) known() pausing {
 	return o
 }
 
-// take goes by an order, unless a later one has overtaken it. It has over called at the end of the pause.
+// apply applies o unless a later request has superseded it. onExpiry runs when the pause times out.
 func (p *pause) take(o pausing, over func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -98,7 +95,7 @@ func (p *pause) take(o pausing, over func()) {
 	p.setLocked(p.mu.here.after(o), over)
 }
 
-// adopt goes by what another node knows, if that is newer.
+// adopt replaces the state with another node's clusterState, if that is newer.
 func (p *pause) adopt(o pausing, over func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -138,12 +135,12 @@ func (n *Collector) handlePause() {
 	})
 }
 
-// CatchUp has a node that has started, or was down, learn whether a pause has begun or ended meanwhile.
+// SyncPause fetches the pause state from the other nodes, after this node has started or been down.
 func (n *Collector) CatchUp() {
 	s := scope{Collector: n}
 	each(s, func(m rpc.Member) (none, error) {
 		o, err := rpc.Ask[pausing](n.opt.Context, n.opt.Survey, m, topicPaused, none{})
-		if o.At > n.pause.known().At { // at once, since another node may hang
+		if o.At > n.pause.known().At { // apply immediately, since another node may hang
 			n.pause.adopt(o, n.opt.Local.FollowPause)
 			n.opt.Local.FollowPause()
 		}
@@ -151,7 +148,7 @@ func (n *Collector) CatchUp() {
 	})
 }
 
-// Pause implements admin.Scope. Whoever pauses writes relies on it, so a node that may have clients and has not obeyed is an error.
+// Pause implements admin.Scope. Callers rely on the pause, so it fails unless every live node confirms.
 func (s scope) Pause(what command.Pause, d time.Duration) error {
 	var failed []string
 	o := pausing{What: what, For: d, Shared: !s.alone, At: max(time.Now().UnixNano(), s.pause.known().At+1)}

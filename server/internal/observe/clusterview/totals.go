@@ -13,21 +13,21 @@ import (
 
 const topicStats = "stats"
 
-// While a slot changes its primary, the nodes may count its keys twice or not at all. The survey is then repeated at
-// totalsRetry, for totalsTimeout at most.
+// While a slot changes primary, its keys may be counted twice or not at all. The nodes are then polled again every
+// totalsRetry, for up to totalsTimeout.
 const (
 	totalsRetry   = 50 * time.Millisecond
 	totalsTimeout = 2 * time.Second
 )
 
-// totals lets concurrent callers share a survey, since many clients send INFO whenever they connect.
+// totals lets concurrent callers share one poll of the nodes, since many clients send INFO when they connect.
 type totals struct {
-	begun atomic.Uint64 // surveys
+	begun atomic.Uint64 // number of polls started
 	mu    struct {
-		sync.Mutex                // held during a survey
-		last       stats.Snapshot // its result
-		ended      uint64         // surveys
-		inexact    bool           // the last one timed out, so the next does not wait for the same outage
+		sync.Mutex                // held during a poll
+		last       stats.Snapshot // result of the last poll
+		ended      uint64         // sequence number of the last finished poll
+		inexact    bool           // the last poll timed out, so the next does not wait for the same outage
 	}
 }
 
@@ -35,7 +35,7 @@ func (n *Collector) handleTotals() {
 	answer(n, topicStats, func(none) *stats.Snapshot { return new(n.opt.Local.Stats()).Summary() })
 }
 
-// Stats implements admin.Scope. The survey that it returns has begun after the call.
+// Stats implements admin.Scope. The result comes from a poll that started after the call.
 func (s scope) Stats() stats.Snapshot {
 	if s.alone {
 		return s.opt.Local.Stats()
@@ -61,7 +61,7 @@ func (s scope) Stats() stats.Snapshot {
 	return sum
 }
 
-// sumStats asks all nodes once. retry reports that not every slot was counted once, and that this may change soon.
+// sumStats polls all nodes. retry is set if a slot was missed or double-counted, and that may resolve soon.
 func (s scope) sumStats() (sum stats.Snapshot, retry bool) {
 	self := s.opt.Survey.Self().ID
 	others := each(s, func(m rpc.Member) (own stats.Snapshot, err error) {

@@ -12,7 +12,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
-// statsOf is a node with a lease and one key in each of the slots [from, to).
+// statsOf returns the snapshot of a node with a lease and one key in each slot of [from, to).
 func statsOf(from, to int) *stats.Snapshot {
 	s := &stats.Snapshot{LeaseMilli: 1}
 	for slot := from; slot < to; slot++ {
@@ -22,7 +22,7 @@ func statsOf(from, to int) *stats.Snapshot {
 	return s
 }
 
-// twoNodes is this node and another one. The other gives its answers in turn, and repeats the last; nil is no answer.
+// twoNodes fakes a two-node cluster. The peer replies with each snapshot in turn, repeating the last; nil = down.
 type twoNodes struct {
 	Local
 	own     *stats.Snapshot
@@ -55,7 +55,7 @@ func TestTotalsCountEachSlotOnce(t *testing.T) {
 		answers []*stats.Snapshot
 		keys    int64
 		missing int
-		wait    time.Duration // of two calls
+		wait    time.Duration // total duration of two calls
 	}{
 		{"stable", statsOf(0, own), []*stats.Snapshot{statsOf(own, all)}, all, 0, 0},
 		{"handoffs", statsOf(0, own), []*stats.Snapshot{statsOf(own+1, all), statsOf(own-1, all), statsOf(own-1, all-1), statsOf(own, all)}, all, 0, 3 * totalsRetry},

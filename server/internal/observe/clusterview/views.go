@@ -12,14 +12,13 @@ import (
 
 const topicActive = "clients-active"
 
-// Bounds of the views.
 const (
 	defaultRows = 100
 	maxRows     = 1000
-	maxRowText  = 128 // bytes of a client's name, and of its library
+	maxRowText  = 128 // byte limit for a client's name, and for its library string
 )
 
-// rows is the query of both views.
+// rowsQuery holds the parameters of the "slowlog" and "clients" views.
 type rows struct {
 	Count *int `json:"count"`
 }
@@ -34,7 +33,7 @@ func (q rows) count() (int, error) {
 	return min(*q.Count, maxRows), nil
 }
 
-// SlowView is the view "slowlog". Other tools rely on the names.
+// SlowView is the response of the "slowlog" view. Its JSON names are a public interface.
 type SlowView struct {
 	Entries []SlowRow         `json:"entries"` // the newest first
 	Missing []rpc.MissingNode `json:"missing"`
@@ -48,7 +47,7 @@ type SlowRow struct {
 	Args       []string `json:"args"`
 	ClientAddr string   `json:"client_addr"`
 	ClientName string   `json:"client_name"`
-	Node       string   `json:"node"` // that has run the command
+	Node       string   `json:"node"` // the node that ran the command
 }
 
 func (n *Collector) slowView(ctx context.Context, q rows) (SlowView, error) {
@@ -68,17 +67,17 @@ func (n *Collector) slowView(ctx context.Context, q rows) (SlowView, error) {
 	return v, nil
 }
 
-// ClientsView is the view "clients". Other tools rely on the names.
+// ClientsView is the response of the "clients" view. Its JSON names are a public interface.
 type ClientsView struct {
 	Total   int               `json:"total"`
-	Clients []ClientRow       `json:"clients"` // those first that have been idle for the shortest time
+	Clients []ClientRow       `json:"clients"` // most recently active first
 	Missing []rpc.MissingNode `json:"missing"`
 }
 
-// ClientRow is a connection of a client.
+// ClientRow describes a client connection.
 type ClientRow struct {
 	ID          uint64 `json:"id"`
-	Node        string `json:"node"` // that it is connected to
+	Node        string `json:"node"` // the node it is connected to
 	Addr        string `json:"addr"`
 	Name        string `json:"name"`
 	Lib         string `json:"lib"`
@@ -87,20 +86,21 @@ type ClientRow struct {
 	LastCommand string `json:"last_command"`
 }
 
-// keepActive keeps so many clients, of those that have been idle for the shortest time.
+// keepActive keeps only the count most recently active clients.
 func (v *ClientsView) keepActive(count int) {
 	slices.SortFunc(v.Clients, func(a, b ClientRow) int { return cmp.Or(cmp.Compare(a.IdleS, b.IdleS), cmp.Compare(a.ID, b.ID)) })
 	v.Clients = v.Clients[:min(len(v.Clients), max(count, 0), maxRows)]
 }
 
-// activeClients is this node's part of the view.
+// activeClients returns this node's part of the "clients" view.
 func (n *Collector) activeClients(count int) ClientsView {
 	all := n.opt.Local.Clients()
 	v := ClientsView{Total: len(all), Clients: make([]ClientRow, len(all))}
 	for i := range all {
 		c := &all[i]
 		lib := strings.TrimSpace(cut(c.LibName, maxRowText/2) + " " + cut(c.LibVer, maxRowText/2))
-		v.Clients[i] = ClientRow{c.ID, n.opt.Survey.Self().Addr, rpc.Readable(c.Addr), cut(c.Name, maxRowText), lib, c.AgeSec, c.IdleSec, c.Cmd} // names are printable ASCII
+		// names are printable ASCII
+		v.Clients[i] = ClientRow{c.ID, n.opt.Survey.Self().Addr, rpc.Readable(c.Addr), cut(c.Name, maxRowText), lib, c.AgeSec, c.IdleSec, c.Cmd}
 	}
 	v.keepActive(count)
 	return v

@@ -12,17 +12,16 @@ import (
 )
 
 const (
-	maxActions    = 4                // that wait for the leader at a time
-	actionTimeout = 70 * time.Second // for the reply; a little longer than the node waits for a plan
+	maxActions    = 4                // concurrent actions waiting for the leader
+	actionTimeout = 70 * time.Second // write deadline; slightly longer than the node waits for a plan
 )
 
-// order is the body of a request for an action.
 type order struct {
-	Node ring.NodeID `json:"node"` // of failover, drain and undrain
-	Rate int64       `json:"rate"` // of rebalance: bytes a second from each node, 0 = no bound
+	Node ring.NodeID `json:"node"` // target of failover, drain and undrain
+	Rate int64       `json:"rate"` // rebalance limit in bytes per second per node; 0 = unlimited
 }
 
-// act does what somebody has confirmed on the page. It returns when the cluster has begun; the page sees the progress in the status.
+// handleAction starts an administrative action and returns. The dashboard polls the status for its progress.
 func (p *Page) act(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 	var o order
 	if err := readBody(r, &o); err != nil {
@@ -39,7 +38,8 @@ func (p *Page) act(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 	default:
 		return nil, refuse(http.StatusTooManyRequests, "other actions still wait for the leader; try again in a moment")
 	}
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(actionTimeout)) // a writer without deadlines needs none
+	// fails only if w does not support deadlines
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(actionTimeout))
 	body, err := run()
 	if err != nil {
 		return nil, refuse(http.StatusConflict, "%s", strings.TrimPrefix(err.Error(), "ERR "))
@@ -50,7 +50,7 @@ func (p *Page) act(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 	return body, nil
 }
 
-// action checks an order. It returns what carries it out, and what the log is to say about it.
+// prepareAction validates o, and returns the function that runs the action and the attributes to log.
 func (p *Page) action(name string, o order) (run func() ([]byte, error), attrs []any, err error) {
 	node := p.opt.Node
 	switch name {

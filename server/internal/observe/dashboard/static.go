@@ -13,7 +13,7 @@ import (
 //go:embed static
 var static embed.FS
 
-// contentTypes are by the ending of a file's name. Package mime would ask the system, which may have other ideas.
+// contentTypes replaces package mime, whose results depend on the host's configuration.
 var contentTypes = map[string]string{
 	".html": "text/html; charset=utf-8",
 	".css":  "text/css; charset=utf-8",
@@ -21,9 +21,9 @@ var contentTypes = map[string]string{
 	".svg":  "image/svg+xml",
 }
 
-// staticFiles returns a handler for each embedded file, by its pattern below the root. The files hold nothing of the cluster, so they need no login.
+// staticFiles returns a handler for each embedded file, by URL pattern. The files are public and need no login.
 func staticFiles() map[string]http.Handler {
-	entries, _ := static.ReadDir("static") // what is embedded can always be read
+	entries, _ := static.ReadDir("static") // reading an embedded directory cannot fail
 	files := map[string]http.Handler{}
 	for _, entry := range entries {
 		name := entry.Name()

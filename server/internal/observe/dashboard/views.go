@@ -14,18 +14,19 @@ import (
 )
 
 const (
-	usualKeys = 20   // hot keys in a view whose query does not say
+	usualKeys = 20   // hot keys returned if the query has no count
 	maxKeys   = 1024 // as for CLUSTER HOTKEYS
 )
 
-// Keeper is what the views of slots and hot keys need of a node. The methods are those of admin.Node.
+// SlotSource is the subset of admin.Node that the slot and hot key views use.
 type Keeper interface {
 	Topology() *admin.Topology
 	SlotStats() []stats.SlotStat
 	HotKeys(n int) []stats.HotKey
 }
 
-// OfferViews offers the views slots, slotload and hotkeys, and answers for this node when others make them. Every node needs that, even one without a page.
+// RegisterViews installs the "slots", "slotload" and "hotkeys" views and their RPC handlers. Every node must call it,
+// even one that serves no dashboard.
 func OfferViews(s *rpc.Registry, node Keeper) {
 	rpc.HandleView(s, "slots", func(context.Context, struct{}) (slotsView, error) { return slotsOf(node.Topology()), nil })
 
@@ -49,11 +50,11 @@ func OfferViews(s *rpc.Registry, node Keeper) {
 	})
 }
 
-// slotsView is where the slots are, by this node's map.
+// slotsView is the slot assignment in this node's cluster map.
 type slotsView struct {
 	Epoch   uint64            `json:"epoch"`
-	Nodes   []string          `json:"nodes"`  // their ids
-	Ranges  []slotRange       `json:"ranges"` // ascending; a slot without a primary is in none
+	Nodes   []string          `json:"nodes"`  // node IDs
+	Ranges  []slotRange       `json:"ranges"` // ascending; omits slots without a primary
 	Missing []rpc.MissingNode `json:"missing"`
 }
 
@@ -63,7 +64,7 @@ type slotRange struct {
 	Last     uint16 `json:"last"`
 	Primary  int    `json:"primary"`
 	Replicas []int  `json:"replicas"` // in sync
-	Lagging  []int  `json:"lagging"`  // copies that are being made
+	Lagging  []int  `json:"lagging"`  // replicas that are still syncing
 }
 
 func slotsOf(t *admin.Topology) slotsView {
@@ -77,10 +78,10 @@ func slotsOf(t *admin.Topology) slotsView {
 	return v
 }
 
-// slotLoad is a slot's number, keys, bytes and commands a second. There may be 16384 of them, so they go without names.
+// slotLoad is a slot's number, keys, bytes and ops/s. An array keeps the JSON for 16384 slots small.
 type slotLoad [4]int64
 
-// loadView is what the slots carry. A slot that is empty and unused is left out.
+// loadView lists the load of all slots that have keys or traffic.
 type loadView struct {
 	Slots   []slotLoad        `json:"slots"` // ascending
 	Missing []rpc.MissingNode `json:"missing"`
@@ -110,7 +111,7 @@ type keysQuery struct {
 	Count int `json:"count"`
 }
 
-// usedKey is a [stats.HotKey] on its way between nodes.
+// wireHotKey is the RPC encoding of a [stats.HotKey].
 type usedKey struct {
 	Key    []byte  `json:"key"`
 	Length int     `json:"length"`
@@ -127,7 +128,7 @@ type keysView struct {
 
 type hotKey struct {
 	Key    string  `json:"key"`
-	Cut    bool    `json:"cut"` // Key is only the beginning
+	Cut    bool    `json:"cut"` // Key is truncated
 	Length int     `json:"length"`
 	Slot   uint16  `json:"slot"`
 	DB     int     `json:"db"`
@@ -135,10 +136,10 @@ type hotKey struct {
 	Ops    float64 `json:"ops_per_sec"`
 	Error  float64 `json:"error"`
 
-	most float64 // commands a second at Node alone
+	most float64 // ops/s on Node alone
 }
 
-// joinKeys adds up the uses of a key at all nodes: others may read it from copies, or were its primary a moment ago.
+// mergeKeys sums each key's rate over all nodes, since replicas and former primaries may report it too.
 func joinKeys(all []rpc.Result[[]usedKey], count int) keysView {
 	type identity struct {
 		key        string

@@ -12,7 +12,6 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
-// keeper is a node that has what its fields say.
 type keeper struct {
 	topology admin.Topology
 	stats    []stats.SlotStat

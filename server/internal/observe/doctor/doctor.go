@@ -1,6 +1,6 @@
-// Package doctor checks whether a cluster is set up as the manual asks: its machines, its settings, and where its copies are.
+// Package doctor checks a cluster's machines, settings and replica placement against the operations guide.
 //
-// [Examine] is a pure function over [Facts]; only view.go talks to nodes. What follows from the load is in package advice.
+// [Examine] is a pure function of [Facts]; only view.go contacts nodes. Load-related checks belong in package advice.
 package doctor
 
 import (
@@ -23,31 +23,31 @@ const (
 	Problem = "problem" // needs action
 )
 
-// Finding is the result of a check. A check can have several. Other tools rely on the names.
+// Finding is one result of a check. Its JSON names are a public interface.
 type Finding struct {
 	Check  string   `json:"check"`
 	Result string   `json:"result"`
-	Nodes  []string `json:"nodes"` // those that it is about; none if it is about all
+	Nodes  []string `json:"nodes"` // affected nodes; empty if cluster-wide
 	Text   string   `json:"text"`
 	Action string   `json:"action,omitempty"`
 }
 
-// Facts are what the checks know.
+// Facts is the input of the checks.
 type Facts struct {
 	Status client.Status
 	Slots  []admin.SlotRange
-	Zones  []string // of the nodes, by their numbers in Slots
+	Zones  []string // zone of each node index used in Slots
 
-	Nodes  []Node   // that have answered
-	Older  []string // addresses of nodes whose version does not know the question
+	Nodes  []Node   // the nodes that replied
+	Older  []string // addresses of nodes too old to support the RPC
 	Silent []string // addresses of other nodes that have not answered
 }
 
-// Node is what a node says of itself, and its clock as the asking node sees it.
+// Node is a node's self-reported setup, plus its clock offset from the queried node.
 type Node struct {
 	resources.Capacity
 	Version       string
-	OpenFiles     int64  // 0 = any number
+	OpenFiles     int64  // file descriptor limit; 0 = unlimited
 	WantedClients int    // the setting maxclients
 	Overcommit    string // vm.overcommit_memory; "" = the system has no such setting
 	MemoryUsed    int64
@@ -88,7 +88,7 @@ func Examine(f *Facts) (all []Finding) {
 	return all
 }
 
-// about is a finding about the nodes for which fault has a text. Nodes with the same text share one finding.
+// checkNodes returns findings for the nodes where problem returns a text. Equal texts share one finding.
 func (f *Facts) about(result, action string, fault func(*Node) string) (list []Finding) {
 	for i := range f.Nodes {
 		list = note(list, result, f.Nodes[i].Addr, fault(&f.Nodes[i]), action)
@@ -107,7 +107,6 @@ func note(list []Finding, result, node, text, action string) []Finding {
 	return list
 }
 
-// when is the text if a condition holds.
 func when(holds bool, format string, args ...any) string {
 	if !holds {
 		return ""
@@ -145,7 +144,8 @@ func slots(f *Facts) []Finding {
 	return nil
 }
 
-// zones looks for slots that are in fewer zones than they could be. Nodes without a zone count as one zone, as they do for the placement.
+// zones looks for slots that are in fewer zones than they could be. Nodes without a zone count as one zone, as they do
+// for the placement.
 func zones(f *Facts) []Finding {
 	all := map[string]bool{}
 	for _, n := range f.Status.Nodes {
@@ -202,13 +202,13 @@ func versions(f *Facts) []Finding {
 	}}
 }
 
-// How far clocks may differ. Keys expire by the clock of their primary, so a failover shifts their time to live by the difference.
+// Clock skew thresholds. Keys expire by their primary's clock, so a failover shifts TTLs by the skew.
 const (
 	noticedSkew = 100 * time.Millisecond
 	harmfulSkew = time.Second
 )
 
-// clocks compares the clock that is most ahead with the one that is most behind. What a round trip could explain does not count.
+// clocks checks the largest skew between two nodes, less the uncertainty of the measurement.
 func clocks(f *Facts) []Finding {
 	if len(f.Nodes) == 0 {
 		return nil
@@ -249,7 +249,7 @@ func openFiles(f *Facts) []Finding {
 	)
 }
 
-// overcommit accepts 0, which Redis does not: a node never forks.
+// overcommit checks vm.overcommit_memory. Unlike Redis it accepts 0, because a node never forks.
 func overcommit(f *Facts) []Finding {
 	return f.about(Problem, "Run `sysctl vm.overcommit_memory=1`, and keep that in /etc/sysctl.conf.", func(n *Node) string {
 		return when(n.Overcommit == "2", "vm.overcommit_memory is 2, so the system can refuse memory while much of it is free.")
@@ -285,11 +285,11 @@ func memory(f *Facts) []Finding {
 	)
 }
 
-// gains has, by address, the most bytes that a node gets from the loss of one other node. The others share them by their weights. If
-// each zone has one copy of each slot, they stay in the zone of the lost node.
+// growthAfterNodeLoss returns, by address, the most bytes a node would take over if one other node were lost. The
+// survivors split the data by weight. If each zone holds one copy of each slot, the data stays in its zone.
 func (f *Facts) gains() map[string]int64 {
 	staying := slices.DeleteFunc(slices.Clone(f.Status.Nodes), func(n client.NodeStatus) bool { return n.State == client.StateDraining })
-	// Copies are made anew only if enough nodes are left to hold them.
+	// Replicas are rebuilt only if enough nodes remain to hold them.
 	if len(f.Nodes) != len(f.Status.Nodes) || f.Status.Replicas == 0 || len(staying) <= f.Status.Replicas+1 {
 		return nil
 	}
@@ -320,7 +320,7 @@ func (f *Facts) gains() map[string]int64 {
 
 func disk(f *Facts) (list []Finding) {
 	for _, n := range f.Status.Nodes {
-		list = note(list, Problem, n.Addr, when(n.Disk != "", "The disk is in trouble: %q.", n.Disk), "Make room on the disk, or repair it.")
+		list = note(list, Problem, n.Addr, when(n.Disk != "", "The disk is in trouble: %q.", n.Disk), "Free up space on the disk, or repair it.")
 	}
 	return list
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/resources"
 )
 
-// healthy has the nodes a and b in one zone, and c in another.
+// healthy returns a cluster with nodes a and b in one zone, and c in another.
 func healthy() *Facts {
 	f := &Facts{
 		Status: client.Status{Replicas: 1}, Zones: []string{"east", "east", "west"},
@@ -37,7 +37,7 @@ func TestExamine(t *testing.T) {
 	}
 	for name, test := range map[string]struct {
 		change func(*Facts)
-		want   []string // the beginnings of the findings that are not ok
+		want   []string // prefixes of the findings that are not OK
 	}{
 		"healthy":    {func(*Facts) {}, nil},
 		"open files": {func(f *Facts) { f.Nodes[1].OpenFiles, f.Nodes[1].MaxClients = 1024, 600 }, []string{"problem open-files [b] The limit of 1024 open files allows 600"}},
@@ -53,17 +53,17 @@ func TestExamine(t *testing.T) {
 		"a dead node": {
 			func(f *Facts) { f.Nodes, f.Silent, f.Status.Slots.UnderReplicated = f.Nodes[1:], []string{"a"}, 9 }, []string{"problem nodes [a]", "problem slots [] 9 slots"},
 		},
-		"no majority":               {func(f *Facts) { f.Status.UnknownSince, f.Status.Slots.Unserved = 1, 16384 }, []string{"problem nodes", "problem slots [] 16384 slots are not"}},
-		"no copies":                 {func(f *Facts) { f.Status.Replicas = 0 }, []string{"note slots"}},
-		"copies in one zone":        {func(f *Facts) { f.Slots[0].Replicas[0] = 1 }, []string{"problem zones [] 100 slots"}},
-		"two copies":                {func(f *Facts) { f.Slots[0].Replicas = []int{1, 2} }, nil},
-		"no zones":                  {inZone(""), nil},
-		"one zone":                  {inZone("east"), []string{"note zones"}},
-		"no maxmemory":              {func(f *Facts) { f.Nodes[0].MemoryLimit = 0 }, []string{"note memory [a]"}},
-		"maxmemory too high":        {func(f *Facts) { f.Nodes[0].MemoryLimit = 1 << 30 }, []string{"problem memory [a] maxmemory is 1gb of 1gb"}},
-		"no room for a loss":        {func(f *Facts) { f.Nodes[2].MemoryLimit = 450 << 20; inZone("")(f) }, []string{"problem memory [c] After the loss of another node it needs 500mb"}},
-		"copies stay in their zone": {func(f *Facts) { f.Nodes[2].MemoryLimit = 450 << 20 }, nil},
-		"no room in the zone":       {func(f *Facts) { f.Nodes[0].MemoryLimit = 350 << 20 }, []string{"problem memory [a] After the loss of another node it needs 400mb"}},
+		"no quorum":                   {func(f *Facts) { f.Status.UnknownSince, f.Status.Slots.Unserved = 1, 16384 }, []string{"problem nodes", "problem slots [] 16384 slots are not"}},
+		"no replicas":                 {func(f *Facts) { f.Status.Replicas = 0 }, []string{"note slots"}},
+		"replicas in one zone":        {func(f *Facts) { f.Slots[0].Replicas[0] = 1 }, []string{"problem zones [] 100 slots"}},
+		"two replicas":                {func(f *Facts) { f.Slots[0].Replicas = []int{1, 2} }, nil},
+		"no zones":                    {inZone(""), nil},
+		"one zone":                    {inZone("east"), []string{"note zones"}},
+		"no maxmemory":                {func(f *Facts) { f.Nodes[0].MemoryLimit = 0 }, []string{"note memory [a]"}},
+		"maxmemory too high":          {func(f *Facts) { f.Nodes[0].MemoryLimit = 1 << 30 }, []string{"problem memory [a] maxmemory is 1gb of 1gb"}},
+		"no capacity for a loss":      {func(f *Facts) { f.Nodes[2].MemoryLimit = 450 << 20; inZone("")(f) }, []string{"problem memory [c] After the loss of another node it needs 500mb"}},
+		"replicas stay in their zone": {func(f *Facts) { f.Nodes[2].MemoryLimit = 450 << 20 }, nil},
+		"no capacity in the zone":     {func(f *Facts) { f.Nodes[0].MemoryLimit = 350 << 20 }, []string{"problem memory [a] After the loss of another node it needs 400mb"}},
 		"a light node takes little": {
 			func(f *Facts) {
 				f.Nodes[2].MemoryLimit, f.Status.Nodes[0].Weight, f.Status.Nodes[1].Weight = 450<<20, 9, 9

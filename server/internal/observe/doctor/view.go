@@ -14,16 +14,16 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/resources"
 )
 
-// name is that of the view, and of its topic.
+// name identifies both the view and its RPC topic.
 const name = "doctor"
 
-// View is the view "doctor".
+// View is the response of the "doctor" view.
 type View struct {
 	Findings []Finding         `json:"findings"`
 	Missing  []rpc.MissingNode `json:"missing"`
 }
 
-// Self is the node that this process is.
+// Source gives access to the local node.
 type Self struct {
 	Node          admin.Node
 	Root          fs.FS // the system's root directory
@@ -32,7 +32,7 @@ type Self struct {
 	WantedClients func() int
 }
 
-// Offer has this node tell others how it is set up, and offers the view.
+// Register installs the "doctor" view and its RPC handler.
 func Offer(all *rpc.Registry, self Self) {
 	rpc.HandleTopic(all, name, func(context.Context, ring.NodeID, struct{}) (Node, error) {
 		st := self.Node.Stats()

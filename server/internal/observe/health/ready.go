@@ -1,8 +1,7 @@
-// Package health decides whether a node serves, and whether the next node of the cluster may be restarted.
+// Package health decides whether a node can serve clients, and whether a rolling restart may proceed.
 //
-// One node cannot decide the second alone. When another node has just died, or has started again without its data, the map
-// says for a while that all is well. Only that node knows better: it gets its lease with a map that speaks of its new
-// process. So a node that finds nothing wrong asks all others, and they must find nothing wrong either.
+// The latter needs every node's agreement. Just after a node dies or restarts empty, the cluster map still looks
+// healthy. Only that node knows otherwise, because it gets no lease until the map lists its new process.
 package health
 
 import (
@@ -18,19 +17,19 @@ import (
 
 const (
 	topic = "ready"
-	// maxWait bounds one check, with the time that it waits for other checks.
+	// maxWait bounds one check, including the time it queues behind other checks.
 	maxWait = 2 * rpc.AskTimeout
 )
 
-// State is what a node knows at one moment.
+// State is a snapshot of the inputs to a readiness check.
 type State struct {
-	Self      string // its id
-	Listening bool   // it accepts clients
+	Self      string // node ID
+	Listening bool   // the node accepts clients
 	Stopping  bool
 	Removed   bool
 	Leased    bool
-	Copying   bool           // it has yet to get the scripts and functions of the cluster
-	Leaving   int            // nodes that are stopping, as the leader has said
+	Copying   bool           // the node has yet to fetch the cluster's scripts and functions
+	Leaving   int            // number of nodes that the leader reports as stopping
 	Status    *client.Status // must be read after Leased: a lease comes with a newer map
 }
 
@@ -51,7 +50,7 @@ func (s *State) NotServing() string {
 	return ""
 }
 
-// reasons say why no other node should be restarted, as far as this node knows. Everybody may read them, so they name no node.
+// reasons returns this node's objections to restarting another. They are public, so they must not name nodes.
 func (s *State) reasons() (list []string) {
 	if why := s.NotServing(); why != "" {
 		return []string{why}
@@ -71,24 +70,23 @@ func (s *State) reasons() (list []string) {
 	return list
 }
 
-// Mapped reports whether another node has a lease, and is the process that this node's map speaks of. It is for nodes that do not know the
-// topic: those of an older version, and those that have only just started.
+// FallbackCheck reports whether a node has a lease and is the process listed in the local cluster map. It is used for
+// nodes without the "ready" RPC: older versions, and nodes that have just started.
 type Mapped func(ctx context.Context, id ring.NodeID) (bool, error)
 
-// Checker checks for one node. Any goroutine may use it.
+// Checker runs a node's readiness checks. It is safe for concurrent use.
 type Checker struct {
 	look   func() State
 	others *rpc.Registry
 	mapped Mapped
-	turn   chan struct{} // capacity 1: checks ask the others in turn, or each would need a connection to every node
+	turn   chan struct{} // serializes polls; concurrent ones would each need a connection to every node
 }
 
-// answer is what a node tells another.
 type answer struct {
 	Ready bool `json:"ready"`
 }
 
-// New returns a Checker, and answers the checks of other nodes from now on. look must not wait for anything.
+// New returns a Checker and registers the "ready" RPC handler. state must not block.
 func New(look func() State, others *rpc.Registry, mapped Mapped) *Checker {
 	rpc.HandleTopic(others, topic, func(context.Context, ring.NodeID, struct{}) (answer, error) {
 		s := look()
@@ -97,7 +95,7 @@ func New(look func() State, others *rpc.Registry, mapped Mapped) *Checker {
 	return &Checker{look: look, others: others, mapped: mapped, turn: make(chan struct{}, 1)}
 }
 
-// Node says why clients should not be sent to this node. The list is empty if they may. It asks no other node.
+// Node returns the reasons, if any, not to send clients to this node. It contacts no other node.
 func (c *Checker) Node() (reasons []string) {
 	s := c.look()
 	if why := s.NotServing(); why != "" {
@@ -106,7 +104,7 @@ func (c *Checker) Node() (reasons []string) {
 	return nil
 }
 
-// Cluster says why the next node should not be restarted yet. The list is empty if it may.
+// Cluster returns the reasons, if any, not to restart the next node yet.
 func (c *Checker) Cluster(ctx context.Context) (reasons []string) {
 	if s := c.look(); len(s.reasons()) > 0 {
 		return s.reasons()
@@ -116,11 +114,10 @@ func (c *Checker) Cluster(ctx context.Context) (reasons []string) {
 	if reasons = c.ask(ctx); len(reasons) > 0 {
 		return reasons
 	}
-	s := c.look() // the map that Mapped went by may be newer than that of the first look
+	s := c.look() // check again: the fallback may have used a newer cluster map
 	return s.reasons()
 }
 
-// ask asks all nodes.
 func (c *Checker) ask(ctx context.Context) (reasons []string) {
 	select {
 	case c.turn <- struct{}{}:

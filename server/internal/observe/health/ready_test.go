@@ -34,7 +34,7 @@ func (p *pair) Ask(ctx context.Context, _ ring.NodeID, _ *rpc.TopicRequest) (*rp
 	return &rpc.TopicReply{Body: []byte(`{"ready":` + reply + `}`)}, nil
 }
 
-// mapped takes b's next reply.
+// fallback consumes b's next reply.
 func (p *pair) mapped(ctx context.Context, id ring.NodeID) (bool, error) {
 	reply, err := p.Ask(ctx, id, nil)
 	return err == nil && strings.Contains(string(reply.Body), "true"), err

@@ -15,10 +15,9 @@ type Login interface {
 	CheckPassword(user, password string) bool
 }
 
-// defaultUser is meant where a request names no user.
 const defaultUser = "default"
 
-// credentials are the user and the password of a request, if it has any.
+// credentials extracts basic or bearer credentials from r.
 func credentials(r *http.Request) (user, password string, given bool) {
 	if user, password, ok := r.BasicAuth(); ok {
 		return cmp.Or(user, defaultUser), password, true
@@ -27,13 +26,11 @@ func credentials(r *http.Request) (user, password string, given bool) {
 	return defaultUser, token, strings.EqualFold(scheme, "Bearer")
 }
 
-// Hosts are the names by which browsers may reach a node, beside localhost and IP addresses.
-//
-// A website can point its own name at the node's address. The browser then lets its scripts read what the node answers.
-// This is called DNS rebinding. Such a request has the website's name as its Host.
+// Hosts lists the names that browsers may use for a node, in addition to localhost and IP addresses. It prevents DNS
+// rebinding, where a website points its own name at the node so that its scripts can read the responses.
 type Hosts []string
 
-// ParseHosts reads a list of names with commas or blanks between them. A port after a name is ignored.
+// ParseHosts parses a list of names separated by commas or spaces. Ports are ignored.
 func ParseHosts(list string) (hosts Hosts) {
 	for name := range strings.FieldsSeq(strings.ReplaceAll(list, ",", " ")) {
 		hosts = append(hosts, hostName(name))
@@ -48,7 +45,7 @@ func (h Hosts) Allow(host string) bool {
 	return err == nil || name == "localhost" || name != "" && slices.Contains(h, name)
 }
 
-// hostName is a host without its port, brackets and last dot, in lower case.
+// hostName lowercases host and strips its port, brackets and trailing dot.
 func hostName(host string) string {
 	if name, _, err := net.SplitHostPort(host); err == nil {
 		host = name
@@ -56,8 +53,8 @@ func hostName(host string) string {
 	return strings.ToLower(strings.TrimSuffix(strings.Trim(host, "[]"), "."))
 }
 
-// fromBrowser reports whether a browser has sent a request. Prometheus and curl send none of these signs, so they may use any host name.
-// The User-Agent is not enough, because a script can change it. A script can also change Accept-Language, but cannot remove it.
+// fromBrowser reports whether r comes from a browser rather than Prometheus or curl, which may use any host name. A
+// script can fake User-Agent, but it cannot remove Accept-Language.
 func fromBrowser(r *http.Request) bool {
 	for _, name := range []string{"Accept-Language", "Origin", "Referer", "Sec-Fetch-Mode"} {
 		if _, sent := r.Header[name]; sent {

@@ -8,7 +8,7 @@ import (
 	"github.com/ringcache/ringcache/internal/seldom"
 )
 
-// errorLog passes the complaints of net/http on to the node's log. Clients can cause them, so there is one a second at most.
+// errorLog sends net/http's errors to the node's log, at most one per second, because clients can trigger them.
 func errorLog(to *slog.Logger) *log.Logger { return log.New(&complaints{log: to}, "", 0) }
 
 type complaints struct {

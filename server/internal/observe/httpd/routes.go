@@ -9,21 +9,21 @@ import (
 
 // Readiness says why a node is not ready. An empty list means that it is.
 type Readiness interface {
-	Node() []string                       // for clients
-	Cluster(ctx context.Context) []string // for the restart of the next node
+	Node() []string                       // readiness to serve clients
+	Cluster(ctx context.Context) []string // readiness for the next step of a rolling restart
 }
 
-// Routes is all that the HTTP port serves.
+// Routes is the root handler of the HTTP port.
 type Routes struct {
 	Metrics http.Handler
-	Page    http.Handler // gets all other paths, and decides itself who may see them
+	Page    http.Handler // gets all other paths and does its own access control
 	Ready   Readiness
 	Login   Login
 	Hosts   Hosts
-	Guesses *Guesses // the same as the page has
+	Guesses *Guesses // shared with the dashboard
 }
 
-// ServeHTTP passes a request on by its path.
+// ServeHTTP routes a request by its path.
 func (rt *Routes) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var serve http.HandlerFunc
 	switch r.URL.Path {
@@ -50,7 +50,7 @@ func (rt *Routes) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	serve(w, r)
 }
 
-// healthz looks at nothing. Whoever asks it restarts the node if it fails. That loses the node's keys, and mends no fault of the cluster.
+// healthz always succeeds. A failed liveness probe restarts the node, which loses its keys and fixes nothing.
 func healthz(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") }
 
 func (rt *Routes) readyz(w http.ResponseWriter, r *http.Request) {

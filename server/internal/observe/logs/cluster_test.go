@@ -14,25 +14,25 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// state is how a node of a test answers.
+// state selects how a test node responds to RPCs.
 type state int
 
 const (
 	up    state = iota
-	dead        // it refuses, and the leader does not know yet
-	down        // the leader knows
-	hung        // it never answers
-	older       // it knows no survey
+	dead        // refuses connections, but is not yet marked down
+	down        // marked down by the leader
+	hung        // never replies
+	older       // runs a version without these RPCs
 )
 
-// cluster is nodes that ask each other in memory.
+// cluster is a set of nodes with an in-memory RPC transport.
 type cluster struct {
 	t  testing.TB
 	mu sync.Mutex // guards what follows, and the state of each node
 
 	nodes []*testNode
 	calls int
-	bytes int // of all questions
+	bytes int // total size of all requests
 }
 
 type testNode struct {
@@ -67,7 +67,7 @@ func (c *cluster) start(i int) {
 	c.t.Cleanup(shared.Close)
 }
 
-// set changes how a node answers. A node that is dead or down has no time for last words.
+// set changes node i's state. A dead or down node stops without flushing.
 func (c *cluster) set(i int, s state) {
 	if s == dead || s == down {
 		c.nodes[i].shared.end()
@@ -129,7 +129,7 @@ func (c *cluster) view(at int, q Query) *View {
 	return v
 }
 
-// all reads everything behind the cursor of q, each part at another node that is up.
+// all reads every line after q's cursor, fetching each page from a different live node.
 func (c *cluster) all(q Query) (lines []Line, cursor string) {
 	c.t.Helper()
 	for at := 0; ; at = (at + 1) % len(c.nodes) {
@@ -147,7 +147,7 @@ func (c *cluster) all(q Query) (lines []Line, cursor string) {
 	}
 }
 
-// told is the messages of lines, each behind the number of lines that are lost before it.
+// render joins the messages, marking each gap with the number of lost lines in parentheses.
 func told(lines []Line) string {
 	var words []string
 	for _, l := range lines {

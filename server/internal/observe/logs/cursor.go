@@ -11,17 +11,17 @@ import (
 const (
 	// Start is the cursor of a reader who has seen no line yet.
 	Start = "start"
-	// maxCursorRuns bounds a cursor. A run takes about 20 bytes in it, and the query of a view has room for all of them.
+	// maxCursorRuns keeps a cursor, at about 20 bytes per run, within the size limit of a view query.
 	maxCursorRuns = 4096
 )
 
 var errCursor = errors.New(`"after" must be the cursor of an earlier answer, or "` + Start + `"`)
 
-// cursor says how far a reader has come in each run. It holds no times, because clocks differ and lines arrive late. It means the same
-// at every node, so a reader can go on at another one.
+// cursor is a reader's position in each run. It holds no timestamps, because clocks differ and lines arrive late. It is
+// valid on every node, so a reader can switch nodes.
 type cursor map[uint64]place
 
-// String encodes the cursor: for each run, its name in eight bytes and its place as varints.
+// String encodes each run as an 8-byte ID followed by its position as varints, in base64.
 func (c cursor) String() string {
 	if len(c) == 0 {
 		return Start
@@ -36,7 +36,7 @@ func (c cursor) String() string {
 	return base64.RawURLEncoding.EncodeToString(b)
 }
 
-// parseCursor decodes what String has made.
+// parseCursor is the inverse of cursor.String.
 func parseCursor(text string) (cursor, error) {
 	const runBytes = 8
 	c := cursor{}
@@ -65,8 +65,8 @@ func parseCursor(text string) (cursor, error) {
 	return c, nil
 }
 
-// trim keeps the cursor within its bound. It first forgets runs that no node has named. As long as there is room they stay, because a
-// node that hangs comes back with the same run.
+// trim enforces maxCursorRuns, first dropping the runs that no node reported. Below the limit such runs are kept,
+// because a hung node comes back with the same run.
 func (c cursor) trim(named map[uint64]*gathered) {
 	maps.DeleteFunc(c, func(run uint64, _ place) bool { return len(c) > maxCursorRuns && named[run] == nil })
 	maps.DeleteFunc(c, func(uint64, place) bool { return len(c) > maxCursorRuns })

@@ -1,11 +1,10 @@
-// Package logs keeps the newest lines of a node's log in memory, and shows those of all nodes as one log.
+// Package logs keeps each node's recent log lines in memory and merges them into a cluster-wide log.
 //
-// A [Book] has the lines of one process, and a [Handler] writes them into it. [Share] connects the book to the cluster: it passes
-// warnings on to a few other nodes, its *keepers*, so that they can be read when this node is dead, and it offers the view "logs".
+// A [Handler] writes to the process's [Buffer]. A [Service] serves the "logs" view and replicates warnings to a few
+// backup nodes, so that they outlive a crash. A run is one process lifetime of a node. Its lines are numbered, so a
+// reader can tell which it has seen and how many were lost.
 //
-// A *run* is one process of a node. Its lines are numbered, so a reader can tell which lines it has seen and how many are lost.
-//
-// Adding a line takes one short lock and never waits for anything else, so event loops may log.
+// Adding a line takes one short lock and must never block otherwise, because event loops log too.
 package logs
 
 import (
@@ -15,7 +14,7 @@ import (
 	"unicode/utf8"
 )
 
-// Bounds of one line. What is longer is cut, and ends with cutMark.
+// Size limits of a line. Longer text is truncated and ends with cutMark.
 const (
 	maxText  = 4 << 10 // bytes of the message, the keys and the values together
 	maxValue = 2 << 10 // bytes of the message, or of one value
@@ -24,10 +23,9 @@ const (
 	cutMark  = "..."
 
 	lineOverhead = 128 // bytes that a line takes in addition to its text
-	attrOverhead = 32  // the same for an attribute
+	attrOverhead = 32  // bytes that an attribute takes in addition to its text
 )
 
-// level is how severe a line is.
 type level uint8
 
 const (
@@ -35,7 +33,7 @@ const (
 	levelInfo
 	levelWarn
 	levelError
-	levels // how many there are
+	levels // number of levels
 )
 
 var levelNames = [levels]string{"debug", "info", "warn", "error"}
@@ -52,27 +50,27 @@ func levelOf(l slog.Level) level {
 	return levelDebug
 }
 
-// place is a position in a run. For each level, it counts the lines so far that have this level or a higher one. So a reader who asks
-// for warnings only can still tell how many of them are lost between two lines.
+// position locates a line in a run. For each level it counts the lines so far of that level or higher, so a reader that
+// filters by level can still count the lines it lost.
 type place [levels]uint64
 
-// number counts all lines.
+// number returns the line number, counting all levels.
 func (p place) number() uint64 { return p[levelDebug] }
 
-// line is one line of a run. It does not change once it is on a shelf. Its texts are readable: see [readable].
+// line is a log line. A stored line is sanitized and immutable.
 type line struct {
-	Place   place       `json:"n"`              // it counts this line, too
+	Place   place       `json:"n"`              // includes this line
 	Time    int64       `json:"t"`              // Unix time in microseconds
-	Late    int64       `json:"late,omitempty"` // see order
+	Late    int64       `json:"late,omitempty"` // added to Time to keep sortKey increasing
 	Level   level       `json:"l"`
 	Message string      `json:"m"`
 	Attrs   [][2]string `json:"a,omitempty"`
 }
 
-// order is the time by which the line is sorted. It grows with each line of a run, even if the clock is set back.
+// sortKey returns a timestamp that strictly increases within a run, even if the clock is set back.
 func (l *line) order() int64 { return l.Time + l.Late }
 
-// size is about how many bytes of memory the line takes.
+// size estimates the line's memory use in bytes.
 func (l *line) size() int {
 	size := lineOverhead + len(l.Message)
 	for _, a := range l.Attrs {
@@ -81,7 +79,7 @@ func (l *line) size() int {
 	return size
 }
 
-// clean makes the texts readable, and cuts the line to its bounds. It is for own lines and for those that other nodes send.
+// sanitize escapes and truncates the line's text. It applies to both local and received lines.
 func (l *line) clean() {
 	l.Level = min(l.Level, levelError)
 	l.Message = readable(l.Message, maxValue)
@@ -90,7 +88,7 @@ func (l *line) clean() {
 		a := &l.Attrs[i]
 		a[0] = readable(a[0], maxKey)
 		if room -= len(a[0]); i == maxAttrs || room < len(cutMark) {
-			l.Attrs = append([][2]string(nil), l.Attrs[:i]...) // the texts behind them must not stay in memory
+			l.Attrs = append([][2]string(nil), l.Attrs[:i]...) // copy, so that the dropped attributes can be freed
 			return
 		}
 		a[1] = readable(a[1], min(room, maxValue))
@@ -98,8 +96,8 @@ func (l *line) clean() {
 	}
 }
 
-// readable returns a copy of text that has at most so many bytes. What is not printable UTF-8 is written as \xNN, so the result can do
-// nothing to a terminal. Text that is readable and short enough stays as it is.
+// escape returns a copy of text that is safe for a terminal, truncated to maxBytes. Bytes that are not printable UTF-8
+// become \xNN. It is idempotent.
 func readable(text string, most int) string {
 	const hex = "0123456789abcdef"
 	plain := 0
@@ -110,7 +108,7 @@ func readable(text string, most int) string {
 		return strings.Clone(text)
 	}
 	out := make([]byte, 0, min(len(text), most))
-	fits := 0 // how much of out leaves room for the mark
+	fits := 0 // longest prefix of out after which cutMark still fits
 	for text != "" {
 		r, n := utf8.DecodeRuneInString(text)
 		if unicode.IsPrint(r) && (r != utf8.RuneError || n > 1) {

@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	defaultLimit = 200  // lines of a view
-	maxLimit     = 2000 // the same
-	// viewBytes bounds the lines that all nodes together send for one view. Each node may send its share.
+	defaultLimit = 200 // lines per view
+	maxLimit     = 2000
+	// viewBytes bounds the total size of the lines fetched for one view. Each node gets an equal share.
 	viewBytes = 16 << 20
 )
 
@@ -23,19 +23,19 @@ const (
 type Query struct {
 	SinceMS int64  `json:"since_ms"` // Unix time in milliseconds; older lines are left out
 	Level   string `json:"level"`    // debug, info, warn or error; lower levels are left out
-	Node    string `json:"node"`     // the address, the port or the beginning of the id of the only node to show
+	Node    string `json:"node"`     // filter by node address, port or ID prefix
 	Limit   int    `json:"limit"`    // lines; 0 means 200, and more than 2000 means 2000
-	// After is the Cursor of an earlier view, or [Start]. Then the view has the oldest lines behind it. Otherwise it has the newest lines.
+	// After is the Cursor of an earlier view, or [Start], to continue from. If empty, the newest lines are returned.
 	After string `json:"after"`
 }
 
-// View is the view "logs". Other tools rely on the names.
+// View is the response of the "logs" view. Its JSON names are a public interface.
 type View struct {
 	Lines   []Line            `json:"lines"` // oldest first
 	Cursor  string            `json:"cursor"`
-	More    bool              `json:"more"`    // not all lines have fitted
+	More    bool              `json:"more"`    // some lines did not fit
 	TimeUS  int64             `json:"time_us"` // when the view was made
-	Nodes   []string          `json:"nodes"`   // the addresses of all nodes: a reader can go on at any of them
+	Nodes   []string          `json:"nodes"`   // addresses of all nodes; Cursor is valid on each
 	Missing []rpc.MissingNode `json:"missing"`
 }
 
@@ -46,10 +46,10 @@ type Line struct {
 	Level   string      `json:"level"`
 	Message string      `json:"message"`
 	Attrs   [][2]string `json:"attrs"`
-	Lost    uint64      `json:"lost"` // how many lines its node has logged directly before it that nobody has any more
+	Lost    uint64      `json:"lost"` // the node's lines lost just before this one
 }
 
-// question checks the query, and makes the question for each of so many nodes.
+// request validates q and builds the request to send to each node. nodes is the cluster size.
 func (q *Query) question(nodes int) (*question, error) {
 	least := slices.Index(levelNames[:], cmp.Or(q.Level, levelNames[levelDebug]))
 	switch {
@@ -82,7 +82,7 @@ func (s *Shared) view(ctx context.Context, query Query) (*View, error) {
 	all := rpc.AskAll[answer](ctx, s.node, topicRead, q)
 	v := merge(q, all)
 	v.TimeUS = now.UnixMicro()
-	known := q.Node == "" || len(q.After) > 0 // a reader who follows a node goes on when it is removed
+	known := q.Node == "" || len(q.After) > 0 // following a node must not fail after its removal
 	var meant []rpc.Result[answer]
 	for _, said := range all {
 		v.Nodes = append(v.Nodes, said.Addr)
@@ -98,15 +98,15 @@ func (s *Shared) view(ctx context.Context, query Query) (*View, error) {
 	return v, nil
 }
 
-// gathered is what all nodes have of one run.
+// mergedRun holds one run's lines from all nodes.
 type gathered struct {
 	source
-	own   bool // the run itself has answered
+	own   bool // the process that logged the lines has replied
 	end   place
 	lines []*found
 }
 
-// gather sorts the lines of all answers by their runs.
+// gather groups the lines of all replies by run.
 func gather(all []rpc.Result[answer]) map[uint64]*gathered {
 	runs := map[uint64]*gathered{}
 	for i := range all {
@@ -131,10 +131,8 @@ func gather(all []rpc.Result[answer]) map[uint64]*gathered {
 	return runs
 }
 
-// settle puts the lines in order and leaves each once. It counts as lost only what no node has.
-//
-// A keeper may answer later than the run itself, and have a newer warning. That one waits for the next view, or the lines before it
-// would seem lost.
+// dedup sorts and deduplicates the lines, counting as lost only those that no node has. A backup that replied later
+// than the source may have a newer warning. That is left for the next view, or the lines before it would seem lost.
 func (g *gathered) settle(least level) {
 	g.lines = slices.DeleteFunc(g.lines, func(f *found) bool { return f.Place.number() > g.end.number() })
 	slices.SortFunc(g.lines, func(a, b *found) int {
@@ -146,7 +144,7 @@ func (g *gathered) settle(least level) {
 	}
 }
 
-// merge makes the lines and the cursor of a view from the answers to q.
+// merge builds a view's lines and cursor from the replies to q.
 func merge(q *question, all []rpc.Result[answer]) *View {
 	type entry struct {
 		*found
@@ -185,7 +183,7 @@ func merge(q *question, all []rpc.Result[answer]) *View {
 		next[e.of.Run] = e.Place
 		v.Lines = append(v.Lines, Line{e.Time, e.of.Addr, levelNames[e.Level], e.Message, append([][2]string{}, e.Attrs...), e.Lost})
 	}
-	if q.Newest || !v.More { // nothing up to the end of any run is still to be shown
+	if q.Newest || !v.More { // nothing is left to show, so advance to the end of every run
 		for run, g := range runs {
 			if g.end.number() > next[run].number() {
 				next[run] = g.end

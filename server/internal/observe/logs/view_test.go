@@ -44,8 +44,8 @@ func TestQueries(t *testing.T) {
 	})
 }
 
-// TestFollow: nodes log, flood, hang, die and start at random, and a reader goes from node to node. It sees no line twice, and is told the
-// exact number of those that it does not see.
+// Nodes randomly log, flood, hang and restart while a reader switches between them. The reader sees no duplicates and
+// gets the exact number of lost lines.
 func TestFollow(t *testing.T) {
 	seed := testenv.Seed(t)
 	for _, least := range []level{levelDebug, levelWarn} {
@@ -92,7 +92,7 @@ func TestFollow(t *testing.T) {
 	}
 }
 
-// TestLongLinesInParts: lines that JSON makes six times as long are read completely, and in the order of their times.
+// Lines that JSON expands sixfold are paged completely and in time order.
 func TestLongLinesInParts(t *testing.T) {
 	inCluster(t, 2, func(t *testing.T, c *cluster) {
 		const count = 400
@@ -116,7 +116,7 @@ func TestLongLinesInParts(t *testing.T) {
 	})
 }
 
-// TestClockGoesBack: the lines of a run keep their order, and a reader misses none.
+// When the clock is set back, a run's lines keep their order and a reader misses none.
 func TestClockGoesBack(t *testing.T) {
 	inCluster(t, 2, func(t *testing.T, c *cluster) {
 		for i, ago := range []time.Duration{0, time.Hour, time.Minute} {
@@ -128,7 +128,7 @@ func TestClockGoesBack(t *testing.T) {
 	})
 }
 
-// TestKeeperAnswersLater: a keeper has a warning that the run had not logged yet when it answered. The lines before it are not lost.
+// If a backup has a warning logged after the source replied, the lines before it do not count as lost.
 func TestKeeperAnswersLater(t *testing.T) {
 	from := source{Run: 1, Addr: "host:7000"}
 	early := runLines{source: from, Own: true, End: place{1, 1}, Lines: []found{{line: line{Place: place{1, 1}, Time: 1, Message: "early"}}}}
@@ -143,7 +143,7 @@ func TestKeeperAnswersLater(t *testing.T) {
 	}
 }
 
-// TestLongestCursor: a cursor that has been trimmed fits into a query, and has the runs that nodes still know.
+// A trimmed cursor fits into a query and keeps the runs that nodes still report.
 func TestLongestCursor(t *testing.T) {
 	c := cursor{}
 	for run := range uint64(2 * maxCursorRuns) {
@@ -156,7 +156,7 @@ func TestLongestCursor(t *testing.T) {
 	}
 }
 
-// FuzzInputs gives the same bytes to all that reads from outside: as a parcel, as a question and as a query. What is shown is readable.
+// FuzzInputs uses the input as a backupRequest, a readRequest and a Query. The output must always be escaped.
 func FuzzInputs(f *testing.F) {
 	f.Add([]byte(`{"from":{"run":1,"addr":"\u001b[2J"},"lines":[null,{"n":[9,9,9,9],"t":5,"l":200,"m":"\u001b","a":[["\n","\u202e"]]}]}`))
 	f.Add([]byte(`{"after":{"1":[1,2,3,4]},"level":9,"limit":-1,"bytes":-1,"newest":true}`))

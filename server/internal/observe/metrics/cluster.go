@@ -31,7 +31,7 @@ func replicationFamilies() []family {
 	}
 }
 
-// clusterFamilies are about the whole cluster, as this node knows it. All nodes have them, so they must not be added up.
+// clusterFamilies returns cluster-wide metrics. Every node exports them, so they must not be summed over nodes.
 func clusterFamilies() []family {
 	return []family{
 		gauge("cluster_epoch", "Version of the cluster's map that this node has.", func(s *Snapshot) uint64 { return s.Cluster.Epoch }),
@@ -42,7 +42,7 @@ func clusterFamilies() []family {
 			for i := range s.Cluster.Nodes {
 				counts[s.Cluster.Nodes[i].State]++
 			}
-			counts[client.StateUnknown] += counts[""] // the leader has not spoken of them yet
+			counts[client.StateUnknown] += counts[""] // the leader has not reported their state yet
 			for _, state := range []string{client.StateUp, client.StateSuspect, client.StateDown, client.StateDraining, client.StateStandby, client.StateUnknown} {
 				add(float64(counts[state]), state)
 			}

@@ -9,14 +9,14 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
-// fineBuckets is the last bucket of [stats.Latencies] up to which all are shown: 64 microseconds. Few commands take longer.
-// Above it every second bucket is shown, because each is one more series for each command.
+// All buckets of [stats.Latencies] up to fineBuckets (64 µs) are exported. Few commands take longer, so above that only
+// every second bucket is, which saves series.
 const fineBuckets = 6
 
-// commandWriter writes the series of the commands. There can be 6,000 of them. Prometheus's library needs 12 ms for so many,
-// which is why they are written here. Nothing in them needs escaping: their only text is the names of the table.
+// commandWriter formats the up to 6,000 per-command series by hand, because the Prometheus library takes 12 ms for
+// them. Their only text is command names, which need no escaping.
 type commandWriter struct {
-	labels []string                     // by row: {command="get"
+	labels []string                     // by command index: {command="get"
 	bounds [stats.LatencyBuckets]string // by bucket: ,le="1e-06"; "" if it is not shown
 }
 

@@ -2,8 +2,8 @@ package metrics
 
 import "slices"
 
-// errorCodes are the first words of the node's own errors. A script can begin an error with any word, even with a key, so all
-// other words are counted together.
+// errorCodes are the node's own error prefixes. A script can use any prefix, even a key, so all others are counted as
+// "other".
 var errorCodes = []string{
 	"BUSY", "BUSYGROUP", "BUSYKEY", "CLUSTERDOWN", "CROSSSLOT", "ERR", "EXECABORT", "INVALIDOBJ", "LOADING", "NOAUTH", "NOGROUP", "NOPROTO",
 	"NOREPLICAS", "NOSCRIPT", "NOTBUSY", "OOM", "READONLY", "TRYAGAIN", "UNBLOCKED", "WRONGPASS", "WRONGTYPE",

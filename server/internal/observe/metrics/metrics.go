@@ -1,10 +1,8 @@
-// Package metrics shows the figures of one node to Prometheus.
+// Package metrics exports one node's statistics to Prometheus.
 //
-// It counts nothing itself. A scrape reads what the node counts for INFO and CLUSTER STATUS, so requests cost no more
-// because of it, and an idle node does nothing. A scrape asks no other node.
-//
-// No label has text that a client has chosen. The values of labels are the names of commands, known error codes, numbers of
-// databases, and the ids, addresses and zones of nodes.
+// A scrape reads the counters kept for INFO and CLUSTER STATUS and contacts no other node, so the package adds no cost
+// to requests or to an idle node. Labels must not contain client-chosen text: they hold only command names, known error
+// codes, database numbers, and node IDs, addresses and zones.
 package metrics
 
 import (
@@ -23,32 +21,32 @@ import (
 )
 
 const (
-	prefix     = "ringcache_"    // of each name
-	maxScrapes = 4               // that run at the same time
-	maxWait    = 5 * time.Second // of a further scrape, until it gets status 503
-	writeBytes = 32 << 10        // that are sent at a time
+	prefix     = "ringcache_"
+	maxScrapes = 4               // concurrent scrapes
+	maxWait    = 5 * time.Second // how long an excess scrape queues before it gets status 503
+	writeBytes = 32 << 10        // output buffer size
 )
 
-// Snapshot is a node at one moment.
+// Snapshot is the input of one scrape.
 type Snapshot struct {
 	stats.Snapshot
-	Self    client.NodeStatus // at least its id, address and zone
-	Cluster *client.Status    // as this node knows it
+	Self    client.NodeStatus // at least ID, Addr and Zone are set
+	Cluster *client.Status    // this node's view of the cluster
 	Serving bool
 }
 
-// handler answers scrapes. It never changes.
+// handler serves scrapes. It is immutable.
 type handler struct {
 	read     func() *Snapshot
-	process  *prometheus.Registry // the metrics that all programs in Go have
+	process  *prometheus.Registry // standard Go runtime and process metrics
 	families []family
-	descs    []*prometheus.Desc // of the families
+	descs    []*prometheus.Desc // parallel to families
 	commands commandWriter
-	places   chan struct{} // has an element for each scrape that runs
+	places   chan struct{} // limits concurrent scrapes
 }
 
-// Handler answers scrapes in Prometheus's text format. It calls read once for each. It does not compress, which would take more
-// processor time than the rest of a scrape.
+// Handler serves the Prometheus text format, calling read for each scrape. It does not compress, which would take more
+// CPU time than the rest of the scrape.
 func Handler(table *command.Table, read func() *Snapshot) http.Handler {
 	h := &handler{read: read, process: prometheus.NewRegistry(), commands: newCommandWriter(table), places: make(chan struct{}, maxScrapes)}
 	h.process.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
@@ -59,7 +57,7 @@ func Handler(table *command.Table, read func() *Snapshot) http.Handler {
 	return h
 }
 
-// ServeHTTP answers one scrape. A series that is not valid is left out, and the others are still shown.
+// ServeHTTP serves one scrape, skipping invalid series.
 func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	select {
 	case h.places <- struct{}{}:
@@ -115,7 +113,6 @@ func counters(name, help string, labels []string, series func(*Snapshot, adder))
 	return family{name, help, prometheus.CounterValue, labels, series}
 }
 
-// is turns a truth into the value of a gauge.
 func is(b bool) float64 {
 	if b {
 		return 1
@@ -125,13 +122,13 @@ func is(b bool) float64 {
 
 func seconds(millis int64) float64 { return float64(millis) / 1e3 }
 
-// collector is the families at one moment, as a prometheus.Collector.
+// collector adapts a Snapshot to prometheus.Collector.
 type collector struct {
 	*handler
 	snapshot *Snapshot
 }
 
-// Describe describes nothing, which tells the registry to take whatever Collect sends.
+// Describe sends nothing, which makes this an unchecked collector.
 func (collector) Describe(chan<- *prometheus.Desc) {}
 
 // Collect sends all series.

@@ -60,7 +60,7 @@ func TestValues(t *testing.T) {
 	}
 }
 
-// FuzzErrorWords: whatever a script begins its errors with, the same series are there.
+// The set of series does not depend on the error prefixes that scripts use.
 func FuzzErrorWords(f *testing.F) {
 	for _, word := range []string{"", "other", "OOM", "user:17", "\xff\xfe", "a\"} 1\nb"} {
 		f.Add(word)
@@ -81,7 +81,7 @@ func FuzzErrorWords(f *testing.F) {
 	})
 }
 
-// busiest answers the scrapes of a node that has run every command.
+// busiest returns the handler of a node that has run every command.
 func busiest(table *command.Table) http.Handler {
 	s := idle(table)
 	for i := range table.Len() {
@@ -90,7 +90,7 @@ func busiest(table *command.Table) http.Handler {
 	return Handler(table, func() *Snapshot { return s })
 }
 
-// TestAllCommands: Prometheus's parser reads the series of all commands, also from scrapes that run at the same time.
+// Prometheus's parser accepts the series of all commands, even from concurrent scrapes.
 func TestAllCommands(t *testing.T) {
 	table := command.NewTable(admin.Rows())
 	h := busiest(table)

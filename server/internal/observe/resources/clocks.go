@@ -11,21 +11,21 @@ import (
 
 const (
 	clockTopic = "clock"
-	clockTrips = 4   // to each node; the shortest one counts
-	maxAtOnce  = 256 // nodes that Each works on at a time
+	clockTrips = 4   // round trips per node; the shortest is used
+	maxAtOnce  = 256 // concurrency limit of Each
 )
 
-// Clock is what round trips to another node have shown. It is the zero value for this node, and for one that has not answered.
+// Clock is the measured offset of another node's clock. It is zero for this node and for unreachable nodes.
 type Clock struct {
-	RoundTrip time.Duration // the shortest
-	Ahead     time.Duration // of this node's time of day, give or take half of RoundTrip
+	RoundTrip time.Duration // shortest observed
+	Ahead     time.Duration // offset from the local wall clock, ± RoundTrip/2
 }
 
 func tellTime(all *rpc.Registry) {
 	rpc.HandleTopic(all, clockTopic, func(context.Context, ring.NodeID, struct{}) (int64, error) { return time.Now().UnixMicro(), nil })
 }
 
-// Clocks asks some nodes for their time of day. It takes [rpc.AskTimeout] at most for each.
+// Clocks measures the members' clock offsets (Cristian's algorithm), allowing one RPC timeout for each.
 func Clocks(ctx context.Context, all *rpc.Registry, members []rpc.Member) []Clock {
 	clocks := make([]Clock, len(members))
 	Each(members, func(i int, m rpc.Member) {
@@ -48,7 +48,7 @@ func Clocks(ctx context.Context, all *rpc.Registry, members []rpc.Member) []Cloc
 	return clocks
 }
 
-// Each calls fn for all members at the same time, and waits for the calls. It is for work that takes several questions to each node.
+// Each calls fn concurrently for all members and waits. It is for work that needs several RPCs per node.
 func Each(members []rpc.Member, fn func(i int, m rpc.Member)) {
 	places := make(chan struct{}, maxAtOnce)
 	var wg sync.WaitGroup

@@ -6,29 +6,29 @@ import (
 	"time"
 )
 
-// diskEvery is how old the figures of a disk get before the system is asked again.
+// diskEvery is how long a statfs result is cached.
 const diskEvery = 30 * time.Second
 
-// Disk knows the space on the disk of a directory. It asks the system in the background, one question at a time, because a disk can hang.
-// Any goroutine may use it.
+// Disk caches the space on a directory's file system. Because a disk can hang, it calls statfs in the background, one
+// call at a time. It is safe for concurrent use.
 type Disk struct {
 	dir string
 	mu  struct {
-		sync.Mutex  // guards what follows; a leaf
+		sync.Mutex  // leaf lock
 		free, total int64
 		asked       time.Time
 		asking      bool
 	}
 }
 
-// NewDisk begins to ask for the disk of a directory.
+// NewDisk returns a Disk for dir and starts the first refresh.
 func NewDisk(dir string) *Disk {
 	d := &Disk{dir: dir}
 	d.Space()
 	return d
 }
 
-// Space is what the system has said last, in bytes. It never waits. Both are 0 if the system has not told.
+// Space returns the last known sizes in bytes, or zeros if unknown. It never blocks.
 func (d *Disk) Space() (free, total int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

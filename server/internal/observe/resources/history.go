@@ -5,34 +5,34 @@ import (
 	"time"
 )
 
-// The steps of a history, and for how long it keeps the samples of each: 648 samples of 80 bytes in all.
+// Resolution and retention of each history tier: 648 samples of 80 bytes in total.
 const (
 	FineStep, FineSpan     = 5 * time.Second, 15 * time.Minute
 	MediumStep, MediumSpan = time.Minute, 3 * time.Hour
 	CoarseStep, CoarseSpan = 5 * time.Minute, 24 * time.Hour
 )
 
-// shortest is the least time that a sample covers. Rates over less time say little.
+// minSampleSpan is the shortest time that a sample covers. Rates over less time are too noisy.
 const shortest = time.Second
 
-// jump is how far the time of day may move against the monotonic clock between two readings before it counts as set.
+// If the wall clock moves by more than maxClockJump against the monotonic clock, it is considered stepped.
 const jump = time.Second
 
-// tier keeps the samples of one step. Each is made of two readings, not of finer samples, so its percentiles are exact.
+// tier holds the samples of one resolution. They come from readings, not finer samples, so percentiles are exact.
 type tier struct {
 	step    time.Duration
-	from    Reading  // the beginning of the step that is not over yet
+	from    Reading  // start of the current step
 	samples []Sample // oldest first; never more than its capacity
 }
 
-// History keeps samples. Steps end at multiples of their length in the time of day, so the samples of all nodes fit together.
-// It is not for use by several goroutines at a time.
+// History stores samples at three resolutions. Steps are aligned to the wall clock, so the samples of all nodes line
+// up. It is not safe for concurrent use.
 type History struct {
 	tiers [3]tier
 	last  Reading
 
-	newest     []Sample // none or one
-	newestFrom Reading  // the end of newest
+	newest     []Sample // at most one element
+	newestFrom Reading  // the reading that ended newest
 }
 
 // NewHistory begins a history with a first reading.
@@ -44,7 +44,7 @@ func NewHistory(first *Reading) *History {
 	return h
 }
 
-// Step is the step of the samples that a history has for a span of time.
+// Step returns the resolution at which a history covers span.
 func Step(span time.Duration) time.Duration {
 	switch {
 	case span <= FineSpan:
@@ -55,7 +55,7 @@ func Step(span time.Duration) time.Duration {
 	return CoarseStep
 }
 
-// Add takes a reading, whose counters are not below those of the one before.
+// Add records r, whose counters must not be lower than those of the previous reading.
 func (h *History) Add(r *Reading) {
 	if set := r.Wall.Round(0).Sub(h.last.Wall.Round(0)) - (r.Mono - h.last.Mono); set.Abs() > jump {
 		h.shift(set)
@@ -76,7 +76,7 @@ func (h *History) Add(r *Reading) {
 	}
 }
 
-// shift follows a clock that has been set, so that samples keep their age and their order.
+// shift adjusts the timestamps after a wall clock step, so that samples keep their age and order.
 func (h *History) shift(by time.Duration) {
 	move := func(samples []Sample) {
 		for i := range samples {
@@ -90,8 +90,8 @@ func (h *History) shift(by time.Duration) {
 	}
 }
 
-// Samples are those of a span of time before the last reading, oldest first. If the span is 0, there is only the newest one. The list is never nil.
-// In the medium and the coarse steps, the last sample is that of the step that is not over yet.
+// Samples returns the samples within span of the last reading, oldest first and never nil. A span of 0 selects only the
+// newest. In the medium and coarse tiers, the last sample covers the unfinished step.
 func (h *History) Samples(span time.Duration) []Sample {
 	if span <= 0 {
 		return append([]Sample{}, h.newest...)

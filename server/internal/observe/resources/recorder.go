@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// Source is the node that a [Recorder] looks at.
+// Source provides a [Recorder] with the node's counters.
 type Source interface {
-	// Reading is cheap. Of the resettable counters it only has Resets.
+	// Reading is cheap. It fills in no field of Resettable except Resets.
 	Reading() Reading
-	// Resettable costs more: it takes the lock of each shard, and adds up the figures of each command.
+	// Resettable is expensive: it latches every shard and sums the counters of every command.
 	Resettable() Resettable
 }
 
-// Recorder keeps the history of a node. It reads the node once in a [FineStep], and when somebody asks. Any goroutine may use it.
+// Recorder maintains a node's History, reading every [FineStep] and on demand. It is safe for concurrent use.
 type Recorder struct {
 	source Source
 	disk   *Disk
@@ -21,14 +21,14 @@ type Recorder struct {
 	done   chan struct{}
 
 	mu struct {
-		sync.Mutex // guards what follows; held while the source is read, which takes the locks of shards
+		sync.Mutex // held while reading the source, which takes shard latches
 		history    *History
 		last       Reading    // its resettable counters only grow
-		told       Resettable // as the source has told them last
+		told       Resettable // the source's last values, not corrected for resets
 	}
 }
 
-// Record begins to record. Stop must be called in the end.
+// Record starts a Recorder. The caller must call Stop.
 func Record(source Source, disk *Disk) *Recorder {
 	r := &Recorder{source: source, disk: disk, stop: make(chan struct{}), done: make(chan struct{})}
 	r.mu.told = source.Resettable()
@@ -39,7 +39,7 @@ func Record(source Source, disk *Disk) *Recorder {
 	return r
 }
 
-// Stop ends the recording, and waits for that.
+// Stop stops recording and waits for the goroutine to exit.
 func (r *Recorder) Stop() {
 	close(r.stop)
 	<-r.done
@@ -60,7 +60,7 @@ func (r *Recorder) run() {
 	}
 }
 
-// read adds a reading to the history. The caller has the lock.
+// read adds a reading to the history. The caller must hold r.mu.
 func (r *Recorder) read() {
 	now, last := r.source.Reading(), &r.mu.last
 	idle := now.Ops == last.Ops && now.NetIn == last.NetIn && now.MemoryUsed == last.MemoryUsed && now.Resets == r.mu.told.Resets
@@ -75,7 +75,8 @@ func (r *Recorder) read() {
 	r.mu.history.Add(last)
 }
 
-// Samples is [History.Samples]. It reads the node first, so the newest sample is a second old at most. A node that has just started has none.
+// Samples takes a reading and calls [History.Samples], so the newest sample is at most a second old. A node that has
+// just started has none.
 func (r *Recorder) Samples(span time.Duration) []Sample {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -85,5 +86,5 @@ func (r *Recorder) Samples(span time.Duration) []Sample {
 	return r.mu.history.Samples(span)
 }
 
-// readEvery is how often questions have the node read at most, however many there are.
+// readEvery is the minimum interval between on-demand readings.
 const readEvery = shortest / 10

@@ -16,7 +16,7 @@ import (
 
 var midnight = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// steady is a node that has run 1000 commands a second with half a processor for a time.
+// steady returns a reading of a node that constantly runs 1000 ops/s on half a CPU.
 func steady(after time.Duration) *Reading {
 	s := uint64(after / time.Second)
 	r := &Reading{Wall: midnight.Add(after), Mono: after, CPU: after.Seconds() / 2, Ops: 1000 * s, NetIn: 10 * s, NetOut: 20 * s, MemoryUsed: int64(s)}
@@ -118,7 +118,7 @@ func (f *fake) Resettable() Resettable {
 	return f.counts
 }
 
-// step lets a step pass, in which commands of one bucket run, after a reset if that is asked for.
+// step optionally resets the counters, adds calls to one latency bucket, and advances time by FineStep.
 func (f *fake) step(reset bool, bucket int, calls uint64) {
 	f.mu.Lock()
 	if reset {
@@ -132,7 +132,7 @@ func (f *fake) step(reset bool, bucket int, calls uint64) {
 	synctest.Wait()
 }
 
-// TestRecorder: a reset changes no rate, whether the counters are below their old values afterwards or above. An idle node is not asked for much.
+// A reset distorts no rate, even if the counters then exceed their old values. Idle nodes skip the costly read.
 func TestRecorder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fake{began: time.Now()}
@@ -159,7 +159,7 @@ func TestRecorder(t *testing.T) {
 	})
 }
 
-// FuzzView: a query is refused as invalid, or answered with lists that are not null.
+// A query is either rejected as invalid, or yields a view without null lists.
 func FuzzView(f *testing.F) {
 	for _, q := range []string{"", "null", `{"span_s":60}`, `{"span_s":-1}`, `{"span_s":9223372036854775807}`, `{"span_s":"x"}`} {
 		f.Add(q)

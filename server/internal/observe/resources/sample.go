@@ -1,7 +1,7 @@
-// Package resources records what a node has used over the last day: processor, memory, network, disk, requests, latency, clients and keys.
+// Package resources records a day of a node's CPU, memory, network, disk, throughput, latency, clients and keys.
 //
-// A [Reading] has the node's counters at one moment. Two readings give a [Sample], which has rates. A [History] keeps samples in fine steps
-// for the last minutes, and in coarse steps for the day. A [Recorder] takes the readings. The history lives in memory, and ends with the process.
+// A [Recorder] periodically takes a [Reading] of the counters. Two readings yield a [Sample] of rates. A [History]
+// keeps recent samples at a fine resolution and older ones at a coarse one. Nothing is persisted.
 package resources
 
 import (
@@ -14,29 +14,29 @@ import (
 // Reading is the state of a node at one moment.
 type Reading struct {
 	Wall time.Time
-	Mono time.Duration // on a clock that nobody sets
+	Mono time.Duration // monotonic time
 
-	// These only grow.
-	CPU           float64 // seconds of processor time
+	// Cumulative counters.
+	CPU           float64 // seconds of CPU time
 	Ops           uint64  // commands that ran here
-	NetIn, NetOut uint64  // bytes of clients and of replication
+	NetIn, NetOut uint64  // bytes of client and replication traffic
 	Resettable
 
 	MemoryUsed, MemoryResident, DiskFree int64 // bytes
-	Keys                                 int64 // of which the node is primary
+	Keys                                 int64 // keys in primary slots
 	Clients                              int
-	Slots                                int // of which the node is primary, or has a copy in sync
+	Slots                                int // slots held as primary or in-sync replica
 }
 
-// Resettable are the counters that CONFIG RESETSTAT sets to zero. A [Recorder] makes counters of them that only grow.
+// Resettable holds the counters that CONFIG RESETSTAT clears. A [Recorder] makes them monotonic.
 type Resettable struct {
-	Resets  uint32 // how often they have been reset
+	Resets  uint32 // number of resets so far
 	Evicted uint64 // keys
-	Refused uint64 // commands, for lack of memory
+	Refused uint64 // commands rejected with OOM
 	Latency stats.Latencies
 }
 
-// add adds to r what was counted between two moments.
+// add adds the increase from before to now, allowing for a reset in between.
 func (r *Resettable) add(before, now *Resettable) {
 	if now.Resets != before.Resets {
 		before = &Resettable{}
@@ -49,26 +49,25 @@ func (r *Resettable) add(before, now *Resettable) {
 	}
 }
 
-// Sample is what a node has used in one step. Rates are means over the step, and the rest is as it was at its end. Other tools rely on the names.
+// Sample holds the mean rates over one step, and the gauges at its end. Its JSON names are a public interface.
 type Sample struct {
-	TimeMilli      int64   `json:"time_ms"` // unix, the end of the step
+	TimeMilli      int64   `json:"time_ms"` // Unix time at the end of the step
 	MemoryUsed     int64   `json:"memory_used"`
 	MemoryResident int64   `json:"memory_resident"`
 	DiskFree       int64   `json:"disk_free"`
 	Keys           int64   `json:"keys"`
 	Clients        int32   `json:"clients"`
 	Slots          int32   `json:"slots"`
-	CPU            float32 `json:"cpu"`     // processors in use
+	CPU            float32 `json:"cpu"`     // CPUs in use
 	NetIn          float32 `json:"net_in"`  // bytes a second
 	NetOut         float32 `json:"net_out"` // bytes a second
-	Ops            float32 `json:"ops"`     // a second
+	Ops            float32 `json:"ops"`     // commands a second
 	Evicted        float32 `json:"evicted"` // keys a second
 	Refused        float32 `json:"refused"` // commands a second
 	P50            float32 `json:"p50_us"`  // 0 = no command has run
 	P99            float32 `json:"p99_us"`
 }
 
-// between is the sample of the time between two readings.
 func between(from, to *Reading) Sample {
 	seconds := (to.Mono - from.Mono).Seconds()
 	rate := func(before, now uint64) float32 { return rounded(float64(now-min(before, now))/seconds, 100) }
@@ -86,7 +85,7 @@ func between(from, to *Reading) Sample {
 // rounded rounds to a multiple of 1/parts, which keeps JSON short.
 func rounded(f, parts float64) float32 { return float32(math.Round(f*parts) / parts) }
 
-// quantile is the time in microseconds within which a share of the calls has ended. The calls of a bucket count as evenly spread over it.
+// quantile returns a latency quantile in microseconds, interpolating linearly within a bucket.
 func quantile(calls *stats.Latencies, share float64) float64 {
 	total := 0.0
 	for _, n := range calls {

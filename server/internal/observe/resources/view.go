@@ -11,20 +11,20 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// name is that of the view, and of its topic.
+// name identifies both the view and its RPC topic.
 const name = "resources"
 
-// Capacity is what a node may use. Other tools rely on the names.
+// Capacity holds a node's resource limits. Its JSON names are a public interface.
 type Capacity struct {
-	Processors    float64 `json:"processors"`     // of the machine, or the limit of the container
+	Processors    float64 `json:"processors"`     // the machine's CPUs, or the container's limit
 	Loops         int     `json:"loops"`          // event loops
 	MemoryLimit   int64   `json:"memory_limit"`   // maxmemory; 0 = none
-	MemoryMachine int64   `json:"memory_machine"` // of the machine, or the limit of the container; 0 = not known
+	MemoryMachine int64   `json:"memory_machine"` // RAM, or the container's limit; 0 = unknown
 	DiskTotal     int64   `json:"disk_total"`
 	MaxClients    int     `json:"max_clients"` // maxclients, or what the limit of open files allows
 }
 
-// MachineAt names the machine of a node that has this capacity and this address. Nodes for which it is the same count as sharing one.
+// MachineAt returns a key for the machine of the node at addr. Nodes with equal keys are assumed to share one.
 func (c *Capacity) MachineAt(addr string) string {
 	if host, _, err := net.SplitHostPort(addr); err == nil {
 		addr = host
@@ -40,12 +40,12 @@ type Node struct {
 	Samples []Sample `json:"samples"`
 }
 
-// Query asks for a [View].
+// Query holds the parameters of a [View].
 type Query struct {
-	Span int64 `json:"span_s"` // 0: only the newest sample; more than a day counts as a day
+	Span int64 `json:"span_s"` // 0 = newest sample only; capped at a day
 }
 
-// View is the view "resources".
+// View is the response of the "resources" view.
 type View struct {
 	Step    int64             `json:"step_s"`
 	Nodes   []Node            `json:"nodes"`
@@ -56,7 +56,7 @@ func (q Query) span() time.Duration {
 	return time.Duration(min(max(q.Span, 0), int64(CoarseSpan/time.Second))) * time.Second
 }
 
-// Offer has this node tell others of its resources, and offers the view.
+// Register installs the "resources" view and the RPC handlers of this package.
 func Offer(all *rpc.Registry, r *Recorder, capacity func() Capacity) {
 	tellTime(all)
 	rpc.HandleTopic(all, name, func(_ context.Context, _ ring.NodeID, q Query) (Node, error) {

@@ -1,16 +1,15 @@
-// Package serial makes the ids of clients and of entries of the slow log. They are unique in the cluster, and no node asks another for them.
+// Package serial generates cluster-wide unique IDs for clients and slow log entries, without coordination.
 //
-// An id is a time and the node's place in the map:
+// Like a Snowflake ID, an ID combines a timestamp with the node's index in the cluster map:
 //
-//	| 43 bits: steps of 128 µs since 2025 | 10 bits: place |
+//	| 43 bits: steps of 128 µs since 2025 | 10 bits: node index |
 //
-// So an id stays below 2^53 until the year 2060, and JavaScript and Lua keep it exactly. Later ids are larger, also after a restart. Nodes of older versions count their
-// clients from 1, and never reach these ids. A node that needs several ids in one step takes those of the next steps.
+// IDs stay below 2^53 until 2060, so JavaScript and Lua represent them exactly. They increase, even across restarts,
+// and exceed those of older versions, which count from 1. A node that needs several IDs in one step borrows from later
+// steps. Indexes shift when a node is removed, but a collision then also requires clock skew.
 //
-// Places change when a node is removed. Two ids are equal then only if two nodes have used the same place for the same step, which needs clocks that disagree.
-//
-// Rejected: blocks of ids from the leader, because a node takes clients before it has found a leader; and a hash of the node's id as the prefix, because two of a hundred
-// nodes would have the same one too often.
+// The leader cannot hand out ID blocks, because a node accepts clients before it finds a leader. A hash of the node ID
+// would collide too often among a hundred nodes.
 package serial
 
 import (
@@ -18,19 +17,19 @@ import (
 	"time"
 )
 
-// Places is how many nodes can be told apart.
+// MaxNodes is the number of node indexes that fit in an ID.
 const Places = 1 << 10
 
 const (
 	originMicros = 1_735_689_600_000_000 // 2025-01-01, in unix microseconds
 	stepMicros   = 128
-	firstStep    = 1 << 30 // for a clock that is before the origin
+	firstStep    = 1 << 30 // lower bound, for clocks set before the origin
 )
 
-// Source makes ids that grow. The zero value is ready, and any goroutine may use it.
+// Source generates increasing IDs. The zero value is ready and safe for concurrent use.
 type Source struct{ step atomic.Int64 }
 
-// Next makes an id, on the node that has this place in the map.
+// Next returns a new ID for the node at nodeIndex in the cluster map.
 func (s *Source) Next(now time.Time, place int) uint64 {
 	step := max((now.UnixMicro()-originMicros)/stepMicros, firstStep)
 	for {

@@ -13,7 +13,7 @@ func TestIDsAreUniqueAndGrow(t *testing.T) {
 		for i := range 1000 {
 			id := s.Next(now.Add(-time.Duration(i)*time.Second), place) // the clock goes back
 			if seen[id] || id <= last || id >= 1<<53 {
-				t.Fatalf("%d follows %d at place %d", id, last, place)
+				t.Fatalf("%d follows %d at node index %d", id, last, place)
 			}
 			seen[id], last = true, id
 		}

@@ -5,31 +5,31 @@ import (
 	"time"
 )
 
-// Client is who has sent a slow command. The entries of one request have the same.
+// Client identifies the sender of a slow command. All entries of one request share it.
 type Client struct {
 	named      chan struct{} // closed when the fields below are set
 	addr, name string
 }
 
 const (
-	// Unknown is the address of a client that nobody could name. Redis shows the same for its own clients.
+	// Unknown is the address shown for an unidentified client, as Redis does for its internal clients.
 	Unknown = "?:0"
 	// MaxName bounds a client's address and its name in an entry, in bytes.
 	MaxName = 256
-	// namePatience is how long after a command its entry may wait for another node to name the client.
+	// nameTimeout is how long after a command readers wait for another node to identify its client.
 	namePatience = time.Second
 )
 
-// NewClient returns a client without a name.
+// NewClient returns a client that is not yet identified.
 func NewClient() *Client { return &Client{named: make(chan struct{})} }
 
-// Name says who the client is. It is called once at most. An empty address says that nobody knows.
+// Identify sets the client's address (empty if unknown) and name. It must not be called twice.
 func (c *Client) Name(addr, name string) {
 	c.addr, c.name = strings.Clone(addr[:min(len(addr), MaxName)]), strings.Clone(name[:min(len(name), MaxName)])
 	close(c.named)
 }
 
-// await returns who the client is. It waits for that until a deadline.
+// await returns the client's address and name, waiting until deadline for Identify.
 func (c *Client) await(deadline time.Time) (addr, name string) {
 	if !c.isNamed() {
 		select {

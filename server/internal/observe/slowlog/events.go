@@ -7,27 +7,27 @@ import (
 	"sync"
 )
 
-// The events that a node notes. Their names are Redis's.
+// Latency monitor events, named as in Redis.
 const (
-	EventCommand     = "command"      // a command
+	EventCommand     = "command"
 	EventFastCommand = "fast-command" // a command that should take constant or logarithmic time
-	EventExpireCycle = "expire-cycle" // a round of removing expired keys, and of evicting, in the background
+	EventExpireCycle = "expire-cycle" // a background expiry and eviction cycle
 )
 
 // MaxSamples is how many samples of an event are kept, as in Redis.
 const MaxSamples = 160
 
-// Sample is the longest time that an event has taken within one second.
+// Sample is an event's highest latency within one second.
 type Sample struct{ Unix, Millis int64 }
 
-// Event is the history of one kind of delay.
+// Event is the history of one kind of latency spike.
 type Event struct {
 	Name    string
 	Samples []Sample // oldest first
-	Worst   int64    // milliseconds, also of samples that are no longer kept
+	Worst   int64    // all-time maximum, in milliseconds
 }
 
-// add puts a sample in its place.
+// add inserts s in time order, keeping the maximum for each second.
 func (e *Event) add(s Sample) {
 	e.Worst = max(e.Worst, s.Millis)
 	i, found := slices.BinarySearchFunc(e.Samples, s.Unix, func(s Sample, unix int64) int { return cmp.Compare(s.Unix, unix) })
@@ -40,18 +40,18 @@ func (e *Event) add(s Sample) {
 	}
 }
 
-// Events are the events of a node, or of several. The zero value is ready, and any goroutine may use it.
+// Events holds the latency events of one or more nodes. The zero value is ready and safe for concurrent use.
 type Events struct {
 	mu struct {
-		sync.Mutex // a leaf
+		sync.Mutex // leaf lock
 		byName     map[string]*Event
 	}
 }
 
-// Add notes a sample of an event.
+// Add records a sample of the named event.
 func (v *Events) Add(name string, s Sample) { v.Merge(Event{Name: name, Samples: []Sample{s}}) }
 
-// Merge adds the history that another node has of an event.
+// Merge adds another node's history of an event.
 func (v *Events) Merge(other Event) {
 	if len(other.Samples) == 0 {
 		return
@@ -72,7 +72,7 @@ func (v *Events) Merge(other Event) {
 	}
 }
 
-// List returns copies of all events, by name. Each has a sample at least.
+// List returns copies of all events, sorted by name. Each has at least one sample.
 func (v *Events) List() []Event {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -85,7 +85,7 @@ func (v *Events) List() []Event {
 	return list
 }
 
-// Reset forgets the events of these names, or all if there is no name. It returns the names of those that there were.
+// Reset deletes the named events, or all if names is empty, and returns the names it deleted.
 func (v *Events) Reset(names []string) (were []string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()

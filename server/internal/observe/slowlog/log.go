@@ -1,6 +1,7 @@
-// Package slowlog keeps what has taken long on one node: the commands of SLOWLOG, and the events of LATENCY.
+// Package slowlog stores one node's SLOWLOG entries and LATENCY events.
 //
-// An entry lies at the node that has run the command. Its client may be connected to another node. So the entry is made first, and its [Client] gets a name a moment later.
+// An entry is stored on the node that ran the command. The client may be connected to another node, so the entry is
+// created first and its [Client] is identified shortly afterwards.
 package slowlog
 
 import (
@@ -15,43 +16,43 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/serial"
 )
 
-// Log is the slow log and the latency monitor of a node. Any goroutine may use it.
+// Log is a node's slow log and latency monitor. It is safe for concurrent use.
 type Log struct {
 	Events Events
 
 	place    func() int
 	ids      serial.Source
 	settings atomic.Pointer[Settings]
-	from     atomic.Int64 // nanoseconds: see Wants
+	from     atomic.Int64 // nanoseconds; see ReachesThreshold
 	tracks   atomic.Bool
-	plain    atomic.Int64 // nanoseconds: see IsPlain
+	plain    atomic.Int64 // nanoseconds; see IsFast
 
 	mu struct {
-		sync.Mutex         // a leaf
+		sync.Mutex         // leaf lock
 		entries    []*Kept // oldest first
 	}
 }
 
-// Kept is an entry as its node keeps it. It never changes.
+// storedEntry is the immutable in-memory form of an Entry.
 type Kept struct {
 	ID   uint64
 	At   time.Time // when the command ended
 	Took time.Duration
-	Args [][]byte // see Cut
+	Args [][]byte // see TruncateArgs
 	By   *Client
 }
 
-// Entry is an entry as it is shown, and as it travels between nodes.
+// Entry is a slow log entry as sent to clients and other nodes.
 type Entry struct {
 	ID         uint64
 	UnixMicros int64
 	Micros     int64
 	Args       [][]byte
-	Addr, Name string // of the client
-	Node       string // the address of the node that has run the command
+	Addr, Name string // the client's address and name
+	Node       string // address of the node that ran the command
 }
 
-// New returns an empty log with the default settings. place is the node's place in the map.
+// New returns an empty log with default settings. nodeIndex returns the node's index in the cluster map.
 func New(place func() int) *Log {
 	l := &Log{place: place}
 	l.Apply(Defaults())
@@ -73,26 +74,26 @@ func (l *Log) Apply(set Settings) {
 	l.trimLocked()
 }
 
-// IsPlain reports whether a command that has taken so long only counts among those of up to a microsecond. It is asked for each command.
+// IsFast reports whether took needs only to be counted in the first histogram bucket. It is on the hot path.
 func (l *Log) IsPlain(took time.Duration) bool { return int64(took) < l.plain.Load() }
 
-// Settings are the present settings. They never change.
+// Settings returns the current settings, which the caller must not modify.
 func (l *Log) Settings() *Settings { return l.settings.Load() }
 
-// Wants reports whether a command that has taken so long is an entry or an event.
+// ReachesThreshold reports whether took is long enough for the slow log or the latency monitor.
 func (l *Log) Wants(took time.Duration) bool { return int64(took) >= l.from.Load() }
 
-// Tracks reports whether the times of commands are counted in histograms.
+// TrackingEnabled reports whether latency-tracking is on.
 func (l *Log) Tracks() bool { return l.tracks.Load() }
 
-// Event notes that something of that name has taken so long, if the latency monitor asks for that.
+// RecordEvent records a sample of the named event if took reaches latency-monitor-threshold.
 func (l *Log) Event(name string, took time.Duration) {
 	if took >= l.Settings().EventsFrom {
 		l.Events.Add(name, Sample{time.Now().Unix(), took.Milliseconds()})
 	}
 }
 
-// Add makes an entry of a command that has just ended. It keeps args, which Cut has made.
+// Add logs a command that has just finished. It retains args, which must come from TruncateArgs.
 func (l *Log) Add(args [][]byte, took time.Duration, by *Client) {
 	e, place := &Kept{At: time.Now(), Took: took, Args: args, By: by}, l.place()
 	l.mu.Lock()
@@ -109,7 +110,7 @@ func (l *Log) trimLocked() {
 	}
 }
 
-// Len is how many entries there are.
+// Len returns the number of entries.
 func (l *Log) Len() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -123,10 +124,11 @@ func (l *Log) Reset() {
 	l.mu.entries = nil
 }
 
-// Newest is above the ids of all entries.
+// Newest is greater than every entry ID, so [Log.Before] starts at the newest entry.
 const Newest = math.MaxUint64
 
-// Before returns up to n entries whose ids are below an id, the newest first. It may wait for the names of clients, so it must not be called on an event loop.
+// Before returns up to n entries with IDs below id, newest first. It may wait for clients to be identified, so it must
+// not be called on an event loop.
 func (l *Log) Before(id uint64, n int) []Entry {
 	l.mu.Lock()
 	end, _ := slices.BinarySearchFunc(l.mu.entries, id, func(e *Kept, id uint64) int { return cmp.Compare(e.ID, id) })
@@ -140,13 +142,13 @@ func (l *Log) Before(id uint64, n int) []Entry {
 	return list
 }
 
-// What an entry keeps of a command, as in Redis.
+// Limits on the arguments stored in an entry, as in Redis.
 const (
 	MaxArgs     = 32
 	MaxArgBytes = 128
 )
 
-// Cut copies what an entry keeps of a command with n arguments. It says how much is left out, in Redis's words. arg is called for few of them.
+// TruncateArgs copies n arguments, abbreviated as in Redis's slow log. It calls arg only for those it keeps.
 func Cut(n int, arg func(i int) []byte) [][]byte {
 	args := make([][]byte, min(n, MaxArgs))
 	for i := range args {

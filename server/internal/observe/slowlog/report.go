@@ -8,13 +8,12 @@ import (
 	"time"
 )
 
-// The size of a graph.
 const (
 	graphColumns = 80
 	graphRows    = 4
 )
 
-// span is the shortest and the longest of the samples, and their mean, in milliseconds.
+// summary returns the minimum, maximum and mean of the samples, in milliseconds.
 func (e *Event) span() (low, high, mean int64) {
 	low = e.Samples[0].Millis
 	for _, s := range e.Samples {
@@ -23,7 +22,8 @@ func (e *Event) span() (low, high, mean int64) {
 	return low, high, mean / int64(len(e.Samples))
 }
 
-// Graph draws an event that has samples, at a unix time. Each sample is a column, below which its age is written downwards. The first line is as in Redis.
+// Graph renders LATENCY GRAPH at Unix time now: Redis's header line, then a column per sample with its age written
+// vertically below. The event must have samples.
 func (e *Event) Graph(now int64) string {
 	var b strings.Builder
 	low, high, _ := e.span()
@@ -64,7 +64,7 @@ func age(seconds int64) string {
 	return strconv.FormatInt(n, 10) + unit
 }
 
-// advice says what helps against each event.
+// advice holds the LATENCY DOCTOR recommendation for each event.
 var advice = map[string]string{
 	EventCommand: "Some commands take long. SLOWLOG GET names them and their clients. Read large values in parts, with SCAN, HSCAN, SSCAN or ZSCAN, " +
 		"and keep scripts short.",
@@ -73,7 +73,7 @@ var advice = map[string]string{
 	EventExpireCycle: "Removing expired or evicted keys has taken long. Let fewer large keys expire at the same moment, or raise maxmemory.",
 }
 
-// Doctor says in words what the events mean, at a unix time. missing are the nodes whose events are not among them.
+// Doctor renders LATENCY DOCTOR at Unix time now. missing lists the nodes that did not reply.
 func Doctor(events []Event, set *Settings, missing []string, now int64) string {
 	var b strings.Builder
 	switch {

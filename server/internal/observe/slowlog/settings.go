@@ -7,27 +7,26 @@ import (
 	"time"
 )
 
-// Settings say what is noted.
+// Settings configures the slow log and the latency monitor.
 type Settings struct {
-	SlowFrom    time.Duration // a command that takes so long is an entry; Never = none is
-	MaxLen      int           // entries
-	EventsFrom  time.Duration // what takes so long is an event; Never = nothing is
-	Tracking    bool          // the times of commands are counted in histograms
-	Percentiles []float64     // that INFO latencystats shows
+	SlowFrom    time.Duration // slowlog-log-slower-than; Never = off
+	MaxLen      int           // slowlog-max-len
+	EventsFrom  time.Duration // latency-monitor-threshold; Never = off
+	Tracking    bool          // latency-tracking
+	Percentiles []float64     // shown by INFO latencystats
 }
 
-// Never is a time that nothing takes.
+// Never is a threshold that is never reached.
 const Never = time.Duration(math.MaxInt64)
 
-// maxPercentiles bounds how many percentiles are shown.
 const maxPercentiles = 100
 
-// Defaults are Redis's settings.
+// Defaults returns Redis's default settings.
 func Defaults() Settings {
 	return Settings{SlowFrom: 10 * time.Millisecond, MaxLen: 128, EventsFrom: Never, Tracking: true, Percentiles: []float64{50, 99, 99.9}}
 }
 
-// setters take the value of each setting as CONFIG GET shows it. Package config has checked it.
+// setters parse each setting from its CONFIG GET form, which package config has already validated.
 var setters = map[string]func(s *Settings, value string){
 	"slowlog-log-slower-than":   func(s *Settings, v string) { s.SlowFrom = threshold(v, time.Microsecond, 0) },
 	"latency-monitor-threshold": func(s *Settings, v string) { s.EventsFrom = threshold(v, time.Millisecond, 1) },
@@ -46,7 +45,7 @@ var setters = map[string]func(s *Settings, value string){
 	},
 }
 
-// threshold reads a number of units. One below least turns it off.
+// threshold parses value as a multiple of unit. It returns Never for a number below least.
 func threshold(value string, unit time.Duration, least int64) time.Duration {
 	n, err := strconv.ParseInt(value, 10, 64)
 	if err != nil || n < least || n > int64(Never/unit) {
@@ -55,10 +54,10 @@ func threshold(value string, unit time.Duration, least int64) time.Duration {
 	return time.Duration(n) * unit
 }
 
-// IsSetting reports whether a name, in any case, is that of one of these settings.
+// IsSetting reports whether name, ignoring case, is one of this package's settings.
 func IsSetting(name string) bool { return setters[strings.ToLower(name)] != nil }
 
-// ReadSettings asks for each setting by its name, as CONFIG GET does. One without an answer has its default.
+// ReadSettings builds Settings through get, which works like CONFIG GET. Missing settings keep their defaults.
 func ReadSettings(get func(name string) [][2]string) Settings {
 	set := Defaults()
 	for name, take := range setters {

@@ -11,18 +11,18 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// CommandCount is what INFO commandstats shows of one row.
+// CommandCount holds one command's line of INFO commandstats.
 type CommandCount struct {
 	Calls    uint64 // executed
-	Failed   uint64 // executed and answered with an error
+	Failed   uint64 // executed, with an error reply
 	Rejected uint64 // refused before execution: arity, login, memory ...
-	Nanos    uint64 // nanoseconds of the calls that have ended
+	Nanos    uint64 // total run time of the finished calls
 }
 
-// Micros is the microseconds spent in all calls.
+// Micros returns the total run time in microseconds.
 func (c *CommandCount) Micros() float64 { return float64(c.Nanos) / 1e3 }
 
-// Add counts the calls of another as well.
+// Add adds o to c.
 func (c *CommandCount) Add(o *CommandCount) {
 	c.Calls += o.Calls
 	c.Failed += o.Failed
@@ -43,51 +43,50 @@ type ErrorCount struct {
 	Count  uint64
 }
 
-// CommandStats counts the commands that one event loop executes, those that it gave to worker goroutines included. Its methods
-// belong to that loop alone and touch plain memory that no other reads: no atomics, no shared cache lines.
-// Publish, once a batch, makes what the batch counted visible to INFO on other loops; it costs a few atomic stores for each
-// distinct command of the batch.
+// CommandStats counts the commands of one event loop, including those it offloads to workers. Only that loop may call
+// its methods. They write to private memory, and Publish exposes the changes after each batch.
 //
-// Rejected: atomic counters for each call (5 ns each, of a request's 600), and copying under a lock on a timer (INFO would
-// not see the command before it).
+// Atomic counters would cost 5 ns each, of a request's 600. Publishing on a timer would let INFO miss the command sent
+// just before it.
 type CommandStats struct {
 	live  []liveCount
-	dirty []uint16 // rows that changed since Publish
+	dirty []uint16 // indexes of the commands that changed since Publish
 	shown []shownCount
 	group *StatsGroup
 	slow  slowCalls
 
-	passedOn bool // the script that ends next answers with the error of its last command, which has been counted
+	passedOn bool // the next script to finish re-raises a command's error, which is already counted
 }
 
 type liveCount struct {
 	CommandCount
-	quick   uint64     // calls of up to a microsecond: most, so they lie beside the other counters
-	longer  *liveTimes // nil until there is such a call
-	changed bool       // longer has
+	quick   uint64     // calls of at most 1 µs: the commonest bucket, kept inline for locality
+	longer  *liveTimes // nil until a call takes longer than 1 µs
+	changed bool       // histogram changed since Publish
 	dirty   bool
 }
 
-// liveTimes counts the calls of a row by their time, but for the first bucket.
+// liveHistogram is a command's latency histogram. Its first bucket is kept in liveCount.subMicro instead.
 type liveTimes struct {
 	changed [(timeBuckets + 63) / 64]uint64 // a bit for each bucket
 	counts  Times
 	shown   [timeBuckets]atomic.Uint64
 }
 
-// shownCount has one writer, the loop; anyone may read it.
+// publishedCount is written by the event loop and may be read by any goroutine.
 type shownCount struct {
 	calls, failed, rejected, nanos, quick atomic.Uint64
-	longer                                atomic.Pointer[liveTimes] // of which others read only shown
+	// other goroutines may read only its published field
+	longer atomic.Pointer[liveTimes]
 }
 
 // Begin counts a call of row.
 func (s *CommandStats) Begin(row *command.Row) { s.touch(row).Calls++ }
 
-// Again takes Begin back: the call will run once more, and still counts once.
+// UndoBegin reverts Begin for a call that will be retried, so that it is not counted twice.
 func (s *CommandStats) Again(row *command.Row) { s.touch(row).Calls-- }
 
-// Time adds the time of a call that has ended. [CommandStats.Took] also looks whether it was slow.
+// AddLatency records the run time of a finished call, without checking it for the slow log.
 func (s *CommandStats) Time(row *command.Row, took time.Duration) {
 	c := s.touch(row)
 	c.Nanos += uint64(took)
@@ -107,7 +106,7 @@ func (s *CommandStats) Time(row *command.Row, took time.Duration) {
 	}
 }
 
-// Whole counts a script or a transaction whose commands, and their errors, have been counted elsewhere.
+// RecordCompound counts a script or transaction whose inner commands and errors are already counted.
 func (s *CommandStats) Whole(row *command.Row, took time.Duration, reply []byte) {
 	s.Begin(row)
 	if s.Time(row, took); resp.IsError(reply) {
@@ -115,8 +114,8 @@ func (s *CommandStats) Whole(row *command.Row, took time.Duration, reply []byte)
 	}
 }
 
-// End looks at the reply of a call of row and counts it when it is an error. A call that was refused before it did anything counts as rejected: then End reports
-// false, and the call has no time.
+// End counts reply if it is an error, and reports whether the command ran. OOM and NOREPLICAS errors count as
+// rejections, for which the caller must not record a duration.
 func (s *CommandStats) End(row *command.Row, reply []byte) (ran bool) {
 	return len(reply) == 0 || reply[0] != '-' || s.failed(row, reply)
 }
@@ -138,12 +137,12 @@ func (s *CommandStats) failed(row *command.Row, reply []byte) (ran bool) {
 	return true
 }
 
-// isReply reports whether a reply is the error.
+// isReply reports whether reply is the RESP error with the given text.
 func isReply(reply []byte, text string) bool {
 	return len(reply) == len(text)+3 && string(reply[1:len(reply)-2]) == text
 }
 
-// Reject counts a call that was refused before execution with the error reply; row is nil for an unknown command.
+// Reject counts a call that was refused before execution. row is nil for an unknown command.
 func (s *CommandStats) Reject(row *command.Row, reply []byte) {
 	if row != nil {
 		s.touch(row).Rejected++
@@ -159,13 +158,13 @@ func (s *CommandStats) touch(row *command.Row) *liveCount {
 	return c
 }
 
-// mark is apart so that touch is inlined.
+// markDirty is a separate function so that touch can be inlined.
 func (s *CommandStats) mark(c *liveCount, row *command.Row) {
 	c.dirty = true
 	s.dirty = append(s.dirty, uint16(row.Index()))
 }
 
-// Publish shows what was counted since the last Publish to the readers of the group. The loop calls it once a batch.
+// Publish makes the new counts visible to the StatsGroup. The event loop calls it after each batch.
 func (s *CommandStats) Publish() {
 	for _, i := range s.dirty {
 		c, out := &s.live[i], &s.shown[i]
@@ -183,7 +182,7 @@ func (s *CommandStats) Publish() {
 	s.dirty = s.dirty[:0]
 }
 
-// show stores a number that has changed. A load is free, and a store is a locked instruction.
+// storeIfChanged skips needless stores: an atomic store is a locked instruction, while a load is almost free.
 func show(to *atomic.Uint64, n uint64) {
 	if to.Load() != n {
 		to.Store(n)
@@ -200,26 +199,26 @@ func (t *liveTimes) publish() {
 	}
 }
 
-// StatsGroup adds up the CommandStats of all loops of a node. Its methods may be called from any goroutine.
+// StatsGroup sums the CommandStats of a node's event loops. It is safe for concurrent use.
 type StatsGroup struct {
 	Errors ErrorStats
-	Slow   *slowlog.Log // gets the calls that take long. It may be replaced before the first NewLoop.
+	Slow   *slowlog.Log // may be replaced before the first NewLoop
 
-	rows int // the last is of what is not shown
+	rows int // command table size, plus a last row for unreported commands
 	mu   struct {
-		sync.Mutex                 // guards what follows; held for microseconds, takes no other lock
+		sync.Mutex                 // leaf lock, held for microseconds
 		loops      []*CommandStats // only grows
 		base       []CommandCount  // totals at the last Reset
 		baseTimes  []*Times
 	}
 }
 
-// NewStatsGroup returns counters for the rows of t.
+// NewStatsGroup returns a group that counts the commands in t.
 func NewStatsGroup(t *command.Table) *StatsGroup {
 	return &StatsGroup{rows: t.Len() + 1, Slow: slowlog.New(func() int { return 0 })}
 }
 
-// NewLoop returns the counters of one more loop.
+// NewLoop registers and returns the counters for a new event loop.
 func (g *StatsGroup) NewLoop() *CommandStats {
 	s := &CommandStats{
 		live:  make([]liveCount, g.rows),
@@ -234,7 +233,7 @@ func (g *StatsGroup) NewLoop() *CommandStats {
 	return s
 }
 
-// Totals returns the published counts since the last Reset, by row number.
+// Totals returns the published counts since the last Reset, by command index.
 func (g *StatsGroup) Totals() []CommandCount {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -245,7 +244,7 @@ func (g *StatsGroup) Totals() []CommandCount {
 	return sum[:g.rows-1]
 }
 
-// Times returns how long the calls since the last Reset have taken, by row number. A row may have nil if it has no calls.
+// Histograms returns the latencies since the last Reset, by command index. Unused commands may have a nil entry.
 func (g *StatsGroup) Times() []*Times {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -260,7 +259,7 @@ func (g *StatsGroup) Times() []*Times {
 	return sum[:g.rows-1]
 }
 
-// Latencies is Times with fewer buckets.
+// Latencies is like Histograms, with coarser buckets.
 func (g *StatsGroup) Latencies() []Latencies {
 	all := make([]Latencies, g.rows-1)
 	for row, t := range g.Times() {
@@ -291,7 +290,7 @@ func (g *StatsGroup) timesLocked() []*Times {
 	return sum
 }
 
-// Reset makes counting start anew. Loops are not disturbed: the totals of now become what is subtracted later.
+// Reset restarts the counts without involving the event loops: it saves the current totals as a baseline.
 func (g *StatsGroup) Reset() {
 	g.mu.Lock()
 	g.mu.base, g.mu.baseTimes = g.sumLocked(), g.timesLocked()

@@ -48,7 +48,7 @@ func TestCommandStats(t *testing.T) {
 	}
 }
 
-// TestRefusedWritesAreRejected: a write for which there is no memory, or no replicas, was never executed.
+// A write that fails with OOM or NOREPLICAS counts as rejected, not as executed.
 func TestRefusedWritesAreRejected(t *testing.T) {
 	g := NewStatsGroup(testTable)
 	set, loop := testTable.LookupName("set"), g.NewLoop()
@@ -63,7 +63,7 @@ func TestRefusedWritesAreRejected(t *testing.T) {
 	}
 }
 
-// TestCommandStatsFirstCall: a command's first call, which is dear, is not taken for what the others cost.
+// An expensive first call must not distort the time reported for later calls.
 func TestCommandStatsFirstCall(t *testing.T) {
 	const calls, first, later = 1000, 400_000, 1000 // nanoseconds
 	row := testTable.LookupName("ping")
@@ -87,7 +87,7 @@ func TestCommandStatsFirstCall(t *testing.T) {
 	}
 }
 
-// TestConcurrentCommandStats counts on several loops while others read and reset: nothing is lost that was counted after.
+// No count is lost while other goroutines read and reset the group.
 func TestConcurrentCommandStats(t *testing.T) {
 	g := NewStatsGroup(testTable)
 	ping := testTable.LookupName("ping")

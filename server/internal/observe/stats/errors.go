@@ -6,25 +6,25 @@ import (
 	"sync"
 )
 
-// maxErrorKinds bounds the distinct error prefixes that are counted, as Redis does: scripts and replies of other nodes could
-// make up any number of them. The rest is counted together under errorOverflow.
+// As in Redis, the number of distinct error prefixes is bounded, because scripts and other nodes can produce arbitrary
+// ones. The excess is counted under errorOverflow.
 const (
 	maxErrorKinds = 128
 	maxErrorName  = 32 // bytes; longer first words are prose, not a code
 	errorOverflow = "ERRORSTATS_OVERFLOW"
 )
 
-// ErrorStats counts error replies by their first word. The zero value is ready; any goroutine may use it. One lock is enough:
-// an error reply costs its formatting anyway.
+// ErrorStats counts error replies by their first word. The zero value is ready and safe for concurrent use. A single
+// lock suffices, because formatting an error is already slow.
 type ErrorStats struct {
 	mu struct {
-		sync.Mutex // guards what follows; takes no other lock
+		sync.Mutex // leaf lock
 		total      uint64
 		counts     map[string]*uint64
 	}
 }
 
-// Note counts reply, a RESP error ("-ERR text\r\n"). It ignores anything else.
+// Record counts reply if it is a RESP error ("-ERR text\r\n").
 func (e *ErrorStats) Note(reply []byte) {
 	if len(reply) == 0 || reply[0] != '-' {
 		return
@@ -72,7 +72,7 @@ func (e *ErrorStats) Total() uint64 {
 	return e.mu.total
 }
 
-// Reset forgets everything.
+// Reset clears all counts.
 func (e *ErrorStats) Reset() {
 	e.mu.Lock()
 	defer e.mu.Unlock()

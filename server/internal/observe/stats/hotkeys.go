@@ -14,64 +14,61 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command"
 )
 
-// Which keys are used most.
+// Hot key detection. Each event loop samples key accesses at random intervals, so that periodic patterns are not
+// missed, and counts them in a Space-Saving sketch (Metwally, Agrawal, El Abbadi: Efficient Computation of Frequent and
+// Top-k Elements in Data Streams, 2005). A new key replaces the least counted one and inherits its count, so a count is
+// never too low, and too high by at most the inherited part. All counts decay by the same factor, which preserves the
+// heap order. In steady state, a count is the key's samples per rateTau.
 //
-// Each loop looks at one in hotEvery of the keys that its commands name, at random distances so that no pattern of requests escapes, and
-// counts them in a sketch of fixed size: Space-Saving (Metwally, Agrawal, El Abbadi, Efficient Computation of Frequent and Top-k Elements
-// in Data Streams, 2005). A key that has no place takes that of the least counted one, and its count on top: so a count is never too low,
-// and by how much it may be too high is what the key has taken over. All counts decay alike, so their order in the heap stays, and in a
-// steady state a count is the key's samples in rateTau.
-//
-// What is told of a key is the least that it can have been used, and an error: what it took over, twice the deviation of counting
-// samples, and what loops that have lost it may have counted.
+// A key is reported with a lower bound and an error. The error is the inherited count, plus two standard deviations of
+// the sampling, plus what event loops that evicted the key may have counted.
 
 const (
-	hotEvery    = 64  // one in so many uses of keys is looked at
-	hotEntries  = 256 // keys that a loop follows: whatever has a 256th of the load is among them
-	hotKeyBytes = 128 // of a key that are kept: a longer one is told apart from others by its hash, and shown by its beginning
-	hotHeads    = 512 // chains of the table of hashes
+	hotEvery    = 64  // one key access in hotEvery is sampled
+	hotEntries  = 256 // keys tracked per event loop; includes any key with 1/256 of the load
+	hotKeyBytes = 128 // stored key prefix; longer keys are distinguished by hash
+	hotHeads    = 512 // hash table buckets
 
-	maxHotGap = 2*hotEvery - 2 // keys passed over between two that are looked at: hotEvery-1 on average
+	maxHotGap = 2*hotEvery - 2 // most keys skipped between samples; the mean is hotEvery-1
 )
 
-// hotEntry is one key of a sketch.
 type hotEntry struct {
-	hash   uint64  // of the whole key and its database
+	hash   uint64  // hash of the full key and its database
 	count  float64 // samples, decayed
-	over   float64 // of these, what may be other keys'
-	next   int16   // in the chain of its hash: number of the entry, 0 = none
-	at     int16   // its place in the heap
+	over   float64 // part of count inherited from evicted keys
+	next   int16   // next entry in the hash chain; 0 = none
+	at     int16
 	slot   uint16
 	db     uint8
-	kept   uint8 // bytes of key
-	length int   // of the whole key
+	kept   uint8 // bytes used in key
+	length int   // length of the full key
 	key    [hotKeyBytes]byte
 }
 
 // hotKeys is a loop's sketch. Entries are numbered from 1.
 type hotKeys struct {
 	seed    maphash.Seed // the same on all loops
-	skip    int          // keys to pass over
+	skip    int          // keys to skip before the next sample
 	pos     []int        // scratch: positions of a command's keys
 	used    int16
 	entries [hotEntries + 1]hotEntry
 	heads   [hotHeads]int16
-	heap    [hotEntries]int16 // numbers of entries: the least count first
-	decayed time.Duration     // monotonic: when the counts decayed last
+	heap    [hotEntries]int16 // min-heap of entry numbers, by count
+	decayed time.Duration     // monotonic time of the last decay
 }
 
 func newHotKeys(seed maphash.Seed, now time.Duration) *hotKeys {
 	return &hotKeys{seed: seed, skip: rand.IntN(maxHotGap + 1), decayed: now}
 }
 
-// access is told of a command that has used n keys.
+// access records that a command accessed n keys.
 func (h *hotKeys) access(row *command.Row, args [][]byte, db, n int) {
 	if h.skip -= n; h.skip < 0 {
 		h.sample(row, args, db, n)
 	}
 }
 
-// sample counts those of a command's n keys at which the distance has run out.
+// sample counts those of the command's n keys that fall on a sampling point.
 func (h *hotKeys) sample(row *command.Row, args [][]byte, db, n int) {
 	pos, err := row.KeyPositions(args, h.pos[:0])
 	if cap(pos) <= hotEntries {
@@ -105,13 +102,13 @@ func (h *hotKeys) count(key []byte, db int) {
 	}
 	i := h.heap[0]
 	h.unchain(i)
-	e.over, e.next = h.entries[i].count, *head // unchain may have changed it
+	e.over, e.next = h.entries[i].count, *head // unchain may have changed *head
 	e.count += e.over
 	h.entries[i], *head = e, i
 	h.down(0)
 }
 
-// unchain takes an entry out of the chain of its hash.
+// unchain removes entry i from its hash chain.
 func (h *hotKeys) unchain(i int16) {
 	p := &h.heads[h.entries[i].hash%hotHeads]
 	for *p != i {
@@ -130,7 +127,7 @@ func (h *hotKeys) up(i int16) {
 	h.place(i, at)
 }
 
-// down takes the entry at a place of the heap, whose count has grown, to where it belongs.
+// down sifts down the entry at heap index at, after its count has grown.
 func (h *hotKeys) down(at int) {
 	i := h.heap[at]
 	for {
@@ -152,9 +149,9 @@ func (h *hotKeys) down(at int) {
 
 func (h *hotKeys) place(i int16, at int) { h.heap[at], h.entries[i].at = i, int16(at) }
 
-// decay lets all counts fade, on a tick.
+// decay applies exponential decay to all counts.
 func (h *hotKeys) decay(now time.Duration) {
-	if now <= h.decayed { // the clock of a batch is older than what a question has read in it
+	if now <= h.decayed { // the batch's cached time can be older than a query's clock reading
 		return
 	}
 	by := math.Exp(-(now - h.decayed).Seconds() / rateTau.Seconds())
@@ -166,7 +163,7 @@ func (h *hotKeys) decay(now time.Duration) {
 	}
 }
 
-// least is up to how many samples of a key the sketch may have lost.
+// minCount returns an upper bound on the count of any key that is not in the sketch.
 func (h *hotKeys) least() float64 {
 	if h.used < hotEntries {
 		return 0
@@ -174,23 +171,23 @@ func (h *hotKeys) least() float64 {
 	return h.entries[h.heap[0]].count
 }
 
-// KeyPart is the keys that one loop has seen most.
+// LoopHotKeys is a copy of one event loop's sketch.
 type KeyPart struct {
 	entries []hotEntry
 	least   float64
 }
 
-// KeyPart answers which keys this loop has seen most.
+// HotKeys returns a copy of this event loop's sketch.
 func (u *Counters) KeyPart() KeyPart {
 	u.hot.decay(clock.Mono())
 	return KeyPart{slices.Clone(u.hot.entries[1 : u.hot.used+1]), u.hot.least()}
 }
 
-// Keys answers up to most of the keys that are used most, the most used first, by what the loops have answered.
+// HotKeys merges the event loops' sketches and returns up to limit keys, hottest first.
 func (n *Totals) Keys(parts iter.Seq[KeyPart], most int) []HotKey {
 	type sum struct {
 		hotEntry
-		loops float64 // the sum of least over the loops that know it
+		loops float64 // sum of minCount over the sketches that contain the key
 	}
 	all, least := map[uint64]*sum{}, 0.0
 	for part := range parts {
@@ -213,7 +210,7 @@ func (n *Totals) Keys(parts iter.Seq[KeyPart], most int) []HotKey {
 		if sure := k.count - k.over; sure >= minHotSamples {
 			keys = append(keys, HotKey{
 				Key: append([]byte(nil), k.key[:k.kept]...), Length: k.length, Slot: k.slot, DB: int(k.db), OpsPerSec: sure * perSample,
-				// The deviation of a count of independent samples is its root; that they decay makes it smaller yet.
+				// The standard deviation of a sample count is its square root; decay only lowers it.
 				Error: (k.over + least - k.loops + 2*math.Sqrt(k.count)) * perSample,
 			})
 		}
@@ -224,5 +221,5 @@ func (n *Totals) Keys(parts iter.Seq[KeyPart], most int) []HotKey {
 	return keys[:min(most, len(keys))]
 }
 
-// minHotSamples is how many samples a key must have of its own: of fewer nothing can be said.
+// minHotSamples is how many samples, excluding inherited ones, a key needs to be reported.
 const minHotSamples = 2

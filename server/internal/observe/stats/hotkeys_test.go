@@ -16,7 +16,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command"
 )
 
-// check fails where the heap, the chains or the numbers of a sketch do not fit each other.
+// check verifies the invariants of the sketch's heap, hash chains and counts.
 func (h *hotKeys) check(tb testing.TB) {
 	tb.Helper()
 	chained := 0
@@ -26,7 +26,7 @@ func (h *hotKeys) check(tb testing.TB) {
 				tb.Fatalf("entry %d is in chain %d", i, head)
 			}
 			if chained++; chained > hotEntries {
-				tb.Fatal("a chain is a ring")
+				tb.Fatal("a hash chain has a cycle")
 			}
 		}
 	}
@@ -41,8 +41,7 @@ func (h *hotKeys) check(tb testing.TB) {
 	}
 }
 
-// TestHotSketch compares a sketch with true counts, under random keys of several distributions and decay: no count is too low, and none
-// is too high by more than it says.
+// Under Zipf-distributed keys and decay, no count is too low, or too high by more than its overcount.
 func TestHotSketch(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine does it all")
 	for _, skew := range []float64{1.01, 1.2, 2, 5} {
@@ -81,7 +80,7 @@ func TestHotSketch(t *testing.T) {
 	}
 }
 
-// TestHotSampling: each use of a key is looked at with the same chance, whatever the number of keys of a command.
+// Every key access is equally likely to be sampled, however many keys the command has.
 func TestHotSampling(t *testing.T) {
 	row := command.NewTable(nil).LookupName("mget")
 	for _, keys := range []int{1, 2, 64, 64 * hotEvery} {
@@ -107,7 +106,7 @@ func TestHotSampling(t *testing.T) {
 	}
 }
 
-// TestHotKeysLong: two long keys that begin alike are two.
+// Long keys with the same prefix are counted separately.
 func TestHotKeysLong(t *testing.T) {
 	h := newHotKeys(maphash.MakeSeed(), 0)
 	long := strings.Repeat("x", hotKeyBytes)
@@ -125,11 +124,11 @@ func TestHotKeysLong(t *testing.T) {
 	}
 }
 
-// TestKeySamples: a rate stands for few samples while its slot is new, and for those of rateTau in the long run.
+// A new slot has few samples, and an old one has rateTau's worth.
 func TestKeySamples(t *testing.T) {
 	n := &Totals{began: clock.Mono() - time.Hour}
 	n.tenure.since[1] = n.began
-	n.tenure.since[2] = clock.Mono() + time.Hour // it stays new, however slowly the test runs
+	n.tenure.since[2] = clock.Mono() + time.Hour // in the future, so the slot stays new in a slow test
 	if old, fresh := n.KeySamples(1, 200), n.KeySamples(2, 200); math.Round(old) != 31 || fresh <= 0 || fresh >= 1 {
 		t.Errorf("%.2f samples of an old slot and %.2f of a new one, want 31 and less than 1", old, fresh)
 	}

@@ -9,28 +9,27 @@ import (
 // LatencyBuckets is how many buckets [Latencies] has.
 const LatencyBuckets = 26
 
-// Latencies counts calls by how long they ran. Bucket i has those that took at most 2^i microseconds, and longer than those of the bucket before.
-// The last bucket also has all longer calls.
+// Latencies is a histogram of run times. Bucket i ends at 2^i microseconds, inclusive; the last is unbounded.
 type Latencies [LatencyBuckets]uint64
 
-// The buckets of [Times].
+// Bucket layout of [Histogram].
 const (
-	timeSteps   = 4 // in each doubling of the time
+	timeSteps   = 4 // buckets per power of two
 	timeBuckets = 1 + timeSteps*(LatencyBuckets-1)
 	stepNanos   = 1000 / timeSteps
 )
 
-// Times is [Latencies] with finer buckets, from which percentiles are right to a quarter. The first has the calls of up to a microsecond.
+// Histogram is a finer [Latencies], whose percentiles are accurate to 25%. The first bucket ends at 1 µs.
 type Times [timeBuckets]uint64
 
-// timeBucket is the bucket of a call that has taken longer than a microsecond.
+// timeBucket returns the bucket for took, which must exceed 1 µs.
 func timeBucket(took time.Duration) int {
 	steps := uint64(took-1) / stepNanos
 	doublings := bits.Len64(steps/timeSteps) - 1
 	return min(1+doublings*timeSteps+int(steps>>doublings)-timeSteps, timeBuckets-1)
 }
 
-// timeBound is the longest time of a bucket.
+// timeBound returns the inclusive upper bound of a bucket.
 func timeBound(bucket int) time.Duration {
 	if bucket == 0 {
 		return time.Microsecond
@@ -38,7 +37,7 @@ func timeBound(bucket int) time.Duration {
 	return time.Duration(timeSteps+(bucket-1)%timeSteps+1) * stepNanos << ((bucket - 1) / timeSteps)
 }
 
-// Calls is how many calls are counted.
+// Calls returns the total of all buckets.
 func (t *Times) Calls() (n uint64) {
 	for _, calls := range t {
 		n += calls
@@ -46,14 +45,14 @@ func (t *Times) Calls() (n uint64) {
 	return n
 }
 
-// Add counts the calls of another as well.
+// Add adds other to t.
 func (t *Times) Add(other *Times) {
 	for i, calls := range other {
 		t[i] += calls
 	}
 }
 
-// Latencies joins the buckets of each doubling.
+// Latencies merges the buckets into one per power of two.
 func (t *Times) Latencies() (l Latencies) {
 	for i, calls := range t {
 		l[(i+timeSteps-1)/timeSteps] += calls
@@ -61,7 +60,7 @@ func (t *Times) Latencies() (l Latencies) {
 	return l
 }
 
-// Percentile is a time that so many percent of the calls have not exceeded; 0 = there are no calls.
+// Percentile returns an upper bound on the given percentile, or 0 if the histogram is empty.
 func (t *Times) Percentile(percent float64) time.Duration {
 	rank := max(1, uint64(math.Round(float64(t.Calls())*percent/100)))
 	for i, calls := range t {

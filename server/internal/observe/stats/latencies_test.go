@@ -30,7 +30,7 @@ func TestTimeBuckets(t *testing.T) {
 	}
 }
 
-// TestOneSlowCallAmongMany: the slow log goes by each call, and not by samples.
+// The slow log checks every call, not a sample.
 func TestOneSlowCallAmongMany(t *testing.T) {
 	g := NewStatsGroup(testTable)
 	s, row := g.NewLoop(), testTable.LookupName("get")

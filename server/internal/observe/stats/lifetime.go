@@ -2,11 +2,12 @@ package stats
 
 import "github.com/ringcache/ringcache/internal/clock"
 
-// Lifetime answers the figures that only grow, counted from the start of the node, and how often [Totals.Reset] was called.
+// Lifetime returns the counters since the node started, ignoring resets, and the number of resets.
 func (n *Totals) Lifetime() (counts Counts, resets uint32) { return n.sums(), n.resets.Load() }
 
-// KeyRateShare is the share of their true rate that [Totals.Keys] tells of the keys of a slot. It is below 1 for some seconds after the slot has
-// come here, because rates of keys are means since the start of the node, and rates of slots are means since they came.
+// KeyRateShare returns the fraction of their true rate that [Totals.HotKeys] reports for the keys of slot. It is below
+// 1 for some seconds after the slot arrives, because key rates are averaged since the node started, but slot rates
+// since the slot arrived.
 func (n *Totals) KeyRateShare(slot int) float64 {
 	now := clock.Mono()
 	n.tenure.Lock()
@@ -14,7 +15,8 @@ func (n *Totals) KeyRateShare(slot int) float64 {
 	return fullness(now-max(n.began, n.tenure.since[slot])) / fullness(now-n.began)
 }
 
-// KeySamples is about how many samples [Totals.Keys] has of the keys of a slot with so many requests a second. They are few while the slot is new here.
+// KeySamples estimates how many samples [Totals.HotKeys] has for a slot with the given request rate. A slot that has
+// just arrived has few.
 func (n *Totals) KeySamples(slot int, opsPerSec float64) float64 {
 	now := clock.Mono()
 	n.tenure.Lock()

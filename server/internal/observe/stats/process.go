@@ -6,16 +6,16 @@ import (
 	"syscall"
 )
 
-// Process is what the operating system and Go's runtime say of this process. What the system does not tell is 0.
+// Process holds this process's resource usage. Values that the OS does not provide are 0.
 type Process struct {
 	PID                int
 	CPUUser, CPUSystem float64 // seconds
 	Resident           int64   // bytes
 	Machine            int64   // bytes of memory that the machine has
-	HeapUsed, HeapSize int64   // bytes of Go's heap, and of all that the runtime has got from the system
+	HeapUsed, HeapSize int64   // bytes of Go heap objects, and all bytes mapped by the runtime
 }
 
-// ReadProcess asks the system and the runtime.
+// ReadProcess queries the OS and the Go runtime.
 func ReadProcess() Process {
 	p := Process{PID: os.Getpid()}
 	var r syscall.Rusage

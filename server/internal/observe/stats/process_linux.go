@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// memory answers the bytes that the process has in memory, and those of the machine.
+// memory returns the resident set size and the machine's RAM, in bytes.
 func memory() (resident, machine int64) {
 	var si syscall.Sysinfo_t
 	if syscall.Sysinfo(&si) == nil {

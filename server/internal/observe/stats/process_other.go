@@ -2,5 +2,5 @@
 
 package stats
 
-// memory is not known on this system.
+// memory returns zeros: it is implemented only for Linux.
 func memory() (resident, machine int64) { return 0, 0 }

@@ -5,23 +5,22 @@ import (
 	"time"
 )
 
-// SampleEvery is how often a node calls [Totals.Sample], and rateWindow over how many samples the rates are averaged: Redis's 16 samples of
-// 100 ms.
+// A node calls [Totals.Sample] every SampleEvery, and averages rates over rateWindow samples, as Redis does.
 const (
 	SampleEvery = 100 * time.Millisecond
 	rateWindow  = 16
 )
 
-// rates measures how fast the node works.
+// rates is a ring buffer of counter samples, from which throughput is computed.
 type rates struct {
-	sync.Mutex // guards what follows; a leaf
+	sync.Mutex // leaf lock
 	at         [rateWindow]time.Time
 	ops        [rateWindow]int64
 	in, out    [rateWindow]int64 // bytes
 	n          int               // samples taken
 }
 
-// Sample notes what the node has done until now, and how many bytes its keys take.
+// Sample records the current counters for Rates, and the keyspace's used bytes for Peak.
 func (n *Totals) Sample(now time.Time, used int64) {
 	if used > n.peak.Load() {
 		n.peak.Store(used)
@@ -34,10 +33,10 @@ func (n *Totals) Sample(now time.Time, used int64) {
 	r.n++
 }
 
-// Peak is the most bytes that keys took at a [Totals.Sample].
+// Peak returns the highest memory use passed to [Totals.Sample].
 func (n *Totals) Peak() int64 { return n.peak.Load() }
 
-// Rates answers operations and kilobytes in and out, each per second.
+// Rates returns the recent throughput in ops/s, and the client traffic in kB/s.
 func (n *Totals) Rates() (ops int64, in, out float64) {
 	r := &n.rates
 	r.Lock()

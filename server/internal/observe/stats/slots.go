@@ -14,30 +14,25 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// What the slots are used for.
+// Per-slot statistics. Each event loop counts in private memory. Commands go to a small, cache-hot journal first, which
+// is flushed to the scattered slot counters after each connection read, so that the cache misses overlap.
 //
-// Each loop counts the commands that it runs, by slot, in plain memory that nobody else reads. A command is noted in a journal first, a few
-// bytes in one place that is always in the cache; the counters, of which each is a cache line away from the next, are added to when a
-// connection's read has been worked through, one after the other, so that the processor fetches several lines at once.
+// A slot's CPU time includes overhead: the clock is read after each connection read, and the elapsed time is divided
+// among that read's commands in proportion to their run times. A forwarded request weighs forwardNanos and belongs to
+// no slot. An offloaded command is charged exactly its run time. A multi-slot command is one operation for each slot,
+// with bytes and time split evenly. Replicated writes and replica reads are not counted.
 //
-// A slot is charged more than its commands have taken by themselves. The clock is read once after each read of a connection, and
-// the time since the last reading is divided among the commands of that read, in proportion to what they took. What was forwarded to other nodes
-// meanwhile bears forwardNanos each, and belongs to no slot. A command that ran beside the loops is charged the time that it took.
-//
-// A command with keys in several slots is an operation of each; its bytes and its time are divided among them evenly. What is applied
-// for a primary, and reads that are answered from copies, count nowhere.
-//
-// Rejected: counters in the keyspace, because each command would write to one more cache line, under a lock that readers share; atomic counters,
-// because they cost as much as a lookup; and counting only some commands, because a slot with a few requests a second would seem to have none.
+// Counters in the keyspace would dirty another cache line under a shared lock, atomic counters cost as much as a
+// lookup, and sampling would miss slots with few requests.
 
 const (
-	rateTau      = 10 * time.Second // operations per second are a mean that forgets by 1/e in this time
+	rateTau      = 10 * time.Second // time constant of the exponential moving average of ops/s
 	foldEvery    = time.Second      // how often the recent counts go into the totals and the rates
-	maxJournal   = 512              // commands noted before they are settled, 8 KB
-	maxCharge    = math.MaxInt32    // bytes or nanoseconds of one command that count: so that two of them do not overflow a counter
-	forwardNanos = 150              // what forwarding a request weighs beside the commands that run here
-	minRate      = 1e-3             // operations per second below which it is 0
-	minAge       = time.Second / 4  // that rates are taken to be means over, at least
+	maxJournal   = 512              // journal capacity in commands (8 KB)
+	maxCharge    = math.MaxInt32    // cap on a command's bytes or nanoseconds, so that two fit in a uint32
+	forwardNanos = 150              // assumed cost of forwarding a request
+	minRate      = 1e-3             // lower rates (ops/s) are rounded to 0
+	minAge       = time.Second / 4  // shortest period that a rate is averaged over
 )
 
 // slotCounts are the counts of a slot since the last fold: 16 bytes, four slots in a cache line.
@@ -45,7 +40,7 @@ type slotCounts struct{ ops, in, out, nanos uint32 }
 
 const spillBit = 1 << 31
 
-// slotTotal are the counts of a slot before the last fold.
+// slotTotal holds a slot's counts up to the last fold.
 type slotTotal struct {
 	ops, in, out, nanos uint64
 	rate                float64 // operations per second
@@ -57,34 +52,34 @@ type slotCharge struct {
 	in, out, weight uint32
 }
 
-// slotStats counts what one loop does for each slot. It is the loop's own.
+// slotStats holds one event loop's per-slot counters. Only that loop may use it.
 type slotStats struct {
 	journal   [maxJournal]slotCharge
-	noted     int         // commands in the journal
-	weight    uint64      // of all in the journal
-	last      clock.Ticks // up to when time has been charged
-	stale     bool        // something else has been done since
-	forwarded int64       // Counts[Forwarded] at last
+	noted     int
+	weight    uint64      // sum of the weights in the journal
+	last      clock.Ticks // start of the interval not yet charged
+	stale     bool        // unrelated work was done since last
+	forwarded int64       // Counts[Forwarded] at the start of the interval
 
 	seen   [ring.Slots / 64]uint64 // scratch: all 0 between uses
 	recent [ring.Slots]slotCounts
 	totals [ring.Slots]slotTotal
-	folded time.Duration // monotonic: when recent was folded into totals last
+	folded time.Duration // monotonic time of the last fold
 }
 
 func newSlotStats(now time.Duration) *slotStats {
 	return &slotStats{last: clock.Tick(), folded: now}
 }
 
-// Prefetch has what is counted of a slot brought into the processor's cache.
+// Prefetch loads the slot's counters into the CPU cache.
 func (u *Counters) Prefetch(slot uint16) { prefetch.Line(unsafe.Pointer(&u.slots.recent[slot])) }
 
-// begin is the start of what is charged next.
+// begin starts a new timing interval.
 func (t *slotStats) begin(now clock.Ticks, forwarded int64) {
 	t.last, t.stale, t.forwarded = now, false, forwarded
 }
 
-// divide shares a command out among the slots, each of which may be named several times.
+// divide splits a command's cost evenly among the distinct slots in slots.
 func (t *slotStats) divide(slots []uint16, in, out int, nanos uint32, to func(slotCharge)) {
 	n := 0
 	for _, slot := range slots {
@@ -108,21 +103,21 @@ func (t *slotStats) divide(slots []uint16, in, out int, nanos uint32, to func(sl
 
 func clip(n int) uint32 { return uint32(min(n, maxCharge)) }
 
-// note adds to the journal, which has room.
+// record appends e to the journal, which must not be full.
 func (t *slotStats) note(e slotCharge) {
 	t.journal[t.noted] = e
 	t.noted++
 	t.weight += uint64(e.weight)
 }
 
-// A scale has scaleBits binary places; up to maxScale its product with a weight does not overflow.
+// A scale is a fixed-point factor with scaleBits fraction bits. Up to maxScale, scale*weight cannot overflow.
 const (
 	scaleBits = 16
 	oneScale  = 1 << scaleBits
 	maxScale  = math.MaxInt32
 )
 
-// spread empties the journal into the counters: each command takes its weight, in nanoseconds, times scale.
+// flush moves the journal into the counters, charging each command weight*scale nanoseconds.
 func (t *slotStats) spread(scale uint64) {
 	for _, e := range t.journal[:t.noted] {
 		e.weight = uint32(min(uint64(e.weight)*scale>>scaleBits, maxCharge))
@@ -131,7 +126,6 @@ func (t *slotStats) spread(scale uint64) {
 	t.noted, t.weight = 0, 0
 }
 
-// charge adds to the counters of a slot.
 func (t *slotStats) charge(e slotCharge) {
 	c := &t.recent[e.slot]
 	c.ops++
@@ -143,7 +137,7 @@ func (t *slotStats) charge(e slotCharge) {
 	}
 }
 
-// spill takes what may overflow out of a slot's recent counts before the next fold does.
+// spill moves a slot's recent bytes and time into its totals before they overflow.
 func (t *slotStats) spill(slot uint16) {
 	c, sum := &t.recent[slot], &t.totals[slot]
 	sum.in += uint64(c.in)
@@ -152,10 +146,10 @@ func (t *slotStats) spill(slot uint16) {
 	c.in, c.out, c.nanos = 0, 0, 0
 }
 
-// fold adds the recent counts to the totals, and lets the rates follow. What is counted of slots that are not mine is forgotten: if they
-// come back they begin anew, as in Redis.
+// fold adds the recent counts to the totals and updates the rates. As in Redis, it clears the slots that this node is
+// no longer primary of, so they restart from zero if they return.
 func (t *slotStats) fold(now time.Duration, mine func(slot int) bool) {
-	now = max(now, t.folded) // the clock of a batch is older than what a question has read in it
+	now = max(now, t.folded) // the batch's cached time can be older than a query's clock reading
 	dt := (now - t.folded).Seconds()
 	t.folded = now
 	gain, perOp := 0.0, 1/rateTau.Seconds()
@@ -181,7 +175,7 @@ func (t *slotStats) fold(now time.Duration, mine func(slot int) bool) {
 	}
 }
 
-// reset forgets the counts, not the rates: CONFIG RESETSTAT.
+// reset clears the counts but keeps the rates, for CONFIG RESETSTAT.
 func (t *slotStats) reset() {
 	for slot := range t.totals {
 		t.recent[slot] = slotCounts{}
@@ -189,10 +183,10 @@ func (t *slotStats) reset() {
 	}
 }
 
-// SlotPart is what one loop has counted for each slot.
+// LoopSlotTotals is a copy of one event loop's per-slot counters.
 type SlotPart struct{ totals []slotTotal }
 
-// SlotPart answers what this loop has counted for the slots that are of the node self in the map m.
+// SlotTotals returns this event loop's counters for the slots whose primary in m is self.
 func (u *Counters) SlotPart(m *ring.Map, self ring.Index) SlotPart {
 	u.foldSlots(clock.Mono(), m, self)
 	return SlotPart{slices.Clone(u.slots.totals[:])}
@@ -202,8 +196,8 @@ func (u *Counters) foldSlots(now time.Duration, m *ring.Map, self ring.Index) {
 	u.slots.fold(now, func(slot int) bool { return self != ring.None && m.Slots[slot].Primary == self })
 }
 
-// Slots puts together what the slots of the node self in the map m hold, which is in sizes, and what they are used for, which the loops have
-// answered. The others are zero. Counts begin when the node becomes the slot's primary, or at the last CONFIG RESETSTAT.
+// Slots merges the event loops' counters with the slot sizes. Slots whose primary in m is not self are zero. Counts
+// start when the node becomes the slot's primary, or at the last CONFIG RESETSTAT.
 func (n *Totals) Slots(parts iter.Seq[SlotPart], sizes *[store.Slots]store.SlotSize, m *ring.Map, self ring.Index) []SlotStat {
 	list, nanos := make([]SlotStat, ring.Slots), make([]uint64, ring.Slots)
 	for part := range parts {
@@ -231,19 +225,19 @@ func (n *Totals) Slots(parts iter.Seq[SlotPart], sizes *[store.Slots]store.SlotS
 	return list
 }
 
-// fullness is the part of a rate that its mean has after counting for a time: it is meant for longer.
+// warmupFactor returns the fraction of a constant rate that a moving average starting at 0 reaches after age.
 func fullness(age time.Duration) float64 {
 	return -math.Expm1(-max(age, minAge).Seconds() / rateTau.Seconds())
 }
 
-// tenure says since when this node is primary of what. It is a leaf.
+// slotOwnership records when this node became primary of each slot. Its mutex is a leaf lock.
 type tenure struct {
 	sync.Mutex
 	mine  [ring.Slots]bool
-	since [ring.Slots]time.Duration // monotonic, where mine
+	since [ring.Slots]time.Duration // monotonic time; valid where primary is set
 }
 
-// Follow is told which slots have changed in the map m, in which this node is self. Maps come in their order.
+// ApplyMap records which of the changed slots this node (self) is now primary of. Maps must come in epoch order.
 func (n *Totals) Follow(m *ring.Map, self ring.Index, changed *ring.SlotSet) {
 	now, t := clock.Mono(), &n.tenure
 	t.Lock()

@@ -10,7 +10,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command"
 )
 
-// TestSlotRates drives the counters by a clock of its own: the rate comes near the true one within a few times rateTau, and fades.
+// A slot's rate converges within a few rateTau, and decays when the load stops.
 func TestSlotRates(t *testing.T) {
 	s, now := newSlotStats(0), time.Duration(0)
 	mine := func(int) bool { return true }
@@ -41,7 +41,6 @@ func TestSlotRates(t *testing.T) {
 	}
 }
 
-// TestSlotCountsDoNotOverflow: huge commands between two folds.
 func TestSlotCountsDoNotOverflow(t *testing.T) {
 	s := newSlotStats(0)
 	for range 9 {
@@ -54,7 +53,7 @@ func TestSlotCountsDoNotOverflow(t *testing.T) {
 	}
 }
 
-// TestDivide: the parts of what is divided are the whole, and each slot has one.
+// Each distinct slot gets one share, and the shares add up to the total.
 func TestDivide(t *testing.T) {
 	rng := testenv.Rand(t)
 	s := newSlotStats(0)
@@ -80,7 +79,7 @@ func TestDivide(t *testing.T) {
 	}
 }
 
-// BenchmarkRan is what counting costs a request that comes with fifteen others, each on any slot: the reading of the clock included.
+// BenchmarkRan measures the accounting cost per request, clock reads included, in pipelines of 16 random slots.
 func BenchmarkRan(b *testing.B) {
 	rng := testenv.Rand(b)
 	const together = 16

@@ -8,22 +8,18 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/slowlog"
 )
 
-// How calls get into the slow log.
-//
-// Whoever has run a call tells [CommandStats.Took] its time. That makes the entry, but does not know the client. So whoever has run the whole request asks
-// [CommandStats.TakeSlow] afterwards, and sees to it that the client gets its name.
-
-// slowCalls is what a [CommandStats] knows of the request that runs.
+// slowCalls is the slow log state of the running request. [CommandStats.RecordDuration] creates entries without knowing
+// the client, so the code that runs the request must then call [CommandStats.TakeSlowClient].
 type slowCalls struct {
 	log   *slowlog.Log
-	by    *slowlog.Client // of the entries that it has made; nil = there are none
+	by    *slowlog.Client // shared by the request's entries; nil if it has none
 	quiet bool
 
-	placed *byte    // the first byte of a value that lies in the keyspace: see Placed
-	shown  [][]byte // of its call
+	placed *byte    // first byte of the value; see BeginInPlace
+	shown  [][]byte // arguments saved by BeginInPlace
 }
 
-// Took adds the time of a call that has ended, and makes an entry in the slow log if it was slow.
+// RecordDuration records the run time of a finished call, and adds it to the slow log if it was slow.
 func (s *CommandStats) Took(row *command.Row, args [][]byte, took time.Duration) {
 	s.Time(row, took)
 	if s.slow.log.Wants(took) {
@@ -41,7 +37,8 @@ func (s *CommandStats) Ran(row *command.Row, args [][]byte, reply []byte, took t
 // PassedOn implements [command.Recorder].
 func (s *CommandStats) PassedOn(on bool) { s.passedOn = on }
 
-// Quick is Took for nearly all calls, and short enough to be inlined. It comes directly after Begin and the run. If it reports false, it has done nothing.
+// TryRecordFast is the inlinable fast path of RecordDuration. It must directly follow Begin and the command's
+// execution. If it returns false, it has recorded nothing.
 func (s *CommandStats) Quick(row *command.Row, took time.Duration) bool {
 	if !s.slow.log.IsPlain(took) || s.slow.by != nil {
 		return false
@@ -52,23 +49,23 @@ func (s *CommandStats) Quick(row *command.Row, took time.Duration) bool {
 	return true
 }
 
-// Slow is Took without the counting.
+// LogIfSlow adds a slow call to the slow log without updating the counters.
 func (s *CommandStats) Slow(row *command.Row, args [][]byte, took time.Duration) {
 	if s.slow.log.Wants(took) && s.isEntry(row, took) {
 		s.addEntry(s.Shown(row, args), took)
 	}
 }
 
-// Placed comes before a call whose value lies in the keyspace's memory already, and Unplace after it. When such a call has ended, its key may be gone, and
-// that memory may be another key's. So what the slow log shows of it is copied now.
+// BeginInPlace must precede a call whose value argument already lies in keyspace memory. It copies the arguments for
+// the slow log now, because another key may have reused that memory when the call ends.
 func (s *CommandStats) Placed(row *command.Row, args [][]byte) {
 	s.slow.placed, s.slow.shown = &args[row.ValueAt()][0], row.Shown(args)
 }
 
-// Unplace ends Placed.
+// EndInPlace drops the arguments saved by BeginInPlace.
 func (s *CommandStats) Unplace() { s.slow.placed, s.slow.shown = nil, nil }
 
-// Shown is [Row.Shown] for a call that has run.
+// SlowLogArgs returns the arguments of a finished call as the slow log shows them.
 func (s *CommandStats) Shown(row *command.Row, args [][]byte) [][]byte {
 	if s.slow.placed != nil && slices.ContainsFunc(args, func(arg []byte) bool { return len(arg) > 0 && &arg[0] == s.slow.placed }) {
 		return s.slow.shown
@@ -76,14 +73,15 @@ func (s *CommandStats) Shown(row *command.Row, args [][]byte) [][]byte {
 	return row.Shown(args)
 }
 
-// TookShown is Took for a call of whose arguments only [Row.Shown] is left.
+// RecordWithLogArgs is RecordDuration for arguments that are already in their slow log form.
 func (s *CommandStats) TookShown(row *command.Row, shown [][]byte, took time.Duration) {
 	if s.Time(row, took); s.isEntry(row, took) {
 		s.addEntry(shown, took)
 	}
 }
 
-// isEntry tells the latency monitor of a call, and reports whether it belongs in the slow log. A transaction does only if none of its commands is there already.
+// checkSlow passes a call to the latency monitor and reports whether it belongs in the slow log. A transaction is
+// logged only if none of its commands was.
 func (s *CommandStats) isEntry(row *command.Row, took time.Duration) bool {
 	if s.slow.quiet || row.Index() == len(s.live)-1 {
 		return false
@@ -104,15 +102,15 @@ func (s *CommandStats) addEntry(shown [][]byte, took time.Duration) {
 	s.slow.log.Add(shown, took, s.slow.by)
 }
 
-// HasSlow reports whether entries have been made since the last TakeSlow.
+// HasSlow reports whether slow log entries were added since the last TakeSlowClient.
 func (s *CommandStats) HasSlow() bool { return s.slow.by != nil }
 
-// TakeSlow returns the client of these entries, which the caller has to name; nil = there are none.
+// TakeSlowClient returns the client of the new slow log entries, or nil. The caller must call its Identify.
 func (s *CommandStats) TakeSlow() *slowlog.Client {
 	by := s.slow.by
 	s.slow.by = nil
 	return by
 }
 
-// Quiet keeps calls out of the slow log, or lets them in again. It is for the steps of a transaction over several nodes, whose home logs the whole.
+// SuppressSlowLog turns slow logging off for the steps of a distributed transaction, which the coordinator logs.
 func (s *CommandStats) Quiet(on bool) { s.slow.quiet = on }

@@ -1,7 +1,7 @@
 package stats
 
-// Summary returns s without its tables by row number, which are large and differ between versions. PerCommand keeps one
-// entry, the sum of all rows.
+// Summary returns s without its per-command tables, which are large and indexed differently in each version. PerCommand
+// keeps a single entry with the total.
 func (s *Snapshot) Summary() *Snapshot {
 	var all CommandCount
 	for i := range s.PerCommand {
@@ -12,8 +12,8 @@ func (s *Snapshot) Summary() *Snapshot {
 	return &summary
 }
 
-// Add adds the clients, memory, counters and keys of another node's [Snapshot.Summary]. What identifies the process, its
-// replication streams and its lease stay those of s. Afterwards only the sum of PerCommand has a meaning.
+// Add adds the clients, memory, counters and keys of another node's [Snapshot.Summary]. The identity, replication and
+// lease fields of s are unchanged. Afterwards only the sum of PerCommand is meaningful.
 func (s *Snapshot) Add(o *Snapshot) {
 	s.addClients(o)
 	s.addMemory(o)

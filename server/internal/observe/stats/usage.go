@@ -4,24 +4,24 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command"
 )
 
-// Usage is how commands have been used, on one node or on several. It goes by names, because the rows of two versions have different numbers.
+// Usage holds the command statistics of one or more nodes. It is keyed by name, as indexes vary between versions.
 type Usage struct {
-	Commands map[string]*CommandUsage // by [Row.FullName]
-	Errors   map[string]uint64        // by the first word
+	Commands map[string]*CommandUsage // by full command name
+	Errors   map[string]uint64        // by error prefix
 }
 
-// CommandUsage is how one command has been used.
+// CommandUsage holds the counters and latency histogram of one command.
 type CommandUsage struct {
 	CommandCount
 	Times Times
 }
 
-// NewUsage returns a Usage of nothing.
+// NewUsage returns an empty Usage.
 func NewUsage() *Usage {
 	return &Usage{Commands: map[string]*CommandUsage{}, Errors: map[string]uint64{}}
 }
 
-// UsageOf is the usage of one node, from what a [StatsGroup] has counted. times may be nil.
+// UsageOf builds a Usage from the counts of a [StatsGroup]. times may be nil.
 func UsageOf(t *command.Table, counts []CommandCount, times []*Times, errors []ErrorCount) *Usage {
 	u := NewUsage()
 	for i, n := range counts {
@@ -40,7 +40,7 @@ func UsageOf(t *command.Table, counts []CommandCount, times []*Times, errors []E
 	return u
 }
 
-// Add counts the usage of another node as well.
+// Add adds other to u.
 func (u *Usage) Add(other *Usage) {
 	for name, more := range other.Commands {
 		if more == nil {

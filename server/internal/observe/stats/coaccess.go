@@ -10,28 +10,25 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// Which slots are used together.
-//
-// One in meetEvery of the transactions, scripts and commands on several keys is looked at. Each of its slots meets the first
-// one: that is enough to find groups. A table of bounded size counts the pairs. If it is full, all counts shrink, and pairs
-// without a count go (Misra and Gries, Finding Repeated Elements, 1982). So pairs that meet often stay, however many others
-// there are. Counts fade by themselves, too.
+// Co-access tracking finds slots that are used together, by sampling transactions, scripts and multi-key commands. Each
+// slot is paired with the first one, which suffices to find groups. When the table of pairs is full, all counts are
+// decremented and empty pairs dropped (Misra and Gries: Finding Repeated Elements, 1982), so frequent pairs survive any
+// number of rare ones. Counts also decay over time.
 
 const (
-	meetEvery = 16              // one in so many runs is looked at
-	meetSlots = 64              // a run with more slots is left out: they cannot all live together
-	meetPairs = 1024            // pairs that are counted
-	meetTau   = 5 * time.Second // counts are means that forget by 1/e in this time
+	meetEvery = 16 // one multi-slot request in this many is sampled
+	meetSlots = 64 // requests with more slots are ignored: they cannot be colocated
+	meetPairs = 1024
+	meetTau   = 5 * time.Second // time constant of the exponential decay
 )
 
-// meetings counts pairs of slots.
 type meetings struct {
-	sync.Mutex // a leaf
+	sync.Mutex // leaf lock
 	pairs      map[[2]uint16]float64
-	faded      time.Duration // monotonic: until when counts have faded
+	faded      time.Duration // monotonic time of the last decay
 }
 
-// Met notes slots that have been used together. It counts for meetEvery runs.
+// RecordCoAccess records one sample of slots used together. It stands for coAccessEvery requests.
 func (n *Totals) Met(slots []uint16) {
 	m := &n.meetings
 	m.Lock()
@@ -63,7 +60,7 @@ func (m *meetings) fade(now time.Duration) {
 	m.shrink(func(count float64) float64 { return count * part })
 }
 
-// shrink changes all counts, and drops pairs that have less than half of one.
+// shrink applies by to every count, and drops pairs left with less than half a sample.
 func (m *meetings) shrink(by func(float64) float64) {
 	for pair, count := range m.pairs {
 		if count = by(count); count < meetEvery/2 {
@@ -74,7 +71,7 @@ func (m *meetings) shrink(by func(float64) float64) {
 	}
 }
 
-// Meetings says which slots have been used together lately, at this node or by transactions that began here.
+// CoAccesses returns the slot pairs recently used together on this node or in transactions it coordinated.
 func (n *Totals) Meetings() []ring.Meeting {
 	m := &n.meetings
 	m.Lock()
@@ -90,7 +87,7 @@ func (n *Totals) Meetings() []ring.Meeting {
 	return list
 }
 
-// Met looks at one in meetEvery runs of the loop that had several slots.
+// SampleCoAccess counts a multi-slot request, and records the slots of one in coAccessEvery.
 func (u *Counters) Met(slots []uint16) {
 	if u.meets++; u.meets%meetEvery == 0 && len(slots) <= meetSlots {
 		u.node.Met(slots)

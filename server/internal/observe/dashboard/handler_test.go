@@ -21,10 +21,10 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/httpd"
 )
 
-// fake is a node with its views. It notes what it is asked.
+// fake implements Node and Views, and records the calls it gets.
 type fake struct {
 	password string
-	refuses  error         // is the answer to every action and view
+	refuses  error         // returned by every action and view
 	hangs    chan struct{} // actions and views wait for it to be closed, unless it is nil
 
 	mu    sync.Mutex
@@ -73,7 +73,7 @@ func pageOf(f *fake) *Page {
 	return New(Options{Node: f, Views: f, Hosts: httpd.ParseHosts("Cache.example:8000"), Guesses: new(httpd.Guesses), Log: slog.New(slog.DiscardHandler)})
 }
 
-// request is one that the page's scripts could send. With a body it is a POST.
+// request builds a request like those of the dashboard's scripts: a POST if it has a body, else a GET.
 func request(path, body string) *http.Request {
 	method := http.MethodGet
 	if body != "" {
@@ -139,7 +139,7 @@ func TestOtherOrigins(t *testing.T) {
 	}
 }
 
-// TestFiles checks that every file is there to which another refers, and that browsers can keep them.
+// Every referenced file is served and cacheable, and every embedded file is referenced.
 func TestFiles(t *testing.T) {
 	p, reference := pageOf(&fake{password: "secret"}), regexp.MustCompile(`(?:from "\./|src="|href=")([^"]+)"`)
 	names := []string{""}
@@ -227,7 +227,7 @@ func TestActionsAreBounded(t *testing.T) {
 	})
 }
 
-// TestPagesShareAnswers has a hundred pages ask twice a second for a minute. The cluster is asked once in two seconds, whether it answers or not.
+// A hundred browsers poll twice a second, but the cluster is queried only every two seconds, even if that fails.
 func TestPagesShareAnswers(t *testing.T) {
 	for _, refuses := range []error{nil, errors.New("trouble")} {
 		synctest.Test(t, func(t *testing.T) {
@@ -282,7 +282,7 @@ func TestAnswersAreBounded(t *testing.T) {
 	})
 }
 
-// FuzzRequest checks that nothing reaches a node with a password from somebody who has no session, and that no request makes the page panic.
+// If the node has a password, no request reaches it without a session. No request causes a panic.
 func FuzzRequest(f *testing.F) {
 	f.Add("127.0.0.1:8000", "/api/logs", "level=warn&node=x", "", "", "ringcache-a1=x", "token")
 	f.Add("[::1]", "/api/drain", "", `{"node":"a1"}`, "http://[::1]", "", "none")

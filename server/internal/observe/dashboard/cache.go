@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// maxShared bounds how many different answers are kept, or being made, at a time. One page asks for fewer than ten.
+// maxCacheEntries includes entries still being filled. One browser needs fewer than ten.
 const maxShared = 64
 
-// shared lets all pages that ask the same get one answer, so that a hundred pages ask the cluster no more often than one. The zero value is ready.
+// responseCache coalesces identical requests and briefly caches the result. The zero value is ready.
 type shared struct {
 	mu struct {
 		sync.Mutex
@@ -25,8 +25,8 @@ type answer struct {
 	err  error
 }
 
-// get returns the answer to a question. It calls produce unless that is under way, or has returned less than keep ago. Errors are shared as well: a
-// cluster in trouble should not be asked more often. The end of ctx ends the waiting of this caller alone.
+// get returns the response for key, calling produce unless a call is in flight or finished within ttl. Errors are
+// cached too, to spare a struggling cluster. Canceling ctx affects only this caller.
 func (s *shared) get(ctx context.Context, question string, keep time.Duration, produce func() ([]byte, error)) ([]byte, error) {
 	a, first := s.find(question)
 	if a == nil {
@@ -43,7 +43,7 @@ func (s *shared) get(ctx context.Context, question string, keep time.Duration, p
 	}
 }
 
-// find returns the answer to a question, and whether the caller is to fill it. It returns nil if there is no room.
+// find returns the entry for key, or nil if the cache is full. If first is set, the caller must fill the entry.
 func (s *shared) find(question string) (a *answer, first bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -53,7 +53,8 @@ func (s *shared) find(question string) (a *answer, first bool) {
 	if s.mu.answers == nil {
 		s.mu.answers = map[string]*answer{}
 	}
-	a = &answer{made: make(chan struct{}), err: errors.New("the node has failed to answer")} // which stays if produce panics
+	// err remains if produce panics
+	a = &answer{made: make(chan struct{}), err: errors.New("the node has failed to answer")}
 	s.mu.answers[question] = a
 	return a, true
 }

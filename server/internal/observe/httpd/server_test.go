@@ -70,7 +70,8 @@ func TestRoutes(t *testing.T) {
 		{"", "GET /metrics", "b.example", browser, 200, "figures"},
 
 		{"pw", "GET /metrics", "localhost", "", 401, ""},
-		{"pw", "GET /metrics", "any.example", browser, 403, ""}, // another website must not get the browser to ask for the password
+		// another website must not get the browser to ask for the password
+		{"pw", "GET /metrics", "any.example", browser, 403, ""},
 		{"pw", "GET /metrics", "any.example", "Authorization: bearer pw", 200, "figures"},
 		{"pw", "GET /metrics", "any.example", "Authorization: Bearer pw2", 401, ""},
 		{"pw", "GET /metrics", "any.example", "Authorization: Bearer", 401, ""},
@@ -92,7 +93,7 @@ func TestRoutes(t *testing.T) {
 	}
 }
 
-// FuzzMetricsAccess: a browser gets the metrics only with the password, and only by a name that is allowed.
+// A browser gets the metrics only with the password and an allowed host name.
 func FuzzMetricsAccess(f *testing.F) {
 	f.Add("localhost:80", "Bearer pw")
 	f.Add("[::1]", "Basic OnB3")

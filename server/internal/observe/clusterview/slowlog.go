@@ -17,10 +17,10 @@ const (
 	topicEventsReset = "latency-reset"
 )
 
-// pageEntries is how many entries of the slow log are in one answer. The longest has about 11 KB of JSON.
+// pageEntries is the number of slow log entries per RPC reply. An entry takes up to about 11 KB of JSON.
 const pageEntries = 256
 
-// slowPage asks for the entries whose ids are below an id.
+// slowPage requests up to Count entries with IDs below Before.
 type slowPage struct {
 	Before uint64
 	Count  int
@@ -44,7 +44,7 @@ func (s scope) SlowLog(count int) []slowlog.Entry {
 	return entries
 }
 
-// slowLog is the newest entries. Each node keeps slowlog-max-len of them, and all together show no more than that.
+// slowLog returns the newest entries of all nodes. slowlog-max-len limits the merged list as well as each node's.
 func (s scope) slowLog(ctx context.Context, count int) (entries []slowlog.Entry, missing []rpc.MissingNode) {
 	count = min(count, s.SlowSettings().MaxLen)
 	all := each(s, func(m rpc.Member) ([]slowlog.Entry, error) { return s.slowOf(ctx, m, count) })

@@ -8,13 +8,13 @@ import (
 	"time"
 )
 
-// pass lets time go by in a bubble, until all nodes have done what was due.
+// advance moves the synctest clock forward by d and waits until all goroutines are idle.
 func pass(d time.Duration) {
 	<-time.After(d)
 	synctest.Wait()
 }
 
-// inCluster runs a test with nodes that have just started, on a clock of its own.
+// inCluster runs test against a new cluster in a synctest bubble.
 func inCluster(t *testing.T, nodes int, test func(t *testing.T, c *cluster)) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, nodes)
@@ -23,7 +23,7 @@ func inCluster(t *testing.T, nodes int, test func(t *testing.T, c *cluster)) {
 	})
 }
 
-// TestWarningsOutliveTheirNode: they are there while it is dead, after it has started again, and after all others have, too.
+// Warnings survive their node's crash, its restart, and a rolling restart of the cluster.
 func TestWarningsOutliveTheirNode(t *testing.T) {
 	for _, nodes := range []int{2, 3, 6} {
 		inCluster(t, nodes, func(t *testing.T, c *cluster) {
@@ -53,7 +53,6 @@ func TestWarningsOutliveTheirNode(t *testing.T) {
 	}
 }
 
-// TestQuietNodesSayNothing: nothing is sent but warnings, and each of them once to each keeper.
 func TestQuietNodesSayNothing(t *testing.T) {
 	inCluster(t, 6, func(t *testing.T, c *cluster) {
 		before, _ := c.traffic()
@@ -67,7 +66,7 @@ func TestQuietNodesSayNothing(t *testing.T) {
 	})
 }
 
-// TestKeepersThatFail: the next node takes the place of one that does not answer, and one that hangs delays no other.
+// The next node substitutes for an unreachable backup, and a hung backup delays no other.
 func TestKeepersThatFail(t *testing.T) {
 	inCluster(t, 5, func(_ *testing.T, c *cluster) {
 		c.set(1, hung)
@@ -86,7 +85,7 @@ func TestKeepersThatFail(t *testing.T) {
 	})
 }
 
-// TestKeeperComesBack: it gets what it has missed, without a new warning, and is asked seldom meanwhile.
+// An unreachable backup is retried with backoff, and catches up without needing a new warning.
 func TestKeeperComesBack(t *testing.T) {
 	inCluster(t, 2, func(t *testing.T, c *cluster) {
 		c.set(1, hung)
@@ -103,7 +102,7 @@ func TestKeeperComesBack(t *testing.T) {
 	})
 }
 
-// TestLastWords: the line is at the keepers when the call returns, also in the pause behind a flood, and although others fail.
+// A fatal line is on a backup when the log call returns, despite rate limiting and failing backups.
 func TestLastWords(t *testing.T) {
 	inCluster(t, 5, func(t *testing.T, c *cluster) {
 		c.set(1, hung)
@@ -123,7 +122,7 @@ func TestLastWords(t *testing.T) {
 	})
 }
 
-// TestFloodOfWarnings: the keepers get a bounded part of it, with its last line and the rare warning in its middle.
+// Backups get a bounded part of a flood, including its last line and a rare warning in the middle.
 func TestFloodOfWarnings(t *testing.T) {
 	inCluster(t, 2, func(t *testing.T, c *cluster) {
 		const seconds, perMilli = 3, 17
@@ -153,7 +152,7 @@ func TestFloodOfWarnings(t *testing.T) {
 	})
 }
 
-// TestCrashLoop: a node that starts again and again does not push out the warnings of another.
+// A node in a crash loop does not displace another node's warnings.
 func TestCrashLoop(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
 		c.nodes[0].log.Warn("precious")

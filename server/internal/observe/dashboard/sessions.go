@@ -11,21 +11,21 @@ import (
 )
 
 const (
-	maxSessions = 256                // one more ends the session that has been idle longest
-	sessionIdle = 12 * time.Hour     // a session ends when it has not been used for so long
-	sessionLife = 7 * 24 * time.Hour // and when it is so old
+	maxSessions = 256                // beyond this, the least recently used session is evicted
+	sessionIdle = 12 * time.Hour     // idle timeout
+	sessionLife = 7 * 24 * time.Hour // maximum age
 )
 
-// A session has two secrets, and a request needs both. One is a cookie, which scripts cannot read. But a browser sends cookies to every port of a host,
-// so any other server there gets to see it. The other is a token, which the page keeps in the storage of its own origin and sends as pageHeader.
+// secrets authenticate a session, and a request needs both. The cookie is hidden from scripts, but browsers send it to
+// every port of the host. The token stays in the origin's storage and is sent as csrfHeader.
 type secrets struct{ cookie, token string }
 
-// digest is what the node remembers of the secrets. The time that it takes to look a digest up tells nothing about them.
+// digest returns the key under which the session is stored. Hashing keeps lookup timing from leaking the secrets.
 func (s secrets) digest() [sha256.Size]byte { return sha256.Sum256([]byte(s.cookie + "\n" + s.token)) }
 
 type session struct{ began, used time.Time }
 
-// logins are the sessions of this node. The zero value is ready.
+// sessionStore holds this node's login sessions. The zero value is ready.
 type logins struct {
 	mu struct {
 		sync.Mutex
@@ -33,7 +33,8 @@ type logins struct {
 	}
 }
 
-// begin begins a session if correct says that the password is right. correct runs under the lock, so that no session with an old password outlives endAll.
+// begin creates a session if correct accepts the password. correct runs under the lock, so that a login with an old
+// password cannot race with endAll.
 func (l *logins) begin(now time.Time, correct func() bool) (s secrets, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -51,7 +52,7 @@ func (l *logins) begin(now time.Time, correct func() bool) (s secrets, ok bool) 
 	return s, true
 }
 
-// endIdlest makes room for a session. The lock is held.
+// endIdlest evicts the least recently used session. The caller must hold l.mu.
 func (l *logins) endIdlest(now time.Time) {
 	var idlest [sha256.Size]byte
 	since := now
@@ -63,7 +64,7 @@ func (l *logins) endIdlest(now time.Time) {
 	delete(l.mu.sessions, idlest)
 }
 
-// use reports whether the secrets are those of a session that lasts.
+// use reports whether s belongs to an unexpired session, and if so resets its idle time.
 func (l *logins) use(s secrets, now time.Time) bool {
 	digest := s.digest()
 	l.mu.Lock()
@@ -92,8 +93,8 @@ func (l *logins) endAll() {
 // EndSessions logs everybody out.
 func (p *Page) EndSessions() { p.logins.endAll() }
 
-// cookie is the cookie of this node. Nodes on one host share the browser's cookies, so the name has the node's id in it. Without a path, the browser
-// sends it only below api/, wherever a proxy has put that.
+// cookie builds the session cookie. Its name contains the node ID, because nodes on one host share cookies. It has no
+// Path, so the browser scopes it to api/, even under a proxy's prefix.
 func (p *Page) cookie(r *http.Request, value string, maxAge int) *http.Cookie {
 	return &http.Cookie{
 		Name: p.cookieName(), Value: value, MaxAge: maxAge, HttpOnly: true, SameSite: http.SameSiteStrictMode,
@@ -111,7 +112,7 @@ func (p *Page) secretsOf(r *http.Request) secrets {
 	return s
 }
 
-// loggedIn serves an endpoint only within a session, if the node has a password.
+// requireLogin rejects requests without a session, if the node has a password.
 func (p *Page) loggedIn(next endpoint) endpoint {
 	return func(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 		if p.opt.Node.PasswordSet() && !p.logins.use(p.secretsOf(r), time.Now()) {

@@ -11,33 +11,33 @@ import (
 )
 
 const (
-	bookBytes    = 1 << 20  // of its own lines a node keeps: about 5,000
-	warningBytes = 64 << 10 // of the warnings of one run a keeper keeps: about 300
+	bookBytes    = 1 << 20  // capacity for a node's own lines: about 5,000
+	warningBytes = 64 << 10 // capacity for one run's warnings on a backup: about 300
 )
 
-// Book has the newest lines of this process. Any goroutine may use it.
+// Buffer holds the recent log lines of this process. It is safe for concurrent use.
 type Book struct {
-	run    uint64        // names the process in the whole cluster
-	warned chan struct{} // capacity 1: there is a new warning
+	run    uint64        // random ID of this process, unique in the cluster
+	warned chan struct{} // signals a new warning; capacity 1
 	shared atomic.Pointer[Shared]
 
 	mu struct {
 		sync.Mutex
 		all      *shelf
-		warnings *shelf // what the keepers should have
+		warnings *shelf // the lines to replicate to the backups
 		end      place
-		order    int64 // of the last line
+		order    int64 // sort key of the last line
 	}
 }
 
-// NewBook makes an empty book.
+// NewBuffer returns an empty Buffer.
 func NewBook() *Book {
 	b := &Book{run: rand.Uint64(), warned: make(chan struct{}, 1)}
 	b.mu.all, b.mu.warnings = newShelf(bookBytes), newShelf(warningBytes)
 	return b
 }
 
-// add numbers a line and keeps it.
+// add assigns l its position and stores it.
 func (b *Book) add(l *line) {
 	l.clean()
 	b.mu.Lock()
@@ -56,14 +56,14 @@ func (b *Book) add(l *line) {
 	}
 }
 
-// after is [shelf.after] for all lines. It also returns the place of the last line.
+// after calls [lineStore.after] under the lock, and also returns the position of the last line.
 func (b *Book) after(number uint64, least level) ([]*line, place) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.mu.all.after(number, least), b.mu.end
 }
 
-// warningsAfter returns the warnings for a keeper that has those up to a number, in their order.
+// warningsAfter returns the warnings after line number, in order.
 func (b *Book) warningsAfter(number uint64) []*line {
 	b.mu.Lock()
 	lines := b.mu.warnings.after(number, levelWarn)
@@ -81,23 +81,23 @@ func signal(c chan<- struct{}) {
 
 type lastWordsKey struct{}
 
-// LastWords returns the context for a line after which the process ends. Logging with it waits a moment, until other nodes have the line.
+// FatalContext marks the last line before the process exits. Logging with it waits briefly for the backups.
 func LastWords() context.Context {
 	return context.WithValue(context.Background(), lastWordsKey{}, true)
 }
 
-// AreLastWords reports whether a line is logged with the context of [LastWords].
+// IsFatal reports whether ctx comes from [FatalContext].
 func AreLastWords(ctx context.Context) bool { return ctx.Value(lastWordsKey{}) != nil }
 
-// Handler is a slog.Handler that writes into a book.
+// Handler is a slog.Handler that writes to a Buffer.
 type Handler struct {
 	book   *Book
 	least  slog.Leveler
 	attrs  [][2]string
-	prefix string // of keys: the groups, each with a dot
+	prefix string // key prefix: the open groups, each followed by a dot
 }
 
-// Handler returns a handler that writes the lines of a level and above into the book.
+// Handler returns a handler that writes lines of minLevel or higher to b.
 func (b *Book) Handler(least slog.Leveler) *Handler { return &Handler{book: b, least: least} }
 
 // Enabled implements slog.Handler.
@@ -121,7 +121,7 @@ func (h *Handler) Handle(ctx context.Context, r slog.Record) error {
 	return nil
 }
 
-// appendAttr appends an attribute as text. A group becomes its members.
+// appendAttr appends a as text, flattening groups.
 func (h *Handler) appendAttr(to [][2]string, a slog.Attr) [][2]string {
 	if a.Value = a.Value.Resolve(); a.Value.Kind() == slog.KindGroup {
 		inner := h.within(a.Key)

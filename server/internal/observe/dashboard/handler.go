@@ -1,14 +1,8 @@
-// Package dashboard serves the page on which people watch and steer the whole cluster.
+// Package dashboard serves the web UI for monitoring and administering the cluster.
 //
-// The page is the files in static/: HTML, CSS and JavaScript modules that are embedded as they are. Its scripts ask for JSON below api/.
-//
-//   - guard.go keeps other websites out.
-//   - logins.go knows who has given the password.
-//   - shows.go answers what the page shows, and shared.go lets all open pages share these answers.
-//   - actions.go starts what people ask for.
-//   - views.go has the views of slots and hot keys.
-//
-// Nothing here runs while no page is open.
+// The UI is plain HTML, CSS and JavaScript, embedded from static/, and polls a JSON API under api/. The API accepts
+// only same-origin requests, and requires a login if the node has a password. Responses are cached, so more browsers do
+// not mean more cluster load. Nothing runs while no browser is connected.
 package dashboard
 
 import (
@@ -28,7 +22,7 @@ import (
 // maxBody bounds the body of a request, in bytes. The longest thing in it is a password.
 const maxBody = 64 << 10
 
-// Node is what the page needs of the node that serves it. The methods are those of admin.Node.
+// Node is the subset of admin.Node that the dashboard uses.
 type Node interface {
 	PasswordSet() bool
 	CheckPassword(user, password string) bool
@@ -40,33 +34,33 @@ type Node interface {
 	Drain(id string, on bool) (handed, stuck int, err error)
 }
 
-// Views is what the page needs of a [rpc.Registry].
+// Views is the subset of [rpc.Registry] that the dashboard uses.
 type Views interface {
 	Self() rpc.Member
 	Members() []rpc.Member
 	View(ctx context.Context, name string, query []byte) ([]byte, error)
 }
 
-// Options say what a page shows, and to whom.
+// Options configures a [Handler].
 type Options struct {
 	Node    Node
 	Views   Views
 	Hosts   httpd.Hosts
-	Guesses *httpd.Guesses // the same as /metrics has
+	Guesses *httpd.Guesses // shared with /metrics
 	Log     *slog.Logger
 }
 
-// Page is an http.Handler. Any goroutine may use it.
+// Handler serves the dashboard. It is safe for concurrent use.
 type Page struct {
 	opt     Options
 	mux     *http.ServeMux
 	logins  logins
 	answers shared
-	acting  chan struct{} // holds one value for each action that runs
+	acting  chan struct{} // limits concurrent actions
 	denied  seldom.Line
 }
 
-// New makes a Page. Call [Page.EndSessions] whenever the password has changed.
+// New returns a Handler. Call [Handler.EndSessions] whenever the password changes.
 func New(opt Options) *Page {
 	p := &Page{opt: opt, mux: http.NewServeMux(), acting: make(chan struct{}, maxActions)}
 	for name, file := range staticFiles() {
@@ -79,7 +73,7 @@ func New(opt Options) *Page {
 	return p
 }
 
-// ServeHTTP answers a request of a browser.
+// ServeHTTP implements http.Handler.
 func (p *Page) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	protect(w.Header())
 	if !p.opt.Hosts.Allow(r.Host) {
@@ -90,23 +84,21 @@ func (p *Page) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	p.mux.ServeHTTP(w, r)
 }
 
-// endpoint answers a request below api/ with JSON.
+// endpoint handles an API request and returns the JSON response.
 type endpoint func(w http.ResponseWriter, r *http.Request) ([]byte, error)
 
-// refusal is an error with its HTTP status.
 type refusal struct {
 	status int
 	text   string
 }
 
-// Error is the text for the person at the page.
 func (r *refusal) Error() string { return r.text }
 
 func refuse(status int, format string, args ...any) error {
 	return &refusal{status, fmt.Sprintf(format, args...)}
 }
 
-// reply sends what an endpoint has returned.
+// reply writes an endpoint's result or error as JSON.
 func reply(w http.ResponseWriter, body []byte, err error) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
@@ -121,7 +113,6 @@ func reply(w http.ResponseWriter, body []byte, err error) {
 	_, _ = w.Write(body) // the browser may have gone
 }
 
-// readBody reads the JSON object of a request.
 func readBody(r *http.Request, into any) error {
 	body, err := io.ReadAll(r.Body)
 	if err == nil {

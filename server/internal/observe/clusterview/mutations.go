@@ -9,25 +9,26 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// An order is a question that changes something. It may arrive twice, and must be done once: a second CLIENT KILL would close the clients that have just come back.
+// A mutation is an RPC with side effects. It may be delivered twice and must be deduplicated: a repeated CLIENT KILL
+// would close the clients that have just reconnected.
 type order[Q any] struct {
 	ID   uint64
 	What Q
 }
 
-// keptOrders is how many orders a node remembers. A repeat follows within moments, and a node gives only some dozen orders at a time.
+// dedupCapacity is ample: duplicates follow within moments, and a node sends only dozens of mutations at a time.
 const keptOrders = 4096
 
-// orders are the last orders that a node has got.
+// dedupCache holds the results of the most recent mutations.
 type orders struct {
 	mu struct {
-		sync.Mutex // a leaf
+		sync.Mutex // leaf lock
 		done       map[uint64]func() any
 		ids        []uint64 // oldest first
 	}
 }
 
-// once returns the result of the order with that id. Only the first call has do make it.
+// do runs the function on the first call for id, and returns that result on every call.
 func (o *orders) once(id uint64, do func() any) any {
 	o.mu.Lock()
 	result := o.mu.done[id]
@@ -46,14 +47,14 @@ func (o *orders) once(id uint64, do func() any) any {
 	return result()
 }
 
-// obey has fn do the orders of a topic, each once.
+// handleMutation registers fn as the deduplicated handler of topic.
 func obey[Q, A any](n *Collector, topic string, fn func(Q) A) {
 	rpc.HandleTopic(n.opt.Survey, topic, func(_ context.Context, _ ring.NodeID, o order[Q]) (any, error) {
 		return n.orders.once(o.ID, func() any { return fn(o.What) }), nil
 	})
 }
 
-// tell gives all nodes of a scope an order.
+// mutateAll sends a mutation to every node in s.
 func tell[A, Q any](s scope, topic string, what Q) []rpc.Result[A] {
 	return ask[A](s, topic, order[Q]{rand.Uint64(), what})
 }

@@ -18,7 +18,7 @@ func TestOrderIsDoneOnce(t *testing.T) {
 		o.once(100+id, count)
 	}
 	if len(o.mu.done) != keptOrders {
-		t.Errorf("%d orders are kept", len(o.mu.done))
+		t.Errorf("%d results are cached", len(o.mu.done))
 	}
 }
 
@@ -33,10 +33,11 @@ func TestPausesCombine(t *testing.T) {
 		{pausing{What: command.PauseWrites, For: 0, Shared: true, At: 2}, command.PauseAll, time.Minute},
 		{pausing{What: command.PauseWrites, For: 3 * time.Hour, Shared: true, At: 3}, command.PauseAll, 2 * time.Hour},
 		{pausing{Shared: true, At: 5}, command.NoPause, 0},
-		{pausing{What: command.PauseAll, For: time.Hour, Shared: true, At: 4}, command.NoPause, 0}, // overtaken by its end
+		// arrives after its own unpause
+		{pausing{What: command.PauseAll, For: time.Hour, Shared: true, At: 4}, command.NoPause, 0},
 		{pausing{What: command.PauseWrites, For: time.Hour, Shared: true, At: 7}, command.PauseWrites, time.Minute},
-		{pausing{Shared: true, At: 6}, command.PauseWrites, time.Minute}, // the end of an earlier one
-		{pausing{}, command.NoPause, 0}, // at the shard port
+		{pausing{Shared: true, At: 6}, command.PauseWrites, time.Minute}, // late unpause of an earlier pause
+		{pausing{}, command.NoPause, 0}, // local unpause, from the shard port
 	} {
 		p.take(step.order, func() {})
 		if got := p.left(); got.What != step.what || got.For < step.least {

@@ -5,25 +5,24 @@ import (
 	"slices"
 )
 
-// A shelf that is full drops the oldest line of the *kind* that takes the most room. So a flood pushes out only its own older lines.
+// A full lineStore drops the oldest line of the kind that uses the most memory, so a flood evicts only itself.
 //
-// Lines are of one kind if they have the same level and their messages begin with the same letters. Digits don't count, because they are
-// what differs within a flood. Scripts can log any text, and so could make a new kind with each line. But their messages have the same
-// words before the first colon, which makes them one *family*, and a family has only a few kinds.
+// Lines are of one kind if they share a level and a message prefix, ignoring digits. Scripts could create a new kind
+// with every line, so kinds with the same text before the first colon form a family of limited size.
 const (
-	kindBytes   = 80  // of a message that decide its kind
+	kindBytes   = 80  // length of the message prefix that determines the kind
 	familyKinds = 16  // further kinds of a family count as one
 	maxKinds    = 256 // further kinds count as one for each level
 )
 
-// shelf has lines of one run, up to a number of bytes. Its owner guards it.
+// lineStore holds one run's lines within a memory budget. It is not safe for concurrent use.
 type shelf struct {
 	most, size int // bytes
 	kinds      map[uint64]*kind
-	families   map[uint64]int // how many kinds each has
+	families   map[uint64]int // number of kinds per family
 }
 
-// kind is the lines of one kind, by their numbers.
+// kind holds similar lines, sorted by line number.
 type kind struct {
 	key, family uint64
 	level       level
@@ -51,7 +50,7 @@ func keysOf(l *line) (family, key uint64) {
 	return cmp.Or(family, key), key
 }
 
-// kindOf finds or makes the kind to which a line belongs.
+// kindOf returns l's kind, creating it if needed.
 func (s *shelf) kindOf(l *line) *kind {
 	family, key := keysOf(l)
 	if k := s.kinds[key]; k != nil {
@@ -72,7 +71,7 @@ func (s *shelf) kindOf(l *line) *kind {
 	return k
 }
 
-// find is where the line with a number is or would be.
+// find returns the index of line number in k.lines, or its insertion point.
 func (k *kind) find(number uint64) (at int, found bool) {
 	if n := len(k.lines); n == 0 || k.lines[n-1].Place.number() < number {
 		return n, false
@@ -80,7 +79,7 @@ func (k *kind) find(number uint64) (at int, found bool) {
 	return slices.BinarySearchFunc(k.lines, number, func(l *line, number uint64) int { return cmp.Compare(l.Place.number(), number) })
 }
 
-// add puts a line on the shelf. Lines may come in any order, and more than once.
+// add stores l. It accepts lines out of order and ignores duplicates.
 func (s *shelf) add(l *line) {
 	k := s.kindOf(l)
 	at, found := k.find(l.Place.number())
@@ -95,10 +94,10 @@ func (s *shelf) add(l *line) {
 	}
 }
 
-// largest is the kind that has to give up a line after one was added to the kind added. A new kind keeps its only line.
+// largest returns the kind to evict from after a line was put in added. A new kind keeps its only line.
 func (s *shelf) largest(added *kind) *kind {
 	if added.size > s.size/2 && len(added.lines) > 1 {
-		return added // a flood need not look at the others
+		return added // fast path for floods
 	}
 	var largest *kind
 	for _, k := range s.kinds {
@@ -123,8 +122,7 @@ func (s *shelf) dropOldest(k *kind) {
 	}
 }
 
-// after returns the lines of a level and above whose numbers are higher than number. They are in no order, so that the caller can
-// sort them without the lock.
+// after returns the lines of minLevel or higher after line number. The caller sorts them, outside its lock.
 func (s *shelf) after(number uint64, least level) (lines []*line) {
 	for _, k := range s.kinds {
 		if k.level >= least {

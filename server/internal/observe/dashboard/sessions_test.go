@@ -89,7 +89,7 @@ func TestSessionsEnd(t *testing.T) {
 			<-time.After(time.Second)
 			logIn(t, p)
 			if !busy.admitted(p) {
-				t.Fatal("a busy session has made room")
+				t.Fatal("a busy session was evicted")
 			}
 		}
 		if idle.admitted(p) || len(p.logins.mu.sessions) != maxSessions {

@@ -13,7 +13,6 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// The topics between nodes, and the view.
 const (
 	topicRead = "logs"
 	topicKeep = "logs-keep"
@@ -21,20 +20,20 @@ const (
 )
 
 const (
-	// keepers is how many nodes get the warnings of a node. They are those that follow it in the order of the ids, and answer.
+	// backupCount nodes store a node's warnings: the next reachable ones in ID order.
 	keepers = 3
-	// After a parcel, its keeper gets nothing for parcelPause, and for pausePerByte for each of its bytes. So a single warning leaves at
-	// once, and a flood takes 128 kB a second for each keeper at most.
+	// After each send, a backup gets nothing for sendPause plus pausePerByte per byte sent. A single warning thus
+	// leaves immediately, while a flood is limited to 128 kB/s per backup.
 	parcelPause  = 5 * time.Millisecond
 	pausePerByte = 8 * time.Microsecond
-	// While too few keepers answer, the node tries again after firstRetry. The wait doubles up to longestRetry.
+	// Bounds of the exponential backoff while too few backups are reachable.
 	firstRetry   = time.Second
 	longestRetry = time.Minute
-	// lastWordsPatience is how long a node that ends waits for its keepers.
+	// flushTimeout is how long an exiting node waits for its backups.
 	lastWordsPatience = 250 * time.Millisecond
 )
 
-// Shared is a book that is connected to a cluster.
+// Service connects a Buffer to the cluster.
 type Shared struct {
 	book   *Book
 	node   *rpc.Registry
@@ -45,14 +44,13 @@ type Shared struct {
 	work sync.WaitGroup
 }
 
-// parcel is what a node sends to a keeper.
 type parcel struct {
 	From  source  `json:"from"`
 	Lines []*line `json:"lines"`
 }
 
-// Share answers the questions of other nodes about the book, offers the view of all logs, and passes warnings on. joined is closed when
-// the node knows the other members.
+// NewService registers the "logs" view and its RPC handlers, and starts replicating b's warnings. The caller closes
+// joined when the cluster's members are known.
 func Share(b *Book, n *rpc.Registry, joined <-chan struct{}) *Shared {
 	ctx, end := context.WithCancel(context.Background())
 	s := &Shared{book: b, node: n, self: source{b.run, n.Self().ID, n.Self().Addr}, end: end}
@@ -76,7 +74,7 @@ func Share(b *Book, n *rpc.Registry, joined <-chan struct{}) *Shared {
 	return s
 }
 
-// Close gives the keepers the last warnings, and ends the work.
+// Close stops the service and flushes the remaining warnings to the backups.
 func (s *Shared) Close() {
 	s.book.shared.CompareAndSwap(s, nil)
 	s.end()
@@ -90,7 +88,7 @@ func (s *Shared) keep(from source, lines []*line) {
 	}
 }
 
-// others are the other members, beginning with the one that follows this node in the order of the ids.
+// others returns the other members in circular ID order, starting after this node.
 func (s *Shared) others() []rpc.Member {
 	all := s.node.Members()
 	slices.SortFunc(all, func(a, b rpc.Member) int { return cmp.Compare(a.ID, b.ID) })
@@ -98,33 +96,33 @@ func (s *Shared) others() []rpc.Member {
 	return slices.Concat(all[self+1:], all[:self])
 }
 
-// firstUp are the first members that are not down, as many as a node has keepers.
+// firstUp returns the first backupCount members that are not down.
 func firstUp(members []rpc.Member) []rpc.Member {
 	members = slices.DeleteFunc(members, func(m rpc.Member) bool { return m.Down })
 	return members[:min(len(members), keepers)]
 }
 
-// fetch gets the warnings that the nodes before this one have, their own and those that they keep. A node that starts has lost what it
-// kept. Without this, a restart of one node after the other would leave nothing.
+// fetch refills the backup store at startup with all warnings held by the preceding nodes. Otherwise a rolling restart
+// would lose every warning.
 func (s *Shared) fetch(ctx context.Context) {
 	before := s.others()
 	slices.Reverse(before)
 	for _, m := range firstUp(before) {
 		a, err := rpc.Ask[answer](ctx, s.node, m, topicRead, &question{Level: levelWarn, Limit: maxLimit, Bytes: maxAnswerBytes, Newest: true})
 		if err != nil {
-			continue // the others have most of it, too
+			continue // the other nodes hold mostly the same lines
 		}
 		for _, r := range a.Runs {
 			lines := make([]*line, len(r.Lines))
 			for i := range r.Lines {
-				lines[i] = new(r.Lines[i].line) // a copy, so that one line does not keep the whole answer in memory
+				lines[i] = new(r.Lines[i].line) // copy, so that one line does not pin the whole reply
 			}
 			s.keep(r.source, lines)
 		}
 	}
 }
 
-// flush sends all warnings to the keepers, and waits for lastWordsPatience at most.
+// flush sends all warnings to the backups, waiting at most flushTimeout.
 func (s *Shared) flush() {
 	lines := s.book.warningsAfter(0)
 	if len(lines) == 0 {
@@ -136,7 +134,7 @@ func (s *Shared) flush() {
 	var sent sync.WaitGroup
 	var tried atomic.Int64
 	for range keepers {
-		sent.Go(func() { // the next node takes the place of one that fails
+		sent.Go(func() { // on failure, try the next node
 			for i := tried.Add(1) - 1; i < int64(len(others)) && ctx.Err() == nil; i = tried.Add(1) - 1 {
 				if s.send(ctx, others[i], lines) == nil {
 					return
@@ -152,22 +150,22 @@ func (s *Shared) send(ctx context.Context, to rpc.Member, lines []*line) error {
 	return err
 }
 
-// keeper is what passOn knows of another node.
+// backupState is the replication progress of one backup node.
 type keeper struct {
-	has    uint64 // the number of the last warning that it has taken
-	busy   bool   // a parcel is on its way, or the pause behind it lasts
-	failed bool   // the next node is used in its place, until it is time to try again
+	has    uint64 // number of the last acknowledged warning
+	busy   bool   // a send, or the pause after it, is in progress
+	failed bool   // the next node substitutes for it until the retry
 }
 
-// delivery is what has become of a parcel.
+// delivery is the result of a send to a backup.
 type delivery struct {
 	to   *keeper
-	last uint64 // the number of its last line
+	last uint64 // number of the last line sent
 	err  error
 }
 
-// passOn sends new warnings to the keepers until ctx ends. It sleeps while they have all. Each keeper has its own pace, so one that
-// hangs does not hold up the others. Failures are not logged, because that line would have to be passed on, too.
+// replicate sends new warnings to the backups until ctx ends. Each backup proceeds independently, so a hung one delays
+// no other. Failures are not logged, because that warning would need replicating too.
 func (s *Shared) passOn(ctx context.Context) {
 	known := map[ring.NodeID]*keeper{}
 	delivered := make(chan delivery)
@@ -198,14 +196,14 @@ func (s *Shared) passOn(ctx context.Context) {
 		case enough && busy == 0:
 			wait = firstRetry
 		}
-		if idle+busy == 0 && !pause(ctx, 10*parcelPause) { // the same, for a node without keepers
+		if idle+busy == 0 && !pause(ctx, 10*parcelPause) { // throttle wake-ups when there are no backups
 			return
 		}
 	}
 }
 
-// dispatch starts a parcel for each keeper that lacks warnings and is not busy. It returns how many keepers are idle and busy after
-// that, and whether they are as many as are needed.
+// dispatch starts a send to each idle backup that is behind. It returns the number of idle and busy backups afterwards,
+// and whether there are enough backups.
 func (s *Shared) dispatch(ctx context.Context, known map[ring.NodeID]*keeper, delivered chan<- delivery) (idle, busy int, enough bool) {
 	others := s.others()
 	maps.DeleteFunc(known, func(id ring.NodeID, _ *keeper) bool {
@@ -233,7 +231,7 @@ func (s *Shared) dispatch(ctx context.Context, known map[ring.NodeID]*keeper, de
 	return idle, busy, idle+busy == needed
 }
 
-// deliver sends a parcel, makes the pause behind it, and reports.
+// deliver sends lines, waits out the rate limit, and reports the result on delivered.
 func (s *Shared) deliver(ctx context.Context, to rpc.Member, k *keeper, lines []*line, delivered chan<- delivery) {
 	d := delivery{k, lines[len(lines)-1].Place.number(), s.send(ctx, to, lines)}
 	if d.err == nil {
@@ -249,7 +247,7 @@ func (s *Shared) deliver(ctx context.Context, to rpc.Member, k *keeper, lines []
 	}
 }
 
-// pause waits for a time. It returns false if ctx ends first.
+// pause sleeps for d. It returns false if ctx ends first.
 func pause(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-time.After(d):

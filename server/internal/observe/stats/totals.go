@@ -1,8 +1,8 @@
-// Package stats counts what a node does: for INFO, for CLUSTER SLOT-STATS and HOTKEYS, and for the leader.
+// Package stats collects a node's statistics for INFO, CLUSTER SLOT-STATS, CLUSTER HOTKEYS and the leader.
 //
-// Each event loop has a [Counters], which nobody else touches, so that counting costs no locked instruction. Once a batch the loop shows its
-// numbers to others. The [Totals] adds them up. What is too large for that, the slots and the hot keys, it gets as parts that the loops answer
-// when somebody asks.
+// Counting a request must not cost a locked instruction, so each event loop has private [Counters], which it publishes
+// after each batch. [Totals] sums them. Per-slot and hot key data are too large to publish; the event loops copy them
+// on demand.
 package stats
 
 import (
@@ -15,39 +15,39 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command"
 )
 
-// Totals adds up what the loops of a node count. Its methods may be called from any goroutine.
+// Totals aggregates the Counters of a node's event loops. It is safe for concurrent use.
 type Totals struct {
-	Commands *StatsGroup // by command
+	Commands *StatsGroup
 
-	loops   []*Counters   // all that Add was given
-	began   time.Duration // monotonic: since when they count
-	hotSeed maphash.Seed  // of the loops' sketches of hot keys
-	resets  atomic.Uint32 // how often Reset was called; loops follow
-	peak    atomic.Int64  // bytes, the most that keys have taken
+	loops   []*Counters
+	began   time.Duration // monotonic time
+	hotSeed maphash.Seed  // hash seed shared by all hot key sketches
+	resets  atomic.Uint32 // number of Reset calls; polled by the event loops
+	peak    atomic.Int64  // peak keyspace memory, in bytes
 	tenure  tenure
 	rates   rates
 
 	meetings meetings
 
 	base struct {
-		sync.Mutex // guards what follows; a leaf
+		sync.Mutex // leaf lock
 		counts     Counts
 	}
 }
 
-// NewNode returns a node without loops that counts the commands of a table.
+// NewTotals returns a Totals for the commands in t, with no event loops registered.
 func NewNode(t *command.Table) *Totals {
 	return &Totals{Commands: NewStatsGroup(t), began: clock.Mono(), hotSeed: maphash.MakeSeed()}
 }
 
-// Add has u count, as one of the node's loops. All are added before one runs.
+// Register initializes u and adds it to the totals. All event loops must be registered before any runs.
 func (n *Totals) Add(u *Counters) {
 	now := clock.Mono()
 	u.node, u.Commands, u.slots, u.hot = n, n.Commands.NewLoop(), newSlotStats(now), newHotKeys(n.hotSeed, now)
 	n.loops = append(n.loops, u)
 }
 
-// Reset makes the counters of INFO and the slots start anew.
+// Reset restarts the INFO and per-slot counters.
 func (n *Totals) Reset() {
 	n.Commands.Reset()
 	n.base.Lock()
@@ -56,7 +56,6 @@ func (n *Totals) Reset() {
 	n.resets.Add(1)
 }
 
-// sums adds up the loops.
 func (n *Totals) sums() (sum Counts) {
 	for _, u := range n.loops {
 		for i := range sum {
@@ -66,7 +65,7 @@ func (n *Totals) sums() (sum Counts) {
 	return sum
 }
 
-// Totals answers the figures of the whole node.
+// Totals returns the node-wide value of each metric.
 func (n *Totals) Totals() Counts {
 	n.base.Lock()
 	defer n.base.Unlock()

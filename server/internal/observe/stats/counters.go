@@ -9,72 +9,72 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command"
 )
 
-// Figure names one of the numbers in [Counts].
+// Metric is an index into [Counts].
 type Figure int
 
-// Figures that only grow. A node's total is the sum over its loops since the last CONFIG RESETSTAT. The first ones change with each request, and
-// lie side by side in the processor's cache.
+// Counters. A node reports the sum over its event loops since the last CONFIG RESETSTAT. Those that change with every
+// request come first, to share a cache line.
 const (
-	Executed       Figure = iota // commands that ran here
+	Executed       Figure = iota // commands executed on this node
 	BytesIn                      // from clients
 	BytesOut                     // to clients
-	Reads                        // reading calls on client connections
-	Writes                       // writing calls on client connections
-	Forwarded                    // requests sent to their owners
+	Reads                        // read calls on client connections
+	Writes                       // write calls on client connections
+	Forwarded                    // requests forwarded to their primaries
 	Served                       // requests that other nodes sent here
 	Held                         // requests that had to wait for a slot
-	Connections                  // accepted
+	Connections                  // connections accepted
 	Rejected                     // connections refused by maxclients
-	Denied                       // attempts to log in that failed
-	ProtocolErrors               // connections closed for them
+	Denied                       // failed logins
+	ProtocolErrors               // connections closed after a protocol error
 	ReplIn                       // bytes of effects and syncs from primaries
 	ReplOut                      // bytes of effects and syncs to replicas
-	SyncFull                     // slots sent whole to replicas
-	SyncPartial                  // streams to replicas that went on where they had been
-	Batches                      // turns of the loop that had something to do
+	SyncFull                     // slots sent to replicas by full sync
+	SyncPartial                  // replication streams resumed from their offset
+	Batches                      // event loop iterations that did work
 	firstGauge
 )
 
-// Figures of this moment. A node's total is the sum over its loops.
+// Gauges. A node reports the sum over its event loops.
 const (
 	Parked       Figure = firstGauge + iota // sessions whose next command cannot run yet
-	Holding                                 // requests under way that wait for a slot
+	Holding                                 // requests waiting for a slot
 	InFlight                                // requests sent to other nodes that have no reply yet
 	Blocked                                 // sessions that wait in a blocking command
-	BlockedTimed                            // of these, with a time-out
+	BlockedTimed                            // blocked sessions with a timeout
 	Links                                   // connections to other nodes
-	LinkBytes                               // bytes that wait there
+	LinkBytes                               // bytes buffered on connections to other nodes
 	ClientBytes                             // bytes in the buffers of sessions
 	firstHighest
 )
 
-// Figures of which a node tells the highest of its loops.
+// Metrics for which a node reports the maximum over its event loops.
 const (
 	MaxInput   Figure = firstHighest + iota // bytes in the largest input buffer of a session
 	MaxOutput                               // bytes in the largest output buffer of a session
-	LeasesLost                              // how often the loop found its node without the lease that it had in the batch before
+	LeasesLost                              // times the event loop saw the node lose its lease
 	numFigures
 )
 
-// Counts is a number for each [Figure].
+// Counts holds a value for each [Metric].
 type Counts [numFigures]int64
 
-// Counters counts what one event loop does, and belongs to its goroutine. The zero value counts nothing: see [Totals.Add].
+// Counters holds the statistics of one event loop, which alone may use it. [Totals.Register] initializes it.
 type Counters struct {
-	Count    Counts        // the loop changes these itself; others see them after Publish
-	Commands *CommandStats // by command
+	Count    Counts // updated directly by the event loop; visible to others after Publish
+	Commands *CommandStats
 
 	slots *slotStats
 	hot   *hotKeys
 
 	node   *Totals
-	resets uint32 // how many of node.resets have been followed
-	meets  uint32 // runs with several slots that belong together
+	resets uint32 // last value of node.resets that was applied
+	meets  uint32 // drives the sampling in SampleCoAccess
 
-	shown [numFigures]atomic.Int64 // what Count was at the end of the last batch
+	shown [numFigures]atomic.Int64 // Count as of the end of the last batch
 }
 
-// BatchStart begins a batch of the loop.
+// BatchStart starts timing an event loop batch and applies a pending reset.
 func (u *Counters) BatchStart() {
 	u.ChargeFrom()
 	if resets := u.node.resets.Load(); resets != u.resets {
@@ -83,9 +83,9 @@ func (u *Counters) BatchStart() {
 	}
 }
 
-// Publish ends a batch: it shows what was counted to other goroutines. An atomic add a request would cost more than what it counts.
+// Publish ends a batch and makes its counts visible to other goroutines. This avoids atomic adds per request.
 func (u *Counters) Publish() {
-	u.slots.spread(oneScale) // what had been held or parked: no clock was read for it
+	u.slots.spread(oneScale) // resumed held or parked requests, for which the clock was not read
 	u.Commands.Publish()
 	u.Count[Batches]++
 	for i, v := range u.Count {
@@ -95,7 +95,7 @@ func (u *Counters) Publish() {
 	}
 }
 
-// Tick has rates fade, about ten times a second. The node is self in the map m.
+// Tick decays the rates. The event loop calls it about ten times a second; self is this node's index in m.
 func (u *Counters) Tick(now time.Duration, m *ring.Map, self ring.Index) {
 	u.hot.decay(now)
 	if now >= u.slots.folded+foldEvery {
@@ -103,24 +103,24 @@ func (u *Counters) Tick(now time.Duration, m *ring.Map, self ring.Index) {
 	}
 }
 
-// ChargeFrom begins to measure what is charged to slots next.
+// StartTiming starts the interval that the next ChargeTime attributes to slots.
 func (u *Counters) ChargeFrom() { u.slots.begin(clock.Tick(), u.Count[Forwarded]) }
 
-// ChargeOn goes on measuring. It reads the clock only if the loop has done something else since.
+// ResumeTiming calls StartTiming if timing was suspended, and otherwise avoids reading the clock.
 func (u *Counters) ChargeOn() {
 	if u.slots.stale {
 		u.ChargeFrom()
 	}
 }
 
-// OtherWork says that the loop has done something that is charged to no slot.
+// SuspendTiming records that the event loop did work that must not be charged to any slot.
 func (u *Counters) OtherWork() { u.slots.stale = true }
 
-// ChargeTime charges the commands since the last reading of the clock with the time since then.
+// ChargeTime divides the time since the last clock reading among the journaled commands.
 func (u *Counters) ChargeTime() {
 	t := u.slots
 	if t.noted == 0 {
-		t.stale = true // whatever was done was not for slots of this node
+		t.stale = true // none of the work was for this node's slots
 		return
 	}
 	now, forwarded := clock.Tick(), u.Count[Forwarded]
@@ -129,7 +129,7 @@ func (u *Counters) ChargeTime() {
 	t.begin(now, forwarded)
 }
 
-// Ran notes the command that c has just run on the loop. in and out are bytes of request and reply, nanos what it took.
+// RecordCommand records a command that ran on the event loop, with its request and reply bytes and run time.
 func (u *Counters) Ran(c *command.Ctx, row *command.Row, in, out, nanos int) {
 	if row.OneKey() {
 		if u.slots.noted == maxJournal {
@@ -155,7 +155,7 @@ func (u *Counters) Ran(c *command.Ctx, row *command.Row, in, out, nanos int) {
 	}
 }
 
-// RanBeside notes a command that c has run beside the loops. The time is charged at once.
+// RecordOffloaded records a command that ran on a worker, and charges its time to the slots immediately.
 func (u *Counters) RanBeside(c *command.Ctx, row *command.Row, in, out int, took time.Duration) {
 	if !row.Keyed() {
 		return
@@ -168,7 +168,7 @@ func (u *Counters) RanBeside(c *command.Ctx, row *command.Row, in, out int, took
 	u.hot.access(row, c.Args, c.DB, len(touched))
 }
 
-// ReadCopies notes a command that has read n keys from copies: it counts for the keys, and for no slot.
+// RecordReplicaRead records a read of n keys on a replica. It counts for hot keys, but not for slot statistics.
 func (u *Counters) ReadCopies(row *command.Row, args [][]byte, db, n int) {
 	u.hot.access(row, args, db, n)
 }

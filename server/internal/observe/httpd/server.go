@@ -1,8 +1,7 @@
-// Package httpd is the HTTP port of a node: its limits, who may read the metrics, and the answers to health checks.
+// Package httpd runs a node's HTTP port: connection limits, access control for metrics, and health endpoints.
 //
-// It runs on goroutines of its own, never on an event loop. It has few connections, which come out of the open files that
-// clients leave to the node. When there are too many, the one that has been quiet for longest is closed. So clients that
-// connect and say nothing cannot keep a health check out, which would get the node restarted.
+// It never runs on an event loop. Its few connections use the file descriptors that the node keeps for itself. At the
+// limit it closes the idlest connection, so silent clients cannot lock out a probe and cause a restart.
 package httpd
 
 import (
@@ -15,15 +14,14 @@ import (
 	"time"
 )
 
-// Limits of the HTTP port.
 const (
-	maxConns       = 64               // connections at a time, at all addresses together
-	maxHeaderBytes = 32 << 10         // of a request; browsers also send the cookies of other programs on the same host
-	maxBodyBytes   = 64 << 10         // of a request
-	readTimeout    = 10 * time.Second // for a request to arrive
-	writeTimeout   = 30 * time.Second // from the header of a request to the end of its answer
-	idleTimeout    = 2 * time.Minute  // between two requests; longer than the usual time between two scrapes
-	closeTimeout   = time.Second      // for requests to end when the node stops
+	maxConns       = 64       // over all listeners
+	maxHeaderBytes = 32 << 10 // browsers also send cookies of other programs on the same host
+	maxBodyBytes   = 64 << 10
+	readTimeout    = 10 * time.Second
+	writeTimeout   = 30 * time.Second // from the request header to the end of the response
+	idleTimeout    = 2 * time.Minute  // longer than the usual scrape interval
+	closeTimeout   = time.Second      // grace period for requests at shutdown
 )
 
 // Server serves HTTP at any number of listeners.
@@ -34,7 +32,7 @@ type Server struct {
 	wg     sync.WaitGroup
 
 	conns struct {
-		sync.Mutex                        // guards what follows; a leaf
+		sync.Mutex                        // leaf lock
 		since      map[net.Conn]time.Time // when each last began or ended a request
 	}
 }
@@ -53,7 +51,7 @@ func New(h http.Handler, log *slog.Logger) *Server {
 	return s
 }
 
-// Serve accepts connections at l until Close, which also closes l. It does not wait.
+// Serve accepts connections on l in the background until Close, which also closes l.
 func (s *Server) Serve(l net.Listener) {
 	s.wg.Go(func() {
 		if err := s.http.Serve(l); !errors.Is(err, http.ErrServerClosed) {
@@ -68,19 +66,19 @@ func (s *Server) Close() {
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
 	if s.http.Shutdown(ctx) != nil {
-		_ = s.http.Close() // it can only fail over listeners, which are closed already
+		_ = s.http.Close() // only closing a listener can fail, and those are already closed
 	}
 	s.wg.Wait()
 }
 
-// track keeps the connections within maxConns. The goroutine that accepts calls it for a new one, and so waits for the room.
+// track enforces maxConns. For a new connection it runs on the accept goroutine, which thus waits for the eviction.
 func (s *Server) track(c net.Conn, state http.ConnState) {
 	if quiet := s.note(c, state); quiet != nil {
 		quiet.Close()
 	}
 }
 
-// note records the state of a connection, and returns the connection that has to make room for it, or nil.
+// updateConn records c's state, and returns the connection to evict, if any.
 func (s *Server) note(c net.Conn, state http.ConnState) (quiet net.Conn) {
 	s.conns.Lock()
 	defer s.conns.Unlock()

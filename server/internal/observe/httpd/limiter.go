@@ -11,20 +11,20 @@ import (
 
 const (
 	freeAttempts = 5                // wrong passwords that one address may try without a pause
-	attemptEvery = 10 * time.Second // after them, it may try one so often
-	maxGuessers  = 1024             // addresses that are counted apart; all further ones share one count
+	attemptEvery = 10 * time.Second // after that, one attempt is allowed per interval
+	maxGuessers  = 1024             // further addresses share a single limit
 )
 
-// Guesses limits how often an address may try a wrong password. All paths of a port that take a password must share one. The zero value is ready.
+// LoginLimiter rate-limits wrong passwords per address. All endpoints must share one. The zero value is ready.
 type Guesses struct {
 	mu struct {
 		sync.Mutex
-		paidAt map[netip.Addr]time.Time // each wrong password adds attemptEvery, from now on
+		paidAt map[netip.Addr]time.Time // each wrong password extends it by attemptEvery
 	}
 }
 
-// Try calls correct to check the password of a request, unless its address has to wait. Then it returns for how many seconds, and sets the
-// header Retry-After. correct runs under the lock, so that attempts at the same time are all counted.
+// Try calls correct to check r's password. If the address is over its limit, it sets Retry-After and returns the wait
+// instead. correct runs under the lock, so that concurrent attempts are all counted.
 func (g *Guesses) Try(w http.ResponseWriter, r *http.Request, correct func() bool) (ok bool, waitSeconds int) {
 	from, now := guesser(r.RemoteAddr), time.Now()
 	g.mu.Lock()
@@ -48,9 +48,9 @@ func (g *Guesses) Try(w http.ResponseWriter, r *http.Request, correct func() boo
 	return ok, 0
 }
 
-// guesser is the address by which attempts are counted. With IPv6 it is the network, since one machine may have all addresses in it.
+// limiterKey returns the address to rate-limit. For IPv6 it is the /64, since one machine may own all of it.
 func guesser(remote string) netip.Addr {
-	at, _ := netip.ParseAddrPort(remote) // all that have no address share the zero value
+	at, _ := netip.ParseAddrPort(remote) // unparsable addresses share the zero value
 	addr := at.Addr().Unmap()
 	if addr.Is6() {
 		return netip.PrefixFrom(addr, 64).Masked().Addr()

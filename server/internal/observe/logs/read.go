@@ -7,10 +7,10 @@ import (
 	"github.com/ringcache/ringcache/internal/rpc"
 )
 
-// maxAnswerBytes bounds the lines of one answer, by their size in memory. JSON needs up to six bytes for one byte of text.
+// maxReplyBytes bounds the in-memory size of the lines in one reply. JSON can expand text sixfold.
 const maxAnswerBytes = rpc.MaxAnswer / 7
 
-// question asks one node for the lines that it has: its own, and the warnings that it keeps for others.
+// readRequest asks a node for its own lines and for the warnings it backs up for others.
 type question struct {
 	After  cursor `json:"after,omitempty"`
 	Since  int64  `json:"since,omitempty"` // Unix time in microseconds
@@ -18,37 +18,35 @@ type question struct {
 	Node   string `json:"node,omitempty"`
 	Limit  int    `json:"limit"`
 	Bytes  int    `json:"bytes"`
-	Newest bool   `json:"newest,omitempty"` // if not all lines fit; otherwise the oldest ones are wanted
+	Newest bool   `json:"newest,omitempty"` // if not all lines fit, prefer the newest to the oldest
 }
 
-// answer is the answer to a question.
 type answer struct {
 	Runs []runLines `json:"runs"`
-	More bool       `json:"more,omitempty"` // not all lines have fitted
-	// Edge is the order of the last line that has fitted. The asker must not show others' lines beyond it, as lines of this node would
-	// be missing between them. It is 0 if the limit on the number of lines sees to that.
+	More bool       `json:"more,omitempty"` // some lines did not fit
+	// Edge is the sort key of the last line that fit. The caller must drop other nodes' lines beyond it, or this node's
+	// lines would be missing among them. It is 0 if the line limit already ensures that.
 	Edge int64 `json:"edge,omitempty"`
 }
 
-// runLines is what a node has of one run.
+// runLines holds one run's lines in a readReply.
 type runLines struct {
 	source
-	Own   bool    `json:"own,omitempty"` // the run is the process that answers
-	End   place   `json:"end"`           // of the newest line that the node knows, whatever was asked
+	Own   bool    `json:"own,omitempty"` // the run is the replying process
+	End   place   `json:"end"`           // position of the newest known line, regardless of filters
 	Lines []found `json:"lines,omitempty"`
 }
 
-// found is a line in an answer.
 type found struct {
 	line
-	Lost uint64 `json:"lost,omitempty"` // how many lines directly before it the node lacks, of the levels that were asked for
+	Lost uint64 `json:"lost,omitempty"` // lines of the requested levels missing just before this one
 }
 
-// answer answers the question of a node, which may be this one.
+// read serves a readRequest from any node, including this one.
 func (s *Shared) answer(q *question) *answer {
 	q.Level = min(q.Level, levelError)
 	a := &answer{}
-	var held [][]*line // for each of a.Runs
+	var held [][]*line // parallel to a.Runs
 	if s.self.isNamed(q.Node) {
 		lines, end := s.book.after(q.After[s.self.Run].number(), q.Level)
 		a.Runs, held = append(a.Runs, runLines{source: s.self, Own: true, End: end}), append(held, lines)
@@ -90,7 +88,7 @@ func (s *Shared) answer(q *question) *answer {
 	return a
 }
 
-// lostBetween is how many lines of a level and above lie between a place and the line at a later one.
+// lostBetween returns the number of lines of minLevel or higher strictly between two positions.
 func lostBetween(before, at place, least level) uint64 {
 	if at[least] <= before[least] {
 		return 0

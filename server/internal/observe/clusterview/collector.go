@@ -1,8 +1,8 @@
-// Package clusterview answers CLIENT, SLOWLOG, LATENCY, CONFIG SET and the statistics of INFO for the whole cluster,
-// and offers the views "slowlog" and "clients".
+// Package clusterview implements CLIENT, SLOWLOG, LATENCY, CONFIG SET and the INFO statistics across the cluster, and
+// serves the "slowlog" and "clients" views.
 //
-// Each node keeps its own clients, entries and counters. The node that a client asks has package survey ask all others, and joins their answers. It leaves out a node that is down,
-// hangs, or runs an older version. Nothing here may be called on an event loop.
+// Each node keeps its own data. The node that gets the command queries the others by RPC and merges the replies,
+// skipping nodes that are down, hung or too old. Calls block, so only [Collector.Paused] may run on an event loop.
 package clusterview
 
 import (
@@ -19,7 +19,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
-// Local is this node alone.
+// Local gives access to this node's own state.
 type Local interface {
 	Clients() []command.ClientInfo // ascending by id
 	KillClients(match func(*command.ClientInfo) bool, self uint64) int
@@ -31,13 +31,13 @@ type Local interface {
 	ConfigResetStat()
 	Stats() stats.Snapshot
 	Usage() *stats.Usage
-	// FollowPause has all event loops go by [Collector.Paused], and returns when they do.
+	// ApplyPause makes all event loops adopt [Collector.Paused], and waits until they have.
 	FollowPause()
-	// AwaitRequests returns when the requests of clients that are under way have been answered, or after so long.
+	// AwaitRequests waits up to limit for in-flight client requests to finish.
 	AwaitRequests(most time.Duration)
 }
 
-// Options are what a [Collector] is made of. All must be set.
+// Options configures a [Collector]. All fields are required.
 type Options struct {
 	Context context.Context // ends when the server closes
 	Survey  *rpc.Registry
@@ -46,7 +46,7 @@ type Options struct {
 	Logger  *slog.Logger
 }
 
-// Collector answers for this node, and asks the others. Any goroutine may use it.
+// Collector serves this node's data and gathers that of the others. It is safe for concurrent use.
 type Collector struct {
 	opt    Options
 	orders orders
@@ -54,7 +54,7 @@ type Collector struct {
 	totals totals
 }
 
-// New has a node answer the topics, and offer the views, of this package.
+// New returns a Collector and registers its RPC handlers and views.
 func New(opt Options) *Collector {
 	n := &Collector{opt: opt}
 	n.handleClients()
@@ -68,7 +68,7 @@ func New(opt Options) *Collector {
 	return n
 }
 
-// Scope is all nodes, or this one alone.
+// Scope returns an admin.Scope for all nodes, or only for this node if local is set.
 func (n *Collector) Scope(alone bool) admin.Scope { return scope{n, alone} }
 
 // scope implements admin.Scope.
@@ -84,10 +84,9 @@ func (s scope) members() []rpc.Member {
 	return s.opt.Survey.Members()
 }
 
-// maxAsked bounds how many nodes are asked at a time.
 const maxAsked = 64
 
-// each calls fn for all nodes of a scope at the same time. It is for what takes more than one question.
+// fanOut calls fn concurrently for every node in s and returns the results.
 func each[A any](s scope, fn func(rpc.Member) (A, error)) []rpc.Result[A] {
 	members := s.members()
 	all, places := make([]rpc.Result[A], len(members)), make(chan struct{}, maxAsked)
@@ -104,15 +103,15 @@ func each[A any](s scope, fn func(rpc.Member) (A, error)) []rpc.Result[A] {
 	return all
 }
 
-// ask asks all nodes of a scope one question. The value of a node that has not answered is zero.
+// queryAll sends q to every node in s. The Value of a node that did not reply is zero.
 func ask[A any](s scope, topic string, q any) []rpc.Result[A] {
 	return each(s, func(m rpc.Member) (A, error) { return rpc.Ask[A](s.opt.Context, s.opt.Survey, m, topic, q) })
 }
 
-// answer has fn answer a topic that changes nothing.
+// handleQuery registers fn as the handler of a read-only topic.
 func answer[Q, A any](n *Collector, topic string, fn func(Q) A) {
 	rpc.HandleTopic(n.opt.Survey, topic, func(_ context.Context, _ ring.NodeID, q Q) (A, error) { return fn(q), nil })
 }
 
-// none is a question, or an answer, that has nothing to say.
+// none is an empty request or reply.
 type none struct{}

@@ -65,7 +65,7 @@ func randomText(rng *rand.Rand) string {
 	return string(text)
 }
 
-// TestFloods: whatever a flood looks like, the book keeps its last line and the rare lines before and in it, and takes no more memory.
+// In any flood, the buffer keeps the latest line and the rare ones, and its memory stays bounded.
 func TestFloods(t *testing.T) {
 	rng := testenv.Rand(t)
 	heap := func() int {
@@ -97,7 +97,7 @@ func TestFloods(t *testing.T) {
 		last := text(0)
 		log.Warn(last)
 		if grown := heap() - before; grown > 2*bookBytes {
-			t.Errorf("%s: the book takes %d bytes", name, grown)
+			t.Errorf("%s: the buffer takes %d bytes", name, grown)
 		}
 		for _, lines := range [][]*line{linesOf(b), b.warningsAfter(0)} {
 			for _, want := range []string{"a script logs: something else", "a node is down", readable(last, maxValue)} {
@@ -112,7 +112,7 @@ func TestFloods(t *testing.T) {
 	}
 }
 
-// TestEndlessKinds: a shelf stays within its bounds if each line is of a new kind.
+// A lineStore stays within its limits even if every line is of a new kind.
 func TestEndlessKinds(t *testing.T) {
 	rng := testenv.Rand(t)
 	b, log := newLog()
@@ -126,7 +126,7 @@ func TestEndlessKinds(t *testing.T) {
 	}
 }
 
-// BenchmarkWarning is what the book adds to the cost of a line in a flood.
+// BenchmarkWarning measures the cost of buffering one line of a flood.
 func BenchmarkWarning(b *testing.B) {
 	_, log := newLog()
 	b.ReportAllocs()

@@ -12,7 +12,7 @@ import (
 	"github.com/ringcache/ringcache/internal/rpc"
 )
 
-// How much the page shows of each list.
+// Maximum lengths of the dashboard's lists.
 const (
 	shownKeys    = 50
 	shownSlow    = 128
@@ -20,22 +20,22 @@ const (
 	shownLines   = 300
 )
 
-// viewTimeout bounds how long a view may take. It may ask the nodes more than once.
+// viewTimeout allows for several rounds of RPCs.
 const viewTimeout = 4 * rpc.AskTimeout
 
-// spans are the times that charts can show, in seconds, with how long such an answer is shared.
+// spans maps each allowed chart span, in seconds, to its cache TTL.
 var spans = map[string]time.Duration{"300": 2 * time.Second, "3600": 10 * time.Second, "21600": 30 * time.Second, "86400": time.Minute}
 
 var levels = []string{"debug", "info", "warn", "error"}
 
-// question is a view with its query. A page cannot send a query of its own: it chooses among few, so that pages can share the answers.
+// viewRequest is a view and its query. Browsers choose from a few fixed queries, so that they share cache entries.
 type question struct {
 	view  string
 	query map[string]any
-	keep  time.Duration // for how long the answer is shared
+	keep  time.Duration
 }
 
-// questionFor is the question that the page means by a name and the parameters of its URL.
+// viewRequestFor translates an API endpoint name and its URL parameters into a viewRequest.
 func (p *Page) questionFor(name string, params url.Values) (question, error) {
 	switch name {
 	case "now":
@@ -71,7 +71,7 @@ func (p *Page) questionFor(name string, params url.Values) (question, error) {
 	return question{}, refuse(http.StatusNotFound, "there is no such view")
 }
 
-// show answers what the page asks again and again.
+// handleView serves the read-only endpoints that the dashboard polls.
 func (p *Page) show(_ http.ResponseWriter, r *http.Request) ([]byte, error) {
 	name := r.PathValue("name")
 	if name == "status" {
@@ -86,7 +86,8 @@ func (p *Page) show(_ http.ResponseWriter, r *http.Request) ([]byte, error) {
 		return nil, err
 	}
 	return p.answers.get(r.Context(), q.view+string(query), q.keep, func() ([]byte, error) {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), viewTimeout) // others wait for the answer, even if this browser goes
+		// other browsers may need the result after this one disconnects
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), viewTimeout)
 		defer cancel()
 		view, err := p.opt.Views.View(ctx, q.view, query)
 		if errors.Is(err, rpc.ErrNoView) {
@@ -96,11 +97,11 @@ func (p *Page) show(_ http.ResponseWriter, r *http.Request) ([]byte, error) {
 	})
 }
 
-// status is what this node knows without asking any other.
+// status returns this node's view of the cluster, without contacting other nodes.
 func (p *Page) status() ([]byte, error) {
 	node := p.opt.Node
 	return json.Marshal(struct {
-		Self      string          `json:"self"` // its address
+		Self      string          `json:"self"` // this node's address
 		NowMs     int64           `json:"now_ms"`
 		Password  bool            `json:"password"`
 		Cluster   json.RawMessage `json:"cluster"`

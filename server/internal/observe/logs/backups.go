@@ -8,13 +8,13 @@ import (
 )
 
 const (
-	// maxRuns is of how many runs a node keeps warnings. With warningBytes for each, that is 2 MB at most.
+	// maxRuns is the number of runs that a node backs up. At warningBytes each, they take at most 2 MB.
 	maxRuns = 32
 	// maxName bounds the address and the id of a node, in bytes.
 	maxName = 300
 )
 
-// source says whose lines these are.
+// source identifies the process that logged a line.
 type source struct {
 	Run  uint64      `json:"run"`
 	ID   ring.NodeID `json:"id"`
@@ -25,30 +25,29 @@ func (s *source) clean() {
 	s.ID, s.Addr = ring.NodeID(readable(string(s.ID), maxName)), readable(s.Addr, maxName)
 }
 
-// isNamed reports whether people mean this node by a name: its address, its port, or the beginning of its id. The empty name means every node.
+// matches reports whether name is the node's address, its port, or a prefix of its ID. "" matches every node.
 func (s *source) isNamed(name string) bool {
-	const longestPort = 5 // digits; a shorter number is a port, although an id may begin with it
+	const longestPort = 5 // a number of up to 5 digits is a port, even if an ID starts with it
 	if name != "" && len(name) <= longestPort && strings.Trim(name, "0123456789") == "" {
 		return strings.HasSuffix(s.Addr, ":"+name)
 	}
 	return s.Addr == name || strings.HasPrefix(string(s.ID), name)
 }
 
-// copies has the warnings of other runs: of other nodes, and of earlier processes of this node.
+// backupStore holds the warnings of other nodes, and of earlier runs of this node.
 type copies struct {
 	mu   sync.Mutex // guards runs and what they point to
 	runs map[uint64]*copied
 }
 
-// copied is what is here of one run.
 type copied struct {
 	source
 	shelf *shelf
-	end   place // of the newest line
-	order int64 // the same
+	end   place // position of the newest line
+	order int64 // sort key of the newest line
 }
 
-// add keeps the warnings among lines that another node has sent.
+// add stores the warnings and errors among lines.
 func (c *copies) add(from source, lines []*line) {
 	from.clean()
 	c.mu.Lock()
@@ -71,8 +70,8 @@ func (c *copies) add(from source, lines []*line) {
 	}
 }
 
-// makeRoom forgets a run if there is no room for another: the oldest one of the node that has the most. So a node that starts again and
-// again does not push out the others. The lock is held.
+// evictIfFull drops the oldest run of the node with the most runs, so that a node in a crash loop cannot displace the
+// others. The caller must hold c.mu.
 func (c *copies) makeRoom() {
 	if len(c.runs) < maxRuns {
 		return
@@ -90,7 +89,7 @@ func (c *copies) makeRoom() {
 	delete(c.runs, victim.Run)
 }
 
-// each calls fn for each run that a question is about, with the lines that are behind its cursor, in no order.
+// each calls fn for every run that matches q, with the unsorted lines after q's cursor.
 func (c *copies) each(q *question, fn func(from source, end place, lines []*line)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

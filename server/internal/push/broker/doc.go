@@ -1,24 +1,14 @@
-// Package broker brings what no client has asked for just now to the nodes that want it: messages of channels, changes of keys, and the commands that MONITOR shows.
+// Package broker carries events between nodes: channel messages, key invalidations and MONITOR lines. It knows nothing
+// about client sessions, and publishing must never block.
 //
-// A *wish* says that so many clients of one node want the items of a kind and a name, such as the messages of a channel. Every node knows the wishes of all nodes. So whichever
-// node makes an item sends it straight to those that want it, once to each, and knows how many clients get it. Nothing has to move when a slot does.
+// A subscription says how many clients of one node want the events of a kind and name. Every node knows all
+// subscriptions. So the node that produces an event sends it once to each subscribed node and can count the receivers,
+// and no state has to move with a slot.
 //
-// Each node dials each other one, which is its *source* on that connection. It sends its wishes there, and reads a *stream* of items. For the source, it is a *listener*. A source keeps
-// items until they are acknowledged, so a stream goes on after a broken connection. Items of all sources, and those of the node itself, meet in the *inbox*. Each event loop reads it
-// in the same order, and gives the items to an [Audience].
+// Each node dials every other node (its source), sends it its subscriptions, and reads a stream of events. The source
+// calls the dialing node a listener. It buffers events until they are acknowledged, so a stream resumes after a
+// reconnect. Events from all sources and from this node are merged in the inbox. All event loops read the inbox in the
+// same order, and pass the events to a [Consumer].
 //
-//	node.go      what the rest of a node calls
-//	item.go      items, and their frames
-//	wishes.go    who wants what
-//	local.go     what the shard port shows: this node's subscribers and events
-//	patterns.go  finds the patterns that match a name
-//	queue.go     frames that wait
-//	outlet.go    how they are written
-//	listener.go  a stream to another node
-//	source.go    a stream from another node
-//	watch.go     which nodes are waited for, and which are given up
-//	inbox.go     what has come
-//	loop.go      an event loop's part
-//
-// docs/design/events.md has the reasons.
+// See docs/design/events.md.
 package broker

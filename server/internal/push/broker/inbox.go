@@ -9,26 +9,26 @@ import (
 	"github.com/ringcache/ringcache/internal/longcopy"
 )
 
-// lead is by how many bytes of the inbox a publisher may be ahead of the slowest loop when it gets its reply. It is little, because each of these bytes may have to be
-// copied to ten thousand subscribers.
+// maxLag is how many bytes of the inbox the slowest loop may have unread when a publisher gets its reply. It is small
+// because each byte may have to be copied to ten thousand subscribers.
 const lead = 64 << 10
 
-// inbox has the items that have come for this node's clients, until each loop that listens has read them.
+// inbox buffers the events for this node's clients until every loop with subscribers has read them.
 type inbox struct {
 	n    *Broker
-	lags atomic.Bool // it has more than lead
+	lags atomic.Bool // more than maxLag bytes are buffered
 
 	mu struct {
 		sync.Mutex
 		queue
 		readers []*Loop
-		moved   chan struct{} // is closed when the slowest loop has read on; nil = nobody waits for that
-		crowded bool          // it counts in Node.crowded
-		misses  bool          // items are dropped, until it is no longer crowded
+		moved   chan struct{} // closed when the slowest loop advances; nil if no goroutine waits
+		crowded bool          // counted in Broker.congested
+		misses  bool          // local events are discarded until the congestion ends
 	}
 }
 
-// add takes an item of this node, with what share has returned for it.
+// add appends an event that this node has produced. frame is the result of sharedFrame.
 func (b *inbox) add(it *Item, frame []byte) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -39,7 +39,7 @@ func (b *inbox) add(it *Item, frame []byte) {
 		b.mu.add(b.aboutSelf(Lost))
 		b.mu.add(b.aboutSelf(Back))
 	case b.mu.len() > maxWaiting:
-		b.n.miss(b.n.opt.Self, "too much is on its way")
+		b.n.miss(b.n.opt.Self, "event buffer overflow")
 		b.mu.misses = true
 		b.mu.add(b.aboutSelf(Lost))
 	default:
@@ -50,13 +50,13 @@ func (b *inbox) add(it *Item, frame []byte) {
 
 func (b *inbox) aboutSelf(kind Kind) *Item { return &Item{Kind: kind, Name: []byte(b.n.opt.Self)} }
 
-// force takes an item that must not be dropped.
+// force appends an event regardless of the size limit.
 func (b *inbox) force(it *Item) { b.addFrames(it.appendTo(nil)) }
 
-// addFrames copies items of another node.
+// addFrames appends a copy of encoded events.
 func (b *inbox) addFrames(p []byte) {
 	if len(p) > mostChunk {
-		p = longcopy.Append(nil, p) // not under the lock, for which loops would wait
+		p = longcopy.Append(nil, p) // copy outside the lock, so as not to stall the event loops
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -66,7 +66,7 @@ func (b *inbox) addFrames(p []byte) {
 	}
 }
 
-// added follows new items. The caller holds the lock.
+// afterAdd updates the backpressure flags and wakes the readers. The caller must hold b.mu.
 func (b *inbox) added() {
 	if b.mu.len() > lead {
 		b.lags.Store(true)
@@ -80,10 +80,10 @@ func (b *inbox) added() {
 	}
 }
 
-// mark is passed when the loops have read all but the lead of what is there now.
+// watermark returns a position that is reached once all loops are within maxLag bytes of the current end.
 func (b *inbox) mark() mark { return mark{b.n.self, max(b.end(), lead) - lead} }
 
-// await returns when a mark of the inbox is passed, or the context ends.
+// await blocks until all loops have read up to m, or ctx is done.
 func (b *inbox) await(ctx context.Context, m mark) {
 	for ctx.Err() == nil {
 		b.mu.Lock()
@@ -103,7 +103,7 @@ func (b *inbox) await(ctx context.Context, m mark) {
 	}
 }
 
-// join has a loop read what comes from now on, and returns that offset.
+// join registers l as a reader, and returns the offset at which it starts.
 func (b *inbox) join(l *Loop) uint64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -118,7 +118,7 @@ func (b *inbox) leave(l *Loop) {
 	b.tidy()
 }
 
-// next notes how far a loop has read, and returns frames that follow.
+// next records that l has read up to offset at, and returns the frames that follow.
 func (b *inbox) next(l *Loop, at uint64) []byte {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -135,7 +135,7 @@ func (b *inbox) end() uint64 {
 	return b.mu.end
 }
 
-// tidy drops what all have read. The caller holds the lock.
+// trim discards the frames that all loops have read, and lifts backpressure. The caller must hold b.mu.
 func (b *inbox) tidy() {
 	least := b.mu.end
 	for _, l := range b.mu.readers {

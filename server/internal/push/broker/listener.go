@@ -14,38 +14,38 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// Bounds of what waits in a stream, or in the inbox, in bytes.
+// Limits on the bytes buffered in a stream or in the inbox.
 const (
-	// highWater is from where on no PUBLISH is run.
+	// Above highWater, PUBLISH commands are paused.
 	highWater = 8 << 20
-	// maxWaiting is beyond what items are lost. Only those come so far that cannot wait, such as notifications.
+	// Above maxBuffered, events are lost. Only events that cannot be paused, such as notifications, get this far.
 	maxWaiting = 256 << 20
 )
 
-// maxWishes bounds the wishes that another node may have: twice what it admits.
+// maxSubscriptions limits the subscriptions accepted from one node: twice what Admit allows there.
 const maxWishes = 4 * (MaxChannels + MaxPatterns)
 
-// listener is another node, as far as it wants items of this one. It lasts as long as its stream, which may be longer than a connection.
+// listener is the sending end of an event stream to another node. It can outlive a connection.
 type listener struct {
 	n      *Broker
 	id     ring.NodeID
-	stream uint64 // a random number, by which the node asks for the rest of the stream
-	dial   uint64 // the number of its newest connection; the lock of the node guards it
+	stream uint64 // random ID with which the peer resumes the stream
+	dial   uint64 // dial number of the newest connection; guarded by Broker.mu
 
 	wishes atomic.Int64
-	gone   atomic.Bool   // it has been given up: its wishes do not count
-	acked  atomic.Uint64 // offset
-	silent atomic.Int32  // ticks since the last sign of life
+	gone   atomic.Bool   // the peer's subscriptions no longer count
+	acked  atomic.Uint64 // acknowledged stream offset
+	silent atomic.Int32  // ticks since the peer last sent anything
 
-	out     outlet   // its lock guards the rest
-	conn    net.Conn // nil = there is none
-	round   uint32   // counts connections. On each the node tells all its wishes, and those of earlier rounds end
-	told    bool     // it has done so on this connection
-	wished  bool     // a wish has come since it was last sent a sign of life
-	crowded bool     // it counts in Node.crowded
+	out     outlet   // its mutex guards the fields below
+	conn    net.Conn // nil while disconnected
+	round   uint32   // counts connections; each resends all subscriptions, replacing the older ones
+	told    bool     // all subscriptions have arrived on this connection
+	wished  bool     // a subscription has arrived since the last frameSynced was sent
+	crowded bool     // counted in Broker.congested
 }
 
-// send adds an item to the stream, with what share has returned for it.
+// send appends an event to the stream, or drops the peer on overflow. frame is the result of sharedFrame.
 func (l *listener) send(it *Item, frame []byte) {
 	if l == l.n.self {
 		l.n.inbox.add(it, frame)
@@ -56,7 +56,7 @@ func (l *listener) send(it *Item, frame []byte) {
 	switch {
 	case l.gone.Load():
 	case l.out.len() > maxWaiting || it.tooLong():
-		l.n.miss(l.id, "too much is on its way")
+		l.n.miss(l.id, "event buffer overflow")
 		l.end()
 	default:
 		if l.put(it, frame); l.n.gathering.Load() == 0 {
@@ -65,11 +65,11 @@ func (l *listener) send(it *Item, frame []byte) {
 	}
 }
 
-// put is send without a bound, and does not have the item written. The caller holds the lock.
+// put queues an event without checking limits or waking the writer. The caller must hold l.out.
 func (l *listener) put(it *Item, frame []byte) {
 	if l.out.len() == 0 {
 		if l.n.unacked.Add(1); l.wishes.Load() == 0 {
-			l.n.Look() // nobody has counted its silence so far
+			l.n.Look() // start the timeout, which does not run for an idle peer
 		}
 	}
 	if l.out.addShared(it, frame); !l.crowded && l.out.len() > highWater {
@@ -78,7 +78,7 @@ func (l *listener) put(it *Item, frame []byte) {
 	}
 }
 
-// ack forgets what the node has. The caller holds the lock.
+// ack discards the stream before offset upTo. The caller must hold l.out.
 func (l *listener) ack(upTo uint64) {
 	had := l.out.len()
 	l.out.drop(upTo)
@@ -94,33 +94,35 @@ func (l *listener) ack(upTo uint64) {
 	l.n.wakeLoops()
 }
 
-// hangUp closes the connection. The stream stays. The caller holds the lock.
+// disconnect ends the connection but keeps the stream. The caller must hold l.out.
 func (l *listener) hangUp() {
 	if l.conn != nil {
-		_ = l.conn.SetDeadline(time.Unix(1, 0)) // whoever reads it closes it: that may wait, and this must not
+		_ = l.conn.SetDeadline(time.Unix(1, 0)) // Close may block, so leave it to the reading goroutine
 		l.conn, l.told = nil, false
 		l.out.stop()
 	}
 }
 
-// end gives the node up. The caller holds the lock.
+// drop ends the stream, and releases everything that waits for the peer. The caller must hold l.out.
 func (l *listener) end() {
 	l.gone.Store(true)
 	if tcp, ok := l.conn.(*net.TCPConn); ok {
-		_ = tcp.SetLinger(0) // else the system would deliver the rest when the network has healed, behind newer items of the next primary
+		// Discard unsent data. Otherwise the kernel would deliver it when the network heals, after newer events from
+		// the next primary.
+		_ = tcp.SetLinger(0)
 	}
 	l.hangUp()
 	l.ack(l.out.end)
-	l.n.Look() // which forgets its wishes
+	l.n.Look() // the monitor removes the peer's subscriptions
 }
 
-// mark is where the stream of a listener has ended at some time.
+// watermark is an offset in a listener's stream whose acknowledgement is awaited.
 type mark struct {
 	of  *listener
 	end uint64
 }
 
-// marks appends a mark for each stream that is not acknowledged to its end.
+// watermarks appends the current end of each stream that has unacknowledged events.
 func (n *Broker) marks(dst []mark) []mark {
 	for _, l := range *n.listeners.Load() {
 		l.out.Lock()
@@ -132,7 +134,7 @@ func (n *Broker) marks(dst []mark) []mark {
 	return dst
 }
 
-// passed reports whether all nodes have come so far, or have been given up.
+// allAcked reports whether every watermark is acknowledged or belongs to a dropped peer.
 func passed(marks []mark) bool {
 	for _, m := range marks {
 		if m.of.acked.Load() < m.end {
@@ -142,23 +144,23 @@ func passed(marks []mark) bool {
 	return true
 }
 
-// Accept takes over a connection that another node has opened (bus kind 'N', handshake done), and returns when it ends.
+// Accept serves an inbound connection (bus kind 'N', after the handshake) until it ends.
 func (n *Broker) Accept(nc net.Conn, from ring.NodeID) {
 	defer bus.CloseWith(n.opt.Context, nc)()
 	if err := n.serve(nc, from); errors.Is(err, errFrame) {
-		n.opt.Logger.Warn("closing the connection by which a node asks for messages", "node", from, "err", err)
+		n.opt.Logger.Warn("closing an outbound event stream after a protocol error", "node", from, "err", err)
 	}
 }
 
 func (n *Broker) serve(nc net.Conn, from ring.NodeID) error {
-	_ = nc.SetDeadline(time.Now().Add(bus.DialTimeout)) // if the connection is broken, the read says so
+	_ = nc.SetDeadline(time.Now().Add(bus.DialTimeout)) // on a broken connection the read fails too
 	r := reader{r: nc, heard: func() {}}
 	first, err := r.first(frameHello)
 	if err != nil {
 		return err
 	}
 	if len(first.Name) != 8 {
-		return fmt.Errorf("%w: a greeting without a number", errFrame)
+		return fmt.Errorf("%w: hello without a dial number", errFrame)
 	}
 	_ = nc.SetDeadline(time.Time{})
 	l, at, round, w := n.welcome(nc, from, first.Stamp, binary.LittleEndian.Uint64(first.Name))
@@ -192,7 +194,8 @@ func (n *Broker) serve(nc net.Conn, from ring.NodeID) error {
 	}
 }
 
-// welcome goes on with the stream that a node names, or begins a new one. It returns nil for a node that is no member, and for a connection that a later one has passed.
+// welcome resumes the stream that hello names, or starts a new one. It returns nil if the peer is not a cluster member
+// or has dialed again since.
 func (n *Broker) welcome(nc net.Conn, from ring.NodeID, hello Stamp, dial uint64) (l *listener, at uint64, round uint32, w *writer) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -229,9 +232,9 @@ func (n *Broker) welcome(nc net.Conn, from ring.NodeID, hello Stamp, dial uint64
 	return l, hello.Number, l.round, l.out.begin(nc, hello.Number)
 }
 
-var errReplaced = errors.New("news: the connection has been replaced")
+var errReplaced = errors.New("broker: the connection has been replaced")
 
-// take goes by a frame that has come in a round.
+// handleFrame processes a control frame received on the connection with the given generation.
 func (l *listener) take(it *Item, round uint32) error {
 	if it.Kind == frameWish {
 		return l.wish(it, round)
@@ -258,7 +261,7 @@ func (l *listener) take(it *Item, round uint32) error {
 	return nil
 }
 
-// answer sends the numbers of a sync back. Without numbers it is only a sign of life. The caller holds the lock.
+// sendSynced echoes a sync request, or sends a heartbeat if numbers is zero. The caller must hold l.out.
 func (l *listener) answer(numbers Stamp) {
 	l.wished = false
 	l.put(&Item{Kind: frameSynced, Stamp: numbers}, nil)
@@ -275,19 +278,19 @@ func (l *listener) wish(it *Item, round uint32) error {
 	t, clients := &l.n.wishes, it.Stamp.Number
 	if it.Stamp.Origin >= kinds || t.parts[it.Stamp.Origin] == nil || clients > math.MaxUint32 || len(it.Name) > MaxName ||
 		l.wishes.Load() > maxWishes || t.bytes.Load() > 4*MaxNameBytes {
-		return fmt.Errorf("%w: a wish of kind %d for %d bytes, or too many", errFrame, it.Stamp.Origin, len(it.Name))
+		return fmt.Errorf("%w: a subscription of kind %d for %d bytes, or too many", errFrame, it.Stamp.Origin, len(it.Name))
 	}
 	kind := Kind(it.Stamp.Origin)
 	p := t.partOf(kind, it.Name)
 	p.Lock()
 	defer p.Unlock()
-	l.out.Lock() // until the wish is noted, or a sweep could miss it
+	l.out.Lock() // held until the subscription is recorded, or a sweep could miss it
 	defer l.out.Unlock()
 	if l.round != round || l.conn == nil {
 		return errReplaced
 	}
 	if l.wishes.Load() == 0 {
-		defer l.n.Look() // signs of life are expected from now on
+		defer l.n.Look() // the monitor expects heartbeats from now on
 	}
 	l.wished = true
 	t.set(kind, p, string(it.Name), wish{of: l, clients: uint32(clients), round: round})

@@ -7,29 +7,28 @@ import "math/rand/v2"
 // A Redis Cluster node knows only its own subscribers, and sends keyspace events and MONITOR lines only to its own
 // clients. Cluster clients therefore ask or subscribe at every node. The shard port gives them that view.
 
-// localBit marks the Number of a stamp that names the node which has produced the item. Such a stamp has no Origin, so
-// it takes no part in deduplication, and older nodes ignore it. Other stamps without an Origin hold a client id, which
-// is a positive int64.
+// localBit is set in the Number of a stamp that identifies the producing node. Such a stamp has no Origin, so
+// deduplication and older nodes ignore it. Other stamps without an Origin hold a client ID, a positive int64.
 const localBit = 1 << 63
 
 func newLocalStamp() Stamp { return Stamp{Number: localBit | rand.Uint64()} }
 
-// LocalStamp is the stamp for an item that reports what has happened on this node: a keyspace event or MONITOR lines.
+// LocalStamp returns the stamp for keyspace events and MONITOR lines produced on this node.
 func (n *Broker) LocalStamp() Stamp { return n.local }
 
-// IsRemote reports whether an item has the [Broker.LocalStamp] of another node. Clients of the shard port do not get it.
+// IsRemote reports whether an event has another node's [Broker.LocalStamp]. Shard port clients do not get those.
 func (n *Broker) IsRemote(it *Item) bool {
 	return it.Stamp.Origin == 0 && it.Stamp.Number&localBit != 0 && it.Stamp != n.local
 }
 
-// Subscriptions tells what clients have subscribed to. A [Broker] answers for the whole cluster.
+// Subscriptions is a read-only view of subscriptions. [Broker] implements it for the whole cluster.
 type Subscriptions interface {
 	Names(kind Kind) int
 	Clients(kind Kind, name []byte) int
 	EachName(kind Kind, fn func(name string))
 }
 
-// Local answers for the clients of this node only, at any of its ports.
+// Local returns a view of the subscriptions of this node's clients, on any port.
 func (n *Broker) Local() Subscriptions { return localView{n} }
 
 type localView struct{ n *Broker }

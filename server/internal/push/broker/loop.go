@@ -5,59 +5,61 @@ import (
 	"sync/atomic"
 )
 
-// Audience gives items to the clients of one event loop. Its methods are called on that loop. Both take the work that they do from a budget, in about nanoseconds, so that
-// other clients have their turn.
+// Consumer delivers events to the clients of one event loop, and is only called on that loop. Both methods subtract
+// their estimated cost in nanoseconds from budget, so that delivery does not starve other clients.
 type Audience interface {
-	// Hear takes an item, whose bytes never change. It may collect several. If it returns false, it gets the item again after Flush.
+	// Consume accepts an event, whose bytes are immutable, and may buffer it. If Consume returns false, it is called
+	// with the same event again after Flush.
 	Hear(it *Item, budget *int) (taken bool)
-	// Flush gives to the clients what it has collected. If it returns false, the budget is used up, and it is called again in the next batch.
+	// Flush delivers the buffered events. It returns false if the budget ran out, and is then called again in the next
+	// batch.
 	Flush(budget *int) (done bool)
 }
 
-// Taker takes a reply that has waited.
+// ReplySink receives a deferred reply.
 type Taker interface {
 	Complete(tag uint32, reply []byte)
 	Gone() bool
 }
 
-// Work that delivering news may take, in about nanoseconds.
+// Delivery budget and costs, in estimated nanoseconds.
 const (
-	batchBudget = 300_000 // in a batch
+	batchBudget = 300_000
 	itemCost    = 30
 	turnCost    = 1000
 )
 
-// StepsAtOnce is how many steps of a long task are done in one go: see [Loop.InSteps].
+// StepsPerBatch is how many steps [Loop.RunInSteps] runs before it yields.
 const StepsAtOnce = 128
 
-// Loop is an event loop's part in news. Only that loop's goroutine may use it.
+// Loop is the broker state of one event loop. Only that loop's goroutine may use it.
 type Loop struct {
 	n     *Broker
 	post  func(func()) bool
 	awake func()
-	woken atomic.Bool // awake has been posted, and Work will follow it
-	waits atomic.Bool // for other nodes
-	retry atomic.Bool // Ready may have changed
-	read  uint64      // what the inbox knows of at, under its lock
+	woken atomic.Bool // awake has been posted, so Work will run
+	waits atomic.Bool // waiting for other nodes
+	retry atomic.Bool // Broker.Ready may have changed
+	read  uint64      // the offset last reported to the inbox; guarded by inbox.mu
 
 	audiences [kinds]Audience
-	all       []Audience // each once
-	told      int        // so many of them have got the Lost or Back that is next
-	collects  Audience   // has items that it has not given out; nil = none has
+	all       []Audience // the distinct consumers
+	told      int        // how many of them have accepted the current StreamLost or StreamRestored
+	collects  Audience   // the consumer with unflushed events, or nil
 	item      Item
 	budget    int
-	wishes    int    // of this loop's clients
-	reads     bool   // the inbox
+	wishes    int    // number of subscriptions on this loop
+	reads     bool   // registered as a reader of the inbox
 	at        uint64 // offset in the inbox
-	turns     []step // wait for an offset of the inbox
-	known     []step // wait for a number that sources send back
-	unasked   int    // the last so many of them have no number yet
+	turns     []step // waiting for an inbox offset
+	known     []step // waiting for all sources to echo a sync number
+	unasked   int    // how many of the last afterSync have no sync number yet
 	owed      []*owed
-	owing     *owed // of this batch
+	owing     *owed // replies deferred in the current batch
 	spare     *owed
-	chores    []func() bool // each does a step, and reports whether there is another
-	gathers   bool          // it counts in Node.gathering
-	late      bool          // Work will not be called again in this batch
+	chores    []func() bool // see RunInSteps
+	gathers   bool          // counted in Broker.coalescing
+	late      bool          // Work will not run again in this batch
 }
 
 type step struct {
@@ -65,7 +67,7 @@ type step struct {
 	do func()
 }
 
-// owed are replies that wait until other nodes have what was published before.
+// deferredBatch holds replies until other nodes acknowledge the events published before them.
 type owed struct {
 	marks   []mark
 	replies []owedReply
@@ -75,20 +77,20 @@ type owed struct {
 type owedReply struct {
 	to  Taker
 	tag uint32
-	end int // in bytes
+	end int // offset in deferredBatch.bytes
 }
 
-// AddLoop begins an event loop's part. post has that loop call a function, from any goroutine.
+// AddLoop initializes and registers l. post schedules a function on that loop, and must be safe for concurrent use.
 func (n *Broker) AddLoop(l *Loop, post func(func()) bool) {
 	l.n, l.post, l.owing = n, post, new(owed)
 	l.awake = func() { l.woken.Store(false) }
 	n.loops = append(n.loops, l)
 }
 
-// Node is what all loops have in common.
+// Broker returns the broker that all loops share.
 func (l *Loop) Node() *Broker { return l.n }
 
-// SetAudience says who gets the items of some kinds. Every audience also gets [Lost] and [Back].
+// SetConsumer registers the consumer for the given kinds. It also receives [StreamLost] and [StreamRestored].
 func (l *Loop) SetAudience(a Audience, of ...Kind) {
 	for _, kind := range of {
 		l.audiences[kind] = a
@@ -98,14 +100,14 @@ func (l *Loop) SetAudience(a Audience, of ...Kind) {
 	}
 }
 
-// wake has a batch begin. Any goroutine may call it.
+// wake makes the event loop run a batch. It is safe for concurrent use.
 func (l *Loop) wake() {
 	if !l.woken.Load() && !l.woken.Swap(true) && !l.post(l.awake) {
-		l.woken.Store(false) // the queue is full, so batches follow each other anyway
+		l.woken.Store(false) // the loop's queue is full, so another batch follows anyway
 	}
 }
 
-// Want notes that so many more clients of this loop want a name, or fewer. [Broker.Admit] says before whether they may.
+// AddSubscribers adds delta, which may be negative, to a name's subscriber count. Check [Broker.Admit] first.
 func (l *Loop) Want(kind Kind, name string, more int) {
 	if l.wishes += more; !l.reads {
 		l.reads, l.at = true, l.n.inbox.join(l)
@@ -113,7 +115,8 @@ func (l *Loop) Want(kind Kind, name string, more int) {
 	l.n.want(kind, name, more)
 }
 
-// InTurn calls a function when the audiences have given out all that is in the inbox now, and nothing that comes later. That may be at once.
+// AfterDelivery calls do after the events now in the inbox are delivered, and before any later event. It may call do
+// synchronously.
 func (l *Loop) InTurn(do func()) {
 	if !l.reads {
 		do()
@@ -127,7 +130,8 @@ func (l *Loop) InTurn(do func()) {
 	do()
 }
 
-// WhenKnown calls a function when all nodes know this node's wishes as they are now, and what they have sent by earlier wishes has been given out. That may be at once.
+// AfterSync calls do once all nodes know this node's current subscriptions, and the events sent for earlier
+// subscriptions are delivered. It may call do synchronously.
 func (l *Loop) WhenKnown(do func()) {
 	if len(l.known) == 0 && len(l.n.opt.Map().Nodes) == 1 {
 		l.InTurn(do)
@@ -138,14 +142,14 @@ func (l *Loop) WhenKnown(do func()) {
 	l.leaveToWork()
 }
 
-// leaveToWork makes sure that Work is called.
 func (l *Loop) leaveToWork() {
 	if l.late {
 		l.wake()
 	}
 }
 
-// InSteps calls a function until it returns false: [StepsAtOnce] times now, and the rest in later batches, so that other clients have their turn. A step may take some microseconds.
+// RunInSteps calls step until it returns false: [StepsPerBatch] times now, and the rest in later batches, so as not to
+// starve other clients. A step should take at most a few microseconds.
 func (l *Loop) InSteps(step func() (more bool)) {
 	if steps(step) {
 		l.chores = append(l.chores, step)
@@ -162,7 +166,7 @@ func steps(step func() bool) (more bool) {
 	return true
 }
 
-// Gather has the items that are published from now on wait for Work, which writes them to each node in one piece.
+// CoalesceWrites buffers published events until the next Work, which sends them in one write per node.
 func (l *Loop) Gather() {
 	if !l.gathers && !l.late {
 		l.gathers = true
@@ -170,7 +174,6 @@ func (l *Loop) Gather() {
 	}
 }
 
-// write ends the gathering.
 func (l *Loop) write() {
 	l.gathers = false
 	l.n.gathering.Add(-1)
@@ -181,11 +184,11 @@ func (l *Loop) write() {
 	}
 }
 
-// Delays reports whether the reply to what has just been published has to wait: see [Loop.Owe].
+// MustDeferReply reports whether the reply to a command that has just published must use [Loop.DeferReply].
 func (l *Loop) Delays() bool { return l.n.unacked.Load() > 0 || l.n.inbox.lags.Load() }
 
-// Owe gives a reply when other nodes have all that was published before. Until then, nobody can publish anything because of that reply which might pass the message.
-// The reply also waits while loops are far behind with giving messages out.
+// DeferReply delivers a reply once other nodes have all events published so far, so that a message published in
+// response to the reply cannot overtake them. As backpressure, it also waits while local loops lag.
 func (l *Loop) Owe(to Taker, tag uint32, reply []byte) {
 	o := l.owing
 	o.bytes = append(o.bytes, reply...)
@@ -193,7 +196,7 @@ func (l *Loop) Owe(to Taker, tag uint32, reply []byte) {
 	l.leaveToWork()
 }
 
-// Begin begins a batch. What has come before is given out first, so that a client gets it before the reply to its next command.
+// Begin starts a batch. It delivers pending events first, so that they precede the reply to a client's next command.
 func (l *Loop) Begin() {
 	if l.late = false; len(l.chores) > 0 {
 		step := l.chores[0]
@@ -205,16 +208,16 @@ func (l *Loop) Begin() {
 	}
 }
 
-// Retry reports whether requests are to be tried again that have waited for [Broker.Ready].
+// Retry reports, once, that the requests waiting for [Broker.Ready] should be retried.
 func (l *Loop) Retry() bool { return l.retry.Load() && l.retry.Swap(false) }
 
-// Work goes on with all that can. A batch calls it after it has run commands.
+// Work flushes streams, releases deferred replies and delivers events. A batch calls it after running commands.
 func (l *Loop) Work() {
 	if l.gathers {
 		l.write()
 	}
 	if len(l.known) > 0 || len(l.owed) > 0 || len(l.owing.replies) > 0 {
-		l.waits.Store(true) // before anything is looked at
+		l.waits.Store(true) // set before the checks, so that no wake-up is lost
 		l.pay()
 		l.confirm()
 		l.waits.Store(len(l.known) > 0 || len(l.owed) > 0)
@@ -230,13 +233,13 @@ func (l *Loop) Work() {
 	}
 }
 
-// Unfinished reports whether Work has to be called again, since something was left to it after its last call. A batch asks at its end.
+// Unfinished reports whether more was queued since the last call of Work. A batch calls it at its end.
 func (l *Loop) Unfinished() bool {
 	l.late = true
 	return l.unasked > 0 || len(l.owing.replies) > 0 || len(l.chores) > 0 || l.gathers
 }
 
-// pay gives the replies that need not wait any more.
+// releaseReplies delivers the deferred replies whose events have been acknowledged.
 func (l *Loop) pay() {
 	if o := l.owing; len(o.replies) > 0 {
 		if o.marks = l.n.marks(o.marks); l.n.inbox.lags.Load() {
@@ -261,7 +264,7 @@ func (l *Loop) pay() {
 	}
 }
 
-// confirm asks the sources whether they know the wishes of this batch, and goes on with what all have confirmed.
+// advanceSyncs requests a sync for new AfterSync callbacks, and schedules those whose sync has completed.
 func (l *Loop) confirm() {
 	if l.unasked > 0 {
 		number := l.n.askSources()
@@ -280,11 +283,11 @@ func (l *Loop) confirm() {
 		l.InTurn(do)
 	}
 	if len(l.known) == 0 {
-		l.known = nil // its memory may be that of a million
+		l.known = nil // free the array, which may have had a million entries
 	}
 }
 
-// askSources has all sources send a new number back, and returns it.
+// requestSync asks all sources to echo a new sync number, and returns that number.
 func (n *Broker) askSources() uint64 {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -297,7 +300,7 @@ func (n *Broker) askSources() uint64 {
 	return number
 }
 
-// deliver gives out what is in the inbox, and reports whether the budget was enough.
+// deliver passes the inbox's events to the consumers, and reports whether it finished within the budget.
 func (l *Loop) deliver() bool {
 	var p []byte
 	for l.budget > 0 {
@@ -329,7 +332,7 @@ func (l *Loop) deliver() bool {
 	return false
 }
 
-// hear gives an item to its audience. If it returns false, what has been collected must be given out first.
+// dispatch passes an event to its consumers. It returns false if buffered events must be flushed first.
 func (l *Loop) hear(it *Item) bool {
 	if it.Kind != Lost && it.Kind != Back {
 		return l.give(l.audiences[it.Kind], it)

@@ -8,18 +8,18 @@ import (
 	"github.com/ringcache/ringcache/internal/glob"
 )
 
-// Patterns finds, among many patterns, those that match a name. It files each under the plain text with which it begins, or with which it ends. So a name is only compared with
-// patterns that have its beginning or its end, and with those that have no plain text at either. The zero value is empty.
+// Patterns indexes glob patterns by their literal prefix or suffix. A name is matched only against patterns that share
+// its prefix or suffix, and those that have neither. The zero value is an empty index.
 type Patterns[V any] struct {
 	heads, tails shelves[V]
-	bytes        int // of all patterns
+	bytes        int // total length of all patterns
 }
 
-// shelves has patterns by their plain text at one end.
+// literalIndex buckets patterns by the literal text at one end.
 type shelves[V any] struct {
 	by      map[string][]filed[V]
-	count   [maxPlain + 1]int32 // of the texts of each length
-	lengths uint64              // a bit for each of which there are some
+	count   [maxPlain + 1]int32 // number of buckets for each literal length
+	lengths uint64              // bit i is set if count[i] > 0
 }
 
 type filed[V any] struct {
@@ -27,24 +27,24 @@ type filed[V any] struct {
 	value   V
 }
 
-// maxPlain is how many bytes of the plain text count.
+// maxLiteral is how many bytes of a literal prefix or suffix are indexed.
 const maxPlain = 63
 
 const special = `*?[]\`
 
-// plainEnds returns what each name begins with that matches a pattern, and what it ends with.
+// literalEnds returns the prefix and suffix that every name matching the pattern must have.
 func plainEnds(pattern string) (head, tail string) {
 	head, tail = pattern, pattern[strings.LastIndexAny(pattern, special)+1:]
 	if i := strings.IndexAny(pattern, special); i >= 0 {
 		head = pattern[:i]
 	}
-	if strings.Contains(pattern, "[") { // a class may reach to the end
+	if strings.Contains(pattern, "[") { // an unclosed character class may extend to the end
 		tail = ""
 	}
 	return head[:min(len(head), maxPlain)], tail[max(0, len(tail)-maxPlain):]
 }
 
-// place says where a new pattern goes: to the end that it shares with fewer others.
+// bucketFor picks the smaller of a new pattern's prefix and suffix buckets.
 func (p *Patterns[V]) place(pattern string) (*shelves[V], string) {
 	head, tail := plainEnds(pattern)
 	if tail != "" && (head == "" || len(p.tails.by[tail]) < len(p.heads.by[head])) {
@@ -53,13 +53,13 @@ func (p *Patterns[V]) place(pattern string) (*shelves[V], string) {
 	return &p.heads, head
 }
 
-// Alike is how many patterns are filed where this one would be.
+// BucketSize returns the number of patterns in the bucket that pattern would be added to.
 func (p *Patterns[V]) Alike(pattern string) int {
 	s, text := p.place(pattern)
 	return len(s.by[text])
 }
 
-// Add files a pattern that is not there yet.
+// Add indexes a pattern, which must not be present yet.
 func (p *Patterns[V]) Add(pattern string, v V) {
 	s, text := p.place(pattern)
 	if s.by == nil {
@@ -74,7 +74,7 @@ func (p *Patterns[V]) Add(pattern string, v V) {
 	s.by[text] = append(list, filed[V]{[]byte(pattern), v})
 }
 
-// Remove takes a pattern out.
+// Remove deletes a pattern from the index.
 func (p *Patterns[V]) Remove(pattern string) {
 	if head, tail := plainEnds(pattern); p.heads.remove(head, pattern) || p.tails.remove(tail, pattern) {
 		p.bytes -= len(pattern)
@@ -96,28 +96,29 @@ func (s *shelves[V]) remove(text, pattern string) bool {
 		s.lengths &^= 1 << len(text)
 	}
 	if s.lengths == 0 {
-		s.by = nil // a map keeps its memory
+		s.by = nil // Go maps never shrink
 	}
 	return true
 }
 
-// searchSteps bounds the work for one name: some five milliseconds. The patterns that it is compared with get equal shares, so a costly one takes nothing from the others.
-// Besides, each gets as many steps as it has bytes. That is enough for every pattern that has no star before its end.
+// searchSteps limits the matching work for one name to about 5 ms. Candidate patterns get equal shares, so an expensive
+// one cannot starve the others. Each also gets one step per byte of its length, which suffices for any pattern whose
+// only star is at its end.
 const searchSteps = 1 << 21
 
-// Match appends the values of the patterns that match a name. A pattern that needs more than its share of the work counts as not matching.
+// Match appends the values of the patterns that match name. A pattern that exceeds its step budget does not match.
 func (p *Patterns[V]) Match(dst []V, name []byte) []V {
 	dst, _ = p.Search(dst, name)
 	return dst
 }
 
-// Effort is what a search has taken.
+// SearchCost describes the work done by a search.
 type Effort struct {
-	Steps   int // of two or three nanoseconds
-	GivenUp int // patterns that have needed more than their share
+	Steps   int // a step takes 2 to 3 ns
+	GivenUp int // patterns that exceeded their step budget
 }
 
-// Search is Match, and also says what it has taken.
+// Search is like Match, and also returns the cost.
 func (p *Patterns[V]) Search(dst []V, name []byte) (_ []V, e Effort) {
 	var room [8][]filed[V]
 	lists, count := room[:0], 0

@@ -7,24 +7,25 @@ import (
 	"github.com/ringcache/ringcache/internal/longcopy"
 )
 
-// queue keeps frames. An offset counts all bytes that it has ever had. What it has got never moves or changes, so it may be read without the lock that guards the queue.
+// queue is a FIFO of frames, addressed by byte offsets that only grow. Queued bytes never move or change, so a returned
+// slice may be read without the mutex that guards the queue.
 type queue struct {
 	chunks     []chunk
 	start, end uint64 // offsets
 }
 
-// chunk has whole frames.
+// chunk holds complete frames, starting at offset at.
 type chunk struct {
 	at uint64
 	b  []byte
 }
 
-// Sizes of a chunk in bytes, unless a single frame is longer. The first one is small, and only a queue in which much waits gets the largest.
+// Chunk sizes in bytes, unless one frame is longer. A queue starts small, and uses maxChunk only under a backlog.
 const leastChunk, usualChunk, mostChunk = 1 << 10, 16 << 10, 64 << 10
 
 func (q *queue) len() int { return int(q.end - q.start) } //nolint:gosec // it is in memory
 
-// room returns the chunk to which n more bytes are to be appended.
+// grow advances the end by n bytes, and returns the chunk to which the caller must append them.
 func (q *queue) room(n int) *chunk {
 	last := len(q.chunks) - 1
 	if last < 0 || cap(q.chunks[last].b)-len(q.chunks[last].b) < n {
@@ -36,13 +37,12 @@ func (q *queue) room(n int) *chunk {
 	return &q.chunks[last]
 }
 
-// add copies an item.
 func (q *queue) add(it *Item) {
 	c := q.room(it.size())
 	c.b = it.appendTo(c.b)
 }
 
-// addFrames takes whole frames. If they are longer than mostChunk, they are not copied, and nobody may change them any more.
+// addFrames appends complete frames. If p is longer than maxChunk it is retained, and must not be modified.
 func (q *queue) addFrames(p []byte) {
 	if len(p) > mostChunk {
 		q.chunks = append(q.chunks, chunk{q.end, slices.Clip(p)})
@@ -53,7 +53,7 @@ func (q *queue) addFrames(p []byte) {
 	c.b = append(c.b, p...)
 }
 
-// share returns the frame of a long item, so that it is copied once for all queues. It is nil for a short item, and for one that is too long.
+// sharedFrame encodes a large event once for all queues. It returns nil for a small or an oversized event.
 func share(it *Item) []byte {
 	if it.size() <= mostChunk || it.tooLong() {
 		return nil
@@ -61,7 +61,7 @@ func share(it *Item) []byte {
 	return it.appendTo(longcopy.Room(it.size()))
 }
 
-// addShared takes an item with what share has returned for it.
+// addShared appends an event. frame is the result of sharedFrame.
 func (q *queue) addShared(it *Item, frame []byte) {
 	if frame != nil {
 		q.addFrames(frame)
@@ -70,7 +70,8 @@ func (q *queue) addShared(it *Item, frame []byte) {
 	}
 }
 
-// from returns what follows an offset in its chunk. The offset must not have been dropped. The result is empty at the end only.
+// from returns the bytes from offset at to the end of their chunk. The offset must not have been dropped. The result is
+// empty only at the end of the queue.
 func (q *queue) from(at uint64) []byte {
 	if at >= q.end {
 		return nil
@@ -79,7 +80,7 @@ func (q *queue) from(at uint64) []byte {
 	return c.b[at-c.at : len(c.b) : len(c.b)]
 }
 
-// drop forgets what is before an offset.
+// drop discards the bytes before offset upTo.
 func (q *queue) drop(upTo uint64) {
 	q.start = max(q.start, upTo)
 	for len(q.chunks) > 0 {

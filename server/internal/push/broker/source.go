@@ -15,33 +15,34 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// Bounds of the wait before a source is dialled again. A node that has started dials the others, and that ends their wait.
+// Backoff for redialing a source. A node that starts dials its peers, which cuts their backoff short.
 const redialLeast, redialMost = 10 * time.Millisecond, time.Second
 
-// maxUntold is how many bytes of wishes may wait for a source. Beyond that the connection is closed: the next one tells only what is wanted by then.
+// maxUnsentBytes limits the subscription updates queued for a source. On overflow the connection is closed, and the
+// next one sends only the subscriptions that still exist.
 const maxUntold = 128 << 20
 
-// source is another node, as far as this one wants its items.
+// source is the receiving end of the event stream from another node.
 type source struct {
 	n  *Broker
 	id ring.NodeID
 	ch *bus.Channel
 
-	synced    atomic.Uint64 // the highest number that it has sent back
+	synced    atomic.Uint64 // highest sync number that the peer has echoed
 	connected atomic.Bool
-	heard     atomic.Bool  // it has confirmed all wishes on this connection
-	refused   atomic.Bool  // the last dial has found no process, or one that stops
-	givenUp   atomic.Bool  // nobody waits for it until it is connected again
-	blocked   atomic.Bool  // it is not read, because the loops have not read what came before
-	silent    atomic.Int32 // ticks since the last sign of life
+	heard     atomic.Bool  // the peer has confirmed all subscriptions on this connection
+	refused   atomic.Bool  // the last dial found no process, or one that is shutting down
+	givenUp   atomic.Bool  // syncs do not wait for the peer until it reconnects
+	blocked   atomic.Bool  // reading is paused because the loops lag behind the inbox
+	silent    atomic.Int32 // ticks since the peer last sent anything
 
-	stream, at uint64 // what has been read, and how far; of the goroutine that reads
-	dials      uint64 // see hello; of the same
+	stream, at uint64 // stream ID and read offset; reading goroutine only
+	dials      uint64 // see hello; reading goroutine only
 
-	out   outlet   // wishes; its lock guards the rest
-	conn  net.Conn // nil = there is none
-	told  bool     // all wishes have been told on it
-	round uint64   // counts connections; only the goroutine that reads changes it
+	out   outlet   // subscription updates; its mutex guards the fields below
+	conn  net.Conn // nil while disconnected
+	told  bool     // all subscriptions have been queued on conn
+	round uint64   // counts connections; only the reading goroutine changes it
 }
 
 func newSource(n *Broker, id ring.NodeID) *source {
@@ -56,7 +57,8 @@ func newSource(n *Broker, id ring.NodeID) *source {
 	return s
 }
 
-// sharedConn is a connection on which wishes and acknowledgements take turns. The lock of a plain connection is not fair, so an acknowledgement would wait for all wishes.
+// sharedConn interleaves subscription updates and acknowledgements fairly. The write lock of a plain connection is
+// unfair, so an acknowledgement could wait behind all updates.
 type sharedConn struct {
 	net.Conn
 	writing sync.Mutex
@@ -68,7 +70,7 @@ func (c *sharedConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// tell sends a wish, if there is a connection.
+// sendSubscription queues a subscription update. It does nothing while disconnected.
 func (s *source) tell(it *Item) {
 	s.out.Lock()
 	defer s.out.Unlock()
@@ -81,7 +83,7 @@ func (s *source) tell(it *Item) {
 	}
 }
 
-// sync asks the source to send the newest number back.
+// sync asks the peer to echo the latest sync number.
 func (s *source) sync() {
 	s.out.Lock()
 	defer s.out.Unlock()
@@ -90,20 +92,20 @@ func (s *source) sync() {
 	}
 }
 
-// hangUp closes the connection. The caller holds the lock.
+// disconnect ends the connection and discards unsent updates. The caller must hold s.out.
 func (s *source) hangUp() {
 	if s.conn != nil {
-		_ = s.conn.SetDeadline(time.Unix(1, 0)) // whoever reads it closes it: that may wait, and this must not
+		_ = s.conn.SetDeadline(time.Unix(1, 0)) // Close may block, so leave it to the reading goroutine
 		s.conn, s.told = nil, false
 		s.out.stop()
 		s.out.queue = queue{}
 	}
 }
 
-// dialSoon follows a sign that the node is there.
+// dialSoon skips the redial backoff. It is called when the peer is likely to be reachable again.
 func (s *source) dialSoon() {
 	if s.refused.Store(false); s.connected.Load() {
-		s.sync() // if its machine has started anew, only a write shows that the connection is dead
+		s.sync() // if the peer's machine has rebooted, only a write reveals the dead connection
 		return
 	}
 	s.ch.RetryNow()
@@ -121,20 +123,20 @@ func (s *source) serve(ctx context.Context, nc net.Conn) (useful bool) {
 		if err = s.read(ctx, nc, r); !errors.Is(err, errFrame) {
 			return true
 		}
-		s.stream = 0 // the same would come again
+		s.stream = 0 // resuming would replay the malformed frame
 	}
 	if errors.Is(err, errFrame) {
-		s.n.opt.Logger.Warn("closing the connection by which a node sends messages", "node", s.id, "err", err)
+		s.n.opt.Logger.Warn("closing an inbound event stream after a protocol error", "node", s.id, "err", err)
 	}
 	return false
 }
 
-// greet asks for the rest of the stream, or for a new one.
+// handshake asks the peer to resume the stream, or to start a new one.
 func (s *source) greet(nc net.Conn, r *reader) error {
 	if s.dials++; s.givenUp.Load() {
-		s.stream = 0 // other nodes have gone on without it, so its old items would come behind newer ones
+		s.stream = 0 // do not resume: a dropped peer's old events would arrive after newer ones
 	}
-	_ = nc.SetDeadline(time.Now().Add(bus.DialTimeout)) // if the connection is broken, the write says so
+	_ = nc.SetDeadline(time.Now().Add(bus.DialTimeout)) // on a broken connection the write fails too
 	if _, err := nc.Write(hello(s.stream, s.at, s.dials).appendTo(nil)); err != nil {
 		return err
 	}
@@ -146,7 +148,7 @@ func (s *source) greet(nc net.Conn, r *reader) error {
 	return nc.SetDeadline(time.Time{})
 }
 
-// begin tells all wishes on a new connection. The result ends its use.
+// attach starts sending all subscriptions on a new connection, and returns a function that detaches it.
 func (s *source) begin(nc net.Conn) (end func()) {
 	s.out.Lock()
 	s.conn = nc
@@ -161,7 +163,7 @@ func (s *source) begin(nc net.Conn) (end func()) {
 	})
 	s.n.opt.Go(func() { s.tellAll(nc) })
 	s.connected.Store(true)
-	s.n.Look() // if it was given up, nobody counts its silence
+	s.n.Look() // restart the timeout, which does not run for a dropped peer
 	return func() {
 		s.out.Lock()
 		s.hangUp()
@@ -173,7 +175,8 @@ func (s *source) begin(nc net.Conn) (end func()) {
 	}
 }
 
-// tellAll sends this node's wishes, and then the first sync. What changes meanwhile is sent as well, under the same locks, so the last word on each name is true.
+// sendAllSubscriptions sends this node's subscriptions, followed by the first sync. Concurrent changes are sent under
+// the same locks, so the last update for each name is the current one.
 func (s *source) tellAll(nc net.Conn) {
 	stands := func() (ok, crowded bool) {
 		s.out.Lock()
@@ -194,7 +197,7 @@ func (s *source) tellAll(nc net.Conn) {
 			}
 			if n++; n%sweepStep == 0 {
 				p.RUnlock()
-				p.RLock() // others get their turn in between
+				p.RLock() // let waiting goroutines take the lock
 			}
 		}
 		return ok && s.n.self.wishes.Load() > 0
@@ -207,7 +210,8 @@ func (s *source) tellAll(nc net.Conn) {
 	s.sync()
 }
 
-// read puts what comes into the inbox. It acknowledges that when the loops are near, so publishers go no faster than messages are given out.
+// read copies received events to the inbox. It delays acknowledgements while the loops lag, so that publishers cannot
+// outrun delivery.
 func (s *source) read(ctx context.Context, nc net.Conn, r *reader) error {
 	var ack []byte
 	for {
@@ -257,7 +261,7 @@ func (s *source) take(p []byte) error {
 	return nil
 }
 
-// syncedUpTo is the highest number that all sources have sent back, as far as they are waited for.
+// syncedUpTo returns the highest sync number that all sources have echoed, ignoring dropped ones.
 func (n *Broker) syncedUpTo() uint64 {
 	least := n.syncs.Load()
 	for _, s := range *n.sources.Load() {

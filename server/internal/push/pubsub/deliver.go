@@ -8,44 +8,47 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// run is messages that have followed each other in one channel. They are written once, and then copied to each subscriber in one piece.
+// run is a sequence of consecutive messages of one channel. It is encoded once, and copied to each subscriber.
 type run struct {
 	kind    broker.Kind
-	remote  bool // they are keyspace events of other nodes
+	remote  bool // the messages are keyspace events of other nodes
 	channel []byte
 	bodies  [][]byte
 	bytes   int
-	groups  []*group // that get them. A client that is in several must get one message in all forms before the next, so such a run has only one
+	// groups are the receivers. A run with several groups has only one message, because a client in more than one group
+	// must get all forms of a message before the next message.
+	groups []*group
 
-	group, seat int       // who is next
-	written     [2][]byte // for that group, in RESP2 and RESP3; empty = not yet
+	group, seat int       // indexes of the next receiver
+	written     [2][]byte // for the current group, in RESP2 and RESP3; filled lazily
 }
 
 const (
-	// runBytes is about how long a run of several messages gets.
+	// runBytes is the approximate size limit of a run of several messages.
 	runBytes = 16 << 10
-	// messageBytes is about what a message has beside its channel and its body.
+	// messageBytes is the approximate encoding overhead of a message.
 	messageBytes = 32
-	// longBytes is from which length on a body is not copied for each subscriber. It is alone in its run. A shorter one shares its memory in the inbox with other items,
-	// so a subscriber that does not read it would keep more than its limit says.
+	// A body of at least longBytes gets its own run, and subscribers share its bytes. Shorter bodies are copied: they
+	// share an inbox chunk with other events, so a slow subscriber would pin more memory than its limit allows.
 	longBytes = 64 << 10
-	// crowd is from how many subscribers of a group on their messages may wait to share a write. Writing to fewer takes less time than the next message needs to come.
+	// coalesceThreshold is the group size from which socket writes are delayed and merged. Writing to fewer subscribers
+	// finishes before the next message arrives.
 	crowd = 16
-	// keptBytes is the size up to which the buffers of a run are used again.
+	// keptBytes is the largest encoding buffer that is reused.
 	keptBytes = 256 << 10
 )
 
-// What delivering costs, in about nanoseconds.
+// Delivery costs, in estimated nanoseconds.
 const (
-	clientCost    = 2000 // most of it is the system call that writes
+	clientCost    = 2000 // mostly the write system call
 	bytesPerNano  = 2
 	lookupCost    = 50
-	stepCost      = 3         // of a search for patterns
-	writeTurn     = 256 << 10 // bytes of a long body that are written in the same batch
+	stepCost      = 3         // per step of pattern matching
+	writeTurn     = 256 << 10 // bytes of a long body that are written in one batch
 	maxKeptGroups = 1024
 )
 
-// Hear implements news.Audience.
+// Consume implements [broker.Consumer].
 func (l *Subscriptions) Hear(it *broker.Item, budget *int) bool {
 	r, remote := &l.run, l.news.Node().IsRemote(it)
 	switch {
@@ -81,7 +84,7 @@ func (l *Subscriptions) groupsOf(dst []*group, it *broker.Item, budget *int) []*
 	return dst
 }
 
-// Flush implements news.Audience.
+// Flush implements [broker.Consumer].
 func (l *Subscriptions) Flush(budget *int) bool {
 	r := &l.run
 	for ; len(r.bodies) > 0 && r.group < len(r.groups); r.nextGroup() {
@@ -109,7 +112,7 @@ func (l *Subscriptions) Flush(budget *int) bool {
 
 func (r *run) isLong() bool { return len(r.bodies[0]) >= longBytes }
 
-// give gives the run to a subscriber of a group, and returns how many bytes that costs now.
+// deliver pushes the run to one subscriber of g, and returns the bytes to charge to this batch.
 func (r *run) give(c Client, g *group) int {
 	p := r.messages(g, c.Proto())
 	if r.isLong() {
@@ -133,7 +136,7 @@ func (r *run) nextGroup() {
 	}
 }
 
-// messages is the run as the subscribers of a group get it. Of a long one it is only what comes before the body.
+// encode returns the run in RESP for the subscribers of g. For a long message it returns only the header.
 func (r *run) messages(g *group, proto int) []byte {
 	w := resp.Writer{B: r.written[proto-2], Proto: proto}
 	if len(w.B) > 0 {

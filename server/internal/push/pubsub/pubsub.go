@@ -1,7 +1,9 @@
-// Package pubsub knows which clients of an event loop have subscribed to which channels and patterns, and gives them the messages. Package news brings these from other nodes.
+// Package pubsub tracks the channel and pattern subscriptions of one event loop's clients, and delivers their messages.
+// It does no networking: package broker carries messages between nodes.
 //
-// A [Subscriber] knows its subscriptions at once, because its replies count them. The lists that messages go by change only in their turn among the messages
-// ([news.Loop.InTurn]). So a client gets no message that was there before it subscribed, and each that was sent before it unsubscribed.
+// A [Subscriber] is updated immediately, because its replies count its subscriptions. The delivery lists are updated in
+// order with the messages ([broker.Loop.AfterDelivery]). So a client gets no message that arrived before it subscribed,
+// and every message that was sent before it unsubscribed.
 package pubsub
 
 import (
@@ -13,15 +15,16 @@ import (
 
 // Client is the session of a subscriber.
 type Client interface {
-	// Proto is the version of RESP that it speaks now.
+	// Proto returns the client's current RESP version.
 	Proto() int
-	// AtShardPort reports whether it gets only the keyspace events of this node.
+	// AtShardPort reports whether the client uses the shard port, and so gets only this node's keyspace events.
 	AtShardPort() bool
-	// Push gives it whole messages, which are valid during the call only.
+	// Push sends complete messages. p is valid only during the call.
 	Push(p []byte)
-	// PushSoon is Push for messages that many clients get. They may wait a moment for the next ones.
+	// PushCoalesced is like Push, but may delay the socket write briefly to merge it with later messages.
 	PushSoon(p []byte)
-	// PushLong gives it a message that ends with a long string. head is all before that string's bytes, and is valid during the call only. body never changes.
+	// PushLong sends a message that ends with a long string. head precedes the string's bytes, and is valid only during
+	// the call. body is immutable and may be retained.
 	PushLong(head, body []byte)
 }
 
@@ -34,36 +37,36 @@ type Subscriptions struct {
 	seen     seen
 }
 
-// group are the subscribers of one channel or pattern.
+// group holds the subscribers of one channel or pattern.
 type group struct {
 	kind  broker.Kind
 	name  string
 	seats []*seat
 }
 
-// seat is one subscription.
+// member is one client's subscription to one channel or pattern.
 type seat struct {
 	of *Subscriber
-	at int // in the seats of its group
+	at int // index in group.members
 }
 
-// Subscriber is what one client has subscribed to.
+// Subscriber holds the subscriptions of one client.
 type Subscriber struct {
-	client Client // nil once it has left
+	client Client // nil after Leave
 	seats  [broker.Pattern + 1]map[string]*seat
 	bytes  int
 }
 
-// Init has the loop get the messages that come to an event loop.
+// Init registers the receiver as the event loop's consumer of channel messages.
 func (l *Subscriptions) Init(n *broker.Loop) {
 	l.news = n
 	n.SetAudience(l, broker.Channel, broker.Shard)
 }
 
-// NewSubscriber is a client that has no subscriptions yet.
+// NewSubscriber returns a subscriber without subscriptions.
 func NewSubscriber(c Client) *Subscriber { return &Subscriber{client: c} }
 
-// Count is how many subscriptions of a kind there are. The subscriber may be nil.
+// Count returns the number of subscriptions of a kind. s may be nil.
 func (s *Subscriber) Count(kind broker.Kind) int {
 	if s == nil {
 		return 0
@@ -71,25 +74,25 @@ func (s *Subscriber) Count(kind broker.Kind) int {
 	return len(s.seats[kind])
 }
 
-// Any reports whether there is a subscription. The subscriber may be nil.
+// Any reports whether s has any subscription. s may be nil.
 func (s *Subscriber) Any() bool {
 	return s.Count(broker.Channel)+s.Count(broker.Shard)+s.Count(broker.Pattern) > 0
 }
 
-// Has reports whether there is a certain subscription. The subscriber may be nil.
+// Has reports whether s subscribes to name. s may be nil.
 func (s *Subscriber) Has(kind broker.Kind, name string) bool {
 	return s != nil && s.seats[kind][name] != nil
 }
 
-// Names are those of the subscriptions of a kind, in no order.
+// Names returns the subscribed names of a kind, in no particular order.
 func (s *Subscriber) Names(kind broker.Kind) []string {
 	return slices.Collect(maps.Keys(s.seats[kind]))
 }
 
-// seatBytes is about how much memory a subscription takes beside its name.
+// memberBytes is the approximate memory overhead of a subscription, excluding its name.
 const seatBytes = 300
 
-// Bytes is about how much memory the subscriptions take. The subscriber may be nil.
+// Bytes estimates the memory used by the subscriptions. s may be nil.
 func (s *Subscriber) Bytes() int {
 	if s == nil {
 		return 0
@@ -97,7 +100,8 @@ func (s *Subscriber) Bytes() int {
 	return s.bytes
 }
 
-// Subscribe adds a subscription, unless it is there. The error is for the client. Other nodes know of it after [news.Loop.WhenKnown].
+// Subscribe adds a subscription unless it exists. An error is meant as the client's reply. Use [broker.Loop.AfterSync]
+// to wait until other nodes know the subscription.
 func (l *Subscriptions) Subscribe(s *Subscriber, kind broker.Kind, raw []byte) error {
 	if s.seats[kind][string(raw)] != nil {
 		return nil
@@ -116,21 +120,22 @@ func (l *Subscriptions) Subscribe(s *Subscriber, kind broker.Kind, raw []byte) e
 	return nil
 }
 
-// Unsubscribe ends a subscription, if it is there. The client gets the messages that are on their way, until [news.Loop.WhenKnown].
+// Unsubscribe removes a subscription if it exists. In-flight messages are delivered until [broker.Loop.AfterSync].
 func (l *Subscriptions) Unsubscribe(s *Subscriber, kind broker.Kind, name string) {
 	st := s.seats[kind][name]
 	if st == nil {
 		return
 	}
 	if delete(s.seats[kind], name); len(s.seats[kind]) == 0 {
-		s.seats[kind] = nil // a map keeps its memory
+		s.seats[kind] = nil // Go maps never shrink
 	}
 	s.bytes -= len(name) + seatBytes
 	l.news.Want(kind, name, -1)
 	l.news.WhenKnown(func() { l.rise(kind, name, st) })
 }
 
-// Leave ends all subscriptions. The client gets no more messages, and the subscriber is of no further use. If there are many, they count for a while yet.
+// Leave stops delivery to s, which must not be used again. Its subscriptions are removed incrementally, so they may
+// still be counted for a while.
 func (l *Subscriptions) Leave(s *Subscriber) {
 	s.client = nil
 	var names []string
@@ -150,7 +155,7 @@ func (l *Subscriptions) Leave(s *Subscriber) {
 	})
 }
 
-// namesAtOnce is how many names of a client that leaves are looked up in one go. In a map that has lost most of its entries, it takes long to find the first.
+// leaveBatch is how many names Leave collects per map iteration. Starting to iterate a mostly emptied map is slow.
 const namesAtOnce = 4096
 
 func someNames(seats map[string]*seat) []string {

@@ -12,56 +12,56 @@ import (
 // Conn is the session of a client. Its methods are called on its event loop.
 type Conn interface {
 	ID() uint64
-	// Proto is the version of RESP that it speaks now.
+	// Proto returns the client's current RESP version.
 	Proto() int
-	// Push gives it a whole message behind the replies that it is owed, but ahead of a command that waits. p is valid during the call only.
+	// Push sends a message after the pending replies, but ahead of a blocked command's. It does not retain p.
 	Push(p []byte)
-	// PushAhead is Push ahead of all replies that it is owed.
+	// PushAhead is like Push, but overtakes all pending replies.
 	PushAhead(p []byte)
-	// Subscribes reports whether it has subscribed to a channel or a pattern.
+	// Subscribes reports whether the client subscribes to a channel or pattern.
 	Subscribes() bool
-	// Owed is where the replies end that it is owed now. That of a command which waits counts only with waiting.
+	// PendingEnd returns the sequence number after the last pending reply, optionally counting a blocked command's.
 	Owed(waiting bool) (end uint32)
-	// Next is where the first reply is that it is owed. It changes when replies leave.
+	// PendingStart returns the sequence number of the first pending reply. It advances as replies are sent.
 	Next() uint32
-	// Given reports whether it has got all replies up to such an end.
+	// RepliedUpTo reports whether all replies before end have been sent.
 	Given(end uint32) bool
 }
 
-// Mode is what CLIENT TRACKING ON says.
+// Mode holds the options of CLIENT TRACKING ON.
 type Mode struct {
 	Bcast, OptIn, OptOut, NoLoop bool
 
-	Redirect uint64   // the id of the client that is told instead; 0 = none
-	Prefixes []string // of Bcast
+	Redirect uint64   // ID of the client that receives the invalidations instead, or 0
+	Prefixes []string // only with Bcast
 }
 
 // Client is a client that has tracking on.
 type Client struct {
 	Mode
-	Caching bool // CLIENT CACHING has come, and counts for the next command
-	Broken  bool // the client that it redirects to was not there when it was to be told
+	Caching bool // CLIENT CACHING applies to the next command
+	Broken  bool // an invalidation found the REDIRECT target gone
 
 	conn    Conn                // nil once tracking is off
-	keys    int                 // in the table, if that is still the one of table
-	table   uint64              // see keys.round
-	flushes []uint64            // signs of the nodes that have done their parts of the last FLUSHALL, unless it has read something since
-	writes  []uint64            // numbers of its last writes that went to other nodes, ascending; only with NoLoop
-	awaited map[string]struct{} // keys of a read that may wait, such as XREAD
+	keys    int                 // number of keys tracked; valid only while generation is current
+	table   uint64              // see keyTable.generation
+	flushes []uint64            // flush IDs of the nodes that have reported the last FLUSHALL; reset by a read
+	writes  []uint64            // IDs of recent forwarded writes, ascending; only with NoLoop
+	awaited map[string]struct{} // keys of the current blocking read, such as XREAD
 	held    []held
-	bytes   int    // of held
-	passed  []held // have been sent ahead of replies that have not all left
-	next    uint32 // what Conn.Next was when passed was last looked at
+	bytes   int    // total size of held
+	passed  []held // invalidations sent ahead of replies that are still pending
+	next    uint32 // Conn.PendingStart when sentAhead was last checked
 }
 
 const (
-	// maxTold is the length in bytes beyond which a key is not named. Clients are told to forget everything instead.
+	// maxNamedKey is the longest key, in bytes, that an invalidation names. A longer key invalidates everything.
 	maxTold = 1 << 20
-	// maxWrites is how many writes of a client with NOLOOP are remembered. It is told of older ones.
+	// maxWrites is how many writes of a NOLOOP client are remembered. Older writes do invalidate its keys.
 	maxWrites = 2048
 )
 
-// Why a mode is refused. The texts are for clients, as Redis words them.
+// Error replies for invalid modes, worded as in Redis.
 //
 //nolint:staticcheck // they end as Redis's do
 var (
@@ -72,7 +72,7 @@ var (
 	errSwitchOpt   = errors.New("ERR You can't switch OPTIN/OPTOUT mode before disabling tracking for this client, and then re-enabling it with a different mode.")
 )
 
-// check says why a client must not have a mode, or returns nil. The client is nil if it does not track yet.
+// check returns an error if c may not switch to mode m. c is nil if tracking is off.
 func (m *Mode) check(c *Client) error {
 	switch {
 	case !m.Bcast && len(m.Prefixes) > 0:
@@ -91,10 +91,10 @@ func (m *Mode) check(c *Client) error {
 	return checkPrefixes(nil, m.Prefixes)
 }
 
-// Keeps reports whether the client may keep the reply to the command that runs now.
+// MayCache reports whether the client may cache the reply to the current command.
 func (c *Client) Keeps() bool { return (!c.OptIn || c.Caching) && (!c.OptOut || !c.Caching) }
 
-// Wrote notes the numbers that a command of a client with NOLOOP has got on its way to other nodes. They end before to.
+// RecordWrites records the write IDs [from, to) of a NOLOOP client's forwarded command.
 func (c *Client) Wrote(from, to uint64) {
 	for number := from; number < to; number++ {
 		if len(c.writes) == maxWrites {
@@ -104,7 +104,7 @@ func (c *Client) Wrote(from, to uint64) {
 	}
 }
 
-// spares reports whether a client is not to be told of a write, because it is its own.
+// isOwnWrite reports whether c made the write and uses NOLOOP, so that its invalidation is suppressed.
 func (l *Clients) spares(c *Client, by broker.Stamp) bool {
 	if !c.NoLoop || by.Origin == 0 {
 		return c.NoLoop && by.Number == c.conn.ID()
@@ -113,8 +113,8 @@ func (l *Clients) spares(c *Client, by broker.Stamp) bool {
 	return found && by.Origin == l.origin
 }
 
-// isNewFlush reports whether to tell a client that a node has been flushed. Each node does a part of FLUSHALL, and a client that reads nothing meanwhile is told of the first.
-// One with BCAST may read by other connections.
+// isNewFlush reports whether a node's flush must be reported to c. Every node reports its part of a FLUSHALL, and only
+// the first report matters unless c reads in between. A BCAST client may read on other connections, so it gets all.
 func (c *Client) isNewFlush(sign uint64) bool {
 	isNew := c.Bcast || len(c.flushes) == 0 || len(c.flushes) >= ring.MaxNodes || slices.Contains(c.flushes, sign)
 	if isNew {
@@ -124,7 +124,8 @@ func (c *Client) isNewFlush(sign uint64) bool {
 	return isNew
 }
 
-// Awaits notes the keys of a read that may wait, or none for any other command. Pushes pass such a read, so the client is told of these keys again behind its reply.
+// SetBlockingKeys records the keys of a blocking read, or none for other commands. Pushes overtake a blocked read, so
+// invalidations of these keys are repeated after its reply.
 func (c *Client) Awaits(keys []string) {
 	if c.awaited = nil; len(keys) > 0 {
 		c.awaited = make(map[string]struct{}, len(keys))
@@ -134,7 +135,6 @@ func (c *Client) Awaits(keys []string) {
 	}
 }
 
-// tellKey tells a client to forget a key.
 func (l *Clients) tellKey(c *Client, key string) {
 	if len(key) > maxTold {
 		l.tellAll(c)
@@ -145,7 +145,6 @@ func (l *Clients) tellKey(c *Client, key string) {
 	l.tell(c, l.named, again)
 }
 
-// tellAll tells a client to forget everything.
 func (l *Clients) tellAll(c *Client) { l.tell(c, nil, c.awaited != nil) }
 
 func appendKeys(dst []byte, keys ...string) []byte {
@@ -157,7 +156,7 @@ func appendKeys(dst []byte, keys ...string) []byte {
 	return w.B
 }
 
-// send is tell for what need not wait.
+// send pushes an invalidation to c or to its REDIRECT target.
 func (l *Clients) send(c *Client, keys []byte) {
 	if c.Redirect != 0 {
 		l.redirect(c, keys)
@@ -166,10 +165,10 @@ func (l *Clients) send(c *Client, keys []byte) {
 	}
 }
 
-// channel is where clients that speak RESP2 are told.
+// channel carries invalidations to RESP2 clients.
 const channel = "__redis__:invalidate"
 
-// message is what a client gets, in a version of RESP. It is valid until the next call.
+// message encodes an invalidation in the given RESP version. The result is valid until the next call.
 func (l *Clients) message(proto int, keys []byte) []byte {
 	w := resp.Writer{B: l.out[:0], Proto: proto}
 	if w.Proto == 3 {

@@ -7,12 +7,12 @@ import (
 	"github.com/ringcache/ringcache/server/internal/push/broker"
 )
 
-// keys says which clients of a loop have read which keys. A client that ends its tracking stays in it until its keys go, or until they are tidied.
+// keyTable records which clients of a loop have read which keys. Clients that turn tracking off are removed lazily.
 type keys struct {
 	slots        []map[string]*Key // nil while there is no key
 	count, bytes int
 	items        int    // pairs of a key and a client
-	round        uint64 // counts the times that the whole table was dropped
+	round        uint64 // incremented whenever the table is cleared
 	next         uint16 // the slot from which keys are evicted next
 }
 
@@ -21,23 +21,23 @@ type Key struct {
 	name   string
 	slot   uint16
 	state  markState
-	sticks bool // its mark is that of a client with NOLOOP
+	sticks bool // marked for a NOLOOP client, whose own writes do not clear the mark
 
 	first  *Client
 	others map[*Client]struct{} // nil for most keys
-	tidyAt int                  // how many others there may be until those are taken out that do not track any more
+	tidyAt int                  // size of others at which clients that no longer track are removed
 }
 
 type markState uint8
 
 const (
 	unmarked markState = iota
-	marking            // its mark is on the way
+	marking            // the mark request is in flight
 	marked
 )
 
 const (
-	// itemsPerKey is how many clients each key may have on average when the table has as many keys as it may.
+	// itemsPerKey is the average number of readers per key that a full table may have.
 	itemsPerKey = 16
 	// evictStep is how many keys a batch evicts at most.
 	evictStep = 1024
@@ -51,7 +51,7 @@ func (k *Key) has(c *Client) bool {
 	return ok
 }
 
-// readers are the clients that have read the key. The one that is visited may be removed.
+// readers iterates over the clients that have read the key. The current one may be removed during iteration.
 func (k *Key) readers() iter.Seq[*Client] {
 	return func(yield func(*Client) bool) {
 		if k.first != nil && !yield(k.first) {
@@ -67,7 +67,7 @@ func (k *Key) readers() iter.Seq[*Client] {
 
 func (k *Key) unread() bool { return k.first == nil && len(k.others) == 0 }
 
-// Marked reports whether the owner of the key is known to have its mark.
+// Marked reports whether the key's primary has acknowledged the mark.
 func (k *Key) Marked() bool { return k.state == marked }
 
 func (t *keys) find(slot uint16, name string) *Key {
@@ -77,7 +77,7 @@ func (t *keys) find(slot uint16, name string) *Key {
 	return t.slots[slot][name]
 }
 
-// Read notes that a client is about to read a key. It returns nil if the key needs no mark, or cannot have one.
+// Read records that c is about to read a key. It returns nil for a BCAST client, or if the key is too long to track.
 func (l *Clients) Read(c *Client, name string, slot uint16) *Key {
 	t := &l.keys
 	if c.Bcast || len(name) > MaxKey {
@@ -133,7 +133,7 @@ func (t *keys) remove(k *Key, c *Client) {
 	t.items--
 }
 
-// NeedsMark returns what names this node in the mark that a key needs before a client reads it. It returns nil if the key has one, or one is on the way.
+// NeedsMark returns the reader name for the mark to send before c reads k, or nil if one has been sent already.
 func (l *Clients) NeedsMark(c *Client, k *Key) (by []byte) {
 	switch {
 	case c.NoLoop && !k.sticks:
@@ -144,17 +144,18 @@ func (l *Clients) NeedsMark(c *Client, k *Key) (by []byte) {
 	return nil
 }
 
-// Marking notes that the mark for a client is on the way. It may have been answered already.
+// MarkSent records that a mark was sent for c. Its reply may already have arrived.
 func (k *Key) Marking(c *Client) { k.state, k.sticks = max(k.state, marking), k.sticks || c.NoLoop }
 
-// Answered takes the answer to a mark. If that has failed, nobody may keep the key.
+// MarkDone handles the reply to a mark. If the mark failed, the key is invalidated.
 func (l *Clients) Answered(k *Key, ok bool) {
 	if k.state = marked; !ok && l.keys.find(k.slot, k.name) == k {
 		l.changed(k, broker.Stamp{})
 	}
 }
 
-// Sent follows a read of a key that is on its way, or has been answered. If a change of the key could be missed, the client is told to forget it behind the reply.
+// AfterRead is called once a read has been forwarded or answered. If a change of the key could go unnoticed, it
+// invalidates the key right after the reply.
 func (l *Clients) Sent(c *Client, name string, slot uint16, leased bool) {
 	c.flushes = c.flushes[:0]
 	owner := l.m.Slots[slot].Primary
@@ -168,7 +169,8 @@ func (l *Clients) Sent(c *Client, name string, slot uint16, leased bool) {
 	}
 }
 
-// Writes follows a write to a key of another node. If the client has read the key, it is told right behind the reply. The owner's news could come later.
+// AfterRemoteWrite is called when c writes a key on another node. If c has read the key, it gets the invalidation right
+// after the reply, since the primary's event could arrive later.
 func (l *Clients) Writes(c *Client, name string, slot uint16) {
 	if k := l.keys.find(slot, name); k != nil && k.has(c) {
 		l.keys.remove(k, c)
@@ -177,7 +179,7 @@ func (l *Clients) Writes(c *Client, name string, slot uint16) {
 	}
 }
 
-// changed tells the readers of a key, and forgets them. by is the writer if the mark stays, and else zero.
+// changed invalidates k for its readers and untracks them. by is the writer if the mark was kept, otherwise zero.
 func (l *Clients) changed(k *Key, by broker.Stamp) {
 	for c := range k.readers() {
 		if c.conn != nil && l.spares(c, by) {
@@ -195,12 +197,12 @@ func (t *keys) dropUnread(k *Key) {
 		return
 	}
 	if delete(t.slots[k.slot], k.name); len(t.slots[k.slot]) == 0 {
-		t.slots[k.slot] = nil // a map keeps its memory
+		t.slots[k.slot] = nil // Go maps never shrink
 	}
 	t.count, t.bytes = t.count-1, t.bytes-len(k.name)
 }
 
-// dropAll empties the table without a word.
+// dropAll clears the table without sending invalidations.
 func (t *keys) dropAll() { *t = keys{round: t.round + 1} }
 
 // holds reports whether a client has keys in the table.
@@ -214,7 +216,7 @@ func (l *Clients) tooMany(limit int) bool {
 		t.items/itemsPerKey > max(share, evictStep))
 }
 
-// evict has clients forget keys while there are too many. It reports whether that has ended.
+// evict invalidates up to evictStep keys while the table is over its limit, and reports whether it is done.
 func (l *Clients) evict(limit int) bool {
 	t := &l.keys
 	for range evictStep {

@@ -8,36 +8,37 @@ import (
 	"github.com/ringcache/ringcache/server/internal/push/broker"
 )
 
-// Clients has the clients of one event loop that track. Only that loop's goroutine may use it.
+// Clients holds the tracking clients of one event loop. Only that loop's goroutine may use it.
 type Clients struct {
 	n      *Tracker
 	news   *broker.Loop
 	m      *ring.Map
 	leased bool
 
-	origin               uint64 // of the ids that short writes of this loop get
-	reader, stickyReader []byte // how marks name this node, without and with NOLOOP
+	origin               uint64 // origin in the write IDs of this loop's short writes
+	reader, stickyReader []byte // this node's name in marks, without and with NOLOOP
 
 	clients  map[*Client]struct{}
-	targets  map[string]*target // by their ids in decimal
+	targets  map[string]*target // by decimal client ID
 	keys     keys
 	prefixes prefixes
-	holding  []*Client // that have something held
-	unknown  int       // wishes that other nodes may not know yet
-	shown    Counts    // this loop's part in those of the node
+	holding  []*Client // clients with held invalidations
+	unknown  int       // subscription changes that other nodes have not confirmed
+	shown    Counts    // this loop's contribution to Tracker.Counts
 
-	work       int    // done since the budget was last charged, in about nanoseconds
+	work       int    // estimated nanoseconds not yet charged to the budget
 	named, out []byte // scratch
 }
 
-// What telling costs, in about nanoseconds.
+// Costs of sending invalidations, in estimated nanoseconds.
 const (
 	pushCost     = 500
 	lookupCost   = 50
 	bytesPerNano = 2
 )
 
-// AddLoop begins an event loop's part. origin is in the ids of the short writes that it sends to other nodes. All loops are added before any has a client.
+// AddLoop initializes l for an event loop. origin is the write ID origin of the short writes that the loop forwards.
+// All loops must be added before any has a client.
 func (n *Tracker) AddLoop(l *Clients, nl *broker.Loop, origin uint64) {
 	n.loops++
 	l.n, l.news, l.origin, l.reader, l.stickyReader = n, nl, origin, readerName(n.self, 0), readerName(n.self, origin)
@@ -45,7 +46,8 @@ func (n *Tracker) AddLoop(l *Clients, nl *broker.Loop, origin uint64) {
 	nl.SetAudience(l, broker.Change, broker.Tracked)
 }
 
-// On turns tracking on for a session, or changes its mode. c is what the last call has returned, or nil. The error is for the client; then nothing has changed.
+// On enables tracking for a session, or changes its mode. c is the result of the previous call, or nil. An error is
+// meant as the client's reply, and leaves everything unchanged.
 func (l *Clients) On(conn Conn, c *Client, m Mode) (*Client, error) {
 	if err := m.check(c); err != nil {
 		return c, err
@@ -74,19 +76,18 @@ func (l *Clients) On(conn Conn, c *Client, m Mode) (*Client, error) {
 	return c, nil
 }
 
-// wish has the other nodes send what a name stands for.
 func (l *Clients) wish(kind broker.Kind, name string) {
 	l.news.Want(kind, name, 1)
 	l.changedWishes()
 }
 
-// changedWishes has WhenKnown wait for the wishes as they are now.
+// subscriptionsChanged makes AfterSync wait until all nodes know the current subscriptions.
 func (l *Clients) changedWishes() {
 	l.unknown++
 	l.news.WhenKnown(func() { l.unknown-- })
 }
 
-// WhenKnown calls a function when all nodes know what the clients of this loop track. That may be at once.
+// AfterSync calls do, possibly synchronously, once all nodes know this loop's tracking subscriptions.
 func (l *Clients) WhenKnown(do func()) {
 	if l.unknown == 0 {
 		do()
@@ -95,10 +96,10 @@ func (l *Clients) WhenKnown(do func()) {
 	}
 }
 
-// Off ends the tracking of a client without a word.
+// Off disables tracking for c without sending an invalidation.
 func (l *Clients) Off(c *Client) {
 	if l.unwant(c); len(c.Prefixes) > 0 {
-		l.changedWishes() // else changes could still be on their way when the client begins to track again
+		l.changedWishes() // or old events could still be in flight when the client re-enables tracking
 	}
 	c.conn, c.Prefixes, c.writes, c.awaited = nil, nil, nil, nil
 	if delete(l.clients, c); len(l.clients) == 0 {
@@ -108,14 +109,14 @@ func (l *Clients) Off(c *Client) {
 	l.show()
 }
 
-// Forget tells a client to forget everything, unless it has ended its tracking.
+// InvalidateAll invalidates c's whole cache, unless c has turned tracking off.
 func (l *Clients) Forget(c *Client) {
 	if c.conn != nil {
 		l.tellAll(c)
 	}
 }
 
-// forget drops all keys, and tells the clients that have had some. It also tells those that also picks.
+// reset clears the key table, and invalidates everything for clients that had keys or for which also is true.
 func (l *Clients) forget(also func(*Client) bool) {
 	for c := range l.clients {
 		if also(c) || l.keys.holds(c) {
@@ -127,7 +128,7 @@ func (l *Clients) forget(also func(*Client) bool) {
 
 func everybody(*Client) bool { return true }
 
-// Hear implements news.Audience.
+// Consume implements [broker.Consumer].
 func (l *Clients) Hear(it *broker.Item, budget *int) (taken bool) {
 	taken, l.work = true, lookupCost
 	switch it.Kind {
@@ -163,7 +164,7 @@ func (l *Clients) hearTracked(it *broker.Item) {
 	}
 }
 
-// Flush implements news.Audience.
+// Flush implements [broker.Consumer].
 func (l *Clients) Flush(budget *int) bool {
 	p := &l.prefixes
 	for len(p.due) > 0 {
@@ -179,14 +180,15 @@ func (l *Clients) Flush(budget *int) bool {
 	return true
 }
 
-// matters reports whether items of a node may have been about keys in the table. Those of the slots that it has given away have been forgotten.
+// mayTrackKeysOf reports whether the table may hold keys of a node. Keys in its former slots are already invalidated.
 func (l *Clients) matters(node ring.NodeID) bool {
 	at := l.m.IndexOf(node)
 	return len(l.clients) > 0 && (node == l.n.self || at != ring.None && slices.ContainsFunc(l.m.Slots[:], func(s ring.Slot) bool { return s.Primary == at }))
 }
 
-// missed follows the end of the stream from a node, or with a new stream its start. Clients with BCAST may have read by other connections in between.
-// They are also told if the node has no slots any more, because its last items may not have come.
+// streamChanged handles the end or restart of a node's event stream. BCAST clients are invalidated both times, since
+// they may have read on other connections in between. That includes a node without slots, whose last events may be
+// lost.
 func (l *Clients) missed(node ring.NodeID, ended bool) {
 	if l.forgetFrom(node); l.matters(node) {
 		l.forget(func(c *Client) bool { return ended || c.Bcast })
@@ -195,7 +197,6 @@ func (l *Clients) missed(node ring.NodeID, ended bool) {
 	}
 }
 
-// forgetPrefixes tells the clients with BCAST to forget everything.
 func (l *Clients) forgetPrefixes() {
 	for c := range l.clients {
 		if c.Bcast {
@@ -204,10 +205,11 @@ func (l *Clients) forgetPrefixes() {
 	}
 }
 
-// maxMoved is how many keys clients are told of one by one when their slots have been handed over by one map. Beyond it they are told to forget everything.
+// maxMoved is how many keys of moved slots one map change invalidates individually. More invalidate everything.
 const maxMoved = 8192
 
-// Follow goes by a map from now on. The new primary of a slot has no marks. After a failover it may also lack the last writes.
+// SetMap switches to a new cluster map, and invalidates the keys of slots whose primary changed. A new primary has no
+// marks, and after a failover it may also lack the last writes.
 func (l *Clients) Follow(m *ring.Map) {
 	old := l.m
 	if l.m = m; len(l.clients) == 0 || old == nil {
@@ -242,13 +244,14 @@ func (l *Clients) Follow(m *ring.Map) {
 	}
 }
 
-// Work ends a batch. now is monotonic, leased says whether the node has its lease, and limit is tracking-table-max-keys. It reports whether it has to be called again soon.
+// Work runs at the end of a batch, and reports whether it must run again soon. now is monotonic time, leased says
+// whether the node has a lease, and limit is tracking-table-max-keys.
 func (l *Clients) Work(now time.Duration, leased bool, limit int) (more bool) {
 	lapsed := l.leased && !leased
 	if l.leased = leased; len(l.clients)+len(l.holding) == 0 {
 		return false
 	}
-	if lapsed { // slots may get other primaries, and this node does not hear of it
+	if lapsed { // slots may now fail over without this node noticing
 		l.forget(everybody)
 	}
 	more = !l.evict(limit)
@@ -257,7 +260,7 @@ func (l *Clients) Work(now time.Duration, leased bool, limit int) (more bool) {
 	return more
 }
 
-// show adds what has changed to the counts of the node.
+// publishCounts updates this loop's contribution to Tracker.Counts.
 func (l *Clients) show() {
 	now := Counts{int64(len(l.clients)), int64(l.keys.count), int64(l.keys.items), int64(len(l.prefixes.groups))}
 	if now == l.shown {

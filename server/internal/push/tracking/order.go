@@ -5,31 +5,33 @@ import (
 	"time"
 )
 
-// The order of invalidations and replies.
+// Ordering of invalidations and replies.
 //
-// A reply that a client is owed may have the old value of a key. So the client is told of the change behind all such replies. But a reply may take seconds, as while a slot has no
-// primary, and the client must not use old values for so long. If the replies are late, it is told ahead of them as well. From then on it is told again whenever
-// some of them leave, because these may bring the old value back.
+// A pending reply may contain a key's old value, so an invalidation must follow all pending replies. But a reply can
+// take seconds, for example while a slot has no primary, and the cache must not stay stale that long. So if replies are
+// late, the invalidation is also sent ahead of them. It is then repeated whenever some of those replies are sent,
+// because they may put the old value back into the cache.
 
-// held is what a client has been told, or is to be told, behind replies that have not left.
+// held is an invalidation that must follow pending replies.
 type held struct {
 	keys   []byte
 	behind uint32
-	unsent bool          // it is sent when these replies have left. Otherwise it waits behind them in the session
-	urgent bool          // it is sent ahead of them if they are late
-	since  time.Duration // monotonic: when the batch ended in which it came; 0 = that one goes on
+	unsent bool          // to be sent after those replies; otherwise already queued in the session
+	urgent bool          // also to be sent ahead of the replies if they are late
+	since  time.Duration // monotonic end of the batch that created it; 0 during that batch
 }
 
 const (
-	// late is for how long replies may hold up an invalidation.
+	// maxDelay is how long pending replies may delay an invalidation.
 	late = 100 * time.Millisecond
-	// maxHeld and maxHeldBytes bound what is held for one client. Beyond them it stands for all keys.
+	// Beyond these limits, a client's held invalidations collapse into one for all keys.
 	maxHeld, maxHeldBytes = 4096, 4 << 20
-	// maxPassed bounds the messages that a client is sent again and again, and maxPassedBytes each of them. Beyond these, one stands for all keys.
+	// Limits on the number of repeated invalidations and the size of each. Beyond them, one for all keys is used.
 	maxPassed, maxPassedBytes = 64, 4 << 10
 )
 
-// tell tells a client to forget some keys, which are an array in RESP, or with none all. With again, it is told a second time behind the command that waits.
+// invalidate sends c an invalidation for keys, a RESP array, or for all keys if it is empty. If again is set, the
+// invalidation is repeated after the reply to c's blocked command.
 func (l *Clients) tell(c *Client, keys []byte, again bool) {
 	end := c.conn.Owed(false)
 	owed := !c.conn.Given(end)
@@ -62,7 +64,7 @@ func (l *Clients) hold(c *Client, h held) {
 	c.held, c.bytes = []held{all}, 0
 }
 
-// release goes on with what is held: its replies may have left, or be late.
+// release sends the held invalidations whose preceding replies have been sent or are late.
 func (l *Clients) release(now time.Duration) {
 	l.holding = slices.DeleteFunc(l.holding, func(c *Client) bool {
 		if c.conn == nil {
@@ -84,12 +86,12 @@ func (l *Clients) release(now time.Duration) {
 	})
 }
 
-// stays sends what is due, and reports whether it is still to be held.
+// sendIfDue sends h if it is due, and reports whether it must still be held.
 func (l *Clients) stays(c *Client, h *held, now time.Duration) bool {
 	switch {
 	case c.conn.Given(h.behind):
 		if h.unsent {
-			l.sendAhead(c, h.keys) // later replies need not be waited for
+			l.sendAhead(c, h.keys) // no need to wait for later replies
 		}
 		return false
 	case h.since == 0:
@@ -101,7 +103,7 @@ func (l *Clients) stays(c *Client, h *held, now time.Duration) bool {
 	return h.unsent || h.urgent
 }
 
-// pass sends an invalidation ahead of late replies.
+// overtake sends an invalidation ahead of late replies, and remembers it for repeat.
 func (l *Clients) pass(c *Client, h held) {
 	if l.sendAhead(c, h.keys); len(c.passed) == maxPassed || len(h.keys) > maxPassedBytes {
 		c.passed, h.keys = nil, nil
@@ -109,7 +111,7 @@ func (l *Clients) pass(c *Client, h held) {
 	c.passed = append(c.passed, h)
 }
 
-// repeat sends again what has passed replies, if some of these have left and others have not.
+// repeat resends the invalidations that overtook replies, if some but not all of those have since been sent.
 func (l *Clients) repeat(c *Client) {
 	if c.next == c.conn.Next() {
 		return
@@ -121,7 +123,7 @@ func (l *Clients) repeat(c *Client) {
 	}
 }
 
-// sendAhead is send ahead of all replies that the client is owed.
+// sendAhead is like send, but overtakes all pending replies.
 func (l *Clients) sendAhead(c *Client, keys []byte) {
 	if c.Redirect != 0 {
 		l.redirect(c, keys)
@@ -130,7 +132,7 @@ func (l *Clients) sendAhead(c *Client, keys []byte) {
 	}
 }
 
-// Hurries reports whether something is held that has to be sent if replies are late. Then the loop must not rest.
+// HasUrgent reports whether a held invalidation is waiting for maxDelay, in which case the loop must keep ticking.
 func (l *Clients) Hurries() bool {
 	return slices.ContainsFunc(l.holding, func(c *Client) bool { return slices.ContainsFunc(c.held, func(h held) bool { return h.urgent }) })
 }

@@ -8,16 +8,16 @@ import (
 	"github.com/ringcache/ringcache/server/internal/push/broker"
 )
 
-// prefixes says which clients of a loop want which prefixes, and collects the keys that they are to be told of.
+// prefixes holds the BCAST prefixes of one loop's clients, and buffers the changed keys for each.
 type prefixes struct {
 	groups   map[string]*group // by prefix
 	patterns broker.Patterns[*group]
 	found    []*group // scratch
-	due      []*group // that have changes
-	bytes    int      // of all changes
+	due      []*group // groups with buffered changes
+	bytes    int      // total size of the buffered changes
 }
 
-// group are the clients that want one prefix.
+// group holds the clients that track one prefix.
 type group struct {
 	clients map[*Client]struct{}
 	changes []change
@@ -31,9 +31,9 @@ type change struct {
 const (
 	// MaxPrefixes is how many prefixes a client may have, and MaxPrefix how many bytes each.
 	MaxPrefixes, MaxPrefix = 1024, (broker.MaxPattern - 1) / 2
-	// dueBytes is from which size on the changes that have been collected are told.
+	// dueBytes is the size at which buffered changes must be flushed.
 	dueBytes = 32 << 10
-	// changeBytes is about what a change takes beside its key.
+	// changeBytes is the approximate overhead of a change, excluding its key.
 	changeBytes = 32
 )
 
@@ -42,7 +42,7 @@ var (
 	errLongPrefix   = fmt.Errorf("ERR a prefix may have at most %d bytes", MaxPrefix)
 )
 
-// checkPrefixes says why a client that has some prefixes must not have more, or returns nil.
+// checkPrefixes returns an error if adding more to a client's prefixes would exceed a limit or cause an overlap.
 func checkPrefixes(has, more []string) error {
 	if len(has)+len(more) > MaxPrefixes {
 		return errManyPrefixes
@@ -71,7 +71,7 @@ func overlap(p, which, other string) error {
 
 var escapes = strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`, `]`, `\]`)
 
-// patternsOf match the keys that have a prefix.
+// patternsOf returns the glob patterns that match the keys with a prefix.
 func patternsOf(prefix string) []string {
 	if prefix == "" {
 		return []string{"*", ""} // no other pattern matches the empty key
@@ -79,7 +79,6 @@ func patternsOf(prefix string) []string {
 	return []string{escapes.Replace(prefix) + "*"}
 }
 
-// want adds a prefix to those of a client.
 func (l *Clients) want(c *Client, prefix string) {
 	p := &l.prefixes
 	g := p.groups[prefix]
@@ -100,7 +99,6 @@ func (l *Clients) want(c *Client, prefix string) {
 	}
 }
 
-// unwant ends all prefixes of a client.
 func (l *Clients) unwant(c *Client) {
 	p := &l.prefixes
 	for _, prefix := range c.Prefixes {
@@ -116,7 +114,7 @@ func (l *Clients) unwant(c *Client) {
 	}
 }
 
-// collect takes the change of a key. It reports false if those before it have to be told first.
+// collect buffers a key change. It returns false if the buffer must be flushed first.
 func (p *prefixes) collect(it *broker.Item) bool {
 	if p.bytes >= dueBytes {
 		return false
@@ -133,7 +131,7 @@ func (p *prefixes) collect(it *broker.Item) bool {
 	return true
 }
 
-// broadcast tells the clients of a group of its changes, in one message each.
+// broadcast sends each client of g one invalidation for all buffered changes.
 func (l *Clients) broadcast(g *group) {
 	changes := g.changes
 	g.changes = nil
@@ -152,7 +150,7 @@ func (l *Clients) broadcast(g *group) {
 	}
 }
 
-// keysFor are the keys of sorted changes, each once. Those that only a client has changed are left out; the client may be nil.
+// keysFor returns the distinct keys of sorted changes, except c's own NOLOOP writes. c may be nil.
 func (l *Clients) keysFor(c *Client, changes []change) []string {
 	keys := make([]string, 0, len(changes))
 	for _, ch := range changes {

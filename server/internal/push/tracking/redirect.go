@@ -8,11 +8,8 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// REDIRECT.
-//
-// A client that others redirect to is a target. It has a wish whose name is its id. So every node knows where it is, and whether it is still there.
-
-// target is such a client.
+// target is a client that receives other clients' invalidations (REDIRECT). It has a broker subscription named after
+// its ID, so every node knows where it is and whether it is still connected.
 type target struct {
 	conn Conn
 	from map[ring.NodeID]struct{} // the nodes of the clients that redirect to it, or have done so
@@ -20,7 +17,7 @@ type target struct {
 
 func targetName(id uint64) []byte { return strconv.AppendUint(nil, id, 10) }
 
-// Aim makes a client the target of a client of some node. It is one until [Clients.Closed].
+// AddTarget makes conn the REDIRECT target of a client on node from, until [Clients.Closed] is called.
 func (l *Clients) Aim(conn Conn, from ring.NodeID) {
 	name := string(targetName(conn.ID()))
 	t := l.targets[name]
@@ -32,7 +29,7 @@ func (l *Clients) Aim(conn Conn, from ring.NodeID) {
 	t.from[from] = struct{}{}
 }
 
-// Closed is told of a client that has gone.
+// Closed must be called when a client disconnects.
 func (l *Clients) Closed(id uint64) {
 	if len(l.targets) == 0 {
 		return
@@ -43,10 +40,10 @@ func (l *Clients) Closed(id uint64) {
 	}
 }
 
-// Reaches reports whether this node knows where a target is.
+// KnowsTarget reports whether this node can route invalidations to the given REDIRECT target.
 func (n *Tracker) Reaches(id uint64) bool { return n.news.Clients(broker.Tracked, targetName(id)) > 0 }
 
-// redirect tells the target of a client. If that is not there, the client itself is told so.
+// redirect sends an invalidation to c's target. If the target is gone, c gets tracking-redir-broken.
 func (l *Clients) redirect(c *Client, keys []byte) {
 	l.out = append(append(l.out[:0], tagRedirected), keys...)
 	l.work += lookupCost + len(keys)/bytesPerNano
@@ -62,14 +59,14 @@ func (l *Clients) redirect(c *Client, keys []byte) {
 	}
 }
 
-// tellTarget tells a target to forget some keys, or with none all. In RESP2 only a subscriber can be told. The target may be nil.
+// invalidateTarget invalidates keys, or all keys if empty. A RESP2 target must be a subscriber. t may be nil.
 func (l *Clients) tellTarget(t *target, keys []byte) {
 	if t != nil && (t.conn.Proto() == 3 || t.conn.Subscribes()) {
 		t.conn.Push(l.message(t.conn.Proto(), keys))
 	}
 }
 
-// forgetFrom tells the targets to forget everything that may have missed something from a node.
+// invalidateTargetsOf invalidates everything for the targets that may have missed events from a node.
 func (l *Clients) forgetFrom(node ring.NodeID) {
 	for _, t := range l.targets {
 		if _, ok := t.from[node]; ok || node == l.n.self {

@@ -2,18 +2,18 @@ package pubsub
 
 import "github.com/ringcache/ringcache/server/internal/push/broker"
 
-// seen remembers the last messages that have come by the ids of their requests. If the primary of a channel dies before it has answered PUBLISH, the request goes to the next one.
-// Subscribers that have got the message must not get it again.
+// dedupSet remembers the request IDs of recent messages. If a channel's primary dies before it replies, PUBLISH is
+// retried on the next primary, and subscribers must not get the message twice.
 type seen struct {
-	now, before map[broker.Stamp]*uint64 // a bit for each of 64 numbers
+	now, before map[broker.Stamp]*uint64 // two generations of bitmaps, each word for 64 consecutive IDs
 	last        broker.Stamp
-	word        *uint64 // of last
+	word        *uint64 // cached word for last
 }
 
-// seenWords is how many words are remembered at least, and half of how many are at most.
+// dedupWords is the number of words in one generation of a dedupSet.
 const seenWords = 16 << 10
 
-// first notes a stamp, and reports whether it is new. Messages without one always are.
+// add records a stamp and reports whether it is new. A stamp without an Origin always counts as new.
 func (s *seen) first(st broker.Stamp) bool {
 	if st.Origin == 0 {
 		return true

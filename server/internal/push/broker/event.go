@@ -9,57 +9,59 @@ import (
 	"github.com/ringcache/ringcache/internal/longcopy"
 )
 
-// Kind says what an item is, or what a wish is for. The numbers are sent to other nodes.
+// Kind is the type of an event or subscription. The values are part of the wire format.
 type Kind uint8
 
-// The kinds.
+// Kinds of events and subscriptions.
 const (
 	Channel Kind = iota + 1 // a message; Name is its channel
 	Shard                   // a message of a sharded channel
-	Pattern                 // only of wishes: messages of all channels that match Name
-	Change                  // a key has changed; a wish is a pattern of keys
-	Tracked                 // an item that [Broker.Send] gives to one node; that node must have a wish of this kind
+	Pattern                 // subscriptions only: all channels that match Name
+	Change                  // a key has changed; subscriptions are key patterns
+	Tracked                 // a client tracking event; the receiving node must subscribe to this kind
 	Monitor                 // a command that a client has sent
-	Lost                    // items of the node whose id is Name may be missing from here on; this node makes it, and every audience gets it
-	Back                    // that node is heard again, and knows this node's wishes and no more
+	Lost                    // generated locally: events from node Name may be missing from here on
+	Back                    // generated locally: node Name streams again, and knows only our subscriptions
 
 	kinds = iota + 1
 )
 
-// Frames that are no items. Their numbers are in the stamp.
+// Control frames. Their two arguments travel in the stamp.
 const (
-	frameHello   Kind = iota + 0x80 // to a source: the stream that the listener has read before, and how far; Name is the number of the dial
-	frameWelcome                    // to a listener: the stream that follows, and from where
-	frameWish                       // to a source: the kind, and how many clients want Name now
-	frameSync                       // to a source: a number and that of the connection, which come back behind all items that are on their way
-	frameSynced                     // in a stream: these numbers, or none for a mere sign of life
-	frameAck                        // to a source: how far the stream has been read
+	frameHello   Kind = iota + 0x80 // to a source: stream ID and offset to resume; Name is the dial number
+	frameWelcome                    // to a listener: stream ID and starting offset
+	frameWish                       // to a source: kind, and the number of clients subscribed to Name
+	frameSync                       // to a source: sync number and connection generation, to be echoed
+	frameSynced                     // in a stream: the echo of frameSync, or zeros for a heartbeat
+	frameAck                        // to a source: the offset read so far
 )
 
-// Stamp tells an item from others. The zero value is none.
+// Stamp identifies the request or node that caused an event. The zero value means no stamp.
 type Stamp struct{ Origin, Number uint64 }
 
-// Item is one piece of news.
+// Event is a channel message, key change or other notification that is pushed to clients.
 type Item struct {
 	Kind       Kind
 	Stamp      Stamp
 	Name, Body []byte
 }
 
-// MaxItem bounds the name and the body of an item together, in bytes. An event loop copies an item at once, which takes some ten milliseconds for the longest.
+// MaxEventBytes limits an event's name plus body. An event loop copies an event without yielding, which takes tens of
+// milliseconds at this size.
 const MaxItem = 64 << 20
 
-// A frame is the kind, a byte that says whether there is a stamp, the lengths of name and body in four bytes each, then the stamp, the name and the body. Numbers are little endian.
+// Frame layout, little endian: kind (1 byte), has-stamp flag (1), name length (4), body length (4), optional stamp
+// (16), name, body.
 const (
 	headBytes  = 10
 	stampBytes = 16
 )
 
-var errFrame = errors.New("news: malformed frame")
+var errFrame = errors.New("broker: malformed frame")
 
 func (it *Item) tooLong() bool { return len(it.Name)+len(it.Body) > MaxItem }
 
-// size is the length of the item's frame.
+// size returns the length of the encoded event.
 func (it *Item) size() int {
 	if it.Stamp == (Stamp{}) {
 		return headBytes + len(it.Name) + len(it.Body)
@@ -67,7 +69,6 @@ func (it *Item) size() int {
 	return headBytes + stampBytes + len(it.Name) + len(it.Body)
 }
 
-// appendTo appends the item's frame.
 func (it *Item) appendTo(b []byte) []byte {
 	stamped := byte(0)
 	if it.Stamp != (Stamp{}) {
@@ -82,15 +83,15 @@ func (it *Item) appendTo(b []byte) []byte {
 	return longcopy.Append(append(b, it.Name...), it.Body)
 }
 
-// parse reads the frame at the start of p into the item, whose name and body are parts of p. size is the length of the frame, as far as p tells. If that is more than p has,
-// the item is not set.
+// parse decodes the frame at the start of p. Name and Body alias p. If the returned size exceeds len(p), the frame is
+// incomplete: at least size bytes are needed, and the event is unchanged.
 func (it *Item) parse(p []byte) (size int, err error) {
 	if len(p) < headBytes {
 		return headBytes, nil
 	}
 	name, body := uint64(binary.LittleEndian.Uint32(p[2:])), uint64(binary.LittleEndian.Uint32(p[6:]))
 	if p[1] > 1 || name+body > MaxItem {
-		return 0, fmt.Errorf("%w: %d bytes, marked %d", errFrame, name+body, p[1])
+		return 0, fmt.Errorf("%w: %d bytes, stamp flag %d", errFrame, name+body, p[1])
 	}
 	at := headBytes + int(p[1])*stampBytes
 	mid := at + int(name)
@@ -104,27 +105,26 @@ func (it *Item) parse(p []byte) (size int, err error) {
 	return size, nil
 }
 
-// signal is a frame that has two numbers and nothing else.
 func signal(kind Kind, a, b uint64) *Item { return &Item{Kind: kind, Stamp: Stamp{a, b}} }
 
-// hello is the frame with which a listener begins. A node numbers its dials, from a random number on.
+// hello returns a listener's first frame. dial counts its connection attempts, starting at a random number.
 func hello(stream, at, dial uint64) *Item {
 	return &Item{Kind: frameHello, Stamp: Stamp{stream, at}, Name: binary.LittleEndian.AppendUint64(nil, dial)}
 }
 
-// Bounds of what is read from a connection at once, in bytes. Most connections carry little, so the buffer begins small.
+// Read buffer sizes in bytes. Most connections carry little traffic, so the buffer starts small.
 const leastRead, mostRead = 1 << 10, 64 << 10
 
-// reader cuts what a connection brings into frames.
+// reader splits a byte stream into frames.
 type reader struct {
 	r     io.Reader
-	heard func() // is called when bytes have come
-	buf   []byte // what has been read
-	given int    // how much of it has been returned
-	room  int    // for the next read
+	heard func() // called whenever bytes arrive
+	buf   []byte
+	given int // bytes of buf already returned
+	room  int // buffer size for the next read
 }
 
-// next returns one whole frame at least, and all others that have come. They are valid until the next call.
+// next returns all complete frames received, waiting for at least one. They are valid until the next call.
 func (r *reader) next() ([]byte, error) {
 	var it Item
 	for {
@@ -150,7 +150,7 @@ func (r *reader) next() ([]byte, error) {
 	}
 }
 
-// read reads more of a frame of that size.
+// read reads once from the connection, into a buffer that can hold a frame of the given size.
 func (r *reader) read(size int) error {
 	rest := r.buf[r.given:]
 	switch room := max(size, r.room, leastRead); {
@@ -171,7 +171,7 @@ func (r *reader) read(size int) error {
 	return nil
 }
 
-// first reads the frame with which a connection begins, which must be of that kind. It is valid until the next read.
+// first reads the connection's first frame, which must have the given kind. It is valid until the next read.
 func (r *reader) first(kind Kind) (*Item, error) {
 	p, err := r.next()
 	if err != nil {

@@ -16,37 +16,37 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// Options are what a [Broker] is made of. All must be set.
+// Options configures a [Broker]. All fields are required.
 type Options struct {
 	Self        ring.NodeID
 	NodeTimeout time.Duration
-	Context     context.Context // ends when the node closes
-	Go          func(func())    // runs a function on a goroutine of its own, for whose end the node waits when it closes
+	Context     context.Context // canceled when the node closes
+	Go          func(func())    // starts a goroutine that the node waits for when it closes
 	Logger      *slog.Logger
-	Map         func() *ring.Map       // the newest
-	Level       func() int             // the protocol level that all nodes speak
-	Down        func(ring.NodeID) bool // whether the leader says so
-	Warmed      func()                 // is called when [Broker.Warming] ends; it must not wait
+	Map         func() *ring.Map       // returns the current cluster map
+	Level       func() int             // returns the protocol level that all nodes support
+	Down        func(ring.NodeID) bool // reports whether the leader considers a node down
+	Warmed      func()                 // called when [Broker.Warming] turns false; must not block
 	Dial        bus.Dialer
 }
 
-// Broker is a node's part in news. Any goroutine may use it, also under the lock of a slot.
+// Broker routes events to and from other nodes. It is safe for concurrent use, also under a shard latch.
 type Broker struct {
 	opt    Options
 	wishes table
 	inbox  inbox
-	self   *listener // stands for this node among those that want something
+	self   *listener // represents this node in the subscription table
 	local  Stamp     // see LocalStamp
 	loops  []*Loop   // all are added before Start
 
-	listeners atomic.Pointer[[]*listener] // those of mu, for whoever does not have the lock
-	sources   atomic.Pointer[[]*source]   // the same
-	syncs     atomic.Uint64               // the last number that sources were asked to send back
-	informed  atomic.Bool                 // the wishes of all nodes that are waited for are known
-	crowded   atomic.Int32                // how many streams are over highWater
-	unacked   atomic.Int32                // how many streams have something that is not acknowledged
-	gathering atomic.Int32                // how many loops will write the streams at the end of their batch
-	kick      chan struct{}               // has the watcher look
+	listeners atomic.Pointer[[]*listener] // lock-free snapshot of mu.listeners
+	sources   atomic.Pointer[[]*source]   // lock-free snapshot of mu.sources
+	syncs     atomic.Uint64               // the last sync number requested
+	informed  atomic.Bool                 // the subscriptions of all live nodes are known
+	crowded   atomic.Int32                // number of buffers over highWater
+	unacked   atomic.Int32                // number of streams with unacknowledged events
+	gathering atomic.Int32                // number of loops that will flush the streams in Work
+	kick      chan struct{}               // wakes the monitor goroutine
 
 	missed, costly seldom.Line
 
@@ -56,7 +56,7 @@ type Broker struct {
 	}
 }
 
-// New makes a node's part in news. It meets other nodes after [Broker.Start].
+// New returns a broker. It connects to other nodes after [Broker.Start].
 func New(opt Options) *Broker {
 	n := &Broker{opt: opt, local: newLocalStamp(), kick: make(chan struct{}, 1)}
 	n.self = &listener{n: n, id: opt.Self}
@@ -68,14 +68,15 @@ func New(opt Options) *Broker {
 	return n
 }
 
-// Possible reports whether all nodes know news.
+// Supported reports whether all nodes support the broker protocol.
 func (n *Broker) Possible() bool { return n.opt.Level() >= feature.Broker }
 
-// Wanted reports whether a client of any node has a wish of that kind. It costs an atomic load.
+// HasSubscribers reports whether any node has a subscription of the given kind. It costs one atomic load.
 func (n *Broker) Wanted(kind Kind) bool { return n.wishes.names[kind].Load() > 0 }
 
-// Publish gives an item to each node that wants it, and returns how many clients do. The item is copied. Items that are published one after the other reach each node in that
-// order. Publish never waits: a node for which too much is on its way loses items. So whoever can wait asks [Broker.Ready] first.
+// Publish copies an event to every subscribed node, and returns the number of subscribed clients. Events reach each
+// node in publishing order. Publish never blocks: a node whose buffer overflows loses events, so callers that can wait
+// should check [Broker.Ready] first.
 func (n *Broker) Publish(it *Item) (clients int) {
 	var room [8]*listener
 	to, clients := n.wishes.audience(it.Kind, it.Name, room[:0])
@@ -89,14 +90,15 @@ func (n *Broker) Publish(it *Item) (clients int) {
 	return clients
 }
 
-// Audience is what Publish would return now.
+// CountReceivers returns what Publish would return, without publishing.
 func (n *Broker) Audience(kind Kind, name []byte) (clients int) {
 	var room [8]*listener
 	_, clients = n.wishes.audience(kind, name, room[:0])
 	return clients
 }
 
-// Send gives an item to one node, which may be this one. If there is no stream to that node, it gets [Lost] or [Back] instead.
+// Send sends an event to one node, possibly this one. Without a stream to that node the event is lost, which the node
+// learns from [StreamLost] or [StreamRestored].
 func (n *Broker) Send(to ring.NodeID, it *Item) {
 	if to == n.opt.Self {
 		n.self.send(it, share(it))
@@ -109,8 +111,8 @@ func (n *Broker) Send(to ring.NodeID, it *Item) {
 	}
 }
 
-// Ready reports whether to publish now. Otherwise this node has just started or come back, and does not know all wishes yet, or too much is on its way. The event loops are
-// woken when that ends.
+// Ready reports whether publishers may proceed. It is false while the node is learning the subscriptions after a start
+// or a lost lease, and while a buffer is over highWater. The event loops are woken when it turns true.
 func (n *Broker) Ready() bool {
 	if !n.informed.Load() {
 		n.Look()
@@ -119,7 +121,8 @@ func (n *Broker) Ready() bool {
 	return n.crowded.Load() == 0
 }
 
-// Hears reports whether the items of another node come, and it knows this node's wishes. That holds from [Back] to [Lost].
+// StreamsFrom reports whether a node knows our subscriptions and streams its events here. That holds from
+// [StreamRestored] until [StreamLost].
 func (n *Broker) Hears(id ring.NodeID) bool {
 	for _, s := range *n.sources.Load() {
 		if s.id == id {
@@ -129,10 +132,10 @@ func (n *Broker) Hears(id ring.NodeID) bool {
 	return id == n.opt.Self
 }
 
-// Names is how many names of a kind are wanted in the cluster.
+// Names returns the number of distinct subscribed names of a kind in the cluster.
 func (n *Broker) Names(kind Kind) int { return int(n.wishes.names[kind].Load()) }
 
-// Clients is how many clients in the cluster have a wish with just that name.
+// Clients returns the number of clients in the cluster that subscribe to exactly this name.
 func (n *Broker) Clients(kind Kind, name []byte) (count int) {
 	p := n.wishes.partOf(kind, name)
 	p.RLock()
@@ -141,7 +144,7 @@ func (n *Broker) Clients(kind Kind, name []byte) (count int) {
 	return count
 }
 
-// EachName calls fn with the names of a kind that are wanted in the cluster. It may take long, so no event loop may call it.
+// EachName calls fn for each subscribed name of a kind in the cluster. It is too slow to call on an event loop.
 func (n *Broker) EachName(kind Kind, fn func(name string)) {
 	var names []string
 	for i := range n.wishes.parts[kind] {
@@ -158,20 +161,20 @@ func (n *Broker) EachName(kind Kind, fn func(name string)) {
 	}
 }
 
-// Bounds of the wishes of a whole cluster.
+// Cluster-wide limits on subscriptions.
 const (
-	MaxChannels  = 4_000_000 // of each of the two kinds
+	MaxChannels  = 4_000_000 // for plain and for sharded channels, each
 	MaxPatterns  = 250_000
-	MaxAlike     = 4096      // patterns that a name may have to be compared with because it has their beginning, or their end
+	MaxAlike     = 4096      // patterns indexed under the same literal prefix or suffix
 	MaxName      = 64 << 10  // bytes of a channel
 	MaxPattern   = 1 << 10   // bytes of a pattern
 	MaxNameBytes = 512 << 20 // of all names together
 
-	// MaxPatternBytes bounds all patterns of a kind together, and with them the work for one name.
+	// MaxPatternBytes limits the total size of the patterns of one kind, and thus the cost of matching a name.
 	MaxPatternBytes = 16 << 20
 )
 
-// Why a wish is refused. The texts are for clients.
+// Errors of [Broker.Admit]. The texts are sent to clients.
 var (
 	ErrLongName     = fmt.Errorf("ERR the name of a channel may have at most %d bytes", MaxName)
 	ErrLongPattern  = fmt.Errorf("ERR a pattern may have at most %d bytes", MaxPattern)
@@ -182,7 +185,8 @@ var (
 	ErrNameBytes    = errors.New("ERR the names of channels and patterns take too much memory")
 )
 
-// Admit says why a client must not wish for a name, or returns nil. Nodes that are asked at the same moment may together pass a bound by a little.
+// Admit returns an error if subscribing to name would exceed a limit. Concurrent subscriptions on several nodes can
+// overshoot a limit slightly.
 func (n *Broker) Admit(kind Kind, name []byte) error {
 	p := n.wishes.partOf(kind, name)
 	p.RLock()
@@ -208,7 +212,7 @@ func (n *Broker) Admit(kind Kind, name []byte) error {
 	return nil
 }
 
-// want changes how many clients of this node want a name, and tells the other nodes.
+// addSubscribers changes this node's subscriber count for a name, and sends the new count to the other nodes.
 func (n *Broker) want(kind Kind, name string, more int) {
 	raw := longcopy.View(name)
 	p := n.wishes.partOf(kind, raw)
@@ -216,7 +220,7 @@ func (n *Broker) want(kind Kind, name string, more int) {
 	defer p.Unlock()
 	clients := uint32(int(p.by[name].clients(n.self)) + more) //nolint:gosec // a count of clients
 	if n.self.wishes.Load() == 0 {
-		defer n.Look() // it begins to send signs of life
+		defer n.Look() // the monitor starts sending heartbeats
 	}
 	n.wishes.set(kind, p, name, wish{of: n.self, clients: clients})
 	for _, s := range *n.sources.Load() {
@@ -228,18 +232,17 @@ func wishFrame(kind Kind, name []byte, clients uint32) *Item {
 	return &Item{Kind: frameWish, Stamp: Stamp{uint64(kind), uint64(clients)}, Name: name}
 }
 
-// Sent returns a function that reports whether other nodes have all items that were published before Sent was called. That comes true at the latest when those which do not
-// answer are given up.
+// DeliveryCheck returns a function that reports whether other nodes have received all events published before this
+// call. It turns true at the latest when unresponsive nodes are dropped.
 func (n *Broker) Sent() (arrived func() bool) {
 	marks := n.marks(nil)
 	return func() bool { return passed(marks) }
 }
 
-// flushStep is how often Flush looks.
 const flushStep = 500 * time.Microsecond
 
-// Flush returns when other nodes have all items that were published before, or after an eighth of the node timeout. A node calls it before it gives slots away, for what
-// has been published at the last moment, such as the expiry of their last key. Then no item of their next primary can pass one of its own.
+// Flush waits until other nodes have all events published so far, for at most an eighth of the node timeout. A node
+// calls it before a handoff, so that the next primary's events cannot overtake a last event such as a key's expiry.
 func (n *Broker) Flush() {
 	marks := n.marks(nil)
 	for until := time.Now().Add(n.opt.NodeTimeout / 8); !passed(marks) && time.Now().Before(until) && n.opt.Context.Err() == nil; {
@@ -247,7 +250,7 @@ func (n *Broker) Flush() {
 	}
 }
 
-// wakeLoops has the loops that wait for other nodes look again.
+// wakeLoops wakes the loops that are waiting for other nodes.
 func (n *Broker) wakeLoops() {
 	for _, l := range n.loops {
 		if l.waits.Load() {
@@ -256,14 +259,12 @@ func (n *Broker) wakeLoops() {
 	}
 }
 
-// tooCostly logs that patterns have counted as not matching a name.
 func (n *Broker) tooCostly(patterns, nameBytes int) {
 	if leftOut, due := n.costly.Due(); due {
 		n.opt.Logger.Warn("patterns take too long to compare with a name, so their subscribers miss a message", "patterns", patterns, "name_bytes", nameBytes, "unlogged_before", leftOut)
 	}
 }
 
-// miss logs that the clients of a node do not get some items.
 func (n *Broker) miss(id ring.NodeID, why string) {
 	if leftOut, due := n.missed.Due(); due {
 		n.opt.Logger.Warn("the clients of a node miss messages", "node", id, "why", why, "unlogged_before", leftOut)

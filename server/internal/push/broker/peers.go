@@ -10,30 +10,30 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// Silence is counted in ticks, and not by a clock. So a process that was stopped for a while does not take the others for silent. There are ticks only while somebody has a wish,
-// or is waited for: otherwise the connections cost nothing.
+// Timeouts count ticks, not clock time, so that a process that was suspended does not time out its peers. Ticks run
+// only while a node has subscriptions or is being waited for: idle connections cost nothing.
 const (
 	ticksInTimeout = 8
-	beatTicks      = 2                  // from one sign of life to the next, of a node that has wishes
-	downTicks      = 4                  // of silence, after which a node is given up that the leader holds for down
-	patienceTicks  = 2 * ticksInTimeout // of silence, after which any node is given up
+	beatTicks      = 2                  // heartbeat interval of a node with subscriptions
+	downTicks      = 4                  // silence after which a node is dropped if the leader considers it down
+	patienceTicks  = 2 * ticksInTimeout // silence after which any node is dropped
 )
 
-// watched is what a node knows of the others.
+// peerState is the broker's view of the other nodes.
 type watched struct {
 	listeners map[ring.NodeID]*listener
 	sources   map[ring.NodeID]*source
-	m         *ring.Map           // that the sources fit; nil = news have not begun
-	awaited   map[ring.NodeID]int // nodes that may have wishes of which this one does not know, and for how many ticks they have been waited for
-	lease     time.Duration       // until when this node was known to have one
-	awoke     time.Duration       // when it has last started, or come back after a time without a lease
+	m         *ring.Map           // the map that sources reflects; nil until the broker is active
+	awaited   map[ring.NodeID]int // ticks spent waiting for each node whose subscriptions are unknown
+	lease     time.Duration       // latest known expiry of this node's lease
+	awoke     time.Duration       // when this node last started or regained its lease
 	ticks     int
 }
 
-// Start has the node meet the others, as soon as all know news.
+// Start starts the monitor goroutine, which connects to the other nodes once all support the protocol.
 func (n *Broker) Start() { n.opt.Go(n.watch) }
 
-// Look has the node look at the map and at the other nodes soon. It never waits.
+// Refresh makes the monitor goroutine recheck the cluster map and the peers. It never blocks.
 func (n *Broker) Look() {
 	select {
 	case n.kick <- struct{}{}:
@@ -41,7 +41,8 @@ func (n *Broker) Look() {
 	}
 }
 
-// Leased is told until when the node has a lease, whenever it gets one. After a time without, other nodes may have given it up, and told it nothing of their wishes.
+// LeaseRenewed must be called with the expiry of each new lease. After a gap between leases the broker relearns all
+// subscriptions, because peers may have dropped this node and stopped sending updates.
 func (n *Broker) Leased(until time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -90,7 +91,7 @@ func (n *Broker) watch() {
 	}
 }
 
-// look sees to all that has changed, and reports whether there is something to count ticks for.
+// checkPeers applies map changes and timeouts, and reports whether further ticks are needed.
 func (n *Broker) look(tick bool) (busy bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -121,7 +122,8 @@ func (n *Broker) look(tick bool) (busy bool) {
 	return busy || len(n.mu.awaited) > 0
 }
 
-// follow makes the sources fit the map. It reports false until news begin. The caller holds the lock.
+// applyMap adds and removes sources to match the cluster map. It returns false until this node is a member and all
+// nodes support the protocol. The caller must hold b.mu.
 func (n *Broker) follow() bool {
 	m, first := n.opt.Map(), n.mu.m == nil
 	if first && (!n.Possible() || m.IndexOf(n.opt.Self) == ring.None) {
@@ -150,14 +152,14 @@ func (n *Broker) follow() bool {
 		n.mu.sources[id].ch.SetAddr(m.Nodes[i].Bus)
 	}
 	sources := slices.Collect(maps.Values(n.mu.sources))
-	n.sources.Store(&sources) // before they connect: from then on they must get each wish
+	n.sources.Store(&sources) // publish before they connect, so that they miss no subscription update
 	for _, s := range added {
 		n.opt.Go(func() { s.ch.Run(s.serve) })
 	}
 	if first {
 		n.awaitAll()
 	} else if clock.Mono()-n.mu.awoke < n.opt.NodeTimeout*patienceTicks/ticksInTimeout {
-		for _, s := range added { // this node's first map may have been an old one
+		for _, s := range added { // this node's first map may have been stale
 			n.mu.awaited[s.id] = 0
 			n.informed.Store(false)
 		}
@@ -166,7 +168,7 @@ func (n *Broker) follow() bool {
 	return true
 }
 
-// awaitAll has publishers wait until each other node has told its wishes. The caller holds the lock.
+// awaitAll pauses publishers until every other node has sent its subscriptions. The caller must hold b.mu.
 func (n *Broker) awaitAll() {
 	n.mu.awaited, n.mu.awoke = map[ring.NodeID]int{}, clock.Mono()
 	for id := range n.mu.sources {
@@ -175,25 +177,25 @@ func (n *Broker) awaitAll() {
 	n.informed.Store(false)
 }
 
-// awaits reports whether the wishes of a node are still waited for, after so many ticks. The caller holds the lock.
+// shouldAwait reports whether to keep waiting for a node's subscriptions. The caller must hold b.mu.
 func (n *Broker) awaits(id ring.NodeID, ticks int) bool {
 	if l := n.mu.listeners[id]; l != nil {
 		l.out.Lock()
 		defer l.out.Unlock()
-		if l.conn != nil { // many wishes take their time
+		if l.conn != nil { // no timeout here: sending many subscriptions takes long
 			return !l.told
 		}
 	}
 	return ticks < patienceTicks && !n.isGone(id)
 }
 
-// isGone reports whether a node is known not to serve. The caller holds the lock.
+// isGone reports whether a node has been removed, refuses connections or is down. The caller must hold b.mu.
 func (n *Broker) isGone(id ring.NodeID) bool {
 	s := n.mu.sources[id]
 	return s == nil || s.refused.Load() || n.opt.Down(id)
 }
 
-// isOver reports whether to give a node up. The caller holds the lock.
+// shouldDrop reports whether to drop a peer after the given ticks of silence. The caller must hold b.mu.
 func (n *Broker) isOver(id ring.NodeID, connected bool, silent int32) bool {
 	return silent >= patienceTicks || (!connected || silent >= downTicks) && n.isGone(id)
 }
@@ -228,7 +230,8 @@ func (n *Broker) lookAtListener(l *listener, tick bool) (busy bool) {
 	connected := l.conn != nil
 	quiet := connected && l.told && l.wishes.Load() == 0 && l.out.len() == 0
 	if tick && connected && !quiet && (l.wished || !l.told) {
-		l.answer(Stamp{}) // its sync may be behind millions of wishes, which take longer than it waits for a silent node
+		// Send a heartbeat: the peer's sync may be queued behind millions of subscriptions, and would time out.
+		l.answer(Stamp{})
 	}
 	l.out.Unlock()
 	switch {
@@ -242,13 +245,13 @@ func (n *Broker) lookAtListener(l *listener, tick bool) (busy bool) {
 		return true
 	}
 	if !l.gone.Load() && l.wishes.Load() > 0 && !n.isGone(l.id) {
-		n.miss(l.id, "it does not answer")
+		n.miss(l.id, "the node is unresponsive")
 	}
 	n.forget(l)
 	return false
 }
 
-// forget gives a listener up. The caller holds the lock.
+// removeListener drops l and sweeps its subscriptions in the background. The caller must hold b.mu.
 func (n *Broker) forget(l *listener) {
 	l.out.Lock()
 	l.end()
@@ -263,7 +266,7 @@ func (n *Broker) showListeners() {
 	n.listeners.Store(&listeners)
 }
 
-// wakeAll has all loops try again what waits for Ready.
+// wakeAll makes all loops retry the requests that wait for Ready.
 func (n *Broker) wakeAll() {
 	for _, l := range n.loops {
 		l.retry.Store(true)

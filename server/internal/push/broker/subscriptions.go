@@ -7,34 +7,34 @@ import (
 	"sync/atomic"
 )
 
-// table has the wishes of all nodes, this one's included.
+// table holds the subscriptions of all nodes, including this one.
 type table struct {
 	seed  maphash.Seed
-	parts [kinds][]part       // nil for kinds of which there are no wishes
-	names [kinds]atomic.Int64 // that somebody wants
-	local [kinds]atomic.Int64 // of these, those that a client of this node wants
-	bytes atomic.Int64        // of all names
+	parts [kinds][]part       // nil for kinds that cannot be subscribed to
+	names [kinds]atomic.Int64 // number of subscribed names
+	local [kinds]atomic.Int64 // number of names with a subscriber on this node
+	bytes atomic.Int64        // total length of all names
 
-	costly func(patterns, nameBytes int) // is told of patterns that a search has given up
+	costly func(patterns, nameBytes int) // called when patterns exceed their step budget
 }
 
-// part has some of the names of one kind. Whoever goes through all names holds the lock of one part at a time.
+// stripe holds a share of the names of one kind. A full scan locks one stripe at a time.
 type part struct {
 	sync.RWMutex
 	by       map[string]*wanted
-	patterns *Patterns[*wanted] // the same, where the names are patterns
+	patterns *Patterns[*wanted] // indexes the same entries; nil unless the names are patterns
 }
 
-// wanted is a name, and the nodes that want it.
+// topic holds the subscriptions to one name, at most one per node.
 type wanted struct{ wishes []wish }
 
 type wish struct {
 	of      *listener
 	clients uint32
-	round   uint32 // see listener.round
+	round   uint32 // see listener.generation
 }
 
-// channelParts is so many that to go through one takes about a millisecond if there are millions of channels.
+// channelStripes is chosen so that scanning one stripe takes about 1 ms with millions of channels.
 const channelParts = 256
 
 func (t *table) init() {
@@ -54,7 +54,7 @@ func (t *table) partOf(kind Kind, name []byte) *part {
 	return &parts[maphash.Bytes(t.seed, name)%channelParts]
 }
 
-// clients is how many clients of a node want the name.
+// clients returns the given node's subscriber count. The receiver may be nil.
 func (w *wanted) clients(of *listener) uint32 {
 	if i := w.find(of); i >= 0 {
 		return w.wishes[i].clients
@@ -69,7 +69,7 @@ func (w *wanted) find(of *listener) int {
 	return slices.IndexFunc(w.wishes, func(x wish) bool { return x.of == of })
 }
 
-// set notes a wish, or with no clients its end. The caller holds the lock of the part.
+// set stores a subscription, or removes it if it has no clients. The caller must hold p's mutex.
 func (t *table) set(kind Kind, p *part, name string, to wish) {
 	w := p.by[name]
 	switch i := w.find(to.of); {
@@ -89,7 +89,7 @@ func (t *table) set(kind Kind, p *part, name string, to wish) {
 	}
 }
 
-// count notes that a node wants one name more, or one less.
+// count adjusts the number of names that a node subscribes to.
 func (t *table) count(kind Kind, of *listener, delta int64) {
 	if of.wishes.Add(delta); of == of.n.self {
 		t.local[kind].Add(delta)
@@ -111,7 +111,7 @@ func (t *table) add(kind Kind, p *part, name string) *wanted {
 
 func (t *table) remove(kind Kind, p *part, name string) {
 	if delete(p.by, name); len(p.by) == 0 {
-		p.by = nil // a map keeps its memory
+		p.by = nil // Go maps never shrink
 	}
 	if p.patterns != nil {
 		p.patterns.Remove(name)
@@ -120,7 +120,7 @@ func (t *table) remove(kind Kind, p *part, name string) {
 	t.bytes.Add(-int64(len(name)))
 }
 
-// each calls fn for the parts of all kinds that have names, until it returns false.
+// each calls fn for every stripe of every kind that has subscriptions, until fn returns false.
 func (t *table) each(fn func(Kind, *part) bool) {
 	for kind := range Kind(kinds) {
 		for i := 0; i < len(t.parts[kind]) && t.names[kind].Load() > 0; i++ {
@@ -131,10 +131,10 @@ func (t *table) each(fn func(Kind, *part) bool) {
 	}
 }
 
-// sweepStep is how many names of a part are looked at before others get its lock.
+// sweepStep is how many names a scan visits before it yields the stripe's mutex.
 const sweepStep = 256
 
-// sweep forgets the wishes of a node that are older than a round.
+// sweep removes a node's subscriptions that are older than the given generation.
 func (t *table) sweep(of *listener, round uint32) {
 	t.each(func(kind Kind, p *part) bool {
 		p.Lock()
@@ -146,15 +146,15 @@ func (t *table) sweep(of *listener, round uint32) {
 			}
 			if n++; n%sweepStep == 0 {
 				p.Unlock()
-				p.Lock() // others get their turn in between
+				p.Lock() // let waiting goroutines take the lock
 			}
 		}
-		of.silent.Store(0) // nobody reads its signs of life meanwhile
+		of.silent.Store(0) // the peer's heartbeats are not read during the sweep
 		return of.wishes.Load() > 0
 	})
 }
 
-// collect adds the nodes that want a name to a list, each once, and their clients to a count.
+// collect appends the subscribed nodes that are not in the list yet, and adds their clients to count.
 func (w *wanted) collect(to []*listener, count int) ([]*listener, int) {
 	if w == nil {
 		return to, count
@@ -170,7 +170,7 @@ func (w *wanted) collect(to []*listener, count int) ([]*listener, int) {
 	return to, count
 }
 
-// find is collect for the wishes of a kind that fit a name.
+// find calls collect for each topic of the given kind that matches name.
 func (t *table) find(kind Kind, name []byte, to []*listener, count int) ([]*listener, int) {
 	if t.names[kind].Load() == 0 || len(name) > MaxName && kind <= Shard {
 		return to, count
@@ -192,7 +192,7 @@ func (t *table) find(kind Kind, name []byte, to []*listener, count int) ([]*list
 	return to, count
 }
 
-// audience is find for all wishes that an item meets.
+// receivers returns the nodes and the number of clients that get an event, including pattern subscribers.
 func (t *table) audience(kind Kind, name []byte, to []*listener) (_ []*listener, count int) {
 	if to, count = t.find(kind, name, to, 0); kind == Channel {
 		return t.find(Pattern, name, to, count)

@@ -6,25 +6,25 @@ import (
 	"syscall"
 )
 
-// outlet is a queue that is written to a connection.
+// outbox is a queue of frames that is written to a connection.
 type outlet struct {
 	sync.Mutex
 	queue
-	to *writer // nil = there is no connection
+	to *writer // nil while disconnected
 }
 
-// writer is how far a connection has got. The lock of the outlet guards it.
+// writer is the write state of one connection. The outbox's mutex guards it.
 type writer struct {
 	nc   net.Conn
-	at   uint64        // the offset that is written next
-	more chan struct{} // wakes the pump
-	idle bool          // the pump waits for that, so another goroutine may write
+	at   uint64        // next offset to write
+	more chan struct{} // wakes writeLoop
+	idle bool          // writeLoop is asleep, so another goroutine may write
 
 	raw   syscall.RawConn    // nil if the connection has no descriptor
-	write func(uintptr) bool // writes without waiting; kept, so that a write allocates nothing
+	write func(uintptr) bool // non-blocking write; stored to avoid allocating a closure each time
 }
 
-// begin has a connection get the frames from an offset on, once its pump runs. The caller holds the lock.
+// attach replaces the connection. Its writeLoop will start at offset at. The caller must hold the mutex.
 func (o *outlet) begin(nc net.Conn, at uint64) *writer {
 	o.stop()
 	w := &writer{nc: nc, at: at, more: make(chan struct{}, 1)}
@@ -43,7 +43,7 @@ func (o *outlet) begin(nc net.Conn, at uint64) *writer {
 	return w
 }
 
-// stop ends the pump. The caller holds the lock.
+// stop makes writeLoop return. The caller must hold the mutex.
 func (o *outlet) stop() {
 	if o.to != nil {
 		close(o.to.more)
@@ -51,35 +51,36 @@ func (o *outlet) stop() {
 	}
 }
 
-// next is what is to be written next. The caller holds the lock.
+// next returns the next bytes to write. The caller must hold the mutex.
 func (o *outlet) next(w *writer) []byte {
-	w.at = max(w.at, o.start) // only a listener that acknowledges what it has not got makes these differ
+	w.at = max(w.at, o.start) // guards against a peer that acknowledges unsent bytes
 	return o.from(w.at)
 }
 
-// put adds a frame, and has it written. The caller holds the lock.
+// put queues a frame and wakes writeLoop. The caller must hold the mutex.
 func (o *outlet) put(it *Item) {
 	o.add(it)
 	o.wake()
 }
 
-// wake has the pump write what there is. The caller holds the lock.
+// wake wakes writeLoop if it is idle and there is output. The caller must hold the mutex.
 func (o *outlet) wake() {
 	if w := o.to; w != nil && w.idle && w.at < o.end {
 		w.idle = false
-		w.more <- struct{}{} // there is room: the pump has taken the last one
+		w.more <- struct{}{} // cannot block: writeLoop has consumed the previous signal
 	}
 }
 
-// writeNow writes a little output on the caller's goroutine, which costs less than to wake the pump. It never waits: the pump gets the rest. The caller holds the lock.
+// writeNow writes small output on the caller's goroutine, which is cheaper than waking writeLoop. It never blocks:
+// writeLoop sends whatever is left. The caller must hold the mutex.
 func (o *outlet) writeNow() {
 	if w := o.to; w != nil && w.idle && w.raw != nil && w.at < o.end && o.end-w.at <= mostChunk {
-		_ = w.raw.Write(w.write) // the pump meets the same error
+		_ = w.raw.Write(w.write) // writeLoop will get the same error
 	}
 	o.wake()
 }
 
-// pump writes until the connection fails or the writing is stopped. With keep, what is written stays in the queue.
+// writeLoop writes until the connection fails or stop is called. If keep is set, written frames stay queued.
 func (o *outlet) pump(w *writer, keep bool) {
 	for written := 0; ; {
 		o.Lock()

@@ -12,83 +12,85 @@ import (
 	"github.com/ringcache/ringcache/server/internal/push/broker"
 )
 
-// Tracker is what the loops of a node have in common. It has the marks of the keys that the node owns. Any goroutine may use it, also under the lock of a slot.
+// Tracker records which nodes have read the keys of this primary. All event loops share it. It is safe for concurrent
+// use, also under a shard latch.
 type Tracker struct {
 	self  ring.NodeID
 	news  *broker.Broker
 	limit func() int // tracking-table-max-keys
 	loops int
-	sign  uint64 // tells its flushes from those of other nodes
+	sign  uint64 // random; distinguishes this node's flush events from other nodes'
 
-	marked      atomic.Int64 // keys
-	markedBytes atomic.Int64 // of their names
-	unwanted    atomic.Int64 // since when no client of any node tracks, as a time.Duration; 0 = some do
+	marked      atomic.Int64 // number of marked keys
+	markedBytes atomic.Int64 // total length of their names
+	unwanted    atomic.Int64 // monotonic time since which no client in the cluster tracks, or 0
 	stripes     [stripes]stripe
 
-	clients, keys, items, prefixes atomic.Int64 // of all loops
+	clients, keys, items, prefixes atomic.Int64 // summed over all loops
 }
 
-// stripes is as many as the keyspace has shards. So whoever has the lock of a slot finds that of its stripe free.
+// stripes equals the number of keyspace shards, so a caller that holds a shard latch finds its stripe uncontended.
 const stripes = 64
 
 // stripe has the marks of some slots.
 type stripe struct {
 	sync.Mutex
 	marks   map[string][]*reader
-	readers map[string]*reader // by the way in which marks name them, so that keys share them
+	readers map[string]*reader // interned by reader name
 }
 
 // reader is a node that has read a key.
 type reader struct {
 	node ring.NodeID
-	// origin is not 0 for clients with NOLOOP. Their writes have it in their ids, and do not end the mark.
+	// origin is nonzero for NOLOOP clients. Writes whose ID has this origin do not clear the mark.
 	origin uint64
 }
 
-// Bounds of a table of keys. They hold for the marks of a node, and for what each of its loops knows.
+// Limits on a node's marks and on each loop's key table.
 const (
-	// MaxKey is the length in bytes beyond which a key is not tracked. A client is told to forget it right behind each reply.
+	// MaxKey is the longest tracked key, in bytes. A longer key is invalidated right after each read.
 	MaxKey = 64 << 10
 	// maxNameBytes bounds the names of all keys together, unless tracking-table-max-keys is 0.
 	maxNameBytes = 256 << 20
-	// maxReaders bounds the readers of one key, and those that a stripe shares.
+	// maxReaders limits the readers of one key, and those interned in one stripe.
 	maxReaders = 4096
 )
 
-// The first byte in the body of an item of the kind news.Tracked says what has happened.
+// Tags in the first body byte of a broker.Tracked event.
 const (
-	tagEnded      = 'e' // the key has changed, and the node has no mark on it any more
+	tagEnded      = 'e' // the key has changed, and the mark is cleared
 	tagKept       = 'k' // the key has changed, and the mark stays
 	tagAll        = 'a' // any key may have changed
-	tagRedirected = 'r' // the name is the id of a client, and the rest of the body is what it is told
+	tagRedirected = 'r' // Name is a client ID, and the rest of the body is its invalidation
 )
 
 var endedBody, keptBody, allBody = []byte{tagEnded}, []byte{tagKept}, []byte{tagAll}
 
-// New makes a node's part in tracking. limit says how many keys it may remember; 0 means any number.
+// New returns a tracker. limit returns the maximum number of tracked keys, or 0 for no limit.
 func New(self ring.NodeID, n *broker.Broker, limit func() int) *Tracker {
 	return &Tracker{self: self, news: n, limit: limit, sign: rand.Uint64() | 1}
 }
 
-// Counts is what INFO shows of the clients of one node.
+// Counts holds one node's tracking statistics for INFO.
 type Counts struct{ Clients, Keys, Items, Prefixes int64 }
 
-// Counts says how much the clients of this node track.
+// Counts returns the statistics of this node's clients.
 func (n *Tracker) Counts() Counts {
 	return Counts{n.clients.Load(), n.keys.Load(), n.items.Load(), n.prefixes.Load()}
 }
 
-// Marked is how many keys of this node have a mark.
+// Marked returns how many keys of this primary are marked as read.
 func (n *Tracker) Marked() int64 { return n.marked.Load() }
 
-// A mark names its reader by the origin, and then the id of the node.
+// A reader name is the origin followed by the node ID.
 const originBytes, maxNodeID = 8, 64
 
 func readerName(node ring.NodeID, origin uint64) []byte {
 	return append(binary.LittleEndian.AppendUint64(nil, origin), node...)
 }
 
-// Mark has the next change of a key told to a node, which by names. It reports false if the mark is malformed. The caller holds the lock of the key's slot.
+// Mark registers the reader named by for the next change of key. It returns false for malformed arguments. The caller
+// must hold the latch of the key's shard.
 func (n *Tracker) Mark(slot uint16, key, by []byte) bool {
 	if len(by) <= originBytes || len(by) > originBytes+maxNodeID || len(key) > MaxKey {
 		return false
@@ -128,7 +130,7 @@ func (s *stripe) reader(name []byte) *reader {
 	return r
 }
 
-// makeRoom ends marks of a stripe if the node has too many. It ends two for each new one, so the table shrinks after its limit was lowered.
+// evictMarks clears marks in s if the table is full. It clears two per call, so a lowered limit takes effect.
 func (n *Tracker) makeRoom(s *stripe) {
 	limit, left := int64(n.limit()), 2
 	if !n.isFull(limit) {
@@ -146,13 +148,13 @@ func (n *Tracker) isFull(limit int64) bool {
 	return limit > 0 && (n.marked.Load() >= limit || n.markedBytes.Load() >= maxNameBytes)
 }
 
-// Listens reports whether a change of a key may be news to somebody. It costs two atomic loads. The node may be nil.
+// Active reports whether key changes must be passed to Changed. It costs two atomic loads. t may be nil.
 func (n *Tracker) Listens() bool {
 	return n != nil && (n.marked.Load() > 0 || n.news.Wanted(broker.Change))
 }
 
-// Changed tells of a change of a key. by is the id of a write that has come from another node. For a client of this node, its origin is 0 and its number is the client's id.
-// It is zero if the writer is not known. The caller holds the lock of the key's slot.
+// Changed sends the invalidations for a key. by is the ID of a forwarded write, {0, client ID} for a local client, or
+// zero if the writer is unknown. The caller must hold the latch of the key's shard.
 func (n *Tracker) Changed(slot uint16, key []byte, by broker.Stamp) {
 	switch {
 	case !n.news.Wanted(broker.Change):
@@ -169,7 +171,7 @@ func (n *Tracker) Changed(slot uint16, key []byte, by broker.Stamp) {
 	}
 }
 
-// end tells each node once that has read a key. It ends all marks but those of the writer.
+// invalidate sends one event to each node that has read key, and clears all marks except a NOLOOP writer's.
 func (n *Tracker) end(s *stripe, key []byte, by broker.Stamp) {
 	list := s.marks[string(key)]
 	if list == nil {
@@ -203,15 +205,16 @@ func (n *Tracker) end(s *stripe, key []byte, by broker.Stamp) {
 	n.markedBytes.Add(-int64(len(key)))
 }
 
-// Flushed tells all clients that any key of this node may have changed.
+// Flushed invalidates the whole cache of every tracking client in the cluster.
 func (n *Tracker) Flushed() {
 	n.news.Publish(&broker.Item{Kind: broker.Tracked, Stamp: broker.Stamp{Origin: n.sign}, Body: allBody})
 }
 
-// keptUnwanted is how long marks are kept when no client tracks any more.
+// idleRetention is how long marks are kept after the last client stops tracking.
 const keptUnwanted = 10 * time.Second
 
-// Tidy drops all marks if no client of any node has tracked for a while. Otherwise they would take memory and slow writes for good. now is monotonic.
+// DropIdleMarks drops all marks once no client in the cluster has tracked for idleRetention. Otherwise they would use
+// memory and slow down writes forever. now is monotonic time.
 func (n *Tracker) Tidy(now time.Duration, m *ring.Map) {
 	since := time.Duration(n.unwanted.Load())
 	switch {
@@ -226,7 +229,7 @@ func (n *Tracker) Tidy(now time.Duration, m *ring.Map) {
 	}
 }
 
-// dropMarks ends all marks at once. A node may have begun to track a moment ago, so all nodes of the map are told.
+// dropMarks clears all marks. A client may just have started tracking, so every node gets a full invalidation.
 func (n *Tracker) dropMarks(m *ring.Map) {
 	for i := range n.stripes {
 		n.stripes[i].Lock()

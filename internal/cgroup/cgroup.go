@@ -11,14 +11,13 @@ import (
 	"strings"
 )
 
-// Machine is what a process may use.
+// Machine describes the resources available to a process.
 type Machine struct {
 	Processors float64 // may be a fraction, in a container
 	Memory     int64   // bytes; 0 = not known
 }
 
-// Within lowers m to the limits of the control groups that the process is in, such as those of its container or its service. root is the
-// system's root directory.
+// Within caps m at the limits of the process's control groups. root is the root file system.
 func (m Machine) Within(root fs.FS) Machine {
 	for _, dir := range groups(root, "cpu") {
 		quota, period := number(root, dir+"/cpu.max", 0), number(root, dir+"/cpu.max", 1)
@@ -39,9 +38,9 @@ func (m Machine) Within(root fs.FS) Machine {
 	return m
 }
 
-// groups lists the directories in which limits of a controller may stand: those of the process's group, and of all groups above it.
+// groupDirs returns the directories of a controller for the process's group and all its ancestors.
 func groups(root fs.FS, controller string) (dirs []string) {
-	text, _ := fs.ReadFile(root, "proc/self/cgroup") // nothing on other systems than Linux
+	text, _ := fs.ReadFile(root, "proc/self/cgroup") // exists only on Linux
 	for line := range strings.Lines(string(text)) {
 		fields := strings.SplitN(strings.TrimSpace(line), ":", 3) // number, controllers, path
 		var mounts []string
@@ -65,7 +64,7 @@ func groups(root fs.FS, controller string) (dirs []string) {
 	return dirs
 }
 
-// number is a word of a small file, counted from 0, if it is a positive number. Otherwise it is 0.
+// readInt returns the given zero-based field of a file as a positive integer, or 0 if it is not one.
 func number(root fs.FS, file string, word int) int64 {
 	text, _ := fs.ReadFile(root, file)
 	if words := strings.Fields(string(text)); word < len(words) {

@@ -5,19 +5,19 @@ import (
 	"time"
 )
 
-// Alarm is a timer that is put off again and again, and seldom fires. Go's runtime wakes up at every time for which one of its timers was ever set. So where the
-// system has timers of its own, an Alarm is one of these. Its methods may be called by any goroutine.
+// Alarm is a timer for deadlines that are postponed often and rarely expire. It uses a kernel timer where possible,
+// because the Go runtime wakes up even for the old deadlines of a reset timer. It is safe for concurrent use.
 type Alarm struct {
-	// C gets a value when the time has come. It may get one for a time that has been put off just then.
+	// C receives a value on expiry. A Reset that races with the expiry may not prevent that.
 	C <-chan struct{}
 
 	ring  chan struct{}
 	mu    sync.Mutex
-	own   *systemTimer // or nil
-	usual *time.Timer  // if own is nil; nil after Stop
+	own   *systemTimer // nil if unavailable
+	usual *time.Timer  // used if system is nil; nil after Stop
 }
 
-// NewAlarm returns an alarm that fires after a time. Stop must be called in the end.
+// NewAlarm returns an alarm that fires after the given delay. The caller must call Stop.
 func NewAlarm(after time.Duration) *Alarm {
 	a := &Alarm{ring: make(chan struct{}, 1)}
 	a.C = a.ring
@@ -39,7 +39,7 @@ func (a *Alarm) fire() {
 	}
 }
 
-// Reset has it fire after a time from now, and not before.
+// Reset reschedules the alarm and discards an undelivered expiry.
 func (a *Alarm) Reset(after time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -54,7 +54,7 @@ func (a *Alarm) Reset(after time.Duration) {
 	}
 }
 
-// Stop ends it for good.
+// Stop releases the alarm. Later calls to Reset have no effect.
 func (a *Alarm) Stop() {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -8,21 +8,21 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// systemTimer is a timerfd, and a goroutine that waits for it as for a connection.
+// systemTimer is a timerfd, with a goroutine that waits for it through the network poller.
 type systemTimer struct {
 	fd    int
 	file  *os.File
 	ended chan struct{}
 }
 
-// newSystemTimer returns a timer that is not set, or nil if the system gives none.
+// newSystemTimer returns an unarmed timer, or nil if timerfd is unavailable.
 func newSystemTimer(fire func()) *systemTimer {
 	fd, err := unix.TimerfdCreate(unix.CLOCK_MONOTONIC, unix.TFD_NONBLOCK|unix.TFD_CLOEXEC)
 	if err != nil {
 		return nil
 	}
 	t := &systemTimer{fd: fd, file: os.NewFile(uintptr(fd), "timer"), ended: make(chan struct{})}
-	if t.file.SetReadDeadline(time.Time{}) != nil { // the runtime does not watch it
+	if t.file.SetReadDeadline(time.Time{}) != nil { // the poller does not support the descriptor
 		_ = t.file.Close()
 		return nil
 	}
@@ -37,9 +37,9 @@ func newSystemTimer(fire func()) *systemTimer {
 	return t
 }
 
-// set can't fail. It does not tell the scheduler of the call, because that would wake the thread which watches over system calls.
+// set arms the timer and cannot fail. It uses a raw system call to avoid waking the runtime's sysmon thread.
 func (t *systemTimer) set(after time.Duration) {
-	at := unix.ItimerSpec{Value: unix.NsecToTimespec(int64(max(after, 1)))} // 0 would turn it off
+	at := unix.ItimerSpec{Value: unix.NsecToTimespec(int64(max(after, 1)))} // 0 would disarm the timer
 	_, _, _ = unix.RawSyscall6(unix.SYS_TIMERFD_SETTIME, uintptr(t.fd), 0, uintptr(unsafe.Pointer(&at)), 0, 0, 0)
 }
 

@@ -4,7 +4,7 @@ package clock
 
 import "time"
 
-// systemTimer is of use on Linux.
+// systemTimer is implemented only on Linux.
 type systemTimer struct{}
 
 func newSystemTimer(func()) *systemTimer { return nil }

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// TestAlarm: it fires when its time has come, not at a time that was put off, and not after its end.
+// An alarm fires at its current deadline, not at a postponed one, and not after Stop.
 func TestAlarm(t *testing.T) {
 	a := NewAlarm(0)
 	<-a.C
@@ -24,7 +24,7 @@ func TestAlarm(t *testing.T) {
 	select {
 	case <-a.C:
 		if inTime {
-			t.Error("it fires at a time that was put off")
+			t.Error("fired at the old deadline")
 		}
 	case <-time.After(150 * time.Millisecond):
 	}
@@ -33,7 +33,7 @@ func TestAlarm(t *testing.T) {
 	a.Stop()
 	select {
 	case <-a.C:
-		t.Error("it fires after its end")
+		t.Error("fired after Stop")
 	case <-time.After(20 * time.Millisecond):
 	}
 }

@@ -1,15 +1,14 @@
-// Package clock is the clock for leases. It also counts the time for which the process was stopped, or the machine
-// suspended.
+// Package clock provides the lease clock, a cheap clock for timing commands, and timers that rarely wake an idle node.
 //
-// Go's monotonic clock (CLOCK_MONOTONIC on Linux) stands still while a machine is suspended, and the other machines go on.
-// CLOCK_BOOTTIME counts this time, but to read it costs a system call, which is too much for each batch of requests. But
-// when the machine wakes up, the time of day has jumped ahead of the monotonic clock, and Go reads both together. So each
-// reading compares the two, and asks the system only if they have come apart.
+// The lease clock must count time during which the machine was suspended, which Go's monotonic clock does not.
+// CLOCK_BOOTTIME does, but a system call for each batch of requests is too expensive. After a resume, however, the wall
+// clock has jumped ahead of the monotonic clock, and time.Now reads both. So each reading compares the two, and queries
+// CLOCK_BOOTTIME only if they have diverged.
 //
-// Some systems have no such clock. There a suspension looks like a time of day that was set. So a node gives up its lease
-// at each jump ahead (Jumped). This clock does not count the jump, so that no node takes over from others too soon.
+// Without CLOCK_BOOTTIME, a suspension looks like a wall clock step. A node then drops its lease on every forward jump
+// (see [OnJump]). The lease clock does not count the jump, so that no node starts a failover too early.
 //
-// One gap remains: if a hypervisor stops a guest without telling it, all clocks of the guest may stand still.
+// One gap remains: if a hypervisor pauses a guest without notifying it, all clocks of the guest may stop.
 package clock
 
 import (
@@ -18,8 +17,8 @@ import (
 	"time"
 )
 
-// apart is how far the time of day and the monotonic clock may come apart before the system is asked. Two well-kept clocks
-// drift by this much in 20 seconds at the earliest. No machine is suspended and awake again in less time.
+// maxDrift is how far the wall clock and the monotonic clock may diverge before the kernel is queried. Healthy clocks
+// take at least 20 seconds to drift this far, and no suspension is shorter.
 const apart = 10 * time.Millisecond
 
 var (
@@ -27,7 +26,7 @@ var (
 	machine = newWatch(start, suspended)
 )
 
-// Start is the zero of Mono.
+// Start returns the time at which Mono was zero.
 func Start() time.Time {
 	if Simulated() {
 		return simulatedStart
@@ -39,13 +38,13 @@ func Start() time.Time {
 // earlier than that, because callers take a Mono of zero for "never".
 var simulatedStart = time.Date(2000, time.January, 1, 0, 0, 0, 0, time.UTC).Add(-time.Millisecond)
 
-// Simulated reports whether the caller runs in a testing/synctest bubble. Only there, time.Now has no monotonic reading.
+// Simulated reports whether the caller runs in a testing/synctest bubble, where time.Now has no monotonic reading.
 func Simulated() bool {
 	now := time.Now()
 	return now == now.Round(0) //nolint:staticcheck // Equal ignores the monotonic reading
 }
 
-// Mono is the time since the start of the process, including the time for which the machine was suspended.
+// Mono returns the time since the process started, including time during which the machine was suspended.
 func Mono() time.Duration {
 	now := time.Now()
 	since := now.Sub(start)
@@ -55,28 +54,25 @@ func Mono() time.Duration {
 	return since + machine.slept(now)
 }
 
-// Slept is how long the machine has been suspended since the start of the process. now must be a time that time.Now has
-// just returned.
+// Slept returns how long the machine has been suspended since the process started. now must be a fresh time.Now.
 func Slept(now time.Time) time.Duration { return machine.slept(now) }
 
-// Jumped registers fn, which is called when the machine may have been suspended for a time that Mono does not count. fn
-// must be quick and must not read the clock. It is called before the caller that has noticed the jump gets the time. Call
-// end to remove it.
+// OnJump registers fn to run when the machine may have been suspended for a time that Mono does not count. fn runs
+// before the clock reading that detected the jump returns. It must be quick and must not read the clock.
 func Jumped(fn func()) (end func()) { return machine.jumped(fn) }
 
-// watch notices suspensions.
 type watch struct {
 	start time.Time
-	ahead atomic.Int64 // nanoseconds by which the time of day was ahead of the monotonic clock when the system was asked last
-	total atomic.Int64 // nanoseconds of all suspensions
+	ahead atomic.Int64 // wall clock minus monotonic clock at the last query, in nanoseconds
+	total atomic.Int64 // total time suspended, in nanoseconds
 
-	ask func() (time.Duration, bool) // for how long the machine has been suspended since it was switched on; false = that is not known
+	ask func() (time.Duration, bool) // returns the time suspended since boot, or false if unknown
 
-	exact bool // ask knows
+	exact bool // query works on this system
 
 	mu struct {
 		sync.Mutex
-		before time.Duration // what ask answered at the start
+		before time.Duration // result of the first query
 		told   map[*func()]struct{}
 	}
 }
@@ -109,14 +105,14 @@ func (w *watch) slept(now time.Time) time.Duration {
 	return time.Duration(w.total.Load())
 }
 
-// look finds out why the clocks have come apart.
+// handleJump determines whether the clocks diverged because of a suspension.
 func (w *watch) look(now time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	ahead := now.UnixNano() - int64(now.Sub(w.start))
 	jump := time.Duration(ahead - w.ahead.Load())
 	if all, known := w.ask(); known {
-		// What is less is how exactly the system can be asked.
+		// Smaller differences are measurement error.
 		if total := all - w.mu.before; total-time.Duration(w.total.Load()) > apart/2 {
 			w.total.Store(int64(total))
 		}
@@ -125,8 +121,8 @@ func (w *watch) look(now time.Time) {
 			(*fn)()
 		}
 		if w.exact {
-			return // the system did not get to answer: the next look asks again
+			return // transient failure: the next clock reading queries again
 		}
 	}
-	w.ahead.Store(ahead) // last, so that until then all others who read the clock come here too, and wait
+	w.ahead.Store(ahead) // stored last, so that concurrent readers of the clock block on mu until now
 }

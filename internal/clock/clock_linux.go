@@ -7,14 +7,12 @@ import (
 )
 
 const (
-	// exact is how long it may take to read the two clocks, which a goroutine that is put aside in between exceeds.
-	exact = time.Millisecond
-	// askTries is how often they are read until it does not.
+	// maxReadTime is the limit for reading both clocks. A slower attempt was preempted, and is retried.
+	exact    = time.Millisecond
 	askTries = 100
 )
 
-// suspended is how long the machine has been suspended since it was switched on: CLOCK_BOOTTIME counts that,
-// CLOCK_MONOTONIC does not.
+// suspended returns the time suspended since boot: CLOCK_BOOTTIME minus CLOCK_MONOTONIC.
 func suspended() (time.Duration, bool) {
 	for range askTries {
 		var before, boot, after unix.Timespec

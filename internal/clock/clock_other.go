@@ -4,5 +4,4 @@ package clock
 
 import "time"
 
-// suspended is not known here.
 func suspended() (time.Duration, bool) { return 0, false }

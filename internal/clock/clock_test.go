@@ -6,11 +6,10 @@ import (
 	"time"
 )
 
-// suspend makes time.Now seem to come from a machine whose monotonic clock stood still for some time: the time of day has gone on alone. Go has no way to make such
-// a Time, so the watch is made to have begun at another time of day.
+// suspend simulates a wall clock jump. Go cannot construct such a Time, so it shifts the detector's offset instead.
 func suspend(w *watch, slept time.Duration) { w.ahead.Add(-int64(slept)) }
 
-// TestSuspensionCounts: the time of a suspension counts, and a time of day that is set does not.
+// A suspension counts as elapsed time, but a wall clock step does not.
 func TestSuspensionCounts(t *testing.T) {
 	var off time.Duration
 	w := newWatch(time.Now(), func() (time.Duration, bool) { return time.Hour + off, true })
@@ -33,7 +32,7 @@ func TestSuspensionCounts(t *testing.T) {
 	}
 }
 
-// TestJumps: where the system does not tell, whoever holds a lease hears of a jump ahead before anybody gets the time.
+// Without CLOCK_BOOTTIME, a forward jump runs the callbacks before the clock reading returns.
 func TestJumps(t *testing.T) {
 	w := newWatch(time.Now(), func() (time.Duration, bool) { return 0, false })
 	var heard atomic.Int32
@@ -44,16 +43,15 @@ func TestJumps(t *testing.T) {
 	}
 	suspend(w, time.Second)
 	if slept := w.slept(time.Now()); heard.Load() != 1 || slept != 0 {
-		t.Errorf("it was told %d times of a jump, and %v were counted", heard.Load(), slept)
+		t.Errorf("the callback ran %d times, and %v were counted", heard.Load(), slept)
 	}
 	end()
 	suspend(w, time.Second)
 	if w.slept(time.Now()); heard.Load() != 1 {
-		t.Error("it is told though it does not want to be")
+		t.Error("a removed callback ran")
 	}
 }
 
-// TestMono: the clock goes on, and the system can be asked.
 func TestMono(t *testing.T) {
 	before, real := Mono(), time.Now()
 	for time.Since(real) < time.Millisecond {
@@ -70,14 +68,14 @@ func BenchmarkMono(b *testing.B) {
 	}
 }
 
-// BenchmarkSince is what Mono costs at least.
+// BenchmarkSince is the baseline for BenchmarkMono.
 func BenchmarkSince(b *testing.B) {
 	for b.Loop() {
 		_ = time.Since(start)
 	}
 }
 
-// BenchmarkLoop is what a loop does each batch, BenchmarkLoopBefore the same without a look for suspensions.
+// BenchmarkLoop measures an event loop's clock reads per batch. BenchmarkLoopBefore omits suspend detection.
 func BenchmarkLoop(b *testing.B) {
 	for b.Loop() {
 		now := time.Now()

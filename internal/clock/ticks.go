@@ -5,18 +5,18 @@ import (
 	"time"
 )
 
-// Ticks is a reading of the fastest clock that the machine has. It is for timing each command, where even the runtime's clock would cost a few percent of a
-// request. Only the difference of two readings has a meaning.
+// Ticks is a reading of the machine's cheapest clock. It is used to time commands, where the runtime's clock would cost
+// a few percent of a request. Only differences between readings are meaningful.
 type Ticks int64
 
-// tickNanos is how long a tick lasts, in nanoseconds times 2^tickShift. counts says that the ticks are those of the processor's counter.
-var tickNanos, counts = measureTick()
+// tickNanos is the length of a tick in nanoseconds, times 2^tickShift. useTSC is set if ticks come from the CPU.
+var tickNanos, useTSC = measureTick()
 
 const tickShift = 32
 
 func runtimeTicks() Ticks { return Ticks(time.Since(start)) }
 
-// Since is the time from an earlier reading to this one. It is never negative.
+// Since returns the time elapsed between earlier and t. It is never negative.
 func (t Ticks) Since(earlier Ticks) time.Duration { return t.since(earlier, tickNanos) }
 
 func (t Ticks) since(earlier Ticks, tickNanos uint64) time.Duration {
@@ -24,8 +24,8 @@ func (t Ticks) since(earlier Ticks, tickNanos uint64) time.Duration {
 	return time.Duration(high<<(64-tickShift) | low>>tickShift)
 }
 
-// measureFor is how long the counter is compared with the runtime's clock when the process starts. A pair of readings is exact to some tens of nanoseconds, so the
-// error is below a thousandth.
+// calibrationTime is how long the CPU counter is compared with the runtime's clock at startup. Readings are accurate to
+// tens of nanoseconds, so the error is below 0.1%.
 const measureFor = 250 * time.Microsecond
 
 func measureTick() (nanos uint64, ok bool) {
@@ -44,7 +44,7 @@ func measureTick() (nanos uint64, ok bool) {
 	}
 }
 
-// readBoth reads the counter and the runtime's clock at the same moment. Of several tries it takes the shortest, which nothing has interrupted.
+// readBoth samples the CPU counter and the runtime's clock together. It keeps the fastest, uninterrupted attempt.
 func readBoth() (count, now Ticks) {
 	var shortest Ticks
 	for try := range 8 {

@@ -12,7 +12,7 @@ func Tick() Ticks
 // counter reads the processor's time stamp counter.
 func counter() Ticks
 
-// counterIsSteady reports whether the kernel trusts the counter. Then it runs at one speed, and is the same on all processors.
+// counterIsSteady reports whether the kernel trusts the TSC to have a constant rate and to agree across CPUs.
 func counterIsSteady() bool {
 	sources, err := os.ReadFile("/sys/devices/system/clocksource/clocksource0/available_clocksource")
 	return err == nil && slices.Contains(strings.Fields(string(sources)), "tsc")

@@ -10,7 +10,7 @@ TEXT ·counter(SB), NOSPLIT, $0-8
 
 // func Tick() Ticks
 TEXT ·Tick(SB), NOSPLIT, $0-8
-	CMPB ·counts(SB), $0
+	CMPB ·useTSC(SB), $0
 	JEQ  runtime
 	RDTSC
 	SHLQ $32, DX

@@ -1,6 +1,6 @@
-// Package decimal writes floating-point numbers as Redis 7.2 does: as the shortest text that reads as the same number.
+// Package decimal formats floating-point numbers like Redis 7.2, as the shortest text that round-trips.
 //
-// Redis finds that text with an algorithm (Grisu2) that in about one of a thousand numbers needs a digit more. Here it is always the shortest.
+// Redis uses Grisu2, which emits an extra digit for about one number in a thousand. This package never does.
 package decimal
 
 import (
@@ -8,13 +8,13 @@ import (
 	"strconv"
 )
 
-// Longest is the length of the longest text, in bytes: sign, digit, point, 16 digits, e-308.
+// MaxLen is the maximum length of a formatted number: sign, digit, point, 16 digits, e-308.
 const Longest = 24
 
-// ints is up to which magnitude integers are written as such: half the range of an int64.
+// maxInt is the largest magnitude that is formatted as an integer.
 const ints = 1 << 62
 
-// Int is f as an integer, if it is written as one.
+// Int converts f to an integer, and reports whether Append formats it as one.
 func Int(f float64) (int64, bool) {
 	if f < -ints || f > ints || f == 0 && math.Signbit(f) {
 		return 0, false
@@ -45,7 +45,7 @@ func Append(dst []byte, f float64) []byte {
 	return layOut(dst, strconv.AppendFloat(room[:0], f, 'e', -1, 64))
 }
 
-// layOut appends a number that reads 1.5e+300: without an exponent where that is not much longer.
+// reformat appends text, which is in %e format. It drops the exponent unless that makes the result much longer.
 func layOut(dst, text []byte) []byte {
 	var digits [17]byte
 	n, at := 0, 0
@@ -56,7 +56,7 @@ func layOut(dst, text []byte) []byte {
 		}
 	}
 	exp, _ := strconv.Atoi(string(text[at+1:]))
-	zeros := exp - n + 1 // behind the digits; negative: so many digits are behind the point
+	zeros := exp - n + 1 // trailing zeros; if negative, the number of digits after the point
 	switch size := max(exp, -exp); {
 	case zeros >= 0 && size < n+7:
 		return appendZeros(append(dst, digits[:n]...), zeros)

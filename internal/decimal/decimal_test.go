@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestAppend: these texts are those of redis-server 7.2.4.
+// The expected strings come from redis-server 7.2.4.
 func TestAppend(t *testing.T) {
 	for f, want := range map[float64]string{
 		0: "0", math.Copysign(0, -1): "-0", 3: "3", -1: "-1", 0.1: "0.1", 1e17: "100000000000000000", 5e-324: "5e-324", -1e300: "-1e+300",
@@ -26,7 +26,7 @@ func TestAppend(t *testing.T) {
 	}
 }
 
-// FuzzAppend: each text reads as the number.
+// FuzzAppend checks that every number round-trips.
 func FuzzAppend(f *testing.F) {
 	f.Add(0.1)
 	f.Add(5e18)

@@ -1,31 +1,29 @@
 // Package glob matches names against patterns as Redis does, in KEYS, SCAN and CONFIG GET.
 package glob
 
-// maxWork bounds the steps of one match: a pattern and a text of some thousand bytes each may still be as nasty as they like.
-// Beyond it (a tenth of a second), the text counts as not matching. Redis has no such bound.
+// maxWork limits the steps of one match to about 0.1 s, which suffices for any pattern and text of a few thousand
+// bytes. A match that exceeds it fails. Redis has no such limit.
 const maxWork = 1 << 25
 
-// Match reports whether all of text matches a pattern, by Redis's rules:
+// Match reports whether all of text matches pattern, by Redis's rules:
+//   - ? matches any byte, and * any number of bytes.
+//   - [abc] matches a set, [a-c] or [c-a] a range, and [^...] the complement. An unclosed class ends with the pattern.
+//   - \ escapes the next byte, also in a class. Any other byte matches itself.
 //
-//   - ? matches any byte, * any number of them;
-//   - [abc] matches any of the bytes, [a-c] (or [c-a]) any between, [^...] any other; \ takes the next byte as it is; what is
-//     not closed ends with the pattern;
-//   - \ takes the next byte as it is, any other byte matches itself.
-//
-// Only the last * seen is ever taken back to, as what an earlier one skips can be left to it; so the work is at most the
-// product of the lengths. An empty text matches the empty pattern only: not even "*" (callers let that through before).
+// Match backtracks only to the last *, so it takes O(len(pattern) * len(text)) steps. An empty text matches only the
+// empty pattern, so callers must special-case "*".
 func Match(pattern, text []byte) bool {
 	matches, _ := MatchWithin(pattern, text, maxWork)
 	return matches
 }
 
-// MatchWithin is [Match] with another bound, and also returns how many steps it has taken. A step is to look at one byte of the pattern. If the steps are more than the
-// bound, it has given up.
+// MatchWithin is like [Match] with a custom step limit. A step examines one byte of the pattern. If steps exceeds
+// bound, the match was abandoned.
 func MatchWithin(pattern, text []byte, bound int) (matches bool, steps int) {
 	var (
 		p, t     int
 		star     = -1 // position after the last * in the pattern
-		starText int  // where in the text it takes up
+		starText int  // position in text at which matching resumes after that *
 	)
 	if len(text) == 0 {
 		return len(pattern) == 0, 0
@@ -61,8 +59,7 @@ func MatchWithin(pattern, text []byte, bound int) (matches bool, steps int) {
 	return p == len(pattern), steps
 }
 
-// matchOne matches one byte against the beginning of a pattern, which is not empty and not a *, and returns how much of the
-// pattern that took.
+// matchOne matches c against the first element of p, which must exist and not be *. n is the element's length.
 func matchOne(p []byte, c byte) (n int, ok bool) {
 	switch {
 	case p[0] == '?':

@@ -8,7 +8,7 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// defined is the definition: it tries everything.
+// naiveMatch is the reference implementation, with full backtracking.
 func defined(p, s string) bool {
 	if s == "" {
 		return strings.Trim(p, "*") == ""
@@ -39,7 +39,7 @@ func TestMatch(t *testing.T) {
 		{"a**", "a", true},
 		{"?", "", false},
 		{"", "", true},
-		{"*", "", false}, // as Redis; callers let "*" through
+		{"*", "", false}, // as in Redis; callers special-case "*"
 		{"h[ae]llo", "hello", true},
 		{"h[^e]llo", "hello", false},
 		{"h[^e]llo", "hallo", true},
@@ -76,7 +76,6 @@ func TestMatch(t *testing.T) {
 	}
 }
 
-// TestWork: the worst pattern takes a bounded time.
 func TestWork(t *testing.T) {
 	testenv.SkipUnderRace(t, "arithmetic of one goroutine")
 	start := time.Now()

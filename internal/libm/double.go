@@ -86,7 +86,6 @@ func special(result, x, y float64) float64 {
 	return invalid
 }
 
-// regular reports whether x is finite and not zero.
 func regular(x float64) bool { return x != 0 && math.Abs(x) <= math.MaxFloat64 }
 
 // Mod is fmod of C.

@@ -2,7 +2,7 @@ package libm
 
 import "math"
 
-// steps is into how many parts the table divides each power of two.
+// steps is the number of table entries per power of two.
 const steps = 64
 
 // The float64s that are nearest to ln 2 and to 1/ln 10.

@@ -9,7 +9,7 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// TestExactResults: a result that a float64 can hold is not missed.
+// Results that a float64 can represent must be exact.
 func TestExactResults(t *testing.T) {
 	for n := -307; n <= 308; n++ {
 		power, _ := strconv.ParseFloat("1e"+strconv.Itoa(n), 64)

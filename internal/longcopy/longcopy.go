@@ -1,14 +1,13 @@
-// Package longcopy copies long values so that the rest of the process goes on meanwhile.
+// Package longcopy copies large values in chunks, so that the copying goroutine can be preempted.
 //
-// Go's runtime stops all goroutines for a moment when it begins and ends a garbage collection, and it can't stop one in the
-// middle of a copy. So while a value of 512 MB is copied in one go, gossip and Raft may stand still for as long as that
-// takes, and the other nodes take this one for dead. Here, a copy can be stopped between its pieces.
+// The garbage collector must stop the world, and cannot preempt a memmove. A single copy of 512 MB could therefore
+// stall gossip and Raft until the other nodes consider this node dead.
 package longcopy
 
-// pieceSize is how many bytes are copied in one go: some ten microseconds.
+// chunkSize is the number of bytes copied between preemption points, which takes tens of microseconds.
 const pieceSize = 256 << 10
 
-// Copy is the built-in copy. The two may overlap if dst begins before src.
+// Copy is a preemptible version of the built-in copy. The slices may overlap only if dst starts before src.
 func Copy(dst, src []byte) int {
 	if len(src) <= pieceSize {
 		return copy(dst, src)
@@ -24,13 +23,13 @@ func copyLong(dst, src []byte) int {
 	return len(src)
 }
 
-// piece is a function of its own because a goroutine can be stopped where a function begins.
+// copyChunk is a separate function because a function prologue is a preemption point.
 //
 //go:noinline
 func piece(dst, src []byte) { copy(dst, src) }
 
-// Append is the built-in append. If dst must grow for a long p, it gets room for that and little more, but grows by a quarter
-// at least: else many long values in a row would copy what is before them each time.
+// Append is a preemptible version of the built-in append. For a large p, dst grows by little more than it needs, but by
+// at least a quarter, so that repeated appends take amortized linear time.
 func Append(dst, p []byte) []byte {
 	if len(p) <= pieceSize {
 		return append(dst, p...)
@@ -50,10 +49,10 @@ func appendLong(dst, p []byte) []byte {
 	return dst
 }
 
-// pushPiece is how many elements Push copies in one go.
+// pushChunk is the number of elements that Push copies between preemption points.
 const pushPiece = 1 << 12
 
-// Push is the built-in append of one element, for slices that may get millions of them.
+// Push appends one element to a slice that may have millions. Growing the slice is preemptible.
 func Push[T any](s []T, v T) []T {
 	if len(s) == cap(s) && len(s) > pushPiece {
 		s = doubled(s)

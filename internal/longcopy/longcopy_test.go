@@ -17,11 +17,11 @@ func TestLikeBuiltIn(t *testing.T) {
 	for _, n := range sizes {
 		for _, m := range sizes {
 			if got := Append(bytes.Clone(all[:n]), all[n:n+m]); !bytes.Equal(got, all[:n+m]) {
-				t.Errorf("%d bytes behind %d: others", m, n)
+				t.Errorf("%d bytes appended to %d: wrong contents", m, n)
 			}
 			dst, want := make([]byte, n), make([]byte, n)
 			if got := Copy(dst, all[:m]); got != copy(want, all[:m]) || !bytes.Equal(dst, want) {
-				t.Errorf("%d bytes copied to %d: %d, or others", m, n, got)
+				t.Errorf("%d bytes copied to %d: %d, or wrong contents", m, n, got)
 			}
 		}
 	}
@@ -31,7 +31,6 @@ func TestLikeBuiltIn(t *testing.T) {
 	}
 }
 
-// TestCollectsMeanwhile: garbage collections begin and end while a long value is copied.
 func TestCollectsMeanwhile(t *testing.T) {
 	src, dst := make([]byte, 256<<20), make([]byte, 256<<20)
 	var collected atomic.Int64
@@ -48,14 +47,13 @@ func TestCollectsMeanwhile(t *testing.T) {
 	for range 100 {
 		before := collected.Load()
 		Copy(dst, src)
-		if collected.Load() > before+2 { // one may have been about to end, and another one have begun
+		if collected.Load() > before+2 { // two cycles may only partly overlap with the copy
 			return
 		}
 	}
 	t.Error("no garbage collection ends before the copy does")
 }
 
-// TestAppendMany: a buffer that gets one long value after another moves seldom, or all of the copying would be many times its length.
 func TestAppendMany(t *testing.T) {
 	const values = 100
 	value := make([]byte, pieceSize+1)

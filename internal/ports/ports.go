@@ -20,16 +20,16 @@ import (
 	"time"
 )
 
-// On Linux, the system gives outgoing connections ports from 32768 on. The bus port of a node is among them if its client
-// port is above 22768. So a connection that will end soon can have a port that the node needs.
+// Linux assigns ephemeral ports from 32768 up. The bus port is in that range if the client port is above 22768, so a
+// short-lived outgoing connection can occupy it.
 const (
-	portPatience = 90 * time.Second       // a port stays taken for a minute after its connection has ended
-	portRetry    = 250 * time.Millisecond // between tries
-	portUnknown  = 8                      // tries in which nobody is found at the port: the connection has just ended, or the system does not tell
+	portPatience = 90 * time.Second // TIME_WAIT lasts a minute
+	portRetry    = 250 * time.Millisecond
+	portUnknown  = 8 // attempts that find no holder, because it has just closed or is not visible
 )
 
-// Listen calls listen to open the port of addr. If an outgoing connection has the port, it tries again for a
-// while. If another server has it, it returns an error at once.
+// Listen calls listen to bind addr. It retries while an outgoing connection holds the port, up to bindTimeout. It fails
+// immediately if another server listens there.
 func Listen(ctx context.Context, log *slog.Logger, addr string, listen func() error) error {
 	ctx, cancel := context.WithTimeout(ctx, portPatience)
 	defer cancel()
@@ -63,8 +63,7 @@ func Listen(ctx context.Context, log *slog.Logger, addr string, listen func() er
 	}
 }
 
-// Await returns when the ports of all these addresses are free. A node waits for this before it joins, because it
-// would get slots otherwise, and clients could not reach it.
+// Await waits until all addrs can be bound. A node calls it before joining, so that it gets no slots while unreachable.
 func Await(ctx context.Context, log *slog.Logger, addrs []string) error {
 	for _, addr := range addrs {
 		if err := Listen(ctx, log, addr, func() error {
@@ -80,15 +79,15 @@ func Await(ctx context.Context, log *slog.Logger, addrs []string) error {
 	return nil
 }
 
-// Of is the port of an address, or 0.
+// Of returns the port of an address, or 0.
 func Of(addr string) uint16 {
 	_, text, _ := net.SplitHostPort(addr)
 	port, _ := strconv.ParseUint(text, 10, 16)
 	return uint16(port)
 }
 
-// portHolder finds the outgoing connection that has a port, and returns "FROM to ADDRESS", or "" if there is none. known
-// is false if a server listens at the port, or if the system does not tell. root is the system's root directory.
+// portHolder returns the outgoing connection that holds port as "LOCAL to REMOTE", or "" if there is none. known is
+// false if a server listens on the port, or if /proc under root is unreadable.
 func portHolder(root fs.FS, port uint16) (holder string, known bool) {
 	for _, file := range []string{"proc/self/net/tcp", "proc/self/net/tcp6"} {
 		table, err := fs.ReadFile(root, file)
@@ -117,7 +116,7 @@ func portHolder(root fs.FS, port uint16) (holder string, known bool) {
 	return holder, known
 }
 
-// tableAddr reads an address of the system's table of connections: its bytes as hexadecimal words of the machine's order, and the port.
+// parseProcAddr parses an address in /proc/net/tcp: native-endian hexadecimal words, a colon and the port.
 func tableAddr(text []byte) (netip.AddrPort, bool) {
 	words, port, _ := bytes.Cut(text, []byte(":"))
 	ip := make([]byte, hex.DecodedLen(len(words)))
@@ -132,8 +131,8 @@ func tableAddr(text []byte) (netip.AddrPort, bool) {
 	return netip.AddrPortFrom(addr.Unmap(), uint16(n)), ok && err == nil
 }
 
-// Available says whether a node could listen at addr, perhaps after waiting for an outgoing connection to end. It only
-// looks for a taken port. The node itself reports all other errors.
+// Available reports whether a node could bind addr, possibly after an outgoing connection has closed. It detects only
+// ports in use, and leaves other errors for the node to report.
 func Available(addr string) bool {
 	t, err := net.Listen("tcp", addr)
 	if err != nil {

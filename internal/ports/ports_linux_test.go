@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// TestPortOfAConnection: a node waits for a port that an outgoing connection has, and says which. It does not wait for another server to end.
+// Listen waits for a port held by an outgoing connection and logs the connection, but does not wait for a server.
 func TestPortOfAConnection(t *testing.T) {
 	server, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -41,7 +41,7 @@ func TestPortOfAConnection(t *testing.T) {
 	if got := string(line[:n]); !strings.Contains(got, addr+" to "+server.Addr().String()) {
 		t.Errorf("the log says %q", got)
 	}
-	if err := out.(*net.TCPConn).SetLinger(0); err != nil { // the port is free as soon as it is closed
+	if err := out.(*net.TCPConn).SetLinger(0); err != nil { // skip TIME_WAIT
 		t.Fatal(err)
 	}
 	out.Close()
@@ -63,7 +63,7 @@ func TestPortOfAConnection(t *testing.T) {
 	}
 }
 
-// TestPortHolder reads tables of connections, also such as no system writes.
+// TestPortHolder parses valid and malformed contents of /proc/net/tcp.
 func TestPortHolder(t *testing.T) {
 	for table, want := range map[string]string{
 		"": "",

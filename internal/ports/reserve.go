@@ -10,12 +10,13 @@ import (
 
 // A node has three ports: its client port, the shard port 5500 above, and the bus port 10000 above. All are below the
 // ephemeral range (from 32768 on Linux), so a restarted node finds its ports free. Client ports span less than 4500, so
-// none is another node's shard or bus port. The 1000 ports above them are left to bench, whose tests run at the same time.
+// none is another node's shard or bus port. The 1000 ports above them are left to bench, whose tests run at the same
+// time.
 const (
 	lowestPort = 12_000
 	ports      = 3500
-	shard, bus = 5500, 10_000 // above the client port
-	portTries  = 500          // random ports to look at
+	shard, bus = 5500, 10_000 // offsets from the client port
+	portTries  = 500          // random ports to try
 )
 
 // Reserve finds n consecutive client ports on host whose shard ports and bus ports are free as well, and returns the

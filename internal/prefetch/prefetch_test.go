@@ -5,7 +5,7 @@ import (
 	"unsafe"
 )
 
-// TestLine: no address is a fault.
+// No address causes a segmentation fault.
 func TestLine(t *testing.T) {
 	x := [4]uint64{1, 2, 3, 4}
 	for _, p := range []unsafe.Pointer{unsafe.Pointer(&x), unsafe.Pointer(&x[3]), nil} {

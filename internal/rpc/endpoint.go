@@ -22,25 +22,22 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// Control calls: one request and one reply at a time on a bus connection of kind 'C', in JSON. They carry joining, leases and
-// administration, a few a second for each node; nothing on the way of a client's request.
+// A bus connection of kind 'C' carries one call at a time:
 //
 //	request: length (4, of what follows) | length of name (1) | name | JSON
 //	reply:   length (4, of what follows) | code (1)           | JSON, or the text of an error
-//
-// A caller whose kept connection turns out dead calls again on a new one, so handlers must be idempotent.
 const (
-	// maxCallBody bounds one request or reply in bytes: the largest is a lease reply with a Map and the View of ring.MaxNodes.
+	// maxCallBody limits a frame, in bytes. The largest is a lease reply with the map and view of ring.MaxNodes nodes.
 	maxCallBody = 4 << 20
 	// maxCallName bounds a handler's name in bytes.
 	maxCallName = 32
 	// CallTimeout bounds a call whose context has no nearer deadline, and the work of a handler.
 	CallTimeout = 10 * time.Second
-	// callIdle is how long the server keeps a connection that asks nothing.
+	// idleTimeout is how long the server keeps an idle connection open.
 	callIdle = time.Minute
-	// maxCallConns bounds the connections served at once: two for each of ring.MaxNodes nodes.
+	// maxCallConns limits incoming connections.
 	maxCallConns = 2 * ring.MaxNodes
-	// maxIdleConns bounds the kept connections for one address.
+	// maxIdleConns limits the pooled connections per address.
 	maxIdleConns = 2
 )
 
@@ -53,14 +50,14 @@ const (
 	callUnknown
 )
 
-// The errors of calls; what a handler said is wrapped as text.
+// Errors returned by calls. Other errors of a remote handler arrive as a [RemoteError].
 var (
 	ErrNotLeader   = errors.New("control: the node is not the leader")
 	ErrUnknownCall = errors.New("control: unknown call")
 	ErrCall        = errors.New("control: malformed call")
 )
 
-// RemoteError is what a handler on another node answered.
+// RemoteError is an error returned by a handler on another node.
 type RemoteError struct{ Text string }
 
 // Error returns Text.
@@ -94,8 +91,8 @@ type Endpoint struct {
 		sync.Mutex
 		handlers map[string]handlerFunc
 		open     map[string]bool       // names that a node without a cluster may call
-		served   map[net.Conn]struct{} // connections of others, so that stop can end them
-		idle     map[string][]net.Conn // kept connections to others, by address
+		served   map[net.Conn]struct{} // incoming connections
+		idle     map[string][]net.Conn // pooled outgoing connections, by address and node ID
 		closed   bool
 	}
 }
@@ -137,7 +134,6 @@ func register[Req, Resp any](c *Endpoint, name string, open bool, fn func(contex
 	}
 }
 
-// run executes one call that came from a peer.
 func (c *Endpoint) run(ctx context.Context, from bus.Peer, name string, body []byte) (any, error) {
 	c.mu.Lock()
 	fn, open := c.mu.handlers[name], c.mu.open[name]
@@ -242,7 +238,7 @@ func (c *Endpoint) Call(ctx context.Context, addr string, want ring.NodeID, name
 	return err
 }
 
-// exchange does one call on a connection and keeps or closes it. answered tells whether a whole reply came.
+// roundTrip makes one call on nc, then pools or closes nc. answered reports whether a complete reply arrived.
 func (c *Endpoint) exchange(ctx context.Context, nc net.Conn, key, name string, body []byte, resp any) (err error, answered bool) { //nolint:revive // the error is the result; answered says about what
 	stop := context.AfterFunc(ctx, func() { _ = nc.SetDeadline(time.Unix(1, 0)) })
 	var code callCode

@@ -68,7 +68,7 @@ func readReply(r io.Reader) (callCode, []byte, error) {
 	return callCode(b[0]), b[1:], nil
 }
 
-// readFrame reads a length and that many bytes, at least one. Memory grows with what arrives, not with what is announced.
+// readFrame reads a non-empty, length-prefixed frame. It allocates as data arrives, because the length is untrusted.
 func readFrame(r io.Reader) ([]byte, error) {
 	var head [4]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
@@ -84,7 +84,7 @@ func readFrame(r io.Reader) ([]byte, error) {
 		n := min(int(size)-len(b), step)
 		b = append(b, make([]byte, n)...)
 		if _, err := io.ReadFull(r, b[len(b)-n:]); err != nil {
-			return nil, fmt.Errorf("%w: a frame of %d bytes broke off: %w", ErrCall, size, err)
+			return nil, fmt.Errorf("%w: a frame of %d bytes is truncated: %w", ErrCall, size, err)
 		}
 	}
 	return b, nil

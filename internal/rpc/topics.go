@@ -14,13 +14,13 @@ import (
 const (
 	// AskTimeout is how long [Ask] waits for a node, unless its context ends sooner.
 	AskTimeout = 2 * time.Second
-	// MaxAnswer bounds what one node answers, in bytes of JSON. A topic that can have more to say answers in parts.
+	// MaxReplySize limits one node's reply, in bytes of JSON. A topic with more data must paginate.
 	MaxAnswer = 3 << 20
-	// maxAsked bounds how many nodes one call of AskAll asks at a time.
+	// maxParallelAsks limits the requests that one AskAll has in flight.
 	maxAsked = 64
 )
 
-// Reasons for which a node gives no answer.
+// Errors returned by [Ask].
 var (
 	ErrDown    = errors.New("the node is down")
 	ErrOlder   = errors.New("the node runs an older version")
@@ -30,8 +30,8 @@ var (
 // Member is a node of the cluster.
 type Member struct {
 	ID   ring.NodeID
-	Addr string // where clients find it
-	Down bool   // the leader says so
+	Addr string // client address
+	Down bool   // according to the leader
 }
 
 // TopicRequest asks a node about a topic.
@@ -46,9 +46,9 @@ type TopicReply struct {
 	Body    json.RawMessage `json:"body,omitempty"`
 }
 
-// Cluster is how a node reaches the others.
+// Cluster gives a Registry access to the other nodes.
 type Cluster interface {
-	// Members are the nodes of the map. This node is among them once it has been accepted.
+	// Members returns the nodes in the cluster map, which includes this node once it has joined.
 	Members() []Member
 	// Ask delivers a request to [Registry.Answer] on another node, possibly twice.
 	Ask(ctx context.Context, to ring.NodeID, q *TopicRequest) (*TopicReply, error)
@@ -77,10 +77,10 @@ func NewRegistry(self Member, cluster Cluster) *Registry {
 	return n
 }
 
-// Self is this node.
+// Self returns this node.
 func (n *Registry) Self() Member { return n.self }
 
-// Members are all nodes. This node is always among them, and never down.
+// Members returns all nodes. This node is always included, and never marked down.
 func (n *Registry) Members() []Member {
 	if n.cluster == nil {
 		return []Member{n.self}
@@ -109,7 +109,7 @@ func HandleTopic[Q, A any](n *Registry, topic string, fn func(ctx context.Contex
 	}
 }
 
-// Answer answers the question of a node.
+// Answer runs the local handler of the requested topic.
 func (n *Registry) Answer(ctx context.Context, from ring.NodeID, q *TopicRequest) (*TopicReply, error) {
 	if q == nil {
 		return nil, errors.New("the question is empty")

@@ -12,7 +12,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// wired is a cluster in one process. A member without a Registry hangs.
+// fakeCluster is an in-process Cluster. Requests to a member without a Registry hang.
 type wired struct {
 	members []Member
 	nodes   map[ring.NodeID]*Registry

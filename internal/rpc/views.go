@@ -16,7 +16,7 @@ import (
 // MaxQuery bounds the query of a view, in bytes.
 const MaxQuery = 256 << 10
 
-// Errors of [Registry.View] that are the fault of who asks.
+// Errors that [Registry.View] returns for a bad request.
 var (
 	ErrNoView = errors.New("there is no such view")
 	ErrQuery  = errors.New("invalid query")
@@ -56,7 +56,7 @@ func (n *Registry) View(ctx context.Context, name string, query []byte) ([]byte,
 	return json.Marshal(view)
 }
 
-// Views are the names of all views, sorted.
+// Views returns the sorted names of all views.
 func (n *Registry) Views() []string {
 	n.mu.RLock()
 	defer n.mu.RUnlock()

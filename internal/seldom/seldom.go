@@ -1,5 +1,4 @@
-// Package seldom keeps log lines that others can cause from filling the disk: of each kind there is one a second, which says
-// how many were left out.
+// Package seldom rate-limits log messages that clients or peers can trigger, so that they cannot fill the disk.
 package seldom
 
 import (
@@ -7,19 +6,19 @@ import (
 	"time"
 )
 
-// Every is the least time between two lines of one kind.
+// Interval is the minimum time between two messages of one kind.
 const Every = time.Second
 
-// began is the zero of the times here, which only go forward.
+// start is the origin of the monotonic times in this package.
 var began = time.Now()
 
-// Line is one kind of log line. Its zero value is ready, and any goroutine may use it.
+// Limiter rate-limits one kind of message. The zero value is ready for concurrent use.
 type Line struct {
-	next    atomic.Int64 // nanoseconds since began: from when on the next line may be written; 0 = none has been
-	skipped atomic.Int64 // lines left out since the last one
+	next    atomic.Int64 // earliest time for the next message, in nanoseconds since start; 0 before the first
+	skipped atomic.Int64 // messages suppressed since the last one
 }
 
-// Due reports whether the line may be written now, and how many were left out before it.
+// Allow reports whether a message may be logged now, and if so, how many were suppressed before it.
 func (l *Line) Due() (leftOut int64, due bool) { return l.dueAt(time.Since(began)) }
 
 func (l *Line) dueAt(now time.Duration) (leftOut int64, due bool) {

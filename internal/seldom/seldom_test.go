@@ -28,7 +28,7 @@ func TestLine(t *testing.T) {
 	}
 }
 
-// TestLineCountsAll: of many lines at once one is written, and the others are counted.
+// Among concurrent messages, one is allowed and all others are counted as suppressed.
 func TestLineCountsAll(t *testing.T) {
 	const writers, each = 8, 1000
 	var l Line

@@ -5,23 +5,22 @@ import (
 	"slices"
 )
 
-// Range is neighbouring slots that clients are told to find at the same nodes, as CLUSTER SLOTS does. Nodes are numbers.
+// Range is a run of consecutive slots on the same nodes, as in CLUSTER SLOTS. Nodes are identified by index.
 type Range struct {
-	Start, End uint16 // both included
+	Start, End uint16 // inclusive
 	Primary    int
 	Replicas   []int // in sync
 }
 
 func (r *Range) len() int { return int(r.End) - int(r.Start) + 1 }
 
-// Shorten makes ranges fewer until they are at most that long together; size is how long one is. They have a primary each, and are in the order
-// of their slots. Where copies are being made, or some slots can't move yet, each slot may be a range of its own. Clients read all ranges when they connect,
-// some at each request, so the answer is less exact then:
-//
-//  1. Neighbours with the same primary are one range, which names only the replicas that have all of its slots.
-//  2. Short ranges name no replicas.
-//  3. The shortest ranges are named under the primary beside them. Every node passes on what is not its own, so clients lose nothing but
-//     some time. The longest range of each primary stays, because clients ask all primaries for their keys.
+// Shorten trades accuracy for size until the sizes of ranges add up to at most limit. The ranges must be sorted and
+// have a primary. During a rebalance each slot may be its own range, and some clients fetch all ranges for every
+// request. Shorten applies these steps in order, as far as needed:
+//   - Merge adjacent ranges of the same primary, keeping only their common replicas.
+//   - Omit the replicas of short ranges.
+//   - Attribute the shortest ranges to a neighbor's primary, which will forward the requests. Each primary keeps its
+//     longest range, because clients must know all primaries to scan their keys.
 func Shorten(ranges []Range, most int, size func(*Range) int) []Range {
 	long := func() (n int) {
 		for i := range ranges {
@@ -48,7 +47,7 @@ func Shorten(ranges []Range, most int, size func(*Range) int) []Range {
 	return ranges
 }
 
-// join joins neighbouring ranges with the same primary if the result has at most longest slots. It changes ranges.
+// merge merges adjacent ranges of the same primary in place, into ranges of at most longest slots.
 func join(ranges []Range, longest int) []Range {
 	out := ranges[:0]
 	for _, r := range ranges {
@@ -65,10 +64,10 @@ func join(ranges []Range, longest int) []Range {
 	return out
 }
 
-// lend names the shortest ranges under the primary of the longer range beside them, until these are joined and excess is
-// saved. No range names replicas any more. It returns false if there is none that may be lent.
+// absorbShortest gives the shortest ranges the primary of their longer neighbor, until merging would save excess. The
+// ranges must list no replicas. It reports whether it changed any range.
 func lend(ranges []Range, excess int, size func(*Range) int) (lent bool) {
-	longest := map[int]int{} // by primary: where its longest range is
+	longest := map[int]int{} // index of each primary's longest range
 	order := make([]int, len(ranges))
 	for i := range ranges {
 		order[i] = i
@@ -77,8 +76,9 @@ func lend(ranges []Range, excess int, size func(*Range) int) (lent bool) {
 		}
 	}
 	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(ranges[a].len(), ranges[b].len()) })
-	stays := make([]bool, len(ranges)) // it is the longest, lent already, or has been lent another one
-	given := make([]bool, len(ranges)) // it is lent: it gets no others now, or one node would be named for all slots of a map that is in pieces everywhere
+	stays := make([]bool, len(ranges)) // ranges whose primary must not change again
+	// An absorbed range must not absorb others, or one node would get all slots of a fully fragmented map.
+	given := make([]bool, len(ranges))
 	for _, i := range longest {
 		stays[i] = true
 	}
@@ -97,7 +97,7 @@ func lend(ranges []Range, excess int, size func(*Range) int) (lent bool) {
 		}
 		excess -= size(&ranges[i])
 		if other := 2*i - to; other >= 0 && other < len(ranges) && ranges[other].Primary == ranges[to].Primary {
-			excess -= size(&ranges[other]) // all three are one range
+			excess -= size(&ranges[other]) // all three ranges will merge
 			stays[other] = true
 		}
 		ranges[i].Primary = ranges[to].Primary
@@ -106,5 +106,4 @@ func lend(ranges []Range, excess int, size func(*Range) int) (lent bool) {
 	return lent
 }
 
-// beside reports whether no slot is between two ranges.
 func beside(a, b *Range) bool { return a.End+1 == b.Start }

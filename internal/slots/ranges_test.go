@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// lone is a range for each slot, whose nodes are what of says, the primary first.
+// singleSlotRanges returns one range per slot. nodesOf returns a slot's nodes, primary first.
 func lone(of func(slot int) []int) []Range {
 	ranges := make([]Range, Count)
 	for i := range ranges {
@@ -16,19 +16,18 @@ func lone(of func(slot int) []int) []Range {
 	return ranges
 }
 
-// TestShorten holds that ranges take the room that they may, whatever the slots are like, that no slot is lost, that each primary is named, and that no
-// more is untrue than must be.
+// Shorten meets the size limit, covers every slot, lists every primary, and loses no more accuracy than necessary.
 func TestShorten(t *testing.T) {
 	const node, most = 100, 60_000
 	size := func(r *Range) int { return 20 + node*(1+len(r.Replicas)) }
 	for name, test := range map[string]struct {
 		of     func(slot int) []int
-		copies int // slots for which a replica is named, at least
-		lent   int // slots that are named under another primary, at most
+		copies int // minimum number of slots that list a replica
+		lent   int // maximum number of slots attributed to the wrong primary
 	}{
-		"all is together":                     {func(int) []int { return []int{0, 1, 2} }, Count, 0},
-		"some slots lack a copy":              {func(i int) []int { return []int{i / 6000, 3, 4}[:3-min(1, i%10/9)] }, Count, 0},
-		"copies take turns":                   {func(i int) []int { return []int{i / 6000, 3 + i%2} }, 0, 0},
+		"one placement":                       {func(int) []int { return []int{0, 1, 2} }, Count, 0},
+		"some slots lack a replica":           {func(i int) []int { return []int{i / 6000, 3, 4}[:3-min(1, i%10/9)] }, Count, 0},
+		"replicas take turns":                 {func(i int) []int { return []int{i / 6000, 3 + i%2} }, 0, 0},
 		"primaries take turns in long pieces": {func(i int) []int { return []int{i / 40 % 3, 3} }, 0, 0},
 		"every thirtieth slot is elsewhere":   {func(i int) []int { return []int{min(1, i%30)} }, 0, 350},
 		"primaries take turns":                {func(i int) []int { return []int{i % 3} }, 0, Count},
@@ -54,18 +53,18 @@ func TestShorten(t *testing.T) {
 				}
 				for _, rep := range r.Replicas {
 					if !slices.Contains(was[next].Replicas, rep) {
-						t.Fatalf("%s: slot %d has no copy at %d", name, next, rep)
+						t.Fatalf("%s: slot %d has no replica at %d", name, next, rep)
 					}
 				}
 			}
 		}
 		if next != Count || long > most || len(primaries) > 0 || copies < test.copies || lent > test.lent {
-			t.Errorf("%s: %d slots take %d bytes; %v are not named, %d slots name copies, and %d another primary", name, next, long, primaries, copies, lent)
+			t.Errorf("%s: %d slots take %d bytes; %v are not named, %d slots name replicas, and %d another primary", name, next, long, primaries, copies, lent)
 		}
 	}
 }
 
-// TestShortenEvenly holds that clients still spread their requests where a hash has placed each slot by itself, as in clusters of old versions.
+// Load stays balanced if slots are placed randomly, as in clusters created by old versions.
 func TestShortenEvenly(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	named := make([]int, 3)
@@ -77,7 +76,7 @@ func TestShortenEvenly(t *testing.T) {
 	}
 }
 
-// TestShortenUnassigned holds that no range grows over slots that nobody has.
+// Ranges must not merge across unassigned slots.
 func TestShortenUnassigned(t *testing.T) {
 	var ranges []Range
 	for i := uint16(0); i < 100; i += 2 {

@@ -1,4 +1,4 @@
-// Package slots has the number of slots, and sets, ranges and tables of them. Package ring says what a slot is.
+// Package slots provides sets, ranges and tables of hash slots. Hashing keys and placing slots belong to package ring.
 package slots
 
 import (
@@ -19,7 +19,7 @@ func (s *Set) Add(slot uint16) { s[slot/64] |= 1 << (slot % 64) }
 // Remove takes slot out of the set.
 func (s *Set) Remove(slot uint16) { s[slot/64] &^= 1 << (slot % 64) }
 
-// Set puts slot into the set, or takes it out.
+// Set adds slot if in is true, and removes it otherwise.
 func (s *Set) Set(slot uint16, in bool) {
 	if in {
 		s.Add(slot)
@@ -34,7 +34,7 @@ func (s *Set) Empty() bool { return *s == Set{} }
 // Has reports whether slot is in the set. A nil set is empty.
 func (s *Set) Has(slot uint16) bool { return s != nil && s[slot/64]>>(slot%64)&1 == 1 }
 
-// Len is the number of slots in the set.
+// Len returns the number of slots in the set.
 func (s *Set) Len() int {
 	n := 0
 	for _, word := range s {
@@ -50,7 +50,7 @@ func (s *Set) AddAll(other *Set) {
 	}
 }
 
-// All visits the slots of the set in ascending order, in time that goes by their number.
+// All iterates over the slots in ascending order.
 func (s *Set) All() iter.Seq[uint16] {
 	return func(yield func(uint16) bool) {
 		for i, word := range s {
@@ -63,10 +63,10 @@ func (s *Set) All() iter.Seq[uint16] {
 	}
 }
 
-// Bytes is the length of a set as bytes.
+// Bytes is the encoded size of a Set.
 const Bytes = Count / 8
 
-// Append appends the set's Bytes bytes to b: slot n is bit n%8 of byte n/8.
+// Append appends the encoded set to b: slot n is bit n%8 of byte n/8.
 func (s *Set) Append(b []byte) []byte {
 	for _, word := range s {
 		b = binary.LittleEndian.AppendUint64(b, word)
@@ -74,7 +74,7 @@ func (s *Set) Append(b []byte) []byte {
 	return b
 }
 
-// Parse reads what Append has written from the start of b, and returns what follows it; false where b is too short.
+// Parse decodes a set from the start of b and returns the rest. ok is false if b is too short.
 func (s *Set) Parse(b []byte) (rest []byte, ok bool) {
 	if len(b) < Bytes {
 		return b, false

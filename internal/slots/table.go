@@ -1,10 +1,11 @@
 package slots
 
-// Table has a value for some slots. It is faster than a map, and allocates only when it has more values than ever before. The zero value is empty.
+// Table maps slots to values, as a sparse set (Briggs and Torczon, 1993). It is faster than a map, and allocates only
+// when it grows beyond its peak size. The zero value is empty.
 //
-// The values stand at places from 0 to Len()-1. Delete moves the last value to the place that becomes free. So a loop that deletes goes from the last place to the first.
+// Entries have the indexes 0 to Len()-1. Delete moves the last entry into the gap, so iterate backwards to delete.
 type Table[V any] struct {
-	place [Count]uint16 // from 1 on; 0 = the slot has no value
+	place [Count]uint16 // index in list plus 1; 0 if absent
 	list  []tableEntry[V]
 }
 
@@ -13,16 +14,16 @@ type tableEntry[V any] struct {
 	slot  uint16
 }
 
-// Len is how many slots have a value.
+// Len returns the number of entries.
 func (t *Table[V]) Len() int { return len(t.list) }
 
-// At is the slot at a place, and its value.
+// At returns the slot and value at index i.
 func (t *Table[V]) At(place int) (uint16, V) { return t.list[place].slot, t.list[place].value }
 
 // Has reports whether a slot has a value.
 func (t *Table[V]) Has(slot uint16) bool { return t.place[slot] != 0 }
 
-// Get is the value of a slot, or the zero value.
+// Get returns the value of a slot, or the zero value.
 func (t *Table[V]) Get(slot uint16) (value V) {
 	if at := t.place[slot]; at != 0 {
 		return t.list[at-1].value
@@ -30,7 +31,7 @@ func (t *Table[V]) Get(slot uint16) (value V) {
 	return value
 }
 
-// Put gives a slot a value.
+// Put sets the value of a slot.
 func (t *Table[V]) Put(slot uint16, value V) {
 	if at := t.place[slot]; at != 0 {
 		t.list[at-1].value = value
@@ -40,7 +41,7 @@ func (t *Table[V]) Put(slot uint16, value V) {
 	t.place[slot] = uint16(len(t.list)) //nolint:gosec // at most Count
 }
 
-// Delete takes the value of a slot away, if it has one.
+// Delete removes the entry of a slot, if any.
 func (t *Table[V]) Delete(slot uint16) {
 	at, last := t.place[slot], len(t.list)-1
 	if at == 0 {
@@ -51,7 +52,7 @@ func (t *Table[V]) Delete(slot uint16) {
 	t.list = t.list[:last]
 }
 
-// Clear takes all values away.
+// Clear removes all entries.
 func (t *Table[V]) Clear() {
 	for i := range t.list {
 		t.place[t.list[i].slot] = 0

@@ -1,4 +1,4 @@
-// Package words writes figures and lists for people, the same way in the advice of a node and in cachectl.
+// Package words formats numbers and lists for people, so that nodes and cachectl print them the same way.
 package words
 
 import (
@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Bytes is a number of bytes in Redis's units: 1536 is 1.5kb.
+// Bytes formats a size in Redis's units: 1536 is "1.5kb".
 func Bytes(n int64) string {
 	unit := "b"
 	f := float64(n)
@@ -21,10 +21,10 @@ func Bytes(n int64) string {
 	return strings.TrimSuffix(fmt.Sprintf("%.1f", f), ".0") + unit
 }
 
-// Percent is a share, of which 1 is the whole.
+// Percent formats a fraction: 0.5 is "50%".
 func Percent(share float64) string { return fmt.Sprintf("%.0f%%", 100*share) }
 
-// Span is a time in its largest fitting unit, such as "40 s", "12 min" or "3 days".
+// Duration formats d in a single unit, such as "40 s", "12 min" or "3 days".
 func Span(d time.Duration) string {
 	const day = 24 * time.Hour
 	switch {
@@ -38,7 +38,7 @@ func Span(d time.Duration) string {
 	return fmt.Sprintf("%.0f days", d.Hours()/24)
 }
 
-// Micros is a short time that is given in microseconds, as one word.
+// Micros formats a duration given in microseconds, such as "768us" or "1.5ms".
 func Micros(us float64) string {
 	unit := "us"
 	for _, next := range []string{"ms", "s"} {
@@ -53,10 +53,9 @@ func Micros(us float64) string {
 	return fmt.Sprintf("%.0f%s", us, unit)
 }
 
-// maxFew is how many items Few names.
 const maxFew = 5
 
-// Few lists the first items, and says how many more there are.
+// ShortList joins the first maxListed items, and appends the number of the others.
 func Few(items []string) string {
 	if more := len(items) - maxFew; more > 0 {
 		return fmt.Sprintf("%s and %d more", strings.Join(items[:maxFew], ", "), more)

@@ -1,27 +1,26 @@
-// Package writeid names writes that one node sends another. If the reply does not come, the write is sent again with the same id, and is done only
-// once.
+// Package writeid identifies forwarded writes, so that a primary can deduplicate a retry after a lost reply.
 package writeid
 
 import "encoding/binary"
 
-// ID names a write. The zero value is no id.
+// ID identifies a write. The zero value means no ID.
 type ID struct {
-	Origin uint64 // who sends: a random number for each event loop of a node; 0 = no id
-	Number uint64 // the origin counts its writes
-	Low    uint64 // the lowest number to which the origin has no reply yet; at most Number
+	Origin uint64 // random, nonzero ID of the sending event loop
+	Number uint64 // sequence number within the origin
+	Low    uint64 // the origin's lowest unacknowledged sequence number; at most Number
 }
 
-// Size is the length of an id in bytes: its three numbers, little endian.
+// Size is the encoded size of an ID: three little-endian integers.
 const Size = 24
 
-// Append appends the id's Size bytes to dst.
+// Append appends the encoded ID to dst.
 func (id ID) Append(dst []byte) []byte {
 	dst = binary.LittleEndian.AppendUint64(dst, id.Origin)
 	dst = binary.LittleEndian.AppendUint64(dst, id.Number)
 	return binary.LittleEndian.AppendUint64(dst, id.Low)
 }
 
-// Parse reads the id at the start of p, and returns what follows it; false where it cannot be one.
+// Parse decodes an ID from the start of p and returns the rest. ok is false if the ID is truncated or invalid.
 func Parse(p []byte) (id ID, rest []byte, ok bool) {
 	if len(p) < Size {
 		return id, p, false

@@ -5,10 +5,10 @@ import (
 	"unsafe"
 )
 
-// hugePage is the length of a huge page in bytes on most machines. With another one, less memory lies in huge pages, or none does.
+// hugePage is the usual huge page size in bytes. A machine with another size just gets fewer huge pages.
 const hugePage = 2 << 20
 
-// hugePages asks for huge pages where b fills them. An error says that there are none.
+// hugePages requests transparent huge pages for the aligned part of b. An error only means that they are unavailable.
 func hugePages(b []byte) {
 	at := int(-uintptr(unsafe.Pointer(&b[0])) & (hugePage - 1))
 	if whole := (len(b) - at) &^ (hugePage - 1); whole > 0 {

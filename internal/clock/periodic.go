@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Regular is work that is done again and again, at no exact time. To wake up costs a process with nothing to do more than the work itself.
-// So all regular work is done when something has woken the process anyway: see Along.
+// Periodic is a recurring task with coalesced wake-ups. Waking an idle process costs more than the task, so tasks run
+// when the process is awake anyway: see [RunDue].
 type Regular struct {
 	every time.Duration
 	do    func()
@@ -20,20 +20,20 @@ type Regular struct {
 }
 
 const (
-	// lateBy is the part of its interval by which regular work may be late where nothing wakes the process.
+	// A task may be late by its interval divided by slackDivisor if nothing wakes the process.
 	lateBy = 2
-	// pacedFor is for how long after a call of Along the next one is waited for.
+	// runDueTimeout is how long the fallback timer waits for the next call to RunDue.
 	pacedFor = time.Second
 )
 
-// schedule is the regular work that has not been stopped, and one timer for all of it. A timer for each, which Along would set again, is dear: the runtime also wakes
-// up at the times for which timers were set before.
+// schedule holds the active tasks. They share one fallback timer, because the runtime wakes up even for the old
+// deadlines of a reset timer.
 type schedule struct {
 	sync.Mutex
 	all   map[*Regular]struct{}
-	along time.Time   // when Along was called last
-	timer *time.Timer // nil until it is needed
-	at    time.Time   // when it fires; zero = it is not set
+	along time.Time
+	timer *time.Timer // created on demand
+	at    time.Time   // deadline of timer; zero if unarmed
 }
 
 // The timers of a testing/synctest bubble cannot be used outside it, so bubbles have a schedule of their own.
@@ -47,8 +47,8 @@ func currentSchedule() *schedule {
 	return &realSchedule
 }
 
-// Regularly calls do again and again until Stop. The time from one call to the next is every, or up to half as long again. When what has called Along ceases to
-// do so, it is pacedFor once. do must be quick, and must not call Stop. Calls may overlap with the return of Stop, but not with each other.
+// Every calls do at 1 to 1.5 times the given interval, until Stop. If calls to RunDue cease, one gap may last
+// runDueTimeout. do must be quick and must not call Stop. Calls may overlap with Stop, but not with each other.
 func Regularly(every time.Duration, do func()) *Regular {
 	r := &Regular{every: every, do: do}
 	r.mu.last = time.Now()
@@ -69,10 +69,9 @@ func Regularly(every time.Duration, do func()) *Regular {
 	return r
 }
 
-// most is the longest time between two calls.
 func (r *Regular) most() time.Duration { return r.every + r.every/lateBy }
 
-// setTimer has the timer fire at that time. The caller holds the lock.
+// setTimer arms the fallback timer. The caller must hold the lock.
 func (s *schedule) setTimer(at time.Time) {
 	s.at = at
 	if in := time.Until(at); s.timer == nil {
@@ -82,7 +81,7 @@ func (s *schedule) setTimer(at time.Time) {
 	}
 }
 
-// byItself does the work that is due where nobody calls Along.
+// onTimer runs the overdue tasks, unless RunDue was called recently.
 func (s *schedule) byItself() {
 	s.Lock()
 	now := time.Now()
@@ -98,11 +97,12 @@ func (s *schedule) byItself() {
 		next = min(next, r.look(r.most()))
 	}
 	if next == math.MaxInt64 {
-		return // all have been stopped
+		return // no active tasks
 	}
 	s.Lock()
 	defer s.Unlock()
-	if at := time.Now().Add(next); len(s.all) > 0 && (s.at.IsZero() || at.Before(s.at)) { // another may have come meanwhile
+	// a new task may have armed the timer
+	if at := time.Now().Add(next); len(s.all) > 0 && (s.at.IsZero() || at.Before(s.at)) {
 		s.setTimer(at)
 	}
 }
@@ -117,7 +117,7 @@ func (s *schedule) list() []*Regular {
 	return all
 }
 
-// Rounds is Regularly for a goroutine: it sends on the channel unless the last round has not been taken yet.
+// NewTicker is like [Every], but sends on a channel. It drops ticks if the receiver is slow.
 func Rounds(every time.Duration) (rounds <-chan struct{}, r *Regular) {
 	c := make(chan struct{}, 1)
 	return c, Regularly(every, func() {
@@ -128,8 +128,7 @@ func Rounds(every time.Duration) (rounds <-chan struct{}, r *Regular) {
 	})
 }
 
-// Along does all regular work that is due. Whatever wakes the process several times a second calls it, such as the
-// heartbeats of the cluster's leader.
+// RunDue runs all due tasks. Code that wakes the process several times a second calls it, such as Raft heartbeats.
 func Along() {
 	regulars := currentSchedule()
 	regulars.Lock()
@@ -142,7 +141,7 @@ func Along() {
 	}
 }
 
-// look does the work if the last time is so long ago. It returns in how long the next time is due at the latest.
+// runIfDue runs the task if its last run was at least minGap ago. It returns the longest delay until the next run.
 func (r *Regular) look(least time.Duration) (next time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -159,7 +158,7 @@ func (r *Regular) look(least time.Duration) (next time.Duration) {
 	return r.most()
 }
 
-// Stop ends the calls.
+// Stop cancels the task.
 func (r *Regular) Stop() {
 	regulars := currentSchedule()
 	regulars.Lock()

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// TestAlong: regular work is done together when something wakes the process, but not too often.
+// RunDue runs each due task once, and no other task.
 func TestAlong(t *testing.T) {
 	const every = time.Hour
 	var done [3]atomic.Int32
@@ -29,7 +29,7 @@ func TestAlong(t *testing.T) {
 	}
 }
 
-// TestRegularlyAfterAlong: once nobody calls Along any more, regular work goes on by itself, also such as has begun in between.
+// The fallback timer takes over when calls to RunDue cease, also for tasks added since the last call.
 func TestRegularlyAfterAlong(t *testing.T) {
 	Along()
 	rounds, r := Rounds(time.Millisecond)
@@ -39,7 +39,6 @@ func TestRegularlyAfterAlong(t *testing.T) {
 	}
 }
 
-// TestRegularlyByItself: where nothing wakes the process, regular work does, until it is stopped.
 func TestRegularlyByItself(t *testing.T) {
 	rounds, r := Rounds(time.Millisecond)
 	for range 3 {
@@ -47,7 +46,7 @@ func TestRegularlyByItself(t *testing.T) {
 	}
 	r.Stop()
 	select {
-	case <-rounds: // it was under way
+	case <-rounds: // a tick from before Stop
 	default:
 	}
 	Along()
@@ -56,13 +55,13 @@ func TestRegularlyByItself(t *testing.T) {
 	}
 }
 
-// TestRegularlyAtOnce: the first time may be due before Regularly has returned.
+// The first run may be due before Every returns.
 func TestRegularlyAtOnce(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var busy sync.WaitGroup
 	defer busy.Wait()
 	defer cancel()
-	for range 4 * runtime.GOMAXPROCS(0) { // so that goroutines are put aside anywhere
+	for range 4 * runtime.GOMAXPROCS(0) { // provoke preemption at arbitrary points
 		busy.Go(func() {
 			for ctx.Err() == nil {
 				runtime.Gosched()

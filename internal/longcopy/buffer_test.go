@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestHeap: a heap has what was added, however that was cut and whoever had its blocks before. It has room for twice as much at most.
+// The buffer preserves its input for any chunking and with reused blocks, and allocates at most twice that much.
 func TestHeap(t *testing.T) {
 	const least = 1 << leastBlock
 	rnd := rand.New(rand.NewPCG(1, 2))
@@ -26,15 +26,15 @@ func TestHeap(t *testing.T) {
 				room += cap(p)
 			}
 			if room > min(size, 2*h.Came())+least {
-				t.Fatalf("%d of %d bytes have come, and there is room for %d", h.Came(), size, room)
+				t.Fatalf("%d of %d bytes received, but the capacity is %d", h.Came(), size, room)
 			}
 		}
 		loan := h.Lend([]byte("b"), want[size:])
 		if loan.Len() != size+2 || !bytes.Equal(loan.AppendTo([]byte("a")), append([]byte("ab"), want...)) {
-			t.Errorf("%d bytes were added, and others are there", size)
+			t.Errorf("%d bytes were added, but the contents differ", size)
 		}
 		if h.blocks != nil {
-			t.Error("the loan has not ended")
+			t.Error("the blocks were not released")
 		}
 	}
 }

@@ -5,13 +5,14 @@ import (
 	"sync"
 )
 
-// Loan is bytes that lie in several slices, and are somebody else's. Whoever has the loan may read them until End is called, which must happen once.
+// Borrowed is a zero-copy view of bytes that span several slices. The holder may read Parts until it calls Release,
+// which it must do exactly once.
 type Loan struct {
 	Parts [][]byte
 	End   func()
 }
 
-// Len is how many bytes there are.
+// Len returns the total length of the parts.
 func (l *Loan) Len() (n int) {
 	for _, p := range l.Parts {
 		n += len(p)
@@ -19,7 +20,7 @@ func (l *Loan) Len() (n int) {
 	return n
 }
 
-// AppendTo appends all bytes to dst, and ends the loan.
+// AppendTo appends all parts to dst and releases them.
 func (l *Loan) AppendTo(dst []byte) []byte {
 	if need := len(dst) + l.Len(); need > cap(dst) {
 		dst = Append(Room(need), dst)
@@ -31,30 +32,30 @@ func (l *Loan) AppendTo(dst []byte) []byte {
 	return dst
 }
 
-// Heap collects a long value that arrives bit by bit. It grows without being copied, and its memory is used again for the next value. A buffer that is left to the garbage
-// collector would be new memory each time, which takes the system longer to find than it takes to copy the value.
+// ChunkBuffer collects a large value that arrives in pieces. It grows without copying. Its blocks are pooled, because
+// page faults on fresh memory take longer than copying the value.
 type Heap struct {
 	size, came int
 	parts      [][]byte
-	blocks     []*[]byte // in which they lie
+	blocks     []*[]byte // backing memory of parts
 }
 
-// Blocks have a power of two as their length: 256 KB to 8 MB.
+// Block sizes are powers of two, from 256 KB to 8 MB.
 const (
 	leastBlock = 18
 	mostBlock  = 23
 )
 
-// blocks are those that nobody uses, by their length.
+// blockPools holds the free blocks of each size class.
 var blocks [mostBlock + 1 - leastBlock]sync.Pool
 
-// NewHeap is to collect so many bytes.
+// NewChunkBuffer returns a buffer for a value of size bytes.
 func NewHeap(size int) *Heap { return &Heap{size: size} }
 
-// Came is how many bytes have come.
+// Len returns the number of bytes received so far.
 func (h *Heap) Came() int { return h.came }
 
-// Add takes a copy of the bytes that are still lacking from the start of p, and returns those that follow.
+// Add copies bytes from p until the value is complete, and returns the rest of p.
 func (h *Heap) Add(p []byte) (rest []byte) {
 	for len(p) > 0 && h.came < h.size {
 		if n := len(h.parts); n == 0 || len(h.parts[n-1]) == cap(h.parts[n-1]) {
@@ -68,7 +69,7 @@ func (h *Heap) Add(p []byte) (rest []byte) {
 	return p
 }
 
-// grow adds a block. It is no longer than what has come, so whoever announces much and sends little gets little.
+// grow adds a block. Its size depends on the bytes received, so a peer cannot claim memory just by announcing a size.
 func (h *Heap) grow() {
 	class := min(max(bits.Len(uint(min(h.came, h.size-h.came)))-1, leastBlock), mostBlock)
 	block, ok := blocks[class-leastBlock].Get().(*[]byte)
@@ -78,12 +79,12 @@ func (h *Heap) grow() {
 	h.blocks, h.parts = append(h.blocks, block), append(h.parts, *block)
 }
 
-// Lend returns what has come, with other bytes before and behind it. The heap is the loan's from then on.
+// Borrow returns the contents between prefix and suffix, without copying. The result takes ownership of the buffer.
 func (h *Heap) Lend(before, behind []byte) *Loan {
 	return &Loan{Parts: append(append([][]byte{before}, h.parts...), behind), End: h.Discard}
 }
 
-// Discard gives the memory back.
+// Discard returns the blocks to their pools.
 func (h *Heap) Discard() {
 	for _, block := range h.blocks {
 		blocks[bits.Len(uint(cap(*block)))-1-leastBlock].Put(block)

@@ -2,7 +2,7 @@ package longcopy
 
 import "unsafe"
 
-// Text is string(p).
+// String is a preemptible version of string(p).
 func Text(p []byte) string {
 	if len(p) <= pieceSize {
 		return string(p)
@@ -10,13 +10,13 @@ func Text(p []byte) string {
 	return Given(Append(nil, p))
 }
 
-// Given makes a string of bytes that nobody changes any more.
+// UnsafeString converts p to a string without copying. The caller must not modify p afterwards.
 func Given(p []byte) string { return unsafe.String(unsafe.SliceData(p), len(p)) }
 
-// View is the bytes of a string. Nobody may change them.
+// UnsafeBytes returns the bytes of s without copying. The caller must not modify them.
 func View(s string) []byte { return unsafe.Slice(unsafe.StringData(s), len(s)) }
 
-// Repeat is strings.Repeat, for an n of 1 at least.
+// Repeat is a preemptible version of strings.Repeat. n must be at least 1.
 func Repeat(s string, n int) string {
 	size := len(s) * n
 	all := Append(Room(size), View(s))

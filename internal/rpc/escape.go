@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 )
 
-// Readable is how a view shows bytes that users have chosen. It writes what is not printable UTF-8 as \xNN.
+// Escape makes user-supplied text safe to display, by writing bytes that are not printable UTF-8 as \xNN.
 func Readable(text string) string {
 	var b strings.Builder
 	for len(text) > 0 {

@@ -6,55 +6,47 @@ import (
 	"slices"
 )
 
-// # Balance
+// Quotas balance slot counts only. When slot costs are known, a greedy local search refines the result: while some node
+// is outside its tolerance, it applies the move or swap with the highest gain per moved slot.
 //
-// Quotas say how many slots each node gets, and nothing about what the slots carry. If that is known, primaries are placed
-// by the quotas first, and slots that would take a node away from its share of bytes or operations go last. Then single
-// slots move, or two slots change places, as long as some node is beyond a tolerance and a step helps. The step that helps
-// most for the fewest moved slots comes first.
+// The objective sums, over nodes and dimensions, the squared relative deviation beyond the tolerance, weighted by the
+// node's share. Squaring rewards every transfer from a heavy node to a light one, even if the tolerance is out of
+// reach. So a node with one very hot slot keeps little else, and the others are balanced among themselves. Balancing
+// operations may skew slots and bytes only up to hardTolerance, because running out of memory is worse.
 //
-// How uneven the nodes are is one number. For each node and each dimension it adds the square of the distance beyond the
-// tolerance, as a fraction of the node's share, weighted by that share. With squares, the sum falls whenever load goes
-// from a node with much to one with less, even if no node can get within the tolerance. So if one slot is hotter than a
-// whole share, its node keeps little else, and the others are even among themselves. A node does not give away too many
-// slots or bytes for the sake of operations, because memory is what a node dies of.
-//
-// Every step makes this number smaller. The number depends only on which node is primary of which slot, and loads are
-// integers. So the search ends, and a second search from its result finds nothing to do.
-//
-// Rejected: to give nodes with hot slots fewer slots, because that does not say which ones; an exact assignment, which is NP-hard with two dimensions and would
-// hardly be better; and to change the shares of nodes that are stuck during the search, because the number would not fall any more.
+// Each step lowers the objective, which depends only on the assignment and on integer loads. So the search terminates
+// and is idempotent. Adjusting shares during the search would break that. An exact solution is NP-hard and hardly
+// better, and a smaller quota for hot nodes would not say which slots to move.
 
-// balance is the state of a search.
+// balancer is the state of the local search over primaries.
 type balance struct {
-	primary []Index               // by slot; altered
-	home    func(slot int) Index  // where the slot is now: moving it back there saves a move
-	ready   func(int, Index) bool // the node has all of the slot: nothing is sent
-	loads   []load                // by slot
-	fixed   *SlotSet              // slots that carry nothing and take no part
-	stays   func(slot int) bool   // the slot does not move
+	primary []Index               // per slot; modified in place
+	home    func(slot int) Index  // the slot's primary before the search
+	ready   func(int, Index) bool // the node already has the slot's data
+	loads   []load                // per slot
+	fixed   *SlotSet              // empty slots, which the search ignores
+	stays   func(slot int) bool   // the slot must not move
 
-	nodes  []Index               // that may be primaries
-	weight []float64             // by node: its part of the whole, 0..1
-	shares [dimensions][]float64 // by node: what it should have
-	slack  [dimensions][]float64 // by node: the fraction of its share that it may have more or less before anything moves
-	far    [dimensions][]float64 // by node: the fraction beyond which no step takes it, unless from farther away
-	bad    [dimensions][]float64 // by node: what it adds to how uneven all are
+	nodes  []Index               // nodes that may be primaries
+	weight []float64             // per node: fraction of the total weight
+	shares [dimensions][]float64 // per node: fair load
+	slack  [dimensions][]float64 // per node: relative deviation that is tolerated
+	far    [dimensions][]float64 // per node: relative deviation that no step may newly exceed
+	bad    [dimensions][]float64 // per node: contribution to the objective
 	total  load
-	has    []load // by node
-	free   []int  // by node: slots without keys that it gets, which cost nothing to move
-	stuck  []bool // by node: no step has helped it in this round
+	has    []load // per node: current load
+	free   []int  // per node: empty slots assigned, which move for free
+	stuck  []bool // per node: no improving step was found in this sweep
 
-	// By slot: the next ones before and behind it that take part, or -1. What lies between is to go along with them.
+	// Each slot's nearest non-fixed neighbours, or -1. The empty slots in between move with them.
 	before, behind []int
-	upTo           []sum // by slot: of all before it that take part
+	upTo           []sum // per slot: totals of the non-fixed slots before it
 
-	order  [dimensions][]uint16   // the slots that are not fixed, by their loads
-	sorted [dimensions][][]uint16 // by node: its slots that take part, by their loads
+	order  [dimensions][]uint16   // non-fixed slots, sorted by load
+	sorted [dimensions][][]uint16 // per node: its movable slots, sorted by load
 	borders
 }
 
-// sum is how many slots take part, and what they carry together.
 type sum struct {
 	slots   int
 	carried load
@@ -106,11 +98,10 @@ func newBalance(costs *[Slots]Cost, fixed *SlotSet, f *fleet, primary []Index) *
 	return b
 }
 
-// slots is how many slots of a run take part.
+// slots returns the number of non-fixed slots in r.
 func (b *balance) slots(r run) int { return b.upTo[r.end].slots - b.upTo[r.start].slots }
 
-// besides returns for each slot the next slot before it, and the next one after it, that is not in the set; -1 if there is
-// none.
+// adjacentSlots returns each slot's nearest neighbours outside set, or -1 where there is none.
 func besides(set *SlotSet) (before, behind []int) {
 	before, behind = make([]int, Slots), make([]int, Slots)
 	last, next := -1, -1
@@ -126,20 +117,20 @@ func besides(set *SlotSet) (before, behind []int) {
 	return before, behind
 }
 
-// divide fills shares and slack.
+// computeShares sets the fair shares and tolerances for dimension d. Slots larger than a share are left out.
 func (b *balance) divide(d int) {
 	sizes := make([]int64, 0, Slots)
 	for slot := range b.loads {
 		sizes = append(sizes, b.loads[slot][d])
 	}
 	slices.SortFunc(sizes, func(x, y int64) int { return cmp.Compare(y, x) })
-	weights := make([]float64, 0, len(b.nodes)) // heaviest first, because they can have the largest slots
+	weights := make([]float64, 0, len(b.nodes)) // heaviest first, to pair them with the largest slots
 	for _, i := range b.nodes {
 		weights = append(weights, b.weight[i])
 	}
 	slices.SortFunc(weights, func(x, y float64) int { return cmp.Compare(y, x) })
 	left, weight := b.total[d], 1.0
-	level := float64(left) // of a node of weight 1
+	level := float64(left) // load per unit of weight
 	for k, w := range weights[:len(weights)-1] {
 		if float64(sizes[k]) <= level*w {
 			break
@@ -160,10 +151,9 @@ func (b *balance) divide(d int) {
 	}
 }
 
-// share is what node i should have in dimension d.
 func (b *balance) share(i Index, d int) float64 { return b.shares[d][i] }
 
-// over is how far node i would be from its share if it had that much, as a fraction of the share.
+// over returns the relative deviation of the load has from node i's share.
 func (b *balance) over(i Index, d int, has int64) float64 {
 	if b.total[d] == 0 {
 		return 0
@@ -171,7 +161,7 @@ func (b *balance) over(i Index, d int, has int64) float64 {
 	return float64(has)/b.shares[d][i] - 1
 }
 
-// least returns the tolerance, or one slot if that is more.
+// toleranceFor widens the tolerance for slot counts to at least one slot.
 func (b *balance) least(i Index, d int, tolerance float64) float64 {
 	if d == inSlots {
 		return max(tolerance, 1/b.share(i, d))
@@ -179,15 +169,13 @@ func (b *balance) least(i Index, d int, tolerance float64) float64 {
 	return tolerance
 }
 
-// rate computes how uneven node i is.
 func (b *balance) rate(i Index) {
 	for d := range b.bad {
 		b.bad[d][i] = matters[d] * b.weight[i] * distress(b.over(i, d, b.has[i][d]), b.slack[d][i])
 	}
 }
 
-// fits reports whether a slot can go from a node (or None) to another without taking either of them beyond its share of
-// bytes or operations.
+// fits reports whether moving a slot keeps both nodes within tolerance for bytes and operations. from may be None.
 func (b *balance) fits(slot int, from, to Index) bool {
 	for d := inBytes; d < dimensions; d++ {
 		x := b.loads[slot][d]
@@ -198,7 +186,7 @@ func (b *balance) fits(slot int, from, to Index) bool {
 	return true
 }
 
-// give records that a slot goes from a node (or None) to another.
+// give transfers a slot's load between nodes. from may be None.
 func (b *balance) give(slot int, from, to Index) {
 	if from != None {
 		b.has[from].add(b.loads[slot], -1)
@@ -206,7 +194,7 @@ func (b *balance) give(slot int, from, to Index) {
 	b.has[to].add(b.loads[slot], 1)
 }
 
-// within reports whether each node would have an acceptable number of slots.
+// within reports whether the per-node slot counts are within hardTolerance.
 func (b *balance) within(slots []int) bool {
 	for _, i := range b.nodes {
 		if math.Abs(b.over(i, inSlots, int64(slots[i]))) > b.far[inSlots][i] {
@@ -216,8 +204,8 @@ func (b *balance) within(slots []int) bool {
 	return true
 }
 
-// search makes steps until none helps, and reports whether it has made any. free is how many slots without keys each node
-// gets in addition.
+// search applies improving steps until none is left, and reports whether it applied any. free is the number of empty
+// slots that each node also gets.
 func (b *balance) search(free []int) bool {
 	b.free = free
 	clear(b.has)
@@ -284,7 +272,7 @@ func (b *balance) compare(d int, x, y uint16) int {
 	return cmp.Compare(x, y)
 }
 
-// worst is the most uneven node, of those for which a step may still help.
+// worst returns the node with the highest penalty that is not stuck, or None.
 func (b *balance) worst() Index {
 	best, most := None, 0.0
 	for _, i := range b.nodes {

@@ -9,7 +9,7 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// spread is how uneven primaries are: the largest distances from the share, as fractions, in each dimension, and of all bytes.
+// spread holds the largest relative deviation from a node's share in each dimension, and in total memory.
 type spread struct{ slots, bytes, ops, memory float64 }
 
 func (s spread) String() string {
@@ -54,7 +54,7 @@ func spreadOf(m *Map, costs *[Slots]Cost) (s spread) {
 	return s
 }
 
-// costsBy makes the costs of all slots; shape says how many times the mean a slot carries of bytes and of operations.
+// costsBy builds slot costs from shape, which returns a slot's bytes and operations relative to the mean.
 func costsBy(shape func(slot int) (bytes, ops float64)) *[Slots]Cost {
 	costs := new([Slots]Cost)
 	for slot := range costs {
@@ -64,13 +64,13 @@ func costsBy(shape func(slot int) (bytes, ops float64)) *[Slots]Cost {
 	return costs
 }
 
-// noisy is even costs, 10 % more or less each.
+// noisy returns uniform costs with 10% noise.
 func noisy(seed uint64) *[Slots]Cost {
 	r := rand.New(rand.NewPCG(seed, 1))
 	return costsBy(func(int) (float64, float64) { return 0.9 + 0.2*r.Float64(), 0.9 + 0.2*r.Float64() })
 }
 
-// zipf is costs by Zipf's law with that exponent, bytes and operations on different slots.
+// zipf returns Zipf-distributed costs with exponent s. Bytes and operations peak on different slots.
 func zipf(seed uint64, s float64) *[Slots]Cost {
 	r := rand.New(rand.NewPCG(seed, 2))
 	x, y := r.Perm(Slots), r.Perm(Slots)
@@ -79,7 +79,7 @@ func zipf(seed uint64, s float64) *[Slots]Cost {
 	})
 }
 
-// oneHot is even costs, but one slot has so many times the operations of the others.
+// oneHot returns uniform costs, except that one slot's operations are multiplied by times.
 func oneHot(seed uint64, times float64) *[Slots]Cost {
 	hot := int(seed % Slots)
 	return costsBy(func(slot int) (float64, float64) {
@@ -90,7 +90,7 @@ func oneHot(seed uint64, times float64) *[Slots]Cost {
 	})
 }
 
-// tags is 16 slots that carry anything, one of them ten times as much as the others.
+// tags returns costs with only 16 used slots, one of them ten times as large as the others.
 func tags(seed uint64) *[Slots]Cost {
 	return costsBy(func(slot int) (float64, float64) {
 		switch at := (slot + int(seed%1024)) % Slots; {
@@ -103,7 +103,7 @@ func tags(seed uint64) *[Slots]Cost {
 	})
 }
 
-// someSlots is half of all.
+// someSlots returns a random half of the slots.
 func someSlots(seed uint64) *SlotSet {
 	r, set := rand.New(rand.NewPCG(seed, 3)), new(SlotSet)
 	for i := range set {
@@ -112,7 +112,7 @@ func someSlots(seed uint64) *SlotSet {
 	return set
 }
 
-// heavy is costs whose bytes are in a twentieth of the slots, one after the other or here and there.
+// heavy returns costs with all bytes in 5% of the slots, either adjacent or scattered.
 func heavy(seed uint64, scattered bool) *[Slots]Cost {
 	r := rand.New(rand.NewPCG(seed, 4))
 	return costsBy(func(slot int) (float64, float64) {
@@ -123,7 +123,7 @@ func heavy(seed uint64, scattered bool) *[Slots]Cost {
 	})
 }
 
-// cluster is one whose slots are to be balanced: of so many nodes some join, or leave.
+// cluster is a test case in which the node count changes from before to now.
 type cluster struct {
 	name        string
 	before, now int
@@ -173,7 +173,7 @@ var clusters = []cluster{
 	{"twenty to twenty-one", 20, 21, 1, nil},
 }
 
-// balanced makes a target with the costs, and holds what holds for all: it settles, and has no more than 5 % too many or too few slots.
+// balanced runs Target with costs, and checks that the result is stable and that slot counts are within 5%.
 func balanced(t *testing.T, m *Map, replicas int, costs *[Slots]Cost) (want *Map, plan *MovePlan) {
 	t.Helper()
 	goal := Goal{Replicas: replicas, Costs: costs}
@@ -186,14 +186,14 @@ func balanced(t *testing.T, m *Map, replicas int, costs *[Slots]Cost) (want *Map
 	return want, plan
 }
 
-// TestBalance holds the tolerances where they can be held: 5 % of slots, bytes and memory, 10 % of operations.
+// TestBalance checks the tolerances where they are achievable: 5% for slots, bytes and memory, 10% for operations.
 func TestBalance(t *testing.T) {
 	shapes := []struct {
 		name  string
 		costs *[Slots]Cost
-		nodes int     // it can be held with at most so many
-		moves float64 // at most so many times the least, and a hundredth of all slots
-		more  float64 // and so many of them: neighbours are together, and so is what they carry until it is known
+		nodes int     // largest cluster for which the tolerances are achievable
+		moves float64 // allowed moves as a multiple of the minimum, plus 1% of all slots
+		more  float64 // extra allowed fraction of all slots, when adjacent heavy slots start on one node
 	}{
 		{"noise", noisy(1), 100, 1, 0},
 		{"a slot ten times as hot", oneHot(7000, 10), 100, 1.02, 0},
@@ -218,8 +218,8 @@ func TestBalance(t *testing.T) {
 				want, plan := balanced(t, m, c.replicas, s.costs)
 				got := spreadOf(want, s.costs)
 				t.Logf("without costs %v", spreadOf(plain, s.costs))
-				t.Logf("with costs    %v; %d moves, the least is %d", got, plan.Primaries, need)
-				standby := c.name == "three to four with a standby" // has its part of the memory, too
+				t.Logf("with costs    %v; %d moves, the minimum is %d", got, plan.Primaries, need)
+				standby := c.name == "three to four with a standby" // the standby takes a share of the memory
 				if got.bytes > 0.05 || got.ops > 0.1 || got.memory > 0.05 && !standby {
 					t.Error("uneven")
 				}
@@ -231,8 +231,8 @@ func TestBalance(t *testing.T) {
 	}
 }
 
-// TestBalanceHot holds that a slot which is hotter than a node's share leaves its node with little else, that the others are even among
-// themselves, and that all have their share of slots and bytes nevertheless.
+// TestBalanceHot checks that a node with a slot hotter than its share gets little other traffic, that the other nodes
+// are balanced, and that slots and bytes stay balanced.
 func TestBalanceHot(t *testing.T) {
 	for _, c := range clusters {
 		if !testenv.Soak() && c.before > 5 || c.name == "three to four of different weights" {
@@ -250,7 +250,7 @@ func TestBalanceHot(t *testing.T) {
 				}
 			}
 			beside := plan.Nodes[home].After.Ops - costs[7000].Ops
-			t.Logf("its node has %.0f beside it, the others from %.0f to %.0f; bytes are off by %.1f%%", beside, low, high, 100*bytes)
+			t.Logf("its node has %.0f in other slots, the others from %.0f to %.0f; bytes are off by %.1f%%", beside, low, high, 100*bytes)
 			if bytes > 0.05 || high > 1.05*low || beside > low {
 				t.Error("uneven")
 			}
@@ -258,12 +258,12 @@ func TestBalanceHot(t *testing.T) {
 	}
 }
 
-// TestBalanceTags holds that slots of which few carry anything are spread as far as they go.
+// TestBalanceTags checks that a handful of used slots are spread as evenly as possible.
 func TestBalanceTags(t *testing.T) {
 	testenv.CheckOnly(t, "it takes a second or more")
 	for _, c := range []struct {
 		cluster
-		most float64 // what a node may have; 25 is all, one slot is 10
+		most float64 // maximum load per node; the total is 25, and the largest slot is 10
 	}{{clusters[0], 10}, {clusters[1], 10}, {clusters[2], 10}, {clusters[8], 10}} {
 		t.Run(c.name, func(t *testing.T) {
 			costs := tags(1)
@@ -289,7 +289,7 @@ func TestBalanceTags(t *testing.T) {
 	}
 }
 
-// TestBalanceFree holds that keys get to a node that joins also when most slots are empty, and empty slots make up for them.
+// TestBalanceFree checks that a new node gets its share of keys even when most slots are empty.
 func TestBalanceFree(t *testing.T) {
 	m := clusters[1].make(t)
 	free, costs := allSlots(), new([Slots]Cost)
@@ -308,7 +308,7 @@ func TestBalanceFree(t *testing.T) {
 	}
 }
 
-// TestBalanceStrange holds that costs which cannot be do no harm, and that pinned slots stay whatever they carry.
+// TestBalanceInvalidCosts checks that invalid costs are harmless, and that costs never move pinned slots.
 func TestBalanceStrange(t *testing.T) {
 	testenv.CheckOnly(t, "it computes for seconds")
 	m := clusters[1].make(t)
@@ -335,7 +335,7 @@ func TestBalanceStrange(t *testing.T) {
 	}
 }
 
-// few is so many slots that carry all there is, in no order.
+// few returns costs in which only the given number of random slots is used.
 func few(seed uint64, slots int) *[Slots]Cost {
 	r := rand.New(rand.NewPCG(seed, 6))
 	at := r.Perm(Slots)
@@ -347,7 +347,7 @@ func few(seed uint64, slots int) *[Slots]Cost {
 	})
 }
 
-// unused is the slots that carry nothing.
+// unused returns the slots with zero cost.
 func unused(costs *[Slots]Cost) *SlotSet {
 	free := new(SlotSet)
 	for slot := range uint16(Slots) {

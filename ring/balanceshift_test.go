@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// TestBalanceMovesBorders holds that loads get even also where slots are in as many ranges as they may be, and a node can
-// only give the beginnings of its ranges.
+// TestBalanceMovesBorders checks that balancing works at the border limit, when a node can give up only the starts of
+// its ranges.
 func TestBalanceMovesBorders(t *testing.T) {
 	t.Parallel()
 	const gives, stays, takes = 0, 1, 2

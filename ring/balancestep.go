@@ -7,21 +7,21 @@ import (
 	"slices"
 )
 
-// step moves some neighbouring slots, or exchanges two groups of them.
+// step moves a run of slots to another node, or swaps two runs.
 type step struct {
 	from, to    Index
-	gives, back run // what goes, and what comes back, if anything
+	gives, back run // back is empty unless the step is a swap
 	score       float64
 }
 
-// run is neighbouring slots, end excluded.
+// run is the half-open slot range [start, end).
 type run struct{ start, end int }
 
 func (r run) slots() int { return r.end - r.start }
 
 func one(slot uint16) run { return run{int(slot), int(slot) + 1} }
 
-// of yields every slot of a run that takes part in the search.
+// slotsIn iterates over the non-fixed slots of r.
 func (b *balance) of(r run) iter.Seq[int] {
 	return func(yield func(int) bool) {
 		for slot := r.start; slot >= 0 && slot < r.end && yield(slot); slot = b.behind[slot] {
@@ -30,8 +30,7 @@ func (b *balance) of(r run) iter.Seq[int] {
 	}
 }
 
-// help finds the best step for node i. It looks at the dimension first in which the node is worst, and at the others if
-// that has no step.
+// bestStep finds the best step for node i, trying its most imbalanced dimension first.
 func (b *balance) help(i Index) (step, bool) {
 	order := []int{inSlots, inBytes, inOps}
 	slices.SortStableFunc(order, func(x, y int) int {
@@ -61,8 +60,8 @@ func (b *balance) help(i Index) (step, bool) {
 	return step{}, false
 }
 
-// stepOf finds the best step that takes node i nearer to its share in dimension d, and involves another one. It
-// tries as many other nodes as number says, those first that are farthest on the other side. look finds steps between two nodes.
+// bestStepInDimension finds the best step that brings node i closer to its share in dimension d. It calls look for up
+// to number partner nodes, starting with those that deviate most in the opposite direction.
 func (b *balance) stepOf(i Index, d, number int, look func(from, to Index, d int, best *step)) (step, bool) {
 	gives := b.over(i, d, b.has[i][d]) > 0
 	others := make([]Index, 0, len(b.nodes))
@@ -89,7 +88,7 @@ func (b *balance) stepOf(i Index, d, number int, look func(from, to Index, d int
 	return best, best.score > 0
 }
 
-// between looks for a better step that moves load of dimension d from one node to another.
+// tryMoves samples moves and swaps that transfer load in dimension d, and keeps the best one.
 func (b *balance) between(from, to Index, d int, best *step) {
 	even := b.excess(from, to, d)
 	if even <= 0 {
@@ -117,19 +116,18 @@ func (b *balance) between(from, to Index, d int, best *step) {
 		try(s)
 	}
 	stride := max(1, len(mine)/stepSamples)
-	for at := len(mine) - 1; at >= 0; at -= stride { // from the largest, which is always tried
+	for at := len(mine) - 1; at >= 0; at -= stride { // always include the largest slot
 		try(mine[at])
 	}
 }
 
-// excess is how much of dimension d must go from one node to another to even the two out.
+// excess returns how much load in dimension d must move to balance the two nodes.
 func (b *balance) excess(from, to Index, d int) int64 {
 	wf, wt := b.weight[from], b.weight[to]
 	return int64((float64(b.has[from][d])*wt - float64(b.has[to][d])*wf) / (wf + wt))
 }
 
-// shift looks for a better step that moves a border between two nodes. Such a step makes no new border, so it also helps where there
-// may be no more of them.
+// tryBorderShifts tries steps that shift an existing border between the nodes, which works even at the border limit.
 func (b *balance) shift(from, to Index, d int, best *step) {
 	even := b.excess(from, to, d)
 	if even <= 0 {
@@ -149,8 +147,8 @@ func (b *balance) shift(from, to Index, d int, best *step) {
 	}
 }
 
-// nearest picks slots whose size is near the wanted one, from a list that is sorted by size: the next ones, and some from
-// all over the slots that have the same size, as these differ in other ways.
+// nearest returns the slots closest to size from a list sorted by size. It samples evenly among slots of equal size,
+// because they differ in other dimensions.
 func nearest(list []uint16, size int64, sizeOf func(slot uint16) int64) []uint16 {
 	lower := func(size int64) int {
 		at, _ := slices.BinarySearchFunc(list, size, func(s uint16, size int64) int { return cmp.Compare(sizeOf(s), size) })
@@ -177,7 +175,7 @@ func (b *balance) try(s step, best *step) {
 	moved, touched := b.carried(s.gives), float64(b.slots(s.gives)+b.slots(s.back))
 	moved.add(b.carried(s.back), -1)
 	if b.slots(s.back) == 0 {
-		moved[inSlots] -= min(moved[inSlots], int64(b.free[s.to])) // those without keys go the other way
+		moved[inSlots] -= min(moved[inSlots], int64(b.free[s.to])) // empty slots move the other way to compensate
 	}
 	from.add(moved, -1)
 	to.add(moved, 1)
@@ -218,8 +216,8 @@ func (b *balance) try(s step, best *step) {
 	}
 }
 
-// runOf is the longest run from slot on that may move as a whole: its slots have the same primary, carry at most amount of
-// dimension d together, and are at most so many.
+// runOf returns the longest movable run that starts at slot and has one primary, up to most slots, and a load of up to
+// amount in dimension d.
 func (b *balance) runOf(slot, d int, amount int64, most int) run {
 	r, sum, n := run{slot, slot}, int64(0), 0
 	for next := slot; next >= 0 && n < most && b.primary[next] == b.primary[slot] && !b.stays(next) && sum+b.loads[next][d] <= amount; next = b.behind[next] {
@@ -229,7 +227,7 @@ func (b *balance) runOf(slot, d int, amount int64, most int) run {
 	return r
 }
 
-// runUpTo is the longest run that ends with slot, has one primary, may move as a whole, and carries at most amount of dimension d.
+// runUpTo is like runOf, but the run ends at slot and may have any length.
 func (b *balance) runUpTo(slot, d int, amount int64) run {
 	r, sum := run{slot + 1, slot + 1}, int64(0)
 	for last := slot; last >= 0 && b.primary[last] == b.primary[slot] && !b.stays(last) && sum+b.loads[last][d] <= amount; last = b.before[last] {
@@ -239,15 +237,13 @@ func (b *balance) runUpTo(slot, d int, amount int64) run {
 	return r
 }
 
-// carried is what some slots carry together.
 func (b *balance) carried(r run) load {
 	all := b.upTo[r.end].carried
 	all.add(b.upTo[r.start].carried, -1)
 	return all
 }
 
-// parted is by how much the number of borders grows, between neighbours with different primaries, if the slots go from a
-// node to another.
+// borderDelta returns the change in the number of borders if r moves between the nodes.
 func (b *balance) parted(r run, from, to Index) (n int) {
 	if b.slots(r) == 0 {
 		return 0
@@ -264,8 +260,8 @@ func (b *balance) parted(r run, from, to Index) (n int) {
 	return n
 }
 
-// hopeless reports whether a step takes load from node i in a dimension in which one slot alone is more than the node's
-// share. Such a node can't get even.
+// hasOversizedSlot reports whether node i sheds load in a dimension in which a single slot exceeds its share, so that
+// it can never be balanced.
 func (b *balance) hopeless(i Index, gives *load) bool {
 	for d := range dimensions {
 		list := b.sorted[d][i]
@@ -276,14 +272,12 @@ func (b *balance) hopeless(i Index, gives *load) bool {
 	return false
 }
 
-// A step costs as much as the number of slots that end up elsewhere than they are now. Even a step without such slots has
-// to bring a small gain.
+// A step's price is the net number of slots that it moves off their current primary, but at least minPrice.
 const (
 	minPrice   = 0.25
-	readyPrice = 0.5 // of a slot that need not be sent
+	readyPrice = 0.5 // for a slot that the receiver has in sync
 )
 
-// price is what the move of a slot costs.
 func (b *balance) price(slot int, from, to Index) float64 {
 	home := b.home(slot)
 	switch {
@@ -297,7 +291,6 @@ func (b *balance) price(slot int, from, to Index) float64 {
 	return 1
 }
 
-// take makes a step.
 func (b *balance) take(s step) {
 	b.moveRun(s.gives, s.from, s.to)
 	b.moveRun(s.back, s.to, s.from)

@@ -6,40 +6,38 @@ import (
 	"slices"
 )
 
-// A Change is one step from a map to the next. The set of changes is closed: [Form], [AddNode], [UpdateNode], [RemoveNode],
-// [SetDraining], [SetSlots], [SetAgreed], [SetSetting], [StartRebalance] and [EndRebalance]. Changes name nodes by id, because an Index dies with its map, and say what must change rather
-// than what the result is, so that two decisions about different things do not undo each other.
+// A Change is one of [Form], [AddNode], [UpdateNode], [RemoveNode], [SetDraining], [SetSlots], [SetAgreed],
+// [SetSetting], [StartRebalance] and [EndRebalance]. Changes name nodes by ID, because an Index is valid for one map
+// only. They are deltas, so that unrelated decisions do not undo each other.
 type Change interface {
-	// apply makes the change in m, which is nobody else's yet and has its new epoch already. After an error m is useless.
+	// apply modifies m, an unpublished map that already has its new epoch. After an error m must be discarded.
 	apply(m *Map) error
 	// encode appends the change without its tag.
 	encode(e *encoder)
-	// tag tells the changes apart in their encoding.
 	tag() tag
 }
 
-// Why a change is refused. Every error of Map.Apply wraps one of them or [ErrNode].
+// Errors returned by Map.Apply, along with [ErrNode] and [ErrRebalance].
 var (
-	ErrStale  = errors.New("ring: the slot has changed meanwhile")       // another primary or term than the change expects
+	ErrStale  = errors.New("ring: the slot has changed meanwhile")       // compare-and-set failed
 	ErrInUse  = errors.New("ring: the node still holds slots")           // RemoveNode
 	ErrUnsafe = errors.New("ring: the new primary may lack writes")      // SetSlots without Force
-	ErrChange = errors.New("ring: change does not fit the map")          // unknown or known node, bad slots, no room
+	ErrChange = errors.New("ring: change does not fit the map")          // bad node or slots, or over a limit
 	ErrForm   = errors.New("ring: this map belongs to a cluster by now") // Form
 )
 
-// Form gives a new cluster its id and its hash key. It happens once.
+// Form sets a new cluster's ID and hash key. It can be applied only once.
 type Form struct {
 	ClusterID string
-	HashKey   HashKey // drawn by the node that founds the cluster; zero in entries that were written before clusters had one
+	HashKey   HashKey // chosen by the bootstrapping node; zero in entries from older versions
 }
 
-// AddNode adds a node, which then holds nothing. A node of that id must not be there.
+// AddNode adds a node without slots. Its ID must be new.
 type AddNode struct{ Node Node }
 
-// UpdateNode replaces what a node says about itself when it starts: everything but its id and whether it is being drained.
-// An incarnation of 0 keeps the one that is known. A lower one is refused with ErrStale, because that process has ended. A
-// batch that raises the incarnation must also take away all slots and copies that the map says the node has, because its
-// memory is gone.
+// UpdateNode replaces all of a node's fields except ID and Draining. Incarnation 0 keeps the current one, and a lower
+// one fails with ErrStale. A batch that raises the incarnation must also reassign the node's slots and take its
+// replicas out of sync, because the node has lost its data.
 type UpdateNode struct {
 	ID     NodeID
 	Addr   string
@@ -54,7 +52,7 @@ type UpdateNode struct {
 // handoff.
 type RemoveNode struct{ ID NodeID }
 
-// SetDraining says that a node is to be emptied, or that it may have slots again.
+// SetDraining sets or clears [Node].Draining.
 type SetDraining struct {
 	ID       NodeID
 	Draining bool
@@ -63,7 +61,7 @@ type SetDraining struct {
 // SlotRange is the slots Start to End, both included.
 type SlotRange struct{ Start, End uint16 }
 
-// Ranges is a set as ascending ranges, neighbours merged: what a [SetSlots] takes.
+// Ranges converts a set to the sorted, merged ranges that [SetSlots] takes.
 func Ranges(set *SlotSet) (ranges []SlotRange) {
 	for slot := range set.All() {
 		if n := len(ranges); n > 0 && ranges[n-1].End+1 == slot {
@@ -75,38 +73,35 @@ func Ranges(set *SlotSet) (ranges []SlotRange) {
 	return ranges
 }
 
-// SetSlots alters the replica sets of some slots, all in the same way.
+// SetSlots applies the same change to the replica sets of several slots.
 //
-// From and Term are a compare-and-set: every slot must have that primary and, if Term is not 0, that term ([Slot].Epoch).
-// Otherwise the whole batch is refused with ErrStale. So a decision that was made by an outdated map does no harm.
-//
-// The parts take effect in the order of the fields. Adding a replica that is there, or dropping one that is not, changes
-// nothing, so that a repeated request is safe.
+// From and Term form a compare-and-set: unless every slot matches, the batch fails with ErrStale. So a decision based
+// on an outdated map is harmless. The other fields apply in declaration order. Add and Drop are idempotent.
 type SetSlots struct {
 	Slots []SlotRange // ascending, not overlapping
-	From  NodeID      // the primary now; "" for slots never assigned
-	Term  uint64      // the term now; 0 = any
+	From  NodeID      // expected primary; "" for unassigned slots
+	Term  uint64      // expected [Slot].Epoch; 0 matches any
 
-	Drop []NodeID // these stop being replicas
+	Drop []NodeID // replicas to remove
 
-	// Primary becomes the primary, and stops being a replica; the old primary holds the slot no more, unless Add names it.
-	// It starts a term and ends a handoff. "" keeps the primary; From again starts a new term of the same primary.
-	// It must be in sync, or the target of the handoff, or the slot unassigned; else ErrUnsafe, unless Force is set.
+	// Primary, if set, is promoted. That starts a new term, even if it equals From, and ends any handoff. The old
+	// primary becomes a replica only if Add lists it. Unless Force is set or the slot is unassigned, a new primary must
+	// be in sync or the handoff target; otherwise the error is ErrUnsafe.
 	Primary NodeID
-	// The new term begins empty ([Slot].Fresh), with nobody in sync, where Force is set, and where the new primary was not in sync:
-	// what it has of the slot may be any part of what was there once. So a handoff to a node not in sync is of empty slots only.
-	Force bool // the new primary may lack writes that others had: these are lost
+	// Force allows a promotion that loses data. With Force, or a new primary that was not in sync and may have partial
+	// data, the term starts empty ([Slot].Fresh). So only empty slots may be handed off to such a node.
+	Force bool
 
-	Next      NodeID // a handoff to this node begins; "" = no new one
-	ClearNext bool   // the handoff is called off
+	Next      NodeID // if set, starts a handoff to this node
+	ClearNext bool   // cancels the handoff
 
-	Add       []NodeID // these become replicas, out of sync
-	OutOfSync []NodeID // these leave the in-sync set and stay replicas
-	InSync    []NodeID // these enter the in-sync set; they must be replicas
+	Add       []NodeID // new replicas, initially out of sync
+	OutOfSync []NodeID // replicas to remove from the in-sync set
+	InSync    []NodeID // replicas to add to the in-sync set
 }
 
-// Apply is m with the changes made one after another, as one step: the epoch grows by one. An error means that nothing
-// happened. m itself never changes. Pure and deterministic.
+// Apply returns a new map, one epoch later, with the changes applied atomically and in order. It is deterministic and
+// never modifies m.
 func (m *Map) Apply(changes ...Change) (*Map, error) {
 	if len(changes) == 0 {
 		return nil, fmt.Errorf("%w: empty batch", ErrChange)
@@ -204,7 +199,7 @@ func (c SetDraining) apply(m *Map) error {
 	return nil
 }
 
-// renumber rewrites every Index after the places of nodes have changed. None stays None: to must keep negatives.
+// renumber rewrites every Index after m.Nodes has shifted. to must map None to None.
 func (m *Map) renumber(to func(Index) Index) {
 	m.made.counts = nil
 	m.made.anew()

@@ -11,7 +11,7 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// three is a formed cluster of three nodes; the first is primary of all slots with the second as replica in sync.
+// threeNodeMap returns a map in which the first node is primary of all slots, and the second an in-sync replica.
 func three(t testing.TB) (*Map, [3]NodeID) {
 	t.Helper()
 	members := testMembers(1, 3)
@@ -206,7 +206,7 @@ func TestNodeChanges(t *testing.T) {
 	}
 }
 
-// TestNodesComeAndGo holds that a node's place in the list means nothing: slots follow their nodes by id.
+// TestNodesComeAndGo checks that slots keep their nodes when node indexes shift.
 func TestNodesComeAndGo(t *testing.T) {
 	testenv.Property(t, 30, func(r *rapid.T) {
 		seed := rapid.Uint64().Draw(r, "seed")
@@ -237,7 +237,7 @@ func TestNodesComeAndGo(t *testing.T) {
 	})
 }
 
-// BenchmarkApplySome is the next map, where 256 slots change.
+// BenchmarkApplySome applies a change to 256 slots.
 func BenchmarkApplySome(b *testing.B) {
 	m := settledMap(b, testMembers(3, 4), 1)
 	var c SetSlots
@@ -247,7 +247,7 @@ func BenchmarkApplySome(b *testing.B) {
 		}
 	}
 	c.From, c.Add = m.Nodes[0].ID, []NodeID{m.Nodes[3].ID}
-	m = must(m.Apply(c))(b) // what Apply has made it goes on from
+	m = must(m.Apply(c))(b) // start from a map with a change history
 	c.Add, c.Drop = nil, c.Add
 	b.ReportAllocs()
 	for b.Loop() {

@@ -3,8 +3,8 @@ package ring
 import "fmt"
 
 const (
-	// MaxBatchBytes bounds an encoded batch. A change of its own for each slot, with its replica, takes 487 KB among 1000 nodes.
-	// Raft keeps whole entries in memory and sends them in one message, which larger ones would hold up.
+	// MaxBatchBytes limits an encoded batch, because Raft keeps each entry in memory and sends it as one message. One
+	// change per slot, each with a replica, takes 487 KB with 1000 nodes.
 	MaxBatchBytes = 1 << 20
 
 	// MaxBatch is the most changes in a batch: one for each slot and each node.
@@ -13,14 +13,14 @@ const (
 	// batchVersion is the first byte of an encoded batch.
 	batchVersion = 1
 
-	// maxBatchNodes bounds a batch's table of ids: the nodes of a map, and as many again that leave or join.
+	// maxBatchNodes limits a batch's ID table: the nodes of a full map, plus as many that leave or join.
 	maxBatchNodes = 2 * MaxNodes
 
-	// maxListed bounds each list of nodes in a SetSlots: all replicas of a slot replaced, and slack for repeated ones.
+	// maxListed limits each node list in a SetSlots, with slack for duplicates.
 	maxListed = 2 * MaxReplicas
 )
 
-// tag is the byte that tells the changes apart. Numbers are never used again for something else.
+// tag identifies a change's type in the encoding. Values must never be reused.
 type tag byte
 
 const (
@@ -41,7 +41,6 @@ const (
 	tagSetSetting tag = 13
 )
 
-// The tags of the changes.
 func (RemoveNode) tag() tag  { return tagRemoveNode }
 func (SetDraining) tag() tag { return tagSetDraining }
 func (SetSlots) tag() tag    { return tagSetSlots }
@@ -72,12 +71,11 @@ func (c Form) tag() tag {
 	return tagFormKeyed
 }
 
-// EncodeChanges is a batch as bytes, for one Raft entry:
+// EncodeChanges encodes a batch for one Raft entry:
 //
 //	version | nodes | nodes x 20-byte id | changes | changes x (tag | fields)
 //
-// It fails if the batch exceeds a limit, or if a field has a value that no map could have. So whatever it returns can be
-// decoded.
+// It rejects oversized batches and invalid fields, so its output can always be decoded.
 func EncodeChanges(changes []Change) ([]byte, error) {
 	if len(changes) > MaxBatch {
 		return nil, fmt.Errorf("%w: %d changes in a batch, at most %d", ErrEncoding, len(changes), MaxBatch)
@@ -110,7 +108,7 @@ func EncodeChanges(changes []Change) ([]byte, error) {
 	return p, nil
 }
 
-// DecodeChanges reads what EncodeChanges wrote. It checks the form; whether the changes make sense is Apply's to say.
+// DecodeChanges decodes the output of EncodeChanges. It checks only the syntax; Map.Apply checks the semantics.
 func DecodeChanges(p []byte) ([]Change, error) {
 	if len(p) > MaxBatchBytes {
 		return nil, fmt.Errorf("%w: a batch of %d bytes, at most %d", ErrEncoding, len(p), MaxBatchBytes)
@@ -140,7 +138,6 @@ func DecodeChanges(p []byte) ([]Change, error) {
 	return changes, nil
 }
 
-// change reads one change with its tag.
 func (d *decoder) change() Change {
 	switch t := tag(d.uint(0x7f, "tag")); t {
 	case tagForm:
@@ -226,7 +223,6 @@ func (e *encoder) node(n *Node) {
 	e.bool(n.Draining)
 }
 
-// node reads what encoder.node wrote.
 func (d *decoder) node(id NodeID) Node {
 	return Node{
 		ID:       id,
@@ -238,7 +234,7 @@ func (d *decoder) node(id NodeID) Node {
 	}
 }
 
-// incarnation reads an incarnation, which is there only where it is not zero.
+// incarnation reads an incarnation. Zero is invalid, because it is encoded with a different tag.
 func (d *decoder) incarnation() uint64 {
 	v := d.uint(1<<64-1, "incarnation")
 	if d.err == nil && v == 0 {
@@ -254,7 +250,7 @@ const (
 	flagsKnown    = flagForce | flagClearNext
 )
 
-// encodable checks what the decoder would refuse.
+// encodable returns an error for a change that the decoder would reject.
 func encodable(c Change) error {
 	switch c := c.(type) {
 	case Form:
@@ -299,7 +295,7 @@ func encodable(c Change) error {
 
 func (c SetSlots) encode(e *encoder) {
 	e.uint(uint64(len(c.Slots)))
-	after := uint64(0) // the first slot after the last range: ranges are written as distances, mostly one byte each
+	after := uint64(0) // ranges are delta-encoded, which mostly takes one byte per value
 	for _, r := range c.Slots {
 		e.uint(uint64(r.Start) - after)
 		e.uint(uint64(r.End - r.Start))
@@ -322,7 +318,6 @@ func (c SetSlots) encode(e *encoder) {
 	}
 }
 
-// setSlots reads a SetSlots.
 func (d *decoder) setSlots() SetSlots {
 	var c SetSlots
 	n := d.count(Slots, 2, "number of slot ranges")

@@ -1,16 +1,16 @@
 package ring
 
-// Cost is what a slot carries.
+// Cost is a slot's size and load.
 type Cost struct {
 	Keys, Bytes int64
-	Ops         float64 // per second, lately
+	Ops         float64 // recent operations per second
 }
 
-// Bounded returns c with impossible values replaced, so that sums over all slots and copies never overflow.
+// Bounded clamps c's fields, so that sums over all slots and replicas cannot overflow.
 func (c Cost) Bounded() Cost {
 	const most = maxCost / (MaxReplicas + 1)
 	c.Keys, c.Bytes = min(max(c.Keys, 0), most), min(max(c.Bytes, 0), most)
-	if !(c.Ops > 0) { // also where it is no number
+	if !(c.Ops > 0) { // also catches NaN
 		c.Ops = 0
 	}
 	c.Ops = min(c.Ops, most/opsUnit)

@@ -11,13 +11,13 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// testID is the i-th node id of a seed: random digits, so that the order of ids is not that of the calls.
+// testID returns the i-th pseudo-random node ID for seed, so that ID order differs from creation order.
 func testID(seed uint64, i int) NodeID {
 	r := rand.New(rand.NewPCG(seed, uint64(i)))
 	return NodeID(fmt.Sprintf("%016x%016x%08x", r.Uint64(), r.Uint64(), r.Uint32()))
 }
 
-// testMembers is n members of weight 1 in one zone.
+// testMembers returns n members of weight 1 in one zone.
 func testMembers(seed uint64, n int) []Member {
 	members := make([]Member, n)
 	for i := range members {
@@ -26,7 +26,7 @@ func testMembers(seed uint64, n int) []Member {
 	return members
 }
 
-// sizes are the clusters that the promises are held on: 3 to 20 nodes, and outside `make soak` a few of them.
+// sizes returns the cluster sizes to test: 3 to 20 nodes under `make soak`, otherwise a sample.
 func sizes() []int {
 	if !testenv.Soak() {
 		return []int{3, 10, 20}
@@ -42,7 +42,7 @@ func testNode(m Member) Node {
 	return Node{ID: m.ID, Addr: "127.0.0.1:7000", Bus: "127.0.0.1:17000", Weight: m.Weight, Zone: m.Zone}
 }
 
-// must is v, or the end of the test.
+// must returns a function that yields v, or fails the test on err.
 func must[T any](v T, err error) func(testing.TB) T {
 	return func(t testing.TB) T {
 		t.Helper()
@@ -53,7 +53,7 @@ func must[T any](v T, err error) func(testing.TB) T {
 	}
 }
 
-// settledMap is a cluster of the members whose slots are where Target wants them, all copies in sync.
+// settledMap returns a balanced map of members with all replicas in sync.
 func settledMap(t testing.TB, members []Member, replicas int) *Map {
 	t.Helper()
 	m := withNodes(t, NewMap(), members...)
@@ -75,10 +75,10 @@ func same(a, b *Map) bool {
 		a.Slots == b.Slots && reflect.DeepEqual(a.Rebalance, b.Rebalance) && reflect.DeepEqual(a.Agreed, b.Agreed)
 }
 
-// allSynced is m with all copies in sync: what it becomes when a plan has been carried out.
+// allSynced returns a copy of m with all replicas in sync, as after a completed plan.
 func allSynced(m *Map) *Map { return synced(m.clone()) }
 
-// turned is m with the copies of each slot in the opposite order, which says nothing. All are in sync.
+// reverseReplicas returns a copy of m with each slot's replicas reversed. All must be in sync.
 func turned(m *Map) *Map {
 	m = m.clone()
 	for i := range m.Slots {
@@ -87,7 +87,6 @@ func turned(m *Map) *Map {
 	return m
 }
 
-// allSlots is the set of all slots.
 func allSlots() *SlotSet {
 	var s SlotSet
 	for i := range s {
@@ -96,7 +95,7 @@ func allSlots() *SlotSet {
 	return &s
 }
 
-// worst is the largest relative distance of the counts from their shares.
+// worst returns the largest relative deviation of counts from share.
 func worst(counts []int, share []float64) float64 {
 	most := 0.0
 	for i, n := range counts {
@@ -107,7 +106,7 @@ func worst(counts []int, share []float64) float64 {
 	return most
 }
 
-// pairs is, of each node, how many of its slots have their first copy at each other node.
+// pairs counts slots by primary and first replica.
 func pairs(m *Map) [][]int {
 	counts := make([][]int, len(m.Nodes))
 	for i := range counts {
@@ -121,5 +120,5 @@ func pairs(m *Map) [][]int {
 	return counts
 }
 
-// testPlan is Plan where it is not known what slots carry.
+// testPlan calls Plan without costs.
 func testPlan(cur, want *Map) (*MovePlan, error) { return Plan(cur, want, nil) }

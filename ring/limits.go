@@ -5,20 +5,19 @@ import (
 	"slices"
 )
 
-// Memory. A node may have less room for data than its weight asks for. It then gets a smaller part of everything, of
-// slots, bytes and operations, and the others share the rest by their weights. If the data hardly fits into all nodes
-// together, each node fills the same part of its room.
+// A node with less memory than its weight requires gets a smaller share of slots, bytes and operations, and the others
+// divide the rest by weight. If the data barely fits in the cluster, all nodes are filled to the same fraction.
 
 const (
-	// fullTo is how full a plan makes a node at most, as a part of its room, where others have room: loads may be some percent from their shares.
+	// maxFill is the planned fraction of a node's memory limit, which leaves headroom for imbalance.
 	fullTo = 0.95
-	// weightUnit makes weights fine enough for parts of them.
+	// weightUnit scales integer weights so that they can be reduced by a fraction.
 	weightUnit = 1 << 10
-	// limitRounds bounds how often weights are taken from nodes that would get too much: the others get it then.
+	// limitRounds bounds the iteration: lowering one node's weight may overload another.
 	limitRounds = 64
 )
 
-// limit reduces the weights of nodes until what each node gets fits into its memory.
+// applyMemoryLimits reduces weights until each node's share fits in its memory.
 func (t *target) limit() {
 	f, room := t.fleet, 0.0
 	limits := make([]float64, len(f.copies))
@@ -40,7 +39,7 @@ func (t *target) limit() {
 		}
 	}
 	full := max(fullTo, min(1, (primaries+copies)/room))
-	part := make([]float64, len(limits)) // by node: the part of its weight that fits
+	part := make([]float64, len(limits)) // fraction of each node's weight that fits
 	for i := range part {
 		part[i] = 1
 	}
@@ -63,9 +62,9 @@ func (t *target) limit() {
 		}
 	}
 	if slices.Min(part) == 1 {
-		return // no weight is altered where all fits
+		return // everything fits
 	}
-	largest := slices.Max(part) // if the data does not fit anywhere, no node keeps its whole weight
+	largest := slices.Max(part) // normalize, in case every node was reduced
 	for i := range part {
 		if f.primary[i] > 0 {
 			f.primary[i] = max(1, int(math.Round(float64(f.primary[i])*part[i]/largest*weightUnit)))
@@ -74,8 +73,8 @@ func (t *target) limit() {
 	}
 }
 
-// Overfull is the first node that a plan would give more bytes than it may have, and more than it has now; None if there
-// is none. A twentieth too much is allowed: loads may differ from their shares by that, and eviction sees to it.
+// Overfull returns the first node that the plan grows beyond its memory limit, or None. It allows 5% extra, which is
+// within the balancing tolerance and is handled by eviction.
 func (p *MovePlan) Overfull(limits []int64) Index {
 	for i := range p.Nodes {
 		before, after := p.Nodes[i].Before.Memory, p.Nodes[i].After.Memory

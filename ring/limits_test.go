@@ -2,12 +2,12 @@ package ring
 
 import "testing"
 
-// TestLimits holds that a plan gives no node more than it may have, where all fits, and keeps the others even.
+// TestLimits checks that a plan respects memory limits whenever the data fits.
 func TestLimits(t *testing.T) {
 	const mb = 1 << 20
 	for _, c := range []struct {
 		name   string
-		limits []int64 // MB, by the order of joining
+		limits []int64 // in MB, in join order
 		bytes  int64   // MB of primaries
 		fits   bool
 	}{

@@ -8,35 +8,34 @@ import (
 	"strings"
 )
 
-// Map says which node has what. It is a value: nobody changes a map that others can see, and [Map.Apply] makes the next
-// one. The zero Map is not useful; start with [NewMap].
+// Map is the cluster map, which assigns slots to nodes. A published Map is immutable; [Map.Apply] returns the next one.
+// Use [NewMap] instead of the zero value.
 type Map struct {
-	Epoch     uint64      // the version; one more with each batch of changes. 0 = nothing has been agreed yet
-	ClusterID string      // what tells two clusters apart; "" until a Form change
-	HashKey   HashKey     // the cluster's secret for hashing keys; zero until a Form change, and in clusters older than it
-	Nodes     []Node      // sorted by ID
-	Rebalance *Rebalance  // under way, or the last; nil when there has been none
-	Agreed    *Agreed     // how many copies slots have; nil = as many as the settings of all nodes say
-	Settings  []Setting   // of the whole cluster, sorted by name
-	made      making      // what Apply knows of the map
-	Slots     [Slots]Slot // indexed by slot: the way of a request is m.Slots[slot].Primary; last, as the garbage collector looks at what is before it
+	Epoch     uint64     // incremented by each batch of changes; 0 before the first
+	ClusterID string     // set by Form
+	HashKey   HashKey    // set by Form; zero in clusters from older versions
+	Nodes     []Node     // sorted by ID
+	Rebalance *Rebalance // the running or most recent rebalance, or nil
+	Agreed    *Agreed    // the replica count; if nil, the nodes' flags apply
+	Settings  []Setting  // cluster-wide settings, sorted by name
+	made      making
+	Slots     [Slots]Slot // last, so that the garbage collector does not scan it
 }
 
-// Slot is one slot's replica set. Indices are places in [Map.Nodes].
+// Slot is one slot's replica set, as indexes into [Map.Nodes].
 type Slot struct {
 	Primary      Index              // executes the slot's commands; None only before its first assignment
-	Next         Index              // the node that a handoff is under way to, or None
-	Replicas     [MaxReplicas]Index // holders of copies, in no order that matters (see Heirs); None beyond ReplicaCount
-	ReplicaCount uint8              // how many of Replicas count, 0..MaxReplicas
+	Next         Index              // target of the handoff in progress, or None
+	Replicas     [MaxReplicas]Index // unordered; None beyond ReplicaCount
+	ReplicaCount uint8              // 0..MaxReplicas
 	InSync       uint8              // bit i: Replicas[i] has every acknowledged write
-	Fresh        bool               // the term began with an empty slot: data that the primary had of it before Epoch must not be served
-	Epoch        uint64             // epoch of the map in which Primary last changed: the primary's term
+	Fresh        bool               // the term began empty: data from before Epoch must not be served
+	Epoch        uint64             // the primary's term: the map epoch at which it was assigned
 }
 
-// unassigned is a slot that nobody has been given yet.
 var unassigned = Slot{Primary: None, Next: None, Replicas: [MaxReplicas]Index{None, None, None, None}}
 
-// NewMap is the map before anything has been agreed: epoch 0, no nodes, no slot assigned.
+// NewMap returns an empty map with epoch 0, no nodes and no assigned slots.
 func NewMap() *Map {
 	m := new(Map)
 	for i := range m.Slots {
@@ -45,7 +44,7 @@ func NewMap() *Map {
 	return m
 }
 
-// IndexOf is the place of the node with that id in m.Nodes, or None.
+// IndexOf returns the index of node id in m.Nodes, or None.
 func (m *Map) IndexOf(id NodeID) Index {
 	i, found := m.find(id)
 	if !found {
@@ -54,12 +53,12 @@ func (m *Map) IndexOf(id NodeID) Index {
 	return Index(i)
 }
 
-// find is the place of id in m.Nodes, or where it would be.
+// find returns the index of id in m.Nodes, or its insertion point.
 func (m *Map) find(id NodeID) (int, bool) {
 	return slices.BinarySearchFunc(m.Nodes, id, func(n Node, id NodeID) int { return strings.Compare(string(n.ID), string(id)) })
 }
 
-// Node is the node at i, or nil for None and for places that m does not have.
+// Node returns the node at i, or nil if i is None or out of range.
 func (m *Map) Node(i Index) *Node {
 	if i < 0 || int(i) >= len(m.Nodes) {
 		return nil
@@ -67,7 +66,7 @@ func (m *Map) Node(i Index) *Node {
 	return &m.Nodes[i]
 }
 
-// ID is the id of the node at i, or "" for None and for places that m does not have.
+// ID returns the ID of the node at i, or "" if i is None or out of range.
 func (m *Map) ID(i Index) NodeID {
 	if n := m.Node(i); n != nil {
 		return n.ID
@@ -75,10 +74,10 @@ func (m *Map) ID(i Index) NodeID {
 	return ""
 }
 
-// PrimaryOf is the node that executes commands on slot, or nil when it is unassigned.
+// PrimaryOf returns the slot's primary, or nil if the slot is unassigned.
 func (m *Map) PrimaryOf(slot uint16) *Node { return m.Node(m.Slots[slot].Primary) }
 
-// MinInSync is the number of in-sync replicas of the slot that has fewest.
+// MinInSync returns the lowest number of in-sync replicas of any slot.
 func (m *Map) MinInSync() int {
 	least := MaxReplicas
 	for slot := range m.Slots {
@@ -87,7 +86,7 @@ func (m *Map) MinInSync() int {
 	return least
 }
 
-// Members lists the nodes that should have slots: all that are not being drained, or all nodes if every one of them is.
+// Members returns the nodes that are not draining, or all nodes if all are draining.
 func (m *Map) Members() []Member {
 	members := make([]Member, 0, len(m.Nodes))
 	for _, all := range []bool{false, true} {
@@ -103,10 +102,10 @@ func (m *Map) Members() []Member {
 	return members
 }
 
-// Count is what one node holds.
+// Count is the number of slots that a node holds in each role.
 type Count struct{ Primaries, Replicas, InSync int }
 
-// Counts is what each node of m holds, by place in m.Nodes. It is the caller's own.
+// Counts returns the slot counts by node index. The caller may modify the result.
 func (m *Map) Counts() []Count {
 	if m.made.epoch == m.Epoch && m.made.counts != nil {
 		return slices.Clone(m.made.counts)
@@ -118,7 +117,7 @@ func (m *Map) Counts() []Count {
 	return counts
 }
 
-// count adds to counts what s has its nodes hold, by times.
+// count adds by to the counts of the slot's nodes.
 func (s *Slot) count(counts []Count, by int) {
 	if s.Primary != None {
 		counts[s.Primary].Primaries += by
@@ -129,10 +128,10 @@ func (s *Slot) count(counts []Count, by int) {
 	}
 }
 
-// Copies is the replicas of s, a view of its array.
+// Copies returns the slot's replicas. The slice aliases s.Replicas.
 func (s *Slot) Copies() []Index { return s.Replicas[:s.ReplicaCount] }
 
-// ReplicaAt is the position of node i among the replicas of s, or -1.
+// ReplicaAt returns the position of node i in s.Replicas, or -1.
 func (s *Slot) ReplicaAt(i Index) int { return slices.Index(s.Copies(), i) }
 
 // IsInSync reports whether node i is a replica of s that has every acknowledged write.
@@ -141,7 +140,7 @@ func (s *Slot) IsInSync(i Index) bool {
 	return at >= 0 && s.InSync>>at&1 == 1
 }
 
-// addReplica appends node i to the replicas, out of sync. The caller has checked that there is room and that i is not one.
+// addReplica appends an out-of-sync replica. The set must not be full or already contain i.
 func (s *Slot) addReplica(i Index) {
 	s.Replicas[s.ReplicaCount] = i
 	s.ReplicaCount++
@@ -156,7 +155,7 @@ func (s *Slot) dropReplica(at int) {
 	s.InSync = below | s.InSync>>(at+1)<<at
 }
 
-// clone is a copy of m that may be altered until it is published.
+// clone returns a copy of m that may be modified until it is published.
 func (m *Map) clone() *Map {
 	c := new(Map)
 	*c = *m
@@ -165,10 +164,10 @@ func (m *Map) clone() *Map {
 	return c
 }
 
-// ErrMap is what every error about a map that breaks its own rules wraps.
+// ErrMap is wrapped by all errors from Map.Validate.
 var ErrMap = errors.New("ring: bad map")
 
-// Validate checks every rule that a map keeps. All maps that Apply and UnmarshalMap give are valid.
+// Validate checks the map's invariants. Apply and UnmarshalMap return only valid maps.
 func (m *Map) Validate() error {
 	if !printable(m.ClusterID, MaxClusterID) {
 		return fmt.Errorf("%w: cluster id %.100q", ErrMap, m.ClusterID)
@@ -205,7 +204,6 @@ func (m *Map) Validate() error {
 	return nil
 }
 
-// validate checks one slot of a map with that many nodes and that epoch.
 func (s *Slot) validate(nodes int, epoch uint64) error {
 	known := func(i Index) bool { return i >= 0 && int(i) < nodes }
 	if s.Primary == None {

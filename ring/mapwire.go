@@ -3,33 +3,33 @@ package ring
 import "fmt"
 
 const (
-	// The first byte of an encoded map. What older clusters do not have is not written, so that their maps are as they always were.
+	// The first byte of an encoded map. Unused features are omitted, so that older versions can still read the map.
 	mapVersion         = 1
 	mapVersionKeyed    = 2  // the hash key follows the cluster id
 	mapVersionInc      = 3  // as 1, with incarnations and fresh slots
 	mapVersionKeyedInc = 4  // as 2, with incarnations and fresh slots
-	mapVersionMoving   = 4  // added to any of these: a rebalance follows the slots
-	mapVersionAgreed   = 8  // added to any of all these: what is agreed on copies follows
-	mapVersionSettings = 16 // added to any of all these: the settings of the cluster follow at the end
+	mapVersionMoving   = 4  // added if a rebalance follows the slots
+	mapVersionAgreed   = 8  // added if Map.Agreed follows
+	mapVersionSettings = 16 // added if Map.Settings follows
 
-	// slotFresh is the bit above the in-sync set of a fresh slot, from version 3 on.
+	// slotFresh encodes Slot.Fresh in the bit above the in-sync set, from version 3 on.
 	slotFresh = 1 << MaxReplicas
 
-	// MaxMapBytes bounds an encoded map. The largest that a cluster can have, MaxNodes nodes with the longest names and slots that
-	// all differ, takes 1.01 MB, and with a rebalance of every slot 1.5 MB; usual ones 16 KB (three nodes), 22 KB (ten), 100 KB (a hundred).
+	// MaxMapBytes limits an encoded map. The worst case takes 1.01 MB, or 1.5 MB with a rebalance of every slot.
+	// Typical sizes are 16 KB for three nodes, 22 KB for ten, and 100 KB for a hundred.
 	MaxMapBytes = 2 << 20
 )
 
-// MarshalBinary is m as bytes:
+// MarshalBinary implements [encoding.BinaryMarshaler] and never fails. The format is:
 //
-//	version | epoch | cluster id | hash key (versions 2, 4) | nodes | nodes x (20-byte id | fields | incarnation (versions 3, 4))
-//	| states | states x (primary+1 | next+1 | replicas | each | in-sync bits, with the fresh bit (versions 3, 4) | term)
+//	version | epoch | cluster id | hash key (versions 2, 4)
+//	| nodes | nodes x (20-byte id | fields | incarnation (versions 3, 4))
+//	| states | states x (primary+1 | next+1 | replicas | each | in-sync bits, fresh bit (versions 3, 4) | term)
 //	| for each run of slots: state<<1 | 1 if a length follows | length-2
-//	| rebalance (versions 5 to 8, 13 to 16) | copies | copies by the settings (versions 9 to 16)
+//	| rebalance (versions 5 to 8, 13 to 16) | replica count | replicas flag (versions 9 to 16)
 //	| settings | settings x (name | value | flag) (versions 17 to 32, which are otherwise as 1 to 16)
 //
-// Few slots have a state of their own: a state is a pair of nodes, mostly. So the states are listed once, in the order in
-// which slots name them. The error is always nil; it is there for [encoding.BinaryMarshaler].
+// Many slots have the same state, so each distinct state is listed once, in order of first use.
 func (m *Map) MarshalBinary() ([]byte, error) {
 	e := encoder{buf: make([]byte, 0, 2*Slots)}
 	counted, keyed := m.counted(), !m.HashKey.IsZero()
@@ -104,7 +104,7 @@ func (m *Map) MarshalBinary() ([]byte, error) {
 	return e.buf, nil
 }
 
-// counted reports whether m has what only versions 3 and 4 can say.
+// needsV3 reports whether m has incarnations or fresh slots, which versions 1 and 2 cannot encode.
 func (m *Map) counted() bool {
 	for i := range m.Nodes {
 		if m.Nodes[i].Incarnation != 0 {
@@ -178,7 +178,7 @@ func UnmarshalMap(p []byte) (*Map, error) {
 		}
 	}
 	if counted && d.err == nil && !m.counted() {
-		d.fail("version %d of a map that needs it not", version) // a value has one encoding
+		d.fail("version %d of a map that needs it not", version) // the encoding must be canonical
 	}
 	if moving && d.err == nil {
 		m.Rebalance = d.rebalance()
@@ -198,7 +198,6 @@ func UnmarshalMap(p []byte) (*Map, error) {
 	return m, nil
 }
 
-// slot appends one slot's state.
 func (e *encoder) slot(s *Slot) {
 	e.uint(uint64(s.Primary + 1))
 	e.uint(uint64(s.Next + 1))
@@ -214,7 +213,7 @@ func (e *encoder) slot(s *Slot) {
 	e.uint(s.Epoch)
 }
 
-// slot reads what encoder.slot wrote; fresh slots are there in some versions only.
+// slot reads a slot's state. The fresh bit is accepted only if fresh is set.
 func (d *decoder) slot(fresh bool) Slot {
 	s := unassigned
 	s.Primary = Index(d.uint(MaxNodes, "primary")) - 1

@@ -8,13 +8,13 @@ import (
 	"strings"
 )
 
-// NodeID names a node for ever: 40 lower-case hex digits, kept in the node's data directory.
+// NodeID is a node's persistent ID: 40 lower-case hex digits, stored in its data directory.
 type NodeID string
 
 // nodeIDBytes is the length of a NodeID before it is written as hex.
 const nodeIDBytes = 20
 
-// NewNodeID is a new random id. It never fails: without a source of randomness the process ends.
+// NewNodeID returns a random ID. The process crashes if the system has no source of randomness.
 func NewNodeID() NodeID {
 	var raw [nodeIDBytes]byte
 	rand.Read(raw[:]) // never returns an error, see crypto/rand
@@ -34,10 +34,10 @@ func (id NodeID) Valid() bool {
 	return true
 }
 
-// Short is the first eight digits, for logs and tables.
+// Short returns the first eight digits, for logs and tables.
 func (id NodeID) Short() string { return string(id[:min(8, len(id))]) }
 
-// Index is the place of a node in [Map.Nodes]. It means nothing without its map: the next map may have other places.
+// Index is a node's position in [Map.Nodes]. It is valid only for that map.
 type Index int16
 
 // None is the Index of no node.
@@ -46,18 +46,18 @@ const None Index = -1
 // Node is a member of the cluster as the map knows it.
 type Node struct {
 	ID       NodeID
-	Addr     string // where clients reach it, host:port
-	Bus      string // where nodes reach it, host:port
-	Weight   int    // its share of the primaries relative to others, 0..MaxWeight; 0 is a standby that holds replicas only
-	Zone     string // nodes of one zone fail together; "" is a zone like any other
-	Draining bool   // it is being emptied and gets no slots
+	Addr     string // client host:port
+	Bus      string // cluster bus host:port
+	Weight   int    // relative share of primary slots, 0..MaxWeight; 0 is a standby with replicas only
+	Zone     string // failure domain; "" is a zone like any other
+	Draining bool   // the node is being emptied and gets no slots
 
-	// Incarnation names a start of the node, and is larger than those of earlier starts. What a node holds is in memory alone, so the map's word on what it
-	// holds is about the process of this incarnation. 0 = written before they were counted.
+	// Incarnation increases with each start of the node. Data lives in memory, so the map's slot assignments hold only
+	// for this incarnation. It is 0 in maps from older versions.
 	Incarnation uint64
 }
 
-// ErrNode is what every error about a node's own fields wraps.
+// ErrNode is wrapped by all errors from Node.Validate.
 var ErrNode = errors.New("ring: bad node")
 
 // Validate checks the fields of n alone.
@@ -79,8 +79,8 @@ func (n *Node) Validate() error {
 	return nil
 }
 
-// printable reports whether s has at most limit bytes, all of them ASCII that shows: it goes into lines of text for clients,
-// where a space or a line break would forge a field.
+// printable reports whether s has at most limit bytes, all visible ASCII. These strings appear in text replies, where a
+// space or line break could forge a field.
 func printable(s string, limit int) bool {
 	return len(s) <= limit && strings.IndexFunc(s, func(r rune) bool { return r <= ' ' || r > '~' }) < 0
 }

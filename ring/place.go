@@ -11,33 +11,23 @@ import (
 	"github.com/buraksezer/consistent"
 )
 
-// # Placement
+// Each slot's preferred primary comes from consistent hashing with bounded loads (Mirrokni, Thorup, Zadimoghaddam,
+// https://arxiv.org/abs/1608.01350). It depends only on the set of members, so all nodes compute the same result, and
+// adding a member changes little. A node of weight w appears as w ring members.
 //
-// The ring says whom each slot prefers, from nothing but the set of members; so every node computes the same, and a member
-// more or less changes little. It is the ring of consistent hashing with bounded loads (Mirrokni, Thorup, Zadimoghaddam,
-// https://arxiv.org/abs/1608.01350): each member stands at many points of a circle of hashes, a slot belongs to the first
-// point at or after its own hash whose member has room.
-//
-// A node of weight w is w members of the ring, which bound their loads one by one, so that its share is w times as large.
-//
-// It places runs of neighbouring slots (see neighbours.go). So a node may be one run away from its share, and Target evens
-// that out. The ring has no say in where copies are: see copies.go.
-//
-// Rejected: the library's GetClosestN for copies, because it gives all slots of a node the same successor; its Add and Remove, because Remove may panic, and the
-// result would depend on what came and went before; and a higher ringLoad, because nodes would be up to a sixth from their share.
+// The ring assigns runs of adjacent slots, so a node may be one run off its share, which Target corrects. Replicas are
+// placed in replicas.go, because the library's GetClosestN gives all of a node's slots the same successor.
 
 const (
-	// ringLoad bounds a ring member's runs to this multiple of the mean, rounded up.
+	// ringLoad caps a member's runs at this multiple of the mean. A higher value left nodes up to 1/6 off their share.
 	ringLoad = 1.0
 
-	// maxRingMembers bounds the members of the ring. Beyond it weights are scaled down: the library sorts all points
-	// for each member that it adds, so the time grows with the square of the members.
+	// maxRingMembers is the total above which weights are scaled down, because building the ring takes quadratic time.
 	maxRingMembers = 1024
 )
 
-// pointsOf is at how many points each of that many ring members stands. More points make the ring change less when a member
-// comes; fewer make it quicker to build (see maxRingMembers). The steps are wide, because crossing one alters the
-// preferences of most slots.
+// pointsOf returns the number of virtual nodes per ring member. More make the ring more stable, and fewer make it
+// faster to build. The value changes rarely, because a change moves most slots.
 func pointsOf(members int) int {
 	switch {
 	case members <= 256:
@@ -47,10 +37,10 @@ func pointsOf(members int) int {
 	}
 }
 
-// runsPerMember is at least how many runs of neighbouring slots each ring member gets.
+// runsPerMember is the minimum average number of slot runs per ring member.
 const runsPerMember = 8
 
-// runOf is how many neighbouring slots the ring places together when it has that many members.
+// runLength returns how many adjacent slots the ring assigns as one unit.
 func runOf(members int) int {
 	run := Slots / 2
 	for run > 1 && Slots/run < members*runsPerMember {
@@ -59,17 +49,17 @@ func runOf(members int) int {
 	return run
 }
 
-// Placement is whom each slot prefers.
+// Placement is the hash ring's preferred primary for each slot.
 type Placement struct {
-	Members []Member     // sorted by ID; what the indices below are places in
-	Primary [Slots]Index // the preferred primary
+	Members []Member     // sorted by ID
+	Primary [Slots]Index // indexes into Members
 }
 
-// ErrPlace is what every error of Place and Target wraps.
+// ErrPlace is wrapped by all errors from Place and Target.
 var ErrPlace = errors.New("ring: cannot place")
 
-// Place asks the ring for the preferred primary of each slot. The order of members does not matter. It fails without members, with more than MaxNodes, and
-// with bad or repeated ones.
+// Place computes each slot's preferred primary, independent of the order of members. It requires 1 to MaxNodes valid,
+// distinct members.
 func Place(members []Member) (*Placement, error) {
 	switch {
 	case len(members) == 0:
@@ -92,8 +82,7 @@ func Place(members []Member) (*Placement, error) {
 	return p, nil
 }
 
-// ringParts is how many members of the ring each node is: its weight, the common divisor taken out, scaled down to
-// maxRingMembers. A standby is none.
+// ringParts returns each node's number of ring members: its weight divided by the GCD, scaled down to maxRingMembers.
 func ringParts(weight []int) []int {
 	divisor, total := 0, 0
 	for _, w := range weight {
@@ -112,7 +101,6 @@ func ringParts(weight []int) []int {
 	return parts
 }
 
-// ringMember is one of a node's members of the ring.
 type ringMember struct {
 	node Index
 	name string
@@ -122,17 +110,15 @@ func newRingMember(node int, id NodeID, part int) ringMember {
 	return ringMember{Index(node), string(id) + "/" + strconv.Itoa(part)}
 }
 
-// String is the name that the library hashes.
+// String returns the name that the library hashes.
 func (m ringMember) String() string { return m.name }
 
-// ringHasher gives the library its hash.
 type ringHasher struct{}
 
-// Sum64 is Hash.
 func (ringHasher) Sum64(p []byte) uint64 { return Hash(p) }
 
-// placePrimaries asks the library. The ring is always built anew: Remove has been seen to panic, and a ring that has
-// grown step by step need not be the one that New gives.
+// placePrimaries always builds a new ring: the library's Remove can panic, and incremental updates would make the
+// result depend on history.
 func (p *Placement) placePrimaries(parts []int) {
 	var members []consistent.Member
 	for i, n := range parts {

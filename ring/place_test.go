@@ -33,8 +33,8 @@ func TestPlaceRefuses(t *testing.T) {
 	}
 }
 
-// TestFreshIsFair holds what a fresh cluster of equal nodes is: all slots owned, each node within 5 % of its share, of copies too, and the copies of
-// each node's slots spread over all others within 25 %.
+// TestFreshIsFair checks that equal nodes get their share of primaries and replicas within 5%, and that each node's
+// replicas are spread over all others within 25%.
 func TestFreshIsFair(t *testing.T) {
 	for _, n := range sizes() {
 		m := settledMap(t, testMembers(uint64(n), n), 2)
@@ -53,7 +53,7 @@ func TestFreshIsFair(t *testing.T) {
 			fair := 2 * float64(m.Counts()[i].Primaries) / float64(n-1)
 			for j, got := range row {
 				if off := math.Abs(float64(got)/fair - 1); i != j && off > 0.25 {
-					t.Errorf("%d nodes: of the copies of %d, %d are at %d: off by %.2f", n, i, got, j, off)
+					t.Errorf("%d nodes: of the replicas of %d, %d are at %d: off by %.2f", n, i, got, j, off)
 				}
 			}
 		}
@@ -117,7 +117,7 @@ func TestFreshZones(t *testing.T) {
 	for name, test := range map[string]struct {
 		members  []Member
 		replicas int
-		apart    int // zones that each slot's holders are in
+		apart    int // distinct zones per slot
 	}{
 		"one zone":               {zoned("a", "a", "a"), 1, 1},
 		"two":                    {zoned("a", "a", "b", "b"), 1, 2},
@@ -141,7 +141,7 @@ func TestFreshZones(t *testing.T) {
 	}
 }
 
-// TestPlaceIsTheRing holds that what a fresh cluster has is mostly what the consistent-hash ring prefers, and that a node more changes little of that.
+// TestPlaceIsTheRing logs how far a new cluster deviates from the hash ring, and how much an added node changes it.
 func TestPlaceIsTheRing(t *testing.T) {
 	for _, n := range sizes() {
 		members := testMembers(uint64(n), n+1)

@@ -6,53 +6,50 @@ import (
 	"slices"
 )
 
-// Move is what happens to one slot. Indices are places in the nodes of both maps, which are the same.
+// Move is the change to one slot between two maps with the same nodes.
 type Move struct {
 	Slot uint16
-	From Index   // the primary now; None when the slot has none
-	To   Index   // the primary then; the same as From when only copies change
+	From Index   // the old primary, or None
+	To   Index   // the new primary; equals From if only replicas change
 	Keep bool    // From stays as a replica; it has the data
 	Add  []Index // other nodes that become replicas
-	Drop []Index // replicas now that hold nothing then
-	Load []Index // nodes that must be sent the whole slot: Add, and To when it has no copy in sync
+	Drop []Index // replicas that give up the slot
+	Load []Index // nodes that need a full sync: Add, and To unless it is in sync
 }
 
 // Moved reports whether the primary changes.
 func (m *Move) Moved() bool { return m.From != m.To }
 
-// Holding is what a node has.
+// Holding is a node's slot counts and load.
 type Holding struct {
 	Count
-	Cost         // of its primaries; zero where it is not known what slots carry
-	Memory int64 // bytes of its primaries and copies together
+	Cost         // total of the primary slots; zero if costs are unknown
+	Memory int64 // bytes in primary and replica slots
 }
 
 // NodePlan is what a plan means for one node.
 type NodePlan struct {
 	ID            NodeID
 	Before, After Holding
-	In, Out       int   // primaries that come and go
-	Load          int   // slots whose data the node must be sent
-	LoadBytes     int64 // of them
+	In, Out       int   // primary slots gained and lost
+	Load          int   // slots received by full sync
+	LoadBytes     int64 // total size of those slots
 }
 
-// MovePlan is the way from one map to another.
+// MovePlan lists the moves from one map to another.
 type MovePlan struct {
-	Moves     []Move     // in the order in which to make them
-	Nodes     []NodePlan // by place in the maps
+	Moves     []Move     // in execution order
+	Nodes     []NodePlan // by node index
 	Primaries int        // moves that change a primary
-	Loads     int        // whole slots that are sent from node to node
-	LoadBytes int64      // of them
+	Loads     int        // number of full syncs of a slot
+	LoadBytes int64      // total size of the full syncs
 }
 
-// Plan lists the moves that lead from cur to want, a map with the same nodes, such as [Target] gives. One move a slot
-// that differs: nothing moves twice. The order of replicas within a slot is no difference, nor is who is in sync.
+// Plan returns one move for each slot that differs between cur and want, ignoring replica order and in-sync state.
+// costs is optional and only affects the totals. Plan returns ErrPlace if the maps have different nodes.
 //
-// First come the moves that send no data; they help at once. The others follow in an order that takes the receiving nodes in
-// turn, so that running the first few side by side never makes all wait for one node.
-//
-// costs is what each slot carries, for the figures of the plan; nil = unknown.
-// It fails with ErrPlace when the maps have different nodes.
+// Moves that copy no data come first. The rest are ordered round-robin by receiver, so that concurrent moves do not all
+// wait for one node.
 func Plan(cur, want *Map, costs *[Slots]Cost) (*MovePlan, error) {
 	if !slices.EqualFunc(cur.Nodes, want.Nodes, func(a, b Node) bool { return a.ID == b.ID }) {
 		return nil, fmt.Errorf("%w: a plan between maps of different nodes", ErrPlace)
@@ -78,7 +75,7 @@ func Plan(cur, want *Map, costs *[Slots]Cost) (*MovePlan, error) {
 	return p, nil
 }
 
-// difference is the move from one state of a slot to another.
+// difference returns the move from slot state a to b, and whether they differ.
 func difference(a, b *Slot) (Move, bool) {
 	m := Move{From: a.Primary, To: b.Primary}
 	if m.Moved() && m.To != None && m.From != None && !a.IsInSync(m.To) {
@@ -102,11 +99,10 @@ func difference(a, b *Slot) (Move, bool) {
 			m.Drop = append(m.Drop, r)
 		}
 	}
-	leaves := a.Next != None && a.Next != b.Primary // it is being handed over to a node that is not to have it
+	leaves := a.Next != None && a.Next != b.Primary // a handoff to the wrong node is in progress
 	return m, m.Moved() || leaves || len(m.Add)+len(m.Drop) > 0
 }
 
-// holdings is what each node of m has.
 func holdings(m *Map, costs *[Slots]Cost) []Holding {
 	h := make([]Holding, len(m.Nodes))
 	for i, c := range m.Counts() {
@@ -127,7 +123,7 @@ func holdings(m *Map, costs *[Slots]Cost) []Holding {
 	return h
 }
 
-// tally adds a move of a slot of so many bytes to the sums.
+// tally adds a move of a slot of the given size to the plan's totals.
 func (p *MovePlan) tally(m *Move, bytes int64) {
 	if m.Moved() {
 		p.Primaries++
@@ -146,10 +142,9 @@ func (p *MovePlan) tally(m *Move, bytes int64) {
 	}
 }
 
-// order sorts the moves.
 func (p *MovePlan) order() {
 	type key struct{ loads, turn, slot int }
-	turns := make([]int, len(p.Nodes)) // of each receiver: its moves so far
+	turns := make([]int, len(p.Nodes)) // moves per receiver so far
 	keys := make([]key, Slots)
 	for i := range p.Moves {
 		m := &p.Moves[i]

@@ -36,7 +36,7 @@ func TestPlanMoves(t *testing.T) {
 	}
 }
 
-// TestPlanTakesTurns holds that the first moves of a plan load all receivers alike.
+// TestPlanInterleavesReceivers checks that a plan's first moves are spread evenly over the receivers.
 func TestPlanTakesTurns(t *testing.T) {
 	members := testMembers(15, 5)
 	m := withNodes(t, settledMap(t, members[:2], 0), members[2:]...)
@@ -52,7 +52,7 @@ func TestPlanTakesTurns(t *testing.T) {
 	}
 }
 
-// planChanges is a plan carried out at one blow, as changes.
+// planChanges returns the changes that execute a plan in one batch.
 func planChanges(m *Map, plan *MovePlan) []Change {
 	ids := func(list []Index) (names []NodeID) {
 		for _, i := range list {
@@ -77,7 +77,7 @@ func planChanges(m *Map, plan *MovePlan) []Change {
 	return changes
 }
 
-// TestPlanLeadsThere carries plans out, through the encoding of changes, and holds that the map becomes the target.
+// TestPlanReachesTarget checks that encoding, decoding and applying a plan yields the target map.
 func TestPlanLeadsThere(t *testing.T) {
 	members := testMembers(16, 6)
 	for replicas := range 3 {
@@ -89,15 +89,15 @@ func TestPlanLeadsThere(t *testing.T) {
 		changes := must(DecodeChanges(must(EncodeChanges(planChanges(m, plan)))(t)))(t)
 		got := must(m.Apply(changes...))(t)
 		if rest := must(testPlan(got, want))(t); len(rest.Moves) > 0 {
-			t.Errorf("%d copies: %d moves are left: %+v", replicas, len(rest.Moves), rest.Moves[0])
+			t.Errorf("%d replicas: %d moves are left: %+v", replicas, len(rest.Moves), rest.Moves[0])
 		}
 		if _, err := got.Apply(RemoveNode{members[0].ID}); err != nil {
-			t.Errorf("%d copies: the drained node can't go: %v", replicas, err)
+			t.Errorf("%d replicas: the drained node can't go: %v", replicas, err)
 		}
 	}
 }
 
-// TestPlanFigures holds what a plan says of slots that carry something.
+// TestPlanFigures checks a plan's key, byte and operation totals.
 func TestPlanFigures(t *testing.T) {
 	m, id := three(t)
 	want := must(m.Apply(
@@ -135,7 +135,7 @@ func BenchmarkPlan(b *testing.B) {
 	}
 }
 
-// BenchmarkApply changes all slots of a cluster of ten nodes, each by a change of its own or all by one.
+// BenchmarkApply assigns all slots of ten nodes, with one change per slot or a single change.
 func BenchmarkApply(b *testing.B) {
 	members := testMembers(1, 10)
 	empty := withNodes(b, NewMap(), members...)
@@ -154,7 +154,7 @@ func BenchmarkApply(b *testing.B) {
 	})
 }
 
-// TestPlanCallsBack holds that a slot which is being handed over to a node that is not to have it is part of a plan.
+// TestPlanCancelsHandoff checks that a plan includes slots that are being handed off to the wrong node.
 func TestPlanCallsBack(t *testing.T) {
 	m, id := three(t)
 	m = must(m.Apply(SetSlots{Slots: []SlotRange{{7, 9}}, From: id[0], Next: id[1]}))(t)

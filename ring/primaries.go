@@ -8,7 +8,7 @@ func (t *target) choosePrimaries() {
 	t.balance = nil
 	if t.weighs() {
 		t.balance = newBalance(t.goal.Costs, t.goal.Free, t.fleet, t.primary)
-		home := make([]Index, Slots) // it is asked for millions of times
+		home := make([]Index, Slots) // cached, because the search reads it millions of times
 		for slot := range home {
 			home[slot] = t.now(slot)
 		}
@@ -34,14 +34,14 @@ func (t *target) choosePrimaries() {
 	t.placeFree(room)
 }
 
-// weighs reports whether what slots carry decides where they go.
+// usesCosts reports whether placement considers slot sizes and loads.
 func (t *target) weighs() bool {
 	return t.goal.Costs != nil && !t.goal.Pinned &&
 		slices.ContainsFunc(t.goal.Costs[:], func(c Cost) bool { return c.Bytes > 0 || c.Ops > 0 })
 }
 
-// room is how many slots each node lacks; if it is negative, how many it has to give. If it is known what slots carry, no
-// node gives any as long as all have about their share: the balance decides by what the slots carry.
+// capacity returns how many slots each node must gain or, if negative, lose. With known costs, no node must lose any
+// while all counts are roughly fair, because the balancer then chooses the moves.
 func (t *target) room(held []int) []int {
 	room := t.fleet.quotas(held, t.goal.Pinned)
 	if t.balance != nil {
@@ -55,10 +55,10 @@ func (t *target) room(held []int) []int {
 	return room
 }
 
-// even lets the balance move slots with keys, all of which have a primary by now, and returns the room that is left for
-// slots without keys.
+// even runs the balancer on the non-empty slots, which must all be assigned, and returns the capacity left for empty
+// slots.
 func (t *target) even(room []int) []int {
-	const rounds = 8 // two are usual: the second finds that placing the slots without keys again changes nothing
+	const rounds = 8 // two usually suffice: the second confirms that nothing changes
 	for range rounds {
 		stepped := t.balance.search(room)
 		held := make([]int, len(room))
@@ -75,8 +75,8 @@ func (t *target) even(room []int) []int {
 	return room
 }
 
-// moveKeyed gives a primary to each slot with keys that has none, and takes slots from nodes that have too many. Slots
-// that would take a node away from its share of bytes or operations go last.
+// moveKeyed assigns non-empty slots that have no primary, or whose primary is over its quota. Moves that would skew
+// bytes or operations come last.
 func (t *target) moveKeyed(room []int) {
 	rounds := []func(slot int) Index{
 		func(slot int) Index {
@@ -121,12 +121,11 @@ func (t *target) moveKeyed(room []int) {
 	}
 }
 
-// shedding makes a node that gives slots away give some of each other node's copies. If they all came from one place,
-// another node would lose all its copies of this primary's slots, and new ones would have to be sent to make the numbers
-// even again.
+// shedding makes a primary give up slots proportionally across its replica nodes. Otherwise one node could lose all its
+// replicas of that primary, and restoring the balance would take full syncs.
 type shedding struct {
 	t    *target
-	left []int // [from*nodes+holder]: slots of from with a copy at holder that are still to go
+	left []int // at [from*nodes+holder]: slots of from, replicated on holder, that may still move
 }
 
 func (t *target) newShedding(room []int) *shedding {
@@ -149,7 +148,7 @@ func (t *target) newShedding(room []int) *shedding {
 	return s
 }
 
-// may reports whether a slot should go, and counts it.
+// may reports whether the slot may move and, if so, counts it.
 func (s *shedding) may(slot int, from Index) bool {
 	if from == None {
 		return true
@@ -188,7 +187,7 @@ func (t *target) moveRound(room []int, receiver func(slot int) Index, fits func(
 	}
 }
 
-// placeFree gives the slots without keys their primaries: the preferred one, else the present one, else who has room.
+// placeFree assigns each empty slot to its preferred primary, else its current one, else any node with capacity.
 func (t *target) placeFree(room []int) {
 	rounds := []func(slot int) Index{t.prefers, t.now, func(slot int) Index { return t.roomiest(slot, room) }}
 	for _, receiver := range rounds {
@@ -204,7 +203,7 @@ func (t *target) placeFree(room []int) {
 	}
 }
 
-// roomiest is the primary of the slot before if it has room, else the node with the most.
+// mostCapacity returns the previous slot's primary if it has capacity, or else the node with the most.
 func (t *target) roomiest(slot int, room []int) Index {
 	if slot > 0 {
 		if to := t.primary[slot-1]; to != None && room[to] > 0 {

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// RebalanceState is how a rebalance stands.
+// RebalanceState is the status of a rebalance.
 type RebalanceState uint8
 
 // The states of a rebalance.
@@ -16,7 +16,7 @@ const (
 	RebalanceCancelled
 )
 
-// String is the state's name.
+// String returns the state's name.
 func (s RebalanceState) String() string {
 	switch s {
 	case RebalanceRunning:
@@ -32,51 +32,49 @@ func (s RebalanceState) String() string {
 // MaxRate bounds the rate of a rebalance in bytes per second: 1 TB, more than any network has.
 const MaxRate = 1 << 40
 
-// Rebalance is the plan that the cluster has agreed on, or the last one that it had: where slots are to be. It is in the
-// map. So the next leader goes on with it, and every node can tell how far it is. Maps share the value, and nobody changes
-// it.
+// Rebalance is a committed rebalance plan. It is stored in the map, so that a new leader can resume it and every node
+// can compute its progress. It is immutable and shared between maps.
 type Rebalance struct {
 	ID    uint64 // the epoch in which it began
 	State RebalanceState
-	Rate  int64 // the most bytes per second that each node should send for it; 0 = no bound
+	Rate  int64 // bytes per second that each node may send; 0 means no limit
 	Began int64 // unix ms, by the clock of the leader
 	Ended int64 // unix ms; 0 while it runs
 
-	// What it was about when it began, and when it has ended what of that was reached.
+	// The planned totals and, once the rebalance has ended, the completed part.
 	Slots, SlotsDone int
-	Bytes, BytesDone int64 // to be sent from node to node
+	Bytes, BytesDone int64 // bytes to copy between nodes
 
-	Nodes []NodeID   // that Goals speak of, ascending
-	Goals []SlotGoal // ascending by slot; none once it has ended
+	Nodes []NodeID   // the nodes that Goals refers to, sorted
+	Goals []SlotGoal // sorted by slot; nil once the rebalance has ended
 }
 
-// SlotGoal is where one slot is to be. Indices are places in [Rebalance].Nodes.
+// SlotGoal is one slot's target placement, as indexes into [Rebalance].Nodes.
 type SlotGoal struct {
 	Slot         uint16
 	ReplicaCount uint8
 	Primary      Index
-	Replicas     [MaxReplicas]Index // in no order that matters; None beyond ReplicaCount
-	Bytes        int64              // that reaching it sends
+	Replicas     [MaxReplicas]Index // unordered; None beyond ReplicaCount
+	Bytes        int64              // bytes to copy to reach the goal
 }
 
-// Copies is the replicas of g, a view of its array.
+// Copies returns the goal's replicas. The slice aliases g.Replicas.
 func (g *SlotGoal) Copies() []Index { return g.Replicas[:g.ReplicaCount] }
 
-// Running reports whether r is under way; nil is not.
+// Running reports whether r is in progress. r may be nil.
 func (r *Rebalance) Running() bool { return r != nil && r.State == RebalanceRunning }
 
-// StartRebalance begins a rebalance: ID, State and the sums of the Rebalance are the map's to set. It is refused with ErrRebalance
-// while one runs.
+// StartRebalance starts a rebalance, or fails with ErrRebalance if one is running. Apply sets ID, State and the totals.
 type StartRebalance struct{ Rebalance }
 
-// EndRebalance ends the rebalance of that id: cancelled, or done. Slots stay where they have come to.
+// EndRebalance marks the running rebalance as done or canceled. It moves no slots back.
 type EndRebalance struct {
 	ID        uint64
 	Cancelled bool
 	At        int64 // unix ms
 }
 
-// ErrRebalance is why a rebalance is not begun, or ended: another one runs, or that one does not.
+// ErrRebalance means that another rebalance is running, or that the one to end is not.
 var ErrRebalance = errors.New("ring: rebalance")
 
 func (c StartRebalance) apply(m *Map) error {
@@ -119,7 +117,6 @@ func (c EndRebalance) apply(m *Map) error {
 	return r.validate(m.Epoch)
 }
 
-// validate checks the rules that a rebalance keeps by itself.
 func (r *Rebalance) validate(epoch uint64) error {
 	switch {
 	case r.ID == 0 || r.ID > epoch:
@@ -164,7 +161,7 @@ func (r *Rebalance) validate(epoch uint64) error {
 	return nil
 }
 
-// maxCost bounds the bytes of one goal, so that sums cannot overflow: 16384 of them are 2^62.
+// maxCost limits the bytes of one goal, so that the total of 16384 goals (2^62) cannot overflow.
 const maxCost = 1 << 48
 
 func (g *SlotGoal) validate(nodes int) error {
@@ -186,8 +183,7 @@ func (g *SlotGoal) validate(nodes int) error {
 	return nil
 }
 
-// NewRebalance is the goals of a plan to lead from cur to want, two maps with the same nodes, for [StartRebalance]. bytes is what sending a slot
-// once costs.
+// NewRebalance builds the goals for [StartRebalance] from the moves that lead to want. bytes returns a slot's size.
 func NewRebalance(want *Map, moves []Move, bytes func(slot uint16) int64, rate, began int64) Rebalance {
 	r := Rebalance{Rate: rate, Began: began}
 	for i := range want.Nodes {
@@ -205,7 +201,7 @@ func NewRebalance(want *Map, moves []Move, bytes func(slot uint16) int64, rate, 
 	return r
 }
 
-// Places is where each of r.Nodes is in m.Nodes, or None.
+// Places returns the index in m.Nodes of each of r.Nodes, or None for a removed node.
 func (r *Rebalance) Places(m *Map) []Index {
 	place := make([]Index, len(r.Nodes))
 	for i, id := range r.Nodes {
@@ -214,10 +210,9 @@ func (r *Rebalance) Places(m *Map) []Index {
 	return place
 }
 
-// Met reports whether a slot is where the goal wants it, with all copies in sync and no handoff under way. place is
-// [Rebalance.Places]. The number of copies may have changed since the goal was made, and so may the number of nodes. So a
-// slot may also have fewer copies than the goal, if all of them are in the goal, or others in addition, up to the present
-// number.
+// Met reports whether a slot has reached the goal, with replicas in sync and no handoff open. place comes from
+// [Rebalance.Places]. The replica count or node count may have changed since planning, so the slot may have a subset of
+// the goal's replicas, or extra ones, to match replicas.
 func (g *SlotGoal) Met(s *Slot, place []Index, replicas int) bool {
 	if s.Primary != place[g.Primary] || s.Next != None {
 		return false
@@ -235,13 +230,13 @@ func (g *SlotGoal) Met(s *Slot, place []Index, replicas int) bool {
 	return complete >= min(copies, replicas) && others <= max(0, replicas-copies)
 }
 
-// Progress is how far a rebalance is.
+// Progress is the completed part of a rebalance.
 type Progress struct {
-	Slots int   // that are where they are to be
-	Bytes int64 // that reaching them has sent, by the plan
+	Slots int   // slots that have reached their goal
+	Bytes int64 // planned bytes of those slots
 }
 
-// Progress is how far the map's rebalance is; zero when there has been none.
+// Progress returns the progress of the running or most recent rebalance, or zero if there is none.
 func (m *Map) Progress() (p Progress) {
 	r := m.Rebalance
 	switch {
@@ -250,7 +245,7 @@ func (m *Map) Progress() (p Progress) {
 	case !r.Running():
 		return Progress{r.SlotsDone, r.BytesDone}
 	}
-	place, replicas := r.Places(m), MaxReplicas // where the map does not say how many copies there should be, others than the goal's are no matter
+	place, replicas := r.Places(m), MaxReplicas // without a stored replica count, allow any extra replicas
 	if m.Agreed != nil {
 		replicas = m.Agreed.Replicas
 	}

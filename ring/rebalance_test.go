@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// joined is a settled cluster of four nodes of which the last has just come, and where slots are to be.
+// joined returns a balanced map to which a fourth node was just added, with its target and plan.
 func joined(t testing.TB) (cur, want *Map, plan *MovePlan) {
 	t.Helper()
 	cur = withNodes(t, settledMap(t, testMembers(3, 3), 1), testMembers(3, 4)[3])
@@ -13,7 +13,7 @@ func joined(t testing.TB) (cur, want *Map, plan *MovePlan) {
 	return cur, want, must(testPlan(cur, want))(t)
 }
 
-// TestRebalance leads a cluster from one map to the other, goal by goal, and looks at the progress.
+// TestRebalance reaches the goals one by one and checks the reported progress.
 func TestRebalance(t *testing.T) {
 	cur, want, plan := joined(t)
 	r := NewRebalance(want, plan.Moves, func(slot uint16) int64 { return int64(slot) + 1 }, 5<<20, 1000)
@@ -69,7 +69,7 @@ func TestRebalance(t *testing.T) {
 	}
 }
 
-// TestGoalOfNodeThatLeft: nodes may leave while a rebalance runs. What was to go to them is never reached, and does no harm.
+// TestGoalOfNodeThatLeft checks that goals on a removed node are never met, and leave the map valid.
 func TestGoalOfNodeThatLeft(t *testing.T) {
 	cur, want, plan := joined(t)
 	m := must(cur.Apply(StartRebalance{NewRebalance(want, plan.Moves, func(uint16) int64 { return 1 }, 0, 0)}))(t)
@@ -111,7 +111,7 @@ func TestRefusedRebalances(t *testing.T) {
 	must(cur.Apply(StartRebalance{whole()}))(t)
 }
 
-// TestMetWithOtherReplicas: a goal asks for no more copies than slots should have by now, and takes none away that they should have.
+// TestMetWithOtherReplicas checks SlotGoal.Met after the replica count has changed.
 func TestMetWithOtherReplicas(t *testing.T) {
 	g := SlotGoal{Primary: 0, Replicas: [MaxReplicas]Index{1, 2, None, None}, ReplicaCount: 2}
 	place := []Index{0, 1, 2, 3}

@@ -1,13 +1,11 @@
 package ring
 
-// A rebalance as bytes:
+// The encoding of a rebalance lists each distinct goal state once, as the encoding of a map does:
 //
 //	id | state | rate | began | ended | slots | slots done | bytes | bytes done
-//	| nodes | nodes x 20-byte id | states | states x (primary | replicas | each) | goals | goals x (distance | state | bytes)
-//
-// Few goals have a state of their own, as in a map.
+//	| nodes | nodes x 20-byte id | states | states x (primary | replicas | each)
+//	| goals | goals x (distance | state | bytes)
 
-// rebalance appends r.
 func (e *encoder) rebalance(r *Rebalance) {
 	for _, v := range []uint64{
 		r.ID, uint64(r.State), uint64(r.Rate), uint64(r.Began), uint64(r.Ended), uint64(r.Slots), uint64(r.SlotsDone), uint64(r.Bytes), uint64(r.BytesDone),
@@ -50,10 +48,9 @@ func (e *encoder) rebalance(r *Rebalance) {
 	e.buf = append(e.buf, runs.buf...)
 }
 
-// maxInt64 bounds what is read into an int64.
 const maxInt64 = 1<<63 - 1
 
-// rebalance reads what encoder.rebalance wrote. Whether it makes sense is validate's to say.
+// rebalance decodes a rebalance. The caller must validate it.
 func (d *decoder) rebalance() *Rebalance {
 	r := &Rebalance{
 		ID: d.uint(1<<64-1, "rebalance"), State: RebalanceState(d.uint(uint64(RebalanceCancelled), "state of the rebalance")),
@@ -98,7 +95,7 @@ func (d *decoder) rebalance() *Rebalance {
 		after = slot + 1
 	}
 	if used != uint64(len(states)) {
-		d.fail("%d states of goals, %d in use", len(states), used) // a value has one encoding
+		d.fail("%d states of goals, %d in use", len(states), used) // the encoding must be canonical
 	}
 	return r
 }

@@ -1,15 +1,11 @@
-// Package ring says which nodes hold a key: key -> slot -> nodes.
+// Package ring maps keys to slots, and slots to nodes. It must not use the network, disk, clock or goroutines.
+//   - Hashing: [SlotOf] implements the Redis Cluster specification, and [HashKey] hashes keys within a slot.
+//   - Current state: [Map] is the immutable cluster map, with each slot's primary, replicas and in-sync set. Only a
+//     [Change] produces a new version.
+//   - Desired state: [Place] computes preferred primaries by consistent hashing. [Target] derives a balanced map that
+//     moves few slots, [Plan] lists the moves, and [Heirs] picks the successors of a failed primary.
 //
-// It is pure: no network, no disk, no clock, no goroutine. Three things live here.
-//
-//   - Hashing: [SlotOf] gives the slot of a key exactly as the Redis Cluster specification does, a [HashKey] its place there.
-//   - What is: [Map], an immutable value that says for each slot who is its primary, who holds copies and which copies are
-//     complete. A [Change] is one step from a map to the next; nothing else alters a map.
-//   - What should be: [Place] asks the consistent-hash ring which node each slot prefers. [Target] starts from the
-//     present map and that preference, and makes a map in which nodes are evenly loaded and few slots move. [Plan]
-//     lists the moves between two maps, and [Heirs] says which nodes take over the slots of a dead one.
-//
-// Everything is deterministic: two nodes that apply the same changes, or place the same members, get the same bytes.
+// Applying changes and placing slots are deterministic: the same input yields the same bytes on every node.
 package ring
 
 import (
@@ -22,12 +18,11 @@ const (
 	// Slots is the number of slots that the keys are divided into.
 	Slots = slots.Count
 
-	// MaxReplicas is the most copies of a slot beside its primary. Each costs a whole copy of the data and a message per
-	// write; more than four protect from nothing that four do not.
+	// MaxReplicas is the maximum number of replicas per slot. Each costs memory and a message per write, and more than
+	// four add no real protection.
 	MaxReplicas = 4
 
-	// MaxNodes is the most nodes in a map. Redis Cluster names the same limit; above it a node holds fewer than 17 slots
-	// and slots stop being a fair unit.
+	// MaxNodes is the maximum cluster size, as in Redis Cluster. Below 17 slots per node, balancing is too coarse.
 	MaxNodes = 1000
 
 	// MaxWeight is the largest weight of a node: a machine a hundred times as large as the smallest.
@@ -39,10 +34,9 @@ const (
 	// MaxZone bounds a zone's name in bytes, as Kubernetes bounds the value of a topology label.
 	MaxZone = 63
 
-	// MaxClusterID bounds a cluster's id in bytes; ids are 40 hex digits, the rest is room for other schemes.
+	// MaxClusterID is the maximum length of a cluster ID in bytes. Current IDs have 40 hex digits.
 	MaxClusterID = 64
 )
 
-// Hash is the 64-bit xxhash of key, which the ring uses. The index of keys in memory uses a hash with a secret instead:
-// see [HashKey]. It does not allocate.
+// Hash returns the unkeyed XXH64 of key, as used by the hash ring, without allocating. The keyspace uses [HashKey].
 func Hash(key []byte) uint64 { return xxhash.Sum64(key) }

@@ -2,7 +2,7 @@ package ring
 
 import "fmt"
 
-// slotStep is a SetSlots with its ids looked up, so that a change of many slots looks them up once.
+// slotStep is a SetSlots with its node IDs resolved to indexes, once for all slots.
 type slotStep struct {
 	*SetSlots
 	from, primary, next          Index
@@ -34,7 +34,7 @@ func (c SetSlots) apply(m *Map) error {
 	return nil
 }
 
-// checkRanges reports ranges that are not ascending or overlap or leave 0..Slots-1.
+// checkRanges returns an error if ranges are unsorted, overlapping or out of bounds.
 func checkRanges(ranges []SlotRange) error {
 	after := 0
 	for _, r := range ranges {
@@ -46,7 +46,6 @@ func checkRanges(ranges []SlotRange) error {
 	return nil
 }
 
-// resolve looks up the ids of c in m.
 func (c *SetSlots) resolve(m *Map) (*slotStep, error) {
 	var bad error
 	one := func(id NodeID) Index {
@@ -79,7 +78,7 @@ func (c *SetSlots) resolve(m *Map) (*slotStep, error) {
 	return step, bad
 }
 
-// run makes the step in one slot of a map of that epoch.
+// run applies the step to one slot. epoch is that of the new map.
 func (c *slotStep) run(s *Slot, epoch uint64) error {
 	if s.Primary != c.from || c.Term != 0 && s.Epoch != c.Term {
 		return fmt.Errorf("%w: its primary is node %d of term %d", ErrStale, s.Primary, s.Epoch)
@@ -113,9 +112,8 @@ func (c *slotStep) run(s *Slot, epoch uint64) error {
 	return c.copies(s)
 }
 
-// promote gives the slot its new primary.
 func (c *slotStep) promote(s *Slot, epoch uint64) error {
-	knows := s.Primary == None || s.Primary == c.primary || s.IsInSync(c.primary) // it has what there is of the slot
+	knows := s.Primary == None || s.Primary == c.primary || s.IsInSync(c.primary) // the new primary has all the data
 	safe := knows || s.Next == c.primary
 	if !safe && !c.Force {
 		return fmt.Errorf("%w: it is neither in sync nor the target of a handoff", ErrUnsafe)
@@ -125,12 +123,11 @@ func (c *slotStep) promote(s *Slot, epoch uint64) error {
 	}
 	s.Primary, s.Next, s.Epoch, s.Fresh = c.primary, None, epoch, c.Force || !knows
 	if s.Fresh {
-		s.InSync = 0 // the copies are of what is lost
+		s.InSync = 0 // the replicas hold data that is now discarded
 	}
 	return nil
 }
 
-// copies adds replicas and alters the in-sync set.
 func (c *slotStep) copies(s *Slot) error {
 	for _, i := range c.add {
 		switch {

@@ -13,14 +13,15 @@ const (
 	MaxSettingValue = 1 << 10 // bytes
 )
 
-// Setting is a setting that has one value in the whole cluster. The map does not know what it means.
+// Setting is a cluster-wide setting. Its value is opaque to the map.
 type Setting struct {
 	Name  string
 	Value string
-	Own   string // what the flags of the nodes said when Value was agreed. When all nodes have another flag, that one counts again.
+	Own   string // the nodes' flag when Value was set; if all change to a new flag, that flag applies
 }
 
-// SetSetting adds a setting to the map or changes it. Nothing removes it again. Nodes below protocol level 8 can't read this change, nor a map that has settings.
+// SetSetting adds or changes a setting, which can never be removed. Nodes below protocol level 8 can decode neither
+// this change nor a map with settings.
 type SetSetting struct{ Setting }
 
 // Setting finds a setting by its name.
@@ -53,7 +54,7 @@ func (c SetSetting) apply(m *Map) error {
 	return nil
 }
 
-// Validate returns an error if no map can have the setting.
+// Validate checks the setting's name and the length of its values.
 func (s *Setting) Validate() error {
 	if s.Name == "" || !printable(s.Name, MaxSettingName) {
 		return fmt.Errorf("a setting with the name %.80q", s.Name)
@@ -101,10 +102,10 @@ func (e *encoder) settings(list []Setting) {
 }
 
 func (d *decoder) settings() []Setting {
-	const least = 3 // bytes of a setting
+	const least = 3 // minimum encoded size of a setting
 	list := make([]Setting, d.count(MaxSettings, least, "number of settings"))
 	if len(list) == 0 && d.err == nil {
-		d.fail("a map without settings has the version of one with them") // a value has one encoding
+		d.fail("a map without settings has the version of one with them") // the encoding must be canonical
 	}
 	for i := range list {
 		list[i] = d.setting()

@@ -6,26 +6,23 @@ import (
 	"math/bits"
 )
 
-// # The hash of keys in a keyspace
+// A client that can predict hashes can force keys into one bucket (hash flooding: Crosby and Wallach, "Denial of
+// Service via Algorithmic Complexity Attacks", 2003). So the keyspace uses SipHash-1-3 with a secret key (Aumasson and
+// Bernstein, "SipHash: a fast short-input PRF", 2012), as Python and Rust do. Redis uses SipHash-1-2.
 //
-// Keys of one slot share a dictionary, and whoever chooses its keys may choose them to meet in one bucket, which then takes
-// seconds to search ("hash flooding": Crosby and Wallach, "Denial of Service via Algorithmic Complexity Attacks", 2003). So the
-// hash is a pseudorandom function with a key that clients do not see: SipHash (Aumasson and Bernstein, "SipHash: a fast
-// short-input PRF", 2012, https://www.aumasson.jp/siphash/siphash.pdf) with one round a word and three at the end, as in the
-// dictionaries of Python and Rust. Redis has it with one and two.
-//
-// A seed is not enough of a key for other hashes: XXH64 has pairs of inputs that collide under every seed (see
-// TestSeedsDoNotProtectXXH64), and fast hashes built on one multiplication give their key away to those who see the hashes,
-// which SCAN's cursors show.
-//
-// Rejected: SipHash-2-4, whose margin is for authenticating messages; hash/maphash, whose seed can't be set, so that no two processes agree; to mix a secret
-// into the result of another hash, because what collides still does; and the cluster's id or secret as the key, because clients see the one, and the other may change.
+// Alternatives that were rejected:
+//   - Seeded XXH64 has collisions under every seed (TestSeedsDoNotProtectXXH64); mixing in a secret afterwards keeps
+//     them.
+//   - Single-multiplication hashes leak their key through their output, which SCAN cursors expose.
+//   - SipHash-2-4 has a margin meant for message authentication.
+//   - hash/maphash cannot share a seed between processes.
+//   - The cluster ID is public and the cluster secret may change, so neither can be the key.
 
-// HashKey is the secret of a cluster that the hash of its keys depends on. It must be the same on every node: the cursors of
-// SCAN, and what nodes tell each other of ranges of a slot, are hashes. The zero HashKey is none.
+// HashKey is the cluster's secret for hashing keys. All nodes must share it, because SCAN cursors and the ranges that
+// nodes exchange within a slot are hash values. The zero value means no key.
 type HashKey [16]byte
 
-// NewHashKey draws a key.
+// NewHashKey returns a random non-zero key.
 func NewHashKey() HashKey {
 	var k HashKey
 	for k.IsZero() {
@@ -34,7 +31,7 @@ func NewHashKey() HashKey {
 	return k
 }
 
-// IsZero reports whether there is no key: the map is of no cluster yet, or of one that was founded before keys had one.
+// IsZero reports whether there is no key, as before bootstrap or in a cluster created by an older version.
 func (k HashKey) IsZero() bool { return k == HashKey{} }
 
 // String keeps the key out of logs and errors.
@@ -43,8 +40,8 @@ func (k HashKey) String() string { return "(secret)" }
 // GoString is String, for %#v.
 func (k HashKey) GoString() string { return k.String() }
 
-// Func is the hash function with the key k: SipHash-1-3. Without a key it is [Hash], which clusters use that were founded
-// without a key. The function does not allocate, and several goroutines may call it at a time.
+// Func returns SipHash-1-3 keyed with k, or [Hash] if k is zero. The function does not allocate and is safe for
+// concurrent use.
 func (k HashKey) Func() func(key []byte) uint64 {
 	if k.IsZero() {
 		return Hash
@@ -57,10 +54,9 @@ func (k HashKey) Func() func(key []byte) uint64 {
 	return s.sum
 }
 
-// sipState is the state of SipHash after its key.
+// sipState is SipHash's state after key initialization.
 type sipState struct{ v0, v1, v2, v3 uint64 }
 
-// sum is the hash of p.
 func (s *sipState) sum(p []byte) uint64 {
 	v0, v1, v2, v3 := s.v0, s.v1, s.v2, s.v3
 	m := uint64(len(p))<<56 | lastWord(p)
@@ -95,13 +91,13 @@ func sipRound(v0, v1, v2, v3 uint64) (uint64, uint64, uint64, uint64) {
 	return v0, v1, v2, v3
 }
 
-// lastWord is the bytes of p beyond the last whole word of 8, little endian.
+// lastWord returns the len(p)%8 trailing bytes of p as a little-endian integer.
 func lastWord(p []byte) uint64 {
 	n, rest := len(p), len(p)%8
 	switch {
-	case n >= 8: // the last 8 bytes, of which the upper rest count; a shift by 64 leaves nothing
+	case n >= 8: // keep the top rest bytes of the last 8; a shift by 64 yields 0
 		return binary.LittleEndian.Uint64(p[n-8:]) >> (64 - 8*rest)
-	case n >= 4: // two words of four, which may overlap
+	case n >= 4: // two 4-byte words, which may overlap
 		lo, hi := binary.LittleEndian.Uint32(p), binary.LittleEndian.Uint32(p[n-4:])
 		return uint64(lo) | uint64(hi)<<(8*(n-4)&63)
 	case n > 0: // the first, the middle and the last byte, which may be the same

@@ -12,8 +12,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// TestHashKeyVectors holds Func against CPython's hash of bytes objects, which is SipHash-1-3: Python 3.11 with
-// PYTHONHASHSEED=42, whose key is the one below, of the bytes 0, 1, 2 ...
+// TestHashKeyVectors compares Func with CPython 3.11's SipHash-1-3 of the bytes 0, 1, 2 and so on. The key corresponds
+// to PYTHONHASHSEED=42.
 func TestHashKeyVectors(t *testing.T) {
 	var k HashKey
 	if _, err := hex.Decode(k[:], []byte("af90cd68d34f50dcc1e999fe9fbb20b9")); err != nil {
@@ -64,17 +64,16 @@ func TestHashKey(t *testing.T) {
 	}
 }
 
-// XXH64 takes a word w of the last, incomplete 32 bytes so: state = rotl(state ^ scramble(w), 27)*prime1 + prime4. A flip of
-// bit 36 of scramble(w) is one of bit 63 after the rotation, and remains just that: 2^63 times an odd number is 2^63, and to add
-// it is to flip the top bit. The same bit flipped in the scramble of the next word takes it back. The state, and with it the
-// seed, is never asked.
+// XXH64 absorbs each word w of the final partial block as state = rotl(state ^ scramble(w), 27)*prime1 + prime4.
+// Flipping bit 36 of scramble(w) flips only bit 63 of the new state, because prime1 is odd. Flipping bit 63 of the next
+// word's scramble cancels that, whatever the seed.
 const (
 	xxhPrime1 = 0x9E3779B185EBCA87
 	xxhPrime2 = 0xC2B2AE3D27D4EB4F
 )
 
 func xxhScramble(w uint64) uint64 {
-	p1 := uint64(xxhPrime1) // wraps, which constants do not
+	p1 := uint64(xxhPrime1) // variables wrap on overflow, unlike constants
 	return bits.RotateLeft64(w*xxhPrime2, 31) * p1
 }
 
@@ -82,7 +81,7 @@ func xxhUnscramble(v uint64) uint64 {
 	return bits.RotateLeft64(v*inverse(xxhPrime1), -31) * inverse(xxhPrime2)
 }
 
-// inverse is 1/n modulo 2^64, of an odd n, by Newton's method: each step doubles the correct bits, of which n itself has three.
+// inverse returns 1/n modulo 2^64 for odd n by Newton's method. Each step doubles the three initially correct bits.
 func inverse(n uint64) uint64 {
 	x := n
 	for range 5 {
@@ -91,7 +90,7 @@ func inverse(n uint64) uint64 {
 	return x
 }
 
-// xxhTwin is another text of the same length with the same XXH64, whatever the seed. text has 16 to 31 bytes.
+// xxhCollision returns a different input with the same XXH64 under every seed. text must have 16 to 31 bytes.
 func xxhTwin(text []byte) []byte {
 	twin := make([]byte, len(text))
 	copy(twin, text)
@@ -102,8 +101,7 @@ func xxhTwin(text []byte) []byte {
 	return twin
 }
 
-// TestSeedsDoNotProtectXXH64 is why the keyspace does not hash by XXH64 with a seed, be it given as such or hashed in front of
-// the key, and that its own hash has no such twins.
+// TestSeedsDoNotProtectXXH64 shows that XXH64 collides under any seed or secret prefix, while HashKey.Func does not.
 func TestSeedsDoNotProtectXXH64(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
 	for i := range 1000 {
@@ -131,13 +129,13 @@ func TestSeedsDoNotProtectXXH64(t *testing.T) {
 	}
 }
 
-// BenchmarkHashKey compares what a keyspace may hash by. Each hash waits for the one before: it is the time until one is there.
+// BenchmarkHashKey compares the latency of the hash functions: each call depends on the previous result.
 func BenchmarkHashKey(b *testing.B) {
 	keyed := NewHashKey().Func()
 	for _, n := range []int{8, 17, 32, 64, 200} {
 		for name, sum := range map[string]func([]byte) uint64{"XXH64": Hash, "keyed": keyed} {
 			b.Run(fmt.Sprintf("%s/%d", name, n), func(b *testing.B) {
-				keys := make([]byte, n+8) // another start each time, chosen by the last hash: no store is waited for
+				keys := make([]byte, n+8) // vary the offset, so that the dependency needs no store
 				at := uint64(0)
 				for b.Loop() {
 					at = sum(keys[at&7:][:n])

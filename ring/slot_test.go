@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// slowSlot is the specification word for word: the tag, then the CRC bit by bit.
+// slowSlot is a literal, bit-by-bit implementation of the Redis Cluster specification.
 func slowSlot(key string) uint16 {
 	if open := strings.Index(key, "{"); open >= 0 {
 		if end := strings.Index(key[open+1:], "}"); end > 0 {
@@ -31,7 +31,7 @@ func slowCRC(p []byte) uint16 {
 }
 
 func TestChecksum(t *testing.T) {
-	// The check value of CRC-16/XMODEM, as the specification and every catalogue of CRCs give it.
+	// The standard check value of CRC-16/XMODEM.
 	if got := checksum([]byte("123456789")); got != 0x31c3 {
 		t.Fatalf("CRC of 123456789 is %#x, want 0x31c3", got)
 	}
@@ -48,7 +48,7 @@ func TestSlotOf(t *testing.T) {
 		"{user1000}.following": slowCRC16("user1000"),
 		"{user1000}.followers": slowCRC16("user1000"),
 		"user1000":             3443,
-		"foo{}{bar}":           slowCRC16("foo{}{bar}"), // an empty tag is none
+		"foo{}{bar}":           slowCRC16("foo{}{bar}"), // an empty tag is ignored
 		"foo{{bar}}zap":        slowCRC16("{bar"),
 		"foo{bar}{zap}":        5061,
 		"{}":                   slowCRC16("{}"),

@@ -5,43 +5,38 @@ import (
 	"slices"
 )
 
-// # Targets
+// Adopting the hash ring's preferences directly would move too much. Bounded loads overflow to the next member, so a
+// 21st node changes up to 18% more slots than necessary, and after failovers the map has drifted from the ring.
 //
-// The map holds what is, the ring says what is preferred. Going straight from the one to the other would be simple, and
-// would move too much: the ring keeps its bounds by letting slots overflow to the next member, so one more member changes
-// up to 18 % more preferences than slots must move (20 nodes), and after some failovers the map has little to do with the ring.
+// Instead each node gets a quota by weight, and only the excess moves, which is the minimum. A moving slot goes to the
+// first of these with capacity:
+//   - an in-sync replica that the ring prefers (a role swap that copies nothing)
+//   - any other in-sync replica
+//   - the node that the ring prefers
+//   - the previous slot's primary, or the node with the most capacity; slots that the ring wants elsewhere go first
 //
-// So the number of moves is fixed first and the ring chooses among them. Each node has a quota: its share by weight, rounded.
-// Who holds more sheds just the excess; who holds less receives just what it lacks; a node that may hold nothing sheds all. No
-// plan with these quotas moves fewer. Which slots move, and where to, is decided by what is cheapest, then by the ring:
-//
-//	1. to an in-sync replica that the ring prefers     (nothing is copied: the two swap roles)
-//	2. to another in-sync replica
-//	3. to the node that the ring prefers
-//	4. to the primary of the slot before, or the node with most room, taking slots first that the ring wants elsewhere anyhow
-//
-// Slots without keys cost nothing to move. They are placed last, as the ring has it, into the room that the others leave.
+// Empty slots move for free. They are placed last, following the ring, into the remaining capacity.
 
-// Goal says what Target should reach.
+// Goal holds the parameters of Target.
 type Goal struct {
-	Replicas int              // copies that each slot should have beside its primary, 0..MaxReplicas
-	Exclude  func(Index) bool // nodes of the map that may hold nothing, beside those that drain; nil = none
-	Free     *SlotSet         // slots without keys, which cost nothing to move; nil = none
-	Pinned   bool             // slots with keys stay where they are: only free slots move, lacking copies are added, and those too many dropped
-	Costs    *[Slots]Cost     // what each slot carries; nil = unknown: then only the numbers of slots are evened out
-	Limits   []int64          // by node: bytes that it may have, of primaries and copies, 0 = any number; nil = all may. They need Costs
+	Replicas int              // replicas per slot, 0..MaxReplicas
+	Exclude  func(Index) bool // optional: nodes that must hold nothing, like draining ones
+	Free     *SlotSet         // optional: empty slots, which move for free
+	Pinned   bool             // only Free slots move; others just gain missing or lose surplus replicas
+	Costs    *[Slots]Cost     // if nil, only slot counts are balanced
+	Limits   []int64          // optional: memory limit per node in bytes, 0 for none; requires Costs
 }
 
-// Target is the map that cur should become: the same nodes, and the slots where they should be. Primaries are within one slot
-// of their share by weight, with the fewest moves; copies within 2 % of theirs (or one slot), spread for each primary over all
-// others, in different zones while there are such. A handoff that is under way counts as done. Calling Target on its own
-// result changes nothing; only where slots have been inherited from excluded nodes, evening them out is left to the next call.
+// Target returns a balanced version of cur with the fewest moves. Primaries are within one slot of their weighted
+// share. Replicas are within 2% or one slot, spread over all other nodes, and in distinct zones where possible. Open
+// handoffs count as done. Target is idempotent, except that slots inherited from excluded nodes are balanced by the
+// next call.
 //
-// When it is known what slots carry, primaries are within 5 % of their share of slots and bytes and 10 % of operations, and bytes of
-// primaries and copies together within 5 %, as far as slots can be so divided (see balance.go). What is within these bounds stays.
+// With Costs, nodes end up within 5% of their share of slots, primary bytes and total bytes, and within 10% for
+// operations, as far as slot sizes allow. A map within these bounds is left alone.
 //
-// In-sync bits are kept for those copies that stay, and a primary that becomes a replica is in sync.
-// It fails with ErrPlace when no node may hold slots or the goal is out of range.
+// Replicas that stay keep their in-sync state, and a primary that becomes a replica is in sync. Target returns ErrPlace
+// if no node may hold slots or the goal is out of range.
 func Target(cur *Map, g Goal) (*Map, error) {
 	t, err := newTarget(cur, g)
 	if err != nil {
@@ -50,7 +45,7 @@ func Target(cur *Map, g Goal) (*Map, error) {
 	return t.reach(), nil
 }
 
-// newTarget asks the ring, which takes most of the time.
+// newTarget builds the hash ring, which takes most of Target's time.
 func newTarget(cur *Map, g Goal) (*target, error) {
 	switch {
 	case len(cur.Nodes) == 0:
@@ -82,13 +77,12 @@ func newTarget(cur *Map, g Goal) (*target, error) {
 	return t, nil
 }
 
-// reach makes the result. It starts again from each answer until nothing changes, so that a target of the result is the
-// same map.
+// solve iterates to a fixed point, which makes Target idempotent.
 func (t *target) reach() *Map {
 	t.from(t.cur)
 	for range targetRounds {
 		if t.inherits {
-			break // nodes that take over slots keep them until the data has arrived
+			break // successors keep their slots until the data has been copied
 		}
 		next := *t
 		next.from(synced(t.result()))
@@ -100,7 +94,7 @@ func (t *target) reach() *Map {
 	return t.result()
 }
 
-// from makes the answer for a map.
+// solveFrom computes t.primary and t.holders, starting from m.
 func (t *target) from(m *Map) {
 	cur := t.cur
 	t.cur, t.primary, t.holders = ordered(m), make([]Index, Slots), make([][]Index, Slots)
@@ -116,8 +110,7 @@ func (t *target) from(m *Map) {
 	t.cur = cur
 }
 
-// ordered returns m with the copies of each slot sorted by node. Their order has no meaning, so it must not influence
-// where other copies go.
+// ordered returns m with each slot's replicas sorted, so that their arbitrary order cannot affect the result.
 func ordered(m *Map) *Map {
 	if !slices.ContainsFunc(m.Slots[:], func(s Slot) bool { return !slices.IsSorted(s.Copies()) }) {
 		return m
@@ -136,7 +129,7 @@ func ordered(m *Map) *Map {
 	return m
 }
 
-// weigh says how much of all each slot is: by number and, where it is known, by what it carries.
+// slotWeights returns each slot's weight for defragment, including its size and load if known.
 func (t *target) weigh() []float64 {
 	weights := slices.Repeat([]float64{1}, Slots)
 	if !t.weighs() {
@@ -154,12 +147,11 @@ func (t *target) weigh() []float64 {
 	return weights
 }
 
-// targetRounds limits how often an answer is made from the last one. Usually the first repetition changes nothing. With
-// several zones and copies it may change something, because the result of evening out depends on where the copies were
-// before.
+// targetRounds bounds the fixed-point iteration. One round usually suffices, but with several zones and replicas the
+// result depends on the starting placement.
 const targetRounds = 16
 
-// agrees reports whether two answers are the same; the order of copies is no difference.
+// sameResult compares two placements, ignoring the order of replicas.
 func (t *target) agrees(o *target) bool {
 	if !slices.Equal(t.primary, o.primary) {
 		return false
@@ -177,7 +169,7 @@ func (t *target) agrees(o *target) bool {
 	return true
 }
 
-// synced is m, which it alters, with all copies in sync.
+// synced marks all replicas in m as in sync, and returns m.
 func synced(m *Map) *Map {
 	for i := range m.Slots {
 		m.Slots[i].InSync = 1<<m.Slots[i].ReplicaCount - 1
@@ -185,27 +177,27 @@ func synced(m *Map) *Map {
 	return m
 }
 
-// target is one run of Target. Indices are those of the map.
+// target is the state of one call to Target. Indexes refer to cur.Nodes.
 type target struct {
 	cur      *Map
 	goal     Goal
 	ring     *Placement
-	node     []Index // of each member of ring
-	short    SlotSet // slots without keys that stay with their neighbours: the others are goal.Free
-	usable   []bool  // by node: it may hold slots
-	heir     []Index // by slot: who inherits it from an excluded node, or None
-	inherits bool    // somebody does
+	node     []Index // node index of each ring member
+	short    SlotSet // empty slots excluded from goal.Free to limit fragmentation
+	usable   []bool  // per node: it may hold slots
+	heir     []Index // per slot: the successor of an excluded primary, or None
+	inherits bool
 	fleet    *fleet
-	balance  *balance  // nil when it is not known what slots carry, or what has keys is pinned
-	primary  []Index   // the answer
-	holders  [][]Index // the answer: the copies of each slot
+	balance  *balance  // nil unless usesCosts
+	primary  []Index   // result: each slot's primary
+	holders  [][]Index // result: each slot's replicas
 }
 
-// chooseMembers lists the nodes that may hold slots, and remembers where each stands.
+// chooseMembers returns the nodes that may hold slots, and fills t.usable and t.node.
 func (t *target) chooseMembers() []Member {
 	t.usable = make([]bool, len(t.cur.Nodes))
 	var members []Member
-	for _, drained := range []bool{false, true} { // a cluster that drains entirely stays as it is
+	for _, drained := range []bool{false, true} { // if all nodes are draining, use them anyway
 		for i := range t.cur.Nodes {
 			n := &t.cur.Nodes[i]
 			if n.Draining != drained || t.goal.Exclude != nil && t.goal.Exclude(Index(i)) {
@@ -222,7 +214,7 @@ func (t *target) chooseMembers() []Member {
 	return members
 }
 
-// placeOutsiders gives nodes that may hold nothing their zones, because a failure of the zone still takes what they hold.
+// assignExcludedZones sets the zones of unusable nodes, because a zone failure still affects the slots they hold.
 func (t *target) placeOutsiders() {
 	for i, usable := range t.usable {
 		if usable {
@@ -237,7 +229,7 @@ func (t *target) placeOutsiders() {
 	}
 }
 
-// chooseHeirs fills t.heir. The slots of an excluded node can't be copied from it, so they go to nodes that have a copy.
+// chooseSuccessors assigns an excluded node's slots to in-sync replicas, because data cannot be copied from it.
 func (t *target) chooseHeirs() {
 	t.heir = slices.Repeat([]Index{None}, Slots)
 	if t.goal.Exclude == nil || t.goal.Pinned {
@@ -248,7 +240,7 @@ func (t *target) chooseHeirs() {
 	}
 }
 
-// now is who is the primary of slot, or is about to be.
+// currentPrimary returns the slot's primary after any pending failover or handoff.
 func (t *target) now(slot int) Index {
 	s := &t.cur.Slots[slot]
 	if h := t.heir[slot]; h != None {
@@ -260,10 +252,10 @@ func (t *target) now(slot int) Index {
 	return s.Primary
 }
 
-// prefers is the primary that the ring prefers.
+// prefers returns the hash ring's preferred primary.
 func (t *target) prefers(slot int) Index { return t.node[t.ring.Primary[slot]] }
 
-// result is the answer as a map, which would be the next one.
+// result returns the placement as a map with the next epoch.
 func (t *target) result() *Map {
 	want := t.cur.clone()
 	want.Epoch++
@@ -284,11 +276,11 @@ func (t *target) result() *Map {
 	return want
 }
 
-// chooseCopies fills t.holders.
+// chooseReplicas fills t.holders.
 func (t *target) chooseCopies() {
 	copies := min(t.goal.Replicas, len(t.node)-1)
 	if t.goal.Pinned && len(t.node) == 1 {
-		copies = min(t.goal.Replicas, 1) // where a node that is being drained has slots with keys: they can leave it only by a copy at the one that stays
+		copies = min(t.goal.Replicas, 1) // a draining node's data can leave only through a replica on the last node
 	}
 	weighs := t.balance != nil && t.balance.total[inBytes] > 0
 	c := newCopies(t.fleet, t.primary, t.holders, copies, weighs)
@@ -309,8 +301,7 @@ func (t *target) chooseCopies() {
 	c.settle()
 }
 
-// keep lists the nodes that have a copy of slot and may keep it: its replicas, and the node that was its primary until
-// now.
+// keep returns the slot's current holders, including its old primary, that may remain as replicas.
 func (t *target) keep(slot int) []Index {
 	s := &t.cur.Slots[slot]
 	kept := make([]Index, 0, MaxReplicas+1)

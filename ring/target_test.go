@@ -11,13 +11,12 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// checkTarget holds everything that Target promises of its result on a map, for the nodes that may hold slots, where it is not known
-// what slots carry.
+// checkTarget checks Target's guarantees for a goal without costs.
 func checkTarget(t interface{ Fatalf(string, ...any) }, m *Map, replicas int) {
 	checkSlots(t, m, replicas, 0)
 }
 
-// checkSlots is checkTarget where numbers of primaries may be off by that fraction, or one.
+// checkSlots is like checkTarget, but allows primary counts to deviate by tolerance or one slot.
 func checkSlots(t interface{ Fatalf(string, ...any) }, m *Map, replicas int, tolerance float64) {
 	if err := m.Validate(); err != nil {
 		t.Fatalf("%v", err)
@@ -37,7 +36,7 @@ func checkSlots(t interface{ Fatalf(string, ...any) }, m *Map, replicas int, tol
 		if n.Draining && members < len(m.Nodes) {
 			share = 0
 			if counts[i].Replicas > 0 {
-				t.Fatalf("node %d drains and holds %d copies", i, counts[i].Replicas)
+				t.Fatalf("node %d drains and holds %d replicas", i, counts[i].Replicas)
 			}
 		}
 		if math.Abs(float64(counts[i].Primaries)-share) > max(1, tolerance*share) {
@@ -47,7 +46,7 @@ func checkSlots(t interface{ Fatalf(string, ...any) }, m *Map, replicas int, tol
 	for slot := range m.Slots {
 		s := &m.Slots[slot]
 		if int(s.ReplicaCount) != min(replicas, members-1) {
-			t.Fatalf("slot %d has %d copies, want %d of %d nodes", slot, s.ReplicaCount, replicas, members)
+			t.Fatalf("slot %d has %d replicas, want %d of %d nodes", slot, s.ReplicaCount, replicas, members)
 		}
 		apart := map[string]bool{m.Nodes[s.Primary].Zone: true}
 		for _, r := range s.Copies() {
@@ -59,7 +58,7 @@ func checkSlots(t interface{ Fatalf(string, ...any) }, m *Map, replicas int, tol
 	}
 }
 
-// least is the fewest slots that must change their primary so that all nodes have their share, rounded.
+// minMoves returns the fewest primary changes that yield want's slot counts.
 func least(cur, want *Map) int {
 	before, after := cur.Counts(), want.Counts()
 	n := 0
@@ -69,7 +68,7 @@ func least(cur, want *Map) int {
 	return n
 }
 
-// TestJoinAndLeave holds the figures that the page on placement gives, for 3 to 20 equal nodes with one copy.
+// TestJoinAndLeave checks balance and move counts for 3 to 20 equal nodes with one replica.
 func TestJoinAndLeave(t *testing.T) {
 	testenv.CheckOnly(t, "it takes a second or more")
 	for _, n := range sizes() {
@@ -87,9 +86,9 @@ func TestJoinAndLeave(t *testing.T) {
 		checkSpread(t, want)
 		plan := must(testPlan(joined, want))(t)
 		if fair := Slots / float64(n+1); float64(plan.Primaries) > 1.05*fair {
-			t.Errorf("a node joins %d: %d slots move, the least is %.0f", n, plan.Primaries, fair)
+			t.Errorf("a node joins %d: %d slots move, the minimum is %.0f", n, plan.Primaries, fair)
 		} else if float64(plan.Loads) > 1.15*2*fair {
-			t.Errorf("a node joins %d: %d copies are sent, the least is %.0f", n, plan.Loads, 2*fair)
+			t.Errorf("a node joins %d: %d replicas are sent, the minimum is %.0f", n, plan.Loads, 2*fair)
 		}
 
 		m = allSynced(want)
@@ -104,26 +103,26 @@ func TestJoinAndLeave(t *testing.T) {
 		plan = must(testPlan(drained, want))(t)
 		held := m.Counts()[m.IndexOf(members[0].ID)]
 		if float64(plan.Primaries) > 1.05*float64(held.Primaries) {
-			t.Errorf("a node leaves %d: %d slots move, the least is %d", n+1, plan.Primaries, held.Primaries)
+			t.Errorf("a node leaves %d: %d slots move, the minimum is %d", n+1, plan.Primaries, held.Primaries)
 		} else if need := held.Primaries + held.Replicas; float64(plan.Loads) > 1.15*float64(need) {
-			t.Errorf("a node leaves %d: %d copies are sent, the least is %d", n+1, plan.Loads, need)
+			t.Errorf("a node leaves %d: %d replicas are sent, the minimum is %d", n+1, plan.Loads, need)
 		}
 	}
 }
 
-// checkCopies holds that equal nodes have equally many copies, within 5 %.
+// checkReplicas checks that equal nodes have equal replica counts, within 5%.
 func checkCopies(t *testing.T, m *Map, replicas int) {
 	t.Helper()
 	members := len(m.Members())
 	fair := float64(replicas*Slots) / float64(members)
 	for i, c := range m.Counts() {
 		if !m.Nodes[i].Draining && math.Abs(float64(c.Replicas)/fair-1) > 0.05 {
-			t.Errorf("%d nodes: node %d has %d copies, its share is %.0f", members, i, c.Replicas, fair)
+			t.Errorf("%d nodes: node %d has %d replicas, its share is %.0f", members, i, c.Replicas, fair)
 		}
 	}
 }
 
-// checkSpread holds that the slots of a node that dies fall on all others within a quarter of an equal part.
+// checkSpread checks that any node's slots would fail over evenly to all others, within 25%.
 func checkSpread(t *testing.T, m *Map) {
 	t.Helper()
 	members := len(m.Members())
@@ -141,7 +140,7 @@ func checkSpread(t *testing.T, m *Map) {
 	}
 }
 
-// TestHeirsSpread is checkSpread for two copies, where the survivors of a dead node have a choice.
+// TestSuccessorsSpread checks that failover is even with two replicas, where each slot has a choice of successor.
 func TestHeirsSpread(t *testing.T) {
 	for _, n := range []int{4, 7, 12, 20} {
 		members := testMembers(uint64(n), n+1)
@@ -152,7 +151,7 @@ func TestHeirsSpread(t *testing.T) {
 			heirs := Heirs(m, func(i Index) bool { return int(i) == dead })
 			for _, h := range heirs {
 				if !m.Slots[h.Slot].IsInSync(h.Node) {
-					t.Fatalf("slot %d: the heir is not in sync", h.Slot)
+					t.Fatalf("slot %d: the successor is not in sync", h.Slot)
 				}
 				got[h.Node]++
 			}
@@ -169,11 +168,11 @@ func TestHeirsSpread(t *testing.T) {
 func TestHeirs(t *testing.T) {
 	m, id := three(t)
 	if heirs := Heirs(m, func(i Index) bool { return i < 2 }); len(heirs) != 0 {
-		t.Errorf("%d slots have heirs that are gone", len(heirs))
+		t.Errorf("%d slots have successors that are gone", len(heirs))
 	}
 	m = must(m.Apply(SetSlots{Slots: []SlotRange{{0, 99}}, From: id[0], OutOfSync: id[1:2]}))(t)
 	if heirs := Heirs(m, func(i Index) bool { return i == 0 }); len(heirs) != Slots-100 || heirs[0] != (Heir{100, 1}) {
-		t.Errorf("%d heirs", len(heirs))
+		t.Errorf("%d successors", len(heirs))
 	}
 	m = must(m.Apply(UpdateNode{ID: id[1], Addr: "h:1", Weight: 0},
 		SetSlots{Slots: []SlotRange{{200, 200}}, From: id[0], Add: id[2:], InSync: id[2:]}))(t)
@@ -184,7 +183,7 @@ func TestHeirs(t *testing.T) {
 	}
 }
 
-// TestTargetHoldsAlways walks through random lives of clusters: nodes join, drain, change weight, die and are replaced.
+// TestTargetInvariants checks Target while random nodes join, drain and change weight.
 func TestTargetHoldsAlways(t *testing.T) {
 	testenv.Property(t, 4, func(r *rapid.T) {
 		seed := rapid.Uint64().Draw(r, "seed")
@@ -224,7 +223,7 @@ func TestTargetHoldsAlways(t *testing.T) {
 				checkTarget(r, want, replicas)
 			}
 			if extra := float64(plan.Primaries) - need; m.Slots[0].Primary != None && !free && (shape == 0 && extra != 0 || shape == 1 && extra > 0.05*need) {
-				r.Fatalf("%d slots move, the least is %.0f", plan.Primaries, need)
+				r.Fatalf("%d slots move, the minimum is %.0f", plan.Primaries, need)
 			}
 			m = allSynced(want)
 			if again := must(testPlan(m, must(Target(m, goal))(t)))(t); len(again.Moves) > 0 {
@@ -234,7 +233,7 @@ func TestTargetHoldsAlways(t *testing.T) {
 	})
 }
 
-// TestTargetFree holds that a cluster without keys goes where the ring has it, whatever it was before.
+// TestTargetFree checks that an empty cluster follows the hash ring, whatever its earlier placement.
 func TestTargetFree(t *testing.T) {
 	members := testMembers(11, 5)
 	m := settledMap(t, members[:1], 1)
@@ -249,7 +248,7 @@ func TestTargetFree(t *testing.T) {
 			differ++
 		}
 	}
-	if differ > len(members)*runOf(len(members))/2 { // the ring places whole runs, and nodes have equally many slots
+	if differ > len(members)*runOf(len(members))/2 { // the ring assigns runs, while Target evens out exact counts
 		t.Errorf("%d slots are not where the ring prefers them", differ)
 	}
 	if again := must(testPlan(want, must(Target(want, goal))(t)))(t); len(again.Moves) > 0 {
@@ -257,7 +256,7 @@ func TestTargetFree(t *testing.T) {
 	}
 }
 
-// TestTargetPinned holds that slots with keys stay, that only copies come, and that free slots go to who has less.
+// TestTargetPinned checks that non-empty slots only gain replicas, while empty slots move to the new nodes.
 func TestTargetPinned(t *testing.T) {
 	members := testMembers(12, 3)
 	m := settledMap(t, members[:1], 0)
@@ -273,7 +272,7 @@ func TestTargetPinned(t *testing.T) {
 			t.Fatalf("slot %d: moved is %v", slot, moved)
 		}
 		if want.Slots[slot].ReplicaCount != 1 {
-			t.Fatalf("slot %d has no copy", slot)
+			t.Fatalf("slot %d has no replica", slot)
 		}
 	}
 	for _, member := range members[1:] {
@@ -283,7 +282,8 @@ func TestTargetPinned(t *testing.T) {
 	}
 }
 
-// TestTargetLastHome holds that slots with keys of a node that is being drained get a copy at the only other node: without it they could never leave.
+// TestTargetLastRemainingNode checks that a draining node's non-empty slots get a replica on the only other node.
+// Otherwise they could never move.
 func TestTargetLastHome(t *testing.T) {
 	members := testMembers(15, 2)
 	m := withNodes(t, settledMap(t, members[:1], 0), members[1])
@@ -293,7 +293,7 @@ func TestTargetLastHome(t *testing.T) {
 		want := must(Target(m, Goal{Replicas: replicas, Free: new(SlotSet), Pinned: true}))(t)
 		for slot := range want.Slots {
 			if s := &want.Slots[slot]; s.Primary != home || (s.ReplicaAt(other) >= 0) != (replicas > 0) || int(s.ReplicaCount) > 1 {
-				t.Fatalf("with %d copies, slot %d has its primary at %d, and copies at %d", replicas, slot, s.Primary, s.Copies())
+				t.Fatalf("with %d replicas, slot %d has its primary at %d, and replicas at %d", replicas, slot, s.Primary, s.Copies())
 			}
 		}
 	}
@@ -320,7 +320,7 @@ func TestTargetExclude(t *testing.T) {
 	}
 }
 
-// TestTargetCountsHandoffs holds that what is under way is not planned again.
+// TestTargetCountsHandoffs checks that open handoffs do not change the target.
 func TestTargetCountsHandoffs(t *testing.T) {
 	members := testMembers(14, 4)
 	m := withNodes(t, settledMap(t, members[:3], 0), members[3])
@@ -339,7 +339,7 @@ func TestTargetCountsHandoffs(t *testing.T) {
 	}
 }
 
-// BenchmarkTarget has a node join n others; with costs that are nearly even, and with Zipf's law, where much is to be done.
+// BenchmarkTarget adds a node to n others, with no costs, nearly uniform costs, and Zipf-distributed costs.
 func BenchmarkTarget(b *testing.B) {
 	for _, n := range []int{3, 10, 100} {
 		for name, costs := range map[string]*[Slots]Cost{"": nil, " costs": noisy(1), " skewed": zipf(1, 0.8)} {
@@ -364,7 +364,7 @@ func BenchmarkTarget(b *testing.B) {
 	}
 }
 
-// BenchmarkTargetPlan is all that the ring has to do for a rebalance.
+// BenchmarkTargetPlan measures all the planning for a rebalance.
 func BenchmarkTargetPlan(b *testing.B) {
 	members, costs := testMembers(1, 101), noisy(1)
 	m := withNodes(b, settledMap(b, members[:100], 1), members[100])

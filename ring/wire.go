@@ -7,11 +7,10 @@ import (
 	"fmt"
 )
 
-// ErrEncoding is what every error of a decoder wraps. The decoders never allocate more than a small multiple of the bytes
-// that they were given, whatever these say.
+// ErrEncoding is wrapped by all decoding errors. Decoders allocate at most a small multiple of their input size.
 var ErrEncoding = errors.New("ring: bad encoding")
 
-// encoder builds an encoding. Integers are unsigned varints; a node is its number in a table of ids that stands in front.
+// encoder writes integers as unsigned varints, and node IDs as references into a table that precedes the data.
 type encoder struct {
 	buf    []byte
 	ids    []NodeID
@@ -33,7 +32,7 @@ func (e *encoder) string(s string) {
 	e.buf = append(e.buf, s...)
 }
 
-// id appends the number of a node id: 0 for "", else one more than its place in the table.
+// id appends a node's table index plus 1, or 0 for "".
 func (e *encoder) id(id NodeID) {
 	if id == "" {
 		e.uint(0)
@@ -58,7 +57,7 @@ func (e *encoder) idList(ids []NodeID) {
 	}
 }
 
-// decoder reads an encoding. The first error sticks, and every read after it gives zero.
+// decoder has a sticky error: after the first one, all reads return zero.
 type decoder struct {
 	p   []byte
 	ids []NodeID
@@ -89,7 +88,7 @@ func (d *decoder) uint(limit uint64, what string) uint64 {
 	return v
 }
 
-// count reads the number of things to come, each of at least size bytes.
+// count reads a list length, and checks that the input can hold that many elements of at least size bytes.
 func (d *decoder) count(limit, size int, what string) int {
 	n := int(d.uint(uint64(limit), what))
 	if n*size > len(d.p) {
@@ -117,7 +116,7 @@ func (d *decoder) string(limit int, what string) string {
 	return string(d.bytes(d.count(limit, 1, what), what))
 }
 
-// id reads the number of a node id of the table.
+// id reads a reference into the ID table.
 func (d *decoder) id(what string) NodeID {
 	n := d.uint(uint64(len(d.ids)), what)
 	if n == 0 {
@@ -138,21 +137,20 @@ func (d *decoder) idList(what string) []NodeID {
 	return ids
 }
 
-// appendID appends the bytes of an id. One that is no hex has no encoding: it is written as zeros, which no node has.
+// appendID appends an ID in binary. An invalid ID is written as zeros, which matches no node.
 func appendID(dst []byte, id NodeID) []byte {
 	var raw [nodeIDBytes]byte
 	if id.Valid() {
-		_, _ = hex.Decode(raw[:], []byte(id)) // ids are valid: Validate has seen them
+		_, _ = hex.Decode(raw[:], []byte(id)) // cannot fail for a valid ID
 	}
 	return append(dst, raw[:]...)
 }
 
-// rawID reads the bytes of an id.
 func (d *decoder) rawID(what string) NodeID {
 	return NodeID(hex.EncodeToString(d.bytes(nodeIDBytes, what)))
 }
 
-// hashKey reads the bytes of a hash key, which is there only where it is not zero.
+// hashKey reads a hash key. Zero is invalid, because a zero key is omitted.
 func (d *decoder) hashKey() (k HashKey) {
 	copy(k[:], d.bytes(len(k), "hash key"))
 	if d.err == nil && k.IsZero() {
@@ -161,7 +159,7 @@ func (d *decoder) hashKey() (k HashKey) {
 	return k
 }
 
-// end reports the first error, or that bytes are left over.
+// end returns the first error, treating leftover input as one.
 func (d *decoder) end() error {
 	if len(d.p) > 0 {
 		d.fail("%d bytes too many", len(d.p))

@@ -11,11 +11,11 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// smallMaps are maps whose encodings are short, which is what a fuzzer can alter to some effect.
+// smallMaps returns maps with short encodings, which make effective fuzz seeds.
 func smallMaps(t testing.TB) map[string]*Map {
 	formed, ids := three(t)
 	moving := must(formed.Apply(SetSlots{Slots: []SlotRange{{5, 9}, {16383, 16383}}, From: ids[0], Next: ids[2]}))(t)
-	old := *formed // of a cluster that was founded before there were hash keys
+	old := *formed // a cluster that predates hash keys
 	old.HashKey = HashKey{}
 	counted := must(moving.Apply(UpdateNode{ID: ids[1], Addr: "h:7000", Incarnation: 300}))(t)
 	lost := must(old.Apply(SetSlots{Slots: []SlotRange{{7, 7}}, From: ids[0], Primary: ids[2], Force: true}))(t)
@@ -29,7 +29,7 @@ func smallMaps(t testing.TB) map[string]*Map {
 	}
 }
 
-// sampleRebalance is three goals, two of them alike.
+// sampleRebalance returns three goals, two of which share a state.
 func sampleRebalance(ids []NodeID) Rebalance {
 	ids = slices.Sorted(slices.Values(ids))
 	none := unassigned.Replicas
@@ -42,7 +42,6 @@ func sampleRebalance(ids []NodeID) Rebalance {
 	}}
 }
 
-// sampleMaps are maps of all kinds.
 func sampleMaps(t testing.TB) map[string]*Map {
 	maps := smallMaps(t)
 	zones := testMembers(9, 7)
@@ -101,9 +100,9 @@ func TestMapRoundTrip(t *testing.T) {
 	}
 }
 
-// TestOldEncodings: what was written before there were hash keys still reads, and is written no differently.
+// TestOldEncodings checks that encodings from before hash keys round-trip unchanged.
 func TestOldEncodings(t *testing.T) {
-	// Epoch 5, cluster c1, no nodes, one state of slots, 16384 slots of it.
+	// Epoch 5, cluster c1, no nodes, and one slot state used by all 16384 slots.
 	oldMap := []byte("\x01\x05\x02c1\x00\x01\x00\x00\x00\x00\x00\x01\xfe\x7f")
 	m := must(UnmarshalMap(oldMap))(t)
 	if m.Epoch != 5 || m.ClusterID != "c1" || !m.HashKey.IsZero() {
@@ -122,7 +121,7 @@ func TestOldEncodings(t *testing.T) {
 	}
 }
 
-// TestIncarnationsHaveOneEncoding: version 3 is for what needs it, and what older versions wrote has no incarnation.
+// TestIncarnationsHaveOneEncoding checks that the encodings with incarnations are used only when needed.
 func TestIncarnationsHaveOneEncoding(t *testing.T) {
 	for name, version := range map[string]byte{"old": 1, "three": 2, "lost": 3, "counted": 4} {
 		if p := must(mapOf(t, name).MarshalBinary())(t); p[0] != version {
@@ -143,7 +142,7 @@ func TestIncarnationsHaveOneEncoding(t *testing.T) {
 	}
 }
 
-// TestZeroHashKeyIsRefused: a value has one encoding.
+// TestZeroHashKeyIsRefused checks that the encoding of a missing hash key is canonical.
 func TestZeroHashKeyIsRefused(t *testing.T) {
 	p := must(mapOf(t, "three").MarshalBinary())(t)
 	clear(p[1+1+1+len("c1"):][:len(HashKey{})]) // version, epoch, length and text of the cluster id
@@ -201,7 +200,7 @@ func TestEncodeRefuses(t *testing.T) {
 	}
 }
 
-// TestLargestFit holds that the largest honest values stay within the bounds: every slot different, all names long.
+// TestLargestFit checks that the largest valid map and batch fit within the size limits.
 func TestLargestFit(t *testing.T) {
 	m := NewMap()
 	m.Epoch, m.ClusterID, m.HashKey = 1<<63, strings.Repeat("c", MaxClusterID), HashKey{1, 2}
@@ -275,7 +274,7 @@ func FuzzDecodeChanges(f *testing.F) {
 			}
 			return
 		}
-		// Whatever came, applying it gives a valid map or an error.
+		// Applying any decoded batch must yield a valid map or an error.
 		if next, err := start.Apply(changes...); err == nil {
 			if err := next.Validate(); err != nil {
 				t.Fatal(err)
@@ -283,7 +282,7 @@ func FuzzDecodeChanges(f *testing.F) {
 		}
 		q, err := EncodeChanges(changes)
 		if err != nil {
-			return // a node that no map could hold
+			return // the batch contains an invalid node
 		}
 		again, err := DecodeChanges(q)
 		if err != nil || !cmp.Equal(changes, again) {
@@ -292,7 +291,7 @@ func FuzzDecodeChanges(f *testing.F) {
 	})
 }
 
-// TestDecodersAllocateLittle feeds counts that promise far more than there is.
+// TestDecodersAllocateLittle feeds the decoders list lengths far beyond the input size.
 func TestDecodersAllocateLittle(t *testing.T) {
 	keyed := append([]byte{mapVersionKeyed, 0, 0}, bytes.Repeat([]byte{1}, len(HashKey{}))...)
 	huge := []byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f}

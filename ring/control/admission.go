@@ -14,34 +14,34 @@ import (
 )
 
 const (
-	// admissionRetry is the wait between two checks whether the cluster of a node that has no lease yet still runs.
+	// admissionRetry is how often a node without a lease checks whether its cluster is still running.
 	admissionRetry = time.Second
-	// admissionWarnEvery checks are worth a line in the log.
+	// admissionWarnEvery is the number of checks between two warnings.
 	admissionWarnEvery = 10
 )
 
-// ErrRefused is the error of a member whose cluster secret or password is refused by most of the other members.
+// ErrRefused means that most other members reject this member's cluster secret or password.
 var ErrRefused = errors.New("the cluster secret must be the same on all nodes, or the password if there is no secret; members that refuse this node")
 
-// peerProbe is how the process at a bus address has answered the call "answers".
+// peerProbe is the result of the "answers" RPC to one bus address.
 type peerProbe struct {
 	answersReply
 	addr string
 	err  error
 }
 
-// refused reports whether a node runs there that this one cannot talk to. Which cluster it belongs to is unknown.
+// refused reports whether the peer has a different secret or an incompatible version. Its cluster is unknown.
 func (p *peerProbe) refused() bool {
 	return errors.Is(p.err, bus.ErrSecret) || errors.Is(p.err, bus.ErrVersion)
 }
 
-// serves reports whether a node with a lease of the given cluster runs there; "" stands for any cluster.
+// serves reports whether the peer holds a lease in the given cluster; "" matches any cluster.
 func (p *peerProbe) serves(cluster string) bool {
 	return p.Timeout != 0 && (cluster == "" || p.Cluster == cluster)
 }
 
-// probePeers asks each address once, all in parallel, for at most twinTimeout. The peers also look for a process with
-// the node id twin, unless that is "".
+// probePeers queries all addresses in parallel. Unless duplicateOf is "", the peers also look for a running process
+// with that node ID.
 func probePeers(ctx context.Context, c *rpc.Endpoint, addrs []string, twin ring.NodeID) []peerProbe {
 	addrs = slices.Compact(slices.Sorted(slices.Values(addrs)))
 	probes := make([]peerProbe, len(addrs))
@@ -55,9 +55,9 @@ func probePeers(ctx context.Context, c *rpc.Endpoint, addrs []string, twin ring.
 	return probes
 }
 
-// AwaitAdmission returns true when the node may present itself as started: it has had a lease, or it is a member of a
-// cluster that is down. In the second case no lease can come before more nodes start, and whoever starts them one by
-// one waits for this node. It returns false if ctx ends first, or if the node fails or has been removed.
+// AwaitAdmission returns true once the node may report itself as started: it has had a lease, or its cluster is down. A
+// cluster that is down grants no lease until more nodes start, and a script that starts nodes one by one is waiting for
+// this one. It returns false if ctx ends, or if the node fails or is removed.
 func (n *Plane) AwaitAdmission(ctx context.Context) bool {
 	ctx, cancel := context.WithCancel(ctx)
 	down := make(chan struct{})
@@ -79,8 +79,8 @@ func (n *Plane) AwaitAdmission(ctx context.Context) bool {
 	return ctx.Err() == nil && n.Err() == nil && !n.isRemoved()
 }
 
-// awaitClusterDown returns true when this node is a member, and no other node serves or refuses it; false if ctx ends
-// first. Nodes behind a network partition look like nodes that are down.
+// awaitClusterDown returns true once this node is a member and no peer is serving or refusing it, and false if ctx ends
+// first. Partitioned peers look like peers that are down.
 func (n *Plane) awaitClusterDown(ctx context.Context) bool {
 	for round := 1; ; round++ {
 		if cluster := n.dir.ClusterID(); cluster != "" {

@@ -33,7 +33,7 @@ func formWithPeers(t *testing.T, n int) []*testNode {
 	return nodes
 }
 
-// TestAdmissionToRunningCluster: a node that cannot join is not admitted, whatever the reason.
+// TestAdmissionToRunningCluster checks that a node that cannot join is not admitted, whatever the reason.
 func TestAdmissionToRunningCluster(t *testing.T) {
 	virtually(t, func(t *testing.T) {
 		x := formWithPeers(t, 3)[2]
@@ -63,7 +63,7 @@ func TestAdmissionToRunningCluster(t *testing.T) {
 	})
 }
 
-// TestAdmissionAfterFullRestart: each node is admitted before the next one starts, also with a new secret.
+// TestAdmissionAfterFullRestart checks that each node is admitted before the next starts, even with a new secret.
 func TestAdmissionAfterFullRestart(t *testing.T) {
 	virtually(t, func(t *testing.T) {
 		nodes := formWithPeers(t, 5)

@@ -10,48 +10,45 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A backup of a cluster copies one directory after the other, so the newest copy may have changes of the map that the
-// other copies lack. If those others elect a leader among them, these changes have never happened. Raft then removes them
-// from the newest log, but not from the map that was made of them, and not from its snapshot. That node would go by a map
-// of its own. So it drops its log and its snapshots, starts anew, and is sent everything. The same happens to a node that
-// lives while most of the others are replaced by older copies of themselves.
+// Data directories are backed up one after another, so the newest backup may contain map changes that the others lack.
+// If the others elect a leader after a restore, Raft truncates those entries from the newest log, but cannot undo them
+// in that node's map or snapshot. The diverged node therefore discards its log and snapshots, restarts, and resyncs.
+// The same applies to a node that keeps running while most others are restored.
 //
-// Raft takes two entries for the same one if their index and their term are equal. But a cluster that comes back from a
-// backup repeats terms that the newest log already has, with other leaders. So a node that starts, or that has had no
-// lease for a while, tells the leader which entry began its last term.
+// Raft treats entries with equal index and term as identical, but a restored cluster reuses terms with other leaders.
+// To detect this, a node that starts or has lost its lease sends the leader the first entry of its last term.
 
-// ErrStartAnew says why this process can't go on: its directory comes from a backup, and knows less than the cluster about
-// its own starts, or more about the map. The directory has been mended. If the node is started again, it is a normal
-// member.
+// ErrRestartRequired means that the data directory was restored from a backup, and had an outdated incarnation or a
+// diverged log. The directory has been repaired; after a restart the node is a normal member.
 var ErrStartAnew = errors.New("the data directory comes from a backup: the node must start anew")
 
-// foreignFile is there while Raft's log and snapshots are to be dropped.
+// divergedFile exists while the Raft log and snapshots are waiting to be discarded.
 const foreignFile = "foreign"
 
-// foreignNote is the content of that file.
+// divergedMarker is the content of divergedFile.
 type foreignNote struct {
-	Cluster string `json:"cluster,omitempty"` // only this cluster, which the node is about to enter, has no use for them; "": no cluster has
+	Cluster string `json:"cluster,omitempty"` // if set, discard only once the node is in this cluster
 }
 
-// foreign notes that the map has changes which the cluster has never made. It must be called before Raft removes them from
-// the log, because afterwards nothing shows it.
+// markDiverged records that this node applied changes that the cluster never committed, and fails the node. It must run
+// before Raft truncates those entries, because no evidence remains afterwards.
 func (n *Plane) foreign() error {
 	if err := n.dir.write(foreignFile, foreignNote{}); err != nil {
 		return err
 	}
-	n.log.Warn("this node knows of changes that the cluster has not made, as after the return of a backup: it starts anew")
+	n.log.Warn("this node's Raft log has diverged from the cluster's, as after a restore from backup: restarting")
 	n.fail(ErrStartAnew)
 	return nil
 }
 
-// dropForeign removes a log that has to go, and its snapshots. Raft's term and its vote stay.
+// dropDivergedLog deletes the log and snapshots if divergedFile says so. Raft's term and vote are kept.
 func (d *Dir) dropForeign(s raft.LogStore) error {
 	var note foreignNote
 	if found, err := d.read(foreignFile, &note); err != nil || !found {
 		return err
 	}
 	if note.Cluster != "" && note.Cluster != d.ClusterID() {
-		return d.drop(foreignFile) // the node has not got there
+		return d.drop(foreignFile) // the node never entered that cluster
 	}
 	first, err := s.FirstIndex()
 	last, err2 := s.LastIndex()
@@ -70,21 +67,21 @@ func (d *Dir) dropForeign(s raft.LogStore) error {
 	return nil
 }
 
-// beginning is the entry that began a term, or a later entry of that term if the log does not go back so far.
+// termStart identifies the first entry of a term that is still in the log.
 type beginning struct {
 	Term  uint64 `json:"term"`
 	Index uint64 `json:"index"`
-	At    int64  `json:"at"` // when its leader appended it, in nanoseconds: no other leader has the same
+	At    int64  `json:"at"` // append time in Unix ns, which distinguishes leaders of the same term
 }
 
-// lastBeginning is that of the last term in a log; nil where there is none, or where it cannot be read, which Raft finds out as well.
+// lastTermStart returns the start of the log's last term, or nil if the log is empty or unreadable.
 func lastBeginning(s raft.LogStore) *beginning {
 	first, err := s.FirstIndex()
 	last, err2 := s.LastIndex()
 	if err != nil || err2 != nil || last == 0 {
 		return nil
 	}
-	term := entryAt(s, last).Term // terms never go back in a log
+	term := entryAt(s, last).Term // terms never decrease within a log
 	found := entryAt(s, first+uint64(sort.Search(int(last-first), func(k int) bool { return entryAt(s, first+uint64(k)).Term == term })))
 	if term == 0 || found.Term != term {
 		return nil
@@ -92,7 +89,7 @@ func lastBeginning(s raft.LogStore) *beginning {
 	return &found
 }
 
-// entryAt is the entry with that index; of no term where the log has none.
+// entryAt identifies the entry at index. The term is 0 if there is no such entry.
 func entryAt(s raft.LogStore, index uint64) beginning {
 	var l raft.Log
 	if s.GetLog(index, &l) != nil {
@@ -101,8 +98,7 @@ func entryAt(s raft.LogStore, index uint64) beginning {
 	return beginning{Term: l.Term, Index: l.Index, At: l.AppendedAt.UnixNano()}
 }
 
-// isForeign reports whether log s has the same term, but begun by another leader. Then b comes from a log that is not the
-// cluster's.
+// divergesFrom reports whether log s has an entry with b's index and term that a different leader appended.
 func (b *beginning) isForeign(s raft.LogStore) bool {
 	if b == nil {
 		return false

@@ -13,7 +13,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// change makes changes of the map that mean nothing, enough for a snapshot.
+// change commits the given number of irrelevant map changes.
 func change(t *testing.T, nodes []*testNode, times int) {
 	t.Helper()
 	id := nodes[0].node.Self()
@@ -31,8 +31,8 @@ func change(t *testing.T, nodes []*testNode, times int) {
 	}
 }
 
-// TestBackupsInTurn: directories that were copied one after the other, while the cluster changed, are a cluster again, with one map. The newest copy comes last:
-// it knows of changes that the others have never heard of, and which have not been made.
+// TestRestoreStaggeredBackups checks that backups taken at different times converge on one map. The newest starts last,
+// with changes that the restored cluster never committed.
 func TestBackupsInTurn(t *testing.T) {
 	plainly(t)
 	virtually(t, func(t *testing.T) {
@@ -63,8 +63,8 @@ func TestBackupsInTurn(t *testing.T) {
 	})
 }
 
-// TestBackupOfTheVoter: of two nodes one votes. When it comes back as an older copy of itself, it goes through a term once more that the other one knows already:
-// what that one has of it is not taken for what the leader has.
+// TestBackupOfTheVoter restores the sole voter of two nodes, which then reuses a term. The other node must not mistake
+// its own entries of that term for the leader's.
 func TestBackupOfTheVoter(t *testing.T) {
 	virtually(t, func(t *testing.T) {
 		nodes := form(t, 2)
@@ -105,7 +105,7 @@ func oneMap(t *testing.T, nodes ...*testNode) {
 	})
 }
 
-// sameLog reports whether two logs end alike, and have the same entries as far as both go back.
+// sameLog reports whether two logs have the same last index and agree wherever they overlap.
 func sameLog(t *testing.T, a, b raft.LogStore) bool {
 	t.Helper()
 	firstA, err := a.FirstIndex()
@@ -122,12 +122,12 @@ func sameLog(t *testing.T, a, b raft.LogStore) bool {
 	return same
 }
 
-// TestBeginnings: a log tells which entry its last term began with, and another one whether it has another leader's instead.
+// TestTermStart checks lastTermStart and termStart.divergesFrom.
 func TestBeginnings(t *testing.T) {
 	began := time.Unix(1, 0)
 	log := func(from uint64, terms ...uint64) raft.LogStore {
 		s := raft.NewInmemStore()
-		began = began.Add(time.Second) // each has leaders of its own
+		began = began.Add(time.Second) // each log has different leaders
 		for k, term := range terms {
 			at := from + uint64(k)
 			if err := s.StoreLog(&raft.Log{Index: at, Term: term, AppendedAt: began.Add(time.Duration(at))}); err != nil {
@@ -151,7 +151,7 @@ func TestBeginnings(t *testing.T) {
 		foreign bool
 	}{
 		"another leader of term 3":   {log(1, 1, 2, 2, 2, 3), true},
-		"a later term":               {log(1, 1, 2, 2, 2, 4), false}, // Raft sees to that
+		"a later term":               {log(1, 1, 2, 2, 2, 4), false}, // Raft handles this case
 		"a log that is shorter":      {log(1, 1, 2, 2), false},
 		"a log that begins later on": {log(6, 3, 3), false},
 	} {
@@ -161,8 +161,8 @@ func TestBeginnings(t *testing.T) {
 	}
 }
 
-// settledAnew is settled where nodes have come back as older copies of themselves. One that knows more than the others may have to start anew then, or a
-// moment later: it can get its map and its lease from the leader before Raft sends it anything.
+// settledAfterRestore is like settled, but restarts diverged nodes. Divergence may surface late, because a node can get
+// a map and a lease before Raft sends it any entries.
 func settledAnew(t *testing.T, nodes ...*testNode) {
 	t.Helper()
 	defer tell(t, nodes...)
@@ -172,19 +172,19 @@ func settledAnew(t *testing.T, nodes ...*testNode) {
 	})
 }
 
-// startAnew starts those nodes once more that can't go on otherwise, as cached does.
+// restartDiverged restarts the nodes that failed with ErrRestartRequired, as cached does.
 func startAnew(t *testing.T, nodes ...*testNode) {
 	t.Helper()
 	for _, x := range nodes {
 		if errors.Is(x.node.Err(), ErrStartAnew) {
-			t.Logf("a node that knows more than the others starts anew")
+			t.Logf("a node that knows more than the others restarts")
 			x.stop()
 			x.mustStart()
 		}
 	}
 }
 
-// TestMapTakenBack: a node that lives starts anew when changes are taken out of its log that its map has already.
+// TestTruncatingAppliedEntries checks that a running node requires a restart when applied entries are truncated.
 func TestMapTakenBack(t *testing.T) {
 	virtually(t, func(t *testing.T) {
 		x := newTestNode(t).mustStart()

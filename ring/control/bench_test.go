@@ -9,8 +9,8 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// BenchmarkDecide is a decision about a settled cluster with two copies of each slot: when nothing happens, when a node is down whose
-// slots fall to the others, when one has started anew, and when every primary reports all its copies complete, once more.
+// BenchmarkDecide runs the controller with two replicas per slot: idle, with a node down, with a node restarted, and
+// with every primary reporting all its replicas as synced.
 func BenchmarkDecide(b *testing.B) {
 	for _, n := range []int{3, 100} {
 		idle := benchState(b, n)
@@ -59,8 +59,7 @@ func BenchmarkDecide(b *testing.B) {
 	}
 }
 
-// BenchmarkDecideFailover is what the leader does between the death of a node and the proposal that gives its slots to others: it
-// decides, and writes the changes. With the other nodes reporting keys in all of their slots.
+// BenchmarkDecideFailover measures deciding and encoding a failover when all slots have keys.
 func BenchmarkDecideFailover(b *testing.B) {
 	for _, n := range []int{3, 10, 100} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
@@ -90,7 +89,7 @@ func BenchmarkDecideFailover(b *testing.B) {
 	}
 }
 
-// BenchmarkDecideMoving is a decision in the middle of a rebalance, from three nodes to four, when there is nothing to do but to wait for copies.
+// BenchmarkDecideMoving runs the controller while a rebalance from three to four nodes waits for full syncs.
 func BenchmarkDecideMoving(b *testing.B) {
 	s := benchState(b, 3)
 	s.Replicas = 1
@@ -116,7 +115,7 @@ func BenchmarkDecideMoving(b *testing.B) {
 		s.Nodes[n.ID] = Liveness{LastAsked: s.Now, GrantedUntil: s.Now, Describes: &n, Report: &Report{Epoch: m.Epoch}}
 		s.Voters[n.ID] = true
 	}
-	for range 10 { // until all that may be on its way is
+	for range 10 { // fill the sync windows
 		if d := Decide(s); len(d.Changes) > 0 {
 			if s.Map, err = s.Map.Apply(d.Changes...); err != nil {
 				b.Fatal(err)
@@ -130,7 +129,7 @@ func BenchmarkDecideMoving(b *testing.B) {
 	}
 }
 
-// outOfSync is m with nobody in sync.
+// outOfSync returns m with all replicas out of sync.
 func outOfSync(b *testing.B, m *ring.Map) *ring.Map {
 	b.Helper()
 	var changes []ring.Change
@@ -149,7 +148,7 @@ func outOfSync(b *testing.B, m *ring.Map) *ring.Map {
 	return next
 }
 
-// benchState is a cluster of n nodes, all well, where all is as the ring wants it.
+// benchState returns a healthy cluster of n nodes that matches its target placement.
 func benchState(b testing.TB, n int) State {
 	b.Helper()
 	m := ring.NewMap()

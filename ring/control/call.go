@@ -14,14 +14,14 @@ import (
 // ErrNoLeader is returned by a call to the leader while no leader is known.
 var ErrNoLeader = errors.New("control: no leader is known")
 
-// HandleCall serves control calls of the given name (at most 32 bytes) by fn, whose request and reply types are encoded as
-// JSON. fn must be idempotent; its context ends after 10 s or when the node stops; its error reaches the caller as a
-// RemoteError. Only nodes of this cluster reach it.
+// HandleCall registers fn for the named RPC (at most 32 bytes), which only cluster members can call. Requests and
+// replies are JSON. fn must be idempotent. Its context ends after 10 s or when the node stops, and its error reaches
+// the caller as an rpc.RemoteError.
 func HandleCall[Req, Resp any](n *Plane, name string, fn func(ctx context.Context, from bus.Peer, req Req) (Resp, error)) {
 	rpc.Handle(n.calls, name, fn)
 }
 
-// Call asks node to for the named call.
+// Call invokes the named RPC on a node, which may be this one.
 func Call[Resp any](ctx context.Context, n *Plane, to ring.NodeID, name string, req any) (Resp, error) {
 	var resp Resp
 	if to == n.Self() {
@@ -36,10 +36,9 @@ func Call[Resp any](ctx context.Context, n *Plane, to ring.NodeID, name string, 
 	return resp, err
 }
 
-// CallLeader asks the leader. A node that does not lead says which node does, as far as it knows. The error is ErrNoLeader
-// if no node is known to lead.
+// CallLeader invokes the named RPC on the leader, following redirects. It returns ErrNoLeader if none is known.
 func CallLeader[Resp any](ctx context.Context, n *Plane, name string, req any) (Resp, error) {
-	const hops = 3 // a hint may be one election old, hardly ever two
+	const hops = 3 // a redirect may be one election out of date, rarely two
 	to := n.leader()
 	for hop := 0; ; hop++ {
 		var resp Resp
@@ -60,11 +59,10 @@ func CallLeader[Resp any](ctx context.Context, n *Plane, name string, req any) (
 	}
 }
 
-// electionsFor is how long an administrator's call waits for a leader, in multiples of NodeTimeout. An election takes a
-// third of one.
+// leaderWaitTimeouts is how many NodeTimeouts an operator's call waits for a leader. An election takes about 1/3.
 const electionsFor = 2
 
-// callSoon is CallLeader for requests of people: if no node leads just now, it waits a moment for the next leader.
+// callLeaderWithRetry is like CallLeader, but waits briefly for an election. It serves operator commands.
 func callSoon[Resp any](ctx context.Context, n *Plane, name string, req any) (Resp, error) {
 	for began := Mono(); ; {
 		resp, err := CallLeader[Resp](ctx, n, name, req)

@@ -36,41 +36,41 @@ func TestCalls(t *testing.T) {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
 		defer cancel()
 		self := string(nodes[0].node.Self())[:8]
-		for _, x := range nodes { // itself too
+		for _, x := range nodes { // including the caller
 			got, err := Call[string](ctx, nodes[0].node, x.node.Self(), "echo", echoRequest{"hello"})
 			if err != nil || got != self+" hello" {
-				t.Errorf("a call answers %q, %v", got, err)
+				t.Errorf("a call returned %q, %v", got, err)
 			}
 		}
 		var remote *rpc.RemoteError
 		if _, err := Call[string](ctx, nodes[0].node, nodes[1].node.Self(), "echo", echoRequest{"fail"}); !errors.As(err, &remote) || remote.Text != "told to" {
-			t.Errorf("a failing call answers %v", err)
+			t.Errorf("a failing call returned %v", err)
 		}
 		if _, err := Call[string](ctx, nodes[0].node, nodes[1].node.Self(), "none", echoRequest{}); !errors.Is(err, rpc.ErrUnknownCall) {
-			t.Errorf("an unknown call answers %v", err)
+			t.Errorf("an unknown call returned %v", err)
 		}
 		for _, x := range nodes {
 			if _, err := CallLeader[string](ctx, x.node, "echo", echoRequest{"leader only"}); err != nil {
-				t.Errorf("a call of the leader answers %v", err)
+				t.Errorf("a call of the leader returned %v", err)
 			}
 		}
 		follower := without(nodes, leading(nodes...))[0]
 		other := without(nodes, follower)[0]
 		if _, err := Call[string](ctx, other.node, follower.node.Self(), "echo", echoRequest{"leader only"}); !errors.Is(err, rpc.ErrNotLeader) {
-			t.Errorf("a follower answers %v", err)
+			t.Errorf("a follower returned %v", err)
 		}
-		// A kept connection that has died is no failure: the call is made again on a new one.
+		// A call on a dead pooled connection is retried on a new one.
 		nodes[1].node.calls.CloseConns()
 		if _, err := Call[string](ctx, nodes[0].node, nodes[1].node.Self(), "echo", echoRequest{"again"}); err != nil {
-			t.Errorf("a call after the connection died answers %v", err)
+			t.Errorf("a call after the connection died returned %v", err)
 		}
-		// Nobody who is no member gets more than the question to join.
+		// A non-member cannot call member-only RPCs.
 		stranger := bus.Identity{ClusterID: func() string { return "" }, NodeID: string(ring.NewNodeID()), Network: testNet, Secret: testSecret}
 		c := rpc.NewEndpoint(ctx, stranger, nodes[0].node.log)
 		defer c.Close()
 		var reply string
 		if err := c.Call(ctx, nodes[0].node.cfg.Self.Bus, "", "echo", echoRequest{"x"}, &reply); !errors.As(err, &remote) {
-			t.Errorf("a stranger's call answers %v", err)
+			t.Errorf("a non-member's call returned %v", err)
 		}
 	})
 }
@@ -95,7 +95,7 @@ func TestQuorumSince(t *testing.T) {
 	tr.mu.acks = map[raft.ServerID]ack{
 		"b": {term: 3, sent: 10 * time.Microsecond},
 		"c": {term: 3, sent: 20 * time.Microsecond},
-		"d": {term: 2, sent: 30 * time.Microsecond}, // of another term: counts for nothing
+		"d": {term: 2, sent: 30 * time.Microsecond}, // ignored: wrong term
 	}
 	tests := []struct {
 		voters string

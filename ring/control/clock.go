@@ -6,15 +6,14 @@ import (
 	"github.com/ringcache/ringcache/internal/clock"
 )
 
-// Origin is the zero of Mono, for clocks that are compared with it.
+// Origin returns the time at which Mono was zero.
 func Origin() time.Time { return clock.Start() }
 
-// Mono is the time since this process started, on the clock of leases: see package clock. It begins at Origin. To compare
-// LeaseUntil with another clock, add the difference between the two beginnings once.
+// Mono returns the time since Origin on the monotonic lease clock; see package clock. To compare LeaseUntil with
+// another clock, add the difference between their origins.
 func Mono() time.Duration { return clock.Mono() }
 
-// watchClock ends the lease when the machine may have been suspended for a time that Mono does not count. It also makes a
-// lease void that has just been asked for.
+// watchClock revokes the lease, and any renewal in flight, when Mono may have missed a suspension of the machine.
 func (lc *leaseClient) watchClock() (end func()) {
 	return clock.Jumped(func() {
 		lc.jumps.Add(1)

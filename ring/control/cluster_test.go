@@ -142,7 +142,7 @@ func TestMinorityHasNoLease(t *testing.T) {
 		cut := Mono()
 		lost := wait(t, "the last node loses its lease", func() bool { return !survivor.leased() })
 		t.Logf("lease lost %v after the cut (from the first kill %v)", lost, time.Since(began))
-		if ran := survivor.node.LeaseUntil() - cut; ran > testTimeout { // by what it was granted, whenever this test looks
+		if ran := survivor.node.LeaseUntil() - cut; ran > testTimeout { // independent of when the test polls
 			t.Errorf("the lease ran for %v after the cut", ran)
 		}
 		never := time.After(2 * testTimeout)
@@ -161,8 +161,8 @@ func TestMinorityHasNoLease(t *testing.T) {
 		if err := nodes[1].start(); err != nil {
 			t.Fatal(err)
 		}
-		took := wait(t, "leases again with a majority", func() bool { return survivor.leased() && nodes[1].leased() })
-		t.Logf("leases %v after the majority was back", took)
+		took := wait(t, "leases again with a quorum", func() bool { return survivor.leased() && nodes[1].leased() })
+		t.Logf("leases %v after the quorum was back", took)
 	})
 }
 
@@ -180,7 +180,7 @@ func TestRestartKeepsIdentity(t *testing.T) {
 		}
 		wait(t, "a share of the slots", func() bool {
 			n := nodes[1].slots()
-			return n > 5189 && n < 5734 // 5461 and 5%
+			return n > 5189 && n < 5734 // within 5% of 5461
 		})
 	})
 }
@@ -211,7 +211,7 @@ func TestStopAllAndStart(t *testing.T) {
 			x.stop()
 		}
 		var mu sync.Mutex
-		formed := map[*testNode][]ring.HashKey{} // what each node was told before it served
+		formed := map[*testNode][]ring.HashKey{} // the keys passed to each node's OnFirstMap
 		for _, x := range nodes {
 			x.join = nil // the peers file is enough
 			x.tune = func(cfg *Config) {
@@ -260,7 +260,7 @@ func TestClustersNeverMerge(t *testing.T) {
 		a.join = nil
 		a.mustStart()
 		ready(t, a)
-		// a seeks b in the background from now on, as if b had an address that once was a peer's.
+		// Make a contact b in the background, as if b had reused a former peer's address.
 		a.node.peers.Lock()
 		a.node.peers.bus[b.node.Self()] = addrOf(b.port + BusOffset)
 		a.node.peers.Unlock()
@@ -287,7 +287,7 @@ func TestDirIsLocked(t *testing.T) {
 	virtually(t, func(t *testing.T) {
 		a := newTestNode(t).mustStart()
 		if _, err := OpenDir(a.dir); err == nil || !bytes.Contains([]byte(err.Error()), []byte(a.dir)) {
-			t.Fatalf("a second opening answers %v", err)
+			t.Fatalf("a second opening returned %v", err)
 		}
 	})
 }

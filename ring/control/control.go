@@ -1,35 +1,32 @@
-// Package control keeps the one agreed Map of a cluster, and decides which nodes may serve by it.
+// Package control is the control plane: it replicates the cluster map and decides which nodes may serve. It never
+// touches keys or values. See docs/design/failover.md.
 //
-// Raft holds the Map: each change is an entry, and nothing changes without a commit. The node that leads Raft is the
-// cluster's leader. Only the leader proposes changes, and the controller (Decide), a pure function, says which ones. Every
-// node serves only while it has a lease from the leader, and the leader grants leases only while a quorum follows it. So a
-// minority serves nothing after one NodeTimeout at most.
+// The map is a Raft state machine (Ongaro and Ousterhout, 2014). Only the Raft leader proposes changes, which the
+// controller (Decide, a pure function) computes. A node serves only while it holds a lease (Gray and Cheriton, 1989),
+// and the leader grants leases only while it has a quorum. So a minority stops serving within one NodeTimeout.
 //
-// Leases in full: a node asks the leader every quarter of NodeTimeout. The answer holds for three quarters, counted from
-// the moment of asking or an earlier one (leaseReply.Age), on a clock that nobody sets (Mono). A quorum of voters has followed
-// the leader at that moment or later (ackTransport). The answer names an epoch, and the node may use the lease only with a map at
-// least as new. If the node's map is older, the answer carries the newer one. So a node with a lease goes by every change
-// that was committed by the moment from which it counts, even after a long absence. A new leader promotes no replica before
-// one full lease has passed.
+// Invariants:
+//   - A lease is renewed every 1/4 NodeTimeout. It lasts 3/4 on the monotonic clock, counted from the request or
+//     earlier (leaseReply.Age). A quorum has acknowledged the leader at or after that start (ackTransport).
+//   - A lease is valid only with a map of at least the epoch it names. So its holder knows every change committed
+//     before the lease began.
+//   - A new leader waits one full lease before it replaces a silent primary.
+//   - Only the incarnation in the map gets a lease. A restarted process has lost its keys, so one commit must first
+//     record the restart and reassign its slots. A second process with the same ID is refused (duplicate.go).
+//   - Each lease request carries a Report, and the leader uses only the latest. See leaseClient.reportAcked.
 //
-// The leader grants leases only to the process that the Map speaks of. What a node holds is in memory. So when its process
-// has started anew (ring.Node.Incarnation), the Map must first say, in one step, that the node holds nothing, and who has
-// its slots. Of two processes with one node id, the later one is refused: see twin.go.
+// Goroutines, in addition to those of Raft, gossip and the bus:
 //
-// With each request comes a report (Report): which copies are complete, and which handoffs are done. The leader goes only
-// by the last report of each node. Node.heardBy says what the node may conclude from an answer.
+//	leaseClient.run      renews the lease
+//	watchLeadership      runs the leader, with at most one voter change and one placement query at a time
+//	dispatch             delivers new maps to subscribers
+//	persistLoop          writes the peers file
+//	keyManager.run       rotates the bus keys
+//	join                 retries until the node is accepted
+//	observe              notices leader changes
+//	recoveryManager.run  moves the node to a successor cluster, restarting all others but dispatch and join
 //
-// Goroutines:
-//
-//	lease        asks for leases
-//	watch        leads while Raft says so, with at most one change of voters and one question to the ring at a time
-//	dispatch     tells subscribers of new maps
-//	peers, keys  keep the files of peers and of the members' keys
-//	join         asks until the node is accepted
-//	observe      notices a new leader
-//	keepCluster  moves the node to another cluster if its own goes on as one (recover.go). It ends all others but dispatch and join, and starts them again.
-//
-// Raft, gossip and the bus have their own. Locks: leadership.proposing comes before leadership.mu; all others are leaves.
+// Lock order: leadership.proposing before leadership.mu. All other locks are leaves.
 package control
 
 import (
@@ -55,59 +52,58 @@ const (
 	// BusOffset is added to a node's client port to get its bus port.
 	BusOffset = 10000
 
-	// DefaultNodeTimeout is how long a silent node is waited for.
+	// DefaultNodeTimeout is the default time after which a silent node is replaced.
 	DefaultNodeTimeout = time.Second
-	// MinNodeTimeout: below it, timers and elections are within the scheduler's noise.
+	// MinNodeTimeout is the lowest NodeTimeout. Below it, scheduling jitter would trigger elections.
 	MinNodeTimeout = 100 * time.Millisecond
 	// DefaultLostSlotsAfter is how long slots wait for the last node that may have their data.
 	DefaultLostSlotsAfter = 30 * time.Second
 
-	// joinCheckTimeout bounds the question to each --join address whether it is of the node's own cluster.
+	// joinCheckTimeout bounds the check that a --join address belongs to this node's cluster.
 	joinCheckTimeout = time.Second
 )
 
-// leaseFor is how long a lease lasts from the moment of asking for it, and leaseEvery how often a node asks.
+// leaseDuration returns how long a lease lasts, counted from the request.
 func leaseFor(nodeTimeout time.Duration) time.Duration   { return nodeTimeout * 3 / 4 }
 func leaseEvery(nodeTimeout time.Duration) time.Duration { return nodeTimeout / 4 }
 
-// ErrOtherCluster is returned if --join names a node of another cluster than the one that this node belongs to.
+// ErrOtherCluster is returned if --join names a node of a different cluster.
 var ErrOtherCluster = errors.New("control: the node to join belongs to another cluster")
 
-// Config of one node's control plane.
+// Config configures one node's control plane.
 type Config struct {
-	Self        ring.Node         // Addr, Bus, Weight, Zone; ID is the data directory's when empty
-	Dir         *Dir              // owned from Start on
-	Join        []string          // client addresses of nodes of the cluster; empty and no state: a new cluster
-	Replicas    int               // copies of a slot beside its primary, 0..ring.MaxReplicas: they count where all nodes say the same, see Node.Replicas
-	Settings    map[string]string // the flags of this node for settings of the whole cluster, without empty ones: see Node.Setting
-	NodeFlags   map[string]string // the flags of this node that SetOverrides can override, without defaults
-	NodeTimeout time.Duration     // 0: DefaultNodeTimeout
-	Bus         *bus.Listener     // with the data directory's identity (Dir.NodeID, Dir.ClusterID); closed by its owner after Stop
+	Self        ring.Node         // Addr, Bus, Weight and Zone; an empty ID defaults to Dir.NodeID
+	Dir         *Dir              // Start takes ownership
+	Join        []string          // client addresses of members; if empty, a new node bootstraps a cluster
+	Replicas    int               // the --replicas flag, 0..ring.MaxReplicas; see Plane.Replicas
+	Settings    map[string]string // non-empty flags for cluster-wide settings; see Plane.Setting
+	NodeFlags   map[string]string // non-default flags that SetOverrides can override
+	NodeTimeout time.Duration     // 0 means DefaultNodeTimeout
+	Bus         *bus.Listener     // must have Dir's node and cluster IDs; the caller closes it after Stop
 	Logger      *slog.Logger
-	Report      func() Report // called before each lease request; must be quick; nil reports nothing
+	Report      func() Report // optional; called before each lease request, and must be fast
 
-	// Costs is what each slot carries that this node is primary of, for a rebalance; nil: nobody knows. It may take a while.
+	// Costs, if set, returns the size and load of this node's primary slots for a rebalance. It may be slow.
 	Costs func() *[ring.Slots]ring.Cost
 
-	// AutoRebalance has the leader begin a rebalance by itself when slots have been uneven for a while. The leader's counts.
+	// AutoRebalance rebalances slots that have been uneven for a while. The leader's value applies.
 	AutoRebalance bool
-	// AutoColocate has the leader give slots one primary that often meet in transactions. The leader's counts.
+	// AutoColocate moves slots that often share transactions to one primary. The leader's value applies.
 	AutoColocate bool
 
-	// LostSlotsAfter is how long slots wait for the last node that may have their data before they begin anew, empty, at another;
-	// 0: DefaultLostSlotsAfter, below 0: for ever. The leader's counts.
+	// LostSlotsAfter is how long slots wait for the last node that may have their data before they restart empty. 0
+	// means DefaultLostSlotsAfter, and a negative value means forever. The leader's value applies.
 	LostSlotsAfter time.Duration
 
-	// Heard is called with each report that the leader has heard, when this node has a lease and a map by which no decision that
-	// went by an older report of this node is still to come. It must be quick; nil does nothing.
+	// OnReportAcked, if set, is called with each report that the leader has accepted. By then this node holds a lease,
+	// and its map contains every decision based on its older reports. It must be fast.
 	Heard func(Report)
 
-	// Formed is called once, with the first map of a cluster that this process comes to know, before Map and the subscribers
-	// show it. What all nodes must have in common before a key is stored (ring.Map.HashKey) is taken over here. It must be
-	// quick, take no locks and ask the Node nothing; nil does nothing.
+	// OnFirstMap, if set, is called once with the first cluster map, before Map or any subscriber sees it, so that the
+	// server can adopt ring.Map.HashKey before storing keys. It must be fast, take no locks and not call the Plane.
 	Formed func(*ring.Map)
 
-	onDisk func(raftStore) raftStore // of tests: a disk that fails
+	onDisk func(raftStore) raftStore // lets tests inject disk faults
 }
 
 // Plane is the running control plane of one node.
@@ -117,63 +113,61 @@ type Plane struct {
 	bus   *bus.Listener
 	log   *slog.Logger
 	calls *rpc.Endpoint
-	ctx   context.Context // ends at Stop
+	ctx   context.Context // canceled by Stop
 	end   context.CancelFunc
 	wg    sync.WaitGroup
 
 	cur        atomic.Pointer[ring.Map]
 	view       atomic.Pointer[View]
-	leaseUntil atomic.Int64 // Mono in nanoseconds; 0 none
+	leaseUntil atomic.Int64 // Mono time in nanoseconds; 0 means no lease
 	cons       atomic.Pointer[consensus]
 	gossip     atomic.Pointer[gossip.List]
 	lead       atomic.Pointer[leadership]     // nil while another node leads
-	hint       atomic.Pointer[rpc.LeaderHint] // who led when last heard, for a node that Raft tells nothing
-	levels     levels                         // which protocol levels the members speak
-	shards     shardPorts                     // where members count their own keys
-	relieved   atomic.Bool                    // see primaries.go
-	keeper     keeper                         // of the members' keys, which the data directory has
-	fromRaft   atomic.Bool                    // a map has come from Raft, so Raft has state
-	followed   atomic.Uint64                  // epoch of the newest map that the subscribers have had
+	hint       atomic.Pointer[rpc.LeaderHint] // last known leader, used when Raft knows none
+	levels     levels
+	shards     shardPorts
+	relieved   atomic.Bool // see Report.Demoted
+	keeper     keeper
+	fromRaft   atomic.Bool   // a map has come from Raft, so Raft has state
+	followed   atomic.Uint64 // epoch of the last map delivered to all subscribers
 
 	ready     chan struct{}
 	readyOnce sync.Once
 	removed   chan struct{} // closed when the cluster has removed this node
-	removeOne sync.Once     // of that
-	failed    chan struct{} // closed when this process can't be its node any more
-	failure   error         // why; written before failed is closed
+	removeOne sync.Once
+	failed    chan struct{} // closed on a fatal error
+	failure   error         // set before failed is closed
 	failOnce  sync.Once
 	changed   chan struct{} // capacity 1: the map has changed
 	stopOnce  sync.Once
 	stopErr   error
 
-	// pub serialises publications: cur is written under it, together with what must change with it.
+	// pub serializes writes of cur, and guards the handoff state that must change with it.
 	pub struct {
 		sync.Mutex
-		since [ring.Slots]uint64 // epoch of the map in which this node's current handoff of the slot began; 0 none
-		marks map[uint16]bool    // slots of a handoff that this node has released (true) or refused (false)
+		since [ring.Slots]uint64 // epoch at which each outgoing handoff began, or 0
+		marks map[uint16]bool    // handoffs that this node has released (true) or refused (false)
 	}
 
-	// subs is the list of subscribers; dispatch calls them.
 	subs struct {
 		sync.Mutex
 		list []*subscriber
 	}
 
 	farewells farewells
-	part      part       // in the cluster that the node is of now
-	heritage  succession // of clusters that have lost their majority
+	part      part
+	heritage  succession
 	lease     leaseClient
 	peers     addressBook
 }
 
-// Start starts the control plane on an opened data directory and answers at once; Ready says when the node is a member with a
-// lease.
-//
-// Without state and without Join the node founds a new cluster and is primary of every slot. Without state and with Join it
-// asks the listed nodes, again and again, to be accepted, and never founds one; where nobody but itself is listed, it fails with ErrJoinsItself (Failed).
-// With state it goes back to its own cluster and Join is only a hint of where peers are; a listed node that answers for another cluster makes Start fail with ErrOtherCluster.
-// A node that was removed has no state any more with Join; without, Start fails with ErrRemoved: nobody wants it to found a cluster.
-// On an error the data directory is closed.
+// Start starts the control plane without waiting for a lease; see Ready. On error it closes the data directory.
+//   - A new node without Join bootstraps a cluster and becomes primary of every slot.
+//   - A new node with Join retries until it is accepted, and never bootstraps. If Join lists only the node itself, it
+//     fails later with ErrJoinsItself; see Failed.
+//   - A member rejoins its cluster, and Join only helps to find peers. Start returns ErrOtherCluster if a listed node
+//     belongs to a different cluster.
+//   - A removed node with Join starts as a new node. Without Join, Start returns ErrRemoved rather than bootstrap.
 func Start(cfg Config) (*Plane, error) {
 	n, err := newNode(cfg)
 	if err != nil {
@@ -239,7 +233,7 @@ func newNode(cfg Config) (*Plane, error) {
 	return n, nil
 }
 
-// start goes on from wherever the data directory says the node is.
+// start resumes from the phase recorded in the data directory.
 func (n *Plane) start() error {
 	if n.dir.phase() == phaseRemoved {
 		if len(n.cfg.Join) == 0 {
@@ -299,7 +293,7 @@ func (n *Plane) start() error {
 		return nil
 	case p == phaseNone:
 		id := newClusterID()
-		n.log.Info("founding a new cluster", "cluster", id)
+		n.log.Info("bootstrapping a new cluster", "cluster", id)
 		if err := errors.Join(n.keeper.found(), n.dir.setShardPorts(true), n.dir.enter(id, phaseBootstrapping)); err != nil {
 			return err
 		}
@@ -317,7 +311,7 @@ func (n *Plane) start() error {
 	return n.enterCluster()
 }
 
-// spawn runs fn until Stop.
+// spawn runs fn in a goroutine that Stop cancels and waits for.
 func (n *Plane) spawn(fn func(context.Context)) {
 	n.wg.Add(1)
 	go func() {
@@ -326,32 +320,32 @@ func (n *Plane) spawn(fn func(context.Context)) {
 	}()
 }
 
-// Self is this node's id.
+// Self returns this node's ID.
 func (n *Plane) Self() ring.NodeID { return n.cfg.Self.ID }
 
-// Map is the newest committed map this node knows; never nil, epoch 0 before the node is a member. An atomic load.
+// Map atomically loads the newest known committed map. It is never nil, and has epoch 0 until the node joins.
 func (n *Plane) Map() *ring.Map { return n.cur.Load() }
 
-// LeaseUntil is the time on Mono's clock until which this node may serve as primary by Map, 0 for not at all. It is one atomic
-// load. A loop that has read its clock before calling this may serve while that clock is below.
+// LeaseUntil atomically loads the Mono time at which the lease expires, or 0. An event loop that read its clock before
+// this call may serve while that reading is below the result.
 func (n *Plane) LeaseUntil() time.Duration { return time.Duration(n.leaseUntil.Load()) }
 
-// View is the leader's last word on the cluster; never nil, without a leader before the first lease. An atomic load.
+// View atomically loads the leader's latest cluster status. It is never nil, but has no leader before the first lease.
 func (n *Plane) View() *View { return n.view.Load() }
 
 // Ready is closed once the node is a member and has had a lease.
 func (n *Plane) Ready() <-chan struct{} { return n.ready }
 
-// Resign hands the leadership over if this node has it, to the node that is fit best, and waits until another one leads,
-// for at most NodeTimeout. A node that stops calls it while it still acknowledges effects: without a leader, no replica
-// could be taken out of sync, and writes would wait. It reports whether another node leads now.
+// Resign transfers leadership to the best candidate if this node leads, waits up to NodeTimeout, and reports whether
+// another node took over. A stopping node calls it while it still acknowledges replication: without a leader, no
+// replica can be removed from the in-sync set, and writes would block.
 func (n *Plane) Resign(ctx context.Context) bool {
 	c := n.cons.Load()
 	if c == nil || c.State() != raft.Leader || len(n.Map().Nodes) < 2 || ctx.Err() != nil {
 		return false
 	}
 	if err := c.yield(ctx); err != nil {
-		n.log.Debug("handing the leadership over", "err", err)
+		n.log.Debug("transferring leadership", "err", err)
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, n.cfg.NodeTimeout)
@@ -369,12 +363,11 @@ func (n *Plane) Resign(ctx context.Context) bool {
 	return true
 }
 
-// resignEvery is how often a node that resigns looks whether another leads.
+// resignEvery is how often Resign polls for the new leader.
 const resignEvery = 5 * time.Millisecond
 
-// Stop ends the node's lease, hands the leadership over if this node has it, says goodbye in the gossip, and ends
-// everything. It waits for all goroutines, but for the handover and the goodbye no longer than ctx. The bus listener stays
-// open.
+// Stop transfers leadership, drops the lease, leaves gossip and waits for all goroutines. ctx bounds only the transfer
+// and the gossip leave. The bus listener stays open.
 func (n *Plane) Stop(ctx context.Context) error {
 	n.stopOnce.Do(func() {
 		n.Resign(ctx)
@@ -384,7 +377,7 @@ func (n *Plane) Stop(ctx context.Context) error {
 	return n.stopErr
 }
 
-// shutdown ends everything that has been started. Raft goes first: proposals that goroutines wait for end with it.
+// shutdown stops everything that was started. Raft stops first, to unblock goroutines that wait for proposals.
 func (n *Plane) shutdown(leave bool) error {
 	n.end()
 	n.bus.Handle(bus.KindControl, nil)
@@ -406,7 +399,7 @@ func (n *Plane) shutdown(leave bool) error {
 	return errors.Join(errs...)
 }
 
-// signal puts a token into a channel of capacity one.
+// signal does a non-blocking send on a channel of capacity 1.
 func signal(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
@@ -414,7 +407,6 @@ func signal(c chan struct{}) {
 	}
 }
 
-// busOf is the bus address of a node with that client address.
 func busOf(client string) (string, error) {
 	host, port, err := net.SplitHostPort(client)
 	if err != nil {

@@ -7,98 +7,95 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// The controller. The leader calls Decide regularly and after events. Everything that a decision depends on is in State,
-// and everything that it wants is in the Decision. It uses no clock, no network and no memory of its own. What it wants is
-// proposed through Raft. A proposal that was made by an outdated map is refused there (compare-and-set in ring.SetSlots),
-// so Decide may be called as often as you like.
+// The leader runs the controller, Decide, periodically and after events. Decide maps a State to a Decision, and uses no
+// clock, network or state of its own. A proposal based on an outdated map fails the compare-and-set in ring.SetSlots,
+// so Decide may run at any time. Each slot gets at most one step per batch:
 //
-// It looks at each slot by itself. A slot gets one step in each batch:
-//
-//	its primary is gone           failover.go   who is primary then, or how long it waits for one
-//	its primary says of a copy    copies.go     that it is complete, or no more: the in-sync set changes
-//	copies lack, or are too many  copies.go     one more, one less
-//	it should be elsewhere        handoff.go    empty slots by the ring's wish; slots of nodes that leave
-//	                              rebalance.go  by the rebalance that the map has
+//	failover.go   replace a failed primary
+//	repair.go     update the in-sync set; add or drop replicas
+//	handoff.go    move empty slots, and the slots of leaving nodes
+//	rebalance.go  carry out the rebalance in the map
 
 const (
-	// livesFor eighths of NodeTimeout after its last request for a lease a node is taken to live where data depends on it: it asks every two.
+	// freshFor is how long after its last lease request a node is trusted to be alive when data depends on it, in
+	// eighths of NodeTimeout. Nodes renew every two eighths.
 	livesFor = 3
-	// suspectAfter eighths of NodeTimeout without a request for a lease a node is suspect: it asks every quarter, so it has
-	// missed two.
+	// suspectAfter is the silence, in eighths of NodeTimeout, that makes a node suspect: two missed renewals.
 	suspectAfter = 5
-	// downAfter eighths it is down: what it was primary of is served elsewhere within NodeTimeout. It is more than a lease.
+	// downAfter is the silence, in eighths of NodeTimeout, after which a node is down. It exceeds a lease, yet lets a
+	// failover finish within NodeTimeout.
 	downAfter = 7
-	// repairAfter in multiples of NodeTimeout is how long a node must be silent before its copies are made elsewhere: a short cut must
-	// not send whole copies through the cluster.
+	// repairAfter is how many NodeTimeouts a node must be silent before its replicas are rebuilt elsewhere. A brief
+	// partition must not trigger full syncs.
 	repairAfter = 3
 )
 
 // Liveness is what the leader knows of one node.
 type Liveness struct {
-	LastAsked    time.Duration // Mono at its last request for a lease; the start of the leader's term when there was none
-	GrantedUntil time.Duration // Mono until which it may hold a lease that this leader granted; 0 none
-	GossipDead   bool          // gossip has given it up: a hint
-	Unreached    bool          // since it last asked, no connection to its port could be made: another
-	Describes    *ring.Node    // what it says of itself now: address, weight, zone; nil before it asked
-	Report       *Report       // its last; nil before it asked
-	Relieved     uint64        // the incarnation that was told to hand over all slots of which it was primary; 0 = none
-	LetGo        time.Duration // how long it had been leaving when it was told that it may end; 0 = it has not been, or stays after all
-	Lapses       int           // how often its process has been down lately: see lapses.go
-	Probation    bool          // it gets no slots back yet
+	LastAsked    time.Duration // Mono time of the last lease request in this term
+	GrantedUntil time.Duration // Mono time at which the last lease from this leader expires, or 0
+	GossipDead   bool          // hint: gossip considers the node dead
+	Unreached    bool          // hint: a probe has failed to connect since the last request
+	Describes    *ring.Node    // the node's own description of itself; nil before its first request
+	Report       *Report       // the latest report; nil before the first request
+	Relieved     uint64        // the incarnation that Plane.Failover demoted, or 0
+	LetGo        time.Duration // how long the node had been leaving when it was allowed to exit, or 0
+	Lapses       int           // recent failures of this process; see probation.go
+	Probation    bool          // the node gets no slots back yet
 
-	number uint64 // of its last request
+	number uint64 // sequence number of the last request
 }
 
-// letGo reports whether the node leaves, and has been told that it may end.
+// mayExit reports whether the node is leaving and has been allowed to exit.
 func (l *Liveness) letGo() bool {
 	return l.Report != nil && l.Report.Leaving && (l.LetGo > 0 || l.Report.MayEnd)
 }
 
-// State is all that a decision goes by.
+// State is the controller's complete input.
 type State struct {
-	Now         time.Duration // Mono
-	Wall        int64         // unix ms, for what people are told
-	LeaderSince time.Duration // Mono when this leader's term began
+	Now         time.Duration // Mono time
+	Wall        int64         // Unix ms, for display only
+	LeaderSince time.Duration // Mono time at which this leader's term began
 	NodeTimeout time.Duration
-	Replicas    int  // copies that each slot should have beside its primary
-	Spread      bool // who is primary may be evened out: see primaries.go
-	FewestGiven int  // for a node that lacks so many slots at least
-	Setting     int  // the same by the settings of Self: see agreed.go
-	Level       int  // the protocol level that all members speak
-	// Gather has copies that have become complete, and those that a rebalance needs no more, wait for others of their kind: each map
-	// costs every node milliseconds.
+	Replicas    int  // desired replicas per slot, not counting the primary
+	Spread      bool // primaries may be evened out; see primaries.go
+	FewestGiven int  // how many slots a node must lack before Spread gives it any
+	Setting     int  // the leader's own --replicas; see replicacount.go
+	Level       int  // the protocol level that all members support
+	// BatchReplicaChanges defers in-sync additions and a rebalance's replica drops to a later batch, because each new
+	// map costs every node milliseconds.
 	Gather bool
-	// GatherAnswers has slots that their owners have released wait for others that are being handed over, for the same reason.
+	// BatchHandoffs defers the completion of released handoffs, so that more of them share one commit.
 	GatherAnswers bool
-	// LostSlotsAfter is how long a slot waits for the last node that may have its data; below 0: for ever.
+	// LostSlotsAfter is how long a slot waits for the last node that may have its data; negative means forever.
 	LostSlotsAfter time.Duration
 
 	Self      ring.NodeID
-	Flags     map[string]string // of Self: see settings.go
-	NodeFlags map[string]string // of Self: see overrides.go
+	Flags     map[string]string // the leader's Config.Settings
+	NodeFlags map[string]string // the leader's Config.NodeFlags
 	Map       *ring.Map
 	Nodes     map[ring.NodeID]Liveness
 	Voters    map[ring.NodeID]bool // Raft's servers: true for voters
 
-	// Want is the primary that each slot should have, as places in Map.Nodes, ring.None for no opinion; nil for none at all: then no
-	// slot moves by the ring's wish.
+	// TargetPrimary is each slot's desired primary, or ring.None for no preference. If nil, no empty slot moves.
 	Want []ring.Index
-	// WantCopies is where the ring wants each slot's copies, ring.None for nowhere; nil for no opinion.
+	// TargetReplicas is each slot's desired replica set, or nil if unknown.
 	WantCopies []copySet
-	// WantIsNew says that the ring was asked with this very map, so that it is of no use to ask it again.
+	// TargetIsCurrent means that the target was computed from Map, so recomputing it would not help.
 	WantIsNew bool
-	// Free is the slots that move by the ring's wish while they are empty; nil = all. The others are to stay with the keys beside them.
+	// Movable is the set of slots that may move to their target while empty; nil means all. The others stay with their
+	// non-empty neighbours.
 	Free *ring.SlotSet
-	// HandoffSince is the epoch of the map in which each slot's handoff began, or a later one.
+	// HandoffSince returns the epoch at which a slot's handoff began, or a later one.
 	HandoffSince func(slot int) uint64
-	// CopiesSince is the epoch of the map in which a copy of each slot was last added or dropped, or a later one; nil = 0 for all.
+	// ReplicasSince, if set, returns the epoch at which a slot's replica set last changed, or a later one.
 	CopiesSince func(slot int) uint64
 }
 
-// VoterOp is a step in Raft's configuration.
+// VoterOp is a kind of Raft membership change.
 type VoterOp string
 
-// The steps in Raft's configuration.
+// The Raft membership changes.
 const (
 	AddVoter     VoterOp = "add-voter"
 	AddNonvoter  VoterOp = "add-nonvoter"
@@ -106,25 +103,25 @@ const (
 	RemoveServer VoterOp = "remove"
 )
 
-// VoterChange is one step in Raft's configuration, one at a time.
+// VoterChange is a single-server Raft membership change.
 type VoterChange struct {
 	Op   VoterOp
 	Node ring.NodeID
 }
 
-// Decision is what the leader should do now; the zero Decision is nothing.
+// Decision is what the leader should do now. The zero value means nothing.
 type Decision struct {
 	Changes []ring.Change
 	Voter   *VoterChange
-	Yield   bool // another node should lead
+	Yield   bool // transfer leadership to another node
 
-	spreads   bool // handoffs begin that even out who is primary
-	spread    bool // nothing is left to do of that
-	unsettled bool // slots are without a primary that serves, and an heir is there: the ring is better asked afterwards
-	lacking   bool // slots lack copies that Want has no place for, and other nodes do
+	spreads   bool // Changes begins handoffs that even out primaries
+	spread    bool // primaries need no more evening out
+	unsettled bool // a change of primary is pending, so placement should be computed after it
+	lacking   bool // slots lack replicas that only nodes outside the target could take
 }
 
-// Decide is the controller. It is pure.
+// Decide computes the leader's next actions. It is a pure function.
 func Decide(s State) Decision {
 	p := s.newPass()
 	defer p.free()
@@ -140,7 +137,7 @@ func Decide(s State) Decision {
 	return d
 }
 
-// StateOf is the leader's word on a node of the map.
+// StateOf returns a node's health as the leader sees it.
 func (s *State) StateOf(n *ring.Node) NodeState {
 	l, ok := s.Nodes[n.ID]
 	silent := s.Now - s.LeaderSince
@@ -160,14 +157,12 @@ func (s *State) StateOf(n *ring.Node) NodeState {
 	return StateUp
 }
 
-// MayPromote reports whether no lease of the node can still run, whoever granted it: the last one from this leader has run
-// out, and this leader has waited long enough for any lease from the leaders before it.
+// MayPromote reports whether all of primary's leases have expired, including those from earlier leaders.
 func (s *State) MayPromote(primary ring.NodeID) bool {
 	return s.Now-s.LeaderSince > leaseFor(s.NodeTimeout) && s.Now > s.Nodes[primary].GrantedUntil
 }
 
-// nextDue is the Mono time at which the controller has to look again even if nothing happens: the end of the next wait for
-// a silent node, or for the leases of earlier leaders. It is far away if no node is silent.
+// nextDue returns the Mono time at which the next lease or failure timeout expires, and the controller must run.
 func (s *State) nextDue() time.Duration {
 	lease, next := leaseFor(s.NodeTimeout), time.Duration(math.MaxInt64)
 	consider := func(at time.Duration) {
@@ -186,7 +181,7 @@ func (s *State) nextDue() time.Duration {
 	return next
 }
 
-// updates changes the map where nodes describe themselves differently now.
+// nodeUpdates returns a change for each node whose advertised description differs from the map.
 func (s *State) updates() []ring.Change {
 	var out []ring.Change
 	for i := range s.Map.Nodes {
@@ -204,8 +199,8 @@ func (s *State) updates() []ring.Change {
 	return out
 }
 
-// restarted reports whether the node runs another process than the one that the map speaks of. The old process has
-// certainly ended, because only one process can use the data directory.
+// restarted reports whether the node runs a newer incarnation than the map has. The old process has certainly exited,
+// because the data directory is locked.
 func (s *State) restarted(n *ring.Node) bool {
 	says := s.Nodes[n.ID].Describes
 	return says != nil && says.Incarnation > n.Incarnation

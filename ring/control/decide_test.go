@@ -19,32 +19,29 @@ import (
 
 var update = flag.Bool("update", false, "rewrite the golden files with what happens now")
 
-// TestDecide runs the scripts in testdata. A script is blocks with an empty line between them: commands, a line "----", and what the
-// commands print. With -update what they do print is written. Lines that begin with # are comments, before the "----".
+// TestDecide runs the golden scripts in testdata; -update rewrites their output. Blocks are separated by empty lines,
+// and consist of commands and # comments, a "----" line, and the expected output.
 //
-// Commands that make a State by hand:
+// These commands build a State by hand. See simScript for those that run a simulated cluster.
 //
-//	map a b:weight=0 c:drain,zone=z   a first map of these nodes, primary of everything the first of them; one voter, the first
-//	set replicas=1 lost=-1s           settings; without it no replicas, and 30s
-//	time 1500ms                       moves the clock; NodeTimeout is 1s and the leader's term begins at 0
-//	asks a [nonempty=0-9] [released=..] [refused=..] [synced=b:0-9] [behind=b:0-9] [of=b:1] [leaving] [epoch=N] [inc=N] [addr=H:P]
-//	                                  a node asks for a lease and reports (epoch: the map's; inc: of its last request; of: the
-//	                                  incarnation that synced speaks of, without it the map's)
-//	gossip-dead a                     gossip gives the node up
-//	want 0-9=b 10-19=c:ab             where the ring wants slots, and their copies (all others: no opinion)
-//	want none
-//	apply CHANGE                      begin|finish|cancel SLOTS FROM TO; add NODE; remove NODE; drain NODE
-//	hold SLOTS P A+ B-                the slots' primary, and copies, in sync or not
-//	voters a b -c                     Raft's servers; - for those without a vote
-//	leads a                           that node leads now
-//	decide                            prints the decision; does not carry it out
-//	run                               prints the decision and carries it out
-//	states                            prints every node's state
-//	promote a                         prints whether the slots of a might be given to others
-//	failover a                        prints what Failover would propose
-//	slot N                            prints the slot as the map has it
-//
-// Commands that let a cluster live by itself are at simScript.
+//	map a b:weight=0 c:drain,zone=z  creates a map; the first node is sole voter and primary of all slots
+//	set replicas=1 lost=-1s          changes settings; the defaults are 0 and 30s
+//	time 1500ms                      sets the clock; NodeTimeout is 1s and the term begins at 0
+//	asks a [OPTION...]               records a lease request. Options: nonempty=0-9 released=0-9 refused=0-9
+//	                                 synced=b:0-9 behind=b:0-9 leaving addr=H:P epoch=N (default: the map's)
+//	                                 inc=N (default: unchanged) of=b:1 (incarnation for synced; default: the map's)
+//	gossip-dead a                    marks the node dead in gossip
+//	want 0-9=b 10-19=c:ab            sets target primaries and replicas; "want none" clears them
+//	apply CHANGE                     begin|finish|cancel SLOTS FROM TO; add NODE; remove NODE; drain NODE
+//	hold SLOTS P A+ B-               sets the primary and replicas; + means in sync
+//	voters a b -c                    sets Raft's servers; - marks a non-voter
+//	leads a                          sets the leader
+//	decide                           prints the decision
+//	run                              prints and applies the decision
+//	states                           prints every node's state
+//	promote a                        prints MayPromote
+//	failover a                       prints what Failover would propose
+//	slot N                           prints a slot
 func TestDecide(t *testing.T) {
 	testenv.SkipUnderRace(t, "it is pure, and on one goroutine")
 	files, err := filepath.Glob("testdata/*.txt")
@@ -63,7 +60,7 @@ func runScript(t *testing.T, file string) {
 	}
 	var run func(args []string) ([]string, error)
 	var out, said []string
-	commands := true // not what they print
+	commands := true // false while reading expected output
 	for _, line := range strings.Split(strings.TrimRight(string(in), "\n")+"\n", "\n") {
 		switch args := strings.Fields(line); {
 		case commands && line == "----":
@@ -115,7 +112,7 @@ func newScript() *script {
 	return s
 }
 
-// id makes a node's id of its one-letter name, and name the other way round; of other ids it is the beginning.
+// id converts a one-letter name to a node ID.
 func id(name string) ring.NodeID { return ring.NodeID(strings.Repeat(name, 40)) }
 
 func name(id ring.NodeID) string {
@@ -250,7 +247,7 @@ func (s *script) apply(changes ...ring.Change) error {
 		}
 	}
 	if len(next.Nodes) != len(s.Map.Nodes) {
-		s.Want, s.WantCopies = nil, nil // places shift with the nodes
+		s.Want, s.WantCopies = nil, nil // node indexes have shifted
 	}
 	s.Map = next
 	return nil
@@ -300,7 +297,7 @@ func (s *script) asks(args []string) error {
 	return nil
 }
 
-// hold gives slots to nodes as if it had always been so.
+// hold assigns a primary and replicas directly, bypassing the controller.
 func (s *script) hold(args []string) error {
 	ranges, err := parseRanges(args[0])
 	if err != nil {
@@ -421,7 +418,7 @@ func parseRanges(v string) ([]ring.SlotRange, error) {
 	return out, nil
 }
 
-// show is a decision as text. Steps that differ in nothing but the term are one line.
+// show formats a decision, merging steps that differ only in their term.
 func show(d Decision) []string {
 	var out []string
 	slots, order := map[string][]ring.SlotRange{}, []string{}
@@ -454,7 +451,7 @@ func show(d Decision) []string {
 	return out
 }
 
-// showRanges is ranges as text, or how many slots they are where they are many.
+// showRanges formats ranges, or just the slot count if there are many.
 func showRanges(ranges []ring.SlotRange) string {
 	const few = 6
 	var text []string
@@ -498,7 +495,7 @@ func showStep(c *ring.SetSlots) string {
 	return strings.Join(parts, " ")
 }
 
-// showSlot is a slot as the map has it: its primary, then its copies, + for those in sync.
+// showSlot formats a slot's primary and replicas, with + for those in sync.
 func showSlot(m *ring.Map, i int) string {
 	slot := &m.Slots[i]
 	text := name(m.ID(slot.Primary))

@@ -20,48 +20,48 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// The files of a data directory. Each is replaced as a whole: written beside, synced, renamed, and the directory synced.
+// The files of a data directory. The JSON files are replaced atomically; see replaceFile.
 const (
 	lockFile    = "lock"         // held by the running process (flock)
 	nodeFile    = "node.json"    // nodeState
 	clusterFile = "cluster.json" // clusterState
-	peersFile   = "peers.json"   // where the other nodes were last
-	levelsFile  = "levels.json"  // which protocol levels the nodes spoke last
-	shardsFile  = "shards.json"  // which shard ports the nodes had last
+	peersFile   = "peers.json"   // last known bus addresses
+	levelsFile  = "levels.json"  // last known protocol levels
+	shardsFile  = "shards.json"  // last known shard ports
 	keysFile    = "keys.json"    // keyState
-	formerFile  = "former.json"  // the clusters whose place this one has taken: see succession.go
-	anewFile    = "anew.json"    // the map that a cluster begins with which takes the place of another
+	formerFile  = "former.json"  // clusters that this one has replaced; see successor.go
+	anewFile    = "anew.json"    // initial map of a recovered cluster
 	raftFile    = "raft.db"      // Raft's log and votes
 	snapDir     = "snapshots"    // Raft's snapshots
 
-	// maxStateFile bounds in bytes what is read of one of the JSON files: ring.MaxNodes peers need about 300 KB.
+	// maxStateFile is the size limit of a JSON file, in bytes. ring.MaxNodes peers need about 300 KB.
 	maxStateFile = 4 << 20
 )
 
-// The errors of a data directory.
+// Errors returned by OpenDir.
 var (
 	ErrDirInUse = errors.New("control: the data directory is in use by another process")
 	ErrDirState = errors.New("control: the data directory is damaged")
 )
 
-// phase says how far a node has come in joining or founding its cluster. The first start is a sequence of steps, and a
-// crash may interrupt it anywhere. The next start decides by the phase, and by whether Raft has state, what is left to do.
+// phase records a node's progress in joining or bootstrapping a cluster. After a crash, the phase and the presence of
+// Raft state determine which steps remain.
 type phase string
 
 const (
 	phaseNone          phase = ""              // no cluster yet
-	phaseBootstrapping phase = "bootstrapping" // the cluster id is chosen; Raft's first configuration may or may not be written
-	phaseJoining       phase = "joining"       // a cluster has accepted the node; its map may not have come yet
-	phaseMember        phase = "member"        // Raft has state here; without it the directory is damaged
-	phaseRemoved       phase = "removed"       // the cluster has forgotten the node
+	phaseBootstrapping phase = "bootstrapping" // cluster ID chosen; Raft may not be bootstrapped yet
+	phaseJoining       phase = "joining"       // accepted by a cluster; the map may not have arrived yet
+	phaseMember        phase = "member"        // Raft state must exist, or the directory is damaged
+	phaseRemoved       phase = "removed"       // removed from the cluster
 )
 
 type nodeState struct {
 	ID          ring.NodeID `json:"id"`
 	Incarnation uint64      `json:"incarnation"`   // see nextIncarnation
-	Bus         string      `json:"bus,omitempty"` // where it was to be reached last
+	Bus         string      `json:"bus,omitempty"` // last advertised bus address
 
-	// Level is the protocol level of the version that wrote this. One of level 1 leaves it out, also where it was there.
+	// Level is the protocol level of the version that wrote the file. A level 1 version drops the field.
 	Level int `json:"level,omitempty"`
 }
 
@@ -81,13 +81,13 @@ type Dir struct {
 	keys keyring
 
 	cluster  atomic.Pointer[clusterState] // read by every handshake
-	former   atomic.Pointer[[]forerunner] // see formerFile
-	entering sync.Mutex                   // serialises changes of cluster; comes before mu
-	mu       sync.Mutex                   // serialises writes of the files
-	fault    atomic.Pointer[string]       // why the last of them failed; nil = it did not
+	former   atomic.Pointer[[]forerunner]
+	entering sync.Mutex             // serializes changes of cluster; lock before mu
+	mu       sync.Mutex             // serializes file writes
+	fault    atomic.Pointer[string] // nil if the last write succeeded
 }
 
-// trouble says why the last file could not be written; "" = it could.
+// problem returns the error text of the last write, or "" if it succeeded.
 func (d *Dir) trouble() string {
 	if s := d.fault.Load(); s != nil {
 		return *s
@@ -95,10 +95,9 @@ func (d *Dir) trouble() string {
 	return ""
 }
 
-// OpenDir opens the data directory and locks it, and creates it if it does not exist. The first opening chooses the node's
-// id. So does the first opening after a cluster has removed the node: Raft must not take it for the old server, whose
-// votes are forgotten. Each opening draws a new incarnation. The error is ErrDirInUse if another process holds the
-// directory, and ErrDirState if its files can't be read.
+// OpenDir creates or opens the data directory, locks it, and picks a new incarnation. It picks a new node ID on first
+// use and after a removal, because Raft must not mistake the node for the old server, whose votes are forgotten. It
+// returns ErrDirInUse if another process holds the lock, and ErrDirState if the files are corrupt.
 func OpenDir(path string) (*Dir, error) {
 	if err := os.MkdirAll(path, 0o700); err != nil {
 		return nil, fmt.Errorf("control: data directory: %w", err)
@@ -174,23 +173,22 @@ func (d *Dir) load() error {
 	return d.write(nodeFile, d.node)
 }
 
-// randomBits is how many low bits of an incarnation are drawn.
+// randomBits is the number of random low bits in an incarnation.
 const randomBits = 20
 
-// nextIncarnation names a start of the process. It is random, so that two copies of a directory which are started at once differ, and larger than
-// those of all earlier starts, also of those that a backup knows nothing of: it begins with the time in milliseconds.
+// nextIncarnation returns an ID for this start of the process. The high bits are the time in ms, so it exceeds all
+// earlier incarnations even after a restore from backup. The low bits are random, so cloned directories differ.
 func nextIncarnation(last uint64, now time.Time) uint64 {
 	return max(last+1, uint64(now.UnixMilli())<<randomBits|mathrand.Uint64N(1<<randomBits))
 }
 
-// outgrow makes the incarnation of the next start larger than one that the directory does not know of.
+// raiseIncarnation ensures that the next start uses an incarnation above the given one.
 func (d *Dir) outgrow(incarnation uint64) error {
 	now := d.node
 	now.Incarnation = incarnation
 	return d.write(nodeFile, now)
 }
 
-// reachedAt notes where the node is to be reached now.
 func (d *Dir) reachedAt(addr string) error {
 	if d.node.Bus == addr {
 		return nil
@@ -199,8 +197,8 @@ func (d *Dir) reachedAt(addr string) error {
 	return d.write(nodeFile, d.node)
 }
 
-// ClusterOf is the id of the cluster to which a node returns when it is started on a data directory. It is "" if the node
-// would found or join one. The directory may be missing.
+// ClusterOf returns the ID of the cluster that a data directory belongs to, or "" if a node started on it would
+// bootstrap or join one. The directory need not exist.
 func ClusterOf(path string) (string, error) {
 	var cs clusterState
 	if _, err := (&Dir{path: path}).read(clusterFile, &cs); err != nil || cs.Phase == phaseNone || cs.Phase == phaseRemoved {
@@ -209,31 +207,31 @@ func ClusterOf(path string) (string, error) {
 	return cs.ID, nil
 }
 
-// NodeID is the node's own, for as long as its cluster does not remove it.
+// NodeID returns the node's ID, which is stable until the node is removed from its cluster.
 func (d *Dir) NodeID() ring.NodeID { return d.node.ID }
 
-// ClusterID is the cluster the node belongs to, "" before it has one. It fits bus.Identity.
+// ClusterID returns the ID of the node's cluster, or "" if it has none yet.
 func (d *Dir) ClusterID() string { return d.cluster.Load().ID }
 
-// Incarnation names this start of the node: it is larger than those of earlier ones.
+// Incarnation returns the ID of this start of the node, which is greater than all earlier ones.
 func (d *Dir) Incarnation() uint64 { return d.node.Incarnation }
 
-// Path is where the directory is.
+// Path returns the directory's path.
 func (d *Dir) Path() string { return d.path }
 
-// Close unlocks the directory. A control plane that was started on it closes it when it stops.
+// Close unlocks the directory. Plane.Stop calls it.
 func (d *Dir) Close() error { return d.lock.Close() }
 
 func (d *Dir) phase() phase { return d.cluster.Load().Phase }
 
-// enter writes the cluster id and the phase, and only then lets them be seen. Who was removed is no member again before it has joined anew.
+// enter persists the cluster ID and phase before it publishes them. It never turns a removed node into a member.
 func (d *Dir) enter(cluster string, p phase) error {
 	d.entering.Lock()
 	defer d.entering.Unlock()
 	return d.enterLocked(cluster, p)
 }
 
-// joined notes that Raft has state of that cluster here, unless the node belongs to another cluster by now.
+// markMember records that Raft has state for cluster, unless the node has since moved to another cluster.
 func (d *Dir) joined(cluster string) error {
 	d.entering.Lock()
 	defer d.entering.Unlock()
@@ -261,8 +259,7 @@ func (d *Dir) setCluster(cs clusterState) error {
 	return nil
 }
 
-// forget removes everything that belongs to a cluster which has removed the node. The phase is changed last, so that a
-// crash leaves nothing half done.
+// clearClusterState deletes a removed node's cluster state. The phase changes last, so a crash repeats the cleanup.
 func (d *Dir) forget() error {
 	for _, name := range []string{raftFile, snapDir, peersFile, levelsFile, shardsFile, formerFile, anewFile} {
 		if err := os.RemoveAll(filepath.Join(d.path, name)); err != nil {
@@ -276,7 +273,7 @@ func (d *Dir) forget() error {
 	return d.enter("", phaseNone)
 }
 
-// read decodes one file into v; false when it does not exist.
+// read decodes a JSON file into v and reports whether the file exists.
 func (d *Dir) read(name string, v any) (bool, error) {
 	path := filepath.Join(d.path, name)
 	st, err := os.Stat(path)
@@ -327,7 +324,7 @@ func (d *Dir) write(name string, v any) error {
 	return nil
 }
 
-// replaceFile makes dir/name hold b, durably, and never anything between the old and the new.
+// replaceFile atomically and durably replaces the content of dir/name with b.
 func replaceFile(dir, name string, b []byte) error {
 	f, err := os.CreateTemp(dir, name+".new-")
 	if err != nil {
@@ -356,7 +353,7 @@ func syncDir(dir string) error {
 	return errors.Join(df.Sync(), df.Close())
 }
 
-// newClusterID is 160 random bits in hexadecimal, like a node id.
+// newClusterID returns 160 random bits in hexadecimal, like a node ID.
 func newClusterID() string {
 	var b [20]byte
 	_, _ = rand.Read(b[:]) // never fails (crypto/rand)

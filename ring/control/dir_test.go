@@ -17,7 +17,7 @@ func TestDirKeepsIdentity(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := OpenDir(path); !errors.Is(err, ErrDirInUse) {
-		t.Fatalf("a second opening answers %v", err)
+		t.Fatalf("a second opening returned %v", err)
 	}
 	id := d.NodeID()
 	if err := d.enter(newClusterID(), phaseJoining); err != nil {
@@ -60,7 +60,7 @@ func TestDirRefusesDamage(t *testing.T) {
 				}
 			}
 			if d, err := OpenDir(dir); !errors.Is(err, ErrDirState) {
-				t.Errorf("it answers %v", err)
+				t.Errorf("it returned %v", err)
 				if d != nil {
 					_ = d.Close()
 				}
@@ -73,7 +73,7 @@ func TestDirRefusesDamage(t *testing.T) {
 	}
 }
 
-// TestLostStateIsRefused: a member whose Raft state has vanished must not vote or found anything.
+// TestLostStateIsRefused checks that a member without its Raft state refuses to start.
 func TestLostStateIsRefused(t *testing.T) {
 	virtually(t, func(t *testing.T) {
 		x := newTestNode(t).mustStart()
@@ -84,7 +84,7 @@ func TestLostStateIsRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := x.start(); !errors.Is(err, ErrDirState) {
-			t.Errorf("it answers %v", err)
+			t.Errorf("it returned %v", err)
 		}
 		if err := os.Remove(filepath.Join(x.dir, clusterFile)); err != nil {
 			t.Fatal(err)
@@ -92,8 +92,8 @@ func TestLostStateIsRefused(t *testing.T) {
 	})
 }
 
-// TestInterruptedFounding: a crash between choosing the cluster id and Raft's first entry is repaired by the next start, also where Raft has saved its
-// first term already.
+// TestInterruptedBootstrap checks recovery from a crash between choosing the cluster ID and Raft's first entry, with
+// and without a saved term.
 func TestInterruptedFounding(t *testing.T) {
 	for name, term := range map[string]uint64{"before the term": 0, "after the term": 1} {
 		t.Run(name, func(t *testing.T) {

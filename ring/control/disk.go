@@ -17,60 +17,56 @@ import (
 )
 
 const (
-	// diskHangs is the part of NodeTimeout after which a write that has not come to its end hangs, and minDiskHangs the least time. A write takes
-	// milliseconds, on a busy disk some hundred. A leader that waits for one cannot lead, but another costs an election.
-	diskHangs    = 2
-	minDiskHangs = 250 * time.Millisecond
-	// diskRetry is the wait before a write that has failed is tried again.
-	diskRetry = 50 * time.Millisecond
-	// diskComplains is the least time between two lines of the log about it.
+	// A write counts as hung after NodeTimeout/diskHangDivisor, but at least minDiskHang. A busy disk can take hundreds
+	// of milliseconds, and replacing a blocked leader costs an election.
+	diskHangs     = 2
+	minDiskHangs  = 250 * time.Millisecond
+	diskRetry     = 50 * time.Millisecond
 	diskComplains = 10 * time.Second
-	// diskReserve in bytes is what the file with Raft's log has at least, so that changes of the map can be written for long when the disk is full.
+	// diskReserve is the preallocated size of the Raft log in bytes, so that map changes continue on a full disk.
 	diskReserve = 1 << 20
-	// maxDiskText bounds in bytes what a node tells of its disk.
+	// maxDiskText is the maximum length of Report.Disk in bytes.
 	maxDiskText = 200
 )
 
-// raftStore is what Raft has on the disk, but for its snapshots.
+// raftStore is Raft's persistent state, excluding snapshots.
 type raftStore interface {
 	raft.LogStore
 	raft.StableStore
 	io.Closer
 }
 
-// disk is Raft's log and its votes, and knows how long a write has been under way.
+// disk wraps a raftStore to detect hung writes and retry failed ones.
 //
-// A write that fails is tried again until it succeeds, so Raft sees a full disk as one that hangs. Otherwise Raft would
-// panic if it can't save a term, and stand for election again and again. A node whose disk hangs goes on serving, with
-// leases and maps from a leader on another node.
+// Retrying makes a full disk look like a hung one. Otherwise Raft would panic when it cannot save a term, and campaign
+// repeatedly. A node with a hung disk keeps serving, with leases and maps from a leader on another node.
 type disk struct {
 	raftStore
 	log   *slog.Logger
-	hangs time.Duration // a write that takes longer hangs
-	over  chan struct{} // closed by giveUp
+	hangs time.Duration
+	over  chan struct{} // closed by stopRetrying
 
-	snapshot uint64                    // the last entry that was in the snapshot which Raft began with; 0 none
-	raft     atomic.Pointer[raft.Raft] // knows which entries are in the map by now; nil until it has started
-	foreign  func() error              // called before entries that are in the map, or in the snapshot, are taken out of the log
+	snapshot uint64                    // last index in the snapshot that Raft started from, or 0
+	raft     atomic.Pointer[raft.Raft] // nil until Raft has started
+	foreign  func() error              // called before applied entries are truncated
 
 	mu struct {
 		sync.Mutex
-		writes     []*diskWrite  // under way, the oldest first
-		complained time.Duration // Mono at the last line of the log; 0 none since all was well
+		writes     []*diskWrite  // in flight, oldest first
+		complained time.Duration // Mono time of the last logged problem; 0 after recovery
 	}
 }
 
-// diskWrite is a write under way.
 type diskWrite struct {
-	began  time.Duration // on Mono
-	failed error         // of the last try; nil = none has failed
+	began  time.Duration // Mono time
+	failed error         // the latest error, if any attempt has failed
 }
 
 func newDisk(s raftStore, nodeTimeout time.Duration, log *slog.Logger) *disk {
 	return &disk{raftStore: s, log: log, hangs: max(nodeTimeout/diskHangs, minDiskHangs), over: make(chan struct{})}
 }
 
-// trouble says what is wrong with the disk; "" for nothing.
+// problem describes a failing or hung write, or returns "" if there is none.
 func (d *disk) trouble() string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -85,7 +81,7 @@ func (d *disk) trouble() string {
 	return ""
 }
 
-// write does one write, again until it succeeds or the node stops.
+// write retries fn until it succeeds or the node stops.
 func (d *disk) write(fn func() error) error {
 	w := &diskWrite{began: Mono()}
 	d.mu.Lock()
@@ -106,7 +102,6 @@ func (d *disk) write(fn func() error) error {
 	return err
 }
 
-// written notes the end of a write.
 func (d *disk) written(w *diskWrite) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -117,7 +112,7 @@ func (d *disk) written(w *diskWrite) {
 	}
 }
 
-// complain notes why a write has failed, and logs that, or with nil that it hangs.
+// reportProblem records and logs a write error, with rate limiting. A nil err means that the write hangs.
 func (d *disk) complain(w *diskWrite, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -133,8 +128,7 @@ func (d *disk) complain(w *diskWrite, err error) {
 	}
 }
 
-// giveUp makes all writes fail from now on that can't be made at once. Nothing that Raft says may leave the node after
-// that.
+// stopRetrying makes failed writes return their error. No Raft message may leave the node afterwards.
 func (d *disk) giveUp() { close(d.over) }
 
 func (d *disk) StoreLog(l *raft.Log) error {
@@ -145,7 +139,7 @@ func (d *disk) StoreLogs(l []*raft.Log) error {
 	return d.write(func() error { return d.raftStore.StoreLogs(l) })
 }
 
-// DeleteRange removes entries: the oldest ones, which a snapshot has, or the newest ones, which a leader does not have.
+// DeleteRange compacts the log, or truncates a conflicting suffix. Truncating applied entries means divergence.
 func (d *disk) DeleteRange(from, to uint64) error {
 	return d.write(func() error {
 		if last, err := d.LastIndex(); err == nil && to >= last && from <= d.inMap() {
@@ -157,7 +151,6 @@ func (d *disk) DeleteRange(from, to uint64) error {
 	})
 }
 
-// inMap is the last entry that the map has, or the snapshot that it began with.
 func (d *disk) inMap() uint64 {
 	if r := d.raft.Load(); r != nil {
 		return max(d.snapshot, r.AppliedIndex())
@@ -167,8 +160,7 @@ func (d *disk) inMap() uint64 {
 
 func (d *disk) Set(k, v []byte) error { return d.write(func() error { return d.raftStore.Set(k, v) }) }
 
-// SetUint64 saves a term, or the term of a vote. Raft panics if it can't save a term. So a node that is about to end
-// pretends that it was saved, and says nothing in that term.
+// SetUint64 saves a term. Raft panics if that fails, so a stopping node ignores the error; its transport is muted.
 func (d *disk) SetUint64(k []byte, v uint64) error {
 	err := d.write(func() error { return d.raftStore.SetUint64(k, v) })
 	select {
@@ -179,14 +171,13 @@ func (d *disk) SetUint64(k []byte, v uint64) error {
 	}
 }
 
-// clipDisk is an error in the words that a node tells of its disk.
 func clipDisk(err error) string {
 	text := err.Error()
 	return text[:min(len(text), maxDiskText)]
 }
 
-// reserve allocates the first diskReserve bytes of the file on the disk, so that a full disk does not stop the log.
-// The database must be closed. It grows by truncation, which leaves holes, and it ignores what follows its last page.
+// preallocate allocates the file's first diskReserve bytes, so that a full disk does not stop the log. The database
+// must be closed. It grows by truncation, which leaves holes, and ignores whatever follows its last page.
 func reserve(path string) error {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {

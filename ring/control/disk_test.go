@@ -16,16 +16,16 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// badDisk is a disk that hangs or is full, while it is told to.
+// badDisk is a raftStore whose writes hang or fail on demand.
 type badDisk struct {
 	raftStore
 
 	mu sync.Mutex
-	on chan struct{} // closed when it is well again; nil = it is
-	is error         // what writes fail with; nil = they hang
+	on chan struct{} // closed when the fault ends; nil while healthy
+	is error         // returned by writes; if nil, they hang
 }
 
-// fail has writes fail, or with nil hang, until the function it answers is called.
+// fail makes writes return an error, or hang if it is nil, until heal is called.
 func (b *badDisk) fail(with error) (mend func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -69,7 +69,7 @@ func (b *badDisk) SetUint64(k []byte, v uint64) error {
 	return b.write(func() error { return b.raftStore.SetUint64(k, v) })
 }
 
-// onBadDisk is a node with a disk that can be told to fail.
+// onBadDisk starts a node on a badDisk.
 func onBadDisk(t *testing.T, join ...string) (*testNode, *badDisk) {
 	x, b := newTestNode(t, join...), &badDisk{}
 	x.tune = func(c *Config) {
@@ -81,7 +81,7 @@ func onBadDisk(t *testing.T, join ...string) (*testNode, *badDisk) {
 	return x.mustStart(), b
 }
 
-// TestLeaderWithBadDisk: a leader whose log hangs, or whose disk is full, is followed by another one, by which all have leases, and itself goes on as a node.
+// TestLeaderWithBadDisk checks that a leader with a hung or full disk is replaced, and that all nodes keep leases.
 func TestLeaderWithBadDisk(t *testing.T) {
 	plainly(t)
 	for name, err := range map[string]error{"hangs": nil, "full": syscall.ENOSPC} {
@@ -102,7 +102,7 @@ func TestLeaderWithBadDisk(t *testing.T) {
 				defer mend()
 				defer func() { tellState(t, nodes) }()
 
-				// A change of the map finds out.
+				// A map change exposes the fault.
 				joining := newTestNode(t, others[0].addr()).mustStart()
 				nodes = append(nodes, joining)
 				wait(t, "another leader, a new member, and leases for all", func() bool {
@@ -122,7 +122,7 @@ func TestLeaderWithBadDisk(t *testing.T) {
 					return true
 				})
 
-				// Had it heard too late that another was elected, it would have gone on in its old term, which nobody follows.
+				// Simulate an old leader that resumes its term because it learned of the election too late.
 				if silent := &x.node.cons.Load().trans.silent; silent.Load() {
 					silent.Store(false)
 					wait(t, "the old leader to give up its term again", func() bool { return silent.Load() && x.leased() })
@@ -135,7 +135,7 @@ func TestLeaderWithBadDisk(t *testing.T) {
 	}
 }
 
-// tellState says after a failure what each node knows.
+// logDiskState logs each node's Raft and disk state if the test has failed.
 func tellState(t *testing.T, nodes []*testNode) {
 	if !t.Failed() {
 		return
@@ -152,11 +152,11 @@ func tellState(t *testing.T, nodes []*testNode) {
 	}
 }
 
-// firstEntry is a disk that hangs as soon as its node, elected, writes the first entry of its term.
+// firstEntry is a disk that hangs when its node writes the first entry of its term as leader.
 type firstEntry struct {
 	*badDisk
 	leads func() bool
-	hung  chan func() // capacity 1: what mends it
+	hung  chan func() // capacity 1: receives the heal function
 }
 
 func (f *firstEntry) StoreLogs(l []*raft.Log) error {
@@ -169,7 +169,7 @@ func (f *firstEntry) StoreLogs(l []*raft.Log) error {
 	return f.badDisk.StoreLogs(l)
 }
 
-// TestDiskHangsAtElection: a leader that cannot write the first entry of its term is followed by another one, too.
+// TestDiskHangsAtElection checks that a leader that cannot write its first entry is replaced.
 func TestDiskHangsAtElection(t *testing.T) {
 	virtually(t, func(t *testing.T) {
 		x := newTestNode(t)
@@ -222,7 +222,7 @@ func TestDiskHangsAtElection(t *testing.T) {
 	})
 }
 
-// TestLoneNodeWithBadDisk: where nobody else could lead, leases go on while the disk hangs and nothing changes; and the node can stop.
+// TestLoneNodeWithBadDisk checks that a single node with a hung disk keeps its lease and can still stop.
 func TestLoneNodeWithBadDisk(t *testing.T) {
 	virtually(t, func(t *testing.T) {
 		x, disk := onBadDisk(t)
@@ -230,12 +230,13 @@ func TestLoneNodeWithBadDisk(t *testing.T) {
 		mend := disk.fail(nil)
 		defer mend()
 		id := x.node.cons.Load()
-		go func() { _ = id.disk.StoreLog(&raft.Log{Index: 1 << 40}) }() // as a snapshot does, which changes nothing
+		// a write that leaves the map alone, like a snapshot
+		go func() { _ = id.disk.StoreLog(&raft.Log{Index: 1 << 40}) }()
 		wait(t, "the disk to be in trouble", func() bool { return x.node.diskTrouble() != "" })
 		began := Mono()
 		wait(t, "leases to go on", func() bool { return x.node.LeaseUntil() > began+3*testTimeout })
 
-		// A change hangs, and then there is nobody to wait for.
+		// A hung proposal must not block shutdown.
 		proposed, lead := make(chan error, 1), x.node.lead.Load()
 		go func() {
 			_, err := lead.propose(ring.SetDraining{ID: x.node.Self(), Draining: true})
@@ -263,7 +264,7 @@ func TestLoneNodeWithBadDisk(t *testing.T) {
 	})
 }
 
-// TestLeaveWithBadDisk: the one of two nodes that votes is told to stop while a change of the map waits for its disk. It does not wait for longer than it was told.
+// TestLeaveWithBadDisk checks that Depart honours its deadline on a sole voter whose disk blocks a map change.
 func TestLeaveWithBadDisk(t *testing.T) {
 	virtually(t, func(t *testing.T) {
 		x, disk := onBadDisk(t)
@@ -280,7 +281,7 @@ func TestLeaveWithBadDisk(t *testing.T) {
 		}()
 		go func() {
 			defer close(proposed)
-			_, _ = lead.propose(ring.SetDraining{ID: x.node.Self()}) // which changes nothing, but is written
+			_, _ = lead.propose(ring.SetDraining{ID: x.node.Self()}) // a no-op that is still written to disk
 		}()
 		wait(t, "the change to wait for the disk", func() bool { return x.node.diskTrouble() != "" })
 		ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
@@ -298,7 +299,7 @@ func TestLeaveWithBadDisk(t *testing.T) {
 	})
 }
 
-// TestFutures: nobody waits for an answer that Raft does not give.
+// TestFutures checks that no wait outlasts its context or Raft's shutdown.
 func TestFutures(t *testing.T) {
 	f := newFutures()
 	never := make(chan error)
@@ -308,7 +309,7 @@ func TestFutures(t *testing.T) {
 	go func() { waits <- f.ask(ctx, request) }()
 	cancel()
 	if err := <-waits; !errors.Is(err, context.Canceled) {
-		t.Errorf("a wait whose context has ended answers %v", err)
+		t.Errorf("a wait whose context has ended returned %v", err)
 	}
 	go func() { waits <- f.ask(context.Background(), request) }()
 	wait(t, "two requests", func() bool {
@@ -321,10 +322,10 @@ func TestFutures(t *testing.T) {
 	}
 	f.end()
 	if err := <-waits; !errors.Is(err, raft.ErrRaftShutdown) {
-		t.Errorf("a wait beyond the end of Raft answers %v", err)
+		t.Errorf("a wait beyond the end of Raft returned %v", err)
 	}
 	if err := f.ask(context.Background(), request); !errors.Is(err, raft.ErrRaftShutdown) {
-		t.Errorf("a request after the end of Raft answers %v", err)
+		t.Errorf("a request after the end of Raft returned %v", err)
 	}
 	close(never)
 	if !f.finish(patience) {
@@ -332,12 +333,11 @@ func TestFutures(t *testing.T) {
 	}
 }
 
-// future answers what comes from a channel.
 type future chan error
 
 func (f future) Error() error { return <-f }
 
-// TestDiskReserve: the log's file has room that a full disk cannot take away, and is the database that it was.
+// TestDiskReserve checks that preallocate allocates disk blocks and leaves the database intact.
 func TestDiskReserve(t *testing.T) {
 	dir := t.TempDir()
 	for range 2 {

@@ -6,35 +6,25 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// What happens to a slot whose primary is gone. A node is gone if its process has ended, which a higher incarnation of its
-// successor shows. A node that is silent and whose last lease has run out counts as gone too, but it may come back with
-// its memory.
+// A primary has failed if it restarted, or if it is down and its last lease has expired. In the second case it may
+// still return with its data. An in-sync replica has every acknowledged write for as long as its process lives. So:
+//   - If an in-sync replica is serving, it is promoted immediately, and the other replicas stay in sync.
+//   - If all nodes with the data are silent, the slot waits for the first to return. If the primary has restarted, a
+//     silent replica is promoted in advance.
+//   - If all of them have restarted, or have been silent for LostSlotsAfter, the slot restarts empty on a serving node.
 //
-// A copy has every acknowledged write as long as the map has it in sync and its process lives. So:
+// A silent primary is replaced only by a node seen very recently (nodeFacts.fresh), because a crashed replica looks
+// healthy for most of a NodeTimeout, and the primary may yet return. One gap remains: the successor may crash up to 3/8
+// NodeTimeout before its promotion, or soon after. The old primary cannot get the slots back then, because the
+// successor may have served them.
 //
-//	a complete copy is at a node that serves        that node becomes primary at once; the others stay in sync, each
-//	                                                has every acknowledged write
-//	complete copies are only at nodes that are not  the primary's own counts, if it is only silent. The slot waits for
-//	heard of just now                               whichever comes back first; if the primary's process has ended, one of
-//	                                                the others is made primary meanwhile, so that it serves when it is back
-//	nobody has been heard of for LostSlotsAfter,    the slot is given up: it begins anew, empty, at a node that serves
-//	or all their processes have ended
+// A node that has been allowed to exit is promoted only if the primary has restarted. Otherwise a briefly silent
+// primary could lose a slot to a node that then exits with it.
 //
-// A silent primary may come back in a moment with all its data, and must not find its slots given to nodes that are gone
-// themselves. So they go only to a node that surely was there a moment ago (nodeFacts.lives): a node that has just crashed
-// still seems to serve for most of a NodeTimeout. If no such node has a complete copy, the slot waits until one of them,
-// or its primary, is heard again. One gap remains: the new primary may crash within 3/8 of a NodeTimeout before it is
-// chosen, or soon after. The old primary does not get its slots back then, because the new one may have served as soon as
-// it saw the map.
-//
-// A node that has been told that it may end counts as gone: its copies are used only if the process of the primary has
-// ended. Otherwise a primary that was silent for a moment could be the last one to have a slot, and would find it given to
-// a node that ends with it.
-//
-// The old primary is not a replica afterwards, because it may have writes that no other node has. Repair makes it a
-// replica again, with a new copy.
+// The old primary does not become a replica, because it may have unreplicated writes. Repair may re-add it with a full
+// sync.
 
-// chooseHeirs fills heirs. It chooses the new primaries of many slots at once, so that they are spread over the nodes.
+// chooseSuccessors fills p.successors for all slots at once, so that the new primaries are spread over the nodes.
 func (p *pass) chooseHeirs() {
 	failing := slices.ContainsFunc(p.nodes, func(f nodeFacts) bool { return f.failing })
 	yielding := slices.ContainsFunc(p.nodes, func(f nodeFacts) bool { return f.yields })
@@ -47,17 +37,17 @@ func (p *pass) chooseHeirs() {
 	p.chooseFit(yielding, silent, func(f *nodeFacts) bool { return f.lives })
 	p.chooseFit(yielding, func(f *nodeFacts) bool { return !silent(f) }, func(f *nodeFacts) bool { return f.fit })
 	if failing {
-		// Copies of whom it is not known just now whether they can be served.
+		// For restarted primaries, fall back to replicas whose health is uncertain.
 		restarted := func(f *nodeFacts) bool { return f.restarted }
 		p.choose(restarted, func(f *nodeFacts) bool { return !f.restarted && f.state != StateDown })
 		p.choose(restarted, func(f *nodeFacts) bool { return !f.restarted })
 	}
 }
 
-// chooseFit chooses among the nodes that serve. Nodes that stay come first, and of these, the ones that are not on probation.
+// chooseHealthy picks successors among serving nodes. It prefers nodes that stay, and then those not on probation.
 func (p *pass) chooseFit(yielding bool, from, may func(*nodeFacts) bool) {
 	if !slices.ContainsFunc(p.nodes, func(f nodeFacts) bool { return from(&f) && (f.failing || f.yields || !f.fit) }) {
-		return // nobody needs an heir
+		return // no slot needs a successor
 	}
 	if slices.ContainsFunc(p.nodes, func(f nodeFacts) bool { return f.probation && may(&f) }) {
 		p.choose(from, func(f *nodeFacts) bool { return may(f) && !f.yields && !f.probation })
@@ -69,7 +59,7 @@ func (p *pass) chooseFit(yielding bool, from, may func(*nodeFacts) bool) {
 	}
 }
 
-// choose gives the slots of some primaries, of those that have no heir yet, to in-sync replicas of some kind.
+// choose assigns an in-sync replica that matches may to each unassigned slot whose primary matches from.
 func (p *pass) choose(from, may func(*nodeFacts) bool) {
 	for _, h := range ring.Heirs(p.Map, func(i ring.Index) bool { return !may(&p.nodes[i]) }) {
 		owner := &p.nodes[p.Map.Slots[h.Slot].Primary]
@@ -81,7 +71,7 @@ func (p *pass) choose(from, may func(*nodeFacts) bool) {
 	}
 }
 
-// succeed gives a slot whose primary is gone to the node that can have it.
+// promote replaces a slot's failed primary, or restarts the slot empty if its data is lost.
 func (p *pass) succeed(i int, slot *ring.Slot, step *slotStep) {
 	owner := &p.nodes[slot.Primary]
 	p.forget(slot, step)
@@ -98,7 +88,7 @@ func (p *pass) succeed(i int, slot *ring.Slot, step *slotStep) {
 			}
 			if f.state != StateDown && !f.letGo {
 				p.unsettled = true
-				return // it may be the heir as soon as it is heard of again
+				return // this replica may be promoted after its next lease request
 			}
 			last = max(last, f.heard)
 		}
@@ -110,12 +100,12 @@ func (p *pass) succeed(i int, slot *ring.Slot, step *slotStep) {
 	if owner.restarted && owner.state.Serving() {
 		to = slot.Primary // the primary is back, as empty as any other node
 		if i > 0 && p.Map.Slots[i-1].Primary == slot.Primary && p.heirs[i-1] != ring.None && p.nodes[p.heirs[i-1]].fit {
-			to = p.heirs[i-1] // neighbours stay together
+			to = p.heirs[i-1] // keep adjacent slots on one node
 		}
 		p.heirs[i] = to
 	}
 	if to == ring.None {
-		return // the next pass may find somebody
+		return // retry in the next pass
 	}
 	p.counts[to].Primaries++
 	*step = newStep(slot)
@@ -127,7 +117,7 @@ func (p *pass) succeed(i int, slot *ring.Slot, step *slotStep) {
 	}
 }
 
-// forget takes nodes whose memory is lost out of the in-sync set and out of a handoff.
+// excludeRestarted removes restarted nodes from the in-sync set, and cancels a handoff to such a node.
 func (p *pass) forget(slot *ring.Slot, step *slotStep) {
 	for _, r := range slot.Copies() {
 		if p.nodes[r].restarted && slot.IsInSync(r) {

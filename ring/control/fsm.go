@@ -10,22 +10,20 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// maxSnapshot bounds in bytes what is read of a snapshot: a map of ring.MaxNodes nodes with four replicas everywhere has less
-// than 1 MB.
+// maxSnapshot is the size limit of a snapshot in bytes. A map with ring.MaxNodes and four replicas is under 1 MB.
 const maxSnapshot = 16 << 20
 
 // fsm is Raft's state machine: the Map, changed by batches of ring.Change. Raft calls it from one goroutine.
 type fsm struct {
 	cur     *ring.Map
 	publish func(*ring.Map)
-	foreign func() error // see Node.foreign
+	foreign func() error // see Plane.markDiverged
 	log     *slog.Logger
 }
 
-// applied is what one entry's Apply answers to the proposer.
 type applied struct {
 	m   *ring.Map
-	err error // the changes were refused, on every node alike
+	err error // the changes were rejected, identically on every node
 }
 
 func (f *fsm) Apply(l *raft.Log) any {
@@ -65,7 +63,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	return nil
 }
 
-// mapSnapshot is a snapshot: maps are immutable, so it is the map itself.
+// mapSnapshot needs no copy of the map, because maps are immutable.
 type mapSnapshot struct{ m *ring.Map }
 
 func (s mapSnapshot) Persist(sink raft.SnapshotSink) error {

@@ -8,17 +8,16 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// futures is how this package waits for Raft. Raft answers a request with a future. When Raft is shut down, it drops
-// requests that it has accepted and not looked at, and while its log hangs, it answers nothing. So each wait also ends
-// with its context, or when Raft ends.
+// futures makes waiting for a Raft future cancelable. Raft drops queued requests at shutdown and completes none while
+// its disk hangs, so each wait also ends with its context or when Raft stops.
 type futures struct {
-	ended chan struct{} // closed when Raft answers no more
+	ended chan struct{} // closed when Raft has stopped
 
 	mu struct {
 		sync.Mutex
-		open int           // requests without an answer
-		over bool          // there are to be no others
-		none chan struct{} // closed when over, and none is open
+		open int           // requests in flight
+		over bool          // new requests are rejected
+		none chan struct{} // closed once closed is set and open is 0
 	}
 }
 
@@ -28,8 +27,8 @@ func newFutures() *futures {
 	return f
 }
 
-// ask makes a request, which may itself take a while to be accepted, and waits for the answer. If it returns an error that
-// is not the future's, nobody knows whether the request will be carried out.
+// do submits a request, which may block, and waits for its future. If the wait is cut short, the request may or may not
+// take effect.
 func (f *futures) ask(ctx context.Context, request func() raft.Future) error {
 	f.mu.Lock()
 	if f.mu.over {
@@ -57,9 +56,8 @@ func (f *futures) ask(ctx context.Context, request func() raft.Future) error {
 	}
 }
 
-// finish allows no more requests and waits until all have their answers, so that Raft drops none when it is shut down
-// afterwards. A Raft that can answer does so within its leader's lease. It returns false if that has taken longer than
-// limit.
+// drain rejects new requests and waits for those in flight, so that Raft's shutdown drops none. A responsive Raft
+// completes them within its leader lease. drain reports whether they completed within limit.
 func (f *futures) finish(limit time.Duration) bool {
 	f.mu.Lock()
 	if !f.mu.over {
@@ -77,5 +75,5 @@ func (f *futures) finish(limit time.Duration) bool {
 	}
 }
 
-// end ends every wait that is left.
+// end aborts all remaining waits.
 func (f *futures) end() { close(f.ended) }

@@ -13,14 +13,14 @@ import (
 )
 
 const (
-	// askQueue bounds the requests for leases that wait to be verified: two for each of ring.MaxNodes nodes.
+	// quorumCheckQueue allows two pending quorum checks per node.
 	askQueue = 2 * ring.MaxNodes
-	// verifyRounds is how often a batch of requests is verified before it is given up: the first round may have been answered
-	// by heartbeats older than the requests.
+	// verifyRounds is how many heartbeat rounds a batch of checks gets, because the first round may be satisfied by
+	// heartbeats that predate the requests.
 	verifyRounds = 3
-	// verifyAgain is the part of NodeTimeout after which a round ends that no quorum has answered.
+	// A round without a quorum ends after NodeTimeout/verifyTimeoutDivisor.
 	verifyAgain = 20
-	// agesFor sixteenths of NodeTimeout are the most that a lease may be shorter by: it lasts for twelve. Heartbeats come every two.
+	// maxLeaseAge bounds leaseReply.Age, in sixteenths of NodeTimeout. A lease lasts 12, and heartbeats are 2 apart.
 	agesFor = 3
 )
 
@@ -30,14 +30,13 @@ var (
 	errOvertaken = errors.New("control: a later request of the node has come already")
 )
 
-// leaseAsk is a request for a lease, or from a node that wants to end. It waits until a quorum is known to have followed
-// this leader after the request came.
+// quorumCheck is a lease or exit request that waits until a quorum acknowledges a heartbeat sent after it arrived.
 type leaseAsk struct {
 	came time.Duration
 	done chan error // capacity 1
 }
 
-// lease answers a request for a lease.
+// lease handles a lease request.
 func (l *leadership) lease(ctx context.Context, req leaseRequest) (leaseReply, error) {
 	came := Mono()
 	m := l.n.Map()
@@ -46,7 +45,7 @@ func (l *leadership) lease(ctx context.Context, req leaseRequest) (leaseReply, e
 	}
 	switch n := m.Node(m.IndexOf(req.Node.ID)); {
 	case n == nil:
-		// It was removed, if a quorum follows this leader still; else it may have been accepted by another.
+		// The node was removed, or a newer leader admitted it. The quorum check below tells which.
 	case req.Node.Incarnation < n.Incarnation:
 		return l.outlive(ctx, n, req)
 	case !l.hears(req):
@@ -55,7 +54,7 @@ func (l *leadership) lease(ctx context.Context, req leaseRequest) (leaseReply, e
 		return leaseReply{}, errOvertaken
 	}
 	l.n.levels.hear(req.Node.ID, req.Level, m)
-	// Only a leader that is still followed may say that a node was removed, or that its log is another cluster's. A lease can be made shorter instead.
+	// Declaring a node removed or diverged needs a fresh quorum check. A plain lease can be shortened instead.
 	servers := l.servers()
 	l.cons.trans.beatsSeldom(raft.ServerID(req.Node.ID), req.Ages && !servers[req.Node.ID])
 	if age := came - l.followedAt(servers); req.Ages && req.Began == nil && m.IndexOf(req.Node.ID) != ring.None && age <= l.n.cfg.NodeTimeout*agesFor/16 {
@@ -75,7 +74,7 @@ func (l *leadership) lease(ctx context.Context, req leaseRequest) (leaseReply, e
 	return l.grant(req)
 }
 
-// followedAt is the last time at which a quorum is known to have followed this leader.
+// lastQuorumTime returns the latest Mono time at which a quorum is known to have followed this leader.
 func (l *leadership) followedAt(servers map[ring.NodeID]bool) time.Duration {
 	var voters []raft.ServerID
 	for id, votes := range servers {
@@ -86,7 +85,7 @@ func (l *leadership) followedAt(servers map[ring.NodeID]bool) time.Duration {
 	return l.cons.trans.quorumSince(l.term, raft.ServerID(l.n.Self()), voters)
 }
 
-// followed returns when a quorum is known to have followed this leader at some moment after came, or with an error.
+// confirmLeadership waits until a quorum acknowledges a heartbeat sent after received.
 func (l *leadership) followed(ctx context.Context, came time.Duration) error {
 	ask := &leaseAsk{came: came, done: make(chan error, 1)}
 	select {
@@ -104,7 +103,7 @@ func (l *leadership) followed(ctx context.Context, came time.Duration) error {
 	}
 }
 
-// grant gives the lease that a quorum has allowed.
+// grant builds the lease reply. The caller must have confirmed the quorum.
 func (l *leadership) grant(req leaseRequest) (leaseReply, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -116,8 +115,8 @@ func (l *leadership) grant(req leaseRequest) (leaseReply, error) {
 	if v == nil {
 		return leaseReply{}, errNotMember // removed and added again in the meantime
 	}
-	// By a map that speaks of an earlier process, the node would serve what that process had: the controller sees to that first.
-	// Nor by one with changes that have not been made: see backup.go.
+	// Grant nothing while the map has an older incarnation, or the node would serve slots whose data it has lost. The
+	// same goes for a node whose map has diverged; see backup.go.
 	same := req.Report.Epoch <= max(l.mu.floor, m.Epoch) && m.Node(m.IndexOf(req.Node.ID)).Incarnation == req.Node.Incarnation && l.n.levels.mayServe(req.Level, leaseFor(l.n.cfg.NodeTimeout))
 	reply := leaseReply{
 		Granted: same, Term: l.term, Epoch: max(l.mu.floor, m.Epoch), View: l.view.Load(),
@@ -145,11 +144,10 @@ func (l *leadership) grant(req leaseRequest) (leaseReply, error) {
 	return reply, nil
 }
 
-// hears reports whether a node hears this leader: it has had an answer since its last request that counted. A node whose
-// requests arrive, but which hears no answers, has no lease and no replica in sync. Yet it would seem alive as long as it
-// asks, and what it says about the replicas that it does not hear would leave its slots without an heir. So its requests
-// are answered but do not count. If it hears the answer, its next request counts. A request that comes twice counts too,
-// because the network must have brought an answer to set up the second connection.
+// receivesReplies reports whether the node has received a reply since its last recorded request. A node that can send
+// but not receive would otherwise look alive, and would report all its replicas as behind, leaving its slots without a
+// successor. Its requests get replies but are not recorded. A duplicate request also passes, because opening the second
+// connection took two-way traffic.
 func (l *leadership) hears(req leaseRequest) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -158,8 +156,8 @@ func (l *leadership) hears(req leaseRequest) bool {
 	return req.AnsweredBy == l.term && (!again || req.Answered >= v.number) || again && req.Number <= v.number
 }
 
-// note records what a request says, and wakes the controller if that is new. It returns false for a request that came
-// after a later one of the same node: what it says is outdated.
+// recordRequest stores a request's report and wakes the controller if needed. It returns false if a later request from
+// the same node has already been recorded.
 func (l *leadership) note(came time.Duration, req leaseRequest) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -173,7 +171,7 @@ func (l *leadership) note(came time.Duration, req leaseRequest) bool {
 	}
 	r := &req.Report
 	if req.Term != l.term {
-		r.Synced = nil // it may have been long on its way, see Node.heardBy
+		r.Synced = nil // the request may have been delayed; see leaseClient.reportAcked
 	}
 	news := v.Report == nil || *v.Describes != req.Node || came-v.LastAsked > l.n.cfg.NodeTimeout*livesFor/8 || r.Leaving != v.Report.Leaving ||
 		len(r.Behind) > 0
@@ -194,8 +192,8 @@ func (l *leadership) note(came time.Duration, req leaseRequest) bool {
 	return true
 }
 
-// verify has Raft send heartbeats at regular times, and answers requests for leases in batches, for which heartbeats are
-// sent at once. When a quorum has answered them, all requests are granted that had come before they were sent.
+// heartbeatLoop triggers Raft heartbeats periodically, and for each batch of quorum checks. A check succeeds once a
+// quorum acknowledges a heartbeat sent after the request arrived.
 func (l *leadership) verify() {
 	meet := meeting(l.n.cfg.NodeTimeout)
 	beat := time.NewTimer(0)
@@ -228,7 +226,7 @@ func (l *leadership) verify() {
 			a.done <- errNoQuorum
 		}
 		next := meet.nextBeat(Mono())
-		if len(l.servers()) == 1 { // nobody needs heartbeats: this is for regular work alone
+		if len(l.servers()) == 1 { // no followers: the timer only drives periodic work
 			next += leaseEvery(l.n.cfg.NodeTimeout) / beatsPerLease
 		}
 		beat.Reset(next)
@@ -237,8 +235,8 @@ func (l *leadership) verify() {
 	}
 }
 
-// awaitQuorum grants requests as voters answer the heartbeats, and returns those that are left after a while. Raft also
-// counts the answers of nodes that do not vote, and so it often stops waiting before a quorum has answered.
+// awaitQuorum completes checks as voters acknowledge, and returns those still pending at the timeout. VerifyLeader also
+// counts non-voters, so it often returns before a quorum has acknowledged.
 func (l *leadership) awaitQuorum(batch []*leaseAsk) (rest []*leaseAsk) {
 	if len(batch) == 0 {
 		return nil
@@ -259,7 +257,7 @@ func (l *leadership) awaitQuorum(batch []*leaseAsk) (rest []*leaseAsk) {
 	return nil
 }
 
-// settleAsks grants what a quorum covers and returns the rest.
+// completeChecks completes the checks that the latest quorum covers, and returns the rest.
 func (l *leadership) settleAsks(batch []*leaseAsk) (rest []*leaseAsk) {
 	at := l.followedAt(l.servers())
 	for _, a := range batch {

@@ -13,21 +13,17 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// Handoffs. A slot moves in two commits, so that no two nodes ever serve it:
+// A handoff moves a slot in two commits, so that two nodes never serve it at once:
+//   - The leader sets Slot.Next to the target, which must be in sync unless the slot is empty.
+//   - The primary holds the slot's requests, and reports the slot as released once the target has caught up. Or it
+//     reports the slot as refused and keeps serving.
+//   - The leader clears Slot.Next and, if the slot was released, makes the target the primary.
 //
-//	leader                                 owner                                target
-//	Next=target; it is in sync, or
-//	the owner reported the slot empty ---> holds the slot's requests; reports
-//	                                       it released, when the target has all
-//	                                       of it; or refused, and serves on
-//	Primary=target, Next=none <----------- released
-//	  or Next=none            <----------- refused                       ------> serves
-//
-// A release counts only if the owner had seen the map in which this handoff began. An older release of the same slot to
-// the same target may have been called off since, and the owner may have served again. A handoff is called off if its
-// owner or its target is not up, or if the target has lost what it had. That is safe at any time.
+// A release counts only if the primary had seen the map that began this handoff: an earlier handoff may have been
+// canceled, and the primary may have served since. Canceling is always safe. It happens if either node stops serving or
+// the target loses its data.
 
-// handoff goes on with a handoff.
+// advanceHandoff completes or cancels a slot's handoff, or leaves it pending.
 func (p *pass) handoff(i int, slot *ring.Slot, step *slotStep) {
 	number := uint16(i)
 	owner, next := &p.nodes[slot.Primary], &p.nodes[slot.Next]
@@ -38,19 +34,19 @@ func (p *pass) handoff(i int, slot *ring.Slot, step *slotStep) {
 	case fresh && owner.report.Refused.Has(number):
 		step.clearNext = true
 	case !fresh || !owner.report.Released.Has(number) || step.in.has(slot.Next):
-		// Not yet; or in sync by the next map only.
-	case p.GatherAnswers: // others will be released in a moment
+		// The slot is not released yet, or the target is in sync only as of the next map.
+	case p.GatherAnswers: // wait for more releases
 	case slot.IsInSync(slot.Next):
 		step.primary = slot.Next
-		// It has what the target has. Also a node that leaves is a replica until it ends: the target may have died just now.
+		// The old primary stays an in-sync replica, even if it is leaving: the target may have just died.
 		step.add.add(slot.Primary)
 		step.in.add(slot.Primary)
 	case owner.report.NonEmpty.Has(number), p.Replicas > 0:
-		step.clearNext = true // it was released to a complete copy, which is not complete any more
+		step.clearNext = true // the target has fallen out of sync since the release
 	case p.stays(i):
-		step.clearNext = true // its neighbours have got keys meanwhile, and stay
+		step.clearNext = true // adjacent slots have received keys, and no longer move
 	default:
-		// Empty: copies that were made of it before are as worthless as easily made.
+		// The slot is empty, so its replicas are trivial to recreate.
 		*step = newStep(slot)
 		step.primary = slot.Next
 		for _, r := range slot.Copies() {
@@ -61,11 +57,11 @@ func (p *pass) handoff(i int, slot *ring.Slot, step *slotStep) {
 	}
 }
 
-// begin begins a handoff: of any slot if its node leaves or is being drained, and of an empty slot to where it should be.
-// It reports whether it did.
+// beginHandoff starts to move a slot off a leaving or draining node, or an empty slot to its target. It reports whether
+// it took a step.
 func (p *pass) begin(i int, slot *ring.Slot, step *slotStep) bool {
 	owner := &p.nodes[slot.Primary]
-	// The report must be of this node as primary of the slot: one from before it became so says nothing.
+	// A report from before the node became primary says nothing about the slot.
 	if !owner.fit || owner.report.Epoch < slot.Epoch {
 		return false
 	}
@@ -76,11 +72,11 @@ func (p *pass) begin(i int, slot *ring.Slot, step *slotStep) bool {
 	case owner.leaving:
 	case p.goalOf(i) == nil && p.Want != nil && p.Want[i] != slot.Primary && p.moves(i, owner.report):
 		if to = p.Want[i]; to == ring.None || p.nodes[to].yields || p.nodes[to].relieved {
-			return false // the ring was asked before that node was removed, drained or relieved
+			return false // the placement predates that node's removal, drain or demotion
 		}
 		if p.Replicas > 0 && !slot.IsInSync(to) {
-			// Without a copy there first, what is written next would for a while be nowhere else; and the node may have died just now, with
-			// nobody left then who could serve the slot.
+			// Make the target a replica first. Otherwise new writes would briefly be unreplicated, and if the target
+			// had just died, no node could serve the slot.
 			return p.invite(i, slot, step)
 		}
 	}
@@ -91,7 +87,7 @@ func (p *pass) begin(i int, slot *ring.Slot, step *slotStep) bool {
 	return true
 }
 
-// invite gives a copy to the node that is to be primary of an empty slot, and reports whether it did.
+// addTargetAsReplica adds an empty slot's target primary as a replica, and reports whether it did.
 func (p *pass) invite(i int, slot *ring.Slot, step *slotStep) bool {
 	to := p.Want[i]
 	if slot.ReplicaAt(to) >= 0 || !p.placeable(to) {
@@ -103,7 +99,7 @@ func (p *pass) invite(i int, slot *ring.Slot, step *slotStep) bool {
 			w := 2
 			switch {
 			case !slot.IsInSync(r) && p.nodes[r].fit:
-				return false // it will be complete soon, and then one can be spared
+				return false // wait until this replica is in sync before dropping one
 			case !slot.IsInSync(r):
 				w = 0
 			case !p.wants(i, r):
@@ -120,8 +116,8 @@ func (p *pass) invite(i int, slot *ring.Slot, step *slotStep) bool {
 	return true
 }
 
-// inviteApart adds the copies that the ring wants in other zones, if the node that is invited is in the primary's. The slot may get keys at any moment, and
-// stays then. The invited copy would count as the one that it needs.
+// addCrossZoneReplicas also adds the target replicas in other zones if the target primary is in the current primary's
+// zone. The slot may receive keys and stay, and the same-zone replica would then satisfy the replica count.
 func (p *pass) inviteApart(i int, slot *ring.Slot, step *slotStep) {
 	zone := p.Map.Nodes[slot.Primary].Zone
 	if p.WantCopies == nil || p.Map.Nodes[p.Want[i]].Zone != zone {
@@ -135,8 +131,7 @@ func (p *pass) inviteApart(i int, slot *ring.Slot, step *slotStep) {
 	}
 }
 
-// toHandOver is, for each node that leaves or is being drained, the number of its slots that another node could take over.
-// It is indexed by place in the map.
+// toHandOver returns, by node index, how many slots of each leaving or draining node have a successor.
 func (p *pass) toHandOver() []int {
 	n := make([]int, len(p.nodes))
 	for i := range p.Map.Slots {
@@ -148,33 +143,31 @@ func (p *pass) toHandOver() []int {
 	return n
 }
 
-// errNotServing refuses a node that does not serve: others take over its slots anyway, as soon as that is safe.
+// errNotServing rejects a manual failover of an unhealthy node. Automatic failover replaces it once that is safe.
 var errNotServing = errors.New("control: the node does not serve")
 
-// Handover says what happens to the slots of which a node is primary.
+// Handover summarizes what happens to a node's primary slots.
 type Handover struct {
-	Slots int `json:"slots"` // slots that are handed over, now or in a moment
-	Stuck int `json:"stuck"` // slots that stay, because no other node that serves has them in sync, or those beside them
+	Slots int `json:"slots"` // slots that are being handed off
+	Stuck int `json:"stuck"` // slots that stay, because they or their neighbours lack a healthy in-sync replica
 }
 
-// Failover makes a node hand over every slot of which it is primary and which another serving node has in sync. It returns
-// the number of these slots, and does not wait until they are handed over. It may be called on any node.
+// Failover demotes a node: it starts a handoff of each primary slot that has a healthy in-sync replica. It does not
+// wait for the handoffs to complete. It works on any node.
 func (n *Plane) Failover(ctx context.Context, id ring.NodeID) (Handover, error) {
 	return callSoon[Handover](ctx, n, "failover", handoverRequest{Node: id})
 }
 
-// Drain marks a node as one that is to be primary of nothing; with on false it removes the mark. A drained node hands over
-// its slots and gets no slots and no copies. It keeps the copies that it has until others have them. The mark stays in the
-// map, whatever happens to the node. The call is refused, and marks nothing, if the node has slots that no other node has
-// in sync, or that no other node could take. It may be called on any node.
+// Drain sets or clears a node's draining mark, which survives restarts. A draining node hands off its slots, gets no
+// new ones, and keeps its replicas until they are rebuilt elsewhere. Drain fails without effect if any of the node's
+// slots has no in-sync replica, or no other node could take over. It works on any node.
 func (n *Plane) Drain(ctx context.Context, id ring.NodeID, on bool) (Handover, error) {
 	return callSoon[Handover](ctx, n, "drain", handoverRequest{Node: id, On: on})
 }
 
-// handoverRequest is about what a node is primary of.
 type handoverRequest struct {
 	Node ring.NodeID `json:"node"`
-	On   bool        `json:"on"` // of drain
+	On   bool        `json:"on"` // used by Drain only
 }
 
 // handleFailover serves Failover on the leader.
@@ -191,8 +184,8 @@ func (n *Plane) handleDrain(ctx context.Context, _ bus.Peer, req handoverRequest
 	return n.handOver(ctx, func(s *State) ([]ring.Change, Handover, error) { return s.drain(req.Node, req.On) })
 }
 
-// handOver proposes what decide wants, on the leader. A new leader has not heard of all nodes yet, so its reason to refuse
-// may be wrong. Until it has led for one NodeTimeout, it tries again.
+// handOver proposes the changes that decide returns. During its first NodeTimeout a leader retries after a refusal,
+// because some nodes may not have reported yet.
 func (n *Plane) handOver(ctx context.Context, decide func(*State) ([]ring.Change, Handover, error)) (Handover, error) {
 	l := n.lead.Load()
 	if l == nil {
@@ -228,8 +221,8 @@ func (l *leadership) handOver(ctx context.Context, decide func(*State) ([]ring.C
 	return h, l.deposed(err)
 }
 
-// deposed translates the error of a proposal if another node leads by now, so that CallLeader asks that one. What was
-// asked for may have been done already, and is asked for again.
+// redirectIfNotLeader turns Raft's leadership errors into a redirect, so that CallLeader retries on the new leader. The
+// proposal may already have been committed.
 func (l *leadership) deposed(err error) error {
 	if errors.Is(err, raft.ErrNotLeader) || errors.Is(err, raft.ErrLeadershipLost) || errors.Is(err, raft.ErrLeadershipTransferInProgress) {
 		return l.n.notLeader()
@@ -237,7 +230,7 @@ func (l *leadership) deposed(err error) error {
 	return err
 }
 
-// failover is the changes that begin the handoffs of Failover.
+// failover returns the changes for Plane.Failover.
 func (s *State) failover(id ring.NodeID) ([]ring.Change, Handover, error) {
 	from := s.Map.IndexOf(id)
 	if from == ring.None {
@@ -257,13 +250,13 @@ func (s *State) failover(id ring.NodeID) ([]ring.Change, Handover, error) {
 	return p.setSlots(&steps), h, nil
 }
 
-// relieves finds who takes over from a node that is to be primary of nothing. p knows of the nodes alone.
+// planVacate chooses successors for the slots of node from. p must come from newFacts.
 func (p *pass) relieves(from ring.Index) {
 	p.nodes[from].yields = true
 	p.findPlaces()
 }
 
-// handovers begins the handoffs of such a node, but for some slots that stay.
+// handovers returns the steps that hand off the slots of node from, except those in stay.
 func (p *pass) handovers(from ring.Index, stay *ring.SlotSet) (steps stepGroups, h Handover) {
 	for i := range p.Map.Slots {
 		slot := &p.Map.Slots[i]
@@ -283,13 +276,13 @@ func (p *pass) handovers(from ring.Index, stay *ring.SlotSet) (steps stepGroups,
 	return steps, h
 }
 
-// Why a node is not drained.
+// Reasons for refusing to drain a node.
 var (
 	errStuck   = errors.New("control: nobody else has slots of this node in sync")
 	errNowhere = errors.New("control: no other node could take over")
 )
 
-// drain is the change of Drain. The handoffs are the controller's to begin.
+// drain returns the change for Plane.Drain. The controller starts the handoffs later.
 func (s *State) drain(id ring.NodeID, on bool) ([]ring.Change, Handover, error) {
 	at := s.Map.IndexOf(id)
 	if at == ring.None {

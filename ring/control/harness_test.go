@@ -25,16 +25,16 @@ import (
 // testTimeout is the NodeTimeout of clusters in tests: the default, for which failover times are promised.
 const testTimeout = DefaultNodeTimeout
 
-// patience bounds every wait for a condition. It is far above what a healthy cluster needs.
+// waitTimeout bounds every wait for a condition. It is far above what a healthy cluster needs.
 const patience = time.Minute
 
-// Of the test that runs in [virtually].
+// State of the test that runs in [runVirtual].
 var (
 	testNet *memnet.Network
 	testIDs *rand.Rand // node ids decide the placement of slots, so they are seeded
 )
 
-// virtually runs a test of whole nodes in virtual time, on a network in memory. Such tests are not parallel.
+// runVirtual runs fn in virtual time on an in-memory network. Such tests cannot be parallel.
 func virtually(t *testing.T, fn func(*testing.T)) {
 	t.Helper()
 	memnet.Test(t, func(t *testing.T, n *memnet.Network) {
@@ -43,16 +43,16 @@ func virtually(t *testing.T, fn func(*testing.T)) {
 	})
 }
 
-// testNode is one control plane with its bus, and a stand-in for the server: which slots hold keys.
+// testNode is a control plane with its bus and a fake server, which only tracks the slots that hold keys.
 type testNode struct {
-	identify func(*Dir) bus.Identity // what it says of itself on the bus; nil: with the secret of tests
+	identify func(*Dir) bus.Identity // if nil, the identity uses testSecret
 	t        *testing.T
 	dir      string
 	port     int // client port; nothing listens there
 	join     []string
 	tune     func(*Config)
 
-	blind bool // it does not look for a process with its node id
+	blind bool
 
 	node *Plane
 	bus  *bus.Listener
@@ -125,7 +125,7 @@ func (x *testNode) start() error {
 	return nil
 }
 
-// follow is what a server does about handoffs.
+// follow replies to handoffs as a server would.
 func (x *testNode) follow(m *ring.Map) {
 	self := m.IndexOf(x.node.Self())
 	x.mu.Lock()
@@ -174,7 +174,7 @@ func (x *testNode) mustStart() *testNode {
 	return x
 }
 
-// stop ends the node as its process would when told to.
+// stop shuts the node down gracefully.
 func (x *testNode) stop() {
 	if x.node == nil {
 		return
@@ -188,7 +188,7 @@ func (x *testNode) stop() {
 	x.node = nil
 }
 
-// kill ends the node without a word to the others. The bus goes first.
+// kill simulates a crash by closing the bus first.
 func (x *testNode) kill() {
 	x.bus.Close()
 	if err := x.node.shutdown(false); err != nil {
@@ -268,7 +268,7 @@ func areSettled(nodes ...*testNode) bool {
 	if leading(nodes...) == nil {
 		return false
 	}
-	for _, x := range nodes { // each by its own log: the leader may know of voters that others do not know of yet
+	for _, x := range nodes { // followers may lag behind the leader's configuration
 		voters := 0
 		for _, srv := range x.node.cons.Load().GetConfiguration().Configuration().Servers {
 			if srv.Suffrage == raft.Voter {
@@ -282,7 +282,7 @@ func areSettled(nodes ...*testNode) bool {
 	return true
 }
 
-// leading is the node that leads, or nil.
+// leading returns the leader, or nil.
 func leading(nodes ...*testNode) *testNode {
 	for _, x := range nodes {
 		if x.node != nil && x.node.lead.Load() != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// raftLog takes Raft's log lines to slog. What Raft calls an error is mostly one failed call to a peer that is down: those
-// become debug lines here, since the control plane itself says which node it counts as down.
+// raftLog adapts slog to Raft's logger. Most Raft errors are failed calls to a peer that is down, so they are logged at
+// debug level: the control plane reports down nodes itself.
 type raftLog struct {
 	log  *slog.Logger
 	name string

@@ -13,53 +13,48 @@ import (
 )
 
 const (
-	// joinRetryMin and joinRetryMax bound the wait between two rounds over the --join addresses; it doubles in between.
+	// Bounds of the exponential backoff between rounds over the --join addresses.
 	joinRetryMin = 50 * time.Millisecond
 	joinRetryMax = 2 * time.Second
-	// joinWarnEvery rounds without success are worth a line in the log. That is after five seconds at first: the founder may just have been started, too.
+	// joinWarnEvery is the number of failed rounds per warning. The first takes 5 s, so peers have time to start.
 	joinWarnEvery = 7
-	// joinSelfRounds in a row, which take five seconds, must lead to nobody but the node itself until it gives up: a name that stands for several nodes
-	// leads to another one sooner or later.
-	joinSelfRounds = 8
-	// joinCallTimeout bounds one request to join.
+	// joinSelfRounds is how many consecutive rounds (5 s) may reach only this node before it gives up. A DNS name with
+	// several addresses eventually resolves to another node.
+	joinSelfRounds  = 8
 	joinCallTimeout = 3 * time.Second
 )
 
-// Why a node cannot join.
 var (
-	// ErrJoinsItself is for a node that is to join a cluster, and is told of nobody but itself.
+	// ErrJoinsItself means that every --join address leads to this node.
 	ErrJoinsItself = errors.New("control: --join names only this node itself: leave it out to found a new cluster, or name a node of the one to join")
 
 	errNotFounded = errors.New("control: the node that was asked is in no cluster yet itself: one node has to be started without --join, to found it")
 )
 
-// joinRequest asks that a node be accepted.
 type joinRequest struct {
 	Node      ring.Node     `json:"node"`
-	Timeout   time.Duration `json:"timeout"`             // the asker's NodeTimeout
-	Level     int           `json:"level,omitempty"`     // the protocol level that the asker speaks; 0 = it knows of none
-	Forwarded bool          `json:"forwarded,omitempty"` // by the node it was sent to, to the leader
+	Timeout   time.Duration `json:"timeout"`             // the joining node's NodeTimeout
+	Level     int           `json:"level,omitempty"`     // its protocol level; 0 if it predates levels
+	Forwarded bool          `json:"forwarded,omitempty"` // a member has forwarded the request to the leader
 }
 
-// joinReply says that it is.
 type joinReply struct {
 	ClusterID string                 `json:"cluster_id"`
 	Leader    rpc.LeaderHint         `json:"leader"`
 	Peers     map[ring.NodeID]string `json:"peers"`            // bus addresses
-	Keys      *keyState              `json:"keys,omitempty"`   // from the node that was asked; nil where members prove nothing
-	Former    []forerunner           `json:"former,omitempty"` // see formerFile
-	Served    []period               `json:"served,omitempty"` // how long ago the cluster has served: see served.go
+	Keys      *keyState              `json:"keys,omitempty"`   // set by the contacted node; nil if no bus key is used
+	Former    []forerunner           `json:"former,omitempty"` // see predecessorsFile
+	Served    []period               `json:"served,omitempty"` // relative to now; see servingHistory
 
 	ShardPorts bool `json:"shard_ports,omitempty"` // see shardport.go
 }
 
-// join asks the listed nodes, one after the other, until one of them has this node accepted, and then enters the cluster.
-// It gives up only if no other node than itself is listed. It never founds a cluster instead, because clients would write
-// to it, and nobody would look for their data there.
+// join tries the --join addresses in turn until one accepts this node, and gives up only if all lead to the node
+// itself. It never falls back to bootstrapping, because clients would then write to the wrong cluster.
 func (n *Plane) join(ctx context.Context) {
 	wait, alone := joinRetryMin, 0
 	for round := 1; ; round++ {
-		own := 0 // addresses at which this node answers
+		own := 0 // addresses that lead to this node
 		for _, client := range n.cfg.Join {
 			err := n.joinBy(ctx, client)
 			switch {
@@ -70,7 +65,7 @@ func (n *Plane) join(ctx context.Context) {
 			case errors.Is(err, bus.ErrSelf):
 				own++
 			case round%joinWarnEvery == 1 && (round > 1 || errors.Is(err, bus.ErrSecret)):
-				n.log.Warn("joining goes on", "via", client, "err", err)
+				n.log.Warn("still trying to join", "via", client, "err", err)
 			default:
 				n.log.Debug("joining", "via", client, "err", err)
 			}
@@ -90,7 +85,6 @@ func (n *Plane) join(ctx context.Context) {
 	}
 }
 
-// joinBy asks one node.
 func (n *Plane) joinBy(ctx context.Context, client string) error {
 	addr, err := busOf(client)
 	if err != nil {
@@ -138,13 +132,13 @@ func (n *Plane) joinBy(ctx context.Context, client string) error {
 	n.calls.CloseIdle() // connections made without a cluster id may only ask to join
 	n.hint.Store(&reply.Leader)
 	if err := n.enterCluster(); err != nil {
-		// Nothing but a restart with a repaired directory or port helps; the node stays without a lease and says why.
+		// Only a restart with a fixed directory or port helps, so the node stays without a lease.
 		n.log.Error("entering the cluster", "err", err)
 	}
 	return nil
 }
 
-// handleJoin accepts a node. If the node has proved the password here, it is also told the members' key.
+// handleJoin admits a node and sends it the bus key; see keyManager.keyFor.
 func (n *Plane) handleJoin(ctx context.Context, from bus.Peer, req joinRequest) (joinReply, error) {
 	reply, err := n.accept(ctx, from, req)
 	if err == nil && !req.Forwarded {
@@ -153,7 +147,7 @@ func (n *Plane) handleJoin(ctx context.Context, from bus.Peer, req joinRequest) 
 	return reply, err
 }
 
-// accept commits the node into the map if this node leads. Otherwise it asks the leader to do that.
+// accept adds the node to the map, or forwards the request to the leader.
 func (n *Plane) accept(ctx context.Context, from bus.Peer, req joinRequest) (joinReply, error) {
 	if !req.Forwarded && from.NodeID != string(req.Node.ID) {
 		return joinReply{}, errors.New("control: a node asks to join for another")
@@ -197,13 +191,12 @@ func (n *Plane) accept(ctx context.Context, from bus.Peer, req joinRequest) (joi
 	return reply, nil
 }
 
-// checkJoin asks the --join addresses of a node that has a cluster whether they belong to the same one. An address that
-// does not answer is no problem.
+// checkJoin verifies that a member's --join addresses belong to its cluster. It ignores unreachable addresses.
 func (n *Plane) checkJoin() error {
 	type answer struct {
 		client string
 		err    error
-		former bool // of a cluster whose place this node's has taken: it is about to hear of that
+		former bool // the peer is in a predecessor cluster, and will soon learn of the recovery
 	}
 	answers := make(chan answer, len(n.cfg.Join))
 	for _, client := range n.cfg.Join {
@@ -236,8 +229,8 @@ func (n *Plane) checkJoin() error {
 	return bad
 }
 
-// isOfFormer reports whether the node at a bus address, which belongs to another cluster, may belong to one that this
-// node's cluster has replaced. If it does not answer, the result is true.
+// inPredecessorCluster reports whether the node at addr may belong to a cluster that this node's cluster has replaced.
+// An unreachable node may.
 func (n *Plane) isOfFormer(addr string) bool {
 	if len(*n.dir.former.Load()) == 0 {
 		return false

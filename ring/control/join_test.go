@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// TestJoinsItself: a node that is told to join itself says so and ends, and has founded nothing. Started without it founds a cluster.
+// TestJoinsItself checks that a node whose --join lists only itself fails without bootstrapping a cluster.
 func TestJoinsItself(t *testing.T) {
 	plainly(t)
 	virtually(t, func(t *testing.T) {
@@ -30,7 +30,7 @@ func TestJoinsItself(t *testing.T) {
 	})
 }
 
-// TestJoinsAJoiner: nodes that all wait for each other are told that somebody has to found the cluster.
+// TestJoinsAJoiner checks the error for nodes that try to join each other before any has bootstrapped.
 func TestJoinsAJoiner(t *testing.T) {
 	virtually(t, func(t *testing.T) {
 		a, b := newTestNode(t), newTestNode(t)

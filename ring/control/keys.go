@@ -16,24 +16,24 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// A cluster with a password and without a cluster secret draws a key, which its members prove to each other on the bus. docs/design/failover.md says why.
-//
-// Rejected: a key for each node, with its public half in the map. A node that was down does not know the members that have come meanwhile, one of whom may lead.
+// A cluster with a password but no cluster secret authenticates bus connections with a random shared key; see
+// docs/design/failover.md. Per-node public keys in the map would not work: a node that was down would not know the
+// members that joined meanwhile, and one of them may be the leader.
 
 const (
 	keySize = 32 // bytes
-	// fetchEvery is the least time between two tries to get the keys: nodes may have different passwords for a moment.
+	// fetchEvery is the delay between attempts to fetch the keys. Passwords may differ briefly between nodes.
 	fetchEvery = 500 * time.Millisecond
 )
 
-// keyState is the keys file.
+// keyState is the content of keysFile.
 type keyState struct {
-	Key     []byte `json:"key,omitempty"`     // in use: a connection that does not prove it is refused. Empty if anybody may enter the cluster.
-	Next    []byte `json:"next,omitempty"`    // comes after Key, once all members have it; it is accepted already
-	Exposed string `json:"exposed,omitempty"` // the name of a key that was told to somebody who had proved nothing
+	Key     []byte `json:"key,omitempty"`     // required of every connection; if empty, the bus is open
+	Next    []byte `json:"next,omitempty"`    // already accepted; replaces Key once all members have it
+	Exposed string `json:"exposed,omitempty"` // fingerprint of a key given to an unauthenticated node
 }
 
-// keyName names a key without telling it; "" is that of none.
+// keyFingerprint identifies a key without revealing it. It returns "" for an empty key.
 func keyName(key []byte) string {
 	if len(key) == 0 {
 		return ""
@@ -48,26 +48,26 @@ func newKey() []byte {
 	return key
 }
 
-// keyring is a node's keys and its password. It answers each handshake on the bus.
+// keyring supplies the node's keys and password to bus handshakes.
 type keyring struct {
 	dir      *Dir
 	password func() string
 
-	state    atomic.Pointer[keyState] // a disk that hangs must not hold up handshakes
-	changing sync.Mutex               // comes before Dir.mu
+	state    atomic.Pointer[keyState] // atomic, so that a hung disk cannot block handshakes
+	changing sync.Mutex               // lock before Dir.mu
 
-	stretching sync.Mutex // guards what follows
+	stretching sync.Mutex // guards the fields below
 	stretched  []byte
-	of         string // the password that it is of
+	of         string // the password that stretched was derived from
 }
 
-// Keys is what the node proves on the bus, for bus.Identity. password is the one that clients need now; "" for none.
+// Keys returns the credentials for bus.Identity. password must return the current client password, or "".
 func (d *Dir) Keys(password func() string) bus.Keys {
 	d.keys.password = password
 	return &d.keys
 }
 
-// Members are the keys that this node takes.
+// Members returns the keys that this node accepts, and whether a key is required.
 func (k *keyring) Members() (keys [][]byte, inUse bool) {
 	s := k.now()
 	for _, key := range [][]byte{s.Key, s.Next} {
@@ -78,10 +78,9 @@ func (k *keyring) Members() (keys [][]byte, inUse bool) {
 	return keys, len(s.Key) > 0
 }
 
-// HasPassword reports whether clients need one.
 func (k *keyring) HasPassword() bool { return k.password() != "" }
 
-// Password is the stretched password; nil for none.
+// Password returns the stretched client password, or nil if there is none.
 func (k *keyring) Password() []byte {
 	now := k.password()
 	if now == "" {
@@ -97,7 +96,7 @@ func (k *keyring) Password() []byte {
 
 func (k *keyring) now() keyState { return *k.state.Load() }
 
-// change replaces the state by what fn makes of it, when that has been written to the disk.
+// change applies fn to the state, and publishes the result once it is on disk.
 func (k *keyring) change(fn func(s *keyState)) error {
 	k.changing.Lock()
 	defer k.changing.Unlock()
@@ -114,9 +113,8 @@ func (k *keyring) change(fn func(s *keyState)) error {
 	return nil
 }
 
-// retract takes the key out of use if an older version, which knows no keys, has run on this directory meanwhile. Then the
-// whole cluster went back to that version, and is being upgraded again, node by node. The leader puts the key into use
-// when all members can prove it. A key that strangers know is dropped.
+// stopEnforcing makes the key optional after a version without keys has used this directory: the cluster was downgraded
+// and is being upgraded again. The leader reactivates the key once all members have it. An exposed key is dropped.
 func (k *keyring) retract() error {
 	return k.change(func(s *keyState) {
 		switch {
@@ -129,18 +127,18 @@ func (k *keyring) retract() error {
 	})
 }
 
-// byPassword is a keyring that proves the password and nothing else.
+// passwordOnly is a keyring that authenticates with the password alone.
 type byPassword struct{ *keyring }
 
 func (byPassword) Members() ([][]byte, bool) { return nil, true }
 
-// guarded reports whether this node uses keys at all. It does not if there is a cluster secret.
+// enabled reports whether this node uses bus keys. A cluster secret replaces them.
 func (k *keeper) guarded() bool {
 	id := k.n.bus.Identity()
 	return len(id.Secret) == 0 && id.Keys != nil
 }
 
-// found draws the key of a cluster that begins with a password, before anybody is served.
+// bootstrap creates the key of a new cluster that has a password, before any client is served.
 func (k *keeper) found() error {
 	if !k.guarded() || !k.n.dir.keys.HasPassword() {
 		return nil
@@ -148,7 +146,7 @@ func (k *keeper) found() error {
 	return k.n.dir.keys.change(func(s *keyState) { *s = keyState{Key: newKey()} })
 }
 
-// fetchKeys gets the keys from the leader, to whom this node proves the password.
+// fetchKeys gets the keys from the leader, authenticating with the password.
 func (k *keeper) fetchKeys(ctx context.Context, leader ring.NodeID) error {
 	addr, err := k.n.peers.busAddr(leader)
 	if err != nil {
@@ -168,7 +166,7 @@ func (k *keeper) fetchKeys(ctx context.Context, leader ring.NodeID) error {
 	if err := k.n.dir.keys.change(func(s *keyState) { *s = got }); err != nil {
 		return err
 	}
-	signal(k.n.lease.kick) // the leader waits to hear of it
+	signal(k.n.lease.kick) // the leader is waiting for this node's key report
 	return nil
 }
 
@@ -186,7 +184,7 @@ func (s *keyState) validate() error {
 	return nil
 }
 
-// handleKeys tells the keys to who has proved the password.
+// handleKeys returns the keys to a peer that authenticated with the password.
 func (k *keeper) handleKeys(_ context.Context, from bus.Peer, _ struct{}) (keyState, error) {
 	if from.Proof != bus.ProvedPassword || !k.guarded() {
 		return keyState{}, errors.New("control: the keys are for who proves the password")
@@ -194,8 +192,8 @@ func (k *keeper) handleKeys(_ context.Context, from bus.Peer, _ struct{}) (keySt
 	return k.n.dir.keys.now(), nil
 }
 
-// keyFor is the key for a node that has been accepted into the cluster. If clients need no password, anybody can be
-// accepted, so the key counts as known to strangers.
+// keyFor returns the keys for a newly admitted node. Without a password anyone can join, so the key is then marked as
+// exposed.
 func (k *keeper) keyFor(from bus.Peer) (*keyState, error) {
 	s := k.n.dir.keys.now()
 	if !k.guarded() || len(s.Key) == 0 || from.Proof == bus.ProvedMember {

@@ -12,11 +12,11 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// guardedNode is a node without a cluster secret that may have a password.
+// passwordNode is a node with an optional password and no cluster secret.
 type guardedNode struct {
 	*testNode
 	password atomic.Value
-	old      bool // it knows of no keys, as nodes of protocol level 1
+	old      bool // has no bus keys, like protocol level 1
 }
 
 func newGuardedNode(t *testing.T, password string, join ...string) *guardedNode {
@@ -34,7 +34,7 @@ func newGuardedNode(t *testing.T, password string, join ...string) *guardedNode 
 
 func (g *guardedNode) begin() *guardedNode {
 	g.mustStart()
-	// Something answers proxied requests: who gets through gets an answer.
+	// A stub proxy handler lets tests see whether a connection works.
 	g.bus.Handle(bus.KindProxy, func(nc net.Conn, _ bus.Peer) {
 		defer nc.Close()
 		_, _ = nc.Write([]byte("x"))
@@ -44,10 +44,10 @@ func (g *guardedNode) begin() *guardedNode {
 	return g
 }
 
-// key is the one in use at the node; "" for none.
+// key returns the fingerprint of the node's active key, or "".
 func (g *guardedNode) key() string { return keyName(g.node.dir.keys.now().Key) }
 
-// try opens a connection to the node as somebody, and returns how that ended.
+// try dials the node with the given identity and returns the handshake error.
 func (g *guardedNode) try(kind bus.Kind, id bus.Identity) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
 	defer cancel()
@@ -58,12 +58,12 @@ func (g *guardedNode) try(kind bus.Kind, id bus.Identity) error {
 	return err
 }
 
-// stranger knows the cluster's id, as clients do, and proves what keys has.
+// outsider returns a non-member identity that knows the public cluster ID and has the given credentials.
 func (g *guardedNode) stranger(keys bus.Keys) bus.Identity {
 	return bus.Identity{ClusterID: g.node.dir.ClusterID, NodeID: string(ring.NewNodeID()), Network: testNet, Keys: keys}
 }
 
-// oldKeys is what somebody has written down.
+// oldKeys is a fixed set of credentials.
 type oldKeys struct {
 	key      []byte
 	password string
@@ -78,14 +78,14 @@ func refusesStrangers(t *testing.T, nodes ...*guardedNode) {
 	for _, g := range nodes {
 		for _, kind := range []bus.Kind{bus.KindProxy, bus.KindReplication, bus.KindRaft, bus.KindGossip, bus.KindControl} {
 			if err := g.try(kind, g.stranger(nil)); !errors.Is(err, bus.ErrSecret) {
-				t.Errorf("a stranger's connection for %v ends with %v", kind, err)
+				t.Errorf("an unauthenticated connection for %v ends with %v", kind, err)
 			}
 		}
 	}
 }
 
-// TestPasswordGuardsTheBus: of a cluster that begins with a password, whoever does not know it reaches nothing, and whoever does may join. Members need it
-// no more: it may change, at one node after the other, and while a node is down.
+// TestPasswordGuardsTheBus checks that joining requires the password, while members stay connected through a rolling
+// password change, even if one is down.
 func TestPasswordGuardsTheBus(t *testing.T) {
 	plainly(t)
 	virtually(t, func(t *testing.T) {
@@ -99,12 +99,12 @@ func TestPasswordGuardsTheBus(t *testing.T) {
 		for _, keys := range []bus.Keys{nil, oldKeys{make([]byte, keySize), "wrong"}} {
 			joiner.Keys = keys
 			if err := a.try(bus.KindControl, joiner); !errors.Is(err, bus.ErrSecret) {
-				t.Errorf("who joins without the password is answered %v", err)
+				t.Errorf("who joins without the password got %v", err)
 			}
 		}
 
 		b := newGuardedNode(t, "p", a.addr()).begin()
-		c := newGuardedNode(t, "", a.addr()).begin() // it is given the password while it tries
+		c := newGuardedNode(t, "", a.addr()).begin() // gets the password while it retries
 		ready(t, b.testNode)
 		c.password.Store("p")
 		ready(t, c.testNode)
@@ -114,7 +114,7 @@ func TestPasswordGuardsTheBus(t *testing.T) {
 		c.stop()
 		a.password.Store("q")
 		if err := a.try(bus.KindProxy, b.bus.Identity()); err != nil {
-			t.Errorf("while passwords differ, a member is answered %v", err)
+			t.Errorf("while passwords differ, a member got %v", err)
 		}
 		b.password.Store("q")
 		c.begin()
@@ -125,8 +125,8 @@ func TestPasswordGuardsTheBus(t *testing.T) {
 	})
 }
 
-// TestPasswordComesLater: a cluster that anybody may enter, with a member of protocol level 1, is guarded as soon as all members can and have a password. Links
-// stay. What was told while there was no password is of no use later.
+// TestPasswordComesLater checks that an open bus is locked once all members support keys and have a password. Existing
+// connections survive, and an exposed key is replaced.
 func TestPasswordComesLater(t *testing.T) {
 	plainly(t)
 	virtually(t, func(t *testing.T) {
@@ -156,7 +156,8 @@ func TestPasswordComesLater(t *testing.T) {
 				heard := len(k.said) == len(all) && k.said[a.node.Self()].Password && k.said[b.node.Self()].Password
 				k.Unlock()
 				if heard && g.node.lead.Load() != nil {
-					return errors.Join(g.node.keeper.stepKeys(), g.node.keeper.stepKeys()) == nil // two steps
+					// A rotation takes two steps.
+					return errors.Join(g.node.keeper.stepKeys(), g.node.keeper.stepKeys()) == nil
 				}
 			}
 			return false
@@ -165,7 +166,7 @@ func TestPasswordComesLater(t *testing.T) {
 			t.Error("a member of protocol level 1 is shut out")
 		}
 		c.stop()
-		c.old = false // it is upgraded
+		c.old = false // upgrade
 		c.begin()
 		agree := func(but string) string {
 			t.Helper()
@@ -191,7 +192,7 @@ func TestPasswordComesLater(t *testing.T) {
 			}
 		}
 
-		// Without a password anybody may join, and then knows the key. So it is replaced when there is a password again.
+		// Without a password anyone can join and learn the key, so setting a password again must rotate it.
 		known := a.node.dir.keys.now().Key
 		set("")
 		d := newGuardedNode(t, "", b.addr()).begin()
@@ -201,14 +202,14 @@ func TestPasswordComesLater(t *testing.T) {
 		agree(first)
 		for _, g := range all {
 			if err := g.try(bus.KindProxy, g.stranger(oldKeys{key: known})); !errors.Is(err, bus.ErrSecret) {
-				t.Errorf("who has the former key is answered %v", err)
+				t.Errorf("who has the former key got %v", err)
 			}
 		}
 	})
 }
 
-// TestForwardedJoin: a member whose link to the leader is from before the key was in use can have others accepted all the same. It gets no key for that: the
-// node that was asked tells its own.
+// TestForwardedJoin checks that a member can forward a join over a connection that predates the key, and that the
+// leader sends no key on it.
 func TestForwardedJoin(t *testing.T) {
 	virtually(t, func(t *testing.T) {
 		a := newGuardedNode(t, "p").begin()
@@ -218,12 +219,12 @@ func TestForwardedJoin(t *testing.T) {
 		joins.ID, joins.Addr, joins.Bus = ring.NewNodeID(), "127.0.0.1:1", "127.0.0.1:10001"
 		reply, err := a.node.handleJoin(t.Context(), member, joinRequest{Node: joins, Timeout: a.node.cfg.NodeTimeout, Level: feature.Current, Forwarded: true})
 		if err != nil || reply.ClusterID != member.ClusterID || reply.Keys != nil {
-			t.Errorf("the leader answers %+v, %v", reply, err)
+			t.Errorf("the leader returned %+v, %v", reply, err)
 		}
 	})
 }
 
-// TestUpgradeAfterReturn: a node that went back to a version without keys, and is upgraded again, talks with members that prove nothing.
+// TestUpgradeAfterDowngrade checks that the key is not enforced after a version without keys has used the directory.
 func TestUpgradeAfterReturn(t *testing.T) {
 	path := t.TempDir()
 	start := func(inUse bool) *Dir {
@@ -245,7 +246,7 @@ func TestUpgradeAfterReturn(t *testing.T) {
 		t.Fatal(err)
 	}
 	d = start(true)
-	d.node.Level = 0 // as that version writes it
+	d.node.Level = 0 // as the old version writes it
 	if err := errors.Join(d.write(nodeFile, d.node), d.Close()); err != nil {
 		t.Fatal(err)
 	}

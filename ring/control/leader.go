@@ -16,69 +16,69 @@ import (
 )
 
 const (
-	// ticksPerTimeout is how often in one NodeTimeout the controller runs at most when nothing happens.
+	// ticksPerTimeout is the number of periodic controller ticks per NodeTimeout.
 	ticksPerTimeout = 10
-	// eventGather is how long the controller waits after an event for more of its kind, so that one commit takes them all.
+	// eventBatchDelay is how long the controller waits for further events, to handle them in one commit.
 	eventGather = 3 * time.Millisecond
-	// syncGather is how long after copies were put in sync the next ones are: a full sync completes hundreds a second.
+	// syncBatchDelay is the minimum time between in-sync additions. A full sync completes hundreds of slots a second.
 	syncGather = 100 * time.Millisecond
-	// moveGather is the same while a rebalance runs: more are on their way then.
+	// rebalanceBatchDelay replaces syncBatchDelay during a rebalance, when more syncs are in flight.
 	moveGather = 200 * time.Millisecond
 )
 
-// leadership is one term of this node as leader.
+// leadership is this node's state for one term as leader.
 type leadership struct {
 	n       *Plane
 	cons    *consensus
-	term    uint64        // Raft's
-	since   time.Duration // Mono when it began
+	term    uint64        // Raft term
+	since   time.Duration // Mono time at which the term began
 	ctx     context.Context
-	events  chan struct{} // capacity 1: something for the controller
-	claims  chan struct{} // capacity 1: copies have become complete, which may wait for others
-	answers chan struct{} // capacity 1: handoffs have been answered
+	events  chan struct{} // capacity 1: wakes the controller
+	claims  chan struct{} // capacity 1: a primary has reported newly synced replicas
+	answers chan struct{} // capacity 1: a primary has released or refused handoffs
 	asks    chan *leaseAsk
 	view    atomic.Pointer[View]
 
-	// proposing serialises proposals, so that at most one batch is on its way. Taken before mu.
+	// proposing ensures that at most one proposal is in flight. Lock it before mu.
 	proposing slowLock
 
-	// mu guards what the controller goes by.
+	// mu guards the controller's inputs.
 	mu struct {
 		sync.Mutex
 		nodes map[ring.NodeID]*Liveness
-		// floor is the epoch that a lease granted now requires. While a batch is on its way it is the epoch of the map that
-		// the batch will make: a node that is about to lose slots must not get a lease by the map in which it still has them.
+		// floor is the minimum epoch for new leases. While a proposal is in flight, it is the epoch that the proposal
+		// will create, so that a node about to lose slots gets no lease for the old map.
 		floor     uint64
-		seen      *ring.Map          // for since
-		since     [ring.Slots]uint64 // epoch of the map in which the slot's handoff began, or a later one; 0 none
-		open      ring.SlotSet       // slots with a since
-		answersBy time.Duration      // Mono until which answers to handoffs wait for each other
-		copies    [ring.Slots]uint64 // epoch of the map in which the slot's replicas last changed, or a later one
-		wire      []byte             // the map of epoch wireOf, encoded
+		seen      *ring.Map          // the last map passed to trackSlotChanges
+		since     [ring.Slots]uint64 // see State.HandoffSince; 0 without a handoff
+		open      ring.SlotSet       // slots with a handoff in progress
+		answersBy time.Duration      // Mono time until which handoff replies are batched
+		copies    [ring.Slots]uint64 // see State.ReplicasSince
+		wire      []byte             // cached encoding of the map at wireEpoch
 		of        uint64
 		lapses    lapses
-		stirred   bool // a node has reported something since the controller looked last
+		stirred   bool // a report has changed since the last controller run
 	}
 
-	calmUntil   time.Duration    // Mono until which the controller need not look at the slots: see calm; touched by the controller alone
-	want        wanted           // touched by the controller alone
-	gatherUntil time.Duration    // Mono until which changes wait for others of their kind; touched by the controller alone
-	gathered    <-chan time.Time // when claims that wait for that are looked at; nil = there are none; touched by the controller alone
-	answered    <-chan time.Time // the same for answers
+	calmUntil   time.Duration    // Mono time until which slot scans are skipped; control loop only
+	want        wanted           // control loop only
+	gatherUntil time.Duration    // Mono time until which replica changes are batched; control loop only
+	gathered    <-chan time.Time // fires when batched sync reports are due; control loop only
+	answered    <-chan time.Time // fires when batched handoff replies are due; control loop only
 	voterBusy   atomic.Bool
 	replicas    replicaCount
-	told        uint64    // the last entry that followers were told of; touched by the controller alone
-	auto        auto      // touched by the controller, but for busy
-	together    gathering // the same
+	told        uint64 // last commit index broadcast to followers; control loop only
+	auto        auto
+	together    gathering
 	plans       planner
-	starts      starts // touched by the controller alone
-	story       story  // the same
+	starts      starts // control loop only
+	story       story  // control loop only
 
-	probes map[ring.NodeID]nodeProbe // touched by the controller alone
+	probes map[ring.NodeID]nodeProbe // control loop only
 	probed chan probeResult
 }
 
-// beginLeading starts a term; the function it answers ends it.
+// beginLeading starts the leader's goroutines, and returns a function that stops them.
 func (n *Plane) beginLeading(ctx context.Context, c *consensus) (l *leadership, end func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	l = &leadership{
@@ -111,7 +111,6 @@ func (n *Plane) beginLeading(ctx context.Context, c *consensus) (l *leadership, 
 	}
 }
 
-// control is the controller's loop.
 func (l *leadership) control() {
 	n := l.n
 	timeout := n.cfg.NodeTimeout
@@ -125,7 +124,7 @@ func (l *leadership) control() {
 	}
 	if n.Map().Epoch == 0 {
 		if err := l.found(); err != nil {
-			n.log.Error("founding the cluster", "err", err)
+			n.log.Error("bootstrapping the cluster", "err", err)
 		}
 	}
 	l.mu.Lock()
@@ -141,7 +140,7 @@ func (l *leadership) control() {
 
 	ticks, tick := clock.Rounds(timeout / ticksPerTimeout)
 	defer tick.Stop()
-	due := time.NewTimer(0) // a client whose node has died waits for what is due, not for the next tick
+	due := time.NewTimer(0) // lets a failover start at its deadline instead of at the next tick
 	defer due.Stop()
 	var beside sync.WaitGroup
 	defer beside.Wait()
@@ -158,7 +157,7 @@ func (l *leadership) control() {
 			beside.Go(func() {
 				defer l.voterBusy.Store(false)
 				if err := l.cons.yield(l.ctx); err != nil {
-					n.log.Debug("handing the leadership over", "err", err)
+					n.log.Debug("transferring leadership", "err", err)
 				}
 			})
 		}
@@ -184,7 +183,7 @@ func (l *leadership) control() {
 	}
 }
 
-// await returns when the controller should run again; false: never.
+// await blocks until the controller should run again. It returns false when the term ends.
 func (l *leadership) await(tick <-chan struct{}, due <-chan time.Time) bool {
 	for {
 		select {
@@ -200,7 +199,7 @@ func (l *leadership) await(tick <-chan struct{}, due <-chan time.Time) bool {
 			l.noteProbe(r)
 			return true
 		case <-l.claims:
-			// Each look at the slots costs the leader a good part of a millisecond, and claims come from all nodes, each again and again.
+			// Sync reports are frequent and a slot scan takes most of a millisecond, so batch them.
 			if l.gathered == nil {
 				l.gathered = time.After(max(eventGather, l.gatherUntil-Mono()))
 			}
@@ -230,7 +229,7 @@ func (l *leadership) await(tick <-chan struct{}, due <-chan time.Time) bool {
 	}
 }
 
-// found makes the first map: this node alone, primary of every slot.
+// bootstrap commits the first map, in which this node is primary of every slot.
 func (l *leadership) found() error {
 	self := l.n.cfg.Self
 	_, err := l.propose(
@@ -241,7 +240,7 @@ func (l *leadership) found() error {
 	return err
 }
 
-// step runs the controller once and proposes what it wants.
+// step runs the controller once and proposes its changes.
 func (l *leadership) step() (Decision, State) {
 	l.proposing.Lock()
 	defer l.proposing.Unlock()
@@ -282,13 +281,13 @@ func (l *leadership) step() (Decision, State) {
 	return d, s
 }
 
-// isGathered reports whether a change is of those that wait for others of their kind: see State.Gather.
+// isBatched reports whether c is the kind of change that State.BatchReplicaChanges defers.
 func isGathered(c ring.Change) bool {
 	set, ok := c.(ring.SetSlots)
 	return ok && set.Primary == "" && (len(set.InSync) > 0 || len(set.Drop) > 0)
 }
 
-// survey is what the controller goes by now, but for what the ring wants.
+// currentState returns the controller's input, without the target placement.
 func (l *leadership) survey() State {
 	s := State{
 		Wall:        time.Now().UnixMilli(),
@@ -307,10 +306,9 @@ func (l *leadership) survey() State {
 	return s
 }
 
-// Propose commits changes of the map as one batch, on the leader. On another node it returns an error that makes
-// CallLeader ask the leader, so a handler of HandleCall can simply call Propose. An error of ring.Map.Apply means that
-// nothing has changed. After any other error, the batch may or may not have been committed. The result is a map that has
-// the changes.
+// Propose commits changes as one batch and returns a map that contains them. On a follower it returns a redirect for
+// CallLeader, so an RPC handler can call it directly. After an error from ring.Map.Apply nothing has changed. After any
+// other error the batch may or may not have been committed.
 func (n *Plane) Propose(ctx context.Context, changes ...ring.Change) (*ring.Map, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -322,14 +320,14 @@ func (n *Plane) Propose(ctx context.Context, changes ...ring.Change) (*ring.Map,
 	return l.propose(changes...)
 }
 
-// propose commits changes from elsewhere than the controller.
+// propose commits changes that do not come from the controller.
 func (l *leadership) propose(changes ...ring.Change) (*ring.Map, error) {
 	l.proposing.Lock()
 	defer l.proposing.Unlock()
 	return l.proposeLocked(changes)
 }
 
-// proposeLocked is propose for who holds proposing.
+// proposeLocked is like propose, but the caller must hold l.proposing.
 func (l *leadership) proposeLocked(changes []ring.Change) (*ring.Map, error) {
 	l.mu.Lock()
 	l.mu.floor = l.n.Map().Epoch + 1
@@ -337,7 +335,7 @@ func (l *leadership) proposeLocked(changes []ring.Change) (*ring.Map, error) {
 	return l.commit(changes)
 }
 
-// commit proposes a batch and waits for it; proposing is held and the floor is raised.
+// commit proposes a batch and waits for the result. The caller must hold l.proposing and have raised the floor.
 func (l *leadership) commit(changes []ring.Change) (*ring.Map, error) {
 	data, err := ring.EncodeChanges(changes)
 	if err != nil {
@@ -350,7 +348,7 @@ func (l *leadership) commit(changes []ring.Change) (*ring.Map, error) {
 		return f
 	})
 	if err != nil {
-		// Whether it was committed is not known: the floor stays until clearFloor.
+		// The outcome is unknown, so the floor stays raised until clearFloor.
 		return nil, fmt.Errorf("control: proposing a change: %w", err)
 	}
 	a := f.Response().(applied)
@@ -358,8 +356,8 @@ func (l *leadership) commit(changes []ring.Change) (*ring.Map, error) {
 	return a.m, a.err
 }
 
-// clearFloor lowers the floor that a batch left whose fate was unknown: after a barrier, whatever was to be committed is
-// in the map. The caller holds proposing.
+// clearFloor lowers a floor left by a proposal with an unknown outcome, which a Raft barrier resolves. The caller must
+// hold l.proposing.
 func (l *leadership) clearFloor() {
 	l.mu.Lock()
 	left := l.mu.floor > l.n.Map().Epoch
@@ -369,19 +367,18 @@ func (l *leadership) clearFloor() {
 	}
 }
 
-// barrier waits until all that was committed is in the map.
+// barrier waits until all committed entries have been applied.
 func (l *leadership) barrier() error {
 	return l.cons.waits.ask(context.Background(), func() raft.Future { return l.cons.Barrier(l.n.cfg.NodeTimeout) })
 }
 
-// settle lowers the floor to the epoch of the present map.
 func (l *leadership) settle() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.mu.floor = l.n.Map().Epoch
 }
 
-// servers is Raft's configuration: true for voters.
+// servers returns Raft's membership, with true for voters.
 func (l *leadership) servers() map[ring.NodeID]bool {
 	out := map[ring.NodeID]bool{}
 	for _, s := range l.cons.GetConfiguration().Configuration().Servers {
@@ -390,7 +387,7 @@ func (l *leadership) servers() map[ring.NodeID]bool {
 	return out
 }
 
-// liveness copies what is known of the nodes; mu is held (gossip's own lock is a leaf).
+// liveness returns a copy of the per-node state. The caller must hold mu; gossip's lock is a leaf.
 func (l *leadership) liveness() map[ring.NodeID]Liveness {
 	out := make(map[ring.NodeID]Liveness, len(l.mu.nodes))
 	for id, v := range l.mu.nodes {
@@ -405,7 +402,7 @@ func (l *leadership) liveness() map[ring.NodeID]Liveness {
 	return out
 }
 
-// admit commits a node into the map, or its new description.
+// admit adds a node to the map, or updates its description.
 func (l *leadership) admit(ctx context.Context, node ring.Node) (*ring.Map, error) {
 	m := l.n.Map()
 	node.Draining = false
@@ -422,15 +419,15 @@ func (l *leadership) admit(ctx context.Context, node ring.Node) (*ring.Map, erro
 	if has == node {
 		return m, nil
 	}
-	// Its incarnation stays what it is: the controller notes that, with all that follows from it.
+	// Leave the incarnation to the controller, which reassigns the node's slots in the same commit.
 	return l.propose(ring.UpdateNode{ID: node.ID, Addr: node.Addr, Bus: node.Bus, Weight: node.Weight, Zone: node.Zone})
 }
 
-// changeVoter does one step in Raft's configuration. The address there is the id: addresses come from the provider.
+// changeVoter applies one Raft membership change. The node ID stands in for the address; see addressProvider.
 func (l *leadership) changeVoter(c VoterChange) {
 	id, at, timeout := raft.ServerID(c.Node), raft.ServerAddress(c.Node), l.n.cfg.NodeTimeout
 	if c.Op == AddVoter && !l.isThere(c.Node) {
-		return // the controller will ask again
+		return // the controller will retry
 	}
 	err := l.cons.waits.ask(context.Background(), func() raft.Future {
 		switch c.Op {

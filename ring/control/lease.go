@@ -16,91 +16,90 @@ import (
 )
 
 const (
-	// askGather is how long a request that an event asked for waits for more events of its kind: copies become complete one by one, hundreds in a row.
+	// renewBatchDelay lets an event-triggered renewal collect more events: slots finish syncing in bursts of hundreds.
 	askGather = 2 * time.Millisecond
-	// askRetry is the wait after a request that was answered but not granted: an election, or a map on its way.
+	// renewRetry is the delay after a failed renewal, typically during an election or a map change.
 	askRetry = 20 * time.Millisecond
-	// mapLateAfter is how many times in one NodeTimeout Raft could bring a map that it is waited for; else the leader is asked for it.
+	// A node waits NodeTimeout/mapWaitDivisor for Raft to deliver a map before it requests the map from the leader.
 	mapLateAfter = 20
-	// beatLate is the part of the time between two requests by which the heartbeat may be late that the next one waits for.
-	beatLate = 4
-	// complainEvery is the least time between two warnings that the leader gives no lease.
+	// A renewal waits up to renewInterval/heartbeatGraceDivisor for a late heartbeat.
+	beatLate      = 4
 	complainEvery = 5 * time.Second
 )
 
-// leaseRequest is a node's request for a lease, and its report.
 type leaseRequest struct {
 	Node    ring.Node     `json:"node"`
-	Timeout time.Duration `json:"timeout"` // the asker's NodeTimeout
+	Timeout time.Duration `json:"timeout"` // the sender's NodeTimeout
 	Report  Report        `json:"report"`
 
-	// Number grows with each request of a process, so that one that was long on its way is known to be overtaken; Term is Raft's, of the
-	// last leader that has answered. See Node.heardBy.
+	// Number is a per-process sequence number that exposes delayed requests. Term is the Raft term of the node's
+	// current View. See leaseClient.reportAcked.
 	Number uint64 `json:"number"`
 	Term   uint64 `json:"term"`
-	// Answered is the number of the last request that the node has had an answer to, AnsweredBy the term of the leader who gave it: see leadership.hears.
+	// Answered is the number of the last request that got a reply, and AnsweredBy is that reply's term. See
+	// leadership.receivesReplies.
 	Answered   uint64 `json:"answered,omitempty"`
 	AnsweredBy uint64 `json:"answered_by,omitempty"`
 
-	Viewed uint64 `json:"viewed,omitempty"` // View.Number of what the node has heard last from the leader of the term AnsweredBy
+	Viewed uint64 `json:"viewed,omitempty"` // the last View.Number received in term AnsweredBy
 
-	NeedMap bool `json:"need_map,omitempty"` // the answer is to have the leader's map, where that is newer
-	Level   int  `json:"level,omitempty"`    // the protocol level that the node speaks; 0 = it knows of none
-	Ages    bool `json:"ages,omitempty"`     // the node knows leaseReply.Age
+	NeedMap bool `json:"need_map,omitempty"` // asks for the leader's map, if that is newer
+	Level   int  `json:"level,omitempty"`    // protocol level; 0 if the sender predates levels
+	Ages    bool `json:"ages,omitempty"`     // the sender understands leaseReply.Age
 
 	Keys *keyReport `json:"keys,omitempty"`
 
-	Began *beginning `json:"began,omitempty"` // from who has had no answer for a while: see backup.go
+	Began *beginning `json:"began,omitempty"` // sent after a gap in renewals; see backup.go
 }
 
-// leaseReply answers it.
 type leaseReply struct {
 	Granted bool   `json:"granted"`
-	Term    uint64 `json:"term"`          // the leader's, for the next request's AnsweredBy
-	Epoch   uint64 `json:"epoch"`         // the lease may be used only with a map at least as new
-	Map     []byte `json:"map,omitempty"` // the leader's, where the asker's is older and it asks for it
+	Term    uint64 `json:"term"`          // echoed in the next request's AnsweredBy
+	Epoch   uint64 `json:"epoch"`         // the lease is valid only with at least this map epoch
+	Map     []byte `json:"map,omitempty"` // see leaseRequest.NeedMap
 	View    *View  `json:"view,omitempty"`
-	// SameView says that the leader has nothing to add to the view that the node named in its request.
+	// SameView means that View is omitted, because the requester already has it.
 	SameView bool `json:"same_view,omitempty"`
 
 	Keys    *keyWord `json:"keys,omitempty"`
-	Removed bool     `json:"removed,omitempty"` // the asker is not in the leader's map, which is of Epoch
+	Removed bool     `json:"removed,omitempty"` // the requester is not in the map at Epoch
 
-	// Age is how long before the request a quorum is known to have followed the leader; 0 = it did so after that. A lease is so much shorter.
+	// Age is how long before the request the leader last confirmed its quorum, or 0. It shortens the lease.
 	Age time.Duration `json:"age,omitempty"`
-	// OnBeat says that the next request should leave when a heartbeat of the leader comes: see askAlong.
+	// RenewOnHeartbeat asks the node to send its next request when a heartbeat arrives; see renewIfDue.
 	OnBeat bool `json:"on_beat,omitempty"`
 
-	// Next is in how long the node should ask again, if it has nothing to say before: see meeting. 0 = the leader does not care.
+	// Next is the suggested delay until the next renewal, or 0 for no preference; see renewalSchedule.
 	Next time.Duration `json:"next,omitempty"`
 
-	// Twin is where another process lives that is this node already; Later is the incarnation of a later start that is gone: see outlived.
+	// DuplicateAddr is the bus address of another process with the requester's ID. LaterIncarnation is a newer
+	// incarnation of the requester that has exited. See handleFatalReply.
 	Twin  string `json:"twin,omitempty"`
 	Later uint64 `json:"later,omitempty"`
 
-	Foreign bool `json:"foreign,omitempty"` // the asker's log has a term of another leader than the cluster's: see backup.go
+	Foreign bool `json:"foreign,omitempty"` // the requester's log has diverged; see backup.go
 }
 
 // leaseClient renews this node's lease with the leader, and applies the map and the view that come with each reply.
 type leaseClient struct {
 	n *Plane
 
-	// Each of these channels has capacity 1, and wakes keepLease.
+	// Each of these channels has capacity 1, and wakes run.
 	kick     chan struct{} // renew soon: there is something to report
-	answered chan struct{} // renew now: this node has answered handoffs
+	answered chan struct{} // renew now: this node has released or refused handoffs
 	beat     chan struct{} // renew now: a renewal is due, and a heartbeat has woken the process
-	fresh    chan struct{} // the map has changed
+	fresh    chan struct{}
 
 	askCancel atomic.Pointer[context.CancelFunc] // aborts the request in flight
-	askedAt   atomic.Int64                       // Mono at the last request
-	onBeat    atomic.Bool                        // see leaseReply.OnBeat
+	askedAt   atomic.Int64                       // Mono time of the last request
+	onBeat    atomic.Bool                        // see leaseReply.RenewOnHeartbeat
 	jumps     atomic.Uint64                      // counts jumps of the clock; see watchClock
 
-	// Only the goroutine of keepLease uses the fields below.
-	asked      uint64        // number of the last request
+	// Only the run goroutine uses the fields below.
+	asked      uint64
 	askNext    time.Duration // see leaseReply.Next
 	needMap    bool          // Raft has not delivered the map, so the next request asks for it
-	complained time.Duration // Mono at the last warning about a refused lease
+	complained time.Duration // Mono time of the last warning about a refused lease
 	lastAnswer struct {
 		number, by uint64 // the last request that was answered, and the term of the leader that answered it
 		newest     uint64 // the highest term in any reply
@@ -117,13 +116,13 @@ func (lc *leaseClient) init(n *Plane) {
 	}
 }
 
-// reset forgets the state that belongs to the node's previous cluster. keepLease must not be running.
+// reset clears the state of the node's previous cluster. The run goroutine must be stopped.
 func (lc *leaseClient) reset() {
 	lc.needMap, lc.mistaken = true, mistaken{}
 	lc.lastAnswer.number, lc.lastAnswer.by, lc.lastAnswer.newest = 0, 0, 0
 }
 
-// keepLease asks the leader for a lease every quarter of NodeTimeout, and at once when there is something to say.
+// run renews the lease every renewInterval, and immediately when there is something to report.
 func (lc *leaseClient) keepLease(ctx context.Context) {
 	every := leaseEvery(lc.n.cfg.NodeTimeout)
 	if lc.contact.until == 0 {
@@ -154,22 +153,21 @@ func (lc *leaseClient) keepLease(ctx context.Context) {
 		case !ok:
 			timer.Reset(min(every, askRetry))
 		case lc.onBeat.Load():
-			timer.Reset(every + every/beatLate) // it may hear no heartbeats, and reach the leader all the same
+			timer.Reset(every + every/beatLate) // renew even if no heartbeat arrives
 		default:
 			timer.Reset(lc.askIn(every))
 		}
 	}
 }
 
-// askAlong has the node ask for its next lease, if that is due. It is called when a heartbeat of the leader has come, because the process is awake then. Where none
-// comes, keepLease asks a little later.
+// renewIfDue triggers a renewal that is nearly due. It runs on each heartbeat, when the process is awake anyway.
 func (lc *leaseClient) askAlong() {
 	if lc.onBeat.Load() && Mono()-time.Duration(lc.askedAt.Load()) >= leaseEvery(lc.n.cfg.NodeTimeout)*3/4 {
 		signal(lc.beat)
 	}
 }
 
-// askIn is in how long the next request is due: when the leader wants it, which is never later than every.
+// renewDelay returns the delay that the leader suggested, capped at every.
 func (lc *leaseClient) askIn(every time.Duration) time.Duration {
 	if lc.askNext > 0 && lc.askNext < every {
 		return lc.askNext
@@ -177,7 +175,7 @@ func (lc *leaseClient) askIn(every time.Duration) time.Duration {
 	return every
 }
 
-// ask asks once; true when the node now has a new lease.
+// renew sends one lease request and reports whether the node got a new lease.
 func (lc *leaseClient) ask(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, lc.n.cfg.NodeTimeout/2)
 	defer cancel()
@@ -207,7 +205,7 @@ func (lc *leaseClient) ask(ctx context.Context) bool {
 		return false
 	}
 	if reply.Age < 0 || reply.Age > 0 && reply.Term < lc.lastAnswer.newest {
-		return false // its quorum may follow another leader by now, who has answered this node already: see heardBy
+		return false // a newer leader has already replied, so this quorum is stale; see reportAcked
 	}
 	lc.lastAnswer.number, lc.lastAnswer.by, lc.lastAnswer.newest = lc.asked, reply.Term, max(reply.Term, lc.lastAnswer.newest)
 	lc.askNext = reply.Next
@@ -216,7 +214,7 @@ func (lc *leaseClient) ask(ctx context.Context) bool {
 		reply.View = view
 	}
 	if reply.View != nil && reply.View.Term != term && len(req.Report.Synced) > 0 {
-		signal(lc.kick) // another leader than the report was for: what it claims did not count
+		signal(lc.kick) // the new leader ignored Report.Synced, so send it again
 	}
 	if lc.needMap = reply.Granted && len(reply.Map) == 0 && !lc.catchUp(ctx, reply.Epoch); lc.needMap {
 		return false
@@ -232,45 +230,42 @@ func (lc *leaseClient) ask(ctx context.Context) bool {
 	return true
 }
 
-// heardBy tells the server that the leader has heard a report. The server needs this before it stops waiting for a
-// replica: after that, no decision may come that puts the replica in sync because of an older report. None does:
+// reportAcked tells the server that the leader has accepted r. The server may then stop waiting for a replica, so no
+// later decision may mark that replica in sync because of an older report. None can:
+//   - The granting leader recorded r first, and now ignores older reports. Any decision based on them raised the lease
+//     floor under the same lock, so it is either in this node's map or has failed for good.
+//   - An earlier leader's proposals were committed or overwritten before the granting leader's initial barrier. It can
+//     commit no more, because a quorum has followed the granting leader since the request.
+//   - A later leader accepts Report.Synced only from requests that name its term, which a node learns from its first
+//     reply. That reply came after r was sent, or the granting leader would have had no quorum. If the quorum predates
+//     the request (leaseReply.Age), renew checks that no later leader has replied.
 //
-//   - The leader that granted had noted this report before it did, and ignores those with lower numbers from then on. A decision by an
-//     older one it had made before; the epoch that the decision's batch was to make has been the floor of leases since, under the same
-//     lock, so the map here has that batch, or the batch has failed for good, or it was there before.
-//   - A leader before it had its batches committed or overwritten when this one began, which the barrier at its beginning tells; they
-//     are in every map that this one answers with. It can't propose any more: a quorum has followed the granter since the request.
-//   - A leader after it has none of the older reports that count: claims count only in requests that name its own term, which a node
-//     learns from its first answer. That answer came after this report had been sent, or a quorum would not have followed the granter.
-//     Where the quorum followed the granter before that (leaseReply.Age), ask sees to it that no later leader had answered.
-//
-// The claims of an earlier process of this node do not count either: it is not the one that the map speaks of.
+// Reports from an earlier process of this node are ignored, because the map has a different incarnation.
 func (lc *leaseClient) heardBy(r Report) {
 	if lc.n.cfg.Heard != nil {
 		lc.n.cfg.Heard(r)
 	}
 }
 
-// objection reports whether err is what the leader said against this node. A leader that has no quorum says nothing against
-// anybody.
+// isRefusal reports whether the leader rejected this node, as opposed to being unreachable or lacking a quorum.
 func objection(err error) bool {
 	var remote *rpc.RemoteError
 	return errors.As(err, &remote) && remote.Text != errNoQuorum.Error()
 }
 
-// complain logs why a request failed. What the leader said against it is a warning, but not at every try. All else is due
-// to elections and nodes that are down, which others report.
+// logFailure logs a failed renewal. Refusals are rate-limited warnings. Other errors come from elections and node
+// failures, which are reported elsewhere.
 func (lc *leaseClient) complain(err error) {
 	if now := Mono(); objection(err) && now-lc.complained > complainEvery {
 		lc.complained = now
-		lc.n.log.Warn("the leader gives no lease", "err", err)
+		lc.n.log.Warn("the leader refuses to grant a lease", "err", err)
 		return
 	}
 	lc.n.log.Debug("asking for a lease", "err", err)
 }
 
-// catchUp waits until the map is of an epoch at least; false when that takes too long. Raft brings maps nearly as soon as a leader answers by them, and at
-// a fraction of the cost of sending them whole.
+// catchUp waits briefly for Raft to deliver the map at epoch, and reports whether it arrived. That is almost as fast as
+// fetching the full map from the leader, and far cheaper.
 func (lc *leaseClient) catchUp(ctx context.Context, epoch uint64) bool {
 	if lc.n.Map().Epoch >= epoch {
 		return true
@@ -289,7 +284,7 @@ func (lc *leaseClient) catchUp(ctx context.Context, epoch uint64) bool {
 	return true
 }
 
-// take uses the leader's answer. The lease counts from asked on.
+// applyReply installs a reply's map, view and lease, and reports whether the lease, counted from asked, is usable.
 func (lc *leaseClient) take(asked time.Duration, jumps uint64, reply leaseReply) bool {
 	if len(reply.Map) > 0 {
 		m, err := ring.UnmarshalMap(reply.Map)
@@ -325,9 +320,9 @@ func (lc *leaseClient) take(asked time.Duration, jumps uint64, reply leaseReply)
 	return true
 }
 
-// report is the server's report with what the control plane knows.
+// report returns the server's report with the control plane's fields filled in.
 func (lc *leaseClient) report() Report {
-	// The epoch is read before the server looks at its slots: what it reports holds for a map at least as new.
+	// Read the epoch first, so that the server's report holds for a map at least that new.
 	lc.n.pub.Lock()
 	epoch := lc.n.cur.Load().Epoch
 	var released, refused SlotSet
@@ -355,7 +350,7 @@ func (lc *leaseClient) report() Report {
 	return r
 }
 
-// diskTrouble is what is wrong with the disk of the data directory; "" = nothing.
+// diskProblem describes any problem with writing the data directory, or returns "".
 func (n *Plane) diskTrouble() string {
 	if s := n.cons.Load().disk.trouble(); s != "" {
 		return s
@@ -363,7 +358,7 @@ func (n *Plane) diskTrouble() string {
 	return n.dir.trouble()
 }
 
-// askLeader asks the node that this one takes for the leader. If that fails, it asks others, which may know better.
+// requestLease calls the presumed leader. If that is unreachable, it tries a random peer and follows its redirect.
 func (lc *leaseClient) askLeader(ctx context.Context, req leaseRequest) (leaseReply, error) {
 	reply, err := CallLeader[leaseReply](ctx, lc.n, "lease", req)
 	var remote *rpc.RemoteError
@@ -389,7 +384,6 @@ func (lc *leaseClient) askLeader(ctx context.Context, req leaseRequest) (leaseRe
 	return reply, err
 }
 
-// handleLease answers a request for a lease on the leader.
 func (n *Plane) handleLease(ctx context.Context, from bus.Peer, req leaseRequest) (leaseReply, error) {
 	l := n.lead.Load()
 	if l == nil {
@@ -404,7 +398,7 @@ func (n *Plane) handleLease(ctx context.Context, from bus.Peer, req leaseRequest
 	return l.lease(ctx, req)
 }
 
-// sameTimeout refuses a node with another NodeTimeout: its lease might outlast what this leader waits for.
+// checkTimeout rejects a node with a different NodeTimeout, whose lease could outlast the leader's failover wait.
 func (n *Plane) sameTimeout(theirs time.Duration) error {
 	if theirs != n.cfg.NodeTimeout {
 		return fmt.Errorf("control: the node timeout must be the same on all nodes: %v there, %v on the leader", theirs, n.cfg.NodeTimeout)

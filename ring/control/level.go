@@ -10,27 +10,27 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// Level is the protocol level that every member of the cluster speaks, 1 at least. It costs an atomic load.
+// Level atomically loads the highest protocol level that all members support, which is at least 1.
 //
-// A member that is down counts with the level that it spoke last. The level goes down only when a node with a lower one
-// joins or comes back. That node gets no lease before all nodes that have one know the new level. It may refuse what was
-// sent to it before that, but it serves nobody yet.
+// A member that is down counts with its last known level. The level drops only when an older node joins or returns.
+// That node gets no lease until all lease holders know the lower level, so it serves no client while it may still
+// receive messages that it rejects.
 func (n *Plane) Level() int { return max(feature.Baseline, int(n.levels.agreed.Load())) }
 
-// levels is what a node knows of the levels of members.
+// levels tracks the members' protocol levels.
 type levels struct {
-	agreed atomic.Int32 // what the leader said last; 0 nothing
+	agreed atomic.Int32 // the level in the leader's last view, or 0
 
 	sync.Mutex
-	of    map[ring.NodeID]int // by what the leader said last, and on the leader by what the nodes say
-	saved map[ring.NodeID]int // what the levels file has
+	of    map[ring.NodeID]int // from the leader's view or, on the leader, from lease requests
+	saved map[ring.NodeID]int // content of levelsFile
 
-	// On the leader: what it tells all, what it told before that was lower than now, and the time on Mono of that change.
+	// On the leader: the announced level, the level before the last decrease, and the Mono time of that decrease.
 	told, before int
 	lowered      time.Duration
 }
 
-// load begins with what the levels file has, so that a member that is down counts with its own level after all nodes were off, too.
+// load reads levelsFile, so that the level of a member that is down survives a full cluster restart.
 func (v *levels) load(d *Dir) error {
 	v.Lock()
 	defer v.Unlock()
@@ -40,7 +40,7 @@ func (v *levels) load(d *Dir) error {
 	return err
 }
 
-// save writes the levels file where it has become untrue.
+// save writes levelsFile if it is out of date.
 func (v *levels) save(d *Dir) error {
 	v.Lock()
 	now := maps.Clone(v.of)
@@ -58,7 +58,7 @@ func (v *levels) save(d *Dir) error {
 	return err
 }
 
-// hear notes on the leader what a node says of itself; 0 is a node that knows of no levels. m is the map.
+// record stores a node's reported level on the leader. Level 0 means that the node predates levels.
 func (v *levels) hear(id ring.NodeID, level int, m *ring.Map) {
 	v.Lock()
 	defer v.Unlock()
@@ -68,7 +68,7 @@ func (v *levels) hear(id ring.NodeID, level int, m *ring.Map) {
 	v.of[id] = max(level, feature.Baseline)
 }
 
-// lowest is the level that all nodes of a map speak, on the leader, which hears it first. Level follows when the others have been told.
+// lowest returns the minimum level of m's nodes. It runs on the leader, and may be ahead of Plane.Level.
 func (v *levels) lowest(m *ring.Map) int {
 	v.Lock()
 	defer v.Unlock()
@@ -79,7 +79,7 @@ func (v *levels) lowest(m *ring.Map) int {
 	return level
 }
 
-// begin is called when this node begins to lead: the others have heard what it has heard itself.
+// becomeLeader assumes that all nodes know the level that the previous leader announced to this one.
 func (v *levels) begin(self ring.NodeID) {
 	v.Lock()
 	defer v.Unlock()
@@ -87,7 +87,6 @@ func (v *levels) begin(self ring.NodeID) {
 	v.told, v.before = max(feature.Baseline, int(v.agreed.Load())), 0
 }
 
-// tell writes the levels of the map's nodes into the leader's word on the cluster.
 func (v *levels) tell(w *View) {
 	v.Lock()
 	defer v.Unlock()
@@ -103,8 +102,7 @@ func (v *levels) tell(w *View) {
 	v.told = w.Level
 }
 
-// mayServe reports, on the leader, whether a node with that level may have a lease: only when every node that has one goes
-// by a level that this node speaks. lease is how long one lasts.
+// mayServe reports whether a node at level may get a lease, which requires that no lease holder uses a higher level.
 func (v *levels) mayServe(level int, lease time.Duration) bool {
 	level = max(level, feature.Baseline)
 	v.Lock()
@@ -112,7 +110,7 @@ func (v *levels) mayServe(level int, lease time.Duration) bool {
 	return level >= v.told && (level >= v.before || Mono()-v.lowered > lease)
 }
 
-// learn takes the leader's word over and reports whether it is new. leads says that this node is the leader itself, who knows better.
+// applyView adopts the levels in w and reports whether they changed. The leader keeps its own, newer per-node levels.
 func (v *levels) learn(w *View, leads bool) (news bool) {
 	news = v.agreed.Swap(int32(w.Level)) != int32(w.Level)
 	v.Lock()

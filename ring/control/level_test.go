@@ -10,7 +10,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// oldNode speaks to a cluster as a node does that knows of no levels.
+// oldNode imitates a node that predates protocol levels.
 type oldNode struct {
 	node  ring.Node
 	calls *rpc.Endpoint
@@ -18,7 +18,7 @@ type oldNode struct {
 	reply leaseReply
 }
 
-// newOldNode is such a node, which has joined.
+// newOldNode joins an oldNode to via's cluster.
 func newOldNode(ctx context.Context, t *testing.T, via *testNode) *oldNode {
 	t.Helper()
 	port := testNet.FreePort()
@@ -35,7 +35,7 @@ func newOldNode(ctx context.Context, t *testing.T, via *testNode) *oldNode {
 	return o
 }
 
-// ask asks the leader for a lease and reports whether it has one.
+// ask requests a lease and reports whether it was granted.
 func (o *oldNode) ask(ctx context.Context, leader *testNode) bool {
 	o.req.Number++
 	o.req.Node, o.req.Timeout, o.req.Term, o.req.AnsweredBy = o.node, testTimeout, o.reply.Term, o.reply.Term
@@ -47,7 +47,7 @@ func (o *oldNode) ask(ctx context.Context, leader *testNode) bool {
 	return o.reply.Granted
 }
 
-// TestLevel: all members speak this version's level, until one joins that is older. It has no lease while anybody with one goes by a level that it does not speak.
+// TestLevel checks that an older node lowers the cluster's level, and gets no lease until all lease holders know.
 func TestLevel(t *testing.T) {
 	virtually(t, func(t *testing.T) {
 		nodes := form(t, 3)
@@ -81,12 +81,12 @@ func TestLevel(t *testing.T) {
 		}
 		wait(t, "the own level again", level(nodes, feature.Current))
 
-		// A member that is down counts with what it spoke last: for the next leader, and after all have been off.
+		// A down member keeps its last level across leader changes and full restarts.
 		down := without(nodes, leader)[0]
 		rest := without(nodes, down)
 		down.kill()
-		wait(t, "the word of another leader everywhere", func() bool {
-			leader.node.Resign(ctx) // to the one that is down it can't hand over
+		wait(t, "the view of another leader everywhere", func() bool {
+			leader.node.Resign(ctx) // retried, because a transfer to the down node fails
 			heard := true
 			for _, x := range rest {
 				v := x.node.View()

@@ -14,10 +14,9 @@ import (
 	"github.com/ringcache/ringcache/ring/gossip"
 )
 
-// Where nodes are. While this node has a lease, the map knows best, because there is a leader who corrects it. Gossip would also
-// believe a second process with the id of a node, which the leader refuses. Without a lease, gossip comes first, because it
-// hears from the nodes themselves. The last resort is the peers file, which lets a cluster find itself again after all nodes
-// were stopped.
+// While this node has a lease, the map is the best source of addresses: the leader keeps it current and, unlike gossip,
+// rejects duplicate node IDs. Without a lease, gossip is fresher. The last resort is the peers file, which lets nodes
+// find each other after a full cluster restart.
 
 // addressBook resolves node IDs to bus addresses, and keeps the last known addresses in the peers file.
 type addressBook struct {
@@ -29,7 +28,6 @@ type addressBook struct {
 	unsaved bool                   // bus differs from the file
 }
 
-// busAddr is where a node's bus is to be reached.
 func (b *addressBook) busAddr(id ring.NodeID) (string, error) {
 	if id == b.n.Self() {
 		return b.n.cfg.Self.Bus, nil
@@ -58,7 +56,7 @@ func (b *addressBook) busAddr(id ring.NodeID) (string, error) {
 	return addr, nil
 }
 
-// peerAddrs lists where other nodes of the cluster may be: by the map, the peers file and --join.
+// peerAddrs returns the possible bus addresses of peers, from the map, the peers file and --join.
 func (b *addressBook) peerAddrs() []string {
 	var out []string
 	m := b.n.Map()
@@ -80,14 +78,13 @@ func (b *addressBook) peerAddrs() []string {
 	return out
 }
 
-// heard takes a hint of gossip.
 func (n *Plane) heard(e gossip.Event) {
 	signal(n.peers.stale)
 	if l := n.lead.Load(); l != nil {
 		signal(l.events)
 	}
 	if e.Member.State == gossip.Alive && e.Member.ID != n.Self() && n.lead.Load() == nil && n.leader().ID == "" {
-		signal(n.lease.kick) // perhaps it knows who leads
+		signal(n.lease.kick) // that peer may know the leader
 	}
 }
 
@@ -98,10 +95,9 @@ func (n *Plane) ReportFailure(id ring.NodeID) {
 	}
 }
 
-// saveAgain is the wait before files that could not be written are tried again.
 const saveAgain = 2 * time.Second
 
-// keepPeers writes the files of peers, levels and shard ports when they have become untrue, at most once every NodeTimeout, and a last time at the end.
+// persistLoop saves changed peer addresses, levels and shard ports at most once per NodeTimeout, and at shutdown.
 func (b *addressBook) keepPeers(ctx context.Context) {
 	var again <-chan time.Time
 	for {
@@ -123,19 +119,19 @@ func (b *addressBook) keepPeers(ctx context.Context) {
 	}
 }
 
-// savePeers reports false if it could not write.
+// savePeers writes the files that are out of date and reports whether it succeeded.
 func (b *addressBook) savePeers() bool {
 	if err := b.n.levels.save(b.n.dir); err != nil {
 		b.n.log.Error("writing the levels file", "err", err)
 		return false
 	}
 	if err := b.n.shards.save(b.n); err != nil {
-		b.n.log.Error("writing where shard ports are", "err", err)
+		b.n.log.Error("writing the shard ports file", "err", err)
 		return false
 	}
 	m := b.n.Map()
 	if m.Epoch == 0 {
-		return true // not a member yet: the file keeps what it knew
+		return true // not a member yet: keep the file as it is
 	}
 	now := map[ring.NodeID]string{}
 	for i := range m.Nodes {
@@ -147,7 +143,7 @@ func (b *addressBook) savePeers() bool {
 	}
 	b.Lock()
 	if b.n.LeaseUntil() < Mono() {
-		// Out of touch, the map may be an old one, as after a start: it adds to what the file knows and takes nothing away.
+		// Without a lease the map may be stale, so do not remove any address.
 		for id, addr := range b.bus {
 			if now[id] == "" {
 				now[id] = addr
@@ -170,10 +166,10 @@ func (b *addressBook) savePeers() bool {
 	return true
 }
 
-// leader is who leads, as far as this node knows: by Raft, or as it last heard; zero when it does not know.
+// leader returns the leader according to Raft or the last redirect, or the zero value if it is unknown.
 func (n *Plane) leader() rpc.LeaderHint {
 	if c := n.cons.Load(); c != nil {
-		// A Raft that waits for its disk does not know that another leads.
+		// A Raft instance blocked on its disk may not know that it lost leadership.
 		if _, id := c.LeaderWithID(); id != "" && (ring.NodeID(id) != n.Self() || n.lead.Load() != nil || !c.trans.silent.Load()) {
 			addr, _ := n.peers.busAddr(ring.NodeID(id))
 			return rpc.LeaderHint{ID: ring.NodeID(id), Bus: addr}
@@ -182,10 +178,10 @@ func (n *Plane) leader() rpc.LeaderHint {
 	return *n.hint.Load()
 }
 
-// observe asks for a lease at once when Raft names a new leader, instead of waiting for an old one that may be gone.
+// observe aborts the lease request in flight and renews immediately when Raft reports a new leader.
 func (n *Plane) observe(ctx context.Context) {
 	c := n.cons.Load()
-	seen := make(chan raft.Observation, 16) // changes of leader; Raft drops what does not fit
+	seen := make(chan raft.Observation, 16) // Raft drops observations that do not fit
 	o := raft.NewObserver(seen, false, func(o *raft.Observation) bool {
 		_, ok := o.Data.(raft.LeaderObservation)
 		return ok

@@ -11,23 +11,23 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// How a rebalance begins: the leader asks every node what its slots carry, the ring makes a target, and the leader
-// proposes the way there. The rest is done by the controller (rebalance.go).
+// To start a rebalance, the leader collects slot costs from all nodes, computes a placement with ring.Target, and
+// commits the moves. The controller then carries them out (rebalance.go).
 
 // RebalanceRequest asks for a rebalance.
 type RebalanceRequest struct {
-	DryRun bool  `json:"dry_run"` // only say what would move
-	Rate   int64 `json:"rate"`    // the most bytes per second that each node sends; 0 = no bound
+	DryRun bool  `json:"dry_run"` // only return the plan
+	Rate   int64 `json:"rate"`    // bytes per second that each node may send; 0 means no limit
 }
 
-// Share is what one node has.
+// Share is one node's part of the slots and load.
 type Share struct {
-	Slots  int     `json:"slots"` // that it is primary of
+	Slots  int     `json:"slots"` // primary slots
 	Copies int     `json:"copies"`
-	Keys   int64   `json:"keys"`        // of its primaries
-	Bytes  int64   `json:"bytes"`       // of its primaries
-	Total  int64   `json:"total_bytes"` // of its primaries and copies
-	Ops    float64 `json:"ops_per_sec"` // of its primaries
+	Keys   int64   `json:"keys"`        // in primary slots
+	Bytes  int64   `json:"bytes"`       // in primary slots
+	Total  int64   `json:"total_bytes"` // in primary and replica slots
+	Ops    float64 `json:"ops_per_sec"` // on primary slots
 }
 
 // PlannedNode is one node before and after a rebalance.
@@ -37,21 +37,21 @@ type PlannedNode struct {
 	Weight int         `json:"weight"`
 	Before Share       `json:"before"`
 	After  Share       `json:"after"`
-	Gets   int         `json:"gets"` // whole slots that it is sent
+	Gets   int         `json:"gets"` // slots that the node receives by full sync
 	Bytes  int64       `json:"gets_bytes"`
 }
 
 // RebalancePlan is what a rebalance moves.
 type RebalancePlan struct {
-	ID        uint64        `json:"id"`        // of the rebalance that has begun; 0 = none has
-	Slots     int           `json:"slots"`     // that change their primary or their copies
-	Primaries int           `json:"primaries"` // of them: change their primary
-	Sent      int           `json:"sent"`      // whole slots that are sent from node to node
-	Bytes     int64         `json:"bytes"`     // of them
+	ID        uint64        `json:"id"`        // ID of the started rebalance, or 0
+	Slots     int           `json:"slots"`     // slots whose primary or replicas change
+	Primaries int           `json:"primaries"` // slots whose primary changes
+	Sent      int           `json:"sent"`      // full syncs of a slot
+	Bytes     int64         `json:"bytes"`     // total size of the full syncs
 	Nodes     []PlannedNode `json:"nodes"`
 }
 
-// Why there is no plan.
+// Planning errors.
 var (
 	errUnsettled = errors.New("control: some nodes have not said yet what they have; try again in a moment")
 	errUnknown   = errors.New("control: some nodes do not say what their slots carry, so nobody knows where that fits; try again in a moment")
@@ -59,22 +59,19 @@ var (
 	errRate      = fmt.Errorf("control: the rate must be from 0 to %d bytes per second", int64(ring.MaxRate))
 )
 
-// planRequest is what the leader is asked.
 type planRequest struct {
 	RebalanceRequest
-	Wait  time.Duration `json:"wait,omitempty"`  // how long the asker waits before it asks again, at most planPoll; 0 = it does not ask again
-	Begun time.Duration `json:"begun,omitempty"` // of the plan that it has been waiting for
+	Wait  time.Duration `json:"wait,omitempty"`  // long-poll timeout, at most planPoll; 0 if the caller does not poll
+	Begun time.Duration `json:"begun,omitempty"` // planReply.Begun from the previous poll
 }
 
-// planReply is its answer.
 type planReply struct {
 	RebalancePlan
-	Begun time.Duration `json:"begun,omitempty"` // not 0: the plan is still being made, and is to be asked for again
+	Begun time.Duration `json:"begun,omitempty"` // if non-zero, identifies an unfinished plan to poll for
 }
 
-// Rebalance makes the cluster move all slots to where they should be. With DryRun, it only says what would move. It
-// returns when the rebalance has begun, or when there is nothing to move. It may be called on any node. Only one rebalance
-// runs at a time.
+// Rebalance plans a rebalance and, unless DryRun is set or nothing needs to move, starts it. It does not wait for
+// completion. It works on any node. Only one rebalance runs at a time.
 func (n *Plane) Rebalance(ctx context.Context, req RebalanceRequest) (RebalancePlan, error) {
 	for asked := (planRequest{RebalanceRequest: req, Wait: planPoll}); ; {
 		reply, err := callSoon[planReply](ctx, n, "rebalance", asked)
@@ -85,8 +82,7 @@ func (n *Plane) Rebalance(ctx context.Context, req RebalanceRequest) (RebalanceP
 	}
 }
 
-// CancelRebalance ends the rebalance that runs. Moves that have begun are finished or taken back. It may be called on any
-// node.
+// CancelRebalance stops the running rebalance. Moves in progress are finished or rolled back. It works on any node.
 func (n *Plane) CancelRebalance(ctx context.Context) error {
 	_, err := callSoon[struct{}](ctx, n, "rebalance-cancel", struct{}{})
 	return err
@@ -117,7 +113,7 @@ func (n *Plane) handleRebalance(ctx context.Context, _ bus.Peer, req planRequest
 	return l.begin(ctx, req)
 }
 
-// begin plans a rebalance, and begins it unless it is to be told only.
+// beginRebalance plans a rebalance and starts it, unless req is a dry run.
 func (l *leadership) begin(ctx context.Context, req planRequest) (planReply, error) {
 	n := l.n
 	if n.Map().Rebalance.Running() && !req.DryRun {
@@ -148,7 +144,7 @@ func (l *leadership) begin(ctx context.Context, req planRequest) (planReply, err
 	return planReply{RebalancePlan: plan}, nil
 }
 
-// limits is how many bytes each node may have, 0 for any number, and whether there is such a limit.
+// limits returns each node's memory limit in bytes (0 for none), and whether any node has one.
 func (p *pass) limits() (limits []int64, limited bool) {
 	limits = make([]int64, len(p.nodes))
 	for i := range p.nodes {
@@ -160,13 +156,12 @@ func (p *pass) limits() (limits []int64, limited bool) {
 	return limits, limited
 }
 
-// Bounds of the wait for reports that lack after nodes came and went.
 const (
 	settleFor   = 10 * time.Second
 	settleEvery = 20 * time.Millisecond
 )
 
-// settled returns the state of the cluster when all nodes that are up have said what they have.
+// awaitReports returns the cluster state once all live primaries have sent a current report.
 func (l *leadership) settled(ctx context.Context) (State, *pass, error) {
 	ctx, cancel := context.WithTimeout(ctx, settleFor)
 	defer cancel()
@@ -184,7 +179,7 @@ func (l *leadership) settled(ctx context.Context) (State, *pass, error) {
 	}
 }
 
-// describe is a plan for people.
+// describe summarizes moves for the operator.
 func describe(m *ring.Map, moves *ring.MovePlan) RebalancePlan {
 	plan := RebalancePlan{
 		Slots: len(moves.Moves), Primaries: moves.Primaries, Sent: moves.Loads, Bytes: moves.LoadBytes,
@@ -203,10 +198,9 @@ func share(h *ring.Holding) Share {
 	return Share{Slots: h.Primaries, Copies: h.Replicas, Keys: h.Keys, Bytes: h.Bytes, Total: h.Memory, Ops: h.Ops}
 }
 
-// costsTimeout bounds what a node may take to say what its slots carry.
 const costsTimeout = 10 * time.Second
 
-// slotCosts is what a node says of the slots that it is primary of, each at its place in all lists.
+// slotCosts lists the costs of a node's primary slots in parallel slices.
 type slotCosts struct {
 	Slots []uint16  `json:"slots"`
 	Keys  []int64   `json:"keys"`
@@ -214,13 +208,13 @@ type slotCosts struct {
 	Ops   []float64 `json:"ops"`
 }
 
-// costs asks all nodes that serve what their slots carry, and tells whether that is known of all slots but those of nodes that are gone.
+// costs collects slot costs from all healthy nodes, and reports whether every live primary replied.
 func (l *leadership) costs(ctx context.Context, p *pass) (all *[ring.Slots]ring.Cost, known bool) {
 	ctx, cancel := context.WithTimeout(ctx, costsTimeout)
 	defer cancel()
 	all = new([ring.Slots]ring.Cost)
 	told := make([]bool, len(p.nodes))
-	var mu sync.Mutex // guards all and told
+	var mu sync.Mutex // guards all and reported
 	var asked sync.WaitGroup
 	for i := range p.nodes {
 		if !p.nodes[i].fit {
@@ -230,7 +224,7 @@ func (l *leadership) costs(ctx context.Context, p *pass) (all *[ring.Slots]ring.
 		asked.Go(func() {
 			c, err := Call[slotCosts](ctx, l.n, id, "costs", struct{}{})
 			if err != nil || len(c.Keys) != len(c.Slots) || len(c.Bytes) != len(c.Slots) || len(c.Ops) != len(c.Slots) {
-				l.n.log.Warn("a node does not say what its slots carry", "node", id, "err", err)
+				l.n.log.Warn("could not get a node's slot costs", "node", id, "err", err)
 				return
 			}
 			mu.Lock()
@@ -252,7 +246,6 @@ func (l *leadership) costs(ctx context.Context, p *pass) (all *[ring.Slots]ring.
 	return all, true
 }
 
-// handleCosts says what the slots of this node carry.
 func (n *Plane) handleCosts(context.Context, bus.Peer, struct{}) (c slotCosts, err error) {
 	if n.cfg.Costs == nil {
 		return c, nil

@@ -15,8 +15,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// TestRebalance: a drained node is emptied, and after that a rebalance brings slots back to it, which no other way does as they hold keys. Then
-// the cluster forgets it.
+// TestRebalance drains a node, refills it with a rebalance (the only way, since all slots have keys), and removes it.
 func TestRebalance(t *testing.T) {
 	plainly(t)
 	virtually(t, func(t *testing.T) {
@@ -77,7 +76,7 @@ func TestRebalance(t *testing.T) {
 			t.Errorf("the node has %d slots", n)
 		}
 		if !complete(nodes[0].node.Map()) {
-			t.Error("some slots have not their copies")
+			t.Error("some slots have not their replicas")
 		}
 
 		if err := nodes[0].node.Remove(ctx, id); !errors.As(err, new(*rpc.RemoteError)) && err == nil {
@@ -97,10 +96,9 @@ func TestRebalance(t *testing.T) {
 	})
 }
 
-// RebalanceDone shortens what follows.
 const RebalanceDone = ring.RebalanceDone
 
-// TestRemoveLeader: the leader is asked to forget itself: another does.
+// TestRemoveLeader checks that the leader can be removed, by way of a new leader.
 func TestRemoveLeader(t *testing.T) {
 	plainly(t)
 	virtually(t, func(t *testing.T) {
@@ -123,7 +121,7 @@ func TestRemoveLeader(t *testing.T) {
 		}
 		took := Mono() - began
 		if next := leading(without(nodes, lead)...); next != nil {
-			// The same one has led all the time, and has not waited in vain.
+			// Check only if the leader was stable and awaitRaftRemoval did not time out.
 			if l := next.node.lead.Load(); l != nil && l.since < began && took < removeFor {
 				if _, in := l.servers()[id]; in {
 					t.Error("Raft still counts on the node, and people may stop it now")
@@ -134,7 +132,7 @@ func TestRemoveLeader(t *testing.T) {
 	})
 }
 
-// removable is a cluster of three whose slots a is primary of; b has copies in sync; c has out of sync ones.
+// removable returns a cluster in which a is primary of all slots, b is in sync, and c is out of sync.
 func removable() *script {
 	s := newScript()
 	s.Replicas = 1
@@ -147,7 +145,7 @@ func removable() *script {
 	return s
 }
 
-// TestRemoveRules: who may be forgotten.
+// TestRemoveRules checks which nodes may be removed.
 func TestRemoveRules(t *testing.T) {
 	up := func(s *script, names ...string) {
 		for _, n := range names {
@@ -185,8 +183,8 @@ func TestRemoveRules(t *testing.T) {
 	}
 }
 
-// TestRemoveDrained: a drained node keeps its copies where no other node can have them, and can be forgotten all the same; but not while a node is down
-// that can have them once it is back.
+// TestRemoveDrained checks that a drained node can be removed with replicas that no other node could take, unless a
+// down node could take them when it returns.
 func TestRemoveDrained(t *testing.T) {
 	for name, nodes := range map[string][]string{"two nodes": {"a", "b"}, "another is down": {"a", "b", "c"}} {
 		s := newScript()
@@ -224,7 +222,7 @@ func TestRemoveDrained(t *testing.T) {
 	}
 }
 
-// TestAutoRebalance: a rebalance is due when slots have been uneven for a while, and all nodes well.
+// TestAutoRebalance checks that a rebalance is due once a healthy cluster has been uneven for a while.
 func TestAutoRebalance(t *testing.T) {
 	s := removable()
 	var a auto
@@ -266,8 +264,8 @@ func TestAutoRebalance(t *testing.T) {
 	}
 }
 
-// TestAutoRebalanceOnce: where a rebalance has done all that it planned and the numbers of slots are uneven still, another begins only once something about the nodes
-// has changed.
+// TestAutoRebalanceOnce checks that a completed rebalance that leaves slots uneven is repeated only if the nodes
+// change.
 func TestAutoRebalanceOnce(t *testing.T) {
 	s := &sim{script: newScript()}
 	if err := s.newMap([]string{"a", "b", "c"}); err != nil {
@@ -277,7 +275,7 @@ func TestAutoRebalanceOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	var a auto
-	// begun is how many rebalances are due in a time. Each is done at once.
+	// begun returns how many rebalances become due within d. Each completes immediately.
 	begun := func(d time.Duration) (n int) {
 		for end := s.Now + d; s.Now < end; {
 			s.Now += time.Second / 2
@@ -311,14 +309,14 @@ func TestAutoRebalanceOnce(t *testing.T) {
 	}
 }
 
-// TestAutoRebalanceAroundNodes: nodes that may be gone for good, and those that are drained, keep nobody from a rebalance, and have no share of the slots.
+// TestAutoRebalanceAroundNodes checks that absent and draining nodes neither block a rebalance nor count for shares.
 func TestAutoRebalanceAroundNodes(t *testing.T) {
 	plainly(t)
 	for name, test := range map[string]struct {
-		others []string // beside a and b
+		others []string // nodes in addition to a and b
 		asks   []string
-		holds  [][]string // beside all slots at a
-		gave   string     // has handed over its slots, as Failover asks
+		holds  [][]string // slots that are not on a
+		gave   string     // the demoted node
 		due    time.Duration
 	}{
 		"none":                     {due: 10 * time.Second},
@@ -360,15 +358,14 @@ func TestAutoRebalanceAroundNodes(t *testing.T) {
 				due = s.Now
 			}
 		}
-		// It is counted from the first look after the condition holds.
+		// The delay starts at the first check that sees the imbalance.
 		if want := test.due; want == 0 && due != 0 || want != 0 && (due < want || due > want+time.Second) {
 			t.Errorf("%s: due at %v, not at %v", name, due, want)
 		}
 	}
 }
 
-// TestRebalanceByCosts: slots are even in number and not in what they carry; a rebalance evens that out as its plan has said, and then there is
-// nothing to do.
+// TestRebalanceByCosts checks that a rebalance evens out slot sizes as its dry run predicted, and is then stable.
 func TestRebalanceByCosts(t *testing.T) {
 	virtually(t, func(t *testing.T) {
 		testenv.SkipUnderRace(t, "the plan by costs is pure; with the detector it takes longer than a call may")
@@ -398,12 +395,12 @@ func TestRebalanceByCosts(t *testing.T) {
 		}
 		ready(t, nodes...)
 		settled(t, nodes...)
-		wait(t, "a complete copy of every slot", func() bool { return complete(nodes[0].node.Map()) })
+		wait(t, "an in-sync replica of every slot", func() bool { return complete(nodes[0].node.Map()) })
 		ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
 		defer cancel()
 		plain := new([ring.Slots]ring.Cost)
 		costs.Store(plain)
-		// All slots may still be with the first node, as they have keys.
+		// All slots have keys, so they may still be on the first node.
 		if _, err := nodes[0].node.Rebalance(ctx, RebalanceRequest{}); err != nil {
 			t.Fatal(err)
 		}

@@ -7,30 +7,29 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// Primaries spread by themselves. A node that comes back gets copies, but others have taken over the slots of which it was
-// primary. To hand a slot over to a node that has it in sync copies nothing. So when all is quiet, a node that is primary
-// of far too little gets its part of the slots that it has.
+// A node that returns after a failover gets replicas, but no primary slots. A handoff to an in-sync replica copies no
+// data, so in a quiescent cluster the leader gives a node with far too few primaries its share of the slots it holds.
 //
-// Only slots with keys count, because they make the load. The empty slots between them go along, so that neighbours stay
-// together. Afterwards the ring spreads the empty slots. What a rebalance has done stays until nodes come or go. A node
-// that handed over its slots by Failover gets nothing back until it starts anew.
+// Only non-empty slots count, because they carry the load. Empty slots between them move along to keep ranges
+// contiguous, and placement evens out the rest later. A rebalance's result is kept until nodes join or leave. A node
+// demoted by Failover gets nothing until it restarts.
 
-// farTooLittle: a node gets more slots only if it is primary of less than this part of its share. Below it, the node has
-// missed something. Above it, a rebalance may have had its reasons.
+// spreadThreshold is the fraction of its share below which a node gets more primaries. A smaller imbalance may be the
+// deliberate result of a rebalance.
 const farTooLittle = 0.5
 
-// primaries counts the slots with keys.
+// primaryCounts counts non-empty slots per node.
 type primaries struct {
-	gives, takes []bool    // by node: it may hand some over; it may get some. Standbys are left alone
-	has, share   []float64 // by node: slots that it is primary of, and should be
-	ready        []float64 // [from*nodes+to]: slots of from that to has in sync
+	gives, takes []bool    // whether each node may give or receive slots; standbys do neither
+	has, share   []float64 // each node's actual and fair number of primary slots
+	ready        []float64 // at [from*nodes+to]: primary slots of from that are in sync on to
 	nodes        int
 }
 
-// fewestGiven is how many slots a node must lack at least: a few keys are no load, and slots should not move for each that comes.
+// minSpreadSlots is the smallest deficit worth fixing, so that slots do not move for every few new keys.
 const fewestGiven = 16
 
-// spread begins the handoffs that even out who is primary, or reports that there is nothing to do.
+// spreadPrimaries returns handoffs that even out the primaries, or done if none are needed.
 func (p *pass) spread() (changes []ring.Change, done bool) {
 	if !p.Spread || p.full == 0 || p.Map.Rebalance.Running() {
 		return nil, false
@@ -44,7 +43,7 @@ func (p *pass) spread() (changes []ring.Change, done bool) {
 		return nil, true
 	}
 	var steps stepGroups
-	from, to := ring.None, ring.None // of the slots before: neighbours go together
+	from, to := ring.None, ring.None // the previous slot's move, which adjacent slots follow
 	for i := range p.Map.Slots {
 		slot := &p.Map.Slots[i]
 		keyed := slot.Primary != ring.None && p.nodes[slot.Primary].report.NonEmpty.Has(uint16(i))
@@ -73,7 +72,7 @@ func (p *pass) spread() (changes []ring.Change, done bool) {
 	return p.setSlots(&steps), len(steps.steps) == 0
 }
 
-// quiet reports whether no node is about to come or go, no slot is on its way, and all copies are complete.
+// quiescent reports whether no node is joining or leaving, no handoff is open, and all replicas are in sync.
 func (p *pass) quiet() bool {
 	for i := range p.nodes {
 		f := &p.nodes[i]
@@ -100,7 +99,7 @@ func (p *pass) quiet() bool {
 	return true
 }
 
-// countPrimaries counts. All is quiet.
+// countPrimaries requires a quiescent cluster.
 func (p *pass) countPrimaries() *primaries {
 	n := len(p.nodes)
 	e := &primaries{gives: make([]bool, n), takes: make([]bool, n), has: make([]float64, n), share: make([]float64, n), ready: make([]float64, n*n), nodes: n}
@@ -130,14 +129,15 @@ func (p *pass) countPrimaries() *primaries {
 	}
 	for i := range e.share {
 		if e.gives[i] {
-			// A node that has few slots at all may have little memory.
+			// A node that holds few slots in any role may be short of memory, so cap its share.
 			e.share[i] = min(all*float64(p.Map.Nodes[i].Weight)/weight, held[i]/float64(1+min(p.Replicas, p.able-1)))
 		}
 	}
 	return e
 }
 
-// gifts is how many slots each node should hand over to each other one, where one lacks that many at least; nil = none.
+// transfers returns how many slots to hand off, indexed like ready, to nodes that lack at least fewest. It returns nil
+// if there are none.
 func (e *primaries) gifts(fewest int) []float64 {
 	var give []float64
 	for to := range e.share {
@@ -145,7 +145,7 @@ func (e *primaries) gifts(fewest int) []float64 {
 		if !e.takes[to] || need < float64(fewest) || e.has[to] > farTooLittle*e.share[to] {
 			continue
 		}
-		// Each gives by what it has too much, as far as the other has these slots.
+		// Each node gives in proportion to its surplus, limited to the slots that the receiver has in sync.
 		surplus := 0.0
 		spare := func(from int) float64 {
 			if !e.gives[from] || from == to {
@@ -173,7 +173,7 @@ func (e *primaries) gifts(fewest int) []float64 {
 	return give
 }
 
-// relieve notes on the leader that a node has handed over what it was primary of, and tells the node, so that the next leader hears of it.
+// markDemoted records a manual failover on the leader, and on the node, which reports it to future leaders.
 func (n *Plane) relieve(ctx context.Context, id ring.NodeID) {
 	if l, node := n.lead.Load(), n.Map().Node(n.Map().IndexOf(id)); l != nil && node != nil {
 		l.mu.Lock()
@@ -182,14 +182,14 @@ func (n *Plane) relieve(ctx context.Context, id ring.NodeID) {
 		}
 		l.mu.Unlock()
 	}
-	ctx, cancel := context.WithTimeout(ctx, n.cfg.NodeTimeout) // it may hang, and who asked waits
+	ctx, cancel := context.WithTimeout(ctx, n.cfg.NodeTimeout) // the node may hang while the operator waits
 	defer cancel()
 	if _, err := Call[struct{}](ctx, n, id, "relieved", struct{}{}); err != nil {
-		n.log.Debug("a node does not note that it is relieved", "node", id, "err", err)
+		n.log.Debug("could not notify a node of its demotion", "node", id, "err", err)
 	}
 }
 
-// handleRelieved notes that this node is to be primary of nothing for as long as its process lives, unless a rebalance says otherwise.
+// handleDemoted records that this process should get no primary slots, except from a rebalance.
 func (n *Plane) handleRelieved(context.Context, bus.Peer, struct{}) (struct{}, error) {
 	n.relieved.Store(true)
 	return struct{}{}, nil

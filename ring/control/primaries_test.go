@@ -7,7 +7,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// keyed is how many of the slots with keys each node is primary of, by place in the map.
+// keyed returns the number of non-empty primary slots by node index.
 func (s *sim) keyed() []int {
 	n := make([]int, len(s.Map.Nodes))
 	for _, slot := range simSlots {
@@ -16,7 +16,7 @@ func (s *sim) keyed() []int {
 	return n
 }
 
-// TestPrimariesSpread holds that a node that comes back is primary again of its part, by itself, and one that was relieved only after it has started anew.
+// TestPrimariesSpread checks that a restarted node regains its primaries, and a demoted one only after a restart.
 func TestPrimariesSpread(t *testing.T) {
 	sequential(t)
 	t.Parallel()
@@ -68,7 +68,7 @@ func TestPrimariesSpread(t *testing.T) {
 	b.relieved = true
 	run(20 * time.Second)
 	if n := s.Map.Counts()[s.node("b")].Primaries; n != 0 {
-		t.Errorf("a node that was relieved is primary of %d slots", n)
+		t.Errorf("a node that was demoted is primary of %d slots", n)
 	}
 	if err := s.event("restart", b); err != nil {
 		t.Fatal(err)
@@ -76,7 +76,6 @@ func TestPrimariesSpread(t *testing.T) {
 	even("after the restart of the node that was relieved")
 }
 
-// live lets that much time pass.
 func (s *sim) live(t *testing.T, d time.Duration) {
 	t.Helper()
 	for end := s.Now + d; s.Now < end; {
@@ -86,7 +85,7 @@ func (s *sim) live(t *testing.T, d time.Duration) {
 	}
 }
 
-// TestRelievedGives holds that a node that was relieved, and has got all slots since, gives the others their part.
+// TestDemotedNodeGivesSlots checks that a demoted node that got all slots by failover hands a share back.
 func TestRelievedGives(t *testing.T) {
 	sequential(t)
 	t.Parallel()
@@ -102,7 +101,7 @@ func TestRelievedGives(t *testing.T) {
 	}
 }
 
-// TestRebalancedStays holds that primaries stay where a rebalance has brought them, however uneven that is, until nodes come or go.
+// TestRebalancedStays checks that even an uneven rebalance result is kept while the nodes are unchanged.
 func TestRebalancedStays(t *testing.T) {
 	sequential(t)
 	t.Parallel()
@@ -121,7 +120,7 @@ func TestRebalancedStays(t *testing.T) {
 	}
 }
 
-// TestPrimariesSpreadBesideDead holds that nodes which are gone for good, and still in the map, take no part of the others' slots.
+// TestPrimariesSpreadWithDeadNode checks that a dead node in the map does not reduce the others' shares.
 func TestPrimariesSpreadBesideDead(t *testing.T) {
 	sequential(t)
 	t.Parallel()
@@ -138,7 +137,7 @@ func TestPrimariesSpreadBesideDead(t *testing.T) {
 	}
 }
 
-// TestWarmingNodeGetsNoSlots: a restarted node becomes a primary again only once it knows the subscriptions.
+// TestWarmingNodeGetsNoSlots checks that a restarted node becomes a primary only once it knows the subscriptions.
 func TestWarmingNodeGetsNoSlots(t *testing.T) {
 	sequential(t)
 	t.Parallel()

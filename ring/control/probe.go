@@ -11,18 +11,18 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// Nobody need wait as long for a node whose process has ended, or that the network has cut off, as for one that may only
-// be slow. Such a node can be told by its port: no connection to it can be made, while the system accepts connections even
-// for a process that stands still. This is a hint, like what gossip says, and no proof. Leases decide: see State.StateOf.
+// A dead or partitioned node can be declared down sooner than one that may only be slow. A TCP probe distinguishes
+// them, because the kernel accepts connections even for a stalled process. The result is only a hint: safety comes from
+// leases. See State.StateOf.
 
-// Parts of NodeTimeout.
+// Durations in eighths of NodeTimeout. Nodes renew their leases every two eighths.
 const (
-	probeAfter   = 3 // eighths: a node that is silent for so long is probed; it asks every two
-	probeTimeout = 2 // eighths: how long a probe takes at most
-	probeEvery   = 1 // eighths: between the beginnings of two
+	probeAfter   = 3 // silence before the first probe
+	probeTimeout = 2
+	probeEvery   = 1 // time between the starts of two probes
 )
 
-// probe looks, beside the controller, whether anybody listens where silent nodes should be. mu is not held.
+// probe dials silent nodes in the background. The caller must not hold mu.
 func (l *leadership) probe(s *State, beside func(func())) {
 	for i := range s.Map.Nodes {
 		n := &s.Map.Nodes[i]
@@ -49,18 +49,17 @@ func (l *leadership) probe(s *State, beside func(func())) {
 
 // nodeProbe is the last probe of a node.
 type nodeProbe struct {
-	under bool // it is under way
+	under bool
 	began time.Duration
 }
 
-// probeResult is what a probe of a node found, which had last asked at asked.
+// probeResult is a probe's outcome. It is obsolete if the node has renewed since lastRequest.
 type probeResult struct {
 	id        ring.NodeID
 	asked     time.Duration
 	unreached bool
 }
 
-// noteProbe takes a result in.
 func (l *leadership) noteProbe(r probeResult) {
 	l.probes[r.id] = nodeProbe{began: l.probes[r.id].began}
 	if !r.unreached {
@@ -76,15 +75,15 @@ func (l *leadership) noteProbe(r probeResult) {
 	v.Unreached = v.LastAsked == r.asked
 }
 
-// isThere reports whether a node answers where it should be, by the handshake that Raft would begin with. The node is asked before it gets a vote: where one node votes, a second vote
-// for a node that has just died would leave no majority, and the cluster could decide nothing from then on. That somebody listens there says too little: it may be another node, which
-// was started in the place of this one, or a process that stands still.
+// acceptsRaftConn reports whether a node completes Raft's bus handshake. The leader checks this before adding a voter,
+// because a sole voter that adds a dead node loses its quorum for good. A TCP probe is not enough: the listener may be
+// a different node or a stalled process.
 func (l *leadership) isThere(id ring.NodeID) bool {
 	addr, err := l.n.peers.busAddr(id)
 	if err != nil {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(l.ctx, l.n.cfg.NodeTimeout/2) // as long as Raft waits
+	ctx, cancel := context.WithTimeout(l.ctx, l.n.cfg.NodeTimeout/2) // same as Raft's transport timeout
 	defer cancel()
 	nc, _, err := bus.Dial(ctx, addr, bus.KindRaft, l.n.bus.Identity(), string(id))
 	if err != nil {
@@ -94,7 +93,7 @@ func (l *leadership) isThere(id ring.NodeID) bool {
 	return true
 }
 
-// unreached reports whether nobody listens at addr, or nothing comes back from there. A probe that the end of the leadership cut short says nothing.
+// unreachable reports whether a dial to addr is refused, unroutable or times out. It returns false if ctx ends.
 func unreached(ctx context.Context, network bus.Network, addr string, timeout time.Duration) bool {
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

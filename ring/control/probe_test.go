@@ -10,7 +10,7 @@ import (
 	"github.com/ringcache/ringcache/internal/bus"
 )
 
-// TestUnreached: a port where nobody listens is not reached; one where nobody accepts, as at a process that hangs, is.
+// TestUnreachable checks that a closed port is unreachable, but a listener that never accepts is reachable.
 func TestUnreached(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -28,8 +28,7 @@ func TestUnreached(t *testing.T) {
 	}
 }
 
-// TestUnreachedWithoutAnswer: a node that the network has cut off neither accepts nor refuses. Here the system itself drops what comes for
-// a port whose queue is full.
+// TestUnreachableByTimeout simulates a partition with a full accept queue, which makes the kernel drop packets.
 func TestUnreachedWithoutAnswer(t *testing.T) {
 	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
 	if err != nil {
@@ -62,7 +61,7 @@ func TestUnreachedWithoutAnswer(t *testing.T) {
 	t.Skip("this system queues more connections than a port wants")
 }
 
-// TestNoVoteForTheDead holds that a node which has just died gets no vote beside the only voter: the two would need each other to decide anything.
+// TestNoVoteForTheDead checks that a sole voter does not promote a node that has just died, which would lose quorum.
 func TestNoVoteForTheDead(t *testing.T) {
 	virtually(t, func(t *testing.T) {
 		nodes := form(t, 2)
@@ -77,7 +76,7 @@ func TestNoVoteForTheDead(t *testing.T) {
 	})
 }
 
-// TestNoVoteForAnothersAddress holds that a node which has died gets no vote where another process listens at its address by now, such as a new node with an empty directory.
+// TestNoVoteForReusedAddress checks that a dead node is not promoted when another process listens at its address.
 func TestNoVoteForAnothersAddress(t *testing.T) {
 	virtually(t, func(t *testing.T) {
 		nodes := form(t, 2)

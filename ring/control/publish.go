@@ -8,11 +8,11 @@ import (
 
 type subscriber struct {
 	fn    func(*ring.Map)
-	epoch uint64 // of the last map it was told
+	epoch uint64 // epoch of the last map delivered
 }
 
-// Subscribe has fn called with every new map, in order and never concurrently; first with the present one if there is one.
-// Maps that follow each other faster than fn takes them are skipped but for the last.
+// Subscribe registers fn to receive the current map, if any, and each new one, in order and never concurrently.
+// Intermediate maps are skipped if fn is slow.
 func (n *Plane) Subscribe(fn func(*ring.Map)) {
 	n.subs.Lock()
 	n.subs.list = append(n.subs.list, &subscriber{fn: fn})
@@ -20,18 +20,16 @@ func (n *Plane) Subscribe(fn func(*ring.Map)) {
 	signal(n.changed)
 }
 
-// Kick makes the next report go to the leader now, because there is something new to say.
+// Kick sends the next report to the leader without waiting for the renewal interval.
 func (n *Plane) Kick() { signal(n.lease.kick) }
 
-// Answer tells the leader what this node has done about handoffs of its slots (Slot.Next) that it has seen in the map of
-// that epoch.
+// ReplyToHandoffs reports this node's decisions on the outgoing handoffs (Slot.Next) in the map at epoch.
 //
-// The released slots are not served here any more. Each of them is empty, or the other node is in sync and has all of it.
-// The slot stays held until a map without that handoff comes, however long that takes. The refused slots hold keys, and
-// this node goes on serving them. The leader will call these handoffs off. An answer that is based on a map older than the
-// present handoff of a slot is ignored: decide again by the newer map.
+// A released slot must be empty or fully replicated to the target, and the caller must hold its requests until a map
+// without that handoff arrives. A refused slot has keys and is still served; the leader cancels its handoff. A reply
+// based on a map older than the slot's current handoff is ignored, and the caller must decide again.
 //
-// Clients wait for the released slots, so the leader hears of them at once. Put as many slots into one answer as possible.
+// Clients are waiting for released slots, so each call sends a report immediately. Batch as many slots as possible.
 func (n *Plane) Answer(epoch uint64, released, refused []uint16) {
 	n.pub.Lock()
 	n.markLocked(epoch, released, true)
@@ -48,7 +46,7 @@ func (n *Plane) markLocked(epoch uint64, slots []uint16, released bool) {
 	}
 }
 
-// publish makes m the map, unless a newer one is it already: maps come from Raft and with lease replies.
+// publish installs m unless it is outdated, which can happen because maps come from both Raft and lease replies.
 func (n *Plane) publish(m *ring.Map) {
 	n.pub.Lock()
 	old := n.cur.Load()
@@ -59,7 +57,7 @@ func (n *Plane) publish(m *ring.Map) {
 	self := m.IndexOf(n.Self())
 	gap := m.Epoch != old.Epoch+1
 	gained := false
-	changed, _ := m.Since(old.Epoch) // others are as they were, in all maps between
+	changed, _ := m.Since(old.Epoch) // includes changes made in skipped maps
 	for i := range changed.All() {
 		slot := &m.Slots[i]
 		gained = gained || slot.Epoch > old.Epoch && slot.Primary == self
@@ -70,7 +68,7 @@ func (n *Plane) publish(m *ring.Map) {
 				delete(n.pub.marks, i)
 			}
 		case gap || n.pub.since[i] == 0 || old.ID(old.Slots[i].Next) != m.ID(slot.Next):
-			// Over a gap the handoff may have been called off and begun anew, unseen.
+			// In skipped maps the handoff may have been canceled and restarted.
 			n.pub.since[i] = m.Epoch
 			delete(n.pub.marks, i)
 		}
@@ -87,14 +85,14 @@ func (n *Plane) publish(m *ring.Map) {
 	signal(n.peers.stale)
 	signal(n.lease.fresh)
 	if gained {
-		signal(n.lease.kick) // the leader waits to hear that the new slots are empty
+		signal(n.lease.kick) // the leader needs to know which of the new slots are empty
 	}
 	if l := n.lead.Load(); l != nil {
 		signal(l.events)
 	}
 }
 
-// dispatch tells the subscribers, and notes in the data directory when the node has become a member.
+// dispatch delivers maps to subscribers, and records in the data directory when the node has become a member.
 func (n *Plane) dispatch(ctx context.Context) {
 	for {
 		select {
@@ -102,10 +100,10 @@ func (n *Plane) dispatch(ctx context.Context) {
 			return
 		case <-n.changed:
 		}
-		m := n.Map() // read before fromRaft, which is of the cluster that the node is of now
+		m := n.Map() // read before fromRaft, which is reset when the node changes cluster
 		if n.fromRaft.Load() && m.IndexOf(n.Self()) != ring.None {
 			if err := n.dir.joined(m.ClusterID); err != nil {
-				n.log.Error("noting the membership", "err", err)
+				n.log.Error("saving the membership", "err", err)
 			}
 		}
 		n.subs.Lock()

@@ -12,9 +12,8 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// TestRandomLives lets clusters live through random events, and holds at every step what must never be: two nodes that may serve one
-// slot, a primary that lacks acknowledged writes, a slot given up that might have come back. In the end, with all nodes up, every slot
-// is served and has its copies.
+// TestRandomFaults checks after each random event that no slot has two serving primaries, no primary lacks acknowledged
+// writes, and no slot is abandoned early. Once all nodes are back, every slot must be served and replicated.
 func TestRandomLives(t *testing.T) {
 	testenv.SkipUnderRace(t, "it is pure, and on one goroutine")
 	testenv.Property(t, 8, func(r *rapid.T) {
@@ -53,7 +52,7 @@ func TestRandomLives(t *testing.T) {
 			n := s.nodes[id(rapid.SampledFrom([]string{"a", "b", "c", "d", "e"}[:len(specs)]).Draw(r, "node"))]
 			what := rapid.SampledFrom(possible(s, n)).Draw(r, "event")
 			s.log = append(s.log, s.Now.String()+": EVENT "+what+" "+name(n.id))
-			var back *simNode // goes on after this
+			var back *simNode // the node to resume after this event
 			switch what {
 			case "lead":
 				s.elect(n)
@@ -89,7 +88,7 @@ func TestRandomLives(t *testing.T) {
 		for _, n := range s.sorted() {
 			n.stopped, n.cut, n.every = false, false, 2
 			if n.leaving || !n.runs {
-				if n.runs { // it ends before it may
+				if n.runs { // exiting without approval counts as a crash
 					n.crashed = s.Now
 				}
 				n.start(s.Map)
@@ -109,7 +108,7 @@ func TestRandomLives(t *testing.T) {
 	})
 }
 
-// possible is what may happen to a node now.
+// possible returns the events that can happen to n now.
 func possible(s *sim, n *simNode) []string {
 	events := []string{"slow leader", "slow node", "cut", "rebalance", "cancel", "replicas", "drain"}
 	if n.cut {
@@ -129,13 +128,13 @@ func possible(s *sim, n *simNode) []string {
 		events = append(events, "lead")
 	}
 	if on := slices.DeleteFunc(s.sorted(), func(o *simNode) bool { return !o.on() }); n.on() && 2*(len(on)-2) > len(s.nodes) {
-		events = append(events, "silent while another dies", "silent while another dies") // and the rest is a majority
+		events = append(events, "silent while another dies", "silent while another dies") // the rest keep a quorum
 	}
 	slices.Sort(events)
 	return events
 }
 
-// ranges is how many ranges of neighbours with the same nodes a map has.
+// ranges returns the number of slot ranges with the same nodes.
 func ranges(m *ring.Map) (n int) {
 	last := ring.Slot{Primary: ring.None}
 	for _, slot := range m.Slots {
@@ -148,7 +147,6 @@ func ranges(m *ring.Map) (n int) {
 	return n
 }
 
-// union is the slots of both sets.
 func union(a, b SlotSet) SlotSet {
 	out := make(SlotSet, max(len(a), len(b)))
 	copy(out, a)

@@ -7,43 +7,39 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// Rebalances. The map says where slots are to be. The controller moves each slot there by steps that failover and repair
-// use as well:
+// During a rebalance the map holds a goal for each moving slot. The controller reaches it with the usual steps:
+//   - Add the goal's nodes as replicas, as fast as each receiver's window allows.
+//   - Hand off the slot once the new primary is reported in sync.
+//   - Drop the other replicas once all of the goal's nodes are in sync.
 //
-//	nodes that lack the slot are added as replicas, as many at a time as the window lets
-//	they are synced, and their primaries say so
-//	the slot is handed over to its new primary, once that is in sync
-//	when all that should have it are in sync, the others are dropped
-//
-// At no time does a slot have fewer complete copies than before. What has to be done follows from the map alone, so the
-// next leader goes on where the last one was. A goal is given up if one of its nodes is being drained, leaves or is gone.
-// So is everything that is left when a rebalance is cancelled. Repair then drops the copies that are too many.
+// A slot never has fewer in-sync replicas than before. The next step follows from the map alone, so a new leader can
+// resume. A goal is abandoned if one of its nodes is draining, leaving or gone, or if the rebalance is canceled. Repair
+// then drops surplus replicas.
 
-// Bounds of what moves at once, for each node that receives.
 const (
-	// maxReceiving is slots on their way to a node: added, and not in sync yet.
+	// maxReceiving is the number of slots that may be syncing to one node.
 	maxReceiving = 2048
-	// maxReceivingBytes of them by the plan, or one slot: see also pass.window.
+	// maxReceivingBytes limits the planned size of the slots syncing to one node. A single slot may exceed it.
 	maxReceivingBytes = 256 << 20
-	// fullWindow is which part of its memory a node is sent at a time that has no room: it drops other slots meanwhile, and evicts what is too much until then.
+	// A node whose memory is full may still receive 1/fullWindow of its limit. It evicts keys until it drops slots.
 	fullWindow = 16
-	// maxHandingOver is handoffs for a rebalance that are under way: requests of these slots wait some milliseconds.
+	// maxHandingOver limits concurrent handoffs, each of which holds its slot's requests for milliseconds.
 	maxHandingOver = 2048
 )
 
-// goal is where one slot is to be, as places in State.Map.
+// goal is one slot's target placement, as indexes into State.Map.Nodes.
 type goal struct {
-	active  bool // there is one, it is not reached, and all its nodes are there
-	reached bool // there is one, and it is
+	active  bool // the goal is not reached yet, and all its nodes are available
+	reached bool
 	primary ring.Index
 	copies  copySet
 	bytes   int64
 }
 
-// goalRoom is where passes keep their goals: half a megabyte, some hundred times a second while a rebalance runs.
+// goalPool recycles the 0.5 MB goal arrays, which are needed hundreds of times a second during a rebalance.
 var goalRoom = sync.Pool{New: func() any { return new([ring.Slots]goal) }}
 
-// free gives the room of a pass back, which is looked at no more.
+// free releases the pass's pooled memory. The pass must not be used afterwards.
 func (p *pass) free() {
 	if p.moving.goals != nil {
 		goalRoom.Put(p.moving.goals)
@@ -51,16 +47,16 @@ func (p *pass) free() {
 	}
 }
 
-// moving is what a pass knows of the rebalance that runs.
+// rebalanceState is a pass's view of the running rebalance.
 type moving struct {
-	goals    *[ring.Slots]goal // by slot; nil when none runs
-	slots    []int             // by node: on their way to it
+	goals    *[ring.Slots]goal // indexed by slot; nil without a rebalance
+	slots    []int             // number of slots syncing to each node
 	bytes    []int64
 	handoffs int
-	left     int // active goals, and those that are reached and left again in this pass
+	left     int // active goals, plus reached goals that this pass disturbs
 }
 
-// readGoals translates the rebalance into places, and counts what is on its way.
+// readGoals converts the rebalance's goals to node indexes, and counts the syncs and handoffs in flight.
 func (p *pass) readGoals() {
 	r := p.Map.Rebalance
 	if !r.Running() {
@@ -95,10 +91,10 @@ func (p *pass) readGoals() {
 	}
 }
 
-// leftOver reports whether a node that is being drained has a copy that is not part of the goal.
+// hasDrainingExtra reports whether a draining node holds a replica that is not part of the goal.
 func (p *pass) leftOver(slot *ring.Slot, g *ring.SlotGoal, place []ring.Index) bool {
 	if int(g.ReplicaCount) >= p.Replicas {
-		return false // there are no others beside the goal's
+		return false // the slot has only the goal's replicas
 	}
 	for _, r := range slot.Copies() {
 		if p.Map.Nodes[r].Draining && !slices.ContainsFunc(g.Copies(), func(c ring.Index) bool { return place[c] == r }) {
@@ -108,8 +104,7 @@ func (p *pass) leftOver(slot *ring.Slot, g *ring.SlotGoal, place []ring.Index) b
 	return false
 }
 
-// fewest is the copies that a goal wants. If the goal was made for more copies than slots should have now, it is only as
-// many of them as needed: first those that are complete, then those that exist.
+// limitReplicas trims a goal's replicas to the current replica count, preferring in-sync and then existing ones.
 func (p *pass) fewest(slot *ring.Slot, copies copySet) copySet {
 	if copies.len() <= p.Replicas {
 		return copies
@@ -126,7 +121,7 @@ func (p *pass) fewest(slot *ring.Slot, copies copySet) copySet {
 	return some
 }
 
-// reachable reports whether all nodes of a goal are there, and may have slots. A node that is only slow to answer is waited for.
+// reachable reports whether all of a goal's nodes can take slots. A briefly silent node still counts.
 func (p *pass) reachable(g *ring.SlotGoal, place []ring.Index) bool {
 	ok := func(i ring.Index) bool {
 		return i != ring.None && !p.nodes[i].absent && !p.nodes[i].yields
@@ -139,7 +134,7 @@ func (p *pass) reachable(g *ring.SlotGoal, place []ring.Index) bool {
 	return ok(place[g.Primary])
 }
 
-// holders calls yield with every node that is to have the slot.
+// holders iterates over the goal's primary and replicas.
 func (g *goal) holders(yield func(ring.Index) bool) {
 	if !yield(g.primary) {
 		return
@@ -151,10 +146,9 @@ func (g *goal) holders(yield func(ring.Index) bool) {
 	}
 }
 
-// has reports whether a node is to have the slot.
 func (g *goal) has(r ring.Index) bool { return r == g.primary || g.copies.has(r) }
 
-// goalOf is the goal of a slot that is not reached yet, or nil.
+// goalOf returns slot i's active goal, or nil.
 func (p *pass) goalOf(i int) *goal {
 	if p.moving.goals == nil || !p.moving.goals[i].active {
 		return nil
@@ -162,8 +156,8 @@ func (p *pass) goalOf(i int) *goal {
 	return &p.moving.goals[i]
 }
 
-// advance moves a slot towards its goal. No handoff of it is under way, and its primary serves. It returns false if the
-// slot lacks copies that the goal can't give it now, so that repair may make them.
+// advance moves a slot one step towards its goal. The slot must have a healthy primary and no handoff. It returns false
+// if the slot lacks replicas that the goal cannot supply now, so that repair adds them.
 func (p *pass) advance(slot *ring.Slot, g *goal, step *slotStep) bool {
 	lacks, ready := false, true
 	for n := range g.holders {
@@ -183,7 +177,7 @@ func (p *pass) advance(slot *ring.Slot, g *goal, step *slotStep) bool {
 	}
 	switch {
 	case slot.Primary != to && (slot.IsInSync(to) || step.in.has(to)) && !step.out.has(to) && p.nodes[to].fit:
-		// What else is to be added can wait: the sooner the primary moves, the sooner it carries its load.
+		// Hand off before adding more replicas, so that the load moves as early as possible.
 		if p.moving.handoffs < maxHandingOver {
 			p.moving.handoffs++
 			step.next = to
@@ -191,7 +185,7 @@ func (p *pass) advance(slot *ring.Slot, g *goal, step *slotStep) bool {
 		return true
 	case lacks:
 		return p.recruit(slot, g, step) || p.standing(slot, step) >= p.Replicas
-	case ready && slot.Primary == to && p.Gather: // later
+	case ready && slot.Primary == to && p.Gather: // drop replicas in a later batch
 		return true
 	case ready && slot.Primary == to:
 		return p.dismiss(slot, g, step)
@@ -199,19 +193,19 @@ func (p *pass) advance(slot *ring.Slot, g *goal, step *slotStep) bool {
 	return p.standing(slot, step) >= p.Replicas
 }
 
-// crowded reports whether there is no room for the node that is to be primary: the slot has as many copies as it may have,
-// and all are to stay. Then one of them becomes primary first, and the copy at the node that was primary until then can go.
+// replicaSetFull reports whether the new primary cannot be added, because the slot has ring.MaxReplicas replicas that
+// all stay. One of them then becomes an interim primary, so that the old primary can be dropped.
 func (p *pass) crowded(slot *ring.Slot, g *goal) bool {
 	return int(slot.ReplicaCount) == ring.MaxReplicas && slot.ReplicaAt(g.primary) < 0 && !g.has(slot.Primary) &&
 		!slices.ContainsFunc(slot.Copies(), func(r ring.Index) bool { return !g.copies.has(r) })
 }
 
-// dismiss drops copies that are not part of the goal, when all copies of the goal are complete. If slots should have more
-// copies than the goal, some others stay, complete ones first. Copies at nodes that are being drained go only when there
-// are as many complete ones elsewhere as there can be. It returns false if repair has to make these.
+// dropNonGoalReplicas drops the other replicas once the goal's are in sync. If the replica count exceeds the goal's,
+// some stay, in-sync ones first. Replicas on draining nodes go only when enough in-sync ones exist elsewhere. It
+// returns false if repair must add replicas.
 func (p *pass) dismiss(slot *ring.Slot, g *goal, step *slotStep) bool {
 	complete := g.copies.len()
-	others := p.Replicas - complete // that may stay
+	others := p.Replicas - complete // non-goal replicas that may stay
 	for _, first := range [2]bool{true, false} {
 		for _, r := range slot.Copies() {
 			is := slot.IsInSync(r) && !step.out.has(r) && p.nodes[r].fit
@@ -236,7 +230,7 @@ func (p *pass) dismiss(slot *ring.Slot, g *goal, step *slotStep) bool {
 	return enough && (step.drop.len() > 0 || p.standing(slot, step) >= p.Replicas)
 }
 
-// homes is how many nodes other than the primary may have copies of a slot, now or when they are heard of again.
+// eligibleNodes returns how many nodes could hold a replica of the slot, including briefly silent ones.
 func (p *pass) homes(slot *ring.Slot) (n int) {
 	for i := range p.nodes {
 		if f := &p.nodes[i]; ring.Index(i) != slot.Primary && !f.absent && !f.leaving && !p.Map.Nodes[i].Draining {
@@ -246,7 +240,7 @@ func (p *pass) homes(slot *ring.Slot) (n int) {
 	return n
 }
 
-// standing is how many copies of a slot there are, or will soon be, that can be counted on.
+// usableReplicas returns how many replicas the slot has after step, excluding those on absent nodes.
 func (p *pass) standing(slot *ring.Slot, step *slotStep) (n int) {
 	for _, r := range slot.Copies() {
 		if !p.nodes[r].absent && !step.drop.has(r) {
@@ -256,7 +250,7 @@ func (p *pass) standing(slot *ring.Slot, step *slotStep) (n int) {
 	return n + step.add.len()
 }
 
-// recruit adds the nodes that are to have the slot and lack it, as far as the window allows, and reports whether it did.
+// addGoalReplicas adds the goal's missing nodes as their windows allow. It reports whether it added or deferred any.
 func (p *pass) recruit(slot *ring.Slot, g *goal, step *slotStep) bool {
 	mv := &p.moving
 	for n := range g.holders {
@@ -264,7 +258,7 @@ func (p *pass) recruit(slot *ring.Slot, g *goal, step *slotStep) bool {
 			continue
 		}
 		if p.Gather && mv.slots[n] > 0 {
-			continue // with the next that come in sync: requests of slots that are handed over wait for each map meanwhile
+			continue // wait for the next batch: each extra map delays the handoffs in progress
 		}
 		if mv.slots[n] >= maxReceiving || mv.slots[n] > 0 && mv.bytes[n]+g.bytes > p.window(n) {
 			continue
@@ -279,7 +273,7 @@ func (p *pass) recruit(slot *ring.Slot, g *goal, step *slotStep) bool {
 	return step.add.len() > 0 || p.Gather
 }
 
-// window is how many bytes may be on their way to a node that may get copies.
+// window returns how many bytes may be syncing to node n, which must be placeable.
 func (p *pass) window(n ring.Index) int64 {
 	r := p.nodes[n].report
 	if r.MemoryLimit == 0 {
@@ -288,18 +282,18 @@ func (p *pass) window(n ring.Index) int64 {
 	return min(maxReceivingBytes, max(r.MemoryLimit-r.MemoryBytes, r.MemoryLimit/fullWindow))
 }
 
-// claimed reports whether a slot's primary says that a copy is complete.
+// reportedSynced reports whether the primary has reported node n as caught up on slot i.
 func (p *pass) claimed(i int, slot *ring.Slot, n ring.Index) bool {
 	return says(p.nodes[slot.Primary].synced, n).Has(uint16(i))
 }
 
-// makeRoom drops the least useful copy that is not to stay, if a slot has as many copies as it may have.
+// evictReplica drops the least useful replica that does not match stays, and reports whether it dropped one.
 func (p *pass) makeRoom(slot *ring.Slot, stays func(ring.Index) bool, step *slotStep) bool {
-	whole := func(r ring.Index) bool { return slot.IsInSync(r) && !step.out.has(r) } // what this step finds to be behind is as good as gone
+	whole := func(r ring.Index) bool { return slot.IsInSync(r) && !step.out.has(r) }
 	worst, complete, coming := ring.None, 0, step.add.len()
 	for _, r := range slot.Copies() {
 		if step.drop.has(r) {
-			continue // it counts no more
+			continue
 		}
 		if whole(r) {
 			complete++
@@ -314,13 +308,13 @@ func (p *pass) makeRoom(slot *ring.Slot, stays func(ring.Index) bool, step *slot
 	case worst == ring.None:
 		return false
 	case whole(worst) && complete <= p.Replicas && coming > 0:
-		return false // others will be complete soon, and then one can be spared
+		return false // wait until the syncing replicas are in sync
 	}
 	step.leave(worst)
 	return true
 }
 
-// endRebalance ends the rebalance once nothing is left to do. What was given up is not counted as done.
+// endRebalance ends the rebalance once no goal is active. Abandoned goals do not count as done.
 func (p *pass) endRebalance() []ring.Change {
 	r := p.Map.Rebalance
 	if !r.Running() || p.moving.left > 0 {

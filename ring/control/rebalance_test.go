@@ -9,7 +9,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// startRebalance begins a rebalance that leads slots to these holders, the primary first.
+// startRebalance starts a rebalance. to lists each slot's target nodes, primary first.
 func (s *sim) startRebalance(to map[int][]ring.Index) error {
 	r := ring.Rebalance{Began: s.Wall}
 	for i := range s.Map.Nodes {
@@ -30,7 +30,7 @@ func (s *sim) startRebalance(to map[int][]ring.Index) error {
 	return s.apply(ring.StartRebalance{Rebalance: r})
 }
 
-// shuffle begins a rebalance of random slots to random nodes, whatever they are doing just now.
+// shuffle starts a rebalance of random slots to random nodes, regardless of their health.
 func (s *sim) shuffle() error {
 	rnd := rand.New(rand.NewPCG(uint64(s.writes), s.Map.Epoch))
 	copies := min(s.Replicas, len(s.nodes)-1)
@@ -59,7 +59,7 @@ func (s *sim) cancel() error {
 	return s.apply(ring.EndRebalance{ID: s.Map.Rebalance.ID, Cancelled: true, At: s.Wall})
 }
 
-// rebalance reads goals such as 0-9=b:ac.
+// rebalance starts a rebalance from goals such as 0-9=b:ac.
 func (s *sim) rebalance(args []string) error {
 	to := map[int][]ring.Index{}
 	for _, a := range args {
@@ -79,8 +79,8 @@ func (s *sim) rebalance(args []string) error {
 	return s.startRebalance(to)
 }
 
-// checkCopies holds that dropping copies leaves as many complete ones as there should be, or one less than a slot may have; at nodes that are being drained, as there can be elsewhere. It looks at what is decided, before
-// it is done. What its primary says in the same step to be behind is no complete copy.
+// checkReplicas checks that a proposed drop leaves min(Replicas, MaxReplicas-1) in-sync replicas or, when dropping from
+// a draining node, as many as other nodes can hold. A replica marked behind in the same step may always go.
 func (s *sim) checkCopies(set *ring.SetSlots) error {
 	for _, r := range set.Slots {
 		for i := int(r.Start); i <= int(r.End); i++ {
@@ -99,14 +99,14 @@ func (s *sim) checkCopies(set *ring.SetSlots) error {
 				}
 			}
 			if dropped > 0 && complete-dropped < needed {
-				return fmt.Errorf("%v: slot %d has %d complete copies, and %d of them are dropped: %s", s.Now, i, complete, dropped, showSlot(s.Map, i))
+				return fmt.Errorf("%v: slot %d has %d in-sync replicas, and %d of them are dropped: %s", s.Now, i, complete, dropped, showSlot(s.Map, i))
 			}
 		}
 	}
 	return nil
 }
 
-// homes is how many nodes beside one are not being drained, do not leave by the last that they have said, and have been heard of lately.
+// eligibleNodes counts the nodes other than primary that are not draining, leaving or absent.
 func (s *sim) homes(beside ring.Index) (n int) {
 	for i := range s.Map.Nodes {
 		l := s.Nodes[s.Map.Nodes[i].ID]

@@ -16,29 +16,25 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// If a majority of the voters is gone for good, no decision is possible any more, and the nodes that are left serve
-// nothing. An administrator can make them go on as a new cluster, with what they have in memory (Recover):
+// After a permanent loss of quorum, an operator can have the survivors form a new cluster with the data in their
+// memory:
+//   - The node that runs Recover polls all others. It refuses if any has a lease, or if a quorum of voters replies.
+//   - Each survivor promises to follow only that node for a while, so at most one concurrent recovery succeeds.
+//   - The node bootstraps a cluster with a new ID, itself as sole voter, and the newest map minus the lost nodes.
+//   - The other survivors discover the successor cluster and join it (successor.go).
 //
-//  1. The node that is asked asks all others what they know. If any has a lease, or a majority of the voters answers, there is nothing to recover.
-//  2. Each of those that answer promises to follow it alone for a while. So of several that are asked at once, one begins a cluster.
-//  3. It begins one, of another id, with itself as the only voter, and the newest map that anybody has, without the nodes that are gone.
-//  4. The others ask it what has become of their cluster, and follow (succession.go).
-//
-// The new id keeps out the nodes that are gone. A node takes no connection from another cluster, and nodes with the old id
-// are told that they were given up.
+// The new ID fences off the lost nodes: their connections are refused, and they are told that they were abandoned.
 
 const (
-	// promiseFor is how long a node that has promised to follow another promises nothing else. Who begins a cluster does so in half of it.
-	promiseFor = 10 * time.Second
-	// witnessTimeout bounds the question to one node.
+	// promiseFor is how long a promise is binding. The new cluster must be bootstrapped within half that time.
+	promiseFor     = 10 * time.Second
 	witnessTimeout = 2 * time.Second
-	// maxAddr bounds an address in bytes: the longest name of a host, and a port.
-	maxAddr = 253 + 6
-	// servedEvery is how often it is looked whether the new cluster serves.
+	// maxAddr is the length in bytes of the longest host name plus a port.
+	maxAddr     = 253 + 6
 	servedEvery = 10 * time.Millisecond
 )
 
-// Why there is no recovery.
+// Reasons for refusing a recovery.
 var (
 	errLed       = errors.New("control: a leader with a majority answers: remove the nodes that are gone instead")
 	errElects    = errors.New("control: a majority of the voters answers, and will elect a leader by itself")
@@ -50,37 +46,37 @@ var (
 	errSlow      = errors.New("control: this node was too slow to say what it has itself: try again")
 )
 
-// Recovery says how a cluster goes on without the nodes that do not answer.
+// Recovery describes how a cluster continues without its unreachable nodes.
 type Recovery struct {
-	Plan  string         `json:"plan"` // names it; another one if other nodes answer
+	Plan  string         `json:"plan"` // fingerprint of the map and the survivors
 	Nodes []RecoveryNode `json:"nodes"`
-	Lost  int            `json:"lost_slots"`        // slots that nobody who answers has whole: they begin anew, empty
-	Where string         `json:"lost,omitempty"`    // which ones: ranges
-	Done  string         `json:"cluster,omitempty"` // id of the cluster that has been begun
+	Lost  int            `json:"lost_slots"`        // number of slots that no survivor has; they restart empty
+	Where string         `json:"lost,omitempty"`    // the lost slots, as ranges
+	Done  string         `json:"cluster,omitempty"` // ID of the new cluster, once it is running
 }
 
 // RecoveryNode is one node of the old cluster.
 type RecoveryNode struct {
 	ID           ring.NodeID `json:"id"`
 	Addr         string      `json:"addr"`
-	Answers      bool        `json:"answers"`         // it goes on; the others are given up
-	Empty        bool        `json:"empty,omitempty"` // it has started anew since, and holds nothing
-	Since        int64       `json:"since,omitempty"` // when it lost touch with the majority, in unix ms: it lacks what was written later
-	PrimarySlots int         `json:"primary_slots"`   // afterwards
+	Answers      bool        `json:"answers"`         // the node is a survivor; the others are abandoned
+	Empty        bool        `json:"empty,omitempty"` // the node has restarted and holds no data
+	Since        int64       `json:"since,omitempty"` // when it lost quorum, in Unix ms; it lacks later writes
+	PrimarySlots int         `json:"primary_slots"`   // after the recovery
 }
 
-// witness is what a node knows of its cluster.
+// nodeStatus is the reply to the "witness" RPC.
 type witness struct {
 	Incarnation uint64 `json:"incarnation"`
 	Leased      bool   `json:"leased"`
-	Map         []byte `json:"map"` // of its cluster, or of the one whose place that has taken, if it has just followed
+	Map         []byte `json:"map"` // may still be the predecessor cluster's map
 
-	Alone  time.Duration `json:"alone"`            // for how long no majority has answered it
-	Voters []ring.NodeID `json:"voters,omitempty"` // none where Raft has told it nothing yet
+	Alone  time.Duration `json:"alone"`
+	Voters []ring.NodeID `json:"voters,omitempty"` // empty if Raft has no configuration yet
 }
 
-// newer answers the newer one of two maps, the one found so far and that of a witness, and who votes by the log that it comes from. A node that was away for long may count on
-// some that have lost their votes since: they would never elect a leader.
+// newer returns the newer of m and the reported map, with the matching voters. A node that was away for long may list
+// former voters, which would never elect a leader.
 func (w *witness) newer(m *ring.Map, voters []ring.NodeID) (*ring.Map, []ring.NodeID) {
 	knows, err := ring.UnmarshalMap(w.Map)
 	newer := err == nil && knows.Epoch > m.Epoch
@@ -93,13 +89,12 @@ func (w *witness) newer(m *ring.Map, voters []ring.NodeID) (*ring.Map, []ring.No
 	return m, voters
 }
 
-// handleWitness answers a member.
 func (h *succession) handleWitness(context.Context, bus.Peer, struct{}) (witness, error) {
 	b, err := h.n.Map().MarshalBinary()
 	return witness{Incarnation: h.n.dir.Incarnation(), Leased: h.n.LeaseUntil() > Mono(), Map: b, Alone: h.n.View().alone(), Voters: h.n.voters()}, err
 }
 
-// voters is who votes, as far as this node's Raft knows.
+// voters returns the voters in this node's Raft configuration.
 func (n *Plane) voters() (ids []ring.NodeID) {
 	c := n.cons.Load()
 	if c == nil {
@@ -113,16 +108,15 @@ func (n *Plane) voters() (ids []ring.NodeID) {
 	return ids
 }
 
-// prospect is a recovery that could be made.
 type prospect struct {
 	Recovery
-	was  string                 // the cluster's id
-	stay map[ring.NodeID]uint64 // who answers, with its incarnation
-	left []string               // bus addresses of those that do not
-	next *ring.Map              // but for its cluster's id
+	was  string
+	stay map[ring.NodeID]uint64 // incarnation of each node that replied
+	left []string               // bus addresses of the other nodes
+	next *ring.Map              // the new map, still without a cluster ID
 }
 
-// PlanRecovery says what Recover would do now.
+// PlanRecovery returns what Recover would do now.
 func (n *Plane) PlanRecovery(ctx context.Context) (Recovery, error) {
 	p, err := n.heritage.prospect(ctx)
 	if err != nil {
@@ -131,7 +125,7 @@ func (n *Plane) PlanRecovery(ctx context.Context) (Recovery, error) {
 	return p.Recovery, nil
 }
 
-// prospect asks everybody.
+// plan polls all nodes and plans a recovery with those that reply.
 func (h *succession) prospect(ctx context.Context) (*prospect, error) {
 	was, m, voters := h.n.dir.ClusterID(), h.n.Map(), h.n.voters()
 	if h.n.cons.Load() == nil || m.Epoch == 0 {
@@ -140,7 +134,7 @@ func (h *succession) prospect(ctx context.Context) (*prospect, error) {
 	if h.n.LeaseUntil() > Mono() {
 		return nil, errLed
 	}
-	// By then the leases of all who were only stopped have run out: it shows that they were gone when the new cluster began. See served.
+	// Wait until the leases of paused nodes have expired, so that their servingHistory has a gap at the recovery.
 	if h.n.View().alone() < lostAfter*h.n.cfg.NodeTimeout {
 		return nil, errSoon
 	}
@@ -157,14 +151,15 @@ func (h *succession) prospect(ctx context.Context) (*prospect, error) {
 			stay[id], since[id] = w.Incarnation, time.Now().Add(-w.Alone).UnixMilli()
 			m, voters = w.newer(m, voters)
 		}
-		if len(heard) == 0 { // each map may know of more nodes
+		if len(heard) == 0 { // repeat until then, because a newer map may list more nodes
 			break
 		}
 	}
 	if m.IndexOf(h.n.Self()) == ring.None {
 		return nil, errGone
 	}
-	if _, ok := stay[h.n.Self()]; !ok || ctx.Err() != nil { // the process was stopped for a while, say: the plan would be one for others, or for nobody
+	// This process may have been paused. The plan must include it.
+	if _, ok := stay[h.n.Self()]; !ok || ctx.Err() != nil {
 		return nil, errSlow
 	}
 	answer := 0
@@ -189,7 +184,7 @@ func (h *succession) prospect(ctx context.Context) (*prospect, error) {
 	return p, nil
 }
 
-// askWitnesses asks those of a map that have not been asked.
+// collectStatus polls the nodes of m that are not yet in asked.
 func (h *succession) askWitnesses(ctx context.Context, m *ring.Map, asked map[ring.NodeID]bool) (map[ring.NodeID]witness, error) {
 	var ids []ring.NodeID
 	for i := range m.Nodes {
@@ -220,7 +215,7 @@ func (h *succession) askWitnesses(ctx context.Context, m *ring.Map, asked map[ri
 	return heard, bad
 }
 
-// name is a short name for what a recovery goes by.
+// fingerprint returns a short hash of the plan's inputs.
 func (p *prospect) name(m *ring.Map) string {
 	h := sha256.New()
 	fmt.Fprintln(h, m.ClusterID, m.Epoch)
@@ -230,20 +225,20 @@ func (p *prospect) name(m *ring.Map) string {
 	return hex.EncodeToString(h.Sum(nil)[:8])
 }
 
-// promiseRequest asks a node to follow another into a new cluster, which that one is about to begin.
+// promiseRequest asks a survivor to follow the sender into the cluster that it is about to bootstrap.
 type promiseRequest struct {
 	By      ring.NodeID `json:"by"`
 	At      string      `json:"at"` // bus address
 	Cluster string      `json:"cluster"`
 }
 
-// promise is a request that a node has agreed to.
+// promise is an accepted promiseRequest.
 type promise struct {
 	promiseRequest
-	until time.Duration // Mono
+	until time.Duration // Mono time
 }
 
-// handlePromise agrees, if the node has not promised itself to another.
+// handlePromise accepts unless this node has a lease or an unexpired promise to another node.
 func (h *succession) handlePromise(_ context.Context, from bus.Peer, req promiseRequest) (struct{}, error) {
 	if h.n.LeaseUntil() > Mono() {
 		return struct{}{}, errLed
@@ -264,7 +259,7 @@ func (h *succession) handlePromise(_ context.Context, from bus.Peer, req promise
 	return struct{}{}, nil
 }
 
-// promised is the promise that holds; zero for none, and where this node is to begin the cluster itself.
+// promised returns this node's unexpired promise to another node, or the zero value.
 func (h *succession) promised() promiseRequest {
 	h.Lock()
 	defer h.Unlock()
@@ -274,17 +269,17 @@ func (h *succession) promised() promiseRequest {
 	return h.promise.promiseRequest
 }
 
-// recovery is a cluster for keepCluster to begin.
+// bootstrapRequest asks recoveryManager.run to bootstrap a successor cluster.
 type recovery struct {
-	was     string // the cluster whose place it takes
+	was     string
 	cluster string
 	first   *ring.Map
-	left    []string      // bus addresses of those that are given up
-	by      time.Duration // Mono until which it may begin
+	left    []string      // bus addresses
+	by      time.Duration // Mono time
 	done    chan error    // capacity 1
 }
 
-// Recover has the nodes that answer go on as a new cluster, by a plan that PlanRecovery has made, and returns when this node has a lease there.
+// Recover executes a plan from PlanRecovery, and returns once this node has a lease in the new cluster.
 func (n *Plane) Recover(ctx context.Context, plan string) (Recovery, error) {
 	p, err := n.heritage.prospect(ctx)
 	if err != nil {
@@ -298,7 +293,7 @@ func (n *Plane) Recover(ctx context.Context, plan string) (Recovery, error) {
 		return Recovery{}, err
 	}
 	req := promiseRequest{By: n.Self(), At: n.cfg.Self.Bus, Cluster: r.cluster}
-	for _, id := range sortedIDs(p.stay) { // all begin with the same node, so that of several who are asked at once one gets all promises
+	for _, id := range sortedIDs(p.stay) { // a fixed order lets one of several concurrent recoveries win
 		if _, err := Call[struct{}](ctx, n, id, "promise", req); err != nil {
 			return Recovery{}, err
 		}
@@ -331,14 +326,14 @@ func (n *Plane) Recover(ctx context.Context, plan string) (Recovery, error) {
 	return p.Recovery, nil
 }
 
-// anew is the file with the map with which a cluster begins that replaces another.
+// recoveryMap is the content of recoveryMapFile.
 type anew struct {
 	Cluster string `json:"cluster"`
 	Map     []byte `json:"map"`
 }
 
-// refound begins the new cluster. After a crash, the node is either in the old cluster or in the new one, because the note
-// of the map counts only in the new one.
+// bootstrapSuccessor starts the new cluster. It is crash-safe, because recoveryMapFile is ignored until the data
+// directory has the new cluster ID.
 func (h *succession) refound(ctx context.Context, r *recovery) error {
 	switch {
 	case h.n.LeaseUntil() > Mono():
@@ -364,13 +359,13 @@ func (h *succession) refound(ctx context.Context, r *recovery) error {
 	if err := h.n.dir.enter(r.cluster, phaseBootstrapping); err != nil {
 		return err
 	}
-	h.n.log.Warn("the cluster has lost its majority for good, and goes on as another with the nodes that answer", "was", r.was, "is", r.cluster, "nodes", len(r.first.Nodes))
+	h.n.log.Warn("recovering from permanent quorum loss: the survivors form a new cluster", "was", r.was, "is", r.cluster, "nodes", len(r.first.Nodes))
 	h.n.hint.Store(&rpc.LeaderHint{})
 	h.n.changePart(ctx)
 	return nil
 }
 
-// settledMap is Raft's state machine while its state is replaced: whatever the log and the snapshots say, the map is this one.
+// fixedFSM is a state machine for raft.RecoverCluster that ignores the log and always snapshots m.
 type settledMap struct{ m *ring.Map }
 
 func (settledMap) Apply(*raft.Log) any { return nil }

@@ -17,7 +17,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// lostMajority waits until a node knows that it knows nothing, and returns the plan of going on without the others.
+// awaitRecoveryPlan waits until x has noticed the loss of quorum, and returns its plan.
 func lostMajority(t *testing.T, x *testNode) (r Recovery) {
 	t.Helper()
 	wait(t, "a plan", func() (ok bool) {
@@ -30,7 +30,7 @@ func lostMajority(t *testing.T, x *testNode) (r Recovery) {
 	return r
 }
 
-// goOn has a node go on without those that do not answer.
+// mustRecover retries a recovery on x until it succeeds.
 func goOn(t *testing.T, x *testNode) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
@@ -44,7 +44,7 @@ func goOn(t *testing.T, x *testNode) {
 	})
 }
 
-// two is a cluster of two nodes, where the first one alone has a vote.
+// formPair starts a two-node cluster in which first is the sole voter.
 func two(t *testing.T) (first, second *testNode) {
 	t.Helper()
 	first = newTestNode(t).mustStart()
@@ -55,7 +55,7 @@ func two(t *testing.T) (first, second *testNode) {
 	return first, second
 }
 
-// TestRecoverTheLastOfTwo: the node without a vote goes on alone, and the one that had died starts anew as an empty member.
+// TestRecoverTheLastOfTwo recovers on the non-voter, and then rejoins the dead voter as a new, empty member.
 func TestRecoverTheLastOfTwo(t *testing.T) {
 	plainly(t)
 	virtually(t, func(t *testing.T) {
@@ -81,7 +81,7 @@ func TestRecoverTheLastOfTwo(t *testing.T) {
 		late, end := context.WithCancel(ctx)
 		end()
 		if _, err := second.node.PlanRecovery(late); !errors.Is(err, errSlow) {
-			t.Errorf("a plan for which there is no time answers %v", err)
+			t.Errorf("a plan for which there is no time returned %v", err)
 		}
 		wait(t, "another plan to be refused", func() bool {
 			_, err := second.node.Recover(ctx, "another")
@@ -94,7 +94,7 @@ func TestRecoverTheLastOfTwo(t *testing.T) {
 		}
 		settled(t, second)
 
-		// The dead one is back, and nobody names an address to join: it must not go on as the old cluster, of which it is the majority.
+		// The dead voter returns without --join. It must not revive the old cluster, although it is a quorum by itself.
 		first.join = nil
 		first.mustStart()
 		forgotten(t, first)
@@ -110,7 +110,7 @@ func TestRecoverTheLastOfTwo(t *testing.T) {
 	})
 }
 
-// TestRecoverSurvivorsTogether: two of five are left, and both are asked at once, again and again. They end in one cluster, with the slots that either has.
+// TestRecoverOnTwoSurvivors checks that concurrent recoveries on two survivors of five yield one cluster.
 func TestRecoverSurvivorsTogether(t *testing.T) {
 	plainly(t)
 	virtually(t, func(t *testing.T) {
@@ -150,7 +150,7 @@ func TestRecoverSurvivorsTogether(t *testing.T) {
 			}
 		}
 
-		// Those that were given up come back together, and are more than half of the old cluster.
+		// The abandoned nodes return at once, and are a quorum of the old cluster.
 		for _, x := range nodes[:3] {
 			x.join = nil
 			x.mustStart()
@@ -161,7 +161,8 @@ func TestRecoverSurvivorsTogether(t *testing.T) {
 	})
 }
 
-// TestProspect: who has a slot in sync keeps it; what nobody has begins anew; a process that has started anew has nothing.
+// TestRecoveryPlan checks that in-sync survivors keep slots, other slots restart empty, and restarted nodes have no
+// data.
 func TestProspect(t *testing.T) {
 	id := func(k int) ring.NodeID {
 		return ring.NodeID(string(rune('a'+k)) + "000000000000000000000000000000000000000")
@@ -173,10 +174,14 @@ func TestProspect(t *testing.T) {
 	}
 	slots := func(from, to uint16) []ring.SlotRange { return []ring.SlotRange{{Start: from, End: to}} }
 	changes = append(changes,
-		ring.SetSlots{Slots: slots(0, 99), Primary: id(0), Add: []ring.NodeID{id(1)}, InSync: []ring.NodeID{id(1)}},      // stays
-		ring.SetSlots{Slots: slots(100, 199), Primary: id(1), Add: []ring.NodeID{id(0)}, InSync: []ring.NodeID{id(0)}},   // its copy takes over
-		ring.SetSlots{Slots: slots(200, 299), Primary: id(1), Add: []ring.NodeID{id(0)}},                                 // has no whole copy
-		ring.SetSlots{Slots: slots(300, 16383), Primary: id(2), Add: []ring.NodeID{id(3)}, InSync: []ring.NodeID{id(3)}}, // one is gone, one started anew
+		// the primary survives
+		ring.SetSlots{Slots: slots(0, 99), Primary: id(0), Add: []ring.NodeID{id(1)}, InSync: []ring.NodeID{id(1)}},
+		// the replica is promoted
+		ring.SetSlots{Slots: slots(100, 199), Primary: id(1), Add: []ring.NodeID{id(0)}, InSync: []ring.NodeID{id(0)}},
+		// no in-sync replica
+		ring.SetSlots{Slots: slots(200, 299), Primary: id(1), Add: []ring.NodeID{id(0)}},
+		// one node is gone, and the other has restarted
+		ring.SetSlots{Slots: slots(300, 16383), Primary: id(2), Add: []ring.NodeID{id(3)}, InSync: []ring.NodeID{id(3)}},
 	)
 	m, err := m.Apply(changes...)
 	if err != nil {
@@ -192,7 +197,7 @@ func TestProspect(t *testing.T) {
 	for slot, want := range map[int]bool{0: false, 99: false, 100: false, 199: false, 200: true, 300: true, 16383: true} {
 		s := &p.next.Slots[slot]
 		if s.Fresh != want || s.ReplicaCount != 0 || !want && p.next.ID(s.Primary) != id(0) {
-			t.Errorf("slot %d is at %s, with %d copies; it begins anew: %v", slot, p.next.ID(s.Primary), s.ReplicaCount, s.Fresh)
+			t.Errorf("slot %d is at %s, with %d replicas; it restarts empty: %v", slot, p.next.ID(s.Primary), s.ReplicaCount, s.Fresh)
 		}
 	}
 	if n := p.next.Node(p.next.IndexOf(id(3))); n.Incarnation != 6 {
@@ -203,7 +208,7 @@ func TestProspect(t *testing.T) {
 	}
 }
 
-// TestVotersOfTheNewestMap: a node that was away for long counts on votes that others have by now. Where these are gone, no leader is waited for.
+// TestVotersOfTheNewestMap checks that recovery takes the voters from the node with the newest map.
 func TestVotersOfTheNewestMap(t *testing.T) {
 	old, err := ring.NewMap().Apply(ring.Form{ClusterID: "old", HashKey: ring.HashKey{1, 2}})
 	if err != nil {
@@ -235,12 +240,13 @@ func TestVotersOfTheNewestMap(t *testing.T) {
 	}
 }
 
-// TestRecoverAcrossACrash: a node that crashes on its way into the new cluster is in the old one or in the new one when it is back, with the map that was chosen.
+// TestRecoverAcrossACrash checks that a crash at any step leaves the node in the old cluster, or in the new one with
+// the planned map.
 func TestRecoverAcrossACrash(t *testing.T) {
 	virtually(t, func(t *testing.T) {
 		first, second := two(t)
 		first.kill()
-		wait(t, "the majority to be missed", func() bool { return !second.leased() })
+		wait(t, "the quorum to be missed", func() bool { return !second.leased() })
 		p, err := newProspect(second.node.Map(), map[ring.NodeID]uint64{second.node.Self(): second.node.dir.Incarnation()})
 		if err != nil {
 			t.Fatal(err)
@@ -289,7 +295,7 @@ func TestRecoverAcrossACrash(t *testing.T) {
 	})
 }
 
-// beginRaftAnew does what a node does with Raft's state when it is about to begin a cluster.
+// recoverRaftState runs installRecoveryMap on a stopped node's directory.
 func beginRaftAnew(d *Dir) error {
 	store, err := openStore(d.path)
 	if err != nil {
@@ -307,8 +313,8 @@ func beginRaftAnew(d *Dir) error {
 	return d.beginAnew(c, store, snaps, trans, raft.Configuration{Servers: []raft.Server{{ID: c.LocalID, Address: raft.ServerAddress(c.LocalID)}}})
 }
 
-// TestRecoveredOnTheWrongSide: a majority that served when others went on without it keeps what it has, also when its nodes restart one by one, and when it is lost
-// later. One that was gone then gives up.
+// TestRecoveredOnTheWrongSide checks that a cluster that was serving during a recovery never yields, even after
+// restarts or a later loss of quorum, while one that was down does.
 func TestRecoveredOnTheWrongSide(t *testing.T) {
 	virtually(t, func(t *testing.T) {
 		other, nodes := newTestNode(t).mustStart(), form(t, 3)
@@ -318,19 +324,19 @@ func TestRecoveredOnTheWrongSide(t *testing.T) {
 		nodes[1].stop()
 		nodes[1].mustStart()
 		ready(t, nodes[1])
-		keepsPlace(t, nodes[1], other, nodes[1].node.heritage.successor) // the others remember for it
+		keepsPlace(t, nodes[1], other, nodes[1].node.heritage.successor) // the peers supply the serving history
 		settled(t, nodes...)
 
 		nodes[1].kill()
 		nodes[2].kill()
-		wait(t, "the majority to be missed", func() bool { return x.node.View().Since != 0 })
+		wait(t, "the quorum to be missed", func() bool { return x.node.View().Since != 0 })
 		keepsPlace(t, x, other, x.node.heritage.seek)
 		x.node.heritage.follow(context.Background(), losesPlace(t, x, other))
 		forgotten(t, x)
 	})
 }
 
-// claimPlace has the cluster of a node say that it has taken the place of another one, just now, which serves.
+// claimSuccession makes other's cluster claim to have just replaced x's cluster, which is serving.
 func claimPlace(t *testing.T, other, x *testNode) {
 	t.Helper()
 	wait(t, "it to have served for a while", func() bool { return x.node.heritage.served.at(Mono()-testTimeout, nil) })
@@ -342,7 +348,7 @@ func claimPlace(t *testing.T, other, x *testNode) {
 	})
 }
 
-// keepsPlace waits until a node has heard of the other cluster, and does not end for it.
+// expectNoYield waits until x reports a split brain with other, and fails if x would yield.
 func keepsPlace(t *testing.T, x, other *testNode, ask func(context.Context, []string) successorReply) {
 	t.Helper()
 	x.node.heritage.warned.Store(0)
@@ -354,7 +360,7 @@ func keepsPlace(t *testing.T, x, other *testNode, ask func(context.Context, []st
 	})
 }
 
-// losesPlace has the other cluster say that it began an hour ago, and waits until a node has heard that it was given up.
+// expectAbandoned makes other claim to have replaced x's cluster an hour ago, and waits until x accepts that.
 func losesPlace(t *testing.T, x, other *testNode) (r successorReply) {
 	t.Helper()
 	if err := other.node.dir.succeed(forerunner{ID: x.node.dir.ClusterID(), At: time.Now().Add(-time.Hour).UnixMilli()}); err != nil {
@@ -367,7 +373,7 @@ func losesPlace(t *testing.T, x, other *testNode) (r successorReply) {
 	return r
 }
 
-// TestRecoveredTwice: two clusters that have taken the place of one tell of each other.
+// TestRecoveredTwice checks that two successors of one cluster both report the split brain.
 func TestRecoveredTwice(t *testing.T) {
 	virtually(t, func(t *testing.T) {
 		nodes := []*testNode{newTestNode(t).mustStart(), newTestNode(t).mustStart()}
@@ -387,8 +393,8 @@ func TestRecoveredTwice(t *testing.T) {
 	})
 }
 
-// TestRecoverAfterAllWereOff: who was given up is back first, finds nobody, and leads the old cluster. It ends when the new one is back, whose node is started with
-// the address of the old one.
+// TestRecoverAfterAllWereOff checks that an abandoned node that returns first and revives the old cluster yields when
+// the successor returns, with --join still pointing at the abandoned node.
 func TestRecoverAfterAllWereOff(t *testing.T) {
 	plainly(t)
 	virtually(t, func(t *testing.T) {
@@ -405,7 +411,8 @@ func TestRecoverAfterAllWereOff(t *testing.T) {
 	})
 }
 
-// TestRecoverWithAPassword: the new cluster has the members' key of the old one, and those that were given up hear of it though their password is another by now.
+// TestRecoverWithAPassword checks that the successor keeps the bus key, so that abandoned nodes learn of it even after
+// a password change.
 func TestRecoverWithAPassword(t *testing.T) {
 	plainly(t)
 	virtually(t, func(t *testing.T) {
@@ -428,15 +435,16 @@ func TestRecoverWithAPassword(t *testing.T) {
 	})
 }
 
-// TestRecoverAfterTheFirstOfTheNew: who begins the new cluster dies before the others have its map. They still have their memory, and the old map, and go on.
+// TestRecoverAfterBootstrapperDies checks that survivors can recover again from the old map if the bootstrapping node
+// dies before they get the new one.
 func TestRecoverAfterTheFirstOfTheNew(t *testing.T) {
 	plainly(t)
 	virtually(t, func(t *testing.T) {
 		first, second := two(t)
 		id := first.node.Self()
 		first.kill()
-		wait(t, "the majority to be missed", func() bool { return second.node.View().Since != 0 })
-		promised := newClusterID() // by another node, which was gone as soon
+		wait(t, "the quorum to be missed", func() bool { return second.node.View().Since != 0 })
+		promised := newClusterID() // proposed by a node that died immediately
 		if _, err := second.node.heritage.handlePromise(context.Background(), bus.Peer{NodeID: string(id)}, promiseRequest{By: id, Cluster: promised}); err != nil {
 			t.Fatal(err)
 		}
@@ -448,18 +456,18 @@ func TestRecoverAfterTheFirstOfTheNew(t *testing.T) {
 		if got := second.slots(); got != ring.Slots {
 			t.Errorf("it is primary of %d slots", got)
 		}
-		third := newTestNode(t, second.addr()).mustStart() // is sent the map, and not only what has changed since
+		third := newTestNode(t, second.addr()).mustStart() // must receive the snapshot, not only later entries
 		ready(t, third)
 		settled(t, second, third)
 
-		// The dead one is of a cluster whose place was taken twice.
+		// The dead node's cluster has been replaced twice by now.
 		first.join = nil
 		first.mustStart()
 		forgotten(t, first)
 	})
 }
 
-// TestJoinTellsTheAgeOfClusters: who joins is told how long ago its cluster has taken the place of another, as clocks differ.
+// TestJoinSendsPredecessorAge checks that recovery times are sent as ages, because clocks differ.
 func TestJoinTellsTheAgeOfClusters(t *testing.T) {
 	virtually(t, func(t *testing.T) {
 		x := newTestNode(t).mustStart()
@@ -480,7 +488,7 @@ func TestJoinTellsTheAgeOfClusters(t *testing.T) {
 	})
 }
 
-// TestJoinAfterTheWrongSide: who joins a cluster that lives knows that it served when others went on without it, and does not give up for them.
+// TestJoinAfterTheWrongSide checks that a new member inherits the serving history, and so does not yield.
 func TestJoinAfterTheWrongSide(t *testing.T) {
 	virtually(t, func(t *testing.T) {
 		other, x := newTestNode(t).mustStart(), newTestNode(t).mustStart()
@@ -492,12 +500,12 @@ func TestJoinAfterTheWrongSide(t *testing.T) {
 	})
 }
 
-// TestServedLongSince: who was given up, and has served for long while the new cluster was off, keeps what has been written meanwhile.
+// TestNoYieldAfterLongService checks that an abandoned cluster that has served beyond yieldLimit keeps its data.
 func TestServedLongSince(t *testing.T) {
 	virtually(t, func(t *testing.T) {
 		other, x := newTestNode(t).mustStart(), newTestNode(t).mustStart()
 		ready(t, other, x)
-		losesPlace(t, x, other) // it is back for a moment
+		losesPlace(t, x, other) // x has served only briefly so far
 		x.node.heritage.served.add(testTimeout, period{Mono() - 2*keepsAfter, Mono()})
 		keepsPlace(t, x, other, x.node.heritage.seek)
 	})

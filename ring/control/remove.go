@@ -11,7 +11,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// Why a node is not removed.
+// Reasons for refusing to remove a node.
 var (
 	errHolds   = errors.New("control: the node still holds slots: drain it first")
 	errCopies  = errors.New("control: other nodes have too few copies of its slots: wait until they are made, and remove nodes first that are gone for good")
@@ -21,20 +21,19 @@ var (
 	errVotes   = errors.New("control: a node that was removed before still has its vote: try again in a moment")
 )
 
-// ErrRemoved is for a node that its cluster has removed.
+// ErrRemoved means that this node was removed from its cluster.
 var ErrRemoved = errors.New("control: the node was removed from cluster")
 
 const (
-	// removeRetry is the wait before another node is asked to remove the leader that was.
+	// removeRetry is the delay before Remove retries after a leader change.
 	removeRetry = 50 * time.Millisecond
-	// removeFor is how long a leader looks whether a node can be removed, every removeEvery: less than people wait for an answer.
+	// The leader retries a removal every removeEvery for removeFor, which is below the operator's timeout.
 	removeFor   = 2 * time.Second
 	removeEvery = 20 * time.Millisecond
 )
 
-// Remove removes a node from the cluster. A node that is up must hold nothing, except for copies that no other node can
-// have: see Drain. If a node is down, its copies are made elsewhere, but it can't be removed while it is the last one that
-// may have the data of a slot. It may be called on any node.
+// Remove removes a node from the cluster. A live node must be drained first, and may hold only replicas that no other
+// node could take. A down node cannot be removed while it may have the last of a slot's data. Remove works on any node.
 func (n *Plane) Remove(ctx context.Context, id ring.NodeID) error {
 	for {
 		_, err := CallLeader[struct{}](ctx, n, "remove", removeRequest{Node: id})
@@ -53,9 +52,8 @@ type removeRequest struct {
 	Node ring.NodeID `json:"node"`
 }
 
-// handleRemove serves Remove on the leader. A reason to refuse may be over in a moment: a new leader has not heard of all
-// nodes yet, others may just be taking over from a node that has died, a node that is well may report late, or the next
-// leader has no vote yet. So it tries again for a while.
+// handleRemove serves Remove on the leader. It retries briefly, because many refusals are transient: reports may be
+// late, a failover may be in progress, or the next leader may not be a voter yet.
 func (n *Plane) handleRemove(ctx context.Context, _ bus.Peer, req removeRequest) (struct{}, error) {
 	l := n.lead.Load()
 	if l == nil {
@@ -80,9 +78,9 @@ func (n *Plane) handleRemove(ctx context.Context, _ bus.Peer, req removeRequest)
 	}
 }
 
-// awaitLeft returns when Raft does not count on a removed node any more, or after a while. The administrator will stop
-// that node next. If another node is down, the vote of the removed one is needed until then: see State.outvotes. Without
-// it, the others could decide nothing, not even after the node that was down is back.
+// awaitRaftRemoval waits up to removeFor until a node has left Raft's configuration, because the operator will stop it
+// next. If another voter is down, the quorum depends on the removed node until then (State.voterToDemoteFirst), and
+// stopping it early could lose the quorum for good.
 func (l *leadership) awaitLeft(ctx context.Context, id ring.NodeID) {
 	ctx, cancel := context.WithTimeout(ctx, removeFor)
 	defer cancel()
@@ -112,7 +110,7 @@ func (l *leadership) remove(ctx context.Context, id ring.NodeID) error {
 		return err
 	}
 	if id == l.n.Self() {
-		// Who is removed cannot lead. The next leader is asked again.
+		// The leader cannot remove itself. It steps down, and the caller retries on the next leader.
 		if err := l.cons.yield(ctx); err != nil {
 			return fmt.Errorf("%w: %w", errLeads, err)
 		}
@@ -125,7 +123,7 @@ func (l *leadership) remove(ctx context.Context, id ring.NodeID) error {
 	return err
 }
 
-// remove is the changes of Remove.
+// remove returns the changes for Plane.Remove.
 func (s *State) remove(id ring.NodeID) ([]ring.Change, error) {
 	at := s.Map.IndexOf(id)
 	if at == ring.None {
@@ -135,7 +133,8 @@ func (s *State) remove(id ring.NodeID) ([]ring.Change, error) {
 		return nil, errLast
 	}
 	for voter, votes := range s.Voters {
-		// Nobody knows any more which of several removed nodes are down. If one that is well lost its vote before one that is down, the others might be too few to decide anything.
+		// Remove one voter at a time. The health of removed nodes is not tracked, and dropping a live one before a dead
+		// one could lose the quorum.
 		if votes && voter != s.Self && s.Map.IndexOf(voter) == ring.None {
 			return nil, errVotes
 		}
@@ -158,7 +157,7 @@ func (s *State) remove(id ring.NodeID) ([]ring.Change, error) {
 		step := newStep(slot)
 		step.drop.add(at)
 		step.clearNext = slot.Next == at
-		// The copy at a node that is down may be all that is left, when the primary is not there either.
+		// If the primary is down too, this replica may have the last of the data.
 		if slot.IsInSync(at) && !p.nodes[slot.Primary].present {
 			return nil, fmt.Errorf("%w (slot %d)", errPrimary, i)
 		}
@@ -173,8 +172,8 @@ func (s *State) remove(id ring.NodeID) ([]ring.Change, error) {
 	return append(p.setSlots(&steps), ring.RemoveNode{ID: id}), nil
 }
 
-// spares reports whether a slot has as many complete copies as possible without a node that is being drained. There may be
-// no other place for the copy of that node. Nodes that are down or restarting count as places, because they may come back.
+// canSpare reports whether a slot has as many in-sync replicas as it can have without the draining node at. Down and
+// restarting nodes count as possible holders, because they may return.
 func (p *pass) spares(slot *ring.Slot, at ring.Index) bool {
 	complete, places := 0, 0
 	for i := range p.Map.Nodes {
@@ -190,7 +189,7 @@ func (p *pass) spares(slot *ring.Slot, at ring.Index) bool {
 	return p.nodes[slot.Primary].lives && p.placeable(slot.Primary) && complete >= min(p.Replicas, places-1)
 }
 
-// Removed is closed when this node has learned that its cluster has removed it. It gets no lease any more, and its map grows old.
+// Removed is closed when this node learns of its removal. It then gets no more leases or maps.
 func (n *Plane) Removed() <-chan struct{} { return n.removed }
 
 func (n *Plane) isRemoved() bool {
@@ -202,9 +201,8 @@ func (n *Plane) isRemoved() bool {
 	}
 }
 
-// leave notes that the node is not in the map of that epoch, which a leader with a quorum has said. That leader knows
-// every node that was accepted. So even a node that has no map yet, because it was stopped too early, can believe it. The
-// node's own map may be newer than the answer.
+// markRemoved handles a leader's reply that this node is not in the map at epoch. The leader has confirmed its quorum,
+// so even a node without a map can trust it. markRemoved returns false if the local map is newer or disagrees.
 func (n *Plane) leave(epoch uint64) bool {
 	own := n.Map()
 	if epoch < own.Epoch || epoch == own.Epoch && own.IndexOf(n.Self()) != ring.None {
@@ -212,7 +210,7 @@ func (n *Plane) leave(epoch uint64) bool {
 	}
 	n.log.Error("this node was removed from the cluster", "cluster", n.dir.ClusterID(), "epoch", epoch)
 	if err := n.dir.enter(n.dir.ClusterID(), phaseRemoved); err != nil {
-		n.log.Error("removed from the cluster", "err", err) // the next start hears of it again
+		n.log.Error("removed from the cluster", "err", err) // the next start will be told again
 	}
 	n.removeOne.Do(func() { close(n.removed) })
 	return true

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// forgotten waits until a node knows that it was removed, and that it does not lead.
+// awaitRemoved waits until x knows that it was removed, and checks that it serves nothing.
 func forgotten(t *testing.T, x *testNode) {
 	t.Helper()
 	wait(t, "the node to know that it was removed", func() bool {
@@ -24,12 +24,12 @@ func forgotten(t *testing.T, x *testNode) {
 	}
 }
 
-// comesBack has a removed node start again: by itself it is refused, and with an address to join it is a member like any new one.
+// rejoinRemoved checks that a removed node refuses to start without --join, and joins as a new member with it.
 func comesBack(t *testing.T, x *testNode, others ...*testNode) {
 	t.Helper()
 	x.join = nil
 	if err := x.start(); !errors.Is(err, ErrRemoved) {
-		t.Fatalf("started without an address to join it answers %v", err)
+		t.Fatalf("started without an address to join it returned %v", err)
 	}
 	x.join = []string{others[0].addr()}
 	x.mustStart()
@@ -51,7 +51,7 @@ func standbys(t *testing.T) (one *testNode, others []*testNode) {
 	return one, others
 }
 
-// TestRemovedWhileUp: a node that is removed learns of it, whether it led or not.
+// TestRemovedWhileUp checks that both a follower and a leader learn of their removal.
 func TestRemovedWhileUp(t *testing.T) {
 	plainly(t)
 	virtually(t, func(t *testing.T) {
@@ -63,7 +63,7 @@ func TestRemovedWhileUp(t *testing.T) {
 			wait(t, "the leader that is wanted", func() bool {
 				x := leading(all...)
 				if x != nil && leads == (x == one) {
-					_ = x.node.cons.Load().LeadershipTransfer().Error() // asked again where it fails
+					_ = x.node.cons.Load().LeadershipTransfer().Error() // retried on failure
 				}
 				return x != nil && leads != (x == one)
 			})
@@ -83,7 +83,7 @@ func TestRemovedWhileUp(t *testing.T) {
 	})
 }
 
-// TestRemovedWhileDown: a node that was down when it was removed learns of it when it is back, also where its own map does not say so.
+// TestRemovedWhileDown checks that a node learns of its removal on restart, although its own map still lists it.
 func TestRemovedWhileDown(t *testing.T) {
 	virtually(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(context.Background(), 4*patience)
@@ -101,7 +101,7 @@ func TestRemovedWhileDown(t *testing.T) {
 	})
 }
 
-// TestDrainAndRemove: of two nodes each can be drained and removed at once, also the one that leads and alone has a vote.
+// TestDrainAndRemove checks that either of two nodes can be drained and removed, even the sole voter.
 func TestDrainAndRemove(t *testing.T) {
 	plainly(t)
 	virtually(t, func(t *testing.T) {
@@ -122,7 +122,7 @@ func TestDrainAndRemove(t *testing.T) {
 				return m.Counts()[m.IndexOf(id)].Primaries == 0
 			})
 			err := other.node.Remove(ctx, id)
-			for err != nil && later(err) { // on a busy machine
+			for err != nil && later(err) { // can happen on a busy machine
 				err = other.node.Remove(ctx, id)
 			}
 			if err != nil {
@@ -132,7 +132,7 @@ func TestDrainAndRemove(t *testing.T) {
 	})
 }
 
-// later reports whether a node was not removed for what others are still about to do.
+// isTransient reports whether a refused removal is worth retrying.
 func later(err error) bool {
 	return slices.ContainsFunc([]error{errLeads, errPrimary, errCopies}, func(e error) bool { return strings.Contains(err.Error(), e.Error()) })
 }

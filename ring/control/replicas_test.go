@@ -13,16 +13,16 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// syncing makes a test node say that every copy of its slots is complete, and keep what it was told to have been heard.
+// syncing makes a test node report all its replicas as synced, and records its acknowledged reports.
 type syncing struct {
-	node    atomic.Pointer[Plane] // nil until it has started
+	node    atomic.Pointer[Plane] // nil until the node has started
 	mu      sync.Mutex
 	reports []Report
 	leaving bool
 	n       uint64
 }
 
-// with has a node report so.
+// with installs y's callbacks on x.
 func (y *syncing) with(x *testNode) *testNode {
 	x.tune = func(cfg *Config) {
 		cfg.Replicas = 1
@@ -78,7 +78,7 @@ func addTo(sets map[ring.NodeID]SlotSet, id ring.NodeID, slot uint16) {
 	sets[id] = set
 }
 
-// formSyncing is a cluster whose nodes have even shares of the slots, with a complete copy of each.
+// formSyncing starts a cluster with evenly spread slots, each with one in-sync replica.
 func formSyncing(t *testing.T, n int) ([]*testNode, []*syncing) {
 	t.Helper()
 	var nodes []*testNode
@@ -94,12 +94,12 @@ func formSyncing(t *testing.T, n int) ([]*testNode, []*syncing) {
 	}
 	ready(t, nodes...)
 	settled(t, nodes...)
-	// Both at once: slots get a copy where they are going before they go, so that all have one long before all have moved.
-	wait(t, "even shares, and a complete copy of every slot", func() bool { return spread(nodes) && complete(nodes[0].node.Map()) })
+	// Wait for both conditions: slots are replicated to their target long before all have moved.
+	wait(t, "even shares, and an in-sync replica of every slot", func() bool { return spread(nodes) && complete(nodes[0].node.Map()) })
 	return nodes, says
 }
 
-// spread reports whether every node is primary of its share of the slots, to 5%, by its own map.
+// spread reports whether each node is within 5% of its share of primary slots, according to its own map.
 func spread(nodes []*testNode) bool {
 	fair := ring.Slots / len(nodes)
 	for _, x := range nodes {
@@ -119,8 +119,7 @@ func complete(m *ring.Map) bool {
 	return true
 }
 
-// TestFailover: the slots of a node that dies have another primary within about a NodeTimeout, and those of a node that starts anew at
-// once; both have complete copies again afterwards.
+// TestFailover checks that the slots of a crashed or restarted node fail over and are replicated again.
 func TestFailover(t *testing.T) {
 	virtually(t, func(t *testing.T) {
 		nodes, says := formSyncing(t, 3)
@@ -145,17 +144,17 @@ func TestFailover(t *testing.T) {
 		for i := range after.Slots {
 			old, now := &before.Slots[i], &after.Slots[i]
 			if before.ID(old.Primary) == id && after.ID(now.Primary) != before.ID(old.Replicas[0]) && now.Fresh {
-				t.Fatalf("slot %d begins anew, and %s had a complete copy", i, before.ID(old.Replicas[0]).Short())
+				t.Fatalf("slot %d restarts empty, and %s had an in-sync replica", i, before.ID(old.Replicas[0]).Short())
 			}
 		}
 		deads.start(dead)
 		ready(t, dead)
-		wait(t, "complete copies", func() bool { return complete(rest[0].node.Map()) })
+		wait(t, "in-sync replicas", func() bool { return complete(rest[0].node.Map()) })
 		if got := rest[0].node.Map(); got.Nodes[got.IndexOf(id)].Incarnation != dead.node.dir.Incarnation() {
 			t.Errorf("the map has incarnation %d", got.Nodes[got.IndexOf(id)].Incarnation)
 		}
 
-		// Now its process ends, and the next one is there before anybody has missed it.
+		// Restart the node before its failure is detected.
 		had := dead.node.Map().Epoch
 		dead.kill()
 		deads.start(dead)
@@ -169,11 +168,11 @@ func TestFailover(t *testing.T) {
 				t.Fatalf("slot %d is still served by the node, which has lost it", i)
 			}
 		}
-		wait(t, "complete copies again", func() bool { return complete(rest[0].node.Map()) })
+		wait(t, "in-sync replicas again", func() bool { return complete(rest[0].node.Map()) })
 	})
 }
 
-// TestHeard: a node is told of its reports, in order, once each, and only with a lease.
+// TestOnReportAcked checks that reports are acknowledged in order and at most once.
 func TestHeard(t *testing.T) {
 	virtually(t, func(t *testing.T) {
 		_, says := formSyncing(t, 2)
@@ -198,8 +197,7 @@ func TestHeard(t *testing.T) {
 	})
 }
 
-// TestLeaving: a node that says so hands over what others have, and the view tells it when nothing is left; Failover does the same for
-// a node that stays.
+// TestLeaving checks that Failover and Report.Leaving hand off a node's slots, and that the view shows completion.
 func TestLeaving(t *testing.T) {
 	plainly(t)
 	virtually(t, func(t *testing.T) {
@@ -231,7 +229,7 @@ func TestLeaving(t *testing.T) {
 	})
 }
 
-// TestDrain: a node that is drained hands over all that it is primary of, keys or none, and stays so until the mark is taken away.
+// TestDrain checks that a draining node hands off all its slots, and gets none until the mark is cleared.
 func TestDrain(t *testing.T) {
 	virtually(t, func(t *testing.T) {
 		nodes, _ := formSyncing(t, 3)
@@ -246,7 +244,7 @@ func TestDrain(t *testing.T) {
 			v := nodes[0].node.View().Nodes[id]
 			return v.State == StateDraining && v.ToHandOver == 0 && nodes[1].slots() == 0 && complete(nodes[0].node.Map())
 		}
-		wait(t, "all slots elsewhere, each with a copy", done)
+		wait(t, "all slots elsewhere, each with a replica", done)
 		if h, err = nodes[1].node.Drain(ctx, id, true); err != nil || h != (Handover{}) {
 			t.Errorf("again: %+v, %v", h, err)
 		}
@@ -268,7 +266,7 @@ func TestDrain(t *testing.T) {
 	})
 }
 
-// TestDrainWithoutCopies: where nobody else has a node's slots in sync nothing is changed.
+// TestDrainWithoutReplicas checks that Drain changes nothing if some slots have no in-sync replica.
 func TestDrainWithoutCopies(t *testing.T) {
 	s := State{Map: ring.NewMap(), Nodes: map[ring.NodeID]Liveness{}, NodeTimeout: time.Second, Now: time.Hour}
 	s.Map.Epoch, s.Map.ClusterID = 3, "x"
@@ -302,7 +300,7 @@ func TestDrainWithoutCopies(t *testing.T) {
 	}
 }
 
-// TestOldCopyOfADirectory: a node whose directory was put back from a copy gets no lease, and is told why.
+// TestOldCopyOfADirectory checks that a node with an outdated incarnation gets an error instead of a lease.
 func TestOldCopyOfADirectory(t *testing.T) {
 	l := &leadership{n: &Plane{}}
 	m, err := ring.NewMap().Apply(ring.AddNode{Node: ring.Node{ID: id("a"), Addr: "h:7000", Bus: "h:17000", Weight: 1, Incarnation: 7}})
@@ -314,12 +312,11 @@ func TestOldCopyOfADirectory(t *testing.T) {
 	node.Incarnation = 6
 	_, err = l.lease(context.Background(), leaseRequest{Node: node})
 	if err == nil || errors.Is(err, errNotMember) {
-		t.Errorf("it is answered %v", err)
+		t.Errorf("it got %v", err)
 	}
 }
 
-// TestOvertakenReports: what a request says that was long on its way counts for nothing once a later one has come, nor do claims that
-// were made to another leader.
+// TestStaleReports checks that the leader ignores reordered requests, and Report.Synced addressed to another term.
 func TestOvertakenReports(t *testing.T) {
 	l := &leadership{n: &Plane{}, term: 4, events: make(chan struct{}, 1)}
 	l.n.cfg.NodeTimeout = time.Second
@@ -336,7 +333,7 @@ func TestOvertakenReports(t *testing.T) {
 	}{
 		{1, 1, 0, true, false},
 		{1, 2, 4, true, true},
-		{1, 2, 4, true, true}, // the same once more, over another connection
+		{1, 2, 4, true, true}, // a duplicate over another connection
 		{1, 1, 4, false, true},
 		{1, 4, 3, true, false},
 		{1, 3, 4, false, false},
@@ -356,7 +353,7 @@ func TestOvertakenReports(t *testing.T) {
 	}
 }
 
-// TestDeafNode: a node that is heard and hears nothing is not alive by asking; once it hears an answer its next request counts.
+// TestOneWayPartition checks that a node's requests count only while it receives the replies.
 func TestDeafNode(t *testing.T) {
 	l := &leadership{n: &Plane{}, term: 4, events: make(chan struct{}, 1)}
 	l.n.cfg.NodeTimeout = time.Second
@@ -365,15 +362,15 @@ func TestDeafNode(t *testing.T) {
 		inc, number, answered, by uint64
 		counts                    bool
 	}{
-		{1, 7, 6, 3, false}, // it has heard the leader before this one
+		{1, 7, 6, 3, false}, // the last reply came from the previous leader
 		{1, 8, 7, 4, true},
 		{1, 9, 8, 4, true},
-		{1, 10, 8, 4, false}, // the answer to 9 is lost
-		{1, 9, 8, 4, true},   // the network has brought it once more
+		{1, 10, 8, 4, false}, // the reply to 9 was lost
+		{1, 9, 8, 4, true},   // a duplicate of 9
 		{1, 11, 8, 4, false},
-		{1, 12, 11, 4, true}, // it has heard that 11 did not count
+		{1, 12, 11, 4, true}, // the reply to 11 arrived
 		{1, 13, 12, 5, false},
-		{2, 1, 0, 0, false}, // another process
+		{2, 1, 0, 0, false}, // a new incarnation
 		{2, 2, 1, 4, true},
 		{2, 3, 1, 4, false},
 	} {

@@ -15,18 +15,17 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// Settings of the whole cluster. Each is a name and a text, and the empty text is its default. Each node has a flag for it (Config.Settings), and reports that to the leader:
-//
-//	the map does not have the setting   the flag of each node counts there
-//	all nodes have the same new flag    the map says that from then on
-//	their flags differ                  what the map says goes on; if it says nothing, it says the default from then on
-//	SetSetting                          the map says it, whatever the flags are
+// A cluster-wide setting is a named string that defaults to "". Each node reports its flag (Config.Settings):
+//   - While the map lacks the setting, each node uses its own flag.
+//   - When all flags change to the same new value, the map stores that value.
+//   - While the flags differ, the map keeps its value, or stores the default if it has none.
+//   - SetSetting stores a value regardless of the flags.
 //
 // So a cluster that never uses a setting keeps a map that older versions can read.
 
 var errNoSettings = errors.New("control: some nodes are of an older version, which does not have this setting")
 
-// Setting is the value that counts for a setting of the whole cluster.
+// Setting returns the effective value of a cluster-wide setting.
 func (n *Plane) Setting(name string) string {
 	if s, found := n.Map().Setting(name); found {
 		return s.Value
@@ -34,7 +33,6 @@ func (n *Plane) Setting(name string) string {
 	return n.cfg.Settings[name]
 }
 
-// validateFlags checks the flags that a node has for settings of the whole cluster.
 func validateFlags(flags map[string]string) error {
 	if len(flags) > ring.MaxSettings {
 		return fmt.Errorf("%d settings, at most %d", len(flags), ring.MaxSettings)
@@ -47,7 +45,7 @@ func validateFlags(flags map[string]string) error {
 	return nil
 }
 
-// flags returns the flags of all nodes that have been heard of.
+// flags returns the flags of all nodes that have reported.
 func (s *State) flags() (heard []map[string]string) {
 	for i := range s.Map.Nodes {
 		id := s.Map.Nodes[i].ID
@@ -60,7 +58,7 @@ func (s *State) flags() (heard []map[string]string) {
 	return heard
 }
 
-// agreeSettings writes settings into the map when the flags of the nodes call for that.
+// reconcileSettings returns the changes to stored settings that the nodes' flags require.
 func (s *State) agreeSettings() (changes []ring.Change) {
 	if s.Level < feature.ClusterSettings {
 		return nil
@@ -102,19 +100,18 @@ type settingRequest struct {
 	Value string `json:"value"`
 }
 
-// mapOf names a map.
 type mapOf struct {
 	Epoch uint64 `json:"epoch"`
 }
 
-// SetSetting changes a setting of the whole cluster. It may be called on any node. When it returns, the subscribers of all nodes have had a map with the new value. A node
-// that does not say so is waited for until it counts as down, and for NodeTimeout at most: it gets the map with its next lease.
+// SetSetting changes a cluster-wide setting, and waits until every node has delivered the new map to its subscribers.
+// It waits at most NodeTimeout for a silent node, which gets the map with its next lease. It works on any node.
 func (n *Plane) SetSetting(ctx context.Context, name, value string) error {
 	if v := n.View(); v.Leader != "" && v.Level < feature.ClusterSettings {
 		if value == n.Setting(name) {
 			return nil
 		}
-		return errNoSettings // the leader may not know the call
+		return errNoSettings // an older leader may not have this RPC
 	}
 	agreed, err := callSoon[mapOf](ctx, n, "setting", settingRequest{name, value})
 	if err != nil {
@@ -123,7 +120,7 @@ func (n *Plane) SetSetting(ctx context.Context, name, value string) error {
 	return n.awaitAllFollowed(ctx, agreed)
 }
 
-// awaitAllFollowed returns when the subscribers of all nodes have had a map, within the limits that SetSetting names.
+// awaitAllDelivered waits until all nodes have delivered a map to their subscribers, with SetSetting's limits.
 func (n *Plane) awaitAllFollowed(ctx context.Context, agreed mapOf) error {
 	if _, err := n.handleFollowed(ctx, bus.Peer{}, agreed); err != nil {
 		return err
@@ -136,7 +133,7 @@ func (n *Plane) awaitAllFollowed(ctx context.Context, agreed mapOf) error {
 	return nil
 }
 
-// awaitFollowed returns when the subscribers of a node have had a map, when that node is down, or when ctx ends.
+// awaitDelivered waits until a node has delivered map m to its subscribers, the node is down, or ctx ends.
 func (n *Plane) awaitFollowed(ctx context.Context, id ring.NodeID, m mapOf) {
 	const again = 50 * time.Millisecond
 	for id != n.Self() && n.View().StateOf(id, n.Self()) != StateDown {
@@ -151,17 +148,17 @@ func (n *Plane) awaitFollowed(ctx context.Context, id ring.NodeID, m mapOf) {
 	}
 }
 
-// handleFollowed answers when the subscribers of this node have had a map.
+// handleDelivered replies once this node has delivered map m to its subscribers.
 func (n *Plane) handleFollowed(ctx context.Context, _ bus.Peer, m mapOf) (mapOf, error) {
 	ctx, cancel := context.WithTimeout(ctx, followTimeouts*n.cfg.NodeTimeout)
 	defer cancel()
 	return m, await(ctx, func() bool { return n.followed.Load() >= m.Epoch })
 }
 
-// followTimeouts is how long a node waits for a map that the leader has committed, in multiples of NodeTimeout.
+// deliveryTimeouts is how many NodeTimeouts a node waits for a committed map.
 const followTimeouts = 5
 
-// await returns nil as soon as something is so, or the error of ctx.
+// await polls until cond is true or ctx ends.
 func await(ctx context.Context, so func() bool) error {
 	for !so() {
 		select {

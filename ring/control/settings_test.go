@@ -10,7 +10,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// TestAgreeSettings holds when flags count.
+// TestReconcileSettings checks when the nodes' flags change the stored settings.
 func TestAgreeSettings(t *testing.T) {
 	t.Parallel()
 	const silent = "?"
@@ -18,7 +18,7 @@ func TestAgreeSettings(t *testing.T) {
 	for _, tc := range []struct {
 		name      string
 		level     int
-		flags     []string // the leader's first
+		flags     []string // the leader's flag comes first
 		was, want []ring.Setting
 	}{
 		{"nobody has a flag", feature.ClusterSettings, []string{"", ""}, nil, nil},
@@ -55,7 +55,7 @@ func TestAgreeSettings(t *testing.T) {
 	}
 }
 
-// TestSettingsKeepOldNodesOut holds that a node can't be a member if it could not read the map.
+// TestSettingsKeepOldNodesOut checks that a node that could not decode the map is refused.
 func TestSettingsKeepOldNodesOut(t *testing.T) {
 	t.Parallel()
 	n, m := &Plane{}, ring.NewMap()

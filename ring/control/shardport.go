@@ -9,14 +9,12 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// Shard ports (see docs/design.md) are newer than some clusters. The clients of such a cluster may reach only the ports
-// that they know, because of a firewall. So a cluster that was founded by a version without shard ports does not name any
-// by itself. Each member knows which kind its cluster is.
+// A cluster bootstrapped by a version without shard ports (see docs/design.md) does not advertise them by default,
+// because a firewall may block the new ports. Each member stores which kind of cluster it is in.
 
-// NamesShardPorts reports whether clients of the node's cluster are told of shard ports that nobody has set.
+// AdvertisesShardPorts reports whether the cluster advertises default shard ports to clients.
 func (d *Dir) NamesShardPorts() bool { return d.cluster.Load().ShardPorts }
 
-// setShardPorts notes it.
 func (d *Dir) setShardPorts(named bool) error {
 	d.entering.Lock()
 	defer d.entering.Unlock()
@@ -28,12 +26,11 @@ func (d *Dir) setShardPorts(named bool) error {
 	return d.setCluster(cs)
 }
 
-// PeerNeeds reports whether another node of the cluster was last seen at that host, with that port for its clients or its
-// bus.
+// PeerUsesPort reports whether host and port are the last known client or bus address of another member.
 func (d *Dir) PeerNeeds(host string, port int) bool {
 	var peers map[ring.NodeID]string
 	if _, err := d.read(peersFile, &peers); err != nil {
-		return false // the start fails by it
+		return false // Start reports the error
 	}
 	for _, addr := range peers {
 		at, text, _ := net.SplitHostPort(addr)
@@ -44,13 +41,13 @@ func (d *Dir) PeerNeeds(host string, port int) bool {
 	return false
 }
 
-// shardPorts knows the shard ports of all nodes, which are also in a file. A node that starts names them before a leader
-// has told it, because some clients ask only once.
+// shardPorts persists all nodes' shard ports, so that a starting node can advertise them before it reaches the leader.
+// Some clients ask only once.
 type shardPorts struct {
 	saved atomic.Pointer[map[ring.NodeID]int]
 }
 
-// load has the node's first View name them.
+// load seeds the node's first View with the saved ports.
 func (p *shardPorts) load(n *Plane) error {
 	saved := map[ring.NodeID]int{}
 	if _, err := n.dir.read(shardsFile, &saved); err != nil {
@@ -67,16 +64,17 @@ func (p *shardPorts) load(n *Plane) error {
 	return nil
 }
 
-// news reports whether the leader says anything that the data directory does not know.
+// changed reports whether v differs from the saved state.
 func (p *shardPorts) news(n *Plane, v *View) bool {
 	return v.ShardPorts && !n.dir.NamesShardPorts() || !maps.Equal(v.shardPorts(), *p.saved.Load())
 }
 
-// save notes in the data directory what the leader has said. Whoever joined the cluster with a version that knew of no shard ports learns of them here.
+// save persists the ports in the current View. A node that joined with an older version learns here that the cluster
+// advertises them.
 func (p *shardPorts) save(n *Plane) error {
 	v := n.View()
 	if v.Leader == "" {
-		return nil // nobody has said anything
+		return nil // no view from a leader yet
 	}
 	if v.ShardPorts {
 		if err := n.dir.setShardPorts(true); err != nil {
@@ -94,7 +92,6 @@ func (p *shardPorts) save(n *Plane) error {
 	return err
 }
 
-// shardPorts are those of the nodes that have one.
 func (v *View) shardPorts() map[ring.NodeID]int {
 	ports := make(map[ring.NodeID]int, len(v.Nodes))
 	for id, node := range v.Nodes {

@@ -10,7 +10,6 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// assumes has a node say that it has a shard port which nobody has set.
 func (x *testNode) assumes() *testNode {
 	x.tune = func(c *Config) {
 		c.Report = func() Report {
@@ -22,7 +21,7 @@ func (x *testNode) assumes() *testNode {
 	return x.mustStart()
 }
 
-// TestShardPortsOfOldClusters: a firewall may let the clients of a cluster that is older than shard ports through to the ports alone that they know.
+// TestShardPortsOfOldClusters checks that a cluster that predates shard ports does not advertise default ones.
 func TestShardPortsOfOldClusters(t *testing.T) {
 	for name, old := range map[string]bool{"with shard ports": false, "without": true} {
 		t.Run(name, func(t *testing.T) {
@@ -54,7 +53,7 @@ func TestShardPortsOfOldClusters(t *testing.T) {
 				if old {
 					return
 				}
-				// It may have joined before it was upgraded.
+				// Simulate a node that joined before it was upgraded.
 				b.stop()
 				asBefore(t, b)
 				b.mustStart()
@@ -66,7 +65,7 @@ func TestShardPortsOfOldClusters(t *testing.T) {
 	}
 }
 
-// asBefore has the directory of a node that is stopped be as a version without shard ports leaves it.
+// downgradeDir rewrites a stopped node's directory as a version without shard ports would.
 func asBefore(t *testing.T, x *testNode) {
 	t.Helper()
 	path := filepath.Join(x.dir, clusterFile)
@@ -87,7 +86,8 @@ func asBefore(t *testing.T, x *testNode) {
 	}
 }
 
-// TestShardPortsOutliveTheirLeader: clients ask for the map when a node has died. A leader that has not heard from the others yet goes by the word of the last one.
+// TestShardPortsOutliveTheirLeader checks that a new leader keeps the previous ports until nodes report, because
+// clients fetch the map right after a failure.
 func TestShardPortsOutliveTheirLeader(t *testing.T) {
 	a, b, c := id("a"), id("b"), id("c")
 	m, err := ring.NewMap().Apply(ring.Form{ClusterID: "c"},
@@ -110,7 +110,7 @@ func TestShardPortsOutliveTheirLeader(t *testing.T) {
 	}
 }
 
-// TestShardPortsAtTheStart: a node names the shard ports that it knew before any leader has answered it.
+// TestShardPortsAtTheStart checks that a node advertises the saved shard ports before it reaches a leader.
 func TestShardPortsAtTheStart(t *testing.T) {
 	virtually(t, func(t *testing.T) {
 		a := newTestNode(t).assumes()

@@ -12,7 +12,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// simStep is the time between two looks at a simulated cluster. A node asks for a lease at every second one, as real ones do.
+// simStep is the simulation's time step. Nodes renew their leases every second step, at the real rate.
 const simStep = 125 * time.Millisecond
 
 // simSlots are the slots of a simulated cluster that are written to.
@@ -22,45 +22,45 @@ var simSlots = []uint16{0, 1, 2, 777, 4000, 5461, 8191, 9999, 12000, 16383}
 type simNode struct {
 	id       ring.NodeID
 	inc      uint64
-	runs     bool // a process is there
+	runs     bool // the process exists
 	stopped  bool // SIGSTOP
-	cut      bool // from everybody
+	cut      bool // isolated from all other nodes
 	leaving  bool
 	relieved bool
 	warming  bool
-	since    time.Duration // when it began to leave
-	ends     time.Duration // when it will end, as it has been told that it may; 0 = not at all
-	told     time.Duration // when that was
+	since    time.Duration // when the shutdown began
+	ends     time.Duration // scheduled exit after approval, or 0
+	told     time.Duration // when the exit was approved
 	crashed  time.Duration
-	every    time.Duration // it asks once in so many steps
-	addr     string        // where it is by now; "" = where the map has it
-	replicas *int          // copies of each slot by its settings; nil = it does not tell
-	seen     time.Duration // when gossip last had to do with it
+	every    time.Duration // steps between lease requests
+	addr     string        // new address, or "" for the one in the map
+	replicas *int          // the --replicas flag; nil if not reported
+	seen     time.Duration // when gossip last reached the node
 
-	m      *ring.Map     // that it knows
-	lease  time.Duration // until when it may serve by m
+	m      *ring.Map     // the node's own map
+	lease  time.Duration // lease expiry
 	data   map[uint16]int
-	heldAt map[uint16]uint64             // slots that it has released, by the epoch of the map
-	claims map[ring.NodeID]SlotSet       // copies that it waits for, beside those of the map
-	heard  map[ring.NodeID]time.Duration // when it last had to do with other nodes
-	links  map[ring.NodeID]uint64        // the incarnations that it is connected to
+	heldAt map[uint16]uint64             // the last Fresh term for which each slot was cleared
+	claims map[ring.NodeID]SlotSet       // replicas reported as synced, which writes also wait for
+	heard  map[ring.NodeID]time.Duration // last contact with each peer
+	links  map[ring.NodeID]uint64        // incarnation of each connected peer
 }
 
 func (x *simNode) on() bool { return x.runs && !x.stopped && !x.cut }
 
-// sim is a cluster whose nodes do what real ones promise: a primary serves only with a lease, acknowledges a write when all copies that
-// it waits for have it, and says truthfully what it knows. A network is cut at a node, or not at all.
+// sim models the nodes' contract: a primary serves only with a lease, acknowledges a write once all awaited replicas
+// have it, and reports truthfully. A partition always isolates a single node.
 type sim struct {
 	*script
 	simLapses
 	nodes  map[ring.NodeID]*simNode
 	wanted wanted
 	leader *simNode
-	slow   int            // steps in which the leader does not get to deciding
-	gossip time.Duration  // how long gossip takes to give a silent node up
-	filled time.Duration  // until then no copy of a slot with keys is complete that is not so yet
-	lost   time.Duration  // since when there is no leader that a majority follows
-	slots  []uint16       // that are written to
+	slow   int            // steps for which the controller is stalled
+	gossip time.Duration  // gossip's failure detection time
+	filled time.Duration  // no full sync of a non-empty slot completes before this
+	lost   time.Duration  // when the leader was lost; negative while there is one
+	slots  []uint16       // slots that clients write to
 	acked  map[uint16]int // the last acknowledged write
 	writes int
 	log    []string
@@ -94,7 +94,7 @@ func (s *sim) elect(n *simNode) {
 	s.leader, s.Self, s.LeaderSince, s.lapses = n, n.id, s.Now, s.inherited()
 	s.Nodes, s.wanted, s.Want, s.WantCopies = map[ring.NodeID]Liveness{}, newWanted(), nil, nil
 	for slot := range s.since {
-		s.since[slot] = s.Map.Epoch // a new leader does not know since when
+		s.since[slot] = s.Map.Epoch // a new leader does not know when handoffs began
 	}
 }
 
@@ -102,7 +102,7 @@ func (s *sim) sorted() []*simNode {
 	return slices.SortedFunc(maps.Values(s.nodes), func(a, b *simNode) int { return strings.Compare(string(a.id), string(b.id)) })
 }
 
-// lead finds a leader where there is none that can be reached: half a NodeTimeout later, the first node with a majority.
+// lead reports whether there is a leader. With a quorum, it elects one half a NodeTimeout after the last was lost.
 func (s *sim) lead() bool {
 	if s.leader != nil && s.leader.on() && s.majority() {
 		s.lost = -1
@@ -139,7 +139,7 @@ func (s *sim) majority() bool {
 	return 2*on > all
 }
 
-// step lets time pass.
+// step advances the simulation by simStep.
 func (s *sim) step() error {
 	s.Now += simStep
 	led := s.lead()
@@ -185,7 +185,7 @@ func (s *sim) step() error {
 	return nil
 }
 
-// work is what a node does by itself: it serves, and follows its streams.
+// work makes n execute and replicate one write on each slot that it serves.
 func (s *sim) work(n *simNode) {
 	self := n.m.IndexOf(n.id)
 	for _, o := range s.nodes {
@@ -199,7 +199,7 @@ func (s *sim) work(n *simNode) {
 			continue
 		}
 		if e.Fresh && n.heldAt[slot] != e.Epoch {
-			n.heldAt[slot] = e.Epoch // the term has begun
+			n.heldAt[slot] = e.Epoch // a Fresh term starts empty
 			delete(n.data, slot)
 		}
 		if n.lease <= s.Now || e.Next != ring.None {
@@ -227,14 +227,13 @@ func (s *sim) work(n *simNode) {
 	}
 }
 
-// copyOf reports whether o has a live copy of a slot of n.
+// replicates reports whether o is an up-to-date replica of n's slot.
 func (s *sim) copyOf(o, n *simNode, slot uint16) bool {
 	at := o.m.IndexOf(o.id)
 	e := &o.m.Slots[slot]
 	return o.m.ID(e.Primary) == n.id && e.Epoch == n.m.Slots[slot].Epoch && at != ring.None && e.ReplicaAt(at) >= 0 && o.data[slot] == n.data[slot]
 }
 
-// asksFor has a node ask for a lease, and take what it is answered.
 func (s *sim) asksFor(n *simNode) {
 	at := s.Map.IndexOf(n.id)
 	if at == ring.None {
@@ -252,13 +251,13 @@ func (s *sim) asksFor(n *simNode) {
 	if granted {
 		l.GrantedUntil = s.Now + leaseFor(s.NodeTimeout)
 		n.lease = l.GrantedUntil
-		n.claims = r.Synced // it has been heard: claims that it did not make are over, where the map does not have the copies in sync
+		n.claims = r.Synced // the report is acknowledged, so earlier ones no longer apply
 	}
 	s.Nodes[n.id] = l
 	n.m = s.Map
 }
 
-// reportOf is what a node says, and makes its copies elsewhere complete where it may.
+// reportOf builds n's report, and completes the full syncs that are possible now.
 func (s *sim) reportOf(n *simNode) *Report {
 	r := &Report{
 		Epoch: n.m.Epoch, CopiesEpoch: n.m.Epoch, Leaving: n.leaving, Relieved: n.relieved, Warming: n.warming, MayEnd: n.ends > 0,
@@ -269,7 +268,7 @@ func (s *sim) reportOf(n *simNode) *Report {
 	}
 	self := n.m.IndexOf(n.id)
 	if self == ring.None || n.m.Nodes[self].Incarnation != n.inc {
-		return r // by a map that speaks of an earlier process a node has no streams: it would sync nothing over complete copies
+		return r // no replication until the map has this incarnation, or it would wipe good replicas
 	}
 	peers := make([]*simNode, len(n.m.Nodes))
 	synced, behind := make([]SlotSet, len(peers)), make([]SlotSet, len(peers))
@@ -320,7 +319,7 @@ func (s *sim) reportOf(n *simNode) *Report {
 	return r
 }
 
-// check holds what must never be decided.
+// check verifies the safety of proposed changes.
 func (s *sim) check(changes []ring.Change) error {
 	for _, c := range changes {
 		set, ok := c.(ring.SetSlots)
@@ -348,7 +347,7 @@ func (s *sim) check(changes []ring.Change) error {
 	return nil
 }
 
-// released reports whether the node itself has let go of the slots.
+// released reports whether from has seen the handoff of all slots in set.
 func (s *sim) released(from *simNode, set *ring.SetSlots) bool {
 	for _, r := range set.Slots {
 		for i := int(r.Start); i <= int(r.End); i++ {
@@ -360,7 +359,7 @@ func (s *sim) released(from *simNode, set *ring.SetSlots) bool {
 	return true
 }
 
-// processOf reports whether the process that the map speaks of is there, with its memory.
+// processOf reports whether n is running the incarnation in the map, and so has its data.
 func (s *sim) processOf(n *simNode) bool {
 	return n.runs && n.inc == s.Map.Node(s.Map.IndexOf(n.id)).Incarnation
 }
@@ -392,7 +391,7 @@ func (s *sim) checkPrimary(slot uint16, set *ring.SetSlots) error {
 		n := s.nodes[s.Map.ID(i)]
 		said := s.Nodes[n.id].Describes
 		if said != nil && said.Incarnation > s.Map.Nodes[i].Incarnation {
-			continue // it has started anew
+			continue // restarted, so its data is lost
 		}
 		if last := max(s.Nodes[n.id].LastAsked, s.LeaderSince); s.LostSlotsAfter < 0 || s.Now-last <= s.LostSlotsAfter {
 			return fmt.Errorf("given up, and %s may come back: it was heard %v ago", name(n.id), s.Now-last)
@@ -402,7 +401,7 @@ func (s *sim) checkPrimary(slot uint16, set *ring.SetSlots) error {
 	return nil
 }
 
-// checkLeases holds that no slot has two nodes that may serve it.
+// checkLeases checks that at most one node may serve each slot.
 func (s *sim) checkLeases() error {
 	nodes := s.sorted()
 	for _, slot := range s.slots {
@@ -420,7 +419,7 @@ func (s *sim) checkLeases() error {
 	return nil
 }
 
-// checkSettled holds that all slots are served, with as many complete copies as there can be, and that neighbours are together.
+// checkSettled checks that all slots are served and fully replicated, and that the map is not fragmented.
 func (s *sim) checkSettled() error {
 	if n := ranges(s.Map); n > 100*len(s.Map.Nodes) {
 		return fmt.Errorf("%v: the slots of %d nodes are in %d ranges", s.Now, len(s.Map.Nodes), n)
@@ -434,27 +433,29 @@ func (s *sim) checkSettled() error {
 			return fmt.Errorf("%v: slot %d is not served: %s", s.Now, i, showSlot(s.Map, i))
 		}
 		if want := min(s.Replicas, len(s.nodes)-1); int(e.ReplicaCount) != want || e.InSync != 1<<want-1 {
-			return fmt.Errorf("%v: slot %d has not %d complete copies: %s", s.Now, i, want, showSlot(s.Map, i))
+			return fmt.Errorf("%v: slot %d has not %d in-sync replicas: %s", s.Now, i, want, showSlot(s.Map, i))
 		}
 	}
 	return nil
 }
 
-// simScript is the commands of a script that begins with "cluster". Time passes in run alone; what is decided meanwhile is printed.
+// simScript runs the scripts that begin with "cluster". Time passes only in run and quiet.
 //
-//	cluster REPLICAS a b:zone=z ...   these nodes, all started; a leads, and has all slots; simSlots are written to
-//	crash|start|stop|cont|cut|heal|leave NODE   stop and cont are the signals; leave is what a node says that is told to stop
-//	quit NODE [500ms]                 a node that leaves ends if it may, after a time, else prints how many slots it is the last to have
-//	lost 10s                          LostSlotsAfter
-//	gossip 2s                         how long gossip takes to give a silent node up; without it, it does so at once
-//	lead b                            another node leads
-//	run 5s                            time passes
-//	quiet 5s                          the same, and prints nothing but who is primary of how many slots
-//	settled                           all slots are served, and all copies in sync
-//	rebalance 0-9=b:ac 10=c           a rebalance begins: slots, and their primaries and copies
-//	cancel a                          it is cancelled
-//	progress                          how far it is
-//	slot N                            prints a slot
+//	cluster REPLICAS a b:zone=z ...  starts the nodes; a leads and has all slots; clients write to simSlots
+//	crash|start|stop|cont NODE       controls the process; stop and cont are SIGSTOP and SIGCONT
+//	cut|heal NODE                    starts or ends a partition
+//	leave NODE                       starts a graceful shutdown
+//	quit NODE [500ms]                exits after the delay if approved; prints the slots that still need the node
+//	lost 10s                         sets LostSlotsAfter
+//	gossip 2s                        sets gossip's failure detection time; the default is 0
+//	lead b                           changes the leader
+//	run 5s                           advances time and prints the decisions
+//	quiet 5s                         advances time and prints the slot counts
+//	settled                          checks that all slots are served and replicated
+//	rebalance 0-9=b:ac 10=c          starts a rebalance with goals SLOTS=PRIMARY:REPLICAS
+//	cancel a                         cancels the rebalance
+//	progress                         prints the rebalance's progress
+//	slot N                           prints a slot
 type simScript struct{ s *sim }
 
 func (x *simScript) run(args []string) (out []string, err error) {
@@ -516,7 +517,7 @@ func (x *simScript) run(args []string) (out []string, err error) {
 	return nil, s.event(cmd, s.nodes[id(args[0])])
 }
 
-// quit has a node that leaves end after a time, if the leader says that it may.
+// quit schedules a leaving node's exit if the leader approves it.
 func (s *sim) quit(n *simNode, after time.Duration) (left int, err error) {
 	if s.leader == nil || !n.on() || n.ends > 0 {
 		return -1, nil
@@ -533,7 +534,7 @@ func (s *sim) quit(n *simNode, after time.Duration) (left int, err error) {
 	return 0, err
 }
 
-// end ends a node that may: nobody but those who crash lose what was acknowledged then.
+// end exits an approved node, and checks that no acknowledged write is lost with it.
 func (s *sim) end(n *simNode) error {
 	for _, slot := range s.slots {
 		e := &s.Map.Slots[slot]
@@ -545,8 +546,7 @@ func (s *sim) end(n *simNode) error {
 	return nil
 }
 
-// elsewhere reports whether another node has a write, or had it until a moment before n was told that it may end: it had not missed a request for a
-// lease then.
+// elsewhere reports whether another node has the write, or crashed too shortly before n's approval to be noticed.
 func (s *sim) elsewhere(n *simNode, slot uint16, write int) bool {
 	for _, o := range s.nodes {
 		if o != n && (o.runs && o.data[slot] >= write || n.told-o.crashed <= s.NodeTimeout*livesFor/8) {

@@ -7,10 +7,9 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// copySet is a small set of nodes: places in State.Map, ring.None beyond the last. It is comparable.
+// replicaSet is a comparable set of node indexes, padded with ring.None.
 type copySet [ring.MaxReplicas]ring.Index
 
-// noCopies is the empty copySet.
 var noCopies = func() (c copySet) {
 	for k := range c {
 		c[k] = ring.None
@@ -18,7 +17,7 @@ var noCopies = func() (c copySet) {
 	return c
 }()
 
-// add puts a node into the set. There is room: a slot has no more replicas than the set has places.
+// add inserts a node. The set has capacity for all replicas of a slot.
 func (c *copySet) add(i ring.Index) {
 	if k := slices.Index(c[:], ring.None); k >= 0 && !c.has(i) {
 		c[k] = i
@@ -27,7 +26,6 @@ func (c *copySet) add(i ring.Index) {
 
 func (c *copySet) has(i ring.Index) bool { return slices.Contains(c[:], i) }
 
-// without is the set without a node.
 func (c *copySet) without(i ring.Index) copySet {
 	rest := noCopies
 	for _, k := range c {
@@ -46,7 +44,7 @@ func (c *copySet) len() int {
 	return n
 }
 
-// slotStep is what one slot needs, as a ring.SetSlots that many slots may have in common.
+// slotStep is the change for one slot. Slots with equal steps share one ring.SetSlots.
 type slotStep struct {
 	from               ring.Index
 	term               uint64
@@ -62,7 +60,7 @@ func newStep(s *ring.Slot) slotStep {
 	}
 }
 
-// leave drops a copy, whatever the slot's primary says about it.
+// dropReplica drops r, even if this step was about to mark it in sync.
 func (s *slotStep) leave(r ring.Index) {
 	s.drop.add(r)
 	s.in = s.in.without(r)
@@ -71,26 +69,25 @@ func (s *slotStep) leave(r ring.Index) {
 // nodeFacts is what a pass knows about one node.
 type nodeFacts struct {
 	state     NodeState
-	report    *Report       // its last, or nil
-	heard     time.Duration // Mono when it was last heard; the start of the leader's term when it has not been
-	restarted bool          // its process is another than the one that the map speaks of, whose memory is lost
-	present   bool          // not down, and heard in this term
-	fit       bool          // it serves, and has in its memory what the map says it has
-	lives     bool          // it is fit, and was heard so recently that it has not missed a request for a lease
-	leaving   bool          // it is about to stop
-	letGo     bool          // it may end at any moment, because it was told that nothing would be lost
-	yields    bool          // its slots should get other primaries, because it leaves or is being drained
-	failing   bool          // its slots must get other primaries: it can't serve them, neither now nor by a lease that still runs
-	relieved  bool          // it was told to hand over its slots and has done so; only a rebalance gives it some again
+	report    *Report       // the latest report, or nil
+	heard     time.Duration // Mono time of the last lease request, or of the term's start
+	restarted bool          // runs a newer incarnation than the map has, so its data is lost
+	present   bool          // not down, and has reported in this term
+	fit       bool          // serving, with the incarnation in the map
+	lives     bool          // healthy, and has not missed a lease renewal
+	leaving   bool          // shutting down
+	letGo     bool          // allowed to exit, so it may disappear at any moment
+	yields    bool          // leaving or draining, so its slots should be handed off
+	failing   bool          // restarted, or down with all leases expired, so its slots must fail over
+	relieved  bool          // after Plane.Failover, only a rebalance gives it primary slots
 	warming   bool          // see Report.Warming
-	probation bool          // it is down again and again; it counts as relieved meanwhile
-	absent    bool          // it has been silent for so long that its copies are made elsewhere
+	probation bool          // flapping; implies demoted
+	absent    bool          // silent for repairAfter, so its replicas are rebuilt elsewhere
 
-	// Of the slots that it is primary of, by the replica's place; nil where it says nothing. Claims about another process than the map's are left out.
+	// Report.Synced and Report.Behind by replica index, or nil. synced omits replicas with the wrong incarnation.
 	synced, behind []SlotSet
 }
 
-// says is what a primary says of its copies at a node.
 func says(sets []SlotSet, r ring.Index) SlotSet {
 	if sets == nil {
 		return nil
@@ -98,7 +95,7 @@ func says(sets []SlotSet, r ring.Index) SlotSet {
 	return sets[r]
 }
 
-// readClaims notes what a report says of copies.
+// readSyncState fills f.synced and f.behind from the report.
 func (f *nodeFacts) readClaims(m *ring.Map) {
 	read := func(said map[ring.NodeID]SlotSet, counts func(*ring.Node) bool) []SlotSet {
 		if len(said) == 0 {
@@ -116,17 +113,17 @@ func (f *nodeFacts) readClaims(m *ring.Map) {
 	f.behind = read(f.report.Behind, func(*ring.Node) bool { return true })
 }
 
-// pass is one look at all slots.
+// pass is one scan of all slots by the controller.
 type pass struct {
 	*State
 	nodes     []nodeFacts
-	counts    []ring.Count  // of what the map has, with what this pass gives away
-	able      int           // nodes that may get copies
-	heirs     []ring.Index  // by slot: who takes over from a primary that fails or yields; nil when none does
-	calm      bool          // every node serves, stays, and has what the map says it has
-	full      int           // copies of each slot when all nodes are well
-	scattered *ring.SlotSet // empty slots that stay, because the map would be cut to pieces if they moved; nil = none
-	moving    moving        // of the rebalance
+	counts    []ring.Count // slots per node, including this pass's assignments
+	able      int
+	heirs     []ring.Index  // next primary of each slot; nil if no node needs a successor
+	calm      bool          // every node is placeable
+	full      int           // replicas per slot when all nodes are healthy
+	scattered *ring.SlotSet // empty slots that stay to avoid fragmenting the map, or nil
+	moving    moving
 	blocks    blocks
 	unsettled bool
 	lacking   bool
@@ -138,14 +135,13 @@ func (s *State) newPass() *pass {
 	return p
 }
 
-// findPlaces finds where slots go, by what is known of the nodes.
 func (p *pass) findPlaces() {
 	p.chooseHeirs()
 	p.readGoals()
 	p.keepTogether()
 }
 
-// newFacts is a pass that knows of the nodes alone.
+// newFacts returns a pass with only the per-node facts filled in.
 func (s *State) newFacts() *pass {
 	p := &pass{State: s, nodes: make([]nodeFacts, len(s.Map.Nodes)), counts: s.Map.Counts(), calm: true}
 	p.full = min(s.Replicas, len(p.nodes)-1)
@@ -178,12 +174,12 @@ func (s *State) newFacts() *pass {
 	return p
 }
 
-// placeable reports whether a node may get copies.
+// placeable reports whether node i may receive slots.
 func (p *pass) placeable(i ring.Index) bool {
 	return p.nodes[i].fit && !p.nodes[i].yields
 }
 
-// slots decides what the slots need.
+// slots returns the changes for all slots.
 func (p *pass) slots() []ring.Change {
 	var steps stepGroups
 	for i := range p.Map.Slots {
@@ -194,14 +190,14 @@ func (p *pass) slots() []ring.Change {
 		if step := p.step(i, slot); step != newStep(slot) {
 			steps.add(step, uint16(i))
 			if p.moving.goals != nil && p.moving.goals[i].reached {
-				p.moving.left++ // a copy has fallen behind, say: it is waited for
+				p.moving.left++ // for example, a replica fell behind; the rebalance waits for it
 			}
 		}
 	}
 	return p.setSlots(&steps)
 }
 
-// settled is a quick test that most slots pass most of the time: nothing has to be done. All nodes are well.
+// settled is the fast check that a slot needs no change. It requires p.allHealthy.
 func (p *pass) settled(i int, slot *ring.Slot) bool {
 	if p.goalOf(i) != nil || slot.Next != ring.None || int(slot.ReplicaCount) != p.full || slot.InSync != 1<<p.full-1 {
 		return false
@@ -221,13 +217,12 @@ func (p *pass) settled(i int, slot *ring.Slot) bool {
 	return p.Want[i] == slot.Primary || p.Want[i] == ring.None
 }
 
-// moves reports whether a slot goes where the ring wants it: its owner says that it is empty, and it may leave its
-// neighbours.
+// movable reports whether slot i may move to its target outside a rebalance: it is empty and not pinned.
 func (p *pass) moves(i int, owner *Report) bool {
 	return !owner.NonEmpty.Has(uint16(i)) && (p.Free == nil || p.Free.Has(uint16(i))) && !p.stays(i)
 }
 
-// step is what one slot needs; nothing is newStep.
+// step returns the next change for a slot, or newStep(slot) if it needs none.
 func (p *pass) step(i int, slot *ring.Slot) slotStep {
 	step := newStep(slot)
 	owner := &p.nodes[slot.Primary]
@@ -251,14 +246,14 @@ func (p *pass) step(i int, slot *ring.Slot) slotStep {
 	return step
 }
 
-// stepGroups is steps, each with the slots that need it, in the order of their first slots.
+// stepGroups groups slots by identical step, ordered by first slot.
 type stepGroups struct {
 	at    map[slotStep]int
 	steps []slotStep
 	slots [][]ring.SlotRange
 }
 
-// add adds a slot; they come in ascending order.
+// add records a slot's step. Slots must be added in ascending order.
 func (g *stepGroups) add(step slotStep, slot uint16) {
 	at, known := g.at[step]
 	if !known {
@@ -272,7 +267,7 @@ func (g *stepGroups) add(step slotStep, slot uint16) {
 	g.slots[at] = appendSlot(g.slots[at], slot)
 }
 
-// setSlots writes the steps as changes.
+// setSlots converts the steps to map changes.
 func (p *pass) setSlots(g *stepGroups) []ring.Change {
 	out := make([]ring.Change, 0, len(g.steps))
 	for at := range g.steps {
@@ -297,7 +292,7 @@ func (p *pass) ids(c copySet) []ring.NodeID {
 	return ids
 }
 
-// appendSlot adds a slot beyond the last range, or to it.
+// appendSlot extends the last range with slot, or starts a new range.
 func appendSlot(r []ring.SlotRange, slot uint16) []ring.SlotRange {
 	if len(r) > 0 && r[len(r)-1].End+1 == slot {
 		r[len(r)-1].End = slot

@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// TestStopWhileAsked: a leader that is asked all the time whether it leads stops all the same, and every question is answered.
+// TestStopDuringVerify checks that a leader can stop during concurrent verify calls, and that all of them return.
 func TestStopWhileAsked(t *testing.T) {
 	virtually(t, func(t *testing.T) {
 		for range 10 {
@@ -40,7 +40,7 @@ func TestStopWhileAsked(t *testing.T) {
 	})
 }
 
-// TestVerifyEnds: whoever asks whether the node leads, and has no time left, is told so at once.
+// TestVerifyEnds checks that verify returns immediately if its context has expired.
 func TestVerifyEnds(t *testing.T) {
 	virtually(t, func(t *testing.T) {
 		x := newTestNode(t).mustStart()
@@ -52,7 +52,7 @@ func TestVerifyEnds(t *testing.T) {
 		select {
 		case err := <-answer:
 			if !errors.Is(err, context.DeadlineExceeded) {
-				t.Errorf("verify answers %v", err)
+				t.Errorf("verify returned %v", err)
 			}
 		case <-time.After(patience):
 			t.Fatal("verify goes on for ever")

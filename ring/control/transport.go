@@ -14,38 +14,32 @@ import (
 	"github.com/ringcache/ringcache/internal/clock"
 )
 
-// ack is the last sign that a peer follows this leader.
+// ack is a peer's latest successful reply to AppendEntries.
 type ack struct {
 	term uint64
-	sent time.Duration // Mono when the acknowledged call was sent: the peer followed at some moment after it
+	sent time.Duration // Mono time at which the request was sent; the peer followed this leader after that
 }
 
-// ackTransport is Raft's transport with four additions.
-//
-// It notes when each acknowledged heartbeat was *sent*. A lease may be granted only if a quorum followed this leader at
-// some moment after the request came. Raft's own VerifyLeader does not promise that. It accepts the answer to a heartbeat
-// that was already under way, and a leader that was stopped for a while finds such old answers when it wakes up.
-//
-// After a peer was silent, it sends entries again as soon as the peer acknowledges a heartbeat. Raft alone waits up to ten
-// seconds between two tries, and a node that returned would be without new entries for that long.
-//
-// It asks for votes only over connections that work: see onLiveConn.
-//
-// It keeps a node from leading whose disk hangs. Such a node sends nothing to others that could replace it, and does not
-// ask them for votes. Nor does a node that is about to start anew, because its map may have changes that were never made.
+// ackTransport extends Raft's transport in four ways:
+//   - It records when each acknowledged heartbeat was sent, which leases depend on. VerifyLeader is not enough: it
+//     accepts replies to heartbeats already in flight, and a leader that was paused finds such replies on waking.
+//   - It resumes replication as soon as a silent peer acknowledges a heartbeat. Raft backs off for up to ten seconds.
+//   - It retries vote requests that hit a stale connection; see retryOnStaleConn.
+//   - It keeps a node with a hung disk from campaigning, and from leading if others can. A failed node cannot campaign
+//     either, because its map may have diverged.
 type ackTransport struct {
 	*raft.NetworkTransport
 
 	nodeTimeout time.Duration
 
 	disk   *disk
-	failed func() error // why this process can't be its node any more, as Node.Err
-	beaten func()       // is called when a heartbeat has come
-	silent atomic.Bool  // others are to notice that this node does not lead: see Node.watch
+	failed func() error // Plane.Err
+	beaten func()
+	silent atomic.Bool // suppresses AppendEntries to force an election; see watchLeadership
 
-	acked chan struct{} // capacity 1: there is a new ack; leadership.verify alone waits for it
+	acked chan struct{} // capacity 1: wakes leadership.awaitQuorum
 
-	// beats is held for reading while a heartbeat is handled, outside Raft's own goroutines.
+	// heartbeats is read-locked while a heartbeat is handled, which happens outside Raft's goroutines.
 	beats struct {
 		sync.RWMutex
 		over bool // the store is about to be closed
@@ -54,22 +48,22 @@ type ackTransport struct {
 	mu struct {
 		sync.Mutex
 		acks    map[raft.ServerID]ack
-		latest  uint64                          // the latest term in which a peer has answered
+		latest  uint64                          // the highest term in any reply
 		silent  map[raft.ServerID]chan struct{} // closed when the peer answers a heartbeat, or by wake
-		header  raft.RPCHeader                  // of the last term in which Raft has sent entries or heartbeats from here
-		term    uint64                          // that term; 0 = none
-		telling map[raft.ServerID]bool          // see consensus.tell
-		seldom  map[raft.ServerID]bool          // see beatsSeldom
-		leads   bool                            // nothing waits for a silent peer on a node that leads no more
-		closed  bool                            // for good
-		muted   bool                            // nothing leaves any more
+		header  raft.RPCHeader                  // header of this node's AppendEntries in term
+		term    uint64                          // the last term in which this node led, or 0
+		telling map[raft.ServerID]bool          // see consensus.notifyCommit
+		seldom  map[raft.ServerID]bool          // see setHalfRate
+		leads   bool                            // only a leader waits for silent peers
+		closed  bool                            // set by stopWaiting
+		muted   bool                            // set by mute
 	}
 }
 
-// errMute is the error of everything that Raft must not say now.
+// errMute is returned for suppressed Raft messages.
 var errMute = errors.New("control: the data directory does not answer, or the node stops")
 
-// mute closes the transport, because what Raft says from now on may not have been written anywhere.
+// mute closes the transport, because later Raft messages may depend on state that was not persisted.
 func (t *ackTransport) mute() {
 	t.mu.Lock()
 	t.mu.muted = true
@@ -83,7 +77,7 @@ func (t *ackTransport) isMute() bool {
 	return t.mu.muted
 }
 
-// answered reports whether a peer has answered what was sent within the last while.
+// ackedWithin reports whether a peer has acknowledged a request sent less than within ago.
 func (t *ackTransport) answered(id raft.ServerID, within time.Duration) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -91,7 +85,7 @@ func (t *ackTransport) answered(id raft.ServerID, within time.Duration) bool {
 	return a.term > 0 && Mono()-a.sent < within
 }
 
-// overtaken reports whether a peer has answered in a later term. Then no leader of this term can change anything.
+// sawLaterTerm reports whether a peer has replied with a term above term, whose leader is then obsolete.
 func (t *ackTransport) overtaken(term uint64) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -107,7 +101,7 @@ func newAckTransport(t *raft.NetworkTransport) *ackTransport {
 	return a
 }
 
-// AppendEntries sends entries or, with none and no previous one, a heartbeat.
+// AppendEntries sends entries or a heartbeat, and records the acknowledgement.
 func (t *ackTransport) AppendEntries(id raft.ServerID, at raft.ServerAddress, args *raft.AppendEntriesRequest,
 	resp *raft.AppendEntriesResponse,
 ) error {
@@ -145,7 +139,8 @@ func (t *ackTransport) AppendEntries(id raft.ServerID, at raft.ServerAddress, ar
 	return err
 }
 
-// beatsSeldom says whether every second heartbeat is enough for a follower. It is for one that does not vote: the others notice a silent leader for it.
+// setHalfRate sets whether a follower gets only every second heartbeat. That suffices for non-voters, because the
+// voters detect a silent leader.
 func (t *ackTransport) beatsSeldom(id raft.ServerID, enough bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -156,7 +151,7 @@ func (t *ackTransport) beatsSeldom(id raft.ServerID, enough bool) {
 	}
 }
 
-// mayPass reports whether a heartbeat need not be sent, because the follower has answered the one before.
+// canSkipHeartbeat reports whether a half-rate follower has acknowledged the previous heartbeat.
 func (t *ackTransport) mayPass(id raft.ServerID, term uint64) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -164,7 +159,7 @@ func (t *ackTransport) mayPass(id raft.ServerID, term uint64) bool {
 	return t.mu.seldom[id] && last.term == term && Mono()-last.sent < leaseEvery(t.nodeTimeout)*3/4
 }
 
-// AppendEntriesPipeline sends entries without waiting for each answer. It ends when this node has to be silent.
+// AppendEntriesPipeline opens a pipeline that fails once this node is muted or silent.
 func (t *ackTransport) AppendEntriesPipeline(id raft.ServerID, at raft.ServerAddress) (raft.AppendPipeline, error) {
 	p, err := t.NetworkTransport.AppendEntriesPipeline(id, at)
 	if err != nil {
@@ -173,26 +168,23 @@ func (t *ackTransport) AppendEntriesPipeline(id raft.ServerID, at raft.ServerAdd
 	return &pipeline{AppendPipeline: p, t: t}, nil
 }
 
-// pipeline keeps back what its follower has just been told. Raft repeats again and again what is committed, although
-// nothing is new. One repetition in each repeatEvery remains, because it shows whether the connection still works, and
-// whether the follower has a later term.
+// pipeline suppresses Raft's redundant empty AppendEntries. One per repeatEvery still goes out, to detect a broken
+// connection or a later term.
 //
-// The first message after new entries is always sent, and so waits for their answer. During a leadership transfer Raft
-// sends in a loop until it has that answer, and would spin if the messages returned at once.
+// The first message after new entries is always sent, and so waits for their reply. During a leadership transfer Raft
+// sends in a loop until it has that reply, and would spin if the calls returned immediately.
 type pipeline struct {
 	raft.AppendPipeline
 	t *ackTransport
 
-	at     time.Duration // Mono when something was sent last
+	at     time.Duration // Mono time of the last message sent
 	prev   uint64        // the PrevLogEntry of that message
-	commit uint64        // what the follower was told to be committed
+	commit uint64        // the LeaderCommitIndex of that message
 }
 
-// repeatMost bounds repeatEvery.
 const repeatMost = 250 * time.Millisecond
 
-// repeatEvery is the least time between two messages of Raft's pipeline that say the same: a quarter of NodeTimeout, or
-// repeatMost if that is shorter.
+// repeatEvery returns the minimum time between two identical pipeline messages.
 func (t *ackTransport) repeatEvery() time.Duration { return min(repeatMost, t.nodeTimeout/4) }
 
 func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
@@ -207,7 +199,6 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 	return p.AppendPipeline.AppendEntries(args, resp)
 }
 
-// stands reports whether this node may stand for election.
 func (t *ackTransport) stands() error {
 	if t.isMute() || t.disk.trouble() != "" || t.failed() != nil {
 		return errMute
@@ -215,7 +206,6 @@ func (t *ackTransport) stands() error {
 	return nil
 }
 
-// RequestPreVote asks whether the peer would vote for this node.
 func (t *ackTransport) RequestPreVote(id raft.ServerID, at raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
 	if err := t.stands(); err != nil {
 		return err
@@ -223,7 +213,6 @@ func (t *ackTransport) RequestPreVote(id raft.ServerID, at raft.ServerAddress, a
 	return onLiveConn(func() error { return t.NetworkTransport.RequestPreVote(id, at, args, resp) })
 }
 
-// RequestVote asks the peer for its vote.
 func (t *ackTransport) RequestVote(id raft.ServerID, at raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	if err := t.stands(); err != nil {
 		return err
@@ -231,14 +220,13 @@ func (t *ackTransport) RequestVote(id raft.ServerID, at raft.ServerAddress, args
 	return onLiveConn(func() error { return t.NetworkTransport.RequestVote(id, at, args, resp) })
 }
 
-// TimeoutNow has the peer stand for election at once.
+// TimeoutNow makes the peer start an election immediately.
 func (t *ackTransport) TimeoutNow(id raft.ServerID, at raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
 	return onLiveConn(func() error { return t.NetworkTransport.TimeoutNow(id, at, args, resp) })
 }
 
-// onLiveConn makes a call, and makes it again if the peer has ended the connection. The call must be one that may be made
-// twice. Raft keeps idle connections, and notices only at a call that the process at the other end is gone. Then a peer
-// that has long been back would seem to refuse its vote, and the election would take twice as long.
+// retryOnStaleConn retries an idempotent call if the peer had closed the pooled connection. Otherwise a restarted peer
+// would seem to refuse its vote, and the election would take twice as long.
 func onLiveConn(call func() error) error {
 	err := call()
 	for range raftPool {
@@ -250,8 +238,7 @@ func onLiveConn(call func() error) error {
 	return err
 }
 
-// endedByPeer reports whether a call failed because the connection had ended. The decoder of replies wraps errors in its
-// own way.
+// endedByPeer reports whether the peer closed the connection. Raft's decoder wraps errors with Cause, not Unwrap.
 func endedByPeer(err error) bool {
 	for err != nil {
 		if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) {
@@ -266,8 +253,8 @@ func endedByPeer(err error) bool {
 	return false
 }
 
-// SetHeartbeatHandler keeps heartbeats away from a store that is closed. Raft checks whether it has been shut down before
-// it handles a heartbeat, and not after, and its shutdown does not wait for heartbeats under way.
+// SetHeartbeatHandler keeps heartbeats from using a closed store. Raft's shutdown does not wait for heartbeats that are
+// already being handled.
 func (t *ackTransport) SetHeartbeatHandler(fn func(raft.RPC)) {
 	t.NetworkTransport.SetHeartbeatHandler(func(rpc raft.RPC) {
 		t.beats.RLock()
@@ -291,8 +278,7 @@ func (t *ackTransport) awaitHeard(id raft.ServerID) {
 	}
 }
 
-// wake ends the waiting for a silent peer that was removed, or with "" for all: this node does not lead any more, or
-// stops.
+// wake unblocks the senders waiting for a removed peer. At the end of leadership, id "" unblocks all of them.
 func (t *ackTransport) wake(id raft.ServerID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -307,14 +293,13 @@ func (t *ackTransport) wake(id raft.ServerID) {
 	}
 }
 
-// begin marks the start of this node's leading.
 func (t *ackTransport) begin() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.mu.leads = !t.mu.closed
 }
 
-// stopWaiting is wake for good. Raft's shutdown waits for whatever waits here, and a new term may begin meanwhile.
+// stopWaiting disables waiting for silent peers, even in a new term, because it would block Raft's shutdown.
 func (t *ackTransport) stopWaiting() {
 	t.mu.Lock()
 	t.mu.closed = true
@@ -322,9 +307,8 @@ func (t *ackTransport) stopWaiting() {
 	t.wake("")
 }
 
-// quorumSince is the latest time after which a quorum of the voters is known to have followed self in that term. It is the
-// time at which the heartbeat was sent whose answer completed the quorum. If self is the only voter, it is a quorum at any
-// time.
+// quorumSince returns the latest Mono time after which a quorum is known to have followed self in term, or -1. That is
+// the send time of the heartbeat that completed the quorum, or now for a sole voter.
 func (t *ackTransport) quorumSince(term uint64, self raft.ServerID, voters []raft.ServerID) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()

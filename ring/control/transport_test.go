@@ -18,7 +18,7 @@ func (p *sentPipeline) AppendEntries(*raft.AppendEntriesRequest, *raft.AppendEnt
 	return nil, nil //nolint:nilnil // as pipeline does
 }
 
-// TestNothingIsToldTwice: Raft repeats all the time what is committed, and only what is new leaves the node.
+// TestPipelineSuppressesRepeats checks that the pipeline sends only new information and periodic keepalives.
 func TestNothingIsToldTwice(t *testing.T) {
 	to := &sentPipeline{}
 	p := &pipeline{AppendPipeline: to, t: newAckTransport(nil)}
@@ -42,10 +42,10 @@ func TestNothingIsToldTwice(t *testing.T) {
 		t.Errorf("an entry took %d messages", to.sent)
 	}
 	before := to.sent
-	send(7, 7) // it is committed
+	send(7, 7) // entry 7 is committed
 	send(7, 7, &raft.Log{Index: 8})
 	if to.sent != before+2 {
-		t.Errorf("%d of 2 news were told", to.sent-before)
+		t.Errorf("%d of 2 updates were sent", to.sent-before)
 	}
 	send(8, 7)
 	before++

@@ -10,14 +10,13 @@ import (
 const (
 	// maxVoters is how many nodes vote in Raft: five survive the loss of two; more would slow every commit.
 	maxVoters = 5
-	// voterGrace in multiples of NodeTimeout is how long a voter must be silent before another takes its place: a restart or a
-	// short cut must not shuffle the voters.
+	// voterGrace is how many NodeTimeouts a voter must be silent before it is replaced. A restart or a brief partition
+	// must not change the voters.
 	voterGrace = 30
 )
 
-// voterCount is how many of n nodes should vote. It is an odd number, because one voter more would not survive more
-// losses, and would be one more to lose. So of two nodes only one votes. If both did, the loss of either would stop the
-// cluster.
+// voterCount returns how many of n nodes should vote. The result is odd, because one more voter would tolerate no more
+// failures. So only one of two nodes votes: if both did, losing either would stop the cluster.
 func voterCount(n int) int {
 	n = min(n, maxVoters)
 	if n > 0 && n%2 == 0 {
@@ -26,12 +25,10 @@ func voterCount(n int) int {
 	return n
 }
 
-// goes reports whether another node should vote in the place of this one:
-//
-//   - It is being drained, and there is a node that stays.
-//   - It leaves, and the others need its vote. Of three voters, the other two are a majority, and a restart should not
-//     change who votes. But if one of them is down, the last one alone could serve nothing, though it has all data.
-//   - It leaves, and has no vote. It gets none then.
+// shouldYieldVote reports whether n should not be a voter, for one of these reasons:
+//   - It is draining, and another node stays.
+//   - It is leaving, and the other voters have no quorum without it. Otherwise a restart should not change the voters.
+//   - It is leaving, and is not a voter now.
 func (s *State) goes(n *ring.Node) bool {
 	if s.leaves(n) && (!s.Voters[n.ID] || s.isMissed(n.ID, true)) {
 		return true
@@ -47,14 +44,13 @@ func (s *State) goes(n *ring.Node) bool {
 	return false
 }
 
-// leaves reports whether a node has said last that it is about to stop.
 func (s *State) leaves(n *ring.Node) bool {
 	r := s.Nodes[n.ID].Report
 	return r != nil && r.Leaving
 }
 
-// isMissed reports whether the other voters would be no majority if a node ended now. unheard says whether to count those
-// that this leader is yet to hear.
+// neededForQuorum reports whether the other voters would lack a quorum if id exited now. If unheard is set, voters that
+// have not yet reported to this leader count as alive.
 func (s *State) isMissed(id ring.NodeID, unheard bool) bool {
 	votes, others := 0, 0
 	for _, v := range s.Voters {
@@ -71,13 +67,13 @@ func (s *State) isMissed(id ring.NodeID, unheard bool) bool {
 	return others <= votes/2
 }
 
-// mayBeGone reports whether a node can't be counted on: it is down, or it has been told that it may end.
+// mayBeGone reports whether a node is down or has been allowed to exit.
 func (s *State) mayBeGone(n *ring.Node) bool {
 	l := s.Nodes[n.ID]
 	return s.StateOf(n) == StateDown || l.letGo()
 }
 
-// waits reports whether a node can't end before others have its vote.
+// exitBlockedByVote reports whether a leaving node cannot exit until the voters change.
 func (s *State) waits() bool {
 	for i := range s.Map.Nodes {
 		if n := &s.Map.Nodes[i]; s.Voters[n.ID] && s.leaves(n) && !s.mayBeGone(n) && s.isMissed(n.ID, true) {
@@ -87,8 +83,8 @@ func (s *State) waits() bool {
 	return false
 }
 
-// isPair reports whether the cluster has two nodes, not counting nodes without a vote that are drained or gone. Somebody
-// who replaces one of two nodes may not have removed the old one.
+// isPair reports whether the cluster effectively has two nodes. It ignores draining or long-silent non-voters, because
+// an operator may have replaced a node without removing it.
 func (s *State) isPair() bool {
 	if len(s.Map.Nodes) <= 2 {
 		return len(s.Map.Nodes) == 2
@@ -102,12 +98,11 @@ func (s *State) isPair() bool {
 	return there == 2
 }
 
-// voter is the next step from Raft's present servers to what they should be. A step that takes a vote away comes after all
-// steps that give one. A silent voter keeps its vote until voterGrace is over. After that it loses it if another node can
-// take its place, which is up and was heard in this leader's term, or if the others survive more losses without it.
+// nextVoterChange returns the next Raft membership change, or nil. Promotions come before demotions. A voter that is
+// silent for voterGrace is demoted if a healthy node can replace it, or if the rest then tolerate more failures.
 func (s *State) voter() *VoterChange {
 	if l := s.Nodes[s.Self]; l.letGo() {
-		return nil // it may end before the change is agreed on, and the others may be too few for that
+		return nil // the leader may exit mid-change, leaving too few voters to commit it
 	}
 	for i := range s.Map.Nodes {
 		if _, in := s.Voters[s.Map.Nodes[i].ID]; !in {
@@ -123,9 +118,9 @@ func (s *State) voter() *VoterChange {
 		}
 	}
 
-	// Nodes that have no vote and have long been silent count for nothing: who replaces nodes without removing the old ones would else have more and more votes
-	// to win, by as many live nodes as ever. One that this leader is yet to hear keeps others from losing their votes, and gets them none: of two one votes.
-	// While a node waits for others to have its vote, only nodes count that are there. It can't wait until more are back.
+	// Long-silent non-voters do not count, or replaced nodes that were never removed would inflate the quorum. A node
+	// that has not reported yet prevents demotions, but causes no promotions. While an exit is blocked on a vote, only
+	// live nodes count, because the leaving node cannot wait for others to return.
 	stay, heard, waits := 0, 0, s.waits()
 	for i := range s.Map.Nodes {
 		n := &s.Map.Nodes[i]
@@ -138,7 +133,7 @@ func (s *State) voter() *VoterChange {
 		}
 	}
 	want, keep := max(voterCount(heard), 1), max(voterCount(stay), 1)
-	stays, helps := 0, false // voters that are not being drained; whether the vote of a drained one is still of use
+	stays, helps := 0, false // voters that keep their vote; whether a draining voter is still useful
 	var voters, lost, spare []*ring.Node
 	for i := range s.Map.Nodes {
 		n := &s.Map.Nodes[i]
@@ -156,15 +151,15 @@ func (s *State) voter() *VoterChange {
 			spare = append(spare, n)
 		}
 	}
-	// A drained node keeps its vote beside an even number of others while it is there. Of three nodes only one would vote otherwise, and without that one the other two,
-	// which are well, could decide nothing.
+	// A live draining node keeps its vote if an even number of others remain. Otherwise only one of three nodes would
+	// vote, and its failure would stop the two healthy ones.
 	if helps && stays == stay && stay%2 == 0 && len(voters) == stay+1 {
 		keep = len(voters)
 	}
 	next := bestSpare(spare, voters)
 	lacks := len(voters)+len(lost) < want || len(voters) < want && len(lost) > 0 || stays < want && stays < len(voters)
 	switch {
-	// Nobody can take the place of the lost. Three voters survive the loss of one more; the same three and two dead ones do not.
+	// The lost voters cannot be replaced. Three voters tolerate a failure, but not with two dead voters added.
 	case len(voters) >= 3 && (len(lost) > 1 || len(lost) == 1 && len(voters)%2 == 1) && next == nil:
 		return &VoterChange{DemoteVoter, lost[0].ID}
 	case lacks && next != nil:
@@ -179,14 +174,14 @@ func (s *State) voter() *VoterChange {
 	return nil
 }
 
-// helps reports whether the vote of a drained node is still of use: the node is there, and is not about to stop.
+// drainingVoteUseful reports whether n is draining, but neither down nor leaving.
 func (s *State) helps(n *ring.Node) bool {
 	r := s.Nodes[n.ID].Report
 	return n.Draining && (r == nil || !r.Leaving) && s.StateOf(n) != StateDown
 }
 
-// outvotes finds a voter that is down and has to lose its vote first when leaver leaves Raft. Without leaver, the others
-// would be too few to take that vote away.
+// voterToDemoteFirst returns a down voter that must be demoted before leaver is removed from Raft, because there would
+// be no quorum to do so afterwards. It returns nil if there is none.
 func (s *State) outvotes(leaver ring.NodeID) (down *ring.Node) {
 	there, left := 0, 0
 	for i := range s.Map.Nodes {
@@ -207,7 +202,7 @@ func (s *State) outvotes(leaver ring.NodeID) (down *ring.Node) {
 	return down
 }
 
-// stepsDown reports whether the leader is about to go and another node should lead, which votes and is well.
+// stepsDown reports whether the leader should give up its vote and a healthy voter can take over.
 func (s *State) stepsDown() bool {
 	self := s.Map.Node(s.Map.IndexOf(s.Self))
 	if self == nil || !s.goes(self) {
@@ -221,7 +216,7 @@ func (s *State) stepsDown() bool {
 	return false
 }
 
-// onlyVoter is the node that votes, if there is one such node.
+// onlyVoter returns the sole voter, or "" if there are several.
 func (s *State) onlyVoter() (only ring.NodeID) {
 	for id, votes := range s.Voters {
 		if votes && only != "" {
@@ -234,12 +229,11 @@ func (s *State) onlyVoter() (only ring.NodeID) {
 	return only
 }
 
-// longSilent reports whether a voter has been silent for so long that another may take its place.
 func (s *State) longSilent(id ring.NodeID) bool {
 	return id != s.Self && s.Now-max(s.Nodes[id].LastAsked, s.LeaderSince) > voterGrace*s.NodeTimeout
 }
 
-// bestSpare is the node that should get a vote: one in the zone with the fewest voters; among equals, the lowest id.
+// bestSpare returns the node to promote to voter: the lowest ID in the zone with the fewest voters.
 func bestSpare(spare, voters []*ring.Node) *ring.Node {
 	inZone := map[string]int{}
 	for _, v := range voters {
@@ -253,8 +247,8 @@ func bestSpare(spare, voters []*ring.Node) *ring.Node {
 	})
 }
 
-// leastVoter is the voter that loses its vote when there are too many: first one that is not well, then one that may end at
-// any moment, then one whose place another takes, then one in the zone with the most voters. It is never the leader itself.
+// voterToDemote picks a surplus voter other than the leader. It prefers one that is unhealthy, then one that may exit,
+// then one that should yield its vote, then one in the zone with the most voters.
 func (s *State) leastVoter(voters []*ring.Node) *ring.Node {
 	inZone := map[string]int{}
 	for _, v := range voters {

@@ -7,8 +7,8 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// zonesWithLateKeys has keys come to a new cluster in two zones while the ring is asked, and holds that each slot has its copy in the other zone in the end.
-// The leader does not decide for so many steps after it has asked.
+// zonesWithLateKeys writes keys to a two-zone cluster while placement is running, and checks that every replica ends up
+// in the other zone. The controller stalls for slow steps after the query.
 func zonesWithLateKeys(t *testing.T, slow int) {
 	t.Helper()
 	s := living(t, 1, "a:zone=x", "b:zone=x", "c:zone=y", "d:zone=y")
@@ -31,18 +31,18 @@ func zonesWithLateKeys(t *testing.T, slow int) {
 		}
 	}
 	if crowded > 0 {
-		t.Errorf("%d slots have their copy in the zone of their primary; %d have keys", crowded, len(s.slots))
+		t.Errorf("%d slots have their replica in the zone of their primary; %d have keys", crowded, len(s.slots))
 	}
 }
 
-// TestZoneOfSlotThatStays: the ring wants an empty slot in the other zone, and so its copy in this one. The slot has got keys before the answer is used.
+// TestZoneOfSlotThatStays covers a slot that targets the other zone, but gets keys before the placement is applied.
 func TestZoneOfSlotThatStays(t *testing.T) {
 	sequential(t)
 	t.Parallel()
 	zonesWithLateKeys(t, 4)
 }
 
-// TestZoneOfInvitedCopy: the ring wants an empty slot at another node of its zone. The leader hears of its keys when that node has got a copy.
+// TestZoneOfTargetReplica covers a slot that targets its own zone, and gets keys after its target became a replica.
 func TestZoneOfInvitedCopy(t *testing.T) {
 	sequential(t)
 	t.Parallel()

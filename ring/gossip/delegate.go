@@ -16,10 +16,10 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// delegate is what memberlist calls, under its lock: it touches our own table and the event queue, never memberlist.
+// delegate implements memberlist's callbacks. They run under memberlist's lock, so they must not call it.
 type delegate List
 
-// told limits how often messages from others can cause a log line: without a cluster secret, anybody can send messages.
+// logLimits rate-limits warnings caused by incoming messages, which anyone can send if there is no cluster secret.
 type told struct{ badly, twice seldom.Line }
 
 func (d *delegate) NotifyJoin(n *memberlist.Node)   { d.note(n, Alive) }
@@ -27,16 +27,15 @@ func (d *delegate) NotifyUpdate(n *memberlist.Node) { d.note(n, Alive) }
 func (d *delegate) NotifyLeave(n *memberlist.Node)  { d.note(n, Dead) }
 
 const (
-	// maxMet bounds the nodes that become known in metFor and are not in the cluster. Memberlist remembers every name for minutes, and without a secret
-	// anybody may send some. A node that joins is in the cluster's map before it gossips, but this node may hear of that later.
+	// maxUnknownNodes limits the new non-member names per unknownNodesWindow, because memberlist keeps each for minutes
+	// and they may be forged. Some must be allowed: a new member's gossip can arrive before the map does.
 	maxMet = tableMax
 	metFor = 10 * time.Minute
 )
 
-// errMet refuses a node because too many new ones have come at once.
 var errMet = errors.New("too many new nodes")
 
-// NotifyAlive decides whether a node that memberlist has heard of is let in.
+// NotifyAlive decides whether memberlist may add a node.
 func (d *delegate) NotifyAlive(n *memberlist.Node) error {
 	if d.cfg.Belongs(ring.NodeID(n.Name)) {
 		return nil
@@ -60,7 +59,7 @@ func (d *delegate) note(n *memberlist.Node, s State) {
 	m, err := decodeMeta(n.Meta)
 	if err != nil {
 		if leftOut, due := d.told.badly.Due(); due {
-			d.log.Warn("a gossip member describes itself badly", "node", n.Name, "addr", n.Address(), "err", err, "unlogged_before", leftOut)
+			d.log.Warn("a gossip member has malformed metadata", "node", n.Name, "addr", n.Address(), "err", err, "unlogged_before", leftOut)
 		}
 		return
 	}
@@ -74,8 +73,7 @@ func (d *delegate) note(n *memberlist.Node, s State) {
 	(*List)(d).push(Event{m})
 }
 
-// evict makes room by forgetting a node, if possible one that is not in the cluster, and of these one that is dead. The
-// caller holds d.mu.
+// evict removes one node from the table, preferring non-members and then dead nodes. The caller must hold d.mu.
 func (d *delegate) evict() {
 	var victim ring.NodeID
 	worth := 4
@@ -100,8 +98,8 @@ func (d *delegate) evict() {
 	delete(d.mu.table, victim)
 }
 
-// NotifyConflict is called when two processes say they are the same node: a copied data directory, or a node that came back
-// at a new address before its old one counts as dead.
+// NotifyConflict is called when two addresses claim one node ID: a data directory was cloned, or a node moved before
+// its old address was declared dead.
 func (d *delegate) NotifyConflict(existing, other *memberlist.Node) {
 	if leftOut, due := d.told.twice.Due(); due {
 		d.log.Warn("two addresses claim one node id", "node", existing.Name, "known", existing.Address(), "other", other.Address(),
@@ -120,8 +118,8 @@ func (d *delegate) GetBroadcasts(_, _ int) [][]byte { return nil }
 func (d *delegate) LocalState(bool) []byte          { return nil }
 func (d *delegate) MergeRemoteState([]byte, bool)   {}
 
-// A node's description, at most memberlist.MetaMaxSize (512) bytes:
-// version (1), incarnation (uvarint), weight (uvarint), and client address, bus address and zone, each a length byte and text.
+// metaVersion is the first byte of a node's metadata (at most 512 bytes). Incarnation and weight follow as uvarints,
+// then client address, bus address and zone, each prefixed with a length byte.
 const metaVersion = 1
 
 // MaxWeight bounds a node's weight.
@@ -179,12 +177,11 @@ func decodeMeta(b []byte) (Member, error) {
 	return m, nil
 }
 
-// logEvery is the least time between two errors of memberlist: a stranger's packets must not fill the disk.
+// logEvery rate-limits memberlist's errors, so that unauthenticated packets cannot fill the disk.
 const logEvery = time.Second
 
-// logWriter takes memberlist's lines ("[WARN] memberlist: ...") to slog. Its warnings are about single packets and probes, so
-// they are debug lines here. Its errors are about single connections, which also fail while healthy nodes start: they become
-// rate-limited lines of level INFO.
+// logWriter adapts memberlist's log lines to slog. Warnings concern single packets and become DEBUG. Errors concern
+// single connections, which also fail during normal startup, and become rate-limited INFO.
 type logWriter struct {
 	log *slog.Logger
 	mu  struct {

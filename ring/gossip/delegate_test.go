@@ -16,7 +16,7 @@ func (n *lines) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// TestLogOfManyMessages: however many messages claim the id of a node, or describe one badly, each kind writes a line a second.
+// TestLogOfManyMessages checks that ID conflicts and bad metadata each log at most one line per second.
 func TestLogOfManyMessages(t *testing.T) {
 	var written lines
 	d := (*delegate)(&List{log: slog.New(slog.NewTextHandler(&written, nil))})

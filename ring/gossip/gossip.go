@@ -1,9 +1,8 @@
-// Package gossip says who seems to be alive and where each node is to be reached. It runs memberlist over the bus: packets by
-// UDP on the bus port, streams through the bus listener (so every stream has proved the cluster secret), all encrypted with a
-// key derived from the secret when there is one. The cluster id is memberlist's label, so two clusters never merge.
+// Package gossip discovers node addresses and hints at failures, using memberlist's implementation of SWIM (Das, Gupta
+// and Motivala, 2002). Packets use UDP on the bus port, and streams use the authenticated bus listener. With a cluster
+// secret, both are encrypted with a derived key. The cluster ID is memberlist's label, so clusters never merge.
 //
-// What it says is only a hint. The control plane decides which node has a slot and which one votes; it has leases and Raft
-// for that.
+// Gossip must not decide anything: the control plane assigns slots and votes through Raft and leases.
 package gossip
 
 import (
@@ -26,14 +25,13 @@ import (
 )
 
 const (
-	// eventQueue bounds the hints that wait for the callback. Hints are about states, not deliveries: when the queue is full
-	// the hint is dropped, and the table that Members reads is right all the same.
+	// eventQueue is the backlog of events for Config.Hint. Overflow is dropped, but Members stays accurate.
 	eventQueue = 1024
-	// tableMax bounds the remembered nodes, the dead included; the dead go first, and those of the cluster last.
+	// tableMax limits the remembered nodes, including dead ones; see delegate.evict.
 	tableMax = 2 * ring.MaxNodes
-	// rejoinFanout is how many unheard-of addresses one rejoin tries: it costs each a connection.
+	// rejoinFanout is how many missing peers one rejoin round dials.
 	rejoinFanout = 3
-	// goodbyes is the part of NodeTimeout between two pings of a node that leaves.
+	// A leaving node sends a ping every NodeTimeout/leavePingDivisor.
 	goodbyes = 200
 	// keyInfo binds the derived key to its use.
 	keyInfo = "ringcache gossip key 1"
@@ -41,11 +39,10 @@ const (
 	keySize = 32
 )
 
-// State is what gossip believes of a node.
+// State is a node's liveness according to gossip.
 type State uint8
 
-// The states of a node. Only ReportFailure leads to Suspect: memberlist does not tell of its own suspicions until they
-// have become certain.
+// The states of a node. Only ReportFailure produces Suspect, because memberlist does not expose its suspicions.
 const (
 	Alive State = iota
 	Suspect
@@ -55,30 +52,30 @@ const (
 // String names the state.
 func (s State) String() string { return [...]string{"alive", "suspect", "dead"}[s] }
 
-// Member is one node as it describes itself, and what gossip believes of it.
+// Member is a node's advertised description and its gossip state.
 type Member struct {
 	ID          ring.NodeID
 	Addr        string // client host:port
 	Bus         string // bus host:port
 	Weight      int
 	Zone        string
-	Incarnation uint64 // grows with every start of the node's process: of two descriptions the higher is the newer
+	Incarnation uint64 // increases with every start of the node
 	State       State
 }
 
-// Event is a hint: Member's state is new, or its description is.
+// Event reports a change in a member's state or description.
 type Event struct{ Member Member }
 
-// Config of one node's gossip.
+// Config configures one node's gossip.
 type Config struct {
 	Self        Member
 	ClusterID   string
-	Bus         *bus.Listener          // for streams; its address is where packets are received
-	NodeTimeout time.Duration          // bounds how long answers are waited for
-	ProbeEvery  time.Duration          // how often a node asks another one whether it lives: a death is noticed after about four times as long
-	Peers       func() []string        // bus addresses of nodes that should be in the cluster; asked at every rejoin
-	Belongs     func(ring.NodeID) bool // says that a node is in the cluster, who is always let in; must not block; may be nil
-	Hint        func(Event)            // called on gossip's own goroutine, one at a time; must not block for long; may be nil
+	Bus         *bus.Listener          // carries streams; packets use UDP on the same address
+	NodeTimeout time.Duration          // bounds the wait for replies
+	ProbeEvery  time.Duration          // probe interval; failure detection takes about four
+	Peers       func() []string        // bus addresses of expected members; called on each rejoin
+	Belongs     func(ring.NodeID) bool // optional: reports cluster members, which are always admitted; must not block
+	Hint        func(Event)            // optional: called serially from one goroutine; must not block for long
 	Logger      *slog.Logger
 }
 
@@ -93,18 +90,18 @@ type List struct {
 	told   told
 	wg     sync.WaitGroup
 
-	// mu is a leaf: memberlist calls us under its own lock, so nothing that calls memberlist may hold it.
+	// mu must not be held while calling memberlist, whose callbacks take it under memberlist's lock.
 	mu struct {
 		sync.Mutex
 		table map[ring.NodeID]Member
 		meta  []byte
-		met   int       // names that were new since since
-		since time.Time // of met
+		met   int // non-member names admitted since windowStart
+		since time.Time
 	}
 }
 
-// Start binds the bus port for UDP and begins to gossip. It does not wait for anyone: peers are tried in the background, again
-// and again, since memberlist never seeks a node that it has once given up.
+// Start binds the UDP port and returns without waiting for peers. It keeps retrying them in the background, because
+// memberlist never contacts a node again once it has given up on it.
 func Start(cfg Config) (*List, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
@@ -143,8 +140,8 @@ func Start(cfg Config) (*List, error) {
 	return l, nil
 }
 
-// tuning is memberlist's configuration. A death is noticed in at most: one round of probes (a random order, so up to two
-// intervals on three nodes), one interval until the probe has failed by every way, and the suspicion, which is one interval.
+// memberlistConfig tunes failure detection to about four probe intervals on three nodes: up to two until the node is
+// probed, one for the probe to fail, and one of suspicion.
 func (l *List) tuning() (*memberlist.Config, error) {
 	t := l.cfg.NodeTimeout
 	mc := memberlist.DefaultLANConfig()
@@ -158,14 +155,13 @@ func (l *List) tuning() (*memberlist.Config, error) {
 	mc.SuspicionMult = 1
 	mc.SuspicionMaxTimeoutMult = 2
 	mc.AwarenessMaxMultiplier = 3
-	mc.GossipInterval = mc.ProbeInterval // they begin together, so that a node wakes once for both; who leaves does not wait for it, see sayGoodbye
+	mc.GossipInterval = mc.ProbeInterval // one wake-up serves both; flushLeave avoids the delay on exit
 	mc.GossipNodes = 3
 	mc.GossipToTheDeadTime = 40 * mc.ProbeInterval
-	// Whole states are exchanged often: that is how a node gets through that came back at another address while its old one
-	// still counted as alive, so that nobody would listen to it.
+	// Frequent push/pull lets in a node that was rejected for returning at a new address while still considered alive.
 	mc.PushPullInterval = 4 * mc.ProbeInterval
 	mc.DeadNodeReclaimTime = time.Nanosecond // a node may come back at another address as soon as it counts as dead
-	mc.EnableCompression = false             // packets are small; the time is better spent elsewhere
+	mc.EnableCompression = false             // packets are too small to be worth it
 	mc.Delegate = (*delegate)(l)
 	mc.Events = (*delegate)(l)
 	mc.Alive = (*delegate)(l)
@@ -201,8 +197,8 @@ func (l *List) Lookup(id ring.NodeID) (Member, bool) {
 	return m, ok
 }
 
-// ReportFailure says that a connection to the node broke, which is the fastest hint there is. It raises a Suspect event
-// and changes nothing else. If the node is well, the next message from it says so.
+// ReportFailure signals a broken connection to a node, the earliest sign of a failure. It emits a Suspect event but
+// does not change the node's stored state.
 func (l *List) ReportFailure(id ring.NodeID) {
 	if m, ok := l.Lookup(id); ok && m.State == Alive {
 		m.State = Suspect
@@ -210,13 +206,12 @@ func (l *List) ReportFailure(id ring.NodeID) {
 	}
 }
 
-// Stop ends the gossip. With leave it first tells the others (for at most a quarter of NodeTimeout), so that they need not
-// notice; without, it ends as a crash would.
+// Stop shuts gossip down. With leave it first notifies the peers, for up to NodeTimeout/4. Otherwise they see a crash.
 func (l *List) Stop(leave bool) error {
 	var errs []error
 	l.cancel()
 	if leave {
-		// A lone node has nobody to tell, and memberlist would wait out the time for it.
+		// Without live peers, Leave would block until its timeout.
 		if l.othersAlive() {
 			told := make(chan struct{})
 			var goodbye sync.WaitGroup
@@ -225,7 +220,7 @@ func (l *List) Stop(leave bool) error {
 				l.log.Debug("leaving the gossip", "err", err)
 			}
 			close(told)
-			goodbye.Wait() // before Shutdown, after which no answer to a ping arrives, and each would be waited for in vain
+			goodbye.Wait() // after Shutdown, each pending ping would wait for its timeout
 		}
 	}
 	errs = append(errs, l.ml.Shutdown())
@@ -233,10 +228,10 @@ func (l *List) Stop(leave bool) error {
 	return errors.Join(errs...)
 }
 
-// sayGoodbye has what Leave says go out at once: it travels with pings. told is closed when enough of them have left.
+// flushLeave pings peers until done is closed, so that the leave message piggybacks on them without delay.
 func (l *List) sayGoodbye(told <-chan struct{}) {
 	var others []Member
-	for _, m := range l.Members() { // memberlist goes on changing the nodes that it tells of
+	for _, m := range l.Members() { // memberlist's own node list is mutated concurrently
 		if m.ID != l.cfg.Self.ID && m.State == Alive {
 			others = append(others, m)
 		}
@@ -275,7 +270,7 @@ func (l *List) othersAlive() bool {
 	return false
 }
 
-// push queues a hint; it never blocks, as memberlist's callbacks run under memberlist's lock.
+// push queues an event without blocking, because it runs under memberlist's lock.
 func (l *List) push(e Event) {
 	select {
 	case l.events <- e:
@@ -295,9 +290,8 @@ func (l *List) deliver(ctx context.Context) {
 	}
 }
 
-// rejoin tries to reach the peers that gossip does not count as alive: those that it has never met, and those from which
-// the network was cut for a while. The first tries follow each other quickly, so that a cluster that starts as a whole
-// finds itself at once.
+// rejoin keeps contacting peers that are unknown or considered dead, as after a partition. It starts with short delays,
+// so that nodes that start at the same time find each other quickly.
 func (l *List) rejoin(ctx context.Context) {
 	defer l.wg.Done()
 	for wait := l.cfg.NodeTimeout / 10; wait < 2*l.cfg.NodeTimeout; wait *= 2 {
@@ -341,19 +335,19 @@ func (l *List) seek(ctx context.Context) {
 	for _, addr := range missing[:min(rejoinFanout, len(missing))] {
 		ip, err := resolve(ctx, addr, l.cfg.NodeTimeout)
 		if err != nil {
-			l.log.Debug("seeking a peer", "bus", addr, "err", err)
+			l.log.Debug("contacting a peer", "bus", addr, "err", err)
 			continue
 		}
 		if ctx.Err() != nil {
 			return
 		}
 		if _, err := l.ml.Join([]string{ip}); err != nil {
-			l.log.Debug("seeking a peer", "bus", addr, "err", err)
+			l.log.Debug("contacting a peer", "bus", addr, "err", err)
 		}
 	}
 }
 
-// resolve turns host:port into ip:port by the system's resolver; memberlist's own asks DNS over TCP first and slowly.
+// resolve converts host:port to ip:port with the system resolver. memberlist's own tries slow DNS over TCP first.
 func resolve(ctx context.Context, addr string, timeout time.Duration) (string, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {

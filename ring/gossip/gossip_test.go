@@ -32,10 +32,10 @@ type peer struct {
 	list *List
 }
 
-// testNet is the network of the test that runs in [virtually].
+// testNet is the network of the test that runs in [runVirtual].
 var testNet *memnet.Network
 
-// virtually runs a test of whole nodes in virtual time, on a network in memory. Such tests are not parallel.
+// runVirtual runs fn in virtual time on an in-memory network. Such tests cannot be parallel.
 func virtually(t *testing.T, fn func(*testing.T)) {
 	t.Helper()
 	memnet.Test(t, func(t *testing.T, n *memnet.Network) {
@@ -46,11 +46,11 @@ func virtually(t *testing.T, fn func(*testing.T)) {
 
 func freeAddr() string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(testNet.FreePort())) }
 
-// refusals fails the test when the sieve keeps back what a node has sent.
+// refusals is a log writer that fails the test if the validator rejects a real node's message.
 type refusals struct{ t *testing.T }
 
 func (r refusals) Write(p []byte) (int, error) {
-	if bytes.Contains(p, []byte("no node sends")) && !strings.HasPrefix(r.t.Name(), "TestStrangers") {
+	if bytes.Contains(p, []byte("no node sends")) && !strings.HasPrefix(r.t.Name(), "TestMalformed") {
 		r.t.Errorf("%s", p)
 	}
 	return len(p), nil
@@ -154,7 +154,7 @@ func TestLeavingIsToldAtOnce(t *testing.T) {
 	})
 }
 
-// TestLeavingAwaitsNobody: a node that leaves does not wait for answers that can't arrive any more.
+// TestLeaveDoesNotBlock checks that a leaving node does not wait for ping replies that can no longer arrive.
 func TestLeavingAwaitsNobody(t *testing.T) {
 	virtually(t, func(t *testing.T) {
 		p := trio(t, "")
@@ -166,7 +166,7 @@ func TestLeavingAwaitsNobody(t *testing.T) {
 	})
 }
 
-// TestRejoin: a node that was counted dead and is reachable again is found again by the others, who still know its address.
+// TestRejoin checks that peers rediscover a node that was declared dead and returns at the same address.
 func TestRejoin(t *testing.T) {
 	virtually(t, func(t *testing.T) {
 		p := [2]*peer{}
@@ -240,7 +240,7 @@ func FuzzDecodeMeta(f *testing.F) {
 		}
 		b, err := encodeMeta(m)
 		if err != nil {
-			if len(p) < 500 { // an uvarint may be written longer than it needs; only near the limit may that matter
+			if len(p) < 500 { // non-minimal uvarints matter only near the size limit
 				t.Fatalf("%+v cannot be encoded: %v", m, err)
 			}
 			return

@@ -18,9 +18,9 @@ import (
 const (
 	// packetMax is the largest UDP datagram in bytes.
 	packetMax = 65536
-	// packetQueue bounds the received packets that memberlist has not yet taken; more are dropped, as UDP may.
+	// packetQueue is the backlog of received packets. Further packets are dropped.
 	packetQueue = 256
-	// streamQueue bounds the accepted streams that memberlist has not yet taken; more are closed.
+	// streamQueue is the backlog of accepted streams. Further streams are closed.
 	streamQueue = 16
 	// readPause is how long the reader waits after a failed read before it tries again.
 	readPause = 10 * time.Millisecond
@@ -30,8 +30,8 @@ const (
 type transport struct {
 	bus       *bus.Listener
 	advertise string       // host:port of the bus as others reach it
-	label     string       // the cluster's id, where all that comes is read by a sieve first; "" if a secret proves it
-	refused   *log.Logger  // of what the sieve keeps back
+	label     string       // the cluster ID if input must be validated; "" if a secret authenticates it
+	refused   *log.Logger  // logs invalid packets
 	unread    atomic.Int64 // see checkedConn
 	udp       net.PacketConn
 	packets   chan *memberlist.Packet
@@ -64,7 +64,7 @@ func newTransport(l *bus.Listener, advertise, cluster string, log *log.Logger) (
 	return t, nil
 }
 
-// FinalAdvertiseAddr returns the address that other nodes are told: the advertised bus address, resolved.
+// FinalAdvertiseAddr returns the resolved bus address to advertise to peers.
 func (t *transport) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 	a, err := net.ResolveUDPAddr("udp", t.advertise)
 	if err != nil {
@@ -109,7 +109,7 @@ func (t *transport) read() {
 	}
 }
 
-// accept takes a stream from the bus listener. Once shut down, it closes what still comes.
+// accept queues a stream from the bus listener, or closes it if the queue is full or the transport is shut down.
 func (t *transport) accept(nc net.Conn, _ bus.Peer) {
 	nc = t.own(nc)
 	if t.label != "" {

@@ -1,0 +1,73 @@
+package control
+
+import "github.com/ringcache/ringcache/ring"
+
+// Every client reads the slot map, and a fragmented map is long. Choosing the least loaded node for each slot would
+// alternate between nodes, so the choice is made per block of adjacent slots. A pass visits slots in ascending order.
+
+// blocksPerNode keeps each block a small fraction of a node's share.
+const blocksPerNode = 32
+
+// blocks caches the choices made for the current block.
+type blocks struct {
+	taker struct {
+		block int // block number plus 1
+		node  ring.Index
+	}
+	copies struct {
+		block int   // block number plus 1
+		of    []int // each node's replica count at the start of the block
+	}
+}
+
+// block returns the block number of slot i.
+func (p *pass) block(i int) int { return i * blocksPerNode * len(p.nodes) / ring.Slots }
+
+// neighbourSlackBlocks is how many blocks more than the lightest node the previous slot's node may have and still win.
+const besideBlocks = 4
+
+// lightest returns the node matching may with the fewest slots for its weight. Standbys and leaving nodes come last.
+// The previous slot's node wins if it is nearly as light, or each departure would fragment the map further.
+func (p *pass) lightest(i int, may func(ring.Index) bool) ring.Index {
+	t, beside := &p.blocks.taker, ring.None
+	anew := i == 0 || p.Map.Slots[i-1].Primary != p.Map.Slots[i].Primary
+	switch {
+	case !anew && t.block > 0:
+		beside = t.node // the node chosen for the previous slot
+	case i > 0:
+		beside = p.Map.Slots[i-1].Primary
+	}
+	if now := p.block(i) + 1; anew || now != t.block || t.node == ring.None || !may(t.node) {
+		t.block, t.node = now, ring.None
+		for k := range p.nodes {
+			if r := ring.Index(k); may(r) && (t.node == ring.None || p.lighter(r, t.node)) {
+				t.node = r
+			}
+		}
+		if beside != ring.None && may(beside) && p.nearly(beside, t.node) {
+			t.node = beside
+		}
+	}
+	return t.node
+}
+
+func (p *pass) nearly(a, lightest ring.Index) bool {
+	x, y := &p.Map.Nodes[a], &p.Map.Nodes[lightest]
+	if stays, other := x.Weight > 0 && p.placeable(a), y.Weight > 0 && p.placeable(lightest); stays != other {
+		return false
+	}
+	more := besideBlocks * ring.Slots / (blocksPerNode * len(p.nodes))
+	return p.counts[a].Primaries*max(1, y.Weight) <= (p.counts[lightest].Primaries+more)*max(1, x.Weight)
+}
+
+// replicaCountsAt returns each node's replica count as of the start of slot i's block.
+func (p *pass) copiesAt(i int) []int {
+	c := &p.blocks.copies
+	if now := p.block(i) + 1; now != c.block {
+		c.block, c.of = now, c.of[:0]
+		for k := range p.counts {
+			c.of = append(c.of, p.counts[k].Replicas)
+		}
+	}
+	return c.of
+}

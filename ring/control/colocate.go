@@ -1,0 +1,114 @@
+package control
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringcache/ringcache/ring"
+)
+
+// With --auto-colocate, slots that often share transactions move to one primary through a small, ordinary rebalance.
+// Usually that node already has replicas of them, so no data is copied. A large slot that would have to be copied waits
+// for a manual or automatic full rebalance.
+
+const (
+	// colocateDelay is how long a group must span primaries, and colocateInterval the minimum time between moves.
+	gatherAfter = 2 * time.Second
+	gatherEvery = 3 * time.Second
+	// maxColocateBytes is the size of the largest slot that automatic colocation copies.
+	gatherBytes = 16 << 20
+	// maxSlotPairs is the maximum length of Report.Meetings.
+	maxMeetings = 1024
+)
+
+// colocator decides when to colocate slots. Only the control loop uses its fields, except busy.
+type gathering struct {
+	since time.Duration // Mono time since which a group spans primaries, or 0
+	last  time.Duration // Mono time of the last attempt, or 0
+	busy  atomic.Bool
+}
+
+// slotPairs returns the pairs of slots that share transactions, from all nodes' reports.
+func (s *State) meetings() (all []ring.Meeting) {
+	for _, node := range s.Nodes {
+		if node.Report != nil {
+			all = append(all, node.Report.Meetings...)
+		}
+	}
+	return all
+}
+
+func apart(m *ring.Map, group []uint16) bool {
+	return slices.ContainsFunc(group, func(slot uint16) bool { return m.Slots[slot].Primary != m.Slots[group[0]].Primary })
+}
+
+func (g *gathering) due(s *State) bool {
+	met := s.meetings()
+	if len(met) == 0 || s.Map.Rebalance.Running() || !slices.ContainsFunc(ring.Groups(met), func(group []uint16) bool { return apart(s.Map, group) }) ||
+		!s.newFacts().steady() {
+		g.since = 0
+		return false
+	}
+	if g.since == 0 {
+		g.since = s.Now
+	}
+	return s.Now-g.since >= gatherAfter && (g.last == 0 || s.Now-g.last >= gatherEvery)
+}
+
+// autoColocate starts a colocation in the background if one is due.
+func (l *leadership) gather(s *State, beside func(func())) {
+	if !l.n.cfg.AutoColocate || l.together.busy.Load() || !l.together.due(s) || l.plans.busy() {
+		return
+	}
+	l.together.since, l.together.last = 0, s.Now
+	l.together.busy.Store(true)
+	beside(func() {
+		defer l.together.busy.Store(false)
+		ctx, cancel := context.WithTimeout(l.ctx, costsTimeout)
+		defer cancel()
+		if err := l.beginGathering(ctx); err != nil && ctx.Err() == nil {
+			l.n.log.Warn("could not colocate slots", "err", err)
+		}
+	})
+}
+
+// beginColocation proposes a rebalance that colocates slots, if any need to move.
+func (l *leadership) beginGathering(ctx context.Context) error {
+	s := l.survey()
+	p := s.newPass()
+	defer p.free()
+	costs, known := l.costs(ctx, p)
+	if !known {
+		return errUnknown
+	}
+	want := ring.Gather(s.Map, p.gathering(&s, costs, gatherBytes))
+	if want == nil {
+		return nil
+	}
+	moves, err := ring.Plan(s.Map, want, costs)
+	if err != nil {
+		return err
+	}
+	limits, _ := p.limits()
+	if i := moves.Overfull(limits); i != ring.None {
+		return fmt.Errorf("%w at node %s", errNoRoom, s.Map.Nodes[i].Addr)
+	}
+	begin := ring.NewRebalance(want, moves.Moves, func(slot uint16) int64 { return costs[slot].Bytes }, 0, time.Now().UnixMilli())
+	if _, err := l.n.Propose(ctx, ring.StartRebalance{Rebalance: begin}); err != nil {
+		return err
+	}
+	l.n.log.Info("colocating slots that share transactions", "slots", len(moves.Moves), "bytes", moves.LoadBytes)
+	return nil
+}
+
+// colocationInput returns the input for ring.Gather. Slots larger than maxBytes are not copied.
+func (p *pass) gathering(s *State, costs *[ring.Slots]ring.Cost, most int64) ring.Gathering {
+	return ring.Gathering{
+		Groups: ring.Groups(s.meetings()), Most: most,
+		May:   func(i ring.Index) bool { return p.placeable(i) && p.Map.Nodes[i].Weight > 0 && !p.nodes[i].relieved },
+		Bytes: func(slot uint16) int64 { return costs[slot].Bytes },
+	}
+}

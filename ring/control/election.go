@@ -1,0 +1,129 @@
+package control
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/ringcache/ringcache/internal/clock"
+)
+
+// A Raft follower checks for a silent leader at random, every one to two heartbeat timeouts, and refuses its vote until
+// it has noticed. So an election waits for the slowest follower, and simultaneous checks split the vote.
+//
+// Here the checks are staggered. One voter fewer than a quorum checks as soon as the heartbeat timeout expires. The
+// rest follow one by one, so the first of them finds a quorum. Only the timing changes: Raft still runs the election,
+// and its random timers remain as a fallback.
+//
+// The new leader cannot deduct the old leader's silence from its wait for old leases: that would be wrong after a
+// restart or a leadership transfer.
+
+const (
+	// A silent leader is rechecked every NodeTimeout/recheckDivisor.
+	quietAfter = 4
+	// Turns are NodeTimeout/staggerDivisor apart, to cover an election and the skew between voters' last heartbeats.
+	turnEvery = 20
+	// timeoutNudge is the amount by which checkLeader briefly shortens the heartbeat timeout.
+	lookStep = time.Millisecond
+)
+
+// staggerElections makes Raft check for a silent leader when it is this node's turn.
+func (n *Plane) takeTurns(ctx context.Context) {
+	c, again := n.cons.Load(), n.cfg.NodeTimeout/quietAfter
+	timer := c.quiet.Alarm
+	var taken time.Time // the LastContact for which this node has already taken its turn
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-timer.C:
+		}
+		c.quiet.heard.Store(false)
+		if c.State() == raft.Leader {
+			timer.Reset(n.cfg.NodeTimeout) // setLeading resets the timer if leadership ends sooner
+			continue
+		}
+		last, timeout := c.LastContact(), c.longestSilence()
+		silent := time.Since(last)
+		if silent < timeout {
+			c.hears(true)
+			timer.Reset(timeout - silent)
+			c.quiet.heard.Store(true)
+			continue
+		}
+		clock.Along()
+		turn := timeout + time.Duration(c.turn())*n.cfg.NodeTimeout/turnEvery
+		switch {
+		case c.State() != raft.Follower || last.Equal(taken): // both are zero before the first leader
+			timer.Reset(again)
+		case silent < turn:
+			timer.Reset(turn - silent)
+		default:
+			taken = last
+			c.hears(false)
+			c.look()
+			timer.Reset(again)
+		}
+	}
+}
+
+// longestSilence returns how long the leader may be silent before this node suspects it.
+func (c *consensus) longestSilence() time.Duration {
+	timeout := heartbeatTimeout(c.nodeTimeout)
+	if !c.votes() {
+		timeout += timeout / 2 // non-voters get fewer heartbeats, and no election waits for them
+	}
+	return timeout
+}
+
+// resetSilenceTimer runs on each heartbeat, so that staggerElections does not wake while the leader is healthy.
+func (c *consensus) putOffTurn() {
+	if !c.quiet.heard.Load() {
+		return
+	}
+	if left := c.longestSilence() - time.Since(c.LastContact()); left > 0 {
+		c.quiet.Reset(left)
+	}
+}
+
+func (c *consensus) votes() bool {
+	return slices.ContainsFunc(c.GetConfiguration().Configuration().Servers, func(s raft.Server) bool { return s.ID == c.self && s.Suffrage == raft.Voter })
+}
+
+// turn returns how many stagger steps this voter waits before it checks for a silent leader.
+func (c *consensus) turn() int {
+	_, leader := c.LeaderWithID()
+	voters, others := 0, []raft.ServerID(nil)
+	for _, s := range c.GetConfiguration().Configuration().Servers {
+		if s.Suffrage != raft.Voter {
+			continue
+		}
+		if voters++; s.ID != leader {
+			others = append(others, s.ID)
+		}
+	}
+	slices.SortFunc(others, func(a, b raft.ServerID) int { return strings.Compare(string(a), string(b)) })
+	return turnOf(slices.Index(others, c.self), voters)
+}
+
+// turnOf returns the turn of the voter with the given rank among the followers. Turns 0 and 1 make up a quorum.
+func turnOf(place, voters int) int { return max(0, place-voters/2+1) }
+
+// checkLeader makes a follower check its heartbeat timeout now, and campaign if it has expired. Raft does that whenever
+// the timeout is shortened.
+func (c *consensus) look() {
+	c.pace.Lock()
+	defer c.pace.Unlock()
+	if c.pace.leads {
+		return
+	}
+	usual := c.ReloadableConfig()
+	shorter := usual
+	shorter.HeartbeatTimeout -= lookStep
+	// Neither call can fail: both timeouts lie between LeaderLeaseTimeout and ElectionTimeout.
+	_ = c.ReloadConfig(shorter)
+	_ = c.ReloadConfig(usual)
+}

@@ -1,0 +1,83 @@
+package control
+
+import (
+	"time"
+
+	"github.com/ringcache/ringcache/ring"
+)
+
+// handoffBatchDelay is how long the leader collects handoff replies, to commit them in one batch. Primaries see a new
+// map at about the same time, and each extra commit keeps the clients of unfinished handoffs waiting for milliseconds.
+const answersGather = 15 * time.Millisecond
+
+// handoffBatchWait returns how much longer to wait for handoff replies: 0 if all have arrived or the deadline has
+// passed. The caller must hold mu.
+func (l *leadership) answersDue(now time.Duration) time.Duration {
+	if now >= l.mu.answersBy {
+		return 0
+	}
+	m := l.mu.seen
+	reports := make([]*Report, len(m.Nodes))
+	for i := range m.Nodes {
+		if v := l.mu.nodes[m.Nodes[i].ID]; v != nil {
+			reports[i] = v.Report
+		}
+	}
+	for slot := range l.mu.open.All() {
+		r := reports[m.Slots[slot].Primary]
+		if r == nil || r.Epoch < l.mu.since[slot] || !r.Released.Has(slot) && !r.Refused.Has(slot) {
+			return l.mu.answersBy - now
+		}
+	}
+	return 0
+}
+
+// trackSlotChanges records the epochs at which handoffs began and replica sets changed. If maps were skipped, a change
+// looks newer than it is, which only costs the primary one more report. The caller must hold mu.
+func (l *leadership) noteHandoffs(m *ring.Map) {
+	old := l.mu.seen
+	if old == m {
+		return
+	}
+	changed := ring.EverySlot()
+	if old != nil {
+		changed, _ = m.Since(old.Epoch)
+	}
+	before, began := !l.mu.open.Empty(), false
+	for i := range changed.All() {
+		next := m.ID(m.Slots[i].Next)
+		switch {
+		case next == "":
+			l.mu.since[i] = 0
+		case old == nil || old.Epoch+1 != m.Epoch || old.ID(old.Slots[i].Next) != next || l.mu.since[i] == 0:
+			l.mu.since[i] = m.Epoch
+			began = true
+		}
+		l.mu.open.Set(i, next != "")
+		if old == nil || old.Epoch+1 != m.Epoch || !sameCopies(old, m, i) {
+			l.mu.copies[i] = m.Epoch
+		}
+	}
+	l.mu.seen = m
+	if began && !before {
+		l.mu.answersBy = Mono() + answersGather
+	}
+	for id := range l.mu.nodes {
+		if m.IndexOf(id) == ring.None {
+			delete(l.mu.nodes, id)
+		}
+	}
+}
+
+func sameCopies(old, m *ring.Map, slot uint16) bool {
+	a, b := &old.Slots[slot], &m.Slots[slot]
+	if a.ReplicaCount != b.ReplicaCount {
+		return false
+	}
+	for k := range a.Copies() {
+		if old.ID(a.Replicas[k]) != m.ID(b.Replicas[k]) {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,153 @@
+package control
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"syscall"
+	"time"
+
+	"github.com/ringcache/ringcache/ring"
+)
+
+// Only the leader logs a node failure, in a few lines regardless of cluster size: the node is down, replicas take over,
+// all slots are replicated again, the node is back. Other nodes suppress their connection errors; see [ConnLogger].
+
+// healthLog logs node health transitions on the leader.
+type story struct {
+	nodes   map[ring.NodeID]chapter
+	looked  bool          // false until the first update, which picks up an outage from the previous term
+	trouble time.Duration // Mono time since which a failure has left slots degraded, or 0
+}
+
+type chapter struct {
+	heard   bool // the node has reported to some leader, so it is not just slow to start
+	leaving bool
+	down    bool
+}
+
+// inherit starts from the previous leader's view, so that nothing is logged twice.
+func (t *story) inherit(v *View) {
+	t.nodes = map[ring.NodeID]chapter{}
+	for id, said := range v.Nodes {
+		t.nodes[id] = chapter{heard: said.PID != 0, leaving: said.Leaving, down: said.State == StateDown}
+	}
+}
+
+// update logs nodes that went down or returned, and the moment when all slots are fully replicated again.
+func (t *story) tell(log *slog.Logger, s *State) {
+	nodes := make(map[ring.NodeID]chapter, len(s.Map.Nodes))
+	for i := range s.Map.Nodes {
+		n := &s.Map.Nodes[i]
+		c, known := t.nodes[n.ID], s.Nodes[n.ID]
+		down, gone := s.StateOf(n) == StateDown, s.restarted(n) || c.down && !t.looked
+		if known.Report != nil {
+			c.heard, c.leaving = true, known.Report.Leaving
+		}
+		switch {
+		case down && !c.down && c.heard:
+			c.down, gone = true, true
+			if c.leaving {
+				log.Info("a node has stopped", "node", n.ID)
+			} else {
+				log.Warn("a node is down", "node", n.ID, "silent_for", (s.Now - max(known.LastAsked, s.LeaderSince)).Round(time.Millisecond))
+			}
+		case !down && c.down && known.Describes != nil:
+			if c.down = false; !s.restarted(n) { // changeLog reports restarts
+				log.Info("a node is back", "node", n.ID)
+			}
+		}
+		if gone && t.trouble == 0 && !s.allCopied() {
+			t.trouble = s.Now
+		}
+		nodes[n.ID] = c
+	}
+	t.nodes, t.looked = nodes, true
+	if t.trouble != 0 && s.allCopied() {
+		log.Info("all slots are served and fully replicated again", "after", (s.Now - t.trouble).Round(time.Millisecond))
+		t.trouble = 0
+	}
+}
+
+// fullyReplicated reports whether every slot has a primary and enough in-sync replicas on nodes that have their data.
+func (s *State) allCopied() bool {
+	there := make([]bool, len(s.Map.Nodes))
+	for i := range s.Map.Nodes {
+		n := &s.Map.Nodes[i]
+		there[i] = s.StateOf(n) != StateDown && !s.restarted(n)
+	}
+	wanted := min(s.Replicas, len(there)-1)
+	for i := range s.Map.Slots {
+		slot, copies := &s.Map.Slots[i], 0
+		for k, r := range slot.Copies() {
+			if there[r] && slot.InSync>>k&1 != 0 {
+				copies++
+			}
+		}
+		if slot.Primary == ring.None || !there[slot.Primary] || copies < wanted {
+			return false
+		}
+	}
+	return true
+}
+
+// goneWithin is how many NodeTimeouts it takes all nodes to learn of a failure, even the leader's.
+const goneWithin = 3
+
+// ConnLogger logs failed connections to peers, unless a node failure explains them.
+type Witness struct {
+	Context     context.Context // deferred warnings are dropped once it ends
+	Log         *slog.Logger
+	View        func() *View
+	NodeTimeout time.Duration
+}
+
+// Warn logs a failed connection to node id. If the node is down or leaving, it logs at debug level, because the leader
+// reports that. If err looks like a process exit, the warning is deferred until the next dial shows that the process is
+// alive, or until the leader has had time to declare it down.
+func (w Witness) Warn(message string, id ring.NodeID, err error, attrs ...any) HeldWarning {
+	attrs = append(append([]any{"node", id}, attrs...), "err", err)
+	gone := func(v NodeView) bool { return v.State == StateDown || v.Leaving }
+	before := w.View().Nodes[id]
+	switch {
+	case gone(before):
+		w.Log.Debug(message, attrs...)
+		return HeldWarning{}
+	case !looksLikeEnd(err):
+		w.Log.Warn(message, attrs...)
+		return HeldWarning{}
+	}
+	w.Log.Debug(message, attrs...)
+	began := time.Now()
+	tell := func(lives bool) {
+		if now, member := w.View().Nodes[id]; w.Context.Err() == nil && member && !gone(now) && (lives || now.PID == before.PID) {
+			w.Log.Warn(message, append(attrs, "ago", time.Since(began).Round(time.Millisecond))...)
+		}
+	}
+	return HeldWarning{time.AfterFunc(goneWithin*w.NodeTimeout, func() { tell(false) }), tell}
+}
+
+// looksLikeExit reports whether the exit of the peer's process could have caused err.
+func looksLikeEnd(err error) bool {
+	return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNREFUSED)
+}
+
+// DeferredWarning is a pending warning from a [ConnLogger]. The zero value is empty.
+type HeldWarning struct {
+	timer *time.Timer
+	tell  func(lives bool)
+}
+
+// Dialled resolves the warning with the result of the first redial. Success means that the peer stayed alive, so the
+// warning is logged. A refusal means that it exited, even if its replacement has the same PID, as in a container.
+func (h *HeldWarning) Dialled(err error) {
+	switch {
+	case h.timer == nil:
+	case err == nil && h.timer.Stop():
+		h.tell(true)
+	case errors.Is(err, syscall.ECONNREFUSED):
+		h.timer.Stop()
+	}
+	*h = HeldWarning{}
+}

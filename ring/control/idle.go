@@ -1,0 +1,54 @@
+package control
+
+import "time"
+
+// Scanning all slots takes most of a millisecond, so in an idle cluster the controller scans only once per NodeTimeout,
+// or after an event. On other ticks it only checks that all nodes renew their leases and report no change.
+
+// isIdle reports whether the controller has nothing to do and nothing to wait for. It is not idle while a node is
+// silent, because it must wake at the exact time that node counts as down.
+func (l *leadership) isCalm(s *State, d *Decision) bool {
+	if len(d.Changes) > 0 || d.Voter != nil || d.Yield || d.unsettled || d.lacking || s.Spread || s.Gather || s.GatherAnswers || l.want.busy ||
+		l.voterBusy.Load() || l.plans.busy() || s.Map.Rebalance.Running() || s.Now-s.LeaderSince < s.NodeTimeout {
+		return false
+	}
+	for i := range s.Map.Nodes {
+		n := &s.Map.Nodes[i]
+		known := s.Nodes[n.ID]
+		if s.Now-known.LastAsked >= s.NodeTimeout*probeAfter/8 || n.Draining || known.Report == nil || known.Report.Leaving || known.Relieved != 0 || !s.StateOf(n).Serving() {
+			return false
+		}
+	}
+	return true
+}
+
+// stillIdle reports whether the controller may skip this tick: no report has changed and no node needs a probe.
+func (l *leadership) staysCalm(now time.Duration) bool {
+	if now >= l.calmUntil {
+		return false
+	}
+	m := l.n.Map()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for i := range m.Nodes {
+		v := l.mu.nodes[m.Nodes[i].ID]
+		if v == nil || now-v.LastAsked >= l.n.cfg.NodeTimeout*probeAfter/8 {
+			return false
+		}
+	}
+	return !l.mu.stirred
+}
+
+// publishView rebuilds the leader's View. An unchanged view keeps its number; see leaseReply.SameView.
+func (l *leadership) show(s *State) {
+	v, before := l.look(s), l.view.Load()
+	switch {
+	case before == nil:
+		v.Number = 1
+	case v.sameAs(before):
+		return
+	default:
+		v.Number = before.Number + 1
+	}
+	l.view.Store(v)
+}

@@ -1,0 +1,64 @@
+package control
+
+import (
+	"context"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/clock"
+)
+
+// silentFor is how many NodeTimeouts a leader with a hung disk waits to be replaced before it resumes leading.
+const silentFor = 3
+
+// watchLeadership starts and stops the leader role as Raft dictates. A leader with a hung disk goes silent if others
+// can lead, so that they hold an election.
+func (n *Plane) watch(ctx context.Context) {
+	c := n.cons.Load()
+	var l *leadership
+	var stop func()
+	defer func() {
+		if stop != nil {
+			stop()
+		}
+	}()
+	looks, look := clock.Rounds(n.cfg.NodeTimeout / ticksPerTimeout)
+	defer func() { look.Stop() }()
+	look.Stop()                     // until this node leads
+	silentSince := time.Duration(0) // Mono time
+	// n.lead was set in this term; no leases are granted before the term's first entry is written
+	led := false
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-looks:
+			trouble, silent := c.disk.trouble() != "", c.trans.silent.Load()
+			// Raft cannot notice a later term while it is blocked on the disk.
+			overtaken := l != nil && (n.View().Term > l.term || c.trans.overtaken(l.term))
+			switch {
+			case !silent && l != nil && trouble && (overtaken || c.replaceable()):
+				c.trans.silent.Store(true)
+				silentSince, led = Mono(), n.lead.CompareAndSwap(l, nil)
+				n.log.Warn("stepping down as leader while the disk hangs", "term", l.term)
+			case silent && (!trouble || !overtaken && Mono()-silentSince > silentFor*n.cfg.NodeTimeout):
+				if led {
+					n.lead.CompareAndSwap(nil, l) // if there is a new leader, Raft will report it shortly
+				}
+				c.trans.silent.Store(false)
+			case silent && n.lead.CompareAndSwap(l, nil):
+				led = true // the term's first entry was written, and the disk hangs again
+			}
+		case leads := <-c.LeaderCh():
+			if stop != nil {
+				stop()
+				l, stop = nil, nil
+				look.Stop()
+			}
+			c.trans.silent.Store(false)
+			if leads {
+				l, stop = n.beginLeading(ctx, c)
+				looks, look = clock.Rounds(n.cfg.NodeTimeout / ticksPerTimeout)
+			}
+		}
+	}
+}

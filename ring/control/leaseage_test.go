@@ -1,0 +1,85 @@
+package control
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/feature"
+)
+
+// TestLeasesNeedNoHeartbeat checks that the leader grants shortened leases from its last quorum, and resends its view
+// only after a change.
+func TestLeasesNeedNoHeartbeat(t *testing.T) {
+	virtually(t, func(t *testing.T) {
+		nodes := form(t, 3)
+		ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
+		defer cancel()
+		leader := leading(nodes...)
+		x := newOldNode(ctx, t, leader)
+		x.req.Ages, x.req.Level = true, feature.Current
+		aged, views, same := 0, 0, 0
+		var known uint64
+		wait(t, "leases that count from the last heartbeat, and a view that is not repeated", func() bool {
+			x.req.Viewed = known
+			if !x.ask(ctx, leader) {
+				return false
+			}
+			switch r := x.reply; {
+			case r.Age < 0 || r.Age > testTimeout*agesFor/16 || !r.OnBeat:
+				t.Fatalf("a lease counts from %v before it was asked for; with heartbeats: %v", r.Age, r.OnBeat)
+			case r.Age > 0:
+				aged++
+			}
+			if x.reply.View != nil {
+				views, known = views+1, x.reply.View.Number
+			} else if same++; !x.reply.SameView || known == 0 {
+				t.Fatal("the leader says nothing of the cluster")
+			}
+			return aged > 0 && same > 0 && views > 0
+		})
+	})
+}
+
+func TestStirs(t *testing.T) {
+	one, two := 1, 2
+	said := Report{PID: 1, Keys: 5, Replicas: &one, NonEmpty: SlotSet{1}}
+	again := said
+	again.Replicas, again.NonEmpty = new(int), SlotSet{1}
+	*again.Replicas = one
+	if again.stirs(&said) {
+		t.Error("the same report counts as changed")
+	}
+	for name, change := range map[string]func(r *Report){
+		"keys": func(r *Report) { r.Keys++ }, "copies": func(r *Report) { r.Replicas = &two }, "no word on copies": func(r *Report) { r.Replicas = nil },
+		"slots with keys": func(r *Report) { r.NonEmpty = nil }, "the disk": func(r *Report) { r.Disk = "full" }, "leaving": func(r *Report) { r.Leaving = true },
+		"a handoff": func(r *Report) { r.Released = SlotSet{1} },
+	} {
+		r := said
+		if change(&r); !r.stirs(&said) {
+			t.Errorf("%s: not seen as changed", name)
+		}
+	}
+}
+
+// TestHalfRateHeartbeats checks that a responsive non-voter gets every second heartbeat.
+func TestSeldomBeats(t *testing.T) {
+	a := newAckTransport(nil)
+	a.nodeTimeout = time.Minute
+	a.mu.acks["x"] = ack{term: 3, sent: Mono()}
+	if a.mayPass("x", 3) {
+		t.Error("a voter lacks a heartbeat")
+	}
+	a.beatsSeldom("x", true)
+	if !a.mayPass("x", 3) || a.mayPass("x", 4) || a.mayPass("y", 3) {
+		t.Error("it is not the heartbeat after an answer that is left out")
+	}
+	a.mu.acks["x"] = ack{term: 3, sent: Mono() - leaseEvery(time.Minute)}
+	if a.mayPass("x", 3) {
+		t.Error("two heartbeats in a row are left out")
+	}
+	a.beatsSeldom("x", false)
+	if a.mu.acks["x"] = (ack{term: 3, sent: Mono()}); a.mayPass("x", 3) {
+		t.Error("a node that votes by now lacks a heartbeat")
+	}
+}

@@ -1,0 +1,179 @@
+package control
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/rpc"
+	"github.com/ringcache/ringcache/ring"
+)
+
+// Planning takes tens of milliseconds of CPU for three nodes and seconds for a hundred, more on a busy machine. So it
+// runs in the background, and callers poll for the same job. Otherwise each timed-out call would start another plan,
+// and none would finish in time.
+
+const (
+	// planPoll is the longest time that one RPC waits for a plan.
+	planPoll = rpc.CallTimeout / 2
+	// planTTL is how long an unfetched plan is kept before its slot costs count as stale.
+	planKept = time.Minute
+	// othersPlan is the planReply.Begun for a caller that is waiting behind another caller's plan.
+	othersPlan = time.Duration(1)
+)
+
+// errPlanning reaches only callers that do not poll.
+var errPlanning = errors.New("control: the plan is still being made; try again in a moment")
+
+// planJob is one computation of a plan. The fields after done are set before it is closed.
+type draft struct {
+	began time.Duration // Mono time
+	done  chan struct{}
+	at    time.Duration // Mono time
+	from  *ring.Map     // the map that the plan is based on; nil on error
+	want  *ring.Map
+	moves *ring.MovePlan
+	costs *[ring.Slots]ring.Cost
+	err   error
+}
+
+// planner runs at most one planJob at a time.
+type planner struct {
+	mu  sync.Mutex // leaf lock
+	now *draft     // the running or unfetched job, or nil
+}
+
+// awaitPlan returns a finished job that the caller started or that still fits the current map, or errPlanning on
+// timeout. The caller must check the job's err and call planner.forget.
+func (l *leadership) draft(ctx context.Context, req *planRequest) (*draft, error) {
+	wait := planPoll
+	if req.Wait > 0 {
+		wait = min(wait, req.Wait)
+	}
+	late := time.NewTimer(wait)
+	defer late.Stop()
+	for {
+		d, mine := l.plans.join(l)
+		mine = mine || d.began == req.Begun
+		select {
+		case <-d.done:
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		case <-l.ctx.Done():
+			return nil, l.n.notLeader()
+		case <-late.C:
+			if !mine {
+				return &draft{began: othersPlan}, errPlanning
+			}
+			return d, errPlanning
+		}
+		if mine || d.err == nil && alike(d.from, l.n.Map()) {
+			return d, nil
+		}
+		l.plans.forget(d)
+	}
+}
+
+// busy reports whether a plan is running or unfetched. Automatic moves should wait, because it would miss them.
+func (p *planner) busy() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.now != nil && !p.now.old() && (!p.now.made() || p.now.err == nil)
+}
+
+func (d *draft) made() bool {
+	select {
+	case <-d.done:
+		return true
+	default:
+		return false
+	}
+}
+
+func (d *draft) old() bool { return d.made() && Mono()-d.at > planKept }
+
+// getOrStart returns the current job, or starts one and sets mine.
+func (p *planner) join(l *leadership) (d *draft, mine bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.now != nil && !p.now.old() {
+		return p.now, false
+	}
+	d = &draft{done: make(chan struct{}), began: Mono()}
+	p.now = d
+	l.n.spawn(func(context.Context) {
+		d.err = l.draw(d)
+		d.at = Mono()
+		close(d.done)
+	})
+	return d, true
+}
+
+// forget discards a job, so that the next plan starts from a fresh map.
+func (p *planner) forget(d *draft) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.now == d {
+		p.now = nil
+	}
+}
+
+// planStillValid reports whether a plan made for map a also fits the later map b.
+func alike(a, b *ring.Map) bool {
+	if !slices.Equal(a.Nodes, b.Nodes) || a.Rebalance != b.Rebalance || a.Agreed != b.Agreed {
+		return false
+	}
+	for i := range a.Slots {
+		if a.Slots[i].Primary != b.Slots[i].Primary {
+			return false
+		}
+	}
+	return true
+}
+
+func (l *leadership) draw(d *draft) error {
+	l.proposing.Lock()
+	l.clearFloor() // moves proposed before this job began are now in the map
+	l.proposing.Unlock()
+	s, p, err := l.settled(l.ctx)
+	if err != nil {
+		return err
+	}
+	costs, all := l.costs(l.ctx, p)
+	goal := ring.Goal{
+		Replicas: s.Replicas, Free: p.empty(),
+		Exclude: func(i ring.Index) bool { return !p.nodes[i].present || p.nodes[i].leaving },
+	}
+	limits, limited := p.limits()
+	switch {
+	case all:
+		goal.Costs, goal.Limits = costs, limits // partial costs would make a silent node look empty
+	case limited:
+		return errUnknown
+	}
+	want, err := ring.Target(s.Map, goal)
+	if err != nil {
+		return err
+	}
+	if all {
+		together := p.gathering(&s, costs, math.MaxInt64)
+		ring.Keep(s.Map, want, together)
+		if better := ring.Gather(want, together); better != nil {
+			want = better
+		}
+	}
+	moves, err := ring.Plan(s.Map, want, costs)
+	if err != nil {
+		return err
+	}
+	if i := moves.Overfull(limits); i != ring.None {
+		return fmt.Errorf("%w: by its share node %s would have %d MB and may have %d MB (maxmemory); add a node, or memory", errNoRoom,
+			s.Map.Nodes[i].Addr, moves.Nodes[i].After.Memory>>20, limits[i]>>20)
+	}
+	d.from, d.want, d.moves, d.costs = s.Map, want, moves, costs
+	return nil
+}

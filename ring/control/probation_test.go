@@ -1,0 +1,159 @@
+package control
+
+import (
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/ring"
+)
+
+// simFlaps holds the simulated leader's failure counts and probation events.
+type simLapses struct {
+	lapses     lapses
+	probations []probationNews
+}
+
+// updateFlaps prepares the State as leadership.step does.
+func (s *sim) noteLapses() {
+	s.wanted.fill(&s.State)
+	s.probations = append(s.probations, s.lapses.look(&s.State)...)
+	s.lapses.fill(s.Nodes)
+}
+
+// inherited returns the failure counts that a new leader gets from the previous view.
+func (s *sim) inherited() (h lapses) {
+	v := &View{Nodes: map[ring.NodeID]NodeView{}}
+	for i := range s.Map.Nodes {
+		n := &s.Map.Nodes[i]
+		v.Nodes[n.ID] = NodeView{State: s.StateOf(n), Lapses: s.Nodes[n.ID].Lapses, Probation: s.Nodes[n.ID].Probation}
+	}
+	h.inherit(v, s.Map, s.Now)
+	return h
+}
+
+// flappingSim is a simulated three-node cluster in which c is paused repeatedly.
+type lapsing struct {
+	*sim
+	t *testing.T
+	c *simNode
+}
+
+func newLapsing(t *testing.T) *lapsing {
+	t.Helper()
+	testenv.SkipUnderRace(t, "it is pure, and on one goroutine")
+	s, err := newSim(1, "a", "b", "c")
+	if err != nil {
+		t.Fatal(err)
+	}
+	x := &lapsing{s, t, s.nodes[id("c")]}
+	x.pass(4 * time.Second)
+	return x
+}
+
+// advance runs the simulation for d, and returns c's peak number of primary slots.
+func (x *lapsing) pass(d time.Duration) (most int) {
+	x.t.Helper()
+	for end := x.Now + d; x.Now < end; {
+		if err := x.step(); err != nil {
+			x.t.Fatal(err)
+		}
+		most = max(most, x.primaries())
+	}
+	return most
+}
+
+func (x *lapsing) primaries() int { return x.Map.Counts()[x.Map.IndexOf(x.c.id)].Primaries }
+
+// flap pauses c until it has lost its slots, resumes it, and returns the failover time.
+func (x *lapsing) lapse() (took time.Duration) {
+	x.t.Helper()
+	x.c.stopped = true
+	for began := x.Now; x.Now-began < 3*x.NodeTimeout/2; {
+		if x.pass(simStep) > 0 {
+			took = x.Now - began + simStep
+		}
+	}
+	if x.primaries() > 0 {
+		x.t.Fatalf("%v: a node that is stopped keeps %d slots", x.Now, x.primaries())
+	}
+	x.c.stopped = false
+	return took
+}
+
+// TestProbationBackoff checks that probation starts at the second failure, doubles across leader changes, and does not
+// slow down failovers.
+func TestLapsesBackOff(t *testing.T) {
+	sequential(t)
+	x := newLapsing(t)
+	first := x.lapse()
+	if x.pass(5*time.Second) == 0 || len(x.probations) > 0 {
+		t.Fatalf("after one failure: primary of %d slots, and the log says %v", x.primaries(), x.probations)
+	}
+	for i, wait := range []time.Duration{10 * time.Second, 20 * time.Second} {
+		if took := x.lapse(); took == 0 || took > first {
+			t.Errorf("failover %d took %v, and the first one %v", i+2, took, first)
+		}
+		x.probations = nil
+		if n := x.pass(wait - time.Second); n > 0 {
+			t.Fatalf("after %d failures it is primary of %d slots within %v", i+2, n, wait)
+		}
+		if err := x.checkSettled(); err != nil {
+			t.Error(err)
+		}
+		if len(x.probations) != 1 || x.probations[0].lapses != i+2 || x.probations[0].time != wait {
+			t.Errorf("after %d failures the log says %v", i+2, x.probations)
+		}
+		if x.pass(5 * time.Second); x.primaries() < ring.Slots/6 {
+			t.Fatalf("after its probation it is primary of %d slots", x.primaries())
+		}
+		x.elect(x.nodes[id("b")])
+		x.pass(time.Second)
+	}
+}
+
+// TestProbationEnds checks that a node on probation gets slots if no other node can take them, or if it restarts.
+func TestProbationEnds(t *testing.T) {
+	sequential(t)
+	for _, event := range [][2]string{{"crash", "b"}, {"restart", "c"}} {
+		x := newLapsing(t)
+		x.lapse()
+		x.pass(4 * time.Second)
+		x.lapse()
+		if x.pass(3*time.Second) > 0 {
+			t.Fatal("it is not on probation")
+		}
+		if err := x.event(event[0], x.nodes[id(event[1])]); err != nil {
+			t.Fatal(err)
+		}
+		if x.pass(4*time.Second) == 0 {
+			t.Errorf("it is primary of nothing after %v", event)
+		}
+	}
+}
+
+// TestFailuresExpire checks that old failures are forgotten, and that a leader stall counts against no node.
+func TestLapsesAreForgotten(t *testing.T) {
+	sequential(t)
+	x := newLapsing(t)
+	x.lapse()
+	x.pass(time.Second)
+	for range lapsesKept + 1 { // the leader stalls for a NodeTimeout, and resumes before any renewal
+		x.Now += x.NodeTimeout
+		x.noteLapses()
+		x.Now += time.Millisecond
+		x.noteLapses()
+		for _, n := range x.sorted() {
+			l := x.Nodes[n.id]
+			l.LastAsked = x.Now
+			x.Nodes[n.id] = l
+		}
+		x.noteLapses()
+	}
+	if len(x.lapses.of) > 0 || len(x.probations) > 0 {
+		t.Errorf("the leader knows of failures of %d nodes, and has logged %v", len(x.lapses.of), x.probations)
+	}
+	if got := probation(1000, time.Second); got != longestProbation*time.Second {
+		t.Errorf("the longest probation is %v", got)
+	}
+}

@@ -1,0 +1,124 @@
+package control
+
+import (
+	"strconv"
+
+	"github.com/ringcache/ringcache/ring"
+)
+
+// recoveryEpochGap is added to the newest known epoch, because a survivor may have seen a few more changes.
+const epochLeap = 1000
+
+// newRecoveryPlan computes the map of a cluster reduced to survivors. It is a pure function.
+//
+// A slot keeps a surviving primary, or else promotes an in-sync replica, or else restarts empty. A survivor whose
+// incarnation differs from the map's has no data.
+func newProspect(m *ring.Map, stay map[ring.NodeID]uint64) (*prospect, error) {
+	p := &prospect{stay: stay}
+	p.Plan = p.name(m)
+	base := *m
+	base.Epoch, base.ClusterID = m.Epoch+epochLeap, ""
+	pass := &pass{State: &State{Map: &base}}
+
+	gone := make([]bool, len(base.Nodes))
+	var changes, removed []ring.Change
+	for i := range base.Nodes {
+		n := &base.Nodes[i]
+		now, answers := stay[n.ID]
+		gone[i] = !answers || now != n.Incarnation
+		p.Nodes = append(p.Nodes, RecoveryNode{ID: n.ID, Addr: n.Addr, Answers: answers, Empty: answers && gone[i]})
+		switch {
+		case !answers:
+			p.left = append(p.left, n.Bus)
+			removed = append(removed, ring.RemoveNode{ID: n.ID})
+		case gone[i] && now > n.Incarnation:
+			changes = append(changes, ring.UpdateNode{ID: n.ID, Addr: n.Addr, Bus: n.Bus, Weight: n.Weight, Zone: n.Zone, Incarnation: now})
+		}
+	}
+	heirs := make([]ring.Index, ring.Slots)
+	for i := range heirs {
+		heirs[i] = ring.None
+	}
+	for _, h := range ring.Heirs(&base, func(i ring.Index) bool { return gone[i] }) {
+		heirs[h.Slot] = h.Node
+	}
+
+	var steps stepGroups
+	var lost []ring.SlotRange
+	begun := make([]int, len(base.Nodes)) // lost slots assigned to each node
+	block, to := -1, ring.None            // lost slots are assigned in blocks of adjacent slots
+	for i := range base.Slots {
+		slot := &base.Slots[i]
+		step := newStep(slot)
+		for _, r := range slot.Copies() {
+			if gone[r] {
+				step.drop.add(r)
+			}
+		}
+		step.clearNext = slot.Next != ring.None
+		switch {
+		case slot.Primary == ring.None:
+			continue
+		case !gone[slot.Primary]:
+		case heirs[i] != ring.None:
+			step.primary = heirs[i]
+		default:
+			p.Lost++
+			lost = appendSlot(lost, uint16(i))
+			if now := i * blocksPerNode * len(base.Nodes) / ring.Slots; now != block {
+				block, to = now, p.taker(begun)
+			}
+			begun[to]++
+			step.primary, step.force = to, true
+			step.drop = noCopies
+			for _, r := range slot.Copies() {
+				if r != to {
+					step.drop.add(r)
+				}
+			}
+		}
+		if step != newStep(slot) {
+			steps.add(step, uint16(i))
+		}
+	}
+	p.Where = slotsText(lost)
+	changes = append(append(changes, pass.setSlots(&steps)...), removed...)
+	next, err := base.Apply(changes...)
+	if err != nil {
+		return nil, err
+	}
+	p.next = next
+	counts := next.Counts()
+	for i := range p.Nodes {
+		if at := next.IndexOf(p.Nodes[i].ID); at != ring.None {
+			p.Nodes[i].PrimarySlots = counts[at].Primaries
+		}
+	}
+	return p, nil
+}
+
+// slotsText formats ranges like "5,7-9".
+func slotsText(ranges []ring.SlotRange) string {
+	var b []byte
+	for _, r := range ranges {
+		if len(b) > 0 {
+			b = append(b, ',')
+		}
+		b = strconv.AppendUint(b, uint64(r.Start), 10)
+		if r.End > r.Start {
+			b = strconv.AppendUint(append(b, '-'), uint64(r.End), 10)
+		}
+	}
+	return string(b)
+}
+
+// leastAssigned returns the survivor with the fewest lost slots assigned. The planning node is always a survivor.
+func (p *prospect) taker(begun []int) ring.Index {
+	best := ring.None
+	for i := range p.Nodes {
+		if p.Nodes[i].Answers && (best == ring.None || begun[i] < begun[best]) {
+			best = ring.Index(i)
+		}
+	}
+	return best
+}

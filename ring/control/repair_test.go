@@ -1,0 +1,265 @@
+package control
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/ring"
+)
+
+// TestStaleSyncReport checks that a report from before a replica was dropped and re-added is ignored.
+func TestClaimsOfEarlierCopies(t *testing.T) {
+	a, b := ring.NewNodeID(), ring.NewNodeID()
+	m := ring.NewMap()
+	for _, changes := range [][]ring.Change{
+		{ring.Form{ClusterID: "c"}, ring.AddNode{Node: ring.Node{ID: a, Addr: "a:1", Bus: "a:2", Weight: 1, Incarnation: 1}}},
+		{ring.AddNode{Node: ring.Node{ID: b, Addr: "b:1", Bus: "b:2", Weight: 1, Incarnation: 1}}},
+		{ring.SetSlots{Slots: []ring.SlotRange{{Start: 0, End: ring.Slots - 1}}, Primary: a}},
+		{ring.SetSlots{Slots: []ring.SlotRange{{Start: 0, End: ring.Slots - 1}}, From: a, Add: []ring.NodeID{b}}},
+	} {
+		var err error
+		if m, err = m.Apply(changes...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var all SlotSet
+	for slot := range ring.Slots {
+		all.Add(uint16(slot))
+	}
+	for _, tc := range []struct {
+		reported, since uint64
+		taken           bool
+	}{{m.Epoch, m.Epoch, true}, {m.Epoch - 1, m.Epoch, false}, {m.Epoch, 0, true}} {
+		report := &Report{
+			Epoch: m.Epoch, CopiesEpoch: tc.reported, NonEmpty: all, Synced: map[ring.NodeID]SlotSet{b: all}, Incarnations: map[ring.NodeID]uint64{b: 1},
+		}
+		now := 10 * time.Second
+		s := State{
+			Now: now, NodeTimeout: time.Second, Self: a, Map: m, Replicas: 1, Voters: map[ring.NodeID]bool{a: true, b: false},
+			Nodes: map[ring.NodeID]Liveness{
+				a: {LastAsked: now, Report: report, Describes: m.Node(m.IndexOf(a))},
+				b: {LastAsked: now, Report: &Report{Epoch: m.Epoch}, Describes: m.Node(m.IndexOf(b))},
+			},
+			HandoffSince: func(int) uint64 { return 0 },
+			CopiesSince:  func(int) uint64 { return tc.since },
+		}
+		next := m
+		if changes := Decide(s).Changes; len(changes) > 0 {
+			var err error
+			if next, err = m.Apply(changes...); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got := next.Slots[7].IsInSync(next.IndexOf(b)); got != tc.taken {
+			t.Errorf("reported at epoch %d, replicas since %d: in sync %v", tc.reported, tc.since, got)
+		}
+	}
+}
+
+// TestDropsLaggingReplica checks that a long-absent replica is dropped in the same step in which its primary, back from
+// a pause, reports it as behind.
+func TestDropsWhatIsBehind(t *testing.T) {
+	sequential(t)
+	t.Parallel()
+	s := living(t, 1, "a", "b", "c", "d", "e")
+	s.gossip = 3 * time.Second
+	s.live(t, 4*time.Second)
+	for _, e := range []struct {
+		what, node string
+		then       time.Duration
+	}{{"stop", "d", time.Second / 2}, {"crash", "e", 4 * time.Second}, {"cont", "d", time.Second}} {
+		if err := s.event(e.what, s.nodes[id(e.node)]); err != nil {
+			t.Fatal(err)
+		}
+		s.live(t, e.then)
+	}
+	if !slices.ContainsFunc(s.log, func(line string) bool {
+		return strings.Contains(line, "of d: drop e") && strings.Contains(line, " out e")
+	}) {
+		t.Errorf("no replica at e was dropped as its primary said that it is behind:\n%s", strings.Join(s.log, "\n"))
+	}
+}
+
+// TestReplicasWithDemotedTarget checks that slots get all their replicas when their target primary is demoted.
+func TestCopiesBesideRelieved(t *testing.T) {
+	sequential(t)
+	t.Parallel()
+	s := living(t, 2, "a", "b", "c", "d", "e")
+	run := func(d time.Duration) {
+		t.Helper()
+		for end := s.Now + d; s.Now < end; {
+			if err := s.step(); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	run(10 * time.Second)
+	changes, _, err := s.failover(id("b"))
+	if err == nil {
+		err = s.apply(changes...)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.nodes[id("b")].relieved = true
+	run(5 * time.Second)
+	if err := s.event("crash", s.nodes[id("e")]); err != nil {
+		t.Fatal(err)
+	}
+	run(20 * time.Second)
+	if err := s.checkSettled(); err != nil {
+		t.Error(err)
+	}
+}
+
+// TestMoveWithThreeReplicas moves slots to entirely different nodes, and checks that no in-sync replica is dropped
+// early, even when one step evicts several.
+func TestThreeCopiesMove(t *testing.T) {
+	sequential(t)
+	t.Parallel()
+	s := living(t, 3, "a", "b", "c", "d", "e", "f", "0", "1")
+	s.live(t, 15*time.Second)
+	if err := s.checkSettled(); err != nil {
+		t.Fatal(err)
+	}
+	to := map[int][]ring.Index{}
+	for _, slot := range simSlots {
+		has := &s.Map.Slots[slot]
+		for i := range s.Map.Nodes {
+			if r := ring.Index(i); r != has.Primary && has.ReplicaAt(r) < 0 {
+				to[int(slot)] = append(to[int(slot)], r)
+			}
+		}
+	}
+	if err := s.startRebalance(to); err != nil {
+		t.Fatal(err)
+	}
+	s.live(t, 30*time.Second) // each step checks the dropped replicas
+	if err := s.checkSettled(); err != nil {
+		t.Error(err)
+	}
+	if r := s.Map.Rebalance; r.SlotsDone != len(simSlots) {
+		t.Errorf("%d slots are where they were to be, of %d", r.SlotsDone, len(simSlots))
+	}
+}
+
+// TestMoveWithFourReplicas checks that a rebalance can change the primary of a slot whose full replica set stays.
+func TestFourCopiesMove(t *testing.T) {
+	sequential(t)
+	t.Parallel()
+	s := living(t, 4, "a", "b", "c", "d", "e", "f")
+	s.live(t, 15*time.Second)
+	to := map[int][]ring.Index{}
+	for _, slot := range simSlots {
+		has := &s.Map.Slots[slot]
+		for i := range s.Map.Nodes {
+			if r := ring.Index(i); r != has.Primary && has.ReplicaAt(r) < 0 {
+				to[int(slot)] = append([]ring.Index{r}, has.Copies()...)
+			}
+		}
+	}
+	if err := s.startRebalance(to); err != nil {
+		t.Fatal(err)
+	}
+	s.live(t, 30*time.Second)
+	if r := s.Map.Rebalance; r.Running() || r.SlotsDone != len(simSlots) {
+		t.Errorf("%v, and %d slots are where they were to be, of %d", r.State, r.SlotsDone, len(simSlots))
+	}
+}
+
+// TestDrainWithFullReplicaSet checks that nodes can be drained and removed when slots reach ring.MaxReplicas.
+func TestDrainedMakeRoom(t *testing.T) {
+	sequential(t)
+	t.Parallel()
+	for _, c := range []struct {
+		copies  int
+		drained []string
+	}{{3, []string{"e", "f"}}, {4, []string{"f"}}} {
+		t.Run(fmt.Sprintf("%d copies", c.copies), func(t *testing.T) {
+			t.Parallel()
+			s := living(t, c.copies, "a", "b", "c", "d", "e", "f")
+			s.live(t, 15*time.Second)
+			for _, n := range c.drained {
+				changes, _, err := s.drain(id(n), true)
+				if err == nil {
+					err = s.apply(changes...)
+				}
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			s.live(t, 30*time.Second)
+			for _, n := range c.drained {
+				if _, err := s.remove(id(n)); err != nil {
+					t.Errorf("%s, after it has been drained for long: %v", n, err)
+				}
+			}
+		})
+	}
+}
+
+// TestAddTargetKeepsInSyncReplicas checks that adding an empty slot's target evicts no in-sync replica while another is
+// syncing, or while a dead one can go instead.
+func TestInvitesWait(t *testing.T) {
+	sequential(t)
+	t.Parallel()
+	s := living(t, 3, "a", "b", "c", "d", "e", "f")
+	s.slots = nil
+	s.live(t, 15*time.Second)
+	if err := s.checkSettled(); err != nil {
+		t.Fatal(err)
+	}
+	slot := &s.Map.Slots[0]
+	var others []ring.Index
+	for i := range s.Map.Nodes {
+		if r := ring.Index(i); r != slot.Primary && slot.ReplicaAt(r) < 0 {
+			others = append(others, r)
+		}
+	}
+	if err := s.apply(ring.SetSlots{Slots: []ring.SlotRange{{}}, From: s.Map.ID(slot.Primary), Add: []ring.NodeID{s.Map.ID(others[0])}}); err != nil {
+		t.Fatal(err)
+	}
+	state := s.State
+	state.Want, state.WantCopies, state.Free = slices.Clone(s.Want), slices.Clone(s.WantCopies), nil
+	state.Want[0], state.WantCopies[0] = others[1], noCopies
+	state.WantCopies[0].add(others[0])
+	dropped := func() (out []ring.NodeID) {
+		for _, c := range Decide(state).Changes {
+			if set, ok := c.(ring.SetSlots); ok && set.Slots[0].Start == 0 {
+				out = append(out, set.Drop...)
+			}
+		}
+		return out
+	}
+	if gone := dropped(); len(gone) > 0 {
+		t.Errorf("replicas are dropped: %v", gone)
+	}
+	dead := s.Map.ID(others[0])
+	l := state.Nodes[dead]
+	l.LastAsked, l.GrantedUntil = s.Now-3*s.NodeTimeout, s.Now-2*s.NodeTimeout
+	state.Nodes = maps.Clone(state.Nodes)
+	state.Nodes[dead] = l
+	if gone := dropped(); !slices.Equal(gone, []ring.NodeID{dead}) {
+		t.Errorf("replicas are dropped at %v, not at %s, which is dead", gone, dead)
+	}
+}
+
+// TestEvictReplicaWithLaggingReplica checks that a needed in-sync replica stays if another has just fallen behind.
+func TestRoomBesideTheBehind(t *testing.T) {
+	slot := ring.Slot{Primary: 0, Next: ring.None, Replicas: [ring.MaxReplicas]ring.Index{1, 2, 3, 4}, ReplicaCount: 4, InSync: 0b0111}
+	p := &pass{State: &State{Replicas: 2}}
+	stays := func(r ring.Index) bool { return r != 2 }
+	step := newStep(&slot)
+	if !p.makeRoom(&slot, stays, &step) || !step.drop.has(2) {
+		t.Errorf("of three in-sync replicas one can go: %v", step.drop)
+	}
+	step = newStep(&slot)
+	step.out.add(1)
+	if p.makeRoom(&slot, stays, &step) {
+		t.Errorf("one of two in-sync replicas is dropped: %v", step.drop)
+	}
+}

@@ -1,0 +1,281 @@
+package control
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/rpc"
+	"github.com/ringcache/ringcache/ring"
+)
+
+// In a graceful shutdown, a node sets Report.Leaving and exits once that would lose no data:
+//   - The leader hands off each of its slots to an in-sync replica that stays, creating one first if necessary.
+//   - The node also waits while it is a slot's last replica, because the primary may be dead or leaving too.
+//   - The leader decides, because only it has the newest map. It counts only nodes seen very recently and since the
+//     shutdown began, because a node that just died or restarted still appears to have its replicas.
+//   - If all other nodes are leaving or gone, none can take the data. There may be no leader, so the node asks them.
+
+const (
+	// goneAfter is how many NodeTimeouts a peer must refuse connections to count as gone rather than restarting.
+	goneAfter = 3
+	// Bounds on goneAfter: a restart's duration does not depend on NodeTimeout, and shutdown has its own timeout.
+	goneLeast    = 3 * time.Second
+	goneMost     = 8 * time.Second
+	maxFarewells = 64
+)
+
+// Departure is the progress of a graceful shutdown.
+type Departure struct {
+	Safe  bool // exiting now loses no data
+	Alone bool // no other node could take the data
+	Left  int  // slots that would be lost or briefly unavailable; -1 if unknown
+	Taken bool // other nodes can take those slots now
+}
+
+// leavingRequest asks the leader whether a node may exit.
+type leavingRequest struct {
+	Node ring.NodeID   `json:"node"`
+	For  time.Duration `json:"for"` // how long the node has been leaving
+}
+
+type leavingReply struct {
+	Left   int `json:"left"`   // see Departure
+	Takers int `json:"takers"` // healthy nodes that are not leaving
+
+	Votes bool `json:"votes,omitempty"` // the remaining voters would have no quorum
+}
+
+// leaveNotice tells a peer whether the sender is leaving. It is both request and reply.
+type farewell struct {
+	Leaving bool `json:"leaving"`
+}
+
+// departures tracks the shutdown of this node and of its peers.
+type farewells struct {
+	leaving atomic.Bool
+	mayEnd  atomic.Bool // the leader's latest verdict
+
+	mu   sync.Mutex                    // guards the fields below
+	told map[ring.NodeID]time.Duration // Mono time of each peer's last leave notice
+	gone map[ring.NodeID]time.Duration // Mono time since which each peer refuses connections
+}
+
+// Depart starts or continues a graceful shutdown that began at Mono time since. The caller polls it for progress.
+func (n *Plane) Depart(ctx context.Context, since time.Duration) Departure {
+	if !n.farewells.leaving.Swap(true) {
+		signal(n.lease.kick)
+		// Notify the peers, so that those about to leave do not wait for this node.
+		n.spawn(func(ctx context.Context) { n.alone(ctx, since) })
+	}
+	asking, cancel := context.WithTimeout(ctx, n.cfg.NodeTimeout)
+	defer cancel()
+	r, err := CallLeader[leavingReply](asking, n, "leaving", leavingRequest{Node: n.Self(), For: Mono() - since})
+	n.farewells.mayEnd.Store(err == nil && r.mayEnd())
+	switch {
+	case errors.Is(err, rpc.ErrUnknownCall):
+		// An older leader hands off slots that have replicas, but creates no new replicas.
+		v := n.View().Nodes[n.Self()]
+		return Departure{Safe: v.Leaving && v.ToHandOver == 0, Left: v.ToHandOver, Taken: true}
+	case err == nil && r.Left == 0:
+		return Departure{Safe: r.mayEnd(), Taken: true}
+	case err != nil:
+		n.log.Debug("asking whether this node may exit", "err", err)
+		r.Left = -1
+	}
+	return Departure{Alone: r.Takers == 0 && n.alone(ctx, since), Left: r.Left, Taken: r.Takers > 0}
+}
+
+// CancelDeparture aborts a graceful shutdown. Slots that were already handed off do not move back.
+func (n *Plane) Stay() {
+	n.farewells.leaving.Store(false)
+	n.farewells.mayEnd.Store(false)
+	signal(n.lease.kick)
+}
+
+// announceLeaving notifies all peers that this node is leaving, and reports whether all are leaving or gone too.
+func (n *Plane) alone(ctx context.Context, since time.Duration) bool {
+	ctx, cancel := context.WithTimeout(ctx, n.cfg.NodeTimeout)
+	defer cancel()
+	m := n.Map()
+	answers, room := make(chan bool, len(m.Nodes)), make(chan struct{}, maxFarewells)
+	asked := 0
+	for i := range m.Nodes {
+		id := m.Nodes[i].ID
+		if id == n.Self() {
+			continue
+		}
+		asked++
+		room <- struct{}{}
+		go func() {
+			reply, err := Call[farewell](ctx, n, id, "farewell", farewell{Leaving: true})
+			if err == nil && reply.Leaving {
+				// If the peer exits before the next call, this node need not wait for it.
+				n.farewells.hears(id, Mono(), n.cfg.NodeTimeout)
+			}
+			<-room
+			answers <- err == nil && reply.Leaving || n.farewells.isGone(id, err, Mono(), since, n.cfg.NodeTimeout)
+		}()
+	}
+	none := true
+	for range asked {
+		none = <-answers && none
+	}
+	return none
+}
+
+// isGone records the result of a call to a peer, and reports whether the peer has exited and is not worth waiting for.
+// A peer that left before since may be restarting: rolling restart scripts do not always wait for it.
+func (f *farewells) isGone(id ring.NodeID, answer error, now, since, nodeTimeout time.Duration) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	taken := errors.Is(answer, bus.ErrNode) || errors.Is(answer, bus.ErrSelf) // another node has the address
+	if !taken && !errors.Is(answer, syscall.ECONNREFUSED) {
+		delete(f.gone, id)
+		return false
+	}
+	if f.gone == nil {
+		f.gone = map[ring.NodeID]time.Duration{}
+	}
+	first, known := f.gone[id]
+	if !known || first < since { // ignore results from an earlier, canceled shutdown
+		first = now
+		f.gone[id] = now
+	}
+	told, left := f.told[id]
+	return left && told >= since || now-first >= max(goneLeast, min(goneAfter*nodeTimeout, goneMost))
+}
+
+// recordLeaving records a peer's leave notice, and reports whether it is the first within nodeTimeout.
+func (f *farewells) hears(id ring.NodeID, now, nodeTimeout time.Duration) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.told == nil {
+		f.told = map[ring.NodeID]time.Duration{}
+	}
+	last, known := f.told[id]
+	f.told[id] = now
+	return !known || now-last > nodeTimeout
+}
+
+func (n *Plane) handleFarewell(_ context.Context, from bus.Peer, req farewell) (farewell, error) {
+	if id := ring.NodeID(from.NodeID); req.Leaving && n.Map().IndexOf(id) != ring.None && n.farewells.hears(id, Mono(), n.cfg.NodeTimeout) {
+		signal(n.lease.kick) // the leader needs a fresh report from every remaining node
+	}
+	return farewell{Leaving: n.farewells.leaving.Load()}, nil
+}
+
+// handleLeaving serves Depart on the leader.
+func (n *Plane) handleLeaving(ctx context.Context, from bus.Peer, req leavingRequest) (leavingReply, error) {
+	l := n.lead.Load()
+	if l == nil {
+		return leavingReply{}, n.notLeader()
+	}
+	if from.NodeID != string(req.Node) {
+		return leavingReply{}, errors.New("control: a node asks whether another may end")
+	}
+	l.proposing.Lock()
+	if err := ctx.Err(); err != nil { // the caller has given up, and will act on a newer reply
+		l.proposing.Unlock()
+		return leavingReply{}, err
+	}
+	l.clearFloor()
+	s := l.survey()
+	r := s.departure(req.Node, s.Now-max(0, req.For))
+	l.letGo(&req, r.mayEnd()) // under proposing, before the node can be given more slots
+	l.proposing.Unlock()
+	// Another leader may have a newer map by now. Raft would not notice that while its disk hangs.
+	if err := l.followed(ctx, Mono()); err != nil {
+		return leavingReply{}, n.notLeader()
+	}
+	return r, nil
+}
+
+func (r *leavingReply) mayEnd() bool { return r.Left == 0 && !r.Votes }
+
+// recordExitApproval records whether a node was allowed to exit. It ignores delayed requests, because the node may act
+// on the reply to a newer one.
+func (l *leadership) letGo(req *leavingRequest, may bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	v := l.mu.nodes[req.Node]
+	switch {
+	case v == nil || req.For < v.LetGo:
+	case may:
+		v.LetGo = max(1, req.For)
+	case v.LetGo > 0:
+		v.LetGo = 0
+		signal(l.events) // the node can again be promoted for slots that no other node has
+	}
+}
+
+// departure computes what would be lost if node id, which began to leave at since, exited now.
+func (s *State) departure(id ring.NodeID, since time.Duration) (r leavingReply) {
+	at, p := s.Map.IndexOf(id), s.newFacts()
+	stays := make([]bool, len(p.nodes))
+	for i := range p.nodes {
+		f := &p.nodes[i]
+		if ring.Index(i) != at && f.fit && !f.leaving {
+			r.Takers++
+			stays[i] = f.lives && s.Nodes[s.Map.Nodes[i].ID].LastAsked >= since
+		}
+	}
+	if at == ring.None {
+		return r
+	}
+	r.Votes = r.Takers > 0 && s.Voters[id] && s.isMissed(id, false)
+	for i := range s.Map.Slots {
+		if !p.nodes[at].leaving || lastAt(&s.Map.Slots[i], at, stays) {
+			r.Left++
+		}
+	}
+	return r
+}
+
+// slotNeedsNode reports whether node at is the slot's primary or handoff target, or an in-sync replica of a slot that
+// no remaining node has.
+func lastAt(slot *ring.Slot, at ring.Index, stays []bool) bool {
+	switch {
+	case slot.Primary == ring.None:
+		return false
+	case slot.Primary == at || slot.Next == at:
+		return true
+	case !slot.IsInSync(at) || stays[slot.Primary]:
+		return false
+	}
+	for _, r := range slot.Copies() {
+		if stays[r] && slot.IsInSync(r) {
+			return false
+		}
+	}
+	return true
+}
+
+// evacuate ensures that a slot whose primary is leaving has a replica on a remaining node, and reports success.
+func (p *pass) rescue(i int, slot *ring.Slot, step *slotStep) bool {
+	stays := func(r ring.Index) bool { return p.nodes[r].fit && !p.nodes[r].leaving }
+	worst := ring.None // the replica to evict if the set is full, preferably one out of sync
+	for _, r := range slot.Copies() {
+		switch {
+		case step.drop.has(r):
+		case stays(r):
+			return true
+		case worst == ring.None || !slot.IsInSync(r):
+			worst = r
+		}
+	}
+	to := p.lightest(i, func(r ring.Index) bool { return r != slot.Primary && stays(r) })
+	if to == ring.None {
+		return false
+	}
+	if int(slot.ReplicaCount)-step.drop.len() >= ring.MaxReplicas {
+		step.leave(worst)
+	}
+	step.add.add(to)
+	p.counts[to].Primaries++ // count the future primary, so that later slots are spread evenly
+	return true
+}

@@ -1,0 +1,145 @@
+package control
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ringcache/ringcache/ring"
+)
+
+func (l *leadership) look(s *State) *View {
+	replicas := s.Replicas
+	v := &View{
+		Leader: s.Self, Term: l.term, Epoch: s.Map.Epoch, Replicas: &replicas, ShardPorts: l.n.dir.NamesShardPorts(),
+		Nodes: make(map[ring.NodeID]NodeView, len(s.Map.Nodes)),
+	}
+	p := s.newFacts()
+	counts, before := p.counts, l.n.View()
+	var toHandOver []int
+	if slices.ContainsFunc(p.nodes, func(f nodeFacts) bool { return f.yields }) {
+		p.chooseHeirs()
+		toHandOver = p.toHandOver()
+	}
+	for i := range s.Map.Nodes {
+		n := &s.Map.Nodes[i]
+		nv := NodeView{State: p.nodes[i].state, Leaving: p.nodes[i].leaving, PrimarySlots: counts[i].Primaries, ReplicaSlots: counts[i].Replicas}
+		if r := s.Nodes[n.ID].Report; r != nil {
+			nv.PID, nv.Keys, nv.MemoryBytes, nv.OpsPerSec, nv.Disk = r.PID, r.Keys, r.MemoryBytes, r.OpsPerSec, r.Disk
+			nv.Open, nv.OpenBus, nv.ShardPort = r.Open, r.OpenBus, r.ShardPort
+		} else {
+			nv.ShardPort = before.Nodes[n.ID].ShardPort
+		}
+		nv.Lapses, nv.Probation = s.Nodes[n.ID].Lapses, s.Nodes[n.ID].Probation
+		if toHandOver != nil {
+			nv.ToHandOver = toHandOver[i]
+		}
+		v.Nodes[n.ID] = nv
+	}
+	if s.isPair() {
+		v.Needed = s.onlyVoter()
+	}
+	l.n.levels.tell(v)
+	return v
+}
+
+// changeLog logs committed map changes that matter to operators.
+type starts struct {
+	anew map[ring.NodeID]bool // nodes that restarted during this term
+}
+
+// allRestarted reports whether every node that has requested a lease has restarted.
+func (t *starts) whole(s *State) bool {
+	for i := range s.Map.Nodes {
+		id := s.Map.Nodes[i].ID
+		if s.Nodes[id].Describes != nil && !t.anew[id] {
+			return false
+		}
+	}
+	return true
+}
+
+// record logs restarts, failovers, lost slots and finished rebalances. Data loss after a full cluster restart is not a
+// warning, because keys are kept in memory only.
+func (t *starts) tell(log *slog.Logger, s *State, changes []ring.Change) {
+	for _, c := range changes {
+		if c, ok := c.(ring.UpdateNode); ok && c.Incarnation > s.Map.Node(s.Map.IndexOf(c.ID)).Incarnation {
+			log.Info("a node has restarted", "node", c.ID, "incarnation", c.Incarnation)
+			if t.anew == nil {
+				t.anew = map[ring.NodeID]bool{}
+			}
+			t.anew[c.ID] = true
+		}
+	}
+	whole, empty := t.whole(s), 0
+	taken := map[ring.NodeID]map[string]int{} // slot counts by old primary and successor address
+	for _, c := range changes {
+		switch c := c.(type) {
+		case ring.EndRebalance:
+			r, p := s.Map.Rebalance, s.Map.Progress()
+			log.Info("the rebalance has ended", "id", c.ID, "slots", p.Slots, "of", r.Slots, "bytes", p.Bytes,
+				"took", time.Duration(c.At-r.Began)*time.Millisecond)
+		case ring.SetSlots:
+			from := s.Map.Node(s.Map.IndexOf(c.From))
+			slots, n := rangesText(c.Slots)
+			switch {
+			case c.Force && whole && t.anew[c.From]:
+				empty += n
+			case c.Force:
+				log.Error("slots are given up and restart empty: no node with their data is left", "slots", slots, "count", n,
+					"from", c.From, "to", c.Primary)
+			case c.Primary != "" && !s.StateOf(from).Serving(), c.Primary != "" && s.restarted(from):
+				if taken[c.From] == nil {
+					taken[c.From] = map[string]int{}
+				}
+				taken[c.From][addrIn(s.Map, c.Primary)] += n
+			}
+		}
+	}
+	if empty > 0 {
+		log.Info("slots begin empty, as all nodes have been started again and keys live in memory only", "count", empty)
+	}
+	level := slog.LevelWarn
+	if whole {
+		level = slog.LevelInfo
+	}
+	for from, heirs := range taken {
+		count := 0
+		for _, n := range heirs {
+			count += n
+		}
+		to := strings.Join(slices.Sorted(maps.Keys(heirs)), ",")
+		log.Log(context.Background(), level, "a replica takes over slots", "count", count, "from", from, "to", to)
+	}
+}
+
+// addrIn returns a node's address, or its ID if it is not in m.
+func addrIn(m *ring.Map, id ring.NodeID) string {
+	if n := m.Node(m.IndexOf(id)); n != nil {
+		return n.Addr
+	}
+	return string(id)
+}
+
+// rangesText formats the first ranges for a log line, and returns the total number of slots.
+func rangesText(ranges []ring.SlotRange) (text string, slots int) {
+	const shown = 64 // ranges
+	for k, r := range ranges {
+		slots += int(r.End) - int(r.Start) + 1
+		switch {
+		case k == shown:
+			text += ",..."
+		case k > shown:
+		case k > 0:
+			text += ","
+			fallthrough
+		default:
+			text += fmt.Sprintf("%d-%d", r.Start, r.End)
+		}
+	}
+	return text, slots
+}

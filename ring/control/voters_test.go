@@ -1,0 +1,160 @@
+package control
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/ring"
+)
+
+// TestVotesOfLeavers checks that leaving nodes can exit without loss of quorum, whatever state the others are in.
+func TestVotesOfLeavers(t *testing.T) {
+	testenv.CheckOnly(t, "it computes for seconds")
+	testenv.SkipUnderRace(t, "it is pure, and on one goroutine")
+	rng := rand.New(rand.NewPCG(23, 1))
+	for nodes := 1; nodes <= 6; nodes++ {
+		for range 5000 {
+			v, err := newVotes(rng, nodes)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := v.settle(); err != nil {
+				t.Fatalf("%v\n%s", err, strings.Join(v.told, "\n"))
+			}
+		}
+	}
+}
+
+// voterSim simulates only a cluster's Raft membership.
+type votes struct {
+	*script
+	up   map[ring.NodeID]bool
+	told []string
+}
+
+// votesMaps caches one map per cluster size, because creating maps would dominate the test's time.
+var votesMaps = map[int]*script{}
+
+// newVoterSim returns a cluster in a random state, with no exit approved yet.
+func newVotes(rng *rand.Rand, nodes int) (*votes, error) {
+	s := votesMaps[nodes]
+	if s == nil {
+		s = newScript()
+		if err := s.newMap(strings.Split("abcdef"[:nodes], "")); err != nil {
+			return nil, err
+		}
+		votesMaps[nodes] = s
+	}
+	v := &votes{script: s, up: map[ring.NodeID]bool{}}
+	s.Now, s.Voters, s.Nodes = 100*time.Second, map[ring.NodeID]bool{}, map[ring.NodeID]Liveness{}
+	for i := range s.Map.Nodes {
+		n := &s.Map.Nodes[i]
+		n.Draining = rng.IntN(5) == 0
+		silent := []time.Duration{0, 0, 0, 0, 2 * time.Second, 40 * time.Second}[rng.IntN(6)]
+		report := &Report{Epoch: s.Map.Epoch, Leaving: rng.IntN(3) == 0}
+		s.Voters[n.ID], v.up[n.ID] = rng.IntN(3) > 0, silent == 0
+		s.Nodes[n.ID] = Liveness{LastAsked: s.Now - silent, Describes: n, Report: report}
+		v.tell("%s votes: %v, is drained: %v, leaves: %v, is silent for %v", name(n.ID), s.Voters[n.ID], n.Draining, report.Leaving, silent)
+	}
+	s.Self = ""
+	if leader := s.Map.Nodes[rng.IntN(nodes)].ID; v.up[leader] && s.Voters[leader] {
+		s.Self = leader
+	}
+	return v, nil
+}
+
+func (v *votes) tell(format string, args ...any) {
+	v.told = append(v.told, fmt.Sprintf(format, args...))
+}
+
+// settle applies the leader's decisions until all leaving nodes have exited.
+func (v *votes) settle() error {
+	if !v.majority() || v.next(func(n *ring.Node) bool { return v.up[n.ID] && !v.leaves(n) }) == nil {
+		return nil // there is no quorum, or no node stays
+	}
+	for range 100 {
+		if !v.up[v.Self] || v.stepsDown() {
+			n := v.next(func(n *ring.Node) bool { return v.up[n.ID] && v.Voters[n.ID] && n.ID != v.Self && !v.goes(n) })
+			if n == nil {
+				n = v.next(func(n *ring.Node) bool { return v.up[n.ID] && v.Voters[n.ID] })
+			}
+			v.Self = n.ID
+			v.tell("%s leads", name(v.Self))
+		}
+		if c := v.voter(); c != nil {
+			v.tell("%s %s", c.Op, name(c.Node))
+			if v.vote(c); !v.majority() {
+				return errors.New("too few are left to agree to that")
+			}
+			continue
+		}
+		if v.stepsDown() {
+			continue
+		}
+		leaver := func(n *ring.Node) bool { return v.up[n.ID] && v.leaves(n) }
+		if v.next(leaver) == nil {
+			return nil
+		}
+		n := v.next(func(n *ring.Node) bool { return leaver(n) && !v.departure(n.ID, 0).Votes })
+		if n == nil {
+			return errors.New("nobody of those who leave may end")
+		}
+		l := v.Nodes[n.ID]
+		l.LetGo = 1
+		v.up[n.ID], v.Nodes[n.ID] = false, l
+		v.tell("%s ends", name(n.ID))
+		if !v.majority() {
+			return errors.New("the others can decide nothing")
+		}
+	}
+	return errors.New("votes change for ever")
+}
+
+// next returns the first matching node, or nil.
+func (v *votes) next(is func(*ring.Node) bool) *ring.Node {
+	for i := range v.Map.Nodes {
+		if n := &v.Map.Nodes[i]; is(n) {
+			return n
+		}
+	}
+	return nil
+}
+
+// majority reports whether a quorum of voters is up.
+func (v *votes) majority() bool {
+	all, there := 0, 0
+	for id, votes := range v.Voters {
+		if votes {
+			all++
+			if v.up[id] {
+				there++
+			}
+		}
+	}
+	return there > all/2
+}
+
+// TestRemovedVotersGoInTurn checks that no node is removed while a previously removed one is still a voter.
+func TestRemovedVotersGoInTurn(t *testing.T) {
+	sequential(t)
+	t.Parallel()
+	s := living(t, 0, "a", "b", "c")
+	s.slots = nil
+	if err := s.apply(ring.SetSlots{Slots: []ring.SlotRange{{End: ring.Slots - 1}}, From: id("a"), Primary: id("a")}, ring.RemoveNode{ID: id("c")}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := s.remove(id("b")); !errors.Is(err, errVotes) {
+		t.Errorf("while c votes, the removal of b got %v", err)
+	}
+	for v := s.voter(); v != nil && v.Op == RemoveServer; v = s.voter() {
+		s.vote(v)
+	}
+	if _, err := s.remove(id("b")); errors.Is(err, errVotes) {
+		t.Errorf("when c has no vote, the removal of b got %v", err)
+	}
+}

@@ -14,27 +14,27 @@ import (
 )
 
 const (
-	maxStatus  = 16 << 20         // bytes that the cluster's status may take, even if MaxReply is lower
-	maxLearned = 64               // addresses that are kept of those which the cluster names
-	shunFor    = time.Minute      // a node that has failed is tried last for so long
-	learnEvery = 30 * time.Second // the cluster is asked for its nodes so often
-	learnSoon  = time.Second      // and after so long if a node has failed, or the question has
+	maxStatus  = 16 << 20    // bytes allowed for CLUSTER STATUS, even if MaxReply is lower
+	maxLearned = 64          // discovered addresses to keep
+	shunFor    = time.Minute // how long a failed node is tried last
+	learnEvery = 30 * time.Second
+	learnSoon  = time.Second // delay after a node or a discovery fails
 )
 
-// node is where a Cache may connect.
+// node is an endpoint that a Cache may connect to.
 type node struct {
 	addr string
-	id   string // who must answer there; it is empty for an address that the user has given
+	id   string // expected node ID; empty for a seed address
 }
 
-// addressBook knows the nodes, and which of them have failed.
+// addressBook tracks the known nodes and their recent failures.
 type addressBook struct {
 	given   []node
-	trouble chan struct{} // it has an element if a node has failed
+	trouble chan struct{} // wakes discoverLoop; capacity 1
 
 	mu       sync.Mutex // guards what follows
 	learned  []node
-	failures map[string]time.Duration // the uptime of the latest, by address
+	failures map[string]time.Duration // uptime of the last failure, by address
 }
 
 func newAddressBook(addresses []string) (*addressBook, error) {
@@ -56,8 +56,8 @@ func newAddressBook(addresses []string) (*addressBook, error) {
 	return b, nil
 }
 
-// inOrder lists the nodes as they should be tried: given ones, then learned ones, then those that have failed, with the
-// latest failure last. Chance orders the rest, which spreads clients over the nodes.
+// inOrder returns the nodes in the order to try them: seeds, discovered nodes, then failed ones, oldest failure first.
+// The first two groups are shuffled to spread clients over the nodes.
 func (b *addressBook) inOrder() []node {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -87,7 +87,7 @@ func (b *addressBook) failed(addr string) {
 	}
 }
 
-// note takes the nodes of a status. A loopback address means nothing unless the status has come from this machine.
+// update replaces the discovered nodes. It skips loopback addresses unless s came from this machine.
 func (b *addressBook) note(s *Status, sameMachine bool) {
 	var nodes []node
 	for _, n := range s.Nodes {
@@ -104,8 +104,8 @@ func (b *addressBook) note(s *Status, sameMachine bool) {
 	b.learned = shuffled(nodes)[:min(len(nodes), maxLearned)]
 }
 
-// learn asks a node for the others, and reports whether that is settled. It has a connection of its own, because the
-// answer may wait for a new leader.
+// discover fetches the node list, and returns false if it should be retried. It uses a dedicated connection, because
+// the reply may be delayed by a leader election.
 func (c *Cache) learn(ctx context.Context, from node) bool {
 	ctx, cancel := context.WithTimeout(ctx, c.opt.Timeout)
 	defer cancel()
@@ -127,7 +127,7 @@ func (c *Cache) learn(ctx context.Context, from node) bool {
 	return true
 }
 
-// keepLearning follows the nodes that join and leave, until the cache is closed.
+// discoverLoop refreshes the node list until the cache is closed.
 func (c *Cache) keepLearning(settled bool) {
 	for {
 		if settled {

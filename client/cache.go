@@ -32,39 +32,38 @@ var (
 	// ErrNotFound is returned by [Cache.Get] for a key that does not exist.
 	ErrNotFound = errors.New("client: the key does not exist")
 
-	// ErrUnavailable is wrapped by the error of a call that no node has served within CacheOptions.Patience, and by that
-	// of [Open] if no node has let it in.
+	// ErrUnavailable is wrapped when no node serves a call within CacheOptions.Patience, or [Open] cannot connect.
 	ErrUnavailable = errors.New("client: the cache is unavailable")
 
-	// ErrUnsure is wrapped by the error of a write that was sent, but whose outcome is not known.
+	// ErrUnsure is wrapped when a write was sent but its outcome is unknown.
 	ErrUnsure = errors.New("client: the write may or may not have been done")
 )
 
-// CacheOptions are what [Open] may be told. The zero value is fine for a cluster without a password.
+// CacheOptions configures [Open]. The zero value suits a cluster without a password.
 type CacheOptions struct {
 	User     string // empty is the default user
-	Password string // empty means that there is none
-	DB       int    // the number of the database
+	Password string
+	DB       int // database number
 
-	// LocalBytes bounds the memory for values that are kept in this process. One value may take an eighth of it. Zero
-	// is DefaultLocalBytes. With a negative number, nothing is kept.
+	// LocalBytes is the capacity of the in-process cache. One value may use up to an eighth of it. Zero means
+	// DefaultLocalBytes, and a negative number disables the local cache.
 	LocalBytes int
 
-	// Connections is how many connections the keys are spread over, 64 at most. Do has one more. Zero is DefaultConnections.
+	// Connections is how many connections share the keys, up to 64. Do uses one more. Zero means DefaultConnections.
 	Connections int
 
-	// OnlyGiven keeps the cache from connecting to further nodes, whose addresses it would learn from the cluster.
+	// OnlyGiven disables node discovery, so that only the addresses passed to Open are used.
 	OnlyGiven bool
 
-	// Timeout is how long a node may be silent before another one is used. It is also the longest time for which values
-	// are served from this process without word from their node. Zero is DefaultTimeout.
+	// Timeout is how long a node may be unresponsive before another is used. It also bounds how long local values are
+	// served without a reply from their node. Zero means DefaultTimeout.
 	Timeout time.Duration
 
-	// Patience is how long a request is tried, unless its context ends earlier. Zero is DefaultPatience.
+	// Patience is the total retry time of a request, unless its context ends first. Zero means DefaultPatience.
 	Patience time.Duration
 
-	// LockTime is how long others wait for a process that has died while it loaded a value. It should be longer than
-	// Timeout and a failover together. Zero is DefaultLockTime.
+	// LockTime is the TTL of Fetch's lock, and so how long others wait if the loading process dies. It should exceed
+	// Timeout plus the duration of a failover. Zero means DefaultLockTime.
 	LockTime time.Duration
 
 	// LoadTimeout is how long the load function of Fetch may take. Zero is DefaultLoadTimeout.
@@ -76,7 +75,7 @@ type CacheOptions struct {
 	Hooks Hooks
 }
 
-// complete checks the options, and fills in the defaults.
+// applyDefaults fills in the defaults and validates the options.
 func (o *CacheOptions) complete() error {
 	o.LocalBytes = cmp.Or(o.LocalBytes, DefaultLocalBytes)
 	o.Connections = cmp.Or(o.Connections, DefaultConnections)
@@ -103,10 +102,10 @@ func (o *CacheOptions) complete() error {
 	return nil
 }
 
-// Cache is a client of a whole cluster. Any number of goroutines may use it at the same time. If a node fails, calls
-// pause and go on through another node. Values that were read stay in this process until they change.
+// Cache is a cluster client that is safe for concurrent use. It fails over to another node automatically, and caches
+// the values it reads in the process until the server invalidates them.
 //
-// Keys and values are strings of any bytes. In the cluster they are plain Redis strings.
+// Keys and values are binary-safe, and are stored as plain Redis strings.
 type Cache struct {
 	opt     CacheOptions
 	nodes   *addressBook
@@ -115,18 +114,18 @@ type Cache struct {
 	flights *flights
 
 	seed  maphash.Seed
-	lanes []*lane // each key is read and written through one of them
-	other *lane   // for Do
+	lanes []*lane // each key always uses the same connection
+	other *lane
 
-	open   context.Context // it ends when the connections are to be closed
+	open   context.Context // canceled by Close
 	cancel context.CancelFunc
 	crew   crew
 	closed atomic.Bool
 	once   sync.Once
 }
 
-// Open connects to a cluster. Each address is HOST:PORT or unix:PATH, and one that answers is enough. Open tries each
-// of them once. The context bounds only Open itself. The caller must close the cache.
+// Open connects to a cluster through any of addresses, each HOST:PORT or unix:PATH, without retrying. ctx bounds only
+// Open itself. The caller must close the cache.
 func Open(ctx context.Context, addresses []string, o CacheOptions) (*Cache, error) {
 	if err := o.complete(); err != nil {
 		return nil, err
@@ -157,8 +156,8 @@ func Open(ctx context.Context, addresses []string, o CacheOptions) (*Cache, erro
 	return c, nil
 }
 
-// Close ends all loads, gives up their locks, and closes the connections. Calls that are under way, and later ones,
-// return [ErrClosed]. Close may be called again, and always returns nil.
+// Close cancels all loads, releases their locks, and closes the connections. Pending and later calls return
+// [ErrClosed]. Close is idempotent and always returns nil.
 func (c *Cache) Close() error {
 	c.once.Do(func() {
 		c.closed.Store(true)
@@ -169,7 +168,7 @@ func (c *Cache) Close() error {
 	return nil
 }
 
-// usable returns why a call must not begin, or nil.
+// usable returns an error if the cache is closed or ctx has ended.
 func (c *Cache) usable(ctx context.Context) error {
 	if c.closed.Load() {
 		return ErrClosed
@@ -181,8 +180,8 @@ func (c *Cache) laneOf(key string) *lane {
 	return c.lanes[maphash.String(c.seed, key)%uint64(len(c.lanes))]
 }
 
-// Get returns the value of a key, or [ErrNotFound]. It sees each write of this Cache that has returned. It sees the
-// writes of others as soon as the cluster's word of them has arrived.
+// Get returns the value of key, or [ErrNotFound]. It sees all completed writes of this Cache, and other clients' writes
+// as soon as their invalidation arrives.
 func (c *Cache) Get(ctx context.Context, key string) (string, error) {
 	it, from, err := c.read(ctx, key)
 	if err != nil {
@@ -227,8 +226,7 @@ func (c *Cache) readRemote(ctx context.Context, key string) (item, Source, error
 	return item{}, Missing, nil
 }
 
-// itemOf reads the replies to GET and PTTL. The time to live counts from before they were sent, so that the item never
-// outlives the key.
+// itemOf parses the replies to GET and PTTL. The TTL counts from the send time, so the item never outlives the key.
 func itemOf(k *call) (it item, found bool) {
 	value, ttl := k.replies[0], k.replies[1]
 	it = item{value: value.Str, until: k.sent}
@@ -242,8 +240,8 @@ func itemOf(k *call) (it item, found bool) {
 	return it, value.Kind == KindBulk
 }
 
-// Set gives a key a value that expires after ttl, or never if ttl is 0. The write is done once, even if it has to be
-// sent again. What a Fetch is loading for the key at this time will not be stored.
+// Set stores value for ttl, or without expiry if ttl is 0. Retries are deduplicated, so the write never applies twice.
+// A value that a concurrent Fetch is loading for key will not be stored.
 func (c *Cache) Set(ctx context.Context, key, value string, ttl time.Duration) error {
 	if err := checkTTL(ttl); err != nil {
 		return err
@@ -251,8 +249,7 @@ func (c *Cache) Set(ctx context.Context, key, value string, ttl time.Duration) e
 	return c.write(ctx, setScript, key, value, millis(ttl))
 }
 
-// Delete removes a key, and the expired value that Fetch may keep of it. It is no error if the key does not exist. What
-// [Cache.Set] says of repeated writes and of loads also holds here.
+// Delete removes key, if it exists, and its stale copy. It handles retries and loads like [Cache.Set].
 func (c *Cache) Delete(ctx context.Context, key string) error {
 	return c.write(ctx, deleteScript, key)
 }
@@ -273,14 +270,14 @@ func checkTTL(ttl time.Duration) error {
 	return nil
 }
 
-// crew counts goroutines, so that Close can wait for them.
+// goGroup is a WaitGroup that refuses new goroutines after wait.
 type crew struct {
 	mu      sync.Mutex // guards ended, and orders each start before the wait
 	ended   bool
 	running sync.WaitGroup
 }
 
-// start runs fn in a goroutine. It returns false, and runs nothing, once wait has been called.
+// start runs fn in a goroutine, or returns false if wait has been called.
 func (w *crew) start(fn func()) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()

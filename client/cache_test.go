@@ -93,7 +93,7 @@ func TestKeptUntilChanged(t *testing.T) {
 		eventually(t, name+" drops the value", func() bool { return valueOf(t, c, "k") != "old" })
 	}
 
-	// The word of a change comes between the two replies of one read.
+	// The invalidation arrives between the GET and PTTL replies of one read.
 	must(t, c.Set(t.Context(), "between", "old", 0))
 	var once sync.Once
 	r.on(func(args []string) string {
@@ -120,7 +120,7 @@ func TestOnlyKeptKeysAreTracked(t *testing.T) {
 	}
 }
 
-// In these tests the server agrees to tracking, and never tells of a change.
+// The server accepts CLIENT TRACKING but never sends an invalidation.
 func TestWithoutWordOfChanges(t *testing.T) {
 	t.Parallel()
 	r, ctx := startRelay(t, startServer(t)), t.Context()
@@ -162,9 +162,9 @@ func TestSilentNode(t *testing.T) {
 	must(t, c.Set(t.Context(), "k", "old", 0))
 	warm(t, c, "k")
 	var l *line
-	eventually(t, "there is a line", func() bool { l, _ = c.lanes[0].connected(t.Context()); return l != nil })
+	eventually(t, "there is a connection", func() bool { l, _ = c.lanes[0].connected(t.Context()); return l != nil })
 	read := l.current.Load()
-	eventually(t, "an idle line is pinged", func() bool { return l.current.Load() > read || l.ended.Load() })
+	eventually(t, "an idle connection is pinged", func() bool { return l.current.Load() > read || l.ended.Load() })
 
 	relays[slices.IndexFunc(relays, func(r *relay) bool { return r.addr == l.node.addr })].mute.Store(true)
 	tell(t, addr, "SET", "k", "new")
@@ -210,7 +210,7 @@ func TestWritesAreDoneOnce(t *testing.T) {
 		other := func(string, error) { tell(t, addr, "SET", "k", "theirs") }
 		c := openCache(t, CacheOptions{Hooks: Hooks{Retry: other}}, r.addr)
 
-		// The first try is done, and another client writes before the second.
+		// The first attempt is applied, and another client writes before the retry.
 		r.next("k", fateLoseReply)
 		must(t, write(c))
 		wantValue(t, c, "k", "theirs")
@@ -228,7 +228,7 @@ func TestWritesAreDoneOnce(t *testing.T) {
 			t.Errorf("%s: a late try has left %q", name, got)
 		}
 
-		// It arrives after its deadline, when the receipt is gone.
+		// The first attempt arrives after its deadline, when the dedup key has expired.
 		tell(t, addr, "DEL", late[6])
 		late[8] = "1000"
 		if _, err := c.Do(t.Context(), late...); err == nil || !strings.Contains(err.Error(), "deadline") {
@@ -312,7 +312,7 @@ func TestFullServer(t *testing.T) {
 	}
 }
 
-// More callers than the queues have places share one connection, which is cut again and again.
+// More callers than the queues can hold share one connection, which is repeatedly closed.
 func TestManyCallers(t *testing.T) {
 	t.Parallel()
 	r := startRelay(t, startServer(t))
@@ -338,7 +338,7 @@ func TestManyCallers(t *testing.T) {
 	c.local.mu.Lock()
 	defer c.local.mu.Unlock()
 	if len(c.seats.slots) != 0 || len(c.local.watches) != 0 {
-		t.Errorf("%d rows of seats and %d watches are left", len(c.seats.slots), len(c.local.watches))
+		t.Errorf("%d dedup free lists and %d watches are left", len(c.seats.slots), len(c.local.watches))
 	}
 }
 
@@ -395,7 +395,7 @@ func TestLearnedAddresses(t *testing.T) {
 	}
 
 	r := startRelay(t, startServer(t))
-	r.next("MYID", "+stranger\r\n")
+	r.next("MYID", "+other\r\n")
 	if _, err := openCache(t, CacheOptions{}, r.addr).dial(t.Context(), node{r.addr, "c"}); err == nil || !strings.Contains(err.Error(), "not the node") {
 		t.Errorf("another node at a learned address: %v", err)
 	}
@@ -412,7 +412,7 @@ func FuzzNames(f *testing.F) {
 	})
 }
 
-// FuzzCacheReplies gives any reply to all that a Cache reads from replies.
+// FuzzCacheReplies feeds arbitrary replies to all of Cache's reply parsers.
 func FuzzCacheReplies(f *testing.F) {
 	for _, text := range []string{
 		">2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\nk\r\n", ">2\r\n+invalidate\r\n_\r\n", "*2\r\n$2\r\n17\r\n$1\r\n5\r\n",

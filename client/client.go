@@ -1,16 +1,14 @@
-// Package client is the Go client of ringcache. Every node answers every command, so a connection to any node is a
-// connection to the whole cluster.
+// Package client is the Go client for ringcache. Every node serves every command, so a connection to any node reaches
+// the whole cluster. The package must import only the standard library.
 //
-// [Open] returns a [Cache] for applications. Any number of goroutines share it, it goes on through another node if one
-// fails, and it keeps hot values in the memory of the process until they change.
+// [Open] returns a [Cache] for applications, with failover, retries and client-side caching.
 //
 //	cache, err := client.Open(ctx, []string{"10.0.0.1:7000", "10.0.0.2:7000"}, client.CacheOptions{})
 //	if err != nil { ... }
 //	defer cache.Close()
 //	page, err := cache.Fetch(ctx, "page:home", time.Minute, renderHome)
 //
-// [Dial] returns one [Conn] to ringcache, or to anything that speaks RESP. It has pipelined requests, bounded replies,
-// and methods to watch and manage a cluster.
+// [Dial] returns a single [Conn] to any RESP server, with pipelining and cluster administration methods.
 //
 //	c, err := client.Dial(ctx, "127.0.0.1:7000", client.Options{})
 //	if err != nil { ... }
@@ -30,15 +28,14 @@ import (
 )
 
 const (
-	// DefaultDialTimeout bounds connecting and logging in where the context has no earlier deadline: two lost SYN packets.
+	// DefaultDialTimeout bounds connecting and logging in. It allows for two lost SYN packets.
 	DefaultDialTimeout = 5 * time.Second
 
-	// DefaultMaxReply bounds the memory, in bytes, that one reply may take: Redis's largest string, and room around it.
+	// DefaultMaxReply bounds the bytes of memory for one reply: Redis's largest string, plus overhead.
 	DefaultMaxReply = 544 << 20
 
-	// writeInline is the largest pipeline, in bytes, that is written before the first reply is read. A larger one is written
-	// beside the reading: the server might wait for its replies to be read while this side waits for its requests to be
-	// taken. It is below the smallest send buffer that a socket gets by default.
+	// writeInline is the largest pipeline, in bytes, that is written before reading; it fits any default send buffer.
+	// Larger ones are written concurrently, or both sides could deadlock on full buffers.
 	writeInline = 16 << 10
 
 	readBuffer = 16 << 10 // bytes read at a time
@@ -50,25 +47,25 @@ var ErrClosed = errors.New("client: connection is closed")
 // errURL does not repeat the address: a URL may have a password.
 var errURL = errors.New("client: an address is HOST:PORT or unix:PATH, and no URL")
 
-// Options are what Dial may be told. The zero value is fine for a node without a password.
+// Options configures Dial. The zero value suits a node without a password.
 type Options struct {
 	User     string      // for AUTH; empty is the default user
 	Password string      // empty: no AUTH is sent
-	Proto    int         // 2 or 3; 0 is 2
+	Proto    int         // RESP version, 2 or 3; 0 means 2
 	MaxReply int         // bytes of memory that one reply may take; 0 is DefaultMaxReply
 	Push     func(Value) // called with each push message (RESP3) while a reply is awaited; nil drops them
 }
 
-// Conn is one connection. It is not for use by several goroutines at a time.
+// Conn is a single connection. It is not safe for concurrent use.
 type Conn struct {
 	nc     net.Conn
 	r      replyReader
 	push   func(Value)
-	out    []byte // the requests of one Pipeline, kept for the next
-	broken error  // why the connection can no longer be used: requests and replies are out of step
+	out    []byte // reusable request buffer
+	broken error  // set when the connection is closed or out of sync
 }
 
-// Dial connects to addr, host:port or unix:PATH, and logs in as o says. The context bounds both.
+// Dial connects to addr, host:port or unix:PATH, and logs in. ctx bounds both steps.
 func Dial(ctx context.Context, addr string, o Options) (*Conn, error) {
 	if strings.Contains(addr, "://") {
 		return nil, errURL
@@ -89,7 +86,7 @@ func Dial(ctx context.Context, addr string, o Options) (*Conn, error) {
 	}
 	c := &Conn{nc: nc, r: replyReader{r: bufio.NewReaderSize(nc, readBuffer), max: o.MaxReply}, push: o.Push}
 	if err := c.login(ctx, o); err != nil {
-		_ = c.Close() // the first error says more
+		_ = c.Close() // report the login error instead
 		return nil, err
 	}
 	return c, nil
@@ -107,14 +104,15 @@ func (c *Conn) login(ctx context.Context, o Options) error {
 	case o.Proto == 3:
 		args = []string{"HELLO", "3"}
 	case o.Password != "" && o.User == "":
-		args = []string{"AUTH", o.Password} // what every version understands
+		args = []string{"AUTH", o.Password} // works with every Redis version
 	case o.Password != "":
 		args = []string{"AUTH", user, o.Password}
 	default:
 		return nil
 	}
 	if _, err := c.Do(ctx, args...); err != nil {
-		if refused := (*ServerError)(nil); errors.As(err, &refused) { // a server that lacks the command repeats its arguments
+		// an "unknown command" error would echo the password
+		if refused := (*ServerError)(nil); errors.As(err, &refused) {
 			refused.Text, _, _ = strings.Cut(refused.Text, ", with args beginning with")
 		}
 		return fmt.Errorf("log in: %w", err)
@@ -122,9 +120,9 @@ func (c *Conn) login(ctx context.Context, o Options) error {
 	return nil
 }
 
-// Close ends the connection. It returns nil if the connection has ended already, by an earlier Close or by an error.
+// Close closes the connection. It returns nil if the connection is already closed or broken.
 func (c *Conn) Close() error {
-	open := c.broken == nil // what broke the connection has also closed it
+	open := c.broken == nil // a broken connection is already closed
 	c.broken = ErrClosed
 	if open {
 		return c.nc.Close()
@@ -132,8 +130,7 @@ func (c *Conn) Close() error {
 	return nil
 }
 
-// Do sends one request, the command's name first, and waits for its reply. An error reply is returned as a *ServerError.
-// What Pipeline says of other errors also holds here.
+// Do sends a command and returns its reply. An error reply becomes a *ServerError; see Pipeline for other errors.
 func (c *Conn) Do(ctx context.Context, args ...string) (Value, error) {
 	replies, err := c.Pipeline(ctx, args)
 	if err != nil {
@@ -142,10 +139,9 @@ func (c *Conn) Do(ctx context.Context, args ...string) (Value, error) {
 	return replies[0], replies[0].Err()
 }
 
-// Pipeline sends all requests at once, waits for all replies, and returns them in the order of the requests. An error
-// reply is one of these values: see Value.Err. If Pipeline itself returns an error, the connection can't be used again,
-// and any of the requests may have been executed. There are two exceptions, after which nothing was sent and the
-// connection is as good as before: the context had ended before the call, or a request had no command.
+// Pipeline sends all requests and returns their replies in order, including error replies (see Value.Err). If it
+// returns an error, the connection is broken and any request may have run. The exceptions are an already ended ctx and
+// an empty request: then nothing is sent and the connection stays usable.
 func (c *Conn) Pipeline(ctx context.Context, requests ...[]string) ([]Value, error) {
 	if c.broken != nil {
 		return nil, c.broken
@@ -170,15 +166,14 @@ func (c *Conn) Pipeline(ctx context.Context, requests ...[]string) ([]Value, err
 		return replies, nil
 	}
 	if cause := ctx.Err(); cause != nil {
-		err = cause // it is seen as a time-out of the socket
+		err = cause // cancellation surfaces as a socket timeout
 	}
 	c.broken = fmt.Errorf("client: connection to %s is broken: %w", c.nc.RemoteAddr(), err)
-	_ = c.nc.Close() // what broke it is the error that counts
+	_ = c.nc.Close() // report the original error instead
 	return nil, c.broken
 }
 
-// whyEnded returns why the context has ended, or nil. The context itself may say so a little late, because it goes by a
-// timer.
+// contextErr is like ctx.Err, but also detects a passed deadline whose timer has not fired yet.
 func whyEnded(ctx context.Context) error {
 	if end, ok := ctx.Deadline(); ok && ctx.Err() == nil && !time.Now().Before(end) {
 		return context.DeadlineExceeded
@@ -186,7 +181,7 @@ func whyEnded(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// exchange writes c.out and reads n replies, until the context ends.
+// roundTrip writes c.out and reads n replies, unless ctx ends first.
 func (c *Conn) exchange(ctx context.Context, n int) ([]Value, error) {
 	if err := c.nc.SetDeadline(time.Time{}); err != nil {
 		return nil, err
@@ -194,11 +189,11 @@ func (c *Conn) exchange(ctx context.Context, n int) ([]Value, error) {
 	woken := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
 		defer close(woken)
-		_ = c.nc.SetDeadline(time.Unix(1, 0)) // wakes reader and writer at once
+		_ = c.nc.SetDeadline(time.Unix(1, 0)) // interrupts both reader and writer
 	})
 	defer func() {
 		if !stop() {
-			<-woken // or it would reach into the next exchange
+			<-woken // or the deadline could hit the next round trip
 		}
 	}()
 
@@ -214,7 +209,7 @@ func (c *Conn) exchange(ctx context.Context, n int) ([]Value, error) {
 	}
 	replies, err := c.readReplies(n)
 	if err != nil {
-		_ = c.nc.SetDeadline(time.Unix(1, 0)) // the writer must not go on
+		_ = c.nc.SetDeadline(time.Unix(1, 0)) // stop the writer
 		return nil, errors.Join(err, <-written)
 	}
 	return replies, <-written

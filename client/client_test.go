@@ -184,7 +184,6 @@ func TestContextEnds(t *testing.T) {
 // late is a context whose deadline has passed, and whose timer has not noticed yet.
 type late struct{ context.Context }
 
-// Deadline returns a time that has passed.
 func (late) Deadline() (time.Time, bool) { return time.Now(), true }
 
 // TestContextHadEnded: if a context has ended before the call, nothing is sent, and the connection still works.
@@ -229,7 +228,7 @@ func TestPushAndUnix(t *testing.T) {
 				return
 			}
 		}
-		_, _ = io.WriteString(c, ">1\r\n+news\r\n+PONG\r\n")
+		_, _ = io.WriteString(c, ">1\r\n+event\r\n+PONG\r\n")
 	})
 	var pushed []Value
 	c, err := Dial(t.Context(), "unix:"+addr, Options{Push: func(v Value) { pushed = append(pushed, v) }})
@@ -237,7 +236,7 @@ func TestPushAndUnix(t *testing.T) {
 		t.Fatal(err)
 	}
 	v, err := c.Do(t.Context(), "PING")
-	if err != nil || v.Str != "PONG" || len(pushed) != 1 || pushed[0].Elems[0].Str != "news" {
+	if err != nil || v.Str != "PONG" || len(pushed) != 1 || pushed[0].Elems[0].Str != "event" {
 		t.Errorf("%+v, %v, pushed %+v", v, err, pushed)
 	}
 	if err := c.Close(); err != nil {
@@ -294,7 +293,7 @@ func TestSettled(t *testing.T) {
 	}
 }
 
-// TestLoginHidesPassword: servers that are old, or whose administrator has taken commands away, repeat what they do not know.
+// A server without AUTH or HELLO echoes the arguments in its error, which must not leak the password.
 func TestLoginHidesPassword(t *testing.T) {
 	addr := testenv.RedisServer(t, "--rename-command", "AUTH", "", "--rename-command", "HELLO", "")
 	for _, o := range []Options{{Password: "s3cret"}, {User: "u", Password: "s3cret"}, {Password: "s3cret", Proto: 3}} {

@@ -11,28 +11,28 @@ import (
 // TotalSlots is the number of slots of a cluster.
 const TotalSlots = 16384
 
-// Status is what CLUSTER STATUS answers: the cluster as its leader sees it.
+// Status is the reply to CLUSTER STATUS: the leader's view of the cluster.
 type Status struct {
-	Epoch  uint64 `json:"epoch"`  // of the map
-	Leader string `json:"leader"` // its node id; empty while there is none
-	// UnknownSince is from when on, in unix ms, no majority of the nodes answers the one that was asked: it knows of itself alone. 0 = a majority answers.
+	Epoch  uint64 `json:"epoch"`  // version of the cluster map
+	Leader string `json:"leader"` // node ID; empty if there is no leader
+	// UnknownSince is when (Unix ms) the queried node lost its quorum, and with it its view of other nodes; else 0.
 	UnknownSince int64 `json:"unknown_since,omitempty"`
-	// Needed is, of two nodes, the id of the one without which the other serves nothing. Empty where there are more, or one.
+	// Needed is, in a two-node cluster, the ID of the node without which the other cannot serve. Otherwise it is empty.
 	Needed string `json:"needed,omitempty"`
-	// Replicas is how many copies each slot should have beside its primary.
+	// Replicas is the configured number of replicas per slot.
 	Replicas int `json:"replicas"`
 
 	Slots SlotCounts   `json:"slots"`
 	Nodes []NodeStatus `json:"nodes"`
-	Raw   []byte       `json:"-"` // the JSON as it came, with fields that this type does not know
+	Raw   []byte       `json:"-"` // original JSON, including unknown fields
 }
 
-// SlotCounts says how many slots are in which state.
+// SlotCounts counts slots by state.
 type SlotCounts struct {
 	Assigned        int `json:"assigned"`         // have a primary
-	Unserved        int `json:"unserved"`         // have none that serves
-	UnderReplicated int `json:"under_replicated"` // have fewer copies in sync than they should
-	Migrating       int `json:"migrating"`        // are on their way to another primary
+	Unserved        int `json:"unserved"`         // have no serving primary
+	UnderReplicated int `json:"under_replicated"` // have too few in-sync replicas
+	Migrating       int `json:"migrating"`        // are being handed off
 }
 
 // The states of a node.
@@ -45,7 +45,7 @@ const (
 	StateUnknown  = "unknown" // see Status.UnknownSince
 )
 
-// NodeStatus is one node.
+// NodeStatus describes one node in a Status.
 type NodeStatus struct {
 	ID           string  `json:"id"`
 	Addr         string  `json:"addr"` // client address, host:port
@@ -56,21 +56,21 @@ type NodeStatus struct {
 	Zone         string  `json:"zone"`
 	PrimarySlots int     `json:"primary_slots"`
 	ReplicaSlots int     `json:"replica_slots"`
-	Keys         int64   `json:"keys"` // in the slots that it is primary of
+	Keys         int64   `json:"keys"` // keys in its primary slots
 	MemoryBytes  int64   `json:"memory_bytes"`
 	OpsPerSec    float64 `json:"ops_per_sec"`
 	ShardAddr    string  `json:"shard_addr,omitempty"` // where CLUSTER SLOTS sends clients; "" = to Addr
-	Disk         string  `json:"disk,omitempty"`       // what is wrong with the disk of its data directory; "" = nothing
-	Open         bool    `json:"open,omitempty"`       // other machines can reach it, and it asks clients for no password
-	OpenBus      bool    `json:"open_bus,omitempty"`   // it asks clients for a password, but other nodes for none: anybody who reaches the bus can read and write
+	Disk         string  `json:"disk,omitempty"`       // data directory error; "" if healthy
+	Open         bool    `json:"open,omitempty"`       // reachable from other machines without a password
+	OpenBus      bool    `json:"open_bus,omitempty"`   // clients need a password, but the bus gives access without one
 }
 
-// Alive says whether the node answers: neither suspect nor down.
+// Alive reports whether the node is up, on standby or draining.
 func (n NodeStatus) Alive() bool {
 	return n.State == StateUp || n.State == StateStandby || n.State == StateDraining
 }
 
-// Alive is the number of nodes that are.
+// Alive returns the number of live nodes.
 func (s *Status) Alive() (n int) {
 	for _, node := range s.Nodes {
 		if node.Alive() {
@@ -80,7 +80,7 @@ func (s *Status) Alive() (n int) {
 	return n
 }
 
-// Unknown counts the nodes whose state the node that was asked does not know: see UnknownSince.
+// Unknown returns the number of nodes in StateUnknown.
 func (s *Status) Unknown() (n int) {
 	for _, node := range s.Nodes {
 		if node.State == StateUnknown {
@@ -90,8 +90,8 @@ func (s *Status) Unknown() (n int) {
 	return n
 }
 
-// Settled reports whether the cluster is ready: at least so many nodes are alive (0: all in the map), every slot is served
-// and has all its copies, and no slot is moving.
+// Settled reports whether at least the given number of nodes (0 = all) are alive, and every slot is served, fully
+// replicated and not migrating.
 func (s *Status) Settled(nodes int) bool {
 	if nodes == 0 {
 		nodes = max(len(s.Nodes), 1)
@@ -99,7 +99,7 @@ func (s *Status) Settled(nodes int) bool {
 	c, alive := s.Slots, s.Alive()
 	for _, n := range s.Nodes {
 		if n.Alive() && n.PID == 0 && n.PrimarySlots+n.ReplicaSlots == 0 {
-			alive-- // it has just been accepted, has not reported yet, and does not accept clients
+			alive-- // just joined: it has not reported yet and accepts no clients
 		}
 	}
 	return alive >= nodes && c.Assigned == TotalSlots && c.Unserved == 0 && c.UnderReplicated == 0 && c.Migrating == 0
@@ -124,7 +124,7 @@ func refusedWith(err error, text string) bool {
 	return errors.As(err, &refused) && strings.Contains(refused.Text, text)
 }
 
-// Status asks for the state of the whole cluster: any node answers for all.
+// Status returns the state of the cluster. Any node can report it.
 func (c *Conn) Status(ctx context.Context) (*Status, error) {
 	v, err := c.Do(ctx, "CLUSTER", "STATUS")
 	if err != nil {
@@ -141,20 +141,18 @@ func (c *Conn) Status(ctx context.Context) (*Status, error) {
 	return s, nil
 }
 
-// Handover says what happens to the slots of which a node is primary.
+// Handover is the result of starting a handoff of a node's primary slots.
 type Handover struct {
-	Handed int // slots that are handed over, now or in a moment
-	Stuck  int // slots that stay, because no other node has them in sync
+	Handed int // slots being handed off
+	Stuck  int // slots that stay, for lack of an in-sync replica
 }
 
-// Handover has a node, named by its id, hand over the slots of which it is primary. It does not wait until that is done:
-// Status shows it.
+// Handover starts handing off the primary slots of node id. Poll Status for completion.
 func (c *Conn) Handover(ctx context.Context, id string) (Handover, error) {
 	return c.handover(ctx, "HANDOVER", id)
 }
 
-// Drain does the same as Handover, and the node gets no slots until Undrain. It is refused if a slot could not be handed
-// over.
+// Drain is like Handover, but the node gets no slots until Undrain. It fails if any slot cannot be handed off.
 func (c *Conn) Drain(ctx context.Context, id string) (Handover, error) {
 	return c.handover(ctx, "DRAIN", id)
 }

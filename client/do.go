@@ -8,14 +8,11 @@ import (
 	"strings"
 )
 
-// Do sends any other command, its name first, and returns the reply as RESP3 has it. An error reply is returned as a
-// *ServerError. Replies are not kept in this process.
+// Do sends an arbitrary command and returns its RESP3 reply, uncached. An error reply becomes a *ServerError.
 //
-// Common commands that only read are sent again when a node fails. Any other command is done once at most: if its node
-// fails after it was sent, the error wraps [ErrUnsure]. Commands that block, or that change the state of a connection,
-// are refused. They need a connection of their own, from [Dial].
-//
-// A later Get sees what the command has written to the keys among its arguments.
+// Common read commands are retried after a node failure. Others run at most once: if the node fails after the send, the
+// error wraps [ErrUnsure]. Commands that block or change connection state are rejected; use [Dial] for them. A later
+// Get sees the command's writes to any key among its arguments.
 func (c *Cache) Do(ctx context.Context, args ...string) (Value, error) {
 	if len(args) == 0 {
 		return Value{}, errors.New("client: a request without a command")
@@ -28,7 +25,7 @@ func (c *Cache) Do(ctx context.Context, args ...string) (Value, error) {
 		return Value{}, err
 	}
 	writes := !readCommands[name]
-	// The line may still read the arguments after a context has ended, when the caller has them back.
+	// Clone args: the writer goroutine may still read them after ctx ends and Do returns.
 	k, err := c.other.send(ctx, &request{name: "do", commands: [][]string{slices.Clone(args)}, writes: writes, onlyOnce: writes})
 	switch {
 	case name == "FLUSHALL" || name == "FLUSHDB" || name == "SWAPDB":
@@ -53,7 +50,7 @@ func needsOwnConn(name string, args []string) bool {
 		case "STREAMS":
 			return false
 		case "GROUP":
-			i += 2 // the names of group and consumer may be any words
+			i += 2 // skip the group and consumer names
 		}
 	}
 	return false
@@ -65,7 +62,7 @@ var connCommands = wordSet(`
 	PSUBSCRIBE PSYNC PUNSUBSCRIBE QUIT READONLY READWRITE REPLCONF RESET SELECT SHUTDOWN SSUBSCRIBE SUBSCRIBE
 	SUNSUBSCRIBE SYNC UNSUBSCRIBE UNWATCH WAIT WAITAOF WATCH`)
 
-// readCommands change nothing, and so may be sent again.
+// readCommands are read-only, and so safe to retry.
 var readCommands = wordSet(`
 	BITCOUNT BITFIELD_RO BITPOS DBSIZE DUMP ECHO EVAL_RO EVALSHA_RO EXISTS EXPIRETIME FCALL_RO GEODIST GEOHASH GEOPOS
 	GEORADIUS_RO GEORADIUSBYMEMBER_RO GEOSEARCH GET GETBIT GETRANGE HEXISTS HEXPIRETIME HGET HGETALL HKEYS HLEN HMGET

@@ -22,21 +22,20 @@ type FetchOption struct {
 	stale time.Duration
 }
 
-// AllowStale says that a value will do which has expired up to d ago, while another caller loads the new one. A value
-// that is loaded with this option is stored twice, and the second copy stays for d longer.
+// AllowStale lets Fetch return a value that expired up to d ago, while another caller loads the new one. Values loaded
+// with this option are stored twice, and the stale copy lives d longer.
 func AllowStale(d time.Duration) FetchOption { return FetchOption{stale: d} }
 
-// Fetch returns the value of a key. If there is none, one of all callers in all processes runs its load function, and
-// stores the result for ttl, or for good if ttl is 0. The others wait for that, unless they [AllowStale].
+// Fetch returns the value of key. On a miss, a single caller across all processes runs load and stores the result for
+// ttl (0 = no expiry). The others wait for it, unless they pass [AllowStale].
 //
-// The load function runs in a goroutine of its own. It must use the context that it is given. That has the values of
-// ctx, but ends only after CacheOptions.LoadTimeout or at Close: a caller who gives up does not spoil the load for others.
+// load runs in its own goroutine and must use the context it is given. That context has the values of ctx, but ends
+// only after CacheOptions.LoadTimeout or at Close, so that one caller's cancellation does not fail the others.
 //
-// If load fails, all who wait for it in this process get its error, and a process that still waits runs its own. A panic
-// is returned as a [*PanicError]. A value that was loaded is returned even if it could not be stored.
+// If load fails, the callers in this process get its error, and a waiting process runs its own load. A panic is
+// returned as a [*PanicError]. A loaded value is returned even if it could not be stored.
 //
-// If the key is set or deleted through any Cache during the load, the loaded value is not stored. A call that begins
-// after that write does not get it.
+// If any Cache sets or deletes key during the load, the loaded value is neither stored nor returned to later calls.
 func (c *Cache) Fetch(ctx context.Context, key string, ttl time.Duration, load func(context.Context) (string, error), options ...FetchOption) (string, error) {
 	var stale time.Duration
 	for _, o := range options {
@@ -59,14 +58,13 @@ func (c *Cache) Fetch(ctx context.Context, key string, ttl time.Duration, load f
 	return it.value, nil
 }
 
-// order is what a caller of Fetch has asked for.
 type order struct {
 	names
 	ttl, keepStale time.Duration
 	load           func(context.Context) (string, error)
 }
 
-// await joins flights for a missing key until one has a value that is new enough.
+// await joins flights for a missing key until one yields a value that was current after this call began.
 func (c *Cache) await(ctx context.Context, o order) (string, Source, error) {
 	began := c.flights.turn.Add(1)
 	for {
@@ -85,7 +83,7 @@ func (c *Cache) await(ctx context.Context, o order) (string, Source, error) {
 	}
 }
 
-// follow waits for a flight, or takes the expired value as soon as it is clear that somebody else loads.
+// awaitFlight waits for f. If stale values are allowed, it returns one as soon as another caller is known to load.
 func (c *Cache) follow(ctx context.Context, f *flight, starts bool, o order) (outcome, error) {
 	var elsewhere <-chan struct{}
 	switch {
@@ -112,19 +110,19 @@ func (c *Cache) follow(ctx context.Context, f *flight, starts bool, o order) (ou
 	}
 }
 
-// expired returns the stale copy of a key, if it will do. If it cannot be read, the caller just waits for the load.
+// readStale returns the key's stale copy if it is recent enough. Errors count as a miss.
 func (c *Cache) expired(ctx context.Context, o order) (string, bool) {
 	it, from, err := c.read(ctx, o.stale)
 	if err != nil || from == Missing {
 		return "", false
 	}
 	value, extra, ok := parseStale(it.value)
-	// A negative age shows that the key has gone before its time. Another client may have deleted it as wrong.
+	// A negative age means that the key vanished early. Another client may have deleted it because it was wrong.
 	age := extra - (it.until - uptime())
 	return value, ok && age >= -time.Millisecond && age <= o.keepStale
 }
 
-// parseStale reads a stale copy. It has the ms by which it outlives its key, a colon, and the value.
+// parseStale decodes a stale copy, "MS:VALUE", where MS is how long the copy outlives its key.
 func parseStale(text string) (value string, extra time.Duration, ok bool) {
 	head, value, found := strings.Cut(text, ":")
 	ms, err := strconv.ParseInt(head, 10, 64)
@@ -134,50 +132,50 @@ func parseStale(text string) (value string, extra time.Duration, ok bool) {
 	return value, time.Duration(ms) * time.Millisecond, true
 }
 
-// longestStale is how long a stale copy outlives its key at most. No sum of times overflows with it.
+// maxStaleTime caps how long a stale copy outlives its key, so that sums of durations cannot overflow.
 const longestStale = 100 * 365 * 24 * time.Hour
 
 // PanicError is the error of a load function that has panicked.
 type PanicError struct {
-	Value any    // what was given to panic; it is nil after runtime.Goexit
-	Stack []byte // of the goroutine
+	Value any    // the argument of panic; nil after runtime.Goexit
+	Stack []byte // stack trace of the panic
 }
 
-// Error says what the panic was about.
+// Error describes the panic.
 func (e *PanicError) Error() string {
 	return fmt.Sprintf("client: the load function has panicked: %v", e.Value)
 }
 
-// flight gets the value of a missing key for all callers in this process. It waits for the lock, or takes it and loads.
+// flight fetches a missing key for all callers in this process (singleflight). It loads, or waits for the lock.
 type flight struct {
-	order                   // of the caller who has started it
-	elsewhere chan struct{} // it is closed when the lock is found to be somebody else's
-	done      chan struct{} // it is closed when the outcome is set
+	order                   // from the first caller
+	elsewhere chan struct{} // closed when the lock turns out to be held by someone else
+	done      chan struct{} // closed when outcome is set
 	outcome   outcome
 
-	// The lock of flights guards these.
+	// Guarded by flights.mu.
 	callers int
-	longest time.Duration // the most that any caller has given to AllowStale
+	longest time.Duration // largest AllowStale of any caller
 }
 
-// outcome is how a flight has ended.
+// outcome is the result of a flight.
 type outcome struct {
 	value string
 	from  Source
-	asOf  uint64 // the turn at which the value was not outdated; it is no answer for callers who came later
+	asOf  uint64 // flights.seq at which value was current; later callers must not use it
 	err   error
 }
 
-// flights are the flights of a Cache.
+// flights tracks the running flights of a Cache.
 type flights struct {
-	turn   atomic.Uint64   // it orders the beginnings of calls and the requests of flights
-	open   context.Context // it ends at Close
+	turn   atomic.Uint64   // logical clock that orders Fetch calls and the flights' requests
+	open   context.Context // canceled by Close
 	cancel context.CancelFunc
 	crew   crew
 
-	mu      sync.Mutex // guards what follows; it is taken before the lock of the crew
+	mu      sync.Mutex // guards what follows; acquired before goroutines.mu
 	byKey   map[string]*flight
-	running int // also those that have been detached
+	running int // includes detached flights
 }
 
 func newFlights() *flights {
@@ -186,7 +184,7 @@ func newFlights() *flights {
 	return s
 }
 
-// join returns the flight of a key, and starts one with fly if there is none. The caller must call leave.
+// join returns the key's flight, starting one with run if needed. The caller must call leave.
 func (s *flights) join(o order, fly func(*flight)) (f *flight, starts bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -227,21 +225,21 @@ func (s *flights) unlist(f *flight) {
 	}
 }
 
-// detach has later callers start a new flight, because the one that there is may load an outdated value.
+// detach makes later callers start a new flight, because the current one may load an outdated value.
 func (s *flights) detach(key string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.byKey, key)
 }
 
-// outdated is detach for a certain flight.
+// detachFlight is like detach, but only if f is still its key's current flight.
 func (s *flights) outdated(f *flight) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.unlist(f)
 }
 
-// deserted reports whether all callers have left a flight. Then nobody can join it any more.
+// detachIfUnused detaches f and returns true if all its callers have left.
 func (s *flights) deserted(f *flight) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -251,7 +249,7 @@ func (s *flights) deserted(f *flight) bool {
 	return f.callers == 0
 }
 
-// staleTime is how long the stale copy of a flight's value shall outlive the key.
+// staleTime returns how long the stale copy of f's value should outlive the key.
 func (s *flights) staleTime(f *flight) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()

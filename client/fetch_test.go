@@ -75,7 +75,7 @@ func wantFetched(t *testing.T, result <-chan string, want string) {
 	}
 }
 
-// slowLocks are options with which nobody gets on by waiting for a lock to expire.
+// slowLocks makes locks effectively permanent, so that no test passes by waiting for one to expire.
 var slowLocks = CacheOptions{LockTime: time.Hour}
 
 func TestFetchWaitsWithoutPolling(t *testing.T) {
@@ -180,7 +180,7 @@ func TestCloseGivesUpLock(t *testing.T) {
 	wantFetched(t, far, "far")
 }
 
-// A lock is renewed while its holder lives, and expires when that is cut off.
+// A lock is renewed while its holder is connected, and expires after the holder is partitioned away.
 func TestLockIsRenewed(t *testing.T) {
 	t.Parallel()
 	addr := startServer(t)
@@ -227,7 +227,7 @@ func TestWriteDuringLoad(t *testing.T) {
 	wantFetched(t, later, "new")
 	must(t, a.Delete(ctx, "k"))
 
-	// After a delete of its own process it does not even wait.
+	// After a Delete on the same Cache, a new caller does not wait for the old load at all.
 	finish, first = loading(ctx, a)
 	must(t, a.Delete(ctx, "k"))
 	wantFetched(t, fetched(ctx, a, constant("new")), "new")

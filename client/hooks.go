@@ -5,20 +5,19 @@ import (
 	"time"
 )
 
-// Hooks tell what a [Cache] does, for metrics and logs. Each of them may be nil. Many goroutines call them at the same
-// time. A hook must return quickly, and must not use the Cache.
+// Hooks are optional callbacks for metrics and logs. They run concurrently, and must be quick and not use the Cache.
 type Hooks struct {
-	// Read is called for each Get and Fetch that has an answer, with where that came from.
+	// Read is called with the source of each result of Get and Fetch, including misses.
 	Read func(key string, from Source)
 
-	// Request is called after each request to the cluster, with the time of all its tries. The name is one of get, set,
-	// delete, do, and for Fetch lock, watch, renew, store and unlock.
+	// Request is called after each request with its duration, retries included. name is get, set, delete or do, or for
+	// Fetch lock, watch, renew, store or unlock.
 	Request func(name string, took time.Duration, err error)
 
 	// Retry is called before a request is tried again.
 	Retry func(name string, why error)
 
-	// Load is called when a load function has returned, has panicked, or has been given up.
+	// Load is called when a load function returns, panics or is abandoned.
 	Load func(key string, took time.Duration, err error)
 
 	// Connect is called after each attempt to connect to a node. The error is nil if it has succeeded.
@@ -34,21 +33,21 @@ func (h *Hooks) read(key string, from Source) {
 	}
 }
 
-// Source says where the answer of Get or Fetch came from.
+// Source says where the result of Get or Fetch came from.
 type Source uint8
 
-// The sources of answers.
+// Values of Source.
 const (
 	Missing     Source = iota // Get has found no value
 	FromLocal                 // the memory of this process
 	FromCluster               // a node
-	FromLoad                  // Fetch has waited for a load, of this process or of another
-	FromStale                 // Fetch has taken the expired value
+	FromLoad                  // a load, in this process or another
+	FromStale                 // an expired value; see AllowStale
 )
 
 var sourceNames = [...]string{"missing", "local", "cluster", "load", "stale"}
 
-// String names the source in one word, which is fit for the label of a metric.
+// String returns a one-word name, suitable as a metric label.
 func (s Source) String() string {
 	if int(s) < len(sourceNames) {
 		return sourceNames[s]
@@ -56,13 +55,13 @@ func (s Source) String() string {
 	return "source " + strconv.Itoa(int(s))
 }
 
-// LocalStats describes the values that a [Cache] keeps in its process.
+// LocalStats describes the in-process cache of a [Cache].
 type LocalStats struct {
-	Keys    int   // how many are kept now
-	Bytes   int   // what they take, as counted against CacheOptions.LocalBytes
-	Evicted int64 // how many have made room for others
-	Dropped int64 // how many were dropped because they have changed, or may have
+	Keys    int   // current number of entries
+	Bytes   int   // size, as counted against CacheOptions.LocalBytes
+	Evicted int64 // entries evicted for capacity
+	Dropped int64 // entries invalidated
 }
 
-// LocalStats returns the figures of this moment.
+// LocalStats returns the current statistics of the in-process cache.
 func (c *Cache) LocalStats() LocalStats { return c.local.stats() }

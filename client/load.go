@@ -9,24 +9,21 @@ import (
 	"time"
 )
 
-// The lock of Fetch.
-//
-// The lock is a key with a token that only its holder knows. It expires unless the holder renews it. Set and Delete
-// remove it, and a loaded value is stored only while the lock still has the token. Those who wait read the lock, and
-// the cluster tells them when it changes.
+// Fetch's distributed lock is a key that holds a random token and expires unless renewed. Set and Delete remove it, and
+// a loaded value is stored only if the token still matches. Waiters track the lock key for invalidations.
 
 const (
-	// unlockAtClose is how long Close tries to give up a lock. After that the lock expires by itself.
+	// unlockAtClose is how long Close tries to release a lock before leaving it to expire.
 	unlockAtClose = time.Second
 
-	// untrackedPoll is how often a lock is looked at through a node that cannot tell of changes.
+	// untrackedPoll is the lock polling interval when tracking is unavailable.
 	untrackedPoll = 100 * time.Millisecond
 )
 
-// In these scripts ARGV[3] is the token. Only the first needs a receipt: without it, a late try could bring back a lock
-// that Delete has removed. The others do nothing once the lock is gone.
+// In these scripts ARGV[3] is the token. Only lockScript needs deduplication: a delayed attempt could otherwise restore
+// a lock that Delete removed. The others do nothing without the lock.
 var (
-	// ARGV[4] is the time of the lock. The reply is the value of the key, or 1 for the lock, or 0.
+	// ARGV[4] is the lock's TTL. It returns the key's value if there is one, 1 if it got the lock, and otherwise 0.
 	lockScript = newScript("lock", evenIfFull+receiptSource+`
 local value = redis.call('GET', KEYS[1])
 local holder = redis.call('GET', KEYS[2])
@@ -48,8 +45,8 @@ return redis.call('PEXPIRE', KEYS[2], ARGV[4])`)
 if redis.call('GET', KEYS[2]) ~= ARGV[3] then return 0 end
 return redis.call('DEL', KEYS[2])`)
 
-	// ARGV goes on with the value, its time to live, by how much the stale copy outlives it, and the sum of the two. The
-	// reply is a value that the key has already, or 1 if this one was stored, or 0.
+	// ARGV[4..7] are the value, its TTL, the stale copy's extra time, and the stale copy's TTL. It returns the key's
+	// existing value if there is one, 1 if it stored the new value, and otherwise 0.
 	storeScript = newScript("store", `
 local value = redis.call('GET', KEYS[1])
 if redis.call('GET', KEYS[2]) ~= ARGV[3] then return value or 0 end
@@ -63,7 +60,7 @@ end
 return value or 1`)
 )
 
-// fly does the work of a flight. Of the caller's context it uses only the values.
+// runFlight loads f's value, or waits for the lock holder to. It ignores the cancellation of caller.
 func (c *Cache) fly(caller context.Context, f *flight) outcome {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(caller))
 	defer cancel()
@@ -91,8 +88,8 @@ func (c *Cache) fly(caller context.Context, f *flight) outcome {
 	}
 }
 
-// awaitLock returns when somebody else's lock may be gone. Word of a change does not end it before the pause has passed,
-// because a node that cannot track the lock sends such word behind each reply.
+// awaitLock waits until another holder's lock may be gone. An invalidation wakes it no sooner than pause, because a
+// node that cannot track the lock sends one after every reply.
 func (c *Cache) awaitLock(ctx context.Context, f *flight, pause time.Duration) error {
 	soonest := time.After(pause)
 	w := c.local.watch(f.lock)
@@ -103,7 +100,7 @@ func (c *Cache) awaitLock(ctx context.Context, f *flight, pause time.Duration) e
 	}
 	wait := c.opt.LockTime
 	switch ms := k.replies[0].Int; {
-	case ms == -2: // it is gone
+	case ms == -2: // the lock is gone
 		return nil
 	case ms >= 0 && ms < wait.Milliseconds():
 		wait = time.Duration(ms+1) * time.Millisecond
@@ -120,7 +117,7 @@ func (c *Cache) awaitLock(ctx context.Context, f *flight, pause time.Duration) e
 	return ctx.Err()
 }
 
-// loadAndStore is the part of a flight that has the lock, which it has asked for at the turn locked.
+// loadAndStore loads and stores the value under the lock. locked is flights.seq from when the lock was requested.
 func (c *Cache) loadAndStore(ctx context.Context, f *flight, token string, locked uint64) outcome {
 	var renewer sync.WaitGroup
 	renewing, stop := context.WithCancel(ctx)
@@ -144,7 +141,7 @@ func (c *Cache) loadAndStore(ctx context.Context, f *flight, token string, locke
 	v, err := c.run(ctx, storeScript, f.names, token, value, millis(f.ttl), millis(extra), millis(min(f.ttl, longestStale)+extra))
 	stop()
 	switch {
-	case err != nil: // the Request hook has been told
+	case err != nil: // already reported to the Request hook
 		c.unlock(ctx, f, token)
 	case v.Kind == KindBulk:
 		return outcome{value: v.Str, from: FromLoad, asOf: asOf}
@@ -154,7 +151,7 @@ func (c *Cache) loadAndStore(ctx context.Context, f *flight, token string, locke
 	return outcome{value: value, from: FromLoad, asOf: locked}
 }
 
-// callLoad runs a load function. It does not wait for one that ignores the end of its context.
+// callLoad runs load with a timeout, and abandons it if it ignores its context.
 func (c *Cache) callLoad(ctx context.Context, load func(context.Context) (string, error)) (string, error) {
 	limited, cancel := context.WithTimeout(ctx, c.opt.LoadTimeout)
 	defer cancel()
@@ -199,7 +196,7 @@ func (c *Cache) renew(ctx context.Context, f *flight, token string) {
 	}
 }
 
-// unlock gives up a lock, so that others need not wait until it expires. It does so even if the context has ended.
+// unlock releases the lock, even if ctx has ended, so that others need not wait for it to expire.
 func (c *Cache) unlock(ctx context.Context, f *flight, token string) {
 	limit := c.opt.Timeout
 	if ctx.Err() != nil {
@@ -207,5 +204,5 @@ func (c *Cache) unlock(ctx context.Context, f *flight, token string) {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
 	defer cancel()
-	_, _ = c.run(ctx, unlockScript, f.names, token) // the Request hook is told of an error
+	_, _ = c.run(ctx, unlockScript, f.names, token) // errors go to the Request hook
 }

@@ -10,48 +10,46 @@ import (
 )
 
 const (
-	entryBytes   = 256 // what a kept value takes beside the bytes of key and value, rounded up
-	largestShare = 8   // one value may take this fraction of the memory, so that it does not push out all others
+	entryBytes   = 256 // overhead per entry, rounded up
+	largestShare = 8   // one value may use 1/largestShare of the capacity, so it cannot evict all others
 
 	never = time.Duration(math.MaxInt64)
 )
 
 var processStart = time.Now()
 
-// uptime is the clock of a Cache. It is not affected when somebody sets the time of day.
+// uptime is the monotonic clock used by Cache.
 func uptime() time.Duration { return time.Since(processStart) }
 
-// item is a value, and the uptime at which it expires.
+// item is a value with its expiry, on the uptime clock.
 type item struct {
 	value string
 	until time.Duration
 }
 
-// entry is an item that is kept.
+// entry is an item in the localStore.
 type entry struct {
 	item
 	key   string
-	line  *line // it was read there, and word of a change will come there
+	line  *line // the connection that read it and will receive its invalidation
 	used  atomic.Bool
 	place *list.Element
 }
 
 func (e *entry) bytes() int { return entryBytes + len(e.key) + len(e.value) }
 
-// watch tells those who have asked the cluster about a key that the key may have changed since.
+// watch detects that a key was invalidated after a request for it began.
 type watch struct {
 	key     string
 	users   int
-	changed chan struct{} // it is closed then
+	changed chan struct{} // closed on invalidation
 }
 
-// localStore keeps values in this process. Reading takes no lock.
-//
-// New entries join a queue. When room is needed, the oldest entry goes, unless it has been used since its last turn.
-// Then it joins the queue again. So values that are read only once do not push out the hot ones.
+// localStore is the in-process cache. Reads take no lock. Eviction is second-chance FIFO, so values that are never read
+// again do not displace hot ones.
 type localStore struct {
 	limit   int      // bytes
-	entries sync.Map // of string to *entry; it is changed under mu
+	entries sync.Map // string to *entry; written under mu
 
 	mu      sync.Mutex // guards what follows, and the users of each watch
 	queue   list.List
@@ -77,7 +75,7 @@ func (s *localStore) get(key string) (item, bool) {
 	if now := uptime(); now >= e.until || !e.line.trusted(now) {
 		return item{}, false
 	}
-	if !e.used.Load() { // readers that only read do not slow each other down
+	if !e.used.Load() { // avoid contending for the cache line
 		e.used.Store(true)
 	}
 	return e.item, true
@@ -104,8 +102,8 @@ func (s *localStore) unwatch(w *watch) {
 	}
 }
 
-// put takes the answer to a read that was sent after w began. The reader of the line calls it, in the order of the
-// replies. An older entry goes in any case, because the caller may now have seen a newer value.
+// put caches the reply to a read sent after w began, unless w was invalidated. The reader goroutine calls it in reply
+// order. It always removes the old entry, because the caller may now have seen a newer value.
 func (s *localStore) put(w *watch, it item, l *line, keep bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -145,7 +143,7 @@ func (s *localStore) remove(e *entry) {
 	s.figures.Bytes -= e.bytes()
 }
 
-// drop forgets keys that may have changed. Answers to reads of them that are under way will not be kept.
+// drop invalidates keys, including the replies to reads that are still in flight.
 func (s *localStore) drop(keys ...string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -175,7 +173,7 @@ func (s *localStore) dropAll() {
 	clear(s.watches)
 }
 
-// hear takes a push message. An invalidation that has no list of keys is about all keys.
+// handlePush applies an invalidation message. One without a key list invalidates everything.
 func (s *localStore) hear(push Value) {
 	if len(push.Elems) == 0 || push.Elems[0].Str != "invalidate" {
 		return
@@ -189,7 +187,7 @@ func (s *localStore) hear(push Value) {
 	}
 }
 
-// inUse reports whether anything depends on word of changes.
+// inUse reports whether any entry or watch depends on invalidations.
 func (s *localStore) inUse() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

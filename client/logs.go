@@ -12,34 +12,33 @@ const LogsStart = "start"
 type LogQuery struct {
 	Since time.Time // older lines are left out
 	Level string    // "debug", "info", "warn" or "error"; lower levels are left out
-	Node  string    // the address, the port or the beginning of the id of the only node to show
+	Node  string    // filter by node address, port or ID prefix
 	Limit int       // lines, 2000 at most; 0 means 200
-	// After is the Cursor of an earlier answer of any node, or LogsStart. Then the answer has the oldest lines behind it, and no line
-	// that the reader has had. Otherwise it has the newest lines.
+	// After is a Cursor from any node, or LogsStart, to continue from. If empty, the newest lines are returned.
 	After string
 }
 
-// Logs is a part of the merged log of all nodes.
+// Logs is one page of the merged log of all nodes.
 type Logs struct {
 	Lines   []LogLine `json:"lines"` // oldest first
 	Cursor  string    `json:"cursor"`
-	More    bool      `json:"more"`    // not all lines have fitted
+	More    bool      `json:"more"`    // some lines did not fit
 	TimeUS  int64     `json:"time_us"` // when the node was asked, by its clock
-	Nodes   []string  `json:"nodes"`   // the addresses of all nodes: a reader can go on at any of them
-	Missing []Silent  `json:"missing"` // of these nodes there are only the warnings that others keep
+	Nodes   []string  `json:"nodes"`   // addresses of all nodes; Cursor is valid on each
+	Missing []Silent  `json:"missing"` // unreachable nodes; only their replicated warnings are shown
 }
 
-// LogLine is one line of a node's log. In its texts, what is not printable UTF-8 is written as \xNN.
+// LogLine is one line of a node's log. Bytes that are not printable UTF-8 are hex-escaped.
 type LogLine struct {
 	TimeUS  int64       `json:"time_us"` // Unix time in microseconds, by the clock of its node
 	Node    string      `json:"node"`    // its address
 	Level   string      `json:"level"`
 	Message string      `json:"message"`
 	Attrs   [][2]string `json:"attrs"` // keys and values
-	Lost    uint64      `json:"lost"`  // how many lines its node has logged directly before it that nobody has any more
+	Lost    uint64      `json:"lost"`  // the node's lines lost just before this one
 }
 
-// Time is when the line was logged.
+// Time returns when the line was logged.
 func (l *LogLine) Time() time.Time { return time.UnixMicro(l.TimeUS) }
 
 // Logs returns lines of all nodes, merged by time. It takes up to two seconds if a node hangs.

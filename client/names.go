@@ -6,24 +6,24 @@ import (
 	"sync"
 )
 
-// names are a key and its helper keys. All are in one slot, so that one node runs a script on them.
+// keyNames holds a key and its helper keys. They share a slot, so that scripts on them run on one node.
 type names struct {
 	key    string
 	slot   uint16
-	prefix string // of the helper keys
-	lock   string // it names the Fetch that loads the key
-	stale  string // it keeps a copy of the value beyond its expiry
+	prefix string // common prefix of the helper keys
+	lock   string // holds the token of the Fetch that is loading the key
+	stale  string // holds a copy of the value beyond its expiry
 }
 
-// namesOf gives the helper keys a hash tag of their own. The key cannot be that tag, because it may have braces.
+// namesOf derives the helper keys. Their hash tag comes from slotTags, because key itself may contain braces.
 func namesOf(key string) names {
 	slot := slotOf(key)
 	prefix := "ringcache:{" + strconv.FormatUint(uint64(slotTags()[slot]), 36) + "}:"
 	return names{key: key, slot: slot, prefix: prefix, lock: prefix + "lock:" + key, stale: prefix + "stale:" + key}
 }
 
-// slotTags has, for each slot, the lowest positive number that is in the slot when it is written in base 36. All
-// versions of this package must agree on these, or they would not see each other's locks.
+// slotTags holds, for each slot, the lowest positive number whose base-36 form hashes to it. All versions of this
+// package must agree on these, or they would not see each other's locks.
 var slotTags = sync.OnceValue(func() *[TotalSlots]uint32 {
 	var tags [TotalSlots]uint32
 	for n, left := uint32(1), TotalSlots; left > 0; n++ {

@@ -11,7 +11,7 @@ import (
 
 const modulePath = "github.com/ringcache/ringcache"
 
-// goIn runs the go command in dir with more of an environment.
+// goIn runs the go command in dir with extra environment variables.
 func goIn(t *testing.T, dir string, env []string, args ...string) string {
 	t.Helper()
 	cmd := testenv.Command(testenv.Tool(t, "go"), args...)
@@ -23,7 +23,7 @@ func goIn(t *testing.T, dir string, env []string, args ...string) string {
 	return string(out)
 }
 
-// TestUsersOfOtherPaths has programs built on this package find it in a checkout, whether they call the module by its path or just ringcache.
+// A program can import this package through a replace directive, by the full module path or as "ringcache".
 func TestUsersOfOtherPaths(t *testing.T) {
 	t.Parallel()
 	root, err := filepath.Abs("..")
@@ -44,7 +44,7 @@ func TestUsersOfOtherPaths(t *testing.T) {
 	}
 }
 
-// TestInstallByPath has the go command find a commit of this repository under the module's path, on a server that git is told to ask for it, and plan to build both programs.
+// go install resolves both programs by module path, with git redirected to the local repository.
 func TestInstallByPath(t *testing.T) {
 	t.Parallel()
 	git := func(args ...string) string {

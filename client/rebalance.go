@@ -7,14 +7,14 @@ import (
 	"strconv"
 )
 
-// Share is what one node has, by a [RebalancePlan].
+// Share is one node's load in a [RebalancePlan].
 type Share struct {
-	Slots  int     `json:"slots"` // that it is primary of
+	Slots  int     `json:"slots"` // primary slots
 	Copies int     `json:"copies"`
-	Keys   int64   `json:"keys"`        // of its primaries
-	Bytes  int64   `json:"bytes"`       // of its primaries
-	Total  int64   `json:"total_bytes"` // of its primaries and copies
-	Ops    float64 `json:"ops_per_sec"` // of its primaries
+	Keys   int64   `json:"keys"`        // in primary slots
+	Bytes  int64   `json:"bytes"`       // in primary slots
+	Total  int64   `json:"total_bytes"` // in primary and replica slots
+	Ops    float64 `json:"ops_per_sec"` // on primary slots
 }
 
 // PlannedNode is one node before and after a rebalance.
@@ -24,23 +24,23 @@ type PlannedNode struct {
 	Weight int    `json:"weight"`
 	Before Share  `json:"before"`
 	After  Share  `json:"after"`
-	Gets   int    `json:"gets"` // whole slots that it is sent
+	Gets   int    `json:"gets"` // slots it receives by full sync
 	Bytes  int64  `json:"gets_bytes"`
 }
 
-// RebalancePlan is what a rebalance moves.
+// RebalancePlan describes the moves of a rebalance.
 type RebalancePlan struct {
-	ID        uint64        `json:"id"`        // of the rebalance that has begun; 0 = none has
-	Slots     int           `json:"slots"`     // that change their primary or their copies
-	Primaries int           `json:"primaries"` // of them: change their primary
-	Sent      int           `json:"sent"`      // whole slots that are sent from node to node
-	Bytes     int64         `json:"bytes"`     // of them
+	ID        uint64        `json:"id"`        // 0 if no rebalance was started
+	Slots     int           `json:"slots"`     // slots whose primary or replicas change
+	Primaries int           `json:"primaries"` // slots whose primary changes
+	Sent      int           `json:"sent"`      // number of slot full syncs
+	Bytes     int64         `json:"bytes"`     // total size of the full syncs
 	Nodes     []PlannedNode `json:"nodes"`
 
-	Raw []byte `json:"-"` // as it came
+	Raw []byte `json:"-"` // original JSON
 }
 
-// RebalanceStatus is the rebalance that runs, or ran last.
+// RebalanceStatus is the progress of the current or last rebalance.
 type RebalanceStatus struct {
 	State     string `json:"state"` // none, running, done, cancelled
 	ID        uint64 `json:"id"`
@@ -48,28 +48,27 @@ type RebalanceStatus struct {
 	SlotsDone int    `json:"slots_done"`
 	Bytes     int64  `json:"bytes"`
 	BytesDone int64  `json:"bytes_done"`
-	Rate      int64  `json:"rate"`       // bytes per second of each node; 0 = no bound
-	BeganMs   int64  `json:"began_ms"`   // unix
-	ElapsedMs int64  `json:"elapsed_ms"` // so far, or in all
+	Rate      int64  `json:"rate"`       // bytes per second per node; 0 = unlimited
+	BeganMs   int64  `json:"began_ms"`   // Unix time
+	ElapsedMs int64  `json:"elapsed_ms"` // total duration if finished
 
-	Raw []byte `json:"-"` // as it came
+	Raw []byte `json:"-"` // original JSON
 }
 
-// Running reports whether it is under way.
+// Running reports whether the rebalance is in progress.
 func (s *RebalanceStatus) Running() bool { return s.State == "running" }
 
-// Rebalance has slots move to where they should be, at most rate bytes per second from each node (0: no bound). It does not wait until they
-// have: RebalanceStatus shows it.
+// Rebalance starts a rebalance, limited to rate bytes per second per node (0 = unlimited). See RebalanceStatus.
 func (c *Conn) Rebalance(ctx context.Context, rate int64) (*RebalancePlan, error) {
 	return c.plan(ctx, "START", "RATE", strconv.FormatInt(rate, 10))
 }
 
-// PlanRebalance is what Rebalance would move.
+// PlanRebalance is a dry run of Rebalance.
 func (c *Conn) PlanRebalance(ctx context.Context) (*RebalancePlan, error) {
 	return c.plan(ctx, "DRYRUN")
 }
 
-// RebalanceStatus asks how far the rebalance is.
+// RebalanceStatus returns the progress of the current or last rebalance.
 func (c *Conn) RebalanceStatus(ctx context.Context) (*RebalanceStatus, error) {
 	s := &RebalanceStatus{}
 	var err error
@@ -77,13 +76,13 @@ func (c *Conn) RebalanceStatus(ctx context.Context) (*RebalanceStatus, error) {
 	return s, err
 }
 
-// Remove has the cluster forget a node, named by its id. One that is up must hold nothing.
+// Remove removes node id from the cluster. A live node must hold no slots.
 func (c *Conn) Remove(ctx context.Context, id string) error {
 	_, err := c.cluster(ctx, "FORGET", id)
 	return err
 }
 
-// CancelRebalance ends the rebalance. What has been begun is finished, or taken back.
+// CancelRebalance stops the rebalance. Moves in progress complete or roll back.
 func (c *Conn) CancelRebalance(ctx context.Context) error {
 	_, err := c.Do(ctx, "CLUSTER", "REBALANCE", "CANCEL")
 	return err
@@ -96,7 +95,7 @@ func (c *Conn) plan(ctx context.Context, args ...string) (*RebalancePlan, error)
 	return p, err
 }
 
-// rebalance reads the JSON that CLUSTER REBALANCE replies.
+// rebalance runs CLUSTER REBALANCE and decodes its JSON reply.
 func (c *Conn) rebalance(ctx context.Context, into any, args ...string) (raw []byte, err error) {
 	v, err := c.Do(ctx, append([]string{"CLUSTER", "REBALANCE"}, args...)...)
 	if err != nil {

@@ -6,33 +6,34 @@ import (
 	"fmt"
 )
 
-// Recovery is what becomes of a cluster that has lost its majority and goes on without the nodes that do not answer.
+// Recovery describes how a cluster that has lost its quorum continues without the unreachable nodes.
 type Recovery struct {
-	Plan    string         `json:"plan"` // names it, for Recover
+	Plan    string         `json:"plan"` // plan ID, to pass to Recover
 	Nodes   []RecoveryNode `json:"nodes"`
-	Lost    int            `json:"lost_slots"` // slots that nobody who answers has whole: they begin anew, empty
-	Where   string         `json:"lost"`       // which ones: ranges
-	Cluster string         `json:"cluster"`    // id of the cluster that has been begun; empty in a plan
+	Lost    int            `json:"lost_slots"` // slots with no complete surviving copy; they restart empty
+	Where   string         `json:"lost"`       // the lost slots, as ranges
+	Cluster string         `json:"cluster"`    // ID of the new cluster; empty in a plan
 
-	Raw []byte `json:"-"` // as it came
+	Raw []byte `json:"-"` // original JSON
 }
 
 // RecoveryNode is one node of a [Recovery].
 type RecoveryNode struct {
-	ID           string `json:"id"`
-	Addr         string `json:"addr"`
-	Answers      bool   `json:"answers"`       // it goes on; the others are given up
-	Empty        bool   `json:"empty"`         // it has started anew since, and holds nothing
-	Since        int64  `json:"since"`         // when it lost touch with the majority, in unix ms: it lacks what was written later. 0 where it holds nothing
-	PrimarySlots int    `json:"primary_slots"` // afterwards
+	ID      string `json:"id"`
+	Addr    string `json:"addr"`
+	Answers bool   `json:"answers"` // the node is reachable and stays in the cluster
+	Empty   bool   `json:"empty"`   // the node has restarted and holds no data
+	// when it lost the quorum and stopped getting writes, in Unix ms; 0 if Empty
+	Since        int64 `json:"since"`
+	PrimarySlots int   `json:"primary_slots"` // after the recovery
 }
 
-// PlanRecovery asks a node that no majority answers what Recover would do there.
+// PlanRecovery is a dry run of Recover. The connected node must have lost its quorum.
 func (c *Conn) PlanRecovery(ctx context.Context) (*Recovery, error) {
 	return c.recovery(ctx, "PLAN")
 }
 
-// Recover has the nodes that answer go on as a new cluster, by a plan of that name. What the others have is lost, and they are refused from then on.
+// Recover forms a new cluster of the reachable nodes, following plan. The others are locked out, and their data lost.
 func (c *Conn) Recover(ctx context.Context, plan string) (*Recovery, error) {
 	return c.recovery(ctx, "START", plan)
 }

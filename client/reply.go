@@ -10,13 +10,13 @@ import (
 	"strings"
 )
 
-// Bounds of a reply beside the memory that it may take.
+// Limits on replies, in addition to MaxReply.
 const (
-	maxDepth         = 32       // of arrays within arrays: the deepest of Redis, COMMAND DOCS, has 7
+	maxDepth         = 32       // nesting; Redis's deepest reply, COMMAND DOCS, has 7 levels
 	maxLine          = 64 << 10 // bytes of a line: sizes, numbers, errors
-	maxFirstElements = 1024     // elements for which room is made before they are seen, whatever a header claims
-	maxFirstBytes    = 64 << 10 // the same for the bytes of a string
-	valueBytes       = 80       // what a Value takes beside its contents, rounded up
+	maxFirstElements = 1024     // most elements to preallocate, whatever a header claims
+	maxFirstBytes    = 64 << 10 // most string bytes to preallocate
+	valueBytes       = 80       // size of a Value, rounded up
 )
 
 // ErrProtocol is wrapped by every error about a reply that is not RESP or exceeds a limit.
@@ -26,12 +26,12 @@ func bad(format string, args ...any) error {
 	return fmt.Errorf("%w: "+format, append([]any{ErrProtocol}, args...)...)
 }
 
-// replyReader reads replies, RESP2 and RESP3. The memory that it takes is limited by max, and by a small multiple of the
-// bytes that have arrived. So a header that announces a gigabyte costs nothing until the gigabyte arrives.
+// replyReader reads replies, RESP2 and RESP3. The memory that it takes is limited by max, and by a small multiple of
+// the bytes that have arrived. So a header that announces a gigabyte costs nothing until the gigabyte arrives.
 type replyReader struct {
 	r    *bufio.Reader
-	max  int // bytes of memory of one reply
-	left int // of max, for the reply that is being read
+	max  int // memory budget per reply, in bytes
+	left int // remaining budget of the current reply
 }
 
 // read reads one whole reply. Attributes before a value are read and dropped.
@@ -40,7 +40,7 @@ func (r *replyReader) read() (Value, error) {
 	return r.value(0)
 }
 
-// take counts n bytes of memory.
+// take charges n bytes to the reply's budget.
 func (r *replyReader) take(n int) error {
 	if n > r.left {
 		return bad("more than %d bytes", r.max)
@@ -67,7 +67,7 @@ func (r *replyReader) value(depth int) (Value, error) {
 	}
 }
 
-// rest reads the value whose first line is the type and text.
+// rest reads the rest of a value, given the type byte and text of its first line.
 func (r *replyReader) rest(kind byte, text string, depth int) (Value, error) {
 	if err := r.take(valueBytes + len(text)); err != nil {
 		return Value{}, err
@@ -97,7 +97,7 @@ func (r *replyReader) rest(kind byte, text string, depth int) (Value, error) {
 	return scalar(kind, text)
 }
 
-// scalar is a value of RESP3 that is all on its first line.
+// scalar parses a single-line RESP3 value.
 func scalar(kind byte, text string) (Value, error) {
 	switch kind {
 	case '_':
@@ -125,7 +125,7 @@ func scalar(kind byte, text string) (Value, error) {
 	return Value{}, bad("%.40q", string(kind)+text)
 }
 
-// line reads a line that has at least a byte, without its end.
+// line reads a non-empty line and strips its CRLF.
 func (r *replyReader) line() (string, error) {
 	var long []byte
 	for {
@@ -159,7 +159,7 @@ func size(text string) (int, error) {
 	return n, nil
 }
 
-// bulk reads a string of stated length. A verbatim one loses its format, "txt:".
+// bulk reads a length-prefixed string. It strips the format prefix ("txt:") of a verbatim string.
 func (r *replyReader) bulk(kind byte, text string) (Value, error) {
 	n, err := size(text)
 	if err != nil || n < 0 {
@@ -171,7 +171,7 @@ func (r *replyReader) bulk(kind byte, text string) (Value, error) {
 	body := make([]byte, 0, min(n+2, maxFirstBytes))
 	for len(body) < n+2 {
 		if len(body) == cap(body) {
-			body = append(body, 0)[:len(body)] // twice the room, now that as much has come
+			body = append(body, 0)[:len(body)] // grow only as data arrives
 		}
 		next := body[len(body):min(cap(body), n+2)]
 		if _, err := io.ReadFull(r.r, next); err != nil {
@@ -220,7 +220,6 @@ func (r *replyReader) aggregate(kind Kind, text string, depth int) (Value, error
 	return v, nil
 }
 
-// cut is the error of a reply that ends too early.
 func cut(err error) error {
 	if errors.Is(err, io.EOF) {
 		return io.ErrUnexpectedEOF

@@ -7,22 +7,22 @@ import (
 	"time"
 )
 
-// Resources is what the nodes have used.
+// Resources is the resource usage of all nodes.
 type Resources struct {
 	StepSeconds int             `json:"step_s"`
 	Nodes       []NodeResources `json:"nodes"`
 	Missing     []Silent        `json:"missing"`
-	Raw         []byte          `json:"-"` // the JSON as it came
+	Raw         []byte          `json:"-"` // original JSON
 }
 
-// NodeResources is what one node may use, and what it has used.
+// NodeResources holds one node's limits and usage history.
 type NodeResources struct {
 	ID            string   `json:"id"`
 	Node          string   `json:"node"`       // its address
-	Processors    float64  `json:"processors"` // of the machine, or the limit of the container
+	Processors    float64  `json:"processors"` // the machine's CPUs, or the container's limit
 	Loops         int      `json:"loops"`
 	MemoryLimit   int64    `json:"memory_limit"`   // maxmemory in bytes; 0 = none
-	MemoryMachine int64    `json:"memory_machine"` // bytes of the machine, or the limit of the container; 0 = not known
+	MemoryMachine int64    `json:"memory_machine"` // RAM, or the container's limit; 0 = unknown
 	DiskTotal     int64    `json:"disk_total"`
 	MaxClients    int      `json:"max_clients"`
 	Samples       []Sample `json:"samples"` // oldest first; none in the first second of a node
@@ -30,7 +30,7 @@ type NodeResources struct {
 
 // Sample is what a node has used in one step of time. Sizes are bytes, and rates are per second.
 type Sample struct {
-	TimeMs         int64   `json:"time_ms"` // unix, the end of the step
+	TimeMs         int64   `json:"time_ms"` // Unix time at the end of the step
 	CPU            float64 `json:"cpu"`     // processors in use
 	MemoryUsed     int64   `json:"memory_used"`
 	MemoryResident int64   `json:"memory_resident"`
@@ -39,22 +39,22 @@ type Sample struct {
 	DiskFree       int64   `json:"disk_free"`
 	Ops            float64 `json:"ops"`
 	Evicted        float64 `json:"evicted"`
-	Refused        float64 `json:"refused"` // commands, for lack of memory
+	Refused        float64 `json:"refused"` // commands rejected with OOM
 	P50Micros      float64 `json:"p50_us"`  // 0 = no command has run
 	P99Micros      float64 `json:"p99_us"`
 	Clients        int     `json:"clients"`
 	Keys           int64   `json:"keys"`
-	Slots          int     `json:"slots"` // of which it is primary, or has a copy in sync
+	Slots          int     `json:"slots"` // slots held as primary or in-sync replica
 }
 
-// Resources asks what all nodes have used over a span of time, a day at most. If the span is 0, each has only its newest sample.
+// Resources returns all nodes' usage over span, up to a day. A span of 0 selects only the newest sample.
 func (c *Conn) Resources(ctx context.Context, span time.Duration) (r *Resources, err error) {
 	r = &Resources{}
 	r.Raw, err = c.rawView(ctx, "resources", map[string]any{"span_s": int64(span.Seconds())}, r)
 	return r, err
 }
 
-// Advice is what limits a cluster, and what to do about it.
+// Advice lists a cluster's bottlenecks and the recommended actions.
 type Advice struct {
 	Advice []struct {
 		Severity string   `json:"severity"` // info, warning or critical
@@ -66,25 +66,25 @@ type Advice struct {
 	} `json:"advice"` // the most urgent first
 	Limits []struct {
 		Resource       string  `json:"resource"` // memory, processor or clients
-		Node           string  `json:"node"`     // that is nearest to the limit
+		Node           string  `json:"node"`     // the node closest to the limit
 		Used           float64 `json:"used"`
 		Limit          float64 `json:"limit"`
-		Share          float64 `json:"share"`        // 1 = all is used
-		ReachedSeconds int64   `json:"reached_in_s"` // at this growth; 0 = there is no steady growth
+		Share          float64 `json:"share"`        // Used / Limit
+		ReachedSeconds int64   `json:"reached_in_s"` // forecast; 0 without steady growth
 		Text           string  `json:"text"`
 	} `json:"limits"` // the nearest first
 	Missing []Silent `json:"missing"`
-	Raw     []byte   `json:"-"` // the JSON as it came
+	Raw     []byte   `json:"-"` // original JSON
 }
 
-// Advise asks for advice. That takes about a second.
+// Advise returns capacity and balance advice. It takes about a second.
 func (c *Conn) Advise(ctx context.Context) (a *Advice, err error) {
 	a = &Advice{}
 	a.Raw, err = c.rawView(ctx, "advice", nil, a)
 	return a, err
 }
 
-// Checkup says how a cluster is set up.
+// Checkup holds the findings of [Conn.Doctor].
 type Checkup struct {
 	Findings []struct {
 		Check  string   `json:"check"`
@@ -94,10 +94,10 @@ type Checkup struct {
 		Action string   `json:"action"`
 	} `json:"findings"`
 	Missing []Silent `json:"missing"`
-	Raw     []byte   `json:"-"` // the JSON as it came
+	Raw     []byte   `json:"-"` // original JSON
 }
 
-// Doctor has all nodes check how they are set up.
+// Doctor checks the setup of all nodes and their machines.
 func (c *Conn) Doctor(ctx context.Context) (d *Checkup, err error) {
 	d = &Checkup{}
 	d.Raw, err = c.rawView(ctx, "doctor", nil, d)

@@ -11,9 +11,8 @@ import (
 	"strings"
 )
 
-// Slots asks where all slots are, with CLUSTER SLOTS. The ranges are ascending. Their addresses are those in [Status], at
-// which a node answers for the whole cache. CLUSTER SLOTS itself names the shard ports, at which a node counts only its
-// own keys.
+// Slots returns the slot assignment in ascending ranges. It reports client addresses, as in [Status], instead of the
+// shard ports that CLUSTER SLOTS lists.
 func (c *Conn) Slots(ctx context.Context) ([]SlotRange, error) {
 	v, err := c.cluster(ctx, "SLOTS")
 	if err != nil {
@@ -78,7 +77,7 @@ func (s *Status) clientAddrs(ranges []SlotRange) {
 	}
 }
 
-// joined makes one of neighbouring ranges with the same nodes.
+// mergeAdjacent merges neighboring ranges that have the same nodes.
 func joined(ranges []SlotRange) []SlotRange {
 	out := ranges[:0]
 	for _, r := range ranges {
@@ -122,8 +121,8 @@ func slotRange(row Value) (SlotRange, error) {
 	return r, nil
 }
 
-// metadata finds a value by its name in the metadata of a node, where names and values alternate. The value "replicas" of
-// a primary lists the ids of replicas that its row does not name.
+// metadata looks up name in a node's CLUSTER SLOTS metadata. A primary's "replicas" entry lists the IDs of the replicas
+// omitted from its row.
 func metadata(node Value, name string) string {
 	if len(node.Elems) < 4 {
 		return ""

@@ -6,7 +6,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestPlacement: the ranges are whole and in order, whatever rows CLUSTER SLOTS has, and name the client addresses.
+// Ranges are sorted and merged, and use client addresses, however CLUSTER SLOTS splits its rows.
 func TestPlacement(t *testing.T) {
 	a, b := "*4\r\n+h\r\n:12000\r\n+a\r\n*0\r\n", "*4\r\n+h\r\n:12001\r\n+b\r\n*0\r\n"
 	for name, alone := range map[string]string{
@@ -23,7 +23,8 @@ func TestPlacement(t *testing.T) {
 		}
 		s := &Status{Nodes: []NodeStatus{{ID: "a", Addr: "h:7000", ShardAddr: "h:12000"}, {ID: "b", Addr: "h:7001"}}}
 		s.clientAddrs(got)
-		nodeA, nodeB := SlotNode{"a", "h:7000"}, SlotNode{"b", "h:12001"} // b has no other address by its status
+		// b's status has no ShardAddr, so its address is kept
+		nodeA, nodeB := SlotNode{"a", "h:7000"}, SlotNode{"b", "h:12001"}
 		want := []SlotRange{{0, 9, nodeA, []SlotNode{nodeB}}, {10, 16383, nodeB, []SlotNode{nodeA}}}
 		if diff := cmp.Diff(want, got); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", name, diff)

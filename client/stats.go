@@ -8,19 +8,19 @@ import (
 	"strconv"
 )
 
-// SlotStat is what a slot holds, and what it has been used for since its node became its primary.
+// SlotStat is a slot's size, and its load since the node became its primary.
 type SlotStat struct {
 	Slot      int     `json:"slot"`
 	Keys      int64   `json:"keys"`
 	Bytes     int64   `json:"bytes"` // memory of entries, index and structures
 	Ops       int64   `json:"ops"`
-	OpsPerSec float64 `json:"ops_per_sec"` // of late
+	OpsPerSec float64 `json:"ops_per_sec"` // moving average
 	CPUMicros int64   `json:"cpu_usec"`
 	NetIn     int64   `json:"net_in"`  // bytes of requests
 	NetOut    int64   `json:"net_out"` // bytes of replies
 }
 
-// The metrics that SlotStats sorts by, among others of CLUSTER SLOT-STATS.
+// Metrics that SlotStats can sort by. Other CLUSTER SLOT-STATS metrics work too.
 const (
 	ByKeys      = "key-count"
 	ByBytes     = "memory-bytes"
@@ -28,7 +28,7 @@ const (
 	ByOpsPerSec = "ops-per-sec"
 )
 
-// SlotStats asks the connection's node for those slots of which it is primary that have most of a metric: up to limit, the most first.
+// SlotStats returns up to limit of the connected node's primary slots, in descending order of metric.
 func (c *Conn) SlotStats(ctx context.Context, metric string, limit int) ([]SlotStat, error) {
 	v, err := c.cluster(ctx, "SLOT-STATS", "ORDERBY", metric, "LIMIT", strconv.Itoa(limit), "DESC")
 	if err != nil {
@@ -47,7 +47,7 @@ func (c *Conn) SlotStats(ctx context.Context, metric string, limit int) ([]SlotS
 	return list, nil
 }
 
-// slotStat reads one row of CLUSTER SLOT-STATS: the slot, and a map. Metrics that are not known are passed over.
+// slotStat parses one row of CLUSTER SLOT-STATS, ignoring unknown metrics.
 func slotStat(row Value) (s SlotStat, err error) {
 	if len(row.Elems) < 2 {
 		return s, errors.New("a row without statistics")
@@ -79,18 +79,17 @@ func slotStat(row Value) (s SlotStat, err error) {
 	return s, err
 }
 
-// HotKey is one of the keys that are used most. It was used at least OpsPerSec times a second recently, and at most Error
-// times more.
+// HotKey is a frequently used key. Its recent rate lies between OpsPerSec and OpsPerSec+Error.
 type HotKey struct {
-	Key       []byte // its beginning, where it is shorter than Length
-	Length    int64  // of the whole key, in bytes
+	Key       []byte // truncated if shorter than Length
+	Length    int64  // length of the full key
 	Slot      int
 	DB        int
 	OpsPerSec float64
 	Error     float64
 }
 
-// HotKeys asks for up to n of the keys that the commands of the connection's node use most, the most used first.
+// HotKeys returns up to n of the connected node's hottest keys, hottest first.
 func (c *Conn) HotKeys(ctx context.Context, n int) ([]HotKey, error) {
 	v, err := c.Do(ctx, "CLUSTER", "HOTKEYS", "COUNT", strconv.Itoa(n))
 	if err != nil {

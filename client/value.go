@@ -18,7 +18,7 @@ const (
 	KindBulk               // a string of any bytes, also a verbatim one without its format: Str
 	KindArray              // Elems
 	KindBool               // Int is 1 or 0
-	KindDouble             // Float; Str as it came
+	KindDouble             // Float; Str has the original text
 	KindBigInt             // Str, in decimal
 	KindMap                // Elems: key, value, key, value
 	KindSet                // Elems
@@ -27,7 +27,7 @@ const (
 
 var kindNames = [...]string{"null", "simple string", "error", "integer", "string", "array", "boolean", "double", "big number", "map", "set", "push"}
 
-// String names the kind for people.
+// String returns a human-readable name.
 func (k Kind) String() string {
 	if int(k) < len(kindNames) {
 		return kindNames[k]
@@ -44,12 +44,12 @@ type Value struct {
 	Elems []Value
 }
 
-// ServerError is an error reply: what the server said, as it said it.
+// ServerError is an error reply, verbatim.
 type ServerError struct {
 	Text string
 }
 
-// Error is the server's text.
+// Error returns the server's text.
 func (e *ServerError) Error() string {
 	if e.Text == "" {
 		return "an error reply without a text"
@@ -57,13 +57,13 @@ func (e *ServerError) Error() string {
 	return e.Text
 }
 
-// Code is the first word of the text: ERR, WRONGTYPE, NOAUTH and so on.
+// Code returns the first word of the text, such as ERR or WRONGTYPE.
 func (e *ServerError) Code() string {
 	code, _, _ := strings.Cut(e.Text, " ")
 	return code
 }
 
-// Err is a *ServerError where the value is an error reply, else nil.
+// Err returns a *ServerError if v is an error reply, and otherwise nil.
 func (v Value) Err() error {
 	if v.Kind != KindError {
 		return nil
@@ -71,10 +71,10 @@ func (v Value) Err() error {
 	return &ServerError{v.Str}
 }
 
-// IsNull says whether the reply is that there is no value.
+// IsNull reports whether v is a null reply.
 func (v Value) IsNull() bool { return v.Kind == KindNull }
 
-// Text is the value of a simple or bulk string, a number or a boolean as text. Other kinds are an error; so is null.
+// Text returns a string, number or boolean as text. Other kinds, including null, are an error.
 func (v Value) Text() (string, error) {
 	switch v.Kind {
 	case KindSimple, KindBulk, KindDouble, KindBigInt:
@@ -85,7 +85,7 @@ func (v Value) Text() (string, error) {
 	return "", v.unexpected("a string")
 }
 
-// Int64 is the value of an integer or boolean, or of a string that is an integer.
+// Int64 converts an integer, boolean or numeric string.
 func (v Value) Int64() (int64, error) {
 	switch v.Kind {
 	case KindInt, KindBool:
@@ -98,7 +98,7 @@ func (v Value) Int64() (int64, error) {
 	return 0, v.unexpected("an integer")
 }
 
-// Float64 is the value of a number, or of a string that is one.
+// Float64 converts a number or numeric string.
 func (v Value) Float64() (float64, error) {
 	switch v.Kind {
 	case KindInt:
@@ -113,7 +113,7 @@ func (v Value) Float64() (float64, error) {
 	return 0, v.unexpected("a number")
 }
 
-// Array is the elements of an array or set, or of a map as key, value, key, value.
+// Array returns the elements of an aggregate. For a map, keys and values alternate.
 func (v Value) Array() ([]Value, error) {
 	switch v.Kind {
 	case KindArray, KindSet, KindMap, KindPush:
@@ -122,8 +122,7 @@ func (v Value) Array() ([]Value, error) {
 	return nil, v.unexpected("an array")
 }
 
-// unexpected is the error for a reply that is not what was asked for. If the reply is an error of the server, it is that
-// one.
+// unexpected returns v's own error, if it is one, and otherwise a type mismatch error.
 func (v Value) unexpected(want string) error {
 	if err := v.Err(); err != nil {
 		return err

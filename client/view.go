@@ -12,7 +12,7 @@ type Silent struct {
 	Error string `json:"error"`
 }
 
-// View asks CLUSTER VIEW for the view of that name, and decodes it into view. The query is encoded as JSON; it may be nil.
+// View runs CLUSTER VIEW and decodes the reply into view. query is encoded as JSON and may be nil.
 func (c *Conn) View(ctx context.Context, name string, query, view any) error {
 	text, err := json.Marshal(query)
 	if err != nil {

@@ -11,23 +11,20 @@ import (
 	"time"
 )
 
-// Writes that may be sent again.
+// Write deduplication. A plain SET is unsafe to retry: the retry could undo another client's newer write, or a hung
+// node could apply the first attempt long after later writes.
 //
-// A plain SET is not safe to repeat. The first try may have been done, and the second would undo what somebody else has
-// written since. Or the first try lies in a node that hangs, and is done when that node wakes up, long after later writes.
-//
-// So each write is a script that leaves a receipt: a key with the number of the write. A try that finds its own number
-// there, or a higher one, changes nothing. Each write also has a deadline, after which it is refused. Its receipt
-// expires at that moment.
+// So each write is a script that stores its sequence number in a dedup key, and does nothing if that key already holds
+// the same or a higher number. The dedup key expires at the write's deadline, after which the write is rejected.
 
-// clockSlack is by how much the clocks of the nodes may differ before a write is refused too early.
+// clockSlack is the clock skew between nodes that a write's deadline allows for.
 const clockSlack = 30 * time.Second
 
 // tooLate is the error reply to a write whose deadline has passed.
 const tooLate = "ERR the write has come after its deadline; the clocks of the nodes may differ"
 
-// The KEYS of each script are the key, its lock, its stale copy and the receipt. ARGV begins with the number of the
-// write and its deadline in unix ms. A receipt that is gone as soon as it is written shows that the deadline has passed.
+// Every script's KEYS are the key, its lock, its stale copy and the dedup key. ARGV starts with the sequence number and
+// the deadline in Unix ms. If the dedup key expires immediately, the deadline has passed.
 const receiptSource = `
 local first = tonumber(redis.call('GET', KEYS[4]) or 0) < tonumber(ARGV[1])
 if first then
@@ -38,11 +35,11 @@ if first then
 end
 `
 
-// evenIfFull begins a script that frees memory, or takes next to none.
+// allowOOM is the header of scripts that free memory or need almost none.
 const evenIfFull = "#!lua flags=allow-oom\n"
 
 var (
-	// ARGV goes on with the value and its time to live.
+	// ARGV[3] is the value and ARGV[4] its TTL.
 	setScript = newScript("set", receiptSource+`
 if first then
   if ARGV[4] == '0' then redis.call('SET', KEYS[1], ARGV[3]) else redis.call('SET', KEYS[1], ARGV[3], 'PX', ARGV[4]) end
@@ -55,7 +52,6 @@ if first then redis.call('DEL', KEYS[1], KEYS[2], KEYS[3]) end
 return 1`)
 )
 
-// script is a Lua script about one key.
 type script struct {
 	name, source, sum string
 }
@@ -65,8 +61,7 @@ func newScript(name, source string) *script {
 	return &script{name, source, hex.EncodeToString(sum[:])}
 }
 
-// run runs a script, and forgets what this process has kept of the key. The cluster's word of the change may come later
-// than the reply, and the caller must not read an older value meanwhile.
+// run runs s and drops the key from the local cache, because the server's invalidation may arrive after the reply.
 func (c *Cache) run(ctx context.Context, s *script, n names, args ...string) (Value, error) {
 	seat, number := c.seats.take(n.slot)
 	defer c.seats.leave(n.slot, seat)
@@ -94,7 +89,8 @@ func (c *Cache) run(ctx context.Context, s *script, n names, args ...string) (Va
 			return false
 		case refused.Code() == "NOSCRIPT" && !withSource:
 			withSource = true
-		case refused.Text == tooLate && !r.unsure && !askedTime: // uptime stands still while the machine sleeps
+		case refused.Text == tooLate && !r.unsure && !askedTime:
+			// clockOffset may be stale: uptime pauses while the machine is suspended
 			latest.readClock(ctx)
 			deadline, askedTime = "", true
 		default:
@@ -109,7 +105,7 @@ func (c *Cache) run(ctx context.Context, s *script, n names, args ...string) (Va
 	return k.replies[0], nil
 }
 
-// millis writes a time in ms. It rounds up, because 0 means that a key never expires.
+// millis formats d in milliseconds, rounding up because 0 means no expiry.
 func millis(d time.Duration) string {
 	ms := d.Milliseconds()
 	if d%time.Millisecond > 0 {
@@ -118,14 +114,14 @@ func millis(d time.Duration) string {
 	return strconv.FormatInt(ms, 10)
 }
 
-// seats lets writes share receipts, so that their number does not grow with the rate of writes. A seat is one receipt
-// in one slot. It has one write at a time, and each has a higher number than the one before.
+// dedupPool reuses dedup keys, so that their number does not grow with the write rate. Each is identified by a slot and
+// an index, and serves one write at a time, with increasing sequence numbers.
 type seats struct {
-	owner string // it tells the receipts of this Cache from those of others
+	owner string // random; distinguishes this Cache's dedup keys
 
 	mu     sync.Mutex // guards what follows
 	number uint64
-	slots  map[uint16]seatRow // those with writes under way
+	slots  map[uint16]seatRow // only slots with writes in flight
 }
 
 type seatRow struct {

@@ -11,10 +11,8 @@ import (
 	"github.com/ringcache/ringcache/internal/words"
 )
 
-// adviseCmd is `cachectl advise`.
 type adviseCmd struct{ watchFlags }
 
-// Help is shown by `cachectl advise -h`.
 func (*adviseCmd) Help() string {
 	return `Which limit is nearest, when it is reached at the present growth, and what to do. Each piece
 of advice names the figures behind it. Nodes must have run for 20 seconds to see growth. The
@@ -23,7 +21,6 @@ exit code is 0 whatever the advice is.
     cachectl advise -o json | jq '.advice[] | select(.severity != "info")'`
 }
 
-// Run prints the limits and the advice.
 func (*adviseCmd) Run(e *env) error {
 	a, err := askView(e, (*client.Conn).Advise)
 	if err != nil {
@@ -56,10 +53,10 @@ func (*adviseCmd) Run(e *env) error {
 	})
 }
 
-// viewTimeout bounds the question for a view. The node asks the others several times, and waits for those that hang.
+// viewTimeout allows for several rounds of RPCs between the nodes, some of which may time out.
 const viewTimeout = 15 * time.Second
 
-// askView asks for a view of the whole cluster.
+// fetchView fetches a cluster-wide view, and explains the error if the server does not support it.
 func askView[V any](e *env, ask func(*client.Conn, context.Context) (V, error)) (view V, err error) {
 	err = e.askFor(e.ctx, viewTimeout, func(ctx context.Context, c *client.Conn) error {
 		view, err = ask(c, ctx)
@@ -71,7 +68,7 @@ func askView[V any](e *env, ask func(*client.Conn, context.Context) (V, error)) 
 	return view, err
 }
 
-// showMissing names the nodes of which a view says nothing.
+// showMissing lists the nodes that are missing from a view.
 func (e *env) showMissing(missing []client.Silent) {
 	if len(missing) > 0 {
 		fmt.Fprintln(e.stdout)

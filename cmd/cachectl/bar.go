@@ -10,24 +10,21 @@ import (
 )
 
 const (
-	barPatience = time.Second      // for the bar to end; a terminal that was stopped with Ctrl-S takes no output
-	barMost     = 30               // columns of the bar itself
-	paceOver    = 20 * time.Second // the time left follows from the pace in this time
-	paceAfter   = time.Second      // before that, the pace says nothing
+	barPatience = time.Second // a terminal paused with Ctrl-S blocks writes
+	barMost     = 30
+	paceOver    = 20 * time.Second // the ETA uses the rate over this window
+	paceAfter   = time.Second      // no ETA is shown before this
 )
 
-// bar is a line on a terminal that shows how far something is, and the time that is left. It writes beside the command, so that a
-// terminal that takes no output does not keep the command from ending.
-//
-// Rejected: the bar of go-pretty. It takes all that is done for done since it began, so its time left is wrong for who joins a running rebalance.
+// bar is a progress bar with an ETA. It writes from its own goroutine, so that a blocked terminal cannot keep the
+// command from exiting. go-pretty's bar assumes a start at zero, so its ETA is wrong for a running rebalance.
 type bar struct {
 	screen terminal
-	lines  chan string // has room for one: only the newest line matters
+	lines  chan string // capacity 1: only the newest line matters
 	ended  chan struct{}
-	seen   []mark // of the last paceOver, oldest first
+	seen   []mark // samples within etaWindow, oldest first
 }
 
-// mark is how much was done at some time.
 type mark struct {
 	at   time.Time
 	done int
@@ -39,7 +36,7 @@ func (e *env) newBar() *bar {
 	go func() {
 		defer close(b.ended)
 		for line := range b.lines {
-			_, _ = io.WriteString(e.stdout, line) // output keeps the error
+			_, _ = io.WriteString(e.stdout, line) // the output type records errors
 		}
 	}()
 	b.put("\r" + barLine(0, 0, "", 0) + eraseLine)
@@ -55,14 +52,14 @@ func (b *bar) put(line string) {
 	b.lines <- line
 }
 
-// show says how many of all steps are done.
+// show redraws the bar at done/all.
 func (b *bar) show(done, all int, detail string) {
 	done = min(max(done, 0), all)
 	width, _ := b.screen.size()
 	b.put("\r" + barLine(float64(done)/float64(max(1, all)), b.left(time.Now(), done, all), detail, width) + eraseLine)
 }
 
-// left notes how much is done, and returns the time for the rest. It is 0 if that cannot be told.
+// eta records a sample and returns the estimated time left, or 0 if unknown.
 func (b *bar) left(now time.Time, done, all int) time.Duration {
 	b.seen = append(b.seen, mark{now, done})
 	for now.Sub(b.seen[0].at) > paceOver {
@@ -85,7 +82,7 @@ func (b *bar) end(text string) {
 	}
 }
 
-// barLine is narrower than the terminal, as a line that wraps cannot be drawn again. If the width is 0, there is only the share.
+// barLine renders the bar narrower than width, as a wrapped line cannot be redrawn. Width 0 gives only a percentage.
 func barLine(share float64, left time.Duration, detail string, width int) string {
 	text, eta := fmt.Sprintf("%3d%%", int(100*share)), ""
 	if width == 0 {
@@ -94,7 +91,7 @@ func barLine(share float64, left time.Duration, detail string, width int) string
 	if left > 0 {
 		eta = words.Span(max(left, time.Second)) + " left"
 	}
-	const rest = 57 // columns for the share, the time and the detail
+	const rest = 57 // columns for the percentage, ETA and detail
 	if size := min(barMost, width-rest); size > 0 {
 		full := int(share * float64(size))
 		text = strings.Repeat("█", full) + strings.Repeat("░", size-full) + " " + text

@@ -18,12 +18,10 @@ import (
 	"github.com/ringcache/ringcache/internal/config"
 )
 
-// completionCmd is `cachectl completion`.
 type completionCmd struct {
 	Shell string `arg:"" enum:"bash,zsh,fish" help:"bash, zsh or fish."`
 }
 
-// Help is shown by `cachectl completion -h`.
 func (*completionCmd) Help() string {
 	return `The shell then completes commands, flags, and the addresses of nodes. Add one line to its file:
 
@@ -32,8 +30,8 @@ func (*completionCmd) Help() string {
     cachectl completion fish | source      # ~/.config/fish/config.fish`
 }
 
-// completeWord is the only argument with which the scripts call cachectl. The line up to the cursor is in COMP_LINE. That variable alone
-// must not do, because it is also set when the completion of another program runs cachectl.
+// completeWord is the argument with which the scripts request completions for COMP_LINE. The variable alone is not
+// enough, because it is also set when another program's completion runs cachectl.
 const completeWord = "__complete"
 
 var completionScripts = map[string]string{
@@ -71,7 +69,6 @@ complete -c cachectl -f -a '(__cachectl_complete)'
 `,
 }
 
-// Run prints the script.
 func (c *completionCmd) Run(e *env) error {
 	_, err := fmt.Fprint(e.stdout, completionScripts[c.Shell])
 	return err
@@ -91,13 +88,13 @@ func completeLine(ctx context.Context, parser *kong.Kong) (code int) {
 	return code
 }
 
-// completePatience is how long a key press waits for the cluster.
+// completeTimeout is how long a key press waits for the cluster.
 const completePatience = time.Second
 
-// shellWord is an address that means nothing special to a shell.
+// shellWord matches addresses that are safe to insert into a shell command.
 var shellWord = regexp.MustCompile(`^[\w.:\[\]-]+$`)
 
-// nodeAddresses asks the cluster that the line is about. It has nothing if that fails.
+// nodeAddresses returns the node addresses of the cluster that g points to, or nil on any error.
 func nodeAddresses(ctx context.Context, g *grammar, a complete.Args) (list []string) {
 	if strings.HasPrefix(a.Last, "-") {
 		return nil
@@ -119,11 +116,11 @@ func nodeAddresses(ctx context.Context, g *grammar, a complete.Args) (list []str
 	return list
 }
 
-// connectionFlag finds a flag that all commands have, with its value, if the user has finished both.
+// connectionFlag matches a fully typed global flag and its value.
 var connectionFlag = regexp.MustCompile(`\s(-a|--addr|--user|--pass|--pass-file|-o|--output)(?:=|\s+)(\S+)\s`)
 
-// readLine takes the address and the login from the environment and from a line that is not complete. rest is the line without these
-// flags, because kongplete counts their values as arguments of the command.
+// readLine extracts the address and credentials from the environment and a partial command line. rest omits those
+// flags, because kongplete would count their values as positional arguments.
 func readLine(line string) (g *grammar, rest string) {
 	g = &grammar{
 		Addr: os.Getenv("RINGCACHE_ADDR"), User: os.Getenv("RINGCACHE_USER"),

@@ -8,10 +8,8 @@ import (
 	"github.com/ringcache/ringcache/client"
 )
 
-// doctorCmd is `cachectl doctor`.
 type doctorCmd struct{ watchFlags }
 
-// Help is shown by `cachectl doctor -h`.
 func (*doctorCmd) Help() string {
 	return `Checks on every node: open files, vm.overcommit_memory, clocks, versions, copies in one zone,
 memory, disk and passwords. A problem needs action, and makes the exit code 1. A note does not.
@@ -19,7 +17,7 @@ memory, disk and passwords. A problem needs action, and makes the exit code 1. A
     cachectl doctor -o json | jq '.findings[] | select(.result != "ok")'`
 }
 
-// Run prints the findings.
+// Run prints the findings, and fails if any is a problem.
 func (*doctorCmd) Run(e *env) error {
 	d, err := askView(e, (*client.Conn).Doctor)
 	if err != nil {

@@ -16,13 +16,11 @@ import (
 // maxTopKeys is the largest number of keys that a node lists.
 const maxTopKeys = 1024
 
-// hotkeysCmd is `cachectl hotkeys`.
 type hotkeysCmd struct {
 	Limit int `default:"20" placeholder:"N" help:"Show so many keys, at most 1024."`
 	watchFlags
 }
 
-// Help is shown by `cachectl hotkeys -h`.
 func (*hotkeysCmd) Help() string {
 	return `The keys that are used most of late, over all nodes. Nodes look at one use in 64, and forget within some ten seconds: a key is
 used at least "ops/s" times a second, and at most "error" more. A key that is longer than 128 bytes is shown by its beginning;
@@ -31,7 +29,6 @@ used at least "ops/s" times a second, and at most "error" more. A key that is lo
     cachectl hotkeys -o json | jq -r '.[] | select(.ops_per_sec > 1000) | .key'`
 }
 
-// Validate refuses limits that no node accepts.
 func (h *hotkeysCmd) Validate() error {
 	if h.Limit < 1 || h.Limit > maxTopKeys {
 		return fmt.Errorf("--limit must be from 1 to %d", maxTopKeys)
@@ -39,7 +36,7 @@ func (h *hotkeysCmd) Validate() error {
 	return nil
 }
 
-// hotKey is one row. KeyBytes is set only if the key is not valid text, so that Key would show something else.
+// hotKey is one output row. KeyBytes is set only for invalid UTF-8, which JSON would corrupt in Key.
 type hotKey struct {
 	Key       string          `json:"key"`
 	KeyBytes  []byte          `json:"key_base64,omitempty"`
@@ -53,7 +50,6 @@ type hotKey struct {
 	most float64 // operations per second at Node alone
 }
 
-// Run prints the keys.
 func (h *hotkeysCmd) Run(e *env) error {
 	type identity struct {
 		key    string
@@ -72,7 +68,7 @@ func (h *hotkeysCmd) Run(e *env) error {
 			}
 			sum.OpsPerSec += k.OpsPerSec
 			sum.Error += k.Error
-			if k.OpsPerSec >= sum.most { // other nodes have read it from copies, or were its primary a moment ago
+			if k.OpsPerSec >= sum.most { // replicas and former primaries may report the key too
 				sum.most, sum.Node = k.OpsPerSec, client.SlotNode{ID: n.ID, Addr: n.Addr}
 			}
 		}

@@ -16,11 +16,10 @@ import (
 )
 
 const (
-	logsEvery   = 250 * time.Millisecond // between two questions of --follow
-	maxLogLines = 2000                   // that a node sends in one answer
+	logsEvery   = 250 * time.Millisecond // polling interval of --follow
+	maxLogLines = 2000                   // the server's page size limit
 )
 
-// logsCmd is `cachectl logs`.
 type logsCmd struct {
 	Follow bool   `short:"f" help:"Go on with new lines, until Ctrl-C."`
 	Since  string `placeholder:"10m|TIME" help:"Show all lines of this last time, or since a time such as 2026-01-31T12:00:00Z."`
@@ -29,7 +28,6 @@ type logsCmd struct {
 	Lines  *int   `short:"n" placeholder:"N" help:"Show only the newest N lines, 2000 at most. Default: 200, or all with --since."`
 }
 
-// Help is shown by `cachectl logs -h`.
 func (*logsCmd) Help() string {
 	return `Each node keeps its newest lines in memory. Of a node that is down you see the last warnings, which other nodes keep.
 With --follow, cachectl goes on at another node if its own fails. With -o json, each line is one object.
@@ -38,7 +36,6 @@ With --follow, cachectl goes on at another node if its own fails. With -o json, 
     cachectl logs -f -o json | jq -r 'select(.level == "error") | .message'`
 }
 
-// Validate refuses what no node accepts.
 func (l *logsCmd) Validate() error {
 	if l.Lines != nil && (*l.Lines < 0 || *l.Lines > maxLogLines) {
 		return fmt.Errorf("--lines must be from 0 to %d", maxLogLines)
@@ -47,7 +44,7 @@ func (l *logsCmd) Validate() error {
 	return err
 }
 
-// since is the time that --since means, or the zero time.
+// since parses --since. It returns the zero time if the flag is unset.
 func (l *logsCmd) since(now time.Time) (time.Time, error) {
 	if l.Since == "" {
 		return time.Time{}, nil
@@ -63,7 +60,7 @@ func (l *logsCmd) since(now time.Time) (time.Time, error) {
 	return time.Time{}, errors.New("--since must be a duration such as 10m, or a time such as 2026-01-31T12:00:00Z")
 }
 
-// firstQuery asks for the newest lines. With --since alone it asks for the oldest ones, and further queries bring the rest.
+// firstQuery selects the newest lines or, with --since but no --lines, the first page from that time.
 func (l *logsCmd) firstQuery() (q client.LogQuery, err error) {
 	redisNames := map[string]string{"notice": "info", "warning": "warn"}
 	q = client.LogQuery{Level: cmp.Or(redisNames[l.Level], l.Level), Node: l.Node}
@@ -77,7 +74,6 @@ func (l *logsCmd) firstQuery() (q client.LogQuery, err error) {
 	return q, err
 }
 
-// Run implements the subcommand.
 func (l *logsCmd) Run(e *env, k *kong.Context) error {
 	q, err := l.firstQuery()
 	if err != nil {
@@ -99,7 +95,7 @@ func (l *logsCmd) Run(e *env, k *kong.Context) error {
 	case l.Lines == nil && q.After == "" && logs.More:
 		p.note("these are the newest %d lines; --since shows older ones", len(logs.Lines))
 	}
-	logs.More = logs.More && q.After != "" // otherwise it is about older lines
+	logs.More = logs.More && q.After != "" // without a cursor, More refers to older lines
 	for began := logs.TimeUS; ; {
 		if err := p.print(logs); err != nil {
 			return err
@@ -111,7 +107,8 @@ func (l *logsCmd) Run(e *env, k *kong.Context) error {
 			}
 			continue
 		}
-		if n := len(logs.Lines); !logs.More || n > 0 && logs.Lines[n-1].TimeUS > began { // a flood has no end
+		// stop at the start time, or a flood would page forever
+		if n := len(logs.Lines); !logs.More || n > 0 && logs.Lines[n-1].TimeUS > began {
 			return nil
 		}
 		if logs, err = r.askAny(q); err != nil {
@@ -120,22 +117,22 @@ func (l *logsCmd) Run(e *env, k *kong.Context) error {
 	}
 }
 
-// logReader asks one node after the other for the log, and stays with the one that answers.
+// logReader fetches log pages from one node, and fails over to the others.
 type logReader struct {
 	e     *env
-	addr  string       // of the node to ask first
-	conn  *client.Conn // to that node, or nil
+	addr  string       // the current node
+	conn  *client.Conn // connection to addr, or nil
 	known []string     // the address that the user has given, and those of all nodes
 }
 
 func (r *logReader) hangUp() {
 	if r.conn != nil {
-		_ = r.conn.Close() // nothing is on its way
+		_ = r.conn.Close() // no request is in flight
 		r.conn = nil
 	}
 }
 
-// ask asks the node at r.addr.
+// fetch queries the current node.
 func (r *logReader) ask(q client.LogQuery) (logs *client.Logs, err error) {
 	ctx, cancel := context.WithTimeout(r.e.ctx, requestTimeout)
 	defer cancel()
@@ -152,21 +149,22 @@ func (r *logReader) ask(q client.LogQuery) (logs *client.Logs, err error) {
 		}
 		return nil, err
 	}
-	// A node that has just started knows only itself. So addresses are forgotten only on the word of a node that knows others.
+	// A node that has just started knows only itself, so its list must not replace ours.
 	if len(logs.Nodes) > 1 {
 		r.known = append(slices.DeleteFunc(slices.Clone(logs.Nodes), func(addr string) bool { return addr == r.e.addr }), r.e.addr)
 	}
 	return logs, nil
 }
 
-// askAny asks until a node answers, each node once. The error is that of the first.
+// fetchAny tries each node until one replies. If all fail, it returns the first error.
 func (r *logReader) askAny(q client.LogQuery) (*client.Logs, error) {
 	logs, first := r.ask(q)
 	if first == nil {
 		return logs, nil
 	}
 	next := slices.Index(r.known, r.addr) + 1
-	for _, addr := range slices.Concat(r.known[next:], r.known[:next]) { // the same node is last: it may only have closed the connection
+	// retry the current node last: it may only have closed the connection
+	for _, addr := range slices.Concat(r.known[next:], r.known[:next]) {
 		r.addr = addr
 		if logs, err := r.ask(q); err == nil {
 			return logs, nil
@@ -175,7 +173,7 @@ func (r *logReader) askAny(q client.LogQuery) (*client.Logs, error) {
 	return nil, first
 }
 
-// await returns the next answer, however long no node answers. It returns nil when the user ends the command.
+// await retries until it gets the next page. It returns nil if the user interrupts.
 func (r *logReader) await(q client.LogQuery, atOnce bool, p *logPrinter) *client.Logs {
 	for told := false; ; atOnce = false {
 		if !atOnce {

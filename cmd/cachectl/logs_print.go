@@ -12,10 +12,10 @@ import (
 	"github.com/ringcache/ringcache/client"
 )
 
-// logTime is the form of times in the merged log. They are in the local time zone.
+// logTime is the timestamp layout. Times are local.
 const logTime = "2006-01-02 15:04:05.000"
 
-// logFaint and logColours are parameters of the escape sequence that sets a colour.
+// logFaint and logColours are ANSI SGR parameters.
 const logFaint = "2"
 
 var logColours = map[string]string{"debug": logFaint, "warn": "33", "error": "1;31"}
@@ -23,18 +23,17 @@ var logColours = map[string]string{"debug": logFaint, "warn": "33", "error": "1;
 // logPrinter writes the merged log.
 type logPrinter struct {
 	e       *env
-	notes   io.Writer // for what cachectl itself has to say
+	notes   io.Writer // for cachectl's own messages
 	colours bool
-	width   int             // of the longest address so far
-	missing map[string]bool // the nodes that the last answer lacked
+	width   int             // length of the longest address so far
+	missing map[string]bool // nodes missing from the previous page
 }
 
-// note writes a line that is not from any log.
 func (p *logPrinter) note(format string, args ...any) {
 	fmt.Fprintf(p.notes, "cachectl: %s\n", harmless(fmt.Sprintf(format, args...)))
 }
 
-// print writes the lines of one answer, and says which nodes have begun to be missing.
+// print writes one page, and reports newly missing nodes.
 func (p *logPrinter) print(logs *client.Logs) error {
 	for _, addr := range logs.Nodes {
 		p.width = max(p.width, len(addr))
@@ -65,7 +64,7 @@ func (p *logPrinter) print(logs *client.Logs) error {
 	return nil
 }
 
-// text writes a line for people.
+// text writes l in human-readable form.
 func (p *logPrinter) text(out *bytes.Buffer, l *client.LogLine) {
 	if l.Lost > 0 {
 		lost := fmt.Sprintf("-- %d lines of %s are lost here", l.Lost, l.Node)
@@ -93,7 +92,7 @@ func (p *logPrinter) paint(colour, text string) string {
 	return "\x1b[" + colour + "m" + text + "\x1b[0m"
 }
 
-// harmless writes what is not printable UTF-8 as \xNN. Nodes do the same, but the terminal must not depend on who answers.
+// escapeHex escapes bytes that are not printable UTF-8. Nodes do so too, but the server is not trusted.
 func harmless(text string) string {
 	var b strings.Builder
 	for text != "" {

@@ -63,7 +63,7 @@ cachectl: of b:1 there are only the warnings that other nodes keep: down\x1b[2J
 	}
 }
 
-// TestLogsSince: all parts are read, but a flood does not keep the command for ever.
+// --since reads all pages, but stops at lines logged after the command started.
 func TestLogsSince(t *testing.T) {
 	after := func(cursor string) string {
 		return logsQuery(fmt.Sprintf(`"since_ms":%d,"level":"debug","limit":2000,"after":%q`, logsAt.UnixMilli(), cursor))
@@ -95,7 +95,7 @@ func TestLogsRefuses(t *testing.T) {
 	}
 }
 
-// untilText collects what is written, and calls end once it has a text.
+// untilText is a writer that calls end when its output contains text.
 type untilText struct {
 	got  bytes.Buffer
 	text string

@@ -1,7 +1,7 @@
-// Command cachectl looks at and steers a ringcache cluster. It speaks RESP to any one node, which answers for all. Each
-// subcommand is a file of its own.
+// Command cachectl inspects and administers a ringcache cluster over RESP, through any node. Each subcommand is a kong
+// command struct with a Run method, and optional Help and Validate methods.
 //
-// Exit codes: 0 done, 1 refused or failed, with one line on standard error that says why, 2 usage.
+// Exit codes: 0 success, 1 failure (with one line on standard error), 2 usage error.
 package main
 
 import (
@@ -33,17 +33,16 @@ const (
 	exitUsage  = 2
 )
 
-// requestTimeout bounds connecting and one request: a node answers these from what it knows, at once.
+// requestTimeout bounds connecting plus one request that the node can serve from its local state.
 const requestTimeout = 5 * time.Second
 
-// maxReply bounds a reply in bytes of memory: the status of a thousand nodes takes 300 kB, the placement of 16384 slots of
-// five copies each 50 MB.
+// maxReply bounds a reply's memory. A 1000-node status takes 300 kB, and 16384 slots with five copies 50 MB.
 const maxReply = 128 << 20
 
-// helpColumns is the widest help, in columns.
+// helpColumns is the maximum width of the help.
 const helpColumns = 100
 
-// grammar is the command line.
+// grammar defines the command line for kong.
 type grammar struct {
 	Addr     string           `short:"a" env:"RINGCACHE_ADDR" placeholder:"HOST:PORT" help:"Client address of any node. Default: 127.0.0.1 and $$RINGCACHE_PORT or 7000."`
 	Output   string           `short:"o" enum:"table,json" default:"table" placeholder:"table|json" help:"How to print what is."`
@@ -82,7 +81,7 @@ Examples:
 
 Exit codes: 0 done, 1 refused or failed, 2 usage.`
 
-// env is what a subcommand works with.
+// env holds the connection options and outputs that every subcommand gets.
 type env struct {
 	ctx    context.Context
 	addr   string
@@ -94,17 +93,15 @@ type env struct {
 	terminal
 }
 
-// dial connects to the node.
 func (e *env) dial(ctx context.Context) (*client.Conn, error) {
 	return client.Dial(ctx, e.addr, e.login)
 }
 
-// ask connects, has fn ask one thing within requestTimeout, and closes.
+// withConn calls fn on a new connection, within requestTimeout.
 func (e *env) ask(ctx context.Context, fn func(context.Context, *client.Conn) error) error {
 	return e.askFor(ctx, requestTimeout, fn)
 }
 
-// askFor is ask with another bound.
 func (e *env) askFor(ctx context.Context, timeout time.Duration, fn func(context.Context, *client.Conn) error) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -119,19 +116,17 @@ func (e *env) askFor(ctx context.Context, timeout time.Duration, fn func(context
 	return err
 }
 
-// noAnswerError says that a node has not answered in time. The error of the network names sockets and says less.
+// timeoutError replaces a verbose network timeout error with one that names the node.
 type noAnswerError struct {
 	addr  string
 	cause error
 }
 
-// Error names the node.
 func (n *noAnswerError) Error() string { return "no answer from " + n.addr }
 
-// Unwrap is the error of the network.
 func (n *noAnswerError) Unwrap() error { return n.cause }
 
-// status asks for the state of the cluster.
+// status fetches CLUSTER STATUS.
 func (e *env) status(ctx context.Context) (s *client.Status, err error) {
 	err = e.ask(ctx, func(ctx context.Context, c *client.Conn) error {
 		s, err = c.Status(ctx)
@@ -143,18 +138,16 @@ func (e *env) status(ctx context.Context) (s *client.Status, err error) {
 	return s, err
 }
 
-// otherServerError says that no node of ringcache is at an address, but maybe a Redis.
+// otherServerError means that the server at addr is not ringcache, but perhaps Redis.
 type otherServerError struct {
 	addr  string
 	cause error
 }
 
-// Error names the server.
 func (o *otherServerError) Error() string {
 	return fmt.Sprintf("%s is another server than a node of ringcache: %s", o.addr, o.cause)
 }
 
-// Unwrap is what the server has answered.
 func (o *otherServerError) Unwrap() error { return o.cause }
 
 func main() {
@@ -166,7 +159,7 @@ func main() {
 	os.Exit(run(ctx, args[1:], os.Stdout, os.Stderr, tty)) //nolint:gocritic // the process ends: nothing is left to stop
 }
 
-// run is the whole program: it returns the exit code.
+// run runs the program and returns the exit code.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer, tty bool) int {
 	var g grammar
 	out, screen := &output{w: stdout}, terminalOf(stdout, tty)
@@ -188,7 +181,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer, tty bool)
 	}
 	chosen, err := parser.Parse(args)
 	switch {
-	case out.failed() != nil: // help that could not be written
+	case out.failed() != nil: // writing the help failed
 		return fail(stderr, exitFailed, out.failed())
 	case done:
 		return exitDone
@@ -196,7 +189,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer, tty bool)
 		return fail(stderr, exitUsage, fmt.Errorf("%w (cachectl -h shows how)", config.HideValues(err, args, passFlag)))
 	}
 	if strings.Contains(g.Addr, "://") {
-		return fail(stderr, exitUsage, errors.New("--addr: want HOST:PORT, and no URL")) // which is not shown, as it may hold a password
+		// do not echo the URL: it may hold a password
+		return fail(stderr, exitUsage, errors.New("--addr: want HOST:PORT, and no URL"))
 	}
 	password, err := g.password(onlyFile(chosen))
 	if err != nil {
@@ -221,10 +215,9 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer, tty bool)
 	return exitDone
 }
 
-// passFlag is the flag of the password.
 const passFlag = "pass"
 
-// onlyFile reports whether the command line has --pass-file and not --pass, which then can only be from the environment.
+// onlyFile reports whether the command line has --pass-file but not --pass.
 func onlyFile(c *kong.Context) bool {
 	has := func(flag string) bool {
 		return slices.ContainsFunc(c.Path, func(p *kong.Path) bool { return p.Flag != nil && p.Flag.Name == flag })
@@ -232,8 +225,7 @@ func onlyFile(c *kong.Context) bool {
 	return has(passFlag+"-file") && !has(passFlag)
 }
 
-// password is what --pass says, or the file that --pass-file names. The file comes first if fromFile is true. Variables may
-// end with a line end.
+// password returns --pass or the content of --pass-file. If both are set, fromFile selects the file.
 func (g *grammar) password(fromFile bool) (string, error) {
 	if g.Pass != "" && !fromFile || g.PassFile == "" {
 		return config.CutLineEnd(g.Pass), nil
@@ -245,8 +237,7 @@ func (g *grammar) password(fromFile bool) (string, error) {
 	return text, nil
 }
 
-// address is where to connect: what the command line or RINGCACHE_ADDR says, else this machine's node, whose port the
-// environment may name as it does for the node.
+// address returns given or, if that is empty, the local node's address, honoring RINGCACHE_PORT.
 func address(given string, stderr io.Writer) string {
 	if given = config.CutLineEnd(given); given != "" {
 		return given

@@ -24,8 +24,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 var update = flag.Bool("update", false, "write the golden files of testdata anew")
 
-// node is a server that answers each command (its words joined by blanks) with a fixed reply, or with one reply after the
-// other, the last for ever.
+// node is a fake server. It returns the scripted replies for each command in order, repeating the last.
 type node struct {
 	addr    string
 	mu      sync.Mutex // guards replies
@@ -123,7 +122,7 @@ var (
 	statusStarting = bulk(fmt.Sprintf(`{"epoch":3,"leader":"","slots":{"assigned":16384,"unserved":5,"under_replicated":9000,"migrating":3},
 "nodes":[{"id":"%s","addr":"127.0.0.1:7000","state":"up"},{"id":"%s","addr":"127.0.0.1:7001","state":"down"}]}`, idA, idB))
 
-	// primaryOf is the cluster while the second node is primary of n slots, and others are on their way.
+	// primaryOf returns a status in which the second node is primary of n slots.
 	primaryOf = func(n, epoch, migrating int) string {
 		return bulk(fmt.Sprintf(`{"epoch":%d,"leader":"%s","slots":{"assigned":16384,"migrating":%d},"nodes":[{"id":"%s","addr":"127.0.0.1:7000",
 "state":"up","primary_slots":%d},{"id":"%s","addr":"127.0.0.1:7001","state":"draining","primary_slots":%d}]}`, epoch, idA, migrating, idA, 16384-n, idB, n))
@@ -148,7 +147,7 @@ func TestGolden(t *testing.T) {
 	starting := startNode(t, map[string][]string{"CLUSTER STATUS": {statusStarting}})
 	odd := startNode(t, map[string][]string{"CLUSTER STATUS": {bulk("{")}, "CLUSTER SLOTS": {":1\r\n"}})
 	closed := startNode(t, nil)
-	taking := func() *node { // slots of the second node go, in three steps
+	taking := func() *node { // the second node hands off its slots in three steps
 		return startNode(t, map[string][]string{
 			"CLUSTER STATUS":          {statusReady, primaryOf(8194, 8, 8194), primaryOf(4000, 9, 4000), primaryOf(0, 10, 0)},
 			"CLUSTER HANDOVER " + idB: {"*2\r\n:8194\r\n:0\r\n"},

@@ -1,9 +1,7 @@
 package main
 
-// nodesCmd is `cachectl nodes`.
 type nodesCmd struct{ watchFlags }
 
-// Help is shown by `cachectl nodes -h`.
 func (*nodesCmd) Help() string {
 	return `Each node with the beginning of its id, by which other commands can name it, and with what it was started with. The slots, keys and
 memory of the nodes are in cachectl status. With -o json, all that is known of them:
@@ -11,7 +9,6 @@ memory of the nodes are in cachectl status. With -o json, all that is known of t
     cachectl nodes -o json | jq -r '.[].id'`
 }
 
-// Run prints the nodes.
 func (*nodesCmd) Run(e *env) error {
 	s, err := e.status(e.ctx)
 	if err != nil {
@@ -28,7 +25,7 @@ func (*nodesCmd) Run(e *env) error {
 	return nil
 }
 
-// dash stands for an empty text, as a column must hold something to be cut at blanks.
+// dash replaces "" with "-", so that scripts can split columns on whitespace.
 func dash(s string) string {
 	if s == "" {
 		return "-"

@@ -16,15 +16,14 @@ import (
 	"github.com/ringcache/ringcache/internal/words"
 )
 
-// output is standard output. It keeps the first error, so that no command has to check each line. A table that could not
-// be written, as on a full disk, must not end with exit code 0.
+// output wraps stdout and records the first write error, so that a full disk causes a nonzero exit code without a check
+// after every line.
 type output struct {
 	w   io.Writer
-	mu  sync.Mutex // guards err: a progress bar writes beside the command
+	mu  sync.Mutex // guards err: the progress bar writes concurrently
 	err error
 }
 
-// Write writes p.
 func (o *output) Write(p []byte) (int, error) {
 	n, err := o.w.Write(p)
 	if err != nil {
@@ -37,14 +36,14 @@ func (o *output) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// failed is the first error of a write.
+// failed returns the first write error.
 func (o *output) failed() error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.err
 }
 
-// print writes raw JSON on one line, or has text write for people.
+// print writes raw on one line with -o json, and calls text otherwise.
 func (e *env) print(raw []byte, text func()) error {
 	if !e.json {
 		text()
@@ -62,8 +61,8 @@ func (e *env) print(raw []byte, text func()) error {
 // writeJSON writes v on one line.
 func (e *env) writeJSON(v any) error { return json.NewEncoder(e.stdout).Encode(v) }
 
-// table writes rows below a head: with borders on a terminal, else in plain columns that awk can cut. Text in cells stays text.
-// If it is wider than the terminal, it goes without borders, and then without the dropped columns.
+// table prints escaped cells: with borders on a terminal, else as plain columns for awk. A table that is too wide for
+// the terminal falls back to fittedTable.
 func (e *env) table(head []any, rows [][]any, dropped ...string) {
 	if e.tty {
 		w := table.NewWriter()
@@ -93,10 +92,10 @@ func (e *env) table(head []any, rows [][]any, dropped ...string) {
 		}
 		fmt.Fprintln(w, strings.Join(cells, "\t"))
 	}
-	_ = w.Flush() // output keeps the error
+	_ = w.Flush() // the output type records errors
 }
 
-// fittedTable writes a table without borders. While it is too wide for the terminal, it leaves out one of the dropped columns after the other.
+// fittedTable prints a table without borders, omitting the dropped columns in order until it fits the terminal.
 func (e *env) fittedTable(head []any, rows [][]any, dropped []string) {
 	const gap = 2
 	lines := make([][]painted, 1+len(rows))
@@ -135,15 +134,15 @@ func (e *env) fittedTable(head []any, rows [][]any, dropped []string) {
 // few lists the first items, and says how many more there are.
 func few(items []string) string { return words.Few(items) }
 
-// columns is the width of text that is broken into lines.
+// columns is the default line width.
 const columns = 80
 
-// wrap lists items in indented lines, up to a number of lines. What does not fit is counted, and hint says how to see it.
+// wrap lists items on at most lines indented lines. It ends with a count of the omitted items, followed by hint.
 func wrap(items []string, lines int, hint string) string {
 	const indent = "  "
 	var b strings.Builder
 	b.WriteString(indent)
-	at, line := len(indent), 1 // the column, and the line
+	at, line := len(indent), 1 // current column and line
 	for i, item := range items {
 		if i < len(items)-1 {
 			item += ","

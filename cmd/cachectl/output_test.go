@@ -10,13 +10,12 @@ import (
 	"time"
 )
 
-// full is a disk without room.
+// full is a writer on a full disk.
 type full struct{}
 
-// Write fails.
 func (full) Write([]byte) (int, error) { return 0, errors.New("no space left on device") }
 
-// TestFullDisk: who has sent the output to a file has to know that it is not all there.
+// A failed write to stdout causes a nonzero exit code.
 func TestFullDisk(t *testing.T) {
 	n := startNode(t, map[string][]string{"CLUSTER STATUS": {statusReady}, "CLUSTER SLOTS": {slotsReply}, "RANDOMKEY": {"$-1\r\n"}})
 	for _, args := range []string{"status", "nodes", "slots", "wait", "-o json status", "-h", "--version"} {
@@ -30,7 +29,7 @@ func TestFullDisk(t *testing.T) {
 	}
 }
 
-// TestBarEndsAtOnce: a progress bar ends when it is told to, also before it has begun.
+// A progress bar can be ended before it has drawn anything.
 func TestBarEndsAtOnce(t *testing.T) {
 	ended := make(chan struct{})
 	go func() {
@@ -47,10 +46,9 @@ func TestBarEndsAtOnce(t *testing.T) {
 	}
 }
 
-// stopped is a terminal that takes no output until it goes on.
+// stopped is a paused terminal: Write blocks until on is closed.
 type stopped struct{ on, written chan struct{} }
 
-// Write waits.
 func (s *stopped) Write(p []byte) (int, error) {
 	select {
 	case s.written <- struct{}{}:
@@ -78,11 +76,11 @@ func TestBarEndsOnStoppedTerminal(t *testing.T) {
 	}
 }
 
-// TestWaitSaysWhy: what a wait was for is told, not that its last question was cut short by its own end.
+// On timeout, wait reports the cluster's state rather than its own interrupted poll.
 func TestWaitSaysWhy(t *testing.T) {
 	var waits sync.WaitGroup
 	for range 8 {
-		n := startNode(t, map[string][]string{"CLUSTER STATUS": {statusStarting, ""}}) // the second question gets no answer
+		n := startNode(t, map[string][]string{"CLUSTER STATUS": {statusStarting, ""}}) // the second poll gets no reply
 		waits.Go(func() {
 			got := call(t, false, "-a", n.addr, "wait", "--timeout", "2s")
 			if !strings.Contains(got, "cachectl: not ready after 2s: 1 of 2 nodes up, ") {

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestPasswordFromFile: the password comes from where a node has its own, and the line end of a file or a variable is no part of it. No error shows it.
+// The password comes from the same sources as a node's, without trailing newlines, and no error reveals it.
 func TestPasswordFromFile(t *testing.T) {
 	n := startNode(t, map[string][]string{"AUTH s3cret": {"+OK\r\n"}, "CLUSTER STATUS": {statusReady}})
 	file := filepath.Join(t.TempDir(), "password")

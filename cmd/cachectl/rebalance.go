@@ -12,14 +12,12 @@ import (
 	"github.com/ringcache/ringcache/client"
 )
 
-// rebalanceCmd is `cachectl rebalance`.
 type rebalanceCmd struct {
 	Start  rebalanceStartCmd  `cmd:"" default:"withargs" help:"Have slots move to where they should be."`
 	Status rebalanceStatusCmd `cmd:"" help:"Show how far the rebalance is."`
 	Cancel rebalanceCancelCmd `cmd:"" help:"Leave the slots where they are."`
 }
 
-// Help is shown by `cachectl rebalance -h`.
 func (*rebalanceCmd) Help() string {
 	return `Slots move so that nodes are evenly loaded by what their slots carry, as their weights say, with the fewest moves. Clients go on
 working meanwhile. The cluster goes on by itself, also when cachectl ends or a node fails.
@@ -30,7 +28,6 @@ working meanwhile. The cluster goes on by itself, also when cachectl ends or a n
     cachectl rebalance cancel`
 }
 
-// rebalanceStartCmd is `cachectl rebalance` itself.
 type rebalanceStartCmd struct {
 	DryRun  bool          `help:"Only show what would move."`
 	Wait    bool          `help:"Wait until it is done, and show how far it is."`
@@ -41,7 +38,7 @@ type rebalanceStartCmd struct {
 // rate is bytes per second.
 type rate int64
 
-// maxRate is the highest rate that a cluster takes, in bytes per second.
+// maxRate is the server's limit, in bytes per second.
 const maxRate = 1 << 40
 
 // UnmarshalText reads a number of MB, or a size with its unit.
@@ -64,7 +61,6 @@ func (r *rate) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// Run begins a rebalance, or shows what it would do.
 func (r *rebalanceStartCmd) Run(e *env) error {
 	if r.Timeout < 0 {
 		return errors.New("--timeout must not be negative")
@@ -90,8 +86,7 @@ func (r *rebalanceStartCmd) Run(e *env) error {
 	return e.watchRebalance(plan.ID, r.Timeout)
 }
 
-// planTimeout limits how long cachectl waits for a plan, for which the leader asks every node. It is a little longer than
-// the limit of the node itself, so that the node's own error arrives.
+// planTimeout is slightly longer than the node's own planning timeout, so that the node's error gets through.
 const planTimeout = 70 * time.Second
 
 // showPlan prints what moves, and what each node has before and after.
@@ -117,14 +112,12 @@ func (e *env) showPlan(p *client.RebalancePlan, dry bool) {
 	e.table([]any{"node", "weight", "slots", "copies", "keys", "memory", "ops/s", "gets"}, rows, "weight", "keys", "copies", "ops/s")
 }
 
-// rebalanceStatusCmd is `cachectl rebalance status`.
 type rebalanceStatusCmd struct {
 	Wait    bool          `help:"Watch until it is done."`
 	Timeout time.Duration `default:"0s" help:"With --wait: stop watching after this long. 0: never."`
 	watchFlags
 }
 
-// Validate refuses two ways to watch at once.
 func (r *rebalanceStatusCmd) Validate() error {
 	if r.Wait && r.Watch {
 		return errors.New("--watch does not go with --wait")
@@ -132,7 +125,6 @@ func (r *rebalanceStatusCmd) Validate() error {
 	return nil
 }
 
-// Run shows the rebalance.
 func (r *rebalanceStatusCmd) Run(e *env) error {
 	s, err := e.rebalance(e.ctx)
 	if err != nil {
@@ -144,10 +136,8 @@ func (r *rebalanceStatusCmd) Run(e *env) error {
 	return e.print(s.Raw, func() { fmt.Fprintln(e.stdout, progressText(s)) })
 }
 
-// rebalanceCancelCmd is `cachectl rebalance cancel`.
 type rebalanceCancelCmd struct{}
 
-// Run cancels the rebalance.
 func (*rebalanceCancelCmd) Run(e *env) error {
 	if err := e.ask(e.ctx, func(ctx context.Context, c *client.Conn) error { return c.CancelRebalance(ctx) }); err != nil {
 		return err
@@ -159,7 +149,7 @@ func (*rebalanceCancelCmd) Run(e *env) error {
 	return e.print(s.Raw, func() { fmt.Fprintln(e.stdout, progressText(s)) })
 }
 
-// rebalance asks how far the rebalance is.
+// rebalance fetches the rebalance status.
 func (e *env) rebalance(ctx context.Context) (s *client.RebalanceStatus, err error) {
 	err = e.ask(ctx, func(ctx context.Context, c *client.Conn) error {
 		s, err = c.RebalanceStatus(ctx)
@@ -168,7 +158,7 @@ func (e *env) rebalance(ctx context.Context) (s *client.RebalanceStatus, err err
 	return s, err
 }
 
-// progressText is a rebalance in a line.
+// progressText summarizes s in one line.
 func progressText(s *client.RebalanceStatus) string {
 	if s.State == "none" {
 		return "no rebalance has been asked for"
@@ -185,15 +175,14 @@ func progressText(s *client.RebalanceStatus) string {
 	return text
 }
 
-// Times of watching.
 const (
 	watchEvery = 200 * time.Millisecond
-	lineEvery  = time.Second      // between two lines, where there is no terminal
-	watchBlind = 30 * time.Second // without an answer; a failover takes a second
+	lineEvery  = time.Second      // interval between progress lines without a terminal
+	watchBlind = 30 * time.Second // how long polls may keep failing; a failover takes a second
 )
 
-// watchRebalance shows the progress until the rebalance ends: as a bar on a terminal, else as lines. It returns an error
-// if not everything was moved.
+// watchRebalance shows the progress until the rebalance ends: as a bar on a terminal, else as lines. It returns an
+// error if not everything was moved.
 func (e *env) watchRebalance(id uint64, timeout time.Duration) error {
 	ctx := e.ctx
 	if timeout > 0 {
@@ -210,7 +199,7 @@ func (e *env) watchRebalance(id uint64, timeout time.Duration) error {
 		s, err := e.rebalance(ctx)
 		switch {
 		case err == nil && s.ID < id:
-			heard = time.Now() // the node has not heard of the rebalance yet
+			heard = time.Now() // the node does not know of this rebalance yet
 		case err == nil && s.ID > id:
 			return fmt.Errorf("rebalance %d has ended, and another has begun", id)
 		case err == nil:
@@ -232,7 +221,7 @@ func (e *env) watchRebalance(id uint64, timeout time.Duration) error {
 	}
 }
 
-// ended returns the error for somebody who waited for a rebalance that has ended, or nil.
+// rebalanceError returns an error if a finished rebalance was canceled or incomplete.
 func ended(s *client.RebalanceStatus) error {
 	switch {
 	case s.State == "cancelled":
@@ -243,7 +232,7 @@ func ended(s *client.RebalanceStatus) error {
 	return nil
 }
 
-// meter shows progress as it comes: a bar, lines, or JSON.
+// rebalanceProgress shows progress as a bar, lines or JSON.
 func (e *env) meter() (show func(*client.RebalanceStatus), end func()) {
 	if !e.redraws() {
 		var last time.Time

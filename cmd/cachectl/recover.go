@@ -14,24 +14,22 @@ import (
 	"github.com/ringcache/ringcache/client"
 )
 
-// recoverTimeout bounds one step of a recovery: the node waits for those that are gone.
+// recoverTimeout bounds one recovery request, during which the node waits for the unreachable nodes.
 const recoverTimeout = 20 * time.Second
 
-// maxLostText bounds in bytes what people are shown of the slots that are lost: there may be thousands of ranges.
+// maxLostText truncates the printed list of lost slots, which may have thousands of ranges.
 const maxLostText = 400
 
-// recoverCmd is `cachectl recover`.
 type recoverCmd struct {
 	DryRun bool `help:"Only show what would be kept and what would be lost."`
 	Yes    bool `help:"Do not ask: for scripts."`
 }
 
-// Help is shown by `cachectl recover -h`.
 func (*recoverCmd) Help() string {
 	return `A cluster that has lost the majority of its nodes serves nothing until they are back. If they are gone for good, ask a node that
 is left: those that answer go on as a new cluster, with what they have in memory. Before, it is shown which slots nobody has any more.
 
-Make sure that the others are off, and not only cut off from here, or there will be two clusters. They are given up: when they
+Make sure that the others are off, and not only unreachable from here, or there will be two clusters. They are given up: when they
 come back they are refused, or join as new, empty nodes if they were started with --join. Of two nodes, the cluster survives the
 loss of one by itself, and of the other with this.
 
@@ -39,7 +37,7 @@ loss of one by itself, and of the other with this.
     cachectl -a 127.0.0.1:7001 recover`
 }
 
-// Run shows the plan, asks, and carries it out.
+// Run shows the plan, asks for confirmation, and executes it.
 func (r *recoverCmd) Run(e *env) error {
 	var plan *client.Recovery
 	err := e.askFor(e.ctx, recoverTimeout, func(ctx context.Context, c *client.Conn) (err error) {
@@ -75,7 +73,7 @@ func (r *recoverCmd) Run(e *env) error {
 	})
 }
 
-// showRecovery prints who goes on, and what is lost.
+// showRecovery prints the surviving nodes and the lost slots.
 func (e *env) showRecovery(r *client.Recovery) {
 	answer := 0
 	rows := make([][]any, len(r.Nodes))
@@ -105,7 +103,7 @@ func (e *env) showRecovery(r *client.Recovery) {
 	e.table([]any{"node", "what becomes of it", "in touch until", "primary"}, rows)
 }
 
-// confirm returns nil if a person at the terminal says yes.
+// confirm returns nil if the user types "yes" on a terminal.
 func (e *env) confirm(question string) error {
 	if !term.IsTerminal(int(os.Stdin.Fd())) {
 		return errors.New("nobody is there to be asked: --yes goes on without")
@@ -113,7 +111,7 @@ func (e *env) confirm(question string) error {
 	fmt.Fprint(os.Stderr, question)
 	said := make(chan string, 1)
 	go func() {
-		line, _ := bufio.NewReader(os.Stdin).ReadString('\n') // an end of the input says no
+		line, _ := bufio.NewReader(os.Stdin).ReadString('\n') // EOF counts as no
 		said <- line
 	}()
 	select {

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestRecover: what is lost is shown before anything is done, and nothing is done unless somebody says so.
+// recover shows the lost slots first, and does nothing without confirmation.
 func TestRecover(t *testing.T) {
 	plan := bulk(fmt.Sprintf(`{"plan":"ab12","nodes":[{"id":"%s","addr":"127.0.0.1:7000","primary_slots":0},
 {"id":"%s","addr":"127.0.0.1:7001","answers":true,"since":1700000000000,"primary_slots":16384}],"lost_slots":100,"lost":"200-299"}`, idA, idB))
@@ -32,7 +32,7 @@ func TestRecover(t *testing.T) {
 	}
 }
 
-// TestRemoveByAMinority: who tries to remove a dead node where nothing can be decided is told what helps.
+// Without a quorum, remove points the user to recover.
 func TestRemoveByAMinority(t *testing.T) {
 	n := startNode(t, map[string][]string{"CLUSTER STATUS": {bulk(`{"epoch":7,"leader":"","unknown_since":1,"slots":{},"nodes":[
 {"id":"` + idA + `","addr":"127.0.0.1:7000","state":"unknown"},{"id":"` + idB + `","addr":"127.0.0.1:7001","state":"up"}]}`)}})

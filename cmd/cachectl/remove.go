@@ -8,15 +8,12 @@ import (
 	"github.com/ringcache/ringcache/client"
 )
 
-// removeCmd is `cachectl remove`.
 type removeCmd struct {
 	Node string `arg:"" predictor:"node" help:"Id of the node, the beginning of it, or HOST:PORT."`
 }
 
-// errMinority says why no node can be removed while most nodes are gone.
 var errMinority = errors.New("no majority of the nodes answers, so the cluster can decide nothing: if they are gone for good, cachectl recover goes on without them")
 
-// Help is shown by `cachectl remove -h`.
 func (*removeCmd) Help() string {
 	return `The cluster forgets the node. One that is up must hold nothing: drain it first. The copies of one that is down are made elsewhere;
 while it may have the only ones of a slot, it is not removed. Where several nodes have had a HOST:PORT, the one that is down is meant.
@@ -24,7 +21,6 @@ while it may have the only ones of a slot, it is not removed. Where several node
     cachectl drain 127.0.0.1:7003 && cachectl remove 127.0.0.1:7003`
 }
 
-// Run removes the node.
 func (r *removeCmd) Run(e *env) error {
 	s, err := e.status(e.ctx)
 	if err != nil {

@@ -12,7 +12,6 @@ import (
 	"github.com/ringcache/ringcache/client"
 )
 
-// slotsCmd is `cachectl slots`.
 type slotsCmd struct {
 	All   bool   `help:"Show each range of slots in a row of its own, with all its nodes."`
 	By    string `enum:",ops,bytes,keys,cpu" default:"" placeholder:"ops|bytes|keys|cpu" help:"Show the slots that have most of this instead: operations per second of late, memory, keys, CPU time."`
@@ -20,7 +19,6 @@ type slotsCmd struct {
 	watchFlags
 }
 
-// Help is shown by `cachectl slots -h`.
 func (*slotsCmd) Help() string {
 	return `For each node, the slots that it is primary of, and the nodes that have copies of them. Consistent hashing spreads a node's slots,
 so there may be many ranges. With --all, there is a row for each range of slots that have the same primary and replicas.
@@ -33,7 +31,6 @@ node became the slot's primary, and of commands that ran there.
     cachectl slots --by ops --limit 5`
 }
 
-// Validate refuses what no node answers.
 func (s *slotsCmd) Validate() error {
 	switch {
 	case s.By == "" && s.Limit != 0:
@@ -46,7 +43,6 @@ func (s *slotsCmd) Validate() error {
 	return nil
 }
 
-// Run prints the placement of the slots.
 func (s *slotsCmd) Run(e *env) error {
 	if s.By != "" {
 		return s.runBy(e)
@@ -85,11 +81,11 @@ func (e *env) showRanges(ranges []client.SlotRange) {
 // shownLines is how many lines of ranges are shown for a node.
 const shownLines = 3
 
-// share is the slots that one node is primary of.
+// nodeSlots holds one node's primary slots.
 type share struct {
 	slots  int
 	ranges [][2]int // first and last slot
-	copies []string // addresses of the nodes that have copies of any of them
+	copies []string // addresses of the nodes that replicate any of the slots
 }
 
 // add adds slots, which come in ascending order.
@@ -113,7 +109,7 @@ func (s *share) text() string {
 	return wrap(list, shownLines, " (--all)")
 }
 
-// placement describes the slots of each node in a paragraph, by the nodes' addresses. Slots without a primary come last.
+// placement formats a paragraph for each primary, sorted by address, and then the unassigned slots.
 func placement(ranges []client.SlotRange) string {
 	byNode, lost, next := map[string]*share{}, share{}, 0
 	for _, r := range ranges {

@@ -13,7 +13,7 @@ import (
 // defaultTop is how many slots or keys are shown unless --limit says otherwise.
 const defaultTop = 20
 
-// slotMetrics are the words of --by: what the nodes sort by, and its value.
+// slotMetrics maps each --by value to the server's metric name and an accessor.
 var slotMetrics = map[string]struct {
 	name string
 	of   func(*slotUse) float64
@@ -30,7 +30,7 @@ type slotUse struct {
 	Primary client.SlotNode `json:"primary"`
 }
 
-// runBy prints the slots that have most of a metric, over the whole cluster.
+// runBy prints the cluster's top slots by the --by metric.
 func (s *slotsCmd) runBy(e *env) error {
 	limit, metric := s.Limit, slotMetrics[s.By]
 	if limit == 0 {
@@ -64,8 +64,7 @@ func (s *slotsCmd) runBy(e *env) error {
 	return nil
 }
 
-// askPrimaries calls fn for each node that is primary of slots. Without one of them the result would be wrong, so it stops
-// with an error at the first that does not answer.
+// forEachPrimary calls fn for each node with primary slots. It fails on any error, as a partial result would mislead.
 func (e *env) askPrimaries(fn func(context.Context, client.NodeStatus, *client.Conn) error) error {
 	s, err := e.status(e.ctx)
 	if err != nil {
@@ -84,7 +83,7 @@ func (e *env) askPrimaries(fn func(context.Context, client.NodeStatus, *client.C
 	return nil
 }
 
-// rateText is a number a second for people: small ones with a place behind the point.
+// rateText formats a rate, with one decimal below 10.
 func rateText(f float64) string {
 	if f < 10 {
 		return fmt.Sprintf("%.1f", f)

@@ -11,7 +11,7 @@ import (
 	"github.com/ringcache/ringcache/client"
 )
 
-// spread is a cluster of a few nodes whose slots change hands every step slots.
+// spread returns ranges of step slots each, assigned to the nodes round-robin.
 func spread(nodes, step, until int) (ranges []client.SlotRange) {
 	at := func(i int) client.SlotNode {
 		return client.SlotNode{Addr: fmt.Sprintf("100.100.100.1%02d:17000", i%nodes)}
@@ -22,7 +22,7 @@ func spread(nodes, step, until int) (ranges []client.SlotRange) {
 	return ranges
 }
 
-// TestPlacement: what fits into few lines is shown, the rest is counted, and no line is wider than a terminal.
+// Long lists of ranges are truncated with a count, and every line fits a terminal.
 func TestPlacement(t *testing.T) {
 	two := []client.SlotRange{
 		{Start: 5, End: 5, Primary: client.SlotNode{Addr: "b"}, Replicas: []client.SlotNode{{Addr: "a"}}},
@@ -69,7 +69,7 @@ b is primary of 5 slots:
 
 // TestNodesAreNarrow: the table of nodes fits a terminal, also with long addresses.
 func TestNodesAreNarrow(t *testing.T) {
-	t.Setenv("NO_COLOR", "1") // colours take no room
+	t.Setenv("NO_COLOR", "1") // colour codes would count as width
 	n := startNode(t, map[string][]string{"CLUSTER STATUS": {bulk(`{"epoch":7,"slots":{},"nodes":[
 {"id":"` + idA + `","addr":"100.100.100.100:17000","state":"up","leader":true,"pid":4194303,"weight":100,"zone":"eu-west"},
 {"id":"` + idB + `","addr":"100.100.100.101:17000","state":"draining","pid":4194302,"weight":100,"zone":"eu-west"}]}`)}})

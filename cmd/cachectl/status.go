@@ -8,10 +8,8 @@ import (
 	"github.com/ringcache/ringcache/client"
 )
 
-// statusCmd is `cachectl status`.
 type statusCmd struct{ watchFlags }
 
-// Help is shown by `cachectl status -h`.
 func (*statusCmd) Help() string {
 	return `The cluster as its leader sees it: the version of its map, the state of its slots, and a line for each node. Keys
 are those that a node is primary of. Where no majority of the nodes answers the one that is asked, that one knows of itself
@@ -21,7 +19,6 @@ can use it without a password, or if its password does not protect what nodes te
     cachectl status -o json | jq .slots.unserved`
 }
 
-// Run prints the state of the cluster.
 func (*statusCmd) Run(e *env) error {
 	s, err := e.status(e.ctx)
 	if err != nil {
@@ -74,7 +71,7 @@ func (*statusCmd) Run(e *env) error {
 	})
 }
 
-// stateOf is a node's state, and that it leads.
+// stateOf returns the table cell for a node's state, marking the leader.
 func stateOf(n client.NodeStatus) painted {
 	state := painted{n.State, yellow}
 	switch n.State {

@@ -5,7 +5,6 @@ import (
 	"testing"
 )
 
-// TestStatusTellsOfOpenDoors: a node that other machines can use without a password is named, with the setting that changes it.
 func TestStatusTellsOfOpenDoors(t *testing.T) {
 	n := startNode(t, map[string][]string{"CLUSTER STATUS": {bulk(`{"epoch":7,"leader":"","slots":{},"nodes":[
 {"id":"` + idA + `","addr":"127.0.0.1:7000","state":"up"},
@@ -16,7 +15,6 @@ func TestStatusTellsOfOpenDoors(t *testing.T) {
 	}
 }
 
-// TestStatusTellsOfOpenBuses: nodes whose password does not protect the bus are named, with what helps.
 func TestStatusTellsOfOpenBuses(t *testing.T) {
 	n := startNode(t, map[string][]string{"CLUSTER STATUS": {bulk(`{"epoch":7,"leader":"","slots":{},"nodes":[
 {"id":"` + idA + `","addr":"127.0.0.1:7000","state":"up","open_bus":true},
@@ -27,7 +25,6 @@ func TestStatusTellsOfOpenBuses(t *testing.T) {
 	}
 }
 
-// TestStatusTellsOfDisks: a node whose disk is full is named, with what is wrong.
 func TestStatusTellsOfDisks(t *testing.T) {
 	n := startNode(t, map[string][]string{"CLUSTER STATUS": {bulk(`{"epoch":7,"leader":"","slots":{},"nodes":[
 {"id":"` + idA + `","addr":"127.0.0.1:7000","state":"up"},
@@ -38,7 +35,7 @@ func TestStatusTellsOfDisks(t *testing.T) {
 	}
 }
 
-// TestStatusTellsOfTheUnknown: a node that no majority answers is not taken at its last word.
+// Without a quorum, other nodes are shown as unknown rather than in their last known state.
 func TestStatusTellsOfTheUnknown(t *testing.T) {
 	n := startNode(t, map[string][]string{"CLUSTER STATUS": {bulk(`{"epoch":7,"leader":"","unknown_since":1700000000123,"slots":{},"nodes":[
 {"id":"` + idA + `","addr":"127.0.0.1:7000","state":"up"},

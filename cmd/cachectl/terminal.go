@@ -11,17 +11,17 @@ import (
 	"golang.org/x/term"
 )
 
-// Sequences that steer a terminal.
+// ANSI control sequences.
 const (
 	eraseLine  = "\x1b[K" // from the cursor on
 	eraseBelow = "\x1b[J"
 	cursorHome = "\x1b[H"
-	// A screen of its own, without a cursor, on which long lines are cut off. And back.
+	// Enter and leave the alternate screen, with the cursor hidden and line wrap off.
 	enterScreen = "\x1b[?1049h\x1b[?25l\x1b[?7l"
 	leaveScreen = "\x1b[?7h\x1b[?25h\x1b[?1049l"
 )
 
-// colour is the code of a colour, or of another way to stand out.
+// colour is an ANSI SGR parameter.
 type colour string
 
 const (
@@ -32,14 +32,14 @@ const (
 	cyan   colour = "36"
 )
 
-// terminal is what standard output can do, if it is a terminal.
+// terminal describes the capabilities of stdout.
 type terminal struct {
-	file    *os.File // nil if the size cannot be asked for
-	dumb    bool     // it only prints line after line
+	file    *os.File // nil if the size cannot be queried
+	dumb    bool     // TERM=dumb: no cursor movement
 	colours bool
 }
 
-// terminalOf follows the variables TERM and NO_COLOR.
+// terminalOf detects the capabilities from TERM and NO_COLOR.
 func terminalOf(stdout io.Writer, tty bool) (t terminal) {
 	if tty {
 		t.file, _ = stdout.(*os.File)
@@ -49,7 +49,7 @@ func terminalOf(stdout io.Writer, tty bool) (t terminal) {
 	return t
 }
 
-// size is that of the terminal now, or the usual one.
+// size returns the terminal's current size, or 80x24 if unknown.
 func (t terminal) size() (width, height int) {
 	const usualHeight = 24
 	if t.file != nil {
@@ -63,7 +63,7 @@ func (t terminal) size() (width, height int) {
 // redraws reports whether output may replace what was printed before.
 func (e *env) redraws() bool { return e.tty && !e.dumb && !e.json }
 
-// paint makes text safe for a terminal, and gives it a colour if colours are wanted.
+// paint escapes text and, if colours are enabled, colours it.
 func (t terminal) paint(c colour, text string) string {
 	if !t.colours || c == "" {
 		return plain(text)
@@ -77,7 +77,7 @@ type painted struct {
 	colour colour
 }
 
-// cell is what a table shows for a value. Numbers stay numbers, so that they are aligned as such.
+// cell escapes and colours a table value. Numbers are unchanged, so that they are right-aligned.
 func (t terminal) cell(value any) any {
 	switch v := value.(type) {
 	case string:
@@ -88,7 +88,7 @@ func (t terminal) cell(value any) any {
 	return value
 }
 
-// plain replaces what is not printable with escapes as in Go, so that text from a node cannot steer the terminal.
+// plain escapes unprintable characters as Go does, so that a server cannot inject terminal control sequences.
 func plain(text string) string {
 	var b strings.Builder
 	for text != "" {
@@ -103,8 +103,8 @@ func plain(text string) string {
 	return b.String()
 }
 
-// paragraph makes text safe, and on a terminal breaks it into lines that begin at a column. The caller has printed the first line up to there.
-// A command in backquotes is not broken, so that it can be copied.
+// paragraph escapes text and, on a terminal, wraps it with a hanging indent at column, where the cursor must be. It
+// never breaks inside backquotes, so that commands can be copied.
 func (e *env) paragraph(column int, text string) string {
 	if text = plain(text); !e.tty {
 		return text

@@ -13,17 +13,15 @@ import (
 	"github.com/ringcache/ringcache/internal/words"
 )
 
-// topCmd is `cachectl top`.
 type topCmd struct {
 	Once bool          `help:"Show it once, also on a terminal."`
 	Sort string        `enum:"node,cpu,memory,ops,p99,clients" default:"node" placeholder:"COLUMN" help:"Sort by node, cpu, memory, ops, p99 or clients."`
 	Span time.Duration `placeholder:"TIME" help:"With -o json: all samples of this time, 24h at most."`
 	watchFlags
 
-	past map[string][]float64 // by the id of a node: its requests a second at the last looks
+	past map[string][]float64 // recent ops/s by node ID, for the sparkline
 }
 
-// Help is shown by `cachectl top -h`.
 func (*topCmd) Help() string {
 	return `What each node uses now. On a terminal it stays up to date until you press q, and leaves out
 the columns that do not fit. "cpu" is 100% for one processor. "full" is the share of maxmemory,
@@ -33,7 +31,6 @@ and "out" are bytes a second, of clients and of replication. "disk" is the free 
     cachectl top -o json --span 1h | jq '.nodes[] | {node, most: ([.samples[].ops] | max)}'`
 }
 
-// Validate refuses flags that contradict each other.
 func (t *topCmd) Validate() error {
 	switch {
 	case t.Once && t.Watch:
@@ -44,7 +41,7 @@ func (t *topCmd) Validate() error {
 	return nil
 }
 
-// repeats is as with --watch, on a terminal.
+// repeats makes --watch the default on a terminal.
 func (t *topCmd) repeats(e *env) time.Duration {
 	if e.redraws() && !t.Once {
 		return time.Duration(t.Interval)
@@ -58,7 +55,7 @@ type topRow struct {
 	client.Sample
 }
 
-// topOrder has the figure for each word of --sort. The highest comes first.
+// topOrder maps each --sort value to its sort key. The order is descending.
 var topOrder = map[string]func(*topRow) float64{
 	"node":    func(*topRow) float64 { return 0 },
 	"cpu":     func(r *topRow) float64 { return r.CPU },
@@ -70,11 +67,10 @@ var topOrder = map[string]func(*topRow) float64{
 
 var (
 	topHead = []any{"node", "cpu", "memory", "full", "resident", "ops/s", "p50", "p99", "clients", "keys", "in", "out", "disk"}
-	// topDropped are the columns that a narrow terminal goes without, the first one first.
+	// topDropped lists the columns to omit on a narrow terminal, least important first.
 	topDropped = []string{trendHead, "resident", "p50", "disk", "in", "out", "keys", "clients"}
 )
 
-// Run prints the nodes.
 func (t *topCmd) Run(e *env) error {
 	if t.Span != 0 && !e.json {
 		return errors.New("--span goes with -o json")
@@ -108,12 +104,12 @@ func (t *topCmd) Run(e *env) error {
 	})
 }
 
-// unknownRow is a node without figures.
+// unknownRow returns the row for a node without samples.
 func unknownRow(node string) []any {
 	return append([]any{node}, slices.Repeat([]any{"-"}, len(topHead)-1)...)
 }
 
-// cells are in the order of topHead. With short, large numbers are rounded.
+// cells returns the row in the order of topHead. short abbreviates large numbers.
 func (r *topRow) cells(short bool) []any {
 	if len(r.Samples) == 0 {
 		return unknownRow(r.Node)
@@ -143,7 +139,7 @@ func (r *topRow) cells(short bool) []any {
 	}
 }
 
-// gauge is a share, which stands out if it is high.
+// gauge formats a utilization, in yellow or red if it is high.
 func gauge(used, most float64) painted {
 	p := painted{text: words.Percent(used / most)}
 	switch {
@@ -155,7 +151,7 @@ func gauge(used, most float64) painted {
 	return p
 }
 
-// countText is a number in five characters at most: 12345 is 12.3k.
+// countText formats n in at most five characters: 12345 becomes 12.3k.
 func countText(n float64) string {
 	if n < 9999.5 {
 		return fmt.Sprintf("%.0f", n)
@@ -172,13 +168,14 @@ func countText(n float64) string {
 	return fmt.Sprintf("%.0f%s", n, unit)
 }
 
-// The column that shows the requests of the last looks as a small chart.
+// The sparkline column of recent throughput.
 const (
 	trendHead  = "trend"
 	trendLooks = 16
 )
 
-// draw prints the totals, and as many columns as fit. The table has no borders, as they would take a third of the width.
+// draw prints the totals, and as many columns as fit. The table has no borders, as they would take a third of the
+// width.
 func (t *topCmd) draw(e *env, nodes []topRow, rows [][]any, missing []client.Silent) {
 	var sum client.Sample
 	past, head, highest := map[string][]float64{}, topHead, 0.0
@@ -202,7 +199,7 @@ func (t *topCmd) draw(e *env, nodes []topRow, rows [][]any, missing []client.Sil
 	e.fittedTable(head, rows, topDropped)
 }
 
-// sparks draws values from 0 to highest, the newest on the right.
+// sparkline draws values on a scale from 0 to highest, newest on the right.
 func sparks(values []float64, highest float64) string {
 	levels := []rune("▁▂▃▄▅▆▇█")
 	line := []rune(strings.Repeat(" ", trendLooks-len(values)))

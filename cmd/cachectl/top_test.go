@@ -18,7 +18,7 @@ func hotKeyReply(key string, length, db int, ops, off string) string {
 		"+error\r\n" + bulk(off)
 }
 
-// TestTop asks two nodes, each for its own, through the first.
+// slots --by and hotkeys find both primaries through the first node, and merge their results.
 func TestTop(t *testing.T) {
 	ask := func(metric string, limit int) string {
 		return fmt.Sprintf("CLUSTER SLOT-STATS ORDERBY %s LIMIT %d DESC", metric, limit)

@@ -18,7 +18,7 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// viewNode answers the views. Its texts try to steer the terminal.
+// viewNode serves views whose texts contain terminal control sequences.
 func viewNode(t *testing.T) *node {
 	return startNode(t, map[string][]string{
 		"CLUSTER STATUS": {bulk(`{"epoch":1,"nodes":[{"id":"a","addr":"10.0.0.1:7000","state":"up","zone":"\u001b[2J","disk":"\u001b]0;x\u0007"},
@@ -39,7 +39,7 @@ func viewNode(t *testing.T) *node {
 
 var colourCode = regexp.MustCompile("\x1b\\[\\d+m")
 
-// TestViews: on a terminal all fits into 80 columns. Colours change nothing else, and nothing but they steers the terminal.
+// Terminal output fits 80 columns, and colours are its only control sequences.
 func TestViews(t *testing.T) {
 	n := viewNode(t)
 	t.Setenv("TERM", "xterm")
@@ -116,7 +116,7 @@ func (u *until) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// TestWatch: it goes on after an error, ends without one, and gives the terminal back as it was.
+// --watch survives errors, exits with code 0, and restores the terminal.
 func TestWatch(t *testing.T) {
 	t.Setenv("TERM", "xterm")
 	t.Setenv("NO_COLOR", "1")
@@ -196,8 +196,7 @@ func TestCompletion(t *testing.T) {
 	}
 }
 
-// TestCompletionScripts has each shell run its script, with a cachectl that knows one line. Zsh completes only on a terminal, so its
-// builtins are replaced.
+// Each shell runs its script against a stub cachectl. Zsh's builtins need a terminal, so they are stubbed too.
 func TestCompletionScripts(t *testing.T) {
 	dir := t.TempDir()
 	const program = "#!/bin/sh\n[ \"$1 $COMP_LINE\" = '__complete cachectl drain 10.0.0.1:7' ] && echo 10.0.0.1:7000\n"

@@ -11,16 +11,14 @@ import (
 	"github.com/ringcache/ringcache/client"
 )
 
-// pollInterval is the time between two looks at the cluster. A failover takes much longer, and a look much less.
+// pollInterval is much shorter than a failover, and much longer than a status request.
 const pollInterval = 100 * time.Millisecond
 
-// waitCmd is `cachectl wait`.
 type waitCmd struct {
 	Nodes   int           `default:"0" help:"Nodes that must be up; 0: all that the cluster knows."`
 	Timeout time.Duration `default:"30s" help:"Give up after this long. 0: look once."`
 }
 
-// Help is shown by `cachectl wait -h`.
 func (*waitCmd) Help() string {
 	return `A cluster is ready when the nodes are up, all 16384 slots are served and fully replicated, and none is on its way
 to another node.
@@ -44,7 +42,7 @@ func (w *waitCmd) Run(e *env) error {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 
-	var last *client.Status // the last answer, and the error of the last look; either may be missing
+	var last *client.Status // the last successful poll, if any
 	var lastErr error
 	reached := false
 	for {
@@ -55,7 +53,7 @@ func (w *waitCmd) Run(e *env) error {
 				s, err = e.status(ctx)
 			}
 		}
-		if err == nil || !timedOut(err) || time.Now().Before(end) { // a look that was cut short by our own time limit says nothing
+		if err == nil || !timedOut(err) || time.Now().Before(end) { // ignore a poll that our own deadline interrupted
 			lastErr = err
 		}
 		if err == nil {
@@ -78,10 +76,9 @@ func (w *waitCmd) Run(e *env) error {
 	}
 }
 
-// reach reads from the primary of every slot. A node that has just died, or that has started again without its data, still
-// looks well until its lease is over, because the others have not heard of it. But its slots can't be read until the map
-// is up to date, and then the node that was asked has the new map too. RANDOMKEY covers all slots, also at shard ports,
-// which are the only ports that CLUSTER NODES names. DBSIZE does not.
+// probePrimaries reads from every primary. A node that just died or restarted empty looks healthy until its lease
+// expires, but reads of its slots wait until the queried node has the new cluster map. RANDOMKEY is used because,
+// unlike DBSIZE, it covers all slots even on the shard ports that CLUSTER NODES lists.
 func (e *env) reach(ctx context.Context) error {
 	return e.ask(ctx, func(ctx context.Context, c *client.Conn) error {
 		began := time.Now()
@@ -92,11 +89,11 @@ func (e *env) reach(ctx context.Context) error {
 		case time.Since(began) < silentAfter:
 			return errNoTime
 		}
-		return errSilent // the node that was asked answered another question just now, so it is another node that is silent
+		return errSilent // the queried node has just replied, so another node is unresponsive
 	})
 }
 
-// silentAfter is how long a node must have been waited for until it is called silent. An answer takes milliseconds.
+// silentAfter is the shortest wait after which a node is reported as unresponsive. Replies take milliseconds.
 const silentAfter = 500 * time.Millisecond
 
 var (
@@ -104,7 +101,7 @@ var (
 	errNoTime = errors.New("all looks well, but no time was left to ask each node")
 )
 
-// refusesLogin reports whether err is a node's answer to a user, or to a password, that it does not take.
+// refusesLogin reports whether err is an authentication or permission error.
 func refusesLogin(err error) bool {
 	var refused *client.ServerError
 	if !errors.As(err, &refused) {
@@ -117,13 +114,12 @@ func refusesLogin(err error) bool {
 	return strings.HasPrefix(refused.Text, "ERR AUTH ") // a password was given, and the node has none
 }
 
-// timedOut reports whether err says only that time was up.
 func timedOut(err error) bool {
 	var t net.Error
 	return errors.As(err, &t) && t.Timeout()
 }
 
-// gaveUp says why the wait ended: what was missing at the last look.
+// notReadyError explains why the cluster was not ready at the last poll.
 func (w *waitCmd) gaveUp(e *env, last *client.Status, lastErr error) error {
 	when := "not ready after " + w.Timeout.String()
 	if w.Timeout == 0 {
@@ -140,7 +136,7 @@ func (w *waitCmd) gaveUp(e *env, last *client.Status, lastErr error) error {
 	return fmt.Errorf("%s: %s", when, summary(last, w.Nodes))
 }
 
-// summary is the state of the cluster in a line. want is how many nodes were asked for; 0 is all.
+// summary describes the cluster in one line. want is the expected number of nodes; 0 means all.
 func summary(s *client.Status, want int) string {
 	if len(s.Nodes) == 0 {
 		return "the node has not joined a cluster yet"

@@ -9,7 +9,7 @@ import (
 	"github.com/ringcache/ringcache/client"
 )
 
-// TestWaitSaysWhatIsMissing: slots that have no primary are counted as unserved once, and a node without a cluster says so.
+// Unassigned slots are not double-counted as unserved, and a node without a cluster is reported as such.
 func TestWaitSaysWhatIsMissing(t *testing.T) {
 	node := `[{"id":"` + idA + `","addr":"127.0.0.1:7000","state":"up"}]`
 	for status, want := range map[string]string{
@@ -25,7 +25,7 @@ func TestWaitSaysWhatIsMissing(t *testing.T) {
 	}
 }
 
-// TestWaitAsksAllPrimaries: what a node says of the cluster may be old. It counts once all primaries have answered.
+// A status may be stale, so wait trusts it only after all primaries have replied.
 func TestWaitAsksAllPrimaries(t *testing.T) {
 	now := strings.Replace(statusReady, `"epoch":7`, `"epoch":8`, 1)
 	n := startNode(t, map[string][]string{
@@ -37,7 +37,7 @@ func TestWaitAsksAllPrimaries(t *testing.T) {
 	}
 }
 
-// TestWaitSaysWhoIsSilent: the node that is asked answers, and waits in vain for another one that has slots.
+// If the queried node replies but another primary does not, the error says so.
 func TestWaitSaysWhoIsSilent(t *testing.T) {
 	n := startNode(t, map[string][]string{"CLUSTER STATUS": {statusReady}, "RANDOMKEY": {""}})
 	if got, want := call(t, false, "-a", n.addr, "wait", "--timeout", "1s"), "not ready after 1s: a node that has slots does not answer"; !strings.Contains(got, want) {
@@ -45,7 +45,7 @@ func TestWaitSaysWhoIsSilent(t *testing.T) {
 	}
 }
 
-// TestWaitEndsWhereLoginIsRefused: a node that does not take the password will not take it later.
+// Authentication errors are not retried.
 func TestWaitEndsWhereLoginIsRefused(t *testing.T) {
 	for _, refusal := range []string{"WRONGPASS invalid username-password pair or user is disabled.", "ERR AUTH <password> called without any password configured"} {
 		n := startNode(t, map[string][]string{"AUTH x": {"-" + refusal + "\r\n"}})
@@ -57,7 +57,7 @@ func TestWaitEndsWhereLoginIsRefused(t *testing.T) {
 	}
 }
 
-// TestWaitEndsAtAnotherServer: a Redis will not become a node.
+// wait fails immediately if the server is not ringcache.
 func TestWaitEndsAtAnotherServer(t *testing.T) {
 	const refusal = "ERR unknown subcommand 'STATUS'. Try CLUSTER HELP."
 	n := startNode(t, map[string][]string{"CLUSTER STATUS": {"-" + refusal + "\r\n"}})
@@ -67,16 +67,17 @@ func TestWaitEndsAtAnotherServer(t *testing.T) {
 	}
 }
 
-// TestWaitWithoutTime: nobody is blamed if the time was too short for an answer.
+// If the timeout left no time for the probe, no primary is reported as unresponsive.
 func TestWaitWithoutTime(t *testing.T) {
 	n := startNode(t, map[string][]string{"CLUSTER STATUS": {statusReady}, "RANDOMKEY": {""}})
 	got := call(t, false, "-a", n.addr, "wait", "--timeout", "200ms")
-	if !strings.Contains(got, "no time was left") && !strings.Contains(got, "no answer from "+n.addr) { // the latter if not even the status came in time
+	// the latter if not even the status came in time
+	if !strings.Contains(got, "no time was left") && !strings.Contains(got, "no answer from "+n.addr) {
 		t.Error(got)
 	}
 }
 
-// TestNoAnswer: the error of a silent node names the node, and no sockets.
+// A timeout error names the node, without socket details.
 func TestNoAnswer(t *testing.T) {
 	n := startNode(t, map[string][]string{"PING": {""}})
 	e := &env{addr: n.addr}

@@ -13,13 +13,13 @@ import (
 	"golang.org/x/term"
 )
 
-// watchFlags are the flags of each command that shows something.
+// watchFlags are embedded by the commands that support --watch.
 type watchFlags struct {
 	Watch    bool     `short:"w" help:"Show it again and again, until q or Ctrl-C."`
 	Interval interval `default:"2s" help:"Time between two looks."`
 }
 
-// repeats is the time between two runs of the command, or 0 if it runs once.
+// repeats returns the refresh interval, or 0 for a single run.
 func (w *watchFlags) repeats(*env) time.Duration {
 	if !w.Watch {
 		return 0
@@ -27,10 +27,9 @@ func (w *watchFlags) repeats(*env) time.Duration {
 	return time.Duration(w.Interval)
 }
 
-// interval is the time between two looks.
 type interval time.Duration
 
-// leastInterval keeps a slip of the finger from loading the cluster.
+// minInterval keeps a typo from overloading the cluster.
 const leastInterval = 100 * time.Millisecond
 
 // UnmarshalText reads a time with its unit, or a number of seconds.
@@ -46,7 +45,7 @@ func (i *interval) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// runChosen runs the command that the user has chosen: once, or again and again.
+// runChosen runs the selected subcommand, repeatedly if it is being watched.
 func (e *env) runChosen(chosen *kong.Context) error {
 	cmd, ok := chosen.Selected().Target.Addr().Interface().(interface {
 		repeats(*env) time.Duration
@@ -58,8 +57,8 @@ func (e *env) runChosen(chosen *kong.Context) error {
 	return e.repeat("cachectl "+chosen.Selected().Path(), cmd.repeats(e), cmd.Run)
 }
 
-// repeat runs a command until the user ends it, which is no error. On a terminal each result replaces the one before. If the first
-// run shows nothing and fails, that is the end. Later errors are shown, as the node may come back.
+// repeat calls run periodically until the user quits, redrawing in place on a terminal. It fails if the first run fails
+// without output. Later errors are only displayed, since the node may come back.
 func (e *env) repeat(title string, every time.Duration, run func(*env) error) error {
 	ctx, cancel := context.WithCancel(e.ctx)
 	defer cancel()
@@ -92,7 +91,7 @@ func (e *env) repeat(title string, every time.Duration, run func(*env) error) er
 	}
 }
 
-// showAgain writes one result of a command that repeats. It returns only errors of writing.
+// showAgain displays one result of a repeated command. It returns only write errors.
 func (e *env) showAgain(title string, shown *bytes.Buffer, failure error, first bool) (err error) {
 	if !e.redraws() {
 		if !first && !e.json {
@@ -113,12 +112,12 @@ func (e *env) showAgain(title string, shown *bytes.Buffer, failure error, first 
 	if _, height := e.size(); len(lines) > height {
 		lines = append(lines[:height-1], fmt.Sprintf("... and %d more lines", len(lines)-height+1))
 	}
-	// Each line is erased before it is written: to erase behind a line of full width would take its last character.
+	// Erase each line before writing it: erasing after a full-width line would remove its last character.
 	_, err = io.WriteString(e.stdout, cursorHome+eraseLine+strings.Join(lines[:len(lines)-1], "\r\n"+eraseLine)+"\r\n"+eraseBelow+lines[len(lines)-1])
 	return err
 }
 
-// takeScreen switches to a screen of its own, and calls quit when the user presses q or Ctrl-C. The function that it returns undoes all.
+// enterAltScreen switches to the alternate screen and calls quit on q or Ctrl-C. Its result restores the terminal.
 func (e *env) takeScreen(quit func()) (giveBack func()) {
 	fmt.Fprint(e.stdout, enterScreen)
 	leave := func() { fmt.Fprint(e.stdout, leaveScreen) }
@@ -130,7 +129,7 @@ func (e *env) takeScreen(quit func()) (giveBack func()) {
 	if err != nil {
 		return leave // Ctrl-C still works
 	}
-	go func() { // it ends with the process, if no key ends it
+	go func() { // may stay blocked in Read until the process exits
 		defer quit()
 		const quitKeys = "qQ\x03\x04" // with Ctrl-C and Ctrl-D
 		for keys := make([]byte, 64); ; {

@@ -18,10 +18,10 @@ import (
 )
 
 const (
-	lastLines     = 5               // of a dead node's log, repeated with the report of its death
-	maxLogLine    = 64 << 10        // bytes of a node's log line; the rest goes on the next
-	statusTimeout = 2 * time.Second // for a node to say how the cluster is
-	pipeDelay     = time.Second     // for output that still is in the pipe when a node has ended
+	lastLines     = 5        // log lines quoted when a node exits
+	maxLogLine    = 64 << 10 // longer log lines are split
+	statusTimeout = 2 * time.Second
+	pipeDelay     = time.Second // time to drain a node's output after it exits
 )
 
 // child is a node that runs as a child of this process.
@@ -30,7 +30,7 @@ type child struct {
 	dir      string
 	fresh    bool // it has not joined a cluster yet, or its cluster has removed it
 	args     []string
-	env      []string // variables in addition to those of this process: the secrets, which other users must not see among args
+	env      []string // extra variables: the secrets, which would be visible in args
 	settings config.Config
 	log      *prefixLog
 
@@ -40,10 +40,10 @@ type child struct {
 	err    error
 }
 
-// addr is where this process reaches the node as a client.
+// addr returns the client address to dial.
 func (n *child) addr() string { return dialable(n.settings.ListenAddrs()[0]) }
 
-// dialable is where this machine reaches a server that listens at addr.
+// dialable replaces a wildcard host in addr with loopback.
 func dialable(addr string) string {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil || host == "" || host == "0.0.0.0" || host == "::" {
@@ -52,11 +52,8 @@ func dialable(addr string) string {
 	return net.JoinHostPort(host, port)
 }
 
-// start runs exe as the node, which joins others if there are any. deaths gets the child when it has ended.
-//
-// On Linux the node ends when this process ends, for whatever reason: the kernel sends it a signal when the *thread* that
-// started it ends. So the node is started by a goroutine that keeps a thread to itself, and stays until the node has
-// ended.
+// start runs exe as a node that joins others, and sends n on exits when it ends. Linux's parent-death signal fires when
+// the starting thread exits, so the goroutine stays locked to its thread while the node runs.
 func (n *child) start(exe string, others []*child, deaths chan<- *child) error {
 	if err := os.MkdirAll(n.dir, 0o700); err != nil {
 		return err
@@ -84,12 +81,12 @@ func (n *child) start(exe string, others []*child, deaths chan<- *child) error {
 		}
 		n.err = n.cmd.Wait()
 		n.output.flush()
-		deaths <- n // has room for every child
+		deaths <- n // buffered for all children
 	}()
 	return <-started
 }
 
-// signal sends s to the node if it runs, and says whether it does.
+// signal sends s to the node and reports whether it was running.
 func (n *child) signal(s os.Signal) bool {
 	if n.done == nil || n.cmd.Process == nil {
 		return false
@@ -102,7 +99,6 @@ func (n *child) signal(s os.Signal) bool {
 	}
 }
 
-// status asks the node how the cluster is.
 func (n *child) status(ctx context.Context) (*client.Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
@@ -114,7 +110,7 @@ func (n *child) status(ctx context.Context) (*client.Status, error) {
 	return c.Status(ctx)
 }
 
-// obituary says how an ended node ended, with its last words.
+// exitError describes how the node exited, with its last log lines.
 func (n *child) obituary() error {
 	how := "ended"
 	if n.err != nil {
@@ -126,9 +122,9 @@ func (n *child) obituary() error {
 	return fmt.Errorf("node %s %s", n.port, how)
 }
 
-// prefixLog writes whole lines of several nodes, each after its node's name.
+// prefixLog merges the output of several nodes, prefixing each line with its node's name.
 type prefixLog struct {
-	mu sync.Mutex // one line at a time; taken while a lineWriter's is held
+	mu sync.Mutex // acquired after lineWriter.mu
 	w  io.Writer
 }
 
@@ -144,11 +140,11 @@ type lineWriter struct {
 	log    *prefixLog
 
 	mu   sync.Mutex // guards what follows
-	part []byte     // a line that has not ended
+	part []byte     // incomplete last line
 	last []string
 }
 
-// Write takes any piece of output. It never fails: a node must not stop over its log.
+// Write never fails, so that logging cannot stop a node.
 func (w *lineWriter) Write(p []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -167,7 +163,7 @@ func (w *lineWriter) Write(p []byte) (int, error) {
 	}
 }
 
-// emit logs a line and keeps it. The lock is held.
+// emit logs and remembers a line. The caller must hold w.mu.
 func (w *lineWriter) emit(line string) {
 	w.log.line(w.prefix, line)
 	if len(w.last) == lastLines {
@@ -176,7 +172,7 @@ func (w *lineWriter) emit(line string) {
 	w.last = append(w.last, line)
 }
 
-// flush ends a last line without an end.
+// flush emits an unterminated last line.
 func (w *lineWriter) flush() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -186,7 +182,7 @@ func (w *lineWriter) flush() {
 	}
 }
 
-// lastWords are the last lines, on one.
+// tail returns the last lines, joined into one.
 func (w *lineWriter) lastWords() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()

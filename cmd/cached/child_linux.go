@@ -2,8 +2,8 @@ package main
 
 import "syscall"
 
-// childAttr gives a node a process group of its own, so that Ctrl-C reaches this process alone, which then stops the nodes
-// in order; and has the kernel kill it when the thread that started it ends.
+// childAttr puts a node in its own process group, so that Ctrl-C reaches only the parent, which stops the nodes
+// gracefully. The kernel kills the node if the thread that started it exits.
 func childAttr() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 }

@@ -4,6 +4,6 @@ package main
 
 import "syscall"
 
-// childAttr gives a node a process group of its own, so that Ctrl-C reaches this process alone, which then stops the nodes
-// in order. Where the system is not Linux, nothing ends the nodes of a parent that was killed.
+// childAttr puts a node in its own process group, so that Ctrl-C reaches only the parent, which stops the nodes
+// gracefully. Unlike on Linux, the nodes outlive a parent that is killed.
 func childAttr() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }

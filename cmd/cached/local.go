@@ -21,12 +21,11 @@ import (
 	"github.com/ringcache/ringcache/ring/control"
 )
 
-// Bounds and times of a local cluster.
 const (
 	maxLocalNodes = 100                    // with more nodes, the client port of one would be the bus port of another
-	localPoll     = 100 * time.Millisecond // between two looks at whether the cluster is ready
-	localPatience = 20 * time.Second       // after so long, and again each time, the log says what the start waits for
-	localStop     = 10 * time.Second       // for the nodes to end on SIGTERM, before they are killed
+	localPoll     = 100 * time.Millisecond // interval between readiness checks
+	localPatience = 20 * time.Second       // interval between "still starting" messages
+	localStop     = 10 * time.Second       // grace period between SIGTERM and SIGKILL
 )
 
 // localConfig is the command line of `cached local`.
@@ -37,9 +36,9 @@ type localConfig struct {
 
 	HTTPPort int `name:"http-port" placeholder:"PORT" help:"HTTP port of the first node, for the page and the metrics; the others follow. Default: none."`
 
-	nodeArgs []string      // what stands after --
+	nodeArgs []string      // arguments after --
 	exe      string        // the program to run as a node: this one
-	stopTime time.Duration // localStop
+	stopTime time.Duration // localStop, except in tests
 }
 
 const localDescription = `Runs a cluster of nodes on this machine, as children of this process. Flags after -- go to every node.
@@ -48,7 +47,7 @@ const localDescription = `Runs a cluster of nodes on this machine, as children o
   cached local --http-port 8000
   cached local --nodes 5 --port 7100 -- --maxmemory 100mb --maxmemory-policy allkeys-lru`
 
-// parseLocal reads the command line of `cached local`; done says that it asked for help, which is on stdout.
+// parseLocal parses the arguments of `cached local`. done is set if it printed the help.
 func parseLocal(args []string, stdout io.Writer) (cfg localConfig, done bool, err error) {
 	own := args
 	if i := slices.Index(args, "--"); i >= 0 {
@@ -84,11 +83,11 @@ type local struct {
 	log    *prefixLog
 	dir    string
 	nodes  []*child
-	deaths chan *child // each child once, when it has ended
+	deaths chan *child // receives each child when it exits
 }
 
-// runLocal runs a cluster until the context ends, or until it cannot go on, and returns the exit code. Once the cluster is
-// up, it reports a node that dies, and the others go on as they would on machines of their own.
+// runLocal runs a cluster until ctx ends or the cluster fails, and returns the exit code. After startup, a node that
+// exits is reported and the others keep running.
 func runLocal(ctx context.Context, cfg localConfig, stdout, stderr io.Writer) int {
 	l := &local{cfg: cfg, log: &prefixLog{w: stderr}, dir: cfg.Dir, deaths: make(chan *child, cfg.Nodes)}
 	if l.dir == "" {
@@ -112,7 +111,7 @@ func runLocal(ctx context.Context, cfg localConfig, stdout, stderr io.Writer) in
 	defer l.stop()
 	if err := l.start(ctx); err != nil {
 		if ctx.Err() != nil {
-			return exitDone // Ctrl-C while it started
+			return exitDone // Ctrl-C during startup
 		}
 		return fail(stderr, exitFailed, err)
 	}
@@ -123,8 +122,8 @@ func runLocal(ctx context.Context, cfg localConfig, stdout, stderr io.Writer) in
 	return exitDone
 }
 
-// prepare works out the command line and settings of each node. What a local cluster decides itself comes last on the
-// command line, so that it wins over everything else. Files are read only once, because they may be pipes.
+// prepare builds each node's arguments and settings. The per-node flags come last, so that they win. Secret files are
+// read only for the first node, because they may be pipes.
 func (l *local) prepare() error {
 	common, httpPort := l.cfg.nodeArgs, l.cfg.HTTPPort
 	for i := range l.cfg.Nodes {
@@ -165,7 +164,7 @@ func (l *local) prepare() error {
 	return l.checkHTTPPorts()
 }
 
-// checkHTTPPorts returns an error if the HTTP port of a node is another port of any node.
+// checkHTTPPorts returns an error if an HTTP port collides with a client, shard or bus port.
 func (l *local) checkHTTPPorts() error {
 	for _, n := range l.nodes {
 		if _, err := n.settings.HTTPAddrs(); err != nil {
@@ -180,19 +179,19 @@ func (l *local) checkHTTPPorts() error {
 	return nil
 }
 
-// readableAgain returns an error for a config file that can be read only once, such as a pipe, because each node reads it.
+// readableAgain rejects a config file that is a pipe or socket, because every node must read it.
 func readableAgain(path string) error {
 	if path == "" {
 		return nil
 	}
 	info, err := os.Stat(path)
-	if err == nil && info.Mode()&(os.ModeNamedPipe|os.ModeSocket) != 0 { // /dev/null is as good as a file
+	if err == nil && info.Mode()&(os.ModeNamedPipe|os.ModeSocket) != 0 { // devices such as /dev/null are fine
 		err = fmt.Errorf("--config: %s is a pipe, and each node of a local cluster reads it", path)
 	}
 	return err
 }
 
-// portsFree makes sure that nothing is started before every address is known to be free.
+// portsFree returns an error if a client, bus or HTTP address is in use.
 func (l *local) portsFree() error {
 	var taken, flags []string
 	look := func(flag string, addrs []string) {
@@ -216,8 +215,8 @@ func (l *local) portsFree() error {
 	return fmt.Errorf("in use: %s; choose others with %s, or stop what listens there", strings.Join(taken, ", "), strings.Join(flags, " and "))
 }
 
-// start starts the nodes and waits until the cluster is ready. Nodes that have state go first, all at once, as they may need
-// each other; where none has, the first node founds the cluster. Fresh nodes join once there is something to join.
+// start starts the nodes and waits until the cluster is ready. Existing members start first and together, as they need
+// a quorum. If there are none, the first node bootstraps the cluster. New nodes join afterwards.
 func (l *local) start(ctx context.Context) error {
 	if len(l.members()) == 0 {
 		l.nodes[0].fresh = false
@@ -242,8 +241,7 @@ func (l *local) start(ctx context.Context) error {
 	return l.await(ctx, func(s *client.Status) bool { return s.Settled(l.cfg.Nodes) })
 }
 
-// await asks a member for the status of the cluster until wanted returns true. If a node dies meanwhile, the wait ends
-// with an error, unless that node can join again.
+// await polls the cluster status until wanted returns true. It fails if a node exits and cannot rejoin.
 func (l *local) await(ctx context.Context, wanted func(*client.Status) bool) error {
 	tick := time.NewTicker(localPoll)
 	defer tick.Stop()
@@ -268,7 +266,7 @@ func (l *local) await(ctx context.Context, wanted func(*client.Status) bool) err
 	}
 }
 
-// progress is what a start waits for, in a line.
+// progress summarizes the startup state in one line.
 func progress(s *client.Status, err error) string {
 	if err != nil {
 		return err.Error()
@@ -278,7 +276,7 @@ func progress(s *client.Status, err error) string {
 		s.Alive(), c.Assigned, c.Unserved, c.UnderReplicated, c.Migrating)
 }
 
-// watch waits for the end: nil when the context ended, an error when no node is left.
+// watch returns nil when ctx ends, or an error when all nodes have exited.
 func (l *local) watch(ctx context.Context) error {
 	for left := len(l.nodes); left > 0; {
 		select {
@@ -286,7 +284,7 @@ func (l *local) watch(ctx context.Context) error {
 			return nil
 		case dead := <-l.deaths:
 			left--
-			if ctx.Err() == nil { // otherwise the same Ctrl-C has ended both, as it should
+			if ctx.Err() == nil { // exits are expected during shutdown
 				l.log.line("local", dead.obituary().Error())
 			}
 		}
@@ -297,7 +295,7 @@ func (l *local) watch(ctx context.Context) error {
 	return errors.New("no node is left")
 }
 
-// stop ends all nodes that run: SIGTERM to all, then a wait that they share, then SIGKILL.
+// stop sends SIGTERM to all running nodes, and SIGKILL to those left after stopTime.
 func (l *local) stop() {
 	started := slices.DeleteFunc(slices.Clone(l.nodes), func(n *child) bool { return n.done == nil })
 	for _, n := range started {
@@ -316,7 +314,7 @@ func (l *local) stop() {
 	}
 }
 
-// welcome is what to type next.
+// welcome returns the "ready" message with example commands.
 func (l *local) welcome() string {
 	first, last := l.nodes[0], l.nodes[len(l.nodes)-1]
 	keep := "kept in " + l.dir

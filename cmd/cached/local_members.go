@@ -8,15 +8,13 @@ import (
 	"github.com/ringcache/ringcache/ring/control"
 )
 
-// Which nodes of a local cluster belong to it, by their directories.
-
-// members are the nodes that belong to the cluster already, or will found it.
+// members returns the nodes that already belong to the cluster, or will bootstrap it.
 func (l *local) members() []*child {
 	return slices.DeleteFunc(slices.Clone(l.nodes), func(n *child) bool { return n.fresh })
 }
 
-// rejoin lets a node join again if it ended during the start because the cluster had removed it. That happens if the node
-// was stopped before it heard of its removal. If it ended for another reason, the start fails.
+// rejoin restarts, as a new member, a node that exited during startup because it had been removed while stopped. Any
+// other exit is an error.
 func (l *local) rejoin(dead *child) error {
 	if cluster, err := control.ClusterOf(dead.dir); dead.fresh || cluster != "" || err != nil || len(l.members()) == 1 {
 		return dead.obituary()
@@ -26,10 +24,9 @@ func (l *local) rejoin(dead *child) error {
 	return dead.start(l.cfg.exe, l.members(), l.deaths)
 }
 
-// hint says what may be wrong if a start takes long: the nodes may belong to several clusters, or too few of them are
-// there.
+// hint suggests why startup is slow: the directories belong to different clusters, or some members were not started.
 func (l *local) hint() (text string) {
-	dirs, _ := filepath.Glob(filepath.Join(l.dir, "node-*")) // where the name of the directory is no pattern there is no hint
+	dirs, _ := filepath.Glob(filepath.Join(l.dir, "node-*")) // a malformed pattern only means no hint
 	ours, _ := control.ClusterOf(l.members()[0].dir)
 	for _, dir := range dirs {
 		cluster, err := control.ClusterOf(dir)

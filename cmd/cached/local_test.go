@@ -25,9 +25,9 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// fakeNode in the environment makes this test binary a node: it knows CLUSTER STATUS, and counts the nodes that join it.
-// Its value says how the node behaves: "good", "die" (the second ends at once), "deaf" (SIGTERM is not heard), "removed" (who is of a cluster of that name hears
-// that it was removed, and ends).
+// fakeNode is a variable that makes the test binary a stub node, which serves CLUSTER STATUS and counts joins. Its
+// value selects the behavior: "good", "die" (joining nodes exit), "deaf" (ignores SIGTERM), or "removed" (a member of
+// the cluster named "removed" records its removal and exits).
 const fakeNode = "RINGCACHE_TEST_FAKE_NODE"
 
 func TestMain(m *testing.M) {
@@ -128,14 +128,12 @@ type output struct {
 	buf bytes.Buffer
 }
 
-// Write appends p.
 func (o *output) Write(p []byte) (int, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.buf.Write(p)
 }
 
-// String is what was written so far.
 func (o *output) String() string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -191,7 +189,7 @@ func startLocal(t *testing.T, how string, port int, args ...string) *cluster {
 	return c
 }
 
-// ends waits for the end.
+// ends waits for the cluster to exit with code want.
 func (c *cluster) ends(t *testing.T, want int) {
 	t.Helper()
 	select {
@@ -247,7 +245,7 @@ func TestLocalKeepsState(t *testing.T) {
 	c.ends(t, exitDone)
 }
 
-// TestLocalEndedAtStart: a node that was ended before it had a cluster, or was removed from it, joins the others; it founds no cluster of its own.
+// A node that never joined, or was removed, joins the others instead of bootstrapping its own cluster.
 func TestLocalEndedAtStart(t *testing.T) {
 	dir, port := t.TempDir(), testenv.FreePorts(t, 3)
 	for i, file := range []string{"cluster.json", "node.json", "cluster.json"} {
@@ -269,7 +267,7 @@ func TestLocalEndedAtStart(t *testing.T) {
 	c.ends(t, exitDone)
 }
 
-// TestLocalRemovedUnheard: a node that was ended before it heard that it was removed hears of it in the next start, and joins anew; also where it is the first.
+// A node that was removed while stopped finds out at the next start and rejoins, even if it is the first node.
 func TestLocalRemovedUnheard(t *testing.T) {
 	dir, port := t.TempDir(), testenv.FreePorts(t, 3)
 	for i, cluster := range []string{"removed", "x", "x"} {

@@ -11,22 +11,22 @@ import (
 )
 
 const (
-	// crashFile is the file in the data directory to which Go writes a panic or a fatal error. It is empty while the node runs.
+	// crashFile, in the data directory, receives Go's crash output. It is empty while the node runs.
 	crashFile = "crash.txt"
-	// lastCrashFile is where the next start puts that report.
+	// lastCrashFile is the name that the next start gives to a non-empty crashFile.
 	lastCrashFile = "last-crash.txt"
 	crashPerm     = 0o600
-	crashRead     = 16 << 10 // bytes of a report that are looked at
-	crashFrames   = 8        // functions that the log names
+	crashRead     = 16 << 10 // bytes of a report to parse
+	crashFrames   = 8        // stack frames to log
 )
 
-// noteCrashes logs the crash of the process before this one, if it had one, and has a crash of this process noted for the next. A process
-// that crashes can't tell other nodes any more. The caller has locked the directory.
+// setUpCrashReports logs the previous process's crash, which that process could not report to other nodes, and directs
+// this process's crash output to crashFile. The caller must have locked dir.
 func noteCrashes(log *slog.Logger, dir string) {
 	path := filepath.Join(dir, crashFile)
 	if report, at := readCrash(path); report != "" {
 		last := filepath.Join(dir, lastCrashFile)
-		_ = os.Rename(path, last) // the line has the most important part
+		_ = os.Rename(path, last) // best effort: the log line has the essentials
 		reason, where := summarizeCrash(report)
 		log.Error("the process before this one has crashed", "at", at.Format(time.RFC3339), "reason", reason, "in", where, "report", last)
 	}
@@ -40,7 +40,7 @@ func noteCrashes(log *slog.Logger, dir string) {
 	}
 }
 
-// readCrash returns the beginning of a report and its time, or nothing.
+// readCrash returns the start of the report at path and its time, or "" if there is none.
 func readCrash(path string) (report string, at time.Time) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -54,7 +54,7 @@ func readCrash(path string) (report string, at time.Time) {
 	return string(text), at
 }
 
-// summarizeCrash finds the first line of a report, and the innermost functions of the goroutine that has crashed, without Go's own.
+// summarizeCrash returns a report's first line, and the innermost non-runtime frames of the crashed goroutine.
 func summarizeCrash(report string) (reason, where string) {
 	reason, rest, _ := strings.Cut(strings.TrimSpace(report), "\n")
 	_, stack, _ := strings.Cut("\n"+rest, "\ngoroutine ")

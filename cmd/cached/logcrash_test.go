@@ -27,7 +27,7 @@ goroutine 1 [select]:
 main.other()
 `
 
-// TestCrashIsToldOnce: the next start logs the report and keeps it, and the start after that says nothing.
+// The first start after a crash logs and keeps the report. The second logs nothing.
 func TestCrashIsToldOnce(t *testing.T) {
 	defer debug.SetCrashOutput(nil, debug.CrashOptions{})
 	dir := t.TempDir()

@@ -55,7 +55,7 @@ func main() {
 // isLocal reports whether the arguments ask for a cluster on this machine.
 func isLocal(args []string) bool { return len(args) > 0 && args[0] == "local" }
 
-// run is the whole program. It returns the exit code.
+// run runs the program and returns the exit code.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	if isLocal(args) {
 		cfg, done, err := parseLocal(args[1:], stdout)
@@ -90,7 +90,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	}
 	defer profiled()
 	if err := runNode(ctx, &cfg, log, out == stderr); err != nil {
-		log.flush(logPatience) // the reason is to be the last line
+		log.flush(logPatience) // so that the error is the last line
 		return fail(stderr, exitFailed, err)
 	}
 	return exitDone

@@ -10,7 +10,7 @@ import (
 	"github.com/ringcache/ringcache/internal/config"
 )
 
-// TestProcessorLimit: the limit of a container is found wherever the system says it, and the node's loops go by it.
+// CPU limits are found in cgroup v1 and v2, and determine the number of event loops.
 func TestProcessorLimit(t *testing.T) {
 	const own = "proc/self/cgroup"
 	for name, c := range map[string]struct {

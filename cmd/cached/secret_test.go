@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// TestLocalHidesSecrets: the nodes of a local cluster get secrets in the environment, which other users of the machine do not see.
+// TestLocalHidesSecrets: the nodes of a local cluster get secrets in the environment, which other users of the machine
+// do not see.
 func TestLocalHidesSecrets(t *testing.T) {
 	l := &local{cfg: localConfig{Nodes: 2, Port: 7000, nodeArgs: []string{"--requirepass", "hunter2", "--zone", "a", "--cluster-secret=hunter3"}}, dir: t.TempDir()}
 	if err := l.prepare(); err != nil {
@@ -28,8 +29,7 @@ func TestLocalHidesSecrets(t *testing.T) {
 	}
 }
 
-// TestLocalReadsPipesOnce: a secret may come from a pipe, as in --requirepass-file <(...), which only one can read; all nodes get it. A config file is read by each, so it
-// cannot be one.
+// A secret from a pipe, as in --requirepass-file <(...), reaches all nodes. A piped config file is rejected.
 func TestLocalReadsPipesOnce(t *testing.T) {
 	pipe := func(text string) string {
 		r, w, err := os.Pipe()

@@ -15,17 +15,14 @@ import (
 	"github.com/ringcache/ringcache/internal/config"
 )
 
-// What redis.conf says about the process and those who look after it: its log, its process id, and its supervisor.
-
 // Permissions of new files, before the umask.
 const (
 	logPerm = 0o644
 	pidPerm = 0o644
-	dirPerm = 0o700 // of the data directory
+	dirPerm = 0o700 // data directory
 )
 
-// logFile is the file of --logfile. Each line opens it anew, so that it may be moved away at any time, as logrotate does.
-// Lines that can't be written there go to other.
+// logFile reopens --logfile for every write, so that logrotate can move it. Failed writes go to fallback.
 type logFile struct {
 	path  string
 	other io.Writer
@@ -46,7 +43,7 @@ func (f *logFile) Write(line []byte) (int, error) {
 	return n, nil
 }
 
-// logTo is where the log goes: to the file of --logfile, or to stderr. Somebody who looks at stderr learns of the file.
+// logTo returns the log's destination: --logfile, whose path it announces on stderr, or else stderr.
 func logTo(cfg *config.Config, stderr io.Writer) (io.Writer, error) {
 	if cfg.LogFile == "" {
 		return stderr, nil
@@ -70,8 +67,8 @@ func logTo(cfg *config.Config, stderr io.Writer) (io.Writer, error) {
 	return f, nil
 }
 
-// writePID writes the file of --pidfile, if there is one, and returns what removes it. Another process may have its id there
-// by then, and its file stays. As in Redis, a node runs without the file if it can't be written.
+// writePID writes --pidfile, if set. As in Redis, failure is not fatal. remove deletes the file unless another process
+// has overwritten it.
 func writePID(cfg *config.Config, log *slog.Logger) (remove func()) {
 	if cfg.PidFile == "" {
 		return func() {}
@@ -79,17 +76,17 @@ func writePID(cfg *config.Config, log *slog.Logger) (remove func()) {
 	path := cfg.Path(cfg.PidFile)
 	own := strconv.Itoa(os.Getpid()) + "\n"
 	if err := os.WriteFile(path, []byte(own), pidPerm); err != nil {
-		log.Warn("no file with the process id", "err", err)
+		log.Warn("cannot write the pid file", "err", err)
 		return func() {}
 	}
 	return func() {
 		if text, err := os.ReadFile(path); err == nil && string(text) == own {
-			_ = os.Remove(path) // the node has ended in order, whatever becomes of the file
+			_ = os.Remove(path) // best effort
 		}
 	}
 }
 
-// supervise tells systemd that the node is ready, and that it stops when ctx ends. done waits for that second word, which a node that stops quickly would leave unsaid.
+// supervise sends systemd READY now and STOPPING when ctx ends. done ensures that a quick exit still sends STOPPING.
 func supervise(ctx context.Context, cfg *config.Config, log *slog.Logger) (done func()) {
 	tellSupervisor(cfg, log, daemon.SdNotifyReady)
 	tellStop := sync.OnceFunc(func() { tellSupervisor(cfg, log, daemon.SdNotifyStopping) })
@@ -101,12 +98,12 @@ func supervise(ctx context.Context, cfg *config.Config, log *slog.Logger) (done 
 	}
 }
 
-// tellSupervisor tells systemd about the state of this node, if the settings say so.
+// notifySupervisor sends state to systemd, if --supervised asks for it.
 func tellSupervisor(cfg *config.Config, log *slog.Logger, state string) {
 	switch cfg.Supervised {
 	case "systemd", "auto":
 		if told, err := daemon.SdNotify(false, state); err != nil {
-			log.Warn("systemd can't be told about the state of this node", "err", err)
+			log.Warn("cannot notify systemd", "err", err)
 		} else if !told && cfg.Supervised == "systemd" && state == daemon.SdNotifyReady {
 			log.Warn("systemd does not ask for the state of this node: supervised systemd is for services of Type=notify")
 		}
@@ -117,7 +114,7 @@ func tellSupervisor(cfg *config.Config, log *slog.Logger, state string) {
 	}
 }
 
-// newLogger writes in the form that the settings ask for, at logLevel.
+// newLogger returns a logger in the configured format that follows logLevel.
 func newLogger(cfg config.Config, w io.Writer) *slog.Logger {
 	o := &slog.HandlerOptions{Level: &logLevel}
 	if cfg.LogFormat == "json" {

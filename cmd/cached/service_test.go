@@ -15,13 +15,13 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// realNode in the environment makes this test binary the program itself.
+// realNode is a variable that makes the test binary run main.
 const realNode = "RINGCACHE_TEST_REAL_NODE"
 
 // startTime bounds how long a node may take on a busy machine until it accepts clients.
 const startTime = 2 * time.Minute
 
-// supervisor listens as systemd does, for what a node says of itself.
+// supervisor fakes systemd's notification socket.
 func supervisor(t *testing.T, dir string) (variable string, next func() string) {
 	t.Helper()
 	path := filepath.Join(dir, "notify")
@@ -41,14 +41,14 @@ func supervisor(t *testing.T, dir string) (variable string, next func() string) 
 	}
 }
 
-// TestDebianConf starts a node with the redis.conf of Debian's package, as it is. Only where things are is another place.
+// TestDebianConf starts a node with Debian's unmodified redis.conf, overriding its port, paths and supervision.
 func TestDebianConf(t *testing.T) {
 	redis := testenv.Tool(t, "redis-server")
 	conf := filepath.Join(filepath.Dir(redis), "..", "..", "etc", "redis", "redis.conf")
 	if _, err := os.ReadFile(conf); err != nil {
 		testenv.Missing(t, "a readable redis.conf of Debian's redis-server")
 	}
-	dir, err := os.MkdirTemp("", "cached-conf-") // the path of a socket is short
+	dir, err := os.MkdirTemp("", "cached-conf-") // socket paths must be short
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -111,7 +111,7 @@ func TestDebianConf(t *testing.T) {
 	}
 }
 
-// TestLogFile: logrotate moves the file away, and a new one is begun. If there can be none, nothing is lost.
+// The log file is recreated after rotation. If that fails, lines go to the fallback.
 func TestLogFile(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "logs")
 	if err := os.Mkdir(dir, 0o700); err != nil {

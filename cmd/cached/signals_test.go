@@ -18,8 +18,7 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// TestNodeOutlives starts a node, and then does to it what must not end it: who reads its log ends, a signal asks for a new
-// log, and somebody starts it a second time.
+// A node survives a closed log pipe, SIGHUP, and an attempt to start it a second time.
 func TestNodeOutlives(t *testing.T) {
 	dir := t.TempDir()
 	port := strconv.Itoa(testenv.FreePort(t))
@@ -54,7 +53,7 @@ func TestNodeOutlives(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	if _, err := c.Do(t.Context(), "CONFIG", "SET", "hz", "20"); err != nil { // which writes a line of the log
+	if _, err := c.Do(t.Context(), "CONFIG", "SET", "hz", "20"); err != nil { // makes the node log a line
 		t.Fatalf("after the reader of the log has ended: %v", err)
 	}
 	if err := node.Process.Signal(syscall.SIGHUP); err != nil {
@@ -82,10 +81,10 @@ func TestNodeOutlives(t *testing.T) {
 	}
 }
 
-// TestLocalEndsWithItsTerminal: all nodes of a local cluster end in order when its terminal closes, and no data are left.
+// On SIGHUP, a local cluster shuts down gracefully and removes its temporary data.
 func TestLocalEndsWithItsTerminal(t *testing.T) {
 	heard := make(chan os.Signal, 1)
-	signal.Notify(heard, syscall.SIGHUP) // or the cluster would ignore it where these tests run under nohup
+	signal.Notify(heard, syscall.SIGHUP) // or, under nohup, the child would inherit SIGHUP as ignored
 	defer signal.Stop(heard)
 	temp := t.TempDir()
 	cmd := testenv.Command(os.Args[0], "local", "--nodes", "1", "--port", strconv.Itoa(testenv.FreePorts(t, 1)))

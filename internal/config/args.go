@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// joinArgs writes every setting of a command line as one argument, --NAME=VALUE. So a value may begin with -, as it may in
-// the environment and in a file. A setting stands there once, under its newest name: see combine. Whatever is no setting
-// stays as it is, but a config file at the start, as redis-server takes it.
+// joinArgs normalizes each setting in args to a single --NAME=VALUE under its canonical name, so that values may start
+// with "-". Repeats are merged by combine. As in redis-server, a leading *.conf names the config file. Other arguments
+// are left unchanged.
 func joinArgs(args []string) (out []string) {
 	if len(args) > 0 && strings.HasSuffix(args[0], ".conf") && args[0][0] != '-' {
 		args = slices.Concat([]string{"--config", args[0]}, args[1:])
@@ -33,8 +33,7 @@ func joinArgs(args []string) (out []string) {
 	return append(out, args...)
 }
 
-// option reads the setting at the start of args, and returns how many arguments it takes. s is nil if there is none, or if
-// it lacks its value.
+// parseOption parses the setting at the start of args. s is nil if args[0] is not a setting or lacks a value.
 func option(args []string) (s *setting, value string, taken int) {
 	name, value, joined := strings.Cut(args[0], "=")
 	s = flagSetting(name)
@@ -51,7 +50,7 @@ func option(args []string) (s *setting, value string, taken int) {
 	return s, strings.Join(args[1:taken], " "), taken
 }
 
-// flagSetting is the setting that a flag stands for, such as --port, or nil.
+// flagSetting returns the setting for a flag such as --port, or nil.
 func flagSetting(flag string) *setting {
 	name, ok := strings.CutPrefix(flag, "--")
 	if !ok {
@@ -60,8 +59,7 @@ func flagSetting(flag string) *setting {
 	return byName()[name]
 }
 
-// hasValue reports whether a value follows the flag at the start of args. It is none if it is the flag of another setting:
-// somebody has forgotten the value.
+// hasValue reports whether the flag args[0] is followed by a value, as opposed to another setting's flag.
 func hasValue(args []string) bool {
 	if len(args) < 2 || args[1] == "--" {
 		return false
@@ -70,8 +68,8 @@ func hasValue(args []string) bool {
 	return flagSetting(next) == nil
 }
 
-// combine is the value of a setting that is given twice. The last one counts, as in Redis. What is a list goes on.
-// The addresses of bind only go on where they are flags: in a redis.conf, the last line replaces them.
+// combine merges two values of a repeated setting. As in Redis, the last wins, but lists accumulate. bind accumulates
+// only as a flag: in a redis.conf, its last line wins.
 func (s *setting) combine(had, value string, flags bool) string {
 	switch s.name {
 	case "client-output-buffer-limit", "join":

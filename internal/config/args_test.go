@@ -31,8 +31,7 @@ func TestJoinArgs(t *testing.T) {
 	}
 }
 
-// TestSameEverywhere: a value means the same on the command line, in the environment and in a file, also if it begins with -
-// or if it is a list.
+// A value means the same as a flag, a variable and a file line, even if it starts with "-" or is a list.
 func TestSameEverywhere(t *testing.T) {
 	testenv.SkipUnderRace(t, "it takes many seconds there")
 	dir := t.TempDir()
@@ -73,7 +72,7 @@ func TestSameEverywhere(t *testing.T) {
 	}
 }
 
-// TestVariables: a misspelt variable is told, and those that others set are left alone.
+// Misspelled variables cause a warning, and those of Kubernetes and cachectl do not.
 func TestVariables(t *testing.T) {
 	for name, value := range map[string]string{
 		"RINGCACHE_MAXMEMROY": "1gb", "RINGCACHE_MAXCLIENT": "5", "RINGCACHE_QQQQ": "1", "RINGCACHE_ADDR": "127.0.0.1:7000",
@@ -116,8 +115,9 @@ func TestNearest(t *testing.T) {
 
 func TestBind(t *testing.T) {
 	for args, want := range map[string]string{
-		"--bind 127.0.0.1 -127.0.0.2":                     "127.0.0.1 127.0.0.2",
-		"--bind 127.0.0.1 -192.0.2.1 --protected-mode no": "127.0.0.1", // an address for documentation: no machine has it
+		"--bind 127.0.0.1 -127.0.0.2": "127.0.0.1 127.0.0.2",
+		// an address for documentation: no machine has it
+		"--bind 127.0.0.1 -192.0.2.1 --protected-mode no": "127.0.0.1",
 		"--bind * -::* --protected-mode no":               "*",
 		"--bind -::* --protected-mode no":                 "::",
 		"--bind 0.0.0.0 :: --protected-mode no":           "0.0.0.0",

@@ -6,14 +6,13 @@ import (
 	"strings"
 )
 
-// optional stands before an address of bind that the machine need not have, as in -::1.
+// optionalPrefix marks a bind address that the machine need not have, as in -::1.
 const optional = "-"
 
 // allIPv6 is how Redis writes all IPv6 addresses.
 const allIPv6 = "::*"
 
-// settleBind leaves out the optional addresses that the machine does not have. It also leaves out a second address that
-// stands for all: the first one covers both IPv4 and IPv6.
+// resolveBind drops unavailable optional addresses, and all wildcards but the first, which covers IPv4 and IPv6.
 func (c *Config) settleBind() {
 	var hosts Addrs
 	all := false
@@ -35,7 +34,6 @@ func (c *Config) settleBind() {
 	c.Bind = hosts
 }
 
-// available reports whether somebody can listen at an address of this machine.
 func available(host string) bool {
 	if isWildcard(host) {
 		return true

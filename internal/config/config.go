@@ -1,33 +1,31 @@
-// Package config is the one definition of a node's settings. A setting is a field of Config: its tags give the flag, the
-// environment variable (RINGCACHE_ and the name), the line of the config file, what CONFIG GET shows, what CONFIG SET
-// accepts, the help, and docs/settings.md. There is no second list of names anywhere.
+// Package config defines a node's settings. Each is a field of Config, whose tags determine its flag, environment
+// variable (RINGCACHE_NAME), config file line, CONFIG GET and CONFIG SET behavior, help, and entry in docs/settings.md.
+// There must be no second list of names.
 //
-// Beside the tags that kong reads (name, help, group, default, enum, placeholder) a field may carry:
+// In addition to kong's tags (name, help, group, default, enum, placeholder), a field may have:
 //
-//	conf:"immutable"   CONFIG SET refuses it: it takes effect at start only
-//	conf:"secret"      CONFIG GET, logs and error messages show that it is set, never what it is
-//	conf:"clamp"       a number outside its range is moved to the nearest bound, as Redis does for hz
-//	conf:"start"       CONFIG SET takes no other value than the present one: Redis changes it at run time, a node does not
-//	conf:"fixed"       any valid value is accepted, and the setting keeps its default
-//	conf:"flagonly"    has no meaning in a config file
-//	conf:"shared"      has one value in the whole cluster: see shared.go
-//	conf:"clusterwide" CONFIG SET at the client port changes it on all nodes: see shared.go
-//	conf:"words"       the words of the value may be arguments of their own on the command line, as in Redis
-//	range:"1 100"      smallest and largest value, in the units of CONFIG GET; sizes may have suffixes
-//	only:"no"          the one value that is accepted, and only-why says why
-//	older:"name"       another name, which is known wherever the name is
-//	shape:"regexp"     what a text must match
-//	instead:"name"     the setting to use, where this one has no effect
-//	tell:"text"        what the log says if this one has no effect and is not the default
-//	unit:"s"           a duration shown as whole seconds; a bare number is seconds
+//	conf:"immutable"   applies at startup only; CONFIG SET rejects it
+//	conf:"secret"      masked in CONFIG GET, logs and errors
+//	conf:"clamp"       out-of-range numbers are clamped, as Redis does for hz
+//	conf:"start"       mutable in Redis but not here: CONFIG SET accepts only the current value
+//	conf:"fixed"       accepts any valid value, but keeps its default
+//	conf:"flagonly"    not allowed in a config file
+//	conf:"shared"      has a single value in the cluster; see IsShared
+//	conf:"clusterwide" CONFIG SET on the client port changes all nodes; see ClusterWideName
+//	conf:"words"       the value may span several command line arguments, as in Redis
+//	range:"1 100"      inclusive bounds, in the units of CONFIG GET; sizes may have suffixes
+//	only:"no"          the only accepted value; only-why gives the reason
+//	older:"name"       an alias, accepted wherever the name is
+//	shape:"regexp"     a pattern that the value must match
+//	instead:"name"     for a setting without effect: the one to use
+//	tell:"text"        for a setting without effect: the warning logged for a non-default value
+//	unit:"s"           a duration shown in whole seconds; a bare number means seconds
 //
-// Precedence: flag, environment, file, default.
+// Precedence is flag, environment, file, default. All sources share one parser, so they accept the same values and give
+// the same errors. A running node reads immutable snapshots, which CONFIG SET replaces atomically.
 //
-// One function reads a setting for all of these places, so they accept the same values and refuse others with the same words. What is shown is always accepted.
-// A running node reads a snapshot that never changes: CONFIG SET publishes a new one, with all of its changes or none.
-//
-// Secrets are shown nowhere, because the replies of CONFIG GET end up in tickets and on screens. CONFIG SET takes the mask that is shown for the secret that there
-// is, so that a tool which writes back what it has read changes nothing.
+// Secrets are never shown, because CONFIG GET output ends up in tickets. Every value that CONFIG GET shows parses back,
+// and writing back a secret's mask leaves the secret unchanged.
 package config
 
 import (
@@ -45,15 +43,15 @@ import (
 // BusPortOffset is what a node adds to its client port to get the port of its bus, TCP and UDP.
 const BusPortOffset = 10000
 
-// AcksPrimary is the value of Acks by which replies do not wait for replicas.
+// AcksPrimary is the value of Acks that selects asynchronous replication.
 const AcksPrimary = "primary"
 
-// ClientModeStandalone is the value of ClientMode with which the client port answers as a single server.
+// ClientModeStandalone is the ClientMode in which the client port poses as a single server.
 const ClientModeStandalone = "standalone"
 
-// Config holds every setting of a node. A Config that others can see is never changed: Store publishes a new one.
+// Config holds every setting of a node. Once shared it is immutable: Store publishes a new one for each change.
 type Config struct {
-	Notes []Note `kong:"-"` // about how the settings were given, for the log
+	Notes []Note `kong:"-"` // messages from parsing, to be logged
 
 	Port           int    `name:"port" group:"net" default:"7000" range:"0 55535" conf:"start" help:"Client port. The bus between nodes uses this port + 10000, TCP and UDP. 0: a single node that serves --unixsocket only."`
 	Bind           Addrs  `name:"bind" group:"net" default:"127.0.0.1" conf:"start,words" placeholder:"ADDR,..." help:"Addresses to serve clients at; * is all of them. The bus between nodes uses the first."`
@@ -65,7 +63,7 @@ type Config struct {
 	ClientMode     string `name:"client-mode" group:"net" default:"cluster" enum:"cluster,standalone" conf:"immutable" help:"What the client port says it is: a cluster node, or with standalone a single server with the totals of all nodes. The shard port is a cluster node in both modes. Give all nodes the same mode."`
 	HTTPPort       int    `name:"http-port" group:"net" default:"0" range:"0 65535" conf:"immutable" help:"Port for HTTP: a page about the whole cluster, /metrics, /healthz and /readyz; 0: none."`
 	HTTPBind       Addrs  `name:"http-bind" group:"net" default:"" conf:"immutable,words" placeholder:"ADDR,..." help:"Addresses to serve HTTP at; * is all of them. Default: those of --bind."`
-	HTTPHosts      string `name:"http-hosts" group:"net" default:"" conf:"immutable" placeholder:"NAME,..." help:"Host names by which browsers may open the page, beside localhost and IP addresses."`
+	HTTPHosts      string `name:"http-hosts" group:"net" default:"" conf:"immutable" placeholder:"NAME,..." help:"Host names by which browsers may open the page, in addition to localhost and IP addresses."`
 
 	Dir           string   `name:"dir" group:"cluster" default:"" conf:"start" placeholder:"DIR" help:"Data directory: the node's id and the cluster's map. Default: ringcache-PORT."`
 	Join          Addrs    `name:"join" group:"cluster" default:"" conf:"immutable" placeholder:"HOST:PORT,..." help:"Join the cluster of any of these nodes (client addresses). Without it a fresh node starts a cluster of its own."`
@@ -163,10 +161,10 @@ var defaults = sync.OnceValue(func() *Config {
 	return c
 })
 
-// Default is the configuration of a node without any settings. Its Dir is empty: see DataDir.
+// Default returns the default configuration. Its Dir is empty; see DataDir.
 func Default() Config { return *defaults() }
 
-// DataDir is the node's data directory: Dir, or ringcache-PORT in the working directory.
+// DataDir returns Dir or, if that is empty, ringcache-PORT.
 func (c *Config) DataDir() string {
 	if c.Dir != "" {
 		return filepath.Clean(c.Dir)
@@ -174,7 +172,7 @@ func (c *Config) DataDir() string {
 	return "ringcache-" + strconv.Itoa(c.Port)
 }
 
-// Path is where a file is that a setting names. A relative name begins at Dir, as in Redis, which works in that directory.
+// Path resolves a file name from a setting. As in Redis, relative names are relative to Dir.
 func (c *Config) Path(name string) string {
 	if filepath.IsAbs(name) {
 		return name
@@ -182,7 +180,7 @@ func (c *Config) Path(name string) string {
 	return filepath.Join(c.Dir, name)
 }
 
-// ListenAddrs are the host:port addresses at which clients are served, one for each of Bind; none with port 0.
+// ListenAddrs returns the client host:port for each Bind address, or nil if Port is 0.
 func (c *Config) ListenAddrs() []string {
 	if c.Port == 0 {
 		return nil
@@ -190,7 +188,7 @@ func (c *Config) ListenAddrs() []string {
 	return c.addrs(c.Port)
 }
 
-// BusAddrs are the host:port addresses of the node's bus, one for each of Bind.
+// BusAddrs returns the bus host:port for each Bind address.
 func (c *Config) BusAddrs() []string { return c.addrs(cmp.Or(c.Port, c.AnnouncePort) + BusPortOffset) }
 
 func (c *Config) addrs(port int) []string {
@@ -204,9 +202,8 @@ func (c *Config) addrs(port int) []string {
 	return out
 }
 
-// Advertised is the client address (host:port) that the node tells others: cluster-announce-ip and -port where they are
-// set; else the first address of Bind that is one; else, where Bind is all addresses, the first address of this machine
-// that other machines may know, private networks before public, IPv4 before IPv6. interfaces is net.InterfaceAddrs.
+// Advertised returns the client host:port to announce. The host is cluster-announce-ip, else the first non-wildcard
+// Bind address, else the best address from interfaces, which is normally net.InterfaceAddrs.
 func (c *Config) Advertised(interfaces func() ([]net.Addr, error)) (string, error) {
 	port := c.Port
 	if c.AnnouncePort != 0 {
@@ -230,7 +227,7 @@ func (c *Config) Advertised(interfaces func() ([]net.Addr, error)) (string, erro
 	return net.JoinHostPort(host, strconv.Itoa(port)), nil
 }
 
-// bestAddr picks from a machine's addresses the one that others most likely reach, or "".
+// bestAddr returns the address most likely to be reachable, or "". It prefers IPv4, then private networks.
 func bestAddr(addrs []net.Addr) string {
 	best, bestRank := "", 0
 	for _, a := range addrs {
@@ -271,8 +268,8 @@ func isLoopback(host string) bool {
 	return err == nil && ip.Unmap().IsLoopback()
 }
 
-// Check checks what concerns several settings. The error is one line that says what to change. If other machines can
-// reach a node, it must have a cluster secret, or be told that it needs none. (Kong would call a method Validate too early.)
+// Check validates combinations of settings, such as protected mode, and returns a one-line error that says what to
+// change. It is not named Validate because kong would then call it too early.
 func (c *Config) Check() error {
 	if len(c.Bind) == 0 {
 		return fmt.Errorf("--bind needs at least one address")
@@ -307,7 +304,7 @@ func (c *Config) Check() error {
 	return nil
 }
 
-// SlogLevel is the level of log/slog that LogLevel stands for.
+// SlogLevel converts LogLevel to a slog.Level.
 func (c *Config) SlogLevel() slog.Level {
 	switch c.LogLevel {
 	case "debug":
@@ -322,7 +319,7 @@ func (c *Config) SlogLevel() slog.Level {
 	return slog.LevelInfo
 }
 
-// LogValue is the settings that differ from their defaults, for one line of the log; passwords and secrets are masked.
+// LogValue returns the non-default settings, with secrets masked.
 func (c Config) LogValue() slog.Value {
 	var attrs []slog.Attr
 	for _, s := range settings() {

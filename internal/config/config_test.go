@@ -137,7 +137,7 @@ func TestHelp(t *testing.T) {
 	}
 }
 
-// TestEverySetting makes sure that whatever is shown is accepted, so that a node's settings can be written down and read.
+// Every setting's formatted value parses back to itself.
 func TestEverySetting(t *testing.T) {
 	c := parse(t, "--maxmemory", "64mb", "--bind", "127.0.0.1,::1", "--timeout", "1m", "--hold", "90s", "--unixsocketperm", "700")
 	for _, s := range settings() {

@@ -99,7 +99,7 @@ func GenerateDocs(w io.Writer) error {
 			name += " (see " + code(s.instead) + ")"
 		}
 		row = append(row, name)
-		if settings()[i+1].idle != s.idle { // settings that have an effect follow the last of these
+		if settings()[i+1].idle != s.idle { // i+1 is in range, because the last settings have an effect
 			fmt.Fprintf(b, "| %s | %s |\n", s.idle, strings.Join(row, ", "))
 			row = nil
 		}
@@ -130,7 +130,7 @@ func writeDocsRow(b *bufio.Writer, s *setting, f *reflect.StructField) {
 	fmt.Fprintf(b, "| `%s` | %s | %s | %s | %s |\n", s.name, code(deflt), cell(s.values(f)), changes, cell(meaning))
 }
 
-// values says in words which values a setting takes.
+// values describes the values that the setting accepts.
 func (s *setting) values(f *reflect.StructField) string {
 	lo, hi, ranged := strings.Cut(f.Tag.Get("range"), " ")
 	switch {
@@ -150,7 +150,7 @@ func (s *setting) values(f *reflect.StructField) string {
 	return code(f.Tag.Get("placeholder"))
 }
 
-// code is a list of words as a page shows what is typed.
+// code formats words as a list of Markdown code spans.
 func code(words ...string) string {
 	if len(words) == 1 && words[0] == "" {
 		return ""
@@ -158,7 +158,7 @@ func code(words ...string) string {
 	return "`" + strings.Join(words, "`, `") + "`"
 }
 
-// sentence begins with a capital and ends with a full stop.
+// sentence capitalizes text and ends it with a period.
 func sentence(text string) string {
 	return strings.ToUpper(text[:1]) + strings.TrimSuffix(text[1:], ".") + "."
 }

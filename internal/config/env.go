@@ -10,32 +10,30 @@ import (
 	"strings"
 )
 
-// EnvPrefix stands before the name of a setting in the environment: RINGCACHE_PORT, RINGCACHE_NODE_TIMEOUT.
+// EnvPrefix starts every setting's environment variable, as in RINGCACHE_NODE_TIMEOUT.
 const EnvPrefix = "RINGCACHE"
 
 var (
-	// otherVariables are not for a node: those of cachectl, and of the tests.
+	// otherVariables matches the variables of cachectl and the tests.
 	otherVariables = regexp.MustCompile(`^RINGCACHE_(ADDR|USER|SEED|SOAK|PAGE|FAULTS|FAULTS_FOR|MODEL_OPS|KEYS|CLIENTS|MEMBERS|TEST_.*)$`)
-	// serviceVariables are those that Kubernetes gives to all containers if there is a service named ringcache, or ringcache-x.
+	// serviceVariables matches what Kubernetes injects for a service named ringcache or ringcache-x.
 	serviceVariables = regexp.MustCompile(`^RINGCACHE_(.+_)?(SERVICE_HOST|SERVICE_PORT(_.*)?|PORT_[0-9]+_(TCP|UDP|SCTP)(_.*)?)$`)
 	serviceAddress   = regexp.MustCompile(`^(tcp|udp|sctp)://`)
 )
 
 var errEmptyLine = errors.New("is an empty line")
 
-// variable is the name of a setting in the environment.
 func variable(name string) string {
 	return EnvPrefix + "_" + strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
 }
 
-// OfService reports whether a variable has the address of a service. Kubernetes sets RINGCACHE_PORT to tcp://10.96.0.7:7000 if
-// a service has the name ringcache, and RINGCACHE_CLUSTER_PORT for ringcache-cluster. These are no ports of a node.
+// IsKubernetesServiceVar reports whether a variable is a service address rather than a setting. For a service named
+// ringcache, Kubernetes sets RINGCACHE_PORT to something like tcp://10.96.0.7:7000.
 func OfService(name, value string) bool {
 	return strings.HasSuffix(name, "_PORT") && serviceAddress.MatchString(value)
 }
 
-// environment returns the settings that the environment has, by their names. A variable may end with a line end, as those
-// do that were made from a file.
+// readEnv returns the settings in the environment, by name. It strips trailing newlines, which often come from files.
 func environment() (values map[string]string, notes []Note, err error) {
 	values = make(map[string]string)
 	ours := make(map[string]bool)

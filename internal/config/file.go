@@ -11,31 +11,30 @@ import (
 	"unicode/utf8"
 )
 
-// Bounds of config files, far over what any need.
+// Generous limits on config files.
 const (
 	maxFileBytes  = 1 << 20
 	maxFileLines  = 10000
-	maxFileFaults = 20 // that one message names
+	maxFileFaults = 20 // errors listed in one message
 )
 
 // Line is one setting of a config file.
 type Line struct {
-	Number int    // in the file, from 1
-	Name   string // of the setting, lower case; or include, user, or one of newerIgnored
-	Value  string // its arguments with single blanks between; of a user, the hashes of its passwords
+	Number int    // 1-based
+	Name   string // lowercase setting name, "include", "user", or one of newerIgnored
+	Value  string // arguments joined by spaces; for "user", the password hashes
 }
 
-// include is the name of a line that has another file read in its place.
+// include is the directive that inserts another file.
 const include = "include"
 
-// refused are the lines of a redis.conf that are no settings, and that a node can't do. Each protects something, so the
-// node does not start without them.
+// refusedDirectives are unsupported redis.conf lines that would be unsafe to ignore, so they prevent startup.
 var refused = map[string]string{
 	"rename-command": "commands can't be renamed or removed",
 	"sentinel":       "this is no sentinel: nodes watch each other",
 }
 
-// ignored are lines of a redis.conf that are no settings, and that a node can do without.
+// ignoredDirectives are unsupported redis.conf lines that are safe to skip, each with an optional warning.
 var ignored = map[string]string{
 	"loadmodule":               "there are no modules, and their commands are unknown",
 	"list-max-ziplist-entries": "",
@@ -43,7 +42,7 @@ var ignored = map[string]string{
 	"lua-replicate-commands":   "",
 }
 
-// fileError is the errors of a config file, all of them in one.
+// fileError collects all errors in a config file.
 type fileError []string
 
 func (f fileError) Error() string {
@@ -53,10 +52,9 @@ func (f fileError) Error() string {
 	return strings.Join(f, "; ")
 }
 
-// ParseFile reads a config file: lines of a name and its value as in redis.conf, blank lines, and comments from # at the
-// start of a line. An argument may stand in double quotes, with \n \r \t \a \b \xHH \\ \" inside, or in single quotes,
-// with \'. The notes warn of lines that may not say what was meant. The error names all wrong lines by their numbers:
-// unknown names, bad values, quotes that do not end.
+// ParseFile parses redis.conf syntax: "name value" lines, blank lines, and whole-line # comments. Double quotes allow
+// the escapes \n \r \t \a \b \xHH \\ \", and single quotes allow \'. notes warns of likely mistakes. err lists all
+// invalid lines by number.
 func ParseFile(text string) (lines []Line, notes []Note, err error) {
 	var wrong fileError
 	number, rewritten := 0, strings.Contains(text, rewriteMarker)
@@ -89,11 +87,10 @@ func ParseFile(text string) (lines []Line, notes []Note, err error) {
 	return lines, notes, nil
 }
 
-// parseLine reads a line that is neither blank nor a comment. The Name is empty if the line has no effect. An error about an
-// unknown name suggests others if suggest is true: that takes a millisecond, and the file may be none of settings at all.
-// rewritten says that the file has a rewriteMarker.
+// parseLine parses a line that is neither blank nor a comment. l.Name is empty if the line has no effect. suggest
+// enables spelling suggestions, which take a millisecond each. rewritten is set if the file has a rewriteMarker.
 func parseLine(row string, suggest, rewritten bool) (l Line, warning string, err error) {
-	if i := strings.IndexFunc(row, unicode.IsSpace); i > 0 { // editors and web pages have blanks of many kinds
+	if i := strings.IndexFunc(row, unicode.IsSpace); i > 0 { // accept any Unicode space after the name
 		row = row[:i] + " " + strings.TrimSpace(row[i:])
 	}
 	words, err := splitWords(row)
@@ -149,8 +146,7 @@ func joinWords(words []word) string {
 	return strings.Join(texts, " ")
 }
 
-// doubt says why a value may not be what somebody meant, and how to write what they did mean. It is empty if all is well.
-// It shows no secret.
+// lintValue describes a likely mistake in a value and how to fix it, or returns "". It never reveals a secret.
 func (s *setting) doubt(words []word, value string) string {
 	shown := `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(value) + `"`
 	if s.secret {
@@ -177,8 +173,8 @@ func (s *setting) doubt(words []word, value string) string {
 	return ""
 }
 
-// unknownLine is the error for a line whose name is no setting. It shows the name only if that can be nothing else:
-// it may be a secret, from a file that holds nothing else.
+// unknownLine returns the error for an unknown setting. It quotes the name only if it looks like one, since the file
+// may be a password file given by mistake.
 func unknownLine(words []word, suggest bool) error {
 	name := words[0].text
 	if i := strings.IndexAny(name, "=:"); i > 0 && lookup(name[:i]) != nil {

@@ -57,7 +57,7 @@ func TestParseFileErrors(t *testing.T) {
 	if _, _, err := ParseFile(many.String()); err == nil || !strings.HasSuffix(err.Error(), "line 20: unknown setting 'nosuch'; and 5 more errors") {
 		t.Errorf("many errors: %v", err)
 	}
-	for _, suggest := range []bool{true, false} { // which is slow, so a file of nothing but errors gets few suggestions
+	for _, suggest := range []bool{true, false} { // suggestions are slow, so they can be turned off
 		if _, _, err := parseLine("maxmemroy 1gb", suggest, false); err == nil || strings.HasSuffix(err.Error(), "did you mean maxmemory?") != suggest {
 			t.Errorf("suggest %v: %v", suggest, err)
 		}
@@ -71,7 +71,7 @@ func TestParseFileErrors(t *testing.T) {
 	}
 }
 
-// FuzzParseFile feeds any text: an answer must be lines of known settings whose values the settings accept.
+// Whatever the input, every returned line is a known setting with a valid value.
 func FuzzParseFile(f *testing.F) {
 	for _, seed := range []string{
 		"", "port 7000\n", "bind 127.0.0.1 ::1\nsave \"\"", "zone \"\\x41\\n\\", "zone 'a\\'b'", "client-output-buffer-limit normal 1mb 0 0 pubsub 1 2 3",

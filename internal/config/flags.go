@@ -12,7 +12,7 @@ import (
 	"github.com/alecthomas/kong"
 )
 
-// Groups of the help, in its order: the key in the tags and the title.
+// groups lists the help sections in order. Key is the value of the group tag.
 var groups = []kong.Group{
 	{Key: "net", Title: "Network:"},
 	{Key: "cluster", Title: "Cluster:"},
@@ -24,12 +24,11 @@ var groups = []kong.Group{
 	{Key: "process", Title: "Process:"},
 }
 
-// helpColumns is the widest help, in columns: a line of it fits a common terminal.
+// helpColumns is the maximum width of the help.
 const helpColumns = 110
 
-// Parse reads a node's settings from its command line, the environment and the config file, and checks them. args does not
-// have the program name. If help or the version is asked for, it is written to stdout and done is true. An error is one
-// line that says which setting is wrong; the exit code is 2 then.
+// Parse reads and validates the settings from args (without the program name), the environment and the config file. For
+// --help and --version it prints to stdout and sets done. An error is a one-line usage error.
 func Parse(args []string, description, version string, stdout io.Writer) (c Config, done bool, err error) {
 	return parseWith(args, environment, description, version, stdout)
 }
@@ -113,11 +112,10 @@ func parseWith(args []string, env envReader, description, version string, stdout
 	return cli.Config, false, nil
 }
 
-// plainHelp leaves out the name of the environment variable beside each flag: it is always the flag's, and the
-// description says so once.
+// plainHelp omits each flag's environment variable, since the description explains the naming rule.
 func plainHelp(v *kong.Value) string { return v.Help }
 
-// mapper decodes every setting through its one parser, so that flags, environment, file and CONFIG SET accept the same.
+// mapper makes kong use setting.parse, so that every source accepts the same values.
 var mapper = kong.MapperFunc(func(ctx *kong.DecodeContext, target reflect.Value) error {
 	token, err := ctx.Scan.PopValue("value")
 	if err != nil {
@@ -140,7 +138,7 @@ var mapper = kong.MapperFunc(func(ctx *kong.DecodeContext, target reflect.Value)
 	return nil
 })
 
-// sources has what the environment and the config file say, for kong.
+// sources is a kong.Resolver for the environment and the config file.
 type sources struct {
 	values map[string]string
 	notes  []Note
@@ -172,7 +170,7 @@ func readSources(args []string, env envReader) (*sources, error) {
 	return &sources{file, append(notes, more...), password}, nil
 }
 
-// names are the settings that have been given anywhere.
+// names returns the settings that were set in any source.
 func (r *sources) names(args []string) []string {
 	names := slices.Collect(maps.Keys(r.values))
 	for _, a := range args {

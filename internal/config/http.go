@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// forHTTP is a configuration whose Bind has the addresses of the HTTP port.
+// forHTTP returns a partial Config whose Bind holds the HTTP addresses.
 func (c *Config) forHTTP() *Config {
 	h := &Config{Bind: c.Bind, RequirePass: c.RequirePass}
 	if len(c.HTTPBind) > 0 {
@@ -15,7 +15,7 @@ func (c *Config) forHTTP() *Config {
 	return h
 }
 
-// HTTPAddrs are the host:port addresses at which the node serves HTTP. There are none without an HTTP port.
+// HTTPAddrs returns the host:port addresses to serve HTTP on, or nil if HTTP is disabled.
 func (c *Config) HTTPAddrs() ([]string, error) {
 	switch c.HTTPPort {
 	case 0:
@@ -37,5 +37,5 @@ func (c *Config) HTTPAddrs() ([]string, error) {
 	return h.addrs(c.HTTPPort), nil
 }
 
-// HTTPOpen reports whether other machines may reach the HTTP port, and need no password there.
+// HTTPUnprotected reports whether other machines can use the HTTP port without a password.
 func (c *Config) HTTPOpen() bool { return c.HTTPPort != 0 && c.forHTTP().Open() }

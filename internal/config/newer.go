@@ -46,7 +46,7 @@ var newerIgnored = strings.Fields(`
 // newerEventLetters are the classes of notify-keyspace-events that Redis 8 has added.
 const newerEventLetters = "aocSTIV"
 
-// ignoredWarning says what somebody who relies on a line of newerIgnored must know; "" for most lines.
+// ignoredWarning returns a warning for the few newerIgnored settings that users may rely on, and otherwise "".
 func ignoredWarning(name, value string) string {
 	switch {
 	case name == "hide-user-data-from-log" && strings.EqualFold(value, "yes"):
@@ -102,7 +102,7 @@ func nearestValue(s *setting, value string) (nearest, warning string) {
 	return value, ""
 }
 
-// newerWords are the words in values of other servers that stand for the default here.
+// newerWords lists values of newer servers that are translated to the setting's default.
 var newerWords = map[string][]string{
 	"cluster-slot-stats-enabled": {"no", "cpu", "net", "mem"},
 	"log-format":                 {"legacy", "logfmt"},

@@ -31,7 +31,7 @@ func warnings(c *Config) string {
 	return text.String()
 }
 
-// TestUserLine: the line that CONFIG REWRITE appends is accepted, unless it protects more than the node does.
+// The user line from CONFIG REWRITE is accepted unless it is stricter than what the node enforces.
 func TestUserLine(t *testing.T) {
 	withHash := "user default on sanitize-payload #" + passwordHash("s3cret") + " ~* &* +@all\n"
 	for _, tc := range []struct {

@@ -1,10 +1,9 @@
 package config
 
-// A redis.conf, and tools that know Redis, set much that has no meaning for a node. The types below have a field for each
-// such setting of Redis 7.2. A node takes every value that Redis takes, shows it in CONFIG GET, and does nothing else with
-// it. Config embeds the types, with the reason.
+// These types hold the Redis 7.2 settings that have no effect here, so that existing files and tools keep working. They
+// accept whatever Redis accepts and appear in CONFIG GET. Config embeds each type with a "why" tag.
 
-// RedisDisk are settings about files of keys.
+// RedisPersistence holds Redis's RDB and AOF settings.
 type RedisDisk struct {
 	RDBChecksum                       YesNo  `name:"rdbchecksum" default:"yes" conf:"immutable"`
 	RDBCompression                    YesNo  `name:"rdbcompression" default:"yes"`
@@ -33,7 +32,7 @@ type RedisDisk struct {
 	EnableProtectedConfigs            string `name:"enable-protected-configs" default:"no" enum:"no,yes,local" conf:"immutable"`
 }
 
-// RedisCopies are settings about replicas and replication.
+// RedisReplication holds Redis's replication settings.
 type RedisCopies struct {
 	ReplDisableTCPNodelay        YesNo  `name:"repl-disable-tcp-nodelay" default:"no"`
 	ReplDisklessSync             YesNo  `name:"repl-diskless-sync" default:"yes"`
@@ -62,7 +61,7 @@ type RedisCopies struct {
 	ClusterMigrationBarrier      int    `name:"cluster-migration-barrier" default:"1" range:"0 2147483647" instead:"replicas"`
 }
 
-// RedisCluster are settings of Redis Cluster.
+// RedisCluster holds Redis Cluster's settings.
 type RedisCluster struct {
 	ClusterRequireFullCoverage      YesNo  `name:"cluster-require-full-coverage" default:"yes"`
 	ClusterEnabled                  YesNo  `name:"cluster-enabled" default:"yes" conf:"immutable,fixed"`
@@ -80,7 +79,7 @@ type RedisCluster struct {
 	ClusterLinkSendbufLimit         Size   `name:"cluster-link-sendbuf-limit" default:"0"`
 }
 
-// RedisTLS are settings of TLS.
+// RedisTLS holds Redis's TLS settings.
 type RedisTLS struct {
 	TLSSessionCacheSize    int    `name:"tls-session-cache-size" default:"20480" range:"0 2147483647"`
 	TLSSessionCacheTimeout int    `name:"tls-session-cache-timeout" default:"300" range:"0 2147483647"`
@@ -101,7 +100,7 @@ type RedisTLS struct {
 	TLSCiphersuites        string `name:"tls-ciphersuites" default:""`
 }
 
-// RedisCommands are settings of commands that a node does not have.
+// RedisCommands holds the settings of unsupported Redis commands.
 type RedisCommands struct {
 	ACLPubsubDefault    string `name:"acl-pubsub-default" default:"resetchannels" enum:"allchannels,resetchannels"`
 	SanitizeDumpPayload string `name:"sanitize-dump-payload" default:"no" enum:"no,yes,clients"`
@@ -109,7 +108,7 @@ type RedisCommands struct {
 	ACLLogMaxLen        int    `name:"acllog-max-len" default:"128"`
 }
 
-// RedisMemory are settings about how memory is packed and cleaned up.
+// RedisMemory holds Redis's memory management settings.
 type RedisMemory struct {
 	ActiveRehashing            YesNo `name:"activerehashing" default:"yes"`
 	DynamicHZ                  YesNo `name:"dynamic-hz" default:"yes"`
@@ -133,7 +132,7 @@ type RedisMemory struct {
 	MaxMemoryClients           Share `name:"maxmemory-clients" default:"0" instead:"client-output-buffer-limit"`
 }
 
-// RedisProcess are settings about the process and its place in the system.
+// RedisProcess holds Redis's process and operating system settings.
 type RedisProcess struct {
 	Daemonize            YesNo  `name:"daemonize" default:"no" conf:"immutable" tell:"this node stays in the foreground; systemd, or nohup with &, can keep it running"`
 	IOThreadsDoReads     YesNo  `name:"io-threads-do-reads" default:"no" conf:"immutable"`

@@ -7,20 +7,20 @@ import (
 	"strings"
 )
 
-// Note is a line for the log about how the settings were given.
+// Note is a log message produced while parsing settings.
 type Note struct {
 	Level slog.Level
 	Text  string
 }
 
-// Log writes the notes of Parse.
+// Log writes c.Notes to log.
 func (c *Config) Log(log *slog.Logger) {
 	for _, n := range c.Notes {
 		log.Log(context.Background(), n.Level, n.Text)
 	}
 }
 
-// idleNotes are the notes about settings that were given and have no effect. names are those settings.
+// noEffectNotes returns notes about those of the named settings that have no effect.
 func (c *Config) idleNotes(names []string) (notes []Note) {
 	var list []string
 	for _, s := range settings() {

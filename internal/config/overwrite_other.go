@@ -2,5 +2,5 @@
 
 package config
 
-// overwrite does nothing on systems of which it is not known that the list of processes shows the memory of os.Args.
+// overwrite does nothing, because the process list may not reflect changes to os.Args on this system.
 func overwrite(string) {}

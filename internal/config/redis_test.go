@@ -10,12 +10,11 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// otherHere are the settings that a node treats in another way than Redis. It has its own values for the first ones, which
-// it can't change while it runs. It takes any name for a file that it never writes.
+// differentFromRedis lists where CONFIG SET differs on purpose: the first three are fixed at startup, and dbfilename
+// accepts any name because the file is never written.
 var otherHere = []string{"bind", "dir", "port", "dbfilename"}
 
-// TestRedisNames sets everything that redis-server has to the value that it has there. What Redis takes, a node takes, and
-// what Redis refuses for its name, a node refuses with the same words.
+// For every setting of redis-server, CONFIG SET with its current value succeeds or fails exactly as in Redis.
 func TestRedisNames(t *testing.T) {
 	c := redis.NewClient(&redis.Options{Addr: testenv.RedisServer(t)})
 	defer c.Close()

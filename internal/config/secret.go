@@ -9,11 +9,10 @@ import (
 	"strings"
 )
 
-// A secret should come from a file or from the environment, where other users of the machine do not see it. It may also be
-// on the command line. Then the code here keeps it out of the list of processes, and keeps mistyped secrets out of error
-// messages.
+// Secrets belong in files or the environment, but may be given as flags. This file keeps them out of the process list
+// and out of error messages.
 
-// secretFile gives each secret the setting that names its file.
+// secretFiles pairs each secret with its --NAME-file setting.
 func (c *Config) secretFiles() [2]secretFile {
 	return [2]secretFile{
 		{"requirepass", c.RequirePassFile, &c.RequirePass},
@@ -26,7 +25,7 @@ type secretFile struct {
 	secret     *string
 }
 
-// readSecrets reads the secrets that stand in files.
+// readSecrets loads the secrets that are given as files.
 func (c *Config) readSecrets() error {
 	for _, f := range c.secretFiles() {
 		name := f.name
@@ -59,7 +58,7 @@ func invisiblePart(secret string) string {
 	return ""
 }
 
-// ReadSecret is the one line that the file at path holds, without its end.
+// ReadSecret returns the single line in the file at path, without its newline.
 func ReadSecret(path string) (string, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -82,10 +81,9 @@ func ReadSecret(path string) (string, error) {
 	return text, nil
 }
 
-// CutLineEnd removes the line ends at the end of a text, which files have, and variables that were made from files.
+// CutLineEnd strips trailing CR and LF characters.
 func CutLineEnd(text string) string { return strings.TrimRight(text, "\r\n") }
 
-// secretNames are the settings that are secrets.
 func secretNames() (names []string) {
 	for _, s := range settings() {
 		if s.secret {
@@ -95,8 +93,7 @@ func secretNames() (names []string) {
 	return names
 }
 
-// secretArgs finds the secrets among args, given as --NAME VALUE or --NAME=VALUE. It calls found with the name, the value,
-// and the range of arguments that they take.
+// secretArgs calls found for each --NAME VALUE or --NAME=VALUE of a name in names, which occupies args[from:to].
 func secretArgs(args, names []string, found func(name, value string, from, to int)) {
 	for i := 0; i < len(args); i++ {
 		flag, value, joined := strings.Cut(args[i], "=")
@@ -113,8 +110,8 @@ func secretArgs(args, names []string, found func(name, value string, from, to in
 	}
 }
 
-// SecretFlags are the arguments that pass these secrets to another process, wherever they came from. They have the secrets
-// themselves and not the names of files, because a file may be a pipe, which can be read only once.
+// SecretFlags returns flags that pass c's secrets to another process. They hold the values rather than file names,
+// because a file may be a pipe that cannot be read twice.
 func (c *Config) SecretFlags() (args []string) {
 	for _, f := range c.secretFiles() {
 		args = append(args, "--"+f.name+"="+*f.secret, "--"+f.name+"-file=")
@@ -122,8 +119,8 @@ func (c *Config) SecretFlags() (args []string) {
 	return args
 }
 
-// SecretsToEnv removes the secrets, and the names of their files, from a node's arguments, and returns variables that say
-// the same. These must come before the variables that the environment had, because flags win over those.
+// SecretsToEnv converts the secret and secret-file flags in args to environment variables. The caller must let these
+// override inherited variables, as the flags would have.
 func SecretsToEnv(args []string) (rest, env []string) {
 	names := secretNames()
 	for _, name := range secretNames() {
@@ -138,9 +135,8 @@ func SecretsToEnv(args []string) (rest, env []string) {
 	return append(rest, args[next:]...), env
 }
 
-// HideArgs returns a copy of the arguments with which the process was started, and removes the secrets from the list of
-// processes if the system allows that. names are flags of secrets in addition to those of a node. Call it in the first
-// line of main.
+// HideArgs returns a copy of os.Args, then masks secrets in the process list where the OS allows. names lists
+// additional secret flags. Call it first in main.
 func HideArgs(names ...string) []string {
 	args := make([]string, len(os.Args))
 	for i, a := range os.Args {
@@ -157,8 +153,8 @@ var (
 	fromVariable = regexp.MustCompile(`(?s) \(from envar ([A-Z0-9_]+)=.*`)
 )
 
-// HideValues returns a parser's error without the values that it repeats: those from the environment, and unknown
-// arguments if there are secrets among args. names is as for HideArgs.
+// HideValues removes possible secrets from a parser error: environment values, and unknown arguments if args has a
+// secret flag. names is as for HideArgs.
 func HideValues(err error, args []string, names ...string) error {
 	if err == nil {
 		return nil
@@ -176,7 +172,7 @@ func HideValues(err error, args []string, names ...string) error {
 	all := strings.ToLower(strings.Join(args, " "))
 	for _, name := range append(names, secretNames()...) {
 		if strings.Contains(all, name) && (!plainFlag.MatchString(text) || strings.Contains(text, name)) {
-			return fmt.Errorf("an argument beside --%s is unknown, and not shown as it may hold a secret: write --%s VALUE, in quotes if it has blanks", name, name)
+			return fmt.Errorf("an argument next to --%s is unknown, and not shown as it may hold a secret: write --%s VALUE, in quotes if it has blanks", name, name)
 		}
 	}
 	return err

@@ -14,7 +14,7 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// TestErrorsHideSecrets: whatever is wrong with how a secret is given, no error repeats it, nor does the help.
+// No error or help text reveals a secret, however malformed the arguments are.
 func TestErrorsHideSecrets(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "password")
 	write(t, file, "hunter2\nhunter2\n")
@@ -56,7 +56,7 @@ func TestErrorsHideSecrets(t *testing.T) {
 	}
 }
 
-// TestSecretWithMark: nodes of the released version take the mark for a part of the secret, so it must stay. Somebody who cannot log in learns why.
+// A byte-order mark stays in the secret, for compatibility with released versions, but causes a warning.
 func TestSecretWithMark(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "password")
 	write(t, file, byteOrderMark+"s3cret\r\n")
@@ -66,7 +66,7 @@ func TestSecretWithMark(t *testing.T) {
 	}
 }
 
-// TestLineEnds: files end with a line end, and so do variables that were made from them. It is no part of what they say.
+// Trailing newlines are stripped from secret files and environment variables.
 func TestLineEnds(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "secret")
 	write(t, file, " of the cluster\r\n")
@@ -111,7 +111,7 @@ func TestSecretFiles(t *testing.T) {
 	}
 }
 
-// TestShownSecret: who writes back what CONFIG GET has shown leaves the secret as it is, and nobody gets the mask for a password.
+// Writing back the mask from CONFIG GET keeps the secret, and the mask can never become the password.
 func TestShownSecret(t *testing.T) {
 	st := NewStore(parse(t, "--requirepass", "hunter2"))
 	shown := st.Get("requirepass")
@@ -139,7 +139,7 @@ func TestSecretsToEnv(t *testing.T) {
 	}
 }
 
-// TestProcessList starts this test again, with secrets as arguments, and has it hide them and print what the process list shows.
+// TestProcessList re-executes itself with secret flags, and checks that HideArgs masks them in /proc.
 func TestProcessList(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("other systems do not let a process do that")

@@ -12,26 +12,25 @@ import (
 	"time"
 )
 
-// masked is shown in the place of a secret. If CONFIG SET gets it, the secret stays as it is. So a tool that writes back
-// what CONFIG GET has shown changes nothing.
+// masked is shown instead of a secret. CONFIG SET treats it as "unchanged", so tools can write back what they read.
 const masked = "(hidden)"
 
-// notInText are the bytes that a text must not have.
+// notInText are the bytes forbidden in string settings.
 const notInText = "\x00\r\n"
 
-// setting is one field of Config and what its tags say.
+// setting describes one field of Config. The package comment explains the tags behind its fields.
 type setting struct {
 	name        string
-	older       string // another name, or ""
+	older       string // the "older" tag
 	field       []int  // index in Config
 	deflt       string
 	enum        []string
-	shape       *regexp.Regexp // that a text must have, or nil
+	shape       *regexp.Regexp // the "shape" tag, or nil
 	only        *string        // the one accepted value, or nil
 	onlyWhy     string
-	idle        string // why it has no effect, or ""
-	instead     string // the setting that has the effect, if there is one
-	tell        string // what the log says if it is not the default
+	idle        string // "" if the setting has an effect
+	instead     string // the setting to use instead, if any
+	tell        string // the "tell" tag
 	seconds     bool
 	clamp       bool
 	fixed       bool
@@ -39,14 +38,14 @@ type setting struct {
 	atStart     bool
 	secret      bool
 	flagOnly    bool
-	shared      bool  // see shared.go
-	clusterWide bool  // see shared.go
-	unlisted    bool  // only its full name finds it in CONFIG GET
-	words       bool  // a command line may have the words of its value one by one
-	min, max    int64 // of numbers, in the units of CONFIG GET (bytes, seconds); durations in nanoseconds
+	shared      bool
+	clusterWide bool
+	unlisted    bool // CONFIG GET patterns do not match it
+	words       bool
+	min, max    int64 // in bytes or seconds as in CONFIG GET; other durations in nanoseconds
 }
 
-// settings are all settings in the order of Config's fields, derived once.
+// settings returns all settings, in the order of Config's fields.
 var settings = sync.OnceValue(func() (list []*setting) {
 	t := reflect.TypeFor[Config]()
 	for _, f := range reflect.VisibleFields(t) {
@@ -62,7 +61,7 @@ var settings = sync.OnceValue(func() (list []*setting) {
 	return list
 })
 
-// byName finds a setting by its lower-case name.
+// byName returns the settings indexed by lowercase name and alias.
 var byName = sync.OnceValue(func() map[string]*setting {
 	m := make(map[string]*setting)
 	for _, s := range settings() {
@@ -128,7 +127,7 @@ func newSetting(f reflect.StructField) *setting {
 	return s
 }
 
-// bound reads one end of a range tag: a duration where the setting is one and not in seconds, else a number or a size.
+// parseBound parses one end of a range tag, in the units of setting.min.
 func bound(s *setting, t reflect.Type, text string) int64 {
 	if t == reflect.TypeFor[Duration]() && !s.seconds {
 		d, err := ParseDuration(text)
@@ -147,11 +146,9 @@ func bound(s *setting, t reflect.Type, text string) int64 {
 	return int64(n)
 }
 
-// of is the setting's field of c.
 func (s *setting) of(c *Config) reflect.Value { return reflect.ValueOf(c).Elem().FieldByIndex(s.field) }
 
-// parse reads text as a value of this setting. cur is the present value, from which a partial one is completed. The error
-// is Redis's own text where Redis has one.
+// parse parses text, completing a partial value from cur. Errors use Redis's wording where it has one.
 func (s *setting) parse(cur reflect.Value, text string) (reflect.Value, error) {
 	if len(text) > maxTextBytes {
 		return cur, fmt.Errorf("argument must be at most %d bytes", maxTextBytes)
@@ -178,7 +175,7 @@ func (s *setting) parse(cur reflect.Value, text string) (reflect.Value, error) {
 	return out, nil
 }
 
-// check reports what is wrong with text as a value of this setting.
+// check returns an error if text is not a valid value.
 func (s *setting) check(text string) error {
 	_, err := s.parse(s.of(defaults()), text)
 	return err
@@ -232,7 +229,7 @@ func (s *setting) parseType(cur reflect.Value, text string) (any, error) {
 	panic("config: " + s.name + ": no parser for " + cur.Type().String())
 }
 
-// within checks a number against the range of the setting, or moves it in.
+// checkRange rejects an out-of-range n, or clamps it if the setting is tagged "clamp".
 func (s *setting) within(n int64, format func(int64, int) string) (int64, error) {
 	if n >= s.min && n <= s.max {
 		return n, nil
@@ -261,7 +258,7 @@ func (s *setting) parseText(text string) (string, error) {
 	return "", fmt.Errorf("argument(s) must be one of the following: %s", strings.Join(s.enum, ", "))
 }
 
-// show is the value as CONFIG GET shows it.
+// format returns v as CONFIG GET shows it.
 func (s *setting) show(v reflect.Value) string {
 	switch v := v.Interface().(type) {
 	case int:

@@ -9,12 +9,11 @@ import (
 	"strings"
 )
 
-// ShardPortOffset is the distance between a node's client port and its shard port, unless the setting names a port. It is
-// not a number of thousands, because people often choose ports in steps of hundreds or thousands for clusters on one
-// machine.
+// ShardPortOffset is the default distance from the client port to the shard port. It is not a multiple of 1000, because
+// clusters on one machine often have ports at such round distances.
 const ShardPortOffset = 5500
 
-// The words that ShardPort may be instead of a number.
+// Non-numeric values of ShardPort.
 const (
 	shardPortAuto = "auto"
 	shardPortNone = "no"
@@ -35,14 +34,13 @@ func (c *Config) checkShardPort() error {
 	return nil
 }
 
-// OwnShardPort reports whether the setting is a port.
+// HasExplicitShardPort reports whether shard-port is a number.
 func (c *Config) OwnShardPort() bool {
 	return c.ShardPort != shardPortAuto && c.ShardPort != shardPortNone
 }
 
-// ShardPortFor is the node's shard port, or 0 if it is to have none. If the setting is a number, that is the port.
-// Otherwise there is one only if clients reach the node at the address that they are told, without a translation: somebody
-// who maps ports has not mapped one that he does not know of. interfaces is net.InterfaceAddrs.
+// ShardPortFor returns the shard port, or 0 for none. "auto" disables the port behind NAT, because the operator will
+// not have mapped it. interfaces is normally net.InterfaceAddrs.
 func (c *Config) ShardPortFor(interfaces func() ([]net.Addr, error)) int {
 	if c.ShardPort != shardPortAuto {
 		n, _ := strconv.Atoi(c.ShardPort) // "no" is 0
@@ -54,12 +52,11 @@ func (c *Config) ShardPortFor(interfaces func() ([]net.Addr, error)) int {
 	return c.Port + ShardPortOffset
 }
 
-// ShardPortAssumed reports whether the shard port follows from the client port, and clients on other machines may be able
-// to reach only the latter, because of a firewall.
+// ShardPortAssumed reports whether the shard port is automatic and exposed, so that a firewall may be blocking it.
 func (c *Config) ShardPortAssumed() bool { return c.ShardPort == shardPortAuto && c.reachable() }
 
-// isOwn reports whether an address is one of this machine's. A name can be any address. If others can reach the node, but
-// it announces loopback, it is in a container whose ports are mapped to those of its host.
+// isLocalAddr reports whether host is known to be an address of this machine; a host name is not. An exposed node that
+// announces loopback is taken to be in a container with mapped ports.
 func (c *Config) isOwn(host string, interfaces func() ([]net.Addr, error)) bool {
 	if isLoopback(host) {
 		return !c.reachable()
@@ -77,5 +74,5 @@ func (c *Config) isOwn(host string, interfaces func() ([]net.Addr, error)) bool 
 	return false
 }
 
-// AddrsAt are the addresses of Bind with a port, for a listener at each.
+// AddrsAt returns a host:port with the given port for each Bind address.
 func (c *Config) AddrsAt(port int) []string { return c.addrs(port) }

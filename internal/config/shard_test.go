@@ -21,13 +21,13 @@ func TestShardPort(t *testing.T) {
 		{0, "--shard-port no"},
 		{12500, "--cluster-announce-ip 10.0.0.4"},
 		{12500, "--cluster-announce-port 7000"},
-		{0, "--cluster-announce-ip 192.0.2.1"}, // somebody translates
+		{0, "--cluster-announce-ip 192.0.2.1"}, // behind NAT
 		{0, "--cluster-announce-ip cache.example"},
 		{0, "--cluster-announce-port 7001"},
 		{8000, "--cluster-announce-port 7001 --shard-port 8000"},
 		{12500, "--cluster-announce-ip 127.0.0.1"},
 		{0, "--bind 0.0.0.0 --protected-mode no --cluster-announce-ip 1.1.1.1"},
-		{0, "--bind * --protected-mode no --cluster-announce-ip 127.0.0.1"}, // of a container, to its host
+		{0, "--bind * --protected-mode no --cluster-announce-ip 127.0.0.1"}, // a container with mapped ports
 	} {
 		c := parse(t, strings.Fields(test.args)...)
 		if got := c.ShardPortFor(machine); got != test.want {
@@ -42,7 +42,7 @@ func TestShardPort(t *testing.T) {
 	}
 }
 
-// TestShardPortAssumed: a firewall may be closed at a port that nobody has set, but not on the machine itself.
+// Only an automatic shard port on a non-loopback address can be unexpectedly firewalled.
 func TestShardPortAssumed(t *testing.T) {
 	for args, want := range map[string]bool{
 		"":                                   false,

@@ -5,26 +5,22 @@ import (
 	"strings"
 )
 
-// Settings with the word "shared" in their tag have one value in the whole cluster, which keeps it. Their default must be the empty text.
-
-// ReplicasSetting is the number of replicas. It has one value in the whole cluster too, but its own place in the map.
+// ReplicasSetting also has a single value in the cluster, but is stored in its own field of the cluster map.
 const ReplicasSetting = "replicas"
 
-// IsShared reports whether a name is that of such a setting.
+// IsShared reports whether the named setting has a single value, stored by the cluster. Its default must be "".
 func IsShared(name string) bool {
 	s := lookup(name)
 	return s != nil && s.shared
 }
 
-// Shared returns the values of all such settings by their names, as CONFIG GET shows them.
+// Shared returns the shared settings by name, formatted as in CONFIG GET.
 func (c *Config) Shared() map[string]string {
 	return c.values(func(s *setting) bool { return s.shared })
 }
 
-// Settings with the word "clusterwide" in their tag govern data or replies. Each node starts with its own flag, and
-// CONFIG SET at the client port overrides the flags of all nodes.
-
-// ClusterWideName returns the current name of such a setting, given any of its names. ok is false for other settings.
+// ClusterWideName returns the canonical name of a "clusterwide" setting; ok is false for any other. These settings
+// affect data or replies. Each node starts with its own value, until CONFIG SET on the client port overrides all.
 func ClusterWideName(name string) (current string, ok bool) {
 	s := lookup(name)
 	if s == nil || !s.clusterWide {
@@ -33,7 +29,7 @@ func ClusterWideName(name string) (current string, ok bool) {
 	return s.name, true
 }
 
-// ClusterWide returns the values of all such settings by their names, as CONFIG GET shows them.
+// ClusterWide returns the "clusterwide" settings by name, formatted as in CONFIG GET.
 func (c *Config) ClusterWide() map[string]string {
 	return c.values(func(s *setting) bool { return s.clusterWide })
 }
@@ -48,7 +44,7 @@ func (c *Config) values(match func(*setting) bool) map[string]string {
 	return values
 }
 
-// Events is the value of notify-keyspace-events: letters for classes of events and for the channels that get them, in the order in which Redis shows them.
+// Events is the value of notify-keyspace-events, with its letters in Redis's canonical order.
 type Events string
 
 // String returns the letters.

@@ -21,7 +21,7 @@ func TestEventsAsRedisShowsThem(t *testing.T) {
 	}
 }
 
-// TestSharedDefaults holds what the cluster relies on: a shared setting that nobody has set is empty.
+// The cluster relies on shared settings defaulting to "".
 func TestSharedDefaults(t *testing.T) {
 	for name, value := range defaults().Shared() {
 		if value != "" || !IsShared(name) {

@@ -7,14 +7,11 @@ import (
 	"net"
 )
 
-// With port 0, as in Redis, clients reach the node through its Unix socket only, whose permissions say who may. Such a
-// node is a cluster of its own. It still needs a bus, which must not become a way around those permissions: so the bus
-// listens on a free port of loopback, and has a secret that nobody knows.
-
 // freePortTries bounds the search for a port that is free for both TCP and UDP.
 const freePortTries = 20
 
-// settleSocketOnly derives the other settings of a node with port 0.
+// resolveSocketOnly handles port 0, where, as in Redis, only the Unix socket's permissions grant access. The node still
+// needs a bus, which must not bypass them, so it gets a free loopback port and a random secret.
 func (c *Config) settleSocketOnly() error {
 	switch {
 	case c.Port != 0:

@@ -10,21 +10,19 @@ import (
 	"github.com/ringcache/ringcache/internal/glob"
 )
 
-// maxErrorName bounds, in bytes, how much of a name from outside an error repeats.
+// maxErrorName is the most bytes of an untrusted name that an error quotes.
 const maxErrorName = 128
 
-// Store holds the settings of a running node: any number of readers take the present snapshot without waiting, CONFIG SET
-// publishes the next.
+// Store holds a running node's settings as a snapshot that is read without locks and replaced by CONFIG SET.
 type Store struct {
 	cur atomic.Pointer[Config]
 
-	mu    sync.Mutex // one Set at a time; guards what follows. Held while hooks run: a hook must not call Set or OnSet.
+	mu    sync.Mutex // serializes Set; held while hooks run, so they must not call Set or OnSet
 	hooks []func(old, now *Config)
-	told  map[string]bool // settings without an effect of which the notes of a snapshot have told
+	told  map[string]bool // settings that need no further "no effect" note
 }
 
-// NewStore starts with c. An empty Dir is replaced by the path that it stands for, because whoever asks for dir wants a
-// path.
+// NewStore returns a Store that holds c. It fills in an empty Dir, so that CONFIG GET dir shows a real path.
 func NewStore(c Config) *Store {
 	c.Dir = c.DataDir()
 	st := new(Store)
@@ -32,18 +30,17 @@ func NewStore(c Config) *Store {
 	return st
 }
 
-// Load is the present snapshot. It never changes; take it anew to see a later one.
+// Load returns the current snapshot, which must not be modified.
 func (st *Store) Load() *Config { return st.cur.Load() }
 
-// OnSet registers fn, which is called after each Set that has changed something: in the order of the Sets, one call at a
-// time, and after Load returns the new snapshot.
+// OnSet registers fn to run after each successful Set has published its snapshot. Calls are serial and in order.
 func (st *Store) OnSet(fn func(old, now *Config)) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	st.hooks = append(st.hooks, fn)
 }
 
-// Follow calls fn with the present snapshot, and then as OnSet does. No Set can come between the two.
+// Watch calls fn with the current snapshot and, without missing any, with every later one.
 func (st *Store) Follow(fn func(now *Config)) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
@@ -51,11 +48,11 @@ func (st *Store) Follow(fn func(now *Config)) {
 	fn(st.cur.Load())
 }
 
-// Get returns name and value of every setting whose name matches a glob pattern (* ? [a-z] [^a] \), in the order of names
-// and without regard to case: CONFIG GET. Settings for those who test Redis itself need their full name, as there.
+// Get implements CONFIG GET: it returns the settings that match a case-insensitive glob, sorted by name. As in Redis,
+// hidden test settings match only their exact name.
 func (st *Store) Get(pattern string) [][2]string {
 	c := st.Load()
-	lower := strings.ToLower(pattern) // once: a client may send a pattern of megabytes
+	lower := strings.ToLower(pattern) // done up front, since the pattern may be megabytes long
 	if !strings.ContainsAny(pattern, "*?[") {
 		if s := byName()[lower]; s != nil {
 			return [][2]string{{lower, s.show(s.of(c))}}
@@ -80,8 +77,8 @@ func (st *Store) Get(pattern string) [][2]string {
 	return out
 }
 
-// Set changes all of the settings in pairs (name, value), or none: CONFIG SET. The error is the whole text of Redis's
-// reply, without the leading '-'.
+// Set implements CONFIG SET: it applies the (name, value) pairs atomically. An error is a complete Redis error reply,
+// without the leading '-'.
 func (st *Store) Set(pairs [][2]string) error {
 	chosen, err := choose(pairs)
 	if err != nil || len(chosen) == 0 {
@@ -102,7 +99,7 @@ func (st *Store) Set(pairs [][2]string) error {
 	return nil
 }
 
-// untold are the names of the chosen settings that it is called with for the first time. The lock is held.
+// markNoted returns the names of the settings that it has not seen before. The caller must hold st.mu.
 func (st *Store) untold(chosen []*setting) (names []string) {
 	if st.told == nil {
 		st.told = make(map[string]bool)
@@ -116,7 +113,7 @@ func (st *Store) untold(chosen []*setting) (names []string) {
 	return names
 }
 
-// Check is what Set would make of the present settings, or its error. It changes nothing.
+// Check is a dry run of Set. It returns the configuration that would result.
 func (st *Store) Check(pairs [][2]string) (*Config, error) {
 	chosen, err := choose(pairs)
 	if err != nil {
@@ -125,7 +122,7 @@ func (st *Store) Check(pairs [][2]string) (*Config, error) {
 	return st.Load().with(chosen, pairs)
 }
 
-// choose is the settings that pairs are about.
+// lookupMutable returns the setting for each pair. It rejects unknown, immutable and duplicate names.
 func choose(pairs [][2]string) ([]*setting, error) {
 	chosen := make([]*setting, len(pairs))
 	for i, p := range pairs {
@@ -143,7 +140,7 @@ func choose(pairs [][2]string) ([]*setting, error) {
 	return chosen, nil
 }
 
-// with is c with other values of some settings.
+// with returns a validated copy of c with pairs applied.
 func (c *Config) with(chosen []*setting, pairs [][2]string) (*Config, error) {
 	now := *c
 	for i, s := range chosen {
@@ -162,12 +159,12 @@ func (c *Config) with(chosen []*setting, pairs [][2]string) (*Config, error) {
 	return &now, nil
 }
 
-// setError is the reply to a CONFIG SET that fails because of a setting that there is.
+// setError returns CONFIG SET's error for a known setting.
 func setError(name, why string) error {
 	return fmt.Errorf("ERR CONFIG SET failed (possibly related to argument '%s') - %s", strings.ToLower(name), why)
 }
 
-// printable cuts a name that came from a client to what an error may repeat on one line.
+// printable truncates an untrusted name and blanks its control characters, for use in an error.
 func printable(name string) string {
 	if len(name) > maxErrorName {
 		name = name[:maxErrorName]

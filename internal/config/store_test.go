@@ -19,7 +19,7 @@ func pairs(words ...string) (out [][2]string) {
 	return out
 }
 
-// The texts are what redis-server 7.0.15 answered to the same CONFIG SET.
+// The expected errors were recorded from redis-server 7.0.15.
 func TestSetErrors(t *testing.T) {
 	failed := func(name, why string) string {
 		return "ERR CONFIG SET failed (possibly related to argument '" + name + "') - " + why
@@ -137,7 +137,7 @@ func TestGet(t *testing.T) {
 	}
 }
 
-// TestGetByALongPattern: a pattern of a megabyte costs its length, and not that for each setting.
+// A huge pattern is not copied again for each setting.
 func TestGetByALongPattern(t *testing.T) {
 	const size = 1 << 20
 	st, pattern := NewStore(Default()), strings.Repeat("X", size)
@@ -181,7 +181,7 @@ func TestConcurrentReaders(t *testing.T) {
 	readers.Wait()
 }
 
-// TestOlderName: Redis knows the setting by two names, and shows both.
+// As in Redis, a setting with an alias is accepted and shown under both names.
 func TestOlderName(t *testing.T) {
 	st := NewStore(Default())
 	if err := st.Set([][2]string{{"min-slaves-to-write", "2"}}); err != nil {
@@ -204,8 +204,7 @@ func TestOlderName(t *testing.T) {
 	}
 }
 
-// TestSetWithoutEffect: the notes of a snapshot tell once of each setting that does nothing. What takes effect at the start
-// can be set to what it is.
+// A setting without effect is noted only the first time. Startup-only settings accept their current value.
 func TestSetWithoutEffect(t *testing.T) {
 	st := NewStore(Default())
 	for _, test := range []struct {

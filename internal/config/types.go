@@ -9,21 +9,21 @@ import (
 	"time"
 )
 
-// Size is a number of bytes. It is written as Redis writes sizes: 100, 1k = 1000, 1kb = 1024, 1m, 1mb, 1g, 1gb, in either
-// case; it is shown as plain bytes.
+// Size is a number of bytes. It is written as Redis writes sizes: 100, 1k = 1000, 1kb = 1024, 1m, 1mb, 1g, 1gb, in
+// either case; it is shown as plain bytes.
 type Size int64
 
-// Duration is a span of time, written as 500ms, 5s or 1m30s. Where Redis has a setting of the same name, a bare number is
-// seconds.
+// Duration is a span of time, written as 500ms, 5s or 1m30s. Where Redis has a setting of the same name, a bare number
+// is seconds.
 type Duration time.Duration
 
-// Grace is a Duration, or "never", which is below 0.
+// Grace is a grace period: a Duration, or negative for "never".
 type Grace time.Duration
 
 // Never is the Grace that does not end.
 const Never Grace = -1
 
-// ParseGrace reads a grace.
+// ParseGrace parses a positive duration or "never".
 func ParseGrace(text string) (Grace, error) {
 	if strings.EqualFold(text, "never") {
 		return Never, nil
@@ -35,7 +35,7 @@ func ParseGrace(text string) (Grace, error) {
 	return Grace(d), nil
 }
 
-// String is the text that ParseGrace reads back.
+// String formats g for ParseGrace.
 func (g Grace) String() string {
 	if g < 0 {
 		return "never"
@@ -43,10 +43,10 @@ func (g Grace) String() string {
 	return Duration(g).String()
 }
 
-// Of gives the grace as a duration, below 0 for never.
+// Std returns g as a time.Duration, which is negative for Never.
 func (g Grace) Of() time.Duration { return time.Duration(g) }
 
-// YesNo is a switch, written and shown as yes or no. It is no bool, so that a flag of it wants its value: --name no.
+// YesNo is a boolean written as yes or no. It is not a bool so that its flag takes a value: --name no.
 type YesNo uint8
 
 // The values of a YesNo.
@@ -55,7 +55,7 @@ const (
 	Yes YesNo = 1
 )
 
-// Share is a Size, or below 0 a percentage of maxmemory, written as 5%.
+// SizeOrPercent is a Size or, if negative, a percentage of maxmemory, written as 5%.
 type Share int64
 
 // Perm is a file mode, written and shown in octal.
@@ -64,7 +64,7 @@ type Perm uint32
 // Addrs is a list of hosts or of host:port addresses, separated by commas or blanks; shown with blanks.
 type Addrs []string
 
-// Class of a client for OutputLimits.
+// Class is a client class in OutputLimits.
 type Class int
 
 // The classes of clients.
@@ -75,8 +75,8 @@ const (
 	classes
 )
 
-// OutputLimit bounds the unread replies of one client: it is closed when they reach Hard bytes, or stay above Soft bytes
-// for SoftSeconds. 0 is no limit.
+// OutputLimit bounds the unread replies of one client: it is closed when they reach Hard bytes, or stay above Soft
+// bytes for SoftSeconds. 0 is no limit.
 type OutputLimit struct {
 	Hard, Soft  Size
 	SoftSeconds int
@@ -88,8 +88,8 @@ type OutputLimits [classes]OutputLimit
 // Bounds of what a setting accepts.
 const (
 	maxAddrs     = 64   // addresses in one list
-	maxHostBytes = 255  // of a host name (RFC 1035)
-	maxTextBytes = 4096 // of a value: a path at its longest (PATH_MAX); addresses fit as well
+	maxHostBytes = 255  // RFC 1035
+	maxTextBytes = 4096 // any value: PATH_MAX, which also fits address lists
 )
 
 var (
@@ -134,7 +134,7 @@ func ParseDuration(text string) (Duration, error) {
 	return Duration(d), nil
 }
 
-// String is the shortest text that ParseDuration reads back: 1m, not 1m0s.
+// String formats d without trailing zero units: 1m, not 1m0s.
 func (d Duration) String() string {
 	s := time.Duration(d).String()
 	if strings.HasSuffix(s, "m0s") {
@@ -146,10 +146,10 @@ func (d Duration) String() string {
 	return s
 }
 
-// Of gives the duration as the standard library has it.
+// Std returns d as a time.Duration.
 func (d Duration) Of() time.Duration { return time.Duration(d) }
 
-// parseSeconds reads a Redis-named duration: a bare number of seconds, or a duration of whole seconds.
+// parseSeconds parses a bare number of seconds, or a duration that is a whole number of seconds.
 func parseSeconds(text string) (int64, error) {
 	if n, err := parseInt(text); err == nil {
 		return n, nil
@@ -183,7 +183,7 @@ func parseYesNo(text string) (YesNo, error) {
 	return No, errYesNo
 }
 
-// String is yes or no.
+// String returns "yes" or "no".
 func (y YesNo) String() string {
 	if y == Yes {
 		return "yes"
@@ -209,7 +209,7 @@ func parseShare(text string) (Share, error) {
 	return Share(n), nil
 }
 
-// String is the number of bytes, or the percentage.
+// String returns the number of bytes, or the percentage.
 func (s Share) String() string {
 	if s < 0 {
 		return strconv.FormatInt(int64(-s), 10) + "%"
@@ -225,7 +225,7 @@ func parsePerm(text string) (Perm, error) {
 	return Perm(n), nil
 }
 
-// String is the mode in octal.
+// String returns the mode in octal.
 func (p Perm) String() string { return strconv.FormatUint(uint64(p), 8) }
 
 func parseAddrs(text string) (Addrs, error) {
@@ -244,10 +244,10 @@ func parseAddrs(text string) (Addrs, error) {
 	return list, nil
 }
 
-// String is the list with blanks between.
+// String joins the addresses with spaces.
 func (a Addrs) String() string { return strings.Join(a, " ") }
 
-// validHost says whether s can be a host name, an address, or either with a port: a check of shape, not of existence.
+// validHost reports whether s looks like a host name or IP address, with an optional port. It does no lookup.
 func validHost(s string) bool {
 	if s == "" || len(s) > maxHostBytes {
 		return false
@@ -260,7 +260,7 @@ func validHost(s string) bool {
 
 var errHostAlone = errors.New("want an address without its port, which has a setting of its own, and without brackets")
 
-// isHostAlone reports whether a valid host has no port and no brackets beside it.
+// isBareHost reports whether host has neither a port nor brackets.
 func isHostAlone(host string) bool {
 	_, err := netip.ParseAddr(host)
 	return err == nil || !strings.ContainsAny(host, ":[]")
@@ -288,7 +288,7 @@ func parseOutputLimits(cur OutputLimits, text string) (OutputLimits, error) {
 	return cur, nil
 }
 
-// String is all classes, as Redis shows them.
+// String formats the limits of all classes as Redis does.
 func (l OutputLimits) String() string {
 	var b []byte
 	for class, limit := range l {

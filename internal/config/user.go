@@ -8,10 +8,8 @@ import (
 	"strings"
 )
 
-// CONFIG REWRITE appends a line for the default user to every file. A node has that user, with all permissions and the
-// password of requirepass. It accepts a line that says the same, and refuses one that restricts more.
-
-// userLine is the name of such a line.
+// userLine is the ACL directive that CONFIG REWRITE appends to every file. A node has only the default user, with all
+// permissions and the requirepass password, so it rejects any line that is more restrictive.
 const userLine = "user"
 
 // rewriteMarker is the comment that CONFIG REWRITE puts into a file.
@@ -49,7 +47,8 @@ func parseUser(args []word, rewritten bool) (hashes []string, err error) {
 			channels = rule != "resetchannels"
 		case rule == "+@all", rule == "allcommands":
 			commands = true
-		case rule == "alldbs", rule == "sanitize-payload", rule == "skip-sanitize-payload": // RESTORE checks every payload
+		case rule == "alldbs", rule == "sanitize-payload", rule == "skip-sanitize-payload":
+			// RESTORE checks every payload
 		default:
 			return nil, errUserRules
 		}

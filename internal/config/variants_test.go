@@ -11,7 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// plainConf is a config file as it should be. The tests write it again as people save and type it.
+// plainConf is a well-formed config file, from which the tests derive variants.
 const plainConf = `# A node of the shop's cache: größer als früher.
 port 7100
 bind 127.0.0.1 ::1
@@ -26,7 +26,7 @@ protected-mode yes
 zone rack-4
 `
 
-// utf16Of is a text as some editors of Windows save it. mark is whether it begins with a byte-order mark.
+// utf16Of encodes text as UTF-16, with a byte-order mark if mark is set.
 func utf16Of(text string, big, mark bool) string {
 	if mark {
 		text = "\ufeff" + text
@@ -45,7 +45,7 @@ func utf16Of(text string, big, mark bool) string {
 // swap replaces a part of the plain file.
 func swap(old, now string) string { return strings.Replace(plainConf, old, now, 1) }
 
-// sameFiles say the same as the plain file.
+// sameFiles are equivalent to plainConf.
 var sameFiles = map[string]string{
 	"line ends of Windows":          strings.ReplaceAll(plainConf, "\n", "\r\n"),
 	"line ends of old Macs":         strings.ReplaceAll(plainConf, "\n", "\r"),
@@ -79,7 +79,7 @@ var sameFiles = map[string]string{
 	"old names and idle settings":   plainConf + "hash-max-ziplist-entries 512\nslave-read-only yes\nsave 900 1\nsave 300 10\n",
 }
 
-// wrongFiles can't be read as they were meant, or not for certain. The message names the cause, and the line.
+// wrongFiles are invalid or ambiguous. The message must name the cause and the line.
 var wrongFiles = map[string]struct{ text, want string }{
 	"comment behind a number":   {swap("port 7100", "port 7100 # clients"), "line 2: port: argument couldn't be parsed into an integer (# begins a comment only at the start of a line"},
 	"comment behind a folder":   {swap("node-1", "node-1 # data"), `line 4: dir: # begins a comment only at the start of a line, so this is part of the value: move it to a line of its own, or write dir "/data/node-1 # data"`},
@@ -98,7 +98,7 @@ var wrongFiles = map[string]struct{ text, want string }{
 	"a packed file": {"\x1f\x8b\x08\x00\x00\x00" + plainConf, "has bytes that are no text: save it as text in UTF-8"},
 }
 
-// TestFilesAsSaved: the same settings come out of a file whichever way it was saved, or a message says why not.
+// Every variant of a file yields the same settings, or a message that explains the problem.
 func TestFilesAsSaved(t *testing.T) {
 	dir := t.TempDir()
 	read := func(text string) (Config, error) {
@@ -142,7 +142,7 @@ func TestFilesAsSaved(t *testing.T) {
 	}
 }
 
-// TestIncludes: a file may have others read, whose lines count as if they stood there.
+// Included lines take effect at the position of the include directive.
 func TestIncludes(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.Mkdir(filepath.Join(dir, "conf.d"), 0o700); err != nil {

@@ -13,7 +13,7 @@ type word struct {
 	quoted bool
 }
 
-// splitWords cuts a line that is not blank into its arguments; see ParseFile for the quotes.
+// splitWords splits a non-blank line into arguments. See ParseFile for quoting.
 func splitWords(line string) ([]word, error) {
 	var words []word
 	for {
@@ -29,8 +29,8 @@ func splitWords(line string) ([]word, error) {
 	}
 }
 
-// nextArg reads the argument at the start of line, which is not a blank. A closing quote ends the argument, so a blank or
-// the end of the line must follow it.
+// nextArg reads the argument at the start of line, which is not a blank. A closing quote ends the argument, so a blank
+// or the end of the line must follow it.
 func nextArg(line string) (arg, rest string, err error) {
 	var b []byte
 	quote := byte(0)
@@ -62,7 +62,7 @@ func nextArg(line string) (arg, rest string, err error) {
 	return string(b), "", nil
 }
 
-// unescape reads the escape at the start of s, which has at least two bytes, and says how long it is.
+// unescape decodes the escape sequence at the start of s, which must have at least two bytes.
 func unescape(s string) (b byte, width int) {
 	switch s[1] {
 	case 'n':

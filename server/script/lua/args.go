@@ -1,6 +1,6 @@
 package lua
 
-// CheckAny makes sure that there is an argument number i.
+// CheckAny raises an error if argument i is missing.
 func (c *Call) CheckAny(i int) {
 	if i > len(c.Args) {
 		c.ArgError(i, "value expected")
@@ -19,7 +19,7 @@ func (c *Call) CheckString(i int) string {
 	return numberText(v.num)
 }
 
-// OptString is [Call.CheckString], or otherwise if there is no such argument.
+// OptString is like [Call.CheckString], with a default for a nil or missing argument.
 func (c *Call) OptString(i int, otherwise string) string {
 	if c.Arg(i).IsNil() {
 		return otherwise
@@ -27,7 +27,7 @@ func (c *Call) OptString(i int, otherwise string) string {
 	return c.CheckString(i)
 }
 
-// CheckNumber returns argument number i as a number. Strings that read as one are converted.
+// CheckNumber returns argument i as a number, converting numeric strings.
 func (c *Call) CheckNumber(i int) float64 {
 	f, ok := toNumber(c.Arg(i))
 	if !ok {
@@ -36,16 +36,16 @@ func (c *Call) CheckNumber(i int) float64 {
 	return f
 }
 
-// ToNumber is v as a number; strings that read as one are converted.
+// ToNumber returns v as a number, converting numeric strings.
 func ToNumber(v Value) (float64, bool) { return toNumber(v) }
 
-// CheckInteger returns argument number i as an integer of 64 bits.
+// CheckInteger returns argument i as a 64-bit integer.
 func (c *Call) CheckInteger(i int) int { return int(ToInt64(c.CheckNumber(i))) }
 
-// CheckInt returns argument number i as an integer of 32 bits: higher bits are cut off.
+// CheckInt returns argument i truncated to a 32-bit integer.
 func (c *Call) CheckInt(i int) int { return int(int32(c.CheckInteger(i))) }
 
-// OptInteger is [Call.CheckInteger], or otherwise if there is no such argument.
+// OptInteger is like [Call.CheckInteger], with a default for a nil or missing argument.
 func (c *Call) OptInteger(i, otherwise int) int {
 	if c.Arg(i).IsNil() {
 		return otherwise
@@ -53,7 +53,7 @@ func (c *Call) OptInteger(i, otherwise int) int {
 	return c.CheckInteger(i)
 }
 
-// OptInt is [Call.CheckInt], or otherwise if there is no such argument.
+// OptInt is like [Call.CheckInt], with a default for a nil or missing argument.
 func (c *Call) OptInt(i, otherwise int) int {
 	if c.Arg(i).IsNil() {
 		return otherwise
@@ -78,7 +78,7 @@ func (c *Call) CheckFunction(i int) Value {
 	return c.Arg(i)
 }
 
-// CheckOption returns which of the options argument number i is.
+// CheckOption returns the index of argument i in options. A non-empty otherwise is the default.
 func (c *Call) CheckOption(i int, otherwise string, options ...string) int {
 	var s string
 	if s = otherwise; s == "" || !c.Arg(i).IsNil() {
@@ -93,5 +93,5 @@ func (c *Call) CheckOption(i int, otherwise string, options ...string) int {
 	return 0
 }
 
-// Text makes a string that the function returns. For a part of another string there is [Call.Part].
+// Text returns s as a Lua string. For a substring, use [Call.Part].
 func (c *Call) Text(s string) Value { return c.st.String(s) }

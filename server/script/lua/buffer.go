@@ -2,16 +2,16 @@ package lua
 
 import "github.com/ringcache/ringcache/internal/longcopy"
 
-// Buffer collects the bytes of a string that a library function makes. The run's memory counts them.
+// Buffer builds a string for a library function, and charges its capacity to the run's memory.
 type Buffer struct {
-	B []byte // all that was added; only the methods may make it longer
+	B []byte // the contents; call Grow before appending directly
 	c *Call
 }
 
 // NewBuffer makes an empty Buffer.
 func (c *Call) NewBuffer() *Buffer { return &Buffer{c: c} }
 
-// Grow makes room for n more bytes, so that appending them to B is allowed.
+// Grow ensures that B has capacity for n more bytes.
 func (b *Buffer) Grow(n int) {
 	if len(b.B)+n <= cap(b.B) {
 		return
@@ -33,7 +33,7 @@ func (b *Buffer) AddByte(v byte) {
 	b.B = append(b.B, v)
 }
 
-// Value makes a string of all that was added, and empties the Buffer.
+// Value returns the contents as a Lua string and empties the Buffer.
 func (b *Buffer) Value() Value {
 	v := b.c.st.String(longcopy.Text(b.B))
 	b.c.Hold(-cap(b.B))

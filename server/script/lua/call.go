@@ -2,18 +2,18 @@ package lua
 
 import "math"
 
-// signal says how a statement ended.
+// control is the control flow outcome of a statement.
 type signal uint8
 
 const (
-	goOn     signal = iota
-	doBreak         // out of the innermost loop
-	doReturn        // st.n, c.out and st.more have the results
-	doTail          // c.tail is the call that replaces this one; its function is one of a script
+	goOn signal = iota
+	doBreak
+	doReturn // the results are in c.out, st.n and st.more
+	doTail   // c.tail holds the Lua function call that replaces this one
 )
 
-// enter calls the function v for up. The arguments lie in c.r, or elsewhere if they are too many. It returns the first result;
-// st.n and st.more have the others.
+// enter calls v in frame c, with up as the calling frame. args must be in c.r if they fit. It returns the first result,
+// and leaves the count in st.n and the rest in st.more.
 func (c *Call) enter(up *Call, at *site, v Value, args []Value) Value {
 	c.up, c.site, c.tails = up, at, 0
 	if v.ref == nil || v.ref.kind != KindFunction {
@@ -77,7 +77,7 @@ func (c *Call) enterNative(fn *Function, args []Value) Value {
 	return v
 }
 
-// callable finds the function that is called where v is called, and adds v to its arguments.
+// callable returns v's __call metamethod, and args with v prepended.
 func (c *Call) callable(v Value, args []Value) (Value, []Value) {
 	handler := c.st.metamethod(v, eventCall)
 	if handler.Kind() != KindFunction {
@@ -92,9 +92,9 @@ func (c *Call) callable(v Value, args []Value) (Value, []Value) {
 	return handler, append([]Value{v}, args...)
 }
 
-// begin puts the arguments where the function's code expects them.
+// begin moves the arguments into the registers, cells and varargs of p's frame.
 func (c *Call) begin(p *proto, args []Value) {
-	inRegisters := len(args) <= registers // then that is where they lie
+	inRegisters := len(args) <= registers // the caller has already put them in c.r
 	if !inRegisters {
 		copy(c.r[:], args)
 	}
@@ -114,7 +114,7 @@ func (c *Call) begin(p *proto, args []Value) {
 	}
 }
 
-// beginCells makes cells of the parameters that need one.
+// beginCells sets up the frame's cells and boxes the parameters that need one.
 func (c *Call) beginCells(p *proto, args []Value) {
 	if cap(c.cells) < p.cells {
 		c.cells = make([]*cell, p.cells)
@@ -130,13 +130,12 @@ func (c *Call) beginCells(p *proto, args []Value) {
 	}
 }
 
-// newCell makes a variable.
 func (st *State) newCell(v Value) *cell {
 	st.mem.charge(cellBytes)
 	return &cell{v: v}
 }
 
-// Invoke calls a function for a library function, and returns its first result. [Call.Results] has all of them.
+// Invoke calls v from a library function and returns its first result. [Call.Results] returns all of them.
 func (c *Call) Invoke(v Value, args ...Value) Value {
 	st := c.st
 	if st.native++; st.native > maxNative {
@@ -153,14 +152,13 @@ func (c *Call) Invoke(v Value, args ...Value) Value {
 	return out
 }
 
-// Keep holds a value that a library function works on, until it ends. While a table is being built, nothing else refers to
-// it, and the count of memory would miss it.
+// Keep roots v for memory accounting until the library function returns, as a table under construction needs.
 func (c *Call) Keep(v Value) { c.st.temps = append(c.st.temps, v) }
 
-// Drop lets go of the value that was kept last.
+// Drop undoes the last Keep.
 func (c *Call) Drop() { c.st.temps = c.st.temps[:len(c.st.temps)-1] }
 
-// Results are all results of the last [Call.Invoke], whose first one must be given.
+// Results returns all results of the last [Call.Invoke], given its return value.
 func (c *Call) Results(first Value) []Value {
 	if c.st.n == 0 {
 		return nil
@@ -179,7 +177,7 @@ func (c *Call) Return(vs ...Value) Value {
 	return vs[0]
 }
 
-// Arg is argument number i, from 1, or nil.
+// Arg returns argument i, counting from 1, or Nil.
 func (c *Call) Arg(i int) Value {
 	if i <= len(c.Args) {
 		return c.Args[i-1]
@@ -187,7 +185,7 @@ func (c *Call) Arg(i int) Value {
 	return Nil
 }
 
-// Bound is a value that belongs to the library function: see [State.NewFunction].
+// Bound returns upvalue i of a library function made by [State.NewFunction].
 func (c *Call) Bound(i int) Value { return c.fn.bound[i] }
 
 // SetBound changes what [Call.Bound] returns.
@@ -199,7 +197,7 @@ func Library(name string, native func(*Call) Value) Value {
 	return Value{ref: &fn.object}
 }
 
-// NewFunction makes a library function with values of its own, for this run.
+// NewFunction returns a library function with upvalues, which belongs to this run.
 func (st *State) NewFunction(name string, native func(*Call) Value, bound ...Value) Value {
 	st.mem.charge(functionBytes + len(bound)*valueBytes)
 	fn := &Function{object: object{kind: KindFunction}, native: native, name: name, bound: bound}

@@ -1,18 +1,18 @@
 package lua
 
-// Each expression and each statement becomes a closure that calls those of its parts. Closures were measured against a loop
-// over instructions: Go compiles such a loop badly, since all instructions share one set of processor registers.
+// Each expression and statement compiles to a Go closure that calls those of its children. This measured faster than a
+// bytecode loop, for which Go allocates registers poorly.
 //
-// Rule for all that calls other closures: a value that is held meanwhile, and that is not in a variable, lies in State.temps
-// or in a reserved Call. Otherwise the count of memory misses it.
+// Invariant: a temporary held across a call to another closure must be in State.temps or a pushed frame. Otherwise
+// memory accounting misses it.
 
-// eval computes an expression: its first value, if it has several.
+// evalFunc evaluates an expression and returns its first value.
 type eval func(*Call) Value
 
-// run carries out a statement.
+// execFunc executes a statement.
 type run func(*Call) signal
 
-// proto is a function of a script, ready to run. Any number of runs share it.
+// proto is a compiled Lua function, shared by any number of runs.
 type proto struct {
 	chunk      *chunk
 	body       run
@@ -26,27 +26,27 @@ type proto struct {
 	weight     int
 }
 
-// paramCell is a parameter that is a cell.
+// paramCell maps a boxed parameter to its cell.
 type paramCell struct{ index, cell int }
 
-// compiler makes closures of the functions of one source.
+// compiler turns the syntax tree of one chunk into closures.
 type compiler struct {
 	chunk *chunk
-	cells int // of the function that is being compiled
+	cells int // cells allocated in the current function
 	check func()
 }
 
-// Compile makes a function of a source. name tells errors where it is from: "@name" for a program's name of it, "=text" for
-// any text, or the source itself. The error is an [*Error] with the text.
+// Compile compiles source. name is the Lua chunk name used in errors: "@file", "=text", or the source itself. A syntax
+// error is an [*Error].
 func Compile(source, name string) (*Code, error) {
 	ch := &chunk{source: name, short: chunkName(name, 60), errors: chunkName(name, 80)}
 	return compile(source, ch, func() {})
 }
 
-// Code is a compiled source. Any number of runs may use it at once.
+// Code is a compiled chunk. Concurrent runs may share it.
 type Code struct{ main *proto }
 
-// compile calls check for each statement, twice. It may panic.
+// compile parses and compiles source. Both passes call check for each statement, which may panic to abort.
 func compile(source string, ch *chunk, check func()) (*Code, error) {
 	fn, err := parse(source, ch, check)
 	if err != nil {
@@ -56,9 +56,9 @@ func compile(source string, ch *chunk, check func()) (*Code, error) {
 	return &Code{k.function(fn)}, nil
 }
 
-// NewMain makes a function that runs code.
+// NewMain returns a function that runs code.
 func (st *State) NewMain(code *Code) *Function {
-	fn := &st.main // it can be used again after each run, unless a pinned value may refer to it
+	fn := &st.main // reused across runs, unless a pinned value may refer to it
 	if fn.proto != nil || len(st.pins) > 0 {
 		st.mem.charge(functionBytes)
 		fn = &Function{}
@@ -67,7 +67,7 @@ func (st *State) NewMain(code *Code) *Function {
 	return fn
 }
 
-// place gives a variable its cell, if it needs one.
+// allocCell assigns v a cell if it is captured or does not fit in the registers.
 func (k *compiler) place(v *variable) {
 	if v.shared || v.reg >= registers {
 		v.shared = true
@@ -103,7 +103,7 @@ func (k *compiler) function(fn *function) *proto {
 
 var textN = Constant("n")
 
-// declare returns what gives a new variable its first value. A cell is made anew each time.
+// declare returns a function that initializes v, in a fresh cell each time if v is boxed.
 func (k *compiler) declare(v *variable) func(*Call, Value) {
 	if v.shared {
 		cell := v.cell
@@ -113,10 +113,10 @@ func (k *compiler) declare(v *variable) func(*Call, Value) {
 	return func(c *Call, to Value) { c.r[reg&(registers-1)] = to }
 }
 
-// closure makes a function value each time it is run.
+// closure compiles a function expression.
 func (k *compiler) closure(fn *function) eval {
 	p := k.function(fn)
-	from := make([]int, len(fn.ups)) // a cell of the call, or -1-n for number n of its function
+	from := make([]int, len(fn.ups)) // per upvalue: a cell of the enclosing frame, or -1-n for its upvalue n
 	for i, u := range fn.ups {
 		from[i] = -1 - u.outer
 		if u.outer < 0 {
@@ -140,7 +140,6 @@ func (k *compiler) closure(fn *function) eval {
 	}
 }
 
-// exprs makes closures of a list.
 func (k *compiler) exprs(list []*expr) []eval {
 	out := make([]eval, len(list))
 	for i, e := range list {
@@ -149,7 +148,7 @@ func (k *compiler) exprs(list []*expr) []eval {
 	return out
 }
 
-// push returns what computes a list and puts all its values on top of State.temps: all values of the last expression, too.
+// push compiles code that appends the values of list to State.temps, expanding the last expression.
 func (k *compiler) push(list []*expr) func(*Call) {
 	if len(list) == 0 {
 		return func(*Call) {}
@@ -172,7 +171,7 @@ func (k *compiler) push(list []*expr) func(*Call) {
 	}
 }
 
-// pushN is push for exactly n values: it leaves some out, or adds nils.
+// pushN is like push, but truncates or pads with nil to exactly n values.
 func (k *compiler) pushN(list []*expr, n int) func(*Call) {
 	push := k.push(list)
 	return func(c *Call) {
@@ -185,7 +184,7 @@ func (k *compiler) pushN(list []*expr, n int) func(*Call) {
 	}
 }
 
-// second computes an expression while x is held.
+// evalRooted evaluates e while keeping x visible to memory accounting.
 func (c *Call) second(x Value, e eval) Value {
 	if x.ref == nil || x.ref.shared {
 		return e(c)

@@ -1,6 +1,6 @@
 package lua
 
-// prepare returns what computes the function and the arguments of a call, and puts them into a Call that it reserves.
+// prepare compiles code that evaluates a call's function and arguments into the callee's frame.
 func (k *compiler) prepare(e *expr) func(c, callee *Call) (fn Value, args []Value) {
 	list := e.list
 	var function eval
@@ -66,7 +66,7 @@ func (k *compiler) prepare(e *expr) func(c, callee *Call) (fn Value, args []Valu
 	}
 }
 
-// callSite is where a call stands, and how errors name its function.
+// callSite returns a call's line and function name, for error messages.
 func callSite(e *expr) *site {
 	at := e.a.siteIn(e.line)
 	if e.kind == exprMethod {
@@ -87,8 +87,7 @@ func (k *compiler) call(e *expr) eval {
 	}
 }
 
-// tailCall makes a closure of a return statement whose only value is a call. A function of the script then takes the place
-// of the one that returns, so that such calls may go on for ever.
+// tailCall compiles "return f(...)". A Lua callee reuses the frame, so tail calls need no stack.
 func (k *compiler) tailCall(e *expr) run {
 	prepare, at := k.prepare(e), callSite(e)
 	return func(c *Call) signal {

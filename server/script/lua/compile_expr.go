@@ -1,6 +1,5 @@
 package lua
 
-// expr makes a closure of an expression.
 func (k *compiler) expr(e *expr) eval {
 	switch e.kind {
 	case exprConst:
@@ -73,7 +72,7 @@ func (k *compiler) expr(e *expr) eval {
 	return func(c *Call) Value { return Bool(cond(c)) }
 }
 
-// cond makes a closure of an expression that is a condition.
+// cond compiles an expression that is used as a condition.
 func (k *compiler) cond(e *expr) func(*Call) bool {
 	switch e.kind {
 	case exprNot:
@@ -99,7 +98,7 @@ func (k *compiler) cond(e *expr) func(*Call) bool {
 
 func (k *compiler) equal(e *expr) func(*Call) bool {
 	a, b, line := k.expr(e.a), k.expr(e.b), e.line
-	if e.b.kind == exprConst { // has no metatable that counts
+	if e.b.kind == exprConst { // __eq never applies to a constant
 		v := e.b.v
 		return func(c *Call) bool { return Equal(a(c), v) }
 	}
@@ -189,7 +188,7 @@ func (k *compiler) index(e *expr) eval {
 	}
 }
 
-// arith makes closures for the shapes of sums that loops are full of, and one for all others.
+// arith compiles arithmetic, with fast paths for the additions that are common in loops.
 func (k *compiler) arith(e *expr) eval {
 	a, op, at := k.expr(e.a), e.op, &operands{a: e.a.siteIn(e.line)}
 	if op == opMinus {
@@ -262,8 +261,7 @@ func (k *compiler) concat(e *expr) eval {
 	}
 }
 
-// flushAt is how many values a table constructor collects before it stores them. Which of two values for one key wins
-// depends on it.
+// flushAt is Lua's LFIELDS_PER_FLUSH. It determines which value wins if a table constructor sets a key twice.
 const flushAt = 50
 
 func (k *compiler) table(e *expr) eval {
@@ -271,7 +269,7 @@ func (k *compiler) table(e *expr) eval {
 		return func(c *Call) Value { return Value{ref: &c.st.NewTable(0, 0).object} }
 	}
 	type entry struct {
-		key eval // nil for the values that are numbered
+		key eval // nil for positional values
 		val eval
 		at  *site
 	}
@@ -324,7 +322,7 @@ func (k *compiler) table(e *expr) eval {
 	}
 }
 
-// store puts the values of State.temps from base on into a table, after those that are stored already.
+// store pops State.temps[base:] into t's array part at offset stored, and returns the number of values.
 func (c *Call) store(t *Table, stored, base int) int {
 	vs := c.st.temps[base:]
 	if stored+len(vs) > len(t.array) {
@@ -335,8 +333,7 @@ func (c *Call) store(t *Table, stored, base int) int {
 	return len(vs)
 }
 
-// roundSize is the size that a table constructor gives a part of the table for n entries: Lua's instruction has three bits
-// for it, and an exponent.
+// roundSize rounds a table size hint up like Lua's "floating point byte", which has a 3-bit mantissa.
 func roundSize(n int) int {
 	shift := 0
 	for n >= 16 {

@@ -16,7 +16,7 @@ func (k *compiler) numericFor(s *stat) run {
 			step = c.forNumber(st.temps[base+2], "step", line)
 		}
 		st.temps = st.temps[:base]
-		for i := from - step; ; { // as Lua does, which matters for fractions
+		for i := from - step; ; { // as in Lua; this affects rounding with fractional steps
 			i += step
 			if step > 0 && i <= to || !(step > 0) && to <= i {
 				declare(c, Value{&numberTag, i})
@@ -39,7 +39,7 @@ func (c *Call) forNumber(v Value, what string, line int) float64 {
 	return f
 }
 
-// The iterators of pairs and ipairs. A loop does their work itself.
+// The iterators of pairs and ipairs, which forIn recognizes and inlines.
 var (
 	nextFunction = Library("next", baseNext)
 	ipairsStep   = Library("ipairs_step", baseIpairsStep)
@@ -56,7 +56,7 @@ func (k *compiler) forIn(s *stat) run {
 	return func(c *Call) signal {
 		st := c.st
 		base := len(st.temps)
-		push(c) // they stay there, where the count of memory finds them
+		push(c) // the loop state stays in st.temps for memory accounting
 		fn, state := st.temps[base], st.temps[base+1]
 		var s signal
 		if t := state.Table(); t != nil && len(declares) <= 2 && (fn == nextFunction || fn == ipairsStep) {
@@ -69,7 +69,7 @@ func (k *compiler) forIn(s *stat) run {
 	}
 }
 
-// iterate calls a function for each turn of a loop, until it returns nil.
+// iterate runs a generic for loop whose iterator, state and control variable are at State.temps[base:].
 func (c *Call) iterate(base int, declares []func(*Call, Value), body run, at *site) signal {
 	st := c.st
 	for {
@@ -96,7 +96,7 @@ func (c *Call) iterate(base int, declares []func(*Call, Value), body run, at *si
 	}
 }
 
-// walk is iterate for the entries of a table.
+// iterateTable is the fast path of iterate for pairs (if all is set) and ipairs.
 func (c *Call) walk(t *Table, all bool, key Value, declares []func(*Call, Value), body run, at *site) signal {
 	position := 0
 	for {
@@ -131,7 +131,7 @@ func (c *Call) walk(t *Table, all bool, key Value, declares []func(*Call, Value)
 	}
 }
 
-// isAt reports whether the entry with that number has the key.
+// isAt reports whether key is at the given iteration position.
 func (t *Table) isAt(position int, key Value) bool {
 	if position <= len(t.array) {
 		return position > 0 && key.ref == &numberTag && key.num == float64(position)

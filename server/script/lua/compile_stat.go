@@ -1,6 +1,5 @@
 package lua
 
-// block makes a closure of statements that follow each other.
 func (k *compiler) block(list []*stat) run {
 	runs := make([]run, 0, len(list))
 	for _, s := range list {
@@ -90,7 +89,7 @@ func (k *compiler) stat(s *stat) run {
 	return func(*Call) signal { return doBreak }
 }
 
-// afterLoop is how a loop ends whose body ended with s.
+// afterLoop converts the outcome of a loop's body to that of the loop, consuming a break.
 func afterLoop(s signal) signal {
 	if s == doBreak {
 		return goOn
@@ -199,7 +198,7 @@ func (k *compiler) local(s *stat) run {
 	}
 }
 
-// assignTo returns what gives a variable a value. Fields of tables are not variables.
+// assignTo compiles an assignment to a local, upvalue or global.
 func (k *compiler) assignTo(e *expr, line int) func(*Call, Value) {
 	switch e.kind {
 	case exprUp:
@@ -263,7 +262,7 @@ func (k *compiler) assign(s *stat) run {
 	}
 }
 
-// assignMany computes all parts of the targets, then all values, and then assigns them, the last one first.
+// assignMany evaluates the targets' tables and keys, then the values, and assigns from right to left.
 func (k *compiler) assignMany(s *stat) run {
 	var parts []*expr
 	sets := make([]func(*Call, Value), len(s.targets))
@@ -298,7 +297,7 @@ func (k *compiler) assignMany(s *stat) run {
 	}
 }
 
-// one makes sure that an expression has one value.
+// one truncates a multi-valued expression to a single value.
 func one(e *expr) *expr {
 	if e.many() {
 		return &expr{kind: exprOne, line: e.line, a: e}

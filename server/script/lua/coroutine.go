@@ -2,15 +2,15 @@ package lua
 
 import "iter"
 
-// thread is a coroutine. It runs on a goroutine of its own, which takes turns with that of whoever resumes it.
+// thread is a Lua coroutine. It has its own goroutine, which never runs at the same time as its resumer.
 type thread struct {
 	object
 	st     *State
 	fn     Value
 	status string
-	from   *thread // who resumed it; nil is the main thread
-	values []Value // on the way in or out
-	err    error   // that ended it
+	from   *thread // the resumer; nil for the main thread
+	values []Value // arguments of resume, or results of yield or return
+	err    error   // the error that ended the coroutine
 
 	next  func() (struct{}, bool)
 	stop  func()
@@ -20,15 +20,14 @@ type thread struct {
 	turn  turn
 }
 
-// turn is what a thread has of its own in State while it runs. Meanwhile, turn of the running thread has those of whoever
-// resumed it.
+// threadContext is the per-thread part of State. While a coroutine runs, thread.saved holds its resumer's context.
 type turn struct {
 	free                  *Call
 	temps                 []Value
 	weight, depth, native int
 }
 
-// The states that coroutine.status answers.
+// Results of coroutine.status.
 const (
 	suspended = "suspended"
 	running   = "running"
@@ -36,7 +35,7 @@ const (
 	dead      = "dead"
 )
 
-// newThread makes a coroutine that calls fn when it is resumed first.
+// newThread returns a coroutine that calls fn on its first resume.
 func (st *State) newThread(fn Value) *thread {
 	st.mem.charge(threadBytes)
 	t := &thread{object: object{kind: KindThread}, st: st, fn: fn, status: suspended, first: &Call{st: st}}
@@ -53,7 +52,7 @@ func (st *State) newThread(fn Value) *thread {
 	return t
 }
 
-// swap exchanges what the running thread has in State with t. The calls of threads that wait still take room.
+// swap exchanges the current thread context with t. Inactive threads' frames still count against the stack limit.
 func (st *State) swap(t *turn) {
 	st.room -= st.weight - t.weight
 	now := turn{st.free, st.temps, st.weight, st.depth, st.native}
@@ -61,7 +60,7 @@ func (st *State) swap(t *turn) {
 	*t = now
 }
 
-// resume runs t until it yields or ends, and returns what it gives.
+// resume runs t until it yields or ends, and returns its results.
 func (st *State) resume(t *thread, args []Value) ([]Value, error) {
 	if st.resumes == maxNative {
 		return nil, &Error{Value: Constant("C stack overflow")}
@@ -87,13 +86,13 @@ func (st *State) resume(t *thread, args []Value) ([]Value, error) {
 	return values, err
 }
 
-// end marks a coroutine as dead, and drops its stack: a script may keep the coroutine, and no walk would count that.
+// end marks t dead and frees its stack, which would otherwise stay alive uncounted if a script keeps t.
 func (t *thread) end() {
 	delete(t.st.threads, t)
 	*t = thread{object: t.object, status: dead}
 }
 
-// pause ends a turn of the running coroutine, and returns what it is resumed with.
+// yield suspends the running coroutine and returns the arguments of the next resume.
 func (c *Call) pause() []Value {
 	t := c.st.current
 	if t == nil || c.st.native > 1 {
@@ -106,7 +105,7 @@ func (c *Call) pause() []Value {
 	return t.values
 }
 
-// endThreads ends the coroutines that are picked. None of them may be running.
+// endThreads terminates the suspended coroutines for which pick returns true.
 func (st *State) endThreads(pick func(*thread) bool) {
 	for t := range st.threads {
 		if t.status != suspended || !pick(t) {
@@ -119,7 +118,7 @@ func (st *State) endThreads(pick func(*thread) bool) {
 	}
 }
 
-// walk counts what a coroutine that waits can reach.
+// walk marks everything reachable from a suspended coroutine.
 func (t *thread) walk(m *memory) {
 	m.sum += threadBytes
 	m.value(t.fn)

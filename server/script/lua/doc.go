@@ -1,13 +1,10 @@
-// Package lua runs Lua 5.1 for scripts of people whom nobody trusts.
+// Package lua is a Lua 5.1 interpreter for untrusted scripts.
 //
-// A script becomes closures of Go (see compile.go), which is faster than reading instructions in a loop: a call costs no
-// allocation, numbers are never boxed, and local variables lie in an array that belongs to the call.
+// Scripts compile to Go closures (see compile.go). Calls do not allocate, numbers are not boxed, and local variables
+// live in an array in the call frame. A run is one execution of a script on a [State].
 //
-// Everything a run does is limited. Each string, table, function and coroutine is counted when it is made, and what is still
-// in use is counted anew whenever the limit seems reached (see memory.go). Loops, calls and library functions look whether
-// the run was stopped.
+// Every run is bounded. All allocations are charged against a memory limit (see memory.go), and loops, calls and
+// library functions check whether the run was stopped. Scripts get no files, modules, debug library or bytecode.
 //
-// What PUC Rio's Lua 5.1 answers, this package answers, as far as scripts can see it: error texts with the names of
-// variables, the order of [Table.Next], the border that # finds. It has no files, no modules, no debug library, and reads no
-// bytecode.
+// Observable behavior must match PUC-Rio Lua 5.1, including error messages, table iteration order and the result of #.
 package lua

@@ -5,31 +5,31 @@ import (
 	"strings"
 )
 
-// Error is an error that ended a script, or that it caught.
+// Error is a Lua error.
 type Error struct {
-	Value   Value  // what error() was called with, or a text
-	Source  string // of the function in which it came up, such as "@user_script"; empty if not known
+	Value   Value  // the argument of error(), or a message
+	Source  string // chunk name, such as "@user_script"; empty if unknown
 	Line    int    // in Source; -1 in library functions
-	Stopped bool   // it is from [State.Stop], or the budget is used up, and no script can catch it
-	Over    bool   // the budget of the run is used up: see [State.Ready]
+	Stopped bool   // uncatchable: caused by [State.Stop] or an exhausted budget
+	Over    bool   // the run exceeded its budget; see [State.Ready]
 }
 
-// Error is the value as a text.
+// Error returns Value as text.
 func (e *Error) Error() string { return plain(e.Value) }
 
-// notEnoughMemory needs no memory.
+// notEnoughMemory is a constant, so raising it charges no memory.
 var notEnoughMemory = Constant("not enough memory")
 
 var overBudget = Constant("the script takes too long")
 
-// fail ends a function of a script with an error in one of its lines.
+// fail raises a runtime error at a line of the current Lua function.
 func (c *Call) fail(line int, format string, args ...any) {
 	p := c.fn.proto
 	text := fmt.Sprintf("%s:%d: ", p.chunk.short, line) + fmt.Sprintf(format, args...)
 	panic(&Error{Value: c.st.String(text), Source: p.chunk.source, Line: line})
 }
 
-// failAt is fail for the place of a call. What fails in a library function has no line.
+// failAt is like fail, for a site. Errors in library functions get no line prefix.
 func (c *Call) failAt(at *site, format string, args ...any) {
 	if at == nil || c.fn == nil || c.fn.proto == nil {
 		c.Throw(c.st.String(fmt.Sprintf(format, args...)))
@@ -37,7 +37,7 @@ func (c *Call) failAt(at *site, format string, args ...any) {
 	c.fail(at.line, format, args...)
 }
 
-// failName says that something cannot be done with a value, which it names if it can.
+// failName raises an "attempt to ..." type error, naming the variable if it is known.
 func (c *Call) failName(at *site, verb string, v Value) {
 	if at != nil && at.name != "" {
 		c.failAt(at, "attempt to %s %s '%s' (a %s value)", verb, at.what, cString(at.name), v.Kind())
@@ -45,7 +45,7 @@ func (c *Call) failName(at *site, verb string, v Value) {
 	c.failAt(at, "attempt to %s a %s value", verb, v.Kind())
 }
 
-// Throw ends the library function with an error of any type, as error() does.
+// Throw raises v as an error from a library function, like error(). It does not return.
 func (c *Call) Throw(v Value) {
 	e := &Error{Value: v}
 	switch {
@@ -58,13 +58,13 @@ func (c *Call) Throw(v Value) {
 	panic(e)
 }
 
-// Errorf ends the library function with an error that begins with the line of its caller.
+// Errorf raises an error from a library function, prefixed with its caller's position.
 func (c *Call) Errorf(format string, args ...any) {
 	c.Throw(c.st.String(c.where(1) + fmt.Sprintf(format, args...)))
 }
 
-// caller returns the call that is so many levels above a library function, and where in its code it is. Each call that
-// a tail call has replaced counts as a level, for which replaced is true. Above the script, the call is nil.
+// caller returns the frame level levels above c and its current site, or nil beyond the outermost frame. Frames lost to
+// tail calls count as levels, and set replaced.
 func (c *Call) caller(level int) (call *Call, at *site, replaced bool) {
 	for ; level > 0 && c != nil; level-- {
 		if level <= int(c.tails) {
@@ -76,7 +76,7 @@ func (c *Call) caller(level int) (call *Call, at *site, replaced bool) {
 	return c, at, false
 }
 
-// where is the beginning of an error's text: where the function is that is so many levels above a library function.
+// where returns the "chunk:line: " prefix for the given stack level, or "".
 func (c *Call) where(level int) string {
 	call, at, _ := c.caller(level)
 	if call == nil || at == nil || call.fn == nil || call.fn.proto == nil {
@@ -85,7 +85,7 @@ func (c *Call) where(level int) string {
 	return fmt.Sprintf("%s:%d: ", call.fn.proto.chunk.short, at.line)
 }
 
-// ArgError says what is wrong with argument number i.
+// ArgError raises a "bad argument" error for argument i.
 func (c *Call) ArgError(i int, text string) {
 	name := "?"
 	if c.site != nil && c.site.name != "" {
@@ -99,7 +99,6 @@ func (c *Call) ArgError(i int, text string) {
 	c.Errorf("bad argument #%d to '%s' (%s)", i, name, text)
 }
 
-// typeError says that argument number i is of another type than wanted.
 func (c *Call) typeError(i int, want string) {
 	got := "no value"
 	if i <= len(c.Args) {
@@ -108,13 +107,13 @@ func (c *Call) typeError(i int, want string) {
 	c.ArgError(i, want+" expected, got "+got)
 }
 
-// cString is the part of s that C's functions see.
+// cString truncates s at the first NUL byte, as C would.
 func cString(s string) string {
 	s, _, _ = strings.Cut(s, "\x00")
 	return s
 }
 
-// protect calls f, and makes an error of what it panics with.
+// protect calls f, and recovers and returns any Lua error that it raises.
 func (st *State) protect(f func() Value) (v Value, err error) {
 	free, temps, held := st.free, len(st.temps), st.mem.held
 	weight, depth, native := st.weight, st.depth, st.native
@@ -127,7 +126,7 @@ func (st *State) protect(f func() Value) (v Value, err error) {
 		if !ok {
 			panic(p)
 		}
-		// What was under way ends here.
+		// Unwind the frames and temporaries of the aborted calls.
 		st.free, st.temps, st.mem.held = free, st.temps[:temps], held
 		st.weight, st.depth, st.native = weight, depth, native
 		v, err = Nil, e

@@ -6,10 +6,9 @@ import (
 	"strings"
 )
 
-// formatFlags may stand after the % of a format.
 const formatFlags = "-+ 0#"
 
-// stringFormat is string.format. Its formats are those of C.
+// stringFormat implements string.format with the semantics of C's printf.
 func stringFormat(c *Call) Value {
 	format, b, arg := c.CheckString(1), c.NewBuffer(), 1
 	for i := 0; i < len(format); i++ {
@@ -36,7 +35,7 @@ func stringFormat(c *Call) Value {
 	return b.Value()
 }
 
-// formatLen is the length of the flags, the width and the precision at the start of s.
+// formatLen returns the length of the flags, width and precision at the start of s.
 func (c *Call) formatLen(s string) int {
 	n := span(s, func(b byte) bool { return strings.IndexByte(formatFlags, b) >= 0 })
 	if n > len(formatFlags) {
@@ -99,7 +98,7 @@ func (c *Call) format(b *Buffer, spec string, verb byte, arg int) {
 	}
 }
 
-// signOf is what the flags of a format put before a number that is not negative.
+// signOf returns the sign that spec's flags give to a non-negative number.
 func signOf(spec string) string {
 	switch {
 	case strings.Contains(spec, "+"):
@@ -140,7 +139,7 @@ func (b *Buffer) integer(spec string, verb byte, prefix string, n uint64) {
 	b.pad(s, width-len(s), left)
 }
 
-// formatFloat is %e, %f or %g of C.
+// formatFloat formats f like C's %e, %f or %g.
 func formatFloat(spec string, verb byte, f float64) string {
 	if s := notFinite(f); s != "" {
 		if verb == 'E' || verb == 'G' {
@@ -164,7 +163,7 @@ func formatFloat(spec string, verb byte, f float64) string {
 	return fmt.Sprintf("%"+spec+string(rune(verb)), f)
 }
 
-// sizes reads the width and the precision of a format, which is -1 if there is none.
+// parseSpec returns a format's width, its precision (-1 if absent), and whether it is left-aligned.
 func sizes(spec string) (width, precision int, left bool) {
 	flags := span(spec, func(b byte) bool { return strings.IndexByte(formatFlags, b) >= 0 })
 	left = strings.Contains(spec[:flags], "-")
@@ -183,7 +182,7 @@ func digitsOf(s string) (n int) {
 	return n
 }
 
-// pad adds s and n spaces, on its right or on its left.
+// pad appends s padded with n spaces, left-aligned if left is set.
 func (b *Buffer) pad(s string, n int, left bool) {
 	spaces := strings.Repeat(" ", max(n, 0))
 	if left {
@@ -193,7 +192,7 @@ func (b *Buffer) pad(s string, n int, left bool) {
 	b.Add(spaces + s)
 }
 
-// quote writes s as Lua reads it.
+// quote appends s as a Lua string literal, for %q.
 func (b *Buffer) quote(s string) {
 	b.AddByte('"')
 	for i := range len(s) {
@@ -212,5 +211,4 @@ func (b *Buffer) quote(s string) {
 	b.AddByte('"')
 }
 
-// hex writes an address.
 func hex(n uintptr) string { return fmt.Sprintf("%x", n) }

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// token is a word or a sign of the source. Signs of one byte are their byte.
+// token is a token type. A single-byte token is its own byte value.
 type token int
 
 const (
@@ -66,29 +66,27 @@ func (t token) String() string {
 	return string([]byte{byte(t)})
 }
 
-// lexeme is a token with what it stands for.
+// lexeme is a token with its value.
 type lexeme struct {
 	token token
-	text  string // of a name or a string
+	text  string // for names and strings
 	num   float64
-	raw   string // as it stands in the source, for errors
+	raw   string // source text, for error messages
 }
 
-// lexer cuts the source into lexemes.
 type lexer struct {
 	src   string
 	at    int
 	line  int
 	last  int // the line of the last lexeme that was consumed
 	now   lexeme
-	ahead lexeme // if it is not tokenEnded
+	ahead lexeme // lookahead; tokenEOF if there is none
 	chunk *chunk
 }
 
-// syntaxError is a panic of the lexer or the parser.
+// syntaxError is the panic value of the lexer and parser.
 type syntaxError string
 
-// failNear says what is wrong, and near which text.
 func (l *lexer) failNear(near, format string, args ...any) {
 	l.failHere("%s near '%s'", fmt.Sprintf(format, args...), cString(near))
 }
@@ -97,7 +95,7 @@ func (l *lexer) failHere(format string, args ...any) {
 	panic(syntaxError(fmt.Sprintf("%s:%d: ", l.chunk.errors, l.line) + fmt.Sprintf(format, args...)))
 }
 
-// fail is failNear for the lexeme at which the parser is.
+// fail raises a syntax error near the current token.
 func (l *lexer) fail(format string, args ...any) {
 	near := l.now.token.String()
 	if l.now.raw != "" {
@@ -106,7 +104,6 @@ func (l *lexer) fail(format string, args ...any) {
 	l.failNear(near, format, args...)
 }
 
-// advance goes to the next lexeme.
 func (l *lexer) advance() {
 	l.last = l.line
 	if l.ahead.token != tokenEnded {
@@ -116,13 +113,13 @@ func (l *lexer) advance() {
 	l.now = l.read()
 }
 
-// peek looks at the lexeme after the current one.
+// peek returns the token after the current one.
 func (l *lexer) peek() token {
 	l.ahead = l.read()
 	return l.ahead.token
 }
 
-// byteAt is the byte that is n after the next one, and 0 after the end.
+// byteAt returns the byte at offset n from the current position, or 0 past the end.
 func (l *lexer) byteAt(n int) byte {
 	if l.at+n < len(l.src) {
 		return l.src[l.at+n]
@@ -130,7 +127,7 @@ func (l *lexer) byteAt(n int) byte {
 	return 0
 }
 
-// lineEnd goes past the end of a line, of one or two bytes.
+// lineEnd skips a newline sequence of one or two bytes.
 func (l *lexer) lineEnd() {
 	first := l.src[l.at]
 	l.at++
@@ -140,7 +137,6 @@ func (l *lexer) lineEnd() {
 	l.line++
 }
 
-// signs are the tokens of two bytes.
 var signs = map[string]token{"==": tokenEqual, "<=": tokenLessEqual, ">=": tokenGreaterEqual, "~=": tokenNotEqual, "..": tokenConcat}
 
 func (l *lexer) read() lexeme {
@@ -208,8 +204,8 @@ func (l *lexer) comment() {
 	}
 }
 
-// bracket is how many = a long bracket has that begins here. It is -1 for a single bracket, and -1-n for one with n times =
-// that does not go on.
+// bracket returns the level (number of "=") of the long bracket at the current position. If the second bracket is
+// missing, it returns -1-level.
 func (l *lexer) bracket() int {
 	n := 0
 	for l.byteAt(1+n) == '=' {
@@ -221,7 +217,7 @@ func (l *lexer) bracket() int {
 	return -1 - n
 }
 
-// longText reads a text in long brackets.
+// longText reads a long string or long comment.
 func (l *lexer) longText(level int, what string) string {
 	l.at += level + 2
 	if c := l.byteAt(0); l.at < len(l.src) && (c == '\n' || c == '\r') {
@@ -251,7 +247,6 @@ func (l *lexer) longText(level int, what string) string {
 	return ""
 }
 
-// escapes are the letters that stand for other bytes after a backslash.
 var escapes = map[byte]byte{'a': '\a', 'b': '\b', 'f': '\f', 'n': '\n', 'r': '\r', 't': '\t', 'v': '\v'}
 
 // quoted reads a string in quotes.

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// baseFunctions are the global functions. Those that touch files are missing, and print.
+// baseFunctions is the base library, without print and the file functions.
 var baseFunctions = map[string]func(*Call) Value{
 	"assert": baseAssert, "collectgarbage": baseCollect, "error": baseError, "gcinfo": baseInfo, "getfenv": baseGetfenv,
 	"getmetatable": baseGetmetatable, "load": baseLoad, "loadstring": baseLoadstring, "newproxy": baseNewproxy,
@@ -22,7 +22,7 @@ func baseAssert(c *Call) Value {
 	return c.Return(c.Args...)
 }
 
-// baseCollect answers as if there were nothing to collect.
+// baseCollect implements collectgarbage, which reports memory use but never collects.
 func baseCollect(c *Call) Value {
 	switch c.CheckOption(1, "collect", "stop", "restart", "collect", "count", "step", "setpause", "setstepmul") {
 	case 3:
@@ -170,7 +170,7 @@ func baseTonumber(c *Call) Value {
 	if s == "" || span(s, inBase) < len(s) {
 		return Nil
 	}
-	n, err := strconv.ParseUint(s, base, 64) // what is too large is the largest number
+	n, err := strconv.ParseUint(s, base, 64) // overflow saturates, as in strtoul
 	if negative && err == nil {
 		n = -n
 	}
@@ -194,7 +194,7 @@ var kindTexts = func() (texts [len(kindNames)]Value) {
 	return texts
 }()
 
-// optEnd is argument number i, or the length of t if there is no such argument.
+// optEnd returns argument i, defaulting to the length of t.
 func (c *Call) optEnd(i int, t *Table) int {
 	if c.Arg(i).IsNil() {
 		return t.Len()
@@ -238,7 +238,7 @@ func baseNewproxy(c *Call) Value {
 	return Value{ref: &u.object}
 }
 
-// basePcall is pcall of PUC Rio's Lua. The library that a script sees may have another one.
+// basePcall is the standard pcall. The host may replace it.
 func basePcall(c *Call) Value {
 	c.CheckAny(1)
 	results, err := c.Try(c.Arg(1), c.Args[1:]...)
@@ -262,7 +262,7 @@ func baseXpcall(c *Call) Value {
 	return c.Return(append([]Value{True}, results...)...)
 }
 
-// Try calls a function and returns all its results, or the error that ended it. The error of a run that was stopped goes on.
+// Try calls fn in protected mode and returns all its results. It does not catch errors that have Stopped set.
 func (c *Call) Try(fn Value, args ...Value) ([]Value, *Error) {
 	first, err := c.st.protect(func() Value { return c.Invoke(fn, args...) })
 	if err == nil {

@@ -19,7 +19,7 @@ func (c *Call) checkThread() *thread {
 	return c.Arg(1).thread()
 }
 
-// turnOf resumes a coroutine if that is possible.
+// tryResume resumes t, or returns an error if t is not suspended.
 func (c *Call) turnOf(t *thread, args []Value) ([]Value, *Error) {
 	if t.status != suspended {
 		return nil, &Error{Value: c.Text("cannot resume " + t.status + " coroutine")}

@@ -2,16 +2,16 @@ package lua
 
 import "strings"
 
-// codeFactor is how much memory compiled code takes at most, for each byte of its source. The compiler needs as much again.
+// codeFactor bounds the bytes of compiled code per byte of source. Compiling temporarily needs as much again.
 const codeFactor = 100
 
-// maxLoaded is how many bytes load takes from its reader.
+// maxLoaded is the most bytes that load accepts from its reader.
 const maxLoaded = 1 << 20
 
-// binaryMark begins compiled code, which scripts must not load.
+// binaryMark is the signature of Lua bytecode, which scripts must not load.
 const binaryMark = "\x1bLua"
 
-// load compiles a source that a script has made.
+// load compiles source on behalf of a running script.
 func (c *Call) load(source, name string) Value {
 	if strings.HasPrefix(source, binaryMark) {
 		return c.Return(Nil, c.Text(chunkName(name, 60)+": bad header in precompiled chunk"))
@@ -20,9 +20,9 @@ func (c *Call) load(source, name string) Value {
 	c.st.mem.charge(size)
 	c.Hold(size)
 	defer c.Hold(-size)
-	name = strings.Clone(name) // it may be a part of a longer string
+	name = strings.Clone(name) // a substring would pin its parent
 	ch := &chunk{source: name, short: chunkName(name, 60), errors: chunkName(name, 80), size: size}
-	if strings.HasPrefix(source, "#") { // a first line for other programs
+	if strings.HasPrefix(source, "#") { // skip a shebang line
 		if end := strings.IndexByte(source, '\n'); end >= 0 {
 			source = source[end:]
 		} else {
@@ -66,13 +66,13 @@ func baseLoad(c *Call) Value {
 		b.WriteString(s)
 	}
 	v := c.load(b.String(), name)
-	if b.Len() > maxLoaded && !v.IsNil() { // otherwise it is wrong already
+	if b.Len() > maxLoaded && !v.IsNil() { // a syntax error takes precedence
 		return c.Return(Nil, c.Text("chunk is too long"))
 	}
 	return v
 }
 
-// textOf is a string or a number as a string.
+// textOf converts v, which must be a string or number, to a Go string.
 func (c *Call) textOf(v Value) string {
 	if s, ok := v.Str(); ok {
 		return s
@@ -80,7 +80,7 @@ func (c *Call) textOf(v Value) string {
 	return numberText(v.num)
 }
 
-// chunkName is how errors name a source, in less than size bytes.
+// chunkName abbreviates a chunk name for error messages, to fewer than size bytes.
 func chunkName(source string, size int) string {
 	if text, ok := strings.CutPrefix(source, "="); ok {
 		return text[:min(len(text), size-1)]
@@ -102,7 +102,7 @@ func chunkName(source string, size int) string {
 	return `[string "` + first + `"]`
 }
 
-// environment finds the function that getfenv and setfenv are about: a function, or how many levels up it is.
+// environment resolves the first argument of getfenv or setfenv, which is a function or a stack level.
 func (c *Call) environment(optional bool) *Function {
 	if fn := c.Arg(1).Function(); fn != nil {
 		return fn

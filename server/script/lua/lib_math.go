@@ -7,7 +7,7 @@ import (
 	"github.com/ringcache/ringcache/internal/libm"
 )
 
-// PUC Rio's Lua computes with this constant.
+// math.deg and math.rad use the same constant as PUC-Rio Lua, so that they round alike.
 const radiansPerDegree = math.Pi / 180
 
 func of(f func(float64) float64) func(*Call) Value {
@@ -16,7 +16,7 @@ func of(f func(float64) float64) func(*Call) Value {
 
 func of2(f func(a, b float64) float64) func(*Call) Value {
 	return func(c *Call) Value {
-		b := c.CheckNumber(2) // C looks at the last argument first
+		b := c.CheckNumber(2) // the C implementation checks the last argument first
 		return Number(f(c.CheckNumber(1), b))
 	}
 }
@@ -49,7 +49,7 @@ var mathFunctions = map[string]func(*Call) Value{
 	"random": mathRandom, "randomseed": mathRandomseed,
 }
 
-// extreme is the argument that comes before all others.
+// extreme implements math.min and math.max.
 func (c *Call) extreme(before func(a, b float64) bool) Value {
 	best := c.CheckNumber(1)
 	for i := 2; i <= len(c.Args); i++ {
@@ -60,9 +60,8 @@ func (c *Call) extreme(before func(a, b float64) bool) Value {
 	return Number(best)
 }
 
-// random is the generator of math.random. After math.randomseed it is drand48 of C, whose numbers Redis promises for a
-// seed. Until then, and again in the next run, it draws from Go's generator: States that went on from the same seed
-// would hand out the same numbers.
+// random is the generator of math.random. After math.randomseed it is C's drand48, as Redis guarantees. Each run starts
+// with Go's generator instead, or all States would produce the same sequence.
 type random struct {
 	state  uint64
 	seeded bool
@@ -70,7 +69,7 @@ type random struct {
 
 func (r *random) seed(n int32) { *r = random{uint64(uint32(n))<<16 | 0x330e, true} }
 
-// next is a number below 2^31.
+// next returns a number in [0, 2^31).
 func (r *random) next() int32 {
 	if !r.seeded {
 		return rand.Int32()

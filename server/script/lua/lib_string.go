@@ -15,7 +15,7 @@ var stringFunctions = map[string]func(*Call) Value{
 
 func stringLen(c *Call) Value { return Int(len(c.CheckString(1))) }
 
-// fromEnd makes a place of one that may be counted from the end of a string.
+// fromEnd resolves a negative string index, which counts from the end.
 func fromEnd(i, length int) int {
 	if i < 0 {
 		i += length + 1
@@ -45,7 +45,7 @@ func stringReverse(c *Call) Value {
 	return b.Value()
 }
 
-// change makes a string of the same length.
+// mapBytes returns the first argument with each applied to every byte.
 func (c *Call) change(each func(byte) byte) Value {
 	s := c.CheckString(1)
 	b := c.NewBuffer()
@@ -118,13 +118,13 @@ func stringDump(c *Call) Value {
 	if v := c.CheckFunction(1); v.Function() == nil || v.Function().proto == nil {
 		c.Errorf("unable to dump given function")
 	}
-	return c.Text(binaryMark) // scripts cannot load it, so there need be no more
+	return c.Text(binaryMark) // bytecode cannot be loaded, so the signature is enough
 }
 
-// magic are the bytes that mean something in a pattern.
+// magic lists the special characters of patterns.
 const magic = "^$*+?.([%-"
 
-// stringFind is string.find, or string.match.
+// stringFind implements string.find if find is set, and string.match otherwise.
 func stringFind(c *Call, find bool) Value {
 	s, pat := c.CheckString(1), c.CheckString(2)
 	from := min(max(fromEnd(c.OptInteger(3, 1), len(s))-1, 0), len(s))
@@ -165,7 +165,7 @@ func stringGmatch(c *Call) Value {
 			m.level = 0
 			if to := m.match(from, 0); to >= 0 {
 				next := to
-				if to == from { // at least one byte further
+				if to == from { // advance past an empty match
 					next++
 				}
 				c.SetBound(2, Int(next))
@@ -215,7 +215,7 @@ func stringGsub(c *Call) Value {
 	return c.Return(b.Value(), Int(count))
 }
 
-// replace adds what a match is replaced by.
+// replace appends gsub's replacement for the match src[from:to].
 func (m *matcher) replace(b *Buffer, by Value, from, to int) {
 	c := m.c
 	var v Value
@@ -240,7 +240,7 @@ func (m *matcher) replace(b *Buffer, by Value, from, to int) {
 	}
 }
 
-// expand adds a text in which %1 stands for the first capture, and %0 for the whole match.
+// expand appends text, substituting the match for %0 and captures for %1 to %9.
 func (m *matcher) expand(b *Buffer, text string, from, to int) {
 	for i := 0; i < len(text); i++ {
 		if text[i] != '%' {
@@ -250,7 +250,7 @@ func (m *matcher) expand(b *Buffer, text string, from, to int) {
 		i++
 		switch {
 		case i == len(text):
-			b.AddByte(0) // C sees the byte that ends the text
+			b.AddByte(0) // C Lua copies the terminating NUL here
 		case !isDigit(text[i]):
 			b.AddByte(text[i])
 		case text[i] == '0':

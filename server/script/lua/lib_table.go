@@ -5,7 +5,7 @@ var tableFunctions = map[string]func(*Call) Value{
 	"maxn": tableMaxn, "remove": tableRemove, "setn": tableSetn, "sort": tableSort,
 }
 
-// set gives a numbered entry a value, without metatables.
+// set performs a raw t[i] = v.
 func (c *Call) set(t *Table, i int, v Value) {
 	if uint(i-1) < uint(len(t.array)) && !t.readonly {
 		t.array[i-1] = v
@@ -109,12 +109,12 @@ func tableConcat(c *Call) Value {
 	return b.Value()
 }
 
-// sorter sorts numbered entries. Scripts see the order of entries that compare as equal, so it makes the same exchanges as PUC
-// Rio's Lua: a quicksort around the middle one of three (Sedgewick).
+// sorter implements table.sort. Scripts can observe the order of equal elements, so it makes the same swaps as PUC-Rio
+// Lua: a median-of-three quicksort (Sedgewick).
 type sorter struct {
 	c    *Call
 	t    *Table
-	less Value // nil compares as < does
+	less Value // the comparator; Nil means <
 }
 
 func tableSort(c *Call) Value {
@@ -179,7 +179,7 @@ func (s *sorter) sort(from, to int) {
 	}
 }
 
-// part brings what belongs before the pivot to the front, and returns where the rest begins.
+// partition moves smaller elements to the front, and returns the index where the rest begin.
 func (s *sorter) part(from, to int, pivot Value) int {
 	i, j := from, to-1
 	for {

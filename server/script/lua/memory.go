@@ -2,39 +2,37 @@ package lua
 
 import "github.com/ringcache/ringcache/internal/longcopy"
 
-// The sizes in bytes that memory is counted by, beside those of tables.
+// Bytes charged per object. Those for tables are in table.go.
 const (
 	textBytes     = 48
 	functionBytes = 128
 	cellBytes     = 32
-	threadBytes   = 16 << 10 // a goroutine, and its first calls
+	threadBytes   = 16 << 10 // a goroutine and its first frames
 )
 
-// memory counts what a run uses.
+// memory enforces a run's memory limit.
 //
-// Go's garbage collector cannot say how much memory belongs to whom. So everything that a script makes adds to a sum. When the
-// sum reaches the limit, a walk over all that the script can still reach tells how much that is, and the sum goes on from
-// there. The walk happens at most once for each fifth of the limit that is allocated.
+// Go's garbage collector cannot attribute memory to a run, so every allocation is added to a counter. At the limit, a
+// mark pass resets the counter to the reachable size. At least a fifth of the limit is allocated between passes.
 //
-// All that is in use must be found on the way: a value that an expression holds while it calls a function lies in State.temps,
-// and bytes that a library function collects are in held.
+// The pass must find everything in use: temporaries are rooted in State.temps, and library buffers counted in held.
 type memory struct {
 	st    *State
 	limit int
-	most  int // that this run may use; limit, or less
-	used  int // at least what is reachable
-	piece int // the most that was allocated at once
-	held  int // by library functions, outside of values
+	most  int // limit for the current run; at most limit
+	used  int // upper bound on the reachable bytes
+	piece int // largest single allocation
+	held  int // bytes in library functions' buffers
 	epoch uint32
 	work  []*object
 	sum   int
 
-	exhausted bool // a run has been refused memory
-	measured  int  // bytes that the pinned values could reach at the last walk of [State.Retained]
-	grown     int  // bytes that runs have allocated since
-	largest   int  // bytes of the largest string or table that the last walk has found
+	exhausted bool // a run has run out of memory
+	measured  int  // bytes reachable from pinned values at the last pass of [State.Retained]
+	grown     int  // bytes allocated since that pass
+	largest   int  // size of the largest string or table in the last pass
 
-	retainedPiece int // what piece begins with: a run may work on long values that earlier ones have allocated
+	retainedPiece int // initial maxAlloc, since a run may use large values pinned by earlier runs
 }
 
 // charge counts n more bytes, before they are allocated.
@@ -46,7 +44,7 @@ func (m *memory) charge(n int) {
 	}
 }
 
-// recount finds out what is still in use, and throws an error if that is too much.
+// recount measures the reachable memory, and raises an error if n more bytes would exceed 80% of the limit.
 func (m *memory) recount(n int) {
 	if m.most < m.limit {
 		m.st.Over()
@@ -69,14 +67,14 @@ func (m *memory) reset() {
 	m.work = nil
 }
 
-// minGrowth is how many bytes runs may allocate between two walks of [State.Retained], however little is pinned.
+// minGrowth is the fewest bytes that runs allocate before [State.Retained] measures again.
 const minGrowth = 64 << 10
 
-// Retained returns an upper bound of the bytes that the pinned values hold. It belongs between each run and
-// [State.Clean]. It walks the values only when the bound has doubled, so it costs in proportion to what runs allocate.
+// Retained returns an upper bound on the bytes held by pinned values. Call it after each run, before [State.Clean]. It
+// measures only when the bound has doubled, so its cost is proportional to allocation.
 //
-// ok is false if the State must not be used again: a walk has found more than limit bytes or a suspended coroutine, or
-// the run was refused memory, which may have left the values half updated.
+// ok is false if the State must be discarded: it retains more than limit bytes or a suspended coroutine, or the run ran
+// out of memory and may have left values half updated.
 func (st *State) Retained(limit int) (bytes int, ok bool) {
 	m := &st.mem
 	if m.exhausted {
@@ -92,7 +90,7 @@ func (st *State) Retained(limit int) (bytes int, ok bool) {
 	return m.measured + m.grown, m.measured <= limit && len(st.threads) == 0
 }
 
-// live is the number of bytes that the run can reach.
+// live runs a mark pass and returns the reachable bytes.
 func (m *memory) live() int {
 	st := m.st
 	m.epoch = max(m.epoch+1, 1) // new objects have the mark 0
@@ -117,12 +115,12 @@ func (m *memory) live() int {
 		m.visit(o)
 	}
 	m.work = nil
-	// Coroutines that nobody can resume have goroutines all the same.
+	// Stop unreachable coroutines, or their goroutines would leak.
 	st.endThreads(func(t *thread) bool { return t.mark != m.epoch })
 	return m.sum
 }
 
-// call walks the calls from c to the first free one.
+// call marks the frames from c up to, but not including, free.
 func (m *memory) call(c, free *Call) {
 	for ; c != nil && c != free; c = c.next {
 		m.values(c.r[:])
@@ -159,7 +157,7 @@ func (m *memory) cell(c *cell) {
 	}
 }
 
-// reach notes an object that is to be visited.
+// mark marks o and queues it to be visited.
 func (m *memory) reach(o *object) {
 	if o.shared || o.mark == m.epoch {
 		return
@@ -210,7 +208,7 @@ func (m *memory) visit(o *object) {
 	}
 }
 
-// chunk counts code that the run itself has compiled.
+// chunk counts code that a script compiled with load or loadstring.
 func (m *memory) chunk(ch *chunk) {
 	if ch.size > 0 && ch.mark != m.epoch {
 		ch.mark = m.epoch
@@ -218,20 +216,20 @@ func (m *memory) chunk(ch *chunk) {
 	}
 }
 
-// String makes a string for this run.
+// String returns s as a Lua string, charged to this run.
 func (st *State) String(s string) Value {
 	st.mem.charge(textBytes + len(s))
 	return made(s)
 }
 
-// made is a string whose memory is counted already.
+// unchargedString returns s as a Lua string. The caller accounts for its memory.
 func made(s string) Value {
 	t := &text{object: object{kind: KindString}, s: s}
 	return Value{ref: &t.object}
 }
 
-// Hold counts n bytes that a library function keeps outside of values, or, with a negative n, no longer keeps. After an
-// error, what was held since is given back by itself.
+// Hold charges n bytes of a library function's own memory, or releases them if n is negative. An error releases them
+// automatically.
 func (c *Call) Hold(n int) {
 	if n > 0 {
 		c.st.mem.charge(n)
@@ -239,9 +237,9 @@ func (c *Call) Hold(n int) {
 	c.st.mem.held += n
 }
 
-// NewTable makes a table with room for keys from 1 to array, and for others.
+// NewTable returns a table with the given capacities for its array and hash parts.
 func (st *State) NewTable(array, others int) *Table {
-	if array == 0 && others == 1 { // as each status reply: one allocation will do
+	if array == 0 && others == 1 { // the shape of every status reply: use a single allocation
 		st.mem.charge(tableBytes + nodeBytes)
 		both := &struct {
 			Table
@@ -258,7 +256,7 @@ func (st *State) NewTable(array, others int) *Table {
 	return t
 }
 
-// Part makes a string of a part of another one. It is a copy: else it would keep all of the other one, which nobody counts.
+// Part returns a copy of the substring s, which would otherwise keep its parent alive uncounted.
 func (c *Call) Part(s string) Value {
 	c.st.mem.charge(textBytes + len(s))
 	return made(longcopy.Text(longcopy.View(s)))

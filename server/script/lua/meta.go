@@ -21,7 +21,7 @@ var (
 	eventToString = Constant("__tostring")
 )
 
-// operator is an operator on numbers.
+// operator is an arithmetic operator.
 type operator uint8
 
 const (
@@ -31,17 +31,16 @@ const (
 	opDiv
 	opMod
 	opPow
-	opMinus // with one operand
+	opMinus // unary
 )
 
 var arithmeticEvents = [...]Value{
 	Constant("__add"), Constant("__sub"), Constant("__mul"), Constant("__div"), Constant("__mod"), Constant("__pow"), Constant("__unm"),
 }
 
-// maxChain is how many tables a key is looked for in by way of __index.
+// maxChain limits the length of __index and __newindex chains.
 const maxChain = 100
 
-// metatable is the metatable of any value.
 func (st *State) metatable(v Value) *Table {
 	switch v.Kind() {
 	case KindTable:
@@ -54,7 +53,7 @@ func (st *State) metatable(v Value) *Table {
 	return nil
 }
 
-// metamethod is what a value's metatable has for an event, or nil.
+// metamethod returns v's handler for event, or Nil.
 func (st *State) metamethod(v Value, event Value) Value {
 	if meta := st.metatable(v); meta != nil {
 		return meta.GetStr(event)
@@ -62,7 +61,7 @@ func (st *State) metamethod(v Value, event Value) Value {
 	return Nil
 }
 
-// react calls a metamethod. Library functions among them see the line, but no name.
+// callMetamethod calls handler. The call site it passes has a line but no name.
 func (c *Call) react(at *site, handler Value, args ...Value) Value {
 	st := c.st
 	if st.native++; st.native > maxNative {
@@ -77,7 +76,7 @@ func (c *Call) react(at *site, handler Value, args ...Value) Value {
 	return v
 }
 
-// index is v[key].
+// index evaluates v[key], with metamethods.
 func (c *Call) index(v, key Value, at *site) Value {
 	for range maxChain {
 		var handler Value
@@ -103,7 +102,7 @@ func (c *Call) index(v, key Value, at *site) Value {
 	return Nil
 }
 
-// setIndex is v[key] = to.
+// setIndex performs v[key] = to, with metamethods.
 func (c *Call) setIndex(v, key, to Value, at *site) {
 	for range maxChain {
 		var handler Value
@@ -129,7 +128,7 @@ func (c *Call) setIndex(v, key, to Value, at *site) {
 	c.failAt(at, "loop in settable")
 }
 
-// slotFor is [Table.slot] for scripts, with their errors.
+// slotFor is like [Table.slot], but raises Lua errors for read-only tables and invalid keys.
 func (t *Table) slotFor(c *Call, key Value, at *site) *Value {
 	if t.readonly {
 		c.failAt(at, "Attempt to modify a readonly table")
@@ -149,13 +148,13 @@ func (t *Table) slotFor(c *Call, key Value, at *site) *Value {
 // RawSet sets a key without metatables, as rawset() does.
 func (c *Call) RawSet(t *Table, key, to Value) { *t.slotFor(c, key, c.site) = to }
 
-// Index is v[key], with metatables.
+// Index evaluates v[key], with metamethods.
 func (c *Call) Index(v, key Value) Value { return c.index(v, key, nil) }
 
-// operands is where an operator stands, and the names of its operands.
+// operands holds the sites of an operator's operands, for error messages.
 type operands struct{ a, b site }
 
-// toNumber is v as a number: strings that read as one are converted.
+// toNumber returns v as a number, converting numeric strings.
 func toNumber(v Value) (float64, bool) {
 	if v.ref == &numberTag {
 		return v.num, true
@@ -166,7 +165,6 @@ func toNumber(v Value) (float64, bool) {
 	return 0, false
 }
 
-// compute is a op b for numbers.
 func compute(op operator, a, b float64) float64 {
 	switch op {
 	case opAdd:
@@ -185,7 +183,7 @@ func compute(op operator, a, b float64) float64 {
 	return -a
 }
 
-// arith is a op b for values that are not both numbers.
+// arith is the slow path of arithmetic: string coercion and metamethods.
 func (c *Call) arith(op operator, a, b Value, at *operands) Value {
 	x, okA := toNumber(a)
 	y, okB := toNumber(b)
@@ -207,7 +205,7 @@ func (c *Call) arith(op operator, a, b Value, at *operands) Value {
 	return Nil
 }
 
-// equal is a == b, with metatables.
+// equal evaluates a == b, with metamethods.
 func (c *Call) equal(a, b Value, line int) bool {
 	if Equal(a, b) {
 		return true
@@ -222,7 +220,6 @@ func (c *Call) equal(a, b Value, line int) bool {
 	return c.react(&site{line: line}, handler, a, b).Truth()
 }
 
-// less is a < b.
 func (c *Call) less(a, b Value, line int) bool {
 	if a.ref == &numberTag && b.ref == &numberTag {
 		return a.num < b.num
@@ -236,7 +233,6 @@ func (c *Call) less(a, b Value, line int) bool {
 	return c.failCompare(a, b, line)
 }
 
-// lessEqual is a <= b.
 func (c *Call) lessEqual(a, b Value, line int) bool {
 	if a.ref == &numberTag && b.ref == &numberTag {
 		return a.num <= b.num
@@ -277,7 +273,7 @@ func (c *Call) failCompare(a, b Value, line int) bool {
 	return false
 }
 
-// isText reports whether v can be part of a longer string: strings and numbers can.
+// isText reports whether v is a string or a number.
 func isText(v Value) bool { return v.ref == &numberTag || v.Kind() == KindString }
 
 // concat joins values from the right, as v1 .. (v2 .. v3) does.
@@ -310,7 +306,7 @@ func (c *Call) concat(vs []Value, at []site) Value {
 	return vs[0]
 }
 
-// join makes one string of strings and numbers.
+// join concatenates strings and numbers.
 func (c *Call) join(vs []Value) Value {
 	n := 0
 	for i, v := range vs {
@@ -333,13 +329,13 @@ func (c *Call) join(vs []Value) Value {
 	return made(longcopy.Given(b))
 }
 
-// numberText is f as Lua writes it.
+// numberText formats f as Lua does.
 func numberText(f float64) string {
 	var buffer [40]byte
 	return string(AppendNumber(buffer[:0], f))
 }
 
-// length is #v.
+// length evaluates #v.
 func (c *Call) length(v Value, at *site) Value {
 	switch v.Kind() {
 	case KindTable:
@@ -356,7 +352,7 @@ func (c *Call) length(v Value, at *site) Value {
 
 var eventLen = Constant("__len")
 
-// ToText is v as tostring() writes it.
+// ToText converts v as tostring() does.
 func (c *Call) ToText(v Value) Value {
 	if handler := c.st.metamethod(v, eventToString); handler.ref != nil {
 		return c.react(nil, handler, v)
@@ -367,7 +363,7 @@ func (c *Call) ToText(v Value) Value {
 	return c.st.String(plain(v))
 }
 
-// plain is v as a text, without metatables.
+// plain converts v to text, ignoring __tostring.
 func plain(v Value) string {
 	switch v.Kind() {
 	case KindString:

@@ -6,8 +6,7 @@ import (
 	"strings"
 )
 
-// parseNumber reads a string as a number, as arithmetic on strings does: spaces around it are allowed, and a zero byte ends
-// it.
+// parseNumber implements string-to-number coercion. It allows surrounding spaces and stops at a NUL byte.
 func parseNumber(s string) (float64, bool) {
 	f, n := ScanNumber(s)
 	if n == 0 {
@@ -21,8 +20,7 @@ func parseNumber(s string) (float64, bool) {
 	return f, true
 }
 
-// ScanNumber reads the number at the start of s, as strtod does in C, and returns how many bytes it takes: 0 if there is
-// none.
+// ScanNumber parses a prefix of s like C's strtod. n is its length, or 0 if there is no number.
 func ScanNumber(s string) (f float64, n int) {
 	for n < len(s) && isSpace(s[n]) {
 		n++
@@ -61,14 +59,14 @@ func ScanNumber(s string) (f float64, n int) {
 			end = exponent + more
 		}
 	}
-	if end-n < 16 && digits == end-n { // short integers need no care
+	if end-n < 16 && digits == end-n { // fast path: integers of up to 15 digits are exact
 		var whole int64
 		for _, c := range []byte(s[n:end]) {
 			whole = whole*10 + int64(c-'0')
 		}
 		return signed(float64(whole), s[start]), end
 	}
-	f, _ = strconv.ParseFloat(s[n:end], 64) // what is out of range becomes an infinity, as in C
+	f, _ = strconv.ParseFloat(s[n:end], 64) // overflow yields infinity, as in C
 	return signed(f, s[start]), end
 }
 
@@ -79,7 +77,7 @@ func signed(f float64, sign byte) float64 {
 	return f
 }
 
-// scanHex reads what follows 0x: digits, a point, and an exponent of two.
+// scanHex parses a hexadecimal float after its 0x prefix.
 func scanHex(s string) (f float64, n int) {
 	n = span(s, isHex)
 	digits := n
@@ -105,7 +103,7 @@ func scanHex(s string) (f float64, n int) {
 	return f, n
 }
 
-// scanWord reads the numbers that are words.
+// scanWord parses "infinity", "inf" and "nan".
 func scanWord(s string) (f float64, n int) {
 	for _, w := range []struct {
 		word string
@@ -118,7 +116,7 @@ func scanWord(s string) (f float64, n int) {
 	return 0, 0
 }
 
-// span is how many bytes at the start of s are of a class.
+// span returns the length of the longest prefix of s whose bytes satisfy class.
 func span(s string, class func(byte) bool) (n int) {
 	for n < len(s) && class(s[n]) {
 		n++
@@ -126,7 +124,7 @@ func span(s string, class func(byte) bool) (n int) {
 	return n
 }
 
-// The classes of C for ASCII, which is what Redis's locale knows.
+// isSpace and the following functions match C's ctype.h for ASCII, as in Redis's locale.
 func isSpace(c byte) bool { return c == ' ' || c >= '\t' && c <= '\r' }
 func isDigit(c byte) bool { return c-'0' < 10 }
 func isLower(c byte) bool { return c-'a' < 26 }

@@ -2,16 +2,16 @@ package lua
 
 import "fmt"
 
-// The limits of the parser are those of PUC Rio's Lua, but for maxNesting.
+// Parser limits. Except for maxNesting, they match PUC-Rio Lua.
 const (
-	maxLevels  = 200 // blocks and expressions in each other
+	maxLevels  = 200 // nested blocks and expressions
 	maxLocals  = 200
 	maxUps     = 60
 	maxNesting = 3000 // fields and operators in a chain, such as a.b.c
-	callDepth  = 3    // what a call in a chain counts
+	callDepth  = 3    // weight of a call toward maxNesting
 )
 
-// parser reads statements and expressions, and finds out which variable a name means.
+// parser is a recursive descent parser that also resolves variable names.
 type parser struct {
 	lexer
 	fn        *function
@@ -20,7 +20,6 @@ type parser struct {
 	check     func()
 }
 
-// parse reads a whole source.
 func parse(src string, ch *chunk, check func()) (fn *function, err error) {
 	p := &parser{lexer: lexer{src: src, line: 1, chunk: ch, ahead: lexeme{token: tokenEnded}}, constants: map[string]Value{}, check: check}
 	defer func() {
@@ -56,7 +55,7 @@ func (p *parser) limit(n, most int, what string) {
 	p.failHere("%s has more than %d %s", where, most, what)
 }
 
-// skip goes on if the next lexeme is t.
+// accept consumes the current token if it is t.
 func (p *parser) skip(t token) bool {
 	if p.now.token != t {
 		return false
@@ -76,7 +75,7 @@ func (p *parser) take(t token) {
 	p.advance()
 }
 
-// close takes what ends something that began with opening in a line.
+// close consumes t, which must close the token opening from the given line.
 func (p *parser) close(t, opening token, line int) {
 	if p.skip(t) {
 		return
@@ -94,7 +93,7 @@ func (p *parser) name() string {
 	return name
 }
 
-// declare makes local variables that can be used from here on. Hidden ones, which have no name, only count.
+// declare brings local variables into scope. Unnamed ones only count toward maxLocals.
 func (p *parser) declare(names ...string) (vars []*variable) {
 	reg := 0
 	if n := len(p.fn.active); n > 0 {
@@ -110,10 +109,10 @@ func (p *parser) declare(names ...string) (vars []*variable) {
 	return vars
 }
 
-// room checks that so many more variables may be declared.
+// checkLocals fails if n more variables would exceed maxLocals.
 func (p *parser) room(n int) { p.limit(len(p.fn.active)+n, maxLocals, "local variables") }
 
-// block reads statements up to a word that ends them. Their variables end with them.
+// block parses statements in a new scope.
 func (p *parser) block() []*stat {
 	outer := len(p.fn.active)
 	body := p.statements()
@@ -138,7 +137,7 @@ func (p *parser) statements() (body []*stat) {
 	return body
 }
 
-// statement reads one statement. Nothing may follow the last one of a block.
+// statement parses one statement. last is set for return and break, which must end their block.
 func (p *parser) statement() (s *stat, last bool) {
 	p.check()
 	line := p.line
@@ -248,7 +247,7 @@ func (p *parser) forStatement(line int) *stat {
 	default:
 		p.fail("'=' or 'in' expected")
 	}
-	p.declare("", "", "") // what the loop keeps for itself
+	p.declare("", "", "") // the loop's hidden control variables
 	p.take(tokenDo)
 	if s.kind == statFor {
 		s.line = p.last // errors name the line of the do
@@ -290,7 +289,7 @@ func (p *parser) localStatement(line int) *stat {
 	return s
 }
 
-// expressionStatement is a call or an assignment.
+// expressionStatement parses a call or an assignment.
 func (p *parser) expressionStatement(line int) *stat {
 	e := p.suffixed()
 	if e.kind == exprCall || e.kind == exprMethod {

@@ -2,25 +2,24 @@ package lua
 
 import "strings"
 
-// priorities say how strongly the operators with two operands bind, to the left and to the right.
+// priorities holds the left and right binding power of each binary operator.
 var priorities = map[token][2]int{
 	'+': {6, 6}, '-': {6, 6}, '*': {7, 7}, '/': {7, 7}, '%': {7, 7}, '^': {10, 9}, tokenConcat: {5, 4},
 	tokenEqual: {3, 3}, tokenNotEqual: {3, 3}, '<': {3, 3}, '>': {3, 3}, tokenLessEqual: {3, 3}, tokenGreaterEqual: {3, 3},
 	tokenAnd: {2, 2}, tokenOr: {1, 1},
 }
 
-// unaryPriority is that of not, - and #.
 const unaryPriority = 8
 
 var operators = map[token]operator{'+': opAdd, '-': opSub, '*': opMul, '/': opDiv, '%': opMod, '^': opPow}
 
-// constant is a string of the source. Equal ones are one object, which makes them quick to find in tables.
+// constant interns a string literal, so that table lookups can compare pointers.
 func (p *parser) constant(s string) Value {
 	v, ok := p.constants[s]
 	if ok {
 		return v
 	}
-	if p.chunk.size > 0 { // a script has made the source, and may keep the string longer than the code
+	if p.chunk.size > 0 { // in code from load, the string may outlive the chunk, so it must be counted
 		v = made(strings.Clone(s))
 	} else {
 		v = Constant(s)
@@ -29,7 +28,7 @@ func (p *parser) constant(s string) Value {
 	return v
 }
 
-// made finishes an expression: it notes its line, and how deep it is.
+// finishExpr sets e's line and nesting depth, and enforces maxNesting.
 func (p *parser) made(e *expr, inner ...*expr) *expr {
 	if e.line == 0 {
 		e.line = p.last
@@ -97,7 +96,7 @@ func (p *parser) unary(t token, a *expr) *expr {
 	return p.made(&expr{kind: exprArith, op: opMinus, a: a}, a)
 }
 
-// join makes an expression of an operator and its operands.
+// join builds a binary expression, folding constants.
 func (p *parser) join(t token, a, b *expr) *expr {
 	e := &expr{a: a, b: b}
 	switch t {
@@ -208,7 +207,7 @@ func (p *parser) suffixed() *expr {
 	}
 }
 
-// single makes an expression of one value of e.
+// single truncates a multi-valued expression to one value.
 func (p *parser) single(e *expr) *expr {
 	if e.many() {
 		return p.made(&expr{kind: exprOne, a: e}, e)
@@ -305,7 +304,7 @@ func (p *parser) function(method bool, line int) *expr {
 	return p.made(&expr{kind: exprFunction, fn: fn})
 }
 
-// variable reads a name, and finds out what it means.
+// variable parses a name and resolves it to a local, upvalue or global.
 func (p *parser) variable() *expr {
 	name := p.name()
 	if v := p.fn.find(name); v != nil {
@@ -327,7 +326,7 @@ func (fn *function) find(name string) *variable {
 	return nil
 }
 
-// outer finds a variable of the functions around fn, and returns its number in the list of fn.
+// findUpvalue resolves name in the enclosing functions, and returns its index in fn.upvalues, adding it if needed.
 func (p *parser) outer(fn *function, name string) (int, *variable) {
 	if fn.outer == nil {
 		return 0, nil

@@ -1,21 +1,20 @@
 package lua
 
-// The limits of patterns.
 const (
 	maxCaptures = 32
-	// maxPatternDepth bounds the stack that a pattern needs. Each repetition and each capture that it goes through takes a level.
+	// maxPatternDepth bounds the matcher's recursion. Each repetition and capture adds a level.
 	maxPatternDepth = 20000
-	// stepsBetweenChecks is how many bytes a pattern may look at before it asks whether the run is to end.
+	// stepsBetweenChecks is how many bytes the matcher examines between checks for a stop or timeout.
 	stepsBetweenChecks = 1 << 14
 )
 
-// Lengths of captures that are not lengths.
+// Sentinel capture lengths.
 const (
 	unfinished = -1
 	position   = -2
 )
 
-// matcher matches a pattern at places of a string.
+// matcher is a backtracking matcher for Lua patterns. In its methods, s indexes src and p indexes pat.
 type matcher struct {
 	c        *Call
 	src, pat string
@@ -29,7 +28,7 @@ func (c *Call) newMatcher(src, pat string) *matcher {
 	return &matcher{c: c, src: src, pat: cString(pat)}
 }
 
-// patByte is a byte of the pattern, and 0 after its end.
+// patByte returns pat[p], or 0 past the end.
 func (m *matcher) patByte(p int) byte {
 	if p < len(m.pat) {
 		return m.pat[p]
@@ -39,7 +38,7 @@ func (m *matcher) patByte(p int) byte {
 
 func (m *matcher) step() { m.look(1) }
 
-// look counts n bytes that are looked at.
+// addSteps counts n examined bytes, and periodically checks for a stop or timeout.
 func (m *matcher) look(n int) {
 	if m.steps += n; m.steps >= stepsBetweenChecks {
 		m.steps = 0
@@ -47,7 +46,7 @@ func (m *matcher) look(n int) {
 	}
 }
 
-// item returns where the item ends that begins at p: a byte, an escaped one or a set.
+// classEnd returns the end of the character class at p: a literal, a %-escape or a [set].
 func (m *matcher) item(p int) int {
 	switch m.pat[p] {
 	case '%':
@@ -106,10 +105,10 @@ func inClass(c, class byte) bool {
 	return in != isUpper(class)
 }
 
-// inSet reports whether c is in the set from p to before end.
+// inSet reports whether c is in the set pat[p:end].
 func (m *matcher) inSet(c byte, p, end int) bool {
 	p++
-	in, last := true, end-1 // where ] is
+	in, last := true, end-1 // last is the index of ]
 	if m.pat[p] == '^' {
 		in = false
 		p++
@@ -133,7 +132,7 @@ func (m *matcher) inSet(c byte, p, end int) bool {
 	return !in
 }
 
-// one reports whether the byte at s fits the item from p to end.
+// singleMatch reports whether src[s] matches the class pat[p:end].
 func (m *matcher) one(s, p, end int) bool {
 	m.step()
 	if s >= len(m.src) {
@@ -151,7 +150,7 @@ func (m *matcher) one(s, p, end int) bool {
 	return m.pat[p] == c
 }
 
-// match returns where the pattern from p on ends if it begins at s, or -1.
+// match matches pat[p:] at src[s:], and returns the end of the match or -1.
 func (m *matcher) match(s, p int) int {
 	if m.depth++; m.depth > maxPatternDepth {
 		m.c.Errorf("pattern too complex")
@@ -230,7 +229,7 @@ func (m *matcher) match(s, p int) int {
 	return s
 }
 
-// srcByte is a byte of the string, and 0 outside.
+// srcByte returns src[s], or 0 if s is out of range.
 func (m *matcher) srcByte(s int) byte {
 	if s >= 0 && s < len(m.src) {
 		return m.src[s]
@@ -238,7 +237,7 @@ func (m *matcher) srcByte(s int) byte {
 	return 0
 }
 
-// most matches as many bytes with an item as it can, and then fewer until the rest fits.
+// maxExpand repeats the class pat[p:end] greedily, backtracking until the rest of the pattern matches.
 func (m *matcher) most(s, p, end int) int {
 	n := 0
 	for m.one(s+n, p, end) {
@@ -281,7 +280,7 @@ func (m *matcher) close(s, p int) int {
 	return to
 }
 
-// balance matches from one byte to the other that closes it, as %b() does.
+// balance matches a balanced pair of delimiters, for %b.
 func (m *matcher) balance(s, p int) int {
 	if p+1 >= len(m.pat) {
 		m.c.Errorf("unbalanced pattern")
@@ -303,14 +302,14 @@ func (m *matcher) balance(s, p int) int {
 	return -1
 }
 
-// again matches what an earlier capture matched.
+// matchBackref matches a back-reference such as %1.
 func (m *matcher) again(s int, digit byte) int {
 	i := int(digit) - '1'
 	if i < 0 || i >= m.level || m.captures[i].len == unfinished {
 		m.c.Errorf("invalid capture index")
 	}
 	n := m.captures[i].len
-	if n < 0 { // a position is no text
+	if n < 0 { // a position capture has no text
 		return -1
 	}
 	if n > len(m.src)-s {
@@ -342,7 +341,7 @@ func (m *matcher) capture(i, s, end int) Value {
 	}
 }
 
-// all appends the captures to vs. If there are none, it is the whole match, if that is wanted.
+// appendCaptures appends the captures to vs. If there are none and whole is set, it appends the whole match.
 func (m *matcher) all(vs []Value, whole bool, s, end int) []Value {
 	n := m.level
 	if n == 0 && whole {

@@ -8,99 +8,97 @@ import (
 	"unsafe"
 )
 
-// The limits of a run that do not depend on its memory.
 const (
-	// maxDepth is how many calls of functions of a script may be open at once, as in PUC Rio's Lua.
+	// maxDepth limits nested Lua calls, as in PUC-Rio Lua.
 	maxDepth = 20000
-	// maxWeight bounds the stack of the goroutine: each call counts as much as its function's code is nested. A level takes
-	// some 150 bytes, so the stack stays under 64 MB.
+	// maxWeight keeps the Go stack under 64 MB. A call weighs its function's nesting depth, at about 150 bytes each.
 	maxWeight = 250000
-	// maxNative is how many library functions may call back into the script at once, as in PUC Rio's Lua.
+	// maxNative limits nested calls from Go back into Lua, as in PUC-Rio Lua.
 	maxNative = 198
-	// registers is how many local variables lie in the call itself. Further ones are cells.
+	// registers is the number of locals stored in the frame. Further ones are boxed in cells.
 	registers = 32
-	// idleCalls is how many calls a State keeps for the next run, at about 700 bytes each.
+	// idleCalls is the number of frames, about 700 bytes each, kept for the next run.
 	idleCalls = 256
 )
 
-// State runs scripts, one at a time. Of what a run leaves behind, the next one sees only what [Call.Pin] holds.
+// State runs scripts, one at a time. Only values passed to [Call.Pin] survive from one run to the next.
 type State struct {
-	// Host belongs to whoever runs the script. Library functions find it by [Call.State].
+	// Host is for the embedder's use. Library functions reach it through [Call.State].
 	Host any
 
 	mem      memory
 	globals  *Table
-	textMeta *Table  // the metatable of strings
-	root     Call    // who called the script
-	first    *Call   // of the calls of the main thread; they are used again and again
-	free     *Call   // the next one that nobody uses
+	textMeta *Table
+	root     Call    // the host's frame
+	first    *Call   // head of the main thread's list of reusable frames
+	free     *Call   // first unused frame
 	current  *thread // nil outside coroutines
 	threads  map[*thread]struct{}
 
 	n     int     // how many values the last call returned
-	more  []Value // all but the first of them; valid until the next call
-	temps []Value // what expressions hold while they call functions: the count of memory must find it
+	more  []Value // those values except the first; valid until the next call
+	temps []Value // stack of temporaries, which memory accounting must see
 
-	main    Function // of the script
-	pins    []Value  // what outlives the runs
-	own     Table    // the globals that a run begins with
-	weight  int      // of the calls that are open
-	room    int      // how great weight may be
-	depth   int      // how many calls of the script's functions are open
-	native  int      // how many library functions have called back
-	resumes int      // how many coroutines are open
+	main    Function // reused by NewMain
+	pins    []Value  // values that outlive runs
+	own     Table    // restored by Clean
+	weight  int      // total weight of the active frames
+	room    int
+	depth   int // nesting of Lua calls
+	native  int // nesting of calls from Go into Lua
+	resumes int // nesting of coroutine resumes
 
 	random  random
-	stopped atomic.Pointer[string] // why the run must end
+	stopped atomic.Pointer[string] // the reason passed to Stop
 
-	steps  int           // until the run looks at the clock
-	began  time.Time     // of a run with a budget
-	budget time.Duration // how long the run may take; 0 = any time
+	steps  int           // countdown to the next checkSlow
+	began  time.Time     // start of the run, if it has a budget
+	budget time.Duration // time limit of the run; 0 = none
 }
 
-// Call is a call of a function that is under way. Library functions get their arguments from it.
+// Call is a call frame. Library functions get their arguments from it.
 type Call struct {
-	Args []Value // of a library function; of a script's function, those that go to its dots
+	Args []Value // a library function's arguments, or a Lua function's varargs
 
 	r     [registers]Value
-	cells []*cell // the local variables that inner functions use, and those that have no place in r
+	cells []*cell // locals that are captured or do not fit in r
 	fn    *Function
 	st    *State
-	up    *Call // who called
+	up    *Call // the calling frame
 	next  *Call
-	site  *site // where in the code of up; nil if up is a library function
-	out   Value // what a return statement returns first
-	tail  *Call // the call that replaces this one
-	tails int32 // how many calls this one has replaced
-	many  bool  // a library function has set the number of its results
+	site  *site // call site in parent; nil if that is a library function
+	out   Value // first return value
+	tail  *Call // pending tail call
+	tails int32 // number of frames replaced by tail calls
+	many  bool  // the library function has set State.n itself
 	used  bool
 }
 
-// cell is a local variable that lives longer than the call, or that several functions share.
+// cell is a boxed local variable, which closures can share and which can outlive its frame.
 type cell struct {
 	v    Value
 	mark uint32
 }
 
-// Function is a function of a script, or of a library.
+// Function is a Lua closure or a library function written in Go.
 type Function struct {
 	object
 	proto  *proto
 	cells  []*cell
 	env    *Table
 	native func(*Call) Value
-	name   string  // of a library function
-	bound  []Value // what a library function keeps between its calls
+	name   string  // library functions only
+	bound  []Value // a library function's upvalues
 }
 
-// site is where a function is called.
+// site is a source position and variable name, for error messages.
 type site struct {
 	line       int
-	what, name string // "global" and "print", or empty
-	nameless   *site  // the same place, for calls of metamethods
+	what, name string // such as "global" and "print"; may be empty
+	nameless   *site  // precomputed result of bare
 }
 
-// bare is the place without a name.
+// bare returns the site without its name.
 func (at *site) bare() *site {
 	if at == nil || at.name == "" {
 		return at
@@ -134,7 +132,7 @@ func (st *State) SetGlobal(name, v Value) {
 	st.own = *st.globals
 }
 
-// Enter gives the run the globals of another World, until it ends.
+// Enter switches to the globals of w for the current run.
 func (st *State) Enter(w *World) {
 	st.globals.nodes, st.globals.free, st.globals.meta = w.Globals.nodes, w.Globals.free, w.Globals.meta
 }
@@ -142,12 +140,11 @@ func (st *State) Enter(w *World) {
 // Pin holds a value for the life of the State: see [State.Retained].
 func (c *Call) Pin(v Value) { c.st.pins = append(c.st.pins, v) }
 
-// Stop ends the run that is under way with an error that no script can catch, within about a millisecond. Any goroutine may
-// call it.
+// Stop aborts the current run with an uncatchable error, within about a millisecond. Any goroutine may call it.
 func (st *State) Stop(why string) { st.stopped.Store(&why) }
 
-// Ready takes back a call of [State.Stop]. It belongs before a run. The run ends with an error whose Over is set when it has
-// taken longer than its budget, or its values take more than so many bytes; 0 = any time, and the limit of the State.
+// Ready prepares for a run: it clears [State.Stop] and sets the time and memory budgets. Exceeding either raises an
+// error with Over set. Zero means no time limit, or the State's own memory limit.
 func (st *State) Ready(budget time.Duration, memory int) {
 	if st.stopped.Load() != nil {
 		st.stopped.Store(nil)
@@ -162,25 +159,24 @@ func (st *State) Ready(budget time.Duration, memory int) {
 }
 
 const (
-	// stepsBetweenLooks is after how many steps a run looks at the clock. A step is a turn of a loop, a call, or stepBytes of new values.
+	// A step is a loop iteration, a call, or stepBytes of allocation.
 	stepsBetweenLooks = 256
-	// bytesBetweenLooks makes these fewer for a run that has long values: each step may go through the longest one.
+	// bytesPerClockCheck makes checks more frequent when values are large, since any step may scan the largest.
 	bytesBetweenLooks = 256 << 10
-	// stepsBetweenTurns is after how many steps a run without a budget lets others have the processor. Go would do so after 10 ms, and event loops would wait for that.
+	// stepsPerYield paces Gosched in runs without a budget. Go's own preemption would stall event loops for 10 ms.
 	stepsBetweenTurns = 4096
 	stepBytes         = 256
 )
 
-// Globals is the table of global variables.
+// Globals returns the table of global variables.
 func (st *State) Globals() *Table { return st.globals }
 
-// Run lets f call functions, and returns what it returns. The error is an [*Error]. What the run has left stays until
-// [State.Clean].
+// Run calls f in protected mode. Any error is an [*Error]. The run's values stay valid until [State.Clean].
 func (st *State) Run(f func(*Call) Value) (Value, error) {
 	return st.protect(func() Value { return f(&st.root) })
 }
 
-// Clean forgets everything of a run but the pinned values.
+// Clean discards everything from the last run except pinned values.
 func (st *State) Clean() {
 	st.endThreads(func(*thread) bool { return true })
 	kept := 0
@@ -200,7 +196,7 @@ func (st *State) Clean() {
 	st.mem.reset()
 }
 
-// forget empties a slice and keeps its memory, if it is little.
+// resetValues empties s, keeping its capacity if that is small.
 func forget(s []Value) []Value {
 	if cap(s) > 1024 {
 		return nil
@@ -210,7 +206,7 @@ func forget(s []Value) []Value {
 	return s[:0]
 }
 
-// reserve takes a Call for a function that is about to be called. Whoever takes it gives it back by setting st.free to it.
+// pushFrame returns the next free frame. The caller pops it by setting st.free back to it.
 func (st *State) reserve() *Call {
 	c := st.free
 	if c.next == nil {
@@ -221,7 +217,7 @@ func (st *State) reserve() *Call {
 	return c
 }
 
-// id tells objects apart. They do not move.
+// id returns a hash of the object's address, which is stable.
 func (o *object) id() uintptr { return uintptr(unsafe.Pointer(o)) >> 4 }
 
 // check ends the run if it was stopped, or has used up its budget. All loops and calls call it.
@@ -231,7 +227,7 @@ func (st *State) check() {
 	}
 }
 
-// look is check for those that have a reason. It leaves the script past all that could catch an error.
+// checkSlow is the slow path of check. Scripts cannot catch the errors it raises.
 func (st *State) look() {
 	if why := st.stopped.Load(); why != nil {
 		panic(&Error{Value: Constant(*why), Stopped: true})
@@ -247,16 +243,16 @@ func (st *State) look() {
 	st.steps = min(stepsBetweenLooks, bytesBetweenLooks/(st.mem.piece+1))
 }
 
-// Over ends the run that calls it as if it had used up its budget.
+// Over aborts the current run as if it had exceeded its budget.
 func (st *State) Over() {
 	panic(&Error{Value: overBudget, Stopped: true, Over: true})
 }
 
-// Check lets a library function that works long notice that the run was stopped.
+// Check aborts the run if it was stopped or is over budget. Long-running library functions must call it.
 func (c *Call) Check() { c.st.check() }
 
-// Look is Check for a library function that has worked for a while, and so looks at the clock at once.
+// Look is like Check, but reads the clock immediately instead of counting a step.
 func (c *Call) Look() { c.st.look() }
 
-// State is the State in which the call runs.
+// State returns the State that runs the call.
 func (c *Call) State() *State { return c.st }

@@ -5,27 +5,26 @@ import (
 	"math/bits"
 )
 
-// Table is Lua's only data structure: an array for the keys 1 to n, and a hash table for the others.
+// Table is a Lua table: an array part for the keys 1 to n, and a hash part for the rest.
 //
-// Scripts see in which order [Table.Next] goes through a table and which border # finds, and so do those who read the JSON
-// that a script made. Both follow from how PUC Rio's Lua 5.1 sizes the two parts and where it puts keys that collide
-// (Brent's variation of a chained scatter table). This table does the same.
+// Iteration order and the result of # are visible to scripts and in the JSON they produce. So sizing and collision
+// handling match PUC-Rio Lua 5.1: a chained scatter table with Brent's variation.
 type Table struct {
 	object
 	readonly bool
 	array    []Value // the values of the keys 1 to len(array)
-	nodes    []node  // empty, or a power of two of them
-	free     int     // all nodes from here on were taken at some time
+	nodes    []node  // hash part; its length is 0 or a power of two
+	free     int     // nodes[free:] have all been used
 	meta     *Table
 }
 
-// node is an entry of the hash part. Its key stays when its value becomes nil, so that a walk can go on from there.
+// node is an entry of the hash part. Its key stays when its value becomes nil, so that iteration can continue.
 type node struct {
 	key, val Value
-	next     int32 // how far away the next node of the chain is; 0 ends it
+	next     int32 // offset to the next node in the chain; 0 = end
 }
 
-// The sizes in bytes that memory is counted by.
+// Bytes charged for tables.
 const (
 	valueBytes = 16
 	nodeBytes  = 40
@@ -35,7 +34,7 @@ const (
 // maxTableBits bounds the keys of the array part, as Lua does.
 const maxTableBits = 26
 
-// find returns where the value of a key lies, or nil where the key was never set.
+// find returns a pointer to key's value, or nil if the key has no entry.
 func (t *Table) find(key Value) *Value {
 	switch {
 	case key.ref == nil:
@@ -117,7 +116,7 @@ func (t *Table) GetInt(i int) Value {
 	return Nil
 }
 
-// GetStr is [Table.Get] for a string, best one that [Constant] made.
+// GetStr is [Table.Get] for a string. It is fastest for a key made by [Constant].
 func (t *Table) GetStr(key Value) Value {
 	if v := t.findText(key.text()); v != nil {
 		return *v
@@ -125,7 +124,7 @@ func (t *Table) GetStr(key Value) Value {
 	return Nil
 }
 
-// place is the main position of a key: where its chain begins.
+// mainPosition returns the index at which key's chain starts.
 func (t *Table) place(key Value) int {
 	switch key.ref.kind {
 	case KindNumber:
@@ -141,7 +140,7 @@ func (t *Table) place(key Value) int {
 	return int(uint32(key.ref.id()) % t.odd())
 }
 
-// odd is the greatest odd number up to the number of nodes: remainders by it use all bits of a key.
+// modulus returns the largest odd number up to len(t.nodes), so that a remainder depends on all bits of a hash.
 func (t *Table) odd() uint32 { return uint32(len(t.nodes)-1) | 1 }
 
 func (t *Table) placeNumber(f float64) int {
@@ -152,8 +151,7 @@ func (t *Table) placeNumber(f float64) int {
 	return int((uint32(b) + uint32(b>>32)) % t.odd())
 }
 
-// slot returns where the value of a key lies, and makes room for it if need be. m may be nil, for tables that belong to all
-// runs. The key must not be nil or NaN.
+// slot returns a pointer to key's value, inserting key (not nil or NaN) if needed. m may be nil for shared tables.
 func (t *Table) slot(m *memory, key Value) *Value {
 	if v := t.find(key); v != nil {
 		return v
@@ -175,7 +173,7 @@ func (t *Table) insert(m *memory, key Value) *Value {
 			return t.slot(m, key)
 		}
 		if home := t.place(n.key); home != at {
-			// The node that is in the way belongs to another chain: it moves, and the new key gets its main position.
+			// The colliding node is not in its main position, so move it and give its position to the new key.
 			for home+int(t.nodes[home].next) != at {
 				home += int(t.nodes[home].next)
 			}
@@ -200,7 +198,7 @@ func (t *Table) insert(m *memory, key Value) *Value {
 	return &t.nodes[at].val
 }
 
-// takeFree finds a node that never had a key, from the end on.
+// takeFree returns the index of the last never-used node, or -1.
 func (t *Table) takeFree() int {
 	for t.free > 0 {
 		t.free--
@@ -211,8 +209,7 @@ func (t *Table) takeFree() int {
 	return -1
 }
 
-// rehash counts all keys and the new one, and gives both parts the sizes that suit them: the array part is the largest of
-// which more than half is used.
+// rehash resizes both parts for the current keys plus extra. The array gets the largest size that is over half full.
 func (t *Table) rehash(m *memory, extra Value) {
 	var counts [maxTableBits + 1]int // how many keys are in (2^(i-1), 2^i]
 	ints, all := 0, 1
@@ -282,12 +279,12 @@ func (t *Table) resize(m *memory, array, hash int) {
 			*t.slot(m, n.key) = n.val
 		}
 	}
-	if len(oldNodes) == 1 { // it may live as long as the table, where nobody counts what it holds: see [State.NewTable]
+	if len(oldNodes) == 1 { // NewTable may have embedded this node in the table, where it would pin values uncounted
 		oldNodes[0] = node{}
 	}
 }
 
-// Len is the border that # finds: a key whose value is not nil, while that of the next key is.
+// Len implements #. It returns a border: an n with t[n] ~= nil (or n == 0) and t[n+1] == nil.
 func (t *Table) Len() int {
 	n := len(t.array)
 	switch {
@@ -307,7 +304,7 @@ func (t *Table) Len() int {
 	low, high := n, n+1
 	for !t.GetInt(high).IsNil() {
 		low, high = high, high*2
-		if high > math.MaxInt32 { // somebody built the table with such a search in mind
+		if high > math.MaxInt32 { // adversarial table: fall back to a linear search
 			for low = 1; !t.GetInt(low).IsNil(); low++ {
 			}
 			return low - 1
@@ -323,8 +320,8 @@ func (t *Table) Len() int {
 	return low
 }
 
-// Next returns the entry after a key, or the first one after nil. It returns a nil key at the end, and ok=false if the table
-// never had such a key.
+// Next returns the entry after a key, or the first one after nil. It returns a nil key at the end, and ok=false if the
+// table never had such a key.
 func (t *Table) Next(key Value) (k, v Value, ok bool) {
 	i := 0
 	if key.ref != nil {
@@ -336,7 +333,7 @@ func (t *Table) Next(key Value) (k, v Value, ok bool) {
 	return k, v, true
 }
 
-// index numbers the entries, from 1.
+// index returns key's 1-based iteration position, or -1.
 func (t *Table) index(key Value) int {
 	if key.ref == &numberTag {
 		if i := int(toInt32(key.num)); float64(i) == key.num && i > 0 && i <= len(t.array) {
@@ -357,7 +354,7 @@ func (t *Table) index(key Value) int {
 	}
 }
 
-// from returns the first entry after number i, and its number.
+// entryAfter returns the first entry after iteration position i, and its position, which is 0 at the end.
 func (t *Table) from(i int) (k, v Value, at int) {
 	for ; i < len(t.array); i++ {
 		if t.array[i].ref != nil {
@@ -372,7 +369,7 @@ func (t *Table) from(i int) (k, v Value, at int) {
 	return Nil, Nil, 0
 }
 
-// All calls yield for each entry, in the order of [Table.Next], until it returns false. The table must not change meanwhile.
+// All iterates over the entries in the order of [Table.Next]. The table must not change meanwhile.
 func (t *Table) All(yield func(k, v Value) bool) {
 	for i := 0; ; {
 		k, v, at := t.from(i)

@@ -6,10 +6,10 @@ import (
 	"unsafe"
 )
 
-// Kind is the type of a value, as scripts know it.
+// Kind is a Lua type.
 type Kind uint8
 
-// The kinds of values. A Pointer is a userdata without contents, of which [Null] is the only one.
+// The Lua types. KindPointer is light userdata, whose only value is [Null].
 const (
 	KindNil Kind = iota
 	KindBool
@@ -24,17 +24,17 @@ const (
 
 var kindNames = [...]string{"nil", "boolean", "userdata", "number", "string", "table", "function", "userdata", "thread"}
 
-// String is the name that type() answers.
+// String returns the name that type() gives.
 func (k Kind) String() string { return kindNames[k] }
 
-// object begins everything that a value refers to.
+// object is the header of every type that a Value can point to. It must be their first field.
 type object struct {
 	kind   Kind
-	shared bool   // it belongs to all runs, and never changes
-	mark   uint32 // the last count of memory that came here
+	shared bool   // immutable, and shared by all runs
+	mark   uint32 // memory.epoch of the last mark pass that reached it
 }
 
-// The kinds that have no contents of their own are told by where they refer to.
+// Values that need no allocation point to one of these tags.
 var (
 	numberTag = object{kind: KindNumber, shared: true}
 	trueTag   = object{kind: KindBool, shared: true}
@@ -42,21 +42,21 @@ var (
 	nullTag   = object{kind: KindPointer, shared: true}
 )
 
-// Value is a value of Lua. The zero value is nil.
+// Value is a Lua value. The zero value is nil.
 type Value struct {
 	ref *object
 	num float64 // if ref is &numberTag
 }
 
-// The values without contents.
+// Singleton values.
 var (
 	Nil   = Value{}
 	True  = Value{ref: &trueTag}
 	False = Value{ref: &falseTag}
-	Null  = Value{ref: &nullTag} // a userdata that stands for nothing, such as cjson.null
+	Null  = Value{ref: &nullTag} // the null light userdata, used as cjson.null
 )
 
-// text is a string.
+// text is a Lua string.
 type text struct {
 	object
 	hash   uint32
@@ -70,7 +70,7 @@ func Number(f float64) Value { return Value{&numberTag, f} }
 // Int makes a number from an integer.
 func Int(n int) Value { return Value{&numberTag, float64(n)} }
 
-// Bool makes a truth value.
+// Bool returns True or False.
 func Bool(b bool) Value {
 	if b {
 		return True
@@ -78,7 +78,7 @@ func Bool(b bool) Value {
 	return False
 }
 
-// Constant makes a string that all runs may share. Nobody counts its memory.
+// Constant returns a string that all runs may share. Its memory is not charged to any run.
 func Constant(s string) Value {
 	t := &text{object: object{kind: KindString, shared: true}, s: s}
 	t.sum()
@@ -96,13 +96,13 @@ func (v Value) Kind() Kind {
 // IsNil reports whether v is nil.
 func (v Value) IsNil() bool { return v.ref == nil }
 
-// Truth is v as a condition: only nil and false are not true.
+// Truth reports whether v is neither nil nor false.
 func (v Value) Truth() bool { return v.ref != nil && v.ref != &falseTag }
 
 // IsNumber reports whether v is a number.
 func (v Value) IsNumber() bool { return v.ref == &numberTag }
 
-// Float is a number's value, and 0 for other kinds.
+// Float returns a number's value, or 0 for other kinds.
 func (v Value) Float() float64 {
 	if v.ref == &numberTag {
 		return v.num
@@ -134,14 +134,14 @@ func (v Value) Function() *Function {
 	return nil
 }
 
-// These trust that the kind is right.
+// text and the following casts are unchecked: the caller must know v's kind.
 func (v Value) text() *text         { return (*text)(unsafe.Pointer(v.ref)) }
 func (v Value) table() *Table       { return (*Table)(unsafe.Pointer(v.ref)) }
 func (v Value) function() *Function { return (*Function)(unsafe.Pointer(v.ref)) }
 func (v Value) thread() *thread     { return (*thread)(unsafe.Pointer(v.ref)) }
 func (v Value) userdata() *userdata { return (*userdata)(unsafe.Pointer(v.ref)) }
 
-// userdata is what newproxy makes: nothing but a metatable.
+// userdata is the result of newproxy. It has only a metatable.
 type userdata struct {
 	object
 	meta *Table
@@ -155,8 +155,8 @@ func Equal(a, b Value) bool {
 	return a.ref != nil && b.ref != nil && a.ref.kind == KindString && b.ref.kind == KindString && a.text().s == b.text().s
 }
 
-// sum is the hash of a string. Redis's Lua hashes all bytes, unlike stock Lua 5.1. Tables are in the order of these
-// sums, so scripts that make JSON of a table see the same text as with Redis.
+// hashCode hashes all bytes, like Redis's Lua and unlike stock 5.1. The hash determines table order, so JSON encodings
+// match Redis's.
 func (t *text) sum() uint32 {
 	if t.hashed {
 		return t.hash
@@ -169,7 +169,7 @@ func (t *text) sum() uint32 {
 	return h
 }
 
-// AppendNumber appends f as Lua writes numbers, with 14 digits.
+// AppendNumber appends f in Lua's number format, %.14g.
 func AppendNumber(dst []byte, f float64) []byte {
 	if f == math.Trunc(f) && math.Abs(f) < 1e14 && (f != 0 || !math.Signbit(f)) {
 		return strconv.AppendInt(dst, int64(f), 10)
@@ -185,7 +185,7 @@ func appendG(dst []byte, f float64, digits int) []byte {
 	return strconv.AppendFloat(dst, f, 'g', digits, 64)
 }
 
-// notFinite is how C writes infinities and what is not a number, and "" for other numbers.
+// notFinite returns C's spelling of an infinity or NaN, or "" if f is finite.
 func notFinite(f float64) string {
 	switch {
 	case math.IsInf(f, 1):
@@ -200,7 +200,7 @@ func notFinite(f float64) string {
 	return "nan"
 }
 
-// toInt32 makes an integer of f as C does: what does not fit becomes the lowest.
+// toInt32 converts like C on x86-64: out-of-range values become math.MinInt32.
 func toInt32(f float64) int32 {
 	if f > -2147483649 && f < 2147483648 {
 		return int32(f)
@@ -208,7 +208,7 @@ func toInt32(f float64) int32 {
 	return math.MinInt32
 }
 
-// ToInt64 makes an integer of f as C does: what does not fit becomes the lowest.
+// ToInt64 converts like C on x86-64: out-of-range values become math.MinInt64.
 func ToInt64(f float64) int64 {
 	if f >= -9223372036854775808 && f < 9223372036854775808 {
 		return int64(f)
@@ -216,7 +216,7 @@ func ToInt64(f float64) int64 {
 	return math.MinInt64
 }
 
-// ToUint64 makes an unsigned integer of f as C does on x86-64.
+// ToUint64 converts like C on x86-64.
 func ToUint64(f float64) uint64 {
 	switch {
 	case f >= 1<<64:

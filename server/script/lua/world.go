@@ -7,13 +7,13 @@ import (
 	"strings"
 )
 
-// World is what all runs share: the libraries. Nothing in it changes once the first State is made.
+// World holds the libraries that all runs share. It must not change after the first NewState.
 type World struct {
-	Globals  *Table // what scripts find as global variables
+	Globals  *Table
 	textMeta *Table
 }
 
-// NewWorld makes a World with Lua's own libraries.
+// NewWorld returns a World with Lua's standard libraries.
 func NewWorld() *World {
 	w := NewEmptyWorld()
 	w.Add("_VERSION", Constant("Lua 5.1"))
@@ -39,10 +39,10 @@ func NewWorld() *World {
 // NewEmptyWorld makes a World without any library.
 func NewEmptyWorld() *World { return &World{Globals: NewLibrary(nil)} }
 
-// Add makes a global variable.
+// Add defines a global variable.
 func (w *World) Add(name string, v Value) { w.Globals.Put(name, v) }
 
-// sorted goes through functions by their names, so that tables are always built in the same order.
+// sorted iterates over functions by name, so that table layout is deterministic.
 func sorted(functions map[string]func(*Call) Value) func(func(string, func(*Call) Value) bool) {
 	return func(yield func(string, func(*Call) Value) bool) {
 		for _, name := range slices.Sorted(maps.Keys(functions)) {
@@ -68,16 +68,16 @@ func (t *Table) Put(name string, v Value) { *t.slot(nil, Constant(name)) = v }
 // SetMeta gives a table a metatable.
 func (t *Table) SetMeta(meta *Table) { t.meta = meta }
 
-// Value is the table as a value.
+// Value returns t as a Value.
 func (t *Table) Value() Value { return Value{ref: &t.object} }
 
-// Value is the function as a value.
+// Value returns fn as a Value.
 func (fn *Function) Value() Value { return Value{ref: &fn.object} }
 
-// Fill sets an entry of a table that was made with room for it.
+// Fill sets t[i]. The array part must already have at least i elements.
 func (t *Table) Fill(i int, v Value) { t.array[i-1] = v }
 
-// Strings makes a table of strings. old may be one of an earlier run, which is then used again.
+// Strings returns list as a Lua array. It reuses old, a table from an earlier run, unless that is nil.
 func (st *State) Strings(old *Table, list [][]byte) *Table {
 	size := 0
 	for _, b := range list {
@@ -96,7 +96,7 @@ func (st *State) Strings(old *Table, list [][]byte) *Table {
 	if len(list) == 0 {
 		return t
 	}
-	// Two blocks of memory hold all strings.
+	// Two allocations hold all the strings.
 	texts := make([]text, len(list))
 	var all strings.Builder
 	all.Grow(size - len(list)*(textBytes+valueBytes))

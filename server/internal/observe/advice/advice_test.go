@@ -112,7 +112,7 @@ func TestSituations(t *testing.T) {
 		},
 		"hot key": {
 			func(_ *Cluster, _, b *Node) { hot(b, Slot{Slot: 7, Ops: 30000, Key: `"k"`, KeyOps: 27000}) },
-			"warning hot-key b", `"k" is hot|27000 requests|45% of the 60000|slot 7|Split this key`,
+			"warning hot-key b", `"k" is hot|27000 ops/s|45% of the 60000|slot 7|Split this key`,
 		},
 		"hot key, seen in few samples": {
 			func(c *Cluster, _, b *Node) {
@@ -120,11 +120,11 @@ func TestSituations(t *testing.T) {
 				c.Nodes[0].HotSlots, c.Nodes[2].HotSlots = nil, nil
 				hot(b, Slot{Ops: 300, Key: `"k"`, KeyOps: 150, KeyError: 150})
 			},
-			"info hot-key b", "150 requests",
+			"info hot-key b", "150 ops/s",
 		},
 		"hot slot": {
 			func(_ *Cluster, _, b *Node) { hot(b, Slot{Slot: 7, Keys: 90, Ops: 30000, Key: `"{t}1"`, KeyOps: 400}) },
-			"warning hot-slot b", `Slot 7|30000 requests|50%|90 keys|"{t}1"|hash tag`,
+			"warning hot-slot b", `Slot 7|30000 ops/s|50%|90 keys|"{t}1"|hash tag`,
 		},
 		"slow commands":         {func(_ *Cluster, _, b *Node) { b.Recent.P99 = 30000 }, "warning slow-node b", "30ms (p99)|8us|SLOWLOG"},
 		"a node stalls":         {func(_ *Cluster, a, _ *Node) { a.Stalled = 0.6 }, "warning slow-node a", "60% of the time|0%|its machine"},

@@ -67,7 +67,7 @@ func hotSpots(c *Cluster) (list []Advice) {
 				a.Severity = Info
 			}
 			gets := func(ops float64) string {
-				return fmt.Sprintf("It gets %.0f requests a second: %s of the %.0f of the whole cluster.", ops, words.Percent(ops/total), total)
+				return fmt.Sprintf("It gets %.0f ops/s: %s of the %.0f of the whole cluster.", ops, words.Percent(ops/total), total)
 			}
 			if s.KeyOps+s.KeyError/2 >= keyShare*s.Ops {
 				a.Kind, a.Title = "hot-key", "The key "+s.Key+" is hot"
@@ -78,7 +78,7 @@ func hotSpots(c *Cluster) (list []Advice) {
 				a.Kind, a.Title = "hot-slot", fmt.Sprintf("Slot %d is hot", s.Slot)
 				a.Figures = []string{gets(s.Ops), fmt.Sprintf("It is at %s, and holds %d keys. No single key gets most of the requests.", n.Addr, s.Keys)}
 				if s.Key != "" {
-					a.Figures = append(a.Figures, fmt.Sprintf("Its most used key is %s, with %.0f requests a second.", s.Key, s.KeyOps))
+					a.Figures = append(a.Figures, fmt.Sprintf("Its most used key is %s, with %.0f ops/s.", s.Key, s.KeyOps))
 				}
 				a.Action = "Keys with the same hash tag, the part in {braces}, share a slot: give them different tags."
 				if nodes > 1 {
@@ -104,7 +104,7 @@ func unevenLoad(c *Cluster) []Advice {
 		}
 		return &Advice{
 			Severity: Info, Kind: "uneven-load", Title: n.Addr + " gets more requests than its share",
-			Figures: []string{fmt.Sprintf("It gets %.0f of the cluster's %.0f requests a second, which is %.1f times its share.", n.SlotOps, total, over)},
+			Figures: []string{fmt.Sprintf("It gets %.0f of the cluster's %.0f ops/s, which is %.1f times its share.", n.SlotOps, total, over)},
 			Action:  "Run `cachectl rebalance`. With `--dry-run` it shows what would move.",
 		}, over
 	})

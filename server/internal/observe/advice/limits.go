@@ -176,7 +176,7 @@ func processor(c *Cluster) []Advice {
 	return worst(c, func(n *Node) (*Advice, float64) {
 		l := processorLimit(n)
 		a := &Advice{Severity: Warning, Kind: "processor", Figures: []string{
-			fmt.Sprintf("It has used %s over the last %s, for %.0f requests a second.", l.Text, words.Span(n.Recent.Over), n.Recent.Ops),
+			fmt.Sprintf("It has used %s over the last %s, for %.0f ops/s.", l.Text, words.Span(n.Recent.Over), n.Recent.Ops),
 		}}
 		switch g := n.Growth.Processor; {
 		case l.Share >= saturated:

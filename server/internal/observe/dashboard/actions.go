@@ -45,7 +45,7 @@ func (p *Page) act(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 		return nil, refuse(http.StatusConflict, "%s", strings.TrimPrefix(err.Error(), "ERR "))
 	}
 	if name != "plan" {
-		p.opt.Log.Info("somebody has steered the cluster from the page", append([]any{"action", name, "addr", r.RemoteAddr}, attrs...)...)
+		p.opt.Log.Info("dashboard action started", append([]any{"action", name, "addr", r.RemoteAddr}, attrs...)...)
 	}
 	return body, nil
 }

@@ -36,7 +36,7 @@ func sameOrigin(r *http.Request) bool {
 func fromPage(next endpoint) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !sameOrigin(r) {
-			reply(w, nil, refuse(http.StatusForbidden, "only the node's own page may ask this; a proxy must pass on the Host header unchanged"))
+			reply(w, nil, refuse(http.StatusForbidden, "only the node's own page may ask this; a proxy must forward the Host header unchanged"))
 			return
 		}
 		body, err := next(w, r)

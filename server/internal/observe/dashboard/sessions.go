@@ -139,7 +139,7 @@ func (p *Page) login(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 		return nil, refuse(http.StatusTooManyRequests, "there were too many wrong passwords; try again in %d s", wait)
 	case !ok:
 		if leftOut, due := p.denied.Due(); due {
-			p.opt.Log.Warn("somebody has failed to log in to the page", "addr", r.RemoteAddr, "left_out", leftOut)
+			p.opt.Log.Warn("dashboard login failed", "addr", r.RemoteAddr, "left_out", leftOut)
 		}
 		return nil, refuse(http.StatusUnauthorized, "the password is wrong")
 	}

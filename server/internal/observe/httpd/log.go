@@ -18,7 +18,7 @@ type complaints struct {
 
 func (c *complaints) Write(p []byte) (int, error) {
 	if leftOut, due := c.line.Due(); due {
-		c.log.Warn("an error at the HTTP port", "err", strings.TrimSpace(string(p)), "unlogged_before", leftOut)
+		c.log.Warn("HTTP server error", "err", strings.TrimSpace(string(p)), "unlogged_before", leftOut)
 	}
 	return len(p), nil
 }

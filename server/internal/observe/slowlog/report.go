@@ -69,7 +69,7 @@ var advice = map[string]string{
 	EventCommand: "Some commands take long. SLOWLOG GET names them and their clients. Read large values in parts, with SCAN, HSCAN, SSCAN or ZSCAN, " +
 		"and keep scripts short.",
 	EventFastCommand: "Commands that do little work have taken long. Either their values are very large, or the node did not get a processor. " +
-		"Look for other programs on its machine, for a limit on its processor time, and for swapping. `cachectl top` shows each node.",
+		"Look for other programs on its machine, for a limit on its CPU time, and for swapping. `cachectl top` shows each node.",
 	EventExpireCycle: "Removing expired or evicted keys has taken long. Let fewer large keys expire at the same moment, or raise maxmemory.",
 }
 

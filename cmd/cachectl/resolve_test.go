@@ -8,16 +8,17 @@ import (
 	"github.com/ringcache/ringcache/client"
 )
 
-// TestSharedAddress: a node that is gone has had the address of one that lives. Who is to be forgotten is the one that is gone, and nobody is drained by chance.
+// If a dead and a live node share an address, remove picks the dead one and drain refuses to guess.
 func TestSharedAddress(t *testing.T) {
-	const addr, shards = "127.0.0.1:7001", "127.0.0.1:12001" // the latter is not known of a node that is gone
+	const addr, shards = "127.0.0.1:7001", "127.0.0.1:12001" // a dead node's shard address is unknown
 	for state, removed := range map[string]string{
 		"up":       "(cccccccc), chosen as the one that is down, of 2 nodes that have had this address\n%s is forgotten\n--- stderr\n--- exit 0",
 		"draining": "2 nodes have had the address %s: name one by its id: bbbbbbbb (draining), cccccccc (down)\n--- exit 1",
 	} {
 		status := bulk(fmt.Sprintf(`{"epoch":7,"leader":"%s","slots":{"assigned":16384},"nodes":[{"id":"%s","addr":"127.0.0.1:7000","state":"up"},
 {"id":"%s","addr":"%s","shard_addr":"%s","state":"%s"},{"id":"%s","addr":"%s","state":"down"}]}`, idA, idA, idB, addr, shards, state, idC, addr))
-		n := startNode(t, map[string][]string{"CLUSTER STATUS": {status}, "CLUSTER FORGET " + idC: {"+OK\r\n"}}) // all else is an unknown command
+		// all else is an unknown command
+		n := startNode(t, map[string][]string{"CLUSTER STATUS": {status}, "CLUSTER FORGET " + idC: {"+OK\r\n"}})
 		for args, want := range map[string]string{
 			"remove " + addr:   fmt.Sprintf(removed, addr),
 			"remove " + shards: fmt.Sprintf(removed, addr),
@@ -33,7 +34,7 @@ func TestSharedAddress(t *testing.T) {
 	}
 }
 
-// TestAskedTooEarly: a node that has not joined yet knows no other, and nobody is to think that the one they mean is gone.
+// A node that has not joined yet must not make the named node appear to be gone.
 func TestAskedTooEarly(t *testing.T) {
 	if _, err := findNode(&client.Status{}, "127.0.0.1:7001"); err == nil || !strings.Contains(err.Error(), "has not joined its cluster yet") {
 		t.Errorf("it says %v", err)
@@ -43,7 +44,6 @@ func TestAskedTooEarly(t *testing.T) {
 	}
 }
 
-// TestChosen: people are told how the name of a node was understood.
 func TestChosen(t *testing.T) {
 	s := &client.Status{Epoch: 1, Nodes: []client.NodeStatus{{ID: idA, Addr: "h:7000", ShardAddr: "h:12500"}, {ID: idB, Addr: "h:7001"}}}
 	for name, want := range map[string]string{"h:7000": "by its address", "h:12500": "by its shard port", idA: "by its id", "a": "by the beginning of its id"} {

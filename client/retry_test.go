@@ -33,7 +33,7 @@ func TestInternalErrorIsUnsure(t *testing.T) {
 	}
 }
 
-// A node that cannot track a key has the client forget it behind each reply. It does so for long keys, for example.
+// A node that cannot track a key, such as a very long one, sends an invalidation after every reply.
 func TestWaiterDoesNotSpin(t *testing.T) {
 	t.Parallel()
 	addr := startServer(t)
@@ -57,7 +57,7 @@ func TestWaiterDoesNotSpin(t *testing.T) {
 	wantFetched(t, far, "v")
 }
 
-// The clock of a process stands still while its machine sleeps. So it is behind that of the cluster afterwards.
+// The monotonic clock pauses while a machine is suspended, so the client's clock offset goes stale.
 func TestWriteAfterSleep(t *testing.T) {
 	t.Parallel()
 	r, ctx := startRelay(t, startServer(t)), t.Context()
@@ -76,14 +76,14 @@ func TestWriteAfterSleep(t *testing.T) {
 	sleep()
 	wantFetched(t, fetched(ctx, c, constant("loaded")), "loaded")
 
-	// A try that may have been done gets no new deadline, because its receipt is gone.
+	// An attempt that may have been applied gets no new deadline, because its dedup key has expired.
 	sleep()
 	r.next("k", fateLoseReply)
 	if err := c.Delete(ctx, "k"); !errors.Is(err, ErrUnsure) {
 		t.Errorf("after a lost reply: %v", err)
 	}
 
-	// If the clocks of the nodes differ, the error comes at once.
+	// With clock skew between nodes, the write fails immediately.
 	r.on(func(args []string) string {
 		if args[0] == "TIME" {
 			return "*2\r\n:1\r\n:0\r\n"

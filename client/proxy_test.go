@@ -15,11 +15,11 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// relay stands between a Cache and a server, as a node that can fail at a chosen moment.
+// faultProxy sits between a Cache and a server and injects failures.
 type relay struct {
 	addr   string
 	server string
-	// before sees each request. It returns a raw reply to give in place of the server, or one of the fates, or "".
+	// before intercepts each request. It returns a raw reply, a fault constant, or "" to forward the request.
 	before atomic.Pointer[func(args []string) string]
 	mute   atomic.Bool // nothing from the server gets through
 
@@ -27,11 +27,11 @@ type relay struct {
 	conns []net.Conn
 }
 
-// What a relay can do with a request.
+// Faults that the proxy can inject.
 const (
 	fateCut       = "cut"        // the connection ends, and the server does not get the request
 	fateLoseReply = "lose reply" // the server runs it, and then the connection ends
-	fateSwallow   = "swallow"    // nothing happens
+	fateSwallow   = "swallow"    // the request is dropped silently
 )
 
 func startRelay(t *testing.T, server string) *relay {
@@ -76,7 +76,7 @@ func (r *relay) cutAll() {
 	}
 }
 
-// pass serves one request at a time, so that replies of its own keep their order.
+// pass forwards one request at a time, so that injected replies stay in order.
 func (r *relay) pass(down, up net.Conn) {
 	defer down.Close()
 	var lose atomic.Bool
@@ -137,7 +137,7 @@ func (r *relay) pass(down, up net.Conn) {
 
 func (r *relay) on(before func(args []string) string) { r.before.Store(&before) }
 
-// next gives the next request with this word among its arguments a fate. The channel gets that request.
+// next injects fault into the next request that has word as an argument, and sends that request on the channel.
 func (r *relay) next(word, fate string) <-chan []string {
 	seen := make(chan []string, 1)
 	var done atomic.Bool
@@ -153,7 +153,7 @@ func (r *relay) next(word, fate string) <-chan []string {
 	return seen
 }
 
-// patientTest is the Timeout of tests that are not about silence. A busy machine does not reach it.
+// testTimeout is long enough not to fire on a busy machine.
 const patientTest = time.Minute
 
 func openCache(t testing.TB, o CacheOptions, addresses ...string) *Cache {
@@ -182,7 +182,7 @@ func startServer(t testing.TB, args ...string) string {
 	return addr
 }
 
-// tell sends a command as another client would.
+// doDirect sends a command on a new connection, as another client would.
 func tell(t testing.TB, addr string, args ...string) Value {
 	t.Helper()
 	conn, err := Dial(context.Background(), addr, Options{})
@@ -237,7 +237,7 @@ func wantValue(t testing.TB, c *Cache, key, want string) {
 	}
 }
 
-// warm reads a key until it is kept in the process.
+// warm reads key until it is in the local cache.
 func warm(t testing.TB, c *Cache, key string) {
 	t.Helper()
 	eventually(t, key+" is kept", func() bool {

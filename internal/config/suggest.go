@@ -5,22 +5,21 @@ import (
 	"strings"
 )
 
-// maxNear is how many names a message suggests for a misspelt one.
 const maxNear = 3
 
-// nearest returns the names of settings that somebody may have meant who wrote name: the most similar ones, or none.
+// suggestNames returns the settings closest to a misspelled name, if any are close enough.
 func nearest(name string) []string {
 	name = strings.ToLower(name)
 	if len(name) > maxErrorName {
 		return nil
 	}
-	most := 1 + len(name)/4 // one slip for every four letters, and one more
+	most := 1 + len(name)/4 // allow one edit, plus one per four letters
 	best := most
 	var near []string
 	for known := range byName() {
 		d := distance(name, known)
 		if len(name) >= 4 && strings.HasPrefix(known, name) {
-			d = min(d, most) // somebody has left out the rest
+			d = min(d, most) // an abbreviation always qualifies
 		}
 		if d < best {
 			best, near = d, nil
@@ -31,13 +30,13 @@ func nearest(name string) []string {
 	}
 	slices.Sort(near)
 	if len(near) > maxNear {
-		return nil // a guess among so many helps nobody
+		return nil // too ambiguous to help
 	}
 	return near
 }
 
-// distance counts the slips between two names: a letter too much, too few, or wrong, or two that are swapped. Blanks, dashes
-// and underscores are alike.
+// editDistance returns the optimal string alignment distance (Levenshtein with transpositions). It treats spaces,
+// dashes and underscores as equal.
 func distance(a, b string) int {
 	dash := strings.NewReplacer("_", "-", " ", "-")
 	a, b = dash.Replace(a), dash.Replace(b)

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// TestPatientLog: nobody reads the log for a while. Its writer goes on, and the reader learns what is missing.
+// While the reader is blocked, Write still returns. The reader later gets the number of dropped lines.
 func TestPatientLog(t *testing.T) {
 	r, w := io.Pipe()
 	l := newPatientLog(w, func(lost int) []byte { return fmt.Appendf(nil, "%d lost\n", lost) })
@@ -36,7 +36,7 @@ func TestPatientLog(t *testing.T) {
 	for i := range kept {
 		read(fmt.Sprintf("line %010d\n", i))
 	}
-	for behind := 1; behind > 0; runtime.Gosched() { // there is room again only when the writer has seen that all is written
+	for behind := 1; behind > 0; runtime.Gosched() { // wait until the writer goroutine has cleared the backlog
 		l.mu.Lock()
 		behind = l.behind
 		l.mu.Unlock()
@@ -46,7 +46,7 @@ func TestPatientLog(t *testing.T) {
 		defer close(done)
 		write(kept + lost)
 		l.close()
-		write(0) // somebody may still log while the process ends
+		write(0) // writing after close must be safe
 	}()
 	read(fmt.Sprintf("%d lost\n", lost))
 	read(fmt.Sprintf("line %010d\n", kept+lost))
@@ -63,7 +63,7 @@ func (c *countedWrites) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// TestPatientLogInFlood: a single line is written before Write returns. In a flood nobody waits, few writes are made, and no line is lost.
+// A single line is written before Write returns. A flood is batched, without blocking or losing lines.
 func TestPatientLogInFlood(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var w countedWrites

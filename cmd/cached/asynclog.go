@@ -7,32 +7,32 @@ import (
 )
 
 const (
-	logPatience = 100 * time.Millisecond // for a line to be written; most take microseconds
-	logBehind   = 1 << 20                // bytes that may wait to be written; the line that crosses this bound is the last
-	logGather   = 10 * time.Millisecond  // for how long the lines of a flood are gathered for one write
-	logCalm     = 50                     // lines within logCounted that are no flood yet
+	logPatience = 100 * time.Millisecond // how long Write waits; most writes take microseconds
+	logBehind   = 1 << 20                // bytes; lines are dropped after the backlog reaches this
+	logGather   = 10 * time.Millisecond  // delay between writes during a flood
+	logCalm     = 50                     // more lines than this per logFloodWindow are a flood
 	logCounted  = 500 * time.Millisecond
 )
 
-// patientLog writes the log, and does not let the node wait for whoever reads it: a terminal that was stopped with Ctrl-S, or
-// a pipe to a program that hangs, would hold up all clients. Lines that find no room are left out, and counted.
+// asyncLog keeps a blocked log reader, such as a terminal paused with Ctrl-S, from stalling the node. When the backlog
+// is full, it drops and counts lines.
 //
-// Usually a line is written before Write returns, so that it is there if the process dies next. In a flood that would cost an event loop
-// most of its time. Then nobody waits, and many lines are written at once.
+// Normally a line is written before Write returns, so that it survives a crash. In a flood that would take most of an
+// event loop's time, so Write returns immediately and lines are batched.
 type patientLog struct {
 	w      io.Writer
-	notice func(lost int) []byte // the line that says how many are left out
-	wake   chan struct{}         // capacity 1: lines wait
-	end    chan struct{}         // closed when nothing is to be written any more
+	notice func(lost int) []byte // formats the message about dropped lines
+	wake   chan struct{}         // signals new lines; capacity 1
+	end    chan struct{}         // closed by close
 
 	mu      sync.Mutex    // guards what follows
 	waiting []byte        // lines that the writer has not taken yet
-	done    chan struct{} // closed when those are written
-	behind  int           // bytes of those, and of the lines that are being written
-	lost    int           // lines left out since the last one that found room
-	began   time.Time     // of the time in which lines are counted
-	lately  int           // lines since then
-	flood   bool          // there are too many in this time, or were in the one before
+	done    chan struct{} // closed when the lines in waiting are written
+	behind  int           // bytes waiting or being written
+	lost    int           // lines dropped since the last accepted one
+	began   time.Time
+	lately  int
+	flood   bool // the current or previous window exceeded logFloodLines
 }
 
 func newPatientLog(w io.Writer, notice func(lost int) []byte) *patientLog {
@@ -41,7 +41,7 @@ func newPatientLog(w io.Writer, notice func(lost int) []byte) *patientLog {
 	return l
 }
 
-// run is the writer.
+// run is the writer goroutine.
 func (l *patientLog) run() {
 	var spare []byte
 	for {
@@ -50,7 +50,7 @@ func (l *patientLog) run() {
 		case <-l.end:
 		}
 		select {
-		case <-l.end: // also if a line has come since
+		case <-l.end: // end takes priority over wake
 			return
 		default:
 		}
@@ -63,7 +63,8 @@ func (l *patientLog) run() {
 		}
 		l.mu.Lock()
 		l.behind -= len(lines)
-		gather := l.flood && l.behind < logBehind/4 && len(lines) < logBehind/4 // with more, a pause could cost lines
+		// with a larger backlog, a delay could drop lines
+		gather := l.flood && l.behind < logBehind/4 && len(lines) < logBehind/4
 		l.mu.Unlock()
 		close(done)
 		if spare = lines; cap(spare) > logBehind/4 {
@@ -75,7 +76,7 @@ func (l *patientLog) run() {
 	}
 }
 
-// Write returns when the line is written. It waits for logPatience at most, and not at all in a flood or while other lines wait. It never fails.
+// Write waits up to logTimeout for the line to be written, unless there is a flood or a backlog. It never fails.
 func (l *patientLog) Write(line []byte) (int, error) {
 	if done := l.add(line); done != nil {
 		awaitLog(done, logPatience)
@@ -83,7 +84,7 @@ func (l *patientLog) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// add hands a line to the writer. It returns what to wait for, if the caller is to wait.
+// add queues line. It returns a channel if the caller should wait for the write.
 func (l *patientLog) add(line []byte) (done <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -105,7 +106,7 @@ func (l *patientLog) add(line []byte) (done <-chan struct{}) {
 	return nil
 }
 
-// put appends text to what waits, behind the notice of lost lines if one is due. The lock is held.
+// put queues text, preceded by a notice if lines were dropped. The caller must hold l.mu.
 func (l *patientLog) put(text []byte) {
 	before := len(l.waiting)
 	if l.lost > 0 {
@@ -119,7 +120,7 @@ func (l *patientLog) put(text []byte) {
 	}
 }
 
-// flush waits until all lines so far are written, but not longer than patience.
+// flush waits up to timeout for all queued lines to be written.
 func (l *patientLog) flush(patience time.Duration) {
 	l.mu.Lock()
 	l.put(nil)
@@ -135,7 +136,7 @@ func awaitLog(done <-chan struct{}, patience time.Duration) {
 	}
 }
 
-// close gives the last lines a moment. Nothing is written after it.
+// close flushes briefly and stops the writer.
 func (l *patientLog) close() {
 	l.flush(10 * logPatience)
 	close(l.end)

@@ -9,17 +9,14 @@ import (
 	"github.com/ringcache/ringcache/client"
 )
 
-// quietLooks is how many times in a row nothing may be on its way before the remaining slots count as staying. A node may
-// hear of a change a little later than the leader has made it.
+// A handoff counts as finished after idlePolls polls in a row without change, since a node can lag behind the leader.
 const quietLooks = 10
 
-// failoverCmd is `cachectl failover`.
 type failoverCmd struct {
 	Node    string        `arg:"" predictor:"node" help:"Id of the node, the beginning of it, or HOST:PORT."`
 	Timeout time.Duration `default:"30s" help:"Give up watching after this long."`
 }
 
-// Help is shown by `cachectl failover -h`.
 func (*failoverCmd) Help() string {
 	return `The node hands over what it is primary of to other nodes that have it in sync. No request fails and no write is lost; the node
 keeps its copies. By itself it is primary of nothing again before it is started anew, and --auto-rebalance waits for that, too;
@@ -28,19 +25,16 @@ cachectl rebalance gives it slots at once. See drain for a node that is to have 
     cachectl failover 127.0.0.1:7001`
 }
 
-// Run has the node hand over, and watches.
 func (f *failoverCmd) Run(e *env) error {
 	return e.handOver(f.Node, f.Timeout, (*client.Conn).Handover, false)
 }
 
-// drainCmd is `cachectl drain`.
 type drainCmd struct {
 	Node    string        `arg:"" predictor:"node" help:"Id of the node, the beginning of it, or HOST:PORT."`
 	Undo    bool          `help:"Let a drained node get slots again."`
 	Timeout time.Duration `default:"10m" help:"Give up watching after this long; the node goes on being drained."`
 }
 
-// Help is shown by `cachectl drain -h`.
 func (*drainCmd) Help() string {
 	return `The node hands over what it is primary of, and its copies are made at other nodes, as far as there are enough of them; it gets
 nothing until the drain is undone, also after it was started anew. Where nobody else has a slot in sync, nothing is done.
@@ -49,7 +43,6 @@ nothing until the drain is undone, also after it was started anew. Where nobody 
     cachectl drain --undo 127.0.0.1:7001`
 }
 
-// Run drains the node, and watches.
 func (d *drainCmd) Run(e *env) error {
 	if !d.Undo {
 		return e.handOver(d.Node, d.Timeout, (*client.Conn).Drain, true)
@@ -69,16 +62,16 @@ func (d *drainCmd) Run(e *env) error {
 	return e.result(handedOver{Node: n.ID, Addr: n.Addr, PrimarySlots: n.PrimarySlots}, fmt.Sprintf("%s may get slots again", n.Addr))
 }
 
-// handedOver is what failover and drain print with -o json.
+// handoffResult is the JSON output of failover and drain.
 type handedOver struct {
-	Node         string `json:"node"` // its id
+	Node         string `json:"node"` // node ID
 	Addr         string `json:"addr"`
-	Handed       int    `json:"handed"`        // slots that were to be handed over
-	Stuck        int    `json:"stuck"`         // slots that nobody else has in sync
-	PrimarySlots int    `json:"primary_slots"` // that the node is primary of now
+	Handed       int    `json:"handed"`        // slots scheduled for handoff
+	Stuck        int    `json:"stuck"`         // slots without an in-sync replica
+	PrimarySlots int    `json:"primary_slots"` // primary slots that remain
 }
 
-// result prints r, or text for people.
+// result prints r with -o json, and text otherwise.
 func (e *env) result(r handedOver, text string) error {
 	if e.json {
 		return e.writeJSON(r)
@@ -87,7 +80,7 @@ func (e *env) result(r handedOver, text string) error {
 	return nil
 }
 
-// handOver asks for a handover and watches until it is done. If all is set, it waits until the node is primary of nothing.
+// runHandoff starts a handoff and waits for it. With all, it waits until the node is drained.
 func (e *env) handOver(name string, timeout time.Duration, ask func(*client.Conn, context.Context, string) (client.Handover, error), all bool) error {
 	if timeout < 0 {
 		return errors.New("--timeout must not be negative")
@@ -122,7 +115,7 @@ func (e *env) handOver(name string, timeout time.Duration, ask func(*client.Conn
 		return err
 	}
 	if h.Stuck > 0 {
-		return fmt.Errorf("%d slots stay at %s: no other node has them, or those beside them, in sync", h.Stuck, node.Addr)
+		return fmt.Errorf("%d slots stay at %s: no other node has them, or those next to them, in sync", h.Stuck, node.Addr)
 	}
 	return nil
 }
@@ -142,8 +135,7 @@ func gained(before, after *client.Status) string {
 	return few(list)
 }
 
-// watch waits until the node is primary of no more slots than have to stay, or until nothing is moving. It returns the
-// last state of the cluster, and the number of slots that are left.
+// watchHandoff polls until only stuck slots remain or nothing moves. left is the node's remaining primary slots.
 func (e *env) watch(node client.NodeStatus, before *client.Status, h client.Handover, timeout time.Duration, all bool) (last *client.Status, left int, err error) {
 	ctx, cancel := context.WithTimeout(e.ctx, timeout)
 	defer cancel()
@@ -188,7 +180,7 @@ func (e *env) watch(node client.NodeStatus, before *client.Status, h client.Hand
 	}
 }
 
-// roomFor reports whether other nodes can take the copies of a drained node. If not, the copies stay there.
+// canMoveReplicas reports whether enough other nodes are available to take over the replicas of node id.
 func roomFor(s *client.Status, id string) bool {
 	able := 0
 	for _, n := range s.Nodes {
@@ -199,8 +191,8 @@ func roomFor(s *client.Status, id string) bool {
 	return able > s.Replicas
 }
 
-// handoverMeter tells people who watch how far a handover is: with a bar, or with lines on a terminal that cannot draw one. stuck slots stay.
-// With all, the node is drained. With copiesGo, other nodes can take its copies.
+// handoffProgress shows progress as a bar, or as lines on a dumb terminal. stuck slots will not move. all means a
+// drain, and replicasMove that the node's replicas will move too.
 func (e *env) handoverMeter(first client.NodeStatus, stuck int, all, copiesGo bool) (show func(client.NodeStatus), end func()) {
 	if !e.redraws() {
 		last := first
@@ -212,7 +204,7 @@ func (e *env) handoverMeter(first client.NodeStatus, stuck int, all, copiesGo bo
 		}, func() {}
 	}
 	steps := func(n client.NodeStatus) int {
-		if copiesGo { // a slot that is handed over stays as a copy at first
+		if copiesGo { // a primary slot takes two steps, since it first becomes a replica
 			return 2*max(0, n.PrimarySlots-stuck) + n.ReplicaSlots
 		}
 		return max(0, n.PrimarySlots-stuck)

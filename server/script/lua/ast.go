@@ -1,18 +1,18 @@
 package lua
 
-// expr is an expression of the source.
+// expr is an expression node of the syntax tree.
 type expr struct {
 	kind  exprKind
 	op    operator
-	paren bool // it stands in parentheses, and cannot be assigned to
+	paren bool // parenthesized, and so not assignable
 	line  int
-	depth int   // how many expressions are nested in it
+	depth int   // nesting depth of its subexpressions
 	v     Value // a constant, or the name of a global variable or of a method
 	local *variable
-	up    int // which variable of outer functions
+	up    int // upvalue index
 	a, b  *expr
 	list  []*expr // arguments, operands of .., or values of a table
-	keys  []*expr // of a table: nil for values without a key
+	keys  []*expr // table constructor keys; nil for positional values
 	fn    *function
 }
 
@@ -41,17 +41,17 @@ const (
 	exprLessEqual
 	exprGreater
 	exprGreaterEqual
-	exprOne // a call or dots in parentheses: one value of several
+	exprOne // a call or vararg truncated to one value
 )
 
-// many reports whether e may have any number of values.
+// multiValued reports whether e may yield any number of values.
 func (e *expr) many() bool { return e.kind == exprCall || e.kind == exprMethod || e.kind == exprDots }
 
-// late reports whether e is a variable that is read only when the operator is carried out, as Lua's registers are: a function
-// that another operand calls may change it before.
+// late reports whether e is a captured local. Like a Lua register, it must be read after the other operand is
+// evaluated, since that may call a function that changes it.
 func (e *expr) late() bool { return e.kind == exprLocal && e.local.shared }
 
-// site is where e stands, with the name that errors give to its value.
+// site returns e's line and the name that error messages use for it.
 func (e *expr) site() site {
 	at := site{line: e.line}
 	switch e.kind {
@@ -70,21 +70,21 @@ func (e *expr) site() site {
 	return at
 }
 
-// siteIn is site for an operation on e that is in another line.
+// siteIn is like site, with the line of the operation on e.
 func (e *expr) siteIn(line int) site {
 	at := e.site()
 	at.line, at.nameless = line, &site{line: line}
 	return at
 }
 
-// stat is a statement of the source.
+// stat is a statement node of the syntax tree.
 type stat struct {
 	kind    statKind
 	line    int
 	vars    []*variable
 	targets []*expr
 	exprs   []*expr
-	conds   []*expr // of an if statement
+	conds   []*expr // conditions of if, while and repeat
 	blocks  [][]*stat
 }
 
@@ -95,7 +95,7 @@ const (
 	statAssign
 	statLocal
 	statLocalFunction
-	statIf // with a block more than conditions if there is an else
+	statIf // has one more block than conds if there is an else
 	statWhile
 	statRepeat
 	statFor
@@ -108,12 +108,12 @@ const (
 // variable is a local variable.
 type variable struct {
 	name   string
-	reg    int  // its place in the registers of a call; one that is too high makes it a cell
-	shared bool // inner functions use it, so it is a cell
-	cell   int  // the number of the cell, from 1
+	reg    int  // register index; boxed instead if it is registers or higher
+	shared bool // boxed in a cell, usually because a closure captures it
+	cell   int  // index in Call.cells
 }
 
-// after is the place of the next variable. Those without a name take none.
+// nextReg returns the register for the next variable. Unnamed variables use none.
 func (v *variable) after() int {
 	if v.name == "" {
 		return v.reg
@@ -121,33 +121,33 @@ func (v *variable) after() int {
 	return v.reg + 1
 }
 
-// function is a function of the source.
+// function is a function node of the syntax tree.
 type function struct {
 	outer    *function
-	line     int // where it begins; 0 is the whole chunk
+	line     int // first line; 0 for the main chunk
 	params   []*variable
 	dots     bool
-	argTable *variable // holds what dots would have, if the function does not use them
+	argTable *variable // the implicit "arg" table of a vararg function that does not use "..."
 	active   []*variable
-	regs     int // how many places its variables need
+	regs     int // registers needed
 	ups      []up
-	blocks   int // how many loops the parser is in
+	blocks   int
 	body     []*stat
-	level    int // how many blocks and expressions are around it
-	depth    int // how deeply its own code is nested
+	level    int // nesting level of the definition
+	depth    int // deepest nesting within the body
 }
 
-// up is a variable of an outer function.
+// upvalue is a captured variable of an enclosing function.
 type up struct {
 	v     *variable
-	outer int // its number in the outer function's list, or -1 if it is a local variable there
+	outer int // index in the enclosing function's upvalues, or -1 if it is a local there
 }
 
-// chunk is a source that was compiled at once.
+// chunk is a unit of compilation.
 type chunk struct {
-	source string // as a program gave it, such as "@user_script"
-	short  string // as errors of running code begin
-	errors string // as errors of compiling begin
-	size   int    // what it takes, in bytes, if it belongs to a run
+	source string // chunk name, such as "@user_script"
+	short  string // name used in runtime errors
+	errors string // name used in syntax errors
+	size   int    // bytes charged for it, if a script loaded it
 	mark   uint32
 }

@@ -9,11 +9,9 @@ import (
 
 var errNoText = errors.New("has bytes that are no text: save it as text in UTF-8")
 
-// byteOrderMark is what editors of Windows begin a text with.
 const byteOrderMark = "\ufeff"
 
-// decode returns the text of a file, whichever editor has saved it: with or without a byte-order mark, in UTF-8 or UTF-16,
-// with the line ends of any system.
+// decode converts UTF-8 or UTF-16, with or without a byte-order mark, to UTF-8 with LF line endings.
 func decode(b []byte) (string, error) {
 	text := string(b)
 	var order binary.ByteOrder

@@ -10,13 +10,13 @@ import (
 	"time"
 )
 
-// The pause before a request is tried again doubles from the first to the longest.
+// Bounds of the exponential retry backoff.
 const (
 	firstPause   = 5 * time.Millisecond
 	longestPause = 500 * time.Millisecond
 )
 
-// lane is a line, and after its end the next one. It connects when somebody needs it.
+// retryConn sends requests with retries over a muxConn, which it dials on demand and replaces after a failure.
 type lane struct {
 	cache  *Cache
 	tracks bool
@@ -25,16 +25,15 @@ type lane struct {
 	latest *attempt
 }
 
-// attempt is one round through the nodes. All callers who need a line meanwhile wait for it.
+// connectAttempt is one pass over the known nodes, shared by all callers that need a connection meanwhile.
 type attempt struct {
-	done chan struct{} // it is closed when the other fields are set
+	done chan struct{} // closed when the other fields are set
 	line *line
 	err  error
-	at   time.Duration // the uptime of its end
+	at   time.Duration // uptime when the attempt failed
 }
 
-// spent reports whether it is time for another attempt. A failure stands for a moment, so that many callers do not
-// connect in a tight loop.
+// expired reports whether a new attempt is due. Failures are cached briefly, to prevent a tight dial loop.
 func (a *attempt) spent() bool {
 	select {
 	case <-a.done:
@@ -47,7 +46,7 @@ func (a *attempt) spent() bool {
 	}
 }
 
-// connected returns the line of the lane, and connects if there is none.
+// connected returns the current connection, dialing if needed.
 func (n *lane) connected(ctx context.Context) (*line, error) {
 	n.mu.Lock()
 	a := n.latest
@@ -91,8 +90,8 @@ func (n *lane) connect(a *attempt) {
 	a.err, a.at = errors.Join(errs...), uptime()
 }
 
-// connectError says why a node could not be used. It hides a time-out of the attempt from errors.Is, since a caller would
-// take that for the end of its own context.
+// connectError is a failure to connect. It has no Unwrap, so that callers cannot mistake a dial timeout for their own
+// context's deadline.
 type connectError struct {
 	addr string
 	err  error
@@ -100,23 +99,23 @@ type connectError struct {
 
 func (e *connectError) Error() string { return e.addr + ": " + e.err.Error() }
 
-// As finds what the node has answered, such as WRONGPASS.
+// As exposes a server error such as WRONGPASS.
 func (e *connectError) As(target any) bool { return errors.As(e.err, target) }
 
-// request is what a caller wants of the cluster. It may take several calls.
+// request is one logical operation. Each attempt to send it is a call.
 type request struct {
 	name     string // for the hooks
 	commands [][]string
-	build    func(*line) [][]string // it makes the commands of each try, if they are not fixed
-	mend     func(error) bool       // it reports whether the next build avoids this error; it may be nil
+	build    func(*line) [][]string // if set, builds the commands for each attempt
+	mend     func(error) bool       // optional; returns true if the next build will avoid the error
 	onReply  func(*line, *call)
-	track    bool // the cluster shall tell of the next change of the first command's key
-	writes   bool // an error must say if it may have been done
-	onlyOnce bool // it must not be sent again if it may have been done
-	unsure   bool // a try may have been done
+	track    bool // request an invalidation for the first command's key
+	writes   bool // wrap errors in ErrUnsure when inDoubt
+	onlyOnce bool // do not retry when inDoubt
+	unsure   bool // an attempt may have been applied
 }
 
-// send tries a request until a node has answered it. An error reply is returned as a *ServerError.
+// send retries r until a node replies. An error reply becomes a *ServerError.
 func (n *lane) send(ctx context.Context, r *request) (*call, error) {
 	began := uptime()
 	k, err := n.persist(ctx, r)
@@ -167,7 +166,7 @@ func (n *lane) persist(ctx context.Context, r *request) (*call, error) {
 	return nil, fmt.Errorf("%w after %v: %w", ErrUnavailable, c.opt.Patience, last)
 }
 
-// try sends a request once. With an error, again says whether another try may succeed.
+// try makes one attempt. On error, again reports whether a retry may succeed.
 func (n *lane) try(ctx context.Context, r *request) (k *call, again bool, err error) {
 	l, err := n.connected(ctx)
 	if err != nil {
@@ -195,15 +194,15 @@ func (n *lane) try(ctx context.Context, r *request) (k *call, again bool, err er
 	return k, false, nil
 }
 
-// trouble is what an error reply means for its request.
+// errorClass says how to handle an error reply.
 type trouble struct {
-	passes    bool // another try may succeed
-	maybeDone bool // a write may have been done all the same
-	ofNode    bool // another node may do better
+	passes    bool
+	maybeDone bool // a write may have been applied anyway
+	ofNode    bool // another node may succeed
 }
 
-// refusals are words of the errors with which a server refuses a request for now, by their codes. The code alone says
-// too little: a script may write, and then return an error of its own with that code.
+// transientErrors maps the codes of retryable errors to a part of their text. The code alone is not enough: a script
+// may write and then return its own error with that code.
 var refusals = map[string]string{
 	"BUSY":       "is busy running a script",
 	"LOADING":    "is loading the dataset",
@@ -215,15 +214,18 @@ func troubleOf(text string) trouble {
 	switch code, rest, _ := strings.Cut(text, " "); {
 	case code == "CLUSTERDOWN":
 		return trouble{passes: true, maybeDone: true, ofNode: rest == "The cluster is down"}
-	case code == "TRYAGAIN" && strings.HasPrefix(rest, "Too many requests are queued"): // other parts may be done
+	case code == "TRYAGAIN" && strings.HasPrefix(rest, "Too many requests are queued"):
+		// other nodes may have applied their parts
 		return trouble{passes: true, maybeDone: true}
 	case refusals[code] != "" && strings.Contains(rest, refusals[code]):
-		return trouble{passes: true, maybeDone: strings.Contains(rest, "script: "), ofNode: code == "LOADING"} // a script may have written before
+		// a script may already have written
+		return trouble{passes: true, maybeDone: strings.Contains(rest, "script: "), ofNode: code == "LOADING"}
 	case text == "ERR internal error":
 		return trouble{passes: true, maybeDone: true}
 	case code == "ERR":
 		for _, words := range []string{"may or may not have been done", "may have been done", "too long to be kept", "script was interrupted"} {
-			if strings.Contains(rest, words) && !strings.HasPrefix(rest, "unknown ") { // that one repeats the caller's words
+			// "unknown command" errors echo the arguments
+			if strings.Contains(rest, words) && !strings.HasPrefix(rest, "unknown ") {
 				return trouble{passes: true, maybeDone: true}
 			}
 		}

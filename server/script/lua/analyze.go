@@ -2,16 +2,17 @@ package lua
 
 import "slices"
 
-// What a script will call, as far as its source tells. Whatever is not understood here counts as "anything".
+// This file statically finds a script's Redis calls. It is conservative: any unrecognized use makes it give up.
 
-// Argument is what the source says of an argument of redis.call.
+// Argument is what is statically known about an argument of redis.call.
 type Argument struct {
-	Text  string // if it is a constant string
-	IsKey bool   // it is an element of KEYS
-	Many  bool   // it is the last one, and stands for any number of values
+	Text  string // the value, if it is a string constant
+	IsKey bool   // an element of KEYS
+	Many  bool   // a last argument that expands to any number of values
 }
 
-// Calls returns the arguments of each redis.call and redis.pcall in a source. It returns false if the script may make other calls than these, or may change KEYS.
+// Calls returns the arguments of each redis.call and redis.pcall in a source. It returns false if the script may make
+// other calls than these, or may change KEYS.
 func Calls(source string) (calls [][]Argument, ok bool) {
 	fn, err := parse(source, &chunk{}, func() {})
 	if err != nil {
@@ -22,13 +23,13 @@ func Calls(source string) (calls [][]Argument, ok bool) {
 	return f.calls, !f.unsure
 }
 
-// harmless are the global variables through which a script can reach neither redis nor KEYS.
+// safeGlobals give a script no access to redis or KEYS.
 var harmless = []string{
 	"ARGV", "assert", "bit", "cjson", "cmsgpack", "error", "ipairs", "math", "next", "pairs", "pcall", "select", "string", "struct", "table", "tonumber", "tostring", "type",
 	"unpack", "xpcall",
 }
 
-// meaning is what is known of a value.
+// valueClass is what the analysis knows about a value.
 type meaning uint8
 
 const (
@@ -37,16 +38,16 @@ const (
 	callValue         // redis.call or redis.pcall
 )
 
-// callFinder walks over a source.
+// callFinder walks the syntax tree for Calls.
 type callFinder struct {
-	locals map[*variable]meaning // by their declarations
+	locals map[*variable]meaning // class of each local's initializer
 	calls  [][]Argument
 	unsure bool
 }
 
 func (e *expr) isGlobal(name string) bool { return e.kind == exprGlobal && e.v.text().s == name }
 
-// constText is the text of a constant string, or "".
+// constText returns the value of a string constant, or "".
 func (e *expr) constText() string {
 	if s, ok := e.v.Str(); ok && e.kind == exprConst {
 		return s
@@ -95,7 +96,7 @@ func (f *callFinder) exprs(list []*expr) {
 	}
 }
 
-// expr looks at an expression whose value may go anywhere.
+// expr visits an expression whose value may escape.
 func (f *callFinder) expr(e *expr) {
 	switch {
 	case e == nil:
@@ -115,7 +116,7 @@ func (f *callFinder) expr(e *expr) {
 		f.exprs(e.list)
 	case e.kind == exprFunction:
 		f.block(e.fn.body)
-	case e.kind == exprConcat: // its operands are all in the list
+	case e.kind == exprConcat: // e.list holds all operands
 		f.exprs(e.list)
 	default:
 		f.expr(e.a)

@@ -8,22 +8,21 @@ import (
 	"github.com/ringcache/ringcache/client"
 )
 
-// chosen is the node that somebody has named on the command line.
+// resolvedNode is the node that a command line argument refers to.
 type chosen struct {
 	client.NodeStatus
-	why string // how the name was understood
+	why string // how the argument matched
 }
 
-// tellChosen tells people which node is meant before something is done to it. With -o json, the result names the node.
+// printResolved shows which node a command will act on. JSON output names the node in the result instead.
 func (e *env) tellChosen(n chosen) {
 	if !e.json {
 		fmt.Fprintf(e.stdout, "node %s (%s), chosen %s\n", n.Addr, shortID(n.ID), n.why)
 	}
 }
 
-// findNode finds the node that a name means: its id, the beginning of its id, or its address. Several nodes can have the
-// same address: a node that has lost its directory comes back as a new node, and the old one stays in the map until it is
-// removed.
+// findNode resolves an ID, ID prefix or address. An address can be ambiguous: a node that lost its data directory
+// rejoins with a new ID, and the old one stays in the cluster map until removed.
 func findNode(s *client.Status, name string) (chosen, error) {
 	var found []client.NodeStatus
 	addr := addrOf(s, name)
@@ -56,8 +55,8 @@ func findNode(s *client.Status, name string) (chosen, error) {
 	return chosen{}, fmt.Errorf("%d nodes have had the address %s: name one by its id: %s", len(found), addr, strings.Join(ids, ", "))
 }
 
-// findLeaver finds the node to remove. If several nodes have had the address, it is the one that is down, because the
-// others hold data. If one of the others is drained, it could be meant as well, so the user has to give an id.
+// findNodeToRemove is like findNode, but resolves a shared address to the node that is down. If a drained node has the
+// address too, either could be meant, so the user must give an ID.
 func findLeaver(s *client.Status, name string) (chosen, error) {
 	addr := addrOf(s, name)
 	var down []client.NodeStatus
@@ -80,8 +79,7 @@ func findLeaver(s *client.Status, name string) (chosen, error) {
 	return findNode(s, name)
 }
 
-// addrOf is the address that a name means, or "". The name may be the address of the shard port, as CLUSTER SLOTS shows
-// it. If the node is gone, this address may be unknown.
+// addrOf translates a known shard port address to the node's client address. Other names are returned unchanged.
 func addrOf(s *client.Status, name string) string {
 	addr := name
 	for _, n := range s.Nodes {
@@ -95,7 +93,6 @@ func addrOf(s *client.Status, name string) string {
 	return addr
 }
 
-// shortID is the beginning of an id, which is enough to tell nodes apart and to name them.
 func shortID(id string) string {
 	const shown = 8 // digits
 	return id[:min(len(id), shown)]

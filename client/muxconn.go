@@ -14,48 +14,48 @@ import (
 )
 
 const (
-	maxUnsent   = 1024     // calls of a line that wait to be written; further callers wait for a place
-	maxOwed     = 1024     // calls of a line that wait for their replies
+	maxUnsent   = 1024     // calls queued for writing; further callers block
+	maxOwed     = 1024     // calls awaiting replies
 	writeBuffer = 32 << 10 // bytes written at a time
 
-	idlePing = 15 * time.Second // between two pings at most; each also reads the cluster's clock
+	idlePing = 15 * time.Second // maximum interval between pings, which also read the server's clock
 )
 
-// trackNext has the node tell of the next change of the key that the next command reads.
+// trackNext requests an invalidation for the key that the next command reads.
 var trackNext = []string{"CLIENT", "CACHING", "YES"}
 
-// call is one try of a request, on one line.
+// call is one attempt of a request on one connection.
 type call struct {
 	commands [][]string
-	track    bool               // trackNext goes ahead of the commands; its reply is not among the replies
-	onReply  func(*line, *call) // the line's reader calls it before it reads on; it may be nil
-	taken    atomic.Bool        // by the writer, or by a caller who withdraws it
-	done     chan struct{}      // it is closed when the following fields are set
+	track    bool               // send trackNext first; its reply is not added to replies
+	onReply  func(*line, *call) // optional; runs on the reader goroutine, before the next message is read
+	taken    atomic.Bool        // set by the writer, or by a caller that cancels first
+	done     chan struct{}      // closed when the following fields are set
 
-	sent    time.Duration // the uptime before it was written
-	tracked bool          // the node has agreed to trackNext
+	sent    time.Duration // uptime just before the write
+	tracked bool          // the server accepted trackNext
 	replies []Value
 	err     error // the reply could not be read
 }
 
-// line is a connection that many goroutines share. One goroutine writes their calls, one reads the replies, and one
-// watches for silence. A line that has ended is not used again.
+// muxConn pipelines the calls of many goroutines over one connection, using a writer, a reader and a watchdog
+// goroutine. It is not reused after a failure.
 type line struct {
 	cache  *Cache
 	node   node
 	nc     net.Conn
-	tracks bool // it is for reads whose values are kept
+	tracks bool // whether to enable CLIENT TRACKING
 
 	unsent chan *call
 	owed   chan *call
 
-	owing    atomic.Int32 // calls that were taken by the writer and have no reply yet
-	progress atomic.Int64 // the uptime since which the node has been expected to say more
-	current  atomic.Int64 // the uptime at which the latest call with a reply was sent
-	tracking atomic.Bool  // the node has agreed to tell of changes; older versions do not
+	owing    atomic.Int32 // calls claimed by the writer that have no reply yet
+	progress atomic.Int64 // uptime of the last I/O progress, for the watchdog
+	current  atomic.Int64 // send time (uptime) of the latest call that got a reply
+	tracking atomic.Bool  // the server accepted CLIENT TRACKING; older versions do not
 	offset   atomic.Int64 // the node's clock minus uptime, in ms
 
-	alive context.Context // its cause says why the line has ended
+	alive context.Context // canceled with the reason when the connection ends
 	end   context.CancelCauseFunc
 	ended atomic.Bool
 }
@@ -71,13 +71,13 @@ func (c *Cache) dial(ctx context.Context, n node) (*Conn, error) {
 		err = errors.New("this is not the node that the cluster has named")
 	}
 	if err != nil {
-		_ = conn.Close() // the first error says more
+		_ = conn.Close() // report the original error instead
 		return nil, err
 	}
 	return conn, nil
 }
 
-// openLine connects to a node, and starts the goroutines of the line.
+// openMuxConn connects to n and starts the connection's goroutines.
 func (c *Cache) openLine(n node, tracks bool) (*line, error) {
 	ctx, cancel := context.WithTimeout(c.open, c.opt.Timeout)
 	defer cancel()
@@ -87,7 +87,7 @@ func (c *Cache) openLine(n node, tracks bool) (*line, error) {
 	}
 	l := &line{cache: c, node: n, nc: conn.nc, tracks: tracks, unsent: make(chan *call, maxUnsent), owed: make(chan *call, maxOwed)}
 	if err := l.prepare(ctx, conn); err != nil {
-		_ = conn.Close() // the first error says more
+		_ = conn.Close() // report the original error instead
 		return nil, err
 	}
 	l.alive, l.end = context.WithCancelCause(c.open)
@@ -116,10 +116,10 @@ func (l *line) prepare(ctx context.Context, conn *Conn) error {
 	}
 	k.onReply(l, k)
 	l.current.Store(int64(k.sent))
-	return l.nc.SetDeadline(time.Time{}) // the context may have set one at the last moment
+	return l.nc.SetDeadline(time.Time{}) // clear a deadline that a late cancellation may have set
 }
 
-// ping makes a call that reads the node's clock. It also asks for tracking, until the node agrees.
+// ping returns a call that reads the server's clock, and enables tracking if that has not succeeded yet.
 func (l *line) ping() *call {
 	k := &call{commands: [][]string{{"TIME"}}, done: make(chan struct{})}
 	if l.tracks && !l.tracking.Load() {
@@ -137,14 +137,14 @@ func (l *line) ping() *call {
 	return k
 }
 
-// readClock brings the offset up to date.
+// readClock refreshes clockOffset.
 func (l *line) readClock(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, l.cache.opt.Timeout)
 	defer cancel()
-	_, _ = l.exchange(ctx, l.ping()) // if the line fails, the next one reads the clock when it begins
+	_, _ = l.exchange(ctx, l.ping()) // on failure, the next connection reads the clock anyway
 }
 
-// clockOf reads the reply to TIME, as unix ms.
+// parseTime converts a TIME reply to Unix milliseconds.
 func clockOf(v Value) (int64, error) {
 	const latest = 1 << 40 // seconds; no sum overflows below this
 	if len(v.Elems) != 2 {
@@ -158,13 +158,13 @@ func clockOf(v Value) (int64, error) {
 	return s*1000 + us/1000, nil
 }
 
-// trusted reports whether values that were read on the line may be served. A reply shows that all word of changes which
-// the node had before the request has arrived. So the time counts from the request, however late the reply is.
+// trusted reports whether values read on this connection may still be served. A reply proves that all invalidations
+// from before its request have arrived, so the timeout counts from when the request was sent.
 func (l *line) trusted(now time.Duration) bool {
 	return now-time.Duration(l.current.Load()) < l.cache.opt.Timeout && !l.ended.Load()
 }
 
-// fail ends the line. Only the first reason counts.
+// fail ends the connection. Only the first reason is kept.
 func (l *line) fail(why error) {
 	if !l.ended.Swap(true) {
 		l.cache.nodes.failed(l.node.addr)
@@ -172,7 +172,7 @@ func (l *line) fail(why error) {
 	}
 }
 
-// exchange sends a call and waits for its replies. After an error, sent says whether the node may have got the call.
+// roundTrip sends k and waits for its replies. On error, sent reports whether the server may have received it.
 func (l *line) exchange(ctx context.Context, k *call) (sent bool, err error) {
 	select {
 	case l.unsent <- k:
@@ -189,7 +189,7 @@ func (l *line) exchange(ctx context.Context, k *call) (sent bool, err error) {
 		err = ctx.Err()
 	}
 	select {
-	case <-k.done: // a reply counts, whatever else has happened
+	case <-k.done: // prefer a reply to a concurrent error
 		return true, k.err
 	default:
 		return k.taken.Swap(true), err
@@ -203,9 +203,9 @@ func (l *line) run(conn *Conn) {
 	parts.Go(func() { l.fail(l.guard()) })
 	<-l.alive.Done()
 	if tcp, ok := l.nc.(*net.TCPConn); ok && l.owing.Load() > 0 {
-		_ = tcp.SetLinger(0) // the system shall not go on sending what has been given up
+		_ = tcp.SetLinger(0) // stop the kernel from delivering abandoned requests
 	}
-	_ = l.nc.Close() // the line has its reason already
+	_ = l.nc.Close() // the cause is already recorded
 	parts.Wait()
 	if l.tracks {
 		l.cache.local.dropAll()
@@ -219,7 +219,7 @@ func (l *line) run(conn *Conn) {
 	}
 }
 
-// write sends calls until the line ends. Calls that wait together leave together.
+// write sends calls until the connection ends, batching those that are queued.
 func (l *line) write() error {
 	w := bufio.NewWriterSize(progressWriter{l}, writeBuffer)
 	for {
@@ -256,7 +256,7 @@ func (l *line) write() error {
 	}
 }
 
-// writeRequest writes what appendRequest appends, without a copy of long arguments. The writer remembers errors for Flush.
+// writeRequest is like appendRequest, but avoids copying long arguments. Errors surface at w.Flush.
 func writeRequest(w *bufio.Writer, args []string) {
 	header := func(kind byte, n int) {
 		_, _ = w.Write(append(strconv.AppendInt(append(w.AvailableBuffer(), kind), int64(n), 10), '\r', '\n'))
@@ -269,11 +269,11 @@ func writeRequest(w *bufio.Writer, args []string) {
 	}
 }
 
-// read hands out replies and push messages until the line ends.
+// read dispatches replies and push messages until the connection ends.
 func (l *line) read(conn *Conn) error {
 	r := replyReader{r: bufio.NewReaderSize(progressReader{l, conn.r.r}, readBuffer), max: conn.r.max}
-	var k *call   // it has some of its replies
-	var skip bool // the next reply is that to trackNext
+	var k *call   // the call whose replies are being read
+	var skip bool // the next reply belongs to trackNext
 	for {
 		v, err := r.read()
 		if err != nil && !errors.Is(err, ErrProtocol) {
@@ -291,7 +291,7 @@ func (l *line) read(conn *Conn) error {
 				return errors.Join(err, bad("nobody has asked for it"))
 			}
 		}
-		if err != nil { // only this call fails with it; the others are sent again
+		if err != nil { // a protocol error fails only this call; the others are retried
 			k.err = err
 			close(k.done)
 			return errors.New("the reply to another request could not be read")
@@ -313,15 +313,13 @@ func (l *line) read(conn *Conn) error {
 	}
 }
 
-// guard pings the node while values depend on it, and returns when the node has been silent for too long.
-//
-// A node that is well may be silent, too: it holds a request while another node fails over, and later replies wait
-// behind that one. A second connection tells the two apart.
+// watchdog pings the node while cached values depend on it, and returns an error when it stops responding. A healthy
+// node also stalls while it holds a request during a failover, so a second connection probes it first.
 func (l *line) guard() error {
 	timeout := l.cache.opt.Timeout
-	longest := 4 * timeout // of a silence on this connection alone, which may have been cut without a word
+	longest := 4 * timeout // limit even if probes succeed, since this connection alone may be dead
 	if !l.tracks {
-		longest = max(longest, l.cache.opt.Patience) // a command of Do may take long, and is not sent again
+		longest = max(longest, l.cache.opt.Patience) // Do commands may be slow, and cannot be retried
 	}
 	tick := time.NewTicker(timeout / 4)
 	defer tick.Stop()
@@ -343,13 +341,13 @@ func (l *line) guard() error {
 			select {
 			case l.unsent <- l.ping():
 				pinged = now
-			default: // the line is busy
+			default: // the queue is full
 			}
 		}
 	}
 }
 
-// nodeAnswers reports whether the node says anything on a new connection, even if it is an error.
+// probe reports whether the node replies on a new connection, even with an error.
 func (l *line) nodeAnswers(within time.Duration) bool {
 	ctx, cancel := context.WithTimeout(l.alive, within)
 	defer cancel()
@@ -374,8 +372,8 @@ func (p progressReader) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// progressWriter does the same for a long request, while no earlier one waits for its reply. Short writes show nothing,
-// because the system takes them for a node that hangs, too.
+// progressWriter counts a long write as progress if no earlier call is pending. Short writes prove nothing, because the
+// kernel buffers them even for a hung node.
 type progressWriter struct{ line *line }
 
 func (p progressWriter) Write(b []byte) (int, error) {

@@ -2,8 +2,8 @@ package config
 
 import "slices"
 
-// Open reports whether the node has no password although other machines can reach it, so that anybody there can read and
-// write all keys. A cluster secret does not change that, because clients do not prove it.
+// Unprotected reports whether other machines can read and write keys without a password. A cluster secret makes no
+// difference, because clients do not present it.
 func (c *Config) Open() bool { return c.RequirePass == "" && c.reachable() }
 
 // reachable reports whether other machines may reach the node.

@@ -10,10 +10,10 @@ import (
 	"strings"
 )
 
-// Bounds of files that include others.
+// Limits on included files.
 const (
 	maxFiles = 100
-	maxDepth = 10 // of files that include files
+	maxDepth = 10
 )
 
 var errTooManyFiles = errors.New("too many files are included, or a file includes itself")
@@ -26,7 +26,7 @@ type fileReader struct {
 	files  int
 }
 
-// readFile returns the value of each setting in the file at path. If a name comes several times, see combine.
+// readFile returns the settings in the file at path. Repeated settings are merged by combine.
 func readFile(path string) (map[string]string, []Note, error) {
 	r := &fileReader{values: make(map[string]string)}
 	if err := r.read(path, 0); err != nil {
@@ -38,7 +38,7 @@ func readFile(path string) (map[string]string, []Note, error) {
 	return r.values, r.notes, nil
 }
 
-// read reads one file. The error is about the file as a whole. What is wrong in its lines goes to r.wrong.
+// read reads one file. It returns file-level errors, and collects errors in single lines in r.errs.
 func (r *fileReader) read(path string, depth int) error {
 	if r.files++; r.files > maxFiles || depth > maxDepth {
 		return fmt.Errorf("%s: %w", path, errTooManyFiles)
@@ -88,8 +88,8 @@ func (r *fileReader) read(path string, depth int) error {
 	return nil
 }
 
-// include reads the files that name stands for. As in Redis, a relative name begins at the working directory, which is dir
-// if a line before has set it, and a pattern may match nothing. What is not there may also stand beside the file at path.
+// include reads the files that match name. As in Redis, a pattern may match nothing, and name is relative to an earlier
+// "dir" line or the working directory. The fallback is the directory of the including file, path.
 func (r *fileReader) include(name, path string, depth int) error {
 	places := []string{name}
 	if !filepath.IsAbs(name) {

@@ -1,10 +1,8 @@
 package resp
 
-// KeyOf returns the first argument after the name of the request at the start of p. For nearly all commands that is a key.
-// For a script or a function it returns the third, which is the first key if there is any.
-// It is a cheap hint for code that looks ahead. size is the length of the request in bytes. It is 0 unless p begins with a
-// whole request in the common form, with up to nine arguments of up to 999 bytes. For a request without arguments, key is
-// nil.
+// KeyOf guesses the first key of the request at the start of p, as a cheap hint for prefetching. That is the first
+// argument, or the third for a script or function, or nil if there is none. size is the request's length in bytes. It
+// is 0 unless p starts with a complete multibulk request of at most nine elements of at most 999 bytes each.
 func KeyOf(p []byte) (key []byte, size int) {
 	if len(p) < 4 || p[0] != '*' || p[2] != '\r' || p[1]-'1' >= 9 {
 		return nil, 0
@@ -32,8 +30,8 @@ func runsScript(name []byte) bool {
 	return len(name) >= len("eval") && (name[0]|lower == 'e' && name[1]|lower == 'v' || name[0]|lower == 'f' && name[1]|lower == 'c')
 }
 
-// smallBulk reads the header of an argument of up to 999 bytes at the start of p: the argument's size, and that of the header, which is 0 where
-// there is none.
+// smallBulk parses the header of a bulk string of at most 999 bytes. header is its length, or 0 if p has no such
+// header.
 func smallBulk(p []byte) (size, header int) {
 	if len(p) < 6 || p[0] != '$' {
 		return 0, 0
@@ -51,9 +49,8 @@ func smallBulk(p []byte) (size, header int) {
 	return 0, 0
 }
 
-// Ahead returns the keys (KeyOf) of the requests that the next calls of Next will return, in their order. It stops at a
-// request that has not arrived whole or is not in the common form, and when keys is full. n is the number of these
-// requests. It consumes nothing. The keys are valid as long as the arguments of Next.
+// Ahead fills keys with [KeyOf] of the next requests, without consuming them, and returns their number. It stops at the
+// first request that KeyOf does not recognize. The keys are valid as long as the arguments from Next.
 func (r *Reader) Ahead(keys [][]byte) (n int) {
 	if r.left != 0 {
 		return 0
@@ -68,7 +65,7 @@ func (r *Reader) Ahead(keys [][]byte) (n int) {
 	return n
 }
 
-// Unread returns bytes with which the next request begins. More may have been fed. They are valid as long as the last request is.
+// Unread returns a prefix of the unconsumed input, which is valid as long as the last request.
 func (r *Reader) Unread() []byte {
 	if r.start < len(r.in) {
 		return r.in[r.start:]

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// checkAhead compares what Ahead says with what Next then answers, and returns how many requests it has seen.
+// checkAhead compares the keys from Ahead with the requests from Next, and returns their number.
 func checkAhead(t *testing.T, r *Reader) int {
 	var keys [4][]byte
 	n := r.Ahead(keys[:])
@@ -37,7 +37,7 @@ func TestAhead(t *testing.T) {
 		{"", 0},
 		{get, 1},
 		{get + ping + set, 3},
-		{get + get + get + get + get, 4}, // there is room for so many
+		{get + get + get + get + get, 4}, // limited by len(keys)
 		{get + set[:len(set)-1], 1},
 		{get + "PING\r\n" + get, 1},
 		{encode([]string{"SET", "k", strings.Repeat("v", 1000)}), 0},
@@ -60,7 +60,7 @@ func TestKeyOfScripts(t *testing.T) {
 	}
 }
 
-// FuzzAhead: whatever comes, what was seen is what is read.
+// FuzzAhead checks that Ahead agrees with Next on any input.
 func FuzzAhead(f *testing.F) {
 	for _, s := range []string{"", "*1\r\n$4\r\nPING\r\n", "*2\r\n$3\r\nGET\r\n$1\r\nk\r\n*2\r\n$3\r\nGET\r\n$03\r\nkey\r\n", "*2\r\n$3\r\nGET\r\n$-1\r\n", "PING\r\n"} {
 		f.Add([]byte(s), 0)

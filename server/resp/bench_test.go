@@ -15,7 +15,7 @@ var (
 	setKeyEX = []string{"SET", "key:000000000001", strings.Repeat("v", 1000), "EX", "100"}
 )
 
-// run works through what p holds.
+// run parses all requests in p, and returns the total number of arguments.
 func run(b testing.TB, r *Reader, p []byte) int {
 	r.Feed(p)
 	n := 0

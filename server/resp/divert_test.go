@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestDivert: an argument that is taken over leaves an empty one in its place, wherever the bytes are cut; the arguments around it, and the next request, are read as ever.
+// TestDivert checks, for many split points, that a diverted argument becomes empty and all others are unaffected.
 func TestDivert(t *testing.T) {
 	value := strings.Repeat("v", 3000)
 	input := encode([]string{"SET", "key", value, "EX", "10"}) + encode([]string{"GET", "key"})

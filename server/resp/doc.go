@@ -1,8 +1,7 @@
-// Package resp speaks the Redis serialization protocol: it reads requests ([Reader]), writes replies of RESP2 and RESP3
-// ([Writer]), finds the ends of replies ([ReplyLen]), and holds the error texts that several rooms need.
+// Package resp implements the Redis serialization protocol. It parses requests ([Reader]), writes RESP2 and RESP3
+// replies ([Writer]), delimits replies ([ReplyLen]), and defines common error texts. It does no I/O.
 //
-// Requests come from anybody who can open a connection, so the reader trusts nothing. Every length has a limit. Memory is
-// allocated only for bytes that have arrived. No byte is parsed twice, however the input is cut. What is refused gets the
-// same error as from Redis 7.0. Where redcon's functions append the same bytes as Redis, the writer uses them. redcon's
-// readers are not used, because they have no limits.
+// Requests are untrusted. Every length has a limit, memory is allocated only for bytes that have arrived, and no byte
+// is parsed twice, however the input is fragmented. Invalid input gets the same error as from Redis 7.0. The writer
+// uses redcon where its output matches Redis; redcon's readers are not used, because they have no limits.
 package resp

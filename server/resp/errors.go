@@ -1,7 +1,6 @@
 package resp
 
-// ProtocolError is a violation of the protocol, after which nothing more can be read from the connection: the client is
-// told, then disconnected.
+// ProtocolError is an unrecoverable protocol violation. The server replies with it and closes the connection.
 type ProtocolError struct {
 	Msg string // Redis's text without "-ERR ", for example "Protocol error: invalid bulk length"
 }
@@ -9,7 +8,7 @@ type ProtocolError struct {
 // Error returns Msg.
 func (e *ProtocolError) Error() string { return e.Msg }
 
-// The violations, with the texts of Redis 7.0. That of a wrong byte instead of '$' is made in errExpectedDollar.
+// Protocol errors, with the texts of Redis 7.0. See also errExpectedDollar.
 var (
 	errInlineTooBig     = &ProtocolError{"Protocol error: too big inline request"}
 	errUnbalancedQuotes = &ProtocolError{"Protocol error: unbalanced quotes in request"}
@@ -19,12 +18,12 @@ var (
 	errBulkTooBig       = &ProtocolError{"Protocol error: too big bulk count string"}
 	errBulkInvalid      = &ProtocolError{"Protocol error: invalid bulk length"}
 	errBulkPreAuth      = &ProtocolError{"Protocol error: unauthenticated bulk length"}
-	// Redis closes the connection without a word when its query buffer is full; a word helps whoever has to find out why.
+	// Redis closes the connection silently when its query buffer is full. An error is easier to debug.
 	errBufferFull = &ProtocolError{"Protocol error: too big request"}
 )
 
-// errExpectedDollar says that an argument did not begin with '$'. A line end in the text of an error would end the
-// reply, so it shows as a space, as in Redis.
+// errExpectedDollar returns the error for an argument that does not start with '$'. As in Redis, CR and LF are shown as
+// a space, because they would end the reply.
 func errExpectedDollar(got byte) *ProtocolError {
 	if got == '\r' || got == '\n' {
 		got = ' '
@@ -32,7 +31,7 @@ func errExpectedDollar(got byte) *ProtocolError {
 	return &ProtocolError{"Protocol error: expected '$', got '" + string([]byte{got}) + "'"}
 }
 
-// Error replies that several rooms give, in Redis's words and without the leading '-': arguments of [Writer.Error].
+// Common error replies for [Writer.Error], with Redis's texts and without the leading '-'.
 const (
 	ErrSyntax          = "ERR syntax error"
 	ErrWrongType       = "WRONGTYPE Operation against a key holding the wrong kind of value"
@@ -75,7 +74,6 @@ const (
 	ErrSlotNotServed = "CLUSTERDOWN Hash slot not served"
 	ErrTryAgain      = "TRYAGAIN Multiple keys request during rehashing of slot"
 
-	// ErrInternal is ours: a node broke a rule between nodes, or a goal that cannot be missed was missed. The client's
-	// request may or may not have been carried out.
+	// ErrInternal is not from Redis. It means that an invariant was violated; the request may or may not have run.
 	ErrInternal = "ERR internal error"
 )

@@ -8,7 +8,7 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// TestReaderGrowsAhead: a long argument comes to each larger buffer bit by bit, and arrives as it was sent.
+// TestReaderGrowsAhead checks that a large argument moves to each larger buffer incrementally and intact.
 func TestReaderGrowsAhead(t *testing.T) {
 	testenv.SkipUnderRace(t, "it takes many seconds there")
 	value := make([]byte, 20<<20)

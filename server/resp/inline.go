@@ -1,7 +1,6 @@
 package resp
 
-// inline reads the inline request at pos: a line of words, as people type them. It leaves them in args, and encoded in line;
-// a line without words is passed over.
+// inline parses the inline (telnet-style) request at r.pos into r.args and r.line. It skips a blank line.
 func (r *Reader) inline() verdict {
 	end, found := r.lineEnd('\n', r.limits.Inline)
 	if !found {
@@ -16,7 +15,7 @@ func (r *Reader) inline() verdict {
 	}
 	r.pos = end + 1
 
-	words := getBuffer(len(line)) // words are never longer than their line: the buffer does not move
+	words := getBuffer(len(line)) // never reallocated: the words are no longer than the line
 	defer putBuffer(words)
 	args := r.few[:0]
 	for {
@@ -66,13 +65,12 @@ func (r *Reader) encodeLine(words [][]byte) {
 	r.line, r.args = b, words
 }
 
-// appendWord appends the word at the start of line to dst and returns how many bytes of line it took, -1 where its quotes are
-// unbalanced. The rules are those of Redis (sdssplitargs):
-//
-//   - a word ends with the line or at a space, a tab or a line end;
-//   - a quote begins anywhere in a word, and where it ends, the word ends: only white space may follow;
-//   - between double quotes, \n \r \t \b \a are what they are in C, \xHH is a byte, and \ before any other is that byte;
-//   - between single quotes, \' is a quote, and \ is itself otherwise.
+// appendWord appends the first word of line to dst, and returns the bytes consumed, or -1 for unbalanced quotes. It
+// follows sdssplitargs in Redis:
+//   - a word ends at a space, a tab or the end of the line;
+//   - a quote may open anywhere in a word, and only white space may follow the closing quote;
+//   - in double quotes, \n \r \t \b \a and \xHH are as in C, and \ before any other byte yields that byte;
+//   - in single quotes, the only escape is \'.
 func appendWord(dst, line []byte) (_ []byte, n int) {
 	for i := range line {
 		switch c := line[i]; c {
@@ -97,8 +95,7 @@ func appendWord(dst, line []byte) (_ []byte, n int) {
 	return dst, len(line)
 }
 
-// appendDoubleQuoted appends what line holds up to a double quote, and returns how many bytes that took, the quote included;
-// -1 where there is none.
+// appendDoubleQuoted unescapes line up to the closing quote. It returns the bytes consumed with the quote, or -1.
 func appendDoubleQuoted(dst, line []byte) (_ []byte, n int) {
 	for i := 0; i < len(line); i++ {
 		c := line[i]
@@ -169,7 +166,7 @@ func hexDigit(c byte) int {
 	return -1
 }
 
-// isSpace reports what C's isspace does in the C locale.
+// isSpace matches C's isspace in the C locale.
 func isSpace(c byte) bool { return c == ' ' || c >= '\t' && c <= '\r' }
 
 func skipSpace(s []byte) []byte {

@@ -2,8 +2,8 @@ package resp
 
 import "math"
 
-// parseInt reads an integer as strictly as Redis does (string2ll): an optional '-', then digits without leading zeros, all of
-// it within int64. Every integer has one spelling, which Reader.rebase relies on.
+// parseInt parses an int64 as strictly as string2ll in Redis: an optional '-', then digits without leading zeros. So
+// each integer has a unique encoding, which Reader.rebase relies on.
 func parseInt(s []byte) (n int64, ok bool) {
 	if len(s) == 1 && s[0] == '0' {
 		return 0, true

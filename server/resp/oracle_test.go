@@ -59,7 +59,7 @@ func startOracle(t *testing.T, flags ...string) *oracle {
 	}
 }
 
-// send returns all that Redis says to input, which is followed by the end of the connection.
+// send writes input to Redis, half-closes the connection, and returns all replies.
 func (o *oracle) send(t *testing.T, input []byte) []byte {
 	t.Helper()
 	c, err := net.Dial("unix", o.socket)
@@ -78,8 +78,7 @@ func (o *oracle) send(t *testing.T, input []byte) []byte {
 	return out
 }
 
-// check compares what Redis makes of input with what the reader makes of it: the error that ends it, the number of requests,
-// and the arguments of those that Redis echoes.
+// check compares how Redis and the reader parse input: the final error, the request count, and the arguments of ECHO.
 func (o *oracle) check(t *testing.T, input []byte, l Limits) {
 	t.Helper()
 	var r Reader
@@ -128,7 +127,7 @@ func TestReaderLikeRedis(t *testing.T) {
 	t.Run("before login", func(t *testing.T) {
 		o := startOracle(t, "--requirepass", "secret")
 		for name, in := range inputs() {
-			if ours[name] == "" && len(in) < 16000 { // longer: Redis may hang up on unread bytes, and its error is lost
+			if ours[name] == "" && len(in) < 16000 { // with more, Redis may reset the connection and lose its error
 				t.Run(name, func(t *testing.T) { o.check(t, []byte(in), PreAuthLimits) })
 			}
 		}
@@ -166,7 +165,7 @@ func TestReaderLikeRedisRandom(t *testing.T) {
 				in = append(in, "\r\n"...)
 			case 1: // a multibulk request
 				in = append(in, encode([]string{"ECHO", strings.Repeat("v", rng.IntN(120))})...)
-			case 2: // a spoiled one
+			case 2: // a corrupted request
 				p := []byte(encode([]string{"ECHO", strings.Repeat("v", rng.IntN(12))}))
 				for range 1 + rng.IntN(2) {
 					at := rng.IntN(len(p))

@@ -4,22 +4,20 @@ import "bytes"
 
 const crlf = "\r\n"
 
-// verdict is where the parser stopped.
 type verdict uint8
 
 const (
-	more   verdict = iota // in ends before the request does
+	more   verdict = iota // the input ends inside a request
 	whole                 // a request was read
-	failed                // err is set
-	passed                // a line was read: go on
+	failed                // Reader.err is set
+	passed                // a line was consumed; continue
 )
 
-// parse goes on with the request at start until it is whole or in ends.
+// parse continues the request at r.start until it is complete or the input ends.
 //
-// Nearly all counts have one digit and nearly all lengths one or two, so these are read in place; every other line, be it
-// longer, cut off or wrong, takes the slow way (countLine, bulkLine), which alone knows the errors.
-//
-// It returns the two halves of a Command: the compiler keeps slices in registers, but not a struct of two.
+// One-digit counts and lengths of up to two digits take a fast path. All other headers, including incomplete and
+// invalid ones, go to countLine and bulkLine. The result is not a Command, because the compiler keeps two slices in
+// registers, but not a struct of them.
 func (r *Reader) parse() (_ [][]byte, raw []byte, _ verdict) {
 	in, pos, args, left, need := r.in, r.pos, r.args, r.left, r.need
 	if left == 0 {
@@ -78,7 +76,7 @@ func (r *Reader) parse() (_ [][]byte, raw []byte, _ verdict) {
 				return nil, nil, r.fail(errBufferFull)
 			}
 		}
-		// The two bytes behind an argument are passed over unseen, as Redis does.
+		// As in Redis, the CRLF after an argument is skipped without being checked.
 		if len(in)-pos < need {
 			r.pos, r.left, r.args, r.need = pos, left, args, need
 			return nil, nil, more
@@ -99,7 +97,7 @@ func (r *Reader) parse() (_ [][]byte, raw []byte, _ verdict) {
 	}
 }
 
-// countLine reads the line "*count" at pos. A count below one is passed over: left stays 0.
+// countLine parses the line "*count" at r.pos. A count below one is ignored, and leaves r.left at 0.
 func (r *Reader) countLine() verdict {
 	s, v := r.headerLine(errCountTooBig)
 	if v != passed {
@@ -116,7 +114,7 @@ func (r *Reader) countLine() verdict {
 	return passed
 }
 
-// bulkLine reads the line "$length" at pos, and sets need.
+// bulkLine parses the line "$length" at r.pos, and sets r.need.
 func (r *Reader) bulkLine() verdict {
 	s, v := r.headerLine(errBulkTooBig)
 	if v != passed {
@@ -136,7 +134,7 @@ func (r *Reader) bulkLine() verdict {
 	return passed
 }
 
-// headerLine reads the line at pos up to '\r', and passes over the byte behind, whichever it is, as Redis does.
+// headerLine returns the line at r.pos up to '\r'. As in Redis, it skips the next byte without checking it.
 func (r *Reader) headerLine(tooBig *ProtocolError) ([]byte, verdict) {
 	end, found := r.lineEnd('\r', maxHeaderBytes)
 	switch {
@@ -150,8 +148,8 @@ func (r *Reader) headerLine(tooBig *ProtocolError) ([]byte, verdict) {
 	return nil, more
 }
 
-// lineEnd looks for the end of the line at pos among its first limit+1 bytes and returns its offset in in. Redis takes a
-// zero byte for the end of all input here, so that a line which holds one never ends.
+// lineEnd returns the offset in r.in of the byte end, if it is within limit+1 bytes of r.pos. As in Redis, the search
+// stops at a zero byte, so a line that contains one never ends.
 func (r *Reader) lineEnd(end byte, limit int) (at int, found bool) {
 	line := r.in[r.pos:]
 	line = line[:min(len(line), limit+1)]
@@ -172,10 +170,9 @@ func (r *Reader) lineEnd(end byte, limit int) (at int, found bool) {
 	return r.seen, i >= 0
 }
 
-// longList returns an empty list for a request of n arguments, more than few holds. The count alone commits no memory to
-// speak of: a list for more than 1<<minArgsBits grows as they arrive.
+// longList returns an empty argument list for a request too long for r.few. It starts small, because n is untrusted.
 func (r *Reader) longList(n int) [][]byte {
-	if cap(r.list) > 1<<maxArgsBits { // of a request that had very many
+	if cap(r.list) > 1<<maxArgsBits { // do not retain a huge list
 		r.list = nil
 	}
 	if r.list == nil {
@@ -184,11 +181,11 @@ func (r *Reader) longList(n int) [][]byte {
 	return r.list[:0]
 }
 
-// growArgs returns args with room for one more at least, of total that are to come.
+// growArgs returns args with capacity for at least one more argument, out of an expected total.
 func (r *Reader) growArgs(args [][]byte, total int) [][]byte {
-	if cap(args) >= cap(r.list) { // else few is full, and the list is not in use
+	if cap(args) >= cap(r.list) { // otherwise args is r.few, and r.list is free
 		old, size := r.list, 2*cap(args)
-		if size > 1<<maxArgsBits { // no pool takes these lists back, so fewer steps leave less garbage
+		if size > 1<<maxArgsBits { // too large for the pools, so grow faster to make less garbage
 			size *= 2
 		}
 		r.list = getArgs(max(1<<minArgsBits, min(size, total)))

@@ -7,21 +7,19 @@ import (
 	"github.com/ringcache/ringcache/internal/longcopy"
 )
 
-// Readers borrow their buffers from pools shared by all connections, so that an idle connection owns none and a busy one
-// does not allocate. A pool is a stack of bounded height under a mutex rather than a sync.Pool: what it can hold is known,
-// and the garbage collector does not empty it just when it is needed. The mutex is taken only where a request was cut in
-// two by the end of a read, not per request.
+// Readers take their buffers from global pools, so an idle connection owns none and a busy one does not allocate. A
+// pool is a bounded stack under a mutex. Unlike sync.Pool, its size is known and it survives garbage collections. A
+// small multibulk request needs the mutex only if it is split across reads.
 
 const (
-	minBufferBits = 9  // 512 B: the smallest buffer; a few cut-off small requests
+	minBufferBits = 9  // 512 B: the smallest buffer
 	maxBufferBits = 20 // 1 MB: the largest that is pooled; larger ones go to the garbage collector
-	// maxPooledBytes bounds each size class's pool: 4 MB, together at most 48 MB, which thousands of connections in the
-	// middle of a request reach and few others do.
+	// maxPooledBytes limits each size class. Reaching the total of 48 MB takes thousands of incomplete requests.
 	maxPooledBytes = 4 << 20
 
 	minArgsBits   = 5       // 32 arguments: the shortest pooled list
 	maxArgsBits   = 11      // 2048: the longest, 48 KB; longer ones go to the garbage collector
-	maxPooledArgs = 1 << 16 // list entries that each size class's pool may hold: 1.5 MB, together at most 11 MB
+	maxPooledArgs = 1 << 16 // list entries per size class: 1.5 MB, or 11 MB in total
 )
 
 var (
@@ -33,7 +31,7 @@ var (
 type pool[T any] struct {
 	mu   sync.Mutex // guards free
 	free [][]T
-	_    [32]byte // keeps the mutexes of neighbours in separate cache lines
+	_    [32]byte // padding against false sharing
 }
 
 func (p *pool[T]) get(size int) []T {
@@ -57,7 +55,7 @@ func (p *pool[T]) put(s []T, most int) {
 	p.mu.Unlock()
 }
 
-// getBuffer returns an empty buffer of a capacity of at least n bytes, and less than twice that unless n is small.
+// getBuffer returns an empty buffer with a capacity of at least n bytes, and below 2n unless n is small.
 func getBuffer(n int) []byte {
 	c := class(n, minBufferBits)
 	if c >= len(bufferPools) {
@@ -66,14 +64,14 @@ func getBuffer(n int) []byte {
 	return bufferPools[c].get(1 << (c + minBufferBits))
 }
 
-// putBuffer takes back a buffer; nothing may refer to it any more.
+// putBuffer returns b to its pool. Nothing may refer to b afterwards.
 func putBuffer(b []byte) {
 	if c := class(cap(b), minBufferBits); c < len(bufferPools) && cap(b) == 1<<(c+minBufferBits) {
 		bufferPools[c].put(b, maxPooledBytes>>(c+minBufferBits))
 	}
 }
 
-// getArgs returns an empty list with room for at least n arguments.
+// getArgs returns an empty list with capacity for at least n arguments.
 func getArgs(n int) [][]byte {
 	c := class(n, minArgsBits)
 	if c >= len(argsPools) {
@@ -82,7 +80,7 @@ func getArgs(n int) [][]byte {
 	return argsPools[c].get(1 << (c + minArgsBits))
 }
 
-// putArgs takes back a list. It is emptied first, or it would keep the buffers alive to which its entries point.
+// putArgs returns a list to its pool, cleared so that it keeps no buffer alive.
 func putArgs(a [][]byte) {
 	if c := class(cap(a), minArgsBits); c < len(argsPools) && cap(a) == 1<<(c+minArgsBits) {
 		clear(a[:cap(a)])
@@ -90,7 +88,7 @@ func putArgs(a [][]byte) {
 	}
 }
 
-// class returns the index of the smallest size class, each twice the one before and the first 1<<least, that holds n.
+// class returns the index of the smallest power-of-two size class that fits n. Class 0 has the size 1<<least.
 func class(n, least int) int {
 	return max(bits.Len(uint(max(n, 1)-1))-least, 0)
 }

@@ -10,37 +10,33 @@ import (
 // Command is one request.
 type Command struct {
 	Args [][]byte // the name, then the arguments; valid until the next call of Next, Keep, Feed or Release
-	Raw  []byte   // the request as RESP multibulk, ready to be forwarded (an inline one is encoded anew); valid as long
+	Raw  []byte   // the request in multibulk form, even if it was inline; valid as long as Args
 }
 
-// Reader cuts the bytes of one connection into requests.
+// Reader is an incremental, zero-copy parser for the requests of one connection. After each socket read, call:
 //
-//	loop:  r.Feed(p)                     p is lent: nothing is copied
-//	       for r.Next() answers commands execute each
-//	       r.Keep()                      only now is what is left of p copied; nothing is left mostly
+//	r.Feed(p)  // borrows p
+//	r.Next()   // repeatedly, until it returns false
+//	r.Keep()   // copies the unconsumed rest of p, usually nothing
 //
-// If a request lies whole in p, its arguments are slices of p. If it was cut off, it is completed in a buffer of the
-// reader's own, to which only its missing bytes are copied. The requests after it are slices of p again.
+// The arguments of a request that lies entirely in p alias p. A request split across reads is completed in an internal
+// buffer, and the following ones alias p again. The results do not depend on how the input is fragmented.
 //
-// The reader is a state machine over offsets. If the bytes end in the middle of a request, it remembers how far it has
-// come, and goes on there. Its state does not depend on how the bytes were cut, and so its results do not either.
-//
-// The zero value reads with DefaultLimits. A Reader must not be copied or used by two goroutines at once. An idle one holds
-// no buffer.
+// The zero value uses DefaultLimits. A Reader must not be copied or used concurrently. An idle one holds no buffer.
 type Reader struct {
-	in    []byte // what is being parsed: a fed slice, or a buffer of the reader's own
-	start int    // offset in in of the first byte not consumed: the beginning of the request being read
+	in    []byte // the input being parsed: a fed slice or the internal buffer
+	start int    // offset of the current request
 	pos   int    // offset of the first byte not parsed
-	seen  int    // offset up to which the line that begins at pos is known not to end; meaningless if before pos
+	seen  int    // offset up to which the line at pos has been searched for its end; unused if < pos
 	need  int    // bytes from pos to the end of the argument whose header has been read; 0 = a header comes next
 	left  int    // arguments of the request still to come; 0 = no request begun
-	owned bool   // in is a buffer of the reader's own, and rest follows it
-	given bool   // a part of it is somebody else's: see Give
-	next  []byte // the buffer that follows in, with as much of in[start:] as has been copied: see growAhead
-	rest  []byte // fed bytes not yet looked at
+	owned bool   // in is the internal buffer, and rest follows it
+	given bool   // the caller owns a part of in; see Give
+	next  []byte // the larger buffer that will replace in; see growAhead
+	rest  []byte // fed bytes not yet examined
 	args  [][]byte
-	list  [][]byte  // a list from the pools, for requests of more arguments than few holds; nil mostly
-	few   [5][]byte // as many arguments as SET key value EX seconds has
+	list  [][]byte  // pooled backing store of args if few is too small; usually nil
+	few   [5][]byte // backing store of args; enough for SET key value EX seconds
 	line  []byte    // the last inline request, encoded
 	err   *ProtocolError
 
@@ -48,8 +44,7 @@ type Reader struct {
 	limited bool // limits was set
 }
 
-// growSlack is what a buffer grows beyond the argument that it waits for, in bytes: so that the small arguments that
-// follow a big one do not cause another copy of it.
+// growSlack is extra capacity after a large argument, in bytes, so that small arguments after it cause no further copy.
 const growSlack = 4 << 10
 
 // SetLimits sets the bounds; they apply from the next header that is parsed.
@@ -59,7 +54,7 @@ func (r *Reader) SetLimits(l Limits) {
 	r.limits, r.limited = l, true
 }
 
-// Feed gives the reader the bytes that follow those of the last call. They are lent until Keep, and are not changed.
+// Feed supplies the next bytes of input. The reader borrows p until Keep, and does not modify it.
 func (r *Reader) Feed(p []byte) {
 	if !r.limited {
 		r.SetLimits(DefaultLimits)
@@ -68,7 +63,7 @@ func (r *Reader) Feed(p []byte) {
 		return
 	}
 	if len(r.rest) > 0 || !r.owned && r.start < len(r.in) {
-		r.Keep() // the caller left it out
+		r.Keep() // the caller omitted Keep
 		if r.err != nil {
 			return
 		}
@@ -81,8 +76,8 @@ func (r *Reader) Feed(p []byte) {
 	r.in = p
 }
 
-// Next returns the next request; false means that more bytes are needed. An error, a *ProtocolError, is final: every
-// further call answers it, and what was fed is dropped. Requests without arguments (an empty line, *0) are passed over.
+// Next returns the next request, or false if it needs more input. It skips empty requests (a blank line, *0). An error
+// is a *ProtocolError and is sticky: all further input is dropped.
 func (r *Reader) Next() (Command, bool, error) {
 	for r.err == nil {
 		args, raw, v := r.parse()
@@ -96,11 +91,11 @@ func (r *Reader) Next() (Command, bool, error) {
 	return Command{}, false, r.err
 }
 
-// Keep ends the loan of the fed slice: what is unconsumed of it is copied to a buffer of the reader's own. Where nothing is
-// left, all buffers go back to the pools.
+// Keep copies the unconsumed input to the internal buffer, so that the caller can reuse the fed slice. If there is
+// none, it returns all buffers to the pools.
 //
-// After Next has answered false, what is left is the beginning of one request, which the limits bound. Before that it may be
-// any number of requests; more than Limits.Buffer bytes of them are an error, which the next call of Next answers.
+// If Keep is called before Next has returned false, any number of requests may remain. More than Limits.Buffer bytes of
+// them make the next call of Next fail.
 func (r *Reader) Keep() {
 	if r.owned && r.start == len(r.in) {
 		rest := r.rest
@@ -120,7 +115,7 @@ func (r *Reader) Keep() {
 		r.rest = nil
 	default:
 		tail := r.in[r.start:]
-		buf := getBuffer(r.room(len(tail))) // by the offsets as they are
+		buf := getBuffer(r.room(len(tail))) // must precede the update of the offsets
 		r.pos, r.seen = r.pos-r.start, r.seen-r.start
 		r.in, r.start = append(buf, tail...), 0
 		r.owned = true
@@ -137,8 +132,8 @@ func (r *Reader) Keep() {
 	}
 }
 
-// Give leaves raw, that of the last command, to the caller for good, and reports whether it could. It can if the command is
-// so long that it has a buffer of its own, which no pool takes back.
+// Give transfers ownership of raw, the last Command.Raw, to the caller, and reports whether it could. That requires a
+// command large enough to have its own unpooled buffer.
 func (r *Reader) Give(raw []byte) bool {
 	at := r.start - len(raw)
 	if !r.owned || cap(r.in) <= 1<<maxBufferBits || len(raw) <= cap(r.in)/2 || at < 0 || &r.in[at] != &raw[0] {
@@ -148,17 +143,17 @@ func (r *Reader) Give(raw []byte) bool {
 	return true
 }
 
-// Buffered returns how many bytes have been fed and not consumed by Next, those of a request that is not whole yet included.
+// Buffered returns the number of fed bytes that Next has not returned, including an incomplete request.
 func (r *Reader) Buffered() int { return len(r.in) - r.start + len(r.rest) }
 
-// Begun returns the arguments of the request that has begun, as far as they are whole. They are valid until the next call of Feed.
+// Begun returns the complete arguments of the partly received request. They are valid until the next Feed.
 func (r *Reader) Begun() [][]byte { return r.args }
 
-// Coming returns the length of the argument that has begun; 0 if none has.
+// Coming returns the total length of the partly received argument, or 0 if there is none.
 func (r *Reader) Coming() int { return max(0, r.need-len(crlf)) }
 
-// Divert takes over the argument that has begun, and returns what has come of it. The reader goes on with an empty one in its place, so the bytes that are fed next are those behind the
-// argument. It is to be called after Keep, where Lacks is not 0.
+// Divert hands the partly received argument over to the caller, and returns its bytes so far. The reader substitutes an
+// empty argument, so the caller must not feed the rest of it. Call Divert only after Keep, and if Lacks is not 0.
 func (r *Reader) Divert() (begun []byte) {
 	begun = r.in[r.pos:]
 	size := r.need - len(crlf)
@@ -168,7 +163,7 @@ func (r *Reader) Divert() (begun []byte) {
 	return begun
 }
 
-// Lacks returns how many bytes are still to come of the argument that has begun; 0 if none has.
+// Lacks returns the number of missing bytes of the partly received argument, or 0 if there is none.
 func (r *Reader) Lacks() int {
 	if r.need == 0 {
 		return 0
@@ -176,7 +171,7 @@ func (r *Reader) Lacks() int {
 	return max(0, r.pos+r.need-len(r.in)-len(r.rest))
 }
 
-// Release gives all buffers back and forgets what was fed, an error included: the reader is as new, but keeps its limits.
+// Release frees the buffers and resets the reader, including any error, but keeps its limits.
 func (r *Reader) Release() {
 	r.dropOwned()
 	r.dropList()
@@ -186,16 +181,15 @@ func (r *Reader) Release() {
 	*r = Reader{limits: r.limits, limited: r.limited}
 }
 
-// fail makes err the answer of every further call.
+// fail drops all input and makes err sticky.
 func (r *Reader) fail(err *ProtocolError) verdict {
 	r.Release()
 	r.err = err
 	return failed
 }
 
-// pull makes more bytes available to parse; false means that there are none. It is called where the bytes of in end in the
-// middle of a request, or with it. Of rest it copies what the request surely needs and at most the line that follows;
-// once in is consumed, parsing goes on in rest itself.
+// pull makes more of r.rest available when r.in is exhausted, and reports whether there was any. It copies only the
+// rest of the current argument or line. Between requests, it switches to r.rest without copying.
 func (r *Reader) pull() bool {
 	if len(r.rest) == 0 {
 		return false
@@ -208,7 +202,7 @@ func (r *Reader) pull() bool {
 	}
 	missing := r.pos + r.need - len(r.in)
 	if r.need == 0 {
-		// A line: the most that may be needed is its longest length, a byte to see that it is longer, and the byte after '\r'.
+		// A line needs at most its length limit, one byte to detect an excess, and the byte after '\r'.
 		missing = max(r.limits.Inline, maxHeaderBytes) + 2 - (len(r.in) - r.pos)
 		if i := bytes.IndexByte(rest[:min(missing, len(rest))], '\n'); i >= 0 {
 			missing = i + 1
@@ -220,8 +214,7 @@ func (r *Reader) pull() bool {
 	return true
 }
 
-// hold appends p to the reader's own buffer, which it makes larger where need be: by a quarter of what is held at least, so that all
-// the copying of a request that grows is a few times its length.
+// hold appends p to the internal buffer. The buffer grows by at least a quarter, so the total copying is linear.
 func (r *Reader) hold(p []byte) {
 	if len(r.in)+len(p) <= cap(r.in) {
 		r.in = append(r.in, p...)
@@ -230,7 +223,7 @@ func (r *Reader) hold(p []byte) {
 	}
 	live := r.in[r.start:]
 	old := r.in
-	fits := !r.given && len(live)+len(p) <= cap(old)/2 // then moving what is live to the front is cheap in the long run
+	fits := !r.given && len(live)+len(p) <= cap(old)/2 // then compacting in place has low amortized cost
 	buf := old[:0]
 	switch {
 	case fits:
@@ -239,7 +232,7 @@ func (r *Reader) hold(p []byte) {
 	default:
 		buf = getBuffer(r.room(len(live) + len(p)))
 	}
-	buf = append(longcopy.Append(buf, live[len(buf):]), p...) // which copies correctly where live overlaps the front
+	buf = append(longcopy.Append(buf, live[len(buf):]), p...) // live may overlap buf
 	r.next = nil
 	r.pos, r.seen = r.pos-r.start, r.seen-r.start
 	r.in, r.start, r.given = buf, 0, false
@@ -249,10 +242,10 @@ func (r *Reader) hold(p []byte) {
 	}
 }
 
-// growAhead copies a long request to its next buffer bit by bit, while the last quarter of this one is filled. To copy 256 MB at once would hold up the loop for a second. came is how
-// many bytes have just been added.
+// growAhead copies a large request to its next buffer incrementally, while the last quarter of r.in fills. Copying 256
+// MB at once would stall the event loop for a second. added is the number of bytes just appended.
 func (r *Reader) growAhead(came int) {
-	const pace = 4 // bytes copied for each that comes
+	const pace = 4 // bytes copied per byte received
 	if cap(r.in) <= 1<<maxBufferBits || r.start > 0 || r.pos+r.need <= cap(r.in) || len(r.in) < cap(r.in)-cap(r.in)/pace {
 		return
 	}
@@ -262,10 +255,9 @@ func (r *Reader) growAhead(came int) {
 	r.next = longcopy.Append(r.next, r.in[len(r.next):min(len(r.in), len(r.next)+pace*came)])
 }
 
-// room returns the size of the buffer in which to hold n bytes that have arrived: twice as much, but not beyond the argument
-// that is waited for, nor the limit. A header alone thus commits nothing: memory follows what has arrived. Where that argument ends
-// soon, others may follow, and it is a quarter more: a request of many arguments must not be copied for each of them.
-// A request of thousands of short arguments doubles its buffer, because each move also rewrites all of them.
+// bufferSize returns the capacity to allocate for n received bytes. It is at most 2n, so a header alone commits no
+// memory. It stops at the end of the current argument, but grows by at least a quarter, to avoid one copy per argument.
+// With thousands of short arguments it always doubles, because each move also rebases them all.
 func (r *Reader) room(n int) int {
 	size := 2 * n
 	if manyShort := len(r.args) > 1<<maxArgsBits && r.need < growSlack; r.need > 0 && !manyShort {
@@ -273,13 +265,13 @@ func (r *Reader) room(n int) int {
 	}
 	size = min(size, r.limits.Buffer+maxHeaderBytes+growSlack)
 	if size <= 1<<maxBufferBits {
-		size = 1 << (bits.Len(uint(size)) - 1) // a size class, and not the one above
+		size = 1 << (bits.Len(uint(size)) - 1) // round down to a size class
 	}
 	return max(n, size)
 }
 
-// rebase lets the arguments read so far point into in again after the request has moved there. Where they lie follows from
-// their lengths, because a number has one spelling only.
+// rebase repoints the parsed arguments after the request has moved within or to r.in. Their offsets follow from their
+// lengths, because each number has a unique encoding.
 func (r *Reader) rebase() {
 	if r.left == 0 {
 		return
@@ -294,11 +286,11 @@ func (r *Reader) rebase() {
 	}
 }
 
-// dropOwned gives the reader's own buffer back; in and rest are empty then.
+// dropOwned frees the internal buffer, and empties r.in and r.rest.
 func (r *Reader) dropOwned() {
 	if r.owned {
 		putBuffer(r.in)
-		if cap(r.in) > 1<<maxBufferBits { // else what is left of the last arguments would keep it alive
+		if cap(r.in) > 1<<maxBufferBits { // stale arguments would keep the large buffer alive
 			clear(r.few[:])
 			clear(r.list[:cap(r.list)])
 		}

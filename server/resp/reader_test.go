@@ -16,9 +16,8 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// collect feeds input in pieces that end at cuts and returns what Next answered. Each piece lies in memory of its own, which
-// is overwritten after Keep: whatever still points there shows. After some pieces Next is called only once, so that whole
-// requests are kept too.
+// collect feeds input split at cuts, and returns the results of Next. It zeroes each piece after Keep, to expose
+// dangling references. With lazy, it sometimes calls Next only once, so that Keep also sees complete requests.
 func collect(t testing.TB, r *Reader, input []byte, cuts []int, lazy bool) (got []request, errText string) {
 	t.Helper()
 	take := func() bool {
@@ -91,7 +90,7 @@ func expect(t testing.TB, want []request, wantErr string, input []byte, l Limits
 	}
 }
 
-// inputs are requests and attacks, whole streams each.
+// inputs returns valid and malformed input streams by name.
 func inputs() map[string]string {
 	long := strings.Repeat("x", 70_000)
 	many := encode(slices.Repeat([]string{"MSET", "k", ""}, 700))
@@ -257,7 +256,7 @@ func TestReaderMemoryFollowsArrival(t *testing.T) {
 	}
 }
 
-// TestReaderMovesManyArgumentsSeldom: a request of thousands of arguments that comes in many pieces is copied to a larger buffer a few times, and not for each argument.
+// TestReaderAmortizesGrowth checks that a request with thousands of arguments is reallocated only a few times.
 func TestReaderMovesManyArgumentsSeldom(t *testing.T) {
 	const n, size, piece = 4000, 1000, 64 << 10
 	in := fmt.Appendf(nil, "*%d\r\n", n)
@@ -281,10 +280,10 @@ func TestReaderMovesManyArgumentsSeldom(t *testing.T) {
 	}
 }
 
-// TestReaderKeepsBehindAnyLength: what is kept of a request that was cut off does not depend on how long the requests before it were.
+// TestReaderKeepsAtAnyOffset checks that Keep preserves an incomplete request after a request of any length.
 func TestReaderKeepsBehindAnyLength(t *testing.T) {
 	testenv.SkipUnderRace(t, "it runs on one goroutine")
-	const waited = 5000 // bytes of the argument that is cut off
+	const waited = 5000 // length of the incomplete argument
 	value := strings.Repeat("v", 2*(waited+growSlack))
 	for n := range len(value) {
 		var r Reader
@@ -350,7 +349,7 @@ func TestReaderLimitsSwitch(t *testing.T) {
 	}
 }
 
-// TestReaderWithoutLimits: CONFIG SET takes any number for both limits.
+// TestReaderWithoutLimits checks that math.MaxInt limits, which CONFIG SET accepts, do not overflow.
 func TestReaderWithoutLimits(t *testing.T) {
 	l := DefaultLimits
 	l.Bulk, l.Buffer = math.MaxInt, math.MaxInt
@@ -415,7 +414,7 @@ func TestReaderBoundsWhatIsKept(t *testing.T) {
 	}
 }
 
-// A session that runs one kept request at a time, keeping between, must not copy all the others each time.
+// Calling Keep after each buffered request must not copy the remaining ones.
 func TestReaderKeepsWithoutCopying(t *testing.T) {
 	var r Reader
 	one := encode([]string{"GET", "key"})
@@ -509,7 +508,7 @@ func FuzzReader(f *testing.F) {
 	})
 }
 
-// TestReaderGives: what a long command consists of can be kept without a copy, whatever the client sends behind it.
+// TestReaderGives checks that later input does not overwrite a command taken with Give.
 func TestReaderGives(t *testing.T) {
 	value := strings.Repeat("v", 3<<20)
 	in := encode([]string{"SET", "key", value})

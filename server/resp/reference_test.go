@@ -9,8 +9,7 @@ import (
 	"strings"
 )
 
-// This file holds a request parser that is as simple as can be: it sees all input at once, copies everything and starts
-// each request anew. The reader is compared with it.
+// This file has a naive reference parser to compare Reader with. It sees all input at once, and copies everything.
 
 var integer = regexp.MustCompile(`^(0|-?[1-9][0-9]*)$`)
 
@@ -42,7 +41,7 @@ func encode(args []string) string {
 // reference returns the requests in input, and the text of the error that ends them, "" where there is none.
 func reference(input []byte, l Limits) (got []request, errText string) {
 	p := input
-	// line cuts off p what precedes end and trailing bytes behind it.
+	// line returns p up to the byte end, and consumes that plus trailing bytes.
 	line := func(end byte, limit, trailing int) (s []byte, ok, tooLong bool) {
 		i := bytes.IndexByte(p, end)
 		if zero := bytes.IndexByte(p, 0); i < 0 || zero >= 0 && zero < i || i > limit {
@@ -134,8 +133,8 @@ var (
 	bare         = regexp.MustCompile(`^[^ \t\n\r"']+`)
 )
 
-// referenceWords splits an inline request. Bytes above 0x7f are mapped to runes of the same number, since regular expressions
-// match runes.
+// referenceWords splits an inline request. Bytes above 0x7f are mapped to runes of the same number, since regular
+// expressions match runes.
 func referenceWords(line string) (words []string, ok bool) {
 	runes := make([]rune, len(line))
 	for i := range len(line) {

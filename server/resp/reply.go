@@ -5,41 +5,39 @@ import (
 	"errors"
 )
 
-// ErrReply says that bytes cannot be the beginning of a reply.
+// ErrReply means that the input is not a prefix of a valid reply.
 var ErrReply = errors.New("resp: malformed reply")
 
 const (
-	// MaxReplyDepth is how many aggregates of a reply may be open at once. Redis's deepest reply, COMMAND DOCS, stays under 16.
+	// MaxReplyDepth limits the nesting of aggregates. Redis's deepest reply, COMMAND DOCS, stays under 16.
 	MaxReplyDepth = 32
 
-	// maxReplyCount bounds what one header may announce, bytes or elements: a frame between nodes carries no more.
+	// maxReplyCount limits the length or element count in a header. No frame between nodes is larger.
 	maxReplyCount = 1 << 30
 
-	// maxReplyHeader bounds in bytes a line that holds a number: type, sign, 19 digits, line end, and some.
+	// maxReplyHeader limits a numeric header line, in bytes: type, sign, 19 digits, CRLF and some slack.
 	maxReplyHeader = 32
 )
 
-// ReplyScanner finds the end of a reply that arrives in pieces, reading each byte once and descending without recursion.
-// The zero value is ready; it is so again after Scan has found an end.
+// ReplyScanner incrementally finds the end of a reply, without recursion or rescanning. The zero value is ready to use,
+// and the scanner resets itself after each reply.
 type ReplyScanner struct {
-	pos   int // bytes known to be of this reply: whole headers, and whole strings
+	pos   int // bytes of complete headers and strings scanned so far
 	line  int // bytes after pos known to hold no line end
 	depth int // levels in use in left; 0 = no reply begun
-	// left counts the elements still to come: of the reply itself, which is one, in left[0], then of each open aggregate.
+	// left counts the missing elements of each open aggregate. left[0] is the top level, which has one.
 	left [MaxReplyDepth + 1]int
 }
 
-// ReplyLen returns the length in bytes of the first whole reply at the start of p, of any type of RESP2 and RESP3 and
-// however nested, and ok=false where p holds only the beginning of one. An attribute belongs to the reply that follows it.
-// The error is ErrReply; RESP3's streamed strings and aggregates, which Redis does not use, are errors too.
-//
-// Each call reads from the start of p: who waits for the rest of a long reply keeps a [ReplyScanner].
+// ReplyLen returns the length in bytes of the RESP2 or RESP3 reply at the start of p, or ok=false if it is incomplete.
+// An attribute counts as part of the reply that follows it. Malformed input returns ErrReply, as do RESP3's streamed
+// types, which Redis does not use. To avoid rescanning a growing reply, use a [ReplyScanner].
 func ReplyLen(p []byte) (n int, ok bool, err error) {
 	var s ReplyScanner
 	return s.Scan(p)
 }
 
-// Scan is [ReplyLen] that goes on where the last call stopped: p must begin with the bytes of that call.
+// Scan is like [ReplyLen], but resumes where the last call stopped. p must begin with the bytes of that call.
 func (s *ReplyScanner) Scan(p []byte) (n int, ok bool, err error) {
 	if s.depth == 0 {
 		s.depth, s.left[0] = 1, 1
@@ -60,7 +58,7 @@ func (s *ReplyScanner) Scan(p []byte) (n int, ok bool, err error) {
 			}
 		}
 		s.pos, s.line = end, 0
-		if h.kind != '|' { // an attribute is no element: the reply that follows it is
+		if h.kind != '|' { // an attribute does not count as an element
 			s.left[s.depth-1]--
 		}
 		if h.elements > 0 {
@@ -84,8 +82,8 @@ func (s *ReplyScanner) Scan(p []byte) (n int, ok bool, err error) {
 type replyHeader struct {
 	kind     byte
 	end      int // offset after the line
-	text     int // bytes of the string that follows, its line end not counted; -1 = none does
-	elements int // replies that follow as this one's elements
+	text     int // length of the string that follows, without CRLF; -1 = none
+	elements int // number of elements of an aggregate
 }
 
 // header reads the line at s.pos.
@@ -120,7 +118,7 @@ func (s *ReplyScanner) header(p []byte) (h replyHeader, ok bool, err error) {
 	return h, true, nil
 }
 
-// value reads what follows the type in a header, and reports whether it is valid there.
+// value parses the header text after the type byte, and reports whether it is valid.
 func (h *replyHeader) value(s []byte) bool {
 	h.text = -1
 	switch h.kind {
@@ -149,14 +147,13 @@ func (h *replyHeader) value(s []byte) bool {
 	return true
 }
 
-// parseHeader reads the first line of the whole reply p.
 func parseHeader(p []byte) (h replyHeader, ok bool) {
 	var s ReplyScanner
 	h, ok, err := s.header(p)
 	return h, ok && err == nil
 }
 
-// ParseInt reads a reply that is an integer.
+// ParseInt parses an integer reply.
 func ParseInt(reply []byte) (n int64, ok bool) {
 	h, ok := parseHeader(reply)
 	if !ok || h.kind != ':' {
@@ -165,8 +162,7 @@ func ParseInt(reply []byte) (n int64, ok bool) {
 	return parseInt(reply[1 : h.end-2])
 }
 
-// ParseBulk reads a reply that is a string (simple, bulk or verbatim, the last without its format). A null is a nil string.
-// The answer aliases reply.
+// ParseBulk parses a simple, bulk or verbatim string (without its format). The result aliases reply; a null is nil.
 func ParseBulk(reply []byte) (s []byte, ok bool) {
 	h, ok := parseHeader(reply)
 	switch {
@@ -187,8 +183,8 @@ func ParseBulk(reply []byte) (s []byte, ok bool) {
 	return s, true
 }
 
-// ParseArray reads the header of a reply that is an aggregate: n elements lie in body, which aliases reply and ends where
-// reply does; [ReplyLen] tells them apart. A map counts keys and values. A null array has no elements.
+// ParseArray parses the header of an aggregate. body is the rest of reply, whose n elements [ReplyLen] can delimit. For
+// a map, n counts keys and values. A null array has no elements.
 func ParseArray(reply []byte) (n int, body []byte, ok bool) {
 	h, ok := parseHeader(reply)
 	if !ok {
@@ -201,5 +197,5 @@ func ParseArray(reply []byte) (n int, body []byte, ok bool) {
 	return 0, nil, false
 }
 
-// IsError reports whether reply is an error, in either spelling.
+// IsError reports whether reply is a simple or bulk error.
 func IsError(reply []byte) bool { return len(reply) > 0 && (reply[0] == '-' || reply[0] == '!') }

@@ -9,10 +9,8 @@ import (
 	"github.com/ringcache/ringcache/internal/longcopy"
 )
 
-// Writer appends replies to B in the protocol version Proto: 2, or 3; what RESP3 alone knows is written in RESP2 as Redis 7
-// does. The zero value writes RESP2. A Writer is a value: whoever owns the buffer lends it by setting B, and takes B back.
-//
-// Aggregates are written as a header followed by as many elements as it announces, each written by a call of its own.
+// Writer appends replies to B, in RESP3 if Proto is 3 and otherwise in RESP2, to which it maps RESP3 types as Redis 7
+// does. The caller owns B. To write an aggregate, write its header and then each element.
 type Writer struct {
 	B     []byte
 	Proto int
@@ -43,7 +41,7 @@ func (w *Writer) ErrorBytes(s []byte) {
 // Int writes an integer.
 func (w *Writer) Int(n int64) { w.B = redcon.AppendInt(w.B, n) }
 
-// Bulk writes a string of any bytes; a nil one is an empty string, not a null.
+// Bulk writes a bulk string. A nil b is an empty string, not a null.
 func (w *Writer) Bulk(b []byte) {
 	if len(b) < longBulk {
 		w.B = redcon.AppendBulk(w.B, b)
@@ -53,10 +51,10 @@ func (w *Writer) Bulk(b []byte) {
 	w.B = append(longcopy.Append(w.B, b), '\r', '\n')
 }
 
-// BulkHead announces a string of n bytes. The caller sees to it that they follow, and a line end behind them.
+// BulkHead writes the header of a bulk string. The caller must append the n bytes and CRLF.
 func (w *Writer) BulkHead(n int) { w.header('$', n) }
 
-// longBulk is the length in bytes from which a string is not copied in one go.
+// longBulk is the length, in bytes, from which a string is copied in pieces.
 const longBulk = 256 << 10
 
 // BulkString is [Writer.Bulk] for a string.
@@ -68,7 +66,7 @@ func (w *Writer) BulkInt(n int64) {
 	w.B = redcon.AppendBulk(w.B, strconv.AppendInt(buf[:0], n, 10))
 }
 
-// Null writes the absence of a value; in RESP2, a null string.
+// Null writes a null, which in RESP2 is a null bulk string.
 func (w *Writer) Null() {
 	if w.Proto == 3 {
 		w.B = append(w.B, "_\r\n"...)
@@ -77,7 +75,7 @@ func (w *Writer) Null() {
 	w.B = redcon.AppendNull(w.B)
 }
 
-// NullArray writes the absence of a value where RESP2 has a null array.
+// NullArray writes a null, which in RESP2 is a null array.
 func (w *Writer) NullArray() {
 	if w.Proto == 3 {
 		w.B = append(w.B, "_\r\n"...)
@@ -86,10 +84,10 @@ func (w *Writer) NullArray() {
 	w.B = append(w.B, "*-1\r\n"...)
 }
 
-// Array announces an array of n elements.
+// Array writes the header of an array of n elements.
 func (w *Writer) Array(n int) { w.B = redcon.AppendArray(w.B, n) }
 
-// Map announces a map of n pairs: 2n elements follow, each key before its value. In RESP2, an array of 2n.
+// Map writes the header of a map of n key-value pairs, which in RESP2 is an array of 2n elements.
 func (w *Writer) Map(n int) {
 	if w.Proto == 3 {
 		w.header('%', n)
@@ -98,14 +96,13 @@ func (w *Writer) Map(n int) {
 	w.Array(2 * n)
 }
 
-// Set announces a set of n elements. In RESP2, an array.
+// Set writes the header of a set of n elements, which in RESP2 is an array.
 func (w *Writer) Set(n int) { w.header3('~', n) }
 
-// Push announces a message of n elements that answers no request. In RESP2, an array.
+// Push writes the header of a push message of n elements, which in RESP2 is an array.
 func (w *Writer) Push(n int) { w.header3('>', n) }
 
-// Attribute announces n pairs of facts about the reply that follows them. RESP2 has no place for them: there it answers
-// false, writes nothing, and the pairs must be left out.
+// Attribute writes the header of n attribute pairs. In RESP2 it returns false, and the caller must omit the pairs.
 func (w *Writer) Attribute(n int) bool {
 	if w.Proto != 3 {
 		return false
@@ -114,23 +111,22 @@ func (w *Writer) Attribute(n int) bool {
 	return true
 }
 
-// InsertArray puts the header of an array of n elements at offset at of B, in front of what was written since len(B) was at:
-// for arrays whose length is known only at their end. It moves those bytes, so it is for replies that are short or rare.
+// InsertArray inserts an array header at offset at of B, after its n elements were written. It moves those bytes, so
+// use it only for short or rare replies.
 func (w *Writer) InsertArray(at, n int) {
 	end := len(w.B)
 	w.Array(n)
 	w.insert(at, end)
 }
 
-// InsertSet is InsertArray of a set. In RESP2, an array.
+// InsertSet is InsertArray for a set.
 func (w *Writer) InsertSet(at, n int) {
 	end := len(w.B)
 	w.Set(n)
 	w.insert(at, end)
 }
 
-// InsertBulk makes one string of what was appended to B since len(B) was at: for strings that are built where they go. It moves
-// those bytes once.
+// InsertBulk wraps B[at:] in a bulk string, so that a string can be built in place. It moves those bytes once.
 func (w *Writer) InsertBulk(at int) {
 	end := len(w.B)
 	w.header('$', end-at)
@@ -138,7 +134,7 @@ func (w *Writer) InsertBulk(at int) {
 	w.B = append(w.B, '\r', '\n')
 }
 
-// insert moves a header, which B has from offset end on, to offset at.
+// insert moves the header in B[end:] to offset at.
 func (w *Writer) insert(at, end int) {
 	head := len(w.B) - end
 	var buf [24]byte // the longest header: type, 20 digits, line end
@@ -160,7 +156,7 @@ func (w *Writer) Double(f float64) {
 	w.B = append(w.B, '\r', '\n')
 }
 
-// Bool writes a truth value. In RESP2, :1 or :0.
+// Bool writes a boolean, which in RESP2 is :1 or :0.
 func (w *Writer) Bool(v bool) {
 	switch {
 	case w.Proto == 3 && v:
@@ -185,8 +181,7 @@ func (w *Writer) BigNumber(decimal string) {
 	w.B = append(w.B, '\r', '\n')
 }
 
-// Verbatim writes a text with its format, three characters such as "txt" or "mkd" (cut or filled with spaces to three).
-// In RESP2, a string without the format.
+// Verbatim writes a verbatim string, or in RESP2 a bulk string. format, such as "txt", is cut or padded to three bytes.
 func (w *Writer) Verbatim(format, text string) {
 	if w.Proto != 3 {
 		w.BulkString(text)
@@ -209,7 +204,7 @@ func (w *Writer) Verbatim(format, text string) {
 // Raw appends bytes that are RESP already.
 func (w *Writer) Raw(p []byte) { w.B = append(w.B, p...) }
 
-// header3 announces n elements of an aggregate that RESP2 writes as an array.
+// header3 writes the header of a RESP3 aggregate, or of an array in RESP2.
 func (w *Writer) header3(kind byte, n int) {
 	if w.Proto == 3 {
 		w.header(kind, n)
@@ -220,7 +215,6 @@ func (w *Writer) header3(kind byte, n int) {
 
 func (w *Writer) header(kind byte, n int) { w.B = appendHeader(w.B, kind, n) }
 
-// appendHeader appends a line of a type and a number.
 func appendHeader(dst []byte, kind byte, n int) []byte {
 	dst = append(dst, kind)
 	dst = strconv.AppendInt(dst, int64(n), 10)

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// replies are calls of a Writer and what they write in RESP2 and in RESP3; one where both are the same.
+// replies lists Writer calls with their RESP2 and RESP3 output. An empty three means the same as two.
 var replies = []struct {
 	name  string
 	write func(*Writer)
@@ -84,7 +84,7 @@ func TestWriter(t *testing.T) {
 				t.Errorf("%s, RESP%d: %q, want %q", c.name, proto, got, want)
 			}
 			if n, ok, err := ReplyLen(w.B[6:]); n != len(want) || !ok || err != nil {
-				t.Errorf("%s, RESP%d: ReplyLen answers %d %v %v", c.name, proto, n, ok, err)
+				t.Errorf("%s, RESP%d: ReplyLen returned %d %v %v", c.name, proto, n, ok, err)
 			}
 		}
 	}
@@ -114,17 +114,17 @@ func FuzzWriter(f *testing.F) {
 			case 4:
 				w.Int(n)
 				if got, ok := ParseInt(w.B[start:]); !ok || got != n {
-					t.Fatalf("ParseInt answers %d, %v", got, ok)
+					t.Fatalf("ParseInt returned %d, %v", got, ok)
 				}
 			case 5:
 				w.BulkString(s)
 				if got, ok := ParseBulk(w.B[start:]); !ok || string(got) != s {
-					t.Fatalf("ParseBulk answers %q, %v", got, ok)
+					t.Fatalf("ParseBulk returned %q, %v", got, ok)
 				}
 			case 6:
 				w.Null()
 				if got, ok := ParseBulk(w.B[start:]); !ok || got != nil {
-					t.Fatalf("ParseBulk answers %q, %v", got, ok)
+					t.Fatalf("ParseBulk returned %q, %v", got, ok)
 				}
 			case 7:
 				w.NullArray()
@@ -135,13 +135,13 @@ func FuzzWriter(f *testing.F) {
 			case 10:
 				w.Verbatim("txt", s)
 				if got, ok := ParseBulk(w.B[start:]); !ok || string(got) != s {
-					t.Fatalf("ParseBulk answers %q, %v", got, ok)
+					t.Fatalf("ParseBulk returned %q, %v", got, ok)
 				}
 			case 11:
 				w.Array(1)
 				w.Int(n)
 				if k, body, ok := ParseArray(w.B[start:]); !ok || k != 1 || len(body) != len(w.B)-start-4 {
-					t.Fatalf("ParseArray answers %d, %q, %v", k, body, ok)
+					t.Fatalf("ParseArray returned %d, %q, %v", k, body, ok)
 				}
 			case 12:
 				w.Map(1)
@@ -170,7 +170,7 @@ func FuzzWriter(f *testing.F) {
 		for _, end := range ends {
 			n, ok, err := ReplyLen(w.B[at:])
 			if err != nil || !ok || at+n != end {
-				t.Fatalf("a reply of %d bytes: ReplyLen answers %d, %v, %v: %q", end-at, n, ok, err, w.B[at:end])
+				t.Fatalf("a reply of %d bytes: ReplyLen returned %d, %v, %v: %q", end-at, n, ok, err, w.B[at:end])
 			}
 			at = end
 		}

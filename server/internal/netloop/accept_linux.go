@@ -12,14 +12,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// All loops watch all listeners, exclusively: the kernel wakes one of the loops that are asleep. That loop accepts the
-// connection and hands it to the loop that Group.pick names. So a busy loop neither delays new connections nor gets too
-// few of them.
+// All loops watch all listeners with EPOLLEXCLUSIVE, so the kernel wakes one sleeping loop. That loop accepts the
+// connection and hands it to the one that Group.pick chooses. So a busy loop neither delays accepts nor gets too few.
 
-// maxKeepIdle is the most that the kernel takes for TCP_KEEPIDLE, in seconds.
+// maxKeepIdle is the kernel's maximum for TCP_KEEPIDLE, in seconds.
 const maxKeepIdle = 32767
 
-// listenSock is the descriptor of a listener.
 type listenSock struct{ fd int }
 
 func (s *listenSock) open(nl net.Listener) (err error) {
@@ -30,7 +28,7 @@ func (s *listenSock) open(nl net.Listener) (err error) {
 
 func (s *listenSock) close() { unix.Close(s.fd) }
 
-// limitMode makes sure that the file of a unix socket, which is about to be created, never has more permissions than perm.
+// limitMode restricts a unix socket before bind, so that its file never has more permissions than perm.
 func limitMode(raw syscall.RawConn, perm os.FileMode) error {
 	var err error
 	if cerr := raw.Control(func(fd uintptr) { err = unix.Fchmod(int(fd), uint32(perm)) }); cerr != nil {
@@ -60,8 +58,7 @@ func (p *poller) listen(ln *listener, index int) error {
 	return os.NewSyscallError("epoll_ctl", unix.EpollCtl(p.epoll, unix.EPOLL_CTL_ADD, ln.mu.sock.fd, &ev))
 }
 
-// throttle removes a listener from the loop's set until the next tick. Without that, epoll would report a connection that
-// can't be accepted again and again.
+// throttle stops polling a listener until the next tick, so that a failing accept does not spin.
 func (p *poller) throttle(ln *listener, index int) {
 	ln.mu.Lock()
 	defer ln.mu.Unlock()
@@ -71,7 +68,7 @@ func (p *poller) throttle(ln *listener, index int) {
 	}
 }
 
-// acceptable accepts connections, up to acceptsPerBatch.
+// acceptReady accepts up to acceptsPerBatch connections.
 func (p *poller) acceptable(l *Loop, index int) {
 	g := l.group
 	ln := (*g.listeners.Load())[index]
@@ -84,10 +81,9 @@ func (p *poller) acceptable(l *Loop, index int) {
 			return
 		case errors.Is(err, unix.ECONNABORTED), errors.Is(err, unix.EINTR), errors.Is(err, unix.EPERM),
 			errors.Is(err, unix.EPROTO):
-			// this one is gone, or a firewall forbids it: on to the next
+			// This connection was aborted or blocked by a firewall; try the next.
 		default:
-			// EMFILE, ENFILE, ENOBUFS, ENOMEM, and whatever else would not be better at once. Who waits to be accepted
-			// goes on waiting in the backlog.
+			// EMFILE, ENFILE, ENOBUFS, ENOMEM and the like persist for a while. Clients wait in the backlog.
 			g.acceptFailed(ln, os.NewSyscallError("accept4", err))
 			p.throttle(ln, index)
 			return
@@ -121,9 +117,8 @@ func (g *Group) accepted(l *Loop, ln *listener, fd int, sa unix.Sockaddr) {
 	}
 }
 
-// setTCPOptions turns off Nagle's algorithm, which only costs time for a server that writes whole batches. It turns on
-// probes of silent peers: after the keepalive time, and then three at a third of it, as Redis does. It can fail only if
-// the peer is gone already, which the next read will show.
+// setTCPOptions disables Nagle's algorithm, since writes are already batched. It enables keepalive as Redis does: three
+// probes, keepAlive/3 apart, after keepAlive. An error means that the peer is gone, which the next read shows.
 func setTCPOptions(fd int, keepAlive time.Duration) {
 	_ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NODELAY, 1)
 	if keepAlive <= 0 {

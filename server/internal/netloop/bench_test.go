@@ -12,11 +12,10 @@ import (
 	"time"
 )
 
-// BenchmarkPipeline16 is ping-pong over loopback: 50 clients, each with 16 requests of a plain GET's size under way and
-// as many replies of 38 bytes. One operation is one request. The clients share the machine and the process.
+// BenchmarkPipeline16 measures one GET-sized request, with 50 in-process loopback clients and a pipeline depth of 16.
 func BenchmarkPipeline16(b *testing.B) { benchPipeline(b, 16) }
 
-// BenchmarkPipeline1 is the same with one request under way per client.
+// BenchmarkPipeline1 is BenchmarkPipeline16 without pipelining.
 func BenchmarkPipeline1(b *testing.B) { benchPipeline(b, 1) }
 
 func benchPipeline(b *testing.B, pipeline int) {

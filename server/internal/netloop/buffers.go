@@ -6,32 +6,29 @@ import (
 	"github.com/ringcache/ringcache/internal/longcopy"
 )
 
-// A bufferPool keeps output buffers of one loop between batches. It needs no lock. It hands out the buffer that was
-// returned last, whose memory is most likely still in the processor's cache. sync.Pool does neither, and loses its buffers
-// with every other run of the garbage collector.
+// A bufferPool keeps one loop's output buffers between batches. Unlike sync.Pool it needs no synchronization, survives
+// garbage collections, and is strictly LIFO, so the next buffer is probably in the CPU cache.
 //
-// Buffers are kept by the power of two at or below their capacity, so that there is also a place for buffers that append
-// has enlarged. If a size was not needed for a while, an eighth of its buffers is dropped at each tick, so an idle loop
-// keeps nothing.
+// A buffer's class is the power of two at or below its capacity, so buffers grown by append fit too. Each tick drops an
+// eighth of the unused buffers, so an idle loop keeps nothing.
 type bufferPool struct {
 	classes [poolClasses]poolClass
 }
 
 type poolClass struct {
 	free  [][]byte
-	bytes int // capacity of all of free
-	idle  int // the fewest that were free at any time since the last tick
+	bytes int // total capacity of free
+	idle  int // minimum len(free) since the last tick
 }
 
 const (
-	poolMinShift = 12 // the smallest class is 4 KB: one page, or a pipeline of 16 small replies several times over
+	poolMinShift = 12 // the smallest class is one 4 KB page, enough for a typical pipeline
 	poolClasses  = 9  // 4 KB to 1 MB; larger outputs are rare enough for the garbage collector
 
 	// poolClassBytes bounds what one class keeps: one 4 KB buffer for each of eventsPerBatch connections.
 	poolClassBytes = eventsPerBatch << poolMinShift
 
-	// maxLent is the class of the largest buffers that are lent without being asked for, 64 KB: in the worst batch
-	// eventsPerBatch of them are out at once.
+	// maxHintClass caps a sizeHint at 64 KB, because one batch may use eventsPerBatch such buffers.
 	maxLent = 4
 )
 
@@ -54,7 +51,7 @@ func (p *bufferPool) get(n int) []byte {
 	return b
 }
 
-// put takes a buffer back, or leaves it to the garbage collector if there is enough of its class.
+// put returns b to the pool, unless its class is full.
 func (p *bufferPool) put(b []byte) {
 	i := bits.Len(uint(cap(b))) - 1 - poolMinShift
 	if i < 0 || i >= poolClasses {
@@ -67,15 +64,13 @@ func (p *bufferPool) put(b []byte) {
 	}
 }
 
-// usual is the size of a connection's recent outputs. The next output, whose size is not known, begins with a buffer of
-// that size, so that append seldom has to enlarge it. A common value for all connections of a loop would follow the
-// busiest ones, such as those to other nodes, and a thousand clients with replies of a few bytes would get 64 KB each.
+// sizeHint is the size class of a connection's recent outputs, used for its next buffer. It is per connection: a
+// loop-wide hint would follow the busy peer links, and give 64 KB to each of a thousand small clients.
 type usual uint8
 
-// lend returns an empty buffer for the next output.
 func (p *bufferPool) lend(u usual) []byte { return p.get(1 << (poolMinShift + int(u))) }
 
-// note remembers the size of an output. After larger ones, the remembered size falls step by step.
+// note records an output of n bytes. The hint rises immediately, and decays one class at a time.
 func (u *usual) note(n int) {
 	now := usual(min(classAbove(n), maxLent)) //nolint:gosec // at most maxLent
 	if now < *u {
@@ -84,7 +79,7 @@ func (u *usual) note(n int) {
 	*u = now
 }
 
-// tick lets go of buffers that nobody needed.
+// tick drops an eighth of the buffers that were unused since the last tick.
 func (p *bufferPool) tick() {
 	for i := range p.classes {
 		class := &p.classes[i]

@@ -11,11 +11,11 @@ import (
 // A Conn is one connection. It belongs to its loop: unless said otherwise, its fields and methods may be used on the
 // loop's goroutine only. An idle Conn owns no buffer. After Close was called all methods are harmless.
 type Conn struct {
-	// Out is the output. Append to it, then call Dirty; change nothing that is already in it. Inside Data it has some
-	// capacity, lent by the loop; elsewhere call Reserve first if the output is not tiny.
+	// Out is the output buffer. Append to it, then call Dirty; never modify its existing bytes. During Data it has
+	// pooled capacity. Elsewhere, call Reserve first unless the output is tiny.
 	Out []byte
 
-	// User is the server's own.
+	// User is for the caller's own state.
 	User any
 
 	handler Handler
@@ -25,38 +25,37 @@ type Conn struct {
 	ln      *listener // nil if adopted; otherwise it counts in Loop.load
 	remote  netip.AddrPort
 
-	lent       *lent         // output that comes before Out; nil mostly
+	lent       *lent         // output that precedes Out; usually nil
 	sent       int           // bytes at the front of Out that are written already
 	base       int64         // offset of Out's first byte in all output
-	heldFrom   int64         // offset from which on output must wait for Release, if held
+	heldFrom   int64         // if held, the offset from which output waits for Release
 	deadline   time.Duration // of CloseAfterFlush, on Loop.Mono
-	untaken    int           // bytes that the peer had not taken when that was set
+	untaken    int           // unacknowledged bytes when deadline was set
 	slot       int32         // in Loop.conns
-	generation uint32        // tells apart connections that had the same slot
+	generation uint32        // distinguishes connections that reuse a slot
 
 	usual   usual
 	isUnix  bool
 	dirty   bool // in Loop.dirty
-	inCrowd bool // in Loop.crowd
-	blocked bool // the peer takes no more for now: waiting until it does
-	held    bool // Hold was called, and Release of all since then was not
-	paused  bool // Pause was called
+	inCrowd bool // in Loop.coalescer
+	blocked bool // waiting for the socket to become writable
+	held    bool // some output waits for Release
+	paused  bool
 	closing bool // CloseAfterFlush was called
 	eof     bool // the peer will send no more
-	stays   bool // and the handler closes nevertheless when it is through (Ender)
-	closed  bool // in Loop.dead, or past it
+	stays   bool // after EOF, the EOFHandler closes the connection itself
+	closed  bool // Close was called
 	short   bool // ReadShort is on
 	long    bool // ReadLong is on
-	tells   bool // TellDrained was called, and Drained has not been since
+	tells   bool // a Drained call was requested by NotifyDrained
 }
 
-// lent is output that lies in the memory of others: see [Conn.Lend].
+// zeroCopyQueue is output in borrowed memory. See [Conn.WriteZeroCopy].
 type lent struct {
-	loans []*longcopy.Loan // what is not written of them
+	loans []*longcopy.Loan // the unwritten remainder
 	bytes int
 }
 
-// len is how many bytes are not written.
 func (q *lent) len() int {
 	if q == nil {
 		return 0
@@ -64,7 +63,7 @@ func (q *lent) len() int {
 	return q.bytes
 }
 
-// endLoans gives back what will never be written.
+// releaseZeroCopy releases the borrowed buffers that will never be written.
 func (c *Conn) endLoans() {
 	if c.lent != nil {
 		for _, loan := range c.lent.loans {
@@ -78,7 +77,7 @@ func (c *Conn) endLoans() {
 // Loop returns the loop that serves the connection. It may be called from any goroutine.
 func (c *Conn) Loop() *Loop { return c.loop }
 
-// Dirty makes sure that Out is written at the end of the current batch. A second call costs next to nothing.
+// Dirty schedules Out to be written at the end of the current batch. Repeated calls are cheap.
 func (c *Conn) Dirty() {
 	if c.dirty {
 		return
@@ -91,8 +90,7 @@ func (c *Conn) Dirty() {
 	c.loop.dirty = append(c.loop.dirty, c)
 }
 
-// Reserve makes room for n more bytes in Out, from the loop's pool of buffers where possible. It may move Out: copies
-// of the slice made before must not be used any more.
+// Reserve ensures capacity for n more bytes in Out. It may reallocate Out, which invalidates earlier slices of it.
 func (c *Conn) Reserve(n int) {
 	if cap(c.Out)-len(c.Out) >= n {
 		return
@@ -100,19 +98,17 @@ func (c *Conn) Reserve(n int) {
 	old := c.Out
 	room := len(old) + n
 	if room > 1<<(poolMinShift+poolClasses-1) {
-		room += room / 4 // no size class rounds it up, and a long backlog must not be copied for each small reply
+		room += room / 4 // beyond the size classes, grow geometrically to amortize the copying
 	}
 	c.Out = longcopy.Append(c.loop.pool.get(room), old)
 	c.loop.pool.put(old)
 }
 
-// easeAt is the number of bytes of output from which [Conn.Ease] writes. With a reply of the same length behind them, they
-// fill the largest buffer of the pool.
+// earlyFlushBytes is the threshold of [Conn.FlushIfLarge]: half of the largest hinted buffer, so the next reply fits.
 const easeAt = 1 << (poolMinShift + maxLent - 1)
 
-// Ease writes the output now if it is large, and reports whether it was. A handler calls it between the requests of a
-// batch. Large replies then leave from a few buffers that are in the processor's cache. Otherwise those of all connections
-// would pile up until the end of the batch, in memory that must be found first.
+// FlushIfLarge writes the output now if it is large, and reports whether it was. Handlers call it between requests, so
+// that large replies reuse a few cached buffers instead of accumulating until the batch ends.
 func (c *Conn) Ease() bool {
 	if len(c.Out)-c.sent < easeAt && c.lent == nil {
 		return false
@@ -121,7 +117,7 @@ func (c *Conn) Ease() bool {
 	return true
 }
 
-// ease is the rare part of Ease, by itself so that the compiler puts the other where it is called.
+// flushEarly is the slow path of FlushIfLarge, split off so that the fast path is inlined.
 func (c *Conn) ease() {
 	if c.free()-c.sent < easeAt || c.blocked || c.closing || c.eof || c.closed {
 		return
@@ -132,18 +128,17 @@ func (c *Conn) ease() {
 	}
 }
 
-// TellDrained has Drained called once the output is written, also if the peer takes all of it at once. Whoever writes a
-// long stream in pieces goes on with the next piece there.
+// NotifyDrained requests a Drained call once the output is written, even if no write blocks. Use it to stream in
+// pieces.
 func (c *Conn) TellDrained() { c.tells = true }
 
-// Produced returns the offset after the last byte of output, counted from the first that the connection ever had.
+// Produced returns the total number of bytes ever appended to the output.
 func (c *Conn) Produced() int64 { return c.base + int64(len(c.Out)) }
 
 // Written returns the offset up to which the output has been written, counted as by Produced.
 func (c *Conn) Written() int64 { return c.base + int64(c.sent-c.lent.len()) }
 
-// Hold keeps the output from that offset on from being written until Release. If output is held already, the earlier
-// offset stays.
+// Hold withholds the output from that offset on until Release. An existing hold is left unchanged.
 func (c *Conn) Hold(from int64) {
 	if !c.held {
 		c.held, c.heldFrom = true, from
@@ -159,7 +154,7 @@ func (c *Conn) Release(upTo int64) {
 	c.Dirty()
 }
 
-// free is the length of the part of Out that may be written.
+// writableLen returns the length of the prefix of Out that is not held.
 func (c *Conn) free() int {
 	if c.held {
 		return min(len(c.Out), int(max(0, c.heldFrom-c.base)))
@@ -170,23 +165,20 @@ func (c *Conn) free() int {
 // Backlog returns the number of bytes of output that are not written yet.
 func (c *Conn) Backlog() int { return c.lent.len() + len(c.Out) - c.sent + c.sock.inFlight() }
 
-// Untaken is Backlog plus the bytes that were written but have not reached the peer's system yet. It costs a system call.
+// Unacked returns Backlog plus the written bytes that TCP has not acknowledged. It costs a system call.
 func (c *Conn) Untaken() int { return c.Backlog() + max(0, c.sock.unread()) }
 
-// ReadShort limits the bytes of each call of Data to ShortRead, so that one call takes the loop little time; false ends
-// that.
+// ReadShort limits each Data call to ShortRead bytes, which bounds the time that it takes.
 func (c *Conn) ReadShort(on bool) { c.short = on }
 
-// ReadLong has each batch read more than once, up to longReads times: for a connection on which something long is on its way, of which a batch would
-// else take a small piece. false ends that. The portable transport ignores it.
+// ReadLong allows several reads per batch, to speed up a large transfer. The portable transport ignores it.
 func (c *Conn) ReadLong(on bool) { c.long = on }
 
-// Aside makes the loop serve this connection after the others, a few such connections in each batch; false ends that. The
-// portable transport ignores it.
+// SetLowPriority makes the loop serve c last, with a few such connections per batch. The portable transport ignores it.
 func (c *Conn) Aside(on bool) { c.moveAside(on) }
 
-// Pause stops calls of Data until Resume; what the peer sends waits in the operating system, and the peer with it.
-// A peer that goes away is noticed nevertheless, unless it left bytes unread.
+// Pause stops Data calls until Resume, so TCP applies backpressure. A disconnect is still noticed if no input is
+// unread.
 func (c *Conn) Pause() { c.paused = true }
 
 // Resume ends Pause. Data is called in a later batch.
@@ -197,10 +189,10 @@ func (c *Conn) Resume() {
 	}
 }
 
-// Paused says whether Pause is in force.
+// Paused reports whether reading is paused.
 func (c *Conn) Paused() bool { return c.paused }
 
-// CloseAfterFlush stops reading and closes the connection once its output is written, or the peer has taken none of it for FlushTimeout.
+// CloseAfterFlush stops reading, and closes c once its output is written or has made no progress for FlushTimeout.
 func (c *Conn) CloseAfterFlush() {
 	if c.closed || c.closing {
 		return
@@ -215,8 +207,8 @@ func (c *Conn) setDeadline(untaken int) {
 	c.deadline, c.untaken = c.loop.mono+FlushTimeout, untaken
 }
 
-// lingers reports whether a peer gets more time to take its last bytes. A slow peer does, as long as it reads. The time
-// begins when there is something to take, because output may be held for longer than FlushTimeout.
+// lingers reports whether a closing connection may keep flushing. The timeout restarts while the peer makes progress,
+// and while the output is held, which may last longer than FlushTimeout.
 func (c *Conn) lingers() bool {
 	if c.held && c.sent >= c.free() && (c.lent == nil || !c.blocked) {
 		c.setDeadline(c.Backlog() + c.sock.unread())
@@ -244,14 +236,14 @@ func (c *Conn) Close(err error) {
 	c.loop.dead = append(c.loop.dead, c)
 }
 
-// Closed says whether the connection is closed, or about to be without more callbacks than Close.
+// Closed reports whether Close was called. Only the handler's Close callback may still follow.
 func (c *Conn) Closed() bool { return c.closed }
 
-// IsUnix says whether this is a unix socket. It may be called from any goroutine.
+// IsUnix reports whether this is a unix socket. It may be called from any goroutine.
 func (c *Conn) IsUnix() bool { return c.isUnix }
 
-// RemoteAddr returns the peer's "host:port", and for a unix socket, whose peers have no address, the path that it
-// connected to with ":0" appended, as Redis shows it. It may be called from any goroutine and costs an allocation.
+// RemoteAddr returns the peer's "host:port", or "path:0" for a unix socket, as Redis does. It may be called from any
+// goroutine, and allocates.
 func (c *Conn) RemoteAddr() string {
 	if c.isUnix {
 		return c.unixAddr()
@@ -271,10 +263,10 @@ func (c *Conn) LocalAddr() string {
 	return c.sock.localAddr()
 }
 
-// Side reports whether the connection was accepted at an address of [Group.ListenSide].
+// Secondary reports whether the connection was accepted by a listener from [Group.ListenSecondary].
 func (c *Conn) Side() bool { return c.ln != nil && c.ln.side }
 
-// FD returns the number of the descriptor, as shown to users; -1 where there is none.
+// FD returns the file descriptor for display, or -1 if there is none.
 func (c *Conn) FD() int { return c.sock.number() }
 
 func (c *Conn) unixAddr() string {
@@ -284,11 +276,10 @@ func (c *Conn) unixAddr() string {
 	return "unix:0"
 }
 
-// reads says whether Data may be called.
+// canRead reports whether Data may be called.
 func (c *Conn) reads() bool { return !c.paused && !c.closing && !c.eof && !c.closed }
 
-// deliver hands bytes to the handler. During the call, Out has a buffer from the pool, so that handlers need not care
-// where the memory for a reply comes from.
+// deliver calls Data, with a pooled buffer in Out for the replies.
 func (c *Conn) deliver(p []byte) {
 	pool := &c.loop.pool
 	if cap(c.Out) == 0 {
@@ -301,7 +292,7 @@ func (c *Conn) deliver(p []byte) {
 	}
 }
 
-// written is called when the last byte of Out is: the buffer goes back to the pool.
+// recycleOut returns Out to the pool after it is completely written.
 func (c *Conn) written() {
 	pool := &c.loop.pool
 	c.usual.note(len(c.Out))
@@ -310,8 +301,7 @@ func (c *Conn) written() {
 	c.Out, c.sent = nil, 0
 }
 
-// ended notes that the peer sends no more, and reports whether the connection stays open for what the handler still has to
-// send.
+// notifyEOF records the EOF, and reports whether the handler keeps the connection open for output.
 func (c *Conn) ended() bool {
 	c.eof = true
 	e, ok := c.handler.(Ender)
@@ -327,7 +317,6 @@ func (c *Conn) drained() {
 	}
 }
 
-// addrPortOf splits a net.Addr into what a Conn keeps of it.
 func addrPortOf(a net.Addr) (addr netip.AddrPort, isUnix bool) {
 	switch a := a.(type) {
 	case *net.TCPAddr:
@@ -339,7 +328,7 @@ func addrPortOf(a net.Addr) (addr netip.AddrPort, isUnix bool) {
 	return netip.AddrPort{}, false
 }
 
-// addrString is a.String(), also where there is no address.
+// addrString is a.String() that accepts nil.
 func addrString(a net.Addr) string {
 	if a == nil {
 		return ""

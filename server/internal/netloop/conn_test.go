@@ -2,7 +2,7 @@ package netloop
 
 import "testing"
 
-// TestReserveGrowsLargeOutputs: what many small replies to a client that does not read cost is linear in their bytes.
+// TestReserveGrowsLargeOutputs checks that appending small replies to a large backlog takes amortized linear time.
 func TestReserveGrowsLargeOutputs(t *testing.T) {
 	g, addr := start(t, Options{Loops: 1, NewConn: always(&funcs{data: echo})})
 	nc := dial(t, addr)

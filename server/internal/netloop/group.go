@@ -13,8 +13,7 @@ import (
 	"github.com/ringcache/ringcache/internal/seldom"
 )
 
-// A Group is a set of loops and the listeners whose connections they share. Its methods may be called from any
-// goroutine.
+// A Group is a set of loops and the listeners that they share. It is safe for concurrent use.
 type Group struct {
 	opts      Options
 	log       *slog.Logger
@@ -22,7 +21,7 @@ type Group struct {
 	keepAlive atomic.Int64 // time.Duration
 	watched   watchSet
 
-	ticks *clock.Regular // has calm loops tick with all other regular work
+	ticks *clock.Regular // aligns the ticks of idle loops with the process's other periodic work
 
 	// wg counts the goroutines that Close waits for.
 	wg sync.WaitGroup
@@ -30,10 +29,10 @@ type Group struct {
 	// listeners is replaced as a whole, under mu; an index into it stays valid for the life of the group.
 	listeners atomic.Pointer[[]*listener]
 
-	// unaccepted and unserved are the log lines about connections that cannot be accepted, or served.
+	// Rate limits for logging connections that cannot be accepted or served.
 	unaccepted, unserved seldom.Line
 
-	// mu guards what follows. It is taken before a listener's mutex and a loop's queue mutex, never after.
+	// Lock order: mu comes before a listener's mutex and a loop's queue mutex.
 	mu struct {
 		sync.Mutex
 		closed bool
@@ -41,13 +40,13 @@ type Group struct {
 	}
 }
 
-// New starts a group's loops. It listens to nothing yet.
+// New starts a group's loops, without any listener.
 func New(opts Options) (*Group, error) {
 	if opts.Loops == 0 {
 		opts.Loops = runtime.NumCPU()
 	}
 	if opts.Loops < 1 || opts.Loops > maxLoops {
-		return nil, fmt.Errorf("front: %d loops: want 1 to %d", opts.Loops, maxLoops)
+		return nil, fmt.Errorf("netloop: %d loops: want 1 to %d", opts.Loops, maxLoops)
 	}
 	if opts.Origin.IsZero() {
 		opts.Origin = processStart
@@ -56,7 +55,7 @@ func New(opts Options) (*Group, error) {
 	g.keepAlive.Store(int64(opts.KeepAlive))
 	g.listeners.Store(new([]*listener))
 	if err := g.watched.open(); err != nil {
-		return nil, fmt.Errorf("front: %w", err)
+		return nil, fmt.Errorf("netloop: %w", err)
 	}
 	for i := range opts.Loops {
 		l, err := newLoop(g, i)
@@ -65,7 +64,7 @@ func New(opts Options) (*Group, error) {
 				l.poll.close()
 			}
 			g.watched.close()
-			return nil, fmt.Errorf("front: starting loop %d: %w", i, err)
+			return nil, fmt.Errorf("netloop: starting loop %d: %w", i, err)
 		}
 		g.loops = append(g.loops, l)
 		if opts.Init != nil {
@@ -90,8 +89,8 @@ func (g *Group) Loops() []*Loop { return g.loops }
 // SetKeepAlive changes Options.KeepAlive for connections accepted from now on.
 func (g *Group) SetKeepAlive(d time.Duration) { g.keepAlive.Store(int64(d)) }
 
-// Close closes all listeners and connections, after one attempt to write what they still have to say, and returns
-// when all loops have ended. Functions already posted are run. It must not be called on a loop.
+// Close runs the functions already posted, makes one attempt to flush, closes all listeners and connections, and waits
+// for the loops to end. It must not be called on a loop.
 func (g *Group) Close() {
 	g.mu.Lock()
 	first := !g.mu.closed
@@ -108,10 +107,9 @@ func (g *Group) Close() {
 	g.wg.Wait()
 }
 
-// pick chooses the loop for an accepted connection: the one that serves the fewest, ties going round. Leaving the
-// choice to the kernel (SO_REUSEPORT hashes, EPOLLEXCLUSIVE prefers the latest waiter) was no alternative: of four
-// clients all four may land on one of two loops, and stay there for as long as they live.
-// The caller owes the loop's load one decrement, normally when a Conn with a listener closes.
+// pick returns the loop with the fewest connections (round robin on ties), and increments its load, which the caller
+// must decrement later. The kernel balances too poorly: with SO_REUSEPORT or EPOLLEXCLUSIVE, four long-lived clients
+// may all land on one of two loops.
 func (g *Group) pick() *Loop {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// stayer is a handler that still has work to do for a peer that sends no more.
+// keepOpenHandler keeps its connection open after EOF.
 type stayer struct {
 	funcs
 	ended chan bool
@@ -19,11 +19,11 @@ func (h *stayer) Ended(*Conn) bool {
 	return true
 }
 
-// TestUnixPeerCloses: all that a peer has sent over a unix socket is served though it has closed that, and its connection stays until the handler is through.
-// Meanwhile the loop has nothing to do.
+// TestUnixPeerCloses checks that after a peer closes a unix socket, its input is still delivered, the connection stays
+// open for the handler, and the loop does not spin.
 func TestUnixPeerCloses(t *testing.T) {
 	t.Run("usual", func(t *testing.T) { testUnixPeerCloses(t, false) })
-	t.Run("aside", func(t *testing.T) { testUnixPeerCloses(t, true) })
+	t.Run("low priority", func(t *testing.T) { testUnixPeerCloses(t, true) })
 }
 
 func testUnixPeerCloses(t *testing.T, aside bool) {
@@ -48,7 +48,7 @@ func testUnixPeerCloses(t *testing.T, aside bool) {
 	c := wait(t, conns)
 	on(t, c.Loop(), func() { c.Aside(aside) })
 	batch := func() {
-		for range 5 { // in which all that the system has to tell is looked at
+		for range 5 { // enough batches to handle all pending events
 			on(t, c.Loop(), func() {})
 		}
 	}
@@ -78,15 +78,15 @@ func testUnixPeerCloses(t *testing.T, aside bool) {
 	batch()
 	select {
 	case err := <-closed:
-		t.Fatalf("closed before the handler was through: %v", err)
+		t.Fatalf("closed before the handler had finished: %v", err)
 	default:
 	}
 
-	const few = 500 // a loop that is told of the end again and again has thousands
+	const few = 500 // a loop that spins on EPOLLHUP runs thousands
 	from, at := batches.Load(), ticks.Load()
 	eventually(t, "some ticks", func() bool { return ticks.Load() >= at+3 })
 	if n := batches.Load() - from; n > few {
-		t.Errorf("%d batches for nothing", n)
+		t.Errorf("%d batches while idle", n)
 	}
 	on(t, c.Loop(), c.CloseAfterFlush)
 	wait(t, closed)

@@ -10,7 +10,7 @@ import (
 	"go.uber.org/goleak"
 )
 
-// patience bounds every wait of these tests; it is never what they wait for.
+// testTimeout limits every wait in these tests. A passing test never reaches it.
 const patience = 60 * time.Second
 
 func TestMain(m *testing.M) {
@@ -99,7 +99,7 @@ func expect(t testing.TB, nc net.Conn, want string) {
 	}
 }
 
-// expectEnd reads to the end of nc and returns what came before. A reset is an end, too.
+// expectEnd reads nc until EOF or a reset, and returns the data.
 func expectEnd(t testing.TB, nc net.Conn) string {
 	t.Helper()
 	rest, err := io.ReadAll(nc)
@@ -115,7 +115,7 @@ func wait[T any](t testing.TB, ch <-chan T) T {
 	case v := <-ch:
 		return v
 	case <-time.After(patience):
-		t.Fatal("waited in vain")
+		t.Fatal("timed out")
 		panic("unreachable")
 	}
 }

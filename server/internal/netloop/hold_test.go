@@ -10,7 +10,7 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// TestHold: output is written up to what is held, and goes on once it is released, byte for byte.
+// TestHold checks that output is written exactly up to the held offset, and continues after Release.
 func TestHold(t *testing.T) {
 	conns := make(chan *Conn, 1)
 	g, addr := start(t, Options{Loops: 1, NewConn: func(c *Conn) Handler {
@@ -44,7 +44,7 @@ func TestHold(t *testing.T) {
 	last := say("end", true)
 	on(t, l, c.CloseAfterFlush)
 	on(t, l, func() {
-		c.deadline = 0 // the peer has had nothing to take
+		c.deadline = 0 // held output must not time out
 		l.tick()
 	})
 	expectNothing(t, nc)
@@ -55,7 +55,7 @@ func TestHold(t *testing.T) {
 	}
 }
 
-// expectNothing gives output that must not come the time to do so.
+// expectNothing fails if any output arrives within 30 ms.
 func expectNothing(t *testing.T, nc net.Conn) {
 	t.Helper()
 	nc.SetReadDeadline(time.Now().Add(30 * time.Millisecond))
@@ -66,7 +66,7 @@ func expectNothing(t *testing.T, nc net.Conn) {
 	}
 }
 
-// TestHoldAtRandom holds and releases in any order of sizes, with a peer that reads slowly.
+// TestHoldAtRandom holds and releases output at random offsets, with a slow reader.
 func TestHoldAtRandom(t *testing.T) {
 	seed := testenv.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 0))

@@ -24,7 +24,7 @@ import (
 
 const portable = false
 
-// childMain runs the part of a test that needs a process of its own, and says whether this is one.
+// childMain runs the child side of TestDescriptorsRunOut, and reports whether this process is that child.
 func childMain() bool {
 	if os.Getenv("FRONT_TEST_CHILD") != "descriptors" {
 		return false
@@ -73,8 +73,8 @@ func descriptorsChild() error {
 	for range clients {
 		nc, err := net.Dial("tcp", addr.String())
 		if err != nil {
-			// It may be a client that found none left, with all before it accepted. One more client takes the spare
-			// descriptor, and its other end has none.
+			// The limit may have hit the dial rather than an accept. Free one descriptor for another client, so that
+			// its accept fails.
 			spare.Close()
 			if nc, err = net.Dial("tcp", addr.String()); err == nil {
 				conns = append(conns, nc)
@@ -85,19 +85,19 @@ func descriptorsChild() error {
 	}
 	for deadline := time.Now().Add(patience); !strings.Contains(logged.String(), "too many open files"); {
 		if time.Now().After(deadline) {
-			return fmt.Errorf("no word about descriptors; %d clients", len(conns))
+			return fmt.Errorf("no log line about descriptors; %d clients", len(conns))
 		}
 		time.Sleep(time.Millisecond)
 	}
 	before, began := cpuTime(), time.Now()
-	time.Sleep(2 * time.Second) // what is measured is this time
+	time.Sleep(2 * time.Second) // the measurement interval
 	if used := cpuTime() - before; used > 200*time.Millisecond {
 		return fmt.Errorf("used %v of CPU in two seconds of waiting for descriptors", used)
 	}
 	if n, took := strings.Count(logged.String(), "\n"), time.Since(began); n > 2+int(took/time.Second) {
 		return fmt.Errorf("%d lines logged within %v:\n%s", n, took, logged.String())
 	}
-	// Once half of them are gone, those that waited in the backlog are served.
+	// After half of the clients close, those in the backlog are served.
 	last := conns[len(conns)-1]
 	for _, nc := range conns[:len(conns)/2] {
 		nc.Close()

@@ -12,19 +12,17 @@ import (
 	"time"
 )
 
-// unixProbeTimeout bounds the attempt to find out whether somebody listens on a socket file. The answer comes from
-// this machine's kernel; only a peer with a full backlog makes it wait.
+// unixProbeTimeout limits the dial that checks whether a socket file is in use. Only a full backlog makes it wait.
 const unixProbeTimeout = time.Second
 
 // A listener is one listening socket, shared by all loops of a group.
 type listener struct {
 	addr net.Addr
-	side bool        // see ListenSide
+	side bool        // see ListenSecondary
 	path string      // of a unix socket; "" for TCP
-	file os.FileInfo // of the socket file that was made; nil if none was
+	file os.FileInfo // of the socket file that this listener created, or nil
 
-	// mu guards the socket against being closed (and its descriptor reused) while a loop accepts from it. It is
-	// held for one system call and innermost.
+	// mu keeps the descriptor from being closed and reused during an accept. No other lock is acquired under it.
 	mu struct {
 		sync.Mutex
 		sock   listenSock
@@ -36,16 +34,16 @@ type listener struct {
 // be called for several addresses.
 func (g *Group) ListenTCP(addr string) (net.Addr, error) { return g.listenTCP(addr, false) }
 
-// ListenSide is ListenTCP for connections that [Conn.Side] tells from the others.
+// ListenSecondary is like ListenTCP, but [Conn.Secondary] is true for its connections.
 func (g *Group) ListenSide(addr string) (net.Addr, error) { return g.listenTCP(addr, true) }
 
 func (g *Group) listenTCP(addr string, side bool) (net.Addr, error) {
-	// Multipath TCP, the default of package net, makes every read and write dearer and gives a cache nothing.
+	// Multipath TCP, the default of package net, slows every read and write and does not help a cache.
 	lc := net.ListenConfig{KeepAlive: -1}
 	lc.SetMultipathTCP(false)
 	nl, err := lc.Listen(context.Background(), "tcp", addr)
 	if err != nil {
-		return nil, fmt.Errorf("front: %w", err)
+		return nil, fmt.Errorf("netloop: %w", err)
 	}
 	ln := &listener{addr: nl.Addr(), side: side}
 	if err := g.serve(ln, nl); err != nil {
@@ -54,13 +52,12 @@ func (g *Group) listenTCP(addr string, side bool) (net.Addr, error) {
 	return ln.addr, nil
 }
 
-// ListenUnix accepts connections to a unix socket at path, whose file gets the permissions perm; with 0, the umask
-// decides. If the file belongs to a process that is gone, it is replaced. It is an error if the file is no socket, or if
-// somebody listens on it. CloseListeners removes the file.
+// ListenUnix listens on a unix socket with the permissions perm (0 = use the umask). It replaces a stale socket file,
+// and fails if path is in use or is not a socket. CloseListeners removes the file.
 func (g *Group) ListenUnix(path string, perm fs.FileMode) error {
 	perm = perm.Perm()
 	if err := removeStaleSocket(path); err != nil {
-		return fmt.Errorf("front: %w", err)
+		return fmt.Errorf("netloop: %w", err)
 	}
 	var lc net.ListenConfig
 	if perm != 0 {
@@ -68,7 +65,7 @@ func (g *Group) ListenUnix(path string, perm fs.FileMode) error {
 	}
 	nl, err := lc.Listen(context.Background(), "unix", path)
 	if err != nil {
-		return fmt.Errorf("front: %w", err)
+		return fmt.Errorf("netloop: %w", err)
 	}
 	nl.(*net.UnixListener).SetUnlinkOnClose(false) // the socket outlives nl; see unlink
 	ln := &listener{addr: nl.Addr(), path: path}
@@ -81,7 +78,7 @@ func (g *Group) ListenUnix(path string, perm fs.FileMode) error {
 	if err != nil {
 		nl.Close()
 		os.Remove(path)
-		return fmt.Errorf("front: %w", err)
+		return fmt.Errorf("netloop: %w", err)
 	}
 	return g.serve(ln, nl)
 }
@@ -99,18 +96,18 @@ func (g *Group) serve(ln *listener, nl net.Listener) error {
 	index := len(old)
 	if err := ln.mu.sock.open(nl); err != nil {
 		ln.unlink()
-		return fmt.Errorf("front: %w", err)
+		return fmt.Errorf("netloop: %w", err)
 	}
 	list := append(old[:index:index], ln)
 	g.listeners.Store(&list) // before the first event can name its index
 	if err := g.accept(ln, index); err != nil {
 		ln.close()
-		return fmt.Errorf("front: %w", err)
+		return fmt.Errorf("netloop: %w", err)
 	}
 	return nil
 }
 
-// CloseListeners stops accepting connections, on all addresses. Those accepted stay.
+// CloseListeners stops accepting on all addresses. Existing connections stay open.
 func (g *Group) CloseListeners() {
 	for _, ln := range *g.listeners.Load() {
 		ln.close()
@@ -147,15 +144,15 @@ func removeStaleSocket(path string) error {
 		return err
 	}
 	if info.Mode().Type() != fs.ModeSocket {
-		return fmt.Errorf("listen unix %s: a file that is no socket is in the way", path)
+		return fmt.Errorf("listen unix %s: file exists and is not a socket", path)
 	}
 	nc, err := net.DialTimeout("unix", path, unixProbeTimeout)
 	if err == nil {
 		nc.Close()
-		return fmt.Errorf("listen unix %s: somebody listens there already", path)
+		return fmt.Errorf("listen unix %s: socket is already in use", path)
 	}
 	if !errors.Is(err, syscall.ECONNREFUSED) {
-		return fmt.Errorf("listen unix %s: cannot tell whether somebody listens there: %w", path, err)
+		return fmt.Errorf("listen unix %s: cannot tell whether the socket is in use: %w", path, err)
 	}
 	return os.Remove(path)
 }

@@ -14,7 +14,7 @@ import (
 // on that goroutine only, that is inside callbacks and posted functions.
 type Loop struct {
 	Index int // in Group.Loops
-	User  any // the server's own state of this loop
+	User  any // for the caller's own state
 
 	group *Group
 	opts  *Options
@@ -26,28 +26,28 @@ type Loop struct {
 
 	conns []*Conn // by Conn.slot, nil where free
 	free  []int32 // the free slots
-	birth uint32  // counts connections: the next one's generation
+	birth uint32  // of the latest connection
 
 	dirty      []*Conn       // to be flushed at the end of the batch
 	dirtySpare []*Conn       // the other half of a double buffer
 	crowd      crowd         // to be flushed soon
-	dead       []*Conn       // closed, Close callback still owed
+	dead       []*Conn       // closed, but the Close callback has not run yet
 	lingering  []*Conn       // CloseAfterFlush was called, with a deadline
 	nextTick   time.Duration // when the next tick is due
-	tickBy     time.Duration // when it comes at the latest: a calm loop waits until something wakes the process
-	alongAt    atomic.Int64  // time of Mono from which on it ticks when something has; 0 = it waits for nothing else
-	resting    bool          // see Rest
+	tickBy     time.Duration // latest time of that tick; an idle loop waits for a shared wake-up until then
+	alongAt    atomic.Int64  // Mono time from which a shared wake-up triggers the tick; 0 = not idle
+	resting    bool          // see SlowTicks
 	alarm      time.Duration // see WakeAt; 0 = none
 	running    []func()      // posted functions taken from the queue
 	runningPos int
 	stopping   bool
 	linger     bool // see Linger
 
-	load   atomic.Int32 // accepted connections served, or on their way here
+	load   atomic.Int32 // accepted connections assigned to this loop
 	asleep atomic.Bool  // the loop waits, or is about to: a post must wake it
 	posted atomic.Int32 // len(queue.fns), readable without its lock
 
-	// queue guards the functions posted by other goroutines. It is innermost: nothing else is locked under it.
+	// queue has the functions posted by other goroutines. No other lock is acquired under it.
 	queue struct {
 		sync.Mutex
 		fns    []func()
@@ -72,8 +72,8 @@ func (l *Loop) Now() (unixMilli int64) { return l.now }
 // Mono returns the monotonic time since Options.Origin, read once a batch.
 func (l *Loop) Mono() time.Duration { return l.mono }
 
-// WakeAt makes a batch begin at that time of Mono, or about a millisecond after it; 0 means no time. It holds until the
-// next call: once the time is past, batches follow each other without a pause.
+// WakeAt starts a batch within about a millisecond of that Mono time; 0 cancels it. The setting persists, so after that
+// time the loop spins until the next call.
 func (l *Loop) WakeAt(at time.Duration) { l.alarm = at }
 
 // TickBy makes sure that the next tick comes no later than that time of Mono.
@@ -84,8 +84,8 @@ func (l *Loop) TickBy(at time.Duration) {
 	}
 }
 
-// Rest has a calm loop tick less often, because it has nothing to look after. Only Options.Tick may call it, first of all. The rest ends when the loop has
-// more to do, or with a call of TickBy.
+// SlowTicks makes an idle loop tick less often, until it gets busy or TickBy is called. It may be called only at the
+// start of Options.Tick.
 func (l *Loop) Rest() {
 	if l.resting = l.alongAt.Load() != 0; l.resting {
 		l.nextTick += (restTicks - 1) * TickInterval
@@ -94,17 +94,17 @@ func (l *Loop) Rest() {
 	}
 }
 
-// Rests reports whether the loop rests.
+// HasSlowTicks reports whether SlowTicks is in effect.
 func (l *Loop) Rests() bool { return l.resting }
 
 const (
-	// restTicks is how many times as long as TickInterval it is from one tick to the next of a loop that rests.
+	// slowTickFactor multiplies TickInterval under SlowTicks.
 	restTicks = 5
-	// restPatience is how long a loop that rests waits for something to wake the process when a tick is due.
+	// slowTickSlack is how long a slow tick may be postponed to share a wake-up with other periodic work.
 	restPatience = time.Second
 )
 
-// goAlong has a calm loop tick now, if that is due.
+// tickIfDue wakes an idle loop whose tick is due.
 func (l *Loop) goAlong(now time.Duration) {
 	if at := l.alongAt.Load(); at != 0 && int64(now) >= at {
 		l.Post(func() {})
@@ -123,8 +123,7 @@ func (l *Loop) Each(fn func(*Conn)) {
 	}
 }
 
-// EachOf is Each for a part of the connections: at most so many places, beginning with from. It returns where the next
-// part begins, or 0 when all were visited.
+// EachInRange is Each for part of the connection table. It returns the next value of from, or 0 at the end.
 func (l *Loop) EachOf(from, most int, fn func(*Conn)) (next int) {
 	end := min(from+most, len(l.conns))
 	for _, c := range l.conns[min(from, end):end] {
@@ -138,16 +137,13 @@ func (l *Loop) EachOf(from, most int, fn func(*Conn)) (next int) {
 	return end
 }
 
-// Post makes the loop call fn, in this batch or a later one. Functions are called in the order in which they were posted.
-// Any goroutine may call Post. It never blocks, and returns false if fn will not run, because the loop has stopped or
-// MaxPosted functions wait.
+// Post queues fn to run on the loop, in FIFO order. Any goroutine may call it, and it never blocks. It returns false if
+// the loop has stopped or its queue is full.
 func (l *Loop) Post(fn func()) bool { return l.post(fn, MaxPosted) }
 
-// postRetry is how long PostWait waits before it tries again.
 const postRetry = time.Millisecond
 
-// PostWait is Post for callers that may wait, which loops may not: where the queue is full it tries again. It returns false
-// if fn will not run, because ctx has ended.
+// PostWait retries Post until it succeeds, or returns false when ctx ends. It must not be called on a loop.
 func (l *Loop) PostWait(ctx context.Context, fn func()) bool {
 	for !l.Post(fn) {
 		select {
@@ -159,8 +155,7 @@ func (l *Loop) PostWait(ctx context.Context, fn func()) bool {
 	return true
 }
 
-// postAlways is Post without a limit. It is for functions whose number is limited by something else, because each belongs
-// to an open descriptor.
+// postAlways is Post without the queue limit, for functions whose number is bounded by the open descriptors.
 func (l *Loop) postAlways(fn func()) bool { return l.post(fn, 1<<30) }
 
 func (l *Loop) post(fn func(), bound int) bool {
@@ -171,18 +166,17 @@ func (l *Loop) post(fn func(), bound int) bool {
 	}
 	l.queue.fns = append(l.queue.fns, fn)
 	l.posted.Store(int32(len(l.queue.fns)))
-	// A loop at work looks at posted before it sleeps, so only a sleeping one costs a system call, and only the first
-	// post to it. Waking under the lock keeps the poller from being closed (and its descriptor reused) meanwhile.
+	// A busy loop checks posted before it sleeps, so only the first post to a sleeping loop costs a system call. The
+	// lock keeps the poller's descriptor from being closed and reused meanwhile.
 	if l.asleep.Load() && l.asleep.CompareAndSwap(true, false) {
 		l.poll.wake()
 	}
 	return true
 }
 
-// Adopt takes over a connection that was made elsewhere, a *net.TCPConn or *net.UnixConn with nothing buffered; nc
-// must not be used any more. h makes its handler, on the loop; if it returns nil, the connection is closed once what
-// it appended to Out is written. If the loop has stopped, or the connection cannot be taken over, nc is closed and h
-// is never called. Adopt may be called from any goroutine.
+// Adopt takes ownership of nc, a *net.TCPConn or *net.UnixConn with nothing buffered. h creates its handler, as
+// Options.NewConn does. On failure, or if the loop has stopped, nc is closed and h is never called. Adopt may be called
+// from any goroutine.
 func (l *Loop) Adopt(nc net.Conn, h func(*Conn) Handler) {
 	s, err := detach(nc)
 	if err != nil {
@@ -211,7 +205,7 @@ func (l *Loop) open(c *Conn, newHandler func(*Conn) Handler) {
 	}
 	if err := c.register(); err != nil {
 		l.group.notServed(c.RemoteAddr(), err)
-		c.Close(err) // no handler, so nobody else is told
+		c.Close(err) // there is no handler to notify yet
 		return
 	}
 	if newHandler != nil {
@@ -225,7 +219,7 @@ func (l *Loop) open(c *Conn, newHandler func(*Conn) Handler) {
 // PostAfterRead is Post for a function that is to run after the loop has read what its connections have received
 // so far. If the queue is full, the function is dropped.
 func (l *Loop) PostAfterRead(fn func()) {
-	l.Post(func() { l.Post(fn) }) // the batch that runs the first may have polled before
+	l.Post(func() { l.Post(fn) }) // the batch that runs the outer function may have polled too early
 }
 
 // Linger makes CloseAfterFlush of an accepted connection also wait until the peer has acknowledged the output. A closed
@@ -247,7 +241,7 @@ func (l *Loop) run() {
 	ended := false
 	defer func() {
 		if !ended && l.opts.Panicked != nil {
-			l.opts.Panicked(l) // not recovered: the runtime's report shows where it began
+			l.opts.Panicked(l) // not recovered, so the stack trace shows the origin
 		}
 	}()
 	for !l.stopping {
@@ -262,7 +256,7 @@ func (l *Loop) run() {
 	ended = true
 }
 
-// patience is how long the loop may sleep now: until the next tick, or not at all when work is left over.
+// pollTimeout returns how long the loop may sleep.
 func (l *Loop) patience() time.Duration {
 	if l.pending() {
 		return 0
@@ -270,7 +264,7 @@ func (l *Loop) patience() time.Duration {
 	return max(0, l.nextEvent()-l.mono)
 }
 
-// nextEvent is when there will be work though nothing comes in.
+// nextEvent returns when the next timed work is due.
 func (l *Loop) nextEvent() time.Duration {
 	at := l.tickBy
 	if l.alarm != 0 {
@@ -282,7 +276,7 @@ func (l *Loop) nextEvent() time.Duration {
 	return at
 }
 
-// pending says whether there is work besides events.
+// pending reports whether there is work other than I/O events.
 func (l *Loop) pending() bool {
 	return l.runningPos < len(l.running) || l.posted.Load() > 0 || len(l.dirty) > 0 || len(l.dead) > 0
 }
@@ -292,10 +286,10 @@ func (l *Loop) readClock() {
 	l.now, l.mono = t.UnixMilli(), l.opts.mono(t)
 }
 
-// mono is a time on the clock of Loop.Mono.
+// mono converts t to the clock of Loop.Mono.
 func (o *Options) mono(t time.Time) time.Duration { return t.Sub(o.Origin) + clock.Slept(t) }
 
-// batch is one batch; the package comment draws it.
+// batch runs one iteration of the loop; see the package comment.
 func (l *Loop) batch() {
 	if l.opts.BatchStart != nil {
 		l.opts.BatchStart(l)
@@ -332,11 +326,11 @@ func (l *Loop) runPosted() {
 	}
 }
 
-// take swaps the queue for the spent slice of functions.
+// swapQueue swaps the posted functions with the exhausted l.running.
 func (l *Loop) take() {
 	spent := l.running[:0]
 	if cap(spent) > postedPerBatch {
-		spent = nil // a storm is over: do not keep its memory
+		spent = nil // release the memory of a burst
 	}
 	l.queue.Lock()
 	l.running, l.queue.fns = l.queue.fns, spent
@@ -345,7 +339,6 @@ func (l *Loop) take() {
 	l.runningPos = 0
 }
 
-// tick does what happens every TickInterval.
 func (l *Loop) tick() {
 	l.pool.tick()
 	l.poll.tick(l)
@@ -374,8 +367,7 @@ func (l *Loop) tick() {
 	}
 }
 
-// settle writes the output of the batch and calls the handlers of closed connections, and repeats that as long as one of
-// them causes more of the other.
+// settle flushes output and runs Close callbacks, repeatedly, because each can cause more of the other.
 func (l *Loop) settle() {
 	for range settleRounds {
 		if len(l.dirty) == 0 && len(l.dead) == 0 {
@@ -397,8 +389,7 @@ func (l *Loop) flushDirty() {
 	l.dirtySpare = list[:0]
 }
 
-// reap gives closed connections their last callback and lets go of them. It runs only where no event of the batch is
-// left to be looked at.
+// reap runs the Close callbacks and frees the closed connections. The batch's events must all have been handled.
 func (l *Loop) reap() {
 	for i := 0; i < len(l.dead); i++ { // callbacks may close more
 		c := l.dead[i]
@@ -420,10 +411,9 @@ func (l *Loop) reap() {
 	l.dead = l.dead[:0]
 }
 
-// stop has the loop end after the batch in which it notices.
 func (l *Loop) stop() { l.postAlways(func() { l.stopping = true }) }
 
-// shutdown is the last batch: it runs what was posted, writes what was said, and closes everything.
+// shutdown runs the last batch: it runs the posted functions, flushes, and closes everything.
 func (l *Loop) shutdown() {
 	l.queue.Lock()
 	l.queue.closed = true

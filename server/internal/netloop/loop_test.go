@@ -33,7 +33,7 @@ func TestPostStorm(t *testing.T) {
 			}
 		})
 	}
-	// Connections are served all the while.
+	// Connections must still be served meanwhile.
 	nc := dial(t, addr)
 	for range 100 {
 		send(t, nc, "ping")
@@ -57,7 +57,7 @@ func TestPostBoundAndOrder(t *testing.T) {
 		t.Errorf("queue took %d functions, want %d", n, MaxPosted)
 	}
 	close(gate)
-	// A function that posts itself on and on must not keep the loop from anything else.
+	// A function that keeps reposting itself must not starve other work.
 	var again func()
 	stop := false
 	again = func() {
@@ -65,7 +65,7 @@ func TestPostBoundAndOrder(t *testing.T) {
 			l.Post(again)
 		}
 	}
-	eventually(t, "room in the queue", func() bool { return l.Post(again) })
+	eventually(t, "space in the queue", func() bool { return l.Post(again) })
 	on(t, l, func() { stop = true })
 }
 
@@ -143,7 +143,7 @@ func TestAdopt(t *testing.T) {
 		send(t, b, "world")
 		expect(t, b, "world")
 	}
-	// What cannot be adopted is closed.
+	// A connection that cannot be adopted is closed.
 	a, b := net.Pipe()
 	g.Loops()[0].Adopt(a, func(*Conn) Handler { t.Error("adopted a pipe"); return nil })
 	expectEnd(t, b)
@@ -302,7 +302,7 @@ func TestBufferPool(t *testing.T) {
 				t.Fatalf("get(%d) has length %d and capacity %d", n, len(b), cap(b))
 			}
 			p.put(b)
-			p.put(make([]byte, n)) // of odd capacities, too
+			p.put(make([]byte, n)) // also capacities that are not a power of two
 		}
 	}
 	for i, class := range p.classes {
@@ -319,13 +319,13 @@ func TestBufferPool(t *testing.T) {
 	}
 	var u usual
 	if u.note(40 << 10); cap(p.lend(u)) < 40<<10 {
-		t.Errorf("lends %d bytes after an output of 40 KB", cap(p.lend(u)))
+		t.Errorf("returns %d bytes after an output of 40 KB", cap(p.lend(u)))
 	}
 	for range maxLent {
 		u.note(10)
 	}
 	if c := cap(p.lend(u)); c >= 16<<10 {
-		t.Errorf("still lends %d bytes", c)
+		t.Errorf("still returns %d bytes", c)
 	}
 	for range 100 {
 		p.tick()
@@ -337,7 +337,7 @@ func TestBufferPool(t *testing.T) {
 	}
 }
 
-// TestWakeAt: a batch begins when it was asked for, not at the next tick, and again no sooner than asked.
+// TestWakeAt checks that a batch starts at the requested time, neither earlier nor only at the next tick.
 func TestWakeAt(t *testing.T) {
 	const after = 5 * time.Millisecond
 	woken := make(chan time.Duration, 1)
@@ -351,7 +351,8 @@ func TestWakeAt(t *testing.T) {
 	}})
 	l := g.Loops()[0]
 	best, end := time.Hour, time.Now().Add(patience)
-	for i := 0; i < 20 || best > TickInterval/4 && time.Now().Before(end); i++ { // the machine may be busy: one in time will do
+	// on a busy machine, one timely wake-up is enough
+	for i := 0; i < 20 || best > TickInterval/4 && time.Now().Before(end); i++ {
 		on(t, l, func() {
 			due = time.Since(processStart) + after
 			l.WakeAt(due)
@@ -367,7 +368,7 @@ func TestWakeAt(t *testing.T) {
 	}
 }
 
-// TestTickBy: a tick comes earlier where it was asked for, and the next one as ever.
+// TestTickBy checks that TickBy advances the next tick only.
 func TestTickBy(t *testing.T) {
 	const after = 5 * time.Millisecond
 	ticks := make(chan time.Duration, 1)
@@ -379,10 +380,10 @@ func TestTickBy(t *testing.T) {
 		}
 		if asked = !asked; asked {
 			l.TickBy(l.Mono() + after)
-			l.TickBy(l.Mono() + 2*TickInterval) // which is no later than it comes anyway
+			l.TickBy(l.Mono() + 2*TickInterval) // must not postpone the tick
 		}
 	}})
-	short, long := time.Hour, time.Hour // the machine may be busy: one in time will do
+	short, long := time.Hour, time.Hour // minimums, to tolerate a busy machine
 	last, end := wait(t, ticks), time.Now().Add(patience)
 	for i := 0; i < 20 || short > TickInterval/4 && time.Now().Before(end); i++ {
 		next := wait(t, ticks)
@@ -398,10 +399,10 @@ func TestTickBy(t *testing.T) {
 	}
 }
 
-// TestShut: a paused peer that has sent its last byte is noticed though bytes of it are unread.
+// TestHalfClose checks that a half-close is reported while reading is paused with unread input.
 func TestShut(t *testing.T) {
 	if portable {
-		return // it cannot tell
+		return // the portable transport cannot detect it
 	}
 	h := &shutFuncs{shut: make(chan bool, 1)}
 	paused := make(chan bool, 1)

@@ -14,43 +14,38 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Linux: one epoll set for each loop. It is level-triggered, because a batch reads from a connection only once and leaves
-// the rest for the next batch; with edges, the loop would have to remember which connections have more. All reads of a
-// batch are done together, and so are all writes: see many_linux.go.
+// Each loop has one epoll set. It is level-triggered, because a batch reads a connection only once, and would otherwise
+// have to remember which ones have more input.
 //
-// The frequent calls (recv, send, epoll_wait) do not go through Go's scheduler. To tell it costs time before and after
-// each call, and lets it give the loop's processor to another thread. Worse, as long as it finds processors to take from
-// system calls, its monitor thread wakes every 20 us, which was a tenth of the cost of a busy cluster.
+// The frequent calls (recv, send, epoll_wait) are raw system calls that bypass Go's scheduler. Ordinary ones have
+// overhead, let the scheduler take the loop's P, and keep sysmon waking every 20 us, a tenth of a busy cluster's CPU.
 //
-// So a loop under load first waits for quietWait without telling the scheduler, because something comes in that time. A
-// signal ends such a wait if the scheduler wants to stop all threads. A longer wait tells the scheduler, and so does every
-// wait of an idle loop, which holds no processor then: see quiet. If the loops of the process would use all processors, as
-// in tests with several nodes, every wait tells it, too.
+// So a busy loop first waits for rawWaitTimeout in a raw call, which a preemption signal can interrupt. Longer waits go
+// through the scheduler. So do all waits of an idle loop, or if the loops would occupy every P, as in tests.
 //
-// Rejected: to yield the processor before each wait (sched_yield), and threads that do not interrupt others (SCHED_BATCH). Both answer some more requests where
-// all processors are busy, but the slowest replies take longer. Whoever prefers that can start a node with "chrt --batch 0".
+// Rejected: sched_yield before each wait, and SCHED_BATCH. Both raise throughput a little on saturated CPUs, but worsen
+// tail latency. To make that trade, start the node with "chrt --batch 0".
 
-// Portable reports whether the portable transport is compiled in. This one serves only the system's sockets.
+// Portable reports whether the portable transport is compiled in. The epoll transport serves only real sockets.
 const Portable = false
 
 const (
 	wakeEvent   = -1 // EpollEvent.Fd of the eventfd
-	asideEvent  = -2 // that of the set of connections that are served behind others; see aside_linux.go
-	listenEvent = -3 // that of the first listener; the next ones have smaller values. All others are Conn.slot.
+	asideEvent  = -2 // of the lowPrioritySet
+	listenEvent = -3 // of the first listener; later ones count down. Values >= 0 are Conn.slot.
 
 	writableEvents = unix.EPOLLOUT | unix.EPOLLERR | unix.EPOLLHUP
 	goneEvents     = unix.EPOLLERR | unix.EPOLLHUP
 
-	// longReads is how many reads of readBufferSize a batch makes of a connection with something long on its way: others wait for some 50 us.
+	// longReads is the number of reads per batch under Conn.ReadLong. They delay other connections by about 50 us.
 	longReads = 4
 
-	// discardReads bounds what is thrown away of a peer's unread bytes before a polite close, in reads of
-	// readBufferSize. With unread bytes the kernel would send a reset, and on some systems a reset overtakes the last
-	// reply, commonly the error that says why the connection is closed.
+	// discardReads limits the reads that drain input before a graceful close. Unread input causes a TCP reset, which on
+	// some systems discards the last reply, often the error that explains the close.
 	discardReads = 4
 )
 
-// poller is a loop's epoll set and what it has to say.
+// poller is a loop's epoll set and its I/O buffers.
 type poller struct {
 	epoll int
 	event int // eventfd; edge-triggered, so it is written and never read
@@ -65,7 +60,7 @@ type poller struct {
 
 	watching watching
 
-	throttled []int // listeners out of the set until the next tick, as accepting from them failed
+	throttled []int // listeners removed from the set until the next tick, after a failed accept
 }
 
 func (p *poller) open() (err error) {
@@ -94,7 +89,7 @@ func (p *poller) open() (err error) {
 	return nil
 }
 
-// lastWrites gives peers what they take of outputs that were waiting for their next turn.
+// lastWrites makes a final attempt to write blocked output at shutdown.
 func (p *poller) lastWrites(l *Loop) {
 	l.Each(func(c *Conn) {
 		if c.blocked {
@@ -112,7 +107,7 @@ func (p *poller) close() {
 	unix.Close(p.epoll)
 }
 
-// start prepares the loop's goroutine and returns what ends it.
+// start locks the loop's goroutine to its thread, and returns the function that undoes that.
 func (p *poller) start() (release func()) {
 	running.Add(1)
 	runtime.LockOSThread()
@@ -125,7 +120,7 @@ func (p *poller) start() (release func()) {
 // running counts the loops of this process.
 var running atomic.Int32
 
-// wake ends the wait of another thread. The eventfd's counter never overflows: it counts to 2^64.
+// wake interrupts wait from another thread. The eventfd's 64-bit counter never overflows.
 func (p *poller) wake() {
 	var one [8]byte
 	binary.NativeEndian.PutUint64(one[:], 1)
@@ -140,7 +135,7 @@ func (p *poller) wait(l *Loop, patience time.Duration) {
 		return
 	}
 	l.asleep.Store(true)
-	if l.posted.Load() == 0 { // looked at after saying that we sleep: a post from here on wakes us
+	if l.posted.Load() == 0 { // checked after setting asleep, so no wake-up is lost
 		p.ready = rawEpollWait(p.epoll, p.events[:], millis(quiet))
 		p.quiet.vain = p.ready == 0
 		if p.ready == 0 && patience > quiet && l.posted.Load() == 0 {
@@ -151,7 +146,6 @@ func (p *poller) wait(l *Loop, patience time.Duration) {
 	p.sleep.count(p.ready)
 }
 
-// idle says whether wait found no events.
 func (p *poller) idle() bool { return p.ready == 0 }
 
 // dispatch handles the events of a batch.
@@ -187,20 +181,20 @@ func (p *poller) serve(l *Loop, all []unix.EpollEvent) {
 	}
 }
 
-// connOf returns the connection that an event belongs to, or nil if that is closed or no connection.
+// connOf returns the open connection that an event belongs to, or nil.
 func (l *Loop) connOf(ev *unix.EpollEvent) *Conn {
 	if ev.Fd < 0 || int(ev.Fd) >= len(l.conns) {
 		return nil
 	}
-	// A descriptor is closed only after a batch's events were looked at, and taken out of the set before, so the
-	// generation always fits. It is checked nevertheless: the price of a stranger's bytes is too high.
+	// The generation should always match, because descriptors are closed only after a batch's events. It is checked
+	// anyway, since mixing up two clients' data would be severe.
 	if c := l.conns[ev.Fd]; c != nil && c.generation == uint32(ev.Pad) && !c.closed {
 		return c
 	}
 	return nil
 }
 
-// tick listens again where accepting had failed, and checks whether the loops leave processors to other threads.
+// tick re-enables throttled listeners, and checks whether the loops leave a P for other goroutines.
 func (p *poller) tick(l *Loop) {
 	p.quiet.allowed = runtime.GOMAXPROCS(0) > int(running.Load())
 	p.sleep.tick()
@@ -219,9 +213,9 @@ func (p *poller) tick(l *Loop) {
 type sock struct {
 	fd       int32
 	interest uint32 // events asked for; 0 = not in the set
-	aside    bool   // the set is poller.aside
-	halfShut bool   // EPOLLRDHUP has been seen, and is not worth seeing again
-	hungUp   bool   // EPOLLHUP has been, of a unix socket
+	aside    bool   // registered in poller.lowPriority
+	halfShut bool   // EPOLLRDHUP was seen, and is no longer requested
+	hungUp   bool   // EPOLLHUP was seen on a unix socket
 	gone     bool   // fd is closed
 
 	host                uint8 // see hostBit
@@ -231,7 +225,7 @@ type sock struct {
 func (s *sock) inFlight() int { return 0 }
 func (s *sock) number() int   { return int(s.fd) }
 
-// unread is how many bytes the peer's system has not acknowledged of what was written.
+// unacked returns the number of written bytes that the peer has not acknowledged.
 func (s *sock) unread() int {
 	n, err := unix.IoctlGetInt(int(s.fd), unix.SIOCOUTQ)
 	if err != nil {
@@ -259,8 +253,8 @@ func (c *Conn) register() error {
 	return c.control(unix.EPOLL_CTL_ADD, unix.EPOLLIN)
 }
 
-// release removes the descriptor from the set and closes it. Closing alone would remove it too, if there were no copies of
-// the descriptor. A child process has one between fork and exec, and events would go on arriving.
+// release removes the descriptor from epoll and closes it. Closing alone would not stop events while a child process
+// has a duplicate, between fork and exec.
 func (c *Conn) release() {
 	if c.sock.interest != 0 {
 		_ = unix.EpollCtl(c.set(), unix.EPOLL_CTL_DEL, int(c.sock.fd), nil) // it is in the set: this cannot fail
@@ -270,7 +264,7 @@ func (c *Conn) release() {
 	unix.Close(int(c.sock.fd))
 }
 
-// want brings the events asked for up to date with the connection's state.
+// updateInterest makes the epoll event mask match the connection's state.
 func (c *Conn) want() {
 	var events uint32
 	switch {
@@ -286,7 +280,7 @@ func (c *Conn) want() {
 		events = goneEvents // always reported; here so that interest is never 0
 	}
 	if c.sock.hungUp && !c.reads() {
-		events |= unix.EPOLLET // else it is reported without end
+		events |= unix.EPOLLET // a level-triggered EPOLLHUP would fire forever
 	}
 	if !c.closed && events != c.sock.interest {
 		if err := c.control(unix.EPOLL_CTL_MOD, events); err != nil {
@@ -305,14 +299,13 @@ func (c *Conn) control(op int, events uint32) error {
 	return nil
 }
 
-// resumed completes Resume. Pause itself changes nothing in epoll. Only if the peer sends something meanwhile does an
-// event come, and then reading is turned off. So a shorter pause costs no system call.
+// resumed completes Resume. Pause changes the epoll mask only once input arrives, so short pauses cost no system call.
 func (c *Conn) resumed() {
 	c.want()
 	c.loop.poll.many.resumed(c)
 }
 
-// ready handles one event, the one at that place among those that were read together.
+// handleEvent handles one epoll event. at is its index in the batched read.
 func (c *Conn) ready(events uint32, at int) {
 	if c.blocked && events&writableEvents != 0 {
 		c.blocked = false
@@ -326,7 +319,7 @@ func (c *Conn) ready(events uint32, at int) {
 	switch {
 	case c.closed:
 	case c.reads():
-		// A hang-up is met by reading, too: what the peer sent before it is still to be read.
+		// Read on a hangup too, because earlier input may remain.
 		if readable(events) && !c.loop.poll.many.keeps(c) {
 			c.read(at)
 		}
@@ -337,13 +330,12 @@ func (c *Conn) ready(events uint32, at int) {
 		if events&unix.EPOLLRDHUP != 0 {
 			c.peerShut()
 		}
-		c.want() // an unwanted EPOLLIN is what brought us here
+		c.want() // turns off the EPOLLIN that caused this event
 	}
 }
 
-// hangsUp reports whether a peer on this machine has closed its unix socket and left nothing unread. The system reports
-// that like a broken TCP connection. But it only means that the peer sends no more: what it sent before still has to be
-// read and run, as for a TCP peer.
+// isUnixHangup reports whether the peer closed a unix socket cleanly. epoll reports that like a broken TCP connection,
+// but the remaining input must still be read, as after a half-close.
 func (c *Conn) hangsUp(events uint32) bool {
 	if !c.isUnix || events&unix.EPOLLERR != 0 {
 		return false
@@ -352,10 +344,9 @@ func (c *Conn) hangsUp(events uint32) bool {
 	return true
 }
 
-// readable reports whether an event is a reason to read.
 func readable(events uint32) bool { return events&^unix.EPOLLOUT != 0 }
 
-// read reads once, or takes what was read already with others.
+// read delivers the result of the batched read, and reads directly if there was none or it filled its buffer.
 func (c *Conn) read(at int) {
 	if buf, n, errno, done := c.loop.poll.many.taken(at); done {
 		c.received(buf, n, errno)
@@ -373,7 +364,7 @@ func (c *Conn) read(at int) {
 	}
 }
 
-// shorten is the part of a buffer that one read may fill.
+// limitRead truncates buf under ReadShort.
 func (c *Conn) shorten(buf []byte) []byte {
 	if c.short {
 		return buf[:ShortRead]
@@ -381,7 +372,7 @@ func (c *Conn) shorten(buf []byte) []byte {
 	return buf
 }
 
-// received takes the result of a read.
+// received handles the result of a read.
 func (c *Conn) received(buf []byte, n int, errno syscall.Errno) {
 	switch {
 	case n > 0:
@@ -394,8 +385,7 @@ func (c *Conn) received(buf []byte, n int, errno syscall.Errno) {
 	}
 }
 
-// shut handles the end of what the peer sends. If the connection does not stay open, the output of this batch is written
-// once, as far as the peer takes it, and the connection is closed.
+// handleEOF handles the end of input. Unless the handler keeps it open, the connection closes after one last write.
 func (c *Conn) shut() {
 	if c.ended() {
 		c.want()
@@ -403,8 +393,7 @@ func (c *Conn) shut() {
 	c.Dirty()
 }
 
-// peerShut handles the end of what a peer sends while nothing is read from it. If all its bytes have been read, the peer
-// is gone, and whoever waits for it must know. Otherwise this will be found again after the rest has been read.
+// handleHalfClose handles EPOLLRDHUP while reading is paused. Without unread input, that is an immediate EOF.
 func (c *Conn) peerShut() {
 	var b [1]byte
 	n, _, err := unix.Recvfrom(int(c.sock.fd), b[:], unix.MSG_PEEK|unix.MSG_DONTWAIT)
@@ -418,7 +407,7 @@ func (c *Conn) peerShut() {
 	}
 }
 
-// failure is why the connection broke.
+// failure returns the socket's pending error, or io.EOF.
 func (c *Conn) failure() error {
 	errno, err := unix.GetsockoptInt(int(c.sock.fd), unix.SOL_SOCKET, unix.SO_ERROR)
 	if err == nil && errno != 0 {

@@ -15,20 +15,17 @@ import (
 	"github.com/ringcache/ringcache/internal/longcopy"
 )
 
-// Systems without epoll. Each connection has a goroutine that reads and hands the bytes to the loop, and a goroutine for
-// each write. Everything comes to the loop as a posted function. MaxPosted does not count functions of connections,
-// because each has at most one read and one write under way.
+// The portable transport uses one reader goroutine per connection and one goroutine per write, which post their results
+// to the loop. They are exempt from MaxPosted, because a connection has at most one of each in flight.
 
 const (
-	// portableBuffer is the read buffer of one connection, in bytes; here every connection owns one. A larger write also counts
-	// as one that the peer makes wait.
+	// portableBuffer is the size of each connection's read buffer. A larger write also triggers Drained.
 	portableBuffer = 16 << 10
 
-	// acceptPause is how long a listener rests after accepting failed, as it does for lack of descriptors.
+	// acceptPause is the backoff after a failed accept, for example for lack of descriptors.
 	acceptPause = TickInterval
 
-	// lastWriteTime is how long Group.Close lets last writes take: they need a moment to start, but a peer that does
-	// not read must not hold up the end.
+	// lastWriteTime limits the final writes in Group.Close, so that a peer that does not read cannot delay it.
 	lastWriteTime = TickInterval
 )
 
@@ -78,20 +75,20 @@ func (c *Conn) Overtakes(func(*Loop)) {}
 
 func limitMode(syscall.RawConn, os.FileMode) error { return nil }
 
-// Lend adds long bytes to the output. Here they are copied.
+// WriteZeroCopy appends buf to the output. This transport copies it.
 func (c *Conn) Lend(loan *longcopy.Loan) {
 	c.Reserve(loan.Len())
 	c.Out = loan.AppendTo(c.Out)
 	c.Dirty()
 }
 
-// Taken knows nothing here: see the other one.
+// Acked always returns false on this transport.
 func (c *Conn) Taken() (upTo int64, ok bool) { return 0, false }
 
-// Silence knows nothing here: see the other one.
+// Silence always returns false on this transport.
 func (c *Conn) Silence() (d time.Duration, owes bool) { return 0, false }
 
-// lastWrites waits, for lastWriteTime at most, until the writes under way are done.
+// lastWrites waits up to lastWriteTime for the writes in flight.
 func (p *poller) lastWrites(l *Loop) {
 	deadline := time.Now().Add(lastWriteTime)
 	l.Each(func(c *Conn) { c.sock.nc.SetWriteDeadline(deadline) })
@@ -102,7 +99,6 @@ func (p *poller) lastWrites(l *Loop) {
 	})
 }
 
-// flush writes what there is of output.
 func (p *poller) flush(list []*Conn) {
 	for _, c := range list {
 		if !c.closed {
@@ -123,7 +119,7 @@ func (p *poller) wait(l *Loop, patience time.Duration) {
 		return
 	}
 	l.asleep.Store(true)
-	if l.posted.Load() == 0 { // looked at after saying that we sleep: a post from here on wakes us
+	if l.posted.Load() == 0 { // checked after setting asleep, so no wake-up is lost
 		p.timer.Reset(patience)
 		select {
 		case <-p.woken:
@@ -133,15 +129,15 @@ func (p *poller) wait(l *Loop, patience time.Duration) {
 	l.asleep.Store(false)
 }
 
-// sock is the connection under a Conn, and what is on its way from and to it.
+// sock is the net.Conn of a Conn, and its I/O in flight.
 type sock struct {
 	nc     net.Conn
-	next   chan struct{} // tells the reader that its buffer is free again; closed when the connection is
-	got    []byte        // what the reader has read and the handler not yet seen
-	err    error         // that the reader ended with
-	flying int           // bytes of the write under way
-	flown  *atomic.Int64 // how many of them are written
-	landed chan struct{} // closed when that is done
+	next   chan struct{} // tells the reader that its buffer is free; closed on release
+	got    []byte        // input not yet delivered to the handler
+	err    error         // the reader's final error
+	flying int           // size of the write in flight
+	flown  *atomic.Int64 // progress of that write, in bytes
+	landed chan struct{} // closed when that write ends
 }
 
 func detach(nc net.Conn) (sock, error) {
@@ -180,7 +176,7 @@ func (c *Conn) register() error {
 	return nil
 }
 
-// release closes the connection, by which its goroutines end.
+// release closes the connection, which ends its goroutines.
 func (c *Conn) release() {
 	c.sock.nc.Close()
 	if c.sock.next != nil {
@@ -188,7 +184,7 @@ func (c *Conn) release() {
 	}
 }
 
-// arrived looks at what the reader has got, now or when reading goes on.
+// arrived delivers the reader's input or error. It runs after each read, and after Resume.
 func (c *Conn) arrived() {
 	s := &c.sock
 	if c.closed || c.closing || c.eof {
@@ -205,7 +201,7 @@ func (c *Conn) arrived() {
 	switch {
 	case len(s.got) > 0 || s.err == nil || c.closed:
 	case errors.Is(s.err, io.EOF):
-		// The output of this batch is written, if the peer takes it within the time of CloseAfterFlush.
+		// Flush the remaining output, subject to FlushTimeout.
 		if !c.ended() {
 			c.CloseAfterFlush()
 		}
@@ -214,7 +210,7 @@ func (c *Conn) arrived() {
 	}
 }
 
-// flush hands the output to a goroutine, unless the one before is still at work.
+// flush starts a goroutine that writes the output, unless a write is in flight.
 func (c *Conn) flush() {
 	switch {
 	case c.sock.flying > 0:
@@ -233,7 +229,7 @@ func (c *Conn) flush() {
 	}
 }
 
-// write writes all of buf, in pieces: a slow peer is seen to take them.
+// write writes buf in pieces, so that a slow peer's progress is visible.
 func (s *sock) write(buf []byte) error {
 	for len(buf) > 0 {
 		n, err := s.nc.Write(buf[:min(len(buf), readBufferSize)])
@@ -246,9 +242,8 @@ func (s *sock) write(buf []byte) error {
 	return nil
 }
 
-// LastWords writes p behind the output, as far as the peer takes it within lastWords. It is for the end of a process that has panicked: nothing
-// else of the connection works afterwards. It does nothing where output is held, which must not leave, nor anything behind it; nor while a write is
-// under way, which it might cut in two.
+// WriteOnPanic makes a best-effort write of the output and p before a panic ends the process; c is unusable afterwards.
+// It does nothing if output is held, or if a write is in flight that it could interleave with.
 func (c *Conn) LastWords(p []byte) {
 	if !c.closed && c.sock.flying == 0 && c.free() == len(c.Out) {
 		c.sock.nc.SetWriteDeadline(time.Now().Add(lastWords))
@@ -256,10 +251,9 @@ func (c *Conn) LastWords(p []byte) {
 	}
 }
 
-// lastWords bounds how long the last words to a connection take.
 const lastWords = 100 * time.Millisecond
 
-// takeFree takes what may be written out of Out.
+// takeWritable removes and returns the part of Out that is not held.
 func (c *Conn) takeFree() []byte {
 	end := c.free()
 	buf, rest := c.Out[:end], c.Out[end:]
@@ -275,7 +269,7 @@ func (c *Conn) takeFree() []byte {
 func (c *Conn) wrote(buf []byte, err error) {
 	c.sock.flying = 0
 	c.sock.flown.Store(0)
-	// Every write is waited for here. Drained is told of those that a handler may have seen as a backlog.
+	// Every write is asynchronous here. Call Drained only for those that a handler may have seen as a backlog.
 	waited := c.blocked || c.tells || len(buf) > portableBuffer
 	c.usual.note(len(buf))
 	c.loop.pool.put(buf)
@@ -305,7 +299,6 @@ func (c *Conn) finish() {
 	}
 }
 
-// listenSock is the socket of a listener.
 type listenSock struct{ nl net.Listener }
 
 func (s *listenSock) open(nl net.Listener) error {

@@ -14,8 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// rawEpollWait collects what events there are, and waits for the first for so many milliseconds at most. Nothing is reported for a
-// call that failed: with arguments as given here only EINTR can be, and the next call makes up for it.
+// rawEpollWait is epoll_wait(2) as a raw system call. It returns 0 on an error, which can only be EINTR.
 func rawEpollWait(epoll int, events []unix.EpollEvent, millis int) int {
 	n, _, errno := unix.RawSyscall6(unix.SYS_EPOLL_PWAIT, uintptr(epoll), uintptr(unsafe.Pointer(unsafe.SliceData(events))),
 		uintptr(len(events)), uintptr(millis), 0, 0)
@@ -25,7 +24,7 @@ func rawEpollWait(epoll int, events []unix.EpollEvent, millis int) int {
 	return int(n)
 }
 
-// rawRecv is recv(2) without a word to the scheduler. n is 0 if errno is not.
+// rawRecv is recv(2) as a raw system call. n is 0 on an error.
 func rawRecv(fd int32, p []byte) (n int, errno syscall.Errno) {
 	r, _, errno := unix.RawSyscall6(unix.SYS_RECVFROM, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(p))),
 		uintptr(len(p)), unix.MSG_DONTWAIT, 0, 0)
@@ -35,8 +34,7 @@ func rawRecv(fd int32, p []byte) (n int, errno syscall.Errno) {
 	return int(r), 0
 }
 
-// rawSend is send(2) without a word to the scheduler, and without the signal that a closed peer would cost. n is 0 if
-// errno is not.
+// rawSend is send(2) as a raw system call, without SIGPIPE. n is 0 on an error.
 func rawSend(fd int32, p []byte) (n int, errno syscall.Errno) {
 	r, _, errno := unix.RawSyscall6(unix.SYS_SENDTO, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(p))),
 		uintptr(len(p)), unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL, 0, 0)
@@ -46,8 +44,8 @@ func rawSend(fd int32, p []byte) (n int, errno syscall.Errno) {
 	return int(r), 0
 }
 
-// dupSocket returns a copy of the descriptor under a net.Conn or net.Listener, which the runtime's own poller does not
-// know. It stays non-blocking: that is a property of the socket, not of the descriptor.
+// dupSocket duplicates the descriptor of a net.Conn or net.Listener. The duplicate is unknown to Go's netpoller, and
+// inherits the non-blocking mode.
 func dupSocket(from any) (fd int, err error) {
 	sc, ok := from.(syscall.Conn)
 	if !ok {
@@ -82,7 +80,7 @@ func detach(nc net.Conn) (sock, error) {
 	return sock{fd: int32(fd)}, nil
 }
 
-// addrPortOfSockaddr converts an internet address; of any other it gives the zero value.
+// addrPortOfSockaddr converts an IP socket address, and returns the zero value for other families.
 func addrPortOfSockaddr(sa unix.Sockaddr) netip.AddrPort {
 	switch sa := sa.(type) {
 	case *unix.SockaddrInet4:

@@ -10,32 +10,30 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// sleeper waits for a loop that has next to nothing to do.
+// sleeper lets an idle loop wait in Go's netpoller instead of in epoll_wait.
 //
-// A goroutine in a system call keeps its place among those that run, in case the call ends soon. While no other goroutine
-// wants the place, the scheduler's monitor thread takes it back only after ten milliseconds, and wakes some sixty times
-// until then. A loop that only ticks would spend most of its time on that. So it waits as goroutines wait for connections:
-// the runtime watches the epoll set. Then nothing runs, and the monitor sleeps, too. It takes two switches of threads more to begin a
-// batch, so a loop that has clients waits in the system call.
+// A goroutine in a system call keeps its P for up to 10 ms, during which sysmon wakes about sixty times. That would
+// dominate the CPU time of a loop that only ticks. Parked in the netpoller, the loop lets sysmon sleep too. Waking from
+// there costs two more thread switches, so a busy loop still uses the system call.
 type sleeper struct {
 	epoll int             // the loop's epoll set
-	set   *os.File        // a copy of its descriptor, which the runtime watches while the loop is calm; else nil
+	set   *os.File        // a duplicate of epoll, registered with the netpoller; nil unless idle
 	raw   syscall.RawConn // of set
 
-	look   func(epoll uintptr) bool // collects events, and reports whether there are any; kept, so that a wait allocates nothing
-	events []unix.EpollEvent        // where look puts them
-	ready  int                      // how many it has found
+	look   func(epoll uintptr) bool // collects events and reports whether there are any; stored to avoid allocating
+	events []unix.EpollEvent        // output buffer of poll
+	ready  int                      // number of events that poll found
 
 	batches int // with events, since the last tick
 }
 
-// calmBatches is how many batches with events there may be between two ticks of a calm loop (a count). Other nodes cause some,
-// though no client does.
+// maxIdleBatches is how many batches with events an idle loop may have per tick. Peers cause a few even without
+// clients.
 const calmBatches = 10
 
-// open takes the descriptor of an epoll set, and leaves it to the caller to close it.
+// open initializes s for an epoll set, which the caller still owns.
 func (s *sleeper) open(epoll int) error {
-	if err := unix.SetNonblock(epoll, true); err != nil { // or the runtime does not watch it
+	if err := unix.SetNonblock(epoll, true); err != nil { // required by the netpoller
 		return os.NewSyscallError("fcntl", err)
 	}
 	s.epoll = epoll
@@ -46,7 +44,7 @@ func (s *sleeper) open(epoll int) error {
 	return nil
 }
 
-// close ends the watch.
+// close unregisters the epoll set from the netpoller.
 func (s *sleeper) close() {
 	if s.set != nil {
 		s.set.Close()
@@ -54,8 +52,8 @@ func (s *sleeper) close() {
 	}
 }
 
-// tick decides how the loop waits until the next tick. The runtime watches the set of a calm loop only: it would wake a thread
-// of its own for each event, also while the loop waits in the system call.
+// tick chooses how the loop waits until the next tick. A busy loop's set must leave the netpoller, which would
+// otherwise wake an extra thread for each event.
 func (s *sleeper) tick() {
 	calm := s.batches <= calmBatches
 	s.batches = 0
@@ -67,7 +65,7 @@ func (s *sleeper) tick() {
 	}
 }
 
-// watch has the runtime watch the set. If it can't, the loop goes on waiting in the system call.
+// watch registers the epoll set with the netpoller. On failure, the loop keeps using the system call.
 func (s *sleeper) watch() {
 	fd, err := unix.FcntlInt(uintptr(s.epoll), unix.F_DUPFD_CLOEXEC, 0)
 	if err != nil {
@@ -79,17 +77,15 @@ func (s *sleeper) watch() {
 	}
 }
 
-// count notes how many events a batch begins with.
 func (s *sleeper) count(events int) {
 	if events > 0 {
 		s.batches++
 	}
 }
 
-// calm reports whether the loop had next to nothing to do between the last two ticks.
+// idle reports whether the loop had almost no work between the last two ticks.
 func (p *poller) calm() bool { return p.sleep.set != nil }
 
-// stirs reports whether a calm loop has got more to do.
 func (p *poller) stirs() bool { return p.sleep.set != nil && p.sleep.batches > calmBatches }
 
 func millis(d time.Duration) int { return int((d + time.Millisecond - 1) / time.Millisecond) }
@@ -98,12 +94,12 @@ func millis(d time.Duration) int { return int((d + time.Millisecond - 1) / time.
 func (s *sleeper) wait(events []unix.EpollEvent, patience time.Duration) (ready int) {
 	if s.set == nil {
 		ready, _ = unix.EpollWait(s.epoll, events, millis(patience))
-		return max(0, ready) // it can only have been interrupted
+		return max(0, ready) // the only possible error is EINTR
 	}
 	if s.set.SetReadDeadline(time.Now().Add(patience)) != nil {
 		return 0
 	}
 	s.events, s.ready = events, 0
-	_ = s.raw.Read(s.look) // it fails when the time is over
+	_ = s.raw.Read(s.look) // an error means that the deadline passed
 	return s.ready
 }

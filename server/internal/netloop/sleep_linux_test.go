@@ -14,14 +14,14 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// TestIdleLoopsSleep: a loop that only ticks costs a few switches of threads for each tick, and does not keep the scheduler's
-// monitor awake. That one begins to look after the loop when other goroutines run now and then, as in every node.
+// TestIdleLoopsSleep checks that an idle loop causes few context switches per tick, and lets sysmon sleep. Another
+// goroutine runs periodically, as in a real node, because that is what wakes sysmon.
 func TestIdleLoopsSleep(t *testing.T) {
 	testenv.SoakOnly(t, "it measures wake-ups per second")
 	if testenv.Race {
 		t.Skip("the race detector has threads of its own")
 	}
-	const ticks, each = 10, 40 // about 33 switches for each tick, and over 45 if the monitor stays awake
+	const ticks, each = 10, 40 // about 33 switches per tick, and over 45 if sysmon stays awake
 	g, err := New(Options{Loops: 1})
 	if err != nil {
 		t.Fatal(err)
@@ -37,7 +37,7 @@ func TestIdleLoopsSleep(t *testing.T) {
 		return r.Nvcsw
 	}
 	var all []int64
-	for range 5 { // other tests may have left something to be done
+	for range 5 { // retry, since earlier tests may have left background work
 		before := switches()
 		for range 5 * ticks {
 			<-others.C
@@ -50,8 +50,7 @@ func TestIdleLoopsSleep(t *testing.T) {
 	t.Errorf("threads were switched %d times for %d ticks", all, ticks)
 }
 
-// TestBusyLoopsAreNotWatched: the runtime watches the epoll set of a calm loop alone. Otherwise each event would wake a thread
-// of the runtime as well.
+// TestBusyLoopsAreNotWatched checks that only an idle loop's epoll set is registered with Go's netpoller.
 func TestBusyLoopsAreNotWatched(t *testing.T) {
 	epoll, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
 	if err != nil {
@@ -67,7 +66,7 @@ func TestBusyLoopsAreNotWatched(t *testing.T) {
 	for range 2 {
 		s.tick()
 		if n := watchedSets(t) - before; n != 1 {
-			t.Errorf("%d sets of a calm loop are watched", n)
+			t.Errorf("%d sets of an idle loop are watched", n)
 		}
 		for range calmBatches + 1 {
 			s.count(1)
@@ -87,7 +86,7 @@ func watchedSets(t *testing.T) (n int) {
 		t.Fatal(err)
 	}
 	for _, info := range infos {
-		text, _ := os.ReadFile(info) // that of the directory is closed by now
+		text, _ := os.ReadFile(info) // the directory's own descriptor is closed by now
 		for line := range strings.Lines(string(text)) {
 			if f := strings.Fields(line); len(f) > 1 && f[0] == "tfd:" {
 				if what, _ := os.Readlink("/proc/self/fd/" + f[1]); what == "anon_inode:[eventpoll]" {

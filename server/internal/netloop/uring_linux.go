@@ -12,23 +12,21 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// uring is an io_uring: queues of operations and of their results, which a loop shares with the kernel. It is used only as
-// a call that does many things at once. epoll says which connections are ready, and every operation is told not to wait.
-// So all have ended when the call returns, and the kernel keeps no buffer. Layouts and numbers are those of
-// linux/io_uring.h.
+// uring is a minimal io_uring, used only to batch system calls. epoll reports readiness and every operation is
+// non-blocking, so the kernel keeps no buffer after run returns. Layouts and constants follow linux/io_uring.h.
 //
-// Rejected: receives that stay armed, without epoll. They want buffers of the kernel's choice, and each close a cancellation that ends
-// later; what they would save is one call a batch.
+// Rejected: multishot receives without epoll. They need kernel-selected buffers and an asynchronous cancel on each
+// close, and would save only one system call per batch.
 type uring struct {
 	fd         int
-	rings      []byte // mapped: both queues
-	operations []byte // mapped: entries
+	rings      []byte // mmapped submission and completion rings
+	operations []byte // mmapped backing store of entries
 	entries    []uringEntry
 	results    []uringResult
-	tail       *atomic.Uint32 // of operations, written here
-	ended      *atomic.Uint32 // tail of results, written by the kernel
-	seen       *atomic.Uint32 // head of results, written here
-	added      int            // operations that the next run does
+	tail       *atomic.Uint32 // submission queue tail, written by the loop
+	ended      *atomic.Uint32 // completion queue tail, written by the kernel
+	seen       *atomic.Uint32 // completion queue head, written by the loop
+	added      int            // operations queued for the next run
 }
 
 type uringEntry struct {
@@ -64,17 +62,17 @@ type uringParams struct {
 const (
 	uringSend, uringReceive = 26, 27 // opcodes
 
-	uringSubmitAll   = 1 << 7  // setup: an operation that is refused does not keep back those behind it
-	uringCoopTaskrun = 1 << 8  // setup: nobody is interrupted for results
-	uringOneMap      = 1 << 0  // feature: both queues are one mapping
-	uringGetEvents   = 1 << 0  // enter: wait for results
-	uringEntriesAt   = 1 << 28 // offset of the entries in the descriptor
+	uringSubmitAll   = 1 << 7  // IORING_SETUP_SUBMIT_ALL: keep submitting after an error
+	uringCoopTaskrun = 1 << 8  // IORING_SETUP_COOP_TASKRUN: completions do not interrupt
+	uringOneMap      = 1 << 0  // IORING_FEAT_SINGLE_MMAP
+	uringGetEvents   = 1 << 0  // IORING_ENTER_GETEVENTS
+	uringEntriesAt   = 1 << 28 // IORING_OFF_SQES
 
-	// notDone is a result that no operation has.
+	// notDone is the sentinel result of an operation that did not run.
 	notDone = -1 << 31
 )
 
-// openUring makes a ring for so many operations at a time, a power of two. Old kernels have none, and many containers forbid it.
+// openUring creates a ring with that capacity, a power of two. It fails on old kernels and in many containers.
 func openUring(operations int) (u *uring, err error) {
 	p := uringParams{flags: uringSubmitAll | uringCoopTaskrun}
 	fd, _, errno := unix.Syscall(unix.SYS_IO_URING_SETUP, uintptr(operations), uintptr(unsafe.Pointer(&p)), 0)
@@ -103,7 +101,7 @@ func openUring(operations int) (u *uring, err error) {
 	u.tail = (*atomic.Uint32)(at(p.operationsAt.tail))
 	u.ended, u.seen = (*atomic.Uint32)(at(p.resultsAt.tail)), (*atomic.Uint32)(at(p.resultsAt.head))
 	for i, order := 0, unsafe.Slice((*uint32)(at(p.operationsAt.order)), p.operations); i < len(order); i++ {
-		order[i] = uint32(i) // entries are used in turn
+		order[i] = uint32(i) // identity mapping
 	}
 	return u, nil
 }
@@ -122,7 +120,7 @@ func (u *uring) close() {
 	unix.Close(u.fd)
 }
 
-// add has the next run send p, or receive into it. place is where run puts the result. There is room for as many as openUring was told.
+// add queues a send from p or a receive into p, whose result goes to index. The caller must not exceed the capacity.
 func (u *uring) add(opcode uint8, fd int32, p []byte, flags uint32, place int) {
 	u.entries[(u.tail.Load()+uint32(u.added))&uint32(len(u.entries)-1)] = uringEntry{
 		opcode: opcode, fd: fd, address: uint64(uintptr(unsafe.Pointer(unsafe.SliceData(p)))), length: uint32(len(p)),
@@ -131,9 +129,8 @@ func (u *uring) add(opcode uint8, fd int32, p []byte, flags uint32, place int) {
 	u.added++
 }
 
-// run does the operations that were added and sets the result of each: a number of bytes, or the negative number of an
-// error. ok is false if the kernel refuses. Then operations that were not done keep the result that they had, and the ring
-// can't be used any more.
+// run executes the queued operations, and stores each result: a byte count or a negated errno. If it returns false, the
+// ring is unusable, and the results of operations that did not run are unchanged.
 func (u *uring) run(results []int32) (ok bool) {
 	u.tail.Store(u.tail.Load() + uint32(u.added))
 	submit, left := u.added, u.added
@@ -155,7 +152,7 @@ func (u *uring) run(results []int32) (ok bool) {
 	return true
 }
 
-// count is a result as rawRecv and rawSend have it.
+// splitResult converts an io_uring result to the form that rawRecv and rawSend return.
 func count(result int32) (n int, errno syscall.Errno) {
 	if result < 0 {
 		return 0, syscall.Errno(-result)

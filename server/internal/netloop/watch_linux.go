@@ -20,7 +20,6 @@ import (
 // Hosts are hashed to the bits of a mask. A batch costs one system call if the group has several loops and the
 // batch has input from a host with a watched connection, and none otherwise.
 
-// hostBits is the size of a mask of hosts.
 const hostBits = 64
 
 // hostBit hashes an address to a number below hostBits.
@@ -32,7 +31,7 @@ func hostBit(addr netip.Addr) uint8 {
 	return sum % hostBits
 }
 
-// watchSet has the watched connections of a group.
+// watchSet is the epoll set of a group's watched connections.
 type watchSet struct {
 	epoll int // its events have the loop's index in Fd, and the host's bit in Pad
 	count [hostBits]atomic.Int32
@@ -45,16 +44,16 @@ func (w *watchSet) open() (err error) {
 
 func (w *watchSet) close() { unix.Close(w.epoll) }
 
-// watching is a loop's part in the watchSet.
+// watchState is a loop's state for watched connections.
 type watching struct {
 	conns   int           // of this loop that are in the set
 	reading atomic.Uint64 // hosts whose watched connections this batch reads
 
-	behind []uint64 // by loop: hosts with undelivered input; empty until this batch has looked
+	behind []uint64 // per loop: mask of hosts with undelivered input; empty until poll
 	events [16]unix.EpollEvent
 }
 
-// Watch makes a connection one that [Conn.Overtakes] looks at, or no longer.
+// Watch sets whether [Conn.Overtakes] considers this connection's input.
 func (c *Conn) Watch(on bool) {
 	if c.sock.watched != on {
 		c.sock.watched = on
@@ -96,14 +95,14 @@ func (w *watching) begin(l *Loop, events []unix.EpollEvent) {
 	w.reading.Store(hosts)
 }
 
-// end follows the delivery of a batch's input.
+// end clears the announcement after the batch's input is delivered.
 func (w *watching) end() {
 	if w.reading.Load() != 0 {
 		w.reading.Store(0)
 	}
 }
 
-// look fills behind. It asks the kernel first: input that is gone from there has been announced by then.
+// poll fills undelivered. It asks the kernel first, because input that has left the kernel is announced by then.
 func (w *watching) look(g *Group) {
 	w.behind = append(w.behind, make([]uint64, len(g.loops))...)
 	ready := 0

@@ -14,14 +14,14 @@ import (
 )
 
 const (
-	// writeTurn is how many bytes are written to a client in one batch, at most: others wait for some 50 us.
+	// maxWritePerBatch limits the bytes written to one client per batch. They delay other clients by about 50 us.
 	writeTurn = 256 << 10
 
-	// moveFrom is how many times as long as the rest that is written of an output must be, when the rest is moved to the front.
+	// compactRatio is the ratio of written to unwritten bytes at which Out is compacted.
 	moveFrom = 4
 )
 
-// flush writes the output that is not held, once, and waits for the peer if it does not take all of it.
+// flush makes one attempt to write the output that is not held. epoll triggers the write of any remainder.
 func (c *Conn) flush() {
 	c.write()
 	c.flushed(true)
@@ -36,16 +36,15 @@ func (c *Conn) write() {
 	}
 }
 
-// LastWords writes p after the output, as far as the peer takes it at once. It is for a process that ends because of a
-// panic, and nothing else works on the connection afterwards. It does nothing if output is held, because neither that nor
-// anything after it may leave.
+// WriteOnPanic makes a best-effort write of the output and p before a panic ends the process; c is unusable afterwards.
+// It does nothing if output is held, because nothing after a hold may be sent.
 func (c *Conn) LastWords(p []byte) {
 	if !c.closed && c.lent == nil && c.free() == len(c.Out) {
 		_, _ = rawSend(c.sock.fd, append(c.Out[c.sent:], p...))
 	}
 }
 
-// due is what is to be written now of Out.
+// nextWrite returns the part of Out to write now.
 func (c *Conn) due() []byte {
 	end := c.free()
 	if c.blocked || c.sent >= end || c.lent != nil {
@@ -57,7 +56,7 @@ func (c *Conn) due() []byte {
 	return c.Out[c.sent:end]
 }
 
-// turn is how many bytes may be written now. A client gets a long output in turns, unless there will be no next batch for its connection.
+// writeQuota returns how many bytes may be written now. Adopted connections and final writes have no limit.
 func (c *Conn) turn() int {
 	if c.ln == nil || c.loop.stopping || c.eof && !c.stays {
 		return math.MaxInt
@@ -65,7 +64,7 @@ func (c *Conn) turn() int {
 	return writeTurn
 }
 
-// sends takes the result of a write, and returns how many bytes that were.
+// checkWrite closes the connection on a fatal write error, and returns n.
 func (c *Conn) sends(n int, errno syscall.Errno) int {
 	if errno != 0 && errno != unix.EAGAIN && errno != unix.EINTR && errno != unix.ENOBUFS {
 		c.Close(os.NewSyscallError("write", errno))
@@ -73,14 +72,14 @@ func (c *Conn) sends(n int, errno syscall.Errno) int {
 	return n
 }
 
-// wrote takes the result of writing what was due.
+// wrote handles the result of writing nextWrite.
 func (c *Conn) wrote(n int, errno syscall.Errno) {
 	c.sent += c.sends(n, errno)
-	// Less than all means that the socket's buffer is full, or that the turn is over. epoll says when to go on.
+	// A short write means a full socket buffer or an exhausted quota. Either way, wait for EPOLLOUT.
 	c.blocked = c.sent < c.free()
 }
 
-// flushed looks after the connection once its output was written, as far as the peer takes it. grown: it may have got more since the last time.
+// flushed updates the connection's state after a write. grown means that output may have been added since the last one.
 func (c *Conn) flushed(grown bool) {
 	switch {
 	case c.closed:
@@ -95,15 +94,15 @@ func (c *Conn) flushed(grown bool) {
 			return
 		}
 		if c.tells {
-			c.loop.postAlways(func() { // others get their turn between the pieces of a long stream
-				if c.tells && c.Backlog() == 0 { // else this comes again when the rest is written
+			c.loop.postAlways(func() { // yield between the pieces of a long stream
+				if c.tells && c.Backlog() == 0 { // otherwise the next flush posts again
 					c.drained()
 				}
 			})
 		}
 	case grown && c.sent >= readBufferSize && c.sent >= moveFrom*(len(c.Out)-c.sent):
-		// Moving the rest to the front only once it is a small part keeps the cost of all moves together far below
-		// the cost of the writes. One long reply, behind which nothing comes, is not moved at all.
+		// Compacting only a small remainder keeps the total copying far cheaper than the writes. A single large reply
+		// is never moved.
 		c.base += int64(c.sent)
 		c.Out = c.Out[:longcopy.Copy(c.Out, c.Out[c.sent:])]
 		c.sent = 0
@@ -116,7 +115,7 @@ func (c *Conn) flushed(grown bool) {
 	}
 }
 
-// Lend adds long bytes to the output without copying them, and ends the loan when they are written or the connection is closed. It moves Out, as Reserve may.
+// WriteZeroCopy appends buf to the output, and releases it once it is written or c is closed. It replaces Out.
 func (c *Conn) Lend(loan *longcopy.Loan) {
 	if c.closed {
 		loan.End()
@@ -136,7 +135,7 @@ func (c *Conn) Lend(loan *longcopy.Loan) {
 	c.Dirty()
 }
 
-// writeLent writes a turn of what is lent, and reports whether that was all of it.
+// flushZeroCopy writes one quota of the zero-copy queue, and reports whether the queue is now empty.
 func (c *Conn) writeLent() (all bool) {
 	q := c.lent
 	for turn := c.turn(); len(q.loans) > 0; {
@@ -164,7 +163,7 @@ func (c *Conn) writeLent() (all bool) {
 		}
 		loan.Parts[0], q.bytes, turn = p[n:], q.bytes-n, turn-n
 		if n < some || some == 0 {
-			c.blocked = true // epoll says when to go on
+			c.blocked = true // wait for EPOLLOUT
 			return false
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/ringcache/ringcache/internal/longcopy"
 )
 
-// TestLoansLeaveInTurns: what is lent leaves between what was said before and behind it, no more than a turn of it in a batch, and is given back once.
+// TestWriteZeroCopy checks that zero-copy output stays in order, obeys the write quota, and is released once.
 func TestLoansLeaveInTurns(t *testing.T) {
 	long := strings.Repeat("0123456789", 2*writeTurn)
 	var (
@@ -37,7 +37,7 @@ func TestLoansLeaveInTurns(t *testing.T) {
 	send(t, nc, "|")
 	expect(t, nc, "|"+long+"|")
 	if most.Load() > 2*writeTurn || ended.Load() != 1 {
-		t.Errorf("%d bytes were written in one batch, and the loan has ended %d times", most.Load(), ended.Load())
+		t.Errorf("%d bytes were written in one batch, and the buffer was released %d times", most.Load(), ended.Load())
 	}
 }
 
@@ -51,7 +51,7 @@ func TestLinger(t *testing.T) {
 	c := wait(t, conns)
 	l, size := c.Loop(), 0
 	on(t, l, func() {
-		for piece := make([]byte, 1<<10); ; { // until both systems' buffers are full
+		for piece := make([]byte, 1<<10); ; { // until both socket buffers are full
 			n, _ := rawSend(c.sock.fd, piece)
 			if size += max(n, 0); n < len(piece) {
 				break

@@ -8,8 +8,8 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// Acked is how many replicas have everything of those slots that this node is primary of, the least over them, and where its streams
-// end. upTo is what it said of that when it was asked first: more than that they need not have.
+// Acked serves WAIT. It returns the minimum number of caught-up replicas over those of slots that this node is primary
+// of, and the end offsets of its streams. upTo is the ends of the first call; replicas need only reach those.
 func (l *Executor) Acked(slots iter.Seq[uint16], upTo []byte) (least int64, ends []byte) {
 	if !l.view.Leased {
 		return 0, nil
@@ -32,7 +32,7 @@ func (l *Executor) Acked(slots iter.Seq[uint16], upTo []byte) (least int64, ends
 			continue
 		}
 		if l.view.IsSoon(slot) {
-			return 0, ends // the streams may go by an older map
+			return 0, ends // the streams may still use an older cluster map
 		}
 		n := int64(0)
 		for _, i := range e.Copies() {
@@ -40,7 +40,7 @@ func (l *Executor) Acked(slots iter.Seq[uint16], upTo []byte) (least int64, ends
 			if f == nil {
 				continue
 			}
-			acked := f.Acked() // before it is asked whether that counts
+			acked := f.Acked() // must be read before the replica's state below
 			if f.Waits(slot) && f.Live(slot) && acked != math.MaxUint64 && acked >= min(need[i], f.Last(slot)) {
 				n++
 			}
@@ -50,13 +50,12 @@ func (l *Executor) Acked(slots iter.Seq[uint16], upTo []byte) (least int64, ends
 	return least, ends
 }
 
-// Where streams end is sent as the ids of the replicas, each with an offset of eight bytes.
+// Stream offsets are encoded as a sequence of replica IDs, each followed by an 8-byte offset.
 const (
 	idBytes  = 40
 	EndBytes = idBytes + 8
 )
 
-// endOf finds the offset of a replica.
 func endOf(ends []byte, id ring.NodeID) (uint64, bool) {
 	for ; len(ends) >= EndBytes; ends = ends[EndBytes:] {
 		if string(ends[:idBytes]) == string(id) {

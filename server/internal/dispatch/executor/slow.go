@@ -11,19 +11,18 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// MaxSlowTasks bounds the slow commands of one kind that run at once beside the loops; further ones wait in their sessions.
+// MaxSlowTasks limits the concurrent background commands of each kind. Further ones wait.
 const MaxSlowTasks = 64
 
-// Tasks counts the commands that run beside the loops, by kind. No kind takes the places of another: however many clients search the
-// keys or wait for the leader, INFO and CLUSTER SLOTS answer.
+// Tasks counts background commands by kind. Each kind has its own permits, so a flood of KEYS cannot starve INFO.
 type Tasks [slowKinds]atomic.Int64
 
 const (
-	slowViews   = iota // what the node knows: INFO, CLUSTER SLOTS
-	slowOrders         // what administers, and may wait for the leader or for the end: CLUSTER DRAIN, SHUTDOWN
-	SlowData           // what reads keys: KEYS, LCS
-	slowSenders        // long values that clients are sending, which may take them as long as they like
-	slowSurveys        // what may wait for a node that hangs: INFO commandstats
+	slowViews   = iota // local information: INFO, CLUSTER SLOTS
+	slowOrders         // may wait for the leader or for shutdown: CLUSTER DRAIN, SHUTDOWN
+	SlowData           // reads keys: KEYS, LCS
+	slowSenders        // large values that arrive at the client's pace
+	slowSurveys        // may wait for a hung node: INFO commandstats
 	slowKinds
 )
 
@@ -37,7 +36,7 @@ func slowKind(row *command.Row) int {
 	return slowViews
 }
 
-// begin takes a place for row, or answers false where there is none.
+// begin acquires a permit for row, or returns false if none is free.
 func (t *Tasks) begin(row *command.Row) bool { return t.beginKind(slowKind(row)) }
 
 func (t *Tasks) beginKind(kind int) bool {
@@ -50,7 +49,7 @@ func (t *Tasks) beginKind(kind int) bool {
 
 func (t *Tasks) end(row *command.Row) { t[slowKind(row)].Add(-1) }
 
-// Running is how many there are of all kinds.
+// Running returns the number of tasks of all kinds.
 func (t *Tasks) Running() (n int64) {
 	for i := range t {
 		n += t[i].Load()
@@ -58,7 +57,7 @@ func (t *Tasks) Running() (n int64) {
 	return n
 }
 
-// RunSlow executes r on a goroutine of its own, so that no loop stops for it.
+// RunSlow runs r on its own goroutine, so that it does not stall the event loop.
 func (l *Executor) RunSlow(r *request.Request, part bool, slot uint16) request.Verdict {
 	n := l.n
 	kind := slowKind(r.Row)
@@ -69,7 +68,7 @@ func (l *Executor) RunSlow(r *request.Request, part bool, slot uint16) request.V
 		return request.LinkFull
 	}
 	l.usage.Count[stats.Executed]++
-	l.usage.Commands.Publish() // it may show or reset the counts of the commands before it
+	l.usage.Commands.Publish() // the command may show or reset the statistics of earlier ones
 	m, self, settled := l.view.Map, l.view.Self, n.Serving.Copies.Settled()
 	ctx := l.Ctx.Fork(n.Workroom)
 	ctx.Load(r.Caller, nil, nil, slot, nil) // the worker parses the arguments
@@ -126,7 +125,7 @@ func (l *Executor) RunSlow(r *request.Request, part bool, slot uint16) request.V
 			})
 			return
 		}
-		n.Tasks[kind].Add(-1) // before the loop is told, which then may start another
+		n.Tasks[kind].Add(-1) // before waking the loop, which may start another task
 		asleep := ctx.Asleep()
 		took := time.Since(began) + asleep
 		n.postAfter(l.ev, asleep, to, func() {
@@ -145,10 +144,10 @@ func (l *Executor) RunSlow(r *request.Request, part bool, slot uint16) request.V
 	return request.Finished
 }
 
-// sleepLook is how often it is looked whether the client still is there whose reply sleeps.
+// disconnectPollInterval is how often postAfter checks that the client is still connected.
 const sleepLook = time.Second
 
-// postAfter has the loop run fn after some time, unless whom it is for has gone. A timer is all that waits.
+// postAfter runs fn on the event loop after d, unless sink goes away meanwhile. It uses a timer, not a goroutine.
 func (n *Shared) postAfter(ev *netloop.Loop, d time.Duration, to request.ReplySink, fn func()) {
 	if d <= 0 {
 		ev.PostWait(n.Context, fn)
@@ -168,12 +167,12 @@ func (n *Shared) postAfter(ev *netloop.Loop, d time.Duration, to request.ReplySi
 	})
 }
 
-// WorkBeside has a worker do what a command has left to do that has been given a place before, and then tells the loop.
+// Offload runs work on a worker, and afterwards the callback then on the event loop.
 func (l *Executor) WorkBeside(work func(c *command.Ctx), then func()) {
 	n := l.n
 	ctx := l.Ctx.Fork(n.Workroom)
 	ctx.Now = l.ev.Now()
-	n.Tasks[SlowData].Add(1) // not refused here: what it was asked for has been fetched
+	n.Tasks[SlowData].Add(1) // exempt from MaxSlowTasks, because the input has already been fetched
 	n.Go(func() {
 		work(&ctx)
 		ctx.LeaveRoom()

@@ -9,37 +9,33 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
-// How commands are timed.
+// timing times every command, so that the slow log misses none. A clock read is 1% of a pipelined request, so
+// consecutive commands share one, and a command's time includes its parsing. Offloaded and incremental work counts;
+// waiting for a key or for replicas does not.
 //
-// Each command is timed, so that the slow log misses none. Reading the clock is a hundredth of a whole request in a pipeline. So where commands follow each other
-// directly, one reading is the end of one and the start of the next. The time of a command then includes the parsing of its request.
-//
-// A command that goes on beside the loop, or in steps, counts with the sum of its parts. The time for which it waits for a key, or for replicas, does not count.
-//
-// Rejected: timing some commands only, or a whole pipeline, because the slow one would not be known; and a goroutine that advances a coarse clock, because it would
-// wake a thousand times a second, and tell nothing about commands that take microseconds.
-
-// timing is what a loop knows of the time of its runs.
+// Rejected: sampling, or timing whole pipelines, which would not identify the slow command; and a coarse clock advanced
+// by a goroutine, which would wake a thousand times a second and not resolve microseconds.
 type timing struct {
-	from   clock.Ticks   // where the next run begins; 0 = it reads the clock
-	ended  clock.Ticks   // where the last one has ended, if the next may begin there
-	left   time.Duration // of the last run, which has left its rest to others
-	before time.Duration // that the request of the next run has taken already
+	from   clock.Ticks   // start of the next command; 0 = read the clock
+	ended  clock.Ticks   // end of the last command, if the next may start there
+	left   time.Duration // time used by the last command that blocked or was offloaded
+	before time.Duration // time that the next command has used in an earlier run
 }
 
-// briefRun is how long a run may take for the next one to begin at its end. After a longer one much may be left to do, such as copying its reply.
+// briefRun is the longest run whose end doubles as the next start. A longer one may leave a large reply to copy.
 const briefRun = 20 * time.Microsecond
 
-// StartAt has the next run begin at a reading of [Executor.Ended]. The caller has done nothing since but parse a request, and calls Ended when it is through with that.
+// StartAt reuses t, a result of [Executor.Ended], as the start of the next command. The caller must have done nothing
+// but parse a request since, and must call Ended after the command.
 func (l *Executor) StartAt(t clock.Ticks) { l.timing.from, l.timing.ended = t, 0 }
 
-// Ended returns when the run since StartAt has ended. It is 0 if there was none, or if the next one has to read the clock.
+// Ended returns when the command after StartAt ended, or 0 if none ran or the next one must read the clock.
 func (l *Executor) Ended() clock.Ticks {
 	l.timing.from = 0
 	return l.timing.ended
 }
 
-// count notes the end of a run that was not quick and plain: it has taken longer than a microsecond, has failed, or is not over.
+// count is the slow path of command statistics: the run took over a microsecond, failed, or is unfinished.
 func (l *Executor) count(row *command.Row, outcome command.Outcome, reply []byte, took time.Duration) {
 	st, t := l.usage.Commands, &l.timing
 	if took > briefRun {
@@ -51,7 +47,7 @@ func (l *Executor) count(row *command.Row, outcome command.Outcome, reply []byte
 	} else if ran {
 		st.Took(row, l.Ctx.Args, took)
 	}
-	if outcome == command.Locked || outcome == command.NeedsTransaction { // it counts when it runs again
+	if outcome == command.Locked || outcome == command.NeedsTransaction { // the retry is counted instead
 		l.usage.Count[stats.Executed]--
 		st.Again(row)
 	}
@@ -61,7 +57,7 @@ func (l *Executor) count(row *command.Row, outcome command.Outcome, reply []byte
 	}
 }
 
-// Took adds the time of a call that has ended outside of [Executor.Execute]. Its request has not been answered yet.
+// RecordDuration records the time of a call that ended outside [Executor.Execute]. It must precede the reply.
 func (l *Executor) Took(row *command.Row, args [][]byte, took time.Duration, of request.ID) {
 	l.usage.Commands.Took(row, args, took)
 	l.nameSlow(of)
@@ -74,20 +70,19 @@ func (l *Executor) record(row *command.Row, args [][]byte, reply []byte, took ti
 	l.nameSlow(of)
 }
 
-// Slow is Took without the counting.
+// LogSlow is like RecordDuration, but only updates the slow log.
 func (l *Executor) Slow(row *command.Row, args [][]byte, took time.Duration, of request.ID) {
 	l.usage.Commands.Slow(row, args, took)
 	l.nameSlow(of)
 }
 
-// nameSlow has the client of a request named in the entries that it has made in the slow log, if there are any.
+// identifySlowClient fills in the client of any slow log entries that the request has just caused.
 func (l *Executor) nameSlow(of request.ID) {
 	if by := l.usage.Commands.TakeSlow(); by != nil {
 		request.Identify(of, by.Name)
 	}
 }
 
-// runFor is whose request the last run was. A session is its own taker.
 func (l *Executor) runFor() request.ID {
 	if to, ok := l.Ctx.Conn.(request.ReplySink); ok {
 		return request.ID{To: to}
@@ -95,7 +90,8 @@ func (l *Executor) runFor() request.ID {
 	return l.asker.ID
 }
 
-// RanTogether notes a request that was a transaction over several nodes, or a script beside the loops. Its commands have been counted where they ran, and so have their errors.
+// RecordTransaction records a distributed transaction or long-running script as a whole. Its commands and their errors
+// were counted where they ran.
 func (l *Executor) RanTogether(r *request.Request, took time.Duration, reply []byte) {
 	if r.Row.RunsScript() || r.Row.IsTransaction() {
 		l.usage.Commands.Whole(r.Row, took, reply)

@@ -10,14 +10,14 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// handoffs is this node's part in giving slots away. A slot whose map entry names a next primary is held by every loop until
-// it is decided: released (it was empty; it is not served here again unless a later map takes the next primary back), or
-// refused (keys had arrived meanwhile: it goes on being served). The decision is made once all loops run by that map, so
-// none of them can write to a released slot.
+// handoffs tracks the slots that this node is handing off. When the cluster map names a next primary for a slot, all
+// event loops hold its requests until the handoff is decided. A released slot is not served again unless a later map
+// cancels the handoff. A refused slot (it has keys that the next primary lacks) is served as before. The decision is
+// made after all loops have applied that map, so none can write to a released slot.
 type handoffs struct {
 	state [ring.Slots]atomic.Uint32 // a decision
-	epoch uint64                    // of the last map; Follow's own, as open
-	open  []uint16                  // slots of this node that were in handoff by it
+	epoch uint64                    // of the last map; only ApplyMap uses epoch and open
+	open  []uint16                  // this node's slots in handoff under that map
 }
 
 type decision = uint32
@@ -30,9 +30,9 @@ const (
 
 func (h *handoffs) refused(slot uint16) bool { return h.state[slot].Load() == refused }
 
-// Follow has the node go by a map; the cluster calls it in order, never concurrently, and off the loops. Maps may be skipped, so a
-// handoff may have been called off and begun anew unseen, and the slot served meanwhile by loops that saw more: each is decided
-// by each map in which it is open, whatever was decided before.
+// ApplyMap switches the node to a new cluster map. Calls must be in order, not concurrent, and not on an event loop.
+// Maps may be skipped, so a handoff may have been cancelled and restarted unnoticed, and the slot served in between.
+// Every open handoff is therefore decided again for each map.
 func (n *Manager) Follow(m *ring.Map) {
 	self := m.IndexOf(n.Self)
 	changed, _ := m.Since(n.handoff.epoch)
@@ -89,15 +89,18 @@ func (n *Manager) Follow(m *ring.Map) {
 }
 
 const (
-	// quietEvery is how often slots in handoff are looked at, until their replicas have acknowledged everything.
 	quietEvery = time.Millisecond
-	// quietGather is how long those that are ready wait for the rest: each answer to the leader may be a change of the map, for which the rest waits longer.
+	// quiesceBatchDelay is how long quiesced slots wait for the others before they are reported. Each report may change
+	// the cluster map, which delays the remaining slots.
 	quietGather = 10 * time.Millisecond
 )
 
-// quiesce releases the slots, which nobody writes to any more, as their replicas have all that was written, clients the replies, and transactions their end: once
-// another node is primary, a gate that still holds some would have to take the slot for lost. It ends with the map, whose successor
-// says which handoffs are open. The messages of their channels must have arrived as well, or those of the next primary could pass them.
+// quiesce releases slots that no longer take writes. For each slot it first waits until:
+//   - the replicas have all writes and the replies are sent, or a replication barrier would treat the slot as lost;
+//   - its transactions have ended;
+//   - published messages have arrived, or those of the next primary could overtake them.
+//
+// It returns early if a newer cluster map replaces m.
 func (n *Manager) quiesce(m *ring.Map, slots []uint16) {
 	tick := time.NewTicker(quietEvery)
 	defer tick.Stop()
@@ -107,7 +110,7 @@ func (n *Manager) quiesce(m *ring.Map, slots []uint16) {
 	arrived := n.sent()
 	var free, kept, ending []uint16
 	for n.Cluster.Map() == m {
-		if still := n.takenOf(taken.All()); *still != *taken { // a transaction publishes at its end
+		if still := n.takenOf(taken.All()); *still != *taken { // a transaction publishes when it ends
 			taken, arrived = still, n.sent()
 		}
 		rest := slots[:0]
@@ -117,7 +120,7 @@ func (n *Manager) quiesce(m *ring.Map, slots []uint16) {
 			switch {
 			case sending || gated.Has(slot) || !n.Copies.Quiet(slot) || taken.Has(slot) || n.isTaken(slot):
 				rest = append(rest, slot)
-			case !copied && n.Keyspace.SlotKeys(slot) > 0: // by a transaction that had it
+			case !copied && n.Keyspace.SlotKeys(slot) > 0: // written by a transaction that had locked it
 				n.handoff.state[slot].Store(refused)
 				kept = append(kept, slot)
 			case !copied && n.hasTransactions(slot):
@@ -144,8 +147,9 @@ func (n *Manager) quiesce(m *ring.Map, slots []uint16) {
 	}
 }
 
-// answer tells the leader which slots are released, and which are refused. Until a slot was released, transactions could add entries to its stream, for instance to forget an
-// outcome. Without these, the next primary would have another copy than this node. So answer returns the slots whose replicas lack something, and says nothing of them yet.
+// reportHandoffs tells the leader which slots are released and which are refused. It withholds and returns released
+// slots whose replicas lag: until the release, transactions could append to the replication stream (for example to
+// forget an outcome), and the next primary needs those entries.
 func (n *Manager) answer(m *ring.Map, free, kept []uint16) (later []uint16) {
 	var now []uint16
 	for _, slot := range free {
@@ -164,21 +168,21 @@ func (n *Manager) answer(m *ring.Map, free, kept []uint16) (later []uint16) {
 	return later
 }
 
-// hasTransactions reports whether a transaction over several nodes has a slot, or somebody may ask what became of one. A node that gets the slot without a copy could not tell.
+// hasTransactions reports whether a distributed transaction has locked slot, or has left a record there that others may
+// query. A new primary that was not a replica could not answer such a query.
 func (n *Manager) hasTransactions(slot uint16) bool {
 	n.Keyspace.LockSlot(slot)
 	defer n.Keyspace.UnlockSlot(slot)
 	return n.Keyspace.IsTaken(slot) || !n.Copies.Plain(slot)
 }
 
-// isTaken reports whether a transaction over several nodes has a slot.
+// isLocked reports whether a distributed transaction has locked slot.
 func (n *Manager) isTaken(slot uint16) bool {
 	n.Keyspace.LockSlot(slot)
 	defer n.Keyspace.UnlockSlot(slot)
 	return n.Keyspace.IsTaken(slot)
 }
 
-// takenOf returns those of some slots that transactions have.
 func (n *Manager) takenOf(slots iter.Seq[uint16]) *ring.SlotSet {
 	taken := new(ring.SlotSet)
 	for slot := range slots {
@@ -195,14 +199,13 @@ func (n *Manager) sent() (arrived func() bool) {
 	return n.Sent()
 }
 
-// release tells transactions of slots that this node has released.
 func (n *Manager) release(slots []uint16) {
 	if n.Released != nil && len(slots) > 0 {
 		n.Released(slots)
 	}
 }
 
-// gatedSlots answers the slots of whose commands a reply waits in a gate.
+// unackedSlots returns the slots with a reply at a replication barrier, over all event loops.
 func (n *Manager) gatedSlots() *ring.SlotSet {
 	of := make(chan *ring.SlotSet, len(n.loops))
 	for _, l := range n.loops {
@@ -222,7 +225,7 @@ func (n *Manager) gatedSlots() *ring.SlotSet {
 	return all
 }
 
-// reroute has the loops serve what they held until the streams were settled.
+// reroute makes the event loops serve the slots that were waiting for their replication streams.
 func (n *Manager) reroute() {
 	for _, l := range n.loops {
 		n.post(l, func() {

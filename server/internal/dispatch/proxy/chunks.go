@@ -2,27 +2,26 @@ package proxy
 
 import "github.com/ringcache/ringcache/internal/longcopy"
 
-// Bounds of the chunks in which a link keeps the requests that have no reply yet.
+// Limits of the chunks in which a link stores unanswered requests.
 const (
-	ChunkBytes = 64 << 10 // one chunk; a larger request gets a chunk of its own
-	poolChunks = 64       // free chunks kept a loop
+	ChunkBytes = 64 << 10 // a larger request gets its own chunk
+	poolChunks = 64       // free chunks kept per event loop
 )
 
-// chunk holds the raw bytes of requests in flight. It is used again once every request in it has its reply.
+// chunk stores the bytes of requests in flight. It is reused once all of them are answered.
 type chunk struct {
 	buf  []byte
-	long *longcopy.Loan // instead of buf: one long request
+	long *longcopy.Loan // one zero-copy request, instead of buf
 	refs int
 }
 
-// join has a long request lie in buf, as others do. Only a request that has to be sent again needs that.
+// flatten copies a zero-copy request into buf, as a retry requires.
 func (c *chunk) join() {
 	if c.long != nil {
 		c.buf, c.long = c.long.AppendTo(nil), nil
 	}
 }
 
-// chunkPool hands out chunks on one loop.
 type chunkPool struct{ free []*chunk }
 
 func (p *chunkPool) get(atLeast int) *chunk {

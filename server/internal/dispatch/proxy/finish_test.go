@@ -12,7 +12,6 @@ import (
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 )
 
-// recordingSink records its replies.
 type recordingSink struct {
 	shares  bool
 	replies []string

@@ -5,7 +5,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 )
 
-// identify answers a peer that asks which client has sent a request, for its slow log. If the request has come from a third node, that one is asked first.
+// identify tells the peer which client sent a request, for its slow log. For a relayed request it asks upstream first.
 func (k *Link) identify(question *bus.Header) {
 	var of request.ID
 	if id := question.ID; id > 0 && int(id) <= len(k.flights) && k.flights[id-1].used {

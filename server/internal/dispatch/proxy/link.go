@@ -1,10 +1,12 @@
-// Package proxy carries requests to other nodes, and sees to what has no reply when a connection breaks.
+// Package proxy forwards requests to other nodes, and has the unanswered ones retried when a connection breaks. It does
+// not choose the node; package router does. A retried write keeps its ID, so that it is applied at most once. A read is
+// not retried if it could see a later write of the same client.
 //
-// Each event loop has a link to each node. A link keeps the bytes of each request until its reply has come. They lie in chunks beside those of other requests, and a
-// chunk is used again when all of its requests are answered. So a request that must be sent again is there, and costs no allocation.
+// Each event loop has one [Link] to each other node. A link keeps the bytes of every request in pooled chunks until the
+// reply arrives, so forwarding does not allocate.
 //
-// Rejected: one frame for several requests of a session, because their replies would have to be cut apart again; and keeping the bytes in the output of
-// the connection, because replies come in any order.
+// Rejected: one frame for several requests, because the replies would have to be split again; and keeping the bytes in
+// the connection's output buffer, because replies arrive in any order.
 package proxy
 
 import (
@@ -27,69 +29,69 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
-// Bounds of one link.
+// Limits of one link.
 const (
-	MaxInflight      = 64 << 10    // requests without a reply
-	maxInflightBytes = 64 << 20    // bytes of them, and of the long ones again; a single larger request may pass it
-	redialMax        = time.Second // the longest wait between two dials
+	MaxInflight      = 64 << 10    // unanswered requests
+	maxInflightBytes = 64 << 20    // per size class; a single request may exceed it
+	redialMax        = time.Second // maximum backoff between dials
 )
 
-// Link carries one loop's requests to one peer. Requests of all the loop's clients leave in one write; replies come back
-// by id, in any order. What has no reply yet is kept, so that it can be sent elsewhere when the peer dies.
+// Link multiplexes one event loop's requests to one peer. The requests of a batch are sent in one write. Replies arrive
+// in any order, and are matched by ID.
 type Link struct {
 	l  *Proxy
 	id ring.NodeID
 	ch *bus.Channel
 	c  *netloop.Conn // nil while the link is down
 
-	loss     control.HeldWarning // about the last connection
-	saidDown bool                // the cluster held the peer for down at the last look
-	downAt   time.Duration       // monotonic: since when the peer has been out of reach; 0 = it was never tried
-	conn     uint16              // number of this connection among all that the loop has made, modulo 2^16
+	loss     control.HeldWarning // log warning about the loss of the last connection
+	saidDown bool                // the peer was marked down at the last Check
+	downAt   time.Duration       // monotonic: since when the peer is unreachable; 0 = no failure
+	conn     uint16              // sequence number of this connection on its loop, modulo 2^16
 
 	flights      []flight
-	free         uint32 // first free flight + 1; 0 = none
+	free         uint32 // head of the free list in calls, as index + 1; 0 = empty
 	inflight     int
-	bytes        [2]int // of requests in flight: of the short ones, and of the long ones
-	waiting      int    // requests that may wait for a key at the peer: blocked clients, or soon answered; not among inflight
+	bytes        [2]int // in flight, per SizeClass
+	waiting      int    // unanswered blocking requests; not counted in inflight
 	waitingBytes int
 	cur          *chunk
-	appended     uint64        // bytes ever given to this connection
-	lanes        bus.Lanes     // long requests, and what must not overtake them
-	queued       uint64        // requests ever put there
-	pieces       bus.Pieces    // of long replies
-	in           []byte        // the start of a frame that has not arrived whole
-	heard        time.Duration // monotonic: when something last came on this connection; 0 = nothing has
-	owes         time.Duration // monotonic: since when requests have been in flight without a break
-	starved      [2]bool       // somebody waits for it to drain: with a short request, or a long one
+	appended     uint64        // total bytes appended to this connection's output
+	lanes        bus.Lanes     // large requests, and those that must not overtake them
+	queued       uint64        // total requests added to lanes
+	pieces       bus.Pieces    // reassembles large replies
+	in           []byte        // an incomplete frame
+	heard        time.Duration // monotonic; 0 = nothing received on this connection
+	owes         time.Duration // monotonic: when inflight last rose from zero
+	starved      [2]bool       // per SizeClass: a request waits for capacity
 }
 
-// flight is one request without a reply.
+// call is a forwarded request that has no reply yet.
 type flight struct {
 	command.Caller
 
 	to       request.ReplySink
 	ck       *chunk
-	cover    *ring.SlotSet // of a part
-	passage  *passage      // nil mostly
+	cover    *ring.SlotSet // the slots of a part of a cluster-wide command
+	passage  *passage      // set if later requests may wait for this one
 	off, n   int
-	end      uint64        // link.appended after its frame: its place in the order; from notSent on while it waits in link.lanes
-	deadline time.Duration // of a request that was held before; 0 = never
+	end      uint64        // Link.appended after its frame; at least notSent while in Link.lanes
+	deadline time.Duration // hold deadline; 0 = never held
 	id       command.RequestID
 	tag      uint32
 	next     uint32 // in the free list
 	hops     uint8
 	part     bool
 	readOnly bool
-	waits    bool // counted apart, in a chunk of its own, and known to the Waits of the loop
+	waits    bool // has its own chunk, and is registered in request.Waits
 	used     bool
 }
 
 var (
-	errLinkRemoved = errors.New("server: the node has left the cluster")
-	// ErrPeerDown closes the connections to a node that the cluster holds for down.
-	ErrPeerDown = errors.New("server: the cluster holds the node for down")
-	errNoAnswer = errors.New("server: the system of the node does not answer")
+	errLinkRemoved = errors.New("proxy: the node has left the cluster")
+	// ErrPeerDown closes the connections to a node that the cluster has marked down.
+	ErrPeerDown = errors.New("proxy: the node is marked down")
+	errNoAnswer = errors.New("proxy: the node's host is not responding")
 )
 
 func newLink(l *Proxy, id ring.NodeID) *Link {
@@ -104,12 +106,12 @@ func newLink(l *Proxy, id ring.NodeID) *Link {
 	return k
 }
 
-// Down reports whether nothing can be sent now. A connection that was closed in this batch is down although it still stands
-// here until its Close: what is sent on it now would count as sent, and a write could not be tried again.
+// Down reports whether the link cannot send. That includes a connection closed earlier in this batch, whose Close
+// callback is still to come: a request added to it would wrongly count as sent.
 func (k *Link) Down() bool { return k.c == nil || k.c.Closed() }
 
-// Full reports whether the link takes no further request of so many bytes now; the caller is woken when it does again. Long requests have room of their own, so that
-// others need not wait until these have been answered.
+// Full reports whether the link has no capacity for a request of that size. If so, the event loop is woken when it has.
+// Large requests have their own byte budget, so that they do not block small ones.
 func (k *Link) Full(size int) bool {
 	kind := KindBySize(size)
 	if k.inflight < MaxInflight && k.bytes[kind] < maxInflightBytes {
@@ -119,7 +121,7 @@ func (k *Link) Full(size int) bool {
 	return true
 }
 
-// KindBySize is 1 for a long request, and else 0.
+// SizeClass returns 1 for a large request, and 0 otherwise.
 func KindBySize(size int) int {
 	if size >= bus.LongFrame {
 		return 1
@@ -138,7 +140,7 @@ func (k *Link) Crowded() bool {
 // Send forwards r to the peer. The link must be up.
 func (k *Link) Send(r *request.Request, slot uint16) { k.send(r, slot, nil, len(r.Raw)) }
 
-// send forwards a request of so many bytes. They are those of long, or of r if that is nil.
+// send forwards a request of size bytes, which come from long, or from r.Raw if long is nil.
 func (k *Link) send(r *request.Request, slot uint16, long *longcopy.Loan, size int) {
 	if size > request.MaxFrame(k.l.view.Settings)-writeid.Size-slots.Bytes {
 		if long != nil {
@@ -188,7 +190,7 @@ func (k *Link) send(r *request.Request, slot uint16, long *longcopy.Loan, size i
 		h.Bytes += writeid.Size
 		h.Conn = k.conn
 		if r.ID.Repeat || r.Hops > 0 {
-			h.Flags |= bus.FlagRepeat // a request of another node may have come there on another way
+			h.Flags |= bus.FlagRepeat // a relayed request may also have reached the peer by another path
 		}
 	}
 	*f = flight{
@@ -229,7 +231,7 @@ func (k *Link) send(r *request.Request, slot uint16, long *longcopy.Loan, size i
 	k.passed(bus.HeaderSize + int(h.Bytes))
 }
 
-// appendHead appends all of a request's frame but the request.
+// appendHead appends the frame header, and the write ID and slot set if there are any.
 func appendHead(dst []byte, h bus.Header, r *request.Request) []byte {
 	dst = bus.AppendHeader(dst, h)
 	if h.Flags&bus.FlagNumbered != 0 {
@@ -241,7 +243,7 @@ func appendHead(dst []byte, h bus.Header, r *request.Request) []byte {
 	return dst
 }
 
-// chunkFor answers the chunk for a request of n bytes. One that may wait for long has its own, or it would keep one of 64 KB.
+// chunkFor returns a chunk with n free bytes. A blocking request gets its own, so that it does not pin 64 KB.
 func (k *Link) chunkFor(n int, waits bool) *chunk {
 	if waits {
 		return &chunk{buf: make([]byte, 0, n)}
@@ -259,7 +261,7 @@ func (k *Link) newChunk(atLeast int) {
 	k.cur = k.l.chunks.get(atLeast)
 }
 
-// drop ends a flight; its id may be used again.
+// drop releases a call, whose id may then be reused.
 func (k *Link) drop(id uint32) {
 	f := &k.flights[id-1]
 	f.ck.refs--
@@ -270,7 +272,7 @@ func (k *Link) drop(id uint32) {
 		case f.ck != k.cur:
 			k.l.chunks.put(f.ck)
 		case cap(f.ck.buf) > ChunkBytes:
-			k.cur = nil // it was made for one large request
+			k.cur = nil // the chunk was sized for one large request
 		default:
 			f.ck.buf = f.ck.buf[:0]
 		}
@@ -298,8 +300,7 @@ func (k *Link) drop(id uint32) {
 	}
 }
 
-// Close implements front.Handler: the link is down. What has no reply is tried again elsewhere: writes under the ids that they have, so
-// that they are not done twice. Answered with an error is a read before a write of the same client that may have been done.
+// Close implements netloop.Handler. It has the unanswered requests retried, and reconnects.
 func (k *Link) Close(c *netloop.Conn, err error) {
 	written := k.appended - uint64(c.Backlog())
 	k.c, k.in = nil, nil
@@ -313,7 +314,7 @@ func (k *Link) Close(c *netloop.Conn, err error) {
 	k.ch.Poll()
 }
 
-// fail sees to every request in flight once the first written bytes are all that the peer can have read.
+// retryAll retries or fails every request in flight. The peer can have read only the first written bytes.
 func (k *Link) fail(written uint64) {
 	ids := make([]uint32, 0, k.inflight+k.waiting)
 	for i := range k.flights {
@@ -329,24 +330,24 @@ func (k *Link) fail(written uint64) {
 	first := k.l.view.HoldFor(now, 0)
 	for _, id := range ids {
 		f := k.flights[id-1]
-		deadline := f.deadline // not a new one with each link that is lost, or what kills the peer would be tried for ever
+		deadline := f.deadline // never renewed, or a request that crashes peers would be retried forever
 		if deadline == 0 {
 			deadline = first
 		} else if b := k.waitOf(&f); f.waits && b != nil {
-			deadline += now - b.since // it was not held while it waited there
+			deadline += now - b.since // time spent blocked does not count as held
 		}
 		f.id.Repeat = f.id.Repeat || f.end <= written && f.id.Origin != 0
 		f.to = k.l.req.Heir(f.to, f.id, f.ck.buf[f.off:f.off+f.n])
 		switch {
 		case f.to.Gone():
 			k.l.Finish(f.to, f.tag, f.id, nil)
-		case f.part && f.cover == nil: // a question about replicas, which is asked again anyway
+		case f.part && f.cover == nil: // a poll for WAIT, which is repeated anyway
 			k.l.Finish(f.to, f.tag, f.id, []byte(lostRead))
 		case f.end <= written && tooLate[id]:
 			k.l.Finish(f.to, f.tag, f.id, []byte(lostRead))
 		case f.waits:
 			k.retryWaiting(id, f.id, deadline)
-		default: // a write has an id
+		default: // safe for a write too, because its ID deduplicates it
 			k.hold(&f, deadline)
 		}
 		k.drop(id)
@@ -357,7 +358,7 @@ func (k *Link) fail(written uint64) {
 	k.l.req.Wake = true
 }
 
-// hold has the request of a flight tried again, until a deadline.
+// hold queues the request of f for a retry.
 func (k *Link) hold(f *flight, deadline time.Duration) {
 	k.l.later.Hold(&request.Request{
 		Raw: f.ck.buf[f.off : f.off+f.n], Caller: f.Caller, Hops: f.hops, Cover: f.cover, To: f.to, Tag: f.tag, ID: f.id,
@@ -365,9 +366,9 @@ func (k *Link) hold(f *flight, deadline time.Duration) {
 	}, deadline)
 }
 
-// tooLate answers the reads among ids, which are in the order sent, that must not be tried again: the same client wrote to one of
-// their slots after them, and the write may have been done. It would see what it wrote later. A read that waits for a key is never among
-// them: its client's next command waits for the reply, and a lookout may see what its own command has taken.
+// unretryableReads returns the reads among ids (in send order) whose retry could see a later write of the same client
+// to the same slot. Blocking reads are exempt: the client's next command waits for them, and a passive waiter may see
+// its own command's pop.
 func (k *Link) tooLate(ids []uint32, written uint64) map[uint32]bool {
 	type lost struct {
 		by   request.ReplySink
@@ -391,13 +392,13 @@ func (k *Link) tooLate(ids []uint32, written uint64) map[uint32]bool {
 	return reads
 }
 
-// remove closes the link of a node that has left.
+// remove closes the link to a node that has left the cluster.
 func (k *Link) remove() {
 	k.ch.Close()
 	k.Cut(errLinkRemoved)
 }
 
-// Cut closes the connection, if it stands.
+// Disconnect closes the current connection, if there is one.
 func (k *Link) Cut(err error) {
 	if k.c != nil {
 		k.c.Close(err)
@@ -409,12 +410,12 @@ func (k *Link) dialFailed(addr string, err error, persistent bool) {
 	if k.downAt == 0 {
 		k.downAt = k.l.ev.Mono()
 	}
-	if persistent { // a node that has just started is not ready at the first try
+	if persistent { // the first dial to a node that is still starting may fail
 		k.l.n.witness().Warn("cannot reach a node", k.id, err, "addr", addr)
 	}
 }
 
-// opened takes over the connection that a dial has made.
+// opened installs a newly dialled connection.
 func (k *Link) opened(c *netloop.Conn) netloop.Handler {
 	k.loss.Dialled(nil)
 	if !k.ch.Opened() {
@@ -428,8 +429,8 @@ func (k *Link) opened(c *netloop.Conn) netloop.Handler {
 	return k
 }
 
-// DownSince answers since when the peer has been out of reach, as far as that counts for how long its requests are held: 0
-// (now) while the cluster takes it to be up, since then the link will soon stand again.
+// DownSince returns the start of the outage, for hold deadlines. It returns 0 (now) while the cluster considers the
+// peer up, because the link should then recover soon.
 func (k *Link) DownSince() time.Duration {
 	if k.l.n.View().Nodes[k.id].State == control.StateDown {
 		return k.downAt

@@ -1,7 +1,7 @@
 package proxy
 
-// Origin is in the ids of the writes that this loop sends to other nodes, unless they are long or may wait.
+// Origin returns the origin of this event loop's short-lived write IDs.
 func (l *Proxy) Origin() uint64 { return l.numbers[kindOf(false)].origin }
 
-// NextNumber is the number in the next of these ids.
-func (l *Proxy) NextNumber() uint64 { return max(l.numbers[kindOf(false)].next, 64) } // see numbering.id
+// NextNumber returns the sequence number of the next short-lived write ID.
+func (l *Proxy) NextNumber() uint64 { return max(l.numbers[kindOf(false)].next, 64) } // alloc starts at 64

@@ -9,7 +9,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/netloop"
 )
 
-// Data implements front.Handler: replies have come.
+// Data implements netloop.Handler.
 func (k *Link) Data(c *netloop.Conn, p []byte) {
 	k.l.usage.OtherWork()
 	k.heard = k.l.ev.Mono()
@@ -27,7 +27,7 @@ func (k *Link) Data(c *netloop.Conn, p []byte) {
 	c.ReadLong(k.pieces.Any())
 }
 
-// replies takes the whole frames at the start of p and answers what is left.
+// handleFrames processes the complete frames at the start of p, and returns the rest.
 func (k *Link) replies(p []byte) ([]byte, error) {
 	for {
 		if k.pieces.Within() {
@@ -66,7 +66,7 @@ func (k *Link) replies(p []byte) ([]byte, error) {
 		end := bus.HeaderSize + int(h.Bytes)
 		if h.Flags&bus.FlagMoved != 0 {
 			if !f.waits {
-				return nil, fmt.Errorf("%w: a request that does not wait has moved", bus.ErrFrame)
+				return nil, fmt.Errorf("%w: a non-blocking request was redirected", bus.ErrFrame)
 			}
 			k.moved(h.ID, p[bus.HeaderSize:end])
 			p = p[end:]
@@ -82,7 +82,7 @@ func (k *Link) replies(p []byte) ([]byte, error) {
 		if h.Flags&bus.FlagOffer != 0 {
 			to, ok := f.to.(request.Chooser)
 			if !ok || !f.waits || h.Bytes != 1 {
-				return nil, fmt.Errorf("%w: an offer to what is no lookout", bus.ErrFrame)
+				return nil, fmt.Errorf("%w: wake-up for a request that is not a passive waiter", bus.ErrFrame)
 			}
 			something := p[bus.HeaderSize] != 0
 			p = p[end:]
@@ -100,19 +100,19 @@ func (k *Link) replies(p []byte) ([]byte, error) {
 	}
 }
 
-// flightOf returns the request that a frame answers.
+// callOf returns the call that a reply frame belongs to.
 func (k *Link) flightOf(h *bus.Header) (*flight, error) {
 	if h.Type != bus.FrameReply || h.ID == 0 || int(h.ID) > len(k.flights) || !k.flights[h.ID-1].used {
-		return nil, fmt.Errorf("%w: a reply to nothing, id %d", bus.ErrFrame, h.ID)
+		return nil, fmt.Errorf("%w: reply to an unknown request, id %d", bus.ErrFrame, h.ID)
 	}
 	f := &k.flights[h.ID-1]
 	if f.end >= notSent { // the request's bytes are still needed
-		return nil, fmt.Errorf("%w: a reply to a request that has not left, id %d", bus.ErrFrame, h.ID)
+		return nil, fmt.Errorf("%w: reply to an unsent request, id %d", bus.ErrFrame, h.ID)
 	}
 	return f, nil
 }
 
-// longReply collects a reply that comes in pieces. Its client gets nothing before it is whole: if the link breaks, the request is sent again.
+// longReply reassembles a large reply. It is not streamed to the client, so a broken link still allows a retry.
 type longReply struct {
 	k    *Link
 	h    bus.Header
@@ -129,7 +129,6 @@ func (k *Link) collect(h bus.Header, begun []byte) bus.Sink {
 	return r
 }
 
-// Add implements bus.Sink.
 func (r *longReply) Add(p []byte, last bool) error {
 	if r.heap.Add(p); !last {
 		return nil
@@ -146,5 +145,4 @@ func (r *longReply) Add(p []byte, last bool) error {
 	return nil
 }
 
-// Drop implements bus.Sink.
 func (r *longReply) Drop() { r.heap.Discard() }

@@ -1,16 +1,16 @@
 package request
 
-// Bounds of a loop's pool of reply buffers.
+// Limits of an event loop's reply buffer pool.
 const (
 	poolBuffers     = 4096    // buffers kept
 	poolBufferBytes = 4 << 10 // a larger buffer is left to the garbage collector
-	newBufferBytes  = 256     // capacity of a fresh one: most replies are short
+	newBufferBytes  = 256     // initial capacity; most replies are short
 )
 
-// Buffers hands out byte slices on one loop. It needs no lock.
+// Buffers is a pool of byte slices for one event loop. It is not safe for concurrent use.
 type Buffers struct{ free [][]byte }
 
-// Get answers an empty buffer.
+// Get returns an empty buffer.
 func (p *Buffers) Get() []byte {
 	if n := len(p.free); n > 0 {
 		b := p.free[n-1]
@@ -20,7 +20,7 @@ func (p *Buffers) Get() []byte {
 	return make([]byte, 0, newBufferBytes)
 }
 
-// Put takes a buffer back that nobody uses any more.
+// Put returns b to the pool. The caller must not use b afterwards.
 func (p *Buffers) Put(b []byte) {
 	if cap(b) == 0 || cap(b) > poolBufferBytes || len(p.free) >= poolBuffers {
 		return

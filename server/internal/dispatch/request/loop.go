@@ -6,50 +6,51 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// Loop is what the rooms of one loop share.
+// Loop is the request state that the components of one event loop share.
 type Loop struct {
 	Reader
 	Buffers Buffers
 	Waits   Waits
-	Wake    bool // something has changed: what is held, or parked in its session, is tried again
+	Wake    bool // set to retry the held and parked requests
 }
 
-// Later takes requests back, to be tried again when the map, a link or the lease has changed.
+// Holder queues requests for a retry after the cluster map, a link or the lease has changed.
 type Later interface {
-	// Hold keeps a request until then, and for so long at most. It owns its bytes from now on.
+	// Hold queues a copy of r, which fails if it cannot be served by the deadline until.
 	Hold(r *Request, until time.Duration)
-	// EndTurn lets those go on that wait for a request with KeepsTurn, and reports whether it had its turn still.
+	// EndExclusive unblocks the requests held behind an Exclusive one, and reports whether it was still exclusive.
 	EndTurn(id ID) bool
 }
 
-// Line is where requests wait for each other. The commands of one client for one slot take the same way, so they come to a node after the same number of hops.
+// OrderKey groups requests that must stay in order. One client's commands for one slot take the same path, so they
+// reach a node after the same number of hops.
 type Line struct {
 	Slot uint16
 	Hops uint8
 }
 
-// Client is the session of one of this node's clients.
+// Client is the session of a client connected to this node.
 type Client interface {
 	ReplySink
-	// Withdrawn ends the session in place of a reply: the client has gone, and was not served.
+	// Withdrawn ends the session instead of replying: the client hung up before the request was served.
 	Withdrawn(tag uint32)
-	// Leaving answers who takes the reply to what has been withdrawn at another node: it may have been served before.
+	// WithdrawalSink returns the sink for a request withdrawn from another node, which may have served it already.
 	Leaving() ReplySink
 }
 
-// Peer is another node's connection, which asks for its clients.
+// Peer is an inbound connection on which another node forwards its clients' requests.
 type Peer interface {
 	ReplySink
 	Node() ring.NodeID
-	// Moved answers a request that has waited here, in vain and without any change, with what is to be sent to the new owner.
+	// Moved returns a blocking request that had no effect here. The peer sends raw to the new primary.
 	Moved(tag uint32, raw []byte)
-	// Resolved says that a request blocks here, and that raw is to be sent in its place if this node fails.
+	// Resolved tells the peer that a request blocks here, and to retry it as raw if this node fails.
 	Resolved(tag uint32, raw []byte)
-	// Cut closes the connection. The other node asks again elsewhere.
+	// Disconnect closes the connection. The other node then retries its requests.
 	Cut(err error)
 }
 
-// PeerOf answers the connection that a request came by, or nil: it is this node's own.
+// PeerOf returns the connection that a request arrived on, or nil if the request originated on this node.
 func PeerOf(to ReplySink) Peer {
 	p, _ := to.By(0).To.(Peer)
 	return p

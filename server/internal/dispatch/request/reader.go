@@ -8,27 +8,27 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// BusLimits bound a request that came from a peer, which has applied its own client's limits.
+// BusLimits are the parser limits for forwarded requests. The sending node has already applied the client's limits.
 var BusLimits = resp.Limits{Bulk: bus.MaxPayload, Args: resp.DefaultLimits.Args, Inline: resp.DefaultLimits.Inline, Buffer: bus.MaxPayload}
 
-// Reader reads requests that were kept as bytes. A loop has one.
+// Reader parses requests that were stored as bytes. Each event loop has one.
 type Reader struct {
 	table *command.Table
 	rd    resp.Reader
-	pos   []int // scratch: keys' positions
+	pos   []int // scratch: key positions
 }
 
-// NewReader is a reader of requests whose commands are in the table.
+// NewReader returns a Reader that looks up commands in table.
 func NewReader(table *command.Table) Reader {
 	r := Reader{table: table}
 	r.rd.SetLimits(BusLimits)
 	return r
 }
 
-// Lookup answers the row of a command, or nil.
+// Lookup returns the command table row for args, or nil.
 func (r *Reader) Lookup(args [][]byte) *command.Row { return r.table.LookupInner(args) }
 
-// Parse reads one whole request. What it answers holds until the next call of the reader, and as long as raw does.
+// Parse parses exactly one request. The arguments alias raw, and are valid until the next call on r.
 func (r *Reader) Parse(raw []byte) (args [][]byte, ok bool) {
 	r.rd.Feed(raw)
 	cmd, ok, err := r.rd.Next()
@@ -39,7 +39,7 @@ func (r *Reader) Parse(raw []byte) (args [][]byte, ok bool) {
 	return cmd.Args, true
 }
 
-// Slots answers the slots of a request's keys, each once for each key.
+// Slots returns the slot of each key of a request, including duplicates.
 func (r *Reader) Slots(raw []byte) []uint16 {
 	args, ok := r.Parse(raw)
 	if !ok {
@@ -61,7 +61,7 @@ func (r *Reader) Slots(raw []byte) []uint16 {
 	return slots
 }
 
-// MayWait reports whether a command is a call of a row that may wait for a key.
+// MayBlock reports whether args is a well-formed call of a blocking command.
 func (r *Reader) MayWait(args [][]byte) bool {
 	if len(args) == 0 {
 		return false
@@ -70,7 +70,7 @@ func (r *Reader) MayWait(args [][]byte) bool {
 	return row != nil && row.ArityOK(len(args)) && row.Has(command.Blocking)
 }
 
-// CutID takes the id off the front of a request that another node has numbered.
+// CutID splits the write ID, if there is one, off the payload of a forwarded request.
 func CutID(h *bus.Header, payload []byte) (id command.RequestID, rest []byte, ok bool) {
 	if h.Flags&bus.FlagNumbered == 0 {
 		return id, payload, true

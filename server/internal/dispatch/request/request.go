@@ -1,7 +1,12 @@
-// Package request has what the rooms of a node hand to each other: a request, who takes the reply to it, and who has asked.
+// Package request defines what the stages of the request path pass to each other. It neither routes nor runs commands.
 //
-// The two are not the same. A client's MGET goes to several nodes in parts: a gather takes the replies to these, while the client's session has asked. Each
-// [Taker] knows for whom it takes a reply, so nobody has to keep that with the requests under way.
+// A request flows from package session (parsing, reply order) through router (which node?) to executor (run it here) or
+// proxy (forward it). A request that cannot be served yet is held by the router, or parked in its session, and retried.
+// Nothing here is safe for concurrent use: a request stays on one event loop.
+//
+// The reply goes to a [ReplySink], which need not be the requester. For example, the parts of a split MGET reply to a
+// sink that merges them, while the requester is the client's session. Each sink knows its requester, so requests need
+// not carry it.
 package request
 
 import (
@@ -16,14 +21,14 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// ReplySink takes the reply to a request that was not answered at once. tag is what it chose when it asked: a place in a session, a part of a gather, an
-// id on an inbound link.
+// ReplySink receives asynchronous replies. The sink identifies each request by a tag of its choice, such as a position
+// in a session's pipeline or a frame ID on a peer connection.
 type ReplySink interface {
-	// Complete gives the reply, which is valid during the call only.
+	// Complete delivers the reply, which is valid only during the call.
 	Complete(tag uint32, reply []byte)
-	// Gone reports that nobody waits for the reply any more; the request need not be repeated.
+	// Gone reports whether the reply is no longer wanted, so that the request need not be retried.
 	Gone() bool
-	// By answers who asked for what the reply is, or is a part of.
+	// Requester returns the original request that tag belongs to.
 	By(tag uint32) ID
 }
 
@@ -34,21 +39,21 @@ func SharesID(to ReplySink) bool {
 	return ok && joiner.SharesID()
 }
 
-// Keeper is a Taker that need not copy a reply which is nobody else's.
+// OwningSink is a ReplySink that can take ownership of a reply instead of copying it.
 type Keeper interface {
 	ReplySink
-	// Keep is Complete with a reply that is the taker's from now on.
+	// CompleteOwned is like Complete, but the caller must not use reply afterwards.
 	Keep(tag uint32, reply []byte)
 }
 
-// Borrower is a Taker that need not copy a long reply which is lent to it.
+// ZeroCopySink is a ReplySink that can send a large reply from borrowed memory.
 type Borrower interface {
 	ReplySink
-	// Borrow is Complete with a reply whose loan the taker ends.
+	// CompleteZeroCopy is like Complete, and the sink releases reply when it is done with it.
 	Borrow(tag uint32, reply *longcopy.Loan)
 }
 
-// Lend completes a request with a reply that is a loan.
+// CompleteZeroCopy delivers a reply in borrowed memory, and copies it only if sink is not a ZeroCopySink.
 func Lend(to ReplySink, tag uint32, reply *longcopy.Loan) {
 	if b, ok := to.(Borrower); ok {
 		b.Borrow(tag, reply)
@@ -57,14 +62,14 @@ func Lend(to ReplySink, tag uint32, reply *longcopy.Loan) {
 	to.Complete(tag, reply.AppendTo(nil))
 }
 
-// Chooser is a Taker that has lookouts.
+// WakeupSink is a ReplySink for passive waiters.
 type Chooser interface {
 	ReplySink
-	// Offered says whether the key of the lookout of that tag has something for it. It is told when the lookout begins, and later whenever there is something.
+	// Wakeup is called when the passive waiter registers, and again whenever its key has data for it.
 	Offered(tag uint32, something bool)
 }
 
-// ID names a request whose reply is owed: who gets it, and by which tag.
+// ID identifies an unanswered request.
 type ID struct {
 	To  ReplySink
 	Tag uint32
@@ -80,11 +85,11 @@ func ErrorReply(text string) []byte {
 	return w.B
 }
 
-// MaxHops is how often a request is forwarded between nodes by any map: once by the node that received it, once more by a node that it
-// wrongly came to. After that only by a newer map than that by which it came.
+// MaxHops is how often a request may be forwarded freely: by the client's node, and once more if it was misrouted. Each
+// further hop needs a newer cluster map than the previous one.
 const MaxHops = 2
 
-// Request is one command on its way, apart from the fast path. Args and Raw alias the buffer the command was read from.
+// Request is a command being dispatched. Args and Raw alias the buffer that the command was read from.
 type Request struct {
 	command.Caller
 
@@ -92,24 +97,24 @@ type Request struct {
 	Args   [][]byte
 	Raw    []byte
 	Hops   uint8
-	InVain uint8         // how often its work beside the loop has been thrown away, because the request had to be held
-	Part   bool          // run one node's own part of a cluster-wide command
-	Cover  *ring.SlotSet // what a part is for, or what is left of a cluster-wide command that has begun
-	Epoch  uint64        // the requester's map, 0 for a client's own request
+	InVain uint8         // offloaded attempts discarded because the request had to be held
+	Part   bool          // one node's part of a cluster-wide command
+	Cover  *ring.SlotSet // the slots of a part, or the remaining slots of a cluster-wide command
+	Epoch  uint64        // of the forwarding node's cluster map; 0 for a local client
 	To     ReplySink
 	Tag    uint32
-	Slots  []uint16 // of its keys, once it is dispatched: whose replicas the reply waits for
+	Slots  []uint16 // of the keys, set by dispatch; the reply waits for their replicas
 
-	ID    command.RequestID // of a write that has been sent to a peer, or has come from one
-	Kept  bool              // Raw is nobody else's, and nobody changes it: it need not be copied
-	Sent  bool              // it is on its way, or others in its place: its id is settled there
-	Alone bool              // what the same client asks next must wait for the reply, or it might be done before
+	ID    command.RequestID // deduplication ID of a forwarded write
+	Kept  bool              // Raw is private and immutable, so it need not be copied
+	Sent  bool              // handed to another component, which will release ID
+	Alone bool              // the client's next command could overtake this one, so it must wait
 
-	Leads     bool // it comes from its session now, which may make a convoy of it
-	KeepsTurn bool // later requests for its slots are held here until it is answered; if it is held itself, it comes before them
+	Leads     bool // comes directly from its session, so it may start a pipelined group
+	KeepsTurn bool // later requests for its slots wait for its reply, even across a retry
 
-	HeldAt   time.Duration // monotonic: since when it has been held, in its session or by the router; 0 = it is not
-	Deadline time.Duration // monotonic: until when it is held, set once it has been; 0 = it never was
+	HeldAt   time.Duration // monotonic: when it was first held or parked; 0 = it is not
+	Deadline time.Duration // monotonic: when holding it times out; 0 = never held
 }
 
 // CallerOf decodes the caller of a forwarded request.
@@ -133,23 +138,23 @@ func (r *Request) Header() bus.Header {
 	return h
 }
 
-// Verdict is what became of a request.
+// Verdict is the result of dispatching a request.
 type Verdict uint8
 
-// What may become of a request.
+// The verdicts.
 const (
-	Finished     Verdict = iota // answered, or will be through its taker
-	MustHold                    // cannot be served now: try again when the map, a link or the lease has changed
-	MustRunApart                // a script that cannot run on the event loop: it has done nothing
-	LinkFull                    // too much is in flight: try again when a link has drained
-	MustDrain                   // what the same client has asked before must be answered first
+	Finished     Verdict = iota // the sink has the reply, or will get it
+	MustHold                    // retry when the cluster map, a link or the lease has changed
+	MustRunApart                // a script that cannot run on the event loop; it had no effect
+	LinkFull                    // too much is in flight; retry when there is capacity
+	MustDrain                   // retry when the client's earlier requests are answered
 )
 
-// MaxFrame bounds a request or a reply between nodes, in bytes. A longer one is an error of its sender alone: the peer that got it
-// would take the link for broken, with everybody's requests on it.
+// MaxFrame returns the size limit of a request or reply between nodes, in bytes. The sender must enforce it, because
+// the receiver would close the link and disrupt all other requests on it.
 func MaxFrame(s *settings.Set) int { return cmp.Or(s.MaxFrame, bus.MaxPayload) }
 
-// What a client, or a peer, is told of a request that fails on its way.
+// Error replies for requests that fail between nodes.
 const (
 	ErrTooLarge      = "ERR the request is too large to be forwarded to the node that owns its keys"
 	ErrReplyTooLarge = "ERR the reply is too large to be forwarded"
@@ -159,10 +164,10 @@ const (
 	ErrLostRead      = "ERR the node that owns this key failed before it answered, and a later write of the same client may have been done"
 )
 
-// SeesKeys reports whether a command's reply may tell of keys: such replies wait for replicas, and others never do. A node that has lost
-// its peers must still say so.
+// SeesKeys reports whether a command's reply may depend on the keyspace. Only such replies wait for replicas, so that a
+// partitioned node can still report its status.
 func SeesKeys(row *command.Row) bool { return row.Route != command.Here || row.SlotArg != nil }
 
-// MayHaveFollowers reports whether later commands of the same client may be held at this node, where no session keeps their order: the request is another node's,
-// or has been held itself.
+// MayHaveFollowers reports whether the same client's later commands may be held on this node with no session to keep
+// their order. That is so if r was forwarded here or has been held itself.
 func (r *Request) MayHaveFollowers() bool { return r.Hops > 0 || r.Deadline != 0 }

@@ -10,9 +10,9 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command"
 )
 
-// Requests that wait for a slot which a script has. They are held until the script has run for busy-reply-threshold, whatever --hold says.
+// A request for a slot that a script has locked is held until busy-reply-threshold, regardless of --hold.
 
-// holder says what has the slots of a request, here: those of its keys, or of its cover. Of several, it is the one that has run longest.
+// lockHolder returns the longest-running holder of a local lock on the slots of a request.
 func (l *Router) holder(raw []byte, cover *ring.SlotSet) (h txn.Holder) {
 	ks := l.own.Ctx.KS
 	if !ks.AnyHolder() {
@@ -26,7 +26,6 @@ func (l *Router) holder(raw []byte, cover *ring.SlotSet) (h txn.Holder) {
 	return h
 }
 
-// wants are the slots that a request needs.
 func (l *Router) wants(raw []byte, cover *ring.SlotSet) iter.Seq[uint16] {
 	if cover != nil {
 		return cover.All()
@@ -37,7 +36,6 @@ func (l *Router) wants(raw []byte, cover *ring.SlotSet) iter.Seq[uint16] {
 	return slices.Values(l.req.Slots(raw))
 }
 
-// rowOf is the row of a request, or nil.
 func (l *Router) rowOf(raw []byte) *command.Row {
 	if args, ok := l.req.Parse(raw); ok {
 		return l.req.Lookup(args)
@@ -45,11 +43,11 @@ func (l *Router) rowOf(raw []byte) *command.Row {
 	return nil
 }
 
-// stillBusy is for how long after a BUSY the next requests get theirs at once: they are the rest of a pipeline. Others wait for a tick, because
-// the news that a script has ended may be on its way.
+// busyWindow is how long after a BUSY error further requests, probably the rest of a pipeline, fail immediately. Later
+// ones wait for a tick, because the script may just have ended.
 const stillBusy = 10 * time.Millisecond
 
-// Busy reports whether a request that could not run is to get BUSY at once.
+// Busy reports whether a request that could not run should fail with BUSY immediately.
 func (l *Router) Busy(raw []byte) bool {
 	return l.busyAt != 0 && l.ev.Mono() < l.busyAt+stillBusy && l.holder(raw, nil).IsBusy()
 }

@@ -18,15 +18,15 @@ import (
 // The exception is a request that has lost its link, and must now wait for earlier requests of its client. If these
 // have lost their links too, they may be held behind it. Only its deadline breaks that cycle, so nothing extends it.
 
-// afterScript is how long a request may at least wait for its turn when a script has ended.
+// scriptGrace is the minimum time that a request may still wait after the script ahead of it has ended.
 const afterScript = time.Second
 
-// Overdue reports whether the request of a parked session has waited in vain. It may extend the deadline.
+// Overdue reports whether the request of a parked session has timed out. It may extend the deadline.
 func (l *Router) Overdue(raw []byte, deadline *time.Duration, now time.Duration) bool {
 	return l.overdue(raw, nil, 0, deadline, now)
 }
 
-// overdue is Overdue for any held request. cover is nil unless the request is about all keys.
+// overdue is Overdue for any held request. cover is nil except for cluster-wide commands.
 func (l *Router) overdue(raw []byte, cover *ring.SlotSet, hops uint8, deadline *time.Duration, now time.Duration) bool {
 	if !l.view.Leased {
 		return now >= *deadline
@@ -52,10 +52,10 @@ func (l *Router) onlyQueues(raw []byte, cover *ring.SlotSet) bool {
 	return (l.reaches(l.wants(raw, cover)) || l.taken(l.wants(raw, cover))) && !l.lacksRoom(raw)
 }
 
-// deadlineAhead is until when the requests may wait that are ahead of one with these slots; 0 = there are none, or it
-// could not run after them either.
+// deadlineAhead returns the latest deadline of the requests queued ahead for slots. It returns 0 if there are none, or
+// if the slots are not served anyway.
 func (l *Router) deadlineAhead(slots []uint16, hops uint8, now time.Duration) (until time.Duration) {
-	if l.links.PassedOn(slots, hops) { // that one may be a long script, and gets its reply or its error at another node
+	if l.links.PassedOn(slots, hops) { // the relayed request may be a long script, and another node times it out
 		return now + afterScript
 	}
 	for _, slot := range slots {
@@ -67,7 +67,7 @@ func (l *Router) deadlineAhead(slots []uint16, hops uint8, now time.Duration) (u
 	return until
 }
 
-// extend lets later requests for these slots wait until a time.
+// extend lets later requests for slots wait at least until the given time.
 func (l *Router) extend(slots []uint16, hops uint8, until time.Duration) {
 	if l.extended == nil {
 		l.extended = map[request.Line]time.Duration{}
@@ -78,10 +78,10 @@ func (l *Router) extend(slots []uint16, hops uint8, until time.Duration) {
 	}
 }
 
-// ExpireHeld answers the held requests whose wait has been too long. It is called before Overdue in each tick.
+// ExpireHeld fails the held requests that have timed out. In each tick it must be called before Overdue.
 func (l *Router) ExpireHeld(now time.Duration) {
 	l.extended = nil
-	for _, t := range l.turns { // the driver or the home decides when these fail
+	for _, t := range l.turns { // the driver or the coordinator times these out
 		l.extend(t.slots, t.hops, now+afterScript)
 	}
 	var over []held
@@ -99,12 +99,12 @@ func (l *Router) ExpireHeld(now time.Duration) {
 	}
 	clear(list[len(keep):])
 	l.held.refill(keep)
-	for _, h := range over { // only now, because who gets an error may cancel or add held requests
+	for _, h := range over { // done last, because a sink may cancel or add held requests
 		l.links.Finish(h.to, h.tag, h.id, request.ErrorReply(l.notDone(h.id, h.raw, h.cover)))
 	}
 }
 
-// reaches reports whether slots are served, here or by nodes whose links stand.
+// allServed reports whether every slot is served by this node or by a connected peer.
 func (l *Router) reaches(slots iter.Seq[uint16]) bool {
 	for slot := range slots {
 		if !l.view.Local(slot) && l.LinkTo(slot) == nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// gather waits for the parts of one command that several nodes run, and joins their replies into one.
+// gather is the reply sink of a scatter-gather command. It merges the replies of the parts, tagged by index.
 type gather struct {
 	command.Caller
 
@@ -20,31 +20,29 @@ type gather struct {
 	row *command.Row
 	to  request.ReplySink
 	tag uint32
-	raw []byte // the whole command; own copy
+	raw []byte // a copy of the whole command
 
 	parts [][]byte // raw replies by part
 	left  int      // parts without a reply
-	order []int    // by key: the part it went to
+	order []int    // the part index of each key
 
-	id     command.RequestID // of a cluster-wide write that others take part in: all parts have it, and it is settled with the last
-	rest   *ring.SlotSet     // of a cluster-wide command: slots that the parts have left out; nil = none
-	restBy uint64            // epoch of the map by which they are to be done
-	fewest int               // slots of the smallest rest so far; 0 = there was none
-	until  time.Duration     // monotonic: when it is given up if no smaller one has come
+	id     command.RequestID // of a cluster-wide write; shared by all parts, released after the last
+	rest   *ring.SlotSet     // slots that the parts have skipped, or nil
+	restBy uint64            // minimum map epoch for retrying them
+	fewest int               // smallest size of skipped so far; 0 = none yet
+	until  time.Duration     // monotonic: deadline for skipped to shrink
 }
 
-// Gone implements request.Taker. A write that has begun is finished, whoever asked: some of its parts may be done. That of a peer is: it sees to it itself.
+// Gone is false for a local client's write, which may be partly applied and must finish. A peer retries by itself.
 func (g *gather) Gone() bool {
 	return g.to.Gone() && (!g.row.Has(command.Write) || request.PeerOf(g.to) != nil)
 }
 
-// By implements request.Taker.
 func (g *gather) By(uint32) request.ID { return g.to.By(g.tag) }
 
 // SharesID is called by request.SharesID.
 func (g *gather) SharesID() bool { return g.id.Origin != 0 || request.SharesID(g.to) }
 
-// Complete implements request.Taker: the reply of one part has come.
 func (g *gather) Complete(part uint32, reply []byte) {
 	if g.row.Route == command.Everywhere {
 		reply = g.took(reply)
@@ -68,14 +66,14 @@ func (g *gather) Complete(part uint32, reply []byte) {
 	g.finish(reply)
 }
 
-// joined tells the slow log of a command whose work is done here, with the values that its parts have fetched.
+// logSlow updates the slow log for a command that computes its result here from fetched values.
 func (g *gather) joined(args [][]byte, took time.Duration) {
 	if g.row.Split == command.SplitGet {
 		g.l.own.Slow(g.row, args, took, request.ID{To: g.to, Tag: g.tag})
 	}
 }
 
-// join makes one reply of the parts' replies, in b.
+// join appends the merged reply to b.
 func (g *gather) join(c *command.Ctx, args [][]byte, ok bool, b []byte) []byte {
 	w := resp.Writer{B: b, Proto: int(g.Proto)}
 	if !ok {
@@ -94,7 +92,6 @@ func (g *gather) join(c *command.Ctx, args [][]byte, ok bool, b []byte) []byte {
 	return b
 }
 
-// finish gives the reply to whom it is for.
 func (g *gather) finish(reply []byte) {
 	g.l.links.Finish(g.to, g.tag, g.id, reply)
 	g.l.req.Buffers.Put(reply)
@@ -110,7 +107,7 @@ func (l *Router) newGather(r *request.Request, parts int) *gather {
 	}
 }
 
-// split cuts r, whose keys have several owners, or which needs parts as if they had; l.pos and l.slots hold its keys' positions and slots.
+// split dispatches a request whose keys have several primaries or need a transaction. It uses rt.pos and rt.slots.
 func (l *Router) split(r *request.Request) request.Verdict {
 	if l.spreads(r) {
 		return l.spread(r)
@@ -120,7 +117,7 @@ func (l *Router) split(r *request.Request) request.Verdict {
 	}
 	if r.Row.Split == command.NoSplit {
 		text := resp.ErrCrossSlot
-		if r.ID.Repeat { // they may have had one when it was sent first
+		if r.ID.Repeat { // the first attempt may have run while the keys had one primary
 			text = request.ErrLostWrite
 		}
 		return l.notAmongOld(r, text)
@@ -129,7 +126,7 @@ func (l *Router) split(r *request.Request) request.Verdict {
 		return l.notAmongOld(r, errOldNodes)
 	}
 	if r.Row.Split == command.SplitPairs && len(r.Args)%2 == 0 {
-		return l.run(r, l.slots[0]) // the handler has the words for what is wrong with it; it changes nothing
+		return l.run(r, l.slots[0]) // the handler only replies with the arity error
 	}
 	if l.mayNotForward(r) {
 		l.since = 0
@@ -141,7 +138,7 @@ func (l *Router) split(r *request.Request) request.Verdict {
 	if r.Row.Split == command.SplitGet {
 		l.dropRepeats(r.Args)
 	}
-	// Which part each key belongs to: one part an owner, one a key for SplitGet.
+	// Assign the keys to parts: one part per primary, or one per key for SplitGet.
 	order := make([]int, len(l.slots))
 	owners := l.owners[:0]
 	for n, slot := range l.slots {
@@ -180,8 +177,8 @@ func (l *Router) split(r *request.Request) request.Verdict {
 	return request.Finished
 }
 
-// dropRepeats leaves each key once in l.pos and l.slots. Else a short request could have a long value fetched until the memory is full. PFCOUNT counts the same
-// without repeats, and an LCS that is cut has none.
+// dedupKeys removes duplicate keys from rt.pos and rt.slots, or a short request could exhaust memory by fetching one
+// large value many times. PFCOUNT ignores duplicates, and a split LCS has none.
 func (l *Router) dropRepeats(args [][]byte) {
 	seen, kept := map[string]bool{}, 0
 	for n, at := range l.pos {
@@ -194,7 +191,7 @@ func (l *Router) dropRepeats(args [][]byte) {
 	l.pos, l.slots = l.pos[:kept], l.slots[:kept]
 }
 
-// allReachable reports whether the owners of all keys can be asked now.
+// allReachable is reachable for the primaries of all of rt.slots.
 func (l *Router) allReachable(r *request.Request) request.Verdict {
 	for _, slot := range l.slots {
 		owner := l.view.Map.Slots[slot].Primary
@@ -209,13 +206,13 @@ func (l *Router) allReachable(r *request.Request) request.Verdict {
 	return request.Finished
 }
 
-// knownBySlot reports whether what r does here, and its reply, must be known for each slot: it may come again when it has been done in some of them only, or
-// when they have several owners.
+// dedupsPerSlot reports whether r needs a deduplication record per slot. A retry may find it applied in only some
+// slots, or the slots on different primaries.
 func knownBySlot(r *request.Request) bool {
 	return r.ID.Origin != 0 && r.Row.Split == command.SplitKeys
 }
 
-// bySlot runs such a request slot by slot, whose keys are all this node's.
+// runPerSlot runs r, whose keys are all local, as one part per slot.
 func (l *Router) bySlot(r *request.Request) {
 	order := make([]int, len(l.slots))
 	l.owners = l.apart(order, append(l.owners[:0], l.view.Self))
@@ -227,13 +224,13 @@ func (l *Router) bySlot(r *request.Request) {
 	l.sendParts(r, g)
 }
 
-// isSlotPart reports whether r, with keys in l.slots, is a part that cannot be cut any further.
+// isSlotPart reports whether r, with keys in rt.slots, is a part that cannot be split further.
 func (l *Router) isSlotPart(r *request.Request) bool {
 	_, part := r.To.(*gather)
 	return part && !slices.ContainsFunc(l.slots, func(slot uint16) bool { return slot != l.slots[0] })
 }
 
-// shareID keeps the id of r open until all its parts have been answered.
+// shareID keeps the write ID of r allocated until all its parts are answered.
 func (l *Router) shareID(r *request.Request, g *gather) {
 	r.Sent = true
 	if !request.SharesID(r.To) {
@@ -241,7 +238,7 @@ func (l *Router) shareID(r *request.Request, g *gather) {
 	}
 }
 
-// apart makes of this node's part one for each slot. order says to which part each key belongs, and owners whose they are.
+// splitLocalPart splits this node's part into one per slot. order maps keys to parts, and primaries parts to nodes.
 func (l *Router) apart(order []int, owners []ring.Index) []ring.Index {
 	own := slices.Index(owners, l.view.Self)
 	if own < 0 {
@@ -266,10 +263,10 @@ func (l *Router) apart(order []int, owners []ring.Index) []ring.Index {
 	return owners
 }
 
-// sendParts runs the parts of r, whose owners are in l.owners.
+// sendParts dispatches the parts of r to rt.primaries.
 func (l *Router) sendParts(r *request.Request, g *gather) {
 	l.byPart.sort(g.order, l.slots, len(l.owners))
-	l.whole = append(l.whole[:0], r.Args...) // r.Args may be those of the loop's reader, which also reads a part that has to be held
+	l.whole = append(l.whole[:0], r.Args...) // r.Args may alias the parser, which holding a part reuses
 	for part, owner := range l.owners {
 		l.sendPart(r, g, part, owner)
 	}
@@ -280,17 +277,17 @@ func (l *Router) sendParts(r *request.Request, g *gather) {
 	}
 }
 
-// maxKeptPart is the size, in bytes, up to which a loop keeps its buffer for parts.
+// maxKeptPart is the largest Router.partRaw that is kept for reuse, in bytes.
 const maxKeptPart = 1 << 20
 
-// partKeys are the places of a request's keys, those of each part side by side: there may be a hundred thousand of both.
+// partKeys groups key indexes by part in linear time, since there may be a hundred thousand keys and parts.
 type partKeys struct {
 	keys   []int
-	slots  []uint16 // of keys
-	starts []int    // by part
+	slots  []uint16 // parallel to keys
+	starts []int    // each part's offset in keys
 }
 
-// sort takes for each key the part that it belongs to, and its slot.
+// sort fills k by counting sort, given the part and the slot of each key.
 func (k *partKeys) sort(order []int, slots []uint16, parts int) {
 	k.starts = append(k.starts[:0], make([]int, parts+1)...)
 	for _, part := range order {
@@ -317,8 +314,8 @@ func (k *partKeys) of(part int) (keys []int, slots []uint16) {
 
 var nameGet = []byte("GET")
 
-// sendPart writes the command of one part and runs it at its owner. A part names only the slots of its own keys: the
-// replication barrier and the link visit each slot, and there may be as many parts as keys.
+// sendPart builds one part and runs it on its primary. A part lists only its own slots, because the replication barrier
+// and the link visit each slot, and there may be as many parts as keys.
 func (l *Router) sendPart(r *request.Request, g *gather, part int, owner ring.Index) {
 	w := resp.Writer{B: l.partRaw[:0]}
 	name, row, width := l.whole[0], r.Row, 1
@@ -360,7 +357,7 @@ func (l *Router) sendPart(r *request.Request, g *gather, part int, owner ring.In
 	}
 }
 
-// joinBeside is the join of a slow command whose values have been gathered: the work is in the join.
+// joinOffloaded runs join on a worker, for a command whose merge is expensive.
 func (g *gather) joinBeside() {
 	var reply []byte
 	var args [][]byte
@@ -379,7 +376,7 @@ func (g *gather) joinBeside() {
 	})
 }
 
-// shared completes a request with an id that was cut into parts when it was tried again, and then has the id settled that they share.
+// sharedIDSink delivers the reply of a request that was split on retry, and releases the write ID of its parts.
 type shared struct {
 	l  *Router
 	to request.ReplySink
@@ -390,7 +387,6 @@ func (s *shared) Complete(tag uint32, reply []byte) { s.l.links.Finish(s.to, tag
 
 func (s *shared) Gone() bool { return s.to.Gone() }
 
-// By implements request.Taker.
 func (s *shared) By(tag uint32) request.ID { return s.to.By(tag) }
 
 // SharesID is called by request.SharesID.

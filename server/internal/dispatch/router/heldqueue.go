@@ -13,7 +13,7 @@ import (
 // The index is built by the first search after a drain, so requests that nobody cancels do not pay for it.
 type heldQueue struct {
 	list    []held             // a removed request stays as a zero value until the next drain
-	removed int                // how many do
+	removed int                // number of zero values in list
 	index   map[request.ID]int // positions in list[:indexed]
 	indexed int
 }
@@ -22,7 +22,6 @@ func (q *heldQueue) len() int { return len(q.list) - q.removed }
 
 func (q *heldQueue) push(h held) { q.list = append(q.list, h) }
 
-// all yields the requests in their order.
 func (q *heldQueue) all() iter.Seq[*held] {
 	return func(yield func(*held) bool) {
 		for i := range q.list {
@@ -69,5 +68,4 @@ func (q *heldQueue) drain() []held {
 	return list
 }
 
-// refill replaces the requests of the queue.
 func (q *heldQueue) refill(list []held) { *q = heldQueue{list: list} }

@@ -16,8 +16,8 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// MaxHeldBytes bounds the held requests of a loop when a write is to wait for memory: the short ones, and the long ones
-// again. It is as much as one link has in flight.
+// MaxHeldBytes is the size of an event loop's held requests, per size class, up to which a write may wait for memory.
+// It equals the in-flight limit of one link.
 const MaxHeldBytes = 64 << 20
 
 // heldLimit bounds all requests that a loop holds: those that wait in the middle of a pipeline, came over the bus, or
@@ -28,7 +28,7 @@ const MaxHeldBytes = 64 << 20
 // instead would stall the requests and cancels of all other clients.
 const heldLimit = 4 * MaxHeldBytes
 
-// held is a request that waits for the map, a link or the lease to change. It owns its bytes.
+// heldRequest is a request that waits for the cluster map, a link or the lease to change. It owns its bytes.
 type held struct {
 	command.Caller
 
@@ -36,25 +36,25 @@ type held struct {
 	hops     uint8
 	inVain   uint8
 	part     bool
-	first    bool // it has come back, and others may have been held because of it
+	first    bool // an Exclusive request, to be retried before those that waited for it
 	drains   bool // at the last try, it had to wait for earlier requests of its client
 	cover    *ring.SlotSet
 	epoch    uint64
 	to       request.ReplySink
 	tag      uint32
 	id       command.RequestID
-	slots    []uint16      // of its keys: what comes later for one of them waits behind it
-	deadline time.Duration // monotonic; then it is answered with CLUSTERDOWN
-	since    time.Duration // monotonic: when it was held first
+	slots    []uint16      // of its keys; later requests for them wait behind it
+	deadline time.Duration // monotonic: when it fails with CLUSTERDOWN
+	since    time.Duration // monotonic: when it was first held
 }
 
-// InVain reports whether the cause for which the last request could not be served began so long ago that nothing is held for it any more. Such commands are refused at once, be it a whole pipeline.
+// HoldExpired reports whether the outage that stopped the last request is older than --hold, so that it fails at once.
 func (l *Router) InVain() bool { return l.since > 0 && l.ev.Mono() >= l.since+l.view.Settings.Hold }
 
 // mayHold reports whether a request of n bytes can be kept within MaxHeldBytes.
 func (l *Router) mayHold(n int) bool { return l.heldBytes[proxy.KindBySize(n)]+n <= MaxHeldBytes }
 
-// Hold implements request.Later.
+// Hold implements request.Holder.
 func (l *Router) Hold(r *request.Request, deadline time.Duration) {
 	if l.heldBytes[proxy.KindBySize(len(r.Raw))] >= cmp.Or(l.view.Settings.MaxHeld, heldLimit) {
 		text := l.notDone(r.ID, r.Raw, r.Cover)
@@ -74,7 +74,7 @@ func (l *Router) Hold(r *request.Request, deadline time.Duration) {
 	l.held.push(h)
 }
 
-// keep counts a held request, and release no longer does.
+// track adds h to the byte and slot counts of held requests.
 func (l *Router) keep(h *held) {
 	l.heldBytes[proxy.KindBySize(len(h.raw))] += len(h.raw)
 	l.holdSlots(h.slots, h.hops)
@@ -100,8 +100,8 @@ func (l *Router) releaseSlots(slots []uint16, hops uint8) {
 	}
 }
 
-// HeldBefore reports whether a request for slot is held, so that a later one with as many hops has to wait as well: else it could overtake one of the
-// same client in the batch in which the slot is served again. It also waits for those that this node has passed on by an older map.
+// HeldBefore reports whether an earlier request with that slot and hop count is held, or was relayed under an older
+// cluster map. A new request must then wait too, or it could overtake one of the same client.
 func (l *Router) HeldBefore(slot uint16, hops uint8) bool {
 	if (len(l.heldSlots) == 0 || l.heldSlots[request.Line{Slot: slot, Hops: hops}] == 0) && !l.links.PassedByOldMap(slot, hops) {
 		return false
@@ -110,14 +110,14 @@ func (l *Router) HeldBefore(slot uint16, hops uint8) bool {
 	return true
 }
 
-// Holding is what a loop holds.
+// HoldStats summarizes the held requests of an event loop.
 type Holding struct {
 	Requests, Bytes int
 	Slots           int           // of their keys
-	Until           time.Duration // monotonic: when the first one is given up
+	Until           time.Duration // monotonic: deadline of the first request
 }
 
-// Holding says what is held.
+// HoldStats returns a summary of the held requests.
 func (l *Router) Holding() Holding {
 	h := Holding{Requests: l.held.len(), Bytes: l.heldBytes[0] + l.heldBytes[1], Slots: len(l.heldSlots)}
 	for first := range l.held.all() {
@@ -130,22 +130,22 @@ func (l *Router) Holding() Holding {
 // Held returns how many requests are held.
 func (l *Router) Held() int { return l.held.len() }
 
-// HoldUntil answers until when a request is held, from a time on, that could not be served just now.
+// HoldUntil returns the deadline for the request that just failed to dispatch, if it is held at the time from.
 func (l *Router) HoldUntil(from time.Duration) time.Duration { return l.view.HoldFor(from, l.since) }
 
-// RetryHeld tries the held requests again in the order they came. One may be cut into parts, which are held in their turn. These take its place in the order.
+// RetryHeld retries the held requests in arrival order. If one is split, its held parts inherit its position.
 func (l *Router) RetryHeld() {
 	list := l.held.drain()
 	inTurn(list)
 	l.heldBytes = [2]int{}
 	l.retrying.begin()
-	clear(l.heldSlots) // each waits only behind those before it
+	clear(l.heldSlots) // each request waits only behind earlier ones
 	for _, t := range l.turns {
 		l.holdSlots(t.slots, t.hops)
 	}
 	keep := l.spareHeld
 	for i := range list {
-		keep = append(keep, l.held.drain()...) // the parts of the request before
+		keep = append(keep, l.held.drain()...) // held parts of the previous request
 		h := &list[i]
 		if h.to = l.req.Heir(h.to, h.id, h.raw); h.to.Gone() {
 			l.links.Finish(h.to, h.tag, h.id, nil)
@@ -173,12 +173,12 @@ func (l *Router) RetryHeld() {
 			r.Args, _ = l.req.Parse(h.raw)
 		}
 		switch {
-		case who == Absent: // the client has gone meanwhile
+		case who == Absent:
 			l.links.Finish(h.to, h.tag, h.id, nil)
 			h.to.(client).Withdrawn(h.tag)
 		case who == Awaited || !l.dispatchHeld(&r, h):
 			l.keep(h)
-			keep = append(append(keep, l.held.drain()...), *h) // a read that it has found unfinished may have been held, and came before it
+			keep = append(append(keep, l.held.drain()...), *h) // an incremental read held just now precedes h
 		}
 	}
 	clear(list)
@@ -191,7 +191,7 @@ func (l *Router) RetryHeld() {
 	}
 }
 
-// missedCancel is a cancel that has not found its request while the held ones were tried again. It is repeated afterwards.
+// missedCancel is a cancel that did not find its request during RetryHeld. It is repeated afterwards.
 type missedCancel struct {
 	id  request.ID
 	why request.Ending
@@ -211,7 +211,7 @@ func (l *Router) dispatchHeld(r *request.Request, h *held) bool {
 	return v == request.Finished
 }
 
-// DownError is what a client is told of a request, as RESP, whose slot nobody serves, or that there is no room for.
+// DownError returns the error text for the encoded request raw after it could not be served in time.
 func (l *Router) DownError(raw []byte) string { return l.downError(raw, nil) }
 
 func (l *Router) downError(raw []byte, cover *ring.SlotSet) string {
@@ -226,7 +226,7 @@ func (l *Router) downError(raw []byte, cover *ring.SlotSet) string {
 	return resp.ErrSlotNotServed
 }
 
-// taken reports whether a transaction has one of the slots, here.
+// anyLocked reports whether a transaction has locked any of slots on this node.
 func (l *Router) taken(slots iter.Seq[uint16]) bool {
 	ks := l.own.Ctx.KS
 	if !ks.AnyTaken() {
@@ -243,14 +243,14 @@ func (l *Router) taken(slots iter.Seq[uint16]) bool {
 	return false
 }
 
-// hasPrimary is reaches, but also true while this node hands one of the slots over or is about to serve it.
+// hasPrimary is like allServed, but also accepts slots that this node is handing off or is about to serve.
 func (l *Router) hasPrimary(slots []uint16) bool {
 	return !slices.ContainsFunc(slots, func(slot uint16) bool {
 		return (!l.view.Leased || l.view.Map.Slots[slot].Primary != l.view.Self) && l.LinkTo(slot) == nil
 	})
 }
 
-// notDone is what a client is told of a request that has been held in vain.
+// holdError returns the error text for a request that can no longer be held.
 func (l *Router) notDone(id command.RequestID, raw []byte, cover *ring.SlotSet) string {
 	if id.Repeat {
 		return request.ErrLostWrite
@@ -258,8 +258,7 @@ func (l *Router) notDone(id command.RequestID, raw []byte, cover *ring.SlotSet) 
 	return l.downError(raw, cover)
 }
 
-// Cancel ends the waiting of a request, here or at the owner that it was sent to. It answers false where it does not wait, or no
-// longer: its reply then is what it is.
+// Cancel cancels a blocked or held request, here or on its primary. It returns false if the request is not waiting.
 func (l *Router) Cancel(id request.ID, why request.Ending) bool {
 	if p := l.req.Waits.Get(id); p != nil {
 		return p.Cancel(why)
@@ -267,7 +266,7 @@ func (l *Router) Cancel(id request.ID, why request.Ending) bool {
 	return l.cancelHeld(id, why)
 }
 
-// cancelHeld is cancel for a request that is held: it waits for its slot to be served, and would wait for its key then.
+// cancelHeld cancels a request that is still waiting for its slot to be served.
 func (l *Router) cancelHeld(id request.ID, why request.Ending) bool {
 	h := l.held.find(id)
 	if h == nil {
@@ -277,7 +276,7 @@ func (l *Router) cancelHeld(id request.ID, why request.Ending) bool {
 		return false
 	}
 	if l.req.Heir(h.to, h.id, h.raw) != h.to {
-		return false // its client has gone, but it may be half done
+		return false // the client is gone, but the write may be partly applied
 	}
 	l.release(h)
 	if why == request.Superseded && l.hasPrimary(h.slots) || request.Insists(h.to, h.id) {
@@ -290,7 +289,7 @@ func (l *Router) cancelHeld(id request.ID, why request.Ending) bool {
 	return true
 }
 
-// withdraw takes back a request that is held, unless it has been sent before and may have been done.
+// withdraw removes a held request, unless it is a retry and may already have run.
 func (l *Router) withdraw(id request.ID) bool {
 	h := l.held.find(id)
 	if h == nil || h.id.Repeat {
@@ -302,7 +301,8 @@ func (l *Router) withdraw(id request.ID) bool {
 	return true
 }
 
-// SendBack gives a node back what waits here for its clients. It is down for the cluster: what they got would be lost. Where it only hangs, it asks again later.
+// SendBack returns the blocked requests of a node that is marked down, because elements popped for them would be lost.
+// If the node only hangs, it retries them later.
 func (l *Router) SendBack(id ring.NodeID) {
 	from := func(to request.ReplySink) request.Peer {
 		if peer, ok := to.(request.Peer); ok && peer.Node() == id {
@@ -314,7 +314,7 @@ func (l *Router) SendBack(id ring.NodeID) {
 	for p := range l.req.Waits.All() {
 		if b, ok := p.(*proxy.Wait); ok {
 			if peer := from(b.ID.To); peer != nil {
-				peer.Cut(proxy.ErrPeerDown) // what was passed on for it is withdrawn with its link
+				peer.Cut(proxy.ErrPeerDown) // closing the connection cancels its relayed requests
 			}
 		}
 	}
@@ -324,13 +324,13 @@ func (l *Router) SendBack(id ring.NodeID) {
 			continue
 		}
 		if args, ok := l.req.Parse(h.raw); ok && l.req.MayWait(args) {
-			peer.Cut(proxy.ErrPeerDown) // so is what would wait here once its slot is served: sent back, it would lose its id, and may have been served elsewhere
+			peer.Cut(proxy.ErrPeerDown) // redirecting would lose the ID of a request that may have been served
 		}
 	}
 }
 
-// WithTimeLeft has a command that waits for a key do so for what is left of its time-out after it was held since then: one millisecond at least, as
-// the key may be there.
+// WithTimeLeft subtracts the time held from a blocking command's timeout. It leaves at least a millisecond, so that the
+// keys are checked once.
 func (l *Router) WithTimeLeft(row *command.Row, args [][]byte, raw []byte, since time.Duration) ([][]byte, []byte) {
 	if !row.ArityOK(len(args)) || !row.Waits(args) || !row.TimesOut(args) {
 		return args, raw

@@ -11,7 +11,7 @@ import (
 
 const errOldScripts = "ERR scripts with keys of other nodes are possible when all nodes have this version"
 
-// ready reports whether this node may run r now, as far as scripts and messages go. If not, r must wait.
+// ready reports whether the scripts that r calls are available, and r need not wait to publish.
 func (l *Router) ready(r *request.Request) bool {
 	if l.hasScripts(r) && !l.own.Ctx.WaitsToPublish(r.Row, r.Args) {
 		return true
@@ -20,9 +20,9 @@ func (l *Router) ready(r *request.Request) bool {
 	return false
 }
 
-// hasScripts reports whether this node has the scripts that r runs. If not, they are being looked for.
+// hasScripts reports whether this node has the scripts that r calls. If not, it starts fetching them.
 func (l *Router) hasScripts(r *request.Request) bool {
-	var sums [][]byte // of a transaction, which gets one search for all of them
+	var sums [][]byte // a transaction's scripts are fetched in one lookup
 	ready := l.allScripts(r, func(row *command.Row, args [][]byte) bool {
 		if row != r.Row && row.HasSum() {
 			sums = append(sums, args[1])
@@ -33,7 +33,7 @@ func (l *Router) hasScripts(r *request.Request) bool {
 	return (sums == nil || l.own.Ctx.Scripts.ReadySums(sums, r.HeldAt)) && ready
 }
 
-// learn has this node know the scripts whose text r takes to another node. Its client may send only their sums from now on, and does not notice if that node goes.
+// cacheScripts caches the script sources in a forwarded request, so that EVALSHA still works if the primary fails.
 func (l *Router) learn(r *request.Request) {
 	l.allScripts(r, func(row *command.Row, args [][]byte) bool {
 		if row.HasSource() {
@@ -43,7 +43,7 @@ func (l *Router) learn(r *request.Request) {
 	})
 }
 
-// allScripts reports whether something is so for each call of a script in r. It asks about all, so that their searches begin at once.
+// allScripts reports whether a predicate holds for every script call in r. It visits all, so their fetches overlap.
 func (l *Router) allScripts(r *request.Request, is func(*command.Row, [][]byte) bool) bool {
 	switch {
 	case l.own.Ctx.Scripts == nil:
@@ -62,7 +62,7 @@ func (l *Router) allScripts(r *request.Request, is func(*command.Row, [][]byte) 
 	return ok
 }
 
-// runApart has a script run beside the event loops. A home can be any node that has slots, if there are no keys.
+// runLongScript runs a script as a transaction, off the event loop.
 func (l *Router) runApart(r *request.Request) request.Verdict {
 	if l.own.Level() < feature.Scripts {
 		return l.notAmongOld(r, errOldScripts)
@@ -74,10 +74,10 @@ func (l *Router) runApart(r *request.Request) request.Verdict {
 	return l.together(r)
 }
 
-// keylessHome is the slot that coordinates a script without keys, and keeps its deduplication record.
+// keylessCoordinator returns the slot that coordinates a script without keys, and keeps its deduplication record.
 //
-// A retried script may use other keys than its first attempt, and its node may have other slots by then. So the home of
-// a write depends on nothing but the request's id. A write without an id is about to get one with a local home.
+// A retry may use other keys, and its node may have other slots by then. So for a write the slot depends only on the
+// write ID. A write without an ID is about to get one that maps to a local slot, if possible.
 func (l *Router) keylessHome(r *request.Request) uint16 {
 	switch {
 	case r.ID.Origin != 0:
@@ -88,16 +88,14 @@ func (l *Router) keylessHome(r *request.Request) uint16 {
 	return homeWithoutKeys(r.Raw, r.Tag, l.view.Local)
 }
 
-// homeOfID is the home of a write without keys. All nodes find the same one.
+// coordinatorOfID maps a write ID to a slot by Fibonacci hashing. All nodes get the same result.
 func homeOfID(id command.RequestID) uint16 {
 	return uint16((id.Origin + id.Number) * 0x9e3779b97f4a7c15 >> 50) //nolint:gosec // 14 bits
 }
 
-// homeSeed differs from process to process.
 var homeSeed = maphash.MakeSeed()
 
-// homeWithoutKeys chooses a local slot for a read-only script without keys. Scripts get different slots, so that they
-// need not wait for each other.
+// localCoordinator picks a local slot for a read-only script without keys. It varies, so that scripts do not contend.
 func homeWithoutKeys(raw []byte, tag uint32, local func(uint16) bool) uint16 {
 	from := uint16((maphash.Bytes(homeSeed, raw) + uint64(tag)*0x9e3779b97f4a7c15) >> 50) //nolint:gosec // 14 bits
 	for i := range uint16(ring.Slots) {

@@ -2,7 +2,7 @@ package router
 
 import "testing"
 
-// TestHomeWithoutKeys looks at the slots that scripts without keys get: others than each other, the same again, and only those that the node has.
+// TestLocalCoordinator checks that the slots chosen for keyless scripts are local, deterministic and well spread.
 func TestHomeWithoutKeys(t *testing.T) {
 	half := func(slot uint16) bool { return slot%2 == 1 }
 	homes := map[uint16]bool{}

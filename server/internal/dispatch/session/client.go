@@ -6,46 +6,46 @@ import (
 	"github.com/ringcache/ringcache/server/internal/netloop"
 )
 
-// Wrote notes that the request at a place may write to a slot.
+// Wrote records that the request with that tag may write to slot.
 func (s *Session) Wrote(tag uint32, slot uint16) {
 	s.wrote.add(slot)
-	if !s.closed && !s.l.view.Local(slot) { // a write that a worker has prepared is done though its client has gone
+	if !s.closed && !s.l.view.Local(slot) { // an offloaded write still runs after its client has gone
 		s.out.writesAlso(tag, slot)
 	}
 }
 
-// WroteAny notes that a request may write to any slot.
+// WroteAny records that a request may write to any slot.
 func (s *Session) WroteAny() { s.wrote.fill() }
 
-// OfShard reports whether the client asks for this node's own slots only, where a command is about a whole node.
+// ShardScoped reports whether commands such as DBSIZE cover only this node's slots.
 func (s *Session) OfShard() bool { return s.flags&flagShard != 0 }
 
-// FarConn is what a command that runs beside the loop may know and change of the session.
+// WorkerConn returns a view of the session that is safe to use on a worker.
 func (s *Session) FarConn() command.Conn { return newFarConn(s) }
 
-// Stop has the next command wait until all before it are answered.
+// Serialize makes the next command wait until all earlier ones are answered.
 func (s *Session) Stop() { s.barrier = true }
 
-// IsLast reports whether the client has asked for nothing behind the request at a place. One that has gone has not.
+// IsLast reports whether tag is the client's latest request, or the client has disconnected.
 func (s *Session) IsLast(tag uint32) bool { return s.closed || tag+1 == s.out.tail }
 
-// Cut closes the connection.
+// Disconnect closes the connection.
 func (s *Session) Cut(err error) { s.c.Close(err) }
 
-// Unblock ends the waiting of the command that the session waits for. It answers false where there is none.
+// Unblock cancels the session's blocked command. It returns false if there is none.
 func (s *Session) Unblock(why request.Ending) bool {
 	return s.waits() && s.l.router.Cancel(request.ID{To: s, Tag: s.waitTag}, why)
 }
 
-// Current names the reply to the command that runs now.
+// Current returns the request ID of the running command.
 func (s *Session) Current() request.ID { return request.ID{To: s, Tag: s.out.tail} }
 
-// On is the event loop of the session.
+// On returns the session's event loop.
 func (s *Session) On() *netloop.Loop { return s.l.ev }
 
-// LastWords gives a reply before the process ends, where it is its turn.
+// LastWords writes a reply just before a panic ends the process, unless an earlier reply is pending.
 func (s *Session) LastWords(tag uint32, reply []byte) {
-	if tag == s.out.head { // else others are owed before it
+	if tag == s.out.head {
 		s.c.LastWords(reply)
 	}
 }

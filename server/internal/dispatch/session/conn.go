@@ -7,24 +7,22 @@ import (
 	"github.com/ringcache/ringcache/server/internal/push/broker"
 )
 
-// The methods of a session that the connection family calls; see command.Conn.
-
-// ID is the number that CLIENT ID answers.
+// ID returns the value of CLIENT ID.
 func (s *Session) ID() uint64 { return s.id }
 
-// DB is the database that the client has selected.
+// DB returns the selected database.
 func (s *Session) DB() int { return s.caller.DB }
 
 // SetDB selects a database.
 func (s *Session) SetDB(db int) { s.caller.DB = db }
 
-// Authenticated reports whether the client has logged in, or need not.
+// Authenticated reports whether the client has authenticated, or does not need to.
 func (s *Session) Authenticated() bool { return s.authed }
 
-// SetAsking does nothing: no node ever answers ASK.
+// SetAsking does nothing, because no node ever replies with ASK.
 func (s *Session) SetAsking() {}
 
-// CloseAfterReply ends the session after the reply to the command that runs.
+// CloseAfterReply ends the session after the reply to the running command.
 func (s *Session) CloseAfterReply() { s.ending = true }
 
 func (s *Session) info() *sessionInfo {
@@ -34,7 +32,7 @@ func (s *Session) info() *sessionInfo {
 	return s.more
 }
 
-// Name is what CLIENT SETNAME has set, or "".
+// Name returns the name set by CLIENT SETNAME, or "".
 func (s *Session) Name() string {
 	if s.more == nil {
 		return ""
@@ -45,18 +43,18 @@ func (s *Session) Name() string {
 // SetName names the connection.
 func (s *Session) SetName(name string) { s.info().name = name }
 
-// SetLib notes the client's library and its version.
+// SetLib records the name and version of the client library.
 func (s *Session) SetLib(name, ver string) {
 	s.info().libName, s.info().libVer = name, ver
 }
 
-// SetProto has replies written in RESP2 or RESP3.
+// SetProto selects RESP2 or RESP3.
 func (s *Session) SetProto(proto int) {
 	s.caller.Proto = uint8(proto)
 	s.l.own.Ctx.Out.Proto = proto // the reply to HELLO itself is already in the new protocol
 }
 
-// User is who has logged in.
+// User returns the name of the authenticated user.
 func (s *Session) User() string {
 	if s.more == nil || s.more.user == "" {
 		return "default"
@@ -64,17 +62,17 @@ func (s *Session) User() string {
 	return s.more.user
 }
 
-// SetAuthenticated notes that a user has logged in.
+// SetAuthenticated marks the session as authenticated as user.
 func (s *Session) SetAuthenticated(user string) {
 	s.info().user = user
 	s.authed = true
 	s.setLimits()
 }
 
-// SetReplyMode says which of the next replies the client gets.
+// SetReplyMode implements CLIENT REPLY.
 func (s *Session) SetReplyMode(m command.ReplyMode) {
 	if m == command.ReplySkip && s.mode == command.ReplyOff {
-		return // none is sent anyway, and the one after must not be either
+		return // SKIP would turn replies back on after the next command
 	}
 	s.mode, s.modeSet = m, true
 }
@@ -87,21 +85,21 @@ func (s *Session) setFlag(f sessionFlags, on bool) {
 	}
 }
 
-// SetReadOnly lets reads be answered from copies.
+// SetReadOnly allows or forbids reads from replicas.
 func (s *Session) SetReadOnly(on bool) { s.setFlag(flagReadOnly, on) }
 
-// SetNoEvict notes what CLIENT NO-EVICT says.
+// SetNoEvict implements CLIENT NO-EVICT.
 func (s *Session) SetNoEvict(on bool) { s.setFlag(flagNoEvict, on) }
 
-// SetNoTouch has reads leave it unnoted that keys were used.
+// SetNoTouch implements CLIENT NO-TOUCH.
 func (s *Session) SetNoTouch(on bool) { s.caller.NoTouch = on }
 
-// Reset makes the session what it was when the client connected. Its transaction has ended before: see [Session.transact].
+// Reset restores the state of a new connection. multiState.transact has already ended any transaction.
 func (s *Session) Reset() {
 	s.caller, s.flags = command.Caller{Proto: s.caller.Proto}, s.flags&flagShard
 	s.subs.leaveChannels()
 	s.subs.stopTracking()
-	if s.mode != command.ReplySkip { // as in Redis, a reply to RESET itself is skipped nevertheless
+	if s.mode != command.ReplySkip { // as in Redis, SKIP still applies to the reply to RESET
 		s.mode = command.ReplyOn
 	}
 	s.SetProto(2)
@@ -112,7 +110,7 @@ func (s *Session) Reset() {
 	s.setLimits()
 }
 
-// Info is the session's line of CLIENT LIST.
+// Info returns the session's entry in CLIENT LIST.
 func (s *Session) Info() command.ClientInfo {
 	now := s.l.ev.Now()
 	ci := command.ClientInfo{
@@ -177,11 +175,11 @@ func (s *Session) flagLetters() string {
 	return f
 }
 
-// ErrDebug answers a client that may not run DEBUG.
+// ErrDebug is the error for a client that may not run DEBUG.
 const ErrDebug = `ERR DEBUG command not allowed. If the enable-debug-command option is set to "local", you can run it from a local connection, ` +
 	`otherwise you need to set this option in the configuration file, and then restart the server.`
 
-// mayDebug reports whether the client may run what is Guarded.
+// mayDebug reports whether enable-debug-command admits this client.
 func (s *Session) mayDebug() bool {
 	switch s.l.view.Settings.Debug {
 	case "yes":
@@ -192,16 +190,16 @@ func (s *Session) mayDebug() bool {
 	return s.c.IsUnix() || isLocal(s.c.RemoteAddr())
 }
 
-// isLocal reports whether an address, host:port, is one that only this machine's own programs have.
+// isLocal reports whether addr (host:port) is a loopback address.
 func isLocal(addr string) bool {
 	peer, err := netip.ParseAddrPort(addr)
 	return err == nil && peer.Addr().Unmap().IsLoopback()
 }
 
-// sessionBytes is about what an idle session and its connection take.
+// sessionBytes is the approximate memory of an idle session and its connection.
 const sessionBytes = 768
 
-// memory is about how many bytes the session takes now.
+// memory returns the approximate size of the session, in bytes.
 func (s *Session) memory() int {
 	n := sessionBytes + s.held() + s.c.Backlog() + s.out.bytes + cap(s.out.ring)*40 + s.txn.multi.bytes() + s.pushes.bytes
 	if s.subs.listens != nil {
@@ -210,8 +208,8 @@ func (s *Session) memory() int {
 	return n
 }
 
-// farConn is a session for a command that runs beside its loop: what it reads was taken when the command began, what it
-// changes is done on the loop before the reply leaves.
+// workerConn is the command.Conn of a command on a worker. Getters return a snapshot from the start of the command.
+// Setters are posted to the event loop, and take effect before the reply is sent.
 type farConn struct {
 	s     *Session
 	info  command.ClientInfo

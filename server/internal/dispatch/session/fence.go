@@ -15,36 +15,34 @@ import (
 
 // Subscription fences.
 //
-// In Redis, a SUBSCRIBE is in effect as soon as the server has read it, so many clients do not wait for the
-// confirmation: they go on, on another connection, with the command that causes the message. Here a subscription is in
-// effect only after a round trip to all nodes. So a SUBSCRIBE raises a fence, and commands that arrive later wait until
-// it is confirmed. It is not enough to delay their replies: a GET that finds no result must run after the subscription
-// to that result is in effect.
+// In Redis, SUBSCRIBE takes effect as soon as it is read. So many clients do not wait for the confirmation before they
+// trigger the message on another connection. Here it takes effect only after a round trip to all nodes, so it raises a
+// fence: later commands wait until it is confirmed. Delaying only their replies is not enough, because a GET that finds
+// no result must run after the subscription to that result is in effect.
 //
-// A fence holds only clients with the subscriber's IP address, which is the closest a server gets to "the same
-// program", and only for maxFence.
+// A fence lasts at most maxFence, and applies only to the subscriber's IP address, which approximates "same program".
 //
-// A command can also overtake a SUBSCRIBE that no loop has read yet. So a connection that has subscribed is watched
-// (front.Conn.Watch) until it uses a key. While it has unread input, commands from its host wait for that to be read,
-// and then for the fences that it has raised.
+// A command can also overtake a SUBSCRIBE that no event loop has read yet. So a connection that has subscribed is
+// watched (netloop.Conn.Watch) until it uses a key. While it has unread input, commands from its host wait for that
+// input to be read, and then for the fences that it raised.
 
 const (
-	// maxFence bounds how long a subscription delays other connections, should it be huge or a node not answer.
+	// maxFence limits how long a subscription delays other connections, if it is huge or a node does not reply.
 	maxFence = 250 * time.Millisecond
 	// maxSessionFences bounds the fences of one session. Its last one then covers more input.
 	maxSessionFences = 64
-	// maxFencedNames is how many unconfirmed channel names make a subscriber a flood, as does unread input of
-	// maxBehindWait bytes. It then holds nobody back until it has caught up.
+	// maxFencedNames is how many unconfirmed channel names count as a flood, as does unread input of
+	// maxInputWhileBlocked bytes. A flooding subscriber raises no fences until it has caught up.
 	maxFencedNames = 1024
-	// maxWatchedRead is the size of a read, in bytes, from which others no longer wait for a subscriber's unread input,
-	// until its next subscription. It may send PING without end.
+	// maxWatchedRead is the size of a read, in bytes, that ends the watch on a subscriber until its next subscription.
+	// Otherwise an endless stream of PING would keep delaying other connections.
 	maxWatchedRead = 4 << 10
 )
 
-// fences are the raised fences of a node. Any loop may use them.
+// fences is the set of a node's raised fences. It is safe for concurrent use.
 type fences struct {
-	raised atomic.Int64  // how many
-	last   atomic.Uint64 // number of the newest
+	raised atomic.Int64  // number of raised fences
+	last   atomic.Uint64 // sequence number of the newest fence
 
 	mu     sync.Mutex
 	byHost map[netip.Addr]*hostFences
@@ -126,7 +124,7 @@ func (f *fences) holds(host netip.Addr, newest uint64, now time.Duration) bool {
 type ownFences struct {
 	list     []ownFence // oldest first
 	received int        // bytes of input, counted from an arbitrary start
-	names    int        // in its commands that subscribe or unsubscribe and are not confirmed yet, one at least for each
+	names    int        // names in unconfirmed (un)subscribe commands, at least one per command
 	flood    bool       // see maxFencedNames
 }
 
@@ -136,7 +134,7 @@ type ownFence struct {
 	end    int
 }
 
-// noteInput follows the arrival of n bytes. They wait for the fences that are raised now, and may need one themselves.
+// noteInput orders n new bytes of input after the raised fences, and raises a fence for them if needed.
 func (sb *subscriptions) noteInput(n int) {
 	if sb.s.c.MayOvertake() {
 		sb.s.c.Overtakes(sb.awaitRead)
@@ -166,7 +164,7 @@ func (sb *subscriptions) awaitRead(l *netloop.Loop) {
 	})
 }
 
-// changing reports whether a command that subscribes or unsubscribes is under way, or parked.
+// changing reports whether a subscribe or unsubscribe command is running or parked.
 func (sb *subscriptions) changing() bool {
 	if sb.listens == nil {
 		return false

@@ -6,43 +6,45 @@ import (
 	"github.com/ringcache/ringcache/server/internal/netloop"
 )
 
-// How far a session runs ahead of its client.
+// Backpressure on replies.
 //
-// A client that sends a long pipeline and reads the replies has them as fast as it takes them, and no faster: else a pipeline of a few kilobytes would fill the node's memory with
-// replies, hold up all other clients while they are made, and have a client cut off by its output limit although it reads. So the next command waits while much is unread.
+// A session stops running commands while too much output is unread. Otherwise a pipeline of a few kilobytes could fill
+// the node's memory, stall other clients, and push a client that does read over its output limit.
 //
-// A client may also send all of its commands before it reads any reply. So it is read on, up to maxBehindFlood. Beyond that it would wait for ever, so one that has taken nothing for a
-// second is given more at each look, until it reads or is over its limit. One that can send, or has sent all, has only to read: if it hangs, it costs no more.
+// Some clients send everything before they read, so input is still buffered, up to maxInputWhileThrottled. Beyond that
+// such a client would deadlock. So if it reads nothing for StallTimeout, its allowance grows at each check until it
+// reads or exceeds its output limit. A client that is not stuck sending gets no such increase.
 
 // flowControl pauses a session whose client does not read its replies, and tracks when the client was last active.
 type flowControl struct {
 	s *Session
 
-	flooded bool          // much is unread: the next command waits
-	listed  bool          // in Loop.flooded
-	ahead   int           // bytes that may be unread, for a client that took none; 0 = as usual
-	unread  int           // bytes that were unread when it last took some, or at the last look
-	taken   time.Duration // monotonic: when that was
+	flooded bool          // the next command waits for the client to read
+	listed  bool          // in Manager.throttled
+	ahead   int           // replaces MaxUnread for a stalled client; 0 = not raised
+	unread  int           // unread bytes at progressAt
+	taken   time.Duration // monotonic: when throttling began, or the client last read
 
 	active    int64 // unix ms of the last input
-	written   int64 // offset up to which replies had been written when the session was last looked at
-	writtenAt int64 // unix ms: when that was found to be more than before
+	written   int64 // output offset at the last call of idleSince
+	writtenAt int64 // unix ms: when written last grew
 }
 
 const (
-	// MaxAhead is how many bytes of replies a client may have unread before its next command waits. One that reads never notices: its own system's buffers are smaller.
+	// MaxUnread is the unread output, in bytes, that throttles a session. It exceeds a client's socket buffers, so a
+	// reading client never notices.
 	MaxAhead = 4 << 20
-	// maxBehindFlood is how many bytes of requests are taken meanwhile.
+	// maxInputWhileThrottled is how many bytes of input a throttled session buffers.
 	maxBehindFlood = 512 << 10
-	// TakesNothing is how long a client takes no reply until it counts as one that will not before it has sent all.
+	// StallTimeout is how long a client may read nothing before it is assumed to be stuck sending.
 	TakesNothing = time.Second
-	// maxAheadStep bounds by how much more a client gets at each look that takes nothing: what it makes others wait for at once.
+	// maxLimitStep limits each increase of raisedLimit, in bytes, and so the delay for other clients.
 	maxAheadStep = 32 << 20
-	// maxTurn is how many bytes of replies one session makes before others get their turn.
+	// maxOutputPerRun is how many bytes of replies a session produces before it yields to others.
 	maxTurn = 4 << 20
 )
 
-// mayLead is how many bytes may be unread before the next command waits: not so many that a client which reads comes near its limits.
+// unreadLimit returns the unread output that throttles the session. Unless raised, it is well below the output limits.
 func (fc *flowControl) mayLead() int {
 	if fc.ahead > 0 {
 		return fc.ahead
@@ -56,7 +58,7 @@ func (fc *flowControl) mayLead() int {
 	return most
 }
 
-// pace follows a command with much output unread or just written, and reports whether the session goes on with the next. start is where its turn began.
+// pace reports whether the session may continue after producing much output. start is the offset where this run began.
 func (fc *flowControl) pace(start int64) bool {
 	s := fc.s
 	if n := s.c.Backlog(); n > fc.mayLead() {
@@ -73,12 +75,12 @@ func (fc *flowControl) pace(start int64) bool {
 	if s.c.Produced()-start <= maxTurn {
 		return true
 	}
-	s.c.Pause() // until it is through with what has come
+	s.c.Pause() // until the buffered input has run
 	s.l.enqueue(s)
 	return false
 }
 
-// check looks whether a session that waits for its client may go on.
+// check resumes a throttled session whose client has caught up or is stuck sending.
 func (fc *flowControl) check() {
 	s := fc.s
 	if !fc.flooded {
@@ -86,7 +88,7 @@ func (fc *flowControl) check() {
 	}
 	n := s.c.Backlog()
 	if n < fc.unread {
-		fc.active = s.l.ev.Now() // it is not idle, though it sends nothing
+		fc.active = s.l.ev.Now() // a client that reads is not idle
 	}
 	switch {
 	case n == 0, n <= fc.mayLead()/2 && fc.ahead == 0:
@@ -94,7 +96,7 @@ func (fc *flowControl) check() {
 	case n < fc.unread:
 		fc.unread, fc.taken = n, s.l.ev.Mono()
 		return
-	case !s.c.Paused() || s.hangup.seen(): // it is not held up in sending
+	case !s.c.Paused() || s.hangup.seen(): // the client is not stuck sending
 		return
 	case fc.ahead == 0 && s.l.ev.Mono()-fc.taken < TakesNothing:
 		return
@@ -105,8 +107,8 @@ func (fc *flowControl) check() {
 	s.l.enqueue(s)
 }
 
-// idleSince is when the client last sent or took something, in unix ms; now is when it is asked. It is to be asked again and again, as it is found out that way. A client that takes
-// a long reply over a slow network is not idle.
+// idleSince returns when the client last sent or received data, in unix ms. It must be called periodically, because it
+// samples the output offset. A client that is slowly receiving a large reply is not idle.
 func (fc *flowControl) idleSince(now int64) int64 {
 	if n := fc.s.c.Written(); n != fc.written {
 		fc.written, fc.writtenAt = n, now
@@ -114,7 +116,7 @@ func (fc *flowControl) idleSince(now int64) int64 {
 	return max(fc.active, fc.writtenAt)
 }
 
-// CheckFlooded looks at the sessions that wait for their clients.
+// CheckThrottled resumes the throttled sessions that may continue.
 func (l *Manager) CheckFlooded() {
 	list := l.flooded
 	l.flooded = l.flooded[:0]
@@ -127,7 +129,7 @@ func (l *Manager) CheckFlooded() {
 	clear(list[len(l.flooded):])
 }
 
-// Drained implements front.Handler.
+// Drained implements netloop.Handler.
 func (s *Session) Drained(*netloop.Conn) {
 	s.flow.ahead = 0
 	s.flow.check()
@@ -135,13 +137,13 @@ func (s *Session) Drained(*netloop.Conn) {
 
 // State is a snapshot of a session's buffers and flow control.
 type State struct {
-	Unread int  // bytes of replies that the client has not taken
-	Unrun  int  // bytes of requests that have come, and wait
-	Owed   int  // replies that wait, for another node or for one before them
-	Kept   int  // bytes of those that are ready
-	Full   bool // no more is asked for until some have left
-	Ended  bool // all that the client will ever send has come
-	Shut   bool // it sends no more, but not all has been read
+	Unread int  // bytes of unsent output
+	Unrun  int  // bytes of buffered requests
+	Owed   int  // replies that wait for another node or for an earlier reply
+	Kept   int  // size of the pending replies that are complete
+	Full   bool // the window of pending replies is full
+	Ended  bool // EOF was read
+	Shut   bool // the client half-closed with input still unread
 }
 
 // State returns the current state. It must be called on the loop.

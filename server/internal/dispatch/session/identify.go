@@ -5,26 +5,22 @@ import (
 	"github.com/ringcache/ringcache/internal/feature"
 )
 
-// Who has sent a request.
-//
-// The slow log names the client of a command. A request that is passed on does not carry that, because nearly none is slow. Instead the node that has run it asks
-// back, just before the reply: by bus.FrameWho. The other node still has the request in flight then, and answers by bus.FrameClient.
-
-// Identify implements request.Sender.
+// Identify implements request.Identifier.
 func (s *Session) Identify(_ uint32, tell func(addr, name string)) { tell(s.c.RemoteAddr(), s.Name()) }
 
-// questions are what a node has asked a peer about its clients.
+// clientLookups tracks the queries to a peer about which client sent a request, for the slow log. Few requests are
+// slow, so they do not carry this. The query is sent just before the reply, while the peer still knows the request.
 type questions struct {
-	open   map[uint64]func(addr, name string) // by number: who waits for the answer
-	last   uint64                             // number
-	later  bool                               // a reply is being written into the output, so a question has to wait
+	open   map[uint64]func(addr, name string) // callbacks by query number
+	last   uint64                             // number of the latest query
+	later  bool                               // a reply frame is being written, so queries must wait
 	unsent []byte
 }
 
-// maxQuestions bounds the questions that a peer has not answered. It is as many as it may have requests in flight.
+// maxClientLookups limits the unanswered queries to a peer. It equals proxy.MaxInflight.
 const maxQuestions = 64 << 10
 
-// Identify implements request.Sender.
+// Identify implements request.Identifier.
 func (b *Peer) Identify(id uint32, tell func(addr, name string)) {
 	q := &b.who
 	if b.closed || len(q.open) >= maxQuestions || b.l.node.Level() < feature.ClientLookup {
@@ -41,7 +37,6 @@ func (b *Peer) Identify(id uint32, tell func(addr, name string)) {
 	}
 }
 
-// ask sends the questions that have not been sent.
 func (b *Peer) ask() {
 	if len(b.who.unsent) == 0 {
 		return
@@ -52,7 +47,6 @@ func (b *Peer) ask() {
 	b.c.Dirty()
 }
 
-// answered takes the answer to a question.
 func (q *questions) answered(number uint64, payload []byte) {
 	if tell := q.open[number]; tell != nil {
 		delete(q.open, number)
@@ -60,7 +54,7 @@ func (q *questions) answered(number uint64, payload []byte) {
 	}
 }
 
-// drop gives up all questions.
+// drop resolves all open queries as unknown.
 func (q *questions) drop() {
 	for number := range q.open {
 		q.answered(number, nil)

@@ -11,23 +11,19 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// Long values of clients.
+// Large values from clients.
 //
-// A value of 512 MB is not gathered as other requests are, in a buffer that is copied whenever it grows. The reader sees a request with an empty argument instead. When
-// that request is whole, the value is, too.
-//
-// If this node has the key, the bytes go straight to their place in the keyspace, and from there to the replicas, while the rest is still on its way. If another node
-// has it, they stay where they are put as they arrive, and the link sends them from there.
+// A value of up to 512 MB bypasses the reader's buffer, which is copied whenever it grows. The reader sees an empty
+// argument instead. For a local key, the bytes stream directly into the keyspace and on to the replicas. For a remote
+// key, the link sends them from the memory that they were received into.
 
-// longValue takes a value while it arrives. It is an *owner.Bringing or a *passing.
+// longValue receives a large value incrementally. It is an *executor.PreSend or a *forwardedValue.
 type longValue interface {
-	// Add takes bytes of the value, and returns what follows them.
+	// Add consumes the bytes of p that belong to the value, and returns the rest.
 	Add(p []byte) (rest []byte)
-	// Came is how many bytes have come.
 	Came() int
-	// Whole returns the request with the value in its place. Nothing else is called after that.
+	// Assemble returns the encoded request including the value. No other call may follow.
 	Whole(args [][]byte) (raw []byte)
-	// Discard gives up what has come.
 	Discard()
 }
 
@@ -37,7 +33,7 @@ type longInput struct {
 	value longValue // nil if none is arriving
 }
 
-// receive looks whether a client has begun to send a long value, and takes that from the reader.
+// receive diverts a large value from the reader, if one has begun to arrive.
 func (in *longInput) receive() {
 	s := in.s
 	if s.rd.Lacks() == 0 || in.value != nil || !s.authed || s.txn.inMulti() || s.blocked() {
@@ -56,7 +52,7 @@ func (in *longInput) receive() {
 	}
 }
 
-// longWrite returns the row and the slot of a write of which a long value has begun in the reader, and is far from whole. Otherwise the row is nil.
+// longWrite returns the row and slot of the write in rd if much of a large value is still to come, or else a nil row.
 func (l *Manager) longWrite(rd *resp.Reader) (row *command.Row, slot uint16) {
 	args := rd.Begun()
 	if rd.Coming() < replicator.LendFrom || rd.Lacks() < replicator.LendFrom/2 || len(args) == 0 {
@@ -69,7 +65,7 @@ func (l *Manager) longWrite(rd *resp.Reader) (row *command.Row, slot uint16) {
 	return row, ring.SlotOf(args[row.FirstKey])
 }
 
-// place makes a place in the keyspace for the value that has begun in the reader, or returns nil if this node can't run the write now.
+// receiveInPlace diverts the value in rd into the keyspace, or returns nil if this node cannot run the write now.
 func (l *Manager) place(rd *resp.Reader, row *command.Row, slot uint16, hops uint8) *executor.Bringing {
 	if !l.view.Local(slot) || l.router.HoldsUp(row, slot, hops, rd.Coming()) {
 		return nil
@@ -81,7 +77,7 @@ func (l *Manager) place(rd *resp.Reader, row *command.Row, slot uint16, hops uin
 	return b
 }
 
-// execLong runs the command whose value has come, or has it run as any other.
+// execLong runs the command of a completely received value. If it must wait, it takes the ordinary, copying path.
 func (in *longInput) execLong(args [][]byte, raw []byte) {
 	s := in.s
 	long := in.value
@@ -104,7 +100,7 @@ func (in *longInput) execLong(args [][]byte, raw []byte) {
 	s.ran(mode)
 }
 
-// begins gives a write with a long value to whoever runs it, and reports whether that was possible now.
+// start hands the write to the executor or to a link, and reports whether that was possible now.
 func (in *longInput) begins(long longValue, row *command.Row, args [][]byte, raw []byte) bool {
 	s := in.s
 	r := request.Request{Row: row, Raw: raw, Caller: s.caller, To: s}
@@ -125,7 +121,7 @@ func (in *longInput) begins(long longValue, row *command.Row, args [][]byte, raw
 	return true
 }
 
-// held is how many bytes of requests the session has that have not run.
+// inputBytes returns the size of the input that was received but has not run.
 func (s *Session) held() int {
 	n := s.rd.Buffered()
 	if s.long.value != nil {
@@ -134,16 +130,15 @@ func (s *Session) held() int {
 	return n
 }
 
-// passing is a long value for a key of another node.
+// forwardedValue is a large value for a key on another node.
 type passing struct {
 	*longcopy.Heap
 	at int // its position among the arguments
 }
 
-// Whole implements longValue.
 func (v *passing) Whole(args [][]byte) []byte { return v.request(args).AppendTo(nil) }
 
-// request returns the request with the value in its place.
+// request returns the encoded request without copying the value.
 func (v *passing) request(args [][]byte) *longcopy.Loan {
 	before, behind := resp.Writer{}, resp.Writer{B: []byte("\r\n")}
 	before.Array(len(args))
@@ -157,7 +152,7 @@ func (v *passing) request(args [][]byte) *longcopy.Loan {
 	return v.Lend(before.B, behind.B)
 }
 
-// Borrow implements request.Borrower: a long reply leaves from where it lies.
+// CompleteZeroCopy implements request.ZeroCopySink.
 func (s *Session) Borrow(pos uint32, reply *longcopy.Loan) {
 	if s.closed || s.out.at(pos).mute {
 		reply.End()

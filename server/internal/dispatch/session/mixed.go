@@ -10,22 +10,22 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// Transactions with commands that have no keys.
+// Transactions that mix keyed and local commands.
 //
-// PING, SELECT, CLIENT or CONFIG are about the session, or the node that the client has asked. So that node runs them, after the owner of the keys has done its part. Which database and
-// which version of RESP a command finds is known before: they follow from the SELECT and HELLO that are queued before it.
+// Local commands such as PING, SELECT, CLIENT and CONFIG concern the session or its node. That node runs them after the
+// primaries have run the keyed commands, and merges the replies in queue order. Each command's database and RESP
+// version are derived at queue time from the preceding SELECT and HELLO.
 
-// apartCommand is a queued command that the client's node runs itself.
+// localCommand is a queued command that the client's node runs itself.
 type apartCommand struct {
-	after int    // commands for the owner that come before it
+	after int    // number of keyed commands queued before it
 	raw   []byte // the command, or nil
 	reply []byte // its reply, if that is known already
 
-	db, proto                uint8 // that it finds
+	db, proto                uint8 // in effect when it runs
 	subscribes, unsubscribes bool
 }
 
-// setApart queues a command that this node runs itself.
 func (m *multi) setApart(row *command.Row, args [][]byte, raw []byte) {
 	kind, ends := row.Subscription()
 	subscribes, unsubscribes := kind != 0 && !ends, kind != 0 && ends
@@ -46,37 +46,37 @@ func (m *multi) setApart(row *command.Row, args [][]byte, raw []byte) {
 	}
 }
 
-// setAnswered queues a command whose reply is known.
+// queueReply queues a command whose reply is already known.
 func (m *multi) setAnswered(reply []byte) *apartCommand {
 	m.apart = append(m.apart, apartCommand{after: m.queue.Len(), reply: reply, db: m.db})
 	m.apartSize += len(reply) + watchedBytes
 	return &m.apart[len(m.apart)-1]
 }
 
-// mixed makes the reply to a transaction of which this node runs some commands itself.
+// mixedExec runs an EXEC with local commands, and is the reply sink of its requests.
 type mixed struct {
 	s     *Session
 	tag   uint32
 	apart []apartCommand
 	early []earlyName
 
-	count   int    // commands of the owner
-	theirs  []byte // their replies that have not been taken yet
+	count   int    // number of keyed commands
+	theirs  []byte // their replies that are not merged yet
 	taken   int
 	reply   []byte
-	running bool // next is under way
-	waits   bool // for the reply to a command of this node, or for its turn
-	mute    bool // the client gets no replies now
-	late    bool // the session is through with EXEC, but for the reply
+	running bool // next is running
+	waits   bool // for a local command's reply, or after yielding
+	mute    bool // CLIENT REPLY currently suppresses replies
+	late    bool // executeMixed has returned
 }
 
-// The tags of what a mixed transaction waits for.
+// The tags of a mixedExec's requests.
 const (
-	mixedTheirs = iota // the owner's part
-	mixedOwn           // a command that this node does not finish at once
+	mixedTheirs = iota // all keyed commands
+	mixedOwn           // an asynchronous local command
 )
 
-// executeMixed is EXEC for such a transaction, for one with commands about all keys, and for any while somebody monitors. The client's next command waits for it.
+// executeMixed runs an EXEC that has local or cluster-wide commands, or is monitored. The next command waits for it.
 func (tx *multiState) executeMixed() parkReason {
 	s := tx.s
 	m := tx.multi
@@ -104,7 +104,7 @@ func (tx *multiState) executeMixed() parkReason {
 	return notParked
 }
 
-// request is the owners' part of the transaction.
+// request returns the request for the keyed commands.
 func (x *mixed) request() request.Request {
 	s := x.s
 	r := s.txn.transactionRequest(s.txn.multi)
@@ -120,21 +120,20 @@ func (x *mixed) request() request.Request {
 	return r
 }
 
-// dispatch sends a request on its way, or has it held. The session cannot park it: it is through with EXEC.
+// dispatch routes or holds r. The session cannot park it, because it has already consumed EXEC.
 func (x *mixed) dispatch(r request.Request) {
 	if l := x.s.l; l.router.Dispatch(&r) != request.Finished {
 		l.router.Hold(&r, l.view.HoldFor(l.ev.Mono(), 0))
 	}
 }
 
-// add appends a reply, unless the client gets none. Like Redis, a transaction with CLIENT REPLY then has fewer replies than its array should.
+// add appends a reply unless muted. As in Redis, CLIENT REPLY can leave the array shorter than its header says.
 func (x *mixed) add(reply []byte) {
 	if !x.mute {
 		x.reply = append(x.reply, reply...)
 	}
 }
 
-// Complete implements request.Taker.
 func (x *mixed) Complete(tag uint32, reply []byte) {
 	if tag == mixedOwn {
 		x.add(reply)
@@ -143,7 +142,8 @@ func (x *mixed) Complete(tag uint32, reply []byte) {
 		return
 	}
 	_, body, ok := resp.ParseArray(reply)
-	if !ok || len(body) == 0 && x.count > 0 || reply[0] == '_' || bytes.HasPrefix(reply, nullArray) { // an error, or a watched key has changed: nothing has been done
+	// an error, or a watched key changed: nothing ran
+	if !ok || len(body) == 0 && x.count > 0 || reply[0] == '_' || bytes.HasPrefix(reply, nullArray) {
 		x.reply = x.reply[:0]
 		x.add(reply)
 		x.endInVain()
@@ -156,13 +156,13 @@ func (x *mixed) Complete(tag uint32, reply []byte) {
 	x.next()
 }
 
-// end gives the client its reply.
 func (x *mixed) end() {
 	s := x.s
 	if s.txn.multi != nil && s.l.monitored() {
 		s.monitor.showExec(s.txn.multi)
 	}
-	if s.txn.multi != nil && s.txn.multi.subscribes && s.caller.Proto == 2 && !s.subs.subscribed() { // it would take a message for the next reply
+	// the client would mistake a message for its next reply
+	if s.txn.multi != nil && s.txn.multi.subscribes && s.caller.Proto == 2 && !s.subs.subscribed() {
 		s.pushes.dropPushes()
 	}
 	s.txn.endMulti()
@@ -171,22 +171,22 @@ func (x *mixed) end() {
 
 var nullArray = []byte("*-1")
 
-// After so many commands, or bytes of their replies, a transaction lets others have their turn.
+// A mixedExec yields to other clients after this many commands, or bytes of replies.
 const (
 	turnCommands = 256
 	turnBytes    = 64 << 10
 )
 
-// next goes on with the commands in their order, until one is not answered at once.
+// next runs local commands and merges replies in queue order, until it must wait.
 func (x *mixed) next() {
 	if x.running {
-		return // it goes on by itself
+		return // the outer call continues
 	}
 	x.running = true
 	turn := len(x.reply) + turnBytes
 	for n := 0; !x.waits && !x.s.closed; n++ {
 		if (n == turnCommands || len(x.reply) > turn) && x.s.l.ev.Post(func() { x.waits = false; x.next() }) {
-			x.waits = true // others get their turn
+			x.waits = true
 			break
 		}
 		switch {
@@ -225,7 +225,7 @@ func (x *mixed) next() {
 	x.running = false
 }
 
-// run has a command done that this node got.
+// run runs one local command.
 func (x *mixed) run(raw []byte) {
 	s, l := x.s, x.s.l
 	args, _ := l.req.Parse(raw)
@@ -243,29 +243,25 @@ func (x *mixed) run(raw []byte) {
 	if a := c.Awaiting(); a != nil {
 		c.Out.B = a.AppendReply(c.Out.B, int(s.caller.Proto), s.surelyAcked())
 	}
-	if s.modeSet && s.mode != command.ReplySkip { // which is about the command behind EXEC
+	if s.modeSet && s.mode != command.ReplySkip { // SKIP applies to the command after EXEC
 		x.mute = s.mode == command.ReplyOff
 	}
-	s.modeSet = !x.late && (s.modeSet || before) // see ran, which has followed EXEC if that is late
+	s.modeSet = !x.late && (s.modeSet || before) // if async, afterCommand has already run for EXEC
 	if x.reply = c.Out.B; x.mute {
 		x.reply = x.reply[:start]
 	}
 }
 
-// Gone implements request.Taker.
 func (x *mixed) Gone() bool { return x.s.closed }
 
-// By implements request.Taker.
 func (x *mixed) By(uint32) request.ID { return request.ID{To: x.s, Tag: x.tag} }
 
-// FarConn is what a command that runs beside the loop may know and change of the session.
+// WorkerConn and the next methods let a mixedExec stand in for its session.
 func (x *mixed) FarConn() command.Conn { return x.s.FarConn() }
 
-// Stop has the next command of the session wait, as it does anyway.
+// Serialize does nothing, because the session already waits for EXEC.
 func (x *mixed) Stop() {}
 
-// IsLast reports whether the client has asked for nothing behind the transaction.
 func (x *mixed) IsLast(uint32) bool { return x.s.IsLast(x.tag) }
 
-// On is the event loop of the session.
 func (x *mixed) On() *netloop.Loop { return x.s.l.ev }

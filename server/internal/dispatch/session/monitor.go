@@ -12,12 +12,13 @@ import (
 
 // MONITOR.
 //
-// While a client of any node monitors, each session shows its commands when their turn comes, before they are routed. So a command is shown once, however often it is tried and
-// wherever it runs. The lines are news, which go to the nodes that have monitors.
+// While any node has a monitor, each session reports its commands before it routes them. So a command appears once,
+// however often it is retried and wherever it runs. The broker carries the lines to the nodes with monitors.
 
 const (
-	errMonitorOld     = "ERR MONITOR is possible when all nodes have this version"
-	errMonitorKeys    = "ERR Replica can't interact with the keyspace" // Redis takes a monitor for a replica, and clients know these words
+	errMonitorOld = "ERR MONITOR is possible when all nodes have this version"
+	// Redis treats a monitor as a replica, and clients expect this text
+	errMonitorKeys    = "ERR Replica can't interact with the keyspace"
 	errMonitorInMulti = "-ERR MONITOR isn't allowed for DENY BLOCKING client\r\n"
 )
 
@@ -25,16 +26,16 @@ const (
 type monitorState struct {
 	s     *Session
 	list  *monitorList // the monitors of the event loop, if this session is one of them
-	shown bool         // monitors have seen the command that is tried
+	shown bool         // the current command has been shown
 }
 
-// monitors reports whether the client has called MONITOR.
+// active reports whether the client has called MONITOR.
 func (mon *monitorState) monitors() bool { return mon.list != nil }
 
-// monitored reports whether a client of any node has.
+// monitored reports whether any node has a monitor.
 func (l *Manager) monitored() bool { return l.news.Node().Wanted(broker.Monitor) }
 
-// start is MONITOR.
+// start implements the MONITOR command.
 func (mon *monitorState) start(row *command.Row) parkReason {
 	s := mon.s
 	switch {
@@ -49,7 +50,7 @@ func (mon *monitorState) start(row *command.Row) parkReason {
 	case !s.out.empty():
 		return parkDrain
 	}
-	s.subs.listener() // so that listen sees its commands
+	s.subs.listener() // so that subscriptions.intercept sees its commands
 	all := &s.l.monitors
 	all.node = s.l.news.Node()
 	s.l.news.SetAudience(all, broker.Monitor)
@@ -65,32 +66,31 @@ func (mon *monitorState) start(row *command.Row) parkReason {
 	return notParked
 }
 
-// endMonitor has the client see no more commands.
 func (mon *monitorState) endMonitor() {
 	if all := mon.list; all != nil {
 		mon.list = nil
-		all.sessions = slices.DeleteFunc(slices.Clone(all.sessions), func(other *Session) bool { return other == mon.s }) // Flush may be going through the old list
+		// cloned because Flush may be iterating over the list
+		all.sessions = slices.DeleteFunc(slices.Clone(all.sessions), func(other *Session) bool { return other == mon.s })
 		mon.s.l.news.Want(broker.Monitor, "", -1)
 	}
 }
 
-// monitorList gives lines to the monitors of one loop. It is a news.Audience.
+// monitorList receives MONITOR lines from the broker, and pushes them to the monitors of one event loop.
 type monitorList struct {
 	node     *broker.Broker
 	sessions []*Session
-	lines    []byte     // that have been collected
-	local    []byte     // those of them that this node has produced, for monitors at the shard port
-	left     []*Session // that have yet to get them; nil = no session has got them
+	lines    []byte     // buffered for the next Flush
+	local    []byte     // the lines from this node, for monitors on the shard port
+	left     []*Session // monitors that an interrupted Flush has yet to serve, or nil
 }
 
 const (
-	// collectedLines is from how many bytes on lines are given out before more are collected.
+	// monitorFlushBytes is the size at which buffered lines must be flushed before more are accepted.
 	collectedLines = 32 << 10
-	// monitorCost is about how many nanoseconds it takes to give a client something short.
+	// monitorCost is the approximate cost of a short push, in nanoseconds.
 	monitorCost = 2000
 )
 
-// Hear implements news.Audience.
 func (m *monitorList) Hear(it *broker.Item, budget *int) bool {
 	switch {
 	case it.Kind != broker.Monitor:
@@ -105,7 +105,7 @@ func (m *monitorList) Hear(it *broker.Item, budget *int) bool {
 	return true
 }
 
-// Flush implements news.Audience.
+// Flush pushes the buffered lines within budget, and reports whether it finished.
 func (m *monitorList) Flush(budget *int) bool {
 	if m.left == nil {
 		m.left = m.sessions
@@ -129,7 +129,7 @@ func (m *monitorList) Flush(budget *int) bool {
 	return true
 }
 
-// show gives the monitors the command that is about to be tried. It does not if the command will be refused, queued or paused.
+// show reports the next command to the monitors, unless it will be rejected, queued or paused.
 func (mon *monitorState) show(args [][]byte) {
 	s := mon.s
 	row := s.l.node.Table.Lookup(args)
@@ -139,7 +139,7 @@ func (mon *monitorState) show(args [][]byte) {
 	case s.l.pause != command.NoPause && s.parked.pauses(row, args) != notParked:
 	case s.subs.forbidden(row) != "":
 	case s.txn.inMulti() && (!row.Has(command.Unqueued) || row.Op == command.OpUnwatch):
-	case s.txn.inMulti() && row.Op == command.OpExec && s.txn.multi.hasWork(): // it is shown behind its commands
+	case s.txn.inMulti() && row.Op == command.OpExec && s.txn.multi.hasWork(): // EXEC is shown after its commands
 	default:
 		mon.showCall(row, args)
 	}
@@ -152,14 +152,14 @@ func (mon *monitorState) showCall(row *command.Row, args [][]byte) {
 	mon.shown = true
 }
 
-// showLong is showCall for a write whose long value, of so many bytes, is not among the arguments.
+// showLong is showCall for a write whose large value was diverted. It shows the size instead.
 func (mon *monitorState) showLong(row *command.Row, args [][]byte, size int) {
 	args = slices.Clone(args)
 	args[row.ValueAt()] = command.MoreBytes(size)
 	mon.showCall(row, args)
 }
 
-// shownAs is what monitors see as the client's address.
+// clientAddr returns the client's address as MONITOR prints it.
 func (mon *monitorState) shownAs() string {
 	if mon.s.c.IsUnix() {
 		return "unix:" + strings.TrimSuffix(mon.s.c.RemoteAddr(), ":0")
@@ -167,7 +167,7 @@ func (mon *monitorState) shownAs() string {
 	return mon.s.c.RemoteAddr()
 }
 
-// showQueued gives the monitors the commands of a transaction, once.
+// showQueued reports the commands of a transaction to the monitors, once.
 func (mon *monitorState) showQueued(m *multi) {
 	if m.shown {
 		return
@@ -193,7 +193,6 @@ func (mon *monitorState) showQueued(m *multi) {
 	lines.Show(mon.s.l.news.Node())
 }
 
-// showExec shows the end of a transaction.
 func (mon *monitorState) showExec(m *multi) {
 	args := [][]byte{m.exec[:]}
 	var lines command.Lines
@@ -201,7 +200,7 @@ func (mon *monitorState) showExec(m *multi) {
 	lines.Show(mon.s.l.news.Node())
 }
 
-// parse returns the arguments of a request that was kept, or nil if there is none. It leaves the loop's own reader alone, which may have other arguments.
+// parse returns the arguments of a stored request, or nil. It avoids the event loop's parser, which may be in use.
 func parse(raw []byte) [][]byte {
 	var rd resp.Reader
 	rd.SetLimits(request.BusLimits)

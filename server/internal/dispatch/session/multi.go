@@ -11,47 +11,42 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// Transactions of a client.
-//
-// After MULTI the session only queues commands, and refuses what cannot run in a transaction. EXEC makes one request of them, which goes to the owner of the keys like any
-// other command: see server/internal/command/transaction.go. What is about the session or this node and has no keys, such as PING, SELECT or CONFIG, is not in that request. The session
-// runs it once the reply has come, and puts both together: see mixed.go.
+// After MULTI, the session only validates and queues commands. EXEC encodes the keyed ones as a single request, which
+// is routed like any other. For commands without keys, see mixed.go.
 
 // multiState implements MULTI, EXEC, DISCARD and WATCH for a session.
 type multiState struct {
 	s     *Session
-	multi *multi // what MULTI or WATCH have begun; nil mostly
+	multi *multi // nil unless MULTI or WATCH was called
 }
 
 // multi is a transaction that has not been sent yet.
 type multi struct {
-	begun      bool    // MULTI has come
-	broken     bool    // a command was refused, so that EXEC does nothing
-	mayWrite   bool    // a command that is no script may write
+	begun      bool    // MULTI was called
+	broken     bool    // a command was rejected, so EXEC fails with EXECABORT
+	mayWrite   bool    // a command other than a script may write
 	pauses     bool    // a command is CLIENT PAUSE
 	subscribes bool    // a command is SUBSCRIBE or PSUBSCRIBE
 	shown      bool    // monitors have seen its commands
-	exec       [4]byte // the name of EXEC as the client has written it, for monitors
+	exec       [4]byte // EXEC as the client spelled it, for monitors
 	db, proto  uint8
 	queue      command.Queue
-	apart      []apartCommand // in their order
-	apartSize  int            // bytes of them
+	apart      []apartCommand // in queue order
+	apartSize  int            // approximate size of local
 	watched    []watchedKey
-	names      map[string]struct{} // of the watched keys, each behind its database
+	names      map[string]struct{} // the watched keys, by watchedName
 	nameBytes  int
-	loaded     map[string][]byte // the texts of scripts that it loads and has not called yet, by their sums
+	loaded     map[string][]byte // sources of scripts loaded but not yet called, by SHA1 digest
 }
 
-// maxSpareMulti is how many a loop keeps for later transactions.
 const maxSpareMulti = 64
 
-// inMulti reports whether commands are queued.
 func (tx *multiState) inMulti() bool { return tx.multi != nil && tx.multi.begun }
 
 // hasWork reports whether EXEC would do anything.
 func (m *multi) hasWork() bool { return !m.broken && (!m.queue.Empty() || len(m.apart) > 0) }
 
-// transaction answers the session's transaction, which it begins if there is none.
+// transaction returns the session's transaction, and creates it if necessary.
 func (tx *multiState) transaction() *multi {
 	if tx.multi == nil {
 		tx.multi = tx.s.l.newMulti()
@@ -59,7 +54,7 @@ func (tx *multiState) transaction() *multi {
 	return tx.multi
 }
 
-// newMulti is an empty transaction, which goes to recycle in the end.
+// newMulti returns an empty transaction from the pool. Return it with recycle.
 func (l *Manager) newMulti() (m *multi) {
 	n := len(l.spareMulti)
 	if n == 0 {
@@ -69,7 +64,7 @@ func (l *Manager) newMulti() (m *multi) {
 	return m
 }
 
-// endMulti ends the transaction, and the watching of keys.
+// endMulti discards the transaction and its watched keys, without telling their primaries.
 func (tx *multiState) endMulti() {
 	if tx.multi != nil {
 		tx.s.l.recycle(tx.multi)
@@ -85,7 +80,7 @@ func (l *Manager) recycle(m *multi) {
 	}
 }
 
-// bytes is about how much memory a transaction takes.
+// bytes returns the approximate memory of m, which may be nil.
 func (m *multi) bytes() int {
 	if m == nil {
 		return 0
@@ -93,13 +88,13 @@ func (m *multi) bytes() int {
 	return m.queue.Bytes() + m.apartSize + 2*m.nameBytes + len(m.watched)*watchedBytes
 }
 
-// Errors of commands in a transaction that Redis has not, or has no constant for here.
+// Errors for commands that cannot be queued.
 const (
 	errNotInMulti   = "ERR Command not allowed inside a transaction"
 	errMultiTooLong = "ERR the transaction has too many arguments"
 )
 
-// enqueue keeps a command of a transaction for EXEC.
+// enqueue queues a command for EXEC, or rejects it.
 func (tx *multiState) enqueue(row *command.Row, args [][]byte, raw []byte) {
 	s := tx.s
 	m := tx.multi
@@ -127,7 +122,7 @@ func (tx *multiState) enqueue(row *command.Row, args [][]byte, raw []byte) {
 	tx.answerQueued()
 }
 
-// answerQueued answers a command that the transaction has got, unless that takes too much memory now.
+// replyQueued replies QUEUED, or closes the connection if the transaction has grown too large.
 func (tx *multiState) answerQueued() {
 	if tx.multi.bytes()+tx.s.rd.Buffered() > min(tx.s.l.view.Settings.QueryBuffer, request.BusLimits.Buffer) {
 		tx.overfull()
@@ -136,31 +131,31 @@ func (tx *multiState) answerQueued() {
 	tx.s.out.answer(queuedReply)
 }
 
-// overfull closes the connection of a client whose transaction takes too much memory, as Redis does.
+// closeOverLimit disconnects a client whose transaction exceeds client-query-buffer-limit, as Redis does.
 func (tx *multiState) overfull() {
 	tx.s.tell(&tx.s.l.node.broken, slog.LevelWarn, "closing a client: its transaction is longer than client-query-buffer-limit", slog.Int("bytes", tx.multi.bytes()))
 	tx.s.c.Close(errLongMulti)
 }
 
-// lacksMemory reports whether a command would be refused if it ran now, since this node has its key and no memory.
+// lacksMemory reports whether the command's first key is local and this node is out of memory.
 func (tx *multiState) lacksMemory(row *command.Row, args [][]byte) bool {
 	pos, err := row.KeyPositions(args, tx.s.l.pos[:0])
 	return err == nil && len(pos) > 0 && tx.s.l.view.Local(ring.SlotOf(args[pos[0]])) && tx.s.l.own.Ctx.LacksMemory()
 }
 
-var errLongMulti = errors.New("server: the client's transaction is too long")
+var errLongMulti = errors.New("session: the client's transaction is too long")
 
 var unwatchCall = []byte("*1\r\n$7\r\nunwatch\r\n")
 
 var queuedReply, okReply, emptyReply = []byte("+QUEUED\r\n"), []byte("+OK\r\n"), []byte("*0\r\n")
 
-// transact runs a command that is about the transaction. It reports false for others, and then has done nothing.
+// transact handles the commands that MULTI does not queue. If done is false, the caller must still run the command.
 func (tx *multiState) transact(row *command.Row, args [][]byte) (why parkReason, done bool) {
 	s := tx.s
 	switch row.Op {
 	case command.OpQuit:
 		return notParked, false
-	case command.OpReset: // it cannot do this itself: the owners are told by commands, and one would run inside the other
+	case command.OpReset: // done here because unwatch dispatches commands, which cannot nest inside RESET
 		tx.unwatch()
 		tx.endMulti()
 		return notParked, false
@@ -186,7 +181,7 @@ func (tx *multiState) transact(row *command.Row, args [][]byte) (why parkReason,
 		tx.endMulti()
 		s.count(row, okReply)
 	case command.OpUnwatch:
-		if tx.inMulti() { // EXEC has ended the watching by the time it would run
+		if tx.inMulti() { // a no-op, since EXEC unwatches all keys first
 			tx.multi.setAnswered(okReply).raw = unwatchCall
 			tx.answerQueued()
 			return notParked, true
@@ -211,13 +206,13 @@ func (tx *multiState) transact(row *command.Row, args [][]byte) (why parkReason,
 	return notParked, true
 }
 
-// count answers a command that only changes the session.
+// replyCounted counts and answers a command that the session handles itself.
 func (s *Session) count(row *command.Row, reply []byte) {
 	s.counted(row)
 	s.out.answer(reply)
 }
 
-// counted counts such a command. It takes no time that is worth a reading of the clock.
+// countCall counts a command that is too cheap to be worth timing.
 func (s *Session) counted(row *command.Row) {
 	s.l.usage.Commands.Begin(row)
 	if s.l.usage.Commands.Time(row, 0); s.l.node.Slow.Wants(0) {
@@ -225,7 +220,7 @@ func (s *Session) counted(row *command.Row) {
 	}
 }
 
-// fail is count for an error.
+// fail is replyCounted for an error reply.
 func (s *Session) fail(row *command.Row, text string) {
 	s.counted(row)
 	b := s.out.begin()
@@ -235,7 +230,7 @@ func (s *Session) fail(row *command.Row, text string) {
 	s.out.end(w.B, len(b))
 }
 
-// execute is EXEC.
+// execute implements EXEC.
 func (tx *multiState) execute(row *command.Row) parkReason {
 	s := tx.s
 	m := tx.multi
@@ -276,14 +271,14 @@ func (tx *multiState) execute(row *command.Row) parkReason {
 	return why
 }
 
-// transactionRequest is what the owner of the keys does.
+// transactionRequest returns the keyed commands of m as one request.
 func (tx *multiState) transactionRequest(m *multi) request.Request {
 	raw := m.queue.Request()
 	args, _ := tx.s.l.req.Parse(raw)
 	return request.Request{Row: tx.s.l.req.Lookup(args), Args: args, Raw: raw, Caller: tx.s.caller, HeldAt: tx.s.parked.heldSince()}
 }
 
-// wanted is the request that a command of the session stands for: EXEC for the whole transaction.
+// effectiveRequest returns the request that raw is routed as: for EXEC, the whole transaction.
 func (tx *multiState) wanted(raw []byte) []byte {
 	if tx.inMulti() && !tx.multi.queue.Empty() {
 		return tx.multi.queue.Request()
@@ -291,7 +286,7 @@ func (tx *multiState) wanted(raw []byte) []byte {
 	return raw
 }
 
-// dispatched answers why a request that has the last place cannot run yet, and takes the place back then.
+// parkReasonFor converts the verdict on the latest request. If the request must wait, its pending reply is cancelled.
 func (s *Session) dispatched(v request.Verdict) parkReason {
 	switch v {
 	case request.MustHold:

@@ -25,10 +25,10 @@ type output struct {
 	softSince int64             // unix ms since when the output is over the soft limit; 0 = it is not
 }
 
-// minReplyRoom is the room, in bytes, that a reply finds in its output: most need no more, and then nothing has to grow.
+// minReplyCapacity is the buffer space ensured before a reply is written, in bytes. Most replies fit.
 const minReplyRoom = 128
 
-// begin answers the buffer for a local reply: the connection's own when nothing is outstanding, else that of the last place.
+// begin returns the buffer to append a local reply to: the connection's, or the last pending reply's if there is one.
 func (o *output) begin() []byte {
 	s := o.s
 	if o.empty() {
@@ -44,10 +44,10 @@ func (o *output) begin() []byte {
 	return p.buf
 }
 
-// end takes back the buffer of begin with the reply appended; start is its length before.
+// end stores the buffer from begin after a reply was appended at start.
 func (o *output) end(b []byte, start int) { o.give(b, start, o.s.mode != command.ReplyOn) }
 
-// give is end, and drops the reply where the client asked for none.
+// commit is like end, but the caller decides whether the reply is dropped.
 func (o *output) give(b []byte, start int, mute bool) {
 	if mute {
 		b = b[:start]
@@ -62,7 +62,7 @@ func (o *output) give(b []byte, start int, mute bool) {
 	o.bytes += len(b) - start
 }
 
-// endHeld is end for a reply that waits for this batch's gate.
+// endHeld is end for a reply that must wait for this batch's replication barrier.
 func (o *output) endHeld(b []byte, start int) {
 	if o.s.mode != command.ReplyOn {
 		o.end(b, start)
@@ -79,7 +79,7 @@ func (o *output) endHeld(b []byte, start int) {
 	o.end(b, start)
 }
 
-// complete takes a reply; own: nobody else uses its bytes.
+// complete fills the pending reply at pos. own means that reply need not be copied.
 func (o *output) complete(pos uint32, reply []byte, own bool) {
 	s := o.s
 	if s.closed {
@@ -118,7 +118,6 @@ func (o *output) complete(pos uint32, reply []byte, own bool) {
 	o.advance(before)
 }
 
-// holdBy has the gate of this batch hold the output.
 func (o *output) holdBy(g *executor.Barrier) {
 	if o.gate == g {
 		return
@@ -128,13 +127,13 @@ func (o *output) holdBy(g *executor.Barrier) {
 	g.Hold(o)
 }
 
-// BarrierClosed answers where the output ends now: up to there the gate of this batch holds it.
+// BarrierClosed returns the current end offset, up to which the batch's barrier holds the output.
 func (o *output) BarrierClosed() (end int64) {
 	o.gate = nil
 	return o.s.c.Produced()
 }
 
-// BarrierOpened gives the output up to end, or all if no other gate holds it. With an error it closes the connection.
+// BarrierOpened releases the output up to end (all of it, if no barrier remains), or closes it if lost is set.
 func (o *output) BarrierOpened(end int64, lost error) {
 	s := o.s
 	o.gates--
@@ -149,7 +148,7 @@ func (o *output) BarrierOpened(end int64, lost error) {
 	}
 }
 
-// PlaceReady is told that the local reply at pos may leave when it is its turn. With an error it closes the connection.
+// PendingReady releases the pending reply at pos, or closes the connection if lost is set.
 func (o *output) PlaceReady(pos uint32, lost error) {
 	if lost != nil {
 		o.s.c.Close(lost)
@@ -164,7 +163,7 @@ func (o *output) PlaceReady(pos uint32, lost error) {
 	}
 }
 
-// advance gives the replies whose turn it is; before is whether the places were half full.
+// advance moves the complete replies at the head of the ring to the connection.
 func (o *output) advance(before bool) {
 	s := o.s
 	for {
@@ -196,13 +195,13 @@ func (o *output) advance(before bool) {
 	}
 }
 
-// disown takes back the place that owe gave last.
+// cancelPending undoes the latest ReserveReply.
 func (o *output) disown() {
 	o.tail--
 	o.s.barrier = false
 }
 
-// hasRoomFor closes a client that would have more unread than it may with so many more bytes. It reports whether the client stays.
+// checkLimits disconnects the client and returns false if adding more bytes violates its output limits.
 func (o *output) hasRoomFor(more int) bool {
 	s := o.s
 	set := s.l.view.Settings
@@ -231,7 +230,7 @@ func (o *output) hasRoomFor(more int) bool {
 	return true
 }
 
-// checkOutput closes a client that leaves more replies unread than it may.
+// checkOutput calls checkLimits if any limit may apply.
 func (o *output) checkOutput() {
 	if set := o.s.l.view.Settings; o.s.subs.listens != nil || set.OutputHard|set.OutputSoft != 0 || o.softSince != 0 {
 		o.hasRoomFor(0)
@@ -246,14 +245,13 @@ func (o *output) cutOff(bytes int) {
 	o.s.c.Close(errOutputFull)
 }
 
-// oweConfirmation is Owe for confirmations. They are pushes, so CLIENT REPLY does not silence them.
+// reserveConfirmation is ReserveReply for a subscription confirmation, which CLIENT REPLY does not suppress.
 func (o *output) oweConfirmation() uint32 {
 	tag := o.s.Owe()
 	o.at(tag).mute = false
 	return tag
 }
 
-// answer gives a reply that this node knows.
 func (o *output) answer(reply []byte) {
 	b := o.begin()
 	o.end(append(b, reply...), len(b))

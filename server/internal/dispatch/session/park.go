@@ -14,9 +14,9 @@ import (
 type parkedCommand struct {
 	s      *Session
 	why    parkReason
-	until  time.Duration // monotonic: when it is given up; 0 = it has not been held so far
-	heldAt time.Duration // monotonic: since when it has been held; of use where until is set
-	raw    []byte        // the command, as RESP; own copy
+	until  time.Duration // monotonic hold deadline; 0 = not held so far
+	heldAt time.Duration // monotonic: when it was first held; valid if until is set
+	raw    []byte        // a copy of the encoded command
 }
 
 // parkReason says what a session's next command waits for.
@@ -24,13 +24,13 @@ type parkReason uint8
 
 const (
 	notParked parkReason = iota
-	parkHold             // the map, a link or the lease
+	parkHold             // a change of the cluster map, a link or the lease
 	parkWait             // a link to drain, or a subscription fence
-	parkDrain            // its own outstanding replies
+	parkDrain            // the session's pending replies
 	parkPause            // the end of CLIENT PAUSE
 )
 
-// parkWith keeps a command until what it waits for has changed; nothing more is read from the client meanwhile.
+// park saves a command for a retry. The session runs nothing else meanwhile.
 func (pc *parkedCommand) parkWith(raw []byte, why parkReason) {
 	s := pc.s
 	first := pc.why == notParked
@@ -47,7 +47,7 @@ func (pc *parkedCommand) parkWith(raw []byte, why parkReason) {
 	}
 }
 
-// heldSince is since when the command that is being tried has been held; 0 = it has not.
+// heldSince returns when the current command was first held, or 0.
 func (pc *parkedCommand) heldSince() time.Duration {
 	if pc.why == notParked || pc.until == 0 {
 		return 0
@@ -55,7 +55,7 @@ func (pc *parkedCommand) heldSince() time.Duration {
 	return pc.heldAt
 }
 
-// list appends a session to a list of parked ones, unless it belongs in that of the paused.
+// appendParked appends s to parked, or to mgr.paused if CLIENT PAUSE is what stops it.
 func (l *Manager) list(parked []*Session, s *Session) []*Session {
 	if s.parked.sitsOut() {
 		l.paused = append(l.paused, s)
@@ -64,7 +64,7 @@ func (l *Manager) list(parked []*Session, s *Session) []*Session {
 	return append(parked, s)
 }
 
-// retry runs the parked command again; it reports whether the session is free.
+// retry tries the parked command again, and reports whether the session is no longer parked.
 func (pc *parkedCommand) retry() bool {
 	s := pc.s
 	if s.closed {
@@ -76,8 +76,8 @@ func (pc *parkedCommand) retry() bool {
 		return true
 	}
 	args, ok := s.l.req.Parse(pc.raw)
-	if !ok { // cannot be: it was parsed before
-		s.c.Close(errors.New("server: a parked command does not parse"))
+	if !ok { // unreachable: the command was parsed before
+		s.c.Close(errors.New("session: a parked command does not parse"))
 		return true
 	}
 	if (s.hangup.late() || pc.until != 0 && s.hangup.seen()) && s.hangup.withdraws(args) {
@@ -107,14 +107,14 @@ func (pc *parkedCommand) retry() bool {
 	return true
 }
 
-// unparked lets the session go on after its parked command was answered.
+// unpark discards the parked command, and schedules the session to resume.
 func (pc *parkedCommand) unparked() {
 	pc.s.l.req.Buffers.Put(pc.raw)
 	pc.raw, pc.why = nil, notParked
 	pc.s.l.enqueue(pc.s)
 }
 
-// enqueue lets a session go on at the end of the batch.
+// enqueue schedules s to resume at the end of the batch.
 func (l *Manager) enqueue(s *Session) {
 	if !s.queued && !s.closed {
 		s.queued = true
@@ -122,7 +122,7 @@ func (l *Manager) enqueue(s *Session) {
 	}
 }
 
-// RunReady goes on with the sessions that can.
+// RunReady resumes the scheduled sessions.
 func (l *Manager) RunReady() {
 	n := len(l.ready)
 	for i := range n {
@@ -133,7 +133,7 @@ func (l *Manager) RunReady() {
 	l.ready = append(l.ready[:0], l.ready[n:]...)
 }
 
-// Unpark tries every parked session again, first come first served.
+// Unpark retries the parked sessions in FIFO order.
 func (l *Manager) Unpark() {
 	parked := l.parked
 	l.parked = nil
@@ -147,7 +147,7 @@ func (l *Manager) Unpark() {
 	l.parked = append(keep, l.parked...)
 }
 
-// ExpireParked answers the sessions whose wait has been too long.
+// ExpireParked fails the parked commands that have timed out.
 func (l *Manager) ExpireParked(now time.Duration) {
 	keep := l.parked[:0]
 	for _, s := range l.parked {
@@ -166,7 +166,7 @@ func (l *Manager) ExpireParked(now time.Duration) {
 	l.parked = keep
 }
 
-// refuse answers a command that cannot run. If it is EXEC, the transaction has ended.
+// refuse replies with an error to a command that cannot be served. For EXEC, it also discards the transaction.
 func (pc *parkedCommand) refuse(raw []byte) {
 	s := pc.s
 	text := s.l.router.DownError(s.txn.wanted(raw))

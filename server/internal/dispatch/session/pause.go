@@ -10,18 +10,15 @@ import (
 
 // CLIENT PAUSE.
 //
-// Each node holds back the commands of its own clients, before they are routed. So nothing between nodes is paused: leases, failovers and replication go on, and so
-// does a request that is under way already.
-//
-// A paused command is parked like any other, but its session is in a list of its own. So it has no deadline, and nobody looks at it until the pause changes.
+// Each node pauses its own clients' commands before routing. Leases, failovers, replication and requests already in
+// flight continue. Paused sessions are parked on a separate list, without a deadline, until the pause changes.
 
-// pausing is a loop's part in a pause.
 type pausing struct {
 	pause  command.Pause
-	paused []*Session // in the order in which they came
+	paused []*Session // in arrival order
 }
 
-// SetPause has the loop hold back what a pause says, and nothing else.
+// SetPause sets which commands are paused, and retries the paused sessions.
 func (l *Manager) SetPause(what command.Pause) {
 	if what == l.pause {
 		return
@@ -31,10 +28,10 @@ func (l *Manager) SetPause(what command.Pause) {
 	l.req.Wake = true
 }
 
-// Paused is how many sessions wait for the end of a pause.
+// Paused returns the number of paused sessions.
 func (l *Manager) Paused() int { return len(l.paused) }
 
-// pauses answers why a command has to wait during a pause, or notParked.
+// pauseReason returns why a command must wait during a pause, or notParked.
 func (pc *parkedCommand) pauses(row *command.Row, args [][]byte) parkReason {
 	s := pc.s
 	switch {
@@ -56,7 +53,7 @@ func (pc *parkedCommand) pauses(row *command.Row, args [][]byte) parkReason {
 	return parkPause
 }
 
-// pausesExec is pauses for the transaction, while writes are paused.
+// execPauseReason is pauseReason for EXEC while writes are paused.
 func (tx *multiState) pausesExec() parkReason {
 	switch {
 	case tx.multi.mayWrite:
@@ -64,7 +61,7 @@ func (tx *multiState) pausesExec() parkReason {
 	case tx.multi.queue.Empty():
 		return notParked
 	}
-	var rd resp.Reader // the loop's own may have the arguments of EXEC
+	var rd resp.Reader // the loop's parser may hold the arguments of EXEC
 	rd.SetLimits(request.BusLimits)
 	rd.Feed(tx.multi.queue.Request())
 	cmd, ok, err := rd.Next()
@@ -83,10 +80,10 @@ func (tx *multiState) pausesExec() parkReason {
 	return notParked
 }
 
-// sitsOut reports whether a parked session belongs in the list of paused ones.
+// isPaused reports whether a parked session belongs in Manager.paused.
 func (pc *parkedCommand) sitsOut() bool { return pc.why == parkPause && !pc.s.hangup.seen() }
 
-// leavePause has a paused session looked at whose client sends no more. As in Redis, its command is not run.
+// leavePause schedules a paused session to end after its client hung up. As in Redis, the command does not run.
 func (pc *parkedCommand) leavePause() {
 	s := pc.s
 	if pc.why != parkPause {
@@ -98,7 +95,7 @@ func (pc *parkedCommand) leavePause() {
 	}
 }
 
-// standsBy reports whether the last command has nothing to do with keys, or is the pause itself, which must not wait for its own end.
+// lastIsKeyless reports whether the last command uses no keys, or contains CLIENT PAUSE, which must not await itself.
 func (s *Session) standsBy() bool {
 	switch {
 	case s.row == nil:
@@ -109,8 +106,8 @@ func (s *Session) standsBy() bool {
 	return !request.SeesKeys(s.row) && !s.row.MayWrite()
 }
 
-// UnderWay notes the requests for keys that have no reply yet, but not those that wait for a key. It returns a function that reports whether one of them still has none.
-// That function has to be called on the loop, too.
+// InFlight snapshots the unanswered keyed requests, except blocked ones. The returned function, which must also run on
+// the event loop, reports whether any of them is still unanswered.
 func (l *Manager) UnderWay() (still func() bool) {
 	type owed struct {
 		s    *Session

@@ -19,19 +19,18 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/replicator"
 )
 
-// MaxPeerBacklog is how many bytes of replies a peer may leave unread, or may wait for replicas on its loop, before its requests are
-// no longer read.
+// MaxPeerBacklog is the size of unsent and held replies, in bytes, above which a peer's requests are no longer read.
 const MaxPeerBacklog = 64 << 20
 
-// Peer is a connection by which another node asks: it has the requests run, and returns their replies by id.
+// Peer is the receiving end of another node's proxy link. It runs the forwarded requests, and replies in any order.
 type Peer struct {
 	l      *Manager
 	c      *netloop.Conn
 	peer   string
-	in     []byte     // the start of a frame that has not arrived whole
-	pieces bus.Pieces // of long requests
-	whole  bool       // the request that runs has come in pieces, and has its bytes for itself
-	lanes  bus.Lanes  // long replies
+	in     []byte     // an incomplete frame
+	pieces bus.Pieces // reassembles large requests
+	whole  bool       // the current request was reassembled, so its buffer is private
+	lanes  bus.Lanes  // large replies being sent in pieces
 	paused bool
 	closed bool
 
@@ -39,16 +38,17 @@ type Peer struct {
 	who    questions
 }
 
-// NewPeer takes a connection that the node of that id has opened.
+// NewPeer returns the handler of a connection opened by the node with the ID peer.
 func NewPeer(l *Manager, c *netloop.Conn, peer string) *Peer {
 	b := &Peer{l: l, c: c, peer: peer}
-	b.caller.Since, b.caller.Replaced = l.ev.Mono(), func() { l.ev.Post(b.end) } // where the queue is full it ends later, by itself
+	// if the queue is full, the connection ends later anyway
+	b.caller.Since, b.caller.Replaced = l.ev.Mono(), func() { l.ev.Post(b.end) }
 	b.pieces.Divert = b.receive
 	c.User = b
 	return b
 }
 
-// Data implements front.Handler: requests have come.
+// Data implements netloop.Handler.
 func (b *Peer) Data(c *netloop.Conn, p []byte) {
 	b.l.view.Renew()
 	if len(b.in) > 0 {
@@ -78,13 +78,13 @@ func (b *Peer) Data(c *netloop.Conn, p []byte) {
 	}
 }
 
-// owes is how many bytes of replies the peer has not taken, or wait for replicas on its loop. The longest one does not count: others pass it.
+// backlog returns the size of the unsent and held replies. The largest does not count, because others overtake it.
 func (b *Peer) owes() int { return b.c.Backlog() + b.lanes.Beside() + b.l.own.OwedBytes() }
 
-// requests runs the whole frames at the start of p, or some of them where their replies leave no room for more, and answers what is left.
+// handleFrames processes the complete frames of p until the backlog is too large, and returns the rest.
 func (b *Peer) requests(p []byte) ([]byte, error) {
 	all := len(p)
-	var ended clock.Ticks // of the request before, if nothing else has been done since
+	var ended clock.Ticks // end of the previous request, if nothing else has run since
 	for known := 0; !b.closed; known-- {
 		if b.pieces.Within() {
 			rest, long, err := b.pieces.Take(p)
@@ -136,8 +136,8 @@ func (b *Peer) requests(p []byte) ([]byte, error) {
 	return nil, nil
 }
 
-// run executes one request, or sees to it that it is. What a node answers or cuts into parts by itself it never forwards.
-// long, where it is not nil, has the value that the request lacks; after an error it is still the caller's.
+// run runs or dispatches one request. Node-local and unsplit cluster-wide commands are protocol errors. long, if not
+// nil, has the value that payload omits; after an error the caller still owns it.
 func (b *Peer) run(h *bus.Header, payload []byte, long *executor.Bringing) error {
 	l := b.l
 	id, payload, whole := request.CutID(h, payload)
@@ -187,7 +187,7 @@ func (b *Peer) run(h *bus.Header, payload []byte, long *executor.Bringing) error
 	return nil
 }
 
-// runLocal writes the reply straight behind its frame header. It answers false where a transaction has the slot, and then has done nothing.
+// runLocal is the fast path: it writes the reply directly into the output. It returns false if the slot is locked.
 func (b *Peer) runLocal(row *command.Row, args [][]byte, slot uint16, h *bus.Header, id command.RequestID, payload []byte) bool {
 	if b.whole && b.l.own.Brings(row, len(payload)) {
 		r := request.Request{
@@ -242,7 +242,7 @@ func (b *Peer) runLocal(row *command.Row, args [][]byte, slot uint16, h *bus.Hea
 	}
 	binary.LittleEndian.PutUint32(c.Out.B[start:], uint32(len(c.Out.B)-start-bus.HeaderSize))
 	b.c.Out = c.Out.B
-	if len(b.who.unsent) > 0 { // the question has to come before the reply
+	if len(b.who.unsent) > 0 { // the client lookup must precede the reply
 		b.c.Out, b.who.unsent = slices.Insert(b.c.Out, start, b.who.unsent...), b.who.unsent[:0]
 	}
 	b.c.Dirty()
@@ -250,13 +250,13 @@ func (b *Peer) runLocal(row *command.Row, args [][]byte, slot uint16, h *bus.Hea
 	return true
 }
 
-// Complete implements request.Taker.
+// Complete implements request.ReplySink.
 func (b *Peer) Complete(id uint32, reply []byte) { b.complete(id, reply, false) }
 
-// Keep implements request.Keeper.
+// CompleteOwned implements request.OwningSink.
 func (b *Peer) Keep(id uint32, reply []byte) { b.complete(id, reply, true) }
 
-// complete sends a reply; own: nobody else uses its bytes.
+// complete sends a reply. own means that it need not be copied.
 func (b *Peer) complete(id uint32, reply []byte, own bool) {
 	if b.closed {
 		return
@@ -278,36 +278,36 @@ func (b *Peer) complete(id uint32, reply []byte, own bool) {
 	b.passed(bus.HeaderSize + len(reply))
 }
 
-// Gone implements request.Taker.
+// Gone implements request.ReplySink.
 func (b *Peer) Gone() bool { return b.closed }
 
-// By implements request.Taker.
+// Requester implements request.ReplySink.
 func (b *Peer) By(id uint32) request.ID { return request.ID{To: b, Tag: id} }
 
-// Node is the id of the other node.
+// Node returns the ID of the other node.
 func (b *Peer) Node() ring.NodeID { return ring.NodeID(b.peer) }
 
-// Caller is the connection as the copies know it, which tell an old copy of a write from a new one.
+// Caller returns the handle by which deduplication distinguishes this connection from the peer's earlier ones.
 func (b *Peer) Caller() *replicator.Caller { return &b.caller }
 
-// Cut implements request.Peer.
+// Disconnect implements request.Peer.
 func (b *Peer) Cut(err error) { b.c.Close(err) }
 
-// Drained implements front.Handler.
+// Drained implements netloop.Handler.
 func (b *Peer) Drained(*netloop.Conn) {
 	b.sendOn()
 	b.readOn()
 }
 
-// readOn ends the pause once the peer has taken most of its replies. The tick asks too: where the peer takes all of a large
-// backlog in one write, it was never blocked and nothing else says that it has drained; and where the loop's queue is full.
+// maybeResume resumes reading once the backlog has halved. The tick calls it too, because Drained does not fire if one
+// write sends everything, and because Post can fail.
 func (b *Peer) readOn() {
 	if b.paused && b.owes() <= MaxPeerBacklog/2 {
 		b.l.ev.Post(b.goOn)
 	}
 }
 
-// goOn runs what had come before the pause, and reads on if that leaves room.
+// resume runs the buffered requests, and reads again unless they refill the backlog.
 func (b *Peer) goOn() {
 	if !b.paused || b.closed || b.c.Closed() {
 		return
@@ -318,7 +318,7 @@ func (b *Peer) goOn() {
 	}
 }
 
-// cancel ends the waiting of a request. Where it has ended before, its reply is on its way, and that is all.
+// cancel handles a bus.FrameCancel. It does nothing if the request has already ended.
 func (b *Peer) cancel(h *bus.Header) {
 	if h.Flags&bus.FlagAgain != 0 {
 		if p, ok := b.l.req.Waits.Get(request.ID{To: b, Tag: h.ID}).(request.Lookout); ok {
@@ -338,7 +338,7 @@ func (b *Peer) cancel(h *bus.Header) {
 	b.l.router.Cancel(request.ID{To: b, Tag: h.ID}, why)
 }
 
-// Moved implements request.Peer: it answers a request that has waited here, in vain and without any change, with what is to be sent to the new owner.
+// Moved implements request.Peer.
 func (b *Peer) Moved(id uint32, raw []byte) {
 	b.signal(id, bus.FlagMoved, raw)
 }
@@ -350,7 +350,7 @@ func (b *Peer) Resolved(id uint32, raw []byte) {
 	}
 }
 
-// Offered implements request.Chooser.
+// Wakeup implements request.WakeupSink.
 func (b *Peer) Offered(id uint32, something bool) {
 	payload := byte(0)
 	if something {
@@ -370,7 +370,7 @@ func (b *Peer) signal(id uint32, flag uint8, payload []byte) {
 	b.c.Dirty()
 }
 
-// Close implements front.Handler.
+// Close implements netloop.Handler.
 func (b *Peer) Close(*netloop.Conn, error) {
 	b.closed = true
 	b.who.drop()
@@ -380,21 +380,20 @@ func (b *Peer) Close(*netloop.Conn, error) {
 	b.l.req.Waits.CancelAll(b)
 }
 
-// end closes a connection that the peer has replaced. Its own end may come minutes later, and what it has asked for would wait on at other nodes, and take what
-// the same request is to get that has come again.
+// closeReplaced closes a connection that the peer has replaced. TCP may take minutes to notice, and meanwhile its
+// blocked requests would consume the elements meant for their retries.
 func (b *Peer) end() {
 	if !b.closed && !b.c.Closed() {
 		b.c.Close(errReplaced)
 	}
 }
 
-// errReplaced closes a connection whose origin has opened another.
-var errReplaced = errors.New("server: the peer has replaced this link")
+var errReplaced = errors.New("session: the peer has replaced this link")
 
-// On is the event loop of the connection.
+// On returns the connection's event loop.
 func (b *Peer) On() *netloop.Loop { return b.l.ev }
 
-// LastWords gives a reply before the process ends.
+// LastWords writes a reply just before a panic ends the process.
 func (b *Peer) LastWords(id uint32, reply []byte) {
 	frame := bus.AppendHeader(nil, bus.Header{Bytes: uint32(len(reply)), ID: id, Type: bus.FrameReply})
 	b.c.LastWords(append(frame, reply...))

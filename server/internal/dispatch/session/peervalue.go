@@ -10,16 +10,16 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// arrival is a request of another node whose long value goes straight to its place, as that of a client does: see longvalue.go.
+// peerLongRequest is a forwarded write whose large value streams directly into the keyspace. See longvalue.go.
 type arrival struct {
 	b    *Peer
 	h    bus.Header
-	id   []byte // what stands in front of the request
+	id   []byte // the encoded write ID that precedes the request
 	rd   resp.Reader
 	long *executor.Bringing
 }
 
-// receive looks whether a long frame has a value for a key of this node, and makes a place for it. Otherwise it returns nil.
+// receive returns a sink for a large frame that carries a value for a local key, or nil for any other frame.
 func (b *Peer) receive(h bus.Header, begun []byte) bus.Sink {
 	_, raw, ok := request.CutID(&h, begun)
 	if !ok || h.Type != bus.FrameRequest || h.Flags&(bus.FlagPart|bus.FlagSlots) != 0 || h.Bytes < replicator.LendFrom {
@@ -41,7 +41,6 @@ func (b *Peer) receive(h bus.Header, begun []byte) bus.Sink {
 	return a
 }
 
-// Add implements bus.Sink.
 func (a *arrival) Add(p []byte, last bool) error {
 	a.rd.Feed(a.long.Add(p))
 	if !last {
@@ -59,7 +58,6 @@ func (a *arrival) Add(p []byte, last bool) error {
 	return err
 }
 
-// Drop implements bus.Sink.
 func (a *arrival) Drop() {
 	a.long.Discard()
 	a.rd.Release()

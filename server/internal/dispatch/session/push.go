@@ -6,10 +6,11 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
-// Pushes: what a client gets without asking.
+// Ordering of pushes.
 //
-// A push leaves behind the replies that are owed when it comes. So a message never passes the confirmation of its subscription, and the news that a key has changed never passes
-// a reply with the old value. The exception is a command that waits, such as BLPOP: pushes pass it, because it may wait for ever.
+// A push is sent after the replies that were pending when it arrived. So a message never overtakes its subscription's
+// confirmation, and an invalidation never overtakes a reply with the old value. Pushes do overtake a blocking command,
+// which may wait forever.
 
 // pushQueue delivers the pushes of a session, and keeps those that wait behind pending replies. It implements
 // pubsub.Client and tracking.Conn.
@@ -19,41 +20,41 @@ type pushQueue struct {
 	bytes int // total size of list
 }
 
-// push is one push or several.
+// push is one or more consecutive queued pushes.
 type push struct {
-	behind uint32 // it leaves when the places before this one have
+	behind uint32 // sent once all replies before this position are
 	buf    []byte
-	long   []byte // the bytes of a string that follow buf; nil mostly
+	long   []byte // a zero-copy string body that follows buf; usually nil
 }
 
-// pushRoom is the length in bytes from which a buffer of pushes is not enlarged any more.
+// pushChunkSize is the size, in bytes, at which a new buffer is started instead of growing the current one.
 const pushRoom = 64 << 10
 
-// Proto is the version of RESP that the client speaks.
+// Proto returns the client's RESP version.
 func (q *pushQueue) Proto() int { return int(q.s.caller.Proto) }
 
-// Push gives the client something that it has not asked for. p is valid during the call only.
+// Push sends a copy of p to the client.
 func (q *pushQueue) Push(p []byte) {
 	if q.push(p, nil) {
 		q.s.c.Dirty()
 	}
 }
 
-// PushSoon is Push for what many clients get. It may wait a moment for more, and then leaves in one write with that.
+// PushSoon is Push for fan-out. The write may be delayed briefly, to coalesce it with later ones.
 func (q *pushQueue) PushSoon(p []byte) {
 	if q.push(p, nil) {
 		q.s.c.DirtySoon()
 	}
 }
 
-// PushLong is Push for what ends with a long string, whose bytes are not copied. head is all before them, and is valid during the call only. body must never change.
+// PushLong is Push for a message that ends in a large string. head is copied; body is not, and must never change.
 func (q *pushQueue) PushLong(head, body []byte) {
 	if q.push(head, body) {
 		q.s.c.Dirty()
 	}
 }
 
-// push reports whether it has added to the output. Otherwise the push waits for replies, or is dropped.
+// push reports whether it appended to the output. Otherwise the push was queued or dropped.
 func (q *pushQueue) push(p, long []byte) bool {
 	s := q.s
 	size := len(p) + len(long)
@@ -64,7 +65,8 @@ func (q *pushQueue) push(p, long []byte) bool {
 		s.l.usage.Count[stats.BytesOut] += int64(len(endOfString))
 	}
 	behind := s.out.tail
-	if !s.out.empty() && s.barrier && s.parked.why == notParked && s.row != nil && isPassed(s.row) { // a parked command has a row, but no place
+	// a parked command has a row, but no pending reply
+	if !s.out.empty() && s.barrier && s.parked.why == notParked && s.row != nil && isPassed(s.row) {
 		behind--
 	}
 	if behind == s.out.head {
@@ -80,31 +82,32 @@ func (q *pushQueue) push(p, long []byte) bool {
 	return false
 }
 
-// isPassed reports whether pushes pass the reply of a command. Those of an unsubscribe are the last messages of its channels.
+// pushesOvertake reports whether pushes precede the reply to row. An unsubscribe follows its channels' last messages.
 func isPassed(row *command.Row) bool {
 	kind, ends := row.Subscription()
 	return row.Flags&(command.Blocking|command.Awaits) != 0 || kind != 0 && ends
 }
 
-// takes reports whether another push may be appended.
 func (p *push) takes(behind uint32) bool {
 	return p.behind == behind && len(p.buf) < pushRoom && p.long == nil
 }
 
-// endsWithPush reports whether a push waits behind the last place. The next reply must not pass it there: after HELLO or RESET, the client would take the push for a reply.
+// endsWithPush reports whether a push is queued after the last pending reply. The next reply must not overtake it:
+// after HELLO or RESET, the client would mistake the push for a reply.
 func (q *pushQueue) endsWithPush() bool {
 	return len(q.list) > 0 && q.list[len(q.list)-1].behind == q.s.out.tail
 }
 
 const endOfString = "\r\n"
 
-// write adds a push to the output, which the caller has to mark as dirty. The output of a client that does not read grows piece by piece, so it is never copied and takes no more memory than it has bytes.
+// write appends a push to the output, which the caller must mark dirty. A backlog grows in chunks, so it is never
+// copied or over-allocated.
 func (q *pushQueue) write(p, long []byte) {
 	c := q.s.c
 	if cap(c.Out)-len(c.Out) < len(p) && len(c.Out) >= pushRoom {
 		fits := cap(c.Out) - len(c.Out)
 		c.Out, p = append(c.Out, p[:fits]...), p[fits:]
-		c.Lend(&longcopy.Loan{End: func() {}}) // it sets the output aside
+		c.Lend(&longcopy.Loan{End: func() {}}) // an empty zero-copy write seals the current chunk
 		c.Reserve(pushRoom)
 	}
 	c.Reserve(len(p))
@@ -116,7 +119,7 @@ func (q *pushQueue) write(p, long []byte) {
 	}
 }
 
-// givePushes lets the pushes leave whose turn it is.
+// flushReady writes the queued pushes whose preceding replies have been sent.
 func (q *pushQueue) givePushes() {
 	for len(q.list) > 0 && int32(q.list[0].behind-q.s.out.head) <= 0 { //nolint:gosec // positions may have begun anew
 		p := q.list[0]
@@ -127,5 +130,4 @@ func (q *pushQueue) givePushes() {
 	}
 }
 
-// dropPushes forgets the pushes that wait.
 func (q *pushQueue) dropPushes() { q.list, q.bytes = nil, 0 }

@@ -6,25 +6,23 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command"
 )
 
-// READONLY.
+// Replica reads.
 //
-// A connection that asked for it has its reads answered from this node's copies, where they are live; else they go to the primary, as
-// those of anybody. A copy is live while
+// After READONLY, a read is served from this node's replica, instead of the primary, if:
+//   - this node has a lease, so its cluster map is recent;
+//   - the replica is fully synced, and follows the slot's primary in that map;
+//   - the primary has echoed an acknowledgement that this node sent at most one lease duration ago.
 //
-//   - this node has its lease: so it goes by a map that was in force a moment ago;
-//   - the copy is whole, and follows the stream of the node that is the slot's primary by that map;
-//   - the primary has proved, by naming an acknowledgement of this node's, that the stream stood a moment ago by this node's clock: no longer ago than a lease
-//     lasts (replication.Received.Confirmed).
-//
-// So what is read is older than what the primary has by that time at most, and a node that was stopped, or cut off, answers nothing from what
-// it had before. The clock is read after the request.
+// So staleness is bounded by the lease duration, even on a node that was suspended or partitioned. That requires
+// reading the clock after the request has arrived.
 
-// readsHere reports whether a row's call may be answered from copies. That of a script may not: it could need other keys, or have to begin again beside the loops.
+// isReplicaRead reports whether a replica may serve a command. Scripts are excluded: they may need other keys, or
+// restart as a transaction.
 func readsHere(row *command.Row, args [][]byte) bool {
 	return row.Has(command.ReadOnly) && !row.RunsScript() && row.Route == command.ByKey && row.SlotArg == nil && !row.IsSlow(args) && !row.Waits(args)
 }
 
-// tryCopies answers a read of the session from copies, or reports false: then nothing has happened.
+// tryReplicaRead serves a read from local replicas. It returns false, having done nothing, if it cannot.
 func (s *Session) tryCopies(row *command.Row, args [][]byte) bool {
 	l := s.l
 	now := clock.Mono()

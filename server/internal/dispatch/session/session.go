@@ -1,10 +1,12 @@
-// Package session serves those who ask: clients, and other nodes for theirs.
+// Package session handles the connections of clients, and those on which other nodes forward requests. It never blocks
+// the event loop. Start reading at [Session.Data] and Session.try.
 //
-// A [Session] is the connection of a client. It runs one command after the other, here or at the owners of the keys, and gives the replies in the same order. A reply
-// that is ready before its turn waits in a place (places.go). A command that cannot run yet is parked (park.go), and those behind it wait in the buffer of the
-// connection or at the client. So nobody can make a node keep more than the limits say, however much is sent or left unread (flow.go, strangers.go).
+// A [Session] dispatches a client's commands one at a time, and sends the replies in request order, even if they arrive
+// out of order (replyring.go). A command that cannot run yet is parked (park.go), and later ones stay in the input
+// buffer or the socket. Memory per client is bounded by the configured limits, however much the client sends or leaves
+// unread (flow.go, unauthenticated.go).
 //
-// A [Peer] is the connection of another node. Its requests have ids, so that their replies may leave in any order.
+// A [Peer] is the connection of another node. Its requests have IDs, so replies may be sent in any order.
 package session
 
 import (
@@ -35,24 +37,24 @@ type Session struct {
 	long    longInput
 	flow    flowControl
 	hangup  hangup
-	login   *stranger // until it is authed; else nil
+	login   *stranger // nil once authenticated
 
 	id      uint64
 	caller  command.Caller
 	mode    command.ReplyMode
-	modeSet bool // the command that ran chose the mode
+	modeSet bool // the current command has set mode
 	authed  bool
 	closed  bool
 	ending  bool // no further command is read: QUIT, or a protocol error
-	barrier bool // a cluster-wide or slow command runs: the next one waits for its reply
-	queued  bool // in Loop.ready
+	barrier bool // the next command waits for all pending replies
+	queued  bool // in Manager.ready
 	flags   sessionFlags
 	waitTag uint32     // of the last command that blocked
-	wrote   slotGroups // slots that it has written to
+	wrote   slotGroups // slots written, for WAIT
 
 	created int64 // unix ms
 	row     *command.Row
-	more    *sessionInfo // what few clients set
+	more    *sessionInfo // allocated on first use
 }
 
 func newSession(l *Manager, c *netloop.Conn, id uint64) *Session {
@@ -68,15 +70,14 @@ type sessionFlags uint8
 const (
 	flagReadOnly sessionFlags = 1 << iota
 	flagNoEvict
-	flagShard  // it asks for this node's own slots, where a command is about a whole node: see server/shard.go
-	flagOpened // see opens
+	flagShard  // see ShardScoped
+	flagOpened // see detectClusterCLI
 	flagWakes  // see WakeAtReply
 )
 
-// sessionInfo is what a client told about itself.
 type sessionInfo struct{ name, libName, libVer, user string }
 
-// setLimits gives the reader the bounds that fit whether the client has logged in.
+// setLimits applies the request size limits for the session's authentication state.
 func (s *Session) setLimits() {
 	s.meet()
 	if !s.authed {
@@ -89,10 +90,10 @@ func (s *Session) setLimits() {
 	s.rd.SetLimits(lim)
 }
 
-// longRest is how many bytes a request must lack for more of it to be read at a time.
+// longReadThreshold is how many bytes a request must still lack to enable netloop.Conn.ReadLong.
 const longRest = 128 << 10
 
-// Data implements front.Handler: the client has sent something.
+// Data implements netloop.Handler. It runs the commands in p, or buffers them if the session must wait.
 func (s *Session) Data(_ *netloop.Conn, p []byte) {
 	s.l.view.Renew()
 	s.l.usage.Count[stats.BytesIn] += int64(len(p))
@@ -107,7 +108,7 @@ func (s *Session) Data(_ *netloop.Conn, p []byte) {
 	if s.blocked() {
 		if n := s.rd.Buffered(); n >= maxBehindFlood || !s.flow.flooded && (n >= maxBehindWait || !s.waits() && !s.subs.changing()) {
 			s.c.Pause()
-		} // what has arrived is kept; the rest stays in the kernel until the session may go on
+		} // further input stays in the kernel until the session resumes
 	} else {
 		s.run()
 	}
@@ -125,10 +126,10 @@ func (s *Session) blocked() bool {
 	return s.parked.why != notParked || s.barrier || s.ending || s.flow.flooded || s.closed || s.c.Closed() || s.out.full()
 }
 
-// run works through the commands that have arrived until one must wait or none is left.
+// run runs the buffered commands until one must wait or none is left.
 func (s *Session) run() {
 	late, start := s.hangup.late(), s.c.Produced()
-	var ended clock.Ticks // of the command before, if nothing else has been done since
+	var ended clock.Ticks // end of the previous command, if nothing else has run since
 	for known := 0; !s.blocked(); known-- {
 		if known == 0 {
 			known, ended = s.l.own.LookAhead(&s.rd, s.caller.DB), 0
@@ -183,7 +184,7 @@ func (s *Session) exec(args [][]byte, raw []byte) {
 	s.out.checkOutput()
 }
 
-// ran follows a command that was run in that mode: CLIENT REPLY SKIP silences one only.
+// afterCommand resets per-command state, such as CLIENT REPLY SKIP. mode is the reply mode that the command began in.
 func (s *Session) ran(mode command.ReplyMode) {
 	if mode == command.ReplySkip && !s.modeSet {
 		s.mode = command.ReplyOn
@@ -191,8 +192,8 @@ func (s *Session) ran(mode command.ReplyMode) {
 	s.modeSet, s.monitor.shown = false, false
 }
 
-// resume goes on with what had arrived while the session could not run. Only a session that is through with it is read again:
-// else each command of a pipeline that makes the next one wait would let in another read of it, and all would gather here.
+// resume runs the buffered commands, and reads the socket again only when they are done. Otherwise each waiting command
+// of a pipeline would admit another read, and the buffer would grow without bound.
 func (s *Session) resume() {
 	if s.closed || s.parked.why != notParked || s.barrier || s.out.halfFull() {
 		s.subs.settleFences() // it may be parked behind its own fence, or blocked for long
@@ -209,7 +210,7 @@ func (s *Session) resume() {
 	s.hangup.over()
 }
 
-// Owe reserves the place of a reply that comes later and answers its position.
+// ReserveReply appends a pending reply, and returns its position for use as the request's tag.
 func (s *Session) Owe() uint32 {
 	if s.out.empty() {
 		s.out.routed = s.l.view.Map.Epoch
@@ -219,13 +220,13 @@ func (s *Session) Owe() uint32 {
 	return pos
 }
 
-// Complete implements request.Taker: the reply for the place pos has come.
+// Complete implements request.ReplySink.
 func (s *Session) Complete(pos uint32, reply []byte) { s.out.complete(pos, reply, false) }
 
-// Keep implements request.Keeper.
+// CompleteOwned implements request.OwningSink.
 func (s *Session) Keep(pos uint32, reply []byte) { s.out.complete(pos, reply, true) }
 
-// drained follows the last outstanding reply.
+// drained is called when no reply is pending any more.
 func (s *Session) drained() {
 	if s.out.rest(); s.subs.listens != nil {
 		s.subs.listens.series = series{}
@@ -243,13 +244,13 @@ func (s *Session) drained() {
 	}
 }
 
-// idlePlaces is the size up to which a session keeps its ring of places for the next pipeline.
+// maxIdleRing is the largest reply ring, in entries, that a session keeps between pipelines.
 const idlePlaces = 64
 
-// Gone implements request.Taker.
+// Gone implements request.ReplySink.
 func (s *Session) Gone() bool { return s.closed }
 
-// By implements request.Taker.
+// Requester implements request.ReplySink.
 func (s *Session) By(tag uint32) request.ID { return request.ID{To: s, Tag: tag} }
 
 func (s *Session) protocolError(err error) {
@@ -259,7 +260,7 @@ func (s *Session) protocolError(err error) {
 	s.finish()
 }
 
-// reject answers a command that was refused before it ran.
+// reject replies with an error to a command that did not run, and aborts an open MULTI.
 func (s *Session) reject(row *command.Row, text string) {
 	b := s.out.begin()
 	w := resp.Writer{B: b, Proto: int(s.caller.Proto)}
@@ -271,7 +272,7 @@ func (s *Session) reject(row *command.Row, text string) {
 	}
 }
 
-// Close implements front.Handler.
+// Close implements netloop.Handler.
 func (s *Session) Close(_ *netloop.Conn, err error) {
 	s.closed = true
 	if s.barrier {
@@ -288,7 +289,7 @@ func (s *Session) Close(_ *netloop.Conn, err error) {
 	s.subs.settleFences()
 	s.subs.endTracking()
 	if n := s.held(); n > 0 && err != nil && !s.ending {
-		s.tell(&s.l.node.left, slog.LevelInfo, "a client went away in the middle of a request", slog.Int("bytes", n), slog.Any("err", err))
+		s.tell(&s.l.node.left, slog.LevelInfo, "a client disconnected in the middle of a request", slog.Int("bytes", n), slog.Any("err", err))
 	}
 	s.rd.Release()
 	if s.long.value != nil {
@@ -303,6 +304,6 @@ func (s *Session) Close(_ *netloop.Conn, err error) {
 	}
 	s.out.places, s.out.apart = places{}, nil
 	if s.parked.leavePause(); s.parked.why != notParked {
-		s.l.req.Wake = true // it leaves the list of parked ones there
+		s.l.req.Wake = true // so that Unpark removes the session from its list
 	}
 }

@@ -64,7 +64,7 @@ func FuzzAcked(f *testing.F) {
 	})
 }
 
-// TestAnsweredWritesBehindGates: a write has been answered also while a later reply of this node, which lies in its place, waits for replicas.
+// TestAnsweredWritesAtBarrier checks that a write stays answered when a held local reply is appended to its own.
 func TestAnsweredWritesBehindGates(t *testing.T) {
 	q := places{most: firstPlaces}
 	q.push() // a read that has no reply yet
@@ -80,7 +80,7 @@ func TestAnsweredWritesBehindGates(t *testing.T) {
 	}
 	q.at(write).done, q.at(write).gate = false, &executor.Barrier{} // as endHeld does
 	if w := q.answeredWrites(); w.Last(slot) != 1 {
-		t.Error("an answered write does not count while its place waits for a gate")
+		t.Error("an answered write does not count while its pending reply waits at a barrier")
 	}
 }
 

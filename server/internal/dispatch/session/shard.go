@@ -2,22 +2,23 @@ package session
 
 import "github.com/ringcache/ringcache/server/internal/command"
 
-// AtShardPort reports whether the client has connected to the shard port. Unlike OfShard, it never changes.
+// AtShardPort reports whether the client connected to the shard port. Unlike ShardScoped, it never changes.
 func (q *pushQueue) AtShardPort() bool { return q.s.c.Side() }
 
-// opens looks at how a connection begins. redis-cli --cluster connects to the address that its user gave, asks INFO, then CLUSTER NODES, and then on the same
-// connection for what it adds up, with all other nodes' at their shard ports. No other client begins so, as a rule: those that ask INFO first write it otherwise,
-// or introduce themselves before. So that a program which does begin so goes on seeing one cache, it is for the next question only, and redis-cli asks no more.
-// last is the command before this one, or nil.
+// detectClusterCLI recognizes redis-cli --cluster, which opens with INFO and CLUSTER NODES on the client port, and then
+// adds this connection's next result to those from the other nodes' shard ports. That one command becomes shard-scoped,
+// so another program with the same opening, which is rare, still sees one cache afterwards. last is the previous
+// command, or nil.
 func (s *Session) opens(last *command.Row, args [][]byte) {
 	if s.parked.why == parkHold || s.parked.why == parkWait {
-		return // it was looked at before it had to wait
+		return // a retry: the command was examined before it was parked
 	}
 	after := command.OpNone
 	if last != nil {
 		after = last.Op
 	}
-	if (after != command.OpClusterNodes || s.row.Op == command.OpScan) && !s.c.Side() { // the next SCAN goes on at all nodes where this one ends
+	// a SCAN cursor must stay valid for the next, cluster-wide call
+	if (after != command.OpClusterNodes || s.row.Op == command.OpScan) && !s.c.Side() {
 		s.setFlag(flagShard, false)
 	}
 	if s.flags&flagOpened == 0 && s.c.Produced() > int64(openingBytes) {
@@ -28,7 +29,7 @@ func (s *Session) opens(last *command.Row, args [][]byte) {
 		s.setFlag(flagOpened, true)
 		return
 	case len(args) == 2 && string(args[0]) == "CLUSTER" && string(args[1]) == "NODES" && s.flags&flagOpened != 0 && after == command.OpInfo:
-		// Where this node has told of no shard port, the other nodes have not either, as a rule, and are asked at their client ports.
+		// If this node has no shard port, the others probably have none either.
 		if s.l.node.HasShard() {
 			s.setFlag(flagShard, true)
 		}
@@ -36,5 +37,5 @@ func (s *Session) opens(last *command.Row, args [][]byte) {
 	s.setFlag(flagOpened, false)
 }
 
-// openingBytes is the most that a connection was answered before redis-cli --cluster asks its first question: the reply to AUTH.
+// openingBytes is the most output that can precede the INFO of redis-cli --cluster: the reply to AUTH.
 const openingBytes = len("+OK\r\n")

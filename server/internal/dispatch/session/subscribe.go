@@ -12,24 +12,24 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// A client that subscribes and publishes.
+// Ordering of Pub/Sub commands.
 //
-// SUBSCRIBE and UNSUBSCRIBE are confirmed when all nodes know of them. PUBLISH goes to the primary of its channel's slot. Each of them waits for the replies to what the client has
-// sent before. Otherwise a subscriber could get a message before the write that it tells of is done, or before an earlier message in another channel. Only commands that cannot
-// pass each other follow without waiting: they are a series.
+// SUBSCRIBE and UNSUBSCRIBE are confirmed once all nodes know of them. PUBLISH runs on the primary of its channel's
+// slot. Each first waits for the session's pending replies. Otherwise a message could overtake the write that it
+// announces, or an earlier message on another channel. Only commands that take the same path are pipelined.
 
 // subscriptions manages what a session has subscribed to: channels, patterns, and the invalidations of CLIENT TRACKING.
 // It also orders the session's commands after subscriptions that are not confirmed yet.
 type subscriptions struct {
 	s          *Session
 	listens    *listener // nil for most clients
-	fence      uint64    // the newest fence that was raised when its input arrived; 0 = none: see fence.go
-	fenceAgain bool      // when that is lowered, it also waits for those raised meanwhile
+	fence      uint64    // the newest fence when the input arrived; 0 = none; see fence.go
+	fenceAgain bool      // after fence, also wait for the fences raised meanwhile
 }
 
-// listener is what a client has that subscribes, publishes, or gets other pushes.
+// pushState is the lazily allocated state of a client that uses Pub/Sub, MONITOR or CLIENT TRACKING.
 type listener struct {
-	subscriber *pubsub.Subscriber // nil until it subscribes
+	subscriber *pubsub.Subscriber // nil until the client subscribes
 	series     series
 	fences     ownFences
 	tracker
@@ -42,20 +42,20 @@ func (sb *subscriptions) listener() *listener {
 	return sb.listens
 }
 
-// series says that all outstanding replies of a session are of commands that take the same way.
+// series records that all pending replies belong to commands that take the same path, and so stay in order.
 type series struct {
 	way  int    // 0 = none
-	tail uint32 // of the places, behind the last of them
+	tail uint32 // replyRing.tail after the last of them
 }
 
-// The ways of a series.
+// Values of series.path.
 const (
 	waySubscribes = iota + 1
-	wayHere       // to slots of this node
-	wayToSlot     // and a slot of another node. That node may hold the requests of one slot, and after a failover two slots may have two owners
+	wayHere       // PUBLISH to any local slot
+	wayToSlot     // plus the slot number, because remote slots are held and fail over individually
 )
 
-// follows reports whether a command that takes a way may run now.
+// mayFollow reports whether a command on path can run without overtaking a pending one.
 func (sb *subscriptions) follows(way int) bool {
 	return sb.s.out.empty() || sb.listener().series == series{way, sb.s.out.tail} && sb.s.out.routed == sb.s.l.view.Map.Epoch
 }
@@ -63,7 +63,8 @@ func (sb *subscriptions) follows(way int) bool {
 // subscribed reports whether the client has a subscription.
 func (sb *subscriptions) subscribed() bool { return sb.listens != nil && sb.listens.subscriber.Any() }
 
-// listen sees to the commands that subscribe, unsubscribe and publish, and to what a subscriber or a monitor must not call. It reports false for others, which then run as usual.
+// intercept handles Pub/Sub commands, and rejects those forbidden to a subscriber or monitor. If done is false, the
+// caller runs the command as usual.
 func (sb *subscriptions) listen(row *command.Row, args [][]byte, raw []byte) (why parkReason, done bool) {
 	if text := sb.forbidden(row); text != "" {
 		sb.forbid(row, text)
@@ -74,7 +75,8 @@ func (sb *subscriptions) listen(row *command.Row, args [][]byte, raw []byte) (wh
 		sb.s.c.Watch(kind != 0 && !sb.listener().fences.flood) // see fence.go
 	}
 	switch {
-	case kind == 0 && sb.listens != nil && sb.listens.series.way == waySubscribes: // it may cause a message, which the client must get
+	case kind == 0 && sb.listens != nil && sb.listens.series.way == waySubscribes:
+		// the command may cause a message that the client must get
 		return parkDrain, true
 	case leaves(row):
 		sb.leave()
@@ -96,22 +98,21 @@ func (sb *subscriptions) listen(row *command.Row, args [][]byte, raw []byte) (wh
 	return sb.subscribe(row, args[1:]), true
 }
 
-// amongOld refuses a command that older nodes do not know.
+// rejectUnsupported rejects a command that older nodes do not support.
 func (sb *subscriptions) amongOld(row *command.Row, text string) parkReason {
-	if !sb.s.l.view.Leased { // it does not know yet which versions the others have
+	if !sb.s.l.view.Leased { // the cluster's protocol level may still be unknown
 		return parkHold
 	}
 	sb.s.reject(row, text)
 	return notParked
 }
 
-// restricted reports whether the client is a subscriber that speaks RESP2, which could not tell most replies from messages.
+// restricted reports whether the client is a RESP2 subscriber, which cannot distinguish most replies from messages.
 func (sb *subscriptions) restricted() bool { return sb.s.caller.Proto == 2 && sb.subscribed() }
 
-// leaves reports whether a command ends all subscriptions.
 func leaves(row *command.Row) bool { return row.Op == command.OpQuit || row.Op == command.OpReset }
 
-// forbidden says why the client must not call a command now, or returns "".
+// forbidden returns the error for a command that a subscriber or monitor may not call, or "".
 func (sb *subscriptions) forbidden(row *command.Row) string {
 	if kind, _ := row.Subscription(); sb.restricted() && kind == 0 && !leaves(row) && row.Op != command.OpPing {
 		return "ERR Can't execute '" + row.FullName() + "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context"
@@ -122,7 +123,6 @@ func (sb *subscriptions) forbidden(row *command.Row) string {
 	return ""
 }
 
-// forbid answers such a command.
 func (sb *subscriptions) forbid(row *command.Row, text string) {
 	if row.Op == command.OpExec {
 		text = "EXECABORT Transaction discarded because of: " + strings.TrimPrefix(text, "ERR ")
@@ -130,7 +130,7 @@ func (sb *subscriptions) forbid(row *command.Row, text string) {
 	sb.s.reject(row, text)
 }
 
-// pong answers PING so that it looks like a message.
+// pong replies to PING in the format for RESP2 subscribers.
 func (sb *subscriptions) pong(row *command.Row, args [][]byte) {
 	w := resp.Writer{}
 	w.Array(2)
@@ -143,7 +143,7 @@ func (sb *subscriptions) pong(row *command.Row, args [][]byte) {
 	sb.s.count(row, w.B)
 }
 
-// leave ends all subscriptions. The next reply, and the command behind it, wait until no node counts the client any more.
+// leave ends all subscriptions. The next reply and the next command wait until all nodes know of that.
 func (sb *subscriptions) leave() {
 	s := sb.s
 	if !sb.subscribed() {
@@ -153,7 +153,7 @@ func (sb *subscriptions) leave() {
 	s.barrier = true
 	sb.unsubscribeAll()
 	s.l.news.InSteps(func() bool {
-		if sub.Any() { // many end in steps
+		if sub.Any() { // large subscription sets are removed incrementally
 			return true
 		}
 		s.l.news.WhenKnown(func() { s.Complete(tag, nil) })
@@ -220,22 +220,23 @@ func (sb *subscriptions) runChange(row *command.Row, names [][]byte, tag uint32)
 		own.names -= count
 		s.Keep(tag, reply)
 		if sb.lowerFences(end); len(own.list) > 0 || own.flood {
-			s.l.enqueue(s) // its remaining input may have no subscription
+			s.l.enqueue(s) // resume lowers the fences if no subscription follows
 		}
 	})
 }
 
-// change is a command that subscribes or unsubscribes, while it runs. It may have a million names, so it takes one in each step, and other clients have their turn in between.
+// subscriptionChange is a running subscribe or unsubscribe command. It may have a million names, so it handles one per
+// step, and yields to other clients.
 type change struct {
 	s     *Session
 	row   *command.Row
 	sub   *pubsub.Subscriber
-	names [][]byte // that are left
-	own   []string // the same, if the command names none and so ends all subscriptions of its kind
+	names [][]byte // still to process
+	own   []string // replaces names for an unsubscribe without arguments
 	w     resp.Writer
 }
 
-// beginChange begins such a command. It keeps no part of names beyond news.StepsAtOnce steps.
+// beginChange starts a subscriptionChange. It copies names if they are too many to process without yielding.
 func (sb *subscriptions) beginChange(row *command.Row, names [][]byte, proto uint8) *change {
 	sb.s.counted(row)
 	ls := sb.listener()
@@ -267,7 +268,7 @@ func cloneNames(names [][]byte) [][]byte {
 	return list
 }
 
-// finish does all steps, and calls done with the confirmations when all nodes know of them. It does not if the client goes before.
+// finish runs all steps, and calls done with the confirmations once all nodes know. It stops if the session closes.
 func (c *change) finish(done func(reply []byte)) {
 	c.s.l.news.InSteps(func() bool {
 		if c.s.closed {
@@ -281,7 +282,7 @@ func (c *change) finish(done func(reply []byte)) {
 	})
 }
 
-// step takes the next name, and reports whether there may be more. A name that is refused ends the command with an error.
+// step processes the next name, and reports whether there may be more. A rejected name ends the command with an error.
 func (c *change) step() (more bool) {
 	var name []byte
 	switch {
@@ -302,7 +303,7 @@ func (c *change) step() (more bool) {
 	return true
 }
 
-// confirm writes what the client is told of one name, or that it had none.
+// confirm appends the confirmation for one name, or with a null name if there was no subscription.
 func (c *change) confirm(name []byte, named bool) {
 	c.w.Push(3)
 	if c.w.BulkString(c.row.Name); !named {
@@ -317,7 +318,7 @@ func (c *change) confirm(name []byte, named bool) {
 	}
 }
 
-// leaveChannels ends all subscriptions, and MONITOR, without a word.
+// leaveChannels ends all subscriptions and MONITOR, without confirmations.
 func (sb *subscriptions) leaveChannels() {
 	sb.unsubscribeAll()
 	sb.s.monitor.endMonitor()

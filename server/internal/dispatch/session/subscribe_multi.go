@@ -2,22 +2,22 @@ package session
 
 import "github.com/ringcache/ringcache/server/internal/push/broker"
 
-// SUBSCRIBE and its kin in a transaction.
+// SUBSCRIBE inside MULTI.
 //
-// A client may read keys and subscribe in one transaction, so that it misses no news of them. The session runs its own commands after the owners have done theirs, which would leave a
-// gap. So it subscribes first, and sends the transaction on its way when all nodes know of that. Messages wait behind the reply to EXEC. If the transaction does nothing after all,
-// these subscriptions end again.
+// A client may read keys and subscribe in one transaction, so as to miss no update. Local commands normally run after
+// the keyed ones, which would leave a gap. So the session subscribes first, and dispatches the transaction once all
+// nodes know. Messages queue behind the reply to EXEC. If the transaction aborts, the subscriptions are rolled back.
 
 const errShardInMulti = "-ERR SSUBSCRIBE isn't allowed for a DENY BLOCKING client\r\n"
 
-// earlyName is a subscription that was made before its transaction has run.
+// earlySubscription is a subscription made before its transaction has run.
 type earlyName struct {
 	kind broker.Kind
 	name string
 }
 
-// subscribeFirst runs the commands of the transaction that subscribe, and keeps their replies. It stops at one that unsubscribes, since the order matters from there on. Then it
-// sends the transaction on its way.
+// subscribeFirst runs the transaction's subscribe commands, saves their replies, and then dispatches the transaction.
+// It stops at the first unsubscribe, since order matters from there on.
 func (x *mixed) subscribeFirst() {
 	s, left := x.s, x.apart
 	var c *change // of left[0]
@@ -53,10 +53,11 @@ func (x *mixed) beginChange(a *apartCommand) *change {
 	return x.s.subs.beginChange(x.s.l.node.Table.Lookup(args), args[1:], a.proto)
 }
 
-// endInVain ends a transaction that has done nothing, and the subscriptions that it has begun.
+// abort ends a transaction that did not run, and rolls back its early subscriptions.
 func (x *mixed) endInVain() {
 	s := x.s
-	if len(x.early) > 0 && s.caller.Proto == 2 && !s.closed { // it had no subscription before, and must get no more messages
+	// a RESP2 client had no subscription before, and must get no more messages
+	if len(x.early) > 0 && s.caller.Proto == 2 && !s.closed {
 		s.subs.unsubscribeAll()
 		x.early = nil
 	}
@@ -71,7 +72,7 @@ func (x *mixed) endInVain() {
 	})
 }
 
-// changeInTurn runs a command of the transaction that subscribes or unsubscribes, and has not run first.
+// runChange runs a subscribe or unsubscribe command that subscribeFirst did not.
 func (x *mixed) changeInTurn(a *apartCommand) {
 	x.waits = true
 	x.beginChange(a).finish(func(reply []byte) { x.Complete(mixedOwn, reply) })

@@ -13,27 +13,29 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// A client with CLIENT TRACKING on.
+// CLIENT TRACKING.
 //
-// The owner must have the mark of a key before it runs the read. Requests for one slot keep their order, so as a rule the mark is sent just ahead of the read, and nobody waits
-// for it. Only a transaction over several nodes takes another way. It waits until its marks are answered.
+// Before a read, the session sends a mark: a request that registers this node for the key's invalidations on its
+// primary. Requests for one slot stay in order, so the read does not wait for the mark's reply. A distributed
+// transaction takes another path, and does wait.
 //
-// A command sends its marks once, however often it is parked. If a mark has ended by the time the command leaves, the client is told to forget the key behind the reply.
+// A command sends its marks once, however often it is parked. If a mark has ended by the time the command is
+// dispatched, the client gets an invalidation after the reply.
 
-// tracker is a session's part in CLIENT TRACKING.
+// tracker is the CLIENT TRACKING state of a session.
 type tracker struct {
 	s      *Session
-	client *tracking.Client // nil while it is off
+	client *tracking.Client // nil while tracking is off
 	trying bool             // tryTracked has called try
 
-	// Of the command that is tried, or of the whole transaction.
+	// The keys of the current command, or of the whole transaction.
 	reads, writes []usedKey
 	slots         []uint16        // of all keys
-	marked        int             // how many of the reads have been seen to
-	marks         []*tracking.Key // that may not have been answered
+	marked        int             // number of reads that markKeys has handled
+	marks         []*tracking.Key // possibly unconfirmed
 }
 
-// markers is a loop's part in sending marks.
+// markState is an event loop's state for sending marks.
 type markers struct {
 	awaitsMarks bool     // a session is parked until marks are answered
 	markRaw     []byte   // scratch
@@ -45,7 +47,7 @@ type usedKey struct {
 	slot uint16
 }
 
-// maxKeptKeys is for how many keys a tracker keeps memory.
+// maxKeptKeys is the largest capacity of a tracker's slices that is kept for reuse.
 const maxKeptKeys = 64
 
 var errOldTracking = errors.New("ERR tracking is possible when all nodes have this version")
@@ -72,7 +74,7 @@ func (s *Session) Track(m *tracking.Mode) (err error) {
 	}
 	t := &s.subs.listener().tracker
 	if t.client, err = s.l.tracking.On(&s.pushes, t.client, *m); err == nil && s.txn.inMulti() {
-		c := t.client // the reads of this transaction have run already, and those behind it do not wait until all nodes know
+		c := t.client // reads in or just after this transaction may go untracked, so invalidate everything
 		s.l.tracking.WhenKnown(func() { s.l.tracking.Forget(c) })
 	}
 	return err
@@ -96,10 +98,10 @@ func (f *farConn) Track(m *tracking.Mode) error {
 // Tracker is never called: the commands that need it run on the loop.
 func (f *farConn) Tracker() *tracking.Client { return nil }
 
-// runTracking runs CLIENT TRACKING. Its reply, and the next command, wait until all nodes know of it.
+// runTracking runs CLIENT TRACKING. Its reply and the next command wait until all nodes know of the change.
 func (sb *subscriptions) runTracking(row *command.Row, args [][]byte) parkReason {
 	s := sb.s
-	if !s.l.news.Node().Possible() && !s.l.view.Leased { // it does not know yet which versions the others have
+	if !s.l.news.Node().Possible() && !s.l.view.Leased { // the cluster's protocol level may still be unknown
 		s.l.router.ForNow()
 		return parkHold
 	}
@@ -110,7 +112,6 @@ func (sb *subscriptions) runTracking(row *command.Row, args [][]byte) parkReason
 	return notParked
 }
 
-// stopTracking ends CLIENT TRACKING without a word.
 func (sb *subscriptions) stopTracking() {
 	if sb.tracks() {
 		sb.s.l.tracking.Off(sb.listens.client)
@@ -118,13 +119,13 @@ func (sb *subscriptions) stopTracking() {
 	}
 }
 
-// endTracking is stopTracking for a client that has gone. Others cannot redirect to it any more.
+// endTracking is stopTracking for a closed session, which also stops being a REDIRECT target.
 func (sb *subscriptions) endTracking() {
 	sb.stopTracking()
 	sb.s.l.tracking.Closed(sb.s.id)
 }
 
-// Aim makes the client of an id the target of a client of some node. It reports false if this loop has no such client.
+// SetRedirectTarget makes client id a REDIRECT target for the node from. It returns false if id is not on this loop.
 func (l *Manager) Aim(id uint64, from ring.NodeID) (found bool) {
 	l.eachSession(func(s *Session) {
 		if s.id == id {
@@ -135,13 +136,10 @@ func (l *Manager) Aim(id uint64, from ring.NodeID) (found bool) {
 	return found
 }
 
-// ID implements tracking.Conn.
 func (q *pushQueue) ID() uint64 { return q.s.id }
 
-// Subscribes implements tracking.Conn.
 func (q *pushQueue) Subscribes() bool { return q.s.subs.subscribed() }
 
-// PushAhead implements tracking.Conn.
 func (q *pushQueue) PushAhead(p []byte) {
 	s := q.s
 	if !s.c.Closed() && !s.ending && s.out.hasRoomFor(len(p)) {
@@ -151,12 +149,12 @@ func (q *pushQueue) PushAhead(p []byte) {
 	}
 }
 
-// takesPlace reports whether the reply to a short command for a slot has to wait in a place if it waits for replicas. In the output it would hold up invalidations.
+// needsPendingReply reports whether a short command must avoid the fast path, where a reply held for replicas would sit
+// in the connection's output and delay invalidations.
 func (t *tracker) takesPlace(key, raw []byte) bool {
 	return len(raw) < replicator.LendFrom && t.s.l.view.Copied(ring.SlotOf(key))
 }
 
-// Owed implements tracking.Conn.
 func (q *pushQueue) Owed(waiting bool) uint32 {
 	s := q.s
 	if !waiting && !s.out.empty() && s.barrier && s.parked.why == notParked && s.row != nil && s.row.Flags&(command.Blocking|command.Awaits) != 0 {
@@ -165,15 +163,14 @@ func (q *pushQueue) Owed(waiting bool) uint32 {
 	return s.out.tail
 }
 
-// Next implements tracking.Conn.
 func (q *pushQueue) Next() uint32 { return q.s.out.head }
 
-// Given implements tracking.Conn. Positions may have begun anew, so it looks whether the last one is among those that are owed.
+// Given reports whether all replies before end have been sent. The comparison is safe against wraparound.
 func (q *pushQueue) Given(end uint32) bool {
 	return end-1-q.s.out.head >= uint32(q.s.out.len()) //nolint:gosec // a count
 }
 
-// tryTracked is try for a client that tracks.
+// tryTracked wraps Session.try for a client with tracking on.
 func (t *tracker) tryTracked(args [][]byte, raw []byte) parkReason {
 	s := t.s
 	row := s.l.node.Table.Lookup(args)
@@ -189,11 +186,11 @@ func (t *tracker) tryTracked(args [][]byte, raw []byte) parkReason {
 			s.row = row
 			return why
 		}
-		if s.parked.why != notParked { // its arguments are in a reader that others use as well
+		if s.parked.why != notParked { // sending marks may have reused the parser that args alias
 			args, _ = s.l.req.Parse(raw)
 		}
 	}
-	// Other clients' commands may run before this one if some are left over. They must not pass for its writes.
+	// NOLOOP: leftover work of other clients may run first, and must not be attributed to this client.
 	signs := runs && t.client.NoLoop && (row.Has(command.Write) || row.RunsScript() || s.txn.inMulti()) && len(t.slots) > 0 && !s.l.own.HasMore()
 	from := s.l.links.NextNumber()
 	if signs {
@@ -212,25 +209,27 @@ func (t *tracker) tryTracked(args [][]byte, raw []byte) parkReason {
 	return why
 }
 
-// noteKeys notes the keys of a command that is tried for the first time. The row is nil if it will be refused.
+// noteKeys records the keys of a command on its first attempt. row is nil for an invalid command.
 func (t *tracker) noteKeys(row *command.Row, args [][]byte) {
 	s := t.s
 	if t.client.Awaits(nil); !s.txn.inMulti() {
 		t.forgetKeys()
-		if s.row == nil || s.row.Parent() == nil || s.row.Parent().Op != command.OpClient { // the command before
+		// s.row is still the previous command
+		if s.row == nil || s.row.Parent() == nil || s.row.Parent().Op != command.OpClient {
 			t.client.Caching = false
 		}
 	}
 	if row == nil {
 		return
 	}
-	if s.txn.inMulti() && t.client.OptIn && row.Op == command.OpClientCaching { // it will run after the reads
+	// inside MULTI, CLIENT CACHING itself runs after the reads
+	if s.txn.inMulti() && t.client.OptIn && row.Op == command.OpClientCaching {
 		t.client.Caching = true
 	}
 	if row.Route != command.ByKey || s.txn.inMulti() && s.txn.multi.broken {
 		return
 	}
-	s.l.pos, _ = row.KeyPositions(args, s.l.pos[:0]) // if they are wrong, the run says so
+	s.l.pos, _ = row.KeyPositions(args, s.l.pos[:0]) // running the command reports any error
 	reads := (row.Has(command.ReadOnly) || row.RunsScript()) && t.client.Keeps()
 	writes := row.Has(command.Write) && !row.Reads(args) && !row.RunsScript() && !row.Has(command.Blocking) && !t.client.NoLoop && !t.client.Bcast && t.client.Redirect == 0
 	for n, i := range s.l.pos {
@@ -253,7 +252,7 @@ func (t *tracker) forgetKeys() {
 	t.reads, t.writes, t.slots, t.marks, t.marked = t.reads[:0], t.writes[:0], t.slots[:0], t.marks[:0], 0
 }
 
-// markKeys sends the marks that the reads of a command need. It answers why the command cannot run yet.
+// markKeys sends the marks for the command's reads. It returns why the command must wait, or notParked.
 func (t *tracker) markKeys(row *command.Row) parkReason {
 	l := t.s.l
 	for ; t.marked < len(t.reads); t.marked++ {
@@ -286,7 +285,7 @@ func (t *tracker) markKeys(row *command.Row) parkReason {
 	return notParked
 }
 
-// mayPassMarks reports whether a command may take another way than the marks of its keys.
+// mayOvertakeMarks reports whether a command may take a different path from the marks of its keys.
 func (t *tracker) mayPassMarks(row *command.Row) bool {
 	slots, of := t.slots, &t.s.l.view.Map.Slots
 	elsewhere := func(slot uint16) bool { return of[slot].Primary != of[slots[0]].Primary }
@@ -296,7 +295,7 @@ func (t *tracker) mayPassMarks(row *command.Row) bool {
 	return row.Split == command.NoSplit && slices.ContainsFunc(slots, elsewhere)
 }
 
-// sentKeys follows a command that has been answered, or is on its way.
+// sentKeys updates the tracking state after the command was dispatched.
 func (t *tracker) sentKeys(row *command.Row) {
 	l := t.s.l
 	if row.Has(command.Blocking) && !t.s.out.empty() {
@@ -315,13 +314,12 @@ func (t *tracker) sentKeys(row *command.Row) {
 	t.forgetKeys()
 }
 
-// marking takes the answer to a mark. Other clients may rely on that mark, so it goes on if the one that has sent it leaves.
+// markSink receives the reply to a mark. It is never gone, because other clients may rely on the same mark.
 type marking struct {
 	l   *Manager
 	key *tracking.Key
 }
 
-// Complete implements request.Taker.
 func (m *marking) Complete(_ uint32, reply []byte) {
 	m.l.tracking.Answered(m.key, !resp.IsError(reply))
 	if m.l.awaitsMarks {
@@ -329,8 +327,6 @@ func (m *marking) Complete(_ uint32, reply []byte) {
 	}
 }
 
-// Gone implements request.Taker.
 func (m *marking) Gone() bool { return false }
 
-// By implements request.Taker.
 func (m *marking) By(tag uint32) request.ID { return request.ID{To: m, Tag: tag} }

@@ -8,17 +8,17 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// watchedKey is a key that the client watches, and the mark that its owner has given it.
+// watchedKey is a key under WATCH, with the token from its primary by which EXEC detects a change.
 type watchedKey struct {
 	key  []byte
 	db   uint8
 	mark command.Mark
 }
 
-// watchedBytes is about how much memory a watched key takes beside its name.
+// watchedBytes is the approximate memory of a watched key, excluding its name.
 const watchedBytes = 128
 
-// watch is WATCH: the owners of the keys mark them. The client's next command waits for that.
+// watch implements WATCH. It registers the keys on their primaries, and the next command waits for that.
 func (tx *multiState) watch(args [][]byte) parkReason {
 	s := tx.s
 	if !s.out.empty() && s.out.routed != s.l.view.Map.Epoch {
@@ -46,7 +46,7 @@ func (tx *multiState) watch(args [][]byte) parkReason {
 	return why
 }
 
-// maxWatched is how many keys a client may watch. To mark one takes some microseconds, in which others wait.
+// maxWatched limits a client's watched keys. Registering each one occupies the event loop for microseconds.
 const maxWatched = 1 << 14
 
 const errWatchMany = "ERR too many keys are watched"
@@ -58,7 +58,6 @@ func (tx *multiState) watchedKeys() int {
 	return len(tx.multi.watched)
 }
 
-// watches reports whether the client watches a key.
 func (tx *multiState) watches(key []byte) bool {
 	if tx.multi == nil {
 		return false
@@ -69,14 +68,13 @@ func (tx *multiState) watches(key []byte) bool {
 
 func watchedName(db uint8, key []byte) string { return string(rune(db)) + string(key) }
 
-// watching takes the marks of the keys of one WATCH.
+// watchSink receives the tokens for the keys of one WATCH.
 type watching struct {
 	s    *Session
 	db   uint8
 	keys [][]byte
 }
 
-// Complete implements request.Taker.
 func (w *watching) Complete(tag uint32, reply []byte) {
 	if w.s.closed {
 		return
@@ -105,13 +103,12 @@ func (w *watching) Complete(tag uint32, reply []byte) {
 	}
 }
 
-// Gone implements request.Taker.
 func (w *watching) Gone() bool { return w.s.closed }
 
-// By implements request.Taker.
 func (w *watching) By(tag uint32) request.ID { return request.ID{To: w.s, Tag: tag} }
 
-// unwatch forgets the watched keys, and tells their owners. Nobody waits for that: an owner that does not hear of it notes changes of the keys in vain.
+// unwatch forgets the watched keys, and tells their primaries without waiting. If that fails, a primary merely keeps
+// tracking the keys.
 func (tx *multiState) unwatch() {
 	if tx.multi == nil {
 		return
@@ -133,14 +130,10 @@ func (tx *multiState) unwatch() {
 	}
 }
 
-// nobody takes replies that do not matter.
 type nobody struct{}
 
-// Complete implements request.Taker.
 func (nobody) Complete(uint32, []byte) {}
 
-// Gone implements request.Taker.
 func (nobody) Gone() bool { return true }
 
-// By implements request.Taker.
 func (n nobody) By(tag uint32) request.ID { return request.ID{To: n, Tag: tag} }

@@ -2,26 +2,26 @@ package session
 
 import "github.com/ringcache/ringcache/server/internal/dispatch/proxy"
 
-// What a request writes to, as its place in the session knows it.
+// Values of pendingReply.writes.
 const (
-	writesSlot = 1 + iota // place.slots is the only one
-	writesMany            // place.slots has a bit for each, which others share
+	writesSlot = 1 + iota // pendingReply.slots is the slot
+	writesMany            // pendingReply.slots is a mask; see proxy.SlotMaskBits
 )
 
-// writes notes that the request of a place writes to a slot.
+// writes records that the request at pos writes to slot only.
 func (q *places) writes(pos uint32, slot uint16) {
 	p := q.at(pos)
 	p.writes, p.slots = writesSlot, uint32(slot)
 }
 
-// writesAlso notes that it writes to that slot among others.
+// writesAlso records that the request at pos writes to slot, among others.
 func (q *places) writesAlso(pos uint32, slot uint16) {
 	p := q.at(pos)
 	p.writes = writesMany
 	p.slots |= 1 << (slot % proxy.ManyBits)
 }
 
-// AnsweredWrites tells of the writes that have been answered though a reply before them is owed yet. first is the place of the first such reply.
+// AnsweredWrites returns the writes that were answered out of order, and the tag of the oldest pending reply.
 func (s *Session) AnsweredWrites() (w proxy.AnsweredWrites, first uint32) {
 	return s.out.answeredWrites(), s.out.head
 }
@@ -32,7 +32,8 @@ func (q *places) answeredWrites() (w proxy.AnsweredWrites) {
 		switch {
 		case p.writes == writesMany:
 			w.AddMany(p.slots, at)
-		case p.writes == writesSlot && (p.done || p.gate != nil): // with a gate, replies of this node were added to it since
+		case p.writes == writesSlot && (p.done || p.gate != nil):
+			// a barrier means that local replies were appended after it was answered
 			w.Add(uint16(p.slots), at) //nolint:gosec // it is one
 		}
 	}

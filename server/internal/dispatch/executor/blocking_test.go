@@ -1,0 +1,33 @@
+package executor
+
+import (
+	"testing"
+
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/dispatch/ownership"
+	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+)
+
+// TestUnrelatedMapChangeSkipsWaiters checks that waiters are scanned only if one of their slots may have moved.
+func TestMapOfOtherSlotsVisitsNoWaiter(t *testing.T) {
+	const kept, ended, unused = 1, 2, 3
+	m := ring.NewMap()
+	for slot := range m.Slots {
+		m.Slots[slot].Primary = 0
+	}
+	l := &Executor{view: &ownership.View{Map: m}, req: new(request.Loop)}
+	l.wait(new(request.Request), &command.Waiter{Row: new(command.Row), Slots: []uint16{kept}})
+	l.waiting.addSlots([]uint16{ended})
+	visits := func(lost uint16) bool { // a scan shows by clearing the slots of ended waiters
+		m.Slots[lost].Primary = 1
+		l.MoveWaiting(false)
+		return !l.waiting.slots.Has(ended)
+	}
+	if visits(unused) {
+		t.Error("the waiters were visited for a slot that never had one")
+	}
+	if !visits(ended) || !l.waiting.slots.Has(kept) {
+		t.Error("the slots were not rebuilt from the waiters that stay")
+	}
+}

@@ -1,0 +1,74 @@
+package executor
+
+import (
+	"bytes"
+	"unsafe"
+
+	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/prefetch"
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// lookahead is scratch space for prefetching. A key lookup is several dependent cache misses, and requests arrive in
+// batches. Prefetching the keys of the next requests lets their misses overlap. It is only a hint: the requests are
+// still parsed and routed as usual.
+type ahead struct {
+	keys [store.MaxFetch][]byte
+	refs store.Lookahead
+}
+
+// prefetch loads the per-slot state that a command needs into the CPU cache.
+func (l *Executor) prefetch(slot uint16) {
+	l.usage.Prefetch(slot)
+	l.n.Serving.Copies.Prefetch(slot)
+	if !l.view.NoReplicas {
+		prefetch.Line(unsafe.Pointer(&l.view.Map.Slots[slot]))
+	}
+}
+
+// PrefetchRequests prefetches the keys of rd's next requests. It returns how many to run before the next call (>= 1).
+func (l *Executor) LookAhead(rd *resp.Reader, db int) int {
+	a := &l.ahead
+	n := rd.Ahead(a.keys[:])
+	if n < 2 || !l.view.Leased { // a node does not know the hash seed before it has joined
+		return max(n, 1)
+	}
+	var last []byte
+	for _, key := range a.keys[:n] {
+		if key == nil || bytes.Equal(key, last) { // the commands of a transaction often have the same key
+			continue
+		}
+		last = key
+		if slot := ring.SlotOf(key); l.view.Elsewhere(slot) < 0 {
+			l.prefetch(slot)
+			a.refs.Add(l.Ctx.KS, slot, db, key)
+		}
+	}
+	clear(a.keys[:n])
+	a.refs.Fetch(l.Ctx.KS)
+	return n
+}
+
+// PrefetchFrames is [Executor.PrefetchRequests] for the request frames at the start of p.
+func (l *Executor) LookAheadFrames(p []byte) int {
+	a, n := &l.ahead, 0
+	for ; l.view.Leased && n < store.MaxFetch; n++ {
+		h, ok, err := bus.ParseHeader(p)
+		if !ok || err != nil || len(p)-bus.HeaderSize < int(h.Bytes) {
+			break
+		}
+		payload := p[bus.HeaderSize:][:h.Bytes]
+		p = p[bus.HeaderSize+int(h.Bytes):]
+		if _, request, whole := request.CutID(&h, payload); whole && h.Flags&bus.FlagPart == 0 {
+			if key, size := resp.KeyOf(request); size > 0 && key != nil {
+				l.prefetch(h.Slot)
+				a.refs.Add(l.Ctx.KS, h.Slot, int(h.DB), key)
+			}
+		}
+	}
+	a.refs.Fetch(l.Ctx.KS)
+	return max(n, 1)
+}

@@ -1,0 +1,80 @@
+package proxy
+
+import (
+	"context"
+	"log/slog"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control"
+	"github.com/ringcache/ringcache/server/internal/dispatch/ownership"
+	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/netloop"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
+)
+
+// Shared is the state common to the proxies of all event loops.
+type Shared struct {
+	Context context.Context // cancelled when the server closes
+	Go      func(func())    // starts a background goroutine
+	Dial    bus.Dialer
+	View    func() *control.View // the leader's latest view of the nodes
+	Level   func() int           // the protocol level that all nodes speak
+	Timeout time.Duration        // node timeout
+	Logger  *slog.Logger
+
+	peers sync.Map // ring.NodeID to *Peer; small, and never shrinks
+}
+
+func (n *Shared) witness() control.Witness {
+	return control.Witness{Context: n.Context, Log: n.Logger, View: n.View, NodeTimeout: n.Timeout}
+}
+
+// Peer has the statistics of all links to one node, for CLUSTER LINKS and CLUSTER NODES.
+type Peer struct {
+	Links    atomic.Int64 // connected links
+	Since    atomic.Int64 // unix ms since when a link is connected; 0 = none is
+	Buffered atomic.Int64 // unsent bytes, as of the last tick
+}
+
+// Peer returns the statistics of the links to a node.
+func (n *Shared) Peer(id ring.NodeID) *Peer {
+	if p, ok := n.peers.Load(id); ok {
+		return p.(*Peer)
+	}
+	p, _ := n.peers.LoadOrStore(id, &Peer{})
+	return p.(*Peer)
+}
+
+// countLink records that a link has come up (+1) or gone down (-1).
+func (n *Shared) changed(id ring.NodeID, by int64) {
+	p := n.Peer(id)
+	switch n := p.Links.Add(by); {
+	case n == 1 && by > 0:
+		p.Since.Store(time.Now().UnixMilli())
+	case n == 0:
+		p.Since.Store(0)
+	}
+}
+
+// Deps are the components of the same event loop that a Proxy uses.
+type Rooms struct {
+	Events  *netloop.Loop
+	Usage   *stats.Counters
+	Request *request.Loop
+	Serving *ownership.View
+	Later   request.Later // retries the requests of a broken link
+}
+
+// AddLoop initializes the Proxy of an event loop.
+func (n *Shared) AddLoop(l *Proxy, r Rooms) {
+	l.n, l.ev, l.usage, l.req, l.view, l.later = n, r.Events, r.Usage, r.Request, r.Serving, r.Later
+	l.links = map[ring.NodeID]*Link{}
+	for i := range l.numbers {
+		l.numbers[i] = numbering{origin: rand.Uint64() | 1, waits: i == kindOf(true)}
+	}
+}

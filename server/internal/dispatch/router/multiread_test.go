@@ -1,0 +1,24 @@
+package router
+
+import (
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+)
+
+// TestMultiReadManyStreams checks that the other requests are cancelled only once. Once per reply would take hours.
+func TestReadingOfManyStreams(t *testing.T) {
+	const streams = 1 << 20
+	x := newReading(&spread{l: &Router{req: new(request.Loop)}}, make([]int, streams))
+	x.complete(0, []byte("*1\r\n+entry\r\n"))
+	began := time.Now()
+	for tag := uint32(1); tag < streams-1; tag++ {
+		if x.complete(tag, []byte("*-1\r\n")); time.Since(began) > time.Minute {
+			t.Fatalf("the replies for %d streams have taken a minute", tag)
+		}
+	}
+	if x.left != 1 {
+		t.Errorf("%d replies are awaited", x.left)
+	}
+}

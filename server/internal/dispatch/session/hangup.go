@@ -1,0 +1,216 @@
+package session
+
+import (
+	"bytes"
+	"slices"
+	"time"
+
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/dispatch/router"
+	"github.com/ringcache/ringcache/server/internal/netloop"
+)
+
+// Half-close and disconnect.
+//
+// A client may send its commands, half-close, and read the replies. A client that has disconnected looks the same, but
+// must not consume data: a job pushed during a failover would go to a worker that left long ago. So once a client stops
+// sending, its blocking and consuming commands are withdrawn:
+//   - if blocked on a key, immediately, as in Redis;
+//   - if in flight to a peer, by a cancel that follows it, so it is served at once or never;
+//   - if held, when its slot is served again;
+//   - if queued behind other commands, when it is reached, provided that it is late (see hangup.late).
+//
+// The session then ends after the preceding reply. But a client that has received a reply since its EOF is still there,
+// so its late commands run normally.
+
+// hangup tracks a client that has closed or half-closed its connection, and decides which of its commands still run.
+type hangup struct {
+	s *Session
+
+	eof      bool          // all input has been read
+	shut     bool          // the client half-closed with input still unread
+	endAt    time.Duration // monotonic: when the hangup was seen, or input was last processed
+	endBy    uint64        // epoch of the cluster map at the hangup, or of the requests then in flight
+	endTo    int64         // output offset written when the hangup was seen
+	reads    bool          // the client has received replies since, so it only half-closed
+	resuming bool          // Session.resume is running buffered commands
+}
+
+// seen reports whether the client has stopped sending.
+func (h *hangup) seen() bool { return h.eof || h.shut }
+
+// maxDelayAfterEOF is how long a pipeline may stall after a hangup and still count as run immediately, as in Redis. It
+// catches a node that hangs and recovers; a failover shows in the map epoch.
+const promptness = time.Second
+
+// late reports whether the client has hung up and its pipeline has stalled since. Call it whenever processing resumes.
+func (h *hangup) late() bool {
+	if !h.seen() || h.reads {
+		return false
+	}
+	now := h.s.l.ev.Mono()
+	late := h.endBy != h.s.l.view.Map.Epoch || now-h.endAt > promptness
+	if !late {
+		h.endAt = now
+	}
+	return late
+}
+
+// presence infers from TCP acknowledgements whether the client still reads. A closed socket acknowledges no more data.
+func (h *hangup) presence() router.Presence {
+	if h.reads {
+		return router.Present
+	}
+	upTo, ok := h.s.c.Taken()
+	switch {
+	case ok && upTo > h.endTo:
+		h.reads = true
+		return router.Present
+	case ok && (h.s.c.Produced() > h.endTo || !h.s.out.empty()):
+		return router.Awaited
+	}
+	return router.Absent
+}
+
+// OnEOF implements netloop.EOFHandler. The connection stays open for the remaining replies.
+func (s *Session) Ended(*netloop.Conn) bool {
+	s.hangup.noteEnd()
+	s.hangup.eof = true
+	s.parked.leavePause()
+	s.hangup.leaveWaiting()
+	s.hangup.over()
+	return true
+}
+
+// OnHalfClose implements netloop.HalfCloseHandler.
+func (s *Session) Shut(*netloop.Conn) {
+	s.hangup.noteEnd()
+	s.hangup.shut = true
+	s.parked.leavePause()
+	s.hangup.leaveWaiting()
+}
+
+func (h *hangup) noteEnd() {
+	s := h.s
+	if h.seen() {
+		return
+	}
+	h.endAt, h.endBy, h.endTo = s.l.ev.Mono(), s.l.view.Map.Epoch, s.c.Written()
+	if !s.out.empty() {
+		h.endBy = s.out.routed
+	}
+}
+
+// closeIfDone closes the connection after EOF, once every command is answered.
+func (h *hangup) over() {
+	s := h.s
+	if h.eof && !h.resuming && s.parked.why == notParked && !s.barrier && !s.flow.flooded && !s.queued && s.out.empty() {
+		s.c.CloseAfterFlush()
+	}
+}
+
+// finish stops reading, and closes the connection after the pending replies.
+func (s *Session) finish() {
+	s.ending = true
+	s.c.Pause()
+	if s.out.empty() {
+		s.c.CloseAfterFlush()
+	}
+}
+
+// EndSessions begins a graceful shutdown. No further command is run, and blocked commands are withdrawn. A
+// connection closes once it has its outstanding replies, among them an element that was popped for it a moment ago.
+func (l *Manager) EndSessions() {
+	l.ending = true
+	for _, s := range slices.Concat(l.parked, l.paused) {
+		s.parked.unparked()
+	}
+	l.parked, l.paused = nil, nil
+	l.eachSession(func(s *Session) {
+		s.finish()
+		if s.hangup.leaveWaiting(); s.barrier && s.standsBy() {
+			s.c.CloseAfterFlush() // SHUTDOWN, for example, is never answered
+		}
+	})
+	l.req.Wake = true // for held requests
+}
+
+func (h *hangup) leaveWaiting() {
+	if !h.s.barrier {
+		return
+	}
+	if p := h.s.l.req.Waits.Get(request.ID{To: h.s, Tag: h.s.waitTag}); p != nil {
+		p.Leave()
+	}
+}
+
+// Withdrawn implements request.Client. It drops the replies from tag on, and closes after the earlier ones.
+func (s *Session) Withdrawn(tag uint32) {
+	s.ending = true
+	for pos := tag; pos != s.out.tail; pos++ {
+		p := s.out.at(pos)
+		s.out.bytes -= len(p.buf)
+		p.mute, p.buf = true, p.buf[:0]
+	}
+	s.Complete(tag, nil)
+}
+
+// mustWithdraw reports whether a command blocks or consumes data, and so must not run late for a client that is gone.
+func (h *hangup) withdraws(args [][]byte) bool {
+	row := h.s.l.node.Table.Lookup(args)
+	if row != nil && h.s.txn.inMulti() {
+		return row.Op == command.OpExec && h.s.txn.multi.queue.Takes()
+	}
+	return row != nil && row.ArityOK(len(args)) && (row.Waits(args) || row.Takes(args))
+}
+
+// WithdrawalSink implements request.Client.
+func (s *Session) Leaving() request.ReplySink { return leaving{s} }
+
+// withdrawalSink receives the reply to a command that was on a peer when its client hung up. Values for the same
+// session compare equal, so the session can still look the command up.
+type leaving struct{ s *Session }
+
+func (v leaving) Complete(tag uint32, reply []byte) {
+	switch {
+	case v.s.closed:
+	case bytes.HasPrefix(reply, unservedReply), bytes.HasPrefix(reply, lostReply):
+		v.s.Withdrawn(tag)
+	case v.Insists() && bytes.Equal(reply, request.TimedOut.Reply(v.s.caller.Proto)):
+		// the timeout may come from WithMinTimeout
+		v.s.Withdrawn(tag)
+	default:
+		v.s.Complete(tag, reply)
+	}
+}
+
+// NeedsOutcome implements request.OutcomeSink. In a graceful shutdown the client is still there, so it must get an
+// element that a failed primary has popped for it.
+func (v leaving) Insists() bool { return v.s.l.ending && !v.s.closed && !v.s.hangup.seen() }
+
+func (v leaving) Gone() bool { return v.s.closed }
+
+func (v leaving) By(tag uint32) request.ID { return request.ID{To: v.s, Tag: tag} }
+
+// Prefixes of the replies to a cancelled command, and to one that a failed primary may have served.
+var unservedReply, lostReply = []byte("-UNBLOCKED "), []byte("-" + request.ErrLostWrite)
+
+// CheckHeld returns whether a held request should run (Present), wait (Unknown) or be withdrawn (Absent). A
+// non-blocking request always runs if later ones were dispatched, so that the pipeline has no gap.
+func (s *Session) Held(row *command.Row, args [][]byte, tag uint32) router.Presence {
+	switch {
+	case row == nil:
+		return router.Present
+	case s.ending && row.Waits(args):
+		return router.Absent // graceful shutdown; see Manager.EndSessions
+	case !s.hangup.seen():
+		return router.Present
+	case row.Waits(args) || row.Takes(args) && tag+1 == s.out.tail:
+		if who := s.hangup.presence(); who != router.Awaited || tag != s.out.head || s.c.Produced() > s.hangup.endTo {
+			return who
+		}
+		return router.Absent // no other reply could show that the client still reads
+	}
+	return router.Present
+}

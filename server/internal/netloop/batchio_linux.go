@@ -1,0 +1,178 @@
+//go:build linux && !front_portable
+
+package netloop
+
+import (
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// Batched I/O: with io_uring, one system call reads or writes many connections. Without pipelining, the two system
+// calls per request would otherwise be four fifths of a node's CPU time.
+
+const (
+	// readsPerCall limits the connections read in one system call.
+	readsPerCall = 64
+
+	// readSize is the buffer of each, in bytes. It fits most pipelines; a full buffer causes a separate second read.
+	readSize = 16 << 10
+
+	// readSkew pads the buffers, in bytes. At page multiples, all short requests would share a few CPU cache sets.
+	readSkew = 192
+
+	// minOpsPerCall is the number of operations from which io_uring beats plain system calls.
+	fewestPerCall = 2
+)
+
+type many struct {
+	ring    *uring                // nil if io_uring is unavailable
+	buffers []byte                // mmapped: readsPerCall buffers of readSize+readSkew
+	read    [readsPerCall]int32   // results, by event index
+	written [eventsPerBatch]int32 // results, by index in the flushed list
+	kept    []keptRead
+}
+
+// keptRead is input that was already read when another handler paused its connection in the same batch.
+type keptRead struct {
+	c *Conn
+	p []byte
+}
+
+// open sets up io_uring if possible. Kernels before 5.18 and Docker's default seccomp profile do not allow it.
+func (m *many) open() {
+	ring, err := openUring(eventsPerBatch)
+	if err != nil {
+		return
+	}
+	m.buffers, err = unix.Mmap(-1, 0, readsPerCall*(readSize+readSkew), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
+	if err != nil {
+		ring.close()
+		return
+	}
+	m.ring = ring
+}
+
+func (m *many) close() {
+	if m.ring != nil {
+		m.ring.close()
+		m.ring = nil
+	}
+	if m.buffers != nil {
+		_ = unix.Munmap(m.buffers)
+		m.buffers = nil
+	}
+}
+
+func (m *many) buffer(at int) []byte {
+	at *= readSize + readSkew
+	return m.buffers[at : at+readSize : at+readSize]
+}
+
+// readBatch reads the readable connections among events, of which there are at most readsPerCall.
+func (p *poller) readMany(l *Loop, events []unix.EpollEvent) {
+	m := &p.many
+	for i := range events {
+		m.read[i] = notDone
+		if m.ring == nil || !readable(events[i].Events) {
+			continue
+		}
+		if c := l.connOf(&events[i]); c != nil && c.reads() && !m.keeps(c) {
+			m.ring.add(uringReceive, c.sock.fd, c.shorten(m.buffer(i)), 0, i)
+		}
+	}
+	m.run(m.read[:])
+}
+
+// run submits the queued operations, unless they are too few. Skipped operations keep the result notDone.
+func (m *many) run(results []int32) {
+	switch {
+	case m.ring == nil:
+	case m.ring.added < fewestPerCall:
+		m.ring.added = 0
+	case !m.ring.run(results):
+		m.ring.close()
+		m.ring = nil
+	}
+}
+
+// result returns the outcome of the batched read for an event index. done is false if there was no such read.
+func (m *many) taken(at int) (buf []byte, n int, errno syscall.Errno, done bool) {
+	if m.read[at] == notDone {
+		return nil, 0, 0, false
+	}
+	n, errno = count(m.read[at])
+	return m.buffer(at), n, errno, true
+}
+
+// keep saves the input read from a connection that has since been paused, and reports whether there was any.
+func (m *many) keep(c *Conn, at int) bool {
+	buf, n, _, _ := m.taken(at)
+	if n == 0 || !c.paused {
+		return false
+	}
+	m.kept = append(m.kept, keptRead{c, append([]byte(nil), buf[:n]...)})
+	return true
+}
+
+// keeps reports whether c has saved input. To keep the order, c must not be read until that is delivered.
+func (m *many) keeps(c *Conn) bool {
+	for i := range m.kept {
+		if m.kept[i].c == c {
+			return true
+		}
+	}
+	return false
+}
+
+// resumed schedules another batch if c has saved input.
+func (m *many) resumed(c *Conn) {
+	if m.keeps(c) {
+		c.loop.postAlways(func() {})
+	}
+}
+
+// deliverKept delivers the saved input. It runs before a batch reads anything else.
+func (m *many) deliverKept() {
+	if len(m.kept) == 0 {
+		return
+	}
+	list := m.kept
+	m.kept = nil
+	for _, k := range list {
+		switch {
+		case k.c.reads():
+			k.c.deliver(k.p)
+		case k.c.paused && !k.c.closed:
+			m.kept = append(m.kept, k)
+		}
+	}
+}
+
+func (p *poller) flush(list []*Conn) {
+	m := &p.many
+	for len(list) > 0 {
+		some := list[:min(len(list), eventsPerBatch)]
+		list = list[len(some):]
+		for i, c := range some {
+			m.written[i] = notDone
+			if m.ring == nil || c.closed {
+				continue
+			}
+			if p := c.due(); len(p) > 0 {
+				m.ring.add(uringSend, c.sock.fd, p, unix.MSG_NOSIGNAL, i)
+			}
+		}
+		m.run(m.written[:])
+		for i, c := range some {
+			switch {
+			case c.closed:
+			case m.written[i] == notDone:
+				c.flush()
+			default:
+				c.wrote(count(m.written[i]))
+				c.flushed(true)
+			}
+		}
+	}
+}

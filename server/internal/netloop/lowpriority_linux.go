@@ -1,0 +1,54 @@
+//go:build linux && !front_portable
+
+package netloop
+
+import (
+	"os"
+
+	"golang.org/x/sys/unix"
+)
+
+// lowPrioritySet is a nested epoll set. All its ready connections together are one event in the loop's main set.
+type aside struct {
+	epoll int
+	waits bool // at least one connection has an event
+}
+
+func (a *aside) open(outer int) (err error) {
+	if a.epoll, err = unix.EpollCreate1(unix.EPOLL_CLOEXEC); err != nil {
+		return os.NewSyscallError("epoll_create1", err)
+	}
+	ev := unix.EpollEvent{Events: unix.EPOLLIN, Fd: asideEvent}
+	return os.NewSyscallError("epoll_ctl", unix.EpollCtl(outer, unix.EPOLL_CTL_ADD, a.epoll, &ev))
+}
+
+func (a *aside) close() {
+	if a.epoll > 0 {
+		unix.Close(a.epoll)
+	}
+}
+
+// next returns some low-priority events for a batch with that many others. epoll reports the rest in the next batch.
+func (a *aside) next(events []unix.EpollEvent, others int) []unix.EpollEvent {
+	a.waits = false
+	return events[:rawEpollWait(a.epoll, events[:max(others, asidePerBatch)], 0)]
+}
+
+func (c *Conn) set() int {
+	if c.sock.aside {
+		return c.loop.poll.aside.epoll
+	}
+	return c.loop.poll.epoll
+}
+
+func (c *Conn) moveAside(on bool) {
+	if c.closed || c.sock.aside == on {
+		return
+	}
+	events := c.sock.interest
+	_ = unix.EpollCtl(c.set(), unix.EPOLL_CTL_DEL, int(c.sock.fd), nil) // it is in the set: this cannot fail
+	c.sock.interest, c.sock.aside = 0, on
+	if err := c.control(unix.EPOLL_CTL_ADD, events); err != nil {
+		c.Close(err)
+	}
+}

@@ -1,6 +1,6 @@
 //go:build linux && !front_portable && !race
 
-// The portable transport allocates for each write, and the race detector as it likes.
+// The portable transport and the race detector both allocate.
 
 package node_test
 
@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// TestNoAllocationPerRequest: in a steady state a request allocates nothing on its way, local or proxied, with one key or several. What the nodes
-// allocate beside it, ten times a second, is the slack: less than one allocation for each of the rounds, however slow the machine.
+// TestNoAllocationPerRequest checks that local and forwarded requests do not allocate in a steady state. The slack
+// covers the nodes' periodic work, and is less than one allocation per round.
 func TestNoAllocationPerRequest(t *testing.T) {
 	for _, test := range []struct {
 		name    string

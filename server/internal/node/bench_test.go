@@ -10,8 +10,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// pipelined is a client that sends the same bytes again and again and knows how many come back: it allocates nothing, so that what
-// the process allocates is the nodes'.
+// pipelined is a client that repeats one pipeline without allocating, so that all measured allocations are the nodes'.
 type pipelined struct {
 	nc    net.Conn
 	send  []byte
@@ -19,7 +18,7 @@ type pipelined struct {
 	n     int // requests in send
 }
 
-// steady starts nodes and answers a client of the first that has set its keys, which are those of the last node.
+// steady starts a cluster, and returns a warmed-up client of the first node whose keys are on the last.
 func steady(tb testing.TB, nodes, depth int, request func(key string) (raw, reply string)) *pipelined {
 	tb.Helper()
 	list := nodetest.Start(tb, nodes, 1)
@@ -36,7 +35,7 @@ func steady(tb testing.TB, nodes, depth int, request func(key string) (raw, repl
 	if err := c.Conn.SetDeadline(time.Time{}); err != nil {
 		tb.Fatal(err)
 	}
-	for range 200 { // buffers, pools and counters find their sizes
+	for range 200 { // warm up buffers, pools and counters
 		p.round(tb)
 	}
 	if string(p.reply) != reply.String() {

@@ -21,7 +21,7 @@ func TestCutOffClientRunsNoMore(t *testing.T) {
 	c.Send(nodetest.Encode("SET", "big", strings.Repeat("x", 1<<20)))
 	c.WantReply("+OK|")
 	c.Send(strings.Repeat(nodetest.Cmd("GET big"), 100), nodetest.Cmd("SET after 1"))
-	nodetest.WaitFor(t, "the client to be cut off", func() bool { return nd.Sessions.Clients() == 0 })
+	nodetest.WaitFor(t, "the client to be disconnected", func() bool { return nd.Sessions.Clients() == 0 })
 	d := nd.Client(t)
 	d.Want("EXISTS after", ":0|")
 }
@@ -34,7 +34,7 @@ func TestOutputSoftLimit(t *testing.T) {
 	c.Send(nodetest.Encode("SET", "big", strings.Repeat("x", 32<<20)))
 	c.WantReply("+OK|")
 	c.Send(nodetest.Cmd("GET big"))
-	nodetest.WaitFor(t, "the client to be cut off", func() bool { return nd.Sessions.Clients() == 0 })
+	nodetest.WaitFor(t, "the client to be disconnected", func() bool { return nd.Sessions.Clients() == 0 })
 }
 
 func TestVirtualIdleTimeout(t *testing.T) {
@@ -49,7 +49,7 @@ func TestVirtualIdleTimeout(t *testing.T) {
 	})
 }
 
-// TestSlowReaderIsNotIdle: a client that takes a long reply for longer than the time-out is there.
+// TestSlowReaderIsNotIdle checks that the idle timeout spares a client that is still reading a long reply.
 func TestSlowReaderIsNotIdle(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	settings := nodetest.DefaultSettings()
@@ -119,14 +119,14 @@ func TestClientListAndKill(t *testing.T) {
 		t.Errorf("CLIENT LIST ID: %q", got)
 	}
 
-	// b waits for a reply, c is parked; both are killed while they do.
+	// Kill b while it is parked behind a forwarded request.
 	far := nodetest.KeyOn(1, 2, "far")
 	b.Send(nodetest.Cmd("GET "+far), nodetest.Cmd("DBSIZE"))
 	h := peer.Expect("GET " + far)
 	nodetest.WaitFor(t, "b to be parked", func() bool { return nd.Count(stats.Parked) == 1 })
 	a.Want("CLIENT KILL ID "+id, ":1|")
 	b.WantClosed()
-	peer.SendReply(h.ID, ":1\r\n") // to nobody
+	peer.SendReply(h.ID, ":1\r\n") // the reply is discarded
 	nodetest.WaitFor(t, "the parked session to be forgotten", func() bool { return nd.Count(stats.Parked) == 0 })
 	a.Want("CLIENT KILL ID "+id, ":0|")
 	a.Want("CLIENT KILL 1.2.3.4:5", "-ERR No such client|")

@@ -59,7 +59,7 @@ type LoopComponents struct {
 	Tracking   *tracking.Clients
 	Stats      *stats.Counters
 
-	Follow func(*ring.Map) // makes the loop use that map
+	Follow func(*ring.Map) // switches the loop to the given cluster map
 }
 
 // Components returns the parts of the node.

@@ -9,8 +9,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// TestEvictsInTheBackground: when the limit is lowered below what is used, keys give way though no command comes; copies of
-// other nodes' slots stay, and INFO tells.
+// TestEvictsInTheBackground lowers maxmemory on an idle node. It must evict only from its primary slots, and INFO must
+// show it.
 func TestEvictsInTheBackground(t *testing.T) {
 	settings := nodetest.DefaultSettings()
 	settings.Policy = "allkeys-lru"
@@ -42,7 +42,7 @@ func TestEvictsInTheBackground(t *testing.T) {
 	nodetest.WaitFor(t, "memory to return under the limit", func() bool { return nd.Keyspace.MemoryUsed() <= settings.MaxMemory })
 	nodetest.WaitFor(t, "eviction to notice that", func() bool { return nd.Keyspace.Stats().OverLimitNow == 0 })
 	if got := int64(nd.Keyspace.SlotKeys(1)); got != foreign {
-		t.Errorf("%d of %d copies are left", got, foreign)
+		t.Errorf("%d of %d replicated keys are left", got, foreign)
 	}
 	evicted := nd.Keyspace.Stats().Evicted
 	if left := nd.Keyspace.Keys(); left+int64(evicted) != n+foreign || left < n/4 {
@@ -63,13 +63,13 @@ func TestEvictsInTheBackground(t *testing.T) {
 		t.Errorf("after CONFIG RESETSTAT: %q", info)
 	}
 
-	// Without its lease the node leaves everything as it is.
+	// Without a lease the node evicts nothing.
 	nd.SetLease(0)
 	before := nd.Keyspace.Keys()
 	settings.MaxMemory = 1
 	nd.Apply(settings)
 	nodetest.WaitFor(t, "a tick", func() bool { return len(nd.LimitChanged()) == 0 })
-	nd.LimitChanged() <- struct{}{} // the one before this has been dealt with once this is taken
+	nd.LimitChanged() <- struct{}{} // once this is received, the previous signal has been handled
 	nodetest.WaitFor(t, "another", func() bool { return len(nd.LimitChanged()) == 0 })
 	if got := nd.Keyspace.Keys(); got != before {
 		t.Errorf("without a lease %d keys were evicted", before-got)
@@ -78,7 +78,7 @@ func TestEvictsInTheBackground(t *testing.T) {
 	nodetest.WaitFor(t, "the node to evict all it owns", func() bool { return nd.Keyspace.Keys() == foreign })
 }
 
-// TestExpiredShowsInInfo: keys and fields that expired are counted by their owner.
+// TestExpiredShowsInInfo checks that INFO counts expired keys and hash fields.
 func TestExpiredShowsInInfo(t *testing.T) {
 	nd := nodetest.Start(t, 1, 1)[0]
 	c := nd.Client(t)
@@ -87,5 +87,5 @@ func TestExpiredShowsInInfo(t *testing.T) {
 	nodetest.WaitFor(t, "the fields to expire", func() bool { return nd.Keyspace.Stats().Fields == 2 })
 	c.Want("PEXPIRE h 1", ":1|")
 	nodetest.WaitFor(t, "the key to expire", func() bool { return nd.Keyspace.Stats().Expired == 1 })
-	nodetest.WaitFor(t, "INFO to tell", func() bool { return strings.Contains(c.Do("INFO stats"), "|expired_subkeys:2|expired_keys:1|") })
+	nodetest.WaitFor(t, "INFO to show it", func() bool { return strings.Contains(c.Do("INFO stats"), "|expired_subkeys:2|expired_keys:1|") })
 }

@@ -2,5 +2,5 @@
 
 package node
 
-// openFiles is unknown here: any number.
+// openFileLimit returns 0 (unlimited), because the limit is unknown on this platform.
 func openFiles() int64 { return 0 }

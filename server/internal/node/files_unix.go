@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// openFiles is how many files the process may have open at a time; Go has raised that to the most that the system grants. 0 = any number.
+// openFileLimit returns RLIMIT_NOFILE, which the Go runtime has raised to the hard limit, or 0 if unlimited.
 func openFiles() int64 {
 	var lim syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &lim) != nil || lim.Cur > math.MaxInt32 {

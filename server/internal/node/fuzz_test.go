@@ -42,13 +42,13 @@ func (n *fuzzNode) alive(t *testing.T) {
 	c.Conn.Close()
 }
 
-// dozing are commands that wait by design, or end the process: a fuzzer would only learn that they do.
+// sleepsOrExits reports whether p may contain a command that sleeps or stops the process by design.
 func dozing(p []byte) bool {
 	s := strings.ToLower(string(p))
 	return strings.Contains(s, "debug") || strings.Contains(s, "shutdown") || strings.Contains(s, "pause")
 }
 
-// FuzzInboundFrames sends arbitrary bytes to the receiving end of a link: the node answers or closes it, and lives.
+// FuzzInboundFrames sends arbitrary bytes over a link. The node must reply or close the link, and keep serving.
 func FuzzInboundFrames(f *testing.F) {
 	request := func(id uint32, flags uint8, raw string) string {
 		return nodetest.EncodeFrame(bus.Header{ID: id, Type: bus.FrameRequest, Flags: flags, Hops: 1, Epoch: 1}, raw)
@@ -121,8 +121,7 @@ func gone(err error) bool {
 	return errors.As(err, &op) && !op.Timeout()
 }
 
-// FuzzLinkReplies answers requests of all kinds with arbitrary bytes: clients get something or lose nothing but these replies, and
-// the node lives.
+// FuzzLinkReplies answers forwarded requests with arbitrary bytes. The node must keep serving, and leak no session.
 func FuzzLinkReplies(f *testing.F) {
 	reply := func(id uint32, body string) string {
 		return nodetest.EncodeFrame(bus.Header{ID: id, Type: bus.FrameReply}, body)
@@ -151,7 +150,7 @@ func FuzzLinkReplies(f *testing.F) {
 		nd := n.nodes[0]
 		nodetest.WaitFor(t, "a link", func() bool { return nd.Proxy.Peer(n.nodes[1].ID).Links.Load() == 1 })
 		peer := nodetest.AcceptPeer(t, n.links)
-		for len(n.links) > 0 { // the last one stands
+		for len(n.links) > 0 { // only the newest link is live
 			peer.Conn.Close()
 			peer = nodetest.AcceptPeer(t, n.links)
 		}
@@ -172,7 +171,7 @@ func FuzzLinkReplies(f *testing.F) {
 		peer.Conn.SetDeadline(time.Now().Add(nodetest.Timeout))
 		wg.Wait()
 		_, _ = peer.Conn.Write(p)
-		for _, c := range clients { // with a reset: one that only shuts its side is waited for
+		for _, c := range clients { // reset, because the node keeps serving a half-closed client
 			_ = c.Conn.(*net.TCPConn).SetLinger(0)
 			c.Conn.Close()
 		}
@@ -182,8 +181,8 @@ func FuzzLinkReplies(f *testing.F) {
 	})
 }
 
-// FuzzSessionBytes sends arbitrary bytes of a client through a whole session: it never panics, and there is one reply for each
-// command that a reader finds in the bytes, and one for a protocol error.
+// FuzzSessionBytes sends arbitrary client bytes. There must be one reply per parsed command, and one for a protocol
+// error.
 func FuzzSessionBytes(f *testing.F) {
 	near := nodetest.KeyOn(0, 2, "k")
 	for _, seed := range []string{
@@ -217,12 +216,12 @@ func FuzzSessionBytes(f *testing.F) {
 				break
 			}
 			name := strings.ToLower(string(c.Args[0]))
-			if name == "client" || name == "quit" { // REPLY and KILL end what can be counted
+			if name == "client" || name == "quit" { // these can suppress replies
 				t.Skip()
 			}
 			want++
 		}
-		if rd.Buffered() > 0 { // the beginning of a command: it would swallow the last one
+		if rd.Buffered() > 0 { // an incomplete command would swallow those appended below
 			t.Skip()
 		}
 		c := nd.Client(t)

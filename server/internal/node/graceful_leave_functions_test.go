@@ -40,7 +40,7 @@ func TestVirtualLeaveWaitsForFunctions(t *testing.T) {
 			return control.Departure{Safe: true, Taken: true}
 		}
 		if d := nd.Leave(t.Context(), clock.Mono(), patient); !d.Safe || asked != 3 {
-			t.Errorf("%+v after %d questions", d, asked)
+			t.Errorf("%+v after %d Depart calls", d, asked)
 		}
 		if nodes[1].Executor.Scripts.Function([]byte("f")) == nil {
 			t.Error("the node that stays lacks the function")

@@ -15,7 +15,7 @@ import (
 
 func patient() bool { return false }
 
-// TestVirtualLeave: a node waits until the cluster says that it may end, and ends without an answer only where it has nothing, or is alone.
+// TestVirtualLeave checks that Leave waits for the leader's permission, unless the node is empty or alone.
 func TestVirtualLeave(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		nodes := nodetest.Start(t, 2, 1)
@@ -28,14 +28,14 @@ func TestVirtualLeave(t *testing.T) {
 			return control.Departure{Safe: true}
 		}
 		if d := nd.Leave(t.Context(), clock.Mono(), patient); !d.Safe || asked != 3 {
-			t.Errorf("%+v after %d questions", d, asked)
+			t.Errorf("%+v after %d Depart calls", d, asked)
 		}
 
-		// Without a lease nobody may know what it has; but it knows that it has nothing.
+		// An empty node without a lease needs no permission.
 		nd.SetLease(0)
 		asked = 0
 		if d := nd.Leave(t.Context(), clock.Mono(), patient); !d.Safe || asked != 0 {
-			t.Errorf("without a key: %+v after %d questions", d, asked)
+			t.Errorf("without a key: %+v after %d Depart calls", d, asked)
 		}
 		nd.SetLease(1 << 62)
 		nd.Client(t).Want("SET "+nodetest.KeyOn(0, 2, "k")+" v", "+OK|")
@@ -45,11 +45,11 @@ func TestVirtualLeave(t *testing.T) {
 			return control.Departure{Left: -1, Alone: asked == 4}
 		}
 		if d := nd.Leave(t.Context(), clock.Mono(), patient); !d.Alone || asked != 4 {
-			t.Errorf("with a key: %+v after %d questions", d, asked)
+			t.Errorf("with a key: %+v after %d Depart calls", d, asked)
 		}
 		nd.SetLease(1 << 62)
 
-		// The time runs out: what was known last counts, also if the last question had no answer.
+		// On a timeout, Leave returns the leader's last real answer.
 		ctx, cancel := context.WithCancel(t.Context())
 		asked = 0
 		nd.DepartFunc = func() control.Departure {
@@ -65,7 +65,7 @@ func TestVirtualLeave(t *testing.T) {
 	})
 }
 
-// TestVirtualLeaveQuickly: copies are not waited for, but slots that others have in sync are handed over.
+// TestVirtualLeaveQuickly checks that a quick shutdown waits only for the handoff of slots with in-sync replicas.
 func TestVirtualLeaveQuickly(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		nd := nodetest.Start(t, 2, 1)[0]
@@ -81,13 +81,13 @@ func TestVirtualLeaveQuickly(t *testing.T) {
 		}
 		view(3)
 		if d := nd.Leave(t.Context(), clock.Mono(), func() bool { return true }); d != (control.Departure{Left: 5, Taken: true}) || asked != 2 {
-			t.Errorf("%+v after %d questions", d, asked)
+			t.Errorf("%+v after %d Depart calls", d, asked)
 		}
 	})
 }
 
-// TestVirtualLeaveDuringAnElection: of two nodes the one that votes hands that over when it leaves. For a moment nobody leads, and the other one needs its vote. So it stays until a
-// leader answers, also without a key.
+// TestVirtualLeaveDuringAnElection has the voter of a two-node cluster leave, which causes an election that needs its
+// vote. Even if empty, it must stay until a leader answers.
 func TestVirtualLeaveDuringAnElection(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		nd := nodetest.Start(t, 2, 1)[0]
@@ -99,10 +99,10 @@ func TestVirtualLeaveDuringAnElection(t *testing.T) {
 			return control.Departure{Safe: true, Taken: true}
 		}
 		if d := nd.Leave(t.Context(), clock.Mono(), patient); !d.Safe || asked != 3 {
-			t.Errorf("%+v after %d questions", d, asked)
+			t.Errorf("%+v after %d Depart calls", d, asked)
 		}
 		nd.DepartFunc = func() control.Departure {
-			nd.SetLease(0) // nobody has come to lead
+			nd.SetLease(0) // no leader was elected
 			return control.Departure{Left: -1}
 		}
 		if d := nd.Leave(t.Context(), clock.Mono(), patient); !d.Safe {
@@ -111,7 +111,7 @@ func TestVirtualLeaveDuringAnElection(t *testing.T) {
 	})
 }
 
-// TestVirtualLeaveAlone: a node whose cluster has no other asks nobody.
+// TestVirtualLeaveAlone checks that the only node of a cluster leaves without asking the leader.
 func TestVirtualLeaveAlone(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		nd := nodetest.Start(t, 1, 1)[0]
@@ -130,7 +130,8 @@ func TestVirtualLeaveAlone(t *testing.T) {
 	})
 }
 
-// TestLingerForLongReplies: a node that leaves still gives what it works out for other nodes' clients beside its loops. Asked for again elsewhere, it might come too late.
+// TestLingerForLongReplies checks that a leaving node waits for its offloaded commands, since a retry elsewhere could
+// be too late.
 func TestLingerForLongReplies(t *testing.T) {
 	nd := nodetest.Start(t, 2, 1)[0]
 	nd.Executor.Tasks[executor.SlowData].Add(1)
@@ -141,8 +142,8 @@ func TestLingerForLongReplies(t *testing.T) {
 	}
 }
 
-// TestVirtualLeaveWhilePrimaryIsGone: the stream of a primary ends with its process, which the leader takes to serve for a while longer. Until another node has the
-// slot, the copy here may be the last one.
+// TestVirtualLeaveWhilePrimaryIsGone kills a primary that the leader still considers alive. Its replica may hold the
+// last copy of the data, and must stay until the slot has moved.
 func TestVirtualLeaveWhilePrimaryIsGone(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		key := nodetest.KeyOn(0, 2, "k")
@@ -156,18 +157,19 @@ func TestVirtualLeaveWhilePrimaryIsGone(t *testing.T) {
 		asked := 0
 		replica.DepartFunc = func() control.Departure {
 			if asked++; asked == 3 {
-				nodetest.ChangeMap([]*nodetest.Node{replica}, func(m *ring.Map) { m.Slots[nodetest.SlotOf(key)].InSync = 0 }) // it is another's by now
+				// the slot no longer depends on this replica
+				nodetest.ChangeMap([]*nodetest.Node{replica}, func(m *ring.Map) { m.Slots[nodetest.SlotOf(key)].InSync = 0 })
 			}
 			return control.Departure{Safe: true}
 		}
 		if d := replica.Leave(t.Context(), clock.Mono(), patient); !d.Safe || asked != 3 {
-			t.Errorf("%+v after %d questions", d, asked)
+			t.Errorf("%+v after %d Depart calls", d, asked)
 		}
 	})
 }
 
-// TestVirtualLeaveInDoubt: the leader has said that the node may end, and the stream of a primary has ended since. Where nobody answers any more until the time runs out, that word
-// is no proof that nothing is lost.
+// TestVirtualLeaveInDoubt has a primary's stream end after the leader has allowed the shutdown. Without a newer answer,
+// Leave must not report it as safe.
 func TestVirtualLeaveInDoubt(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		key := nodetest.KeyOn(0, 2, "k")
@@ -185,7 +187,7 @@ func TestVirtualLeaveInDoubt(t *testing.T) {
 			return control.Departure{Left: -1}
 		}
 		if d := replica.Leave(ctx, clock.Mono(), patient); d.Safe {
-			t.Errorf("%+v after %d questions", d, asked)
+			t.Errorf("%+v after %d Depart calls", d, asked)
 		}
 	})
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
-// TestHotKeysOfCluster: under a load of a Zipf distribution that goes through all nodes, the nodes together name the keys that are truly
-// used most, and their rates are as true as they say.
+// TestHotKeysOfCluster checks that under a Zipf load, the nodes report the hottest keys with rates within their stated
+// error.
 func TestHotKeysOfCluster(t *testing.T) {
 	testenv.SkipUnderRace(t, "what it measures has no more goroutines than other tests")
 	const nodes, top, pipeline, rounds, population = 3, 3, 64, 600, 10000
@@ -47,7 +47,7 @@ func TestHotKeysOfCluster(t *testing.T) {
 	slices.SortFunc(found, func(a, b stats.HotKey) int { return int(b.OpsPerSec - a.OpsPerSec) })
 	seconds := time.Since(began).Seconds()
 	for i := range top {
-		key := fmt.Sprint("key:", i) // the distribution's order
+		key := fmt.Sprint("key:", i) // key i is the i-th most frequent
 		at := slices.IndexFunc(found, func(k stats.HotKey) bool { return string(k.Key) == key })
 		if at < 0 || at >= 10 {
 			t.Fatalf("seed %d: %q, used %v times, is number %d: %v", seed, key, truth[key], at, found[:min(len(found), 10)])
@@ -56,7 +56,7 @@ func TestHotKeysOfCluster(t *testing.T) {
 		if k.Slot != nodetest.SlotOf(key) || k.DB != 0 || k.Length != len(key) {
 			t.Errorf("%+v", k)
 		}
-		// Three deviations where the error is of two, and what the bias at the start of the clock leaves.
+		// The slack allows for sampling error beyond two standard deviations, and for start-up bias.
 		if slack := 2*k.Error + rate/4; testenv.Soak() && math.Abs(k.OpsPerSec-rate) > slack {
 			t.Errorf("seed %d: %q has %v operations a second, %v by the node, with an error of %v", seed, key, rate, k.OpsPerSec, k.Error)
 		}

@@ -1,6 +1,6 @@
 //go:build linux && !front_portable && !race
 
-// The portable transport allocates for each write, and the race detector as it likes.
+// The portable transport and the race detector both allocate.
 
 package node_test
 
@@ -15,8 +15,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// TestLargeValuesTakeLittleMemory counts the bytes that the nodes allocate together for a large value, in lengths of the value. What the keyspaces keep
-// is not among them.
+// TestLargeValuesTakeLittleMemory bounds the heap allocations for a large value, as a multiple of its size. Keyspace
+// memory is not counted.
 func TestLargeValuesTakeLittleMemory(t *testing.T) {
 	nodetest.SkipHeavy(t)
 	const size = 32 << 20
@@ -30,9 +30,9 @@ func TestLargeValuesTakeLittleMemory(t *testing.T) {
 		send, reply []byte
 		most        float64
 	}{
-		{"SET at the owner", primary, set, []byte("+OK\r\n"), 0.6},
+		{"SET at the primary", primary, set, []byte("+OK\r\n"), 0.6},
 		{"SET through another node", replica, set, []byte("+OK\r\n"), 1.6},
-		{"GET at the owner", primary, get, []byte(bulk), 0.2},
+		{"GET at the primary", primary, get, []byte(bulk), 0.2},
 		{"GET through another node", replica, get, []byte(bulk), 1.3},
 	} {
 		t.Run(test.name, func(t *testing.T) {

@@ -10,17 +10,17 @@ import (
 )
 
 const (
-	// leaveEvery is how often a node that leaves looks at what is there, or still to be done, here.
+	// drainPollInterval is how often a leaving node checks for unfinished requests and open connections.
 	leaveEvery = 5 * time.Millisecond
-	// departEvery is how often it asks whether it may end: each answer costs the leader about a millisecond.
+	// departPollInterval is how often it asks the leader for permission to stop, which costs the leader about 1 ms.
 	departEvery = 20 * time.Millisecond
 )
 
-// Leave has other nodes take over what this one has the last complete copy of, and answers when that is done and other nodes send nothing here any
-// more, when nobody is there to take it, or when ctx ends. Left is 0 if nothing is lost when the node ends now. The node has been leaving since a time
-// on the clock of [clock.Mono].
+// Leave hands over the data that only this node has. It returns when that is done and other nodes have stopped
+// forwarding requests here, when no node can take over, or when ctx is done. In the result, Left is 0 if stopping now
+// loses nothing. since is the [clock.Mono] time at which the shutdown began.
 //
-// While quick says so, no copies are waited for: only those slots are handed over that others have in sync already.
+// While quick returns true, only slots that already have an in-sync replica are handed off.
 func (s *Server) Leave(ctx context.Context, since time.Duration, quick func() bool) control.Departure {
 	tick := time.NewTicker(departEvery)
 	defer tick.Stop()
@@ -35,14 +35,15 @@ func (s *Server) Leave(ctx context.Context, since time.Duration, quick func() bo
 		}
 		v := s.opt.Cluster.View().Nodes[s.opt.Self.ID]
 		switch {
-		case d.Alone, !d.Safe && !d.Taken && d.Left >= 0 && s.empty(): // where nobody answers, another may be about to lead, and need this node for that
+		case d.Alone, !d.Safe && !d.Taken && d.Left >= 0 && s.empty():
+			// If no leader has answered (Left < 0), keep running: an election may need this node's vote.
 			d.Safe = s.empty()
 			return d
 		case d.Safe, v.Leaving && v.ToHandOver == 0 && quick():
 			if s.linger(ctx); quick() || !s.copies.Forsaken(s.opt.Cluster.Map()) && s.handOverFunctions(ctx) {
 				return d
 			}
-			last = control.Departure{Left: -1} // that word may be older than the end of the stream
+			last = control.Departure{Left: -1} // the leader's answer may predate the loss of a replication stream
 		}
 		select {
 		case <-ctx.Done():
@@ -52,21 +53,21 @@ func (s *Server) Leave(ctx context.Context, since time.Duration, quick func() bo
 	}
 }
 
-// Stay has a node that was leaving stay after all.
+// Stay cancels a graceful shutdown.
 func (s *Server) Stay() { s.opt.Cluster.Stay() }
 
-// empty reports whether there is no key here, not even in a copy, and no function.
+// empty reports whether the node holds no keys, even as a replica, and no functions.
 func (s *Server) empty() bool {
 	return s.copies.HasNothing() && s.owner.Scripts.Functions().Count() == 0
 }
 
-// Bounds of how long a node that has handed everything over goes on passing on what still comes.
+// After its handoffs, a node keeps forwarding until it has been idle for lingerQuiet, but at most for lingerTimeout.
 const (
-	lingerQuiet = 50 * time.Millisecond // without a request of another node, or a reply that is owed
+	lingerQuiet = 50 * time.Millisecond
 	lingerMost  = time.Second
 )
 
-// linger waits until the other nodes know that everything has gone elsewhere: what they sent before is on its way, or has no reply yet.
+// linger waits for the requests that other nodes sent before they learned of the handoffs.
 func (s *Server) linger(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, lingerMost)
 	defer cancel()
@@ -96,8 +97,8 @@ func (s *Server) linger(ctx context.Context) {
 // closeClientsTimeout bounds how long a node that stops waits for its clients to get their last replies.
 const closeClientsTimeout = 2 * time.Second
 
-// CloseClients refuses new clients, and closes each connection once it has the replies to the commands that have
-// begun. After that no request takes an element that Close would lose.
+// CloseClients refuses new clients, and closes each connection after the replies to its started commands. From then on
+// no request can pop an element whose reply Close would lose.
 func (s *Server) CloseClients() {
 	s.group.CloseListeners()
 	ctx, cancel := context.WithTimeout(s.ctx, closeClientsTimeout)

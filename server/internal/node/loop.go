@@ -17,7 +17,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/transaction/driver"
 )
 
-// loop is the server's state of one event loop, by the rooms that it belongs to. Only that loop's goroutine touches it, but for what is atomic.
+// loop holds each package's state for one event loop. Except for atomics, only that loop's goroutine may use it.
 type loop struct {
 	srv *Server
 	ev  *netloop.Loop
@@ -61,7 +61,7 @@ func newLoop(s *Server, ev *netloop.Loop) *loop {
 	return l
 }
 
-// batchStart fixes what one batch runs by: the map, the lease, the clock, the settings.
+// batchStart snapshots the cluster map, lease, clock and settings for one batch.
 func (l *loop) batchStart() {
 	if m := l.srv.opt.Cluster.Map(); m != l.view.Map {
 		l.Follow(m)
@@ -72,7 +72,7 @@ func (l *loop) batchStart() {
 	l.news.Begin()
 }
 
-// batchEnd goes on with what the batch has set free, before the output leaves.
+// batchEnd resumes the work that the batch has unblocked, before output is flushed.
 func (l *loop) batchEnd() {
 	l.req.Wake = l.view.LookAgain(false) || l.req.Wake
 	l.own.ReadOn()
@@ -99,7 +99,7 @@ func (l *loop) batchEnd() {
 	l.txns.Tried()
 	evicts := l.tracking.Work(l.ev.Mono(), l.view.Leased, l.view.Settings.TrackedKeys)
 	if evicts || l.req.Wake || l.sessions.HasReady() || l.own.HasMore() || l.news.Unfinished() {
-		l.ev.Post(nothing) // the rest in the next batch, so that others get their turn
+		l.ev.Post(nothing) // continue in the next batch, so that other connections are not starved
 	}
 	l.sessions.HearStrangers()
 	l.own.CloseGate()
@@ -109,7 +109,7 @@ func (l *loop) batchEnd() {
 	l.showUsage()
 }
 
-// showUsage shows what this loop has done, and what waits in it.
+// publishStats makes this loop's counters and queue lengths visible to other goroutines.
 func (l *loop) showUsage() {
 	n := &l.usage.Count
 	n[stats.Parked], n[stats.Holding], n[stats.InFlight] = int64(l.sessions.Parked()), int64(l.router.Held()), int64(l.links.InFlight())
@@ -118,18 +118,16 @@ func (l *loop) showUsage() {
 	l.usage.Publish()
 }
 
-// maxRounds bounds how often one batch goes on with sessions that it has itself set free.
+// maxRounds limits how often one batch resumes sessions that it has itself unblocked.
 const maxRounds = 4
 
 func nothing() {}
 
-// WakeUp implements serving.Rest.
 func (l *loop) WakeUp() { l.req.Wake = true }
 
-// GatedSlots implements serving.Rest.
 func (l *loop) GatedSlots() *ring.SlotSet { return l.own.GatedSlots() }
 
-// tick looks about ten times a second at what has a deadline.
+// tick checks deadlines, about ten times per second.
 func (l *loop) tick() {
 	now := l.ev.Mono()
 	if l.rests() {
@@ -153,7 +151,7 @@ func (l *loop) tick() {
 	}
 }
 
-// Follow implements serving.Rest: it makes m the map of this loop, and the links fit it.
+// Follow switches the loop to cluster map m, and updates its proxy links, tracked keys and blocked commands.
 func (l *loop) Follow(m *ring.Map) {
 	if sameNodes := l.view.Follow(m); !sameNodes {
 		l.links.SetNodes(m)
@@ -164,7 +162,7 @@ func (l *loop) Follow(m *ring.Map) {
 	l.req.Wake = true
 }
 
-// tellGated has the other loops look at what waits for replicas.
+// onReplicaAck wakes the transaction driver and the other loops that are waiting for replicas.
 func (l *loop) tellGated() {
 	l.srv.together.Acked()
 	for _, other := range l.srv.loops {

@@ -7,8 +7,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// BenchmarkMapChange is what a change of the map costs one node of four beside its control plane: 256 slots of a rebalance get a copy more, and lose it
-// again. The loop and the streams follow.
+// BenchmarkMapChange measures how long one of four nodes takes to apply a map that adds or drops a replica of 256
+// slots. It covers the event loop and the replication streams, but not the control plane.
 func BenchmarkMapChange(b *testing.B) {
 	nd := nodetest.StartPartial(b, 4, 1, 1, nodetest.DefaultSettings())[0]
 	all := ring.SlotRange{Start: 0, End: ring.Slots - 1}

@@ -17,7 +17,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// startFull starts a node whose memory is full of small values, and answers a client of it.
+// startFull starts a node whose memory is full of small values, and returns it with a client.
 func startFull(t *testing.T, limit int64, policy store.Policy) (*nodetest.Node, *nodetest.Client) {
 	t.Helper()
 	settings := nodetest.DefaultSettings()
@@ -40,8 +40,8 @@ func startFull(t *testing.T, limit int64, policy store.Policy) (*nodetest.Node, 
 	return nd, c
 }
 
-// TestLargeAfterSmall: when memory full of small values is written over with large ones, neither keys nor what the system has given for
-// them go far beyond the limit, no write fails, and other clients go on.
+// TestLargeAfterSmall writes large values to a node full of small ones. Used and mapped memory must stay near the
+// limit, and no request may fail.
 func TestLargeAfterSmall(t *testing.T) {
 	nodetest.SkipHeavy(t)
 	testenv.SkipUnderRace(t, "what it measures has no more goroutines than other tests")
@@ -57,14 +57,14 @@ func TestLargeAfterSmall(t *testing.T) {
 		used, footprint = max(used, nd.Keyspace.MemoryUsed()), max(footprint, nd.Keyspace.Footprint())
 	}
 	t.Logf("keys took up to %.3f of the limit, the system gave up to %.3f", float64(used)/limit, float64(footprint)/limit)
-	// At this size the partly used pages of 64 shards, each of some classes, are a good part of the limit.
+	// At this size, the partly used pages of 64 shards and several size classes are a large share of the limit.
 	if used > limit*108/100 || footprint > limit*130/100 {
 		t.Errorf("%d bytes used and %d given by the system at most, limit %d", used, footprint, limit)
 	}
 }
 
-// TestLargerThanAllRoom: a value that no eviction makes room for is written all the same, as long as keys may give way; where none may,
-// writes are refused, and none waits for ever.
+// TestValueLargerThanMaxMemory checks that such a value is accepted while keys are evictable. Otherwise writes must
+// fail rather than wait forever.
 func TestLargerThanAllRoom(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	const limit = 8 << 20
@@ -84,7 +84,8 @@ func TestLargerThanAllRoom(t *testing.T) {
 	c.Want("SET more 1", "+OK|")
 }
 
-// TestLargeBesideCopies: where memory is full of copies, room for a large write is made by their primary. If that cannot help, the write does not wait for it.
+// TestLargeWriteOnNodeFullOfReplicas checks that remote eviction frees memory, and that the write proceeds if it
+// cannot.
 func TestLargeBesideCopies(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	const limit, size = 16 << 20, 4 << 20
@@ -117,10 +118,10 @@ func TestLargeBesideCopies(t *testing.T) {
 		c.Send(nodetest.Encode("SET", key, strings.Repeat("z", size)))
 		c.WantReply("+OK|")
 	}
-	nodetest.WaitFor(t, "room that others made", func() bool { return nd.Keyspace.MemoryUsed() < limit/2 })
+	nodetest.WaitFor(t, "remote eviction to free memory", func() bool { return nd.Keyspace.MemoryUsed() < limit/2 })
 }
 
-// TestLargeFromAnotherNode: a write that is larger than all that is kept of requests which wait goes on without room, as a client's own does.
+// TestLargeFromAnotherNode checks that a forwarded write too large to be held runs without waiting for eviction.
 func TestLargeFromAnotherNode(t *testing.T) {
 	nodetest.SkipHeavy(t)
 	const limit = 2 * router.MaxHeldBytes
@@ -140,8 +141,8 @@ func TestLargeFromAnotherNode(t *testing.T) {
 	c.WantReply("+OK|")
 }
 
-// TestWritesGoOnBeyondTheLimit: memory is beyond the limit since that was lowered, or since copies have come. Small writes go on though it will never come within the limit: most
-// keys are of a slot which is about to be handed over, so that they may not go.
+// TestWritesGoOnBeyondTheLimit exceeds maxmemory by lowering it or by replication. Small writes must proceed although
+// most keys are in a slot in handoff, and cannot be evicted.
 func TestWritesGoOnBeyondTheLimit(t *testing.T) {
 	const limit = 2 << 20
 	for _, copies := range []bool{false, true} {
@@ -166,7 +167,7 @@ func TestWritesGoOnBeyondTheLimit(t *testing.T) {
 			fill(1, 200)
 		} else {
 			fill(0, 400)
-			fill(2, 20) // these go
+			fill(2, 20) // evictable
 			settings.MaxMemory = limit
 			nd.Apply(settings)
 		}
@@ -180,7 +181,8 @@ func TestWritesGoOnBeyondTheLimit(t *testing.T) {
 	}
 }
 
-// TestHeldWriteWaitsWhileKeysGiveWay: a write that waits for room is refused when nothing has given way during --hold, and not before. The loop is told other times than there are.
+// TestHeldWriteWaitsWhileEvicting checks that a write fails only after --hold without any eviction. The test fakes the
+// time.
 func TestHeldWriteWaitsWhileKeysGiveWay(t *testing.T) {
 	const limit = 2 << 20
 	settings := nodetest.DefaultSettings()
@@ -188,7 +190,7 @@ func TestHeldWriteWaitsWhileKeysGiveWay(t *testing.T) {
 	nd := nodetest.StartWith(t, 2, 1, 1, settings, func(nodes []*nodetest.Node) { nodes[0].CurrentMap.Slots[0].Next = 1 })[0]
 	nd.Keyspace.SetEviction(store.AllKeysLRU, 5)
 	nd.Keyspace.LockSlot(0)
-	for i := range 400 { // they may not go
+	for i := range 400 { // not evictable, because the slot is in handoff
 		nd.Keyspace.Set(nd.Keyspace.Ref(0, 0, fmt.Append(nil, i)), store.Item{}, make([]byte, 10_000), 0, 1)
 	}
 	nd.Keyspace.UnlockSlot(0)
@@ -208,10 +210,10 @@ func TestHeldWriteWaitsWhileKeysGiveWay(t *testing.T) {
 	nodetest.WaitFor(t, "the write to wait", func() bool { return parked(0) == 1 })
 	nd.MaxMemory.Freed(clock.Mono() + 30*time.Minute)
 	if parked(80*time.Minute) != 1 {
-		t.Error("a write was refused while keys gave way")
+		t.Error("a write was refused while eviction made progress")
 	}
 	if parked(100*time.Minute) != 0 {
-		t.Error("a write waits for what does not give way")
+		t.Error("a write waits although nothing is evicted")
 	}
 	c.WantReply("-OOM command not allowed when used memory > 'maxmemory'.|")
 }

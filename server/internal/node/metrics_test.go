@@ -8,7 +8,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// TestReadingsOverReset: CONFIG RESETSTAT takes nothing from the counters of a reading, and the others say that it has happened.
+// TestReadingsOverReset checks that CONFIG RESETSTAT leaves a reading's lifetime counters alone, and is counted in
+// Resets.
 func TestReadingsOverReset(t *testing.T) {
 	nd := nodetest.StartPartial(t, 1, 1, 1, nodetest.DefaultSettings())[0]
 	c := nd.Client(t)
@@ -29,7 +30,8 @@ func TestReadingsOverReset(t *testing.T) {
 	}
 }
 
-// TestReadingWhileCopying: a copy counts once it is in sync. So the memory that it has taken is not seen as growth afterwards.
+// TestReadingDuringFullSync checks that a replica slot counts only once in sync, so that its memory is not taken for
+// growth.
 func TestReadingWhileCopying(t *testing.T) {
 	nd := nodetest.StartWith(t, 2, 1, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) {
 		s := &nodes[0].CurrentMap.Slots[1]
@@ -40,7 +42,7 @@ func TestReadingWhileCopying(t *testing.T) {
 	}
 }
 
-// BenchmarkReading measures what recording costs in each step: the first part always, and the second if the node has worked.
+// BenchmarkReading measures Reading, which runs at every sample, and Resettable, which runs if the node was busy.
 func BenchmarkReading(b *testing.B) {
 	nd := nodetest.StartPartial(b, 1, 1, 1, nodetest.DefaultSettings())[0]
 	c := nd.Client(b)

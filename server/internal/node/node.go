@@ -23,14 +23,14 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
-// node is the server as the connection, server and cluster families see it: admin.Node.
+// node adapts Server to admin.Node, the interface used by the connection, server and cluster commands.
 type node Server
 
 var _ admin.Node = (*node)(nil)
 
 func (n *node) srv() *Server { return (*Server)(n) }
 
-// collectTimeout bounds how long a question to all loops waits for one of them.
+// collectTimeout limits how long onLoops waits for the event loops.
 const collectTimeout = 2 * time.Second
 
 // onLoops runs fn on every loop and waits for all of them. It must not be called on a loop.
@@ -54,7 +54,7 @@ func (s *Server) onLoops(fn func(*loop)) {
 	}
 }
 
-// perLoop gathers one value a loop. It must not be called on a loop.
+// perLoop collects one value from each event loop. It must not be called on a loop.
 func perLoop[T any](s *Server, pick func(*loop) T) iter.Seq[T] {
 	parts := make(chan T, len(s.loops))
 	s.onLoops(func(l *loop) { parts <- pick(l) })
@@ -72,7 +72,7 @@ func perLoop[T any](s *Server, pick func(*loop) T) iter.Seq[T] {
 	}
 }
 
-// collect gathers one value a session from every loop. It must not be called on a loop.
+// collect gathers at most one value from each session. It must not be called on a loop.
 func collect[T any](s *Server, pick func(*session.Session) (T, bool)) []T {
 	var all []T
 	for part := range perLoop(s, func(l *loop) (part []T) {
@@ -90,14 +90,14 @@ func collect[T any](s *Server, pick func(*session.Session) (T, bool)) []T {
 	return all
 }
 
-// Clients lists the sessions of this node, ascending by id. The rows that call it run beside the loops.
+// Clients returns this node's sessions, sorted by ID. It must not be called on a loop.
 func (n *node) Clients() []command.ClientInfo {
 	list := collect(n.srv(), func(s *session.Session) (command.ClientInfo, bool) { return s.Info(), true })
 	slices.SortFunc(list, func(a, b command.ClientInfo) int { return cmp.Compare(a.ID, b.ID) })
 	return list
 }
 
-// KillClients closes the sessions that match picks, the asking one after its reply only.
+// KillClients closes the matching sessions and returns their number. The caller's own, self, gets its reply first.
 func (n *node) KillClients(match func(*command.ClientInfo) bool, self uint64) int {
 	return len(collect(n.srv(), func(s *session.Session) (bool, bool) {
 		ci := s.Info()
@@ -113,7 +113,7 @@ func (n *node) KillClients(match func(*command.ClientInfo) bool, self uint64) in
 	}))
 }
 
-// UnblockClient ends the waiting of a session.
+// UnblockClient unblocks a client, and reports whether it was blocked.
 func (n *node) UnblockClient(id uint64, asError bool) bool {
 	why := request.TimedOut
 	if asError {
@@ -131,10 +131,10 @@ func (n *node) MaxMemory() int64                  { return n.settings.Load().Max
 func (n *node) ShutdownAbort() bool               { return n.opt.CallOff() }
 func (n *node) StatusJSON() []byte                { return n.srv().statusJSON() }
 
-// errStays is why SHUTDOWN fails that has been called off. Clients get Redis's text instead.
-var errStays = errors.New("the node stays")
+// errShutdownAborted is the result of an aborted SHUTDOWN. Clients get Redis's error text instead.
+var errStays = errors.New("shutdown aborted")
 
-// Shutdown has the process stop, and returns when it does, or with an error if it is to stay after all.
+// Shutdown requests a shutdown, and blocks until the node closes or the shutdown is aborted.
 func (n *node) Shutdown(now bool) error {
 	select {
 	case <-n.opt.Stop(now):
@@ -144,8 +144,8 @@ func (n *node) Shutdown(now bool) error {
 	}
 }
 
-// ConfigGet answers the settings that any of the patterns names, each once. A full name comes back as it was written, because
-// clients look for it in the reply.
+// ConfigGet returns the settings that match any pattern, without duplicates. An exact name is echoed in the client's
+// spelling, because clients look it up in the reply.
 func (n *node) ConfigGet(patterns []string) [][2]string {
 	var out [][2]string
 	asked, told := make(map[string]bool), make(map[string]bool)
@@ -167,12 +167,11 @@ func (n *node) ConfigGet(patterns []string) [][2]string {
 	return out
 }
 
-// ConfigRewrite refuses: a node's settings come from its flags, its environment and a file that it never writes.
+// ConfigRewrite always fails, because a node never writes its config file.
 func (n *node) ConfigRewrite() error {
 	return errors.New("ERR The server is running without a config file that it may write")
 }
 
-// ConfigResetStat makes the counters of INFO start anew.
 func (n *node) ConfigResetStat() {
 	n.usage.Reset()
 	n.opt.Keyspace.ResetStats()
@@ -184,14 +183,14 @@ func (n *node) CheckPassword(user, password string) bool {
 	return user == "default" && (want == "" || constantTimeEqual(want, password))
 }
 
-// Topology is the cluster by this node's current map.
+// Topology describes the cluster according to this node's current map.
 func (n *node) Topology() *admin.Topology {
 	s := n.srv()
 	m, view := s.opt.Cluster.Map(), s.opt.Cluster.View()
 	self := m.IndexOf(s.opt.Self.ID)
 	t := &admin.Topology{Epoch: m.Epoch, ClusterID: m.ClusterID, Self: int(self), OK: s.leased(), UnknownSince: view.Since}
 	nodes := m.Nodes
-	if self == ring.None { // not accepted yet, or removed: it speaks of itself alone
+	if self == ring.None { // not a member (yet): report only this node
 		nodes, t.Self, t.OK = []ring.Node{s.opt.Self}, 0, false
 	}
 	for i := range nodes {
@@ -217,7 +216,7 @@ func (n *node) Topology() *admin.Topology {
 		}
 	}
 	if self == ring.None {
-		return t // what the map says of slots is about other nodes
+		return t // the map's slots refer to nodes that are not listed
 	}
 	ranges := slotRanges(m)
 	t.Slots = ranges[:0]
@@ -233,7 +232,7 @@ func (n *node) Topology() *admin.Topology {
 	return t
 }
 
-// slotRanges is the slots of a map, neighbours with the same primary and the same copies, in sync or not, as one.
+// slotRanges merges adjacent slots that have the same primary, replicas and in-sync set.
 func slotRanges(m *ring.Map) (out []admin.SlotRange) {
 	var last *ring.Slot
 	for slot := range m.Slots {
@@ -271,8 +270,8 @@ func splitAddr(addr string) (string, int) {
 	return host, p
 }
 
-// SlotStats answers what each slot holds and is used for, by slot, of those that this node is primary of; the others are zero. It asks every
-// loop, which takes about a millisecond, and must not be called on one.
+// SlotStats returns size and load, indexed by slot. Slots with another primary are zero. It queries every loop, which
+// takes about 1 ms, and must not be called on one.
 func (s *Server) SlotStats() []stats.SlotStat {
 	sizes := s.opt.Keyspace.SlotSizes()
 	parts := perLoop(s, func(l *loop) stats.SlotPart { return l.usage.SlotPart(l.view.Map, l.view.Self) })
@@ -280,8 +279,7 @@ func (s *Server) SlotStats() []stats.SlotStat {
 	return s.usage.Slots(parts, sizes, m, m.IndexOf(s.opt.Self.ID))
 }
 
-// HotKeys answers up to most of the keys that this node's commands use most, the most used first. It asks every loop, and must not be called
-// on one.
+// HotKeys returns up to limit of this node's hottest keys, hottest first. It must not be called on a loop.
 func (s *Server) HotKeys(most int) []stats.HotKey {
 	return s.usage.Keys(perLoop(s, func(l *loop) stats.KeyPart { return l.usage.KeyPart() }), most)
 }
@@ -289,7 +287,7 @@ func (s *Server) HotKeys(most int) []stats.HotKey {
 func (n *node) SlotStats() []stats.SlotStat     { return n.srv().SlotStats() }
 func (n *node) HotKeys(most int) []stats.HotKey { return n.srv().HotKeys(most) }
 
-// Stats fills in what INFO shows.
+// Stats returns the statistics for INFO.
 func (n *node) Stats() stats.Snapshot {
 	s := n.srv()
 	set := s.settings.Load()
@@ -328,7 +326,7 @@ func (n *node) Stats() stats.Snapshot {
 	}
 	st.Tracking = s.tracking.Counts()
 	st.BlockingKeys, st.BlockingKeysOnGone = s.owner.Waiters.Keys()
-	own := s.ownSlots() // copies are counted where their primary is
+	own := s.ownSlots() // replicated keys are counted on their primary only
 	st.PrimarySlots = *own
 	for db := range st.Databases {
 		expires := ks.VolatileIn(db, own)
@@ -339,7 +337,7 @@ func (n *node) Stats() stats.Snapshot {
 	return st
 }
 
-// constantTimeEqual compares two secrets without telling by its time where they differ, or their lengths.
+// constantTimeEqual compares hashes, so that timing reveals neither a common prefix nor a length mismatch.
 func constantTimeEqual(a, b string) bool {
 	x, y := sha256.Sum256([]byte(a)), sha256.Sum256([]byte(b))
 	return subtle.ConstantTimeCompare(x[:], y[:]) == 1

@@ -7,7 +7,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// TestLimitsOfOpenConnections: CONFIG SET changes what clients that are connected may send, not only what new ones may.
+// TestLimitsOfOpenConnections checks that changed request limits apply to existing connections.
 func TestLimitsOfOpenConnections(t *testing.T) {
 	settings := nodetest.DefaultSettings()
 	settings.MaxBulk = 1 << 20
@@ -19,12 +19,12 @@ func TestLimitsOfOpenConnections(t *testing.T) {
 	long := "SET k " + strings.Repeat("v", 2<<20)
 	settings.MaxBulk = 4 << 20
 	nd.Apply(settings)
-	a.Do("CLIENT LIST") // each loop answers after it has done what it was told before
+	a.Do("CLIENT LIST") // waits until every loop has applied the settings
 	a.Want(long, "+OK|")
 	settings.MaxBulk = 1 << 20
 	nd.Apply(settings)
 	a.Do("CLIENT LIST")
-	b.Send("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$2097152\r\n") // and no value: the node closes the connection, which could fail a write
+	b.Send("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$2097152\r\n") // omit the value, because the node closes the connection
 	b.WantReply("-ERR Protocol error: invalid bulk length|")
 	settings.MaxBulk, settings.QueryBuffer = 4<<20, 1<<20
 	nd.Apply(settings)

@@ -11,12 +11,13 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// What becomes of a request over which the node panics. What the panic has left behind may be wrong, so the process ends. The request is
-// answered with an error before that: its client's node would repeat it to the keys' next owner, which would end by it, too. All others are repeated.
+// errPanicked is the reply to a request that caused a panic. State may be corrupt, so the process exits, but it replies
+// first. Otherwise the client's node would retry the request on the next primary, and crash that too. All other
+// requests are retried.
 
 const errPanicked = "ERR the node that owned the key has failed over this request and stopped; the request is not repeated"
 
-// panicked is called on the loop when something on it has panicked.
+// panicked is called on the event loop's goroutine after a panic there.
 func (l *loop) panicked() {
 	defer func() {
 		if r := recover(); r != nil {
@@ -34,7 +35,7 @@ func (l *loop) panicked() {
 	l.srv.panickedOver(l.ev, c, by)
 }
 
-// panickedAlone logs a panic that no request has brought about: maybe an effect of a primary did.
+// logPanicWithoutRequest logs a panic that no request caused, naming the replicated effect being applied, if any.
 func (l *loop) panickedAlone() {
 	if effect, primary := l.copies.Applying(); effect != "" {
 		l.srv.log.ErrorContext(logs.LastWords(), "this node has panicked over an effect, and stops", "effect", effect, "primary", primary)
@@ -43,11 +44,11 @@ func (l *loop) panickedAlone() {
 	l.srv.log.ErrorContext(logs.LastWords(), "this node has panicked, and stops; no request was under way")
 }
 
-// panickedOver logs the request, and answers it if its connection can take that now. It is called on a loop, or for nil on another goroutine.
+// reportPanic logs the request, and replies with errPanicked if possible. on is the calling event loop, or nil.
 func (s *Server) panickedOver(on *netloop.Loop, c *command.Ctx, by request.ID) {
 	s.log.ErrorContext(logs.LastWords(), "this node has panicked over a request, and stops", "request", c.Named())
 	if by.To == nil {
-		return // it was a step of a transaction, whose home has been told
+		return // a transaction step, whose coordinator has been notified
 	}
 	out := resp.Writer{Proto: 2}
 	out.Error(errPanicked)
@@ -68,9 +69,9 @@ func (s *Server) panickedOver(on *netloop.Loop, c *command.Ctx, by request.ID) {
 	home.Post(func() { say(); close(said) })
 	select {
 	case <-said:
-	case <-time.After(lastWait): // it may wait for a lock that the command has
+	case <-time.After(lastWait): // that loop may be blocked on a latch that the command holds
 	}
 }
 
-// lastWait is how long a node that has panicked waits for the loop that is to answer.
+// panicReplyTimeout is how long a panicking node waits for another loop to send the error reply.
 const lastWait = 200 * time.Millisecond

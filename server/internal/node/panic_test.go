@@ -18,10 +18,11 @@ import (
 
 const panicEnv = "RINGCACHE_TEST_PANICS"
 
-// TestPanicChild is the node of the tests below, a process of its own: it tells its addresses, and lives until it panics or is told to end.
+// TestPanicChild runs the node for the tests below in a child process. It prints its addresses, and runs until EOF on
+// stdin.
 func TestPanicChild(t *testing.T) {
 	if os.Getenv(panicEnv) == "" {
-		return // it is a part of others
+		return // not started as a child
 	}
 	nd := nodetest.StartWith(t, 2, 1, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) {
 		nodes[0].Logger = slog.New(slog.NewTextHandler(os.Stderr, nil))
@@ -30,7 +31,6 @@ func TestPanicChild(t *testing.T) {
 	io.Copy(io.Discard, os.Stdin)
 }
 
-// panicking starts the node.
 func panicking(t *testing.T) (client, peer, id string, log *bytes.Buffer, wait func() error) {
 	t.Helper()
 	exe, err := os.Executable()
@@ -72,7 +72,7 @@ func checkPanicLog(t *testing.T, err error, log string) {
 	}
 }
 
-// TestPanicOverAPeersRequest: the node of the client is told, and does not repeat the request to the next owner of the key.
+// TestPanicInForwardedRequest checks that the client's node gets an error reply, so that it does not retry the request.
 func TestPanicOverAPeersRequest(t *testing.T) {
 	_, addr, id, log, wait := panicking(t)
 	who := bus.Identity{ClusterID: func() string { return "test" }, NodeID: fmt.Sprintf("%040x", 2)}
@@ -97,7 +97,7 @@ func TestPanicOverAPeersRequest(t *testing.T) {
 	checkPanicLog(t, wait(), log.String())
 }
 
-// keyToPanic is a key of the node.
+// keyToPanic returns a key whose primary is the child node.
 func keyToPanic() string {
 	for i := 0; ; i++ {
 		if key := "the key" + strings.Repeat(" ", i); nodetest.SlotOf(key)%2 == 0 {
@@ -106,7 +106,7 @@ func keyToPanic() string {
 	}
 }
 
-// TestPanicOverAClientsRequest: the node's own client is told, too.
+// TestPanicInLocalRequest checks that a local client gets an error reply before the node exits.
 func TestPanicOverAClientsRequest(t *testing.T) {
 	addr, _, _, log, wait := panicking(t)
 	c := nodetest.Dial(t, addr)
@@ -117,7 +117,7 @@ func TestPanicOverAClientsRequest(t *testing.T) {
 	checkPanicLog(t, wait(), log.String())
 }
 
-// TestPanicWithinATransaction: so is a client whose transaction has keys of several nodes. Nobody repeats that.
+// TestPanicWithinATransaction checks that the client of a distributed transaction gets that error reply too.
 func TestPanicWithinATransaction(t *testing.T) {
 	addr, _, _, log, wait := panicking(t)
 	c := nodetest.Dial(t, addr)

@@ -12,10 +12,10 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
-// planTimeout bounds how long the leader may take to plan: a second or two for a hundred nodes, and many times as much on a busy machine.
+// planTimeout limits the leader's planning, which takes 1 to 2 s for 100 nodes, and much longer on a busy machine.
 const planTimeout = time.Minute
 
-// Rebalance begins a rebalance, or says what it would do, as JSON; see [control.Plane.Rebalance].
+// Rebalance returns the plan as JSON, and starts it unless dryRun is set. See [control.Plane.Rebalance].
 func (n *node) Rebalance(dryRun bool, rate int64) ([]byte, error) {
 	s := n.srv()
 	ctx, cancel := context.WithTimeout(s.ctx, planTimeout)
@@ -27,7 +27,6 @@ func (n *node) Rebalance(dryRun bool, rate int64) ([]byte, error) {
 	return json.Marshal(plan)
 }
 
-// CancelRebalance ends the rebalance that runs.
 func (n *node) CancelRebalance() error {
 	ctx, cancel := context.WithTimeout(n.srv().ctx, adminTimeout)
 	defer cancel()
@@ -37,7 +36,7 @@ func (n *node) CancelRebalance() error {
 	return nil
 }
 
-// Remove has the cluster forget a node; see [control.Plane.Remove].
+// Remove removes a node from the cluster. See [control.Plane.Remove].
 func (n *node) Remove(id string) error {
 	ctx, cancel := context.WithTimeout(n.srv().ctx, adminTimeout)
 	defer cancel()
@@ -47,13 +46,13 @@ func (n *node) Remove(id string) error {
 	return nil
 }
 
-// adminError is an error of the control plane as clients are told it.
+// adminError converts a control plane error to an error reply.
 func adminError(err error) error {
 	text := strings.TrimPrefix(strings.TrimPrefix(err.Error(), "control: "), "ring: ")
 	return errors.New("ERR " + text)
 }
 
-// rebalanceOf is how far the rebalance of a map is, at a time in unix ms.
+// rebalanceOf returns the progress of m's rebalance. now is in Unix milliseconds.
 func rebalanceOf(m *ring.Map, now int64) stats.RebalanceStatus {
 	r := m.Rebalance
 	if r == nil {
@@ -70,16 +69,16 @@ func rebalanceOf(m *ring.Map, now int64) stats.RebalanceStatus {
 	return st
 }
 
-// RebalanceStatus is how far the rebalance is, as JSON, by this node's map.
+// RebalanceStatus returns the rebalance progress as JSON, according to this node's map.
 func (n *node) RebalanceStatus() []byte {
 	text, err := json.Marshal(rebalanceOf(n.opt.Cluster.Map(), time.Now().UnixMilli()))
 	if err != nil {
-		return []byte("{}") // cannot be: the type above marshals
+		return []byte("{}") // unreachable: the type always marshals
 	}
 	return text
 }
 
-// Costs is what each slot carries that this node is primary of; see [Server.SlotStats].
+// Costs returns the size and load of this node's primary slots. See [Server.SlotStats].
 func (s *Server) Costs() *[ring.Slots]ring.Cost {
 	costs := new([ring.Slots]ring.Cost)
 	for slot, st := range s.SlotStats() {

@@ -8,10 +8,11 @@ import (
 	"github.com/ringcache/ringcache/ring/control"
 )
 
-// recoverTimeout bounds a recovery. The nodes that are gone are asked first, and each new cluster elects its leader.
+// recoverTimeout limits a recovery, which includes probing the lost nodes and electing a new leader.
 const recoverTimeout = 15 * time.Second
 
-// Recover has the nodes that answer go on as a new cluster by a plan, or with "" says what would become of them. It answers JSON; see [control.Plane.Recover].
+// Recover forms a new cluster from the reachable nodes according to plan, or only proposes a plan if plan is empty. It
+// returns JSON. See [control.Plane.Recover].
 func (n *node) Recover(plan string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(n.srv().ctx, recoverTimeout)
 	defer cancel()

@@ -10,10 +10,10 @@ import (
 	"github.com/ringcache/ringcache/server/internal/transaction/longscript"
 )
 
-// scriptPeers is the server as its scripts see the cluster.
+// scriptPeers adapts Server to registry.Cluster.
 type scriptPeers Server
 
-// Others implements scripts.Cluster.
+// Others returns the other nodes that are not down.
 func (p *scriptPeers) Others() (ids []ring.NodeID) {
 	m, view := p.opt.Cluster.Map(), p.opt.Cluster.View()
 	for i := range m.Nodes {
@@ -24,10 +24,10 @@ func (p *scriptPeers) Others() (ids []ring.NodeID) {
 	return ids
 }
 
-// functionsSlot is the slot whose primary changes functions: so it is known to all who that is, also after a failover.
+// The primary of functionsSlot coordinates changes to functions. All nodes agree on it, even after a failover.
 const functionsSlot = 0
 
-// Home implements scripts.Cluster.
+// Coordinator returns the primary of functionsSlot, or "" if there is none or it is this node without a lease.
 func (p *scriptPeers) Home() (id ring.NodeID, term uint64) {
 	m := p.opt.Cluster.Map()
 	slot := &m.Slots[functionsSlot]
@@ -40,12 +40,11 @@ func (p *scriptPeers) Home() (id ring.NodeID, term uint64) {
 	return id, slot.Epoch
 }
 
-// Ask implements scripts.Cluster.
 func (p *scriptPeers) Ask(ctx context.Context, to ring.NodeID, q *registry.Question) (*registry.Answer, error) {
 	return p.opt.AskScripts(ctx, to, q)
 }
 
-// AnswerScripts answers another node that asks about scripts.
+// HandleScriptRequest serves another node's request to the script registry.
 func (s *Server) AnswerScripts(ctx context.Context, q *registry.Question) (*registry.Answer, error) {
 	return s.owner.Scripts.Answer(ctx, q)
 }
@@ -61,9 +60,8 @@ func (s *Server) handOverFunctions(ctx context.Context) bool {
 	return len(staying) == 0 || s.owner.Scripts.HandOver(ctx, staying)
 }
 
-// newScripts makes what the node knows of scripts.
 func (s *Server) newScripts() *registry.Registry {
-	opt := registry.Options{ // the driver of transactions runs short scripts, as an event loop does
+	opt := registry.Options{ // One extra loop for the transaction driver, which also runs short scripts.
 		Self: s.opt.Self.ID, Loops: s.opt.Loops + 1, Context: s.ctx, Go: s.wg.Go, Wake: s.serving.WakeAll, Patience: s.copies.Options().NodeTimeout, Logger: s.log,
 	}
 	if s.opt.AskScripts != nil {
@@ -72,7 +70,6 @@ func (s *Server) newScripts() *registry.Registry {
 	return registry.New(opt)
 }
 
-// newApart makes what runs scripts beside the event loops.
 func (s *Server) newApart() *longscript.Maker {
 	return &longscript.Maker{Scripts: s.owner.Scripts, Node: (*node)(s), GoOn: s.together.GoOn, Owner: s.together.Owner, Go: s.wg.Go, Closed: s.ctx.Done()}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// startLogged starts a node of its own whose log the test reads.
+// startLogged starts a single node and captures its log.
 func startLogged(t *testing.T, settings node.Settings) (*nodetest.Node, *nodetest.LogBuffer) {
 	t.Helper()
 	text := new(nodetest.LogBuffer)
@@ -20,7 +20,7 @@ func startLogged(t *testing.T, settings node.Settings) (*nodetest.Node, *nodetes
 	})[0], text
 }
 
-// TestBrowsersAreNoClients: of a request that a web page has a browser send, no line is run that could be a command.
+// TestHTTPRequestsAreRejected checks that no line of a browser's HTTP request runs as a command.
 func TestBrowsersAreNoClients(t *testing.T) {
 	nd, log := startLogged(t, nodetest.DefaultSettings())
 	c := nd.Client(t)
@@ -34,7 +34,7 @@ func TestBrowsersAreNoClients(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b := nd.Client(t)
 			b.Send(request)
-			for { // what came before the telling line may be answered
+			for { // lines before the one that reveals HTTP may get replies
 				if _, err := b.TryReply(); err != nil {
 					break
 				}
@@ -45,11 +45,11 @@ func TestBrowsersAreNoClients(t *testing.T) {
 	if n := log.Count("closing the connection of a browser"); n == 0 {
 		t.Error("no line in the log about browsers")
 	}
-	c.Want("SET post host:", "+OK|") // words of browsers are as good as others where they are no commands
+	c.Want("SET post host:", "+OK|") // POST and Host: are fine as arguments
 	c.Want("GET post", "$5|host:|")
 }
 
-// TestLogOfMany: what many clients do writes a few lines, which account for all of them, and not one for each.
+// TestClientErrorLogIsRateLimited checks that many failures produce few log lines, which count the suppressed ones.
 func TestLogOfMany(t *testing.T) {
 	settings := nodetest.DefaultSettings()
 	settings.RequirePass = "secret"
@@ -79,7 +79,7 @@ func TestLogOfMany(t *testing.T) {
 	})
 }
 
-// TestNoPasswordInTheLog: a password that is given in the place of a user's name, as clients do for redis://PASSWORD@HOST, stays out of the log.
+// TestNoPasswordInTheLog checks that a password sent as the user name, as for redis://PASSWORD@HOST, is not logged.
 func TestNoPasswordInTheLog(t *testing.T) {
 	settings := nodetest.DefaultSettings()
 	settings.RequirePass = "hunter2"

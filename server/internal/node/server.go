@@ -1,12 +1,12 @@
-// Package node is a node as clients see it. It builds the node from the rooms below, has each event loop go through them, and answers what is about the node as a
-// whole: INFO, CONFIG, CLUSTER, and what the command line asks.
+// Package node assembles a node from the other server packages, drives them from the event loops, and provides the
+// node-wide state behind INFO, CONFIG, CLUSTER and cachectl. It must not contain routing or command logic.
 //
-// One batch of package front is the unit of work: all that clients and other nodes have sent since the last one. Every event loop has its own [loop], with a part for each
-// room. Nothing of it is shared with another loop, so the way of a request takes no lock but the one of its slot's shard. What does cross loops (the map, the lease,
-// settings, counters) is read through atomics.
+// The unit of work is a netloop batch: everything that clients and peers have sent since the previous one. Each event
+// loop has private state ([loop]), so a request takes no lock except its shard's latch. Shared state (cluster map,
+// lease, settings, counters) is read through atomics.
 //
-// A room knows those below it by their types, so that Go can inline what each request needs. What has to go up, such as a request that is to be held, goes through a
-// small interface of the room that calls.
+// Packages call lower layers through concrete types, so that the request path can be inlined. Upcalls, such as holding
+// a request, go through small interfaces declared by the caller.
 package node
 
 import (
@@ -47,77 +47,76 @@ import (
 	"github.com/ringcache/ringcache/server/internal/transaction/driver"
 )
 
-// Cluster is what a node needs to know of the cluster it is part of. *control.Plane is one.
+// Cluster is the control plane as a node uses it. See [control.Plane], which implements it.
 type Cluster interface {
-	Map() *ring.Map            // never nil; epoch 0 while the node is no member
-	LeaseUntil() time.Duration // on the clock of clock.Mono; 0 = no lease
-	View() *control.View       // the leader's last word on all nodes; never nil
-	Subscribe(func(*ring.Map)) // called with the present map and after changes, in order, never on a loop
-	Kick()                     // there is something to report
-	// Answer tells what becomes of slots whose handoffs the map of that epoch has: those that are released this node serves no more, and of those
-	// that are refused it holds keys, and serves on.
+	Map() *ring.Map            // never nil; epoch 0 until the node is a member
+	LeaseUntil() time.Duration // in clock.Mono time; 0 without a lease
+	View() *control.View       // the leader's latest view of all nodes; never nil
+	Subscribe(func(*ring.Map)) // calls back with the current and later maps, in order, never on a loop
+	Kick()                     // triggers a report to the leader
+	// Answer reports the node's decisions on the handoffs in the map of the given epoch. The node has stopped serving
+	// the released slots. It keeps serving the refused ones, because it holds keys in them.
 	Answer(epoch uint64, released, refused []uint16)
 
-	// Depart and Stay are of control.Plane: this node leaves, or stays after all.
 	Depart(ctx context.Context, since time.Duration) control.Departure
 	Stay()
 
-	// Failover and Drain are of control.Plane, on whichever node.
 	Failover(ctx context.Context, id ring.NodeID) (control.Handover, error)
 	Drain(ctx context.Context, id ring.NodeID, on bool) (control.Handover, error)
 
-	// Remove, Rebalance and CancelRebalance are of control.Plane, too.
 	Remove(ctx context.Context, id ring.NodeID) error
 	Rebalance(ctx context.Context, req control.RebalanceRequest) (control.RebalancePlan, error)
 	CancelRebalance(ctx context.Context) error
 
-	Replicas() int // copies that each slot should have
-	// PlanRecovery and Recover are of control.Plane: what becomes of the nodes that are left, where a majority is gone for good.
+	Replicas() int // configured replicas per slot
+	// PlanRecovery and Recover rebuild the cluster after a permanent loss of quorum.
 	PlanRecovery(ctx context.Context) (control.Recovery, error)
 	Recover(ctx context.Context, plan string) (control.Recovery, error)
 }
 
-// Settings are the run-time settings of the client side.
+// Settings are the client-facing settings that can change at run time.
 type Settings = settings.Set
 
-// Limit is a part of them.
+// Limit is an output buffer limit in [Settings].
 type Limit = settings.Limit
 
-// Config gives and takes settings by Redis's names, for CONFIG GET and SET.
+// Config reads and writes settings by their Redis names, for CONFIG GET and SET.
 type Config interface {
 	Get(pattern string) [][2]string
 	Set(pairs [][2]string) error
 }
 
-// Options are what a [Server] is made of. All but Logger must be set.
+// Options configures a [Server]. Logger and the fields that document a nil value are optional.
 type Options struct {
 	Self     ring.Node
 	Loops    int // event loops; at least 1
 	Table    *command.Table
 	Keyspace *store.Keyspace
-	Copies   *replicator.Replicator // the keyspace's sink; nil where slots never have replicas
+	Copies   *replicator.Replicator // the keyspace's effect sink; nil if slots never have replicas
 	Cluster  Cluster
 	Dial     bus.Dialer
-	// DialTogether opens a connection for messages about transactions over several nodes, as Dial does; nil: there are none.
+	// DialTransactions opens connections for distributed transactions. If nil, there are none.
 	DialTogether bus.Dialer
-	// DialNews opens a connection on which this node gets messages for its subscribers; nil: it gets only its own.
+	// DialEvents opens connections for event streams. If nil, subscribers get only this node's events.
 	DialNews bus.Dialer
 	Settings Settings
 	Config   Config
-	// SetCluster is Config.Set for the client port: see [overview.Local.ConfigSetCluster]. nil: this node is alone.
+	// SetCluster replaces Config.Set on the client port, to change settings cluster-wide. It is nil for a lone node.
 	SetCluster func(pairs [][2]string) (localOnly bool, err error)
-	// AskRelief has another node evict: it brings a request to [Server.Relieve] there. nil: nobody is asked.
+	// RemoteEvict calls [Server.HandleRemoteEviction] on another node. Nil disables remote eviction.
 	AskRelief func(ctx context.Context, to ring.NodeID, req maxmemory.ReliefRequest) (maxmemory.ReliefReply, error)
-	// AskScripts has another node answer a question about scripts, by [Server.AnswerScripts]. nil: this node is alone.
+	// CallScripts calls [Server.HandleScriptRequest] on another node. It is nil for a lone node.
 	AskScripts func(ctx context.Context, to ring.NodeID, q *registry.Question) (*registry.Answer, error)
-	Stop       func(now bool) (off <-chan struct{}) // asks the process to stop in order, or with now without waiting for copies (SHUTDOWN); off closes if it is called off
-	CallOff    func() bool                          // has it stay after all (SHUTDOWN ABORT); false where it was not asked to stop, or it is too late
-	Survey     *rpc.Registry                        // asks all nodes about themselves; nil: this node is alone
-	Logger     *slog.Logger
-	Info       Info
+	// Stop requests a graceful shutdown (SHUTDOWN), which with now does not wait for replicas to sync. The channel is
+	// closed if the shutdown is aborted.
+	Stop    func(now bool) (off <-chan struct{})
+	CallOff func() bool   // for SHUTDOWN ABORT; false if none is under way or it is too late
+	Survey  *rpc.Registry // queries all nodes; nil for a lone node
+	Logger  *slog.Logger
+	Info    Info
 }
 
-// Info is what INFO tells of the process and never changes.
+// Info holds the constant process details that INFO reports.
 type Info struct {
 	Version    string
 	ConfigFile string
@@ -149,19 +148,19 @@ type Server struct {
 	usage    *stats.Totals
 	slow     *slowlog.Log
 	overview *clusterview.Collector
-	heard    func() // tells it that the leader has heard this node
-	runID    string // 40 hex, new at each start
+	heard    func() // called when the leader acknowledges a report
+	runID    string // 40 hex digits, new at each start
 	started  time.Time
 
-	ctx    context.Context // ends when the server closes
+	ctx    context.Context // canceled when the server closes
 	cancel context.CancelFunc
 	wg     taskGroup // dials, slow tasks, the expiry goroutine
 }
 
-// New makes a server and starts its loops; it accepts nobody before [Server.ListenTCP] or [Server.ListenUnix].
+// New creates a server and starts its event loops. Call [Server.ListenTCP] or [Server.ListenUnix] to accept clients.
 func New(opt Options) (*Server, error) {
 	if opt.Loops < 1 || opt.Table == nil || opt.Keyspace == nil || opt.Cluster == nil || opt.Dial == nil || opt.Config == nil {
-		return nil, errors.New("server: incomplete options")
+		return nil, errors.New("node: incomplete options")
 	}
 	if opt.Logger == nil {
 		opt.Logger = slog.New(slog.DiscardHandler)
@@ -176,9 +175,9 @@ func New(opt Options) (*Server, error) {
 	s.slow = slowlog.New(s.place)
 	s.slow.Apply(slowlog.ReadSettings(opt.Config.Get))
 	s.usage.Commands.Slow, s.sessions.Slow, s.sessions.Place = s.slow, s.slow, s.place
-	for _, name := range []string{"GET", "WAIT"} { // the rooms ask other nodes for these
+	for _, name := range []string{"GET", "WAIT"} { // nodes send these to each other internally
 		if opt.Table.Lookup([][]byte{[]byte(name)}) == nil {
-			return nil, fmt.Errorf("server: the command table has no %s", name)
+			return nil, fmt.Errorf("node: the command table has no %s", name)
 		}
 	}
 	if s.copies = opt.Copies; s.copies == nil {
@@ -227,7 +226,7 @@ func New(opt Options) (*Server, error) {
 	})
 	if err != nil {
 		s.cancel()
-		return nil, fmt.Errorf("server: %w", err)
+		return nil, fmt.Errorf("node: %w", err)
 	}
 	s.group = group
 	s.startOverview()
@@ -239,14 +238,14 @@ func New(opt Options) (*Server, error) {
 	return s, nil
 }
 
-// addLoop makes the state of one loop; front calls it before the loop runs.
+// addLoop creates the state of one event loop, before that loop runs.
 func (s *Server) addLoop(ev *netloop.Loop) {
 	l := newLoop(s, ev)
 	ev.User = l
 	s.loops = append(s.loops, l)
 }
 
-// ListenTCP accepts clients on addr (host:port; port 0 picks a free one) and answers the address it got.
+// ListenTCP accepts clients on addr (host:port; port 0 picks a free one), and returns the bound address.
 func (s *Server) ListenTCP(addr string) (net.Addr, error) { return s.group.ListenTCP(addr) }
 
 // ListenUnix accepts clients on a unix socket at path.
@@ -260,7 +259,7 @@ func (s *Server) AcceptLink(nc net.Conn, from bus.Peer) {
 	l.ev.Adopt(nc, func(c *netloop.Conn) netloop.Handler { return session.NewPeer(&l.sessions, c, from.NodeID) })
 }
 
-// AcceptStream takes over a stream that a primary opened (bus kind 'S', handshake done).
+// AcceptStream takes over a replication stream that a primary opened (bus kind 'S', handshake done).
 func (s *Server) AcceptStream(nc net.Conn, from bus.Peer) {
 	l := s.loops[int(s.nextLoop.Add(1))%len(s.loops)]
 	l.copies.Accept(nc, ring.NodeID(from.NodeID))
@@ -282,7 +281,7 @@ func (s *Server) Apply(set Settings) {
 	}
 	select {
 	case s.newLimit <- struct{}{}:
-	default: // it has not seen the last change yet
+	default: // a signal is already pending
 	}
 }
 
@@ -296,17 +295,17 @@ func (s *Server) Close() {
 	s.overview.Close()
 }
 
-// Report adds to a node's report what it says of its replicas, and whether it can take over slots.
+// Report adds the state of this node's replicas to r, and whether the node is ready to take over slots.
 func (s *Server) Report(r *control.Report) {
 	s.copies.Report(r)
 	r.Warming = s.news.Warming()
 }
 
-// Meetings says which slots are used together: see [usage.Totals.Meetings].
+// Meetings returns the slots that requests have used together.
 func (s *Server) Meetings() []ring.Meeting { return s.usage.Meetings() }
 
-// Heard follows a report that the leader has heard; see control.Config. The node has a new lease by then, and a loop that had lost the last one may have nobody
-// left to wake it: all its clients wait.
+// ReportAcked is called when the leader has acknowledged a report, which renews the lease. It wakes the loops that had
+// lost the lease: if all their clients are waiting, nothing else would.
 func (s *Server) Heard(r control.Report) {
 	s.news.Leased(s.opt.Cluster.LeaseUntil())
 	s.serving.WakeUnleased()
@@ -315,16 +314,15 @@ func (s *Server) Heard(r control.Report) {
 	s.owner.Scripts.Leased(s.opt.Cluster.LeaseUntil())
 }
 
-// post hands fn to a loop from another goroutine; it waits while the loop's queue is full, and reports false once the server
-// closes.
+// post schedules fn on an event loop, blocking while its queue is full. It returns false once the server closes.
 func (s *Server) post(ev *netloop.Loop, fn func()) bool {
 	return ev.PostWait(s.ctx, fn)
 }
 
-// leased reports whether the node has its lease now, for what runs beside the loops.
+// leased reports whether the node holds a lease now. Event loops use their per-batch snapshot instead.
 func (s *Server) leased() bool { return s.serving.IsLeased() }
 
-// place is this node's place in the map, for package serial. Until it is a member, it has one of those that no member has.
+// nodeIndex returns the node's index in the map, for cluster-unique IDs. A non-member gets one above all members'.
 func (s *Server) place() int {
 	if i := s.opt.Cluster.Map().IndexOf(s.opt.Self.ID); i != ring.None {
 		return int(i)
@@ -332,7 +330,7 @@ func (s *Server) place() int {
 	return ring.MaxNodes + int(ring.SlotOf([]byte(s.runID)))%(serial.Places-ring.MaxNodes)
 }
 
-// level is the protocol level that all nodes of the cluster speak; 0 = it is not known.
+// level returns the protocol level that all nodes support, or 0 if unknown.
 func (s *Server) level() int {
 	if c, ok := s.opt.Cluster.(interface{ Level() int }); ok {
 		return c.Level()

@@ -12,7 +12,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// TestShardPort: at its shard port a node counts and finds the keys of the slots that it is primary of, and serves everything else as ever.
+// TestShardPort checks that DBSIZE, KEYS and SCAN cover only the node's primary slots there, while other commands are
+// global.
 func TestShardPort(t *testing.T) {
 	nodes := nodetest.Start(t, 3, 1)
 	plain := nodes[0].Client(t)
@@ -38,7 +39,7 @@ func TestShardPort(t *testing.T) {
 				t.Errorf("SCAN at node %d: %s", i, reply)
 			}
 			c.Want("GET "+nodetest.KeyOn((i+1)%3, 3, "k0"), "$1|v|") // of another node
-			c.Want("RESET", "+RESET|")                               // it stays the address that it is
+			c.Want("RESET", "+RESET|")                               // RESET keeps the shard port's view
 		}
 		n.Client(t).Want("DBSIZE", ":"+all+"|")
 		if reply := n.Client(t).Do("INFO keyspace"); !strings.Contains(reply, "db0:keys="+strconv.Itoa(each)+",") {
@@ -62,13 +63,13 @@ func TestShardPort(t *testing.T) {
 	c.Want("DBSIZE", ":0|")
 	c.Want("KEYS *", "*0|")
 	c.Want("SCAN 0", "*2|$1|0|*0|")
-	if c.Do("RANDOMKEY") == "$-1|" { // cachectl wait goes by it, and may be given a shard port
+	if c.Do("RANDOMKEY") == "$-1|" { // cachectl wait relies on this, and may be given a shard port
 		t.Error("RANDOMKEY finds no key of other nodes")
 	}
 	c.Want("FLUSHALL", "+OK|")
 	nodes[0].Client(t).Want("DBSIZE", ":0|")
 
-	// One that nobody serves holds up nobody who counts the keys of others.
+	// An unserved slot does not delay counting on other nodes.
 	nodetest.ChangeMap(nodes, func(m *ring.Map) { m.Slots[0].Primary, m.Slots[0].Epoch = ring.None, m.Epoch })
 	nodes[1].Client(t).Want("SET "+nodetest.KeyOn(1, 3, "k0")+" v", "+OK|")
 	c.Want("DBSIZE", ":0|")
@@ -79,7 +80,7 @@ func TestShardPort(t *testing.T) {
 	nodetest.Dial(t, addr.String()).Want("DBSIZE", ":1|")
 }
 
-// TestClusterManager: a connection that begins as those of redis-cli --cluster do is asked for the node's own keys. Others that look at the cluster are not.
+// TestClusterManager checks that only a connection that starts like redis-cli --cluster gets a node-local DBSIZE.
 func TestClusterManager(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	nodes := nodetest.Start(t, 2, 1)
@@ -87,11 +88,11 @@ func TestClusterManager(t *testing.T) {
 	c := nodes[0].Client(t)
 	c.Do("INFO")
 	c.Do("CLUSTER NODES")
-	c.Want("DBSIZE", ":1|") // it is told of no shard port, and asks the others at their client ports
+	c.Want("DBSIZE", ":1|") // without a shard port the count stays global
 	nodes[0].SetView(func(v *control.View) { v.Nodes[nodes[0].ID] = control.NodeView{State: control.StateUp, ShardPort: 1} })
 	for first, want := range map[string]string{
 		"INFO,CLUSTER NODES":                           ":0|",
-		"AUTH x,INFO,CLUSTER NODES":                    ":1|", // refused: redis-cli ends then
+		"AUTH x,INFO,CLUSTER NODES":                    ":1|", // redis-cli would exit after a failed AUTH
 		"PING,INFO,CLUSTER NODES":                      ":1|",
 		"INFO,PING,CLUSTER NODES":                      ":1|",
 		"INFO,DBSIZE,CLUSTER NODES":                    ":1|",
@@ -110,7 +111,7 @@ func TestClusterManager(t *testing.T) {
 		}
 	}
 
-	// It is for the next question only: a program that begins so, and keeps the connection, goes on seeing one cache.
+	// Only the next command is affected, so another program that starts the same way still sees the whole cache.
 	c = nodes[0].Client(t)
 	c.Do("INFO")
 	c.Do("CLUSTER NODES")
@@ -119,7 +120,7 @@ func TestClusterManager(t *testing.T) {
 	c.Want("GET "+nodetest.KeyOn(1, 2, "there"), "$1|v|")
 	c.Want("DBSIZE", ":1|")
 
-	// A SCAN is one of many: what it passes over the next ones do not find.
+	// SCAN is never affected, because later calls would miss the keys that it skipped.
 	c = nodes[0].Client(t)
 	c.Do("INFO")
 	c.Do("CLUSTER NODES")

@@ -8,8 +8,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// TestVirtualShutdownDeliversWhatWasTaken stops a node while one worker is being served, another is only blocked, and a
-// pop is on its way. Each element that was taken reaches its client, and no further command runs.
+// TestVirtualShutdownDeliversPoppedElements stops a node while one worker is being served, another is blocked, and a
+// pop is in flight. Each popped element must reach its client, and no further command may run.
 func TestVirtualShutdownDeliversWhatWasTaken(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
@@ -51,7 +51,8 @@ func TestVirtualShutdownDeliversWhatWasTaken(t *testing.T) {
 	})
 }
 
-// TestVirtualShutdownWithdrawsHeldCommands: commands that wait for a failover take nothing when that ends meanwhile.
+// TestVirtualShutdownWithdrawsHeldCommands checks that commands held for a failover are cancelled, so that they pop
+// nothing later.
 func TestVirtualShutdownWithdrawsHeldCommands(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())

@@ -12,7 +12,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
-// TestSlotStats: what runs on a slot counts at its primary, whichever node was asked, and at no other.
+// TestSlotStats checks that a command is counted only on its slot's primary, whichever node received it.
 func TestSlotStats(t *testing.T) {
 	const nodes = 3
 	list := nodetest.Start(t, nodes, 2)
@@ -32,7 +32,7 @@ func TestSlotStats(t *testing.T) {
 		w.keys = 1
 		wants[slot] = w
 	}
-	c.Want("PING", "+PONG|") // no slot's
+	c.Want("PING", "+PONG|") // belongs to no slot
 	for i, n := range list {
 		self := n.Map().IndexOf(n.ID)
 		for slot, st := range n.SlotStats() {
@@ -59,8 +59,8 @@ func TestSlotStats(t *testing.T) {
 	})
 }
 
-// TestSlotStatsOfSeveralSlots: a command with keys in several slots is an operation of each, and its bytes are divided; one that runs beside
-// the loops counts too.
+// TestSlotStatsOfSeveralSlots checks that a multi-slot command counts once per slot and splits its bytes. Offloaded
+// ones count too.
 func TestSlotStatsOfSeveralSlots(t *testing.T) {
 	n := nodetest.Start(t, 1, 1)[0]
 	c := n.Client(t)
@@ -81,8 +81,8 @@ func TestSlotStatsOfSeveralSlots(t *testing.T) {
 	}
 }
 
-// TestSlotStatsTime: the time of dear commands is their slot's, though they come in one read with cheap ones of another. What a command
-// takes is estimated from some of its calls, which the system may interrupt: in one node of five or two, not in most.
+// TestSlotStatsTime checks that CPU time goes to the right slot when expensive and cheap commands arrive together.
+// Samples can be distorted by preemption, so it uses the median of five nodes.
 func TestSlotStatsTime(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	const nodes, elements, rounds, least = 5, 2000, 100, 5
@@ -90,30 +90,30 @@ func TestSlotStatsTime(t *testing.T) {
 	for i := range ratios {
 		n := nodetest.Start(t, 1, 1)[0]
 		c := n.Client(t)
-		c.Want("RPUSH dear"+strings.Repeat(" 0123456789", elements), fmt.Sprintf(":%d|", elements))
+		c.Want("RPUSH costly"+strings.Repeat(" 0123456789", elements), fmt.Sprintf(":%d|", elements))
 		c.Want("SET cheap x", "+OK|")
 		c.Want("CONFIG RESETSTAT", "+OK|")
 		began := time.Now()
 		for range rounds {
-			c.Send(nodetest.Cmd("GET cheap"), nodetest.Cmd("LRANGE dear 0 -1"), nodetest.Cmd("GET cheap"), nodetest.Cmd("GET cheap"))
+			c.Send(nodetest.Cmd("GET cheap"), nodetest.Cmd("LRANGE costly 0 -1"), nodetest.Cmd("GET cheap"), nodetest.Cmd("GET cheap"))
 			for range 4 {
 				c.Reply()
 			}
 		}
 		took := time.Since(began)
 		st := n.SlotStats()
-		dear, cheap := st[nodetest.SlotOf("dear")].CPUMicros, st[nodetest.SlotOf("cheap")].CPUMicros
+		dear, cheap := st[nodetest.SlotOf("costly")].CPUMicros, st[nodetest.SlotOf("cheap")].CPUMicros
 		if cheap == 0 || dear+cheap > uint64(took.Microseconds()) {
-			t.Errorf("dear %d us, cheap %d us in %v", dear, cheap, took)
+			t.Errorf("costly %d us, cheap %d us in %v", dear, cheap, took)
 		}
 		ratios[i] = float64(dear) / float64(max(1, cheap))
 	}
 	if slices.Sort(ratios); ratios[nodes/2] < least {
-		t.Errorf("dear commands took so many times what cheap ones did: %.1f, want %d or more", ratios, least)
+		t.Errorf("costly commands took so many times what cheap ones did: %.1f, want %d or more", ratios, least)
 	}
 }
 
-// TestSlotStatsGone: a slot that the node is no longer primary of has no numbers, and begins anew when it comes back.
+// TestSlotStatsGone checks that a slot's statistics are cleared when it moves away, and restart when it returns.
 func TestSlotStatsGone(t *testing.T) {
 	list := nodetest.Start(t, 2, 1)
 	key := nodetest.KeyOn(0, 2, "k")
@@ -136,10 +136,10 @@ func TestSlotStatsGone(t *testing.T) {
 	if st := list[0].SlotStats()[slot]; st.Ops != 1 || st.Keys != 0 || st.Bytes != 0 {
 		t.Errorf("of a slot that came back: %+v", st)
 	}
-	// Its rate is that of the time since, not of a mean that it has not been here for.
+	// The rate covers only the time since the slot returned.
 	const (
 		more   = 50
-		minAge = time.Second / 4 // that a rate is a mean over, at least
+		minAge = time.Second / 4 // the shortest averaging window
 	)
 	began := time.Now()
 	for range more {

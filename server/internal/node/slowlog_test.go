@@ -18,7 +18,7 @@ func logAll(nodes []*nodetest.Node) {
 	}
 }
 
-// TestClientOverTwoHops: the node that has run a slow request asks back along the whole way that the request has come.
+// TestClientOverTwoHops checks that the slow log finds a request's client across two forwarding hops.
 func TestClientOverTwoHops(t *testing.T) {
 	nodes := nodetest.Start(t, 3, 1)
 	logAll(nodes)
@@ -43,7 +43,7 @@ func TestClientOverTwoHops(t *testing.T) {
 	})
 }
 
-// TestOldNodesAreNotAskedForClients: they would close the link.
+// TestOldNodesAreNotAskedForClients checks that no client lookup goes to an old node, which would close the link.
 func TestOldNodesAreNotAskedForClients(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	logAll(nodes)
@@ -73,7 +73,7 @@ func TestVirtualPauseKeepsKeysThatExpire(t *testing.T) {
 	})
 }
 
-// TestPauseHoldsLongValues: these take a way of their own, also to another node.
+// TestPauseHoldsLongValues checks that CLIENT PAUSE covers the separate path of large values, local and forwarded.
 func TestPauseHoldsLongValues(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	c, w := nodes[0].Client(t), nodes[0].Client(t)
@@ -110,7 +110,7 @@ func TestPauseGoesByScriptsInTransactions(t *testing.T) {
 	w.WantReply("*1|:2|")
 }
 
-// TestPauseAwaitsTransactions: the owner never answers, so the pause has to wait for all of its second.
+// TestPauseAwaitsTransactions has a primary that never replies, so CLIENT PAUSE must wait its full second.
 func TestPauseAwaitsTransactions(t *testing.T) {
 	nodes := nodetest.StartPartial(t, 2, 1, 1, nodetest.DefaultSettings())
 	links := nodes[1].FakePeer(t)
@@ -128,7 +128,7 @@ func TestPauseAwaitsTransactions(t *testing.T) {
 	}
 }
 
-// TestSlowLogOfValueThatIsGone: a long value is an argument while it lies in the keyspace, and the command itself may free it.
+// TestSlowLogOfFreedValue logs a large argument that lives in keyspace memory, which the command itself frees.
 func TestSlowLogOfValueThatIsGone(t *testing.T) {
 	nodetest.SkipHeavy(t)
 	nodes := nodetest.Start(t, 2, 1)
@@ -143,7 +143,7 @@ func TestSlowLogOfValueThatIsGone(t *testing.T) {
 	}
 }
 
-// TestPauseInTransaction: the pause holds back what follows its transaction, which keeps its order.
+// TestPauseInTransaction checks that a pause inside MULTI holds the commands after EXEC, and keeps their order.
 func TestPauseInTransaction(t *testing.T) {
 	nd := nodetest.Start(t, 1, 1)[0]
 	c, w := nd.Client(t), nd.Client(t)
@@ -158,7 +158,7 @@ func TestPauseInTransaction(t *testing.T) {
 	w.WantReply("$1|2|")
 }
 
-// TestSlowLogOfValueThatIsAnothers: between the end of a call and its entry, another loop may remove the key, and give its memory to another.
+// TestSlowLogOfReusedValue overwrites an argument's memory before it is logged, as another loop could.
 func TestSlowLogOfValueThatIsAnothers(t *testing.T) {
 	nodes := nodetest.Start(t, 1, 1)
 	logAll(nodes)

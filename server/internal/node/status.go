@@ -8,18 +8,18 @@ import (
 	"github.com/ringcache/ringcache/ring/control"
 )
 
-// status is the cluster as `cachectl status -o json` shows it. Other tools rely on its names.
+// status is the output of `cachectl status -o json`. Other tools depend on its field names.
 type status struct {
 	Epoch  uint64 `json:"epoch"`
 	Leader string `json:"leader"`
 
-	// UnknownSince is from when on, in unix ms, no leader with a majority has answered the node: it knows of itself alone, and the rest is what was so
-	// before. Left out where one answers.
+	// UnknownSince is when, in Unix ms, the node lost contact with a leader that has a quorum. If it is set, the data
+	// about other nodes is stale.
 	UnknownSince int64 `json:"unknown_since,omitempty"`
 
-	Needed string `json:"needed,omitempty"` // of two nodes, the one without which the other serves nothing
+	Needed string `json:"needed,omitempty"` // in a two-node cluster, the node that the other cannot serve without
 
-	Replicas int `json:"replicas"` // copies that each slot should have
+	Replicas int `json:"replicas"` // configured replicas per slot
 
 	Slots statusSlots  `json:"slots"`
 	Nodes []statusNode `json:"nodes"`
@@ -45,13 +45,13 @@ type statusNode struct {
 	Keys         int64  `json:"keys"`
 	MemoryBytes  int64  `json:"memory_bytes"`
 	OpsPerSec    int64  `json:"ops_per_sec"`
-	Disk         string `json:"disk,omitempty"`       // what is wrong with the disk of its data directory
-	Open         bool   `json:"open,omitempty"`       // other machines reach it, and it asks clients for no password
+	Disk         string `json:"disk,omitempty"`       // the data directory's disk problem, if any
+	Open         bool   `json:"open,omitempty"`       // reachable from other machines without a password
 	ShardAddr    string `json:"shard_addr,omitempty"` // where cluster-aware clients are sent
-	OpenBus      bool   `json:"open_bus,omitempty"`   // it asks clients for a password, and the bus takes who does not know it
+	OpenBus      bool   `json:"open_bus,omitempty"`   // clients need a password, but the bus does not
 }
 
-// able counts the nodes that may hold a copy: a slot can have no more of them.
+// eligibleNodes counts the nodes that may hold slots, which caps the achievable number of replicas.
 func (st *status) able() (n int) {
 	for i := range st.Nodes {
 		if st.Nodes[i].State != string(control.StateDraining) {
@@ -61,8 +61,8 @@ func (st *status) able() (n int) {
 	return n
 }
 
-// statusJSON is the cluster by this node's map and the leader's last word on the nodes. Without a lease this node cannot know
-// that any slot is served.
+// statusJSON describes the cluster from this node's map and the leader's latest view. Without a lease, all slots are
+// reported as unserved, because the node cannot know better.
 func (s *Server) statusJSON() []byte {
 	m, view := s.opt.Cluster.Map(), s.opt.Cluster.View()
 	leased := s.leased()
@@ -103,7 +103,7 @@ func (s *Server) statusJSON() []byte {
 	}
 	text, err := json.Marshal(st)
 	if err != nil {
-		return []byte("{}") // cannot be: the types above all marshal
+		return []byte("{}") // unreachable: the type always marshals
 	}
 	return text
 }

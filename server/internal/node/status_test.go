@@ -11,7 +11,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// TestStatusOfAMinority: a node that no majority answers shows the others as unknown, no leader, and no slot as served.
+// TestStatusOfAMinority checks that a node without a quorum shows its peers as unknown, no leader, and no served slot.
 func TestStatusOfAMinority(t *testing.T) {
 	nodes := nodetest.Start(t, 3, 1)
 	n := nodes[0]
@@ -42,8 +42,7 @@ func TestStatusOfAMinority(t *testing.T) {
 	}
 }
 
-// TestViewsOfWhoIsNoMember: a node whose map has other nodes alone, since it has just been removed or is about to be accepted, answers what clients ask of the
-// cluster. It has no slots, and takes none of the others' for its own.
+// TestViewsOfNonMember checks that a node that is not in its own map reports only itself, without slots.
 func TestViewsOfWhoIsNoMember(t *testing.T) {
 	nodes := nodetest.Start(t, 3, 1)
 	n := nodes[2]

@@ -14,10 +14,10 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
-// TestTimingIsCheap compares what a loop does to time a command with the processor time of a whole request, at 16 requests in a pipeline. Comparing two whole nodes would
-// show less than their noise.
+// TestTimingIsCheap compares the cost of timing a command with the CPU time of a request, at pipeline depth 16. An
+// end-to-end comparison would be lost in noise.
 func TestTimingIsCheap(t *testing.T) {
-	testenv.SoakOnly(t, "it measures processor time")
+	testenv.SoakOnly(t, "it measures CPU time")
 	const depth, requests, mostPercent = 16, 1_000_000, 2
 	n := clustertest.Start(t, clustertest.Options{Nodes: 1, Args: []string{"--threads", "1"}}).Nodes[0]
 	cl := n.Client()

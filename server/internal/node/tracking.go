@@ -11,10 +11,9 @@ import (
 	"github.com/ringcache/ringcache/server/internal/push/tracking"
 )
 
-// topicAim asks a node whether it has the client of an id. If so, that client becomes a target of REDIRECT.
+// topicRedirect asks a node to make the client with a given ID a REDIRECT target, if that client is connected there.
 const topicAim = "redirect"
 
-// newTracking makes the node's part in CLIENT TRACKING.
 func (s *Server) newTracking() *tracking.Tracker {
 	rpc.HandleTopic(s.opt.Survey, topicAim, func(_ context.Context, from ring.NodeID, id uint64) (bool, error) {
 		return slices.Contains(slices.Collect(perLoop(s, func(l *loop) bool { return l.sessions.Aim(id, from) })), true), nil
@@ -25,10 +24,9 @@ func (s *Server) newTracking() *tracking.Tracker {
 // Tracking implements command.TrackingNode.
 func (n *node) Tracking() *tracking.Tracker { return n.tracking }
 
-// Aim waits for so long until the wish of the target has come, and looks so often.
+// Timeout and polling interval while waiting for a REDIRECT target's subscription to reach this node.
 const aimPatience, aimStep = 2 * time.Second, 200 * time.Microsecond
 
-// Aim implements command.TrackingNode.
 func (n *node) Aim(id uint64) bool {
 	if !n.srv().findTarget(id) {
 		return false
@@ -36,10 +34,11 @@ func (n *node) Aim(id uint64) bool {
 	for until := time.Now().Add(aimPatience); n.news.Possible() && !n.tracking.Reaches(id) && time.Now().Before(until) && n.ctx.Err() == nil; {
 		time.Sleep(aimStep)
 	}
-	return true // if its wish has not come, the client will be told that the redirection is broken
+	return true // if the subscription has not arrived, the client gets tracking-redir-broken
 }
 
-// findTarget asks the node that has most likely made an id. It asks all only if that one does not have the client, because a node that hangs would make it wait.
+// findTarget registers a REDIRECT target, and reports whether it exists. It first asks the node that probably issued
+// the ID, because a broadcast would have to wait for any hung node.
 func (s *Server) findTarget(id uint64) bool {
 	likely, m := s.opt.Survey.Self(), s.opt.Cluster.Map()
 	for _, member := range s.opt.Survey.Members() {

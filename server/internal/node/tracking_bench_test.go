@@ -9,8 +9,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// BenchmarkTrackedReads sends pipelines as rueidis does for keys that are not in its cache, through one of three nodes. Each key is new, so each needs a mark. It also says how much
-// memory a key takes, at the client's node and at the owner together.
+// BenchmarkTrackedReads sends the pipelines of rueidis for uncached keys through one of three nodes, so that every read
+// must be registered. It also reports the memory per key, on the client's node plus the primary.
 func BenchmarkTrackedReads(b *testing.B) {
 	const pipeline = 100
 	for _, mode := range []string{"OFF", "ON OPTIN"} {

@@ -15,9 +15,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/transaction/driver"
 )
 
-var errNoDial = errors.New("server: this node has no connections for transactions")
+var errNoDial = errors.New("node: this node has no connections for transactions")
 
-// newTogether makes the node's part in transactions over several nodes.
 func (s *Server) newTogether() *driver.Driver {
 	dial := s.opt.DialTogether
 	if dial == nil {
@@ -39,7 +38,7 @@ func (s *Server) newTogether() *driver.Driver {
 	})
 }
 
-// primariesServe reports whether every slot has a primary that has a lease, and to which this node has a link.
+// primariesReachable reports whether every slot's primary is serving and connected to this node.
 func (s *Server) primariesServe() bool {
 	m, view, served := s.opt.Cluster.Map(), s.opt.Cluster.View(), 0
 	for i, count := range m.Counts() {
@@ -51,7 +50,7 @@ func (s *Server) primariesServe() bool {
 	return served == ring.Slots
 }
 
-// AcceptTogether takes over a connection that a peer has opened for messages about transactions (bus kind 'T', handshake done).
+// AcceptTransactions serves a peer's connection for transaction messages (bus kind 'T', after the handshake).
 func (s *Server) AcceptTogether(nc net.Conn, from bus.Peer) {
 	s.together.Accept(nc, ring.NodeID(from.NodeID))
 }

@@ -12,19 +12,18 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// guarded are the settings of a node with a password, and no other limits.
+// passwordSettings returns settings with a password and no output limit.
 func guarded() node.Settings {
 	set := nodetest.DefaultSettings()
 	set.RequirePass, set.OutputHard = "secret", 0
 	return set
 }
 
-// strangersOf counts those whom a node lists.
 func strangersOf(n *nodetest.Node) (count int) {
 	return n.Sessions.Strangers()
 }
 
-// TestStrangersMakeRoom: silent clients keep nobody out who has the password, and nobody is put out who has given it.
+// TestUnauthenticatedClientsAreEvicted checks that at maxclients a new client displaces only an unauthenticated one.
 func TestStrangersMakeRoom(t *testing.T) {
 	const places = 8
 	set := guarded()
@@ -38,9 +37,9 @@ func TestStrangersMakeRoom(t *testing.T) {
 	for i := range places {
 		c := nd.Client(t)
 		c.Want("AUTH secret", "+OK|")
-		silent[i].WantClosed() // the one that came first
+		silent[i].WantClosed() // the oldest is evicted
 		known = append(known, c)
-		nodetest.WaitFor(t, "the place to be free", func() bool { return nd.Sessions.Clients() == places })
+		nodetest.WaitFor(t, "the evicted session to end", func() bool { return nd.Sessions.Clients() == places })
 	}
 	c := nd.Client(t)
 	c.WantReply("-ERR max number of clients reached|")
@@ -48,7 +47,7 @@ func TestStrangersMakeRoom(t *testing.T) {
 	for _, c := range known {
 		c.Want("PING", "+PONG|")
 	}
-	known[0].Want("RESET", "+RESET|") // it is a stranger again
+	known[0].Want("RESET", "+RESET|") // RESET logs the client out
 	nd.Client(t).Want("AUTH secret", "+OK|")
 	known[0].WantClosed()
 }
@@ -68,7 +67,8 @@ func TestStrangersGoInTime(t *testing.T) {
 	}
 }
 
-// TestUnreadStrangers: a client that has not logged in and reads nothing is cut off soon, where the settings have no limit; others are not.
+// TestUnauthenticatedOutputLimit checks that an unauthenticated client that never reads is disconnected, even without a
+// limit set.
 func TestUnreadStrangers(t *testing.T) {
 	nd := nodetest.StartPartial(t, 1, 1, 1, guarded())[0]
 	c := nd.Client(t)
@@ -83,7 +83,7 @@ func TestUnreadStrangers(t *testing.T) {
 	for sent := 0; ; sent += len(junk) {
 		if _, err := c.Conn.Write(junk); err != nil {
 			if ne, ok := err.(net.Error); ok && ne.Timeout() {
-				t.Fatal("the client is not cut off")
+				t.Fatal("the client is not disconnected")
 			}
 			break
 		}
@@ -98,7 +98,8 @@ func TestUnreadStrangers(t *testing.T) {
 	reader.Want("PING", "+PONG|")
 }
 
-// TestStrangersShareMemory: where strangers hold much already, no more is kept of one than a login needs.
+// TestUnauthenticatedMemoryBudget checks that once their shared budget is used up, such clients may buffer only a small
+// request.
 func TestStrangersShareMemory(t *testing.T) {
 	nd := nodetest.StartPartial(t, 1, 1, 1, guarded())[0]
 	half := func(n int) *nodetest.Client {
@@ -125,7 +126,7 @@ func TestStrangersShareMemory(t *testing.T) {
 	}
 }
 
-// TestFilesAreKept: clients leave some of the process's open files to the bus and the disk.
+// TestFileDescriptorHeadroom checks that clients leave some file descriptors for the bus and the disk.
 func TestFilesAreKept(t *testing.T) {
 	nd := nodetest.Start(t, 1, 1)[0]
 	const files = 10
@@ -143,11 +144,11 @@ func TestFilesAreKept(t *testing.T) {
 		t.Errorf("INFO clients: %q", got)
 	}
 	if a, b := nd.Sessions.MaxClients(3), nd.Sessions.MaxClients(100); a != files/2 || b != files/2 {
-		t.Errorf("room for %d and %d clients", a, b)
+		t.Errorf("capacity for %d and %d clients", a, b)
 	}
 }
 
-// TestMoreClientsThanFiles: the log tells an operator who asks for more clients than there may be open files.
+// TestMoreClientsThanFiles checks that a maxclients above the open file limit is logged once.
 func TestMoreClientsThanFiles(t *testing.T) {
 	nd, log := startLogged(t, nodetest.DefaultSettings())
 	nodetest.OnLoop(t, nd.Loops[0], func() { nd.Sessions.Files = 1024 })
@@ -164,7 +165,7 @@ func TestMoreClientsThanFiles(t *testing.T) {
 	}
 }
 
-// TestPasswordIsTakenAway: who came while there was one is served without.
+// TestPasswordRemoved checks that an unauthenticated connection is served once the password is removed.
 func TestPasswordIsTakenAway(t *testing.T) {
 	set := guarded()
 	nd := nodetest.StartPartial(t, 1, 1, 1, set)[0]
@@ -173,14 +174,15 @@ func TestPasswordIsTakenAway(t *testing.T) {
 	set.RequirePass = ""
 	nd.Apply(set)
 	c.Want("GET k", "$-1|")
-	c.Send(nodetest.Encode("SET", "k", strings.Repeat("v", 100_000))) // more than a stranger may send
+	c.Send(nodetest.Encode("SET", "k", strings.Repeat("v", 100_000))) // above the limit for unauthenticated clients
 	c.WantReply("+OK|")
 	if strangersOf(nd) != 0 {
 		t.Error("the client is listed still")
 	}
 }
 
-// TestManyRequestsBeforeLogin: whoever asks much without logging in is answered in the end, in order, and may log in then.
+// TestManyRequestsBeforeLogin checks that many requests before AUTH are all answered in order, and that AUTH then
+// works.
 func TestManyRequestsBeforeLogin(t *testing.T) {
 	nd := nodetest.StartPartial(t, 1, 1, 1, guarded())[0]
 	const clients, requests = 20, 200

@@ -145,7 +145,7 @@ func (c *Client) WantClosed() {
 	c.TB.Helper()
 	c.Conn.SetReadDeadline(time.Now().Add(Timeout))
 	if b, err := c.Reader.ReadByte(); err == nil {
-		c.TB.Errorf("got a byte %q, want the end", b)
+		c.TB.Errorf("got a byte %q, want EOF", b)
 	} else if ne, ok := err.(net.Error); ok && ne.Timeout() {
 		c.TB.Error("the connection is still open")
 	}
@@ -156,7 +156,7 @@ func (c *Client) WantClosed() {
 func (c *Client) WantNoReply(t *testing.T) {
 	t.Helper()
 	if n := c.Reader.Buffered(); n > 0 {
-		t.Errorf("a reply of %d bytes has come already", n)
+		t.Errorf("a reply of %d bytes has already arrived", n)
 	}
 }
 
@@ -179,7 +179,7 @@ func (c *Client) WantMonitorLines(want ...string) {
 	}
 }
 
-// Block sends a blocking command, and returns once n commands are blocked at owner.
+// Block sends a blocking command, and returns once n commands are blocked on primary.
 func (c *Client) Block(t *testing.T, owner *Node, n int, line string) {
 	t.Helper()
 	c.Send(Cmd(line))

@@ -124,7 +124,7 @@ func (n *Node) Serve(tb testing.TB, loops int, settings node.Settings) {
 	}
 	n.Server, n.Components = srv, srv.Components()
 	tb.Cleanup(srv.Close)
-	n.Ownership.Follow(n.Map()) // as subscribing promises
+	n.Ownership.Follow(n.Map()) // the real Subscribe delivers the current map too
 	n.Bus.Handle(bus.KindProxy, srv.AcceptLink)
 	n.Bus.Handle(bus.KindTogether, srv.AcceptTogether)
 	n.Bus.Handle(bus.KindNews, srv.AcceptNews)
@@ -144,7 +144,7 @@ func (n *Node) WaitForPeers(tb testing.TB, real int) {
 	for _, other := range n.Map().Nodes[:real] {
 		if other.ID != n.ID {
 			p := n.Proxy.Peer(other.ID)
-			WaitFor(tb, "the links to stand", func() bool { return p.Links.Load() == int64(len(n.Loops)) })
+			WaitFor(tb, "the links to connect", func() bool { return p.Links.Load() == int64(len(n.Loops)) })
 		}
 	}
 }

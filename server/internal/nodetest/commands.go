@@ -10,11 +10,11 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// testRows are blocking commands over strings, for tests of the waiting alone:
+// testRows returns the test-only commands. These three exercise blocking, independently of any collection type:
 //
-//	TAKE key [key ...] timeout        waits for a string, deletes it and answers [key, value]
-//	TAKEMOVE from to timeout          waits for a string at from, and renames it
-//	PEEK key [key ...] timeout        TAKE without the deletion; it reads only
+//	TAKE key [key ...] timeout   blocks for a string, deletes it and returns [key, value]
+//	TAKEMOVE from to timeout     blocks for a string at from, and renames it
+//	PEEK key [key ...] timeout   like TAKE, but read-only
 func testRows(lingering *atomic.Int32) []*command.Row {
 	const flags = command.NoScript | command.Blocking
 	keys := []command.KeySpec{{
@@ -87,7 +87,7 @@ func testTakeMove(c *command.Ctx) {
 	c.Out.Bulk(val)
 }
 
-// lingerRow is LINGER key key signal. It stands for a write on very large collections: it works without locks until the key signal exists.
+// longWriteRow defines LINGER key key signal, a long write that runs without latches until the key signal exists.
 func lingerRow(lingering *atomic.Int32) *command.Row {
 	return &command.Row{
 		Name: "linger", Arity: 4, Flags: command.Write | command.SelfLock, FirstKey: 1, LastKey: 2, KeyStep: 1,
@@ -104,7 +104,7 @@ func lingerRow(lingering *atomic.Int32) *command.Row {
 	}
 }
 
-// panicRow is PANIC key value, over which a node panics.
+// panicRow defines PANIC key value, which panics.
 func panicRow() *command.Row {
 	return &command.Row{
 		Name: "panic", Arity: 3, Flags: command.Write, FirstKey: 1, LastKey: 1, KeyStep: 1, Group: "string", Since: "1.0.0", Summary: "A test",
@@ -113,7 +113,7 @@ func panicRow() *command.Row {
 	}
 }
 
-// toilRow is TOIL key, which works beside the loops until the key exists.
+// slowReadRow defines TOIL key, an offloaded read that runs until the key exists.
 func toilRow() *command.Row {
 	return &command.Row{
 		Name: "toil", Arity: -2, Flags: command.ReadOnly | command.SelfLock | command.Slow, FirstKey: 1, LastKey: -1, KeyStep: 1,

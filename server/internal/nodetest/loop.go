@@ -95,7 +95,7 @@ func (n DiscardSink) By(tag uint32) request.ID { return request.ID{To: n, Tag: t
 // ReplyCollector is a reply sink for requests that a test gives directly to a loop.
 type ReplyCollector struct {
 	Replies chan string
-	OnGone  func() // is called when the loop asks whether it has gone; may be nil
+	OnGone  func() // called by Gone; may be nil
 }
 
 // Complete implements the reply sink.

@@ -33,15 +33,17 @@ type Node struct {
 	Dial     bus.Dialer // nil = bus.Dial
 	Logger   *slog.Logger
 
-	RemoteEvict func(context.Context, ring.NodeID, maxmemory.ReliefRequest) (maxmemory.ReliefReply, error) // nil: nobody is asked
+	// nil disables remote eviction
+	RemoteEvict func(context.Context, ring.NodeID, maxmemory.ReliefRequest) (maxmemory.ReliefReply, error)
 
-	QueryScripts func(context.Context, ring.NodeID, *registry.Question) (*registry.Answer, error) // nil: scripts stay at this node
+	// nil keeps scripts local
+	QueryScripts func(context.Context, ring.NodeID, *registry.Question) (*registry.Answer, error)
 
-	OldProtocol bool                     // it takes the others for nodes of protocol level 1
-	Replicate   bool                     // streams to replicas are made
+	OldProtocol bool                     // report protocol level 1 for the cluster
+	Replicate   bool                     // open real replication streams
 	NodeTimeout time.Duration            // --node-timeout; 0 = longer than any test waits
 	LongReply   int                      // replaces command.Limits.LongReply unless it is 0
-	DepartFunc  func() control.Departure // nil: it may end at once
+	DepartFunc  func() control.Departure // nil lets the node stop immediately
 
 	// LongCommands is the number of LINGER commands that are running.
 	LongCommands atomic.Int32
@@ -107,7 +109,7 @@ func (n *Node) Failover(_ context.Context, id ring.NodeID) (control.Handover, er
 
 // Rebalance implements node.Cluster.
 func (n *Node) Rebalance(context.Context, control.RebalanceRequest) (control.RebalancePlan, error) {
-	return control.RebalancePlan{}, errors.New("not here")
+	return control.RebalancePlan{}, errors.New("not implemented")
 }
 
 // Replicas implements node.Cluster.
@@ -115,16 +117,16 @@ func (n *Node) Replicas() int { return 0 }
 
 // PlanRecovery implements node.Cluster.
 func (n *Node) PlanRecovery(context.Context) (control.Recovery, error) {
-	return control.Recovery{}, errors.New("not here")
+	return control.Recovery{}, errors.New("not implemented")
 }
 
 // Recover implements node.Cluster.
 func (n *Node) Recover(context.Context, string) (control.Recovery, error) {
-	return control.Recovery{}, errors.New("not here")
+	return control.Recovery{}, errors.New("not implemented")
 }
 
 // Remove implements node.Cluster.
-func (n *Node) Remove(context.Context, ring.NodeID) error { return errors.New("not here") }
+func (n *Node) Remove(context.Context, ring.NodeID) error { return errors.New("not implemented") }
 
 // Depart implements node.Cluster.
 func (n *Node) Depart(context.Context, time.Duration) control.Departure {
@@ -138,14 +140,14 @@ func (n *Node) Depart(context.Context, time.Duration) control.Departure {
 func (n *Node) Stay() {}
 
 // CancelRebalance implements node.Cluster.
-func (n *Node) CancelRebalance(context.Context) error { return errors.New("not here") }
+func (n *Node) CancelRebalance(context.Context) error { return errors.New("not implemented") }
 
 // Drain implements node.Cluster.
 func (n *Node) Drain(_ context.Context, id ring.NodeID, _ bool) (control.Handover, error) {
 	return n.handover(id)
 }
 
-// handover hands over what is there of a node that the map has.
+// handover returns a fake result: all of the node's primary slots handed off, and one stuck.
 func (n *Node) handover(id ring.NodeID) (h control.Handover, err error) {
 	at := n.Map().IndexOf(id)
 	if at == ring.None {

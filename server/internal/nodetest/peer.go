@@ -15,13 +15,13 @@ import (
 // PeerConn is the test's end of a proxy connection between a real node and a fake one, which the test controls.
 type PeerConn struct {
 	TB        testing.TB
-	LastID    writeid.ID            // of the request that was read last
-	IDs       map[string]writeid.ID // of those that were expected, by their line
-	LastSlots ring.SlotSet          // what the part is for that was read last
+	LastID    writeid.ID            // write ID of the last request read
+	IDs       map[string]writeid.ID // write IDs seen by Expect, by command line
+	LastSlots ring.SlotSet          // slot set of the last sub-request read
 	Conn      net.Conn
 	Reader    *bufio.Reader
 
-	pieces bus.Pieces // of long frames
+	pieces bus.Pieces // reassembles long frames
 }
 
 // StartWithFakePeer starts a cluster of one real node and one fake node. Requests for KeyOn(1, 2, ...) arrive on the
@@ -67,7 +67,7 @@ func AcceptPeer(tb testing.TB, links <-chan *PeerConn) *PeerConn {
 		tb.Cleanup(func() { p.Conn.Close() })
 		return p
 	case <-time.After(Timeout):
-		tb.Fatal("no link came")
+		tb.Fatal("no proxy connection arrived")
 		return nil
 	}
 }
@@ -76,7 +76,7 @@ func AcceptPeer(tb testing.TB, links <-chan *PeerConn) *PeerConn {
 func AwaitPeer(t *testing.T, nd *Node, links <-chan *PeerConn, to *Node) *PeerConn {
 	t.Helper()
 	p := AcceptPeer(t, links)
-	WaitFor(t, "the link to stand", func() bool { return nd.Proxy.Peer(to.ID).Links.Load() == 1 })
+	WaitFor(t, "the link to connect", func() bool { return nd.Proxy.Peer(to.ID).Links.Load() == 1 })
 	return p
 }
 
@@ -108,7 +108,7 @@ func (p *PeerConn) TryReadRequest() (bus.Header, string, error) {
 	if h.Flags&bus.FlagNumbered != 0 && err == nil {
 		var ok bool
 		if p.LastID, body, ok = writeid.Parse(body); !ok {
-			p.TB.Errorf("a request of id %v", p.LastID)
+			p.TB.Errorf("malformed write ID %v", p.LastID)
 		}
 	}
 	if h.Flags&bus.FlagSlots != 0 && err == nil {
@@ -127,7 +127,7 @@ func (p *PeerConn) ReadFrame() (h bus.Header, body []byte, err error) {
 		if h, _, err = bus.ParseHeader(head); err != nil {
 			return h, nil, err
 		}
-		if h.Type == bus.FrameWho { // a busy machine has made the request slow
+		if h.Type == bus.FrameWho { // a probe for a slow request, which a busy machine can cause
 			continue
 		}
 		body = make([]byte, h.Bytes)

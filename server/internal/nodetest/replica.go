@@ -29,7 +29,7 @@ func StartWithReplica(t *testing.T, settings node.Settings, key string) (primary
 	})
 	ChangeMap(nodes, func(m *ring.Map) { SetReplica(m, SlotOf(key), 0, 1) })
 	primary, replica = nodes[0], nodes[1]
-	WaitFor(t, "the copy to be equal", func() bool { return primary.ReplicaIsLive(replica, SlotOf(key)) })
+	WaitFor(t, "the replica to sync", func() bool { return primary.ReplicaIsLive(replica, SlotOf(key)) })
 	return primary, replica
 }
 
@@ -46,7 +46,7 @@ func StartReplicated(t *testing.T) []*Node {
 			SetReplica(m, uint16(slot), ring.Index(slot%3), ring.Index((slot+1)%3))
 		}
 	})
-	WaitFor(t, "the copies to be equal", func() bool {
+	WaitFor(t, "the replicas to sync", func() bool {
 		for slot := range uint16(ring.Slots) {
 			if !nodes[slot%3].ReplicaIsLive(nodes[(slot+1)%3], slot) {
 				return false
@@ -60,9 +60,9 @@ func StartReplicated(t *testing.T) []*Node {
 // BacklogSetSize is the number of members of the sets that [StartWithBacklog] creates.
 const BacklogSetSize = 30_000
 
-// StartWithBacklog returns a promoted replica that has acknowledged writes but not applied them yet: the copy of {a}big
-// to {a}copy, and the deletion of {a}gone. It applies them when goOn is called. The node is the primary of all slots.
-// before runs just before the old primary stops.
+// StartWithBacklog returns a promoted replica, now primary of all slots, that has acknowledged two writes without
+// applying them: COPY {a}big {a}copy and DEL {a}gone. It applies them when resume is called. before runs just before
+// the old primary stops.
 func StartWithBacklog(t *testing.T, before func(nodes []*Node)) (nd *Node, goOn func()) {
 	t.Helper()
 	rng := testenv.Rand(t)
@@ -92,7 +92,7 @@ func StartWithBacklog(t *testing.T, before func(nodes []*Node)) (nd *Node, goOn 
 	})
 	slot := SlotOf("{a}")
 	ChangeMap(nodes, func(m *ring.Map) { SetReplica(m, slot, 0, 1) })
-	WaitFor(t, "the copy to be equal", func() bool { return nodes[0].ReplicaIsLive(nd, slot) })
+	WaitFor(t, "the replica to sync", func() bool { return nodes[0].ReplicaIsLive(nd, slot) })
 	var members strings.Builder
 	for range BacklogSetSize {
 		fmt.Fprintf(&members, " %x%x%x%x", rng.Uint64(), rng.Uint64(), rng.Uint64(), rng.Uint64())
@@ -197,7 +197,7 @@ func WithFakeReplica(t *testing.T, nodes []*Node, slot uint16) *FakeReplica {
 		done := make(chan struct{})
 		l.Events.PostWait(t.Context(), func() {
 			if l.Ownership.Map != m {
-				t.Error("the loop goes by another map")
+				t.Error("the loop uses another map")
 			}
 			l.Replicator.Replicas[1] = f
 			close(done)
@@ -210,7 +210,7 @@ func WithFakeReplica(t *testing.T, nodes []*Node, slot uint16) *FakeReplica {
 // WaitGroupSlots is the number of neighbouring slots that WAIT queries together.
 const WaitGroupSlots = 64
 
-// groupOf is the slots that WAIT asks about for a key.
+// groupOf returns the slots that WAIT queries for a key.
 func groupOf(key string) (slots []uint16) {
 	first := SlotOf(key) / WaitGroupSlots * WaitGroupSlots
 	for s := first; s < first+WaitGroupSlots; s++ {
@@ -228,7 +228,7 @@ func ReplicateGroups(t *testing.T, nodes []*Node, at ring.Index, f map[int]*Fake
 			for _, slot := range groupOf(key) {
 				e := &m.Slots[slot]
 				if e.Primary == at {
-					e.Primary = 0 // nobody copies from itself
+					e.Primary = 0 // a node cannot be its own replica
 				}
 				e.Replicas[0], e.ReplicaCount, e.InSync = at, 1, 1
 			}

@@ -41,7 +41,7 @@ func WaitFor(tb testing.TB, what string, cond func() bool) {
 // WaitForWaiters returns once n commands are blocked at nd.
 func WaitForWaiters(t *testing.T, nd *Node, n int) {
 	t.Helper()
-	WaitFor(t, fmt.Sprintf("%d commands to wait", n), func() bool { return nd.Executor.Waiters.Len() == n })
+	WaitFor(t, fmt.Sprintf("%d commands to block", n), func() bool { return nd.Executor.Waiters.Len() == n })
 }
 
 // WaitForHeld returns once the only loop of nd has the given numbers of held requests and parked sessions.
@@ -54,7 +54,7 @@ func WaitForHeld(t *testing.T, nd *Node, held, parked int64) {
 // client gets an invalidation for every key that it reads.
 func WaitForBrokers(tb testing.TB, nodes []*Node) []*Node {
 	tb.Helper()
-	WaitFor(tb, "the nodes to hear each other", func() bool {
+	WaitFor(tb, "the event streams to connect", func() bool {
 		return !slices.ContainsFunc(nodes, func(n *Node) bool {
 			return slices.ContainsFunc(nodes, func(other *Node) bool { return !n.Broker.Hears(other.ID) })
 		})

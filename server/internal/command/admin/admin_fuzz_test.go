@@ -8,8 +8,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// FuzzAdmin runs any command line at all on the families here: it must answer with one whole reply (or, for those that the
-// client wants silent, none) in both protocols.
+// FuzzAdmin checks that any command line gets exactly one complete reply in both protocols, unless replies are off.
 func FuzzAdmin(f *testing.F) {
 	for line := range strings.Lines(sameAsRedis + sameInCluster) {
 		f.Add(strings.TrimSpace(line))
@@ -32,7 +31,7 @@ func FuzzAdmin(f *testing.F) {
 			a.conn.info.Proto = proto
 			row := a.ctx.Table.Lookup(args)
 			if row != nil && (row.Route == command.Everywhere || row.Keyed() && row.Parent() == nil) {
-				return // those families have their own
+				return // data commands have their own fuzz tests
 			}
 			reply := a.run(args)
 			silent := reply == "" && (a.conn.mode != command.ReplyOn || a.node.shutdown != "")

@@ -13,8 +13,7 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// sameAsRedis are commands of the families connection, server and COMMAND whose replies do not depend on the node: they must
-// be Redis's, byte for byte. Each is sent on the same session, in this order.
+// sameAsRedis lists commands whose replies must match Redis's byte for byte. They run in order on one session.
 const sameAsRedis = `
 PING
 PING a
@@ -191,7 +190,7 @@ RESET x
 QUIT now
 `
 
-// sameInCluster likewise, against a redis-server that is a cluster of one node without slots.
+// sameInCluster is like sameAsRedis, for a redis-server in cluster mode without slots.
 const sameInCluster = `
 READONLY
 READONLY x
@@ -237,7 +236,7 @@ func compareScript(t *testing.T, redis *redisSession, proto, script string) {
 			continue
 		}
 		want, got := redis.do(line), ours.do(line)
-		if strings.Contains(line, "FILTERBY PATTERN CLIENT") { // the order is free
+		if strings.Contains(line, "FILTERBY PATTERN CLIENT") { // the order is unspecified
 			want, got = sortedLines(want), sortedLines(got)
 		}
 		if diff := oracle.Compare(splitArgs(t, line), []byte(want), []byte(got)); diff != "" {
@@ -252,14 +251,14 @@ func sortedLines(s string) string {
 	return strings.Join(lines, "\r\n")
 }
 
-// shownOtherwise reports whether COMMAND INFO, or only DOCS, shall show a row otherwise than the redis-server at hand.
+// differsFromRedis reports whether a command's COMMAND INFO (or DOCS) entry is expected to differ from the oracle's.
 func shownOtherwise(name string, docs bool) bool {
 	name, _, _ = strings.Cut(name, "|")
-	// DEBUG is a container here, so that DEBUG OBJECT can be routed by its key. Redis has one command with words of its own.
+	// DEBUG has subcommands here, so that DEBUG OBJECT can be routed by its key. In Redis it is a single command.
 	return name == "debug" || oracle.Older() && (oracle.OlderRows[name] != "" || docs && slices.Contains(oracle.OlderSyntax, name))
 }
 
-// TestCommandInfoAsRedis compares what COMMAND says of every row with what Redis says of it.
+// TestCommandInfoAsRedis compares COMMAND INFO and DOCS of every command with Redis.
 func TestCommandInfoAsRedis(t *testing.T) {
 	redis, ours := startRedis(t), newAdmin(t)
 	redis.do("HELLO 3")
@@ -273,7 +272,7 @@ func TestCommandInfoAsRedis(t *testing.T) {
 		for _, ask := range []string{"COMMAND INFO ", "COMMAND DOCS "} {
 			want, got := redis.do(ask+name), ours.do(ask+name)
 			if strings.HasPrefix(want, "*1\r\n_") || want == "%0\r\n" {
-				continue // a command of a later Redis, or ours
+				continue // this Redis version lacks the command
 			}
 			known++
 			if shownOtherwise(name, ask == "COMMAND DOCS ") {
@@ -335,7 +334,7 @@ func addedIn74(v any) bool {
 	return v == "7.4.0"
 }
 
-// withoutText is the value of a field without what each server says in its own words. Of the history, the versions are left.
+// withoutText strips the free-form text from a field, which differs from Redis's. A history keeps its versions.
 func withoutText(field string, v any) any {
 	switch field {
 	case "summary", "complexity", "replaced_by", "notes":
@@ -350,7 +349,8 @@ func withoutText(field string, v any) any {
 	return v
 }
 
-// render lays a reply out in lines. Comparing those is quick; a structural comparison of replies this deep takes minutes.
+// render lays a reply out in lines. Comparing those is quick; a structural comparison of replies this deep takes
+// minutes.
 func render(lines []string, indent string, v any) []string {
 	switch v := v.(type) {
 	case []any:
@@ -379,7 +379,7 @@ func subName(v any) string {
 	return ""
 }
 
-// TestCommandGetKeysAsRedis asks for the keys of calls of every row, with as few arguments as it takes and with some more.
+// TestCommandGetKeysAsRedis compares COMMAND GETKEYS of every command with Redis, for several argument counts.
 func TestCommandGetKeysAsRedis(t *testing.T) {
 	redis, ours := startRedis(t), newAdmin(t)
 	redis.do("HELLO 3")
@@ -446,7 +446,7 @@ func freePort(tb testing.TB) string {
 	return strconv.Itoa(testenv.FreePort(tb))
 }
 
-// TestSortedKeys: where SORT finds its keys, as redis-server says.
+// TestSortAndGeoKeysAsRedis compares the keys found in SORT and GEO commands with Redis.
 func TestSortedKeys(t *testing.T) {
 	redis, ours := startRedis(t), newAdmin(t)
 	redis.do("HELLO 3")

@@ -10,7 +10,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// TestAdminScripts runs commands by their text. In a reply, "|" stands for a line end; one that ends in "..." is a beginning.
+// TestAdminScripts runs sequences of commands. In a reply, "|" stands for CRLF, and a trailing "..." matches any rest.
 func TestAdminScripts(t *testing.T) {
 	type step struct{ command, reply string }
 	for _, tc := range []struct {
@@ -94,7 +94,7 @@ func TestAdminScripts(t *testing.T) {
 			{"CLIENT KILL 127.0.0.1:1001", "+OK|"},
 			{"CLIENT KILL 127.0.0.1:1001", "-ERR No such client|"},
 		}, check: onlyLeft(9)},
-		{name: "kill nobody", steps: []step{ // an unset variable in a script is no address
+		{name: "kill nobody", steps: []step{ // an empty address, such as an unset shell variable, matches no client
 			{`CLIENT KILL ""`, "-ERR No such client|"},
 			{`CLIENT KILL ADDR "" SKIPME no`, ":0|"},
 			{`CLIENT KILL LADDR ""`, ":0|"},
@@ -222,7 +222,7 @@ func stopped(want string) func(*testing.T, *admin) {
 	}
 }
 
-// TestHelp has every container describe all of its subcommands, and nothing else.
+// TestHelp checks that each HELP reply lists exactly the existing subcommands.
 func TestHelp(t *testing.T) {
 	a := newAdmin(t)
 	for _, r := range a.ctx.Table.Rows() {
@@ -241,20 +241,20 @@ func TestHelp(t *testing.T) {
 		}
 		for _, s := range r.Sub {
 			if !described[s.Name] {
-				t.Errorf("%s HELP does not tell of %s", r.Name, s.Name)
+				t.Errorf("%s HELP does not list %s", r.Name, s.Name)
 			}
 			delete(described, s.Name)
 		}
 		delete(described, r.Name)
 		for word, real := range described {
 			if real && !strings.HasPrefix(word, "*") && !strings.HasPrefix(word, "(") {
-				t.Errorf("%s HELP tells of %q, which does not exist", r.Name, word)
+				t.Errorf("%s HELP lists %q, which does not exist", r.Name, word)
 			}
 		}
 	}
 }
 
-// TestWithoutSession runs every row that a node might be sent over the bus: without a session it may refuse, but not crash.
+// TestWithoutSession checks that no command panics without a session, as when it arrives over the bus.
 func TestWithoutSession(t *testing.T) {
 	a := newAdmin(t)
 	a.ctx.Conn = nil
@@ -271,8 +271,7 @@ func TestWithoutSession(t *testing.T) {
 	}
 }
 
-// TestManyArguments: patterns are compared with all settings, and commands are described one by one, which takes seconds for a
-// million of them. So a loop leaves them to others.
+// TestManyArguments checks that CONFIG and COMMAND are offloaded when many arguments could stall the event loop.
 func TestManyArguments(t *testing.T) {
 	many := strings.Repeat(" x", 1000)
 	for text, want := range map[string]bool{
@@ -301,8 +300,8 @@ func TestManyArguments(t *testing.T) {
 	}
 }
 
-// TestDescriptionsAreBounded: a request that names the same command or client again and again is refused after some megabytes. One that
-// names each a few times, or names what does not exist, is answered.
+// TestDescriptionsAreBounded checks that a request is rejected if it repeats a command or client for megabytes of
+// reply. A few repeats and unknown names are fine.
 func TestDescriptionsAreBounded(t *testing.T) {
 	a := newAdmin(t)
 	for _, name := range []string{"COMMAND DOCS client", "COMMAND INFO client", "CLIENT LIST ID 8"} {

@@ -10,7 +10,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// Replies of CLIENT, as Redis words them.
+// Error replies of CLIENT, worded as in Redis.
 const (
 	errClientID     = "ERR Invalid client ID"
 	errClientIDZero = "ERR client-id should be greater than 0"
@@ -19,8 +19,7 @@ const (
 	errMaxAgeZero   = "ERR maxage should be greater than 0"
 )
 
-// clientTypes are the kinds of connections that CLIENT LIST and CLIENT KILL can pick. Sessions here are normal or pubsub: nodes talk
-// to each other over the bus, not over the client port.
+// clientTypes are the TYPE arguments of CLIENT LIST and KILL. Only normal and pubsub occur, since nodes use the bus.
 var clientTypes = []string{"normal", "master", "replica", "slave", "pubsub"}
 
 // clientRow is the container CLIENT: https://redis.io/docs/latest/commands/client/
@@ -122,7 +121,7 @@ func clientRow() *command.Row {
 	}, trackingRows(plain)...))
 }
 
-// onOffArg calls set as the argument ON or OFF says.
+// onOffArg parses an ON or OFF argument, passes it to set, and replies.
 func onOffArg(c *command.Ctx, set func(bool)) {
 	switch {
 	case is(c.Args[2], "on"):
@@ -136,7 +135,7 @@ func onOffArg(c *command.Ctx, set func(bool)) {
 	c.Out.OK()
 }
 
-// clientReply is CLIENT REPLY ON|OFF|SKIP. Only ON is answered.
+// clientReply implements CLIENT REPLY ON|OFF|SKIP. Only ON gets a reply.
 func clientReply(c *command.Ctx) {
 	switch {
 	case is(c.Args[2], "on"):
@@ -212,7 +211,7 @@ func clientList(c *command.Ctx) {
 	c.Out.Verbatim("txt", string(text))
 }
 
-// clientsByID is the clients of these ids, in this order. It returns nil if it has written an error.
+// clientsByID returns the clients with the given IDs, in that order. It returns nil after writing an error reply.
 func clientsByID(c *command.Ctx, args [][]byte) []command.ClientInfo {
 	ids := make([]int64, 0, len(args))
 	for _, a := range args {
@@ -223,7 +222,7 @@ func clientsByID(c *command.Ctx, args [][]byte) []command.ClientInfo {
 		}
 		ids = append(ids, id)
 	}
-	all := scopeOf(c).Clients() // once, however many are asked for: every loop looks at each of its clients for it
+	all := scopeOf(c).Clients() // fetched only once, because it scans every client on every loop
 	again, clients := newShown(len(all)), make([]command.ClientInfo, 0, min(len(ids), len(all)))
 	for _, id := range ids {
 		i, ok := slices.BinarySearchFunc(all, uint64(max(id, 0)), func(i command.ClientInfo, id uint64) int { return cmp.Compare(i.ID, id) })
@@ -239,11 +238,10 @@ func clientsByID(c *command.Ctx, args [][]byte) []command.ClientInfo {
 	return clients
 }
 
-// clientLine is about how many bytes a line of CLIENT LIST has.
+// clientLine is the approximate size of a CLIENT LIST line in bytes.
 const clientLine = 320
 
-// appendClient appends one line of CLIENT LIST: the fields of Redis 7.4, in its order. Those of features that this
-// node does not have show what a session of Redis that uses none of them shows.
+// appendClient appends a CLIENT LIST line with the fields of Redis 7.4, in its order. Unsupported ones are zero.
 func appendClient(b []byte, i *command.ClientInfo) []byte {
 	num := func(name string, v int64) {
 		b = strconv.AppendInt(append(append(b, ' '), name...), v, 10)

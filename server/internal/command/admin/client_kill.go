@@ -8,8 +8,8 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// KillFilter is what CLIENT KILL's options ask for; the zero value of a field asks for nothing. An address may be given and
-// empty, such as an unset variable of a script: that is nobody's address.
+// KillFilter holds the options of CLIENT KILL. A zero field matches every client. The addresses are pointers so that an
+// empty one, such as an unset shell variable, matches no client instead of all.
 type KillFilter struct {
 	ID          uint64
 	Type        string
@@ -17,10 +17,10 @@ type KillFilter struct {
 	Addr, LAddr *string
 	MaxAgeSec   int64
 	KeepSelf    bool
-	Self        uint64 // the id of the client that asks
+	Self        uint64 // ID of the calling client
 }
 
-// Matches reports whether the filter picks a client.
+// Matches reports whether a client passes the filter.
 func (f *KillFilter) Matches(i *command.ClientInfo) bool {
 	switch {
 	case f.ID != 0 && i.ID != f.ID,
@@ -35,7 +35,7 @@ func (f *KillFilter) Matches(i *command.ClientInfo) bool {
 	return true
 }
 
-// clientKill is CLIENT KILL addr:port, or CLIENT KILL with options, each with its value.
+// clientKill implements CLIENT KILL addr:port and CLIENT KILL option value [option value ...].
 func clientKill(c *command.Ctx) {
 	var f KillFilter
 	old := len(c.Args) == 3
@@ -58,7 +58,7 @@ func clientKill(c *command.Ctx) {
 	}
 }
 
-// maxAddress is more bytes than any client's address has.
+// maxAddress is the length at which an address argument is truncated. No real address is that long.
 const maxAddress = 1 << 10
 
 func address(arg []byte) *string {

@@ -8,7 +8,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// maxPause bounds a pause, so that its end is a time that can be counted.
+// maxPause caps a pause, so that its deadline cannot overflow.
 const maxPause = 100 * 365 * 24 * time.Hour
 
 // pauseRow is CLIENT PAUSE: https://redis.io/docs/latest/commands/client-pause/

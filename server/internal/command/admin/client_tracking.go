@@ -8,9 +8,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// CLIENT TRACKING and what belongs to it. Package tracking does the work.
-
-// Replies, as Redis words them.
+// Error replies of CLIENT TRACKING and CACHING, worded as in Redis.
 const (
 	errTwoRedirects = "ERR A client can only redirect to a single other client"
 	errNoRedirect   = "ERR The client ID you want redirect to does not exist"
@@ -19,7 +17,7 @@ const (
 	errCachingNo    = "ERR CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode."
 )
 
-// trackingRows are subcommands of CLIENT.
+// trackingRows returns the CLIENT subcommands for client-side caching. Package tracking does the work.
 func trackingRows(flags command.Flag) []*command.Row {
 	return []*command.Row{
 		{
@@ -61,7 +59,7 @@ func tracked(fn func(*command.Ctx, command.TrackingConn)) command.Func {
 	}
 }
 
-// redirects reports whether a call of CLIENT TRACKING may name another client. That may be on another node.
+// redirects reports whether a CLIENT TRACKING call may have a REDIRECT target, which can be on another node.
 func redirects(args [][]byte) bool {
 	return slices.ContainsFunc(args, func(arg []byte) bool { return is(arg, "redirect") })
 }
@@ -111,7 +109,7 @@ func parseTracking(c *command.Ctx, m *tracking.Mode) bool {
 	return true
 }
 
-// clipPrefix spares the copy of a long prefix. What is left of it is still too long.
+// clipPrefix truncates an oversized prefix to avoid copying it. The result is still long enough to be rejected.
 func clipPrefix(p []byte) []byte { return p[:min(len(p), tracking.MaxPrefix+1)] }
 
 func parseRedirect(c *command.Ctx, m *tracking.Mode, at int) bool {

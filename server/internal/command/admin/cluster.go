@@ -6,20 +6,18 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// Replies of CLUSTER, as Redis words them.
+// Error replies of CLUSTER, worded as in Redis.
 const (
 	errSlot      = "ERR Invalid slot"
 	errSlotCount = "ERR Invalid slot or number of keys"
 	errNotMaster = "ERR The specified node is not a master"
 )
 
-// clusterRows is the group "cluster", except for the commands that set a state of the session (see connRows). Rows that
-// ask for the Topology are Slow: it may have hundreds of ranges, and thousands after an upgrade from a version that
-// scattered the slots.
+// clusterRows returns the "cluster" group, except commands that change session state (see connRows). Rows that read the
+// Topology are Slow: it can have hundreds of ranges, or thousands if an older version scattered the slots.
 //
-// Redis has no words for some of what is so here, and the replies are chosen so that its clients do the right thing. Every
-// node that is primary of a slot is a master, although it is also replica of other slots. SLOTS names the true replicas of
-// each range.
+// Unlike in Redis, a node can be primary of some slots and replica of others. It is reported as a master, so that Redis
+// clients work. CLUSTER SLOTS lists the actual replicas of each range.
 func clusterRows() []*command.Row {
 	return []*command.Row{clusterOnly(command.Container(&command.Row{
 		Name: "cluster", Arity: -2, Group: "cluster", Since: "3.0.0", Complexity: "Depends on the subcommand",
@@ -169,7 +167,6 @@ func clusterRows() []*command.Row {
 	}))}
 }
 
-// clusterRebalance is CLUSTER REBALANCE, ours.
 func clusterRebalance(c *command.Ctx) {
 	action, rate := c.Args[2], int64(0)
 	switch {
@@ -201,7 +198,6 @@ func clusterRebalance(c *command.Ctx) {
 	}
 }
 
-// clusterRecover is CLUSTER RECOVER, ours.
 func clusterRecover(c *command.Ctx) {
 	plan := ""
 	switch {
@@ -220,10 +216,9 @@ func clusterRecover(c *command.Ctx) {
 	c.Out.Bulk(text)
 }
 
-// errRate refuses a rate of CLUSTER REBALANCE.
 const errRate = "ERR the rate is a number of bytes per second, not below 0"
 
-// replyHandover replies what becomes of a node's slots.
+// replyHandover replies with the numbers of slots that are handed off and that have to stay, or with err.
 func replyHandover(c *command.Ctx, handed, stuck int, err error) {
 	if err != nil {
 		c.Out.Error(err.Error())
@@ -273,8 +268,7 @@ func clusterCountKeys(c *command.Ctx) {
 	}
 }
 
-// slotKeysStep is how many keys GETKEYSINSLOT lists under one hold of the slot's lock; slotKeysInline how many a loop lists by
-// itself before the work goes to a worker goroutine.
+// GETKEYSINSLOT releases the latch after every slotKeysStep keys, and is offloaded for more than slotKeysInline keys.
 const (
 	slotKeysStep   = 256
 	slotKeysInline = 1024
@@ -317,11 +311,11 @@ func clusterGetKeys(c *command.Ctx) {
 	}
 }
 
-// topologyCount is what CLUSTER INFO, INFO and CLUSTER NODES count of a [Topology].
+// topologyCount summarizes a [Topology] for CLUSTER INFO, INFO and CLUSTER NODES.
 type topologyCount struct {
 	primary, replica []int // slots of each node, by index
 	assigned         int
-	suspect, down    int // slots whose primary is suspect or down; where no majority answers, all are suspect
+	suspect, down    int // slots whose primary is suspect or down; without a quorum, all are suspect
 	masters          int // nodes that are primary of slots
 }
 
@@ -357,7 +351,8 @@ func countTopology(t *Topology) topologyCount {
 
 func (t *Topology) self() *TopologyNode { return &t.Nodes[t.Self] }
 
-// clusterInfo is CLUSTER INFO. A failed slot is one whose primary is down; it is served again once a replica has taken over.
+// clusterInfo is CLUSTER INFO. A failed slot is one whose primary is down; it is served again once a replica has taken
+// over.
 func clusterInfo(c *command.Ctx) {
 	t := nodeOf(c).Topology()
 	stats := nodeOf(c).Stats()

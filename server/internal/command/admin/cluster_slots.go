@@ -9,18 +9,18 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// slotsRoom is how many bytes CLUSTER SLOTS may have for each node before it is less exact: see slots.Shorten.
+// slotsBytesPerNode is the size budget of CLUSTER SLOTS. A larger reply is made less precise: see slots.Shorten.
 const slotsRoom = 20_000
 
-// clusterSlots is CLUSTER SLOTS: [start, end, primary, replica ...]. A node is [host, port, id, metadata]. Copies that are
-// not in sync are left out, because clients would read from them. So neighbours that differ only in these are one range.
+// clusterSlots implements CLUSTER SLOTS: [start, end, primary, replica ...], each node as [host, port, id, metadata].
+// Out-of-sync replicas are omitted, because clients would read from them.
 func clusterSlots(c *command.Ctx) {
 	t := nodeOf(c).Topology()
 	nodes := make([][]byte, len(t.Nodes))
 	for i := range t.Nodes {
 		nodes[i] = t.encodeNode(i, nil, c.Out.Proto)
 	}
-	sizeOf := func(r *slots.Range) int { // about
+	sizeOf := func(r *slots.Range) int { // estimated bytes
 		n := slotRangeHead + len(nodes[r.Primary])
 		for _, rep := range r.Replicas {
 			n += len(nodes[rep])
@@ -54,11 +54,10 @@ func clusterSlots(c *command.Ctx) {
 	}
 }
 
-// slotRangeHead is about how many bytes a range of CLUSTER SLOTS takes beside its nodes.
+// slotRangeHead is the approximate size of a CLUSTER SLOTS range in bytes, excluding its nodes.
 const slotRangeHead = 24
 
-// inSyncRanges is the slots that have a primary. Neighbours with the same primary and the same copies in sync are one
-// range.
+// inSyncRanges returns the assigned slots, merging adjacent ranges with the same primary and in-sync replicas.
 func (t *Topology) inSyncRanges() []slots.Range {
 	ranges := make([]slots.Range, 0, len(t.Slots))
 	for i := range t.Slots {
@@ -75,12 +74,12 @@ func (t *Topology) inSyncRanges() []slots.Range {
 	return ranges
 }
 
-// sameNodes reports whether two lists without repetitions have the same nodes: the order of copies says nothing.
+// sameNodes reports whether two duplicate-free lists have the same elements, in any order.
 func sameNodes(a, b []int) bool {
 	return len(a) == len(b) && !slices.ContainsFunc(a, func(i int) bool { return !slices.Contains(b, i) })
 }
 
-// encodeNode is node i in CLUSTER SLOTS. Its metadata names copies that the row leaves out.
+// encodeNode encodes node i for CLUSTER SLOTS. The given replicas, which the row omits, go into its metadata.
 func (t *Topology) encodeNode(i int, copies []int, proto int) []byte {
 	n, w := &t.Nodes[i], resp.Writer{Proto: proto}
 	w.Array(4)
@@ -101,18 +100,17 @@ func (t *Topology) encodeNode(i int, copies []int, proto int) []byte {
 	return w.B
 }
 
-// slotRow is a row of CLUSTER SLOTS; alone = its copies are only in the metadata of the primary.
+// slotRow is a row of CLUSTER SLOTS. With primaryOnly, its replicas appear only in the primary's metadata.
 type slotRow struct {
 	slots.Range
 	alone bool
 }
 
-// primariesFirst returns the ranges that have a primary, in the order of CLUSTER SLOTS.
+// primariesFirst orders the assigned ranges for CLUSTER SLOTS.
 //
-// Some clients, among them redis-py, believe that a node is what the first row that names it says, and ask only primaries
-// for their keys. Here most nodes are primary of some slots and have copies of others. So the first rows name each such
-// node as primary before it is named as a replica. The very first row can't name replicas that are primaries themselves,
-// so it is for a single slot. The other rows follow in the order of their slots.
+// Some clients, such as redis-py, take a node's role from the first row that names it, and ask only primaries for their
+// keys. Most nodes here have both roles, so each must appear as a primary before it appears as a replica. To break a
+// cycle, one row covers a single slot and omits its replicas. The remaining rows follow in slot order.
 func (t *Topology) primariesFirst(ranges []slots.Range) []slotRow {
 	unknown := make([]bool, len(t.Nodes)) // primaries that no row has named yet
 	left := 0

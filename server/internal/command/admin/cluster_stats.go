@@ -12,7 +12,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// Replies of CLUSTER SLOT-STATS, as Redis words them, and of CLUSTER HOTKEYS, which is ours.
+// Error replies and limits of CLUSTER SLOT-STATS (worded as in Redis) and CLUSTER HOTKEYS (ringcache only).
 const (
 	errSlotRange     = "ERR Invalid or out of range slot"
 	errSlotMetric    = "ERR Unrecognized sort metric for ORDERBY."
@@ -21,7 +21,7 @@ const (
 	errHotKeysCount  = "ERR COUNT must be between 1 and 1024"
 	maxHotKeys       = 1024
 	defaultHotKeys   = 20
-	rateSteps        = 8 // rates are shown to an eighth, which a double holds exactly
+	rateSteps        = 8 // rates are rounded to eighths, which are exact in a double
 	hotKeyFields     = 6
 	slotRangeArity   = 5
 	slotOrderMinimum = 4
@@ -33,7 +33,7 @@ type slotMetric struct {
 	rate bool
 }
 
-// slotMetrics are what SLOT-STATS tells of a slot and sorts by, in the order of the reply. Rates are multiples of 1/rateSteps.
+// slotMetrics lists the metrics of SLOT-STATS, in reply order.
 var slotMetrics = []slotMetric{
 	{"key-count", func(s *stats.SlotStat) float64 { return float64(s.Keys) }, false},
 	{"memory-bytes", func(s *stats.SlotStat) float64 { return float64(s.Bytes) }, false},
@@ -63,7 +63,6 @@ func slotStatsRow() *command.Row {
 	}
 }
 
-// hotKeysRow is CLUSTER HOTKEYS.
 func hotKeysRow() *command.Row {
 	return &command.Row{
 		Name: "hotkeys", Arity: -2, Flags: command.Admin | command.NoScript | command.Stale | command.Slow, Since: "0.1.0",
@@ -88,7 +87,7 @@ func clusterSlotStats(c *command.Ctx) {
 	}
 }
 
-// ownSlots appends the slots from first to last that this node is primary of.
+// primarySlots returns the slots in [first, last] whose primary is this node.
 func (t *Topology) ownSlots(first, last int) (own []int) {
 	for i := range t.Slots {
 		r := &t.Slots[i]
@@ -140,7 +139,7 @@ func slotStatsBy(c *command.Ctx) {
 	replySlotStats(c, stats, slots[:min(limit, len(slots))])
 }
 
-// slotOrder reads what follows ORDERBY and its metric; false after an error reply.
+// slotOrder parses the options after ORDERBY metric. ok is false if it has written an error reply.
 func slotOrder(c *command.Ctx) (limit int, ascending, ok bool) {
 	limit = store.Slots
 	limits, orders := 0, 0
@@ -188,7 +187,6 @@ func replySlotStats(c *command.Ctx, stats []stats.SlotStat, slots []int) {
 	}
 }
 
-// rateArg replies a number a second.
 func rateArg(c *command.Ctx, v float64) { c.Out.Double(math.Round(v*rateSteps) / rateSteps) }
 
 func clusterHotKeys(c *command.Ctx) {

@@ -26,7 +26,7 @@ func slotsOf(t *testing.T, reply string) string {
 }
 
 func TestClusterSlotStats(t *testing.T) {
-	a := newAdmin(t) // of the slots 0 to 100 and 16001
+	a := newAdmin(t) // primary of slots 0 to 100 and 16001
 	a.node.slotStats = make([]stats.SlotStat, 16384)
 	a.node.slotStats[3] = stats.SlotStat{Keys: 2, Bytes: 300, Ops: 10, NetIn: 40, NetOut: 5, CPUMicros: 6, OpsPerSec: 1.26}
 	a.node.slotStats[16001] = stats.SlotStat{Keys: 1, Bytes: 400, Ops: 10, NetIn: 50, NetOut: 4, CPUMicros: 7, OpsPerSec: 0.5}

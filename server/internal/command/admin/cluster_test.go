@@ -31,7 +31,7 @@ func TestClusterSlots(t *testing.T) {
 	a := newAdmin(t)
 	node := func(host string, port int64, id string) []any { return []any{host, port, id, []any{}} }
 	nodeA, nodeB, nodeC := node("10.0.0.1", 7000, idA), node("10.0.0.2", 7001, idB), node("10.0.0.3", 7002, idC)
-	want := []any{ // first, rows that name no primary as a replica before
+	want := []any{ // each node appears as a primary before it appears as a replica
 		[]any{int64(100), int64(100), nodeA, nodeC},
 		[]any{int64(101), int64(16000), nodeB, nodeA},
 		[]any{int64(0), int64(99), nodeA, nodeB},
@@ -50,7 +50,7 @@ func TestClusterSlots(t *testing.T) {
 	want = []any{[]any{int64(0), int64(16000), nodeA, nodeB}, []any{int64(16001), int64(16383), nodeA, nodeB, nodeC}}
 	got, _ = parseReply(t, []byte(a.do("CLUSTER SLOTS")))
 	if diff := cmp.Diff(any(want), got); diff != "" {
-		t.Errorf("CLUSTER SLOTS with neighbours that differ in copies that are not in sync (-want +got):\n%s", diff)
+		t.Errorf("CLUSTER SLOTS with neighbours that differ in replicas that are not in sync (-want +got):\n%s", diff)
 	}
 	a.do("HELLO 3")
 	if reply := a.do("CLUSTER SLOTS"); strings.Count(reply, "%0\r\n") != 5 {
@@ -58,7 +58,7 @@ func TestClusterSlots(t *testing.T) {
 	}
 }
 
-// TestPrimariesComeFirst: by the first row of CLUSTER SLOTS that names it, each node is primary that is primary of anything. No slot and no copy is lost for that.
+// TestPrimariesComeFirst checks that CLUSTER SLOTS first names each primary in that role, and loses no slot or replica.
 func TestPrimariesComeFirst(t *testing.T) {
 	for name, ranges := range map[string][]slots.Range{
 		"a pair":  {{Start: 0, End: 9, Primary: 0, Replicas: []int{1}}, {Start: 10, End: 16383, Primary: 1, Replicas: []int{0}}},
@@ -91,7 +91,7 @@ func TestPrimariesComeFirst(t *testing.T) {
 				}
 			}
 			if r.alone && r.Start != r.End {
-				t.Errorf("%s: slots %d to %d have no copies by their row", name, r.Start, r.End)
+				t.Errorf("%s: slots %d to %d have no replicas by their row", name, r.Start, r.End)
 			}
 			for slot := r.Start; slot <= r.End; slot++ {
 				if got[slot] != "" {
@@ -106,7 +106,7 @@ func TestPrimariesComeFirst(t *testing.T) {
 	}
 }
 
-// TestShardPorts: clients that ask for the cluster's map are told the shard ports, and nobody else is.
+// TestShardPorts checks that the CLUSTER commands advertise shard ports where they exist.
 func TestShardPorts(t *testing.T) {
 	a := newAdmin(t)
 	for i := range a.node.topology.Nodes[:3] {
@@ -166,7 +166,7 @@ func TestClusterInfoAndLinks(t *testing.T) {
 	a.expect("CLUSTER STATUS", `$11|{"epoch":7}|`)
 }
 
-// TestClusterShapeAsRedis compares a cluster of one node that serves every slot with Redis's picture of the same.
+// TestClusterShapeAsRedis compares the CLUSTER replies of a one-node cluster with Redis.
 func TestClusterShapeAsRedis(t *testing.T) {
 	for _, proto := range []string{"2", "3"} {
 		redis := startRedis(t, "--cluster-enabled", "yes", "--cluster-port", freePort(t), "--cluster-announce-ip", "10.0.0.1",
@@ -218,7 +218,7 @@ func TestKeysInSlot(t *testing.T) {
 	a.expect("CLUSTER COUNTKEYSINSLOT 12", ":0|")
 }
 
-// TestSlotArg: what is about a slot is sent to the slot's owner; what is wrong is answered where it arrives.
+// TestSlotArg checks that a command with a valid slot argument is routed by it, and an invalid one runs locally.
 func TestSlotArg(t *testing.T) {
 	for _, tc := range []struct {
 		command string
@@ -243,7 +243,7 @@ func TestSlotArg(t *testing.T) {
 	}
 }
 
-// scattered is what a ring of n nodes makes of the slots: neighbours rarely have the same owner.
+// scattered returns a topology of n nodes in which adjacent slots rarely have the same primary.
 func scattered(n int) *Topology {
 	t := &Topology{OK: true}
 	for i := range n {
@@ -279,13 +279,14 @@ func TestClusterRecover(t *testing.T) {
 	}
 }
 
-// TestClusterSlotsIsShort has clients read little of the cluster, however its slots lie. No slot is lost, and no node is named as a copy that lacks slots.
+// TestClusterSlotsIsShort checks that the reply stays small for fragmented maps, covers all slots, and names no false
+// replica.
 func TestClusterSlotsIsShort(t *testing.T) {
 	for name, test := range map[string]struct {
 		together int // slots in a row that have the same primary
-		copies   int // slots for which some are named, at least
+		copies   int // minimum number of replica entries, counted per slot
 	}{
-		"some slots lack a copy, so ranges are joined":                                                 {6000, 16384 / 4},
+		"some slots lack a replica, so ranges are joined":                                              {6000, 16384 / 4},
 		"primaries take turns, so the shortest ranges name no replicas":                                {30, 0},
 		"each slot has another primary than the next, so some are named under that of their neighbour": {1, 0},
 	} {
@@ -293,7 +294,7 @@ func TestClusterSlotsIsShort(t *testing.T) {
 	}
 }
 
-// clusterSlotsIsShort asks for slots of which every tenth lacks a copy, and every hundredth another one.
+// clusterSlotsIsShort tests a map in which every 10th slot lacks one replica, and every 100th the other.
 func clusterSlotsIsShort(t *testing.T, together, least int) {
 	a := newAdmin(t)
 	top := scattered(3)
@@ -327,13 +328,13 @@ func clusterSlotsIsShort(t *testing.T, together, least int) {
 			for _, n := range row[3:] {
 				copies++
 				if !slices.ContainsFunc(slot.Replicas, func(r int) bool { return top.Nodes[r].ID == n.([]any)[2] }) {
-					t.Fatalf("slot %d has no copy at %v", s, n)
+					t.Fatalf("slot %d has no replica at %v", s, n)
 				}
 			}
 		}
 	}
 	if seen != 16384 || copies < least {
-		t.Errorf("it names %d slots, and copies of %d", seen, copies)
+		t.Errorf("it names %d slots, and replicas of %d", seen, copies)
 	}
 }
 

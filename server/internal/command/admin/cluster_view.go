@@ -5,7 +5,6 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// viewRow is CLUSTER VIEW.
 func viewRow() *command.Row {
 	return &command.Row{
 		Name: "view", Arity: -3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow, Since: "0.1.0", Complexity: "O(N), N being the nodes",

@@ -6,10 +6,10 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// helloVersion is the version that HELLO names. It is later than [CompatVersion], because redis-py keeps no values in a cache of its own with an earlier one.
+// helloVersion is newer than [CompatVersion], because redis-py refuses client-side caching with older servers.
 const helloVersion = "7.4.0"
 
-// Replies of the connection family, as Redis words them.
+// Error replies of the connection commands, worded as in Redis.
 const (
 	errNoPassSet = "ERR AUTH <password> called without any password configured for the default user. " +
 		"Are you sure your configuration is correct?"
@@ -20,11 +20,10 @@ const (
 	errClientName = "ERR Client names cannot contain spaces, newlines or special characters."
 )
 
-// beforeLogin are the flags of the commands that make a session: they work at any time, even before login.
+// beforeLogin holds the flags of the session setup commands, which always work, even before authentication.
 const beforeLogin = command.NoScript | command.Loading | command.Stale | command.Fast | command.NoAuth | command.AllowBusy
 
-// connRows are the commands about the session itself, group "connection", and those of the cluster group that set a state
-// of the session.
+// connRows returns the "connection" group, and the commands of the "cluster" group that change session state.
 func connRows() []*command.Row {
 	conn := []string{"connection"}
 	return []*command.Row{
@@ -126,8 +125,8 @@ func login(c *command.Ctx, user, pass string) bool {
 	return true
 }
 
-// hello is HELLO [proto [AUTH user password] [SETNAME name]]: https://redis.io/docs/latest/commands/hello/. Nothing of the
-// session changes when any part of it is refused, except that AUTH, once right, holds.
+// hello implements HELLO [proto [AUTH user password] [SETNAME name]]: https://redis.io/docs/latest/commands/hello/. An
+// error leaves the session unchanged.
 var hello = command.NeedsConn(func(c *command.Ctx) {
 	var proto int64
 	if len(c.Args) > 1 {
@@ -179,7 +178,7 @@ var hello = command.NeedsConn(func(c *command.Ctx) {
 	writeHello(c)
 })
 
-// writeHello writes the map of HELLO. Server and version are what clients compare with Redis's.
+// writeHello writes the reply to HELLO. Clients check server and version, so these have Redis's values.
 func writeHello(c *command.Ctx) {
 	w := &c.Out
 	w.Map(7)
@@ -199,8 +198,7 @@ func writeHello(c *command.Ctx) {
 	w.Array(0)
 }
 
-// validName reports whether b may name a session or a library: printable ASCII without the space, so that the lines of
-// CLIENT LIST can be cut at spaces.
+// validName reports whether b is printable ASCII without spaces, which separate the fields of CLIENT LIST.
 func validName(b []byte) bool {
 	for _, ch := range b {
 		if ch < '!' || ch > '~' {
@@ -210,10 +208,10 @@ func validName(b []byte) bool {
 	return true
 }
 
-// authSecret is Row.Secret of AUTH.
+// authSecret marks all arguments of AUTH as secret.
 func authSecret(_ [][]byte, i int) bool { return i > 0 }
 
-// helloSecret is Row.Secret of HELLO: the two arguments behind AUTH.
+// helloSecret marks the two arguments after HELLO's AUTH option as secret.
 func helloSecret(args [][]byte, i int) bool {
 	return i > 1 && (is(args[i-1], "auth") || is(args[i-2], "auth"))
 }

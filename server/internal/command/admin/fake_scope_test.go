@@ -8,7 +8,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
-// fakeScope is a fakeNode as a cluster of its own, in which nothing has been slow.
+// fakeScope is a cluster of one fakeNode with an empty slow log.
 type fakeScope struct{ *fakeNode }
 
 func (n *fakeNode) Scope(bool) Scope { n.mayWait(); return fakeScope{n} }

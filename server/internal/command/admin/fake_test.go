@@ -55,7 +55,7 @@ func (f *fakeConn) Reset() {
 	f.info.Name, f.info.DB, f.info.Proto = "", 0, 2
 }
 
-// fakeNode is a node with other sessions beside fakeConn, two settings, and a topology.
+// fakeNode implements Node with a few sessions, settings and a fixed topology.
 type fakeNode struct {
 	conn       *fakeConn
 	others     []command.ClientInfo
@@ -65,10 +65,10 @@ type fakeNode struct {
 	stats      stats.Snapshot
 	topology   Topology
 	shutdown   string // "", "now" or "later"
-	calledOff  error  // what becomes of a stop
-	mayWait    func() // fails where a row that is not Slow asks for what may wait for the loops
+	calledOff  error  // returned by Shutdown
+	mayWait    func() // fails the test if a command that is not Slow calls a blocking method
 	resets     int
-	listed     int // how often all clients were asked for
+	listed     int // number of Clients calls
 	unblocked  []string
 	drained    string
 	slotStats  []stats.SlotStat
@@ -216,7 +216,7 @@ type admin struct {
 	now  int64
 }
 
-// The nodes of the fake topology: a and b are primaries and copy each other, c only holds copies of a's slots, d is new.
+// In the fake topology, a and b are primaries that replicate each other, c only replicates a, and d has no slots.
 const (
 	idA = "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa"
 	idB = "bbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb"
@@ -278,7 +278,7 @@ func newAdmin(tb testing.TB) *admin {
 	return a
 }
 
-// do runs the command that text spells, in redis-cli's quoting, and returns the raw reply.
+// do runs a command line (see splitArgs) and returns the raw reply.
 func (a *admin) do(text string) string { return a.run(splitArgs(a.tb, text)) }
 
 func (a *admin) run(args [][]byte) string {
@@ -309,7 +309,7 @@ func (a *admin) put(key, val string) {
 	a.ctx.KS.UnlockSlot(slot)
 }
 
-// splitArgs cuts text at spaces; "..." holds an argument with Go's escapes.
+// splitArgs splits text at spaces. An argument in double quotes may use Go's escapes.
 func splitArgs(tb testing.TB, text string) [][]byte {
 	tb.Helper()
 	var args [][]byte
@@ -329,10 +329,10 @@ func splitArgs(tb testing.TB, text string) [][]byte {
 	return args
 }
 
-// reply is a parsed reply: string (with its kind byte in front for statuses and errors), int64, nil, []any, or pairs.
+// pairs is a parsed RESP map.
 type pairs [][2]any
 
-// parseReply reads one RESP reply; sets are arrays.
+// parseReply parses one reply into a string, int64, nil, []any or pairs. Statuses and errors keep their type byte.
 func parseReply(tb testing.TB, p []byte) (v any, rest []byte) {
 	tb.Helper()
 	i := slices.Index(p, '\n')
@@ -377,5 +377,4 @@ var (
 	testScripts = registry.New(registry.Options{})
 )
 
-// noNews is a broker without subscribers.
 var noNews = broker.New(broker.Options{})

@@ -11,20 +11,17 @@ import (
 	"github.com/ringcache/ringcache/server/internal/scripting/registry"
 )
 
-// CompatVersion is the version of Redis whose commands and replies this node offers. Clients and tools compare it to decide
-// what they may use; INFO shows the version of ringcache itself beside it.
+// CompatVersion is the Redis version that ringcache is compatible with. Clients use it to detect features.
 const CompatVersion = "7.2.4"
 
-// infoSection is one section of INFO. When sections are named, the order stays that of infoSections.
 type infoSection struct {
 	name      string
 	byDefault bool // shown by INFO without arguments
-	totals    bool // has figures of all nodes in standalone mode
+	totals    bool // summed over all nodes in standalone mode
 	write     func(w *infoWriter, c *command.Ctx, s *stats.Snapshot)
 }
 
-// infoSections lists the sections in the order shown. "all" and "everything" show every one of them: there are no modules
-// whose sections would make these two differ.
+// infoSections lists the sections in output order. Without modules, "all" and "everything" are the same.
 var infoSections = []infoSection{
 	{"server", true, false, infoServer},
 	{"clients", true, true, infoClients},
@@ -127,7 +124,7 @@ func (w *infoWriter) float(name string, v float64, digits int, unit string) {
 	w.b = append(append(strconv.AppendFloat(w.b, v, 'f', digits, 64), unit...), "\r\n"...)
 }
 
-// bytes writes a size twice, the second time for people.
+// bytes writes a size field and its _human variant.
 func (w *infoWriter) bytes(name string, v int64) {
 	w.int(name, v)
 	w.str(name+"_human", humanBytes(v))
@@ -141,7 +138,7 @@ func (w *infoWriter) flag(name string, on bool) {
 	w.int(name, v)
 }
 
-// zeros writes lines whose value is always 0: what tools read and this node never does.
+// zeros writes fields that tools expect, but that are always 0 here.
 func (w *infoWriter) zeros(names ...string) {
 	for _, n := range names {
 		w.int(n, 0)
@@ -201,7 +198,7 @@ func infoServer(w *infoWriter, c *command.Ctx, s *stats.Snapshot) {
 	w.int("event_loops", int64(s.Loops))
 }
 
-// infoHz is how often a second a loop does its periodic work.
+// infoHz is the number of event loop ticks per second.
 const infoHz = 10
 
 func multiplexing() string {
@@ -302,7 +299,7 @@ func infoStats(w *infoWriter, c *command.Ctx, s *stats.Snapshot) {
 	w.uint("sync_full", s.SyncFull)
 	w.uint("sync_partial_ok", s.SyncPartial)
 	w.int("sync_partial_err", 0)
-	w.uint("expired_subkeys", s.ExpiredFields) // as from Redis 7.4 on
+	w.uint("expired_subkeys", s.ExpiredFields) // added in Redis 7.4
 	w.uint("expired_keys", s.Expired)
 	w.float("expired_stale_perc", 0, 2, "")
 	w.int("expired_time_cap_reached_count", 0)

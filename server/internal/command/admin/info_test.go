@@ -9,7 +9,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
-// infoOmitted are the lines of Redis's INFO that say nothing of this node. No tool among those looked at reads them.
+// infoOmitted lists the fields of Redis's INFO that are meaningless here. No known tool reads them.
 var infoOmitted = []string{
 	"atomicvar_api", "gcc_version", "monotonic_clock",
 	"used_memory_vm_eval", "used_memory_scripts_eval", "used_memory_vm_functions", "used_memory_vm_total",
@@ -24,7 +24,7 @@ var infoOmitted = []string{
 	"reply_buffer_expands", "instantaneous_eventloop_cycles_per_sec", "instantaneous_eventloop_duration_usec",
 }
 
-// TestInfoAsRedis: every section and line of Redis's INFO is there, in the same order, but for infoOmitted.
+// TestInfoAsRedis checks that INFO has all of Redis's sections and fields in order, except infoOmitted.
 func TestInfoAsRedis(t *testing.T) {
 	redis, ours := startRedis(t), newAdmin(t)
 	ours.node.config["bind"] = "127.0.0.1"
@@ -50,7 +50,7 @@ func TestInfoAsRedis(t *testing.T) {
 	}
 }
 
-// infoNames lists the titles ("# Server") and the names of the lines of an INFO text, but for statistics and databases.
+// infoNames returns the section titles and field names of an INFO reply, except per-command and error statistics.
 func infoNames(t *testing.T, reply string) []string {
 	v, _ := parseReply(t, []byte(reply))
 	var names []string
@@ -74,7 +74,7 @@ func TestInfoValues(t *testing.T) {
 	s.LeaseMilli, s.Term = 740, 3
 	s.Databases[0] = stats.DatabaseStats{Keys: 10, Expires: 2, AvgTTLMilli: 500}
 	s.Databases[9] = stats.DatabaseStats{Keys: 1}
-	s.PerError = []stats.ErrorCount{{"ERR", 2}, {"WRONGTYPE", 1}}
+	s.PerError = []stats.ErrorCount{{Prefix: "ERR", Count: 2}, {Prefix: "WRONGTYPE", Count: 1}}
 	g := stats.NewStatsGroup(a.ctx.Table)
 	loop := g.NewLoop()
 	for _, name := range []string{"ping", "client|list"} {
@@ -116,7 +116,7 @@ func TestInfoValues(t *testing.T) {
 	}
 }
 
-// TestClientInfoAsRedis: the fields of CLIENT INFO are Redis's in its order, and those of 7.2 after them.
+// TestClientInfoAsRedis checks that CLIENT INFO has Redis's fields in Redis's order.
 func TestClientInfoAsRedis(t *testing.T) {
 	fields := func(reply string) (names []string) {
 		v, _ := parseReply(t, []byte(reply))
@@ -130,7 +130,7 @@ func TestClientInfoAsRedis(t *testing.T) {
 	if oracle.Older() {
 		want = append(want, "lib-name", "lib-ver")
 	}
-	want = slices.Insert(want, slices.Index(want, "multi")+1, "watch") // of 7.4
+	want = slices.Insert(want, slices.Index(want, "multi")+1, "watch") // added in Redis 7.4
 	if got := fields(newAdmin(t).do("CLIENT INFO")); !slices.Equal(got, want) {
 		t.Errorf("got %q\nwant %q", got, want)
 	}

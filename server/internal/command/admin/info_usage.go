@@ -10,22 +10,18 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
-// The sections of INFO that are about all nodes.
-//
-// Health checks and clients send a plain INFO all the time, and it must answer whatever other nodes do. So the other nodes are asked only if one of these sections is named, or all are.
-// Standalone mode is the exception: see statsOf.
-
-// usageWords are the arguments of INFO by which the other nodes are asked.
+// clusterWideSections are the INFO arguments that cause a query to all nodes. A plain INFO does not, because health
+// checks need it to work whatever state other nodes are in. Standalone mode is the exception: see statsOf.
 var usageWords = []string{"commandstats", "latencystats", "errorstats", "all", "everything"}
 
-// infoSurveys reports whether a call of INFO names a section that is collected from all nodes.
+// infoQueriesPeers reports whether an INFO call names a section that is collected from all nodes.
 func infoSurveys(args [][]byte) bool {
 	return slices.ContainsFunc(args[1:], func(arg []byte) bool {
 		return slices.ContainsFunc(usageWords, func(word string) bool { return is(arg, word) })
 	})
 }
 
-// infoUsage is what these sections show.
+// infoUsage returns the data for the commandstats, latencystats and errorstats sections.
 func infoUsage(c *command.Ctx, s *stats.Snapshot) *stats.Usage {
 	if infoSurveys(c.Args) {
 		return scopeOf(c).Usage()

@@ -9,7 +9,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// Replies of COMMAND, as Redis words them.
+// Error replies of COMMAND, worded as in Redis.
 const (
 	errGetKeysCommand = "ERR Invalid command specified"
 	errGetKeysNone    = "ERR The command has no key arguments"
@@ -17,7 +17,7 @@ const (
 	errGetKeysArgs    = "ERR Invalid arguments specified for command"
 )
 
-// introspectRows is COMMAND, which tells what the table holds: https://redis.io/docs/latest/commands/command/
+// introspectRows defines COMMAND, which describes the command table: https://redis.io/docs/latest/commands/command/
 func introspectRows() []*command.Row {
 	const open = command.Loading | command.Stale
 	connection := []string{"connection"}
@@ -73,8 +73,7 @@ func introspectRows() []*command.Row {
 	return []*command.Row{r}
 }
 
-// shownFlags are the names of the flags that COMMAND INFO shows, in its order. MayReplicate and TouchesArbitraryKeys are facts
-// that Redis keeps to itself.
+// shownFlags lists the flags of COMMAND INFO in order. As in Redis, MayReplicate and TouchesArbitraryKeys are hidden.
 var shownFlags = []struct {
 	flag command.Flag
 	name string
@@ -106,7 +105,7 @@ var aclCategories = []string{
 	"pubsub", "admin", "fast", "slow", "blocking", "dangerous", "connection", "transaction", "scripting",
 }
 
-// categoriesOf are the row's categories without '@': those it names and those that its flags imply, by Redis's rules.
+// categoriesOf returns a command's ACL categories without '@', including those that Redis derives from its flags.
 func categoriesOf(r *command.Row) []string {
 	implied := func(cat string) bool {
 		switch cat {
@@ -136,11 +135,11 @@ func categoriesOf(r *command.Row) []string {
 	return cats
 }
 
-// flagNames are the names of the row's flags as COMMAND INFO shows them.
+// flagNames returns a command's flags as COMMAND INFO shows them.
 func flagNames(r *command.Row) []string {
 	var names []string
 	for _, f := range shownFlags {
-		if r.Has(f.flag) && (!r.RunsScript() || f.flag != command.Write) { // a script may write, but need not
+		if r.Has(f.flag) && (!r.RunsScript() || f.flag != command.Write) { // Redis does not flag scripts as writes
 			names = append(names, f.name)
 		}
 	}
@@ -171,8 +170,8 @@ func commandInfo(c *command.Ctx) {
 	describeRow(c, rows, start, writeInfo)
 }
 
-// describeRow calls write for each of the rows that a request names, and replaces the reply, which begins at start, by an error
-// if it names the same ones too often. nil is a command that does not exist.
+// describeRows calls write for each row, and writes null for a nil row. If rows repeat too often, it replaces the
+// reply, which begins at offset start, with an error.
 func describeRow(c *command.Ctx, rows []*command.Row, start int, write func(*command.Ctx, *command.Row)) {
 	again := newShown(c.Table.Len())
 	for _, r := range rows {
@@ -190,13 +189,13 @@ func describeRow(c *command.Ctx, rows []*command.Row, start int, write func(*com
 	}
 }
 
-// fewNames is how many names of commands, or arguments of a command, a loop looks at itself.
+// maxInlineNames is how many arguments COMMAND handles on the event loop.
 const fewNames = 64
 
-// manyNames reports whether a call of COMMAND is about so much that it takes milliseconds: many names, or all commands.
+// manyNames reports whether a COMMAND call covers many or all commands, which takes milliseconds.
 func manyNames(args [][]byte) bool { return len(args) > 2+fewNames || len(args) < 3 }
 
-// writeInfo writes one entry of COMMAND INFO: an array of ten.
+// writeInfo writes one entry of COMMAND INFO.
 func writeInfo(c *command.Ctx, r *command.Row) {
 	w := &c.Out
 	w.Array(10)
@@ -270,7 +269,7 @@ func writeSpec(c *command.Ctx, s *command.KeySpec) {
 	}
 }
 
-// specPart begins one half of a key specification, whose spec has n pairs.
+// specPart writes the header of a key specification's begin_search or find_keys, whose spec map has n pairs.
 func specPart(c *command.Ctx, kind string, n int) {
 	c.Out.Map(2)
 	c.Out.BulkString("type")
@@ -284,7 +283,8 @@ func writePair(c *command.Ctx, name string, v int) {
 	c.Out.Int(int64(v))
 }
 
-// commandList is COMMAND LIST [FILTERBY MODULE name | ACLCAT category | PATTERN pattern]: names of commands and subcommands.
+// commandList is COMMAND LIST [FILTERBY MODULE name | ACLCAT category | PATTERN pattern]: names of commands and
+// subcommands.
 func commandList(c *command.Ctx) {
 	keep := func(*command.Row) bool { return true }
 	switch args := c.Args[2:]; {
@@ -328,19 +328,18 @@ var commandHelp = []string{
 	"GETKEYSANDFLAGS <full-command>", "    Return the keys and the access flags from a full Redis command.",
 }
 
-// maxShownAgain is how many bytes may repeat in a reply that describes clients or commands.
+// maxRepeatedBytes limits the duplicate entries in a reply that describes clients or commands.
 const maxShownAgain = 16 << 20
 
-// shown bounds a reply that describes things of this node, each of which a request can name any number of times.
+// repeatLimiter keeps a short request from producing a huge reply by naming the same entry many times.
 type shown struct {
-	before []bool // by the number of the thing
-	left   int    // bytes that may repeat
+	before []bool // by entry index
+	left   int    // remaining bytes for duplicates
 }
 
 func newShown(things int) shown { return shown{make([]bool, things), maxShownAgain} }
 
-// tooOften notes that the description of a thing, which has so many bytes, is in the reply. It reports whether too much
-// repeats by now.
+// exceeded records that an entry of the given size was written, and reports whether duplicates are over the limit.
 func (s *shown) tooOften(thing, size int) bool {
 	if s.before[thing] {
 		s.left -= size

@@ -6,7 +6,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command"
 )
 
-// commandDocs is COMMAND DOCS [name ...]: a map from names to what is known of them. Unknown names are left out.
+// commandDocs implements COMMAND DOCS [name ...]. Unknown names are skipped.
 func commandDocs(c *command.Ctx) {
 	rows := c.Table.Rows()
 	if names := c.Args[2:]; len(names) > 0 {
@@ -22,7 +22,7 @@ func commandDocs(c *command.Ctx) {
 	describeRow(c, rows, start, writeDocs)
 }
 
-// writeDocs writes the name of r and the map that describes it. Fields that say nothing are left out, as in Redis.
+// writeDocs writes r's name and documentation map. As in Redis, empty fields are omitted.
 func writeDocs(c *command.Ctx, r *command.Row) {
 	w := &c.Out
 	var docFlags []string
@@ -109,7 +109,7 @@ func writeParams(c *command.Ctx, params []command.Param) {
 	}
 }
 
-// writeDocField writes a pair of strings, or nothing where there is no value.
+// writeDocField writes a name and its value, unless the value is empty.
 func writeDocField(c *command.Ctx, name, value string) {
 	if value != "" {
 		c.Out.BulkString(name)

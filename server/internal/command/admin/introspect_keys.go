@@ -4,8 +4,6 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command"
 )
 
-// COMMAND GETKEYS and GETKEYSANDFLAGS: the keys of a call, and what it does to them.
-
 // commandOf resolves the command that GETKEYS is asked about, or writes the error.
 func commandOf(c *command.Ctx, args [][]byte) *command.Row {
 	r := c.Table.Lookup(args)
@@ -14,7 +12,8 @@ func commandOf(c *command.Ctx, args [][]byte) *command.Row {
 		c.Out.Error(errGetKeysCommand)
 	case !r.Keyed() || r.Publishes():
 		c.Out.Error(errGetKeysNone)
-	case len(args) != r.Arity && (r.Arity > 0 || len(args) < -r.Arity): // an odd pair is no matter of Redis's arity
+	case len(args) != r.Arity && (r.Arity > 0 || len(args) < -r.Arity):
+		// not ArityOK: Redis accepts an incomplete key-value pair here
 		c.Out.Error(errGetKeysArity)
 	default:
 		return r
@@ -40,7 +39,7 @@ func commandGetKeys(c *command.Ctx) {
 	}
 }
 
-// specMissing reports whether a call ends before the keys that one of the specs tells of: PFMERGE of one key. Redis calls that wrong.
+// specMissing reports whether args end before a key spec's first key, as in PFMERGE with one key. Redis rejects that.
 func specMissing(r *command.Row, args [][]byte) bool {
 	for i := range r.Specs {
 		if s := &r.Specs[i]; s.Search == command.SearchIndex && s.Find == command.FindRange && s.Index >= len(args) {
@@ -50,7 +49,7 @@ func specMissing(r *command.Row, args [][]byte) bool {
 	return false
 }
 
-// commandGetKeysAndFlags is COMMAND GETKEYSANDFLAGS command [argument ...]: each key with what is done to it.
+// commandGetKeysAndFlags implements COMMAND GETKEYSANDFLAGS command [argument ...].
 func commandGetKeysAndFlags(c *command.Ctx) {
 	args := c.Args[2:]
 	r := commandOf(c, args)

@@ -59,7 +59,7 @@ func latencyLatest(c *command.Ctx) {
 	}
 }
 
-// namedEvent is the event that the first argument names. It has no samples if there is none.
+// namedEvent returns the latency event that the command names, or an event without samples.
 func namedEvent(c *command.Ctx) slowlog.Event {
 	events, _ := scopeOf(c).Events()
 	if i := slices.IndexFunc(events, func(e slowlog.Event) bool { return e.Name == string(c.Args[2]) }); i >= 0 {
@@ -96,7 +96,7 @@ func latencyDoctor(c *command.Ctx) {
 func latencyReset(c *command.Ctx) {
 	scope := scopeOf(c)
 	var names []string
-	if asked := c.Args[2:]; len(asked) > 0 { // the nodes are told only names that exist, so that the message is short
+	if asked := c.Args[2:]; len(asked) > 0 { // send only existing names to the nodes, to keep the request small
 		events, _ := scope.Events()
 		for _, e := range events {
 			if slices.ContainsFunc(asked, func(name []byte) bool { return string(name) == e.Name }) {
@@ -131,7 +131,7 @@ func latencyHistogram(c *command.Ctx) {
 	}
 }
 
-// rowNames are the full names of the commands that are asked for, and of their subcommands, each once.
+// rowNames returns the full names of the requested commands and their subcommands, without duplicates.
 func rowNames(c *command.Ctx, asked [][]byte) (names []string) {
 	seen := map[*command.Row]bool{nil: true}
 	for _, name := range asked {
@@ -148,7 +148,7 @@ func rowNames(c *command.Ctx, asked [][]byte) (names []string) {
 	return names
 }
 
-// writeHistogram writes, for each bucket that has calls, its bound and how many calls have not exceeded that.
+// writeHistogram writes the upper bound and the cumulative count of each non-empty bucket.
 func writeHistogram(c *command.Ctx, buckets stats.Latencies) {
 	used, sum := 0, uint64(0)
 	for _, calls := range buckets {

@@ -11,9 +11,8 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// MEMORY, and what else tools ask a Redis about itself: MODULE LIST, LASTSAVE and LOLWUT.
+// MEMORY, and other commands that tools use to inspect a server: MODULE LIST, LASTSAVE and LOLWUT.
 
-// memoryRow is the container MEMORY.
 func memoryRow() *command.Row {
 	const note = "About the node that answers, or in standalone mode about all nodes."
 	tips := []string{"nondeterministic_output", "request_policy:all_shards", "response_policy:special"}
@@ -94,7 +93,7 @@ func memoryStats(c *command.Ctx) {
 	peak := max(s.MemoryPeak, s.MemoryUsed)
 	data := max(s.MemoryUsed-s.MemoryOverhead, 0)
 	f := fragmentationOf(&s)
-	const fields = 27 // besides the databases
+	const fields = 27 // plus one per non-empty database
 	c.Out.Map(fields + used)
 	writeName(c, "peak.allocated").Int(peak)
 	writeName(c, "total.allocated").Int(s.MemoryUsed)
@@ -140,20 +139,20 @@ func memoryMallocStats(c *command.Ctx) {
 		s.Memory.Used, s.Memory.Active, s.Memory.Resident, s.GoHeapInUse, s.GoHeapSys))
 }
 
-// fragmentation is how much memory the node's allocators, for keys and for all else, have given out, use in whole pages, and have of the system, in bytes.
+// fragmentation sums the keyspace allocator and the Go heap: bytes allocated, in active pages, and resident.
 type fragmentation struct{ allocated, active, resident int64 }
 
 func fragmentationOf(s *stats.Snapshot) fragmentation {
 	return fragmentation{s.MemoryUsed + s.GoHeapInUse, s.Memory.Active + s.GoHeapInUse, s.Memory.Resident + s.GoHeapSys}
 }
 
-// From when on MEMORY DOCTOR finds fault, as in Redis.
+// Thresholds of MEMORY DOCTOR, as in Redis.
 const (
-	doctorLeast     = 5 << 20 // bytes of keys: less tells nothing
-	doctorPeak      = 1.5     // the most memory that was used, by what is used now
-	doctorFragments = 1.4     // resident memory, by what is used
+	doctorLeast     = 5 << 20 // bytes in use below which no diagnosis is made
+	doctorPeak      = 1.5     // ratio of peak to used memory
+	doctorFragments = 1.4     // ratio of resident to used memory
 	doctorWaste     = 10 << 20
-	doctorBuffers   = 200 << 10 // bytes of buffers for each client
+	doctorBuffers   = 200 << 10 // average buffer bytes per client
 )
 
 // memoryDoctor is MEMORY DOCTOR: https://redis.io/docs/latest/commands/memory-doctor/
@@ -191,7 +190,7 @@ var memoryHelp = []string{
 	"    sampled up to <count> times (default: 5, 0 means sample all).",
 }
 
-// moduleRow is the container MODULE. There are no modules, which tools want to be told.
+// moduleRow defines MODULE. There are no modules, but tools expect MODULE LIST to work.
 func moduleRow() *command.Row {
 	return command.HelpSince(command.Container(&command.Row{
 		Name: "module", Arity: -2, Group: "server", Since: "4.0.0", Complexity: "Depends on the subcommand",

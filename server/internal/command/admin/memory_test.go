@@ -9,7 +9,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
-// TestMemoryStatsAsRedis: the fields are Redis's, in its order.
+// TestMemoryStatsAsRedis checks that MEMORY STATS has Redis's fields in Redis's order.
 func TestMemoryStatsAsRedis(t *testing.T) {
 	redis, ours := startRedis(t), newAdmin(t)
 	ours.node.stats.Databases[0] = stats.DatabaseStats{Keys: 1}

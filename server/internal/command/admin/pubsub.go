@@ -6,7 +6,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/push/broker"
 )
 
-// PUBSUB. Each node knows the subscriptions of all, so it asks no other.
+// Every node knows all subscriptions, so PUBSUB never queries other nodes.
 
 var pubsubHelp = []string{
 	"CHANNELS [<pattern>]",
@@ -21,7 +21,7 @@ var pubsubHelp = []string{
 	"    Like NUMSUB, for sharded channels.",
 }
 
-// maxCountedOnLoop is for how many channels an event loop counts the subscribers itself.
+// maxCountedOnLoop is the number of arguments above which PUBSUB NUMSUB is offloaded.
 const maxCountedOnLoop = 1024
 
 // pubsubRow is the container PUBSUB: https://redis.io/docs/latest/commands/pubsub/
@@ -56,7 +56,7 @@ func pubsubRow() *command.Row {
 	}), "6.2.0")
 }
 
-// subscriptions are those of the whole cluster, or at the shard port those of this node's clients.
+// subscriptions returns the cluster's subscriptions, or on the shard port only this node's.
 func subscriptions(c *command.Ctx) broker.Subscriptions {
 	if command.AtShardPort(c) {
 		return c.Node.News().Local()

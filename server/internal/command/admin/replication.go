@@ -11,7 +11,7 @@ import (
 const (
 	failoverNone   = "no-failover"
 	noReplID       = "0000000000000000000000000000000000000000"
-	noReplSwitched = -1 // second_repl_offset: there is no second history
+	noReplSwitched = -1 // second_repl_offset: there is no previous replication ID
 )
 
 // roleRow is ROLE: https://redis.io/docs/latest/commands/role/
@@ -66,7 +66,7 @@ func role(c *command.Ctx) {
 	w.Int(src.Offset)
 }
 
-// sourceOf finds what is known of the stream of a node.
+// sourceOf returns the statistics of the replication stream from the given primary.
 func sourceOf(r *stats.ReplicationStats, id string) stats.SourceStats {
 	for i := range r.Sources {
 		if r.Sources[i].ID == id {
@@ -76,9 +76,8 @@ func sourceOf(r *stats.ReplicationStats, id string) stats.SourceStats {
 	return stats.SourceStats{ID: id, LastSec: -1}
 }
 
-// infoReplication shows a node that is primary of a slot as master. A node that only has copies is shown as slave of the
-// primary of which it copies most, as in CLUSTER NODES. Redis has one stream, and its figures are here the sums of all
-// streams of the node.
+// infoReplication reports the same role as CLUSTER NODES (see mastersOf). Redis has a single replication stream, so the
+// figures here are sums over all of the node's streams.
 func infoReplication(w *infoWriter, c *command.Ctx, s *stats.Snapshot) {
 	w.title("Replication")
 	r, primary := replicationRole(c, s)
@@ -114,7 +113,7 @@ func infoReplication(w *infoWriter, c *command.Ctx, s *stats.Snapshot) {
 	w.int("repl_backlog_histlen", r.Kept)
 }
 
-// infoSource are the lines of a node that only has copies.
+// infoSource writes the INFO fields of a node that holds only replicas.
 func infoSource(w *infoWriter, n *TopologyNode, src stats.SourceStats) {
 	w.str("role", "slave")
 	w.str("master_host", n.Host)

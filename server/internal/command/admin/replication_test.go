@@ -10,7 +10,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
-// asReplica makes the node of a the one of the fake topology that only has copies.
+// asReplica makes the fake node act as node c, which holds only replicas.
 func asReplica(a *admin) {
 	a.node.topology.Self = 2
 	a.node.stats.Replication.Sources = []stats.SourceStats{{ID: idA, Connected: true, LastSec: 1, Offset: 77}}
@@ -62,14 +62,13 @@ func TestInfoReplication(t *testing.T) {
 		"repl_backlog_size:0|repl_backlog_first_byte_offset:0|repl_backlog_histlen:0|")
 }
 
-// TestReplicationAsRedis compares with a redis-server that has a replica, and with that replica: the lines of INFO replication, and the
-// shape of ROLE. Numbers and addresses are their own.
+// TestReplicationAsRedis compares INFO replication and ROLE with a Redis primary and its replica, ignoring numbers.
 func TestReplicationAsRedis(t *testing.T) {
 	primary := startRedis(t, "--repl-diskless-sync-delay", "0")
 	port := redisPort(t, primary)
 	replica := startRedis(t, "--replicaof", "127.0.0.1 "+port, "--repl-ping-replica-period", "1")
 	for end := time.Now().Add(time.Minute); ; {
-		primary.do("SET a b") // a replica acknowledges what is new
+		primary.do("SET a b") // new writes make the replica send an acknowledgement
 		if strings.Contains(primary.do("INFO replication"), "state=online") && strings.Contains(primary.do("ROLE"), "*3\r\n$9") {
 			break
 		}
@@ -140,7 +139,7 @@ func TestClusterReplicas(t *testing.T) {
 	if got := lines("CLUSTER REPLICAS " + idB); !slices.Equal(got, []string{idA + " 10.0.0.1:7000@17000 myself,slave " + idB + " 0 0 42 connected"}) {
 		t.Errorf("of the second: %q", got)
 	}
-	a.expect("CLUSTER REPLICAS "+idD, "*0|") // it has no slots, and so no copies of them
+	a.expect("CLUSTER REPLICAS "+idD, "*0|") // d has no slots, and thus no replicas
 	a.expect("CLUSTER REPLICAS "+idC, "-ERR The specified node is not a master|")
 	redis := startRedis(t, "--cluster-enabled", "yes", "--cluster-port", freePort(t))
 	for _, ask := range []string{"CLUSTER REPLICAS x", "CLUSTER SLAVES x", "CLUSTER REPLICAS", "CLUSTER SLAVES x y"} {
@@ -150,7 +149,7 @@ func TestClusterReplicas(t *testing.T) {
 	}
 }
 
-// TestLaggingCopies: a copy that is not in sync is no place to read from. Only CLUSTER SHARDS has a word for it.
+// TestLaggingReplicas checks that CLUSTER SLOTS omits an out-of-sync replica, and SHARDS shows it as loading.
 func TestLaggingCopies(t *testing.T) {
 	a := newAdmin(t)
 	a.node.topology.Slots = []SlotRange{{Start: 0, End: 16383, Primary: 0, Replicas: []int{1}, Lagging: []int{2}}}

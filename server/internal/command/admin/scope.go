@@ -8,27 +8,26 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
-// Scope is the nodes that CLIENT, SLOWLOG and LATENCY are about: all, or at the shard port and in a script only the one that is asked. It leaves out nodes that do not answer. Its
-// methods may wait for seconds, so only rows that are Slow call them.
+// Scope is the set of nodes that CLIENT, SLOWLOG and LATENCY act on: all nodes, or only the local one on the shard port
+// and in scripts. Unresponsive nodes are skipped. Methods may block for seconds, so only Slow rows may call them.
+// Errors are client replies without the leading "-".
 type Scope interface {
-	Clients() []command.ClientInfo // ascending by id
-	// KillClients closes the sessions that a filter picks, and answers how many. The one that asks is closed after its reply.
+	Clients() []command.ClientInfo // sorted by ID
+	// KillClients closes the matching sessions and returns their number. The caller's own gets its reply first.
 	KillClients(f *KillFilter) int
 	UnblockClient(id uint64, asError bool) bool
-	// Pause holds commands of clients back for some time, and Unpause ends that. An error is what the client is told, without "-".
 	Pause(what command.Pause, d time.Duration) error
 	Unpause() error
 
-	SlowSettings() *slowlog.Settings   // of the node that is asked
+	SlowSettings() *slowlog.Settings   // of the local node
 	SlowLog(count int) []slowlog.Entry // the newest first
 	SlowLen() int
 	ResetSlowLog()
-	// Events are those of the latency monitor, and the addresses of the nodes that have not answered.
+	// Events returns the latency monitor's events, and the addresses of the nodes that did not respond.
 	Events() (events []slowlog.Event, missing []string)
-	ResetEvents(names []string) int // no name means all; it answers how many there were
+	ResetEvents(names []string) int // resets all if names is empty; returns the number reset
 
-	// ConfigSet changes settings. Those of one machine change only on the node that is asked, whatever the scope. The
-	// error's text is Redis's, without "-".
+	// ConfigSet changes settings. Per-machine settings change only on the local node, whatever the scope.
 	ConfigSet(pairs [][2]string) error
 
 	Stats() stats.Snapshot // the totals: see [stats.Snapshot.Add]
@@ -36,5 +35,4 @@ type Scope interface {
 	ResetStats()
 }
 
-// scopeOf is what the command is about.
 func scopeOf(c *command.Ctx) Scope { return nodeOf(c).Scope(command.LocalOnly(c)) }

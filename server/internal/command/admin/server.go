@@ -11,14 +11,14 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// Replies of the server family, as Redis words them.
+// Error replies of the server commands, worded as in Redis.
 const (
 	errShutdownAbort = "ERR No shutdown in progress."
 	errShutdownSave  = "ERR Errors trying to SHUTDOWN. Check logs."
 	errNotDouble     = "ERR value is not a valid float"
 )
 
-// serverRows are the commands about the node: group "server", but for COMMAND (see introspectRows) and those of the keyspace.
+// serverRows returns the "server" group, except COMMAND (see introspectRows) and the keyspace commands.
 func serverRows() []*command.Row {
 	return []*command.Row{
 		infoRow(),
@@ -49,8 +49,8 @@ func serverRows() []*command.Row {
 	}
 }
 
-// shutdown is SHUTDOWN [NOSAVE|SAVE] [NOW] [FORCE] [ABORT]. When the node obeys, there is no reply: the connection closes.
-// ABORT runs on the loop, because clients that wait for the stop could take up all workers.
+// shutdown implements SHUTDOWN [NOSAVE|SAVE] [NOW] [FORCE] [ABORT]. On success the connection closes without a reply.
+// ABORT runs on the event loop, because pending SHUTDOWN calls could occupy all workers.
 func shutdown(c *command.Ctx) {
 	var save, nosave, now, force, abort bool
 	for _, a := range c.Args[1:] {
@@ -90,7 +90,6 @@ func shutdown(c *command.Ctx) {
 	}
 }
 
-// configRow is the container CONFIG. The node knows which settings there are.
 func configRow() *command.Row {
 	const admin = command.Admin | command.NoScript | command.Loading | command.Stale
 	return command.Container(&command.Row{
@@ -131,10 +130,10 @@ func configRow() *command.Row {
 	})
 }
 
-// Patterns of CONFIG GET that a loop looks up itself. Each is compared with every setting.
+// CONFIG GET is offloaded beyond these limits, because each pattern is matched against every setting.
 const (
 	fewPatterns      = 16
-	shortPatternSize = 256 // bytes; a name has less
+	shortPatternSize = 256 // bytes; longer than any setting's name
 )
 
 func manyPatterns(args [][]byte) bool {
@@ -170,7 +169,7 @@ func configSet(c *command.Ctx) {
 	command.ReplyDone(c, scopeOf(c).ConfigSet(pairs))
 }
 
-// debugRow is the container DEBUG, with what tests and tools use of it.
+// debugRow defines the DEBUG subcommands that tests and tools use.
 func debugRow() *command.Row {
 	const debug = command.Admin | command.NoScript | command.Loading | command.Stale | command.Guarded
 	return command.Container(&command.Row{
@@ -193,7 +192,7 @@ func debugRow() *command.Row {
 	})
 }
 
-// debugObject answers in Redis's form, which tools cut at spaces and colons.
+// debugObject replies in Redis's exact format, which tools split at spaces and colons.
 func debugObject(c *command.Ctx) {
 	it := command.Inspect(c, 2)
 	if !it.Exists() {
@@ -209,10 +208,9 @@ func debugObject(c *command.Ctx) {
 	c.Out.Simple(string(b))
 }
 
-// debugSleepMax bounds DEBUG SLEEP.
 const debugSleepMax = 10 * time.Minute
 
-// debugSleep is DEBUG SLEEP seconds. Nothing sleeps here: the node holds the reply back for so long.
+// debugSleep implements DEBUG SLEEP seconds by delaying the reply. No goroutine sleeps.
 func debugSleep(c *command.Ctx) {
 	sec, err := strconv.ParseFloat(string(c.Args[2]), 64)
 	if err != nil || sec != sec || sec < 0 {
@@ -239,10 +237,10 @@ var debugHelp = []string{
 	"SLEEP <seconds>", "    Answer after <seconds>. Decimals allowed. Only this connection waits.",
 }
 
-// secretWords are parts of the names of settings whose values are hidden. So the value behind most misspelt names is hidden as well.
+// secretWords identify settings whose values are redacted. Matching substrings also covers most misspelt names.
 var secretWords = []string{"pass", "secret", "auth", "user"}
 
-// settingSecret is Row.Secret of CONFIG SET.
+// settingSecret reports whether argument i of CONFIG SET must be redacted.
 func settingSecret(args [][]byte, i int) bool {
 	if i < 3 {
 		return false

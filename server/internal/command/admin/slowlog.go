@@ -7,10 +7,10 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// scopeNote is the note of the commands that go by a [Scope].
+// scopeNote documents the commands that use a [Scope].
 const scopeNote = "About all nodes. At the shard port it is about the node that answers."
 
-// slowlogDefault is how many entries SLOWLOG GET shows unless it is told.
+// slowlogDefault is the default count of SLOWLOG GET.
 const slowlogDefault = 10
 
 // slowlogRow is the container SLOWLOG: https://redis.io/docs/latest/commands/slowlog/

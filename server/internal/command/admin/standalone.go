@@ -61,7 +61,6 @@ func clusterOnly(cluster *command.Row) *command.Row {
 	return cluster
 }
 
-// clusterAdminRow is CLUSTER ADMIN.
 func clusterAdminRow() *command.Row {
 	return &command.Row{
 		Name: "admin", Arity: -3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow, Since: ownVersion, Complexity: "Depends on the subcommand",

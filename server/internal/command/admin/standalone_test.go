@@ -37,13 +37,13 @@ func TestStandaloneReplies(t *testing.T) {
 
 func TestStatsAdd(t *testing.T) {
 	node := func(keys, ttl, limit int64) *stats.Snapshot {
-		s := &stats.Snapshot{MaxMemory: limit, Hits: 2, PerCommand: []stats.CommandCount{{Calls: 1}, {Calls: 2}}, PerError: []stats.ErrorCount{{"ERR", 1}}}
+		s := &stats.Snapshot{MaxMemory: limit, Hits: 2, PerCommand: []stats.CommandCount{{Calls: 1}, {Calls: 2}}, PerError: []stats.ErrorCount{{Prefix: "ERR", Count: 1}}}
 		s.Databases[5] = stats.DatabaseStats{Keys: keys, Expires: keys, AvgTTLMilli: ttl}
 		return s
 	}
 	sum := node(1, 1000, 10)
 	sum.Add(node(3, 5000, 20).Summary())
-	if want := (stats.DatabaseStats{4, 4, 4000}); sum.Databases[5] != want || sum.MaxMemory != 30 || sum.Hits != 4 {
+	if want := (stats.DatabaseStats{Keys: 4, Expires: 4, AvgTTLMilli: 4000}); sum.Databases[5] != want || sum.MaxMemory != 30 || sum.Hits != 4 {
 		t.Errorf("database %+v, maxmemory %d, %d hits", sum.Databases[5], sum.MaxMemory, sum.Hits)
 	}
 	if calls, errs := sum.Summary().PerCommand[0].Calls, stats.UsageOf(testTable, nil, nil, sum.PerError).Errors["ERR"]; calls != 6 || errs != 2 {
@@ -54,7 +54,7 @@ func TestStatsAdd(t *testing.T) {
 	}
 }
 
-// TestStandaloneSurveys checks that health checks do not queue behind commands that wait for a node that hangs.
+// TestStandalonePeerQueries checks that health checks do not queue behind commands that wait for a hung node.
 func TestStandaloneSurveys(t *testing.T) {
 	for line, want := range map[string]bool{
 		"INFO": true, "INFO server keyspace": true, "MEMORY STATS": true, "MEMORY DOCTOR": true,
@@ -62,7 +62,7 @@ func TestStandaloneSurveys(t *testing.T) {
 	} {
 		args := bytes.Fields([]byte(line))
 		if row := testTable.Lookup(args); row.Surveys(args, true) != want || row.Surveys(args, false) {
-			t.Errorf("%s: surveys %v in standalone mode, %v in cluster mode", line, row.Surveys(args, true), row.Surveys(args, false))
+			t.Errorf("%s: queries peers %v in standalone mode, %v in cluster mode", line, row.Surveys(args, true), row.Surveys(args, false))
 		}
 	}
 }

@@ -16,8 +16,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
-// clusters runs a test on one node, and with the client on each of three nodes, for keys of the last. at answers the node of the i-th
-// client.
+// forEachCluster runs a test on one node and on three. at returns the node to which client i should connect.
 func clusters(t *testing.T, test func(t *testing.T, nodes []*nodetest.Node, at func(i int) *nodetest.Node)) {
 	t.Run("one node", func(t *testing.T) {
 		nodes := nodetest.Start(t, 1, 2)
@@ -48,7 +47,7 @@ func TestBlockedFIFO(t *testing.T) {
 			val := fmt.Sprint("v", i)
 			w.Send(nodetest.Cmd("SET "+key+" "+val), nodetest.Cmd("EXISTS "+key))
 			w.WantReply("+OK|")
-			w.WantReply(":0|") // it is gone before the next command
+			w.WantReply(":0|") // the blocked client takes the key before the next command runs
 			c.WantReply(nodetest.TakeReply(key, val))
 			nodetest.WaitForWaiters(t, owner, len(waiters)-i-1)
 		}
@@ -57,7 +56,7 @@ func TestBlockedFIFO(t *testing.T) {
 	})
 }
 
-// TestBlockedForLong: who has waited at a peer for longer than millions of others is served as they are.
+// TestBlockedForLong checks that a forwarded blocking command is still served after millions of later write IDs.
 func TestBlockedForLong(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	owner, quiet, busy := nodes[1], lastKey(nodes, "quiet"), lastKey(nodes, "busy")
@@ -105,7 +104,7 @@ func TestBlockedChain(t *testing.T) {
 			c.WantReply("$1|v|")
 		}
 		c2.WantReply(nodetest.TakeReply(d, "v"))
-		c1.Block(t, owner, 1, "TAKEMOVE "+a+" "+a+" 0") // to itself
+		c1.Block(t, owner, 1, "TAKEMOVE "+a+" "+a+" 0") // source and destination are the same
 		w.Want("SET "+a+" v", "+OK|")
 		c1.WantReply("$1|v|")
 		w.Want("GET "+a, "$1|v|")
@@ -159,7 +158,7 @@ func checkBlockedTimeouts(t *testing.T, nodes []*nodetest.Node) {
 	owner, key := nodes[len(nodes)-1], lastKey(nodes, "k")
 	const want = 50 * time.Millisecond
 	best := time.Hour
-	for i := range 12 { // the machine may be busy: one in time will do
+	for i := range 12 { // the machine may be busy, so one punctual timeout suffices
 		c := at(i).Client(t)
 		null := "*-1|"
 		if i%2 == 1 {
@@ -180,7 +179,7 @@ func checkBlockedTimeouts(t *testing.T, nodes []*nodetest.Node) {
 	}
 	c := at(0).Client(t)
 	c.Want("TAKE "+key+" x", "-ERR timeout is not a float or out of range|")
-	// Many time-outs at once, and those of waiters that have been served are gone.
+	// Many concurrent timeouts fire, and the timeout of a served command does not.
 	w := at(1).Client(t)
 	var all []*nodetest.Client
 	for i := range 20 {
@@ -281,14 +280,14 @@ func TestBlockedClientGone(t *testing.T) {
 				c.Send(more)
 				if i == 0 {
 					c.Conn.Close()
-				} else { // as good as gone: Redis thinks so too
+				} else { // as in Redis, a half-close counts as a disconnect
 					c.Conn.(interface{ CloseWrite() error }).CloseWrite()
 				}
 				nodetest.WaitFor(t, "the waiter to go with "+what+" behind it", func() bool { return owner.Executor.Waiters.Len() == 0 })
 			}
 			c := at(i).Client(t)
 			c.Send(nodetest.Cmd("TAKE " + key + " 0"))
-			c.Conn.(interface{ CloseWrite() error }).CloseWrite() // with the command
+			c.Conn.(interface{ CloseWrite() error }).CloseWrite() // right after the command
 			c.WantClosed()
 			nodetest.WaitForWaiters(t, owner, 0)
 		}
@@ -321,8 +320,8 @@ func TestBlockedStatistics(t *testing.T) {
 	})
 }
 
-// TestVirtualBlockedMoves: a slot gets another owner while commands wait for its keys; they go there, in their order, with what is left of
-// their time.
+// TestVirtualBlockedFollowsSlot checks that blocked commands move to a slot's new primary with their remaining
+// timeouts.
 func TestVirtualBlockedMoves(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		nodes := nodetest.Start(t, 3, 1)
@@ -336,7 +335,7 @@ func TestVirtualBlockedMoves(t *testing.T) {
 		short := nodes[0].Client(t)
 		start := time.Now()
 		short.Block(t, nodes[2], 4, "TAKE "+key+" 2")
-		for _, owner := range []int{1, 0, 2, 1} { // more often than a request may be forwarded
+		for _, owner := range []int{1, 0, 2, 1} { // more moves than the hop limit
 			nodetest.ChangeMap(nodes, func(m *ring.Map) { m.Slots[nodetest.SlotOf(key)].Primary = ring.Index(owner) })
 			nodetest.WaitFor(t, "the waiters to move", func() bool {
 				n := nodes[owner].Executor.Waiters.Len()
@@ -368,7 +367,7 @@ func TestVirtualBlockedMoves(t *testing.T) {
 	})
 }
 
-// TestVirtualBlockedTimeoutWhileHeld: the time for which a command could not begin to wait, as nobody served its key, is a part of its time-out.
+// TestVirtualBlockedTimeoutWhileHeld checks that the time for which a command is held counts towards its timeout.
 func TestVirtualBlockedTimeoutWhileHeld(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		nd := nodetest.Start(t, 1, 1)[0]
@@ -391,7 +390,8 @@ func TestVirtualBlockedTimeoutWhileHeld(t *testing.T) {
 	})
 }
 
-// TestVirtualBlockedWithoutLease: waiting outlasts a short loss of the lease, and not one longer than requests are held.
+// TestVirtualBlockedWithoutLease checks that a blocked command survives a brief loss of the lease, and fails after
+// --hold.
 func TestVirtualBlockedWithoutLease(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		nd := nodetest.Start(t, 1, 1)[0]
@@ -414,7 +414,7 @@ func TestVirtualBlockedWithoutLease(t *testing.T) {
 	})
 }
 
-// TestBlockedOverALink plays the owner: what the node with the client sends, and what it makes of the answers.
+// TestBlockedWithFakePrimary checks the frames that the client's node sends, and how it handles the replies.
 func TestBlockedOverALink(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
@@ -432,7 +432,7 @@ func TestBlockedOverALink(t *testing.T) {
 			t.Errorf("got %+v, %q", h, body)
 		}
 	}
-	// Unblocked, and served nevertheless.
+	// The command is unblocked, but the primary has already served it.
 	n := take()
 	w.Want("CLIENT UNBLOCK "+id+" TIMEOUT", ":1|")
 	cancel(n, bus.FlagTimedOut)
@@ -444,12 +444,12 @@ func TestBlockedOverALink(t *testing.T) {
 	cancel(n, 0)
 	peer.SendReply(n, "-UNBLOCKED x\r\n")
 	c.WantReply("-UNBLOCKED x|")
-	// Others are not held up, and not counted with.
+	// Other clients of the link are not delayed.
 	n = take()
 	w.Send(nodetest.Cmd("GET " + far))
 	peer.SendReply(peer.Expect("GET "+far).ID, "$-1\r\n")
 	w.WantReply("$-1|")
-	// Moved: it is sent on as the peer says.
+	// After a "moved" reply, the command is resent as the peer has rewritten it.
 	peer.SendMoved(n, nodetest.Cmd("TAKE "+far+" 1.250"))
 	n = peer.Expect("TAKE " + far + " 1.250").ID
 	peer.SendMoved(n, nodetest.Cmd("TAKE "+far+" 0.750"))
@@ -459,7 +459,7 @@ func TestBlockedOverALink(t *testing.T) {
 	cancel(n, 0)
 	peer.SendMoved(n, nodetest.Cmd("TAKE "+far+" 0.500"))
 	c.WantReply("-UNBLOCKED client unblocked via CLIENT UNBLOCK|")
-	// The client goes.
+	// The client disconnects.
 	n = take()
 	c.Conn.Close()
 	cancel(n, bus.FlagGone)
@@ -469,8 +469,8 @@ func TestBlockedOverALink(t *testing.T) {
 	w.WantReply("$-1|")
 }
 
-// TestBlockedLinkLost: what waits at a peer is tried again when its link is lost, with what is left of its time; what writes as a repeat, since
-// it may have been served.
+// TestBlockedLinkLost checks that blocked commands are resent with their remaining timeouts after a link is lost.
+// Writes are flagged as retries, since they may have been served.
 func TestBlockedLinkLost(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
@@ -488,7 +488,7 @@ func TestBlockedLinkLost(t *testing.T) {
 		h, body := peer.ReadRequest()
 		if body == nodetest.Cmd("TAKE "+far+" 0") {
 			if h.Flags&bus.FlagRepeat == 0 {
-				t.Error("it is not sent as a repeat")
+				t.Error("it is not sent as a retry")
 			}
 			peer.SendReply(h.ID, ":8\r\n")
 			continue
@@ -503,7 +503,7 @@ func TestBlockedLinkLost(t *testing.T) {
 	forever.WantReply(":7|")
 }
 
-// TestBlockedForAPeer plays the node with the client.
+// TestBlockedFromFakePeer checks how a primary handles forwarded blocking commands and their cancellation.
 func TestBlockedForAPeer(t *testing.T) {
 	nodes := nodetest.StartPartial(t, 2, 1, 1, nodetest.DefaultSettings())
 	nd := nodes[0]
@@ -523,7 +523,7 @@ func TestBlockedForAPeer(t *testing.T) {
 			t.Errorf("got %d, %q; want %d, %q", got, body, id, reply)
 		}
 	}
-	cancel(9, 0) // nothing: it has been answered, so the peer may think
+	cancel(9, 0) // an unknown ID is ignored: a cancel can cross the reply
 	ask(1, "TAKE "+key+" 0")
 	ask(2, "TAKE "+key+" 0")
 	ask(3, "TAKE "+key+" 0")
@@ -539,21 +539,21 @@ func TestBlockedForAPeer(t *testing.T) {
 	want(3, nodetest.TakeReply(key, "v"))
 	ask(5, "TAKE "+key+" 0.01")
 	want(5, "*-1|")
-	// Held, and cancelled while it is.
+	// A held request can be cancelled.
 	nd.SetLease(0)
 	ask(6, "TAKE "+key+" 0")
 	nodetest.WaitFor(t, "the request to be held", func() bool { return nd.Count(stats.Holding) == 1 })
 	cancel(6, 0)
 	want(6, "-"+request.ErrUnblocked+"|")
 	nd.SetLease(1 << 62)
-	// The link goes, and with it who waited.
+	// Closing the link removes its blocked commands.
 	ask(7, "TAKE "+key+" 0")
 	nodetest.WaitForWaiters(t, nd, 1)
 	p.Conn.Close()
 	nodetest.WaitForWaiters(t, nd, 0)
 	w.Do("SET " + key + " v")
 	w.Want("GET "+key, "$1|v|")
-	// A request may not be cancelled with a payload: the link is cut.
+	// A cancel frame with a payload is a protocol error, and closes the link.
 	p = nodes[1].DialPeer(t, nd)
 	if _, err := p.Conn.Write(append(bus.AppendHeader(nil, bus.Header{ID: 1, Type: bus.FrameCancel, Bytes: 1}), 'x')); err != nil {
 		t.Fatal(err)

@@ -26,7 +26,7 @@ func failover(nodes []*nodetest.Node, to ring.Index) {
 	})
 }
 
-// departed counts the sessions whose clients send no more.
+// countEOFSessions counts the sessions whose clients have closed or half-closed the connection.
 func departed(t *testing.T, nd *nodetest.Node) (n int) {
 	for _, l := range nd.Loops {
 		nodetest.OnLoop(t, l, func() {
@@ -40,10 +40,10 @@ func departed(t *testing.T, nd *nodetest.Node) (n int) {
 	return n
 }
 
-// waitSettled returns once no number of this loop's requests is open: each has had its reply, or will not be asked for again.
+// waitSettled waits until the node's first loop has no open write ID.
 func waitSettled(t *testing.T, nd *nodetest.Node) {
 	t.Helper()
-	nodetest.WaitFor(t, "all numbers to be settled", func() (ok bool) {
+	nodetest.WaitFor(t, "all write IDs to be closed", func() (ok bool) {
 		l := nd.Loops[0]
 		nodetest.OnLoop(t, l, func() {
 			ok = nodetest.AllSettled(l)
@@ -52,7 +52,7 @@ func waitSettled(t *testing.T, nd *nodetest.Node) {
 	})
 }
 
-// goes are the ways in which a client goes: as a process that ends in order, and as one that is killed with bytes unread.
+// disconnects are the ways to end a connection: an orderly close, and a TCP reset.
 var goes = map[string]func(c *nodetest.Client){
 	"closes": func(c *nodetest.Client) { c.Conn.Close() },
 	"is reset": func(c *nodetest.Client) {
@@ -61,12 +61,12 @@ var goes = map[string]func(c *nodetest.Client){
 	},
 }
 
-// TestJobsOfDepartedWorkers: a worker goes while the owner of its key is being failed over, and then a job is pushed. The job stays, wherever the
-// worker's command was when the worker went.
+// TestDisconnectedWorkerTakesNoJob disconnects a worker during a failover, and then pushes a job. The job must remain,
+// wherever the worker's command was waiting.
 func TestJobsOfDepartedWorkers(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	for how, leave := range goes {
-		for _, sent := range []bool{true, false} { // the command was at the owner when that died; or came later
+		for _, sent := range []bool{true, false} { // whether the command reached the primary before it died
 			for _, take := range []string{"TAKE far 0", "TAKE far 100", "TAKEMOVE far far2 0", "GETDEL far", "DBSIZE; GETDEL far", "DBSIZE; TAKE far 0"} {
 				t.Run(strings.Join([]string{take, how, map[bool]string{true: "sent", false: "late"}[sent]}, ", "), func(t *testing.T) {
 					nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
@@ -94,7 +94,7 @@ func TestJobsOfDepartedWorkers(t *testing.T) {
 						nodetest.WaitForHeld(t, nd, 0, 1)
 					}
 					leave(worker)
-					nodetest.WaitFor(t, "the end to be seen", func() bool { return nd.Sessions.Clients() == 1 || departed(t, nd) == 1 })
+					nodetest.WaitFor(t, "the node to read EOF", func() bool { return nd.Sessions.Clients() == 1 || departed(t, nd) == 1 })
 					pusher.Send(nodetest.Cmd("SET " + far + " job"))
 					nodetest.WaitFor(t, "the push to be held", func() bool { return nd.Count(stats.Parked) >= 1 })
 					failover(nodes, 0)
@@ -109,8 +109,8 @@ func TestJobsOfDepartedWorkers(t *testing.T) {
 	}
 }
 
-// TestBegunWritesAreFinished: a write to several slots is sent again after its link was lost though its client has gone, so that no slot is left out. What
-// concerns one slot is done or not, and is not asked for again.
+// TestBegunWritesAreFinished checks that a multi-slot write is resent after a lost link even if its client has
+// disconnected, so that it is not left half done. Single-slot requests are not resent.
 func TestBegunWritesAreFinished(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	far, near := nodetest.KeyOn(1, 2, "far"), nodetest.KeyOn(0, 2, "near")
@@ -134,7 +134,7 @@ func TestBegunWritesAreFinished(t *testing.T) {
 	} {
 		for how, leave := range goes {
 			if how == "closes" && !test.again {
-				continue // it may read yet
+				continue // after a FIN the client may still be reading
 			}
 			t.Run(test.send+", "+how, func(t *testing.T) {
 				nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
@@ -144,14 +144,14 @@ func TestBegunWritesAreFinished(t *testing.T) {
 				c.Send(nodetest.Cmd(words.Replace(test.send)))
 				peer.Expect(words.Replace(test.part))
 				leave(c)
-				nodetest.WaitFor(t, "the end to be seen", func() bool { return nd.Sessions.Clients() == 1 || departed(t, nd) == 1 })
+				nodetest.WaitFor(t, "the node to read EOF", func() bool { return nd.Sessions.Clients() == 1 || departed(t, nd) == 1 })
 				peer.Conn.Close()
 				peer = nodetest.AwaitPeer(t, nd, links, nodes[1])
 				other.Send(nodetest.Cmd("GET " + far))
 				if test.again {
 					h := peer.Expect(words.Replace(test.part))
 					if h.Flags&bus.FlagRepeat == 0 {
-						t.Error("it is not sent as a repeat")
+						t.Error("it is not sent as a retry")
 					}
 					peer.SendReply(h.ID, "+OK\r\n")
 				}
@@ -163,8 +163,8 @@ func TestBegunWritesAreFinished(t *testing.T) {
 	}
 }
 
-// TestServedThoughItSendsNoMore: the owner is told behind the command that its client sends no more. Where the key was there the client has its reply, and
-// those to what it has sent behind; where it was not, the session ends.
+// TestHalfCloseCancelsBlockedCommand checks that a half-close sends a cancel to the primary. If the key existed, the
+// client still gets that reply and later ones. Otherwise the session ends.
 func TestServedThoughItSendsNoMore(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
@@ -185,14 +185,14 @@ func TestServedThoughItSendsNoMore(t *testing.T) {
 		} else {
 			peer.SendReply(h.ID, "-"+request.ErrUnblocked+"\r\n")
 		}
-		c.WantClosed() // also where it would have waited here
+		c.WantClosed() // a command that would block locally also ends the session
 		nodetest.WaitFor(t, "the session to end", func() bool { return nd.Sessions.Clients() == 0 && nd.Executor.Waiters.Len() == 0 })
 	}
 	waitSettled(t, nd)
 }
 
-// TestLateCommandsOfHalfClosedClients: a client that has shut its sending side only, and takes its replies, has all commands run, also those that take something and
-// come late since slots have moved.
+// TestLateCommandsOfHalfClosedClients checks that all commands of a half-closed client run, even destructive reads that
+// a slot move has delayed.
 func TestLateCommandsOfHalfClosedClients(t *testing.T) {
 	far, near := nodetest.KeyOn(1, 2, "far"), nodetest.KeyOn(0, 2, "near")
 	t.Run("queued", func(t *testing.T) {
@@ -203,14 +203,14 @@ func TestLateCommandsOfHalfClosedClients(t *testing.T) {
 		h := peer.Expect("GET " + far)
 		c.WantReply("+OK|")
 		c.Conn.(*net.TCPConn).CloseWrite()
-		nodetest.WaitFor(t, "the end to be seen", func() bool { return departed(t, nd) == 1 })
+		nodetest.WaitFor(t, "the node to read EOF", func() bool { return departed(t, nd) == 1 })
 		nodetest.ChangeMap(nodes, func(*ring.Map) {})
 		peer.SendReply(h.ID, ":1\r\n")
 		peer.SendReply(peer.Expect("DBSIZE").ID, ":0\r\n")
 		for _, want := range []string{":1|", ":1|", "$1|v|"} {
 			c.WantReply(want)
 		}
-		c.WantClosed() // as it would wait for the key
+		c.WantClosed() // because TAKE would block
 	})
 	t.Run("held", func(t *testing.T) {
 		nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
@@ -219,7 +219,7 @@ func TestLateCommandsOfHalfClosedClients(t *testing.T) {
 		c.Send(nodetest.Cmd("GETDEL "+far), nodetest.Cmd("SET "+near+" v"), nodetest.Cmd("PING"))
 		peer.Expect("GETDEL " + far)
 		c.Conn.(*net.TCPConn).CloseWrite()
-		nodetest.WaitFor(t, "the end to be seen", func() bool { return departed(t, nd) == 1 })
+		nodetest.WaitFor(t, "the node to read EOF", func() bool { return departed(t, nd) == 1 })
 		nodes[1].Bus.Close()
 		peer.Conn.Close()
 		nodetest.WaitForHeld(t, nd, 1, 0)
@@ -231,7 +231,8 @@ func TestLateCommandsOfHalfClosedClients(t *testing.T) {
 	})
 }
 
-// TestDepartedIsNoError: workers that stop while they wait, as those of job queues do, show in no node's count of errors.
+// TestDisconnectIsNoError checks that clients that disconnect while blocked, like job workers, are not counted as
+// errors.
 func TestDepartedIsNoError(t *testing.T) {
 	nodes, keys := spreadKeys(t)
 	for _, nd := range nodes {
@@ -250,7 +251,7 @@ func TestDepartedIsNoError(t *testing.T) {
 	}
 	for i, nd := range nodes {
 		for _, l := range nd.Loops {
-			nodetest.OnLoop(t, l, func() {}) // it has finished with what has left
+			nodetest.OnLoop(t, l, func() {}) // wait for the loop to finish its batch
 		}
 		c := nd.Client(t)
 		if info := c.Do("INFO errorstats") + c.Do("INFO commandstats"); strings.Contains(info, "errorstat_") || someFailed.MatchString(info) {
@@ -261,8 +262,8 @@ func TestDepartedIsNoError(t *testing.T) {
 
 var someFailed = regexp.MustCompile(`failed_calls=[1-9]`)
 
-// TestCutWriteOutlivesItsClient: the owner of an MSET's keys has died, perhaps amid it, and the client is closed while a later command makes its session wait. That cancels
-// no command but one that waits for a key: the MSET is finished.
+// TestInterruptedWriteOutlivesClient kills a client whose MSET is held because the primary has died, possibly halfway.
+// Only blocking commands are cancelled, so the MSET must complete.
 func TestCutWriteOutlivesItsClient(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])

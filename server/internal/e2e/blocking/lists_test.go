@@ -24,7 +24,7 @@ func TestBlockedLists(t *testing.T) {
 					clients[i].Do("HELLO 3")
 				}
 			}
-			// One push of several elements serves several, in the order in which they came.
+			// One push of several elements serves several clients in FIFO order.
 			for i, line := range []string{
 				"BLPOP " + a + " 0", "BRPOP " + b + " " + a + " 0", "BLMPOP 0 2 " + b + " " + a + " LEFT COUNT 2", "BLMOVE " + a + " " + d + " RIGHT LEFT 0",
 			} {
@@ -38,7 +38,7 @@ func TestBlockedLists(t *testing.T) {
 				clients[i].WantReply(want)
 			}
 			w.Do("DEL " + a + " " + d)
-			// A chain of moves, as far as it goes.
+			// One push triggers a chain of moves.
 			clients[0].Block(t, owner, 1, "BRPOPLPUSH "+a+" "+b+" 0")
 			clients[1].Block(t, owner, 2, "BLMOVE "+b+" "+d+" LEFT RIGHT 0")
 			clients[2].Block(t, owner, 3, "BLPOP "+d+" 0")
@@ -48,7 +48,8 @@ func TestBlockedLists(t *testing.T) {
 			clients[0].WantReply("$1|x|")
 			clients[1].WantReply("$1|x|")
 			clients[2].WantReply(nodetest.TakeReply(d, "x"))
-			// Another type keeps it waiting; a target of another type is an error, and takes nothing.
+			// A source of the wrong type keeps the command blocked. A destination of the wrong type fails without
+			// popping.
 			clients[0].Block(t, owner, 1, "BLPOP "+a+" 0")
 			clients[1].Block(t, owner, 2, "BLMOVE "+a+" "+b+" LEFT LEFT 0")
 			w.Want("SET "+a+" s", "+OK|")
@@ -77,7 +78,8 @@ func TestBlockedLists(t *testing.T) {
 	})
 }
 
-// TestBlockedListsGone: clients that go, are unblocked or time out take nothing, and those behind them are served.
+// TestBlockedListsGone checks that clients that disconnect, are unblocked or time out pop nothing, and the next is
+// served.
 func TestBlockedListsGone(t *testing.T) {
 	clusters(t, func(t *testing.T, nodes []*nodetest.Node, at func(int) *nodetest.Node) {
 		owner, key := nodes[len(nodes)-1], lastKey(nodes, "k")
@@ -99,7 +101,7 @@ func TestBlockedListsGone(t *testing.T) {
 	})
 }
 
-// TestVirtualBlockedListMoves: BLPOP goes with its slot.
+// TestVirtualBlockedListMoves checks that blocked list pops follow their slot to a new primary.
 func TestVirtualBlockedListMoves(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		nodes := nodetest.Start(t, 3, 1)
@@ -119,8 +121,8 @@ func TestVirtualBlockedListMoves(t *testing.T) {
 	})
 }
 
-// TestVirtualBlockedMoveToASlotThatLeaves: the target of a command that waits is in a slot that its node has released. Nothing is written there any more: whoever gets the slot
-// would not have it.
+// TestVirtualBlockedMoveToReleasedSlot checks that a blocked BLMOVE does not write to a slot that the node has
+// released, where the element would be lost.
 func TestVirtualBlockedMoveToASlotThatLeaves(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		nodes := nodetest.StartWithNodeTimeout(t, 2, 2, 1, nodetest.DefaultSettings())
@@ -135,7 +137,8 @@ func TestVirtualBlockedMoveToASlotThatLeaves(t *testing.T) {
 		w.Want("RPUSH "+from+" job", ":1|")
 		nodetest.ChangeMap(nodes, func(m *ring.Map) {
 			s := &m.Slots[nodetest.SlotOf(to)]
-			s.Primary, s.Next, s.Epoch, s.Fresh = 1, ring.None, m.Epoch, true // as ring.SetSlots: the new primary was not in sync
+			// as ring.SetSlots: the new primary was not in sync
+			s.Primary, s.Next, s.Epoch, s.Fresh = 1, ring.None, m.Epoch, true
 		})
 		got := c.Reply()
 		if lists := w.Do("LLEN "+from) + w.Do("LLEN "+to); lists != ":1|:0|" && lists != ":0|:1|" {

@@ -13,8 +13,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// TestSpreadGroups has consumers of one group read streams of three nodes, one of them or several, while others add entries. Each entry is in one reply, and nobody waits while
-// there is an entry that the group has not given out.
+// TestMultiNodeConsumerGroup has one group read streams on three nodes while entries are added. Each entry must be
+// delivered exactly once, and no consumer may stay blocked while an entry is undelivered.
 func TestSpreadGroups(t *testing.T) {
 	entries := testenv.Often(6000, 1000)
 	seed := testenv.Seed(t)
@@ -73,8 +73,9 @@ func TestSpreadGroups(t *testing.T) {
 	}
 }
 
-// TestSpreadGroupAfterLoss: the owner of one stream may have given out an entry when its link breaks, and another stream has one at the same time. The client gets both,
-// whether the first request is withdrawn before the link breaks, while it is held, or when it has been sent again to an owner that cannot look yet.
+// TestMultiNodeGroupAfterLinkLoss breaks the link to a primary that may have delivered an entry, while a second stream
+// gets one too. The client must get both, whether the first request is cancelled before the break, while held, or after
+// being resent.
 func TestSpreadGroupAfterLoss(t *testing.T) {
 	far, near := nodetest.KeyOn(1, 2, "far"), nodetest.KeyOn(0, 2, "near")
 	entry := func(key string) string { return spreadReply("*2|K|*1|*2|1-1|*2|f|v|", key, "") }

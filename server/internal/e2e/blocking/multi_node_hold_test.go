@@ -12,7 +12,8 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// TestVirtualSpreadIsHeldInVain: the owner of two keys dies, and nobody takes over. When the first request of a command is given up, the command withdraws the others, which are held too.
+// TestVirtualMultiNodeHoldExpires kills the primary of two keys without a failover. When one sub-request exceeds
+// --hold, the command must cancel the other held ones.
 func TestVirtualSpreadIsHeldInVain(t *testing.T) {
 	keys := [3]string{nodetest.KeyOn(1, 2, "a"), nodetest.KeyOn(1, 2, "b"), nodetest.KeyOn(0, 2, "near")}
 	for _, line := range []string{"BLPOP KEYS 0", "XREAD BLOCK 0 STREAMS KEYS 0 0 0"} {
@@ -46,8 +47,8 @@ func TestVirtualSpreadIsHeldInVain(t *testing.T) {
 	}
 }
 
-// TestSpreadIsServedAfterHolding: the requests for two streams are held until the client's node takes over. The first finds an entry before the second has been tried again.
-// The client gets that entry, and does not wait for one in the second stream.
+// TestMultiNodeServedAfterHold holds the requests for two streams until a failover. The first finds an entry before the
+// second is retried, and the client must get it without blocking on the second.
 func TestSpreadIsServedAfterHolding(t *testing.T) {
 	keys := [3]string{nodetest.KeyOn(1, 2, "a"), nodetest.KeyOn(1, 2, "b"), nodetest.KeyOn(0, 2, "near")}
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
@@ -67,7 +68,7 @@ func TestSpreadIsServedAfterHolding(t *testing.T) {
 	nodetest.WaitForWaiters(t, nd, 0)
 }
 
-// TestSpreadEndsWithItsClient: a client goes while its command waits for the word of an owner, and that word never comes. Nothing of the command may stay.
+// TestMultiNodeEndsWithClient checks that no state leaks if a client is killed while a primary never responds.
 func TestSpreadEndsWithItsClient(t *testing.T) {
 	far, near := nodetest.KeyOn(1, 2, "far"), nodetest.KeyOn(0, 2, "near")
 	for _, line := range []string{"BLPOP " + far + " " + near + " 0", "XREAD BLOCK 0 STREAMS " + far + " " + near + " 0 0"} {
@@ -84,7 +85,7 @@ func TestSpreadEndsWithItsClient(t *testing.T) {
 				}
 				if shuts {
 					c.Conn.(*net.TCPConn).CloseWrite()
-					nodetest.WaitFor(t, "the end to be seen", func() bool { return departed(t, nd) == 1 })
+					nodetest.WaitFor(t, "the node to read EOF", func() bool { return departed(t, nd) == 1 })
 				}
 				admin.Want("CLIENT KILL ID "+id, ":1|")
 				nodetest.WaitFor(t, "the session to end", func() bool { return nd.Sessions.Clients() == 1 })
@@ -106,7 +107,8 @@ func TestSpreadEndsWithItsClient(t *testing.T) {
 	}
 }
 
-// TestVirtualSpreadLooksBeforeItTimesOut: the time-out ends before the owners have said what they have. What has been there all the time is the reply, as it is with one owner.
+// TestVirtualMultiNodeChecksKeysBeforeTimeout lets the timeout expire before the primaries respond. As with a single
+// primary, an element that was there all along must be returned.
 func TestVirtualSpreadLooksBeforeItTimesOut(t *testing.T) {
 	far, near := nodetest.KeyOn(1, 2, "far"), nodetest.KeyOn(0, 2, "near")
 	for _, test := range []struct{ name, popped, near, want string }{
@@ -142,8 +144,8 @@ func TestVirtualSpreadLooksBeforeItTimesOut(t *testing.T) {
 	}
 }
 
-// TestSpreadSettlesWithItsClient: a client goes while the answer to whether its command has been served before waits for a replica. The id of the command must not stay open,
-// or owners would remember the replies to all later ones.
+// TestMultiNodeClosesWriteID kills a client while its deduplication check waits for a replica. The write ID must be
+// closed, or primaries would keep the replies to all later writes.
 func TestSpreadSettlesWithItsClient(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])

@@ -10,7 +10,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// TestSpreadLimit: a command may wait for so many keys of several owners, and gets an error for more. Keys of one slot are not limited in this way.
+// TestMultiNodeKeyLimit checks the limit on keys in a multi-node blocking command. It does not apply within one slot.
 func TestSpreadLimit(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	nodes, _ := spreadKeys(t)
@@ -45,7 +45,7 @@ func TestSpreadLimit(t *testing.T) {
 	waitAllWaiters(t, nodes, 0)
 }
 
-// TestLinkCarriesAllWaiters: the documented number of commands can wait at one primary, even if all come over one link.
+// TestLinkCarriesAllWaiters checks that the documented number of commands can block on one primary over one link.
 func TestLinkCarriesAllWaiters(t *testing.T) {
 	nodetest.SkipHeavy(t)
 	nodes := nodetest.Start(t, 2, 1)

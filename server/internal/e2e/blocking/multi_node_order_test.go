@@ -9,8 +9,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
-// TestSpreadMoveKeepsItsPlace: the element goes to its destination by a transaction, which takes another way than the commands before it in the pipeline.
-// It must not come there before them.
+// TestMultiNodeMoveKeepsOrder checks that BLMOVE, which runs as a transaction, does not overtake earlier pipelined
+// commands.
 func TestSpreadMoveKeepsItsPlace(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	const pushes = 2000
@@ -30,8 +30,8 @@ func TestSpreadMoveKeepsItsPlace(t *testing.T) {
 	}
 }
 
-// TestHeldPartsKeepTheirPlace: an owner cuts a DEL of another node into parts. If their slot is taken when the DEL is tried again, they are held in its place, and not behind
-// the later commands of the pipeline.
+// TestHeldPartsKeepOrder retries a forwarded DEL whose slot is locked. Its sub-requests must stay ahead of the later
+// commands of the pipeline.
 func TestHeldPartsKeepTheirPlace(t *testing.T) {
 	settings := nodetest.DefaultSettings()
 	settings.BusyAfter = 0
@@ -52,8 +52,8 @@ func TestHeldPartsKeepTheirPlace(t *testing.T) {
 	c.Want("GET "+key, "$3|new|")
 }
 
-// TestHeldPartsKeepTheirID: the owner of a DEL's keys dies, and the client's node takes over. A part of the DEL has to wait for a script there. Its id must stay open meanwhile, or
-// the node could forget that the part has been done before. Nor is the part cut again whenever it is tried, which would put off its deadline and take more memory each time.
+// TestHeldPartsKeepTheirID holds a sub-request of a DEL behind a script after a failover. Its write ID must stay open
+// for deduplication. Retries must not split it again, which would extend its deadline and leak memory.
 func TestHeldPartsKeepTheirID(t *testing.T) {
 	settings := nodetest.DefaultSettings()
 	settings.BusyAfter = 0
@@ -83,7 +83,7 @@ func TestHeldPartsKeepTheirID(t *testing.T) {
 	waitSettled(t, nd)
 }
 
-// TestHeldPartLeavesOthersTheirKeys: a command is cut into parts, and the first has to wait for a script. The others must still have their own keys and values.
+// TestHeldPartDoesNotCorruptOthers checks that holding the first sub-request leaves the others' arguments intact.
 func TestHeldPartLeavesOthersTheirKeys(t *testing.T) {
 	settings := nodetest.DefaultSettings()
 	settings.BusyAfter = 0

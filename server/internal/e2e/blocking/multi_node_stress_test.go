@@ -15,9 +15,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// TestSpreadStress has workers of three nodes take elements from lists of all three, with time-outs beside pushes, while others push, workers go in the middle and are
-// unblocked, and slots change their owners. Each element is taken once, or is still there, or went with a worker that had gone. A worker gets those of one list and pusher in
-// their order.
+// TestMultiNodeStress pops from lists on three nodes amid pushes, timeouts, disconnects, unblocks and slot moves. Each
+// element must be popped once, in push order, unless it was lost with a disconnected worker.
 func TestSpreadStress(t *testing.T) {
 	for _, moving := range []bool{false, true} {
 		t.Run(fmt.Sprint("moving slots ", moving), func(t *testing.T) { stressSpread(t, moving) })
@@ -29,7 +28,7 @@ func stressSpread(t *testing.T, moving bool) {
 	seed := testenv.Seed(t)
 	nodes, keys := spreadKeys(t)
 	var mu sync.Mutex
-	times := map[string]int{} // taken, by element
+	times := map[string]int{} // pops per element
 	var gone atomic.Int64
 	var over atomic.Bool
 	var pushers, workers, others sync.WaitGroup
@@ -51,7 +50,7 @@ func stressSpread(t *testing.T, moving bool) {
 				fmt.Fprint(c.Conn, nodetest.Cmd(fmt.Sprintf("BLPOP %s %s %s 0.%03d", keys[order[0]], keys[order[1]], keys[order[2]], 1+rnd.IntN(40))))
 				if rnd.IntN(50) == 0 {
 					for range rnd.IntN(200) {
-						runtime.Gosched() // it goes before, while or after it waits
+						runtime.Gosched() // disconnect before, while or after blocking
 					}
 					c.Conn.Close()
 					gone.Add(1)
@@ -84,7 +83,7 @@ func stressSpread(t *testing.T, moving bool) {
 			}
 		})
 	}
-	others.Go(func() { // unblocks whom it meets
+	others.Go(func() { // unblocks all clients, repeatedly
 		c := nodes[1].Client(t)
 		for n := 0; !over.Load(); {
 			for _, client := range nodes[1].Node().Clients() {
@@ -98,7 +97,7 @@ func stressSpread(t *testing.T, moving bool) {
 			rnd, c := rand.New(rand.NewPCG(seed, 200)), nodes[2].Client(t)
 			for !over.Load() {
 				key := keys[rnd.IntN(3)]
-				c.Do("EXISTS " + key) // so that something comes between two changes
+				c.Do("EXISTS " + key) // paces the map changes
 				moveEmpty(nodes, nodetest.SlotOf(key))
 			}
 		})

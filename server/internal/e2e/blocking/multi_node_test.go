@@ -12,7 +12,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
-// spreadKeys starts three nodes, and answers a key of each.
+// startWithKeyPerNode starts three nodes, and returns one key on each.
 func spreadKeys(t *testing.T) (nodes []*nodetest.Node, keys [3]string) {
 	nodes = nodetest.Start(t, 3, 2)
 	for i := range keys {
@@ -21,7 +21,7 @@ func spreadKeys(t *testing.T) (nodes []*nodetest.Node, keys [3]string) {
 	return nodes, keys
 }
 
-// sumWaiters counts the commands that wait at all nodes.
+// sumWaiters counts the blocked commands on all nodes.
 func sumWaiters(nodes []*nodetest.Node) (n int) {
 	for _, nd := range nodes {
 		n += nd.Executor.Waiters.Len()
@@ -31,10 +31,10 @@ func sumWaiters(nodes []*nodetest.Node) (n int) {
 
 func waitAllWaiters(t *testing.T, nodes []*nodetest.Node, n int) {
 	t.Helper()
-	nodetest.WaitFor(t, fmt.Sprintf("%d commands to wait", n), func() bool { return sumWaiters(nodes) == n })
+	nodetest.WaitFor(t, fmt.Sprintf("%d commands to block", n), func() bool { return sumWaiters(nodes) == n })
 }
 
-// spreadPops are commands that pop, with what puts an element X into a key K, and the reply that has it.
+// blockingPops lists each pop with a command that adds element X to key K, and the expected reply.
 var spreadPops = []struct{ pop, put, reply string }{
 	{"BLPOP KEYS 0", "RPUSH K X y", "*2|K|X|"},
 	{"BRPOP KEYS 100", "RPUSH K y X", "*2|K|X|"},
@@ -44,12 +44,12 @@ var spreadPops = []struct{ pop, put, reply string }{
 	{"BZMPOP 0 3 KEYS MIN", "ZADD K 1 X 2 y", "*2|K|*1|*2|X|1|"},
 }
 
-// with has a line about the keys.
+// withKeys replaces KEYS in line.
 func with(line string, keys [3]string) string {
 	return strings.ReplaceAll(line, "KEYS", strings.Join(keys[:], " "))
 }
 
-// spreadReply writes the words of a reply as bulk strings.
+// bulkReply expands a reply template: it substitutes K and X, and encodes the words as bulk strings.
 func spreadReply(words, key, x string) string {
 	var b strings.Builder
 	for w := range strings.SplitSeq(strings.TrimSuffix(words, "|"), "|") {
@@ -68,7 +68,7 @@ func spreadReply(words, key, x string) string {
 	return b.String()
 }
 
-// TestSpreadPops: a command that pops gets what is there of the first key that has something, whichever nodes have the keys, and else what comes.
+// TestMultiNodePops checks that a pop takes from the first non-empty key on any node, or blocks until one has data.
 func TestSpreadPops(t *testing.T) {
 	nodes, keys := spreadKeys(t)
 	w := nodes[0].Client(t)
@@ -95,7 +95,7 @@ func TestSpreadPops(t *testing.T) {
 	}
 }
 
-// TestSpreadErrors: wrong arguments are refused at once, and a key of another type counts when it is its turn.
+// TestMultiNodeErrors checks that bad arguments fail at once, and a wrong type only if all earlier keys are empty.
 func TestSpreadErrors(t *testing.T) {
 	nodes, keys := spreadKeys(t)
 	c := nodes[1].Client(t)
@@ -117,7 +117,7 @@ func TestSpreadErrors(t *testing.T) {
 	waitAllWaiters(t, nodes, 0)
 }
 
-// TestSpreadOrder: whoever waited first for a key is served first, whether it waits for others as well.
+// TestMultiNodeFIFO checks that single-key and multi-node commands blocked on a key are served in arrival order.
 func TestSpreadOrder(t *testing.T) {
 	nodes, keys := spreadKeys(t)
 	w := nodes[0].Client(t)
@@ -138,7 +138,7 @@ func TestSpreadOrder(t *testing.T) {
 			c.WantReply(nodetest.TakeReply(keys[1], fmt.Sprint(i)))
 		}
 	}
-	w.Do("RPUSH " + keys[1] + " 4 5 6 7") // several at once: who gets which of them is not said
+	w.Do("RPUSH " + keys[1] + " 4 5 6 7") // which client gets which element is unspecified
 	got := map[string]bool{}
 	for _, c := range all[4:] {
 		got[c.Reply()] = true
@@ -150,7 +150,7 @@ func TestSpreadOrder(t *testing.T) {
 	w.Want("EXISTS "+keys[1], ":0|")
 }
 
-// TestVirtualSpreadEnds: a client that times out, is unblocked or goes takes nothing.
+// TestVirtualMultiNodeCancel checks that a client that times out, is unblocked or disconnects pops nothing.
 func TestVirtualSpreadEnds(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		nodes, keys := spreadKeys(t)
@@ -191,7 +191,7 @@ func TestVirtualSpreadEnds(t *testing.T) {
 	})
 }
 
-// TestSpreadMoves: slots get other owners while a command waits, so that its keys have one owner, and then several again.
+// TestMultiNodeSlotMoves moves slots under a blocked command, so that its keys have one primary, then several.
 func TestSpreadMoves(t *testing.T) {
 	nodes, keys := spreadKeys(t)
 	c, w := nodes[0].Client(t), nodes[2].Client(t)
@@ -206,16 +206,16 @@ func TestSpreadMoves(t *testing.T) {
 	nodetest.WaitForWaiters(t, nodes[1], 3)
 	w.Do("RPUSH " + keys[2] + " v")
 	c.WantReply(nodetest.TakeReply(keys[2], "v"))
-	c.Send(nodetest.Cmd(with("BLPOP KEYS 0", keys))) // of one owner
+	c.Send(nodetest.Cmd(with("BLPOP KEYS 0", keys))) // now all on one primary
 	nodetest.WaitForWaiters(t, nodes[1], 1)
 	move(keys[0], 2)
-	nodetest.WaitFor(t, "it to wait for several owners", func() bool { return nodes[1].Executor.Waiters.Len() == 2 && nodes[2].Executor.Waiters.Len() == 1 })
+	nodetest.WaitFor(t, "it to wait for several primaries", func() bool { return nodes[1].Executor.Waiters.Len() == 2 && nodes[2].Executor.Waiters.Len() == 1 })
 	w.Do("RPUSH " + keys[0] + " v")
 	c.WantReply(nodetest.TakeReply(keys[0], "v"))
 	waitAllWaiters(t, nodes, 0)
 }
 
-// TestSpreadStreams: the reply has all streams in which there is something, and whatever a group gives out is in a reply.
+// TestMultiNodeStreams checks that the reply covers all non-empty streams, and every entry that a group delivers.
 func TestSpreadStreams(t *testing.T) {
 	nodes, keys := spreadKeys(t)
 	w := nodes[0].Client(t)
@@ -253,7 +253,8 @@ func TestSpreadStreams(t *testing.T) {
 	}
 }
 
-// TestSpreadOfferLapses plays the node of a client that does not answer an offer: others are served, and it keeps its place for what comes later.
+// TestWakeupExpires has a fake peer ignore a wake-up. Other clients must be served, and the peer's passive waiter must
+// stay queued for later elements.
 func TestSpreadOfferLapses(t *testing.T) {
 	nodes := nodetest.StartPartial(t, 2, 1, 1, nodetest.DefaultSettings())
 	nd, key := nodes[0], nodetest.KeyOn(0, 2, "k")
@@ -269,7 +270,7 @@ func TestSpreadOfferLapses(t *testing.T) {
 	c.Block(t, nd, 2, "BLPOP "+key+" 0")
 	w.Do("RPUSH " + key + " a")
 	wantOffer("\x01")
-	w.Want("LLEN "+key, ":1|") // it is promised
+	w.Want("LLEN "+key, ":1|") // the element is kept for the woken peer
 	c.WantReply(nodetest.TakeReply(key, "a"))
 	w.Do("RPUSH " + key + " b")
 	w.Want("BLPOP "+key+" 0", nodetest.TakeReply(key, "b"))
@@ -281,7 +282,7 @@ func TestSpreadOfferLapses(t *testing.T) {
 	wantOffer("\x01")
 }
 
-// TestSpreadBlmove: an element moves from a list of one node to a list of another, at once or when it comes, and else stays where it is.
+// TestMultiNodeBlmove moves elements between lists on different nodes. After an error the element must stay.
 func TestSpreadBlmove(t *testing.T) {
 	nodes, keys := spreadKeys(t)
 	w := nodes[0].Client(t)
@@ -314,8 +315,8 @@ func TestSpreadBlmove(t *testing.T) {
 	}
 }
 
-// TestSpreadOverALink plays the owner of one of two keys. Nothing is taken from the second key before it is known that the first has nothing, nor while an element is being
-// taken from that.
+// TestMultiNodeWithFakePrimary checks that the second key is not popped until the first is known to be empty, nor while
+// a pop of the first is in flight.
 func TestSpreadOverALink(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
@@ -334,7 +335,7 @@ func TestSpreadOverALink(t *testing.T) {
 	peer.SendWakeup(lookout, 1)
 	take := peer.Expect("LPOP " + far).ID
 	w.Want("LLEN "+near, ":1|")
-	peer.SendReply(take, "$-1\r\n") // somebody else was faster
+	peer.SendReply(take, "$-1\r\n") // another client was faster
 	again(lookout, bus.FlagAgain)
 	c.WantReply(nodetest.TakeReply(near, "a"))
 	again(lookout, bus.FlagTimedOut)
@@ -355,7 +356,8 @@ func TestSpreadOverALink(t *testing.T) {
 	w.Want("LPOP "+near, "$1|b|")
 }
 
-// TestSpreadAfterLoss: the keys of a command had one owner, which is lost, and have several then. The command may have been served, and then gets that reply.
+// TestMultiNodeAfterLinkLoss splits a command's keys over two nodes after its primary is lost. If the command had
+// already been served, the client must get that reply.
 func TestSpreadAfterLoss(t *testing.T) {
 	for _, served := range []bool{true, false} {
 		nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
@@ -386,7 +388,7 @@ func TestSpreadAfterLoss(t *testing.T) {
 	}
 }
 
-// TestSpreadAmongOldNodes: as long as a node does not know lookouts, keys must have one owner.
+// TestMultiNodeWithOldNodes checks that all keys need one primary until every node supports passive waiters.
 func TestSpreadAmongOldNodes(t *testing.T) {
 	nodes := nodetest.StartWith(t, 2, 2, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) {
 		for _, nd := range nodes {
@@ -404,7 +406,7 @@ func TestSpreadAmongOldNodes(t *testing.T) {
 	}
 }
 
-// TestSpreadAtANewNode: a node that has just started does not know yet what the others understand. Until it does, commands wait.
+// TestMultiNodeOnNewNode checks that a new node holds the command until it knows the cluster's protocol level.
 func TestSpreadAtANewNode(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	nd := nodes[0]

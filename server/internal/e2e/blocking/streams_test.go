@@ -10,8 +10,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
-// TestDollarSurvivesFailover: the successor of a failed primary gets the id that "$" stood for, and so the reader gets
-// an entry that reaches the successor before the reader does.
+// TestDollarSurvivesFailover checks that a retry after a failover uses the ID that "$" was resolved to, so that the
+// reader gets an entry that reached the new primary first.
 func TestDollarSurvivesFailover(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
@@ -32,7 +32,8 @@ func TestDollarSurvivesFailover(t *testing.T) {
 	c.WantReply(spreadReply("*1|*2|K|*1|*2|6-1|*2|f|v|", key, ""))
 }
 
-// TestDollarIsResolvedForPeers: a primary tells the client's node what "$" stands for, unless that may be too old.
+// TestDollarIsResolvedForPeers checks that a primary reports the ID for "$" to the client's node, if all nodes support
+// it.
 func TestDollarIsResolvedForPeers(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	key, w := nodetest.KeyOn(0, 2, "s"), nodes[0].Client(t)
@@ -57,7 +58,7 @@ func TestDollarIsResolvedForPeers(t *testing.T) {
 	}
 }
 
-// TestBlockingReadIncludesLockedStream: a stream whose slot a transaction has locked is in the reply all the same.
+// TestBlockingReadIncludesLockedStream checks that the reply includes a stream whose slot a transaction had locked.
 func TestBlockingReadIncludesLockedStream(t *testing.T) {
 	for client := range 3 {
 		nodes := nodetest.Start(t, 3, 1)

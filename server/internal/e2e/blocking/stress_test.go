@@ -16,9 +16,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// TestBlockedStress has clients of three nodes take from few keys, with time-outs, while others make the keys, clients go in the middle
-// and are unblocked, and slots change their owners. What was made is taken once, or is still there, or went with a client that had gone;
-// nobody waits for what is there.
+// TestBlockedStress has clients on three nodes take a few keys amid writes, timeouts, disconnects, unblocks and slot
+// moves. Each value must be taken once, still exist, or have been lost with a disconnected client.
 func TestBlockedStress(t *testing.T) {
 	for _, moving := range []bool{false, true} {
 		t.Run(fmt.Sprint("moving slots ", moving), func(t *testing.T) { stressBlocked(t, moving) })
@@ -52,7 +51,7 @@ func stressBlocked(t *testing.T, moving bool) {
 				fmt.Fprint(c.Conn, nodetest.Cmd(fmt.Sprintf("TAKE %s 0.%03d", key, 1+rnd.IntN(40))))
 				if rnd.IntN(20) == 0 {
 					for range rnd.IntN(200) {
-						runtime.Gosched() // it goes before, while or after it waits
+						runtime.Gosched() // disconnect before, while or after blocking
 					}
 					c.Conn.Close()
 					gone.Add(1)
@@ -77,7 +76,7 @@ func stressBlocked(t *testing.T, moving bool) {
 			}
 		})
 	}
-	makers.Go(func() { // unblocks whom it meets
+	makers.Go(func() { // unblocks all clients, repeatedly
 		c := nodes[1].Client(t)
 		for n := 0; !over.Load(); {
 			for _, client := range nodes[1].Node().Clients() {
@@ -109,7 +108,7 @@ func stressBlocked(t *testing.T, moving bool) {
 			rnd, c := rand.New(rand.NewPCG(seed, 200)), nodes[2].Client(t)
 			for !over.Load() {
 				key := keys[rnd.IntN(3)]
-				c.Do("EXISTS " + key) // so that something comes between two changes
+				c.Do("EXISTS " + key) // paces the map changes
 				moveEmpty(nodes, nodetest.SlotOf(key))
 			}
 		})
@@ -140,8 +139,8 @@ func stressBlocked(t *testing.T, moving bool) {
 	t.Logf("%d made, %d taken, %d left, %d clients gone", made.Load(), n, left, gone.Load())
 }
 
-// TestBlockedWakesUp has clients wait without a time-out, three for each key, on three nodes, while others make the keys: none stays,
-// though each is made only when it is not there, and slots change their owners.
+// TestBlockedWakesUp checks that no wake-up is lost: clients block without a timeout while keys are set with NX and
+// slots move, and every key must be taken.
 func TestBlockedWakesUp(t *testing.T) {
 	rounds := testenv.Often(400, 100)
 	nodes := nodetest.Start(t, 3, 2)
@@ -178,7 +177,7 @@ func TestBlockedWakesUp(t *testing.T) {
 	over.Store(true)
 	done := make(chan struct{})
 	go func() { takers.Wait(); close(done) }()
-	nodetest.WaitFor(t, "the takers to end", func() bool {
+	nodetest.WaitFor(t, "the consumers to end", func() bool {
 		for _, key := range keys {
 			c.Do("SET " + key + " v NX")
 		}

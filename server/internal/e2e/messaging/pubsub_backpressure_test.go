@@ -15,13 +15,14 @@ import (
 
 var heldClient = regexp.MustCompile(`flags=x?b`)
 
-// TestVirtualTransactionsWaitForSubscribers has a client subscribe while the primary of its channel is away. What that primary runs first when it is back must reach the client.
+// TestVirtualTransactionsWaitForSubscribers subscribes while the channel's primary is down. The first message that the
+// primary publishes after it returns must reach the client.
 func TestVirtualTransactionsWaitForSubscribers(t *testing.T) {
 	const script = "redis.call('set', KEYS[1], 1) return redis.call('publish', KEYS[1], 'x')"
 	key, far := nodetest.KeyOn(0, 2, "ch"), nodetest.KeyOn(1, 2, "far")
 	for name, lines := range map[string][]string{
 		"transaction":   {nodetest.Cmd("MULTI"), nodetest.Cmd("SET " + key + " 1"), nodetest.Cmd("PUBLISH " + key + " x"), nodetest.Cmd("EXEC")},
-		"two owners":    {nodetest.Cmd("MULTI"), nodetest.Cmd("SET " + key + " 1"), nodetest.Cmd("SET " + far + " 1"), nodetest.Cmd("PUBLISH " + key + " x"), nodetest.Cmd("EXEC")},
+		"two primaries": {nodetest.Cmd("MULTI"), nodetest.Cmd("SET " + key + " 1"), nodetest.Cmd("SET " + far + " 1"), nodetest.Cmd("PUBLISH " + key + " x"), nodetest.Cmd("EXEC")},
 		"queued script": {nodetest.Cmd("MULTI"), nodetest.Encode("EVAL", script, "1", key), nodetest.Cmd("EXEC")},
 		"script":        {nodetest.Encode("EVAL", script, "1", key)},
 		"sum":           {nodetest.Encode("EVALSHA", fmt.Sprintf("%x", sha1.Sum([]byte(script))), "1", key)},
@@ -39,7 +40,7 @@ func TestVirtualTransactionsWaitForSubscribers(t *testing.T) {
 				back := forgetSubscriptions(t, away)
 				nodes[1].SetView(func(v *control.View) { v.Nodes[away.ID] = control.NodeView{State: control.StateDown} })
 				sub := nodes[1].Subscriber(t, key)
-				admin.WantMulti("*1|$-1|", "GET "+key) // what publishes nothing need not wait
+				admin.WantMulti("*1|$-1|", "GET "+key) // requests that do not publish are not held
 				admin.Want("EVAL return 0", "$-1|")
 
 				c.Send(lines...)
@@ -61,7 +62,8 @@ func TestVirtualTransactionsWaitForSubscribers(t *testing.T) {
 	}
 }
 
-// TestResetEndsManySubscriptions has more subscriptions than one batch ends. None may count when RESET is answered.
+// TestResetEndsManySubscriptions checks that all subscriptions are gone when RESET replies, even if that takes many
+// batches.
 func TestResetEndsManySubscriptions(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	var names []string
@@ -78,14 +80,16 @@ func TestResetEndsManySubscriptions(t *testing.T) {
 	}
 }
 
-// TestNoMessageInPlaceOfReply has a transaction subscribe and unsubscribe. A client that speaks RESP2 would take a message behind it for the reply to its next command.
+// TestNoMessageInPlaceOfReply subscribes and unsubscribes in one transaction. No message may follow, because a RESP2
+// client would mistake it for its next reply.
 func TestNoMessageInPlaceOfReply(t *testing.T) {
 	c := nodetest.Start(t, 2, 1)[0].Client(t)
 	c.WantMulti("*3|*3|$9|subscribe|$2|ch|:1|:1|*3|$11|unsubscribe|$2|ch|:0|", "SUBSCRIBE ch", "PUBLISH ch x", "UNSUBSCRIBE ch")
 	c.Want("PING", "+PONG|")
 }
 
-// TestNoReplyPassesPush has a push wait behind late replies, and then the client goes back to RESP2. It would take a push behind that for the reply to its next command.
+// TestNoReplyOvertakesPush switches to RESP2 while a push is queued behind slow replies. The push must come before the
+// reply to the switch, or the client would mistake it for its next reply.
 func TestNoReplyPassesPush(t *testing.T) {
 	for line, reply := range map[string]string{"RESET": "+RESET|", "HELLO 2": "*14|"} {
 		t.Run(line, func(t *testing.T) {
@@ -117,7 +121,7 @@ func TestNoReplyPassesPush(t *testing.T) {
 	}
 }
 
-// TestMonitorsLeaveNothing has monitors come and go, each of which has seen a long line.
+// TestMonitorsDoNotLeak checks that a monitor's buffer for a long line is freed when monitoring ends.
 func TestMonitorsLeaveNothing(t *testing.T) {
 	nodetest.SkipHeavy(t)
 	nd := nodetest.Start(t, 1, 1)[0]
@@ -151,7 +155,8 @@ func TestMonitorHidesPasswords(t *testing.T) {
 	}
 }
 
-// TestPublishBehindTransaction has the owner of two channels in one slot get a PUBLISH, maybe before it knows that the transaction with the earlier message exists.
+// TestPublishBehindTransaction checks that PUBLISH does not overtake an earlier transaction's message in the same slot,
+// even if the primary has not yet learned of the commit.
 func TestPublishBehindTransaction(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	nodes := nodetest.StartReplicated(t)

@@ -9,8 +9,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// TestCrowdOfSubscribers has so many subscribers of one channel on one loop that their writes wait for each other. Messages come in quick succession, and two thirds of the
-// subscribers send commands meanwhile. Each must get all messages and all replies in their order. Nothing follows the last message, so the loop has to wake for it by itself.
+// TestCoalescedWritesKeepOrder has enough subscribers on a loop that writes are coalesced, and two thirds also send
+// commands. Messages and replies must stay in order, and the last message must be flushed without further traffic.
 func TestCrowdOfSubscribers(t *testing.T) {
 	nodetest.SkipHeavy(t)
 	const subscribers, messages, long = 24, 300, 100
@@ -18,7 +18,7 @@ func TestCrowdOfSubscribers(t *testing.T) {
 	channel := nodetest.KeyOn(1, 3, "ch")
 	body := func(n int) string {
 		if n%long == long/2 {
-			return strings.Repeat("x", 70<<10) // it is not copied, and must not pass those that wait
+			return strings.Repeat("x", 70<<10) // sent zero-copy, and must not overtake buffered messages
 		}
 		return strconv.Itoa(n)
 	}

@@ -9,11 +9,12 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// A talk is what several clients do, one after the other. A step is "a COMMAND ...", where a client sends a command and reads a reply, or "a", where it only reads. "a+3 COMMAND" reads
-// three replies, and "a+0 COMMAND" none. In a command, "~" stands for a space within an argument, and "_" alone for an empty one.
+// A dialog is a script for several clients. In the step "a COMMAND ...", client a sends a command and reads one reply;
+// "a" only reads. "a+3" reads three replies, and "a+0" none. In a command, "~" is a space within an argument, and a
+// lone "_" is an empty argument.
 type talk []string
 
-// run has each client talk to one of the addresses, and returns what they have read. At the end they all call RESET.
+// run plays the dialog with clients spread over addrs, and returns all that they read. Each ends with RESET.
 func (steps talk) run(t *testing.T, addrs ...string) (heard []string) {
 	t.Helper()
 	clients := map[byte]*nodetest.Client{}
@@ -36,13 +37,13 @@ func (steps talk) run(t *testing.T, addrs ...string) (heard []string) {
 		}
 	}
 	for _, c := range clients {
-		c.Want("RESET", "+RESET|") // and nothing was left unread
+		c.Want("RESET", "+RESET|") // also proves that nothing was left unread
 		c.Conn.Close()
 	}
 	return heard
 }
 
-// spaced is cmd for the commands of a talk.
+// encodeStep encodes a command in dialog notation as RESP.
 func spaced(line string) string {
 	args := strings.Fields(line)
 	for i, arg := range args {
@@ -53,7 +54,7 @@ func spaced(line string) string {
 	return nodetest.Encode(args...)
 }
 
-// The channels a, b and c of the talks have three different owners.
+// $a, $b and $c have three different primaries.
 var channelsOfTalks = strings.NewReplacer("$a", nodetest.KeyOn(0, 3, "a"), "$b", nodetest.KeyOn(1, 3, "b"), "$c", nodetest.KeyOn(2, 3, "c"))
 
 var channelTalks = map[string]talk{
@@ -97,7 +98,8 @@ var channelTalks = map[string]talk{
 		"a+3 SUBSCRIBE $a $b $c", "a SSUBSCRIBE $a",
 		"b EVAL return~redis.call('publish',ARGV[1],1) 0 $a", "a", "b EVAL return~redis.call('publish',ARGV[1],2) 0 $b", "a", "b EVAL return~redis.call('spublish',ARGV[1],3) 0 $a", "a",
 		"b EVAL redis.call('get',KEYS[1])~return~redis.call('publish',ARGV[1],4) 1 $a $c", "a",
-		"b EVAL redis.call('publish',KEYS[1],5)~return~redis.call('get',ARGV[1]) 1 $a $b", "a", // it begins again beside the loops
+		// restarts as a long-running script
+		"b EVAL redis.call('publish',KEYS[1],5)~return~redis.call('get',ARGV[1]) 1 $a $b", "a",
 		"b EVAL redis.call('publish',KEYS[1],6)~for~i=1,1e6~do~end 1 $b", "a", // so does this one
 		"b EVAL redis.call('publish',KEYS[1],7)~return~{err='ERR~late'} 1 $c", "a",
 		"b EVAL_RO return~redis.pcall('publish',ARGV[1],8) 0 $a", "b EVAL return~redis.pcall('subscribe','x') 0",
@@ -111,7 +113,7 @@ var channelTalks = map[string]talk{
 	},
 }
 
-// sameAsRedis has a talk with redis-server, and through each of three nodes.
+// sameAsRedis compares a dialog on redis-server with the same dialog started on each of three nodes.
 func sameAsRedis(t *testing.T, redis string, nodes []*nodetest.Node, steps talk, same func(string) string) {
 	t.Helper()
 	steps = slices.Clone(steps)

@@ -15,7 +15,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/push/broker"
 )
 
-// TestTransactionKeepsOrderOfMessages publishes to many slots of one owner, which learn in any order that the transaction exists.
+// TestTransactionKeepsOrderOfMessages publishes to many slots of one primary, which learn of the commit in any order.
 func TestTransactionKeepsOrderOfMessages(t *testing.T) {
 	nodes := nodetest.StartReplicated(t)
 	var channels, lines []string
@@ -45,7 +45,7 @@ func TestTransactionKeepsOrderOfMessages(t *testing.T) {
 	sub.Want("PING", nodetest.Push("*", "pong", ""))
 }
 
-// TestMessagesOfConflictsComeOnce has transactions and scripts of all nodes want the same slots, so that they begin again and again. Each publishes the number that it has counted.
+// TestRetriedTransactionsPublishOnce has transactions and scripts conflict, so that they restart repeatedly.
 func TestMessagesOfConflictsComeOnce(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	const each = 30
@@ -61,7 +61,7 @@ func TestMessagesOfConflictsComeOnce(t *testing.T) {
 				scripts.WantReply(":1|")
 			}
 		})
-		wg.Go(func() { // it begins in a batch, publishes, and only then finds that it needs another owner
+		wg.Go(func() { // starts in a group commit, publishes, and only then needs another primary
 			for range each {
 				batched.Send(nodetest.Encode("EVAL", "redis.call('publish', KEYS[1], 'batch') redis.call('get', ARGV[1]) return 1", "2", counter, beside, far))
 				batched.WantReply(":1|")
@@ -93,10 +93,12 @@ func TestMessagesOfConflictsComeOnce(t *testing.T) {
 			t.Errorf("%q came %d times, want %d", m, n, 3*each)
 		}
 	}
-	sub.Want("UNSUBSCRIBE "+channel, fmt.Sprintf("*3|$11|unsubscribe|$%d|%s|:1|", len(channel), channel)) // all that was on its way comes before
+	// any message still in flight would arrive first
+	sub.Want("UNSUBSCRIBE "+channel, fmt.Sprintf("*3|$11|unsubscribe|$%d|%s|:1|", len(channel), channel))
 }
 
-// TestSubscribeInMultiMissesNothing reads a counter and subscribes in one transaction, while another client counts and publishes.
+// TestSubscribeInMultiMissesNothing reads a counter and subscribes in one transaction, while another client counts and
+// publishes.
 func TestSubscribeInMultiMissesNothing(t *testing.T) {
 	nodes := nodetest.Start(t, 3, 2)
 	key, done := nodetest.KeyOn(1, 3, "n"), make(chan struct{})
@@ -133,7 +135,8 @@ func TestSubscribeInMultiMissesNothing(t *testing.T) {
 	}
 }
 
-// TestSubscriberInRESP3 has a subscriber call other commands. Replies come before the messages that they cause, and CLIENT REPLY silences only replies.
+// TestSubscriberInRESP3 has a subscriber call other commands. Replies come before the messages that they cause, and
+// CLIENT REPLY silences only replies.
 func TestSubscriberInRESP3(t *testing.T) {
 	for _, nd := range nodetest.Start(t, 3, 2) {
 		c := nd.Client(t)
@@ -156,7 +159,8 @@ func TestSubscriberInRESP3(t *testing.T) {
 	}
 }
 
-// TestSubscriberLeaves has PUBLISH count a client no longer once RESET or QUIT is answered, and soon after it has shut its side.
+// TestSubscriberLeaves checks that PUBLISH stops counting a client once RESET or QUIT replies, or soon after a
+// half-close.
 func TestSubscriberLeaves(t *testing.T) {
 	nodes := nodetest.Start(t, 3, 2)
 	channel, publisher := nodetest.KeyOn(0, 3, "ch"), nodes[0].Client(t)
@@ -179,7 +183,8 @@ func TestSubscriberLeaves(t *testing.T) {
 	nodetest.WaitFor(t, "the subscriptions to end", func() bool { return publisher.Do("PUBLISH a x") == ":0|" })
 }
 
-// TestCommandWithManyChannels subscribes to more names than one batch takes. The commands behind it wait, and a client may go in the middle.
+// TestCommandWithManyChannels subscribes to more names than one batch handles. Later commands must wait, and the client
+// may disconnect halfway.
 func TestCommandWithManyChannels(t *testing.T) {
 	nodes := nodetest.Start(t, 3, 2)
 	var names []string
@@ -206,7 +211,7 @@ func TestCommandWithManyChannels(t *testing.T) {
 	c.Want("WATCH k", "+OK|")
 	other.Want("SET k v", "+OK|")
 	c.WantMulti("_|", subscribe)
-	c.Want("PUBSUB CHANNELS", "*1|$1|7|") // only what it had before is left
+	c.Want("PUBSUB CHANNELS", "*1|$1|7|") // only the earlier subscription remains
 
 	c.Send(nodetest.Cmd(subscribe))
 	c.Conn.Close()
@@ -241,7 +246,7 @@ func TestChannelsAmongOldNodes(t *testing.T) {
 	c.Want("PUBLISH a x", ":0|")
 }
 
-// TestLimitsOfChannelCommands sends what is too long. A long value must not get a subscriber past its restrictions.
+// TestLimitsOfChannelCommands sends oversized arguments. A large value must not bypass subscriber mode.
 func TestLimitsOfChannelCommands(t *testing.T) {
 	nd := nodetest.Start(t, 1, 1)[0]
 	c, sub := nd.Client(t), nd.Subscriber(t, "ch")
@@ -255,7 +260,7 @@ func TestLimitsOfChannelCommands(t *testing.T) {
 	}
 }
 
-// TestScriptPublishesTooMuch has a script publish until it is refused. Its messages would take all memory otherwise.
+// TestScriptPublishesTooMuch checks that a script's buffered messages are limited, so that they cannot exhaust memory.
 func TestScriptPublishesTooMuch(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	set := nodetest.DefaultSettings()
@@ -289,7 +294,7 @@ func TestKilledScriptPublishesNothing(t *testing.T) {
 	}
 }
 
-// TestMonitorShowsScriptsOnce runs scripts on an event loop, in a batch, and beside the loops after they have begun in vain.
+// TestMonitorShowsScriptsOnce runs scripts inline, in a group commit, and restarted as long-running scripts.
 func TestMonitorShowsScriptsOnce(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	nodes := nodetest.StartReplicated(t)
@@ -362,7 +367,7 @@ func TestMonitorCutsWhatIsLong(t *testing.T) {
 	}
 }
 
-// TestMonitorThatDoesNotRead is disconnected at its limit.
+// TestMonitorThatDoesNotRead checks that such a monitor is disconnected at its output buffer limit.
 func TestMonitorThatDoesNotRead(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	set := nodetest.DefaultSettings()

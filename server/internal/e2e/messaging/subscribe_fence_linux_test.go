@@ -16,7 +16,7 @@ import (
 func TestUnreadSubscribeIsNotOvertaken(t *testing.T) {
 	nd := nodetest.Start(t, 1, 2)[0]
 	sub := nd.Subscriber(t, "old")
-	publisher := nd.Client(t) // the loops get connections in turn
+	publisher := nd.Client(t) // connections are assigned round robin, so this is on the other loop
 	publisher.Want("PING", "+PONG|")
 	var subscribers *node.LoopComponents
 	for _, l := range nd.Loops {
@@ -33,7 +33,7 @@ func TestUnreadSubscribeIsNotOvertaken(t *testing.T) {
 	subscribers.Events.Post(func() { close(busy); <-free })
 	<-busy
 	sub.Send(nodetest.Cmd("SUBSCRIBE new"))
-	nodetest.WaitFor(t, "a PUBLISH to wait", func() bool { // again and again, because a fence expires if this test is slow
+	nodetest.WaitFor(t, "a PUBLISH to wait", func() bool { // retried, because the fence expires if the test is slow
 		publisher.SendAndWaitForRead(t, nd, nodetest.Cmd("PUBLISH new x"))
 		if nd.Count(stats.Parked) == 1 {
 			return true

@@ -26,7 +26,7 @@ func forgetSubscriptions(t *testing.T, nd *nodetest.Node) (learn func()) {
 		<-gate
 		nd.AcceptNews(nc, from)
 	})
-	nd.Broker.Leased(clock.Mono()) // a lease that has run out, and a new one
+	nd.Broker.Leased(clock.Mono()) // simulate an expired lease, followed by a new one
 	nd.Broker.Leased(0)
 	nd.Broker.Leased(clock.Mono() + nodetest.Timeout)
 	return learn
@@ -106,7 +106,8 @@ func TestVirtualFenceExpires(t *testing.T) {
 	})
 }
 
-// TestVirtualFloodRaisesNoFence: nobody waits for a subscriber that is far behind.
+// TestVirtualFloodRaisesNoFence checks that other clients do not wait for a subscriber with a large backlog of
+// requests.
 func TestVirtualFloodRaisesNoFence(t *testing.T) {
 	for name, raw := range map[string]string{
 		"names":    nodetest.Cmd("SUBSCRIBE" + strings.Repeat(" ch", 2000)),

@@ -32,14 +32,15 @@ func wantEntries(t *testing.T, c *nodetest.Client, key string) {
 	}
 }
 
-// TestParkedWaitingReadIsInvalidated ends the mark of an XREAD BLOCK that cannot leave yet. Nothing tracks its reply then, so the client must be told behind it.
+// TestParkedBlockingReadIsInvalidated clears the mark of an XREAD BLOCK before it is forwarded. Its reply is then
+// untracked, so an invalidation must follow it.
 func TestParkedWaitingReadIsInvalidated(t *testing.T) {
 	nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 3, 1))
 	key, c := nodetest.KeyOn(1, 3, "s"), nodes[0].TrackingClient(t, "")
 	goOn := stall(nodes[2])
 	c.Send(nodetest.Cmd("SET " + nodetest.KeyOn(2, 3, "stuck") + " 1"))
 	waitStalled(t, nodes[2])
-	nodetest.ChangeMap(nodes, func(*ring.Map) {}) // what follows waits for the replies by the older map
+	nodetest.ChangeMap(nodes, func(*ring.Map) {}) // later commands wait for those routed by the old map
 	nodes[0].Client(t).Want("GET "+key, "$-1|")
 	c.Send(nodetest.Cmd("XREAD BLOCK 0 STREAMS " + key + " 0"))
 	nodetest.WaitFor(t, "the mark", func() bool { return nodes[1].Tracking.Marked() == 1 })
@@ -51,7 +52,8 @@ func TestParkedWaitingReadIsInvalidated(t *testing.T) {
 	c.WantReply(invalidation(key))
 }
 
-// TestWaitingReadIsInvalidatedAtOnce has a late reply follow that of XREAD BLOCK. The invalidation of the stream must not wait for it.
+// TestBlockingReadIsInvalidatedAtOnce checks that the invalidation after XREAD BLOCK does not wait for a later, slow
+// reply.
 func TestWaitingReadIsInvalidatedAtOnce(t *testing.T) {
 	nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 3, 1))
 	key, c, w := nodetest.KeyOn(1, 3, "s"), nodes[0].TrackingClient(t, ""), nodes[1].Client(t)
@@ -66,7 +68,8 @@ func TestWaitingReadIsInvalidatedAtOnce(t *testing.T) {
 	c.WantReply(invalidation(key))
 }
 
-// TestOldValueBetweenLateReplies has an invalidation pass a reply with the old value. The client must be told again behind that one, although a later reply is still owed.
+// TestOldValueBetweenLateReplies has an invalidation overtake a reply with the old value. It must be repeated after
+// that reply, although a later one is still pending.
 func TestOldValueBetweenLateReplies(t *testing.T) {
 	nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 4, 1))
 	key, c := nodetest.KeyOn(0, 4, "k"), nodes[0].TrackingClient(t, "")
@@ -82,7 +85,7 @@ func TestOldValueBetweenLateReplies(t *testing.T) {
 	c.WantReply(invalidation(key))
 }
 
-// TestNoLoopTellsOfWhomItWakes: what a waiting client does is not the write of the client that has woken it.
+// TestNoLoopReportsWokenClientsWrite checks that a blocked client's write is not attributed to the client that woke it.
 func TestNoLoopTellsOfWhomItWakes(t *testing.T) {
 	nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 2, 1))
 	for owner, nd := range nodes {
@@ -117,9 +120,10 @@ func handOverAll(t *testing.T, nodes []*nodetest.Node, c *nodetest.Client) {
 	})
 }
 
-// TestPrefixesOfDrainedNode: a client with BCAST may miss the last changes of a node that gives all its slots away.
+// TestPrefixesOfDrainedNode checks that a BCAST client is invalidated if it may have missed a drained node's last
+// changes.
 func TestPrefixesOfDrainedNode(t *testing.T) {
-	t.Run("it was not heard", func(t *testing.T) {
+	t.Run("never connected", func(t *testing.T) {
 		nodes := nodetest.StartPartial(t, 2, 1, 1, nodetest.DefaultSettings())[:1]
 		c := nodes[0].TrackingClient(t, "BCAST")
 		handOverAll(t, nodes, c)
@@ -135,7 +139,7 @@ func TestPrefixesOfDrainedNode(t *testing.T) {
 	})
 }
 
-// TestPrefixesBeginInMulti: EXEC is answered before the owners know the prefixes, so reads that follow it may miss a change.
+// TestPrefixesBeginInMulti expects a full invalidation, because EXEC replies before the primaries know the prefixes.
 func TestPrefixesBeginInMulti(t *testing.T) {
 	c := nodetest.WaitForBrokers(t, nodetest.Start(t, 2, 1))[0].Client(t)
 	c.Do("HELLO 3")

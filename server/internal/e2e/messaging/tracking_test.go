@@ -22,7 +22,7 @@ func invalidation(key string) string {
 	return fmt.Sprintf(">2|$10|invalidate|*1|$%d|%s|", len(key), key)
 }
 
-// The talks end with a change that is told. So they would notice if an earlier one of the same owner was told in vain.
+// Each dialog ends with an expected invalidation, which would expose an earlier spurious one from the same primary.
 var trackingTalks = map[string]talk{
 	"default": {
 		"a HELLO 3", "a CLIENT TRACKING on", "a GET $a", "a MGET $b $c", "b SET $a 1", "a", "b SET $a 2", "c SET $b 1", "a", "b INCR $c", "a",
@@ -78,7 +78,7 @@ func TestTrackingAsRedis(t *testing.T) {
 	}
 }
 
-// TestVirtualTrackingOfExpiry: a client is told when a key that it has read expires, through whichever node it reads.
+// TestVirtualTrackingOfExpiry checks that expiry invalidates a key, whichever node the client read it through.
 func TestVirtualTrackingOfExpiry(t *testing.T) {
 	for kind, start := range map[string]func(*testing.T) []*nodetest.Node{
 		"without replicas": func(t *testing.T) []*nodetest.Node { return nodetest.Start(t, 3, 2) },
@@ -101,7 +101,8 @@ func TestVirtualTrackingOfExpiry(t *testing.T) {
 	}
 }
 
-// TestInvalidationFollowsOldValue has a write race with a read, again and again. Whenever the read has got the old value, the client must be told behind it.
+// TestInvalidationFollowsOldValue races a write with a read. If the read gets the old value, an invalidation must
+// follow.
 func TestInvalidationFollowsOldValue(t *testing.T) {
 	nodes := nodetest.WaitForBrokers(t, nodetest.StartReplicated(t))
 	key, far := nodetest.KeyOn(1, 3, "k"), nodetest.KeyOn(2, 3, "far")
@@ -127,7 +128,7 @@ func TestInvalidationFollowsOldValue(t *testing.T) {
 	}
 }
 
-// TestNoLoopTellsOfOthers has a client with NOLOOP write in vain, or just after another client. Neither may hide what the other one writes.
+// TestNoLoopReportsOthersWrites checks that a NOLOOP client's own writes, even no-ops, do not hide another client's.
 func TestNoLoopTellsOfOthers(t *testing.T) {
 	nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 3, 1))
 	key := nodetest.KeyOn(0, 3, "k")
@@ -142,7 +143,7 @@ func TestNoLoopTellsOfOthers(t *testing.T) {
 	}
 }
 
-// TestNoLoopPublishes: what names the writer must not make two messages look like one that was sent twice.
+// TestNoLoopPublishes checks that the writer's stamp does not make two messages look like duplicates.
 func TestNoLoopPublishes(t *testing.T) {
 	nd := nodetest.WaitForBrokers(t, nodetest.Start(t, 1, 1))[0]
 	c, sub := nd.TrackingClient(t, "NOLOOP"), nd.Subscriber(t, "ch")
@@ -152,7 +153,8 @@ func TestNoLoopPublishes(t *testing.T) {
 	}
 }
 
-// TestOwnWriteIsToldWithItsReply: a library that has got the reply to its write must not find the old value in its cache.
+// TestOwnWriteInvalidatesWithReply checks that the invalidation directly follows the write's reply, for
+// read-your-writes.
 func TestOwnWriteIsToldWithItsReply(t *testing.T) {
 	nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 2, 1))
 	c := nodes[0].TrackingClient(t, "")
@@ -165,7 +167,7 @@ func TestOwnWriteIsToldWithItsReply(t *testing.T) {
 	}
 }
 
-// TestWaitingReadIsInvalidated: the change that ends the waiting also ends the mark, so the reply must not be kept.
+// TestBlockingReadIsInvalidated expects an invalidation after the reply, since the waking write also clears the mark.
 func TestWaitingReadIsInvalidated(t *testing.T) {
 	nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 2, 1))
 	key := nodetest.KeyOn(1, 2, "s")
@@ -174,12 +176,12 @@ func TestWaitingReadIsInvalidated(t *testing.T) {
 	nodetest.WaitFor(t, "the read to wait", func() bool { n, _ := nodes[1].Executor.Waiters.Keys(); return n == 1 })
 	w.Do("XADD " + key + " 1-1 f v")
 	for !strings.HasPrefix(c.Reply(), "%1|") {
-		t.Log("the client was told before the reply")
+		t.Log("the client was invalidated before the reply")
 	}
 	c.WantReply(invalidation(key))
 }
 
-// TestLateReplyHoldsUpNoInvalidation has a client wait for a slot that is not served. It is told ahead of that reply, and again behind it.
+// TestLateReplyDelaysNoInvalidation checks that an invalidation is sent both ahead of and after a stalled reply.
 func TestLateReplyHoldsUpNoInvalidation(t *testing.T) {
 	nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 3, 1))
 	key, stuck := nodetest.KeyOn(1, 3, "k"), nodetest.KeyOn(2, 3, "stuck")
@@ -208,7 +210,7 @@ func TestFlushIsToldOnce(t *testing.T) {
 		}
 		w.Want(flush, "+OK|")
 		c.WantReply(forgetAll)
-		sub := nodes[0].Subscriber(t, "x") // it is confirmed behind all that the other nodes have sent
+		sub := nodes[0].Subscriber(t, "x") // the confirmation follows all earlier events from other nodes
 		sub.Conn.Close()
 		c.Want("PING", "+PONG|")
 	}
@@ -253,7 +255,8 @@ func TestTrackingLosesANode(t *testing.T) {
 	all.WantReply(forgetAll)
 }
 
-// TestTrackedKeysAreBounded lets the node of the client remember few keys, and then their owner. The client must be told of each key that is dropped.
+// TestTrackedKeysAreBounded limits the table on the client's node, then on the primary. Evicted keys must be
+// invalidated.
 func TestTrackedKeysAreBounded(t *testing.T) {
 	const keys, most = 1000, 100
 	for bounded := range 2 {
@@ -274,7 +277,7 @@ func TestTrackedKeysAreBounded(t *testing.T) {
 		}
 		nodetest.WaitFor(t, "the table to be as large as it may", func() bool { return nodes[0].Tracking.Counts().Keys == most })
 		if marked := nodes[1].Tracking.Marked(); bounded == 1 && marked != most {
-			t.Errorf("the owner has %d marks, want %d", marked, most)
+			t.Errorf("the primary has %d marks, want %d", marked, most)
 		}
 		c.Conn.Close()
 		nodetest.WaitFor(t, "all to be forgotten", func() bool {
@@ -282,7 +285,7 @@ func TestTrackedKeysAreBounded(t *testing.T) {
 		})
 		for now := time.Hour; nodes[1].Tracking.Marked() > 0; now += time.Hour {
 			if nodes[1].Tracking.Tidy(now, nodes[1].Map()); now > 10*time.Hour {
-				t.Fatal("the owner keeps its marks")
+				t.Fatal("the primary keeps its marks")
 			}
 		}
 	}
@@ -304,7 +307,7 @@ func TestLimitsOfTracking(t *testing.T) {
 	nodes[0].Client(t).Want("CLIENT TRACKING ON", "-ERR tracking is possible when all nodes have this version|")
 }
 
-// TestTrackingBeginsInMulti: the reads of that transaction have had no marks.
+// TestTrackingBeginsInMulti expects a full invalidation, because the transaction's own reads were not tracked.
 func TestTrackingBeginsInMulti(t *testing.T) {
 	c := nodetest.WaitForBrokers(t, nodetest.Start(t, 2, 1))[0].Client(t)
 	c.Do("HELLO 3")
@@ -343,7 +346,8 @@ func TestRedirectAndClientList(t *testing.T) {
 	}
 }
 
-// FuzzTracking has a client send any options, and then read and write a key. It must get a reply to each command, and leave nothing behind.
+// FuzzTracking has a client send any options, and then read and write a key. It must get a reply to each command, and
+// leave nothing behind.
 func FuzzTracking(f *testing.F) {
 	for _, options := range []string{"on", "on BCAST PREFIX [ PREFIX \\ NOLOOP", "on OPTIN REDIRECT 1", "off PREFIX", "on BCAST PREFIX \r\n PREFIX \r"} {
 		f.Add(options, "k")

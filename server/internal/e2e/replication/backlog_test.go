@@ -12,8 +12,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
-// startBehind returns the new primary of the slot of {a}. It has acknowledged that {a}big was copied to {a}copy, and that {a}gone was removed afterwards. Its worker
-// applies both only when goOn is called. The node is primary of all other slots as well.
+// startWithBacklog calls [nodetest.StartWithBacklog] without a hook.
 func startBehind(t *testing.T) (nd *nodetest.Node, goOn func()) {
 	t.Helper()
 	return nodetest.StartWithBacklog(t, func([]*nodetest.Node) {})
@@ -27,7 +26,7 @@ func TestBacklogHoldsCommandsOnItsSlot(t *testing.T) {
 	few.Send(nodetest.Cmd(fmt.Sprint("CLUSTER GETKEYSINSLOT ", nodetest.SlotOf("{a}"), " 10")))
 	many.Send(nodetest.Cmd(fmt.Sprint("CLUSTER GETKEYSINSLOT ", nodetest.SlotOf("{a}"), " 10000")))
 	for _, c := range []*nodetest.Client{count, few, many} {
-		c.Silent() // it has time for a wrong reply
+		c.Silent() // allow time for a premature reply
 	}
 	goOn()
 	count.WantReply(":3|")
@@ -38,7 +37,8 @@ func TestBacklogHoldsCommandsOnItsSlot(t *testing.T) {
 	}
 }
 
-// TestVirtualBacklogOutlastsHold: a client that has waited for a backlog for longer than --hold gets its reply, since the work goes on.
+// TestVirtualBacklogOutlastsHold checks that a request waits for a backlog beyond --hold, since the backlog will
+// finish.
 func TestVirtualBacklogOutlastsHold(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		nd, goOn := startBehind(t)
@@ -52,7 +52,8 @@ func TestVirtualBacklogOutlastsHold(t *testing.T) {
 	})
 }
 
-// TestBacklogLetsTransactionsRest: a transaction whose first key is in a slot with a backlog waits. It does not go back and forth between its loop and the driver.
+// TestBacklogCausesNoBusyRetry checks that a transaction on a slot with a backlog waits, rather than bouncing between
+// its loop and the driver.
 func TestBacklogLetsTransactionsRest(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	nd, goOn := startBehind(t)
@@ -75,10 +76,11 @@ func TestBacklogLetsTransactionsRest(t *testing.T) {
 	c.WantReply("+OK|")
 }
 
-// scanGoesOn matches a reply to SCAN that has no keys, and is not the last. SCAN may stop at a slot that is being handed over.
+// emptyScanPage matches an empty SCAN reply with a nonzero cursor. SCAN may pause at a slot in handoff.
 var scanGoesOn = regexp.MustCompile(`^\*2\|\$\d+\|([1-9]\d*)\|\*0\|$`)
 
-// TestBacklogIsWaitedFor: whatever reaches a slot with a backlog on its new primary finds all acknowledged writes, also after the lease or the term has changed.
+// TestBacklogIsWaitedFor checks that every command on a promoted replica with a backlog sees all acknowledged writes,
+// even after the lease or the term has changed.
 func TestBacklogIsWaitedFor(t *testing.T) {
 	nodetest.SkipHeavy(t)
 	slot := nodetest.SlotOf("{a}")
@@ -109,11 +111,11 @@ func TestBacklogIsWaitedFor(t *testing.T) {
 			} {
 				c := nd.Client(t)
 				c.Send(raw)
-				c.Silent() // it has time for a wrong reply
+				c.Silent() // allow time for a premature reply
 				replies[c] = reply
 			}
 			goOn()
-			if nd.Map().Slots[slot].Next != ring.None { // the next primary has no copy, so the leader calls it off
+			if nd.Map().Slots[slot].Next != ring.None { // the target has no replica, so the leader cancels the handoff
 				nodetest.WaitFor(t, "the handoff to be refused", func() bool { _, refused := nd.HandoffDecision(slot); return refused })
 				nodetest.ChangeMap([]*nodetest.Node{nd}, func(m *ring.Map) { m.Slots[slot].Next = ring.None })
 			}

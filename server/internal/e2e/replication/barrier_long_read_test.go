@@ -8,7 +8,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// TestLostGateOfLongRead: a long GET that waited for a replica when its slot went to another node is asked again, or its client is disconnected. It is no write.
+// TestBarrierLostDuringLongRead moves the slot while a large GET waits for a replica. The read must be retried or its
+// client disconnected: it must not fail like a write.
 func TestLostGateOfLongRead(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	key := nodetest.KeysOnFirstNode(1)[0]

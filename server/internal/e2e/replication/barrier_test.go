@@ -10,7 +10,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// TestGate: replies about a slot wait for its replica, and what the same client asks later waits behind them; nobody else does.
+// TestBarrier checks that replies on a slot, and the same client's later replies, wait for the replica, while others do
+// not.
 func TestGate(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	keys := nodetest.KeysOnFirstNode(2)
@@ -24,7 +25,7 @@ func TestGate(t *testing.T) {
 		}
 	}
 	direct.Send(nodetest.Cmd("SET " + key + " a"))
-	want(direct, "+OK|") // it has everything
+	want(direct, "+OK|") // the replica is up to date
 
 	f.LastSeq.Store(10)
 	direct.Send(nodetest.Cmd("SET "+key+" b"), nodetest.Cmd("PING"), nodetest.Cmd("GET "+other))
@@ -50,7 +51,7 @@ func TestGate(t *testing.T) {
 		t.Fatalf("got %q", got)
 	}
 
-	// Out of sync, by a map in which this node is primary still: nobody waits any more.
+	// Once the replica is out of sync and this node is still primary, replies stop waiting.
 	f.LastSeq.Store(20)
 	direct.Send(nodetest.Cmd("GET " + key))
 	if !direct.Silent() {
@@ -61,7 +62,7 @@ func TestGate(t *testing.T) {
 	want(direct, "$1|b|")
 }
 
-// TestGateIsForKeys: what says nothing of keys is answered while a replica is waited for, by whomever it is run; what may, waits.
+// TestBarrierOnlyDelaysDataCommands checks that only commands that can reveal keys wait for a replica.
 func TestGateIsForKeys(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 2)
 	f := nodetest.WithFakeReplica(t, nodes, nodetest.SlotOf(nodetest.KeysOnFirstNode(1)[0]))
@@ -81,7 +82,7 @@ func TestGateIsForKeys(t *testing.T) {
 	}
 }
 
-// TestGateOfWhoIsDeposed: replies that waited when the slot went to another node are never given.
+// TestBarrierOnDeposedPrimary checks that replies still waiting when the slot moves away are never sent.
 func TestGateOfWhoIsDeposed(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	key := nodetest.KeysOnFirstNode(1)[0]
@@ -98,16 +99,16 @@ func TestGateOfWhoIsDeposed(t *testing.T) {
 		e.Primary, e.Epoch = 1, m.Epoch
 		e.Replicas[0], e.ReplicaCount, e.InSync = ring.None, 0, 0
 	})
-	f.InSync.Store(false) // as the sender does once the slot is not this node's
+	f.InSync.Store(false) // as the real sender does when the node loses the slot
 	if got, err := direct.TryReply(); err == nil {
-		t.Errorf("a client was told %q by who is no longer the primary", got)
+		t.Errorf("a client got %q from the deposed primary", got)
 	}
-	// The peer has asked the new primary, which is itself.
+	// The forwarding node retries on the new primary, which is itself.
 	far.WantReply("+OK|")
 	far.Want("GET "+key, "$1|c|")
 }
 
-// TestGateOfDarkSlot: while it is not known that a replica has what a slot has, replies about the slot wait, whatever it acknowledges.
+// TestBarrierOnUnverifiedSlot checks that replies wait while a replica's state is unverified, whatever it acknowledges.
 func TestGateOfDarkSlot(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	key := nodetest.KeysOnFirstNode(1)[0]
@@ -125,8 +126,8 @@ func TestGateOfDarkSlot(t *testing.T) {
 	}
 }
 
-// TestGateAcknowledgedByItsHeir: a replica that has become the primary goes on acknowledging the stream, and has not taken what it was sent. Whoever has lost the
-// slot meanwhile gives no reply.
+// TestBarrierIgnoresSuccessorsAcks has a promoted replica keep acknowledging the stream without applying it. The old
+// primary must not release replies on those acknowledgements.
 func TestGateAcknowledgedByItsHeir(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	key := nodetest.KeysOnFirstNode(1)[0]
@@ -140,7 +141,7 @@ func TestGateAcknowledgedByItsHeir(t *testing.T) {
 	f.AckedSeq.Store(10)
 	nodes[0].Ownership.WakeAll()
 	if got := kept.Reply(); got != "+OK|" {
-		t.Fatalf("got %q from who is still the primary", got)
+		t.Fatalf("got %q from the current primary", got)
 	}
 
 	f.LastSeq.Store(20)
@@ -148,7 +149,7 @@ func TestGateAcknowledgedByItsHeir(t *testing.T) {
 	if !lost.Silent() {
 		t.Fatal("a reply did not wait for the replica")
 	}
-	// The loop sees all of it in one batch.
+	// Stall the loop, so that it sees the new map and the acknowledgement in one batch.
 	entered, gate, changed := make(chan struct{}), make(chan struct{}), make(chan struct{})
 	nodes[0].Loops[0].Events.PostWait(t.Context(), func() { close(entered); <-gate })
 	<-entered
@@ -169,11 +170,11 @@ func TestGateAcknowledgedByItsHeir(t *testing.T) {
 	close(gate)
 	<-changed
 	if got, err := lost.TryReply(); err == nil {
-		t.Errorf("a client was told %q by who is no longer the primary", got)
+		t.Errorf("a client got %q from the deposed primary", got)
 	}
 }
 
-// TestGateOfAFlushIsRedone: a cluster-wide write waits for replicas when a slot goes to another node. That one may lack it, and is asked for it.
+// TestBarrierLossRetriesFlush moves a slot while FLUSHALL waits for its replica. The new primary must get the flush.
 func TestGateOfAFlushIsRedone(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	key := nodetest.KeysOnFirstNode(1)[0]
@@ -187,7 +188,7 @@ func TestGateOfAFlushIsRedone(t *testing.T) {
 	c, other := nodes[0].Client(t), nodes[1].Client(t)
 	give(1)
 	c.Want("SET "+key+" v", "+OK|")
-	give(0) // node 1 keeps its copy here
+	give(0) // node 1 still has the key
 	f := nodetest.WithFakeReplica(t, nodes, nodetest.SlotOf(key))
 	f.LastSeq.Store(10)
 	c.Send(nodetest.Cmd("FLUSHALL"))
@@ -200,8 +201,8 @@ func TestGateOfAFlushIsRedone(t *testing.T) {
 	other.Want("GET "+key, "$-1|")
 }
 
-// TestGateOfWhoWasServed: a loop has served who waits on another one, and before that gives the reply it goes by a map in which the slot is another node's. That one
-// need not have what was done.
+// TestBarrierForServedWaiter moves the slot after another loop has served a blocked command, but before the reply is
+// sent. The new primary may lack the pop, so the client must get an error.
 func TestGateOfWhoWasServed(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	nd, l, key := nodes[0], nodes[0].Loops[0], nodetest.KeysOnFirstNode(1)[0]
@@ -223,6 +224,6 @@ func TestGateOfWhoWasServed(t *testing.T) {
 		l.Follow(&next) // as at the start of a batch
 	})
 	if got := c.Reply(); !strings.HasPrefix(got, "-ERR ") {
-		t.Errorf("the client was told %q by who is no longer the primary", got)
+		t.Errorf("the client got %q from the deposed primary", got)
 	}
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// TestLossAtLivingNodeWarnsSoon: if a node closes a link or a stream and takes the next one, the warning does not wait for the leader's word.
-// Other tests rely on that when they find no warning in a log.
+// TestConnectionLossToLiveNodeWarnsSoon checks that losing a connection to a node that accepts the next one is logged
+// without waiting for the leader's verdict. Tests that expect no warnings rely on this.
 func TestLossAtLivingNodeWarnsSoon(t *testing.T) {
 	text := new(nodetest.LogBuffer)
 	nodes := nodetest.StartWith(t, 2, 1, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) {

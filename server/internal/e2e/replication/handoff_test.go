@@ -22,7 +22,7 @@ func TestHandoffOfAnEmptySlot(t *testing.T) {
 	if released, refused := nodes[0].HandoffDecision(slot); !released || refused {
 		t.Fatalf("released %t, refused %t", released, refused)
 	}
-	// Nobody serves the slot now; what comes for it waits, and nothing else does.
+	// No node serves the slot now. Only requests for that slot are held.
 	near.Send(nodetest.Cmd("SET "+key+" near"), nodetest.Cmd("GET "+key))
 	far.Send(nodetest.Cmd("GET "+nodetest.KeyOn(0, 2, "other")), nodetest.Cmd("APPEND "+key+" far"))
 	far.WantReply("$-1|")
@@ -34,10 +34,10 @@ func TestHandoffOfAnEmptySlot(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 	if n := nodes[0].Keyspace.SlotKeys(slot); n != 0 {
-		t.Errorf("the old owner has %d keys", n)
+		t.Errorf("the old primary has %d keys", n)
 	}
 	if n := nodes[1].Keyspace.SlotKeys(slot); n != 1 {
-		t.Errorf("the new owner has %d keys", n)
+		t.Errorf("the new primary has %d keys", n)
 	}
 }
 
@@ -51,18 +51,18 @@ func TestHandoffIsRefusedWhereKeysHaveCome(t *testing.T) {
 	if released, refused := nodes[0].HandoffDecision(slot); released || !refused {
 		t.Fatalf("released %t, refused %t", released, refused)
 	}
-	c.Want("GET "+key, "$1|v|") // it is served on
+	c.Want("GET "+key, "$1|v|") // the old primary keeps serving
 	c.Want("DEL "+key, ":1|")
-	nodetest.ChangeMap(nodes, func(*ring.Map) {}) // still open, and now empty: it is decided anew
+	nodetest.ChangeMap(nodes, func(*ring.Map) {}) // the handoff is still open, and is re-evaluated for the empty slot
 	if released, _ := nodes[0].HandoffDecision(slot); !released {
 		t.Error("not released")
 	}
-	nodetest.ChangeMap(nodes, func(m *ring.Map) { m.Slots[slot].Next = ring.None }) // called off
+	nodetest.ChangeMap(nodes, func(m *ring.Map) { m.Slots[slot].Next = ring.None }) // cancel the handoff
 	c.Want("SET "+key+" w", "+OK|")
 }
 
-// TestReleasedOnceIsNotReleasedForEver: between two maps in which a handoff is open it may have been called off, in a map that
-// only the loops saw. What they did then counts.
+// TestReleaseIsReevaluated cancels a handoff in a map that only the event loops see, writes a key, and reopens the
+// handoff. The earlier release must no longer count.
 func TestReleasedOnceIsNotReleasedForEver(t *testing.T) {
 	nd := nodetest.Start(t, 2, 1)[0]
 	key := nodetest.KeyOn(0, 2, "k")
@@ -78,7 +78,7 @@ func TestReleasedOnceIsNotReleasedForEver(t *testing.T) {
 	off.Epoch++
 	off.Slots[slot].Next = ring.None
 	nd.Mu.Lock()
-	nd.CurrentMap, nd.Released = &off, map[uint16]bool{} // published, and Follow is never told
+	nd.CurrentMap, nd.Released = &off, map[uint16]bool{} // published without notifying subscribers
 	nd.Mu.Unlock()
 	c := nd.Client(t)
 	c.Want("SET "+key+" v", "+OK|")
@@ -91,7 +91,7 @@ func TestReleasedOnceIsNotReleasedForEver(t *testing.T) {
 	c.Want("GET "+key, "$1|v|")
 }
 
-// TestLateEmptying: the emptying of slots that belong to others comes after a newer map has given one back.
+// TestStaleMapDropsNoKeys checks that cleanup under an old map spares a slot that a newer map has given back.
 func TestLateEmptying(t *testing.T) {
 	nd := nodetest.Start(t, 2, 1)[0]
 	key := nodetest.KeyOn(1, 2, "k")
@@ -134,7 +134,7 @@ func TestVirtualLostLease(t *testing.T) {
 			far.WantReply(want)
 		}
 
-		const hold = 2 * time.Second // the third of three that waited one after the other would come after three times as long
+		const hold = 2 * time.Second // three requests held one after another would take three times as long
 		for _, nd := range nodes {
 			nd.SetHold(hold)
 		}
@@ -149,7 +149,7 @@ func TestVirtualLostLease(t *testing.T) {
 		}
 		near.WantReply("+PONG|")
 		far.WantReply("+PONG|")
-		// Here the lease had been gone for --hold by the second command, so that was told at once.
+		// By the second command the lease had been lost for --hold, so that command failed immediately.
 		if took := time.Since(began); took < hold || took > 3*hold {
 			t.Errorf("it took %v", took)
 		}
@@ -158,8 +158,8 @@ func TestVirtualLostLease(t *testing.T) {
 	})
 }
 
-// TestVirtualNoMember: a node that is no member of the map serves nothing, though its lease may still run and slots without a primary
-// look like its own.
+// TestVirtualNoMember checks that a non-member serves nothing, although it has a lease and its index, ring.None,
+// matches the unassigned slots.
 func TestVirtualNoMember(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		settings := nodetest.DefaultSettings()
@@ -179,8 +179,8 @@ func TestVirtualNoMember(t *testing.T) {
 	})
 }
 
-// TestMapsChangeUnderLoad moves empty slots, as the cluster does, between three nodes while clients pipeline through each of them:
-// each counts with INCR and must never see a number twice, nor miss one, nor get an error.
+// TestMapsChangeUnderLoad moves empty slots between three nodes under pipelined INCRs. No client may see a duplicate, a
+// gap or an error.
 func TestMapsChangeUnderLoad(t *testing.T) {
 	nodes := nodetest.Start(t, 3, 2)
 	stop := make(chan struct{})
@@ -218,7 +218,7 @@ func TestMapsChangeUnderLoad(t *testing.T) {
 			}
 		})
 	}
-	// Each turn offers a third of the slots to another node, and moves those that their owner has released.
+	// Each round starts handoffs for a third of the slots, and completes those that the primary releases.
 	for turn := range testenv.Often(240, 24) {
 		m := nodetest.ChangeMap(nodes, func(m *ring.Map) {
 			for s := turn % 3; s < ring.Slots; s += 3 {
@@ -237,7 +237,8 @@ func TestMapsChangeUnderLoad(t *testing.T) {
 				delete(owner.Released, uint16(s))
 				owner.Mu.Unlock()
 				if released {
-					e.Primary, e.Epoch, e.Fresh = e.Next, m.Epoch+1, true // as ring.SetSlots: the new primary was not in sync
+					// as ring.SetSlots: the new primary was not in sync
+					e.Primary, e.Epoch, e.Fresh = e.Next, m.Epoch+1, true
 				}
 				e.Next = ring.None
 			}

@@ -9,7 +9,7 @@ import (
 
 const noReplicas = "-NOREPLICAS Not enough good replicas to write.|"
 
-// TestMinReplicas: writes to slots with too few replicas in sync are refused, and nothing of them is done, through whichever node.
+// TestMinReplicas checks that writes to slots with too few in-sync replicas are rejected entirely, through any node.
 func TestMinReplicas(t *testing.T) {
 	settings := nodetest.DefaultSettings()
 	settings.MinReplicas = 1
@@ -28,7 +28,7 @@ func TestMinReplicas(t *testing.T) {
 		c.Want("EXISTS "+key+" "+far, ":0|")
 		c.Want("SET "+key, "-ERR wrong number of arguments for 'set' command|")
 	}
-	// One slot gets a copy that is in sync, another one that is not yet.
+	// One slot gets an in-sync replica, and another a replica that is still syncing.
 	f := nodetest.WithFakeReplica(t, nodes, nodetest.SlotOf(key))
 	nodetest.ChangeMap(nodes, func(m *ring.Map) {
 		e := &m.Slots[nodetest.SlotOf(other)]

@@ -6,7 +6,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// TestNoExpiryOnImages: a script has seen a set, and comes to a second owner only after the set's time is over. The set is there for commands with keys of both owners, too.
+// TestNoExpiryDuringDistributedScript has a set's TTL run out before a script reaches a second primary. Cross-node
+// commands in that script must still see the set.
 func TestNoExpiryOnImages(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	a, b, to := nodetest.KeyOn(0, 2, "a"), nodetest.KeyOn(1, 2, "b"), nodetest.KeyOn(1, 2, "to")
@@ -20,7 +21,8 @@ func TestNoExpiryOnImages(t *testing.T) {
 	c.WantReply("*3|:2|:2|:1|")
 }
 
-// TestExpiredOnArrival: a string goes to an owner by whose time it has expired. What restores its encoding there must not leave a key that never expires.
+// TestExpiredOnArrival moves a string to a primary by whose clock it has expired. Restoring its encoding there must not
+// create a key without a TTL.
 func TestExpiredOnArrival(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	a, b := nodetest.KeyOn(0, 2, "a"), nodetest.KeyOn(1, 2, "b")

@@ -12,8 +12,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// TestNothingIsDroppedFromSlotsThatLeave: who evicts, or removes what has expired, has asked before which slots are the node's. What has changed since
-// counts: a removal that is in no stream would leave a copy that lacks keys and passes for equal.
+// TestNoEvictionFromLostSlots checks that expiry and eviction recheck slot ownership. An unreplicated deletion would
+// leave a replica that differs but counts as in sync.
 func TestNothingIsDroppedFromSlotsThatLeave(t *testing.T) {
 	settings := nodetest.DefaultSettings()
 	settings.Policy = "allkeys-random"
@@ -38,7 +38,7 @@ func TestNothingIsDroppedFromSlotsThatLeave(t *testing.T) {
 			c.Want("HSET "+keys[2]+" f 1 g 2", ":2|")
 			c.Want("HEXPIRE "+keys[2]+" 1000 FIELDS 1 f", "*1|:1|")
 			nd.Keyspace.SetEviction(store.AllKeysRandom, 5)
-			picked := func(uint16) bool { return true } // as somebody found before
+			picked := func(uint16) bool { return true } // a stale ownership check
 			for _, key := range keys {
 				leave(nodes, nodetest.SlotOf(key))
 			}
@@ -62,30 +62,31 @@ func TestNothingIsDroppedFromSlotsThatLeave(t *testing.T) {
 	}
 }
 
-// TestNothingIsDroppedBeforeCopiesAreCompared: a node that has just become primary removes nothing of a slot before the copies in sync have been told where its own is. They would
-// pass for different, though they lack nothing, and the slot would have one copy until they are made anew.
+// TestNoExpiryBeforeReplicasAreVerified checks that a new primary deletes nothing until it has compared positions with
+// its in-sync replicas. Otherwise they would appear to differ, and need a full sync.
 func TestNothingIsDroppedBeforeCopiesAreCompared(t *testing.T) {
 	key := nodetest.KeyOn(0, 2, "k")
 	slot := nodetest.SlotOf(key)
 	old, heir := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), key)
 	old.Client(t).Want("SET "+key+" 10 EX 1000", "+OK|")
-	m := nodetest.ChangeMap([]*nodetest.Node{heir}, func(m *ring.Map) { nodetest.SetReplica(m, slot, 1, 0) }) // the other node has not heard of it, so that its copy cannot be compared yet
+	// the old primary lacks this map, so its replica cannot be verified yet
+	m := nodetest.ChangeMap([]*nodetest.Node{heir}, func(m *ring.Map) { nodetest.SetReplica(m, slot, 1, 0) })
 	late := time.Now().Add(time.Hour).UnixMilli()
 	for range 10 {
 		heir.Keyspace.ExpireSlice(late, time.Second, heir.Replicator.Primary())
 	}
 	old.SetMap(m)
-	nodetest.WaitFor(t, "the copy to be equal", func() bool { return heir.ReplicaIsLive(old, slot) })
+	nodetest.WaitFor(t, "the replica to sync", func() bool { return heir.ReplicaIsLive(old, slot) })
 
-	// From now on what has expired goes, at both.
+	// Now the key expires on both nodes.
 	nodetest.WaitFor(t, "the key to be removed", func() bool {
 		heir.Keyspace.ExpireSlice(late, time.Second, heir.Replicator.Primary())
 		return heir.Keyspace.SlotKeys(slot) == 0
 	})
-	nodetest.WaitFor(t, "the copy to follow", func() bool { return old.Keyspace.SlotKeys(slot) == 0 })
+	nodetest.WaitFor(t, "the replica to follow", func() bool { return old.Keyspace.SlotKeys(slot) == 0 })
 }
 
-// TestDropsWaitForNoLostReplica: a new primary whose other copy never hears of it removes what has expired, and evicts, once the map has that copy out of sync.
+// TestEvictionResumesWithoutReplica checks that a new primary evicts once the map marks its silent replica out of sync.
 func TestDropsWaitForNoLostReplica(t *testing.T) {
 	key := nodetest.KeyOn(0, 2, "k")
 	slot := nodetest.SlotOf(key)
@@ -95,13 +96,14 @@ func TestDropsWaitForNoLostReplica(t *testing.T) {
 	heir.Keyspace.SetEviction(store.AllKeysRandom, 5)
 	evict := func() { heir.Keyspace.Evict(time.Now().UnixMilli(), 1, 10*time.Millisecond, heir.Replicator.Primary()) }
 	if evict(); heir.Keyspace.SlotKeys(slot) != 1 {
-		t.Fatal("the key is gone before the copies were compared")
+		t.Fatal("the key is gone before the replicas were verified")
 	}
 	nodetest.ChangeMap([]*nodetest.Node{heir}, func(m *ring.Map) { m.Slots[slot].InSync = 0 })
 	nodetest.WaitFor(t, "the key to be evicted", func() bool { evict(); return heir.Keyspace.SlotKeys(slot) == 0 })
 }
 
-// TestChangeOfNoTermIsTold: a copy that its node has changed itself does not pass for equal, though its primary has nothing to send that would show it.
+// TestLocalChangeOnReplicaIsReported checks that a replica that modifies a slot itself stops counting as in sync, even
+// if the primary sends nothing.
 func TestChangeOfNoTermIsTold(t *testing.T) {
 	key := nodetest.KeyOn(0, 2, "counter")
 	slot := nodetest.SlotOf(key)
@@ -112,27 +114,27 @@ func TestChangeOfNoTermIsTold(t *testing.T) {
 	replica.Keyspace.Delete(r, replica.Keyspace.Lookup(r, 0, store.Expired))
 	replica.Keyspace.Effect(slot, 0, [][]byte{[]byte("DEL"), []byte(key)})
 	replica.Keyspace.UnlockSlot(slot)
-	nodetest.WaitFor(t, "the primary to hear of it", func() bool { return !primary.ReplicaIsLive(replica, slot) })
+	nodetest.WaitFor(t, "the primary to notice", func() bool { return !primary.ReplicaIsLive(replica, slot) })
 	var report control.Report
 	if primary.Report(&report); !report.Behind[replica.ID].Has(slot) {
-		t.Error("the copy is not reported as unequal")
+		t.Error("the replica is not reported as out of sync")
 	}
 
-	// The leader has it out of sync then, and it is made anew.
+	// The leader marks the replica out of sync, which triggers a full sync.
 	nodetest.ChangeMap([]*nodetest.Node{primary, replica}, func(m *ring.Map) { m.Slots[slot].InSync = 0 })
-	nodetest.WaitFor(t, "the copy to be made anew", func() bool { return primary.ReplicaIsLive(replica, slot) })
+	nodetest.WaitFor(t, "the replica to resync", func() bool { return primary.ReplicaIsLive(replica, slot) })
 	nodetest.ChangeMap([]*nodetest.Node{primary, replica}, func(m *ring.Map) { nodetest.SetReplica(m, slot, 1, 0) })
 	if got := replica.Client(t).Do("GET " + key); !strings.Contains(got, "10") {
-		t.Errorf("the copy has %q", got)
+		t.Errorf("the replica has %q", got)
 	}
 }
 
-// TestReplicaIsRemoved: a node that is down is removed in one step with its copies, while replies wait for it. They wait no more.
+// TestReplicaIsRemoved checks that removing a node releases the replies that wait for its acknowledgements.
 func TestReplicaIsRemoved(t *testing.T) {
 	key := nodetest.KeyOn(0, 2, "k")
 	slot := nodetest.SlotOf(key)
 	primary, replica := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), key)
-	replica.Keyspace.LockSlot(slot) // it acknowledges nothing
+	replica.Keyspace.LockSlot(slot) // keeps the replica from acknowledging
 	t.Cleanup(func() { replica.Keyspace.UnlockSlot(slot) })
 	c := primary.Client(t)
 	c.Send(nodetest.Cmd("SET " + key + " v"))

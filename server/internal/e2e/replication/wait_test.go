@@ -39,7 +39,7 @@ func TestWaitArguments(t *testing.T) {
 	}
 }
 
-// TestWait: it waits for the replicas of what was written, here and through another node, and for no more than that.
+// TestWait checks that WAIT covers exactly the client's own writes, local and forwarded.
 func TestWait(t *testing.T) {
 	nodes := nodetest.StartPartial(t, 3, 3, 2, nodetest.AsyncSettings())
 	near, far := nodetest.KeyOn(0, 3, "near"), nodetest.KeyOn(1, 3, "far")
@@ -55,13 +55,13 @@ func TestWait(t *testing.T) {
 	c.Want("WAIT 1 30", ":0|")
 	c.Send(nodetest.Cmd("WAIT 1 0"), nodetest.Cmd("PING"))
 	nodetest.WaitFor(t, "it to wait", func() bool { return nodes[0].Count(stats.Blocked) == 1 })
-	here.LastSeq.Store(50) // others write on, and the replica is behind them
+	here.LastSeq.Store(50) // later writes by other clients, which the replica lacks
 	here.AckedSeq.Store(9)
 	c.WantReply(":1|")
 	c.WantReply("+PONG|")
 	here.AckedSeq.Store(50)
 
-	// Both nodes must have what was written there.
+	// The replicas of both primaries must have the client's writes.
 	c.Want("SET "+far+" 1", "+OK|")
 	there.LastSeq.Store(20)
 	c.Want("SET "+far+" 2", "+OK|")
@@ -72,12 +72,12 @@ func TestWait(t *testing.T) {
 	c.Want("WAIT 1 30", ":0|")
 
 	there.InSync.Store(true)
-	other := nodes[1].Client(t) // who has written elsewhere only
+	other := nodes[1].Client(t) // a client with only forwarded writes
 	other.Want("SET "+near+" 3", "+OK|")
 	other.Want("WAIT 1 0", ":1|")
 }
 
-// TestVirtualWaitIsExact: the time-out is kept, whatever else the loop does and whoever does not answer.
+// TestVirtualWaitIsExact checks that WAIT does not return before its timeout.
 func TestVirtualWaitIsExact(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		nodes := nodetest.StartPartial(t, 2, 1, 1, nodetest.AsyncSettings())
@@ -93,12 +93,12 @@ func TestVirtualWaitIsExact(t *testing.T) {
 	})
 }
 
-// TestWaitWithAPeerThatIsSilent: what a peer does not say counts as nothing, and holds up nobody.
+// TestWaitWithAPeerThatIsSilent checks that a silent primary counts as zero replicas, and does not delay the timeout.
 func TestWaitWithAPeerThatIsSilent(t *testing.T) {
 	nodes := nodetest.StartPartial(t, 2, 1, 1, nodetest.AsyncSettings())
 	links := nodes[1].FakePeer(t)
 	p := nodetest.AcceptPeer(t, links)
-	nodetest.WaitFor(t, "the link to stand", func() bool { return nodes[0].Proxy.Peer(nodes[1].ID).Links.Load() == 1 })
+	nodetest.WaitFor(t, "the link to connect", func() bool { return nodes[0].Proxy.Peer(nodes[1].ID).Links.Load() == 1 })
 	key := nodetest.KeyOn(1, 2, "k")
 	c := nodes[0].Client(t)
 	c.Send(nodetest.Cmd("SET " + key + " v"))
@@ -111,10 +111,10 @@ func TestWaitWithAPeerThatIsSilent(t *testing.T) {
 		t.Fatalf("the peer got %q", body)
 	}
 	c.WantReply(":0|")
-	p.SendReply(h.ID, "*2\r\n:1\r\n$0\r\n\r\n") // too late, and of no harm
+	p.SendReply(h.ID, "*2\r\n:1\r\n$0\r\n\r\n") // a late reply is ignored
 	c.Want("PING", "+PONG|")
 
-	// Of this node nobody has copies: the least counts, not what the peer says.
+	// This node has no replicas, and WAIT takes the minimum, so no reply from the peer can satisfy it.
 	c.Send(nodetest.Cmd("WAIT 1 5000"))
 	for _, reply := range []string{"-ERR no\r\n", "*2\r\n:9\r\n$0\r\n\r\n", "*2\r\n:1\r\n$3\r\nabc\r\n", ":1\r\n"} {
 		h, _ = p.ReadRequest()
@@ -135,7 +135,7 @@ func TestWaitWithAPeerThatIsSilent(t *testing.T) {
 	waitBlocked(t, other, nodes[0], 0)
 }
 
-// TestWaitForNobody: who asks for no replicas does not wait, and so has an answer though the client sends no more and a primary is silent.
+// TestWaitForZeroReplicas checks that WAIT 0 replies even to a half-closed client while a primary is silent.
 func TestWaitForNobody(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.AsyncSettings())
 	p := nodetest.AwaitPeer(t, nd, links, nodes[1])
@@ -144,20 +144,21 @@ func TestWaitForNobody(t *testing.T) {
 	c.Send(nodetest.Cmd("SET "+key+" v"), nodetest.Cmd("WAIT 0 0"), nodetest.Cmd("PING"))
 	c.Conn.(*net.TCPConn).CloseWrite()
 	p.SendReply(p.Expect("SET "+key+" v").ID, "+OK\r\n")
-	p.ReadRequest() // which is not answered
+	p.ReadRequest() // left unanswered
 	for _, want := range []string{"+OK|", ":0|", "+PONG|"} {
 		c.WantReply(want)
 	}
 	c.WantClosed()
 }
 
-// TestWaitWhenAPeerDies: a primary that goes while it is asked counts as nothing, and is asked again where it is back.
+// TestWaitWhenAPeerDies checks that a primary that dies during WAIT counts as zero replicas, and is queried again
+// later.
 func TestWaitWhenAPeerDies(t *testing.T) {
 	nodes := nodetest.StartPartial(t, 2, 1, 1, nodetest.AsyncSettings())
 	links := nodes[1].FakePeer(t)
 	p := nodetest.AcceptPeer(t, links)
-	nodetest.WaitFor(t, "the link to stand", func() bool { return nodes[0].Proxy.Peer(nodes[1].ID).Links.Load() == 1 })
-	nodetest.ChangeMap(nodes, func(m *ring.Map) { // this node is primary of nothing, and does not count
+	nodetest.WaitFor(t, "the link to connect", func() bool { return nodes[0].Proxy.Peer(nodes[1].ID).Links.Load() == 1 })
+	nodetest.ChangeMap(nodes, func(m *ring.Map) { // this node has no primary slots, so it does not count
 		for slot := range m.Slots {
 			m.Slots[slot].Primary = 1
 		}
@@ -200,7 +201,7 @@ func waitBlocked(t *testing.T, c *nodetest.Client, nd *nodetest.Node, n int64) {
 	nodetest.WaitFor(t, "clients to wait or not", func() bool { return nd.Count(stats.Blocked) == n })
 }
 
-// TestAskedAboutReplicas: what a node answers to others, by what map and lease it has; and what is no question ends the link.
+// TestWaitQueryFromPeer checks the replies to a peer's WAIT query by epoch and lease. A malformed one closes the link.
 func TestAskedAboutReplicas(t *testing.T) {
 	nodes := nodetest.StartPartial(t, 2, 1, 1, nodetest.AsyncSettings())
 	key := nodetest.KeyOn(0, 2, "k")

@@ -18,8 +18,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
-// passingOn starts two nodes and plays a third, which only node 1 reaches. By the map of node 0, node 1 has the key; by its own, the third has it. At die the third ends, and node 1
-// gets the key.
+// startForwardingChain starts two nodes and a fake third. Node 0 forwards key to node 1, whose newer map forwards it to
+// the third. die kills the third node, and gives the key to node 1.
 func passingOn(t *testing.T, key string) (nodes []*nodetest.Node, third *nodetest.PeerConn, die func()) {
 	t.Helper()
 	var links <-chan *nodetest.PeerConn
@@ -42,7 +42,8 @@ func passingOn(t *testing.T, key string) (nodes []*nodetest.Node, third *nodetes
 	}
 }
 
-// TestReadBeforeWriteOfAnother: a node has passed on a read, and a write of another client of the same node, and the owner dies. The reader has no pipeline, and gets no error.
+// TestReadRetriedDespiteOthersWrite kills the primary after an intermediate node has forwarded a read and another
+// client's write. The reader does not pipeline, so it must get no error.
 func TestReadBeforeWriteOfAnother(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	key, other, near := nodetest.KeyOn(1, 3, "key"), nodetest.KeyOn(1, 3, "other"), nodetest.KeyOn(0, 3, "near")
@@ -78,7 +79,7 @@ func TestReadBeforeWriteOfAnother(t *testing.T) {
 	}
 }
 
-// TestWaitingReadBeforeWriteOfAnother is the same for a read that waits for its key.
+// TestBlockingReadRetriedDespiteOthersWrite is like TestReadRetriedDespiteOthersWrite, for a blocking read.
 func TestWaitingReadBeforeWriteOfAnother(t *testing.T) {
 	key := nodetest.KeyOn(1, 3, "key")
 	nodes, third, die := passingOn(t, key)
@@ -90,10 +91,11 @@ func TestWaitingReadBeforeWriteOfAnother(t *testing.T) {
 	die()
 	writer.WantReply("$3|1-1|")
 	reader.WantReply(fmt.Sprintf("*1|*2|$%d|%s|*1|*2|$3|1-1|*2|$1|f|$1|v|", len(key), key))
-	reader.WantReply(":1|") // it has not left before the read was answered
+	reader.WantReply(":1|") // DEL was not forwarded until the read had its reply
 }
 
-// TestLookoutBeforeItsOwnPop: a command that waits for keys of several nodes has a lookout and a pop under way when the link breaks. The pop finds nothing, and the client waits on.
+// TestPassiveWaiterSurvivesLinkLoss breaks the link while a multi-node BLPOP has a passive waiter and a pop in flight.
+// The retried pop finds nothing, and the client must stay blocked.
 func TestLookoutBeforeItsOwnPop(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
@@ -113,9 +115,11 @@ func TestLookoutBeforeItsOwnPop(t *testing.T) {
 	c.WantReply(fmt.Sprintf("*2|$%d|%s|$1|v|", len(far), far))
 }
 
-// TestStepsBeforeWriteOfAnother: a reply in steps has seen what a replica may lack, its slot moves, and another client writes. The reader has the next owner's reply.
+// TestIncrementalReadRetriedDespiteOthersWrite moves the slot during an incremental reply with unreplicated data, while
+// another client writes. The reader must get the new primary's reply.
 func TestStepsBeforeWriteOfAnother(t *testing.T) {
-	nodes := nodetest.StartWith(t, 2, 2, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) { nodes[0].Replicate = true }) // the other takes no stream
+	// node 1 accepts no replication stream
+	nodes := nodetest.StartWith(t, 2, 2, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) { nodes[0].Replicate = true })
 	key, reader, writer := nodetest.KeyOn(0, 2, "h"), nodes[0].Client(t), nodes[0].Client(t)
 	fillHash(reader, key, 50000)
 	nodetest.ChangeMap(nodes, func(m *ring.Map) {
@@ -135,14 +139,14 @@ func TestStepsBeforeWriteOfAnother(t *testing.T) {
 				case <-goOn:
 				case <-t.Context().Done():
 				}
-				l.Executor.Backdate(-nodetest.Timeout) // it does not make up for the time
+				l.Executor.Backdate(-nodetest.Timeout) // keep the executor from running extra steps to catch up
 			})
 			return take(room)
 		}
 	})
 	reader.Send(nodetest.Cmd("HGETALL " + key))
 	nodetest.WaitFor(t, "the reply to begin", begun.Load)
-	var changing sync.WaitGroup // that waits for the loop
+	var changing sync.WaitGroup // the map change blocks on the stalled loop
 	t.Cleanup(changing.Wait)
 	changing.Go(func() { giveTo(nodes, map[string]int{key: 1}) })
 	nodetest.WaitFor(t, "the new map", func() bool { return nodes[0].Map().Slots[nodetest.SlotOf(key)].Primary == 1 })
@@ -154,7 +158,7 @@ func TestStepsBeforeWriteOfAnother(t *testing.T) {
 	}
 }
 
-// TestNothingPassesReadThatIsAskedAgain: a write comes while the read is held that a peer has given up. It is done after the read.
+// TestWriteDoesNotOvertakeRetriedRead sends a write while a read that a peer has abandoned is held for a retry.
 func TestNothingPassesReadThatIsAskedAgain(t *testing.T) {
 	far, near := nodetest.KeyOn(1, 2, "far"), nodetest.KeyOn(0, 2, "near")
 	for _, write := range []string{"SET " + far + " w", "MSET " + near + " w " + far + " w"} {
@@ -176,7 +180,7 @@ func TestNothingPassesReadThatIsAskedAgain(t *testing.T) {
 	}
 }
 
-// TestVirtualReadIsNotAskedForEver: a read that is given up each time ends with an error after --hold.
+// TestVirtualReadRetriesAreBounded checks that a read that is abandoned on every attempt fails after --hold.
 func TestVirtualReadIsNotAskedForEver(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		nodes := nodetest.Start(t, 2, 1)

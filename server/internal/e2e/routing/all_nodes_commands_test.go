@@ -13,7 +13,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
-// TestSlotsThatAPartLeaves: what a peer has not covered is asked of those who are primary of it by a later map, and what it has covered of nobody else.
+// TestUncoveredSlotsAreRetried checks that exactly the slots that a peer skips are retried on their current primaries.
 func TestSlotsThatAPartLeaves(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
@@ -37,7 +37,7 @@ func TestSlotsThatAPartLeaves(t *testing.T) {
 		c.WantReply([]string{":41|", "+OK|"}[i])
 		c.WantReply("+PONG|")
 
-		// Back to the peer, which is then asked of that slot alone.
+		// The peer skips a slot that it still has, and is asked again for that slot alone.
 		c.Send(nodetest.Cmd(line))
 		h = peer.Expect(line)
 		if peer.LastSlots.Has(went) || peer.LastSlots.Len() != nodetest.SlotsOn(1, 2).Len()-1 {
@@ -55,7 +55,7 @@ func TestSlotsThatAPartLeaves(t *testing.T) {
 		nodetest.ChangeMap(nodes, func(m *ring.Map) { m.Slots[went].Primary, m.Slots[went].Epoch = 1, m.Epoch })
 	}
 
-	// An error is the reply, whatever is left; and so is one where there is no reply in what the peer sends.
+	// An error ends the command even if slots remain, and so does a malformed reply.
 	for _, answer := range []string{string(executor.AppendLeft([]byte("-ERR no\r\n"), nodetest.SlotsOn(1, 2), nodetest.StableMap(99))), "", "+OK", strings.Repeat("\x00", 4096)} {
 		c.Send(nodetest.Cmd("DBSIZE"))
 		peer.SendReply(peer.Expect("DBSIZE").ID, answer)
@@ -65,7 +65,7 @@ func TestSlotsThatAPartLeaves(t *testing.T) {
 	}
 }
 
-// TestVirtualPartThatIsNeverDone: a peer that leaves the same slots for ever is not asked for ever.
+// TestVirtualUncoveredSlotsTimeOut checks that retries end if a peer keeps skipping the same slots.
 func TestVirtualPartThatIsNeverDone(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		settings := nodetest.DefaultSettings()
@@ -92,7 +92,8 @@ func TestVirtualPartThatIsNeverDone(t *testing.T) {
 	})
 }
 
-// TestPartNamesItsSlots: a node does its part for the slots named that it serves, and says which it leaves, and which map it takes to go on with them.
+// TestPartReportsUncoveredSlots checks that a node runs a sub-request on the requested slots that it serves, and
+// reports the rest with the epoch needed to retry them.
 func TestPartNamesItsSlots(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	c := nodes[0].Client(t)
@@ -135,7 +136,7 @@ func TestPartNamesItsSlots(t *testing.T) {
 		}
 	}
 
-	// While it waits for a copy to be the next primary, which here never is in sync, the slot is nobody's.
+	// No node serves the slot during a handoff, and this one never completes.
 	nodes[0].Replicator.SetMap(nodes[0].Map())
 	m := nodetest.ChangeMap(nodes, func(m *ring.Map) {
 		s := &m.Slots[nodetest.SlotOf(gives)]

@@ -12,7 +12,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/replicator"
 )
 
-// TestAppliedOnce plays a node that sends its writes again.
+// TestAppliedOnce checks deduplication with a fake node that resends its writes.
 func TestAppliedOnce(t *testing.T) {
 	nodes := nodetest.StartPartial(t, 2, 1, 1, nodetest.DefaultSettings())
 	nd := nodes[0]
@@ -27,11 +27,11 @@ func TestAppliedOnce(t *testing.T) {
 	want(o.Call(1, 1, 0, "INCR "+a), ":1\r\n")
 	want(o.Call(1, 1, bus.FlagRepeat, "INCR "+a), ":1\r\n")
 	want(o.Call(2, 1, 0, "INCR "+a), ":2\r\n")
-	want(o.Call(3, 1, bus.FlagRepeat, "INCR "+a), ":3\r\n") // it had not come before
+	want(o.Call(3, 1, bus.FlagRepeat, "INCR "+a), ":3\r\n") // the original never arrived
 	want(o.Call(3, 1, bus.FlagRepeat, "INCR "+a), ":3\r\n")
 	want(o.Call(1, 1, bus.FlagRepeat, "INCR "+a), ":1\r\n")
 
-	// What has changed nothing is not done again either: the same client may have written since.
+	// A no-op write is not repeated either, since the same client may have written since.
 	want(o.Call(4, 1, 0, "DEL "+c), ":0\r\n")
 	want(o.Call(14, 1, 0, "SET "+c+" v"), "+OK\r\n")
 	want(o.Call(4, 1, bus.FlagRepeat, "DEL "+c), ":0\r\n")
@@ -39,7 +39,7 @@ func TestAppliedOnce(t *testing.T) {
 	want(o.Call(6, 1, 0, "GET "+c), "$1\r\nv\r\n")
 	want(o.Call(15, 1, 0, "DEL "+c), ":1\r\n")
 
-	// Several slots: the one that it was done in, as a replica knows it that has lost its primary in between, is left out.
+	// A multi-slot retry skips the slots already applied, as on a replica that was promoted halfway.
 	nd.Replicator.Remember(writeid.ID{Origin: 7, Number: 5, Low: 1}, nodetest.SlotOf(b), []byte("+OK\r\n"))
 	want(o.Call(5, 1, bus.FlagRepeat, "MSET "+b+" 1 "+c+" 2"), "+OK\r\n")
 	want(o.Call(6, 1, 0, "GET "+b), "$-1\r\n")
@@ -47,7 +47,7 @@ func TestAppliedOnce(t *testing.T) {
 	want(o.Call(5, 1, bus.FlagRepeat, "MSET "+b+" 3 "+c+" 3"), "+OK\r\n")
 	want(o.Call(6, 1, 0, "GET "+c), "$1\r\n2\r\n")
 
-	// Sums are known for each slot.
+	// Counts are remembered per slot.
 	want(o.Call(7, 1, 0, "DEL "+a+" "+b+" "+c), ":2\r\n")
 	want(o.Call(7, 1, bus.FlagRepeat, "DEL "+a+" "+b+" "+c), ":2\r\n")
 	nd.Replicator.Remember(writeid.ID{Origin: 7, Number: 8, Low: 1}, nodetest.SlotOf(a), []byte(":1\r\n"))
@@ -59,11 +59,11 @@ func TestAppliedOnce(t *testing.T) {
 	nd.Replicator.Remember(writeid.ID{Origin: 7, Number: 11, Low: 1}, nodetest.SlotOf(a), nil)
 	want(o.Call(11, 1, bus.FlagRepeat, "INCR "+a), "-"+replicator.ErrLostReply+"\r\n")
 
-	// Answered long ago: only an old copy of it can still come.
+	// An ID below the low watermark can only be a stale duplicate.
 	want(o.Call(12, 12, 0, "INCR "+a), ":2\r\n")
 	want(o.Call(3, 3, bus.FlagRepeat, "INCR "+a), "-"+replicator.ErrOldCopy+"\r\n")
 
-	// Served after it had waited, and asked again.
+	// A blocking command is retried after it was served.
 	w := nd.Client(t)
 	o.NextID++
 	o.SendWithID(bus.Header{ID: o.NextID, Hops: 1, Epoch: 1, Conn: 1}, writeid.ID{Origin: 9, Number: 1, Low: 1}, nodetest.Cmd("TAKE "+c+" 0"))
@@ -77,7 +77,7 @@ func TestAppliedOnce(t *testing.T) {
 	w.Want("SET "+c+" kept", "+OK|")
 	w.Want("GET "+c, "$4|kept|")
 
-	// A newer connection: what is still read from the old one was sent again.
+	// Once a newer connection exists, requests on the old one are stale.
 	newer := &nodetest.WriteOrigin{PeerConn: nodes[1].DialPeer(t, nd), ConnID: 2}
 	want(newer.Call(20, 20, 0, "INCR "+a), ":3\r\n")
 	o.NextID++
@@ -93,8 +93,8 @@ func TestAppliedOnce(t *testing.T) {
 	want(newer.Call(23, 20, 0, "GET "+a), "$1\r\n3\r\n")
 }
 
-// TestRepeatIsCutAnew: the slots of a DEL whose owner has failed have two heirs, of which one is the client's own node. What was done in some slots there counts for each,
-// and the others are done.
+// TestRetryIsSplitAgain fails a DEL's slots over to two nodes, one of them the client's. Slots that were already
+// applied must count with their remembered results, and the rest must run.
 func TestRepeatIsCutAnew(t *testing.T) {
 	var links [3]<-chan *nodetest.PeerConn
 	nodes := nodetest.StartWith(t, 3, 1, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) { links[1], links[2] = nodes[1].FakePeer(t), nodes[2].FakePeer(t) })
@@ -112,7 +112,7 @@ func TestRepeatIsCutAnew(t *testing.T) {
 	line := "DEL " + a + " " + b + " " + left + " " + far
 	c.Send(nodetest.Cmd(line))
 	owner.Expect(line)
-	for _, key := range []string{a, b} { // whose effects have come
+	for _, key := range []string{a, b} { // the effects on these keys were replicated
 		nd.Replicator.Remember(owner.LastID, nodetest.SlotOf(key), []byte(":1\r\n"))
 	}
 	nodetest.ChangeMap(nodes, func(m *ring.Map) {
@@ -126,7 +126,7 @@ func TestRepeatIsCutAnew(t *testing.T) {
 	c.WantReply(":4|")
 	c.Want("EXISTS "+left, ":0|")
 
-	// A node that cuts another's request knows for each slot as well what it has done: the next time they may have two owners.
+	// A node that splits a forwarded request also remembers results per slot, since a retry may split differently.
 	c.Want("MSET "+a+" v "+b+" v", "+OK|")
 	o := &nodetest.WriteOrigin{PeerConn: nodes[1].DialPeer(t, nd), ConnID: 1, NextID: 1}
 	o.SendWithID(bus.Header{ID: 1, Hops: 1, Epoch: 1, Conn: 1}, writeid.ID{Origin: 7, Number: 1, Low: 1}, nodetest.Cmd("DEL "+a+" "+b+" "+far))
@@ -141,7 +141,7 @@ func TestRepeatIsCutAnew(t *testing.T) {
 	}
 }
 
-// TestPartAppliedOnce: a cluster-wide write that comes again is done in those slots only in which it was not.
+// TestPartAppliedOnce checks that a retried cluster-wide write runs only on the slots where it has not been applied.
 func TestPartAppliedOnce(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	nd := nodes[0]
@@ -171,7 +171,7 @@ func TestPartAppliedOnce(t *testing.T) {
 	call(2, 0, "SWAPDB 0 1")
 	c.Want("DBSIZE", ":2|")
 
-	// What has been written since stays, in another slot than the replica had it done in that is primary now.
+	// A retried flush spares later writes in the slots that it has already flushed.
 	call(3, 0, "FLUSHALL")
 	set(a, "2")
 	call(3, bus.FlagRepeat, "FLUSHALL")
@@ -182,7 +182,7 @@ func TestPartAppliedOnce(t *testing.T) {
 	c.Want("GET "+a, "$1|2|")
 	c.Want("EXISTS "+b, ":0|")
 
-	// Answered long ago, or read from a connection that has been replaced: only old copies, of which no slot is to be emptied again.
+	// Stale duplicates, below the low watermark or from a replaced connection, flush nothing.
 	set(b, "3")
 	nd.Replicator.Remember(writeid.ID{Origin: 7, Number: 9, Low: 9}, nodetest.SlotOf(a), []byte("+OK\r\n"))
 	call(5, bus.FlagRepeat, "FLUSHALL")
@@ -201,7 +201,7 @@ func TestPartAppliedOnce(t *testing.T) {
 	}
 }
 
-// TestPartTooOldToRemember: a swap comes again when so much has been done since that its slots are not known any more. Done twice, it would be undone.
+// TestPartTooOldToRemember retries a SWAPDB whose deduplication records were evicted. Running it twice would undo it.
 func TestPartTooOldToRemember(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	nd := nodes[0]
@@ -221,6 +221,6 @@ func TestPartTooOldToRemember(t *testing.T) {
 	}
 	swap(2, 1, bus.FlagRepeat, "-"+request.ErrLostWrite)
 	c.Want("DBSIZE", ":0|")
-	swap(3, 3, bus.FlagRepeat, "+OK") // it had not come before
+	swap(3, 3, bus.FlagRepeat, "+OK") // the original never arrived
 	c.Want("DBSIZE", ":1|")
 }

@@ -24,8 +24,8 @@ func backlog(t *testing.T, nd *nodetest.Node) (n int) {
 	return n
 }
 
-// TestPipelineKeepsPaceWithItsClient: replies are made as fast as the client takes them. So one that reads is not cut off by its limit, nor does the node's memory grow; also where its
-// sending side is shut, and where the replies have waited for one of another node.
+// TestPipelineKeepsPaceWithItsClient checks that replies are produced only as fast as the client reads, so that buffers
+// stay bounded. It includes a half-closed client, and replies queued behind a forwarded request.
 func TestPipelineKeepsPaceWithItsClient(t *testing.T) {
 	nodetest.SkipHeavy(t)
 	settings := nodetest.DefaultSettings()
@@ -34,7 +34,7 @@ func TestPipelineKeepsPaceWithItsClient(t *testing.T) {
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
 	far, near := nodetest.KeyOn(1, 2, "far"), nodetest.KeyOn(0, 2, "near")
 	const size = 64 << 10
-	n := testenv.Raced(1500, 400) // more than the limit has room for
+	n := testenv.Raced(1500, 400) // more than fits in the output limit
 	for _, half := range []bool{false, true} {
 		c := nd.Client(t)
 		c.Send(nodetest.Encode("SET", near, strings.Repeat("x", size)))
@@ -66,7 +66,8 @@ func TestPipelineKeepsPaceWithItsClient(t *testing.T) {
 	}
 }
 
-// TestPipelineToAnotherNodeKeepsPace: no more replies of another node are asked for than the client's limit has room for, however slowly it takes them.
+// TestPipelineToAnotherNodeKeepsPace checks that forwarding is throttled so that a slow reader stays under its output
+// limit.
 func TestPipelineToAnotherNodeKeepsPace(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	settings := nodetest.DefaultSettings()
@@ -81,11 +82,11 @@ func TestPipelineToAnotherNodeKeepsPace(t *testing.T) {
 	reply := nodetest.Encode(strings.Repeat("x", size))[len("*1\r\n"):]
 	answered := 0
 	for read := range n {
-		for owed := 1; owed > 0 || answered == read; { // the peer answers all that it is asked before the client reads on
+		for owed := 1; owed > 0 || answered == read; { // the peer answers all requests before the client reads more
 			asked := -1
 			nodetest.OnSessions(t, nd, func(s *session.Session) { owed, asked = s.State().Owed, int(nd.Loops[0].Stats.Count[stats.Forwarded]) })
 			if asked < 0 {
-				t.Fatal("the client has been cut off")
+				t.Fatal("the client has been disconnected")
 			}
 			if asked > answered {
 				peer.SendReply(peer.Expect("GET "+far).ID, reply)
@@ -99,7 +100,7 @@ func TestPipelineToAnotherNodeKeepsPace(t *testing.T) {
 	c.WantReply("+PONG|")
 }
 
-// TestClientThatSendsAllFirst reads nothing before it has sent everything, and must not wait for ever.
+// TestClientThatSendsAllFirst checks that a client that sends everything before it reads does not deadlock.
 func TestClientThatSendsAllFirst(t *testing.T) {
 	nodetest.SkipHeavy(t)
 	nd := nodetest.StartPartial(t, 1, 1, 1, nodetest.DefaultSettings())[0]
@@ -120,7 +121,7 @@ func TestClientThatSendsAllFirst(t *testing.T) {
 	c.Want("PING", "+PONG|")
 }
 
-// TestClientThatHangs has sent a short pipeline and reads none of its long replies: no more of them are made than for one that reads.
+// TestClientThatHangs checks that the output buffer stays bounded for a client that reads none of its large replies.
 func TestClientThatHangs(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	nd := nodetest.StartPartial(t, 1, 1, 1, nodetest.DefaultSettings())[0]

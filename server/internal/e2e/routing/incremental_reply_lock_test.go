@@ -8,8 +8,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// TestReplyInStepsOutlivesTransaction: a write wants a long reply to be finished first, but a transaction has the slot just then. It ends before the next step. The
-// reply must still have its beginning.
+// TestIncrementalReplySurvivesSlotLock has a write try to finish an incremental reply while a transaction briefly locks
+// the slot. The reply must not lose the part already written.
 func TestReplyInStepsOutlivesTransaction(t *testing.T) {
 	nd := nodetest.Start(t, 1, 1)[0]
 	l, reader, whole := nd.Loops[0], nodetest.NewReplyCollector(), nodetest.FillLongList(t, nd, "list")
@@ -29,8 +29,8 @@ func TestReplyInStepsOutlivesTransaction(t *testing.T) {
 	reader.Want(t, whole)
 }
 
-// TestReplyInStepsKeepsItsPlace: a long read and a write of one client have been held. A transaction takes the slot when the read has begun, so both are held again. The
-// read must not see the write.
+// TestIncrementalReplyKeepsOrder retries a client's held long read and write. A transaction locks the slot after the
+// read starts, so both are held again. The read must not see the write.
 func TestReplyInStepsKeepsItsPlace(t *testing.T) {
 	nd := nodetest.Start(t, 1, 1)[0]
 	l, c, between, whole := nd.Loops[0], nodetest.NewReplyCollector(), nodetest.NewReplyCollector(), nodetest.FillLongList(t, nd, "list")
@@ -45,6 +45,6 @@ func TestReplyInStepsKeepsItsPlace(t *testing.T) {
 		nodetest.SetSlotLocked(nd, "list", false)
 		l.Router.RetryHeld()
 	})
-	c.Want(t, ":40001\r\n") // the read is whole by then, but is given at the end of the batch
+	c.Want(t, ":40001\r\n") // the read has finished, but its reply is delivered at the end of the batch
 	c.Want(t, whole)
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// takeForLooks has a transaction take the slot of a key, and end right after so many runs have found it taken. It is called on the loop.
+// lockForAttempts locks a key's slot until that many commands have found it locked. Call it on the loop.
 func takeForLooks(nd *nodetest.Node, key string, looks int) {
 	nd.Keyspace.OnAwaited(func(slot uint16) {
 		nd.Keyspace.GiveBack(slot)
@@ -24,7 +24,7 @@ func takeForLooks(nd *nodetest.Node, key string, looks int) {
 	nodetest.SetSlotLocked(nd, key, true)
 }
 
-// peerOf returns the node's end of a link that the test has opened. The loop finds it by a request that waits.
+// peerOf returns the node's end of the test's link, which it finds through a blocked request.
 func peerOf(t *testing.T, nd *nodetest.Node, p *nodetest.PeerConn) (peer *session.Peer) {
 	t.Helper()
 	p.SendRequest(bus.Header{ID: 99, Hops: 1}, nodetest.Cmd("BLPOP "+nodetest.KeyOn(0, 2, "never")+" 0"))
@@ -39,7 +39,8 @@ func peerOf(t *testing.T, nd *nodetest.Node, p *nodetest.PeerConn) (peer *sessio
 	return peer
 }
 
-// TestWriteOfPeerStaysBehindSteps: another node sends a long read and a write. A transaction has the slot when the read is to be finished, but not when the write runs.
+// TestForwardedWriteWaitsForIncrementalRead has a peer send a long read and a write. The slot is locked when the read
+// should finish, but free when the write runs.
 func TestWriteOfPeerStaysBehindSteps(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	for looks := 1; looks <= 3; looks++ {
@@ -66,7 +67,7 @@ func TestWriteOfPeerStaysBehindSteps(t *testing.T) {
 	}
 }
 
-// TestLongValueStaysBehindSteps is the same for a write whose value has come to its place.
+// TestLargeWriteWaitsForIncrementalRead is like the previous test, for a write with a pre-sent value.
 func TestLongValueStaysBehindSteps(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	for looks := 1; looks <= 3; looks++ {
@@ -89,8 +90,8 @@ func TestLongValueStaysBehindSteps(t *testing.T) {
 	}
 }
 
-// TestStepsOutliveHandoff: a long read has seen a write that the replica lacks, and the next write comes behind it. Before that, or right after it, a handoff begins. No
-// request may fail for that.
+// TestIncrementalReadSurvivesHandoff starts a handoff around a write that follows a long read of unreplicated data. No
+// request may fail.
 func TestStepsOutliveHandoff(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	for _, early := range []bool{true, false} {
@@ -102,7 +103,7 @@ func TestStepsOutliveHandoff(t *testing.T) {
 			m.Epoch++
 			m.Slots[nodetest.SlotOf(key)].Next = 1
 			nodetest.OnLoop(t, l, func() {
-				l.Router.Dispatch(writer.NewRequest(l, "LSET "+key+" 0 e0")) // it leaves for the replica at the end of the batch
+				l.Router.Dispatch(writer.NewRequest(l, "LSET "+key+" 0 e0")) // replicated only at the end of the batch
 				l.Router.Dispatch(reader.NewRequest(l, "LRANGE "+key+" 0 -1"))
 				if early {
 					nd.SetMapSilently(&m)

@@ -14,7 +14,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// fillHash gives a key a hash of so many fields.
+// fillHash creates a hash with n fields.
 func fillHash(c *nodetest.Client, key string, n int) {
 	const step = 10000
 	for i := 0; i < n; i += step {
@@ -26,7 +26,7 @@ func fillHash(c *nodetest.Client, key string, n int) {
 	}
 }
 
-// TestOthersAreServedBetweenSteps has clients of the owner and of another node read a large hash, and another client ask something meanwhile.
+// TestOthersAreServedBetweenSteps checks that a PING is answered during a local or forwarded read of a large hash.
 func TestOthersAreServedBetweenSteps(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	nodes := nodetest.Start(t, 2, 1)
@@ -48,13 +48,13 @@ func TestOthersAreServedBetweenSteps(t *testing.T) {
 			return between
 		})
 	}
-	nodetest.WaitFor(t, "the room to be given back", func() bool {
+	nodetest.WaitFor(t, "the work budget to be released", func() bool {
 		room, _ := nodes[0].Executor.Workroom.Taken()
 		return room == 0 && nodes[0].Executor.Tasks.Running() == 0
 	})
 }
 
-// TestNothingLaterIsSeenBetweenSteps has clients change what they have read in the next command of a pipeline, and others change it meanwhile.
+// TestIncrementalReplyIsIsolated modifies a large hash during a read, from the same pipeline and from another client.
 func TestNothingLaterIsSeenBetweenSteps(t *testing.T) {
 	nodetest.SkipHeavy(t)
 	testenv.SkipUnderRace(t, "each loop does its steps by itself")
@@ -83,7 +83,7 @@ func TestNothingLaterIsSeenBetweenSteps(t *testing.T) {
 		}
 	}
 
-	// Another client's change may be seen, but as a whole.
+	// Another client's write may be visible, but only atomically.
 	c := nodes[1].Client(t)
 	fillHash(c, key, size)
 	for i := range 20 {
@@ -97,7 +97,7 @@ func TestNothingLaterIsSeenBetweenSteps(t *testing.T) {
 	}
 }
 
-// TestSlotMovesBetweenSteps has a slot move, and leave nothing behind, while its hash is read: the reply is whole, or the next owner's.
+// TestSlotMovesBetweenSteps moves and empties a slot during a read. The reply must be complete, or the new primary's.
 func TestSlotMovesBetweenSteps(t *testing.T) {
 	testenv.SkipUnderRace(t, "each loop does its steps by itself")
 	nodes := nodetest.Start(t, 2, 1)
@@ -124,7 +124,8 @@ func TestSlotMovesBetweenSteps(t *testing.T) {
 	}
 }
 
-// TestVirtualStepsHaveTheirShare has a loop be busy with others for long between two steps: then it writes several at a time. When the reply has left, the loop has nothing of it.
+// TestVirtualStepsGetFairShare checks that after a long time on other work, a loop runs several steps of a reply at
+// once.
 func TestVirtualStepsHaveTheirShare(t *testing.T) {
 	if !netloop.Portable {
 		t.Skip("only with -tags front_portable: it needs steps that take no time")
@@ -157,7 +158,7 @@ func TestVirtualStepsHaveTheirShare(t *testing.T) {
 	})
 }
 
-// TestReadsDoNotGoBack has a client read a large hash and its length behind that, while others add fields: the second reply is no older than the first.
+// TestReadsAreMonotonic pipelines HGETALL and HLEN while fields are added. HLEN must not see an older state.
 func TestReadsDoNotGoBack(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	nodes := nodetest.Start(t, 2, 2)

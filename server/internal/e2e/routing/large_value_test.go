@@ -12,10 +12,10 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// longValue is as long as a value that comes to its place by itself.
+// longValue returns a value that is large enough to be pre-sent.
 func longValue(letter string) string { return strings.Repeat(letter, 5<<20) }
 
-// holdsValue is how long a node's own copy of a key is, and whether it consists of one letter.
+// holdsValue returns the length of a key's value in n's keyspace, and whether it consists only of letter.
 func holdsValue(n *nodetest.Node, key, letter string) (size int, same bool) {
 	slot := nodetest.SlotOf(key)
 	n.Keyspace.LockSlot(slot)
@@ -28,7 +28,7 @@ func holdsValue(n *nodetest.Node, key, letter string) (size int, same bool) {
 	return len(val), strings.Count(val, letter) == len(val)
 }
 
-// TestLongValues: commands with long values do what they do with short ones, through each node, and replicas get the same. What a client asks next finds it done.
+// TestLongValues checks that large values behave like small ones through any node, replicate, and keep pipeline order.
 func TestLongValues(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	key := nodetest.KeyOn(0, 2, "large")
@@ -39,7 +39,7 @@ func TestLongValues(t *testing.T) {
 			t.Helper()
 			for _, nd := range []*nodetest.Node{primary, replica} {
 				if size, same := holdsValue(nd, key, letter); size != want || !same {
-					t.Errorf("a copy has %d bytes, of one letter: %v; want %d of %s", size, same, want, letter)
+					t.Errorf("a replica has %d bytes, of one letter: %v; want %d of %s", size, same, want, letter)
 				}
 			}
 		}
@@ -73,7 +73,8 @@ func TestLongValues(t *testing.T) {
 	}
 }
 
-// TestLongValueArrives: while a value arrives, others see the old one, and nobody waits. If the rest never comes, nothing has happened.
+// TestLongValueArrives checks that a partly received value is invisible, blocks no client, and is discarded on
+// disconnect.
 func TestLongValueArrives(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	key := nodetest.KeyOn(0, 2, "large")
@@ -81,7 +82,7 @@ func TestLongValueArrives(t *testing.T) {
 	slow, other := primary.Client(t), primary.Client(t)
 	set := nodetest.Encode("SET", key, longValue("n"))
 	slow.Send(set[:len(set)/2])
-	nodetest.WaitFor(t, "the value to have a place", func() bool { return primary.Keyspace.Drafts() == 1 && replica.Keyspace.Drafts() == 1 })
+	nodetest.WaitFor(t, "the value to be staged", func() bool { return primary.Keyspace.Drafts() == 1 && replica.Keyspace.Drafts() == 1 })
 	other.Send(nodetest.Cmd("SET "+key+" old"), nodetest.Cmd("GET "+key))
 	other.WantReply("+OK|")
 	other.WantReply("$3|old|")
@@ -98,7 +99,8 @@ func TestLongValueArrives(t *testing.T) {
 	}
 }
 
-// TestLongValueOfAnotherNodeArrives: a value that another node passes on goes to its place, and to the replica, while the rest is on its way. If its link breaks, nothing has happened.
+// TestForwardedLongValueArrives checks that a forwarded value is stored and replicated while it is still arriving, and
+// discarded if the link breaks.
 func TestLongValueOfAnotherNodeArrives(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	key := nodetest.KeyOn(0, 2, "large")
@@ -124,7 +126,7 @@ func TestLongValueOfAnotherNodeArrives(t *testing.T) {
 	for name, request := range map[string]string{"a link that breaks": set, "a request without its end": set[:len(set)-1], "bytes behind the request": set + "*"} {
 		in, all := replica.DialPeer(t, primary), pieces(request)
 		write(in, all[:len(all)/2])
-		nodetest.WaitFor(t, "the value to have a place", drafts(1))
+		nodetest.WaitFor(t, "the value to be staged", drafts(1))
 		if request == set {
 			in.Conn.Close()
 		} else {
@@ -143,7 +145,7 @@ func TestLongValueOfAnotherNodeArrives(t *testing.T) {
 	}
 }
 
-// TestLongNames: a long argument is no value if it stands where a command or its key does.
+// TestLongNames checks that a long command name or key is not treated as a value.
 func TestLongNames(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	primary, replica := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), nodetest.KeyOn(0, 2, "large"))
@@ -156,7 +158,7 @@ func TestLongNames(t *testing.T) {
 	}
 }
 
-// TestLongValuesThatNeverCome: clients that announce long values and send little take no memory for the rest, here or at replicas, and no places of others.
+// TestLongValuesThatNeverCome checks that announced but unsent bytes use no memory on any node, and no worker permits.
 func TestLongValuesThatNeverCome(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	key := nodetest.KeyOn(0, 2, "large")
@@ -165,7 +167,7 @@ func TestLongValuesThatNeverCome(t *testing.T) {
 	for range executor.MaxSlowTasks {
 		primary.Client(t).Send(fmt.Sprintf("*3\r\n$3\r\nSET\r\n$%d\r\n%s\r\n$%d\r\n", len(key), key, announced), strings.Repeat("n", sent))
 	}
-	nodetest.WaitFor(t, "the values to have places", func() bool {
+	nodetest.WaitFor(t, "the values to be staged", func() bool {
 		return primary.Keyspace.Drafts() == executor.MaxSlowTasks && replica.Keyspace.Drafts() > 0
 	})
 	for _, nd := range []*nodetest.Node{primary, replica} {
@@ -178,7 +180,7 @@ func TestLongValuesThatNeverCome(t *testing.T) {
 	c.Want("TOIL "+key, "+OK|")
 }
 
-// TestLongValueBehindATransaction: a long value does not pass a transaction over several nodes that the client has sent before it.
+// TestLongValueBehindATransaction checks that a large write does not overtake the client's distributed transaction.
 func TestLongValueBehindATransaction(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	nd, _, _ := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings()) // the other node never answers
@@ -193,24 +195,24 @@ func TestLongValueBehindATransaction(t *testing.T) {
 	nd.Client(t).Want("EXISTS "+near, ":0|")
 }
 
-// TestLongValueWithinMaxmemory: a long value needs room once, be it on its way or a key's.
+// TestLongValueWithinMaxmemory checks that a large value counts only once against maxmemory, in transit or stored.
 func TestLongValueWithinMaxmemory(t *testing.T) {
 	nodetest.SkipHeavy(t)
 	settings := nodetest.DefaultSettings()
 	settings.MaxMemory, settings.Policy = 64<<20, store.AllKeysLRU.String()
 	key := nodetest.KeyOn(0, 2, "large")
 	primary, _ := nodetest.StartWithReplica(t, settings, key)
-	for _, part := range []int{20 << 20, 0} { // it comes in pieces, and at once by another node
+	for _, part := range []int{20 << 20, 0} { // sent in two pieces, then all at once
 		c := primary.Client(t)
 		set := nodetest.Encode("SET", key, strings.Repeat("v", 40<<20))
 		c.Send(set[:part])
-		nodetest.WaitFor(t, "the value to have a place", func() bool { return part == 0 || primary.Keyspace.Drafts() == 1 })
+		nodetest.WaitFor(t, "the value to be staged", func() bool { return part == 0 || primary.Keyspace.Drafts() == 1 })
 		c.Send(set[part:])
 		c.WantReply("+OK|")
 		c.Want("DEL "+key, ":1|")
 		nodetest.WaitFor(t, "its memory to be given back", func() bool { return primary.Keyspace.Footprint() < 10<<20 })
 	}
 	if n := primary.Count(stats.Held); n > 0 {
-		t.Errorf("%d writes waited for room", n)
+		t.Errorf("%d writes waited for memory", n)
 	}
 }

@@ -9,7 +9,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// TestVirtualWokenByALease: when all clients wait for a lease, a new one is noticed at once, not by the next tick of the loop.
+// TestVirtualWokenByALease: when all clients wait for a lease, a new one is noticed at once, not by the next tick of
+// the loop.
 func TestVirtualWokenByALease(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		nd := nodetest.Start(t, 1, 1)[0]

@@ -12,7 +12,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// eachBatch has a loop call fn in each of its batches, before what the batches before have posted, until the test ends.
+// eachBatch calls fn in every batch of a loop, ahead of work posted later, until the test ends.
 func eachBatch(t *testing.T, l *node.LoopComponents, fn func()) {
 	ended := false
 	var again func()
@@ -26,7 +26,7 @@ func eachBatch(t *testing.T, l *node.LoopComponents, fn func()) {
 	t.Cleanup(func() { l.Events.Post(func() { ended = true }) })
 }
 
-// connTo is the loop's end of a connection, if it has that.
+// connTo returns the loop's end of a connection, or nil.
 func connTo(l *node.LoopComponents, end net.Conn) (found *netloop.Conn) {
 	l.Events.Each(func(c *netloop.Conn) {
 		if c.RemoteAddr() == end.LocalAddr().String() {
@@ -36,15 +36,16 @@ func connTo(l *node.LoopComponents, end net.Conn) (found *netloop.Conn) {
 	return found
 }
 
-// mostBatches is how many batches of a loop a value of 4 MB may take to leave.
+// maxBatches is how many batches sending a 4 MB value may take.
 const mostBatches = 1000
 
-// passer is another client than nobody.
+// otherSink is a reply sink that counts as a different client from nodetest.DiscardSink.
 type passer struct{ nodetest.DiscardSink }
 
 func (p passer) By(tag uint32) request.ID { return request.ID{To: p, Tag: tag} }
 
-// TestLongRequestLeavesBesideShortOnes: a long request leaves though there is a short one of somebody else in each batch.
+// TestLongRequestIsNotStarved checks that a long request is sent although another client sends a short one in every
+// batch.
 func TestLongRequestLeavesBesideShortOnes(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
@@ -58,7 +59,7 @@ func TestLongRequestLeavesBesideShortOnes(t *testing.T) {
 	}
 	nodetest.OnLoop(t, l, func() { send(nodetest.DiscardSink{}, "SET", key, strings.Repeat("v", 4<<20)) })
 	eachBatch(t, l, func() {
-		if c := connTo(l, peer.Conn); c != nil && c.Backlog() == 0 { // else the test has yet to read
+		if c := connTo(l, peer.Conn); c != nil && c.Backlog() == 0 { // only once the test has read the earlier output
 			send(passer{}, "GET", key)
 		}
 	})
@@ -69,10 +70,10 @@ func TestLongRequestLeavesBesideShortOnes(t *testing.T) {
 		}
 		peer.SendReply(h.ID, "$-1\r\n")
 	}
-	t.Error("it does not leave")
+	t.Error("the long frame was never sent")
 }
 
-// TestLongReplyLeavesBesideShortOnes is the same for replies.
+// TestLongReplyIsNotStarved is like TestLongRequestIsNotStarved, for replies.
 func TestLongReplyLeavesBesideShortOnes(t *testing.T) {
 	nodes := nodetest.StartPartial(t, 2, 1, 1, nodetest.DefaultSettings())
 	in := nodes[1].DialPeer(t, nodes[0])
@@ -93,5 +94,5 @@ func TestLongReplyLeavesBesideShortOnes(t *testing.T) {
 			return
 		}
 	}
-	t.Error("it does not leave")
+	t.Error("the long frame was never sent")
 }

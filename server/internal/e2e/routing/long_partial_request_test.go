@@ -7,7 +7,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// TestLongPartIsNotKept: a loop writes the parts of an MSET into a buffer. It must not keep one of hundreds of megabytes, of which maxmemory knows nothing.
+// TestLongPartIsNotKept checks that a loop frees a large buffer used to split an MSET, which maxmemory does not count.
 func TestLongPartIsNotKept(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	const size = 32 << 20

@@ -11,11 +11,11 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
-// longerThanBuffers is more than the system takes of a connection whose other end reads nothing.
+// longerThanBuffers exceeds what the kernel buffers for a connection whose peer does not read.
 const longerThanBuffers = 80 << 20
 
-// TestRequestsPassLongOnes: a request does not wait until the long one of another client is through, though that is more than a link has room for. One of
-// the same client comes when that has been answered.
+// TestRequestsOvertakeLongOnes checks that another client's request overtakes one that fills the link. The same
+// client's next request waits for its reply.
 func TestRequestsPassLongOnes(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
@@ -24,7 +24,7 @@ func TestRequestsPassLongOnes(t *testing.T) {
 	sender, passer := nd.Client(t), nd.Client(t)
 	set := nodetest.Encode("SET", key, strings.Repeat("v", longerThanBuffers))
 	go sender.Send(set, nodetest.Cmd("GET "+key))
-	nodetest.WaitFor(t, "the first to be on its way", func() bool { return nd.Count(stats.InFlight) == 1 })
+	nodetest.WaitFor(t, "the first to be in flight", func() bool { return nd.Count(stats.InFlight) == 1 })
 	passer.Send(nodetest.Cmd("GET " + other))
 	nodetest.WaitFor(t, "another one to be, too", func() bool { return nd.Count(stats.InFlight) == 2 })
 
@@ -41,7 +41,7 @@ func TestRequestsPassLongOnes(t *testing.T) {
 	sender.WantReply("$-1|")
 }
 
-// TestRepliesPassLongOnes is the same for replies.
+// TestRepliesOvertakeLongOnes checks that a short reply overtakes a long one.
 func TestRepliesPassLongOnes(t *testing.T) {
 	nodetest.SkipHeavy(t)
 	nodes := nodetest.StartPartial(t, 2, 1, 1, nodetest.DefaultSettings())
@@ -64,7 +64,8 @@ func TestRepliesPassLongOnes(t *testing.T) {
 	}
 }
 
-// TestLongRequestOutlivesItsLink: a long request whose link breaks is sent again, and so are the short ones beside it.
+// TestLongRequestOutlivesItsLink checks that a long request and interleaved short ones are resent after the link
+// breaks.
 func TestLongRequestOutlivesItsLink(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
@@ -72,7 +73,7 @@ func TestLongRequestOutlivesItsLink(t *testing.T) {
 	sender, passer := nd.Client(t), nd.Client(t)
 	set, other := nodetest.Encode("SET", nodetest.KeyOn(1, 2, "large"), strings.Repeat("v", longerThanBuffers)), nodetest.KeyOn(1, 2, "other")
 	sender.Send(set)
-	nodetest.WaitFor(t, "it to be on its way", func() bool { return nd.Count(stats.InFlight) == 1 })
+	nodetest.WaitFor(t, "it to be in flight", func() bool { return nd.Count(stats.InFlight) == 1 })
 	passer.Send(nodetest.Cmd("INCR " + other))
 	peer.Expect("INCR " + other)
 	peer.Conn.Close()
@@ -88,7 +89,7 @@ func TestLongRequestOutlivesItsLink(t *testing.T) {
 	passer.WantReply("+OK|")
 }
 
-// TestLongWritesAreCountedApart: other nodes need not remember what has been answered since a long write began to leave.
+// TestLongWritesUseSeparateIDs checks that a long write does not hold back the deduplication watermark of short ones.
 func TestLongWritesAreCountedApart(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
@@ -103,7 +104,7 @@ func TestLongWritesAreCountedApart(t *testing.T) {
 	}
 }
 
-// TestReplyBeforeRequest: a node that answers a request before it has all of it is not believed, and the request is sent again.
+// TestReplyBeforeRequest checks that a reply to a request that is not fully sent is rejected, and the request resent.
 func TestReplyBeforeRequest(t *testing.T) {
 	nodetest.SkipHeavy(t)
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
@@ -111,7 +112,7 @@ func TestReplyBeforeRequest(t *testing.T) {
 	c := nd.Client(t)
 	set := nodetest.Encode("SET", nodetest.KeyOn(1, 2, "large"), strings.Repeat("v", longerThanBuffers))
 	c.Send(set)
-	nodetest.WaitFor(t, "it to be on its way", func() bool { return nd.Count(stats.InFlight) == 1 })
+	nodetest.WaitFor(t, "it to be in flight", func() bool { return nd.Count(stats.InFlight) == 1 })
 	peer.SendReply(1, "+OK\r\n")
 	peer = nodetest.AcceptPeer(t, links)
 	h, body := peer.ReadRequest()
@@ -122,7 +123,8 @@ func TestReplyBeforeRequest(t *testing.T) {
 	c.WantReply("+OK|")
 }
 
-// TestFullWindowKeepsLink: a peer that reads nothing for long keeps its link, as long as its system answers: it may have much to send first.
+// TestFullWindowKeepsLink checks that a full TCP window alone does not time a link out: the peer may just be busy
+// sending.
 func TestFullWindowKeepsLink(t *testing.T) {
 	nodetest.SkipHeavy(t)
 	const nodeTimeout = 200 * time.Millisecond
@@ -131,7 +133,7 @@ func TestFullWindowKeepsLink(t *testing.T) {
 	c := nd.Client(t)
 	set := nodetest.Encode("SET", nodetest.KeyOn(1, 2, "large"), strings.Repeat("v", longerThanBuffers))
 	c.Send(set)
-	nodetest.WaitFor(t, "it to be on its way", func() bool { return nd.Count(stats.InFlight) == 1 })
+	nodetest.WaitFor(t, "it to be in flight", func() bool { return nd.Count(stats.InFlight) == 1 })
 	began := clock.Mono()
 	nodetest.WaitFor(t, "the link to be full for long", func() bool { return clock.Mono()-began > 10*nodeTimeout })
 	h, body := peer.ReadRequest()

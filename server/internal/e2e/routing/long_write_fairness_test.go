@@ -9,8 +9,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// TestLongWritesHoldNobodyUp has one client sort a list into itself and combine long strings, while another one of the same loop says PING again and again: it has
-// many answers before the first client has one.
+// TestLongWritesDoNotBlockLoop checks that many PINGs are answered during another client's large SORT STORE or BITOP.
 func TestLongWritesHoldNobodyUp(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	nd := nodetest.Start(t, 1, 1)[0]

@@ -10,7 +10,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
-// giveTo has some nodes learn that the slots of keys have other primaries.
+// setPrimaries gives the listed nodes a map in which each key's slot has the specified primary.
 func giveTo(nodes []*nodetest.Node, owners map[string]int) {
 	nodetest.ChangeMap(nodes, func(m *ring.Map) {
 		for key, owner := range owners {
@@ -19,7 +19,7 @@ func giveTo(nodes []*nodetest.Node, owners map[string]int) {
 	})
 }
 
-// addCountUp adds transactions on two keys, and commands before and behind each.
+// addCountUp adds transactions that increment two keys, with plain INCRs before and after them.
 func addCountUp(p *nodetest.Pipeline, a, b string, rounds int) {
 	for n := 1; n < 4*rounds; n += 4 {
 		p.Add(fmt.Sprintf(":%d|", n), "INCR", a)
@@ -31,7 +31,7 @@ func addCountUp(p *nodetest.Pipeline, a, b string, rounds int) {
 	}
 }
 
-// TestOldMapKeepsOrder: by the map of the client's node, node 0 has both keys. In truth they are at any two nodes.
+// TestOldMapKeepsOrder gives the client's node a stale map with both keys on node 0, and tries every real placement.
 func TestOldMapKeepsOrder(t *testing.T) {
 	nodes := nodetest.Start(t, 4, 1)
 	for at := range 9 {
@@ -43,7 +43,8 @@ func TestOldMapKeepsOrder(t *testing.T) {
 	}
 }
 
-// TestOldMapWaitsForWhatWasPassedOn: the command before a transaction has been passed on to a node that is slow. The transaction does not begin meanwhile.
+// TestTransactionWaitsForForwardedCommand checks that a transaction waits while an earlier command is at a slow third
+// node.
 func TestOldMapWaitsForWhatWasPassedOn(t *testing.T) {
 	nodes := nodetest.Start(t, 3, 1)
 	a, b := nodetest.KeyOn(0, 3, "a"), nodetest.KeyOn(0, 3, "b")
@@ -61,7 +62,8 @@ func TestOldMapWaitsForWhatWasPassedOn(t *testing.T) {
 	}
 }
 
-// TestFailoverKeepsOrder: the owner of two keys fails, and they get two owners. The clients' nodes send their pipelines again. Each is the home of transactions of the other.
+// TestFailoverKeepsOrder fails two keys over to two nodes, which resend their clients' pipelines. Each coordinates the
+// other's transactions.
 func TestFailoverKeepsOrder(t *testing.T) {
 	nodes := nodetest.Start(t, 3, 1)
 	var keys [2][2]string
@@ -87,7 +89,8 @@ func TestFailoverKeepsOrder(t *testing.T) {
 	}
 }
 
-// TestPassedOnCommandComesBackFirst: a transaction waits for a command that has been passed on to a node, which fails. The command still comes first.
+// TestForwardedCommandIsRetriedFirst checks that a command stays ahead of a waiting transaction when its target node
+// fails.
 func TestPassedOnCommandComesBackFirst(t *testing.T) {
 	nodes := nodetest.Start(t, 3, 1)
 	a, b := nodetest.KeyOn(0, 3, "a"), nodetest.KeyOn(0, 3, "b")
@@ -108,8 +111,8 @@ func TestPassedOnCommandComesBackFirst(t *testing.T) {
 	}
 }
 
-// TestVirtualLongPipelineGoesOnAfterFailover: a pipeline is sent again, and its transactions have two owners now. Each begins as soon as the commands before it are answered. If
-// each waited for a tick of the loop, the last ones would be held for too long.
+// TestVirtualLongPipelineResumesAfterFailover resends a pipeline whose transactions now span two primaries. Each must
+// start as soon as earlier commands finish: waiting for a tick each time would exceed --hold.
 func TestVirtualLongPipelineGoesOnAfterFailover(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		const rounds = 80
@@ -118,7 +121,7 @@ func TestVirtualLongPipelineGoesOnAfterFailover(t *testing.T) {
 		nodes := nodetest.StartPartial(t, 3, 3, 1, settings)
 		a, b, c := nodetest.KeyOn(2, 3, "a"), nodetest.KeyOn(2, 3, "b"), nodes[0].Client(t)
 		var warm, p nodetest.Pipeline
-		for range 4000 { // so many replies let the client have the whole pipeline under way
+		for range 4000 { // grow the session's window, so that the whole pipeline can be in flight
 			warm.Add(":0|", "EXISTS", a)
 		}
 		warm.Check(t, c, "before")
@@ -137,7 +140,8 @@ func TestVirtualLongPipelineGoesOnAfterFailover(t *testing.T) {
 	})
 }
 
-// TestNewMapOnTheWayKeepsOrder: a node has passed on a command by its map, and gets a newer one. The next command of that client does not take the shorter way meanwhile.
+// TestNewMapOnTheWayKeepsOrder updates an intermediate node's map after it has forwarded a command. The client's next
+// command must not overtake on the shorter route.
 func TestNewMapOnTheWayKeepsOrder(t *testing.T) {
 	nodes := nodetest.Start(t, 4, 1)
 	for _, last := range []int{2, 0} {
@@ -157,8 +161,8 @@ func TestNewMapOnTheWayKeepsOrder(t *testing.T) {
 	}
 }
 
-// TestPassedOnPartNamesItsOwnSlots: a command is cut into parts on its way. Each counts as passed on only for its own keys. Else PFCOUNT, which has a part for each key, would
-// take a time that grows with the square of their number.
+// TestForwardedPartTracksOwnSlots checks that a sub-request marks only its own slots as forwarded. Otherwise PFCOUNT,
+// with one sub-request per key, would take quadratic time.
 func TestPassedOnPartNamesItsOwnSlots(t *testing.T) {
 	nodes := nodetest.Start(t, 3, 1)
 	a, b, c := nodetest.KeyOn(0, 3, "a"), nodetest.KeyOn(0, 3, "b"), nodes[2].Client(t)
@@ -169,14 +173,14 @@ func TestPassedOnPartNamesItsOwnSlots(t *testing.T) {
 	l := nodes[0].Loops[0]
 	nodetest.OnLoop(t, l, func() {
 		if here, there := l.Proxy.PassedOn([]uint16{nodetest.SlotOf(a)}, 1), l.Proxy.PassedOn([]uint16{nodetest.SlotOf(b)}, 1); here || !there {
-			t.Errorf("passed on: %v for the key that is here, %v for the other", here, there)
+			t.Errorf("forwarded: %v for the key that is here, %v for the other", here, there)
 		}
 	})
 	nodes[1].SetLease(1 << 62)
 	c.WantReply(":0|")
 }
 
-// TestVirtualTurnOutlastsHold: a command that is held behind one which another node has does not fail while that one may still be done.
+// TestVirtualOrderingWaitOutlastsHold checks that a command held behind an in-flight one does not fail after --hold.
 func TestVirtualTurnOutlastsHold(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		nodes := nodetest.Start(t, 4, 1)
@@ -202,7 +206,7 @@ func TestVirtualTurnOutlastsHold(t *testing.T) {
 	})
 }
 
-// TestVirtualMostTransactionsGoOnAfterFailover: a client has as many transactions over several nodes under way as it may, and their home fails.
+// TestVirtualMaxTransactionsSurviveFailover kills the coordinator of a client's maximum of in-flight transactions.
 func TestVirtualMostTransactionsGoOnAfterFailover(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		const most = 64
@@ -211,7 +215,7 @@ func TestVirtualMostTransactionsGoOnAfterFailover(t *testing.T) {
 		nodes := nodetest.StartPartial(t, 3, 3, 1, settings)
 		c, heirs := nodes[0].Client(t), map[string]int{}
 		var warm, p nodetest.Pipeline
-		for range 4000 { // so many replies let the client have the whole pipeline under way
+		for range 4000 { // grow the session's window, so that the whole pipeline can be in flight
 			warm.Add(":0|", "EXISTS", nodetest.KeyOn(2, 3, "a"))
 		}
 		warm.Check(t, c, "before")

@@ -11,12 +11,11 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
-// TestManyKeys: commands about a hundred thousand keys of two nodes take no longer than their work, at the client's node and at the other, where each slot is
-// a part of its own. All other clients wait meanwhile: were it quadratic, that would be for tens of seconds.
+// TestManyKeys runs commands on 100,000 keys of two nodes. Quadratic cost would stall the loops for tens of seconds.
 func TestManyKeys(t *testing.T) {
 	nodetest.SkipHeavy(t)
 	n := 100_000
-	if testenv.Race { // where they would take half a minute
+	if testenv.Race { // the full size would take half a minute
 		n /= 10
 	}
 	nodes := nodetest.Start(t, 2, 1)
@@ -46,7 +45,8 @@ func TestManyKeys(t *testing.T) {
 	}
 }
 
-// TestRepeatedKeyIsFetchedOnce: a short PFCOUNT may name a long value thousands of times. The client's node must not collect a copy for each time.
+// TestRepeatedKeyIsFetchedOnce: a short PFCOUNT may name a long value thousands of times. The client's node must not
+// collect a copy for each time.
 func TestRepeatedKeyIsFetchedOnce(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	nd, near, far := nodes[0], nodetest.KeyOn(0, 2, "near"), nodetest.KeyOn(1, 2, "far")

@@ -12,11 +12,11 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// TestLargeWorkIsDoneBeside has clients of the owner and of another node sort and search what is large, and change it in the next command of the pipeline.
+// TestLargeWorkIsOffloaded sorts and searches large keys through both nodes, and modifies them in the same pipeline.
 func TestLargeWorkIsDoneBeside(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	nodes := nodetest.Start(t, 2, 1)
-	key, other := "", "" // of the first node, and of the second
+	key, other := "", "" // keys on the first and the second node
 	for i := 0; key == "" || other == ""; i++ {
 		name := fmt.Sprint("{", i, "}")
 		if nodes[0].Map().Slots[nodetest.SlotOf(name)].Primary == nodes[0].Map().IndexOf(nodes[0].ID) {
@@ -55,7 +55,7 @@ func TestLargeWorkIsDoneBeside(t *testing.T) {
 			c.WantReply(want)
 		}
 		if n := left.Load() - was; n != 3 {
-			t.Errorf("node %d: %d runs have left their work, not 3", i, n)
+			t.Errorf("node %d: %d commands were offloaded, not 3", i, n)
 		}
 	}
 	for _, nd := range nodes {
@@ -66,8 +66,8 @@ func TestLargeWorkIsDoneBeside(t *testing.T) {
 	}
 }
 
-// TestLargeCopyIsPrepared has clients copy a large hash, and change it in the next command of the pipeline. A worker makes the copy. Only where other nodes may be of an
-// earlier version, whose clients send on behind it, the loop makes it for them.
+// TestLargeCopyIsOffloaded copies a large hash, and modifies it in the same pipeline. A worker makes the copy, except
+// for older nodes, which forward the next command without waiting.
 func TestLargeCopyIsPrepared(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	key := nodetest.KeyOn(0, 2, "h")
@@ -88,12 +88,13 @@ func TestLargeCopyIsPrepared(t *testing.T) {
 			c.WantReply(want)
 		}
 		if n := left.Load() - was; n != prepared {
-			t.Errorf("client %d: %d runs have left their work, not %d", i, n, prepared)
+			t.Errorf("client %d: %d commands were offloaded, not %d", i, n, prepared)
 		}
 	}
 }
 
-// TestSortAskedAgain has a node ask again for what had been sorted before its client's next command removed it. SORT counts as a write, so its reply is kept.
+// TestRetriedSortReturnsSameReply retries a SORT after its key was deleted. SORT counts as a write, so it is
+// deduplicated.
 func TestSortAskedAgain(t *testing.T) {
 	nodes := nodetest.StartPartial(t, 2, 1, 1, nodetest.DefaultSettings())
 	o := &nodetest.WriteOrigin{PeerConn: nodes[1].DialPeer(t, nodes[0]), ConnID: 1}
@@ -110,7 +111,8 @@ func TestSortAskedAgain(t *testing.T) {
 	}
 }
 
-// TestLargeWorkBesideOldNodes has nodes of an earlier version ask for what is large: they would let the client's next command overtake it.
+// TestNoOffloadForOldNodes checks that requests from older nodes run inline, since the next command could overtake
+// them.
 func TestLargeWorkBesideOldNodes(t *testing.T) {
 	nodes := nodetest.StartWith(t, 2, 2, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) { nodes[0].OldProtocol = true })
 	left := nodetest.CountOffloads(nodes[0])
@@ -123,12 +125,13 @@ func TestLargeWorkBesideOldNodes(t *testing.T) {
 			t.Errorf("node %d: SORT_RO: %.60s", i, reply)
 		}
 		if n := left.Load(); n != 1 {
-			t.Errorf("after node %d: %d runs have left their work, not 1", i, n)
+			t.Errorf("after node %d: %d commands were offloaded, not 1", i, n)
 		}
 	}
 }
 
-// TestNothingOvertakesLongWrites has a client send more behind a command that may be long, for keys of another node.
+// TestNothingOvertakesLongWrites checks that a client's next command is not forwarded until a possibly long write
+// finishes.
 func TestNothingOvertakesLongWrites(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
@@ -145,7 +148,7 @@ func TestNothingOvertakesLongWrites(t *testing.T) {
 	}
 	d := nd.Client(t)
 	d.Send(nodetest.Cmd("STRLEN " + far))
-	peer.SendReply(peer.Expect("STRLEN "+far).ID, ":5\r\n") // and not what the other client has sent before
+	peer.SendReply(peer.Expect("STRLEN "+far).ID, ":5\r\n") // the first client's last GET has not been forwarded
 	d.WantReply(":5|")
 	peer.SendReply(write.ID, ":1\r\n")
 	peer.SendReply(read.ID, "*0\r\n")
@@ -156,7 +159,8 @@ func TestNothingOvertakesLongWrites(t *testing.T) {
 	}
 }
 
-// TestPreparedForWhoHasGone has a worker prepare a write whose client has gone and whose keys have moved meanwhile: it is done at their new owner.
+// TestOffloadedWriteOutlivesClient checks that an offloaded write runs on the new primary if its client has
+// disconnected and its keys have moved.
 func TestPreparedForWhoHasGone(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
@@ -176,7 +180,7 @@ func TestPreparedForWhoHasGone(t *testing.T) {
 	nd.Client(t).Want("PING", "+PONG|")
 }
 
-// TestNothingOvertakesCopiesAskedAgain has this node run what another owed a client when it failed: the copy is of what was there before the client's next command removed it.
+// TestNothingOvertakesRetriedCopy retries a failed node's requests locally. COPY must finish before the next DEL.
 func TestNothingOvertakesCopiesAskedAgain(t *testing.T) {
 	nd := nodetest.Start(t, 1, 1)[0]
 	c := nd.Client(t)
@@ -184,7 +188,8 @@ func TestNothingOvertakesCopiesAskedAgain(t *testing.T) {
 	fillHash(c, "{h}", size)
 	nodetest.OnSessions(t, nd, func(s *session.Session) {
 		l := nd.Loops[0]
-		for _, line := range []string{"COPY {h} {h}copy", "DEL {h}", "HLEN {h}copy"} { // as link.fail does
+		// as the proxy does when a link fails
+		for _, line := range []string{"COPY {h} {h}copy", "DEL {h}", "HLEN {h}copy"} {
 			l.Router.Hold(&request.Request{Raw: []byte(nodetest.Cmd(line)), Caller: command.Caller{Proto: 2}, To: s, Tag: s.Owe()}, l.Ownership.HoldFor(l.Events.Mono(), 0))
 		}
 		l.Requests.Wake = true

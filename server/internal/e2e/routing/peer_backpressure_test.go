@@ -9,7 +9,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// TestPeerAsksForMoreThanFits: many short requests of a peer come in one read. They are run only while there is room for their replies, and all are answered in the end.
+// TestPeerBackpressure sends many requests in one write. They must run only while the reply buffer has capacity, and
+// all be answered eventually.
 func TestPeerAsksForMoreThanFits(t *testing.T) {
 	nodetest.SkipHeavy(t)
 	nd, _, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
@@ -35,7 +36,7 @@ func TestPeerAsksForMoreThanFits(t *testing.T) {
 		})
 		return held
 	})
-	if backlog > session.MaxPeerBacklog+2*size { // the last of them may pass it
+	if backlog > session.MaxPeerBacklog+2*size { // the last replies may overshoot the limit
 		t.Errorf("%d MB of replies wait for the peer", backlog>>20)
 	}
 	for i := range uint32(n) {

@@ -35,7 +35,7 @@ func TestLostLink(t *testing.T) {
 	peer.Expect("STRLEN " + far)
 	peer.Expect("INCR " + other)
 	peer.Expect("GET " + other)
-	peer.SendReply(set.ID, "+OK\r\n") // answered, only not in turn
+	peer.SendReply(set.ID, "+OK\r\n") // answered out of order
 	nodetest.WaitFor(t, "the reply to arrive", func() bool { return nd.Count(stats.InFlight) == 4 })
 	incr := peer.IDs["INCR "+other]
 	peer.Conn.Close()
@@ -48,12 +48,12 @@ func TestLostLink(t *testing.T) {
 	}
 	peer.SendReply(peer.Expect("GET "+other).ID, "$1\r\n1\r\n")
 	peer.SendReply(size.ID, ":7\r\n")
-	// What was read before the write that has been answered cannot be read again.
+	// The first read cannot be retried, because it would see the completed write.
 	for _, want := range []string{"-" + request.ErrLostRead + "|", "+OK|", "+OK|", ":7|", "$1|n|", ":1|", "$1|1|"} {
 		c.WantReply(want)
 	}
 
-	// A read is not tried again where it would see what the same client wrote after it.
+	// A read is not retried if it could see a later write by the same client.
 	d := nd.Client(t)
 	c.Send(nodetest.Cmd("GET "+far), nodetest.Cmd("MGET "+other+" "+near), nodetest.Cmd("SET "+far+" w"))
 	d.Send(nodetest.Cmd("GET " + far))
@@ -78,13 +78,13 @@ func TestLostLink(t *testing.T) {
 	d.WantReply("$1|w|")
 }
 
-// TestWritesAreTriedAgain: what a peer has not answered when its link is lost is sent by the next one, in its order; what the peer may have
-// read, as a repeat.
+// TestWritesAreResent checks that unanswered writes are resent in order on a new link, flagged as retries if the peer
+// may have read them.
 func TestWritesAreTriedAgain(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
-	nd.SetLevel(5) // clients send on behind long writes
+	nd.SetLevel(5) // at this protocol level, commands are forwarded without waiting for long writes
 	c := nd.Client(t)
 	far := nodetest.KeyOn(1, 2, "far")
 	const n = 40
@@ -125,7 +125,7 @@ func TestWritesAreTriedAgain(t *testing.T) {
 	}
 }
 
-// TestLostPart: the part of a cluster-wide command goes to its own node again.
+// TestLostPart checks that a sub-request of a cluster-wide command is resent to the same node after a lost link.
 func TestLostPart(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
@@ -143,7 +143,7 @@ func TestLostPart(t *testing.T) {
 	peer.SendReply(h.ID, ":41\r\n")
 	c.WantReply(":42|")
 
-	// One that writes is named, so that it is done once.
+	// A write carries an ID, for deduplication.
 	c.Send(nodetest.Cmd("FLUSHALL"), nodetest.Cmd("PING"))
 	first := peer.Expect("FLUSHALL")
 	id := peer.LastID
@@ -161,7 +161,7 @@ func TestLostPart(t *testing.T) {
 	c.WantReply("+PONG|")
 	nodetest.OnLoop(t, nd.Loops[0], func() {
 		if !nodetest.AllSettled(nd.Loops[0]) {
-			t.Error("a number is open still")
+			t.Error("a write ID is still open")
 		}
 	})
 
@@ -180,7 +180,8 @@ func TestLostPart(t *testing.T) {
 	c.WantReply(":1|")
 }
 
-// TestLostWaitAtHome: a request that waits for a key at a node which is lost goes on waiting at the key's next owner, which may be the node that it came from.
+// TestBlockedCommandReturnsToOrigin checks that a command blocked on a lost node blocks again on the client's own node,
+// if that is the new primary.
 func TestLostWaitAtHome(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
@@ -199,7 +200,7 @@ func TestLostWaitAtHome(t *testing.T) {
 		peer = nodetest.AcceptPeer(t, links)
 		waiting = append(waiting, c)
 	}
-	for i := range slices.Backward(keys) { // the later one first: by then the other is long settled
+	for i := range slices.Backward(keys) { // serve the later one first, so that the earlier one has the older write ID
 		writer.Want("SET "+keys[i]+" v", "+OK|")
 		if got := waiting[i].Reply(); !strings.Contains(got, "|v|") {
 			t.Errorf("who waited for %s got %q", keys[i], got)
@@ -207,7 +208,7 @@ func TestLostWaitAtHome(t *testing.T) {
 	}
 }
 
-// TestVirtualPoisonousReadIsGivenUp: a read that costs a node its life each time is not tried for ever.
+// TestVirtualPoisonousReadIsGivenUp checks that a read that kills its connection every time is not retried forever.
 func TestVirtualPoisonousReadIsGivenUp(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		settings := nodetest.DefaultSettings()
@@ -233,8 +234,7 @@ func TestVirtualPoisonousReadIsGivenUp(t *testing.T) {
 	})
 }
 
-// TestHeldRequestsAreNotOvertaken has a request held, and the next for its key arrive in the very batch in which the node may
-// serve again.
+// TestHeldRequestsAreNotOvertaken holds a request, and sends more for its key in the batch that regains the lease.
 func TestHeldRequestsAreNotOvertaken(t *testing.T) {
 	nd, _, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	in := nodes[1].DialPeer(t, nd)
@@ -273,7 +273,7 @@ func TestHeldRequestsAreNotOvertaken(t *testing.T) {
 	})
 }
 
-// unread gives what was written to a loopback socket the time to be readable there; the loop itself cannot be asked.
+// pauseForLoopback gives written bytes time to become readable. The stalled loop cannot be queried.
 func unread(*testing.T, *nodetest.Node, *node.LoopComponents) bool {
 	time.Sleep(time.Millisecond)
 	return true
@@ -321,7 +321,8 @@ func TestFullLink(t *testing.T) {
 		c.Want("PING", "+PONG|")
 		all = append(all, c)
 	}
-	nodetest.OnSessions(t, nd, func(s *session.Session) { s.MayOwe(session.MaxPlaces) }) // as after many short replies
+	// open the window, as after many short replies
+	nodetest.OnSessions(t, nd, func(s *session.Session) { s.MayOwe(session.MaxPlaces) })
 	for _, c := range all {
 		go c.Send(strings.Repeat(nodetest.Cmd("GET "+far), each))
 	}
@@ -348,13 +349,13 @@ func TestFullLink(t *testing.T) {
 	}
 }
 
-// TestFullLinkByBytes does the same with a few large values, and has the node keep no memory of them.
+// TestFullLinkByBytes fills a link with a few large values, and checks that their buffers are freed afterwards.
 func TestFullLinkByBytes(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
 	far := nodetest.KeyOn(1, 2, "far")
-	nd.SetLevel(5) // clients send on behind long writes
+	nd.SetLevel(5) // at this protocol level, commands are forwarded without waiting for long writes
 	c := nd.Client(t)
 	const n = 12
 	go c.Send(strings.Repeat(nodetest.Encode("SET", far, strings.Repeat("x", 8<<20)), n))
@@ -377,7 +378,7 @@ func TestFullLinkByBytes(t *testing.T) {
 	})
 }
 
-// TestVirtualNodeHeldForDown: the cluster's word cuts a link that hangs.
+// TestVirtualLinkToDownNodeIsClosed checks that a hung link is closed once the leader declares its node down.
 func TestVirtualNodeHeldForDown(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		nd, links, nodes := nodetest.StartWithFakePeerTimeout(t, control.DefaultNodeTimeout, nodetest.DefaultSettings())
@@ -399,8 +400,8 @@ func TestVirtualNodeHeldForDown(t *testing.T) {
 	})
 }
 
-// TestVirtualNodeLosesItsSlots: the link to a node that has been silent for a while is cut once others have its slots, whatever the leader says of it. What it was sent
-// goes to them. One that was asked just now is waited for.
+// TestVirtualNodeLosesItsSlots checks that the link to a long-silent node is closed once its slots have moved, and its
+// requests are rerouted. A recent request is still waited for.
 func TestVirtualNodeLosesItsSlots(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		nd, links, nodes := nodetest.StartWithFakePeerTimeout(t, control.DefaultNodeTimeout, nodetest.DefaultSettings())
@@ -443,7 +444,8 @@ func TestVirtualNodeLosesItsSlots(t *testing.T) {
 	})
 }
 
-// TestVirtualLostDial: a connection that could not be taken over, as where descriptors have run out, is dialled anew.
+// TestVirtualLostDial checks that a link is redialed if the loop cannot adopt its connection, as when out of
+// descriptors.
 func TestVirtualLostDial(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		var dials atomic.Int32
@@ -463,7 +465,7 @@ func TestVirtualLostDial(t *testing.T) {
 	})
 }
 
-// TestNodeLeaves: the link to a node that left the cluster goes, and what was on it goes to the new owner.
+// TestNodeLeaves checks that the link to a removed node is closed, and its requests go to the new primary.
 func TestNodeLeaves(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])

@@ -59,7 +59,8 @@ func startWithLockedSlot(t *testing.T) (nodes []*nodetest.Node, key string) {
 	return nodes, key
 }
 
-// TestHeldLimitIsNoClusterError: a request that a healthy node has no capacity to queue is told so, and is not applied.
+// TestHeldLimitIsNoClusterError checks that a full hold queue rejects a request with its own error, without applying
+// it.
 func TestHeldLimitIsNoClusterError(t *testing.T) {
 	nodes, key := startWithLockedSlot(t)
 	nodes[0].ChangeSettings(func(s *node.Settings) { s.MaxHeld = 1 })

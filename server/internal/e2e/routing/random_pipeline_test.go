@@ -19,9 +19,8 @@ import (
 
 var randomFor = flag.Duration("random.for", 1500*time.Millisecond, "how long TestRandomPipelines runs")
 
-// TestRandomPipelines has clients send random pipelines of all kinds of commands through all nodes while maps change and links are
-// cut. Each client knows what its own keys hold, so each reply must be the one to its own request: a reply that is lost, doubled,
-// or in another's place shows at once, and so does a write that is done twice or not at all.
+// TestRandomPipelines sends random pipelines through all nodes while maps change and links break. Each client checks
+// every reply against a model of its keys, which exposes lost, duplicated or reordered replies and writes.
 func TestRandomPipelines(t *testing.T) {
 	seed := testenv.Seed(t)
 	nodes := nodetest.Start(t, 3, 2)
@@ -45,13 +44,13 @@ func TestRandomPipelines(t *testing.T) {
 		})
 	}
 	rnd := rand.New(rand.NewPCG(seed, 1000))
-	// What writes were answered stays with the owner when a slot moves that they have emptied; where there are copies, it goes along. So in half of all
-	// runs links are cut, and only slots move that have never had keys.
+	// Without replicas, deduplication records do not move with an emptied slot. So the runs that break links move only
+	// slots that have never had keys.
 	cuts := rnd.IntN(2) == 0
 	for end := time.Now().Add(*randomFor); time.Now().Before(end) && !t.Failed(); {
 		switch what := rnd.IntN(4); {
 		case what == 0 || what == 2 && !cuts:
-			nodetest.ChangeMap(nodes, func(*ring.Map) {}) // another epoch and nothing else: all sessions drain
+			nodetest.ChangeMap(nodes, func(*ring.Map) {}) // a new epoch alone makes all sessions drain
 		case what == 1:
 			moveEmptySlots(nodes, rnd, !cuts)
 		case what == 2:
@@ -59,7 +58,7 @@ func TestRandomPipelines(t *testing.T) {
 			l := nd.Loops[rnd.IntN(len(nd.Loops))]
 			n := rnd.IntN(2)
 			for _, other := range nodes {
-				if other != nd { // so that requests are on the way when the link is cut
+				if other != nd { // stall the peers, so that requests are in flight when the link breaks
 					for _, l := range other.Loops {
 						l.Events.Post(func() { time.Sleep(4 * time.Millisecond) })
 					}
@@ -115,7 +114,7 @@ func TestRandomPipelines(t *testing.T) {
 	}
 }
 
-// moveEmptySlots offers a random part of the slots to other nodes, and moves those that are released; used: also those that have had keys.
+// moveEmptySlots starts random handoffs and completes the released ones. used includes slots that have had keys.
 func moveEmptySlots(nodes []*nodetest.Node, rnd *rand.Rand, used bool) {
 	from, step := rnd.IntN(ring.Slots), 1+rnd.IntN(50)
 	m := nodetest.ChangeMap(nodes, func(m *ring.Map) {
@@ -132,7 +131,8 @@ func moveEmptySlots(nodes []*nodetest.Node, rnd *rand.Rand, used bool) {
 			owner := nodes[e.Primary]
 			owner.Mu.Lock()
 			if owner.Released[uint16(s)] && (used || owner.Replicator.Blank(uint16(s))) {
-				e.Primary, e.Epoch, e.Fresh = e.Next, m.Epoch+1, true // as ring.SetSlots: the new primary was not in sync
+				// as ring.SetSlots: the new primary was not in sync
+				e.Primary, e.Epoch, e.Fresh = e.Next, m.Epoch+1, true
 			}
 			delete(owner.Released, uint16(s))
 			owner.Mu.Unlock()
@@ -141,18 +141,18 @@ func moveEmptySlots(nodes []*nodetest.Node, rnd *rand.Rand, used bool) {
 	})
 }
 
-// randomClient is one client and what it knows.
+// randomClient is a client with a model of its own keys.
 type randomClient struct {
 	t      *testing.T
 	id     int
 	rnd    *rand.Rand
 	c      *nodetest.Client
 	seq    int
-	values map[string]string // by key; a missing one does not exist
-	gen    [40]int           // by number: which of the keys of that number is in use
+	values map[string]string // expected value of each existing key
+	gen    [40]int           // name suffix of each key
 }
 
-// expectation checks one reply; what it answers is an error, or "".
+// expectation checks one reply. It returns "", or a description of the wanted reply.
 type expectation func(reply string) string
 
 func (m *randomClient) key() string {
@@ -202,7 +202,7 @@ func (m *randomClient) pipeline() {
 	}
 }
 
-// reads expects a reply, or that it cannot be told any more: a later write of the pipeline was on the same link.
+// reads is like is, but also accepts ErrLostRead, which a later write on a broken link can cause.
 func (m *randomClient) reads(want string) expectation {
 	is := m.is(want)
 	return func(got string) string {
@@ -223,7 +223,7 @@ func (m *randomClient) is(want string) expectation {
 	}
 }
 
-// next makes a command, does it to the model, and answers what its reply must be.
+// next generates a command, applies it to the model, and returns it with its expected reply.
 func (m *randomClient) next() (string, expectation) {
 	m.seq++
 	key := m.key()

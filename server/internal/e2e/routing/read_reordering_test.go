@@ -9,8 +9,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
-// TestOvertakenByPart: a read is not asked for again where a part of a later write to several nodes has been answered, though the write as a whole has not. One of other
-// slots is.
+// TestOvertakenByPart checks that a read is not retried once a part of a later multi-node write to its slot has
+// completed. A read of another slot is retried.
 func TestOvertakenByPart(t *testing.T) {
 	var links [3]<-chan *nodetest.PeerConn
 	nodes := nodetest.StartWith(t, 3, 1, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) { links[1], links[2] = nodes[1].FakePeer(t), nodes[2].FakePeer(t) })
@@ -37,8 +37,8 @@ func TestOvertakenByPart(t *testing.T) {
 	}
 }
 
-// TestReadGivenUpOnTheWay: a node that passes requests on takes all clients of the sender for one, and gives up a read because of another client's write. The client's own
-// node asks again, unless the read is in a pipeline.
+// TestReadAbandonedByIntermediateNode simulates a forwarding node that abandons a read because it cannot tell clients
+// apart. The client's node must retry the read, unless it is pipelined.
 func TestReadGivenUpOnTheWay(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])

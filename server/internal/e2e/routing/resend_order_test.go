@@ -6,8 +6,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// TestResentCommandComesBackFirst: a pipeline is sent again, and its RENAME has two owners now, so it waits for the command before it. That loses its link once more. It
-// must still come first: else each of the two would wait for the other.
+// TestResentCommandComesBackFirst resends a pipeline whose RENAME now spans two primaries, and so waits for the SET
+// before it. If the SET loses its link again it must stay first, or the two would deadlock.
 func TestResentCommandComesBackFirst(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
@@ -28,8 +28,8 @@ func TestResentCommandComesBackFirst(t *testing.T) {
 	c.WantReply("+OK|")
 }
 
-// TestResentCommandIsNotOvertaken: of two writes to a key, the first has been sent again, and the second is still held behind a command of another client. Then the slot moves.
-// The second must not take the shorter way while the first is at the old owner.
+// TestResentCommandIsNotOvertaken moves a slot while one write has been resent to the old primary and the next is still
+// held. The second write must not run first.
 func TestResentCommandIsNotOvertaken(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])

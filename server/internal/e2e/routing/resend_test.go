@@ -20,7 +20,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// TestWaitOnReplacedLink: a request that waits for a key comes again on another connection before the end of the first is seen here. What is pushed then goes to the newer.
+// TestWaitOnReplacedLink resends a blocking command before the old link's end is noticed. The retry must be served.
 func TestWaitOnReplacedLink(t *testing.T) {
 	nodes := nodetest.StartPartial(t, 2, 1, 1, nodetest.DefaultSettings())
 	nd := nodes[0]
@@ -39,7 +39,7 @@ func TestWaitOnReplacedLink(t *testing.T) {
 	nd.Client(t).Want("EXISTS "+key, ":0|")
 }
 
-// TestReplacedLinkWaitsNowhere: the same where the request has been passed on, and waits at a third node.
+// TestReplacedLinkCancelsForwardedWait checks that a retry cancels the original if that is blocked on a third node.
 func TestReplacedLinkWaitsNowhere(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	owner := nodetest.AwaitPeer(t, nd, links, nodes[1])
@@ -59,7 +59,7 @@ func TestReplacedLinkWaitsNowhere(t *testing.T) {
 	}
 }
 
-// TestMovedRequestKeepsItsName: an owner that must not look whether a request has been served sends it back to the node that has passed it on. That sends it on under the same id.
+// TestMovedRequestKeepsID checks that an intermediate node resends a bounced request under the same write ID.
 func TestMovedRequestKeepsItsName(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	owner, asker := nodetest.AwaitPeer(t, nd, links, nodes[1]), nodes[1].DialPeer(t, nd)
@@ -77,7 +77,8 @@ func TestMovedRequestKeepsItsName(t *testing.T) {
 	}
 }
 
-// TestVirtualMovedAtOnce: an owner that cannot serve yet sends waiting requests back as fast as they come. They are not sent again at once.
+// TestVirtualMovedRequestBacksOff checks that retries back off if a primary that cannot serve yet keeps bouncing a
+// request.
 func TestVirtualMovedAtOnce(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
@@ -94,7 +95,7 @@ func TestVirtualMovedAtOnce(t *testing.T) {
 	})
 }
 
-// TestRepeatIsPrepared: a write comes back to its client's own node, which has its keys by then, and has a worker prepare it. It is not over before it is done.
+// TestOffloadedRetryKeepsIDOpen retries a write on the client's own node. Its ID must stay open while a worker runs it.
 func TestRepeatIsPrepared(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	owner := nodetest.AwaitPeer(t, nd, links, nodes[1])
@@ -109,7 +110,7 @@ func TestRepeatIsPrepared(t *testing.T) {
 	nodetest.OnLoop(t, l, func() {
 		take := l.Executor.Ctx.Beside
 		l.Executor.Ctx.Beside = func(room int64) bool {
-			l.Events.Post(func() { // before the worker is through: this node gets the effect of a later write of its own, as a replica of its owner
+			l.Events.Post(func() { // before the worker finishes, a later write from this node is replicated back to it
 				id := l.Proxy.NewID(false)
 				l.Proxy.Finish(nodetest.DiscardSink{}, 0, id, nil)
 				nd.Replicator.Remember(writeid.ID{Origin: id.Origin, Number: id.Number, Low: id.Low}, slot+1, []byte("+OK\r\n"))
@@ -125,12 +126,12 @@ func TestRepeatIsPrepared(t *testing.T) {
 	c.WantReply(fmt.Sprint(":", size, "|"))
 	nodetest.OnLoop(t, l, func() {
 		if !nodetest.AllSettled(l) {
-			t.Error("its number is open still")
+			t.Error("its write ID is still open")
 		}
 	})
 }
 
-// TestRepeatHasTwoOwners: the keys of a write that is not cut have two owners when it is sent again. It may have been done.
+// TestRetrySpansTwoPrimaries retries an unsplittable write whose keys now have two primaries. Its outcome is unknown.
 func TestRepeatHasTwoOwners(t *testing.T) {
 	var links <-chan *nodetest.PeerConn
 	nodes := nodetest.StartWith(t, 2, 1, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) { nodes[0].OldProtocol, links = true, nodes[1].FakePeer(t) })
@@ -150,7 +151,8 @@ func TestRepeatHasTwoOwners(t *testing.T) {
 	}
 }
 
-// TestRepeatDoneInPart: a write that is not cut was done in some of its slots when its owner fell silent, as the next one knows. It is not answered as if all had been done.
+// TestRetryPartiallyApplied checks that retrying an unsplittable write that reached only some slots does not report
+// success.
 func TestRepeatDoneInPart(t *testing.T) {
 	nodes := nodetest.StartPartial(t, 2, 1, 1, nodetest.DefaultSettings())
 	nd := nodes[0]
@@ -164,7 +166,8 @@ func TestRepeatDoneInPart(t *testing.T) {
 	}
 }
 
-// TestGateOfWhoIsDeposedInPart: a DEL of another node's client is known for each slot, and its reply waits for replicas in one that goes to another node. It is asked for again.
+// TestBarrierLossRetriesPart checks that a forwarded DEL is retried if one of its slots moves while it waits for a
+// replica.
 func TestGateOfWhoIsDeposedInPart(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	key, other := nodetest.KeysOnFirstNode(2)[0], nodetest.KeysOnFirstNode(2)[1]
@@ -184,7 +187,7 @@ func TestGateOfWhoIsDeposedInPart(t *testing.T) {
 	far.WantReply(":1|")
 }
 
-// TestWaitsThroughTwoFailures: a client waits for a key whose owner fails, and for an hour at the next one. That time is none for which its request was held.
+// TestWaitsThroughTwoFailures checks that an hour spent blocked between two failures does not count against --hold.
 func TestWaitsThroughTwoFailures(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	line := "TAKE " + nodetest.KeyOn(1, 2, "far") + " 0"
@@ -211,8 +214,8 @@ func TestWaitsThroughTwoFailures(t *testing.T) {
 	})
 }
 
-// TestRefusedInPart: an MSET was refused, and the next owner knows that of some slots only. It is refused in all. One of which a part had been done before is not answered as if
-// nothing had been.
+// TestRefusedInPart retries an MSET whose rejection is recorded in only some slots. It must be rejected in all, or be
+// reported as partial if a slot has applied it.
 func TestRefusedInPart(t *testing.T) {
 	nodes := nodetest.StartPartial(t, 2, 1, 1, nodetest.DefaultSettings())
 	nd := nodes[0]
@@ -234,7 +237,7 @@ func TestRefusedInPart(t *testing.T) {
 		repeat(id.Number, "-"+replicator.ErrDoneInPart+"\r\n")
 	}
 	set := nodetest.DefaultSettings()
-	set.MinReplicas = 1 // there are none: what is left of it is refused
+	set.MinReplicas = 1 // there are no replicas, so the remaining slots are rejected
 	nd.Apply(set)
 	nd.Replicator.Remember(writeid.ID{Origin: 7, Number: 4, Low: 1}, nodetest.SlotOf(a), []byte("+OK\r\n"))
 	repeat(4, "-"+replicator.ErrDoneInPart+"\r\n")
@@ -242,8 +245,8 @@ func TestRefusedInPart(t *testing.T) {
 	nd.Client(t).Want("EXISTS "+a+" "+b, ":0|")
 }
 
-// TestTooManyToRemember: an origin has had more done than is remembered, and gets the reply to none. What is sent again and not known any more is not done again: the same client
-// may have written since.
+// TestTooManyToRemember overflows the deduplication records. A retry whose record was evicted must not run, since the
+// client may have written since.
 func TestTooManyToRemember(t *testing.T) {
 	nodes := nodetest.StartPartial(t, 2, 1, 1, nodetest.DefaultSettings())
 	nd := nodes[0]
@@ -251,7 +254,7 @@ func TestTooManyToRemember(t *testing.T) {
 	key := nodetest.KeyOn(0, 2, "k")
 	o.Call(1, 1, 0, "MSET "+key+" first")
 	o.Call(2, 1, 0, "MSET "+key+" second")
-	for slot := range uint32(1 << 18) { // as much as an MSET of 262,144 keys does, or many of some hundred
+	for slot := range uint32(1 << 18) { // like one MSET of 262,144 keys, or many smaller ones
 		nd.Replicator.Remember(writeid.ID{Origin: 7, Number: 3, Low: 1}, uint16(slot%ring.Slots), []byte("+OK\r\n"))
 	}
 	if reply := o.Call(1, 1, bus.FlagRepeat, "MSET "+key+" first"); reply != "-"+request.ErrLostWrite+"\r\n" {
@@ -266,7 +269,8 @@ func TestTooManyToRemember(t *testing.T) {
 	}
 }
 
-// TestWaitsTwice: a request has come by a third node, which has fallen silent, and again by its client's own. Whichever copy is served, who asks gets the reply.
+// TestDuplicateWaitersGetReply blocks the same request through a silent intermediate node and directly. Whichever
+// duplicate is served, the client's node must get the reply.
 func TestWaitsTwice(t *testing.T) {
 	nodes := nodetest.StartPartial(t, 2, 1, 1, nodetest.DefaultSettings())
 	nd := nodes[0]
@@ -281,7 +285,7 @@ func TestWaitsTwice(t *testing.T) {
 		link.SendWithID(h, id, nodetest.Cmd("TAKE "+key+" 0"))
 		nodetest.WaitForWaiters(t, nd, i+1)
 	}
-	again.Conn.Close() // the end of that link is seen
+	again.Conn.Close() // the node notices the end of this link only
 	nodetest.WaitForWaiters(t, nd, 2)
 	c := nd.Client(t)
 	c.Want("SET "+key+" v", "+OK|")
@@ -291,7 +295,7 @@ func TestWaitsTwice(t *testing.T) {
 	c.Want("EXISTS "+key, ":0|")
 }
 
-// TestWaiterOfDownNode: what waits here for a client of a node that the cluster holds for down gets nothing.
+// TestWaiterOfDownNode checks that the blocked commands from a node are cancelled when it is declared down.
 func TestWaiterOfDownNode(t *testing.T) {
 	nodes := nodetest.StartPartial(t, 2, 1, 1, nodetest.DefaultSettings())
 	nd := nodes[0]
@@ -306,7 +310,7 @@ func TestWaiterOfDownNode(t *testing.T) {
 	c.Want("EXISTS "+key, ":1|")
 }
 
-// TestVirtualMovedInVain: an owner that cannot serve sends a waiting request back again and again. It is given up when it has been held for as long as others are.
+// TestVirtualMovedRequestTimesOut checks that a blocking request that its primary keeps bouncing fails after --hold.
 func TestVirtualMovedInVain(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
@@ -336,8 +340,8 @@ func TestVirtualMovedInVain(t *testing.T) {
 	})
 }
 
-// TestWaitsTwiceAtHome: a request has come back to its client's own node by way of another, which has fallen silent, and waits there in its own right as well. That one
-// gets what is pushed: nobody reads the reply to the other.
+// TestDuplicateWaiterOnOrigin blocks a request on the client's node both directly and through a silent peer. The direct
+// one must get the value, since the other's reply would never be read.
 func TestWaitsTwiceAtHome(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	owner := nodetest.AwaitPeer(t, nd, links, nodes[1])
@@ -358,7 +362,7 @@ func TestWaitsTwiceAtHome(t *testing.T) {
 	c.WantReply(nodetest.TakeReply(key, "v"))
 }
 
-// TestPassedOnForDownNode: what was passed on for a client of a node that is down waits at the third node no more.
+// TestForwardedWaiterOfDownNode checks that a command blocked on a third node is cancelled when its origin is down.
 func TestPassedOnForDownNode(t *testing.T) {
 	var links <-chan *nodetest.PeerConn
 	nodes := nodetest.StartWith(t, 3, 1, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) { links = nodes[1].FakePeer(t) })
@@ -369,12 +373,12 @@ func TestPassedOnForDownNode(t *testing.T) {
 	first := owner.Expect(line)
 	nd.SetView(func(v *control.View) { v.Nodes[nodes[2].ID] = control.NodeView{State: control.StateDown} })
 	if h, _ := owner.ReadRequest(); h.Type != bus.FrameCancel || h.ID != first.ID {
-		t.Errorf("the owner got %+v", h)
+		t.Errorf("the primary got %+v", h)
 	}
 }
 
-// TestComesHomeLate: a request waits at its client's own node, which has its key by now, and is served. Only then does the node that had the key pass on the copy that it was sent.
-// That one takes nothing: nobody reads the reply to it.
+// TestLateDuplicateOnOrigin has the old primary forward a request that the client's node has already served itself. The
+// duplicate must take nothing, since its reply would never be read.
 func TestComesHomeLate(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	owner := nodetest.AwaitPeer(t, nd, links, nodes[1])
@@ -399,7 +403,7 @@ func TestComesHomeLate(t *testing.T) {
 	other.Want("EXISTS "+key, ":1|")
 }
 
-// TestComesLateToNextOwner: the same where the keys have gone on to a replica of the client's own node by then.
+// TestLateDuplicateOnSuccessor is like TestLateDuplicateOnOrigin, after the key has moved on to a replica.
 func TestComesLateToNextOwner(t *testing.T) {
 	var links <-chan *nodetest.PeerConn
 	nodes := nodetest.StartWith(t, 3, 2, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) {
@@ -407,7 +411,7 @@ func TestComesLateToNextOwner(t *testing.T) {
 		nodes[0].Replicate, nodes[1].Replicate = true, true
 		nodes[1].Dial = func(ctx context.Context, addr string, id ring.NodeID) (net.Conn, error) {
 			if id == nodes[2].ID {
-				return nil, errors.New("the test plays the owner for one node")
+				return nil, errors.New("the test plays the primary for one node")
 			}
 			nc, _, err := bus.Dial(ctx, addr, bus.KindProxy, nodes[1].Bus.Identity(), string(id))
 			return nc, err
@@ -421,7 +425,7 @@ func TestComesLateToNextOwner(t *testing.T) {
 	c.Send(nodetest.Cmd(line))
 	owner.Expect(line)
 	nodetest.ChangeMap(nodes, func(m *ring.Map) { nodetest.SetReplica(m, nodetest.SlotOf(key), 0, 1) })
-	nodetest.WaitFor(t, "the copy to be equal", func() bool { return nd.ReplicaIsLive(nodes[1], nodetest.SlotOf(key)) })
+	nodetest.WaitFor(t, "the replica to sync", func() bool { return nd.ReplicaIsLive(nodes[1], nodetest.SlotOf(key)) })
 	owner.Conn.Close()
 	nodetest.WaitForWaiters(t, nd, 1)
 	other.Want("SET "+key+" v", "+OK|")
@@ -436,7 +440,7 @@ func TestComesLateToNextOwner(t *testing.T) {
 	other.Want("EXISTS "+key, ":1|")
 }
 
-// TestComesHomeByNextOwner: the same where the request had gone to another owner before, which has sent it back.
+// TestLateDuplicateAfterBounce is like TestLateDuplicateOnOrigin, after a second primary has bounced the request.
 func TestComesHomeByNextOwner(t *testing.T) {
 	var first, second <-chan *nodetest.PeerConn
 	nodes := nodetest.StartWith(t, 3, 1, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) { first, second = nodes[1].FakePeer(t), nodes[2].FakePeer(t) })
@@ -469,7 +473,7 @@ func TestComesHomeByNextOwner(t *testing.T) {
 	other.Want("EXISTS "+key, ":1|")
 }
 
-// TestHeldForDownNode: what is held here for a client of a node that the cluster holds for down, until its slot is served, gets nothing then.
+// TestHeldForDownNode checks that a held request is dropped when its origin is declared down.
 func TestHeldForDownNode(t *testing.T) {
 	nodes := nodetest.StartPartial(t, 2, 1, 1, nodetest.DefaultSettings())
 	nd := nodes[0]

@@ -34,8 +34,8 @@ func each(t *testing.T, fn func(t *testing.T, c *nodetest.Client, proto int)) {
 	}
 }
 
-// TestRoutes runs tables of commands through each node. a, b and c are keys of the three nodes, A is another of the first; where
-// the first node's slots are the same the words are {a} and so on.
+// TestRoutes runs a table of commands through each node. @a, @b and @c are keys on the three nodes, @A is another key
+// on the first, and {@c} is a hash tag for the slot of @c.
 func TestRoutes(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	a, b, c2, a2 := nodetest.KeyOn(0, 3, "a"), nodetest.KeyOn(1, 3, "b"), nodetest.KeyOn(2, 3, "c"), nodetest.KeyOn(0, 3, "A")
@@ -128,7 +128,7 @@ func TestRoutes(t *testing.T) {
 	})
 }
 
-// TestErrorInOnePart plays an owner whose part of a split command fails.
+// TestErrorInOnePart has a fake primary fail its part of a split command.
 func TestErrorInOnePart(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
@@ -143,7 +143,7 @@ func TestErrorInOnePart(t *testing.T) {
 		{"KEYS *", "KEYS *", oom, strings.ReplaceAll(oom, "\r\n", "|")},
 		{"SCAN 0", "SCAN 0", oom, strings.ReplaceAll(oom, "\r\n", "|")},
 		{"LCS near far", "GET far", "-WRONGTYPE Operation\r\n", "-ERR The specified keys must contain string values|"},
-		// What breaks the rules between nodes is an internal error, and nothing worse.
+		// A malformed reply from a peer causes only an internal error.
 		{"MGET near far", "MGET far", "*0\r\n", "-ERR internal error|"},
 		{"MGET near far", "MGET far", ":1\r\n", "-ERR internal error|"},
 		{"DEL near far", "DEL far", "+OK\r\n", "-ERR internal error|"},
@@ -165,7 +165,7 @@ func TestErrorInOnePart(t *testing.T) {
 	}
 }
 
-// TestScan goes through the keyspace while keys come and go: what is there throughout is answered exactly once.
+// TestScan checks that SCAN returns each stable key exactly once while other keys come and go.
 func TestScan(t *testing.T) {
 	nodetest.SkipHeavy(t)
 	nodes := nodetest.Start(t, 3, 2)
@@ -197,9 +197,9 @@ func TestScan(t *testing.T) {
 	}
 	few := 7
 	if testenv.Race {
-		few = 70 // thousands of calls take long there
+		few = 70 // thousands of calls are slow under the race detector
 	}
-	for _, count := range []int{1000, few, 5000} { // 5000 runs beside the loops
+	for _, count := range []int{1000, few, 5000} { // COUNT 5000 is offloaded
 		for _, nd := range nodes {
 			d := nd.Client(t)
 			seen := map[string]int{}
@@ -222,8 +222,7 @@ func TestScan(t *testing.T) {
 	}
 }
 
-// TestClusterWideCommandsSeeAllOfOnePipeline: a cluster-wide command comes after what was sent before it, and before what is sent
-// after it.
+// TestClusterWideCommandsKeepPipelineOrder interleaves DBSIZE, KEYS and FLUSHALL with writes.
 func TestClusterWideCommandsSeeAllOfOnePipeline(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	nodes := nodetest.Start(t, 3, 2)
@@ -271,8 +270,8 @@ func TestClientListOnAllLoops(t *testing.T) {
 	}
 }
 
-// TestVirtualHops: a request that comes to a node which does not own its slot is forwarded, but not for ever; and nothing is answered
-// by an older map than it was sent by.
+// TestVirtualHops checks the hop limit on forwarding, and that a request waits for a map at least as new as its
+// sender's.
 func TestVirtualHops(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		const short = 100 * time.Millisecond
@@ -291,13 +290,14 @@ func TestVirtualHops(t *testing.T) {
 			}
 		}
 		nodes[0].SetHold(nodetest.DefaultSettings().Hold)
-		in.SendRequest(bus.Header{ID: 5, Hops: 1, Epoch: 2}, nodetest.Cmd("GET "+key)) // it waits for the map of epoch 2
+		// it waits for the map of epoch 2
+		in.SendRequest(bus.Header{ID: 5, Hops: 1, Epoch: 2}, nodetest.Cmd("GET "+key))
 		nodetest.WaitFor(t, "it to be held", func() bool { return nodes[0].Count(stats.Holding) == 1 })
 		nodetest.ChangeMap(nodes, func(*ring.Map) {})
 		if id, reply := in.ReadReply(); id != 5 || reply != "$1\r\nv\r\n" {
 			t.Errorf("after the map has come: %d %q", id, reply)
 		}
-		// By a newer map than it has come by it goes on, however far it has come.
+		// A node with a newer map than the sender's forwards beyond the usual hop limit.
 		in.SendRequest(bus.Header{ID: 6, Hops: 2, Epoch: 1}, nodetest.Cmd("GET "+key))
 		if id, reply := in.ReadReply(); id != 6 || reply != "$1\r\nv\r\n" {
 			t.Errorf("a request by an old map: %d %q", id, reply)
@@ -310,7 +310,8 @@ func TestVirtualHops(t *testing.T) {
 	})
 }
 
-// TestNotForAnotherNode: what a node answers by itself never comes over a link, and would run without a session there.
+// TestInvalidForwardedRequests checks that a link is closed if it carries a malformed request or a session-only
+// command.
 func TestNotForAnotherNode(t *testing.T) {
 	nodes := nodetest.StartPartial(t, 2, 1, 1, nodetest.DefaultSettings())
 	for _, test := range []struct {
@@ -344,7 +345,7 @@ func TestNotForAnotherNode(t *testing.T) {
 	}
 }
 
-// TestVirtualPipelineWhenNobodyServes: what is refused since the cluster has been down for long is refused at once, be it a whole pipeline.
+// TestVirtualPipelineFailsFastWhenDown checks that after a long outage a whole pipeline is rejected without delay.
 func TestVirtualPipelineWhenNobodyServes(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		nd := nodetest.Start(t, 1, 1)[0]
@@ -366,7 +367,7 @@ func TestVirtualPipelineWhenNobodyServes(t *testing.T) {
 	})
 }
 
-// TestVirtualNobodyServesAndNoRoom: a command for a slot that nobody serves is refused for that, whatever memory there is.
+// TestVirtualUnservedSlotBeatsOOM checks that a write to an unserved slot gets that error, even on a full node.
 func TestVirtualNobodyServesAndNoRoom(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())

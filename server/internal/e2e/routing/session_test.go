@@ -130,7 +130,7 @@ func TestReplyModes(t *testing.T) {
 		{"skip then on", "CLIENT REPLY SKIP; CLIENT REPLY ON; PING", "+OK| +PONG|"},
 		{"skip a reset", "CLIENT REPLY SKIP; RESET; PING", "+PONG|"},
 		{"reset ends off", "CLIENT REPLY OFF; PING; RESET; PING", "+RESET| +PONG|"},
-		{"off ends with an owed reply", "GET far; CLIENT REPLY OFF; GET far; GET near; CLIENT REPLY ON", "far +OK|"},
+		{"off ends with a pending reply", "GET far; CLIENT REPLY OFF; GET far; GET near; CLIENT REPLY ON", "far +OK|"},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
@@ -162,7 +162,7 @@ func TestReplyModes(t *testing.T) {
 	}
 }
 
-// TestVirtualSkipOutlivesNoWait: the command that CLIENT REPLY SKIP silences may have to wait; the next one is answered nevertheless.
+// TestVirtualSkipCoversOnlyHeldCommand checks that CLIENT REPLY SKIP silences just one command, even if that is held.
 func TestVirtualSkipOutlivesNoWait(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		nd := nodetest.Start(t, 1, 1)[0]
@@ -185,7 +185,7 @@ func TestVirtualSkipOutlivesNoWait(t *testing.T) {
 	})
 }
 
-// TestFullPlacesAreResumed fills a session's places again and again, and has them leave in jumps: the replies that come first are those behind.
+// TestFullReplyWindowResumes repeatedly fills a session's window of pending replies, and answers them in reverse.
 func TestFullPlacesAreResumed(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
@@ -196,7 +196,7 @@ func TestFullPlacesAreResumed(t *testing.T) {
 	go c.Send(strings.Repeat(request, n))
 	for answered := 0; answered < n; {
 		batch := 0
-		nodetest.WaitFor(t, "the places to be full", func() (full bool) {
+		nodetest.WaitFor(t, "the reply window to be full", func() (full bool) {
 			nodetest.OnSessions(t, nd, func(s *session.Session) {
 				asked := int(nd.Loops[0].Stats.Count[stats.Forwarded])
 				batch = asked - answered
@@ -222,7 +222,8 @@ func TestFullPlacesAreResumed(t *testing.T) {
 	c.Want("PING", "+PONG|")
 }
 
-// TestRepliesBehindALateOneAreBounded: what is ready and waits for another node's reply takes little memory.
+// TestRepliesBehindALateOneAreBounded checks that finished replies queued behind a forwarded request use bounded
+// memory.
 func TestRepliesBehindALateOneAreBounded(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
@@ -235,7 +236,7 @@ func TestRepliesBehindALateOneAreBounded(t *testing.T) {
 	c.Send(nodetest.Cmd("GET "+far), strings.Repeat(nodetest.Cmd("GET "+near), n))
 	h := peer.Expect("GET " + far)
 	bytes := 0
-	nodetest.WaitFor(t, "the replies to fill the places", func() bool {
+	nodetest.WaitFor(t, "the replies to fill the reply window", func() bool {
 		nodetest.OnLoop(t, nd.Loops[0], func() {
 			nd.Loops[0].Events.Each(func(fc *netloop.Conn) {
 				if s, ok := fc.User.(*session.Session); ok {
@@ -258,8 +259,8 @@ func TestRepliesBehindALateOneAreBounded(t *testing.T) {
 	c.Want("PING", "+PONG|")
 }
 
-// TestBarriersDoNotGatherTheirPipeline: a client that sends many commands each of which makes the next one wait is read no
-// faster than they run.
+// TestSerializingCommandsBoundInput checks that a pipeline of commands that run one at a time is read no faster than it
+// runs.
 func TestBarriersDoNotGatherTheirPipeline(t *testing.T) {
 	nodetest.SkipHeavy(t)
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
@@ -290,9 +291,7 @@ func TestBarriersDoNotGatherTheirPipeline(t *testing.T) {
 	}
 }
 
-// TestSlowCommandsLeaveTheLoopFree has one session sleep on the only loop.
-// TestManySlowCommands starts more than may run at once: the rest wait and are all answered.
-// TestOneEpochAtATime: a session has no requests of two maps in flight; the later ones wait until the earlier are answered.
+// TestOneEpochAtATime checks that after a map change, a session's new requests wait for those routed by the old map.
 func TestOneEpochAtATime(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
@@ -301,16 +300,17 @@ func TestOneEpochAtATime(t *testing.T) {
 	c.Send(nodetest.Cmd("GET " + far))
 	first := peer.Expect("GET " + far)
 	nodetest.ChangeMap(nodes, func(m *ring.Map) { m.Slots[nodetest.SlotOf(far)].Primary = 0 })
-	c.Send(nodetest.Cmd("SET "+far+" mine now"), nodetest.Cmd("GET "+near), nodetest.Cmd("GET "+far)) // a syntax error, on its way to nobody
+	// the SET has a syntax error
+	c.Send(nodetest.Cmd("SET "+far+" mine now"), nodetest.Cmd("GET "+near), nodetest.Cmd("GET "+far))
 	nodetest.WaitFor(t, "the session to drain", func() bool { return nd.Count(stats.Parked) == 1 })
-	other.Want("SET "+far+" v", "+OK|") // others go by the new map at once
+	other.Want("SET "+far+" v", "+OK|") // other sessions use the new map immediately
 	peer.SendReply(first.ID, "$3\r\nold\r\n")
 	for _, want := range []string{"$3|old|", "-ERR syntax error|", "$-1|", "$1|v|"} {
 		c.WantReply(want)
 	}
 }
 
-// TestHalfClosedClient: a client that shuts its side after its last command gets all its replies, however long they take.
+// TestHalfClosedClient checks that a client that half-closes after its last command gets all its replies.
 func TestHalfClosedClient(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
@@ -335,8 +335,8 @@ func TestHalfClosedClient(t *testing.T) {
 		c.Conn.(*net.TCPConn).CloseWrite()
 		for range strings.Count(test.send, "far") + strings.Count(test.send, "DBSIZE") {
 			h, _ := peer.ReadRequest()
-			// Until something else has gone through the loop it may not have seen the end.
-			nodetest.WaitFor(t, "the end to be seen", func() bool { return ended(t, nd) })
+			// Reply only after the loop has seen the EOF.
+			nodetest.WaitFor(t, "the node to read EOF", func() bool { return ended(t, nd) })
 			peer.SendReply(h.ID, ":1\r\n")
 		}
 		for want := range strings.FieldsSeq(test.want) {
@@ -346,23 +346,23 @@ func TestHalfClosedClient(t *testing.T) {
 		nodetest.WaitFor(t, "the session to end", func() bool { return nd.Sessions.Clients() == 0 })
 	}
 
-	// One that waits for its slot.
+	// A client whose request is held.
 	nd.SetLease(0)
 	c := nd.Client(t)
 	c.Send(nodetest.Cmd("GET " + near))
 	c.Conn.(*net.TCPConn).CloseWrite()
-	nodetest.WaitFor(t, "the end to be seen", func() bool { return ended(t, nd) && nd.Count(stats.Parked) == 1 })
+	nodetest.WaitFor(t, "the node to read EOF", func() bool { return ended(t, nd) && nd.Count(stats.Parked) == 1 })
 	nd.SetLease(1 << 62)
 	c.WantReply("$-1|")
 	c.WantClosed()
 
-	// One that takes its time over a large reply, and one that is gone.
+	// A client that is slow to read a large reply, and one that has closed completely.
 	c = nd.Client(t)
 	c.Send(nodetest.Encode("SET", near, strings.Repeat("x", 32<<20)))
 	c.WantReply("+OK|")
 	c.Send(nodetest.Cmd("GET " + near))
 	c.Conn.(*net.TCPConn).CloseWrite()
-	nodetest.WaitFor(t, "the end to be seen", func() bool { return ended(t, nd) })
+	nodetest.WaitFor(t, "the node to read EOF", func() bool { return ended(t, nd) })
 	if n := len(c.Reply()); n < 32<<20 {
 		t.Errorf("%d bytes", n)
 	}
@@ -371,12 +371,12 @@ func TestHalfClosedClient(t *testing.T) {
 	c.Send(nodetest.Cmd("GET " + far))
 	h := peer.Expect("GET " + far)
 	c.Conn.Close()
-	nodetest.WaitFor(t, "the end to be seen", func() bool { return ended(t, nd) })
+	nodetest.WaitFor(t, "the node to read EOF", func() bool { return ended(t, nd) })
 	peer.SendReply(h.ID, ":1\r\n")
 	nodetest.WaitFor(t, "the session to end", func() bool { return nd.Sessions.Clients() == 0 })
 }
 
-// ended reports whether all sessions of the node have seen the end of their client's bytes.
+// allSawEOF reports whether all sessions of the node have read EOF.
 func ended(t *testing.T, nd *nodetest.Node) bool {
 	all := true
 	for _, l := range nd.Loops {

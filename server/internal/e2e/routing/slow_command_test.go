@@ -32,7 +32,7 @@ func TestSlowCommandsLeaveTheLoopFree(t *testing.T) {
 	a.WantReply("$5|after|")
 }
 
-// TestSlowKindsHaveTheirOwnPlaces takes all places of those that read keys, and more: what tells of the node answers, and all are served in the end.
+// TestSlowKindsHaveSeparatePermits checks that INFO and the like still run when slow reads have used up their permits.
 func TestSlowKindsHaveTheirOwnPlaces(t *testing.T) {
 	nd := nodetest.Start(t, 1, 2)[0]
 	var all []*nodetest.Client
@@ -41,7 +41,7 @@ func TestSlowKindsHaveTheirOwnPlaces(t *testing.T) {
 		c.Send(nodetest.Cmd("TOIL k"), nodetest.Cmd("PING"))
 		all = append(all, c)
 	}
-	nodetest.WaitFor(t, "all places to be taken", func() bool {
+	nodetest.WaitFor(t, "all permits to be in use", func() bool {
 		return nd.Executor.Tasks.Running() == executor.MaxSlowTasks && nd.Count(stats.Parked) == executor.MaxSlowTasks
 	})
 	other := nd.Client(t)
@@ -70,7 +70,7 @@ func TestSleepersTakeNoPlace(t *testing.T) {
 	other.Want("DEBUG SLEEP 0.001", "+OK|")
 }
 
-// TestVirtualSleepHoldsItsClientBack has a client sleep for longer than it is looked after at a time.
+// TestVirtualSleepHoldsItsClientBack sleeps for longer than one timer period of DEBUG SLEEP.
 func TestVirtualSleepHoldsItsClientBack(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		nd := nodetest.Start(t, 1, 1)[0]
@@ -106,7 +106,8 @@ func TestWhoMayDebug(t *testing.T) {
 	}
 }
 
-// TestKeysBeginsAnew has a slot move, and leave nothing behind, while KEYS waits for room after it has seen the slot: the next owner is asked.
+// TestKeysRetriesMovedSlot moves and empties a slot while KEYS waits for its work budget. The new primary must be
+// asked.
 func TestKeysBeginsAnew(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	key := nodetest.KeyOn(0, 2, "moves")
@@ -114,10 +115,10 @@ func TestKeysBeginsAnew(t *testing.T) {
 	c.Want("SET "+key+" v", "+OK|")
 	const all = 1 << 60
 	if !nodes[0].Executor.Workroom.Try(all) {
-		t.Fatal("there is no room for who is alone")
+		t.Fatal("the work budget rejects its only user")
 	}
 	c.Send(nodetest.Cmd("KEYS *"))
-	nodetest.WaitFor(t, "KEYS to wait for room", func() bool { _, waiting := nodes[0].Executor.Workroom.Taken(); return waiting == 1 })
+	nodetest.WaitFor(t, "KEYS to wait for the work budget", func() bool { _, waiting := nodes[0].Executor.Workroom.Taken(); return waiting == 1 })
 	nodetest.ChangeMap(nodes, func(m *ring.Map) {
 		m.Slots[nodetest.SlotOf(key)].Primary, m.Slots[nodetest.SlotOf(key)].Epoch = 1, m.Epoch
 	})

@@ -1,6 +1,6 @@
 //go:build linux && !front_portable
 
-// The portable transport copies what is lent to it.
+// The portable transport has no zero-copy writes.
 
 package routing
 
@@ -14,8 +14,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// TestLongReplyStaysAsItWas: a long string is sent from where it lies. Whatever becomes of its key meanwhile, the client gets the value that it has read, others do not
-// wait for that client, and the memory is free afterwards.
+// TestZeroCopyReplyIsStable modifies a key while its value is being sent zero-copy. The reader must get the old value,
+// writers must not wait, and the memory must be freed afterwards.
 func TestLongReplyStaysAsItWas(t *testing.T) {
 	nodetest.SkipHeavy(t)
 	key := nodetest.KeyOn(0, 2, "large")
@@ -35,14 +35,15 @@ func TestLongReplyStaysAsItWas(t *testing.T) {
 		nodetest.WaitFor(t, "the value to be pinned", func() bool { return primary.Keyspace.Pinned() == 1 })
 		writer.Send(change.request)
 		writer.WantReply(change.reply)
-		other.Send(nodetest.Encode("SET", nodetest.KeyOn(0, 2, "other"), strings.Repeat("o", len(value)))) // it would get the memory, if that was free
+		// would reuse the memory if it had been freed
+		other.Send(nodetest.Encode("SET", nodetest.KeyOn(0, 2, "other"), strings.Repeat("o", len(value))))
 		other.WantReply("+OK|")
 		reader.WantReply("$6|before|")
 		if reply := reader.Reply(); reply != fmt.Sprintf("$%d|%s|", len(value), value) {
 			t.Errorf("after %.30q, GET has %d bytes that end with %q", change.request, len(reply), reply[max(0, len(reply)-20):])
 		}
 		reader.WantReply("$6|behind|")
-		nodetest.WaitFor(t, "the value to be given back", func() bool { return primary.Keyspace.Pinned() == 0 })
+		nodetest.WaitFor(t, "the value to be unpinned", func() bool { return primary.Keyspace.Pinned() == 0 })
 	}
 
 	other.Send(nodetest.Encode("SET", key, value))
@@ -51,14 +52,14 @@ func TestLongReplyStaysAsItWas(t *testing.T) {
 	client.Send(nodetest.Cmd("GET " + key))
 	nodetest.WaitFor(t, "a client to have the value", func() bool { return primary.Keyspace.Pinned() == 1 })
 	client.Conn.Close()
-	nodetest.WaitFor(t, "a client that has gone to give it back", func() bool { return primary.Keyspace.Pinned() == 0 })
+	nodetest.WaitFor(t, "a client that has disconnected to unpin it", func() bool { return primary.Keyspace.Pinned() == 0 })
 	node.SendRequest(bus.Header{ID: 1, Epoch: 1, Hops: 1, Slot: nodetest.SlotOf(key)}, nodetest.Cmd("GET "+key))
 	nodetest.WaitFor(t, "another node to have the value", func() bool { return primary.Keyspace.Pinned() == 1 })
 	node.Conn.Close()
-	nodetest.WaitFor(t, "a node that has gone to give it back", func() bool { return primary.Keyspace.Pinned() == 0 })
+	nodetest.WaitFor(t, "a node that has disconnected to unpin it", func() bool { return primary.Keyspace.Pinned() == 0 })
 }
 
-// TestLongRepliesKeepTheirOrder: long replies that are lent, short ones, those of other nodes and those that wait for replicas come in the order of their requests.
+// TestLongRepliesKeepTheirOrder mixes zero-copy, short, forwarded and replica-delayed replies in one pipeline.
 func TestLongRepliesKeepTheirOrder(t *testing.T) {
 	nodetest.SkipHeavy(t)
 	near, far := nodetest.KeyOn(0, 2, "near"), nodetest.KeyOn(1, 2, "far")
@@ -86,17 +87,17 @@ func TestLongRepliesKeepTheirOrder(t *testing.T) {
 			}
 		}
 	}
-	nodetest.WaitFor(t, "all values to be given back", func() bool { return primary.Keyspace.Pinned()+replica.Keyspace.Pinned() == 0 })
+	nodetest.WaitFor(t, "all values to be unpinned", func() bool { return primary.Keyspace.Pinned()+replica.Keyspace.Pinned() == 0 })
 }
 
-// TestLongRepliesThatWaitForReplicas: each write to a pinned string makes a copy of it. So a short pipeline of writes and reads would fill the memory if nothing limited the
-// long replies that wait for a replica. A client that reads must not be cut off either because they all come at once.
+// TestLongRepliesThatWaitForReplicas checks that the zero-copy replies waiting for a replica are limited, since each
+// write to a pinned string copies it. Releasing them all at once must not trip the client's output limit.
 func TestLongRepliesThatWaitForReplicas(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	const pairs, size = 24, 4 << 20
 	key := nodetest.KeyOn(0, 2, "large")
 	for name, c := range map[string]struct{ through, most int }{
-		"at the owner":         {0, session.MaxAhead},
+		"at the primary":       {0, session.MaxAhead},
 		"through another node": {1, session.MaxPeerBacklog},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -126,7 +127,7 @@ func TestLongRepliesThatWaitForReplicas(t *testing.T) {
 					t.Fatalf("got %.20q, want %q", got, want)
 				}
 			}
-			nodetest.WaitFor(t, "all values to be given back", func() bool { return owner.Keyspace.Pinned() == 0 })
+			nodetest.WaitFor(t, "all values to be unpinned", func() bool { return owner.Keyspace.Pinned() == 0 })
 		})
 	}
 }

@@ -13,11 +13,11 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// Transactions and scripts that are cut short. Their reply must not tell of anything that is taken back, and nothing of them may go on.
+// Aborted transactions and scripts must not report results that were rolled back, and must not keep running.
 
 const execAborted = "-EXECABORT Transaction discarded because of: "
 
-// waitFree returns once no transaction has a slot.
+// waitUnlocked waits until no slot is locked.
 func waitFree(t *testing.T, nodes []*nodetest.Node) {
 	t.Helper()
 	for _, nd := range nodes {
@@ -25,7 +25,7 @@ func waitFree(t *testing.T, nodes []*nodetest.Node) {
 	}
 }
 
-// TestKillInTransaction: SCRIPT KILL takes back the whole transaction of the script. So its other commands must not be answered as if they were done.
+// TestKillInTransaction checks that SCRIPT KILL rolls back the enclosing transaction, and that EXEC reports the abort.
 func TestKillInTransaction(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	a, b := nodetest.KeyOn(0, 2, "a"), nodetest.KeyOn(1, 2, "b")
@@ -38,13 +38,13 @@ func TestKillInTransaction(t *testing.T) {
 	c.Want("MGET "+a+" "+b, "*2|$-1|$-1|")
 }
 
-// TestKillWhileScriptWaits kills a script that waits for an owner, and has nothing else left to do.
+// TestKillWhileScriptWaits kills a script that is only waiting for a participant.
 func TestKillWhileScriptWaits(t *testing.T) {
 	nodes := nodetest.StartWithNodeTimeout(t, 2, 2, 1, nodetest.DefaultSettings())
 	a, b := nodetest.KeyOn(0, 2, "a"), nodetest.KeyOn(1, 2, "b")
 	c, admin := nodes[0].Client(t), nodes[0].Client(t)
 	for _, source := range []string{"return redis.call('incr', KEYS[2])", "redis.pcall('incr', KEYS[2]) return 1", "return 1"} {
-		nodes[1].SetLease(0) // it does not answer
+		nodes[1].SetLease(0) // the participant stops responding
 		c.Send(nodetest.Eval(source, a, b))
 		nodetest.WaitFor(t, "the script to be killed", func() bool { return admin.Do("SCRIPT KILL") == "+OK|" })
 		nodes[1].SetLease(1 << 62)
@@ -55,7 +55,8 @@ func TestKillWhileScriptWaits(t *testing.T) {
 	}
 }
 
-// TestOwnerWithoutMemory: an owner refuses a write of a script, or of a transaction with a script, when others have been done. Redis would not refuse that one. None remains.
+// TestParticipantOutOfMemory has a full participant reject a later write, which Redis would allow. All writes must roll
+// back.
 func TestOwnerWithoutMemory(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	a, b := nodetest.KeyOn(0, 2, "a"), nodetest.KeyOn(1, 2, "b")
@@ -81,8 +82,8 @@ func TestOwnerWithoutMemory(t *testing.T) {
 	check("a script that has not written, and goes on", "$6|string|")
 }
 
-// TestNothingGoesOnAfterLostLease: the home has no lease for longer than --hold, and its client gets an error. When the lease is back, the request does not begin again. Nobody
-// would wait for it, and nothing could end a script.
+// TestNoRestartAfterLostLease fails a request because its coordinator has no lease for --hold. It must not restart when
+// the lease returns: no client would wait for it, and a script could not be killed.
 func TestNothingGoesOnAfterLostLease(t *testing.T) {
 	a, b := nodetest.KeyOn(0, 2, "a"), nodetest.KeyOn(1, 2, "b")
 	for name, send := range map[string]func(*nodetest.Client){
@@ -92,7 +93,7 @@ func TestNothingGoesOnAfterLostLease(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			nodes := nodetest.StartWithNodeTimeout(t, 2, 2, 1, nodetest.DefaultSettings())
 			c := nodes[0].Client(t)
-			nodes[1].SetLease(0) // it does not answer
+			nodes[1].SetLease(0) // the participant stops responding
 			send(c)
 			nodetest.WaitFor(t, "the transaction to begin", nodes[0].Keyspace.AnyTaken)
 			nodes[0].SetLease(0)
@@ -110,8 +111,8 @@ func TestNothingGoesOnAfterLostLease(t *testing.T) {
 	}
 }
 
-// TestVirtualRepeatWaitsInVain: the home dies when all parts are made, and the other owner is silent for longer than --hold. The client must not be told that nothing was done.
-// Many send a request again after CLUSTERDOWN.
+// TestVirtualInDoubtRetryTimesOut kills the coordinator after all prepares, and silences the participant beyond --hold.
+// The error must say that the outcome is unknown, since clients retry after CLUSTERDOWN.
 func TestVirtualRepeatWaitsInVain(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		l, keys := layout{primary: [2]ring.Index{0, 2}, replica: [2]ring.Index{1, 0}}, [2]string{"from", "to"}
@@ -121,11 +122,11 @@ func TestVirtualRepeatWaitsInVain(t *testing.T) {
 		cutters[0].allow(-1)
 		cutters[1].allow(0)
 		c.SendRawMulti(nodetest.Cmd("DECR from"), nodetest.Cmd("INCR to"))
-		nodetest.WaitFor(t, "the parts to be made", func() bool { return cutters[0].passed() >= 2 && cutters[1].isCut() })
+		nodetest.WaitFor(t, "the prepare records", func() bool { return cutters[0].passed() >= 2 && cutters[1].isCut() })
 		nodes[2].SetLease(0)
 		killFirst(nodes, cutters, l, keys)
 		nodetest.ChangeMap(nodes[1:], func(m *ring.Map) { e := &m.Slots[nodetest.SlotOf("to")]; e.ReplicaCount, e.InSync = 0, 0 })
-		nodetest.WaitFor(t, "the request to be at its new home", func() (is bool) {
+		nodetest.WaitFor(t, "the request to be at its new coordinator", func() (is bool) {
 			nodetest.OnLoop(t, nodes[1].Loops[0], func() { is = nodes[1].Loops[0].Driver.UnderWay() > 0 })
 			return is
 		})
@@ -139,8 +140,8 @@ func TestVirtualRepeatWaitsInVain(t *testing.T) {
 	})
 }
 
-// homeDies has a client of node 1 send a request about the keys "from" and "to", which hold 5. Its home dies when all parts are made, or else before any is. Both slots
-// are left without replicas. The owner of "to" is node 2, which has no lease when homeDies returns.
+// killCoordinator has a client of node 1 send a request on "from" and "to", which hold 5. The coordinator dies after
+// all prepares, or before any. Both slots end up without replicas, and node 2, the primary of "to", has no lease.
 func homeDies(t *testing.T, minReplicas int, made bool, send func(c *nodetest.Client, home *nodetest.Node)) ([]*nodetest.Node, *nodetest.Client) {
 	t.Helper()
 	l, keys := layout{primary: [2]ring.Index{0, 2}, replica: [2]ring.Index{1, 0}}, [2]string{"from", "to"}
@@ -156,7 +157,7 @@ func homeDies(t *testing.T, minReplicas int, made bool, send func(c *nodetest.Cl
 		cutters[0].allow(-1)
 		cutters[1].allow(0)
 		send(c, nodes[0])
-		nodetest.WaitFor(t, "the parts to be made", func() bool { return cutters[0].passed() >= 2 && cutters[1].isCut() })
+		nodetest.WaitFor(t, "the prepare records", func() bool { return cutters[0].passed() >= 2 && cutters[1].isCut() })
 		nodes[2].SetLease(0)
 	} else {
 		nodes[2].SetLease(0)
@@ -168,8 +169,8 @@ func homeDies(t *testing.T, minReplicas int, made bool, send func(c *nodetest.Cl
 	return nodes, c
 }
 
-// TestKillOfRepeat: a script has been done, and its home dies before that is known. The repeat is killed before it has called anything. The client must not be told that all
-// was taken back.
+// TestKillOfRetry kills the retry of a script whose coordinator died after preparing. The client must not be told that
+// the script was rolled back.
 func TestKillOfRepeat(t *testing.T) {
 	const source = "if redis.call('cluster', 'myid') ~= '%s' then while true do end end redis.call('decr', KEYS[1]) return redis.call('incr', KEYS[2])"
 	nodes, c := homeDies(t, 0, true, func(c *nodetest.Client, home *nodetest.Node) {
@@ -177,7 +178,7 @@ func TestKillOfRepeat(t *testing.T) {
 		c.Send(nodetest.Eval(fmt.Sprintf(source, id), "from", "to"))
 	})
 	admin := nodes[1].Client(t)
-	nodetest.WaitFor(t, "the repeat to be killed", func() bool { return admin.Do("SCRIPT KILL") == "+OK|" })
+	nodetest.WaitFor(t, "the retry to be killed", func() bool { return admin.Do("SCRIPT KILL") == "+OK|" })
 	nodes[1].SetHold(50 * time.Millisecond)
 	c.WantReply("-" + request.ErrLostWrite + "|")
 	nodes[1].SetHold(nodetest.DefaultSettings().Hold)
@@ -187,7 +188,8 @@ func TestKillOfRepeat(t *testing.T) {
 	}
 }
 
-// TestRepeatLacksReplicas: the death of the home leaves too few replicas for min-replicas-to-write. A transaction that has been done gets its reply. Of any other, nothing is done.
+// TestRetryLacksReplicas has the coordinator's death violate min-replicas-to-write. A committed transaction must get
+// its reply, and any other must have no effect.
 func TestRepeatLacksReplicas(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	for name, second := range map[string]string{"commands": nodetest.Cmd("INCR to"), "script": nodetest.Eval("return redis.call('incr', KEYS[1])", "to")} {
@@ -205,8 +207,8 @@ func TestRepeatLacksReplicas(t *testing.T) {
 	}
 }
 
-// TestWriteBehindLongReply: a write over two owners has to look at its keys, and an owner refuses that because the reply is too long. The write must not take the refusal
-// for an answer, nor be left out of a transaction whose other writes stay.
+// TestWriteBehindLongReply has a cross-node write whose internal read is refused because the reply is too long. The
+// whole transaction must abort.
 func TestWriteBehindLongReply(t *testing.T) {
 	c := startWithLongReply(t, 1500)[0].Client(t)
 	long, n, list, set, free := nodetest.KeyOn(0, 2, "long"), nodetest.KeyOn(1, 2, "n"), nodetest.KeyOn(0, 2, "list"), nodetest.KeyOn(0, 2, "set"), nodetest.KeyOn(0, 2, "free")

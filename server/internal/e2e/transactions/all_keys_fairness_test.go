@@ -10,7 +10,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// TestAllKeysBetweenTransactions: scripts without a gap remove a key and put it back, and make one and remove it. No command about all keys may notice, and each must end.
+// TestAllKeysBetweenTransactions runs scripts back to back that delete and create keys temporarily. DBSIZE, KEYS and
+// SCAN must finish, and never see the intermediate state.
 func TestAllKeysBetweenTransactions(t *testing.T) {
 	nodetest.SkipHeavy(t)
 	const (

@@ -10,10 +10,10 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// These tests are about replies, so their nodes are patient. A transaction tells each of its slots eight times in a node timeout that it goes on. With all slots, and
-// under the race detector, that would take all the time of two processors.
+// These tests use a long node timeout. A transaction sends each of its slots eight keep-alives per timeout, which for
+// all slots under the race detector would saturate two CPUs.
 
-// TestManyKeysCommandsInOneTransaction: each KEYS finds each key once, whether an owner has few keys or so many that it goes through them in pieces.
+// TestManyKeysCommandsInOneTransaction checks that each KEYS returns each key once, also if a primary scans in chunks.
 func TestManyKeysCommandsInOneTransaction(t *testing.T) {
 	nodetest.SkipHeavy(t)
 	c := nodetest.Start(t, 2, 1)[1].Client(t)
@@ -35,7 +35,8 @@ func TestManyKeysCommandsInOneTransaction(t *testing.T) {
 	}
 }
 
-// TestLongReplyBesideScript: a transaction with a script gets no more reads either when its reply is too long. Its writes are done.
+// TestLongReplyWithScript checks that a transaction with a script refuses reads once its reply is too long, but still
+// writes.
 func TestLongReplyBesideScript(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	c := startWithLongReply(t, 1500)[0].Client(t)
@@ -46,7 +47,7 @@ func TestLongReplyBesideScript(t *testing.T) {
 	}
 }
 
-// TestKeysBetweenWrites: commands about all keys that share a step see the writes before them, and not those behind them.
+// TestKeysBetweenWrites checks that whole-keyspace commands in a transaction see exactly the writes before them.
 func TestKeysBetweenWrites(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	c := nodetest.Start(t, 3, 1)[1].Client(t)
@@ -56,7 +57,7 @@ func TestKeysBetweenWrites(t *testing.T) {
 	c.WantMulti("*3|:0|-ERR invalid cursor|+OK|", "DBSIZE", "SCAN x", "SET a 1")
 }
 
-// TestTransactionOfWrongCounts: commands whose number of keys is wrong have no keys. A transaction with nothing else gets their errors.
+// TestTransactionOfWrongCounts runs a transaction whose commands have no keys because numkeys is invalid.
 func TestTransactionOfWrongCounts(t *testing.T) {
 	c := nodetest.Start(t, 2, 1)[0].Client(t)
 	c.WantMulti("*2|-ERR value is not an integer or out of range|-ERR syntax error|", "ZDIFFSTORE 2 a b WITHSCORES", "ZUNIONSTORE d 9223372036854775807 a")

@@ -14,7 +14,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// pair is a cluster in which node 0 has all slots, and node 1 their copies. A cutter stands in the stream.
+// pair is a cluster in which node 0 is primary of all slots, and replicates to node 1 through a streamProxy.
 type pair struct {
 	nodes []*nodetest.Node
 	*cutter
@@ -41,12 +41,12 @@ func startPair(t *testing.T) pair {
 		}
 	})
 	for slot := range uint16(ring.Slots) {
-		nodetest.WaitFor(t, "the copies to be equal", func() bool { return p.nodes[0].ReplicaIsLive(p.nodes[1], slot) })
+		nodetest.WaitFor(t, "the replicas to sync", func() bool { return p.nodes[0].ReplicaIsLive(p.nodes[1], slot) })
 	}
 	return p
 }
 
-// cutAfter lets so many frames pass, of which node 0 hears nothing.
+// cutAfter lets the given number of frames reach the replica, and drops its acknowledgements.
 func (p pair) cutAfter(frames int) {
 	p.allow(frames)
 	p.deafAfter(1)
@@ -65,10 +65,10 @@ func (p pair) failOver() {
 	})
 }
 
-// TestAllKeysOfOneOwner: one node has all slots, and dies while the parts of FLUSHALL are on their way to its replica. The transaction is whole or absent.
+// TestFlushAllIsAtomicInFailover kills the only primary while it replicates the prepare records of a FLUSHALL.
 func TestAllKeysOfOneOwner(t *testing.T) {
 	nodetest.SkipHeavy(t)
-	between := 1 + int(nodetest.SlotOf("from")+nodetest.SlotOf("to"))/2 // the name of the transaction comes first
+	between := 1 + int(nodetest.SlotOf("from")+nodetest.SlotOf("to"))/2 // the transaction's ID frame comes first
 	for frames, want := range map[int]string{between: "*2|$1|1|$1|1|", 1 + ring.Slots: "*2|$-1|$-1|"} {
 		p := startPair(t)
 		c := p.nodes[0].Client(t)
@@ -81,7 +81,8 @@ func TestAllKeysOfOneOwner(t *testing.T) {
 	}
 }
 
-// TestBatchWithLongReplyInManySlots: the owner dies before it answers a batch. The request is done once. A node need not keep so many copies of its reply.
+// TestBatchWithLongReplyInManySlots kills the primary before it replies to a group commit. The request must apply once,
+// but its long reply may be lost.
 func TestBatchWithLongReplyInManySlots(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	p := startPair(t)
@@ -94,7 +95,7 @@ func TestBatchWithLongReplyInManySlots(t *testing.T) {
 	}
 	p.cutAfter(1 + len(slots))
 	c.SendMulti(lines...)
-	nodetest.WaitFor(t, "the parts to leave", func() bool { return p.passed() == 1+len(slots) })
+	nodetest.WaitFor(t, "the prepare records to be sent", func() bool { return p.passed() == 1+len(slots) })
 	p.failOver()
 	if reply := c.Reply(); !strings.HasSuffix(reply, "x|"+strings.Repeat(":1|", 60)) && reply != "-"+replicator.ErrLostReply+"|" {
 		t.Errorf("the reply ends with %q", reply[max(0, len(reply)-60):])
@@ -102,7 +103,7 @@ func TestBatchWithLongReplyInManySlots(t *testing.T) {
 	c.Want("GET n0", "$1|1|")
 }
 
-// keyIn is a key whose slot is at least from, and less than to. Node 0 of n has it.
+// keyIn returns a key on node 0 of n whose slot is in [from, to).
 func keyIn(from, to uint16, n int) string {
 	for i := 0; ; i++ {
 		if key := nodetest.KeyOn(0, n, fmt.Sprint("k", i)); nodetest.SlotOf(key) >= from && nodetest.SlotOf(key) < to {
@@ -111,7 +112,7 @@ func keyIn(from, to uint16, n int) string {
 	}
 }
 
-// endless has a script keep the slot of a key, until the result is called.
+// startEndlessScript runs a script that locks a key's slot until kill is called.
 func endless(t *testing.T, nd *nodetest.Node, key string) (kill func()) {
 	c := nd.Client(t)
 	c.Send(nodetest.Eval("while true do redis.call('get', KEYS[1]) end", key))
@@ -122,7 +123,7 @@ func endless(t *testing.T, nd *nodetest.Node, key string) (kill func()) {
 	}
 }
 
-// TestAllSlotsBehindScript: a transaction needs all slots, and a script has one of them. Others go on meanwhile.
+// TestAllSlotsBehindScript checks that other commands run while a transaction on all slots waits for a script.
 func TestAllSlotsBehindScript(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	nodes := nodetest.StartWithNodeTimeout(t, 2, 2, 1, nodetest.DefaultSettings())
@@ -139,7 +140,8 @@ func TestAllSlotsBehindScript(t *testing.T) {
 	wide.WantReply("*1|:1|")
 }
 
-// TestVirtualAllSlotsWithoutOwner: a transaction needs all slots, and the owner of some is silent. The slots of the other nodes are served meanwhile.
+// TestVirtualAllSlotsWithSilentPrimary checks that other slots are served while a transaction on all slots waits for a
+// node.
 func TestVirtualAllSlotsWithoutOwner(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		nodes := nodetest.StartWithNodeTimeout(t, 3, 2, 1, nodetest.DefaultSettings())
@@ -147,7 +149,7 @@ func TestVirtualAllSlotsWithoutOwner(t *testing.T) {
 		wide.SendMulti("DBSIZE")
 		for range 3 {
 			if !wide.Silent() {
-				t.Fatal("the transaction has not waited for the owner")
+				t.Fatal("the transaction has not waited for the primary")
 			}
 			other.Want("SET "+nodetest.KeyOn(1, 3, "k")+" 1", "+OK|")
 		}
@@ -160,7 +162,8 @@ func TestVirtualAllSlotsWithoutOwner(t *testing.T) {
 	})
 }
 
-// TestScriptEndsBeforeItHasItsSlots: a script with many keys calls nothing. All its slots are free afterwards, without a time-out.
+// TestScriptEndsBeforeItHasItsSlots checks that a script that declares many keys and calls nothing leaves no slot
+// locked.
 func TestScriptEndsBeforeItHasItsSlots(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	nodes := nodetest.StartWith(t, 3, 3, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) {
@@ -182,7 +185,7 @@ func TestScriptEndsBeforeItHasItsSlots(t *testing.T) {
 	}
 }
 
-// TestAllKeysNeedReplicas: min-replicas-to-write refuses a transaction with commands about all keys only if it writes.
+// TestAllKeysNeedReplicas checks that min-replicas-to-write rejects a whole-keyspace transaction only if it writes.
 func TestAllKeysNeedReplicas(t *testing.T) {
 	settings := nodetest.DefaultSettings()
 	settings.MinReplicas = 1

@@ -11,7 +11,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// TestKeysGoBetweenTransactions: expiry and eviction have their turn in a slot that goes straight from one transaction to the next.
+// TestKeysExpireBetweenTransactions checks that expiry and eviction run in a slot that is locked back to back.
 func TestKeysGoBetweenTransactions(t *testing.T) {
 	const keys, untilThere = 100, "while redis.call('exists', KEYS[1]) == 0 do end return 1"
 	for _, why := range []string{"expiry", "eviction"} {

@@ -18,20 +18,20 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// cutter stands in the stream from a primary to a replica, and lets only so many frames pass.
+// streamProxy sits in a replication stream, and can cut it after a given number of frames.
 type cutter struct {
 	sync.Mutex
 	healed  *sync.Cond
-	allowed int // frames that may still pass; less than 0 = all
-	seen    int // frames since the cut was set
-	gone    int // of these, so many have passed
-	heard   int // if it is not 0, the replica's answers are dropped once more frames have passed
+	allowed int // frames that may still pass; negative means unlimited
+	seen    int // frames received since the last allow
+	gone    int // how many of those were forwarded
+	heard   int // if nonzero, acknowledgements are dropped after this many frames
 	cut     bool
-	lost    bool    // the primary is dead: what has not passed never will
-	open    running // connections of which the replica may still apply something
+	lost    bool    // the primary is dead: held frames are discarded
+	open    running // connections from which the replica may still apply frames
 }
 
-// running counts goroutines. Unlike with a sync.WaitGroup, one may begin while somebody waits: a primary connects whenever it likes.
+// running counts goroutines. Unlike sync.WaitGroup it allows Go during Wait, since a primary can connect at any time.
 type running struct {
 	mu    sync.Mutex
 	n     int
@@ -66,7 +66,7 @@ func (r *running) Wait() {
 // framePing is the type of frames that carry nothing.
 const framePing = 11
 
-// serve passes on what comes by a connection, frame by frame. It returns the replica's end.
+// serve proxies a connection frame by frame, and returns the replica's end.
 func (c *cutter) serve(t testing.TB, from net.Conn) net.Conn {
 	network := nodetest.NewNetwork()
 	ln, err := network.Listen(nodetest.AnyPort)
@@ -115,7 +115,7 @@ func (c *cutter) serve(t testing.TB, from net.Conn) net.Conn {
 	return end
 }
 
-// passes waits until a frame may pass, or answers false if it never will.
+// admit blocks until a frame may pass, or returns false if it never will.
 func (c *cutter) passes() bool {
 	c.Lock()
 	defer c.Unlock()
@@ -129,7 +129,7 @@ func (c *cutter) passes() bool {
 	return true
 }
 
-// allow lets so many frames pass from now on.
+// allow lets the given number of further frames pass, or all if it is negative.
 func (c *cutter) allow(frames int) {
 	c.Lock()
 	defer c.Unlock()
@@ -137,7 +137,7 @@ func (c *cutter) allow(frames int) {
 	c.healed.Broadcast()
 }
 
-// deafAfter has the primary hear nothing of the replica once more than so many frames have passed.
+// dropAcksAfter discards the replica's acknowledgements once more than the given number of frames have passed.
 func (c *cutter) deafAfter(frames int) {
 	c.Lock()
 	defer c.Unlock()
@@ -177,23 +177,23 @@ type layout struct {
 	primary, replica [2]ring.Index
 }
 
-// oneStream reports whether both slots go by the same stream.
+// oneStream reports whether both slots share a replication stream.
 func (l layout) oneStream() bool { return l.primary[0] == l.primary[1] && l.replica[0] == l.replica[1] }
 
 var layouts = []layout{
-	{"one owner and two replicas", [2]ring.Index{0, 0}, [2]ring.Index{1, 2}},
-	{"one owner and one replica", [2]ring.Index{0, 0}, [2]ring.Index{1, 1}},
-	{"the home dies", [2]ring.Index{0, 1}, [2]ring.Index{1, 2}},
-	{"another owner dies", [2]ring.Index{1, 0}, [2]ring.Index{2, 1}},
+	{"one primary and two replicas", [2]ring.Index{0, 0}, [2]ring.Index{1, 2}},
+	{"one primary and one replica", [2]ring.Index{0, 0}, [2]ring.Index{1, 1}},
+	{"the coordinator dies", [2]ring.Index{0, 1}, [2]ring.Index{1, 2}},
+	{"a participant dies", [2]ring.Index{1, 0}, [2]ring.Index{2, 1}},
 }
 
 // twoSlots is a write that changes the keys "from" and "to", or reads one and changes the other.
 type twoSlots struct {
 	name          string
-	before, write []string // the last of write has the reply
-	push          string   // serves the write, which waits
-	reply, look   string   // look is a command that is asked of both keys
-	absent, whole string   // what it answers
+	before, write []string // the last command of write gets the reply
+	push          string   // wakes the write, if it blocks
+	reply, look   string   // probe is run on both keys afterwards
+	absent, whole string   // the replies to probe without and with the write
 }
 
 const (
@@ -212,12 +212,12 @@ var writesInTwoSlots = []twoSlots{
 	{"BLMOVE", []string{"RPUSH from a", "LPOP from", "RPUSH to c"}, []string{"BLMOVE from to LEFT LEFT 0"}, "RPUSH from a", "$1|a|", "LLEN", ":1|:1|", ":0|:2|"},
 }
 
-// TestCutBetweenFrames cuts the streams between any two frames of a write in two slots, and has a primary die. If the client has died with it, the write is whole or absent.
-// If the client has asked another node, it gets its reply, and the write is done once.
+// TestCutBetweenFrames cuts replication at each frame of a two-slot write, and kills a primary. If the client was on
+// that node, the write must be atomic. Otherwise the client must get its reply, and the write must apply once.
 func TestCutBetweenFrames(t *testing.T) {
 	nodetest.SkipHeavy(t)
-	const frames = 3     // of one slot: the name of the transaction, the part, and the outcome
-	turn, every := 0, 29 // a prime, so that usual runs have cases of each kind
+	const frames = 3     // per slot: transaction ID, prepare record and outcome
+	turn, every := 0, 29 // a prime, so that the sample includes every kind of case
 	if testenv.Soak() {
 		every = 1
 	}
@@ -226,7 +226,7 @@ func TestCutBetweenFrames(t *testing.T) {
 		for i := range (frames + 1) * (frames + 1) {
 			if !l.oneStream() {
 				cuts = append(cuts, [2]int{i / (frames + 1), i % (frames + 1)})
-			} else if i < 2*frames { // the name comes once
+			} else if i < 2*frames { // a shared stream carries the ID only once
 				cuts = append(cuts, [2]int{i, i})
 			}
 		}
@@ -242,12 +242,12 @@ func TestCutBetweenFrames(t *testing.T) {
 	}
 }
 
-// startCut starts three nodes, and answers the cutters in the streams of both keys. timeout is that of node 0.
+// startProxied starts three nodes with a streamProxy for each key's slot. timeout is node 0's node timeout.
 func startCut(t testing.TB, l layout, keys [2]string, timeout time.Duration) (nodes []*nodetest.Node, cutters [2]*cutter) {
 	return startCutWith(t, l, keys, timeout, nodetest.ShortNodeTimeout)
 }
 
-// startCutWith is startCut with a node timeout for the other nodes.
+// startProxiedWith is like startProxied, with a node timeout for the other nodes.
 func startCutWith(t testing.TB, l layout, keys [2]string, timeout, others time.Duration) (nodes []*nodetest.Node, cutters [2]*cutter) {
 	nodes = nodetest.StartWith(t, 3, 3, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) {
 		for _, nd := range nodes {
@@ -275,7 +275,7 @@ func startCutWith(t testing.TB, l layout, keys [2]string, timeout, others time.D
 		}
 	})
 	for i, key := range keys {
-		nodetest.WaitFor(t, "the copy to be equal", func() bool { return nodes[l.primary[i]].ReplicaIsLive(nodes[l.replica[i]], nodetest.SlotOf(key)) })
+		nodetest.WaitFor(t, "the replica to sync", func() bool { return nodes[l.primary[i]].ReplicaIsLive(nodes[l.replica[i]], nodetest.SlotOf(key)) })
 	}
 	return nodes, cutters
 }
@@ -323,7 +323,7 @@ func cutWrite(t *testing.T, l layout, w *twoSlots, cut [2]int, via int) {
 	nodetest.WaitFor(t, "the streams to come to their cuts", func() bool {
 		begun, isCut, used := true, false, true
 		for i, c := range cutters {
-			nodes[l.primary[i]].Ownership.WakeAll() // outcomes leave with the next batch
+			nodes[l.primary[i]].Ownership.WakeAll() // outcomes are replicated with the next batch
 			c.Lock()
 			begun, isCut, used = begun && c.seen > 0, isCut || c.cut, used && c.allowed == 0
 			c.Unlock()
@@ -346,13 +346,13 @@ func cutWrite(t *testing.T, l layout, w *twoSlots, cut [2]int, via int) {
 	}
 }
 
-// TestHandoffWaitsForLastEntry: a slot forgets the outcome of a transaction in the moment before it is released. The next primary must have that entry, too. Else the two
-// copies would differ, and the slot would have only one until the other is made anew.
+// TestHandoffWaitsForLastEntry has a slot discard a transaction's outcome just before its release. The successor must
+// get that log entry too, or the two would diverge and need a full sync.
 func TestHandoffWaitsForLastEntry(t *testing.T) {
 	nodes, cutters := startCut(t, layouts[2], [2]string{"from", "to"}, nodetest.ShortNodeTimeout)
 	nd, slot, c := nodes[0], nodetest.SlotOf("from"), nodes[0].Client(t)
 	c.Want("MSET from 5 to 5", "+OK|")
-	cutters[1].allow(2) // the outcome does not come to the replica of the other slot, so this one has to keep it
+	cutters[1].allow(2) // the other slot's replica misses the outcome, so this slot must keep it
 	c.WantMulti("*2|:4|:6|", "DECR from", "INCR to")
 
 	release, due, forgotten := nd.Ownership.Released, make(chan struct{}), make(chan struct{})
@@ -371,24 +371,25 @@ func TestHandoffWaitsForLastEntry(t *testing.T) {
 		return nd.Replicator.Plain(slot)
 	})
 	close(forgotten)
-	c.Silent() // takes a while
+	c.Silent() // used as a short delay
 	if released, _ := nd.HandoffDecision(slot); released {
 		t.Fatal("the slot is released while the next primary lacks an entry")
 	}
 	cutters[0].allow(-1)
 	nodetest.WaitFor(t, "the slot to be released", func() bool { released, _ := nd.HandoffDecision(slot); return released })
 	nodetest.ChangeMap(nodes, func(m *ring.Map) { nodetest.SetReplica(m, slot, 1, 0) })
-	nodetest.WaitFor(t, "the copies to be equal", func() bool { return nodes[1].ReplicaIsLive(nd, slot) })
+	nodetest.WaitFor(t, "the replicas to sync", func() bool { return nodes[1].ReplicaIsLive(nd, slot) })
 }
 
-// TestNoPartBeforeCopiesAreCompared: a node that has just become primary gives transactions the slot when the copies in sync have been told where its own is. With a part
-// before that, they would pass for different, and the slot would have one copy until they are made anew.
+// TestNoPrepareBeforeReplicasAreVerified checks that a new primary admits transactions only after comparing positions
+// with its in-sync replicas. An earlier prepare record would make them appear to differ.
 func TestNoPartBeforeCopiesAreCompared(t *testing.T) {
 	nodes, _ := startCut(t, layouts[2], [2]string{"from", "to"}, nodetest.ShortNodeTimeout)
 	old, heir, slot := nodes[0], nodes[1], nodetest.SlotOf("from")
 	c := heir.Client(t)
 	c.Want("MSET from 5 to 5", "+OK|")
-	m := nodetest.ChangeMap(nodes[1:], func(m *ring.Map) { nodetest.SetReplica(m, slot, 1, 0) }) // the old primary has not heard of it, so its copy cannot be compared yet
+	// the old primary lacks this map, so its replica cannot be verified yet
+	m := nodetest.ChangeMap(nodes[1:], func(m *ring.Map) { nodetest.SetReplica(m, slot, 1, 0) })
 	home := nodetest.KeyOn(2, 3, "home")
 	c.Send(nodetest.Cmd("MULTI"), nodetest.Cmd("INCR "+home), nodetest.Cmd("INCR from"), nodetest.Cmd("EXEC"))
 	for range 3 {
@@ -400,12 +401,12 @@ func TestNoPartBeforeCopiesAreCompared(t *testing.T) {
 	old.SetMap(m)
 	c.WantReply("*2|:1|:6|")
 	if !heir.ReplicaIsLive(old, slot) {
-		t.Error("the copies differ")
+		t.Error("the replica has diverged")
 	}
 }
 
-// TestDeposedDriverServesNothing: a node has been deposed, and has a lease again. That lease is for the newest map, which its transactions do not follow yet. A home with an old
-// map must not get old values from it.
+// TestDeposedDriverServesNothing gives a deposed node a lease for a map that its transaction driver has not seen yet. A
+// coordinator with an old map must not read stale values from it.
 func TestDeposedDriverServesNothing(t *testing.T) {
 	nodes, _ := startCut(t, layouts[2], [2]string{"from", "to"}, nodetest.ShortNodeTimeout)
 	old, c := nodes[0], nodes[2].Client(t)
@@ -415,20 +416,20 @@ func TestDeposedDriverServesNothing(t *testing.T) {
 	})
 	nodes[1].Client(t).Want("INCR from", ":6|")
 	old.Mu.Lock()
-	old.CurrentMap = m // who has subscribed is told later
+	old.CurrentMap = m // subscribers are notified later
 	old.Mu.Unlock()
 	c.Send(nodetest.Cmd("MULTI"), nodetest.Cmd("GET "+nodetest.KeyOn(2, 3, "home")), nodetest.Cmd("GET from"), nodetest.Cmd("EXEC"))
 	for range 3 {
 		c.Reply()
 	}
-	c.Silent() // takes a while
+	c.Silent() // used as a short delay
 	old.SetMap(m)
 	nodes[2].SetMap(m)
 	c.WantReply("*2|$-1|$1|6|")
 }
 
-// TestDeposedPrimaryTellsNothingUndecided: a node loses a slot whose part of a transaction has reached no replica. That transaction never exists, and does not begin again, since
-// its WATCH has ended with the failover. So subscribers must get neither its message nor its events.
+// TestDeposedPrimaryPublishesNothingInDoubt deposes a primary whose prepare record has reached no replica. The
+// transaction aborts, and WATCH prevents a retry, so subscribers must get neither its message nor its keyspace events.
 func TestDeposedPrimaryTellsNothingUndecided(t *testing.T) {
 	nodes, cutters := startCut(t, layouts[2], [2]string{"from", "to"}, nodetest.ShortNodeTimeout)
 	old, last := nodes[0], nodetest.KeyOn(0, 3, "last")
@@ -437,7 +438,7 @@ func TestDeposedPrimaryTellsNothingUndecided(t *testing.T) {
 	c.Want("WATCH from", "+OK|")
 	cutters[0].allow(0)
 	c.Send(nodetest.Cmd("MULTI"), nodetest.Cmd("INCR from"), nodetest.Cmd("PUBLISH from counted"), nodetest.Cmd("INCR to"), nodetest.Cmd("EXEC"))
-	nodetest.WaitFor(t, "the part to be on its way", cutters[0].isCut)
+	nodetest.WaitFor(t, "the prepare record to be sent", cutters[0].isCut)
 	nodetest.ChangeMap(nodes, func(m *ring.Map) {
 		m.Slots[nodetest.SlotOf("from")] = ring.Slot{Primary: 1, Next: ring.None, Epoch: m.Epoch}
 	})

@@ -11,8 +11,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// TestPipelineOverNodes has a client send transactions with keys of several nodes behind each other, and single commands among them, without waiting for a reply. Those that
-// have a key in common are done in their order.
+// TestPipelineOverNodes pipelines distributed transactions and plain commands. Those that share a key must run in
+// order.
 func TestPipelineOverNodes(t *testing.T) {
 	nodes := nodetest.Start(t, 3, 2)
 	for i, nd := range nodes {
@@ -42,7 +42,7 @@ func TestPipelineOverNodes(t *testing.T) {
 	}
 }
 
-// TestTransactionsNeedNoTime has clients of three nodes, whose slots have replicas, change the same keys. No transaction may wait for a tick or a time-out to go on.
+// TestTransactionsNeedNoTimers checks that conflicting transactions on three nodes finish without any tick or timeout.
 func TestTransactionsNeedNoTime(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	nodes := nodetest.StartReplicated(t)
@@ -66,7 +66,7 @@ func TestTransactionsNeedNoTime(t *testing.T) {
 	wg.Wait()
 }
 
-// TestTransactionsWakeWaiters has clients wait for what transactions over several nodes add to keys that are there already, and for keys that come and go.
+// TestTransactionsWakeWaiters checks that distributed transactions wake blocked XREAD, BLPOP and XREADGROUP commands.
 func TestTransactionsWakeWaiters(t *testing.T) {
 	nodes := nodetest.Start(t, 3, 2)
 	stream, list, other := nodetest.KeyOn(0, 3, "stream"), nodetest.KeyOn(1, 3, "list"), nodetest.KeyOn(2, 3, "other")
@@ -85,7 +85,7 @@ func TestTransactionsWakeWaiters(t *testing.T) {
 		reader.WantReply(fmt.Sprintf("*2|$%d|%s|$1|x|", len(list), list))
 	}
 	reader.Send(nodetest.Cmd("XREADGROUP GROUP g c BLOCK 0 STREAMS " + stream + " >"))
-	reader.Reply() // all that is there
+	reader.Reply() // the existing entries
 	reader.Send(nodetest.Cmd("XREADGROUP GROUP g c BLOCK 0 STREAMS " + stream + " >"))
 	nodetest.WaitFor(t, "the reader to wait", func() bool { return nodes[0].Executor.Waiters.Len() == 1 })
 	writer.Multi("XGROUP DESTROY "+stream+" g", "INCR "+other)
@@ -94,7 +94,7 @@ func TestTransactionsWakeWaiters(t *testing.T) {
 	}
 }
 
-// TestAllKeysDuringTransactions has commands about all keys run while transactions take the same slots without a pause.
+// TestAllKeysDuringTransactions runs whole-keyspace commands while transactions lock the same slots continuously.
 func TestAllKeysDuringTransactions(t *testing.T) {
 	nodes := nodetest.StartReplicated(t)
 	var writers sync.WaitGroup
@@ -117,14 +117,14 @@ func TestAllKeysDuringTransactions(t *testing.T) {
 	writers.Wait()
 }
 
-// TestVirtualTransactionWithoutLease: when a node loses its lease in the middle of a transaction, the client gets an error after as long as for any other command.
+// TestVirtualTransactionWithoutLease checks that a transaction fails after --hold if its coordinator loses the lease.
 func TestVirtualTransactionWithoutLease(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		settings := nodetest.DefaultSettings()
 		settings.Hold = time.Second
 		nodes := nodetest.StartPartial(t, 2, 2, 2, settings)
 		c := nodes[0].Client(t)
-		nodes[1].SetLease(0) // it does not answer
+		nodes[1].SetLease(0) // the participant stops responding
 		c.Send(nodetest.Cmd("MULTI"), nodetest.Cmd("INCR "+nodetest.KeyOn(0, 2, "a")), nodetest.Cmd("INCR "+nodetest.KeyOn(1, 2, "b")), nodetest.Cmd("EXEC"))
 		c.WantReply("+OK|")
 		c.WantReply("+QUEUED|")

@@ -8,7 +8,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// TestLongReplyInManySlotsIsKept: the owner dies before it answers a transaction, which runs in a batch or by itself. The client gets the whole reply all the same.
+// TestLongReplyInManySlotsIsKept kills the primary before it replies to a transaction, group-committed or not. The
+// client must still get the full reply.
 func TestLongReplyInManySlotsIsKept(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	for _, n := range []int{60, 200} {
@@ -22,7 +23,7 @@ func TestLongReplyInManySlotsIsKept(t *testing.T) {
 		}
 		p.cutAfter(1 + len(slots))
 		c.SendMulti(lines...)
-		nodetest.WaitFor(t, "the parts to leave", func() bool { return p.passed() == 1+len(slots) })
+		nodetest.WaitFor(t, "the prepare records to be sent", func() bool { return p.passed() == 1+len(slots) })
 		p.failOver()
 		if reply := c.Reply(); !strings.HasSuffix(reply, long+"|"+strings.Repeat(":1|", n)) {
 			t.Errorf("%d keys: the reply ends with %q", n, reply[max(0, len(reply)-60):])

@@ -10,14 +10,15 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// TestVirtualExecWaitsForOneSearch: EXEC calls a script that is not at hand after the node has looked for it. It must run then, and not wait for one search after the other.
+// TestVirtualExecWaitsForOneLookup checks that EXEC runs after one script lookup, even if the script is still not
+// cached.
 func TestVirtualExecWaitsForOneSearch(t *testing.T) {
 	long := "--" + strings.Repeat("x", 3000) + "\n"
 	settings := nodetest.DefaultSettings()
 	settings.Hold = 2 * time.Second
 	for name, test := range map[string]struct{ call, reply string }{
-		"syntax error":    {nodetest.Encode("EVAL", long+"no Lua", "1", "k"), "-ERR Error compiling script"},
-		"sum in capitals": {nodetest.Encode("EVALSHA", fmt.Sprintf("%X", sha1.Sum([]byte(long+"return 7"))), "1", "k"), ":7|"},
+		"syntax error":      {nodetest.Encode("EVAL", long+"no Lua", "1", "k"), "-ERR Error compiling script"},
+		"upper-case digest": {nodetest.Encode("EVALSHA", fmt.Sprintf("%X", sha1.Sum([]byte(long+"return 7"))), "1", "k"), ":7|"},
 	} {
 		for _, first := range []string{"GET k", "PING"} { // the session runs PING itself
 			t.Run(name+"/"+first, func(t *testing.T) {
@@ -36,10 +37,10 @@ func TestVirtualExecWaitsForOneSearch(t *testing.T) {
 	}
 }
 
-// sumOf is the name of a script.
 func sumOf(source string) string { return fmt.Sprintf("%x", sha1.Sum([]byte(source))) }
 
-// TestExecCallsWhatItLoads: a transaction loads a script and calls it, although the session runs SCRIPT LOAD after the commands with keys.
+// TestExecCallsWhatItLoads: a transaction loads a script and calls it, although the session runs SCRIPT LOAD after the
+// commands with keys.
 func TestExecCallsWhatItLoads(t *testing.T) {
 	c := nodetest.Start(t, 2, 1)[0].Client(t)
 	here, there := nodetest.KeyOn(0, 2, "k"), nodetest.KeyOn(1, 2, "k")

@@ -13,7 +13,8 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// jam is a cluster in which node 0 has the keys "from" and "to". A first transaction has their slots, and waits for a replica. So what comes next is put into one batch.
+// stalledCluster has "from" and "to" on node 0, locked by a transaction that waits for a replica. Later requests queue
+// up, and form one group commit.
 type jam struct {
 	*testing.T
 	nodes   []*nodetest.Node
@@ -25,7 +26,6 @@ func startJam(t *testing.T, before func(j *jam)) *jam {
 	return startJamFor(t, 100*nodetest.Timeout, before)
 }
 
-// startJamFor is startJam with a node timeout.
 func startJamFor(t *testing.T, timeout time.Duration, before func(j *jam)) *jam {
 	j := &jam{T: t}
 	j.nodes, j.cutters = startCut(t, layouts[0], [2]string{"from", "to"}, timeout)
@@ -39,7 +39,7 @@ func startJamFor(t *testing.T, timeout time.Duration, before func(j *jam)) *jam 
 	return j
 }
 
-// queue has a client send a write, and waits until the owner has it. It reads all replies but the last.
+// queue sends a write, and waits until the primary has it. It reads all replies but the last.
 func (j *jam) queue(c *nodetest.Client, lines ...string) *nodetest.Client {
 	underWay := func() (n int) {
 		nodetest.OnLoop(j, j.nodes[0].Loops[0], func() { n = j.nodes[0].Loops[0].Driver.UnderWay() })
@@ -58,7 +58,7 @@ func (j *jam) queue(c *nodetest.Client, lines ...string) *nodetest.Client {
 
 var transferLines = []string{"MULTI", "DECR from", "INCR to", "EXEC"}
 
-// sendBatch has six clients send transfers that become one batch. One replica gets so many frames, and acknowledges none of the batch.
+// sendBatch queues six transfers as one group commit. One replica gets that many frames, and acknowledges none of it.
 func sendBatch(t *testing.T, frames int) (j *jam, clients []*nodetest.Client) {
 	j = startJam(t, func(*jam) {})
 	for i := range 6 {
@@ -68,23 +68,25 @@ func sendBatch(t *testing.T, frames int) (j *jam, clients []*nodetest.Client) {
 	j.cutters[0].deafAfter(3)
 	j.cutters[0].allow(frames)
 	j.first.WantReply(":0|")
-	nodetest.WaitFor(t, "the batch to leave", func() bool {
+	nodetest.WaitFor(t, "the group commit to be sent", func() bool {
 		return j.cutters[0].passed() == frames && j.cutters[1].passed() >= 5
 	})
 	return j, clients
 }
 
-// wasLong reports whether a script has passed its budget at the owner.
+// wasLong reports whether a script has exceeded its time budget on the primary.
 func (j *jam) wasLong(source string) bool {
 	s, err := j.nodes[0].Executor.Scripts.Compile([]byte(source))
 	return err == nil && s.IsLong()
 }
 
-// TestBatchIsOneTransaction: requests that have waited for the same slots cost one exchange with the replicas. When the owner dies before it answers, each is done once.
+// TestGroupCommitIsOneTransaction checks that requests queued for the same slots share one round trip to the replicas.
+// If the primary dies before it replies, each must apply once.
 func TestBatchIsOneTransaction(t *testing.T) {
-	for _, frames := range []int{4, 5} { // of the first transaction three; then the name of the batch, and its part
+	for _, frames := range []int{4, 5} { // three for the first transaction, then the group's ID and its prepare record
 		j, clients := sendBatch(t, frames)
-		for try := 0; try < 20 && j.wasLong(moveScript); try++ { // a busy machine has made a script leave the batch
+		// on a busy machine a script can be too slow for the group
+		for try := 0; try < 20 && j.wasLong(moveScript); try++ {
 			j, clients = sendBatch(t, frames)
 		}
 		killFirst(j.nodes, j.cutters, layouts[0], [2]string{"from", "to"})
@@ -103,7 +105,7 @@ func TestBatchIsOneTransaction(t *testing.T) {
 	}
 }
 
-// TestWatchInBatch: a watched key is changed by an earlier request of the same batch.
+// TestWatchInGroupCommit has an earlier request of the same group change a watched key.
 func TestWatchInBatch(t *testing.T) {
 	var watchers [3]*nodetest.Client
 	j := startJam(t, func(j *jam) {
@@ -121,7 +123,7 @@ func TestWatchInBatch(t *testing.T) {
 	}
 }
 
-// TestScriptLeavesBatch: scripts of a batch need a key that they have not declared, before and after they have written. The others do not notice.
+// TestScriptLeavesGroupCommit has scripts use an undeclared key, before and after writing. The others must succeed.
 func TestScriptLeavesBatch(t *testing.T) {
 	j := startJam(t, func(*jam) {})
 	var clients []*nodetest.Client
@@ -143,7 +145,7 @@ func TestScriptLeavesBatch(t *testing.T) {
 	j.nodes[2].Client(t).Want("MGET from to far", "*3|$2|95|$3|105|$1|2|")
 }
 
-// TestLongRepliesInBatch: a batch ends when its replies are long, and the rest follows in the next one.
+// TestLongRepliesInGroupCommit checks that a group ends once its replies are long, and the rest runs in the next.
 func TestLongRepliesInBatch(t *testing.T) {
 	long := strings.Repeat("x", 300<<10)
 	j := startJam(t, func(j *jam) { j.first.Want("SET {from}long "+long, "+OK|") })
@@ -159,15 +161,15 @@ func TestLongRepliesInBatch(t *testing.T) {
 	}
 }
 
-// TestBatchLosesSlot: a slot gets another primary while requests wait for their batch.
+// TestGroupCommitLosesSlot moves a slot while requests are queued for it.
 func TestBatchLosesSlot(t *testing.T) {
 	j := startJam(t, func(*jam) {})
 	var clients []*nodetest.Client
 	for i := range 3 {
 		clients = append(clients, j.queue(j.nodes[i].Client(t), transferLines...))
 	}
-	nodetest.WaitFor(t, "the other replica to have its part", func() bool { return j.cutters[1].passed() == 2 })
-	heirFirst := []*nodetest.Node{j.nodes[2], j.nodes[1], j.nodes[0]} // node 0 asks it only once
+	nodetest.WaitFor(t, "the other replica to have its prepare record", func() bool { return j.cutters[1].passed() == 2 })
+	heirFirst := []*nodetest.Node{j.nodes[2], j.nodes[1], j.nodes[0]} // node 0 asks the successor only once
 	nodetest.ChangeMap(heirFirst, func(m *ring.Map) {
 		m.Slots[nodetest.SlotOf("to")] = ring.Slot{Primary: 2, Next: ring.None, Epoch: m.Epoch}
 	})
@@ -178,7 +180,7 @@ func TestBatchLosesSlot(t *testing.T) {
 	j.nodes[1].Client(t).Want("MGET from to", "*2|$2|97|$3|103|")
 }
 
-// TestBatchesLeaveTurns: clients keep two slots busy with batches. Others write to one of them, and wait for its elements. Nothing waits for a tick or a time-out.
+// TestGroupCommitsDoNotStarveOthers pushes and pops on slots that group commits keep busy, without ticks or timeouts.
 func TestBatchesLeaveTurns(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	nodes := nodetest.StartReplicated(t)
@@ -208,7 +210,8 @@ func TestBatchesLeaveTurns(t *testing.T) {
 	busy.Wait()
 }
 
-// TestWaiterGetsReplicas: a command that waits between two slots began when there were no replicas. It does not stay where an event loop would serve it.
+// TestWaiterGetsReplicas adds a replica while a two-slot BLMOVE is blocked. It must then run as a transaction, not
+// inline.
 func TestWaiterGetsReplicas(t *testing.T) {
 	nodes := nodetest.StartWith(t, 2, 2, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) { nodes[0].Replicate, nodes[1].Replicate = true, true })
 	from, to := nodetest.KeyOn(0, 2, "from"), nodetest.KeyOn(0, 2, "to")
@@ -216,19 +219,21 @@ func TestWaiterGetsReplicas(t *testing.T) {
 	c.Send(nodetest.Cmd("BLMOVE " + from + " " + to + " LEFT RIGHT 0"))
 	nodetest.WaitForWaiters(t, nodes[0], 1)
 	nodetest.ChangeMap(nodes, func(m *ring.Map) { nodetest.SetReplica(m, nodetest.SlotOf(to), 0, 1) })
-	nodetest.WaitFor(t, "a lookout to follow it", func() bool { return nodes[0].Count(stats.Served) > 1 })
+	nodetest.WaitFor(t, "a passive waiter to replace it", func() bool { return nodes[0].Count(stats.Served) > 1 })
 	nodes[0].Client(t).Want("RPUSH "+from+" a", ":1|")
 	c.WantReply("$1|a|")
 }
 
-// TestBatchBehindScript: one request of a batch needs a slot that a script has. The other one does not wait for the script. The first one gets BUSY in the end.
+// TestGroupCommitBehindScript has one request need a slot that a script holds. It must get BUSY, and not delay the
+// other.
 func TestBatchBehindScript(t *testing.T) {
-	held := keyIn(0, min(nodetest.SlotOf("from"), nodetest.SlotOf("to")), 3) // who waits for the lowest slot has no other
+	// slots are locked in order, so waiting for the lowest holds no other
+	held := keyIn(0, min(nodetest.SlotOf("from"), nodetest.SlotOf("to")), 3)
 	j := startJamFor(t, 2*time.Second, func(j *jam) { t.Cleanup(endless(t, j.nodes[0], held)) })
 	free, behind := j.nodes[1].Client(t), j.nodes[2].Client(t)
 	free.SendMulti("DECR from", "INCR to")
 	behind.SendMulti("INCR to", "INCR "+held)
-	behind.Silent() // takes a while
+	behind.Silent() // used as a short delay
 	j.cutters[0].allow(-1)
 	free.WantReply("*2|:99|:101|")
 
@@ -241,7 +246,8 @@ func TestBatchBehindScript(t *testing.T) {
 	free.Want("GET to", "$3|101|")
 }
 
-// TestScriptOutOfBatchNeedsReplicas: min-replicas-to-write holds for a script in a batch, and for one that has left its batch.
+// TestScriptOutOfBatchNeedsReplicas checks that min-replicas-to-write applies to a script, in a group commit or after
+// leaving it.
 func TestScriptOutOfBatchNeedsReplicas(t *testing.T) {
 	nodes, _ := startCut(t, layouts[0], [2]string{"from", "to"}, nodetest.ShortNodeTimeout)
 	settings := nodetest.DefaultSettings()

@@ -14,8 +14,9 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// handOverWithoutLease has node 0 hand the slot of "from" over while it has no lease. Its next lease comes together with the map that ends the handoff, and which node 2 does not
-// have yet. The transactions of node 0 must not take the slot back by the map before, which they have not followed. Else node 2 would read and write a replica.
+// handOverWithoutLease has node 0 hand off the slot of "from" without a lease. Its next lease arrives with the final
+// map, which node 2 lacks. Node 0's driver must not reclaim the slot under the previous map, or node 2 would read and
+// write a replica.
 func handOverWithoutLease(t *testing.T, nodes []*nodetest.Node) *ring.Map {
 	old, slot := nodes[0], nodetest.SlotOf("from")
 	old.SetLease(0)
@@ -26,11 +27,11 @@ func handOverWithoutLease(t *testing.T, nodes []*nodetest.Node) *ring.Map {
 	old.CurrentMap, old.Lease = m, 1<<62
 	old.Mu.Unlock()
 	old.SetMap(m)
-	nodetest.WaitFor(t, "the copies to be equal", func() bool { return nodes[1].ReplicaIsLive(old, slot) })
+	nodetest.WaitFor(t, "the replicas to sync", func() bool { return nodes[1].ReplicaIsLive(old, slot) })
 	return m
 }
 
-// multiByOldMap sends a transaction whose home is node 2, and gives that node a map a while later.
+// multiByOldMap sends a transaction that node 2 coordinates, and gives that node the map m a little later.
 func multiByOldMap(t *testing.T, nodes []*nodetest.Node, m *ring.Map, lines ...string) *nodetest.Client {
 	c := nodes[2].Client(t)
 	c.Send(nodetest.Cmd("MULTI"), nodetest.Cmd("EXISTS "+nodetest.KeyOn(2, 3, "home")))
@@ -41,7 +42,7 @@ func multiByOldMap(t *testing.T, nodes []*nodetest.Node, m *ring.Map, lines ...s
 	for range 2 + len(lines) {
 		c.Reply()
 	}
-	c.Silent() // takes a while
+	c.Silent() // used as a short delay
 	nodes[2].SetMap(m)
 	return c
 }
@@ -54,7 +55,8 @@ func TestNoWriteAfterHandoffWithoutLease(t *testing.T) {
 	c.Want("GET from", "$1|6|")
 }
 
-// TestNoReadAfterHandoffWithoutLease: the replica has not applied its part of SMOVE yet. Who read there would find the member in both sets.
+// TestNoReadAfterHandoffWithoutLease reads while the old primary, now a replica, has not applied an SMOVE. A read there
+// would find the member in both sets.
 func TestNoReadAfterHandoffWithoutLease(t *testing.T) {
 	nodes, _ := startCut(t, layouts[2], [2]string{"from", "to"}, nodetest.ShortNodeTimeout)
 	back := &cutter{allowed: -1}
@@ -68,17 +70,17 @@ func TestNoReadAfterHandoffWithoutLease(t *testing.T) {
 	mover := nodes[1].Client(t)
 	mover.Want("SADD from a b", ":2|")
 	m := handOverWithoutLease(t, nodes)
-	back.allow(2) // the name of the transaction, and the part
+	back.allow(2) // the transaction ID and the prepare record
 	mover.Want("SMOVE from to a", ":1|")
 	c := multiByOldMap(t, nodes, m, "SISMEMBER from a", "SISMEMBER to a")
 	back.allow(-1)
 	c.WantReply("*3|:0|:0|:1|")
 }
 
-// TestReleaseComesLate: a handoff is called off in the moment before its slot is released. The node stays primary. So it keeps the slot for transactions, also for one that
-// has a part there by now.
+// TestReleaseComesLate cancels a handoff just before the release. The node must keep the slot for transactions,
+// including one that has prepared there since.
 func TestReleaseComesLate(t *testing.T) {
-	for _, again := range []bool{false, true} { // the handoff has begun anew
+	for _, again := range []bool{false, true} { // whether a second handoff has started
 		nodes, cutters := startCut(t, layouts[2], [2]string{"from", "to"}, nodetest.ShortNodeTimeout)
 		nd, slot, c := nodes[0], nodetest.SlotOf("from"), nodes[0].Client(t)
 		c.Want("MSET from 5 to 5", "+OK|")
@@ -100,7 +102,7 @@ func TestReleaseComesLate(t *testing.T) {
 		for range 3 {
 			c.Reply()
 		}
-		nodetest.WaitFor(t, "the parts to be on their way", cutters[1].isCut)
+		nodetest.WaitFor(t, "the prepare records to be sent", cutters[1].isCut)
 		if again {
 			nodetest.ChangeMap(nodes, func(m *ring.Map) { m.Slots[slot].Next = 1 })
 		}
@@ -111,14 +113,14 @@ func TestReleaseComesLate(t *testing.T) {
 		cutters[1].allow(-1)
 		c.WantReply("*2|:4|:6|")
 		if !again {
-			release(late) // no transaction has the slot now
+			release(late) // no transaction has the slot locked now
 		}
 		c.WantMulti("*2|:3|:7|", "DECR from", "INCR to")
 	}
 }
 
-// TestReleasedSlotGetsNoEntry: a map about something else comes after the leader has been told that a slot is released. The slot still has the outcome of a transaction. It must
-// not forget that now: the leader may give it away at any moment, and the next primary would lack the entry.
+// TestReleasedSlotGetsNoEntry publishes an unrelated map after a slot's release. The slot must not log the removal of a
+// transaction's outcome then: it may move at any moment, and the successor would lack that entry.
 func TestReleasedSlotGetsNoEntry(t *testing.T) {
 	nodes, cutters := startCut(t, layouts[2], [2]string{"from", "to"}, nodetest.ShortNodeTimeout)
 	nd, slot, c := nodes[0], nodetest.SlotOf("from"), nodes[0].Client(t)
@@ -129,7 +131,7 @@ func TestReleasedSlotGetsNoEntry(t *testing.T) {
 	}
 	c.Want("MSET from 5 to 5", "+OK|")
 	nodetest.WaitFor(t, "the outcome to be forgotten", func() bool { return plain(nd) && plain(nodes[1]) })
-	cutters[1].allow(2) // the outcome does not come to the replica of the other slot, so this one has to keep it
+	cutters[1].allow(2) // the other slot's replica misses the outcome, so this slot must keep it
 	c.WantMulti("*2|:4|:6|", "DECR from", "INCR to")
 
 	release, given := nd.Ownership.Released, make(chan struct{})
@@ -147,14 +149,15 @@ func TestReleasedSlotGetsNoEntry(t *testing.T) {
 	cutters[0].allow(0)
 	cutters[1].allow(-1)
 	nodetest.ChangeMap(nodes, func(*ring.Map) {})
-	c.Silent() // takes a while
+	c.Silent() // used as a short delay
 	nodetest.ChangeMap(nodes, func(m *ring.Map) { nodetest.SetReplica(m, slot, 1, 0) })
 	cutters[0].allow(-1)
-	nodetest.WaitFor(t, "the copies to be equal", func() bool { return nodes[1].ReplicaIsLive(nd, slot) })
+	nodetest.WaitFor(t, "the replicas to sync", func() bool { return nodes[1].ReplicaIsLive(nd, slot) })
 	c.WantMulti("*2|:3|:7|", "DECR from", "INCR to")
 }
 
-// TestTransactionIsPassedOnToItsHome: the client's node has an old map, so a transaction comes to its home by way of a third node. It need not go further, and waits for no map.
+// TestTransactionIsForwardedToCoordinator routes a transaction through a third node because of a stale map. The
+// coordinator must run it without waiting for a new map.
 func TestTransactionIsPassedOnToItsHome(t *testing.T) {
 	nodes := nodetest.Start(t, 3, 1)
 	a, b := nodetest.KeyOn(0, 3, "a"), nodetest.KeyOn(0, 3, "b")
@@ -164,15 +167,15 @@ func TestTransactionIsPassedOnToItsHome(t *testing.T) {
 	nodes[2].Client(t).WantMulti("*2|:1|:1|", "INCR "+a, "INCR "+b)
 }
 
-// TestVirtualHandoffWaitsForLateMessages: a transaction ends after the handoff of its slot has begun, and the node of a subscriber is behind for a while. The old primary stops as soon as
-// it may. The subscriber must get all messages of the transaction, and before those of the next primary.
+// TestVirtualHandoffWaitsForLateMessages commits during a handoff while a subscriber's node lags, and stops the old
+// primary as early as allowed. The subscriber must get all the transaction's messages, before the new primary's.
 func TestVirtualHandoffWaitsForLateMessages(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		const timeout, messages = 8 * time.Second, 8
 		nodes, cutters := startCutWith(t, layouts[1], [2]string{"from", "to"}, timeout, nodetest.Timeout)
 		old, slot, c := nodes[0], nodetest.SlotOf("from"), nodes[1].Client(t)
 		sub := nodes[2].Subscriber(t, "from")
-		nodetest.WaitFor(t, "the wishes to be known", old.Broker.Ready)
+		nodetest.WaitFor(t, "the subscriptions to be known", old.Broker.Ready)
 		body := func(i int) string { return strconv.Itoa(i) + strings.Repeat("x", 256<<10) }
 
 		cutters[0].allow(0)
@@ -181,7 +184,7 @@ func TestVirtualHandoffWaitsForLateMessages(t *testing.T) {
 			c.Send(nodetest.Encode("PUBLISH", "from", body(i)))
 		}
 		c.Send(nodetest.Cmd("EXEC"))
-		nodetest.WaitFor(t, "the parts to be on their way", cutters[0].isCut)
+		nodetest.WaitFor(t, "the prepare records to be sent", cutters[0].isCut)
 		nodetest.ChangeMap(nodes, func(m *ring.Map) { m.Slots[slot].Next = 1 })
 
 		behind := make(chan struct{})
@@ -189,7 +192,7 @@ func TestVirtualHandoffWaitsForLateMessages(t *testing.T) {
 		defer goOn()
 		nodes[2].Loops[0].Events.Post(func() { <-behind })
 		cutters[0].allow(-1)
-		// That is twice as long as a node waits at the last moment of a handoff.
+		// Stall for twice the timeout of Broker.Flush.
 		defer time.AfterFunc(timeout/4, goOn).Stop()
 		nodetest.WaitFor(t, "the slot to be released", func() bool { released, _ := old.HandoffDecision(slot); return released })
 		nodetest.ChangeMap(nodes[:2], func(m *ring.Map) { m.Slots[slot] = ring.Slot{Primary: 1, Next: ring.None, Epoch: m.Epoch} })

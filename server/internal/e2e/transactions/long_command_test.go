@@ -10,7 +10,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// TestVirtualFailoverPassesLongCommand: a node takes over slots while one command keeps its driver of transactions. A slot with a backlog still waits, and is free in the end.
+// TestVirtualFailoverDuringLongCommand promotes a node while a long command occupies its transaction driver. A slot
+// with a backlog must stay locked until that is applied.
 func TestVirtualFailoverPassesLongCommand(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		var long *nodetest.Client
@@ -45,8 +46,8 @@ func TestVirtualFailoverPassesLongCommand(t *testing.T) {
 	})
 }
 
-// TestVirtualHandoffWaitsForLongCommand: a handoff of an empty slot begins while a command keeps the driver. The transaction behind that command goes by the old map, and writes
-// to the slot. So the slot must not be released as an empty one.
+// TestVirtualHandoffWaitsForLongCommand starts the handoff of an empty slot while a long command occupies the driver. A
+// queued transaction still writes to the slot under the old map, so it must not be released as empty.
 func TestVirtualHandoffWaitsForLongCommand(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		nodes := nodetest.StartWith(t, 2, 2, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) {
@@ -55,13 +56,14 @@ func TestVirtualHandoffWaitsForLongCommand(t *testing.T) {
 			}
 		})
 		nd, key := nodes[0], func(name string) string { return nodetest.KeyOn(0, 2, name) }
-		nodetest.ChangeMap(nodes, func(m *ring.Map) { nodetest.SetReplica(m, nodetest.SlotOf(key("copied")), 0, 1) }) // with replicas, the driver does writes in several slots
+		// with replicas, multi-slot writes go through the driver
+		nodetest.ChangeMap(nodes, func(m *ring.Map) { nodetest.SetReplica(m, nodetest.SlotOf(key("copied")), 0, 1) })
 		c, first, second, mover := nd.Client(t), nd.Client(t), nd.Client(t), nd.Client(t)
 		c.Want("SET "+key("from")+" v", "+OK|")
 		first.Send(nodetest.Encode("LINGER", key("a"), key("b"), key("first")))
 		nodetest.WaitFor(t, "the first command to run", func() bool { return nd.LongCommands.Load() == 1 })
 		second.Send(nodetest.Encode("LINGER", key("c"), key("d"), key("second")))
-		second.Silent() // it has time to reach the driver's queue
+		second.Silent() // let it reach the driver's queue
 		mover.Send(nodetest.Encode("RENAME", key("from"), key("to")))
 		mover.Silent() // so both are in the next round
 		c.Want("SET "+key("first")+" v", "+OK|")
@@ -73,7 +75,7 @@ func TestVirtualHandoffWaitsForLongCommand(t *testing.T) {
 		defer wg.Wait()
 		wg.Go(func() { nodetest.ChangeMap(nodes, func(m *ring.Map) { m.Slots[slot].Next = 1 }) })
 		for range 6 {
-			second.Silent() // the map has time to pass
+			second.Silent() // let the map change propagate
 		}
 		c.Want("SET "+key("second")+" v", "+OK|")
 		second.WantReply("+OK|")
@@ -84,7 +86,7 @@ func TestVirtualHandoffWaitsForLongCommand(t *testing.T) {
 	})
 }
 
-// TestVirtualLongCommandOutlastsHold: who needs a slot of a long command waits for it, and gets no error after --hold.
+// TestVirtualLongCommandOutlastsHold checks that requests wait for a long command's slots beyond --hold.
 func TestVirtualLongCommandOutlastsHold(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		nodes := nodetest.StartWith(t, 2, 2, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) {
@@ -93,7 +95,8 @@ func TestVirtualLongCommandOutlastsHold(t *testing.T) {
 			}
 		})
 		a, b, signal := nodetest.KeyOn(0, 2, "a"), nodetest.KeyOn(0, 2, "b"), nodetest.KeyOn(0, 2, "c")
-		nodetest.ChangeMap(nodes, func(m *ring.Map) { nodetest.SetReplica(m, nodetest.SlotOf(nodetest.KeyOn(1, 2, "d")), 1, 0) }) // a cluster with replicas
+		// a cluster with replicas
+		nodetest.ChangeMap(nodes, func(m *ring.Map) { nodetest.SetReplica(m, nodetest.SlotOf(nodetest.KeyOn(1, 2, "d")), 1, 0) })
 		nodes[0].SetHold(400 * time.Millisecond)
 		long, near, far := nodes[0].Client(t), nodes[0].Client(t), nodes[1].Client(t)
 		long.Send(nodetest.Encode("LINGER", a, b, signal))

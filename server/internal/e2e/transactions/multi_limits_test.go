@@ -8,7 +8,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// TestResetWatching resets a client that watches keys, and whose node has them.
+// TestResetWatching checks that RESET ends WATCH and MULTI.
 func TestResetWatching(t *testing.T) {
 	c := nodetest.Start(t, 1, 1)[0].Client(t)
 	c.Want("WATCH a b", "+OK|")
@@ -21,7 +21,7 @@ func TestResetWatching(t *testing.T) {
 	c.Want("GET a", "$-1|")
 }
 
-// TestWatchMany watches a key more than a client may.
+// TestWatchMany watches one key more than the limit.
 func TestWatchMany(t *testing.T) {
 	c := nodetest.Start(t, 1, 1)[0].Client(t)
 	many := make([]string, 16385)
@@ -43,13 +43,13 @@ func TestUnwatchInMulti(t *testing.T) {
 	c.WantMulti("*-1|", "UNWATCH", "GET a")
 }
 
-// TestMultiOfFailing queues commands that will fail until they take too much memory.
+// TestMultiOfFailing checks that queued commands count against the query buffer limit even if they are bound to fail.
 func TestMultiOfFailing(t *testing.T) {
 	set := nodetest.DefaultSettings()
 	set.QueryBuffer = 1 << 20
 	c := nodetest.StartPartial(t, 1, 1, 1, set)[0].Client(t)
 	c.Want("MULTI", "+OK|")
-	const more = 1 << 20 / 128 // than there is room for
+	const more = 1 << 20 / 128 // exceeds the limit
 	c.Send(strings.Repeat(nodetest.Cmd("MSET a b c"), more))
 	for range more {
 		if _, err := c.TryReply(); err != nil {
@@ -59,7 +59,7 @@ func TestMultiOfFailing(t *testing.T) {
 	t.Error("the client may go on")
 }
 
-// TestMultiInTurns has a transaction of so many commands without keys that others have their turn in between.
+// TestLongMultiYields runs a transaction with so many keyless commands that it yields to other clients.
 func TestMultiInTurns(t *testing.T) {
 	nd := nodetest.Start(t, 1, 1)[0]
 	c, other := nd.Client(t), nd.Client(t)

@@ -13,7 +13,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// TestMultiAllKeys has commands about all keys in transactions and scripts, through a single node and through one of three with replicas.
+// TestMultiAllKeys runs whole-keyspace commands in transactions and scripts, on one node and on three with replicas.
 func TestMultiAllKeys(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	for _, nd := range []*nodetest.Node{nodetest.Start(t, 1, 2)[0], nodetest.StartReplicated(t)[1]} {
@@ -39,7 +39,7 @@ func TestMultiAllKeys(t *testing.T) {
 	}
 }
 
-// TestMultiSeesAllKeysAtOnce has others move keys from node to node meanwhile. A transaction always counts the same number.
+// TestMultiSeesAllKeysAtOnce checks that DBSIZE in a transaction is constant while keys are renamed across nodes.
 func TestMultiSeesAllKeysAtOnce(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	const movers = 4
@@ -63,7 +63,8 @@ func TestMultiSeesAllKeysAtOnce(t *testing.T) {
 	wg.Wait()
 }
 
-// TestBusy has a script keep a slot of another node. Whoever needs it gets BUSY after busy-reply-threshold, and not after --hold. The script is taken back.
+// TestBusy has a script lock a remote slot. Other requests must get BUSY after busy-reply-threshold, not --hold.
+// Killing the script rolls it back.
 func TestBusy(t *testing.T) {
 	settings := nodetest.DefaultSettings()
 	settings.BusyAfter = 10
@@ -93,8 +94,8 @@ func TestBusy(t *testing.T) {
 	runner.Want("GET "+b, "$-1|")
 }
 
-// TestNotBusyBeforeThreshold has a script take longer than --hold and --node-timeout, while it uses only one of its slots. Time stands still for it.
-// It ends, and others get their turn.
+// TestNotBusyBeforeThreshold runs a script beyond --hold and --node-timeout while it uses only one of its slots. Its
+// clock must stay frozen, and waiting requests must succeed afterwards.
 func TestNotBusyBeforeThreshold(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	testenv.CheckOnly(t, "a script spins for longer than the timeouts")
@@ -121,7 +122,7 @@ func TestNotBusyBeforeThreshold(t *testing.T) {
 	runner.WantReply("*3|:1|:1|:1|")
 }
 
-// TestScriptOverNodesNeedsReplicas: min-replicas-to-write also holds for a script whose keys have several owners, if it writes.
+// TestScriptOverNodesNeedsReplicas checks that min-replicas-to-write applies to a distributed script if it writes.
 func TestScriptOverNodesNeedsReplicas(t *testing.T) {
 	settings := nodetest.DefaultSettings()
 	settings.MinReplicas = 1
@@ -132,7 +133,7 @@ func TestScriptOverNodesNeedsReplicas(t *testing.T) {
 	c.WantReply(":0|")
 }
 
-// TestInfoOfScripts looks at what INFO says of scripts. An error that a script passes on counts once.
+// TestInfoOfScripts checks the script fields of INFO. An error that a script propagates counts once.
 func TestInfoOfScripts(t *testing.T) {
 	c := nodetest.Start(t, 1, 1)[0].Client(t)
 	c.Want("SET k x", "+OK|")
@@ -140,7 +141,8 @@ func TestInfoOfScripts(t *testing.T) {
 		c.Want("CONFIG RESETSTAT", "+OK|")
 		c.Send(nodetest.Eval("return redis.call('lpop', KEYS[1])", "k"))
 		c.Reply()
-		if strings.Contains(c.Do("INFO commandstats"), "cmdstat_lpop:calls=1,") { // else a busy machine has made it begin again beside the loop
+		// otherwise a busy machine has restarted it as a long-running script
+		if strings.Contains(c.Do("INFO commandstats"), "cmdstat_lpop:calls=1,") {
 			break
 		}
 	}
@@ -152,7 +154,7 @@ func TestInfoOfScripts(t *testing.T) {
 	}
 }
 
-// TestErrorsOfScriptOverNodes: the errors of a script beside the event loops count once each, too.
+// TestErrorsOfScriptOverNodes checks that each error of a distributed script is counted once.
 func TestErrorsOfScriptOverNodes(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	a, b := nodetest.KeyOn(0, 2, "a"), nodetest.KeyOn(1, 2, "b")
@@ -167,7 +169,7 @@ func TestErrorsOfScriptOverNodes(t *testing.T) {
 	})
 }
 
-// TestSortROWithPatterns has SORT_RO find keys of any owner, as SORT does.
+// TestSortROWithPatterns checks that the BY and GET patterns of SORT_RO reach keys on any node.
 func TestSortROWithPatterns(t *testing.T) {
 	for _, nd := range append(nodetest.Start(t, 1, 1), nodetest.Start(t, 2, 1)...) {
 		c := nd.Client(t)
@@ -180,7 +182,8 @@ func TestSortROWithPatterns(t *testing.T) {
 	}
 }
 
-// TestWatchWithLongScript has a transaction begin again beside the loops, because its script takes long. Only a change of the watched key itself ends it.
+// TestWatchWithLongScript restarts a transaction because its script runs long. Only a change of the watched key aborts
+// it.
 func TestWatchWithLongScript(t *testing.T) {
 	c := nodetest.Start(t, 1, 1)[0].Client(t)
 	for changed, want := range map[string]string{"{a}other": "*1|:1|", "{a}watched": "*-1|"} {
@@ -193,7 +196,7 @@ func TestWatchWithLongScript(t *testing.T) {
 	}
 }
 
-// TestScriptWithoutLease has a node lose its lease while a long script runs, which is given up then. Nothing of the script remains when the lease is back.
+// TestScriptWithoutLease checks that a long-running script is aborted and rolled back if its node loses the lease.
 func TestScriptWithoutLease(t *testing.T) {
 	settings := nodetest.DefaultSettings()
 	settings.Hold = 200 * time.Millisecond

@@ -6,14 +6,14 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// TestReplyModeInMulti has CLIENT REPLY in transactions, whose replies then lack the same ones as Redis's. The first node has the key, and the second one asks it.
+// TestReplyModeInMulti checks that CLIENT REPLY in a local or forwarded transaction omits the same replies as in Redis.
 func TestReplyModeInMulti(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	set := nodetest.Cmd("SET " + nodetest.KeyOn(0, 2, "a") + " 1")
 	for _, test := range []struct {
 		what  string
 		lines []string
-		want  []string // as lines: a reply may lack some
+		want  []string // raw lines, because an array may lack elements
 	}{
 		{"skip", []string{nodetest.Cmd("MULTI"), nodetest.Cmd("CLIENT REPLY SKIP"), set, nodetest.Cmd("EXEC"), nodetest.Cmd("PING"), nodetest.Cmd("ECHO end")}, []string{"+OK", "+QUEUED", "+QUEUED", "*2", "+OK", "$3", "end"}},
 		{"off", []string{nodetest.Cmd("MULTI"), set, nodetest.Cmd("CLIENT REPLY OFF"), set, nodetest.Cmd("EXEC"), nodetest.Cmd("PING"), nodetest.Cmd("CLIENT REPLY ON"), nodetest.Cmd("ECHO end")}, []string{"+OK", "+QUEUED", "+QUEUED", "+QUEUED", "*3", "+OK", "+OK", "$3", "end"}},

@@ -15,7 +15,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
-// TestMultiAnywhere has transactions run by the owner of their keys, whichever node is asked.
+// TestMultiAnywhere checks that transactions work through any node.
 func TestMultiAnywhere(t *testing.T) {
 	nodes := nodetest.Start(t, 3, 2)
 	a, b := nodetest.KeyOn(1, 3, "a"), nodetest.KeyOn(1, 3, "b")
@@ -25,7 +25,7 @@ func TestMultiAnywhere(t *testing.T) {
 		c.WantMulti("*3|$1|6|+PONG|-WRONGTYPE Operation against a key holding the wrong kind of value|", "GET "+a, "PING", "LPUSH "+a+" x")
 		c.WantMulti("*5|+OK|+OK|+OK|$1|6|$1|7|", "SELECT 1", "SET "+a+" 7", "SELECT 0", "GET "+a, "ECHO 7")
 		c.WantMulti("*3|+OK|:1|$1|7|", "SELECT 1", "EXISTS "+a, "GET "+a)
-		c.Want("GET "+a, "$1|7|") // the database is still the selected one
+		c.Want("GET "+a, "$1|7|") // the SELECT inside the transaction persists
 		c.Want("SELECT 0", "+OK|")
 
 		far := nodetest.KeyOn((i+1)%3, 3, "far")
@@ -36,7 +36,7 @@ func TestMultiAnywhere(t *testing.T) {
 	}
 }
 
-// TestMultiState follows what a client is told of its own transaction.
+// TestMultiState checks a session's transaction state through CLIENT INFO, RESET and errors.
 func TestMultiState(t *testing.T) {
 	set := nodetest.DefaultSettings()
 	set.QueryBuffer = 1 << 20
@@ -67,7 +67,7 @@ func TestMultiState(t *testing.T) {
 	c.Want("SHUTDOWN", "-ERR Command not allowed inside a transaction|")
 	c.Want("EXEC", "-EXECABORT Transaction discarded because of previous errors.|")
 
-	// What is queued counts as input that has not been worked on.
+	// Queued commands count against the query buffer limit.
 	c.Want("MULTI", "+OK|")
 	c.Send(nodetest.Encode("SET", "a", strings.Repeat("x", 600<<10)))
 	c.WantReply("+QUEUED|")
@@ -76,7 +76,7 @@ func TestMultiState(t *testing.T) {
 	c.WantClosed()
 }
 
-// TestMultiOnce plays a node that sends a transaction again, since it had no reply.
+// TestMultiIsDeduplicated has a fake node resend a transaction.
 func TestMultiOnce(t *testing.T) {
 	nodes := nodetest.StartPartial(t, 2, 1, 1, nodetest.DefaultSettings())
 	a, b := nodetest.KeyOn(0, 2, "a"), nodetest.KeyOn(0, 2, "b")
@@ -95,7 +95,7 @@ func TestMultiOnce(t *testing.T) {
 	}
 }
 
-// TestMultiHeld has EXEC wait while nobody serves its keys.
+// TestMultiHeld checks that EXEC is held while its slot has no primary.
 func TestMultiHeld(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	a := nodetest.KeyOn(1, 2, "a")
@@ -110,7 +110,7 @@ func TestMultiHeld(t *testing.T) {
 	c.WantReply("$1|1|")
 }
 
-// TestMultiOldNodes has no transaction go to a node that may not know what it is.
+// TestMultiOldNodes checks that transactions are not forwarded while some nodes are too old for them.
 func TestMultiOldNodes(t *testing.T) {
 	nodes := nodetest.StartWith(t, 2, 2, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) { nodes[0].OldProtocol = true })
 	c := nodes[0].Client(t)
@@ -177,7 +177,7 @@ func TestWatch(t *testing.T) {
 	nodetest.WaitFor(t, "no key to be watched", func() bool { return len(nodes[0].Replicator.WatchedKeys()) == 0 })
 }
 
-// TestWatchMovedSlot: a slot that has been elsewhere may have changed there.
+// TestWatchMovedSlot checks that WATCH fails if the slot has moved away and back, since the key may have changed.
 func TestWatchMovedSlot(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	a := nodetest.KeyOn(1, 2, "a")

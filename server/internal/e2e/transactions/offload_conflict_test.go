@@ -8,8 +8,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// TestLargeWorkEndsBetweenTransactions: a transaction has the slot again whenever work that has left the loop comes back. The command must still end, in one of the turns
-// that commands get between transactions.
+// TestOffloadedWorkIsNotStarved locks the slot whenever offloaded work returns. The command must still finish in one of
+// the gaps between transactions.
 func TestLargeWorkEndsBetweenTransactions(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	const turns = 3

@@ -8,12 +8,13 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// farScript counts its key up, and needs another one that it has not declared.
+// farScript returns a script call that increments key and the undeclared key far.
 func farScript(key, far string) string {
 	return fmt.Sprintf("EVAL redis.call('INCR','%s');return(redis.call('INCR',KEYS[1])) 1 %s", far, key)
 }
 
-// TestScriptThatGoesApartKeepsItsTurn: only the owner finds out that a script has to run as a transaction. The node of the client has sent the next commands by then.
+// TestEscalatedScriptKeepsOrder has the primary discover that a script needs a transaction, after the client's node has
+// forwarded later commands.
 func TestScriptThatGoesApartKeepsItsTurn(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	nodes := nodetest.StartReplicated(t)
@@ -31,8 +32,8 @@ func TestScriptThatGoesApartKeepsItsTurn(t *testing.T) {
 	}
 }
 
-// TestScriptThatComesBackKeepsItsTurn: a script has gone to the driver, which the client's node does not know by its old map. Its slot gets another primary while the script
-// waits. It goes there before the commands that have waited behind it.
+// TestReroutedScriptKeepsOrder moves a slot while a script, routed by a stale map, waits in the driver. The script must
+// reach the new primary before the commands held behind it.
 func TestScriptThatComesBackKeepsItsTurn(t *testing.T) {
 	nodes := nodetest.Start(t, 3, 1)
 	key, far, c := nodetest.KeyOn(0, 3, "key"), nodetest.KeyOn(0, 3, "far"), nodes[2].Client(t)
@@ -53,7 +54,8 @@ func TestScriptThatComesBackKeepsItsTurn(t *testing.T) {
 	c.WantReply(":2|")
 }
 
-// TestOldMapKeepsTurns: by the map of the client's node, the keys of a transaction have one owner. So that node does not keep the next command back.
+// TestStaleMapKeepsOrder has the client's node mistake a distributed transaction for a single-node one, and so forward
+// the next commands immediately.
 func TestOldMapKeepsTurns(t *testing.T) {
 	nodes := nodetest.Start(t, 3, 1)
 	a, b := nodetest.KeyOn(0, 3, "a"), nodetest.KeyOn(0, 3, "b")

@@ -16,7 +16,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
-// atOnce is a pipeline that has some commands so many times.
+// repeatPipeline encodes the commands, repeated the given number of times.
 func atOnce(times int, lines ...string) string {
 	var b strings.Builder
 	for _, line := range lines {
@@ -25,7 +25,7 @@ func atOnce(times int, lines ...string) string {
 	return strings.Repeat(b.String(), times)
 }
 
-// wantTransfers reads the replies to the first transfers.
+// wantTransfers checks the replies to the first n transfers.
 func wantTransfers(c *nodetest.Client, n int) {
 	c.TB.Helper()
 	for i := 1; i <= n; i++ {
@@ -35,7 +35,7 @@ func wantTransfers(c *nodetest.Client, n int) {
 	}
 }
 
-// sendInJam has a client of a node send a pipeline, and waits until the owner has the first of it.
+// sendPipeline sends raw through node via, and waits until its first request reaches the primary.
 func (j *jam) sendInJam(via int, raw string) *nodetest.Client {
 	c, l := j.nodes[via].Client(j), j.nodes[0].Loops[0]
 	c.Send(raw)
@@ -46,7 +46,8 @@ func (j *jam) sendInJam(via int, raw string) *nodetest.Client {
 	return c
 }
 
-// TestConvoyIsOneRequest: transactions of a pipeline that have the same slots are passed on together, unless a node is too old for that.
+// TestPipelineGroupIsOneRequest checks that pipelined transactions on the same slots are forwarded as one request, if
+// the protocol level allows it.
 func TestConvoyIsOneRequest(t *testing.T) {
 	for level, requests := range map[int]int64{8: 20, 9: 1} {
 		nodes, _ := startCut(t, layouts[0], [2]string{"from", "to"}, 100*nodetest.Timeout)
@@ -61,21 +62,22 @@ func TestConvoyIsOneRequest(t *testing.T) {
 		var n int64
 		nodetest.OnLoop(t, nodes[1].Loops[0], func() { n = nodes[1].Loops[0].Stats.Count[stats.Forwarded] })
 		if n != requests {
-			t.Errorf("at level %d, %d requests were passed on", level, n)
+			t.Errorf("at level %d, %d requests were forwarded", level, n)
 		}
 	}
 }
 
-// TestConvoyIsDoneOnce: the owner dies before it answers. Whether the replicas have the convoy or not, each member is done once, and in its order.
+// TestPipelineGroupAppliesOnce kills the primary before it replies. Replicated or not, each member must apply once, in
+// order.
 func TestConvoyIsDoneOnce(t *testing.T) {
-	for _, frames := range []int{4, 5} { // as in TestBatchIsOneTransaction
+	for _, frames := range []int{4, 5} { // as in TestGroupCommitIsOneTransaction
 		for via := 1; via < 3; via++ {
 			j := startJam(t, func(*jam) {})
 			c := j.sendInJam(via, atOnce(10, transferLines...)+nodetest.Cmd("GET to"))
 			j.cutters[0].deafAfter(3)
 			j.cutters[0].allow(frames)
 			j.first.WantReply(":0|")
-			nodetest.WaitFor(t, "the batch to leave", func() bool { return j.cutters[0].passed() == frames && j.cutters[1].passed() >= 5 })
+			nodetest.WaitFor(t, "the group commit to be sent", func() bool { return j.cutters[0].passed() == frames && j.cutters[1].passed() >= 5 })
 			killFirst(j.nodes, j.cutters, layouts[0], [2]string{"from", "to"})
 			wantTransfers(c, 10)
 			c.WantReply("$3|110|")
@@ -83,7 +85,7 @@ func TestConvoyIsDoneOnce(t *testing.T) {
 	}
 }
 
-// TestLongRepliesInConvoy: the owner stops when the replies are long. If it dies then, only a member whose own reply was too long loses it.
+// TestLongRepliesInPipelineGroup checks that a group ends at a long reply, and that a failover loses only that reply.
 func TestLongRepliesInConvoy(t *testing.T) {
 	long := strings.Repeat("x", 2<<20)
 	for _, dies := range []bool{false, true} {
@@ -98,7 +100,7 @@ func TestLongRepliesInConvoy(t *testing.T) {
 		}
 		c.Send(atOnce(2, transferLines...) + atOnce(2, "MULTI", "GET {from}long", "INCR to", "EXEC"))
 		if dies {
-			nodetest.WaitFor(t, "the parts to leave", func() bool { return j.cutters[0].passed() >= before[0]+2 && j.cutters[1].passed() >= before[1]+2 })
+			nodetest.WaitFor(t, "the prepare records to be sent", func() bool { return j.cutters[0].passed() >= before[0]+2 && j.cutters[1].passed() >= before[1]+2 })
 			killFirst(j.nodes, j.cutters, layouts[0], [2]string{"from", "to"})
 		}
 		wantTransfers(c, 2)
@@ -114,13 +116,13 @@ func TestLongRepliesInConvoy(t *testing.T) {
 	}
 }
 
-// TestConvoyLosesSlot: a slot gets another primary while a convoy waits for its batch.
+// TestPipelineGroupLosesSlot moves a slot while a pipelined group is queued for it.
 func TestConvoyLosesSlot(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	for via := range 3 {
 		j := startJam(t, func(*jam) {})
 		c := j.sendInJam(via, atOnce(10, transferLines...))
-		nodetest.WaitFor(t, "the other replica to have its part", func() bool { return j.cutters[1].passed() == 2 })
+		nodetest.WaitFor(t, "the other replica to have its prepare record", func() bool { return j.cutters[1].passed() == 2 })
 		nodetest.ChangeMap([]*nodetest.Node{j.nodes[2], j.nodes[1], j.nodes[0]}, func(m *ring.Map) {
 			m.Slots[nodetest.SlotOf("to")] = ring.Slot{Primary: 2, Next: ring.None, Epoch: m.Epoch}
 		})
@@ -129,7 +131,7 @@ func TestConvoyLosesSlot(t *testing.T) {
 	}
 }
 
-// TestWatchOutlastsConvoy: a client watches a key. Its next transaction must not follow another write unchecked.
+// TestWatchWithPipelineGroup checks that a watched transaction is not grouped unchecked with the write before it.
 func TestWatchOutlastsConvoy(t *testing.T) {
 	nodes, _ := startCut(t, layouts[0], [2]string{"from", "to"}, 100*nodetest.Timeout)
 	for _, nd := range nodes {
@@ -144,11 +146,11 @@ func TestWatchOutlastsConvoy(t *testing.T) {
 	}
 }
 
-// TestConvoyOfShutClient: a client has sent all, and waits for the replies. Its convoy comes back unrun, because it was held at the owner for a moment.
+// TestPipelineGroupOfHalfClosedClient checks that a group still runs if the primary holds it and returns it unexecuted.
 func TestConvoyOfShutClient(t *testing.T) {
 	j := startJam(t, func(j *jam) { j.first.Want("RPUSH {from}l a b c", ":3|") })
 	held := func(n int64) {
-		nodetest.WaitFor(t, "the owner to hold a request", func() bool { return j.nodes[0].Count(stats.Held) >= n })
+		nodetest.WaitFor(t, "the primary to hold a request", func() bool { return j.nodes[0].Count(stats.Held) >= n })
 	}
 	before, c := j.nodes[0].Count(stats.Held), j.nodes[1].Client(t)
 	j.nodes[1].Client(t).Send(nodetest.Cmd("GET from"))
@@ -156,7 +158,7 @@ func TestConvoyOfShutClient(t *testing.T) {
 	c.Send(atOnce(3, "LMPOP 2 {from}l {to}l LEFT"))
 	held(before + 2)
 	c.Conn.(*net.TCPConn).CloseWrite()
-	c.Silent() // its node sees the end meanwhile
+	c.Silent() // let the node see the EOF
 	j.cutters[0].allow(-1)
 	for _, element := range []string{"a", "b", "c"} {
 		c.WantReply("*2|$7|{from}l|*1|$1|" + element + "|")
@@ -164,7 +166,8 @@ func TestConvoyOfShutClient(t *testing.T) {
 	c.WantClosed()
 }
 
-// TestConvoyLeavesWaitersTheirTurn: a member pushes what a client waits for. That client is served before a later member can take the element away.
+// TestPipelineGroupServesWaiters checks that a blocked client gets a pushed element before a later member can remove
+// it.
 func TestConvoyLeavesWaitersTheirTurn(t *testing.T) {
 	nodes, _ := startCut(t, layouts[0], [2]string{"from", "to"}, 100*nodetest.Timeout)
 	push := []string{"MULTI", "INCR from", "RPUSH {to}l x", "EXEC"}
@@ -186,7 +189,7 @@ func TestConvoyLeavesWaitersTheirTurn(t *testing.T) {
 	}
 }
 
-// TestPushesStayInConvoy: a pipeline that only fills a queue is one request, even if a worker waits.
+// TestPushesStayInPipelineGroup checks that a pipeline that only pushes is one request, even if a worker is blocked.
 func TestPushesStayInConvoy(t *testing.T) {
 	nodes, _ := startCut(t, layouts[0], [2]string{"from", "to"}, 100*nodetest.Timeout)
 	c := nodes[1].Client(t)
@@ -196,11 +199,11 @@ func TestPushesStayInConvoy(t *testing.T) {
 		c.ExecReply(2)
 	}
 	if n := nodes[1].Count(stats.Forwarded); n != 1 {
-		t.Errorf("%d requests were passed on", n)
+		t.Errorf("%d requests were forwarded", n)
 	}
 }
 
-// TestConvoyWithoutItsReply: the owner knows only that it has answered a convoy. Some members may not have run, so none is told that it has been done.
+// TestPipelineGroupWithLostReply checks that all members report an unknown outcome, since some may not have run.
 func TestConvoyWithoutItsReply(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	owner := nodetest.AwaitPeer(t, nd, links, nodes[1])
@@ -215,7 +218,7 @@ func TestConvoyWithoutItsReply(t *testing.T) {
 	}
 }
 
-// convoyLines is a random pipeline, mostly of writes in the slots of two keys.
+// randomPipeline returns random commands, mostly writes to two slots.
 func convoyLines(rng *rand.Rand) (lines []string) {
 	pick := func(list ...string) string { return list[rng.IntN(len(list))] }
 	key := func(tag string) string { return "{" + tag + "}" + pick("a", "b") }
@@ -248,7 +251,8 @@ func convoyLines(rng *rand.Rand) (lines []string) {
 	return append(lines, "DISCARD", "UNWATCH", "SELECT 0")
 }
 
-// TestConvoysChangeNoReply: random pipelines get the replies that their commands get one by one, also when writes are refused.
+// TestPipelineGroupsChangeNoReply compares random pipelines with the same commands sent singly, including rejected
+// writes.
 func TestConvoysChangeNoReply(t *testing.T) {
 	nodetest.SkipHeavy(t)
 	full, lacking := nodetest.DefaultSettings(), nodetest.DefaultSettings()
@@ -285,7 +289,7 @@ func TestConvoysChangeNoReply(t *testing.T) {
 	}
 }
 
-// FuzzConvoy gives the owner of two slots a convoy of any bytes. It gets one reply.
+// FuzzPipelineGroup checks that a pipelined group with arbitrary contents gets exactly one reply.
 func FuzzConvoy(f *testing.F) {
 	for _, seed := range []string{"", "x", "*1\r\n", nodetest.Cmd("RENAME from to"), atOnce(3, "COPY from to", "INCR far"), nodetest.Cmd("EXEC"), nodetest.Cmd("exec-convoy from to x"), nodetest.Cmd("BLPOP from to 0")} {
 		f.Add([]byte(seed))

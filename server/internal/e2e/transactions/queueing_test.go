@@ -46,12 +46,12 @@ func TestVirtualQueueOutlastsHold(t *testing.T) {
 				nodes := startWithShortHold(t, 4)
 				a, slow, x, y := nodetest.KeyOn(0, 4, "a"), nodetest.KeyOn(3, 4, "slow"), nodetest.KeyOn(1, 4, "x"), nodetest.KeyOn(2, 4, "y")
 				mover := nodes[1].Client(t)
-				mover.Multi("GET "+x, "GET "+a) // the nodes know each other
+				mover.Multi("GET "+x, "GET "+a) // establishes the transaction connections
 				move := func() { mover.Multi("INCR "+x, "INCR "+y) }
 				if !healthy {
 					nodetest.ChangeMap(nodes, func(m *ring.Map) { m.Slots[nodetest.SlotOf("lost")].Primary = ring.None })
 				}
-				nodes[3].SetLease(0) // it stands for an owner with a long queue
+				nodes[3].SetLease(0) // simulates a participant with a long queue
 				first, second := nodes[0].Client(t), nodes[0].Client(t)
 				near, far := nodes[0].Client(t), nodes[1].Client(t)
 				first.SendRawMulti(nodetest.Cmd("INCR "+a), nodetest.Cmd("INCR "+slow))

@@ -12,7 +12,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// startWithAllSlots starts a node that has all slots, and plays one without any, which passes its clients' requests on.
+// startWithAllSlots starts a node with all slots, and a fake node without slots that forwards writes to it.
 func startWithAllSlots(t *testing.T) (*nodetest.Client, *nodetest.WriteOrigin) {
 	t.Helper()
 	nodes := nodetest.StartPartial(t, 2, 2, 1, nodetest.DefaultSettings())
@@ -26,7 +26,8 @@ func startWithAllSlots(t *testing.T) (*nodetest.Client, *nodetest.WriteOrigin) {
 	return c, &nodetest.WriteOrigin{PeerConn: nodes[1].DialPeer(t, nodes[0]), ConnID: 1}
 }
 
-// TestScriptWithoutKeysIsDoneOnce repeats a script that declares no key, as a node without slots does when its link breaks.
+// TestScriptWithoutKeysIsDoneOnce repeats a script that declares no key, as a node without slots does when its link
+// breaks.
 func TestScriptWithoutKeysIsDoneOnce(t *testing.T) {
 	c, o := startWithAllSlots(t)
 	var q command.Queue
@@ -42,7 +43,8 @@ func TestScriptWithoutKeysIsDoneOnce(t *testing.T) {
 	}
 }
 
-// TestRepeatedScriptAboutAllKeys repeats scripts that write in all slots. Each is done once, with its own reply, whether the first copy has come or not.
+// TestRepeatedScriptAboutAllKeys retries scripts that write to all slots. Each must apply once and get its own reply,
+// whether or not the original arrived.
 func TestRepeatedScriptAboutAllKeys(t *testing.T) {
 	nodetest.SkipHeavy(t)
 	c, o := startWithAllSlots(t)
@@ -71,7 +73,8 @@ func TestRepeatedScriptUsesOtherKeys(t *testing.T) {
 	c.Want("DBSIZE", ":1|")
 }
 
-// TestHeirRepeatsScriptWithoutKeys has a node without slots pass such a script on, and get all slots before the reply comes. It has what the script has done by then.
+// TestSuccessorRetriesScriptWithoutKeys has a node forward a keyless script, and take over all slots before the reply.
+// It must use the replicated deduplication record.
 func TestHeirRepeatsScriptWithoutKeys(t *testing.T) {
 	var links <-chan *nodetest.PeerConn
 	nodes := nodetest.StartWith(t, 2, 1, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) { links = nodes[1].FakePeer(t) })
@@ -95,7 +98,7 @@ func TestHeirRepeatsScriptWithoutKeys(t *testing.T) {
 	c.Want("EXISTS k", ":0|")
 }
 
-// TestScriptsWithoutKeysThroughNodeWithoutSlots: the node that gets such a script first is not always its home.
+// TestScriptsWithoutKeysThroughNodeWithoutSlots forwards keyless scripts to nodes that may not be their coordinator.
 func TestScriptsWithoutKeysThroughNodeWithoutSlots(t *testing.T) {
 	nodes := nodetest.Start(t, 4, 1)
 	nodetest.ChangeMap(nodes, func(m *ring.Map) {
@@ -114,8 +117,8 @@ func TestScriptsWithoutKeysThroughNodeWithoutSlots(t *testing.T) {
 	}
 }
 
-// TestRetriedScriptKeepsItsHome: a node coordinates a script without keys, and loses the script's home slot before it
-// knows the outcome. The retry finds the record at the slot's new primary, whichever slots the node still has.
+// TestRetriedScriptKeepsCoordinatorSlot has a node lose a keyless script's coordinator slot before it knows the
+// outcome. The retry must find the record on that slot's new primary, whichever slots the node still has.
 func TestRetriedScriptKeepsItsHome(t *testing.T) {
 	script := nodetest.Eval("return redis.call('incr', '" + nodetest.KeyOn(1, 2, "k") + "')")
 	for name, send := range map[string]func(*nodetest.Client){
@@ -126,9 +129,9 @@ func TestRetriedScriptKeepsItsHome(t *testing.T) {
 			t.Run(fmt.Sprint(name, "/losesAll=", losesAll), func(t *testing.T) {
 				nodes := nodetest.Start(t, 2, 1)
 				nd, c := nodes[0], nodes[0].Client(t)
-				nodes[1].SetLease(0) // it does not answer
+				nodes[1].SetLease(0) // the participant stops responding
 				send(c)
-				nodetest.WaitFor(t, "the script to have its home slot", nd.Keyspace.AnyTaken)
+				nodetest.WaitFor(t, "the script to have its coordinator slot", nd.Keyspace.AnyTaken)
 				var id writeid.ID
 				nodetest.OnLoop(t, nd.Loops[0], func() {
 					id = writeid.ID{Origin: nd.Loops[0].Proxy.Origin(), Number: nd.Loops[0].Proxy.NextNumber() - 1}

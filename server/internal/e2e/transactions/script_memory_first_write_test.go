@@ -7,7 +7,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// TestOnlyOwnWriteLetsScriptBeyondMaxMemory: a full owner refuses the first write of a script, also after a message, or after what others in its transaction have done.
+// TestOnlyOwnWriteLetsScriptBeyondMaxMemory checks that a full primary rejects a script's first write, even after a
+// PUBLISH or after other writes in its transaction.
 func TestOnlyOwnWriteLetsScriptBeyondMaxMemory(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	const set = "return redis.call('set', KEYS[1], 'new')"
@@ -42,7 +43,8 @@ func TestOnlyOwnWriteLetsScriptBeyondMaxMemory(t *testing.T) {
 	}
 }
 
-// TestOwnerLooksOnceInTransaction: an owner that had memory for a command of a transaction does not refuse a later script of it.
+// TestMemoryIsCheckedOncePerTransaction checks that a primary that admitted a transaction's first write admits its
+// script too.
 func TestOwnerLooksOnceInTransaction(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	for _, pause := range []string{"", tooLongForLoop} {
@@ -61,7 +63,8 @@ func TestOwnerLooksOnceInTransaction(t *testing.T) {
 	}
 }
 
-// TestScriptWithFlagsAtFullOwner: Redis refuses such a script at its start. Here only the second owner is full, and a DEL must not let the script add to it.
+// TestScriptWithFlagsOnFullParticipant checks that a DEL does not let a script with a shebang write to a full
+// participant. Redis rejects such a script at its start.
 func TestScriptWithFlagsAtFullOwner(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	a, b := nodetest.KeyOn(0, 2, "a"), nodetest.KeyOn(1, 2, "b")

@@ -8,7 +8,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// TestScriptOverMemoryLimit: memory is over its limit when a script is about to write. The script has locks by then, so it must not evict: it would wait for itself.
+// TestScriptOverMemoryLimit has a script write while over maxmemory. It holds latches, so evicting then would deadlock.
 func TestScriptOverMemoryLimit(t *testing.T) {
 	settings := nodetest.DefaultSettings()
 	settings.MaxMemory = 1 << 20
@@ -39,7 +39,8 @@ func fillNode(nd *nodetest.Node) {
 // tooLongForLoop is Lua that takes longer than a script may on an event loop.
 const tooLongForLoop = "for i = 1, 3000000 do end "
 
-// TestFullOwnerAnswersLongScriptsAlike: on a busy machine, any script may be too long for an event loop. Its reply must not depend on that.
+// TestOOMReplyIsSameForLongScripts checks that a full primary replies alike to inline and long-running scripts, since a
+// busy machine can make any script long.
 func TestFullOwnerAnswersLongScriptsAlike(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	const allowOOM = "#!lua flags=allow-oom\n"
@@ -67,7 +68,7 @@ func TestFullOwnerAnswersLongScriptsAlike(t *testing.T) {
 	}
 }
 
-// TestScriptBeyondMaxMemory: allow-oom holds at each owner, but does not let a script fill one.
+// TestScriptBeyondMaxMemory checks that allow-oom applies on every participant, but only up to a bound.
 func TestScriptBeyondMaxMemory(t *testing.T) {
 	nodetest.SkipHeavy(t)
 	const allowOOM = "#!lua flags=allow-oom\n"

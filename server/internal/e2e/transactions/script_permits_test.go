@@ -8,7 +8,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/scripting/registry"
 )
 
-// TestOwnClientsGetPlaces: the script of a node's own client does not wait until no other node has one that wants a place.
+// TestLocalClientsGetPermits checks that forwarded scripts do not starve a local client of script permits.
 func TestOwnClientsGetPlaces(t *testing.T) {
 	const others, count = 8, "return redis.call('incr', KEYS[1])"
 	nodes := nodetest.Start(t, 2, 1)

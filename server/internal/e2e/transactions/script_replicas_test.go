@@ -11,22 +11,23 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// TestScriptsAfterReadOnly calls scripts at a node that has only a copy of their key. They are answered as without READONLY, and do no harm to the next command.
+// TestScriptsAfterReadOnly checks that READONLY on a replica affects neither a script nor the command after it.
 func TestScriptsAfterReadOnly(t *testing.T) {
 	nodetest.SkipHeavy(t)
 	key, near, far := nodetest.KeyOn(0, 2, "k"), nodetest.KeyOn(1, 2, "near"), nodetest.KeyOn(0, 2, "far")
 	nodes := nodetest.StartWith(t, 2, 2, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) {
 		for _, nd := range nodes {
-			nd.Replicate, nd.NodeTimeout = true, 20*nodetest.ShortNodeTimeout // a copy is confirmed after a part of that time, and DBSIZE has to get all slots within it
+			// Replica reads start after a fraction of this timeout, and DBSIZE must lock all slots within it.
+			nd.Replicate, nd.NodeTimeout = true, 20*nodetest.ShortNodeTimeout
 		}
 	})
 	nodetest.ChangeMap(nodes, func(m *ring.Map) { nodetest.SetReplica(m, nodetest.SlotOf(key), 0, 1) })
 	primary, replica := nodes[0], nodes[1]
-	nodetest.WaitFor(t, "the copy to be equal", func() bool { return primary.ReplicaIsLive(replica, nodetest.SlotOf(key)) })
+	nodetest.WaitFor(t, "the replica to sync", func() bool { return primary.ReplicaIsLive(replica, nodetest.SlotOf(key)) })
 	primary.Client(t).Want("MSET "+key+" 1 "+near+" 2 "+far+" 3", "+OK|")
 	c := replica.Client(t)
 	c.Want("READONLY", "+OK|")
-	nodetest.WaitFor(t, "the copy to be read", func() bool {
+	nodetest.WaitFor(t, "the replica to be read", func() bool {
 		before := replica.Count(stats.Executed)
 		return c.Do("GET "+key) == "$1|1|" && replica.Count(stats.Executed) > before
 	})
@@ -44,7 +45,8 @@ func TestScriptsAfterReadOnly(t *testing.T) {
 	}
 }
 
-// TestUndeclaredKeyWaitsForReplica has a script use a key that it has not declared, while the replica of that key acknowledges nothing. No reply may show the write.
+// TestUndeclaredKeyWaitsForReplica has a script use a key that it has not declared, while the replica of that key
+// acknowledges nothing. No reply may show the write.
 func TestUndeclaredKeyWaitsForReplica(t *testing.T) {
 	key := nodetest.KeyOn(0, 2, "k")
 	slot := nodetest.SlotOf(key)
@@ -75,7 +77,8 @@ func TestUndeclaredKeyWaitsForReplica(t *testing.T) {
 	reader.WantReply("*1|$1|1|")
 }
 
-// TestWaitCountsUndeclaredKeys has a script write a key that it has not declared, and that has no replica. WAIT must not count the replica of the client's other key.
+// TestWaitCountsUndeclaredKeys has a script write a key that it has not declared, and that has no replica. WAIT must
+// not count the replica of the client's other key.
 func TestWaitCountsUndeclaredKeys(t *testing.T) {
 	nodes := nodetest.StartPartial(t, 2, 2, 1, nodetest.AsyncSettings())
 	copied, key := nodetest.KeyOn(0, 2, "copied"), nodetest.KeyOn(0, 2, "k")
@@ -99,7 +102,8 @@ func TestWaitCountsUndeclaredKeys(t *testing.T) {
 	}
 }
 
-// TestUndeclaredKeyNeedsReplicas: min-replicas-to-write holds for a key that a script has not declared, however long the script takes.
+// TestUndeclaredKeyNeedsReplicas: min-replicas-to-write holds for a key that a script has not declared, however long
+// the script takes.
 func TestUndeclaredKeyNeedsReplicas(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	settings := nodetest.DefaultSettings()

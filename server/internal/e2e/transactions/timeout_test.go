@@ -10,7 +10,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// deaf is a connection from which nothing is read while its channel, of capacity 1, is full.
+// stallConn is a connection whose reads block while its channel, of capacity 1, is full.
 type deaf struct {
 	net.Conn
 	stall chan struct{}
@@ -23,7 +23,8 @@ func (d deaf) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// TestVirtualPatienceEndsBeforeHold: however often a replica has been silent, clients wait for it and get no error. --hold is five node timeouts, as by default.
+// TestVirtualReplicaTimeoutStaysBelowHold stalls a replica repeatedly. It must still time out before --hold, five node
+// timeouts by default, so that clients get no error.
 func TestVirtualPatienceEndsBeforeHold(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		const timeout = control.DefaultNodeTimeout
@@ -52,7 +53,7 @@ func TestVirtualPatienceEndsBeforeHold(t *testing.T) {
 		well := func() bool {
 			return !silent() && nodes[0].ReplicaIsLive(nodes[1], a) && nodes[0].ReplicaIsLive(nodes[1], b)
 		}
-		nodetest.WaitFor(t, "the copies to be equal", well)
+		nodetest.WaitFor(t, "the replicas to sync", well)
 		writer, reader := nodes[0].Client(t), nodes[0].Client(t)
 		for range 4 {
 			writer.Want("SET {a}k v", "+OK|")
@@ -65,10 +66,11 @@ func TestVirtualPatienceEndsBeforeHold(t *testing.T) {
 		stall <- struct{}{}
 		defer func() { <-stall }()
 		writer.Send(nodetest.Cmd("RENAME {a}k {b}k"))
-		nodetest.WaitFor(t, "the slots to be taken", nodes[0].Keyspace.AnyTaken)
+		nodetest.WaitFor(t, "the slots to be locked", nodes[0].Keyspace.AnyTaken)
 		reader.Send(nodetest.Cmd("GET {b}k"))
 		nodetest.WaitFor(t, "the replica to be silent", silent)
-		nodetest.ChangeMap(nodes, func(m *ring.Map) { m.Slots[a].InSync, m.Slots[b].InSync = 0, 0 }) // as the leader does
+		// as the leader does
+		nodetest.ChangeMap(nodes, func(m *ring.Map) { m.Slots[a].InSync, m.Slots[b].InSync = 0, 0 })
 		var report control.Report
 		nodes[0].Replicator.Report(&report)
 		nodes[0].Heard(report)

@@ -9,14 +9,14 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// TestUndeclaredKeysKeepOrder counts one key up in a pipeline, in turn by a command that names it and by a script that does not. The client, the declared key and the
-// counter are at any nodes.
+// TestUndeclaredKeysKeepOrder pipelines increments of one key, alternately by INCR and by a script that does not
+// declare it, for every placement of the keys.
 func TestUndeclaredKeysKeepOrder(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	const source = "return redis.call('INCR', ARGV[1])"
 	for _, nodes := range [][]*nodetest.Node{nodetest.Start(t, 3, 1), nodetest.StartReplicated(t)} {
 		var sum string
-		for _, nd := range nodes { // these nodes do not pass on what is loaded
+		for _, nd := range nodes { // test nodes do not share loaded scripts
 			c := nd.Client(t)
 			c.Send(nodetest.Encode("SCRIPT", "LOAD", source), nodetest.Encode("FUNCTION", "LOAD", "#!lua name=l\nredis.register_function('f', function(_, a) return redis.call('INCR', a[1]) end)"))
 			sum = strings.Split(c.Reply(), "|")[1]
@@ -44,7 +44,8 @@ func TestUndeclaredKeysKeepOrder(t *testing.T) {
 	}
 }
 
-// TestScriptWaitsForEarlierCommand: the owner of a key cannot serve it for a while. A script that is sent later does not run before the command that waits there.
+// TestScriptWaitsForEarlierCommand checks that a script with undeclared keys waits for an earlier command held on
+// another node.
 func TestScriptWaitsForEarlierCommand(t *testing.T) {
 	nodes := nodetest.Start(t, 3, 1)
 	c, mark := nodes[0].Client(t), nodetest.KeyOn(0, 3, "mark")
@@ -76,7 +77,7 @@ func TestSortPatternsKeepOrder(t *testing.T) {
 	}
 }
 
-// TestConfinedScriptsShareTheWay: scripts that use only their keys do not wait for each other's replies.
+// TestConfinedScriptsArePipelined checks that scripts that use only declared keys are forwarded without waiting.
 func TestConfinedScriptsShareTheWay(t *testing.T) {
 	nodes := nodetest.Start(t, 3, 1)
 	c, call := nodes[0].Client(t), []string{"EVAL", "return redis.call('INCR', KEYS[1])", "1", nodetest.KeyOn(1, 3, "n")}
@@ -93,7 +94,7 @@ func TestConfinedScriptsShareTheWay(t *testing.T) {
 	}
 }
 
-// TestLongScriptKeepsItsTurn: only the owner finds out that a script is too long for its event loop. The next commands are on their way by then.
+// TestLongScriptKeepsOrder has the primary discover that a script is long after later commands were forwarded.
 func TestLongScriptKeepsItsTurn(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	nodes := nodetest.Start(t, 2, 1)
@@ -106,7 +107,7 @@ func TestLongScriptKeepsItsTurn(t *testing.T) {
 	p.Check(t, nodes[0].Client(t), "a long script")
 }
 
-// TestCloseWhileScriptWaits: a node ends though a script waits for another node.
+// TestCloseWhileScriptWaits checks that Close returns while a script waits for another node.
 func TestCloseWhileScriptWaits(t *testing.T) {
 	nodes := nodetest.StartWithNodeTimeout(t, 2, 2, 1, nodetest.DefaultSettings())
 	nodes[1].SetLease(0)

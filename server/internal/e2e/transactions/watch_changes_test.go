@@ -10,7 +10,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// watching is a client that watches a key of node 0, and one more.
+// watching is a test fixture whose client watches a key on node 0, and a second key.
 type watching struct {
 	*testing.T
 	nodes     []*nodetest.Node
@@ -18,14 +18,14 @@ type watching struct {
 	key, more string
 }
 
-// watch makes the key by a command, and has the client watch.
+// watch creates the key with the given command, and watches both keys.
 func (w *watching) watch(line string) {
 	w.other.Do("DEL " + w.key)
 	w.other.Do(line)
 	w.c.Want("WATCH "+w.more+" "+w.key, "+OK|")
 }
 
-// expire has something of the key expire after the client has begun to watch. Nobody looks at the key then.
+// expire lets the key or a field expire after WATCH, without any access that would delete it.
 func (w *watching) expire(create, expire, isThere string) {
 	for ms := 10; ; ms *= 2 {
 		w.other.Do("DEL " + w.key)
@@ -40,7 +40,7 @@ func (w *watching) expire(create, expire, isThere string) {
 	}
 }
 
-// swap has the primary and the replica of the key's slot change places.
+// swap swaps the primary and the replica of the key's slot.
 func (w *watching) swap(from, to ring.Index) {
 	slot := nodetest.SlotOf(w.key)
 	nodetest.WaitFor(w, "the replica to have everything", func() bool {
@@ -48,10 +48,10 @@ func (w *watching) swap(from, to ring.Index) {
 		return w.nodes[from].Replicator.Quiet(slot)
 	})
 	nodetest.ChangeMap(w.nodes, func(m *ring.Map) { nodetest.SetReplica(m, slot, to, from) })
-	nodetest.WaitFor(w, "the copies to be equal", func() bool { return w.nodes[to].ReplicaIsLive(w.nodes[from], slot) })
+	nodetest.WaitFor(w, "the replicas to sync", func() bool { return w.nodes[to].ReplicaIsLive(w.nodes[from], slot) })
 }
 
-// watchedChanges begin the watching, and change the key. What they return is called when the transaction has ended.
+// watchedChanges each watch the key and then change it. The returned cleanup, if any, runs after the transaction.
 var watchedChanges = []struct {
 	name string
 	do   func(w *watching) (after func())
@@ -80,8 +80,8 @@ var watchedChanges = []struct {
 	{"FLUSHALL", func(w *watching) func() { return w.by("FLUSHALL") }},
 	{"FLUSHDB", func(w *watching) func() { return w.by("FLUSHDB") }},
 	{"SWAPDB", func(w *watching) func() { return w.by("SWAPDB 0 1") }},
-	{"a command with keys of one owner", func(w *watching) func() { return w.by("RENAME " + w.key + " " + nodetest.KeyOn(0, 3, "new")) }},
-	{"a command with keys of two owners", func(w *watching) func() { return w.by("RENAME " + w.key + " " + nodetest.KeyOn(2, 3, "new")) }},
+	{"a command with keys of one primary", func(w *watching) func() { return w.by("RENAME " + w.key + " " + nodetest.KeyOn(0, 3, "new")) }},
+	{"a command with keys of two primaries", func(w *watching) func() { return w.by("RENAME " + w.key + " " + nodetest.KeyOn(2, 3, "new")) }},
 	{"a script that has not declared it", func(w *watching) func() {
 		return w.by("EVAL return(redis.call('INCR','" + w.key + "')) 1 " + nodetest.KeyOn(2, 3, "new"))
 	}},
@@ -110,7 +110,7 @@ func (w *watching) by(line string) func() {
 
 func (w *watching) isSlot(slot uint16) bool { return slot == nodetest.SlotOf(w.key) }
 
-// remove has the owner do some background work until the key's slot is empty.
+// remove repeats background work on the primary until the key's slot is empty.
 func (w *watching) remove(work func(nd *nodetest.Node)) {
 	nodetest.WaitFor(w, "the key to be removed", func() bool {
 		work(w.nodes[0])
@@ -118,15 +118,15 @@ func (w *watching) remove(work func(nd *nodetest.Node)) {
 	})
 }
 
-// TestWatchMissesNothing changes a watched key in all ways in which no client writes to it, and in some in which one does. The transaction has its keys in one slot, at one
-// owner, or at several. It writes, only reads, or calls a script.
+// TestWatchMissesNothing changes a watched key by expiry, eviction, flushes, failovers and indirect writes. It tries
+// reads, writes and scripts, in one slot, on one primary and on two.
 func TestWatchMissesNothing(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	nodes := nodetest.StartReplicated(t)
 	key := nodetest.KeyOn(0, 3, "watched")
 	turn := 0
 	for _, where := range []struct{ name, more string }{
-		{"one slot", "{" + key + "}"}, {"one owner", nodetest.KeyOn(0, 3, "more")}, {"two owners", nodetest.KeyOn(1, 3, "more")},
+		{"one slot", "{" + key + "}"}, {"one primary", nodetest.KeyOn(0, 3, "more")}, {"two primaries", nodetest.KeyOn(1, 3, "more")},
 	} {
 		for _, line := range []string{"SET " + where.more + " 1", "EXISTS " + where.more, "EVAL return(redis.call('DEL',KEYS[1])) 1 " + where.more} {
 			for _, change := range watchedChanges {

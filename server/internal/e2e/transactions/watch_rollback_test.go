@@ -7,12 +7,12 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// TestWatchIgnoresWhatWasTakenBack: a transaction changes its watched key on the event loop, is taken back, and begins again beside the loops. That is no change, for
-// this transaction or for a later one.
+// TestWatchIgnoresRollback has a transaction change its watched key inline, roll back, and restart off the loop. That
+// must not count as a change, for this transaction or a later one.
 func TestWatchIgnoresWhatWasTakenBack(t *testing.T) {
 	for name, call := range map[string]string{
-		"long script": nodetest.Encode("EVAL", "for i = 1, 1000000 do end", "1", "k"),
-		"unknown sum": nodetest.Encode("EVALSHA", strings.Repeat("f", 40), "1", "k"),
+		"long script":    nodetest.Encode("EVAL", "for i = 1, 1000000 do end", "1", "k"),
+		"unknown digest": nodetest.Encode("EVALSHA", strings.Repeat("f", 40), "1", "k"),
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := nodetest.Start(t, 1, 1)[0].Client(t)

@@ -8,8 +8,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// TestWatchUnchangedFromAfar: what changes nothing is no change of a watched key, though it came from another node. Else clients that all watch one key
-// could have each other's transactions fail for ever.
+// TestWatchIgnoresForwardedNoOps checks that a forwarded write that changes nothing does not trigger WATCH. Otherwise
+// clients watching one key could abort each other forever.
 func TestWatchUnchangedFromAfar(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	a := nodetest.KeyOn(0, 2, "a")
@@ -28,7 +28,8 @@ func TestWatchUnchangedFromAfar(t *testing.T) {
 	watcher.WantMulti("*1|+OK|", "SET "+a+" 4")
 }
 
-// TestWatchAmongRivals has transactions compete for a counter, so that they begin again. The watched keys have one slot. Each is changed only by its client, so none may fail.
+// TestWatchUnderContention has transactions restart over a shared counter. Their watched keys share a slot, but each is
+// written only by its own client, so none may abort.
 func TestWatchAmongRivals(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	nodes := nodetest.StartReplicated(t)

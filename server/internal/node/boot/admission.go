@@ -44,7 +44,7 @@ func awaitOthers(ctx context.Context, log *slog.Logger, dir *control.Dir, id bus
 	}
 }
 
-// listenForClients has the server accept clients wherever the settings say.
+// listenForClients opens the configured TCP ports and Unix socket.
 func listenForClients(ctx context.Context, s *node.Server, cfg *config.Config, log *slog.Logger) error {
 	for _, addr := range cfg.ListenAddrs() {
 		var bound net.Addr
@@ -65,7 +65,7 @@ func listenForClients(ctx context.Context, s *node.Server, cfg *config.Config, l
 	return nil
 }
 
-// clientAddrs returns where the node's own program reaches its client port, or else its Unix socket, and its HTTP port.
+// clientAddrs returns the client address (or Unix socket) and the HTTP address, for the embedding program.
 func clientAddrs(cfg *config.Config, advertised string) (addr, httpAddr string) {
 	if addr = advertised; cfg.Port == 0 {
 		addr = cfg.UnixSocket

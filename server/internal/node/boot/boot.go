@@ -30,8 +30,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// maxStarts limits how often a node is started again because it was removed, or because a backup had been restored. Each
-// can be the reason only once.
+// maxStarts limits how often a node is started again because it was removed, or because a backup had been restored.
+// Each can be the reason only once.
 const maxStarts = 4
 
 // Options configure [Run].
@@ -66,24 +66,20 @@ func Run(ctx, aborted context.Context, o Options) (err error) {
 // errRemovedWhileRunning ends a node that must not join again by itself, because an operator has just removed it.
 var errRemovedWhileRunning = fmt.Errorf("%w", control.ErrRemoved)
 
-// errRejoin is returned by runNode if the cluster had removed the node before this start. If the node is started again, it
-// joins like a new one.
+// errRejoin is returned by runNode if the cluster had removed the node before this start. If the node is started again,
+// it joins like a new one.
 var errRejoin = errors.New("the cluster has removed this node")
 
-// again reports whether a node that ended with err is to be started once more.
 func again(err error) bool { return errors.Is(err, errRejoin) || errors.Is(err, control.ErrStartAnew) }
 
-// runNode runs one node until ctx ends, in this order:
-//
-//  1. the data directory: who this node is, before anybody is told; and no second process on it
-//  2. the bus, refusing every kind of connection until its handler stands
-//  3. the keyspace and the command table
-//  4. the control plane, which begins to look for the cluster; without a lease nothing is served yet
-//  5. the server, which follows the control plane's map, and then the bus's proxy links
-//  6. what shows the node to people: logs, resources, the HTTP port
-//  7. the clients' sockets last, once the node has joined or has found its cluster down: see admission.go
-//
-// The stop runs the other way.
+// runNode runs one node until ctx is done. It starts these parts in order, and stops them in reverse:
+//   - the data directory, which holds the node's identity and locks out a second process
+//   - the bus, which refuses each kind of connection until its handler is registered
+//   - the keyspace and the command table
+//   - the control plane, which looks for the cluster; nothing is served without a lease
+//   - the server, which follows the cluster map, and its bus handlers
+//   - monitoring: logs, resource history and the HTTP port
+//   - the client sockets, once the node has joined or found its cluster down (see admission.go)
 func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 	cfg, log, stops := o.Config, slog.New(handler), newStops(ctx, aborted)
 	settings := config.NewStore(cfg)
@@ -125,7 +121,8 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 		Self: self.ID, Incarnation: dir.Incarnation(), NodeTimeout: cfg.NodeTimeout.Of(), Buffer: int(cfg.ReplicaBuffer),
 		Dial: dialer(identity, bus.KindReplication),
 	})
-	keyspace := store.New(store.Options{Hash: ring.Hash, Sink: sink}) // the cluster's own hash replaces this one before the first key is stored
+	// the cluster's own hash replaces this one before the first key is stored
+	keyspace := store.New(store.Options{Hash: ring.Hash, Sink: sink})
 	var srv atomic.Pointer[node.Server]
 	defer func() {
 		if s := srv.Load(); s != nil {
@@ -195,7 +192,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 	}
 	defer s.Close()
 	srv.Store(s)
-	settings.Follow(func(now *config.Config) { // the map may have changed them already
+	settings.Follow(func(now *config.Config) { // the cluster map may already have changed settings
 		if err := tune(keyspace, now); err != nil {
 			log.Error("CONFIG SET", "err", err)
 		}
@@ -217,7 +214,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 
 	stopShowing, err := watched{server: s, control: ctl, survey: all, settings: settings, log: log}.show(ctx, o, handler)
 	defer stopShowing()
-	admitted := err == nil && ctl.AwaitAdmission(ctx) // else the node ends, and stops.await finds the reason
+	admitted := err == nil && ctl.AwaitAdmission(ctx) // if false, shutdown.await returns the reason
 	if admitted {
 		err = listenForClients(ctx, s, &cfg, log.With("loops", o.Loops, "version", o.Version))
 	}
@@ -245,7 +242,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 	default:
 		err = fmt.Errorf("%w %s", err, dir.ClusterID())
 	}
-	// From here on nobody is to come back: the listener stands until this node has left the control plane.
+	// Refuse new data connections. The listener itself stays open until the control plane has stopped.
 	listener.Handle(bus.KindProxy, nil)
 	listener.Handle(bus.KindReplication, nil)
 	listener.Handle(bus.KindTogether, nil)
@@ -261,7 +258,7 @@ func dialer(identity bus.Identity, kind bus.Kind) func(context.Context, string, 
 	}
 }
 
-// selfNode describes this node as it will stand in the map.
+// selfNode returns this node's entry for the cluster map.
 func selfNode(cfg *config.Config, id ring.NodeID) (ring.Node, error) {
 	addr, err := cfg.Advertised(net.InterfaceAddrs)
 	if err != nil {
@@ -280,7 +277,7 @@ func selfNode(cfg *config.Config, id ring.NodeID) (ring.Node, error) {
 	}, nil
 }
 
-// report is what the node tells the leader about itself; s is nil until the server is ready.
+// report builds the node's report to the leader. s is nil until the server is ready.
 func report(s *node.Server, c *config.Config) control.Report {
 	if s == nil {
 		return control.Report{PID: os.Getpid(), Open: c.Open(), MemoryLimit: int64(c.MaxMemory), Warming: true}
@@ -294,7 +291,7 @@ func report(s *node.Server, c *config.Config) control.Report {
 	return r
 }
 
-// clientSettings are the settings that the server goes by at run time.
+// clientSettings extracts the server's run-time settings from c.
 func clientSettings(c *config.Config) node.Settings {
 	normal, subscribers := c.OutputLimits[config.ClassNormal], c.OutputLimits[config.ClassPubSub]
 	return node.Settings{
@@ -307,8 +304,8 @@ func clientSettings(c *config.Config) node.Settings {
 	}
 }
 
-// tune applies the settings of encodings and eviction to the keyspace. It fails only if config accepts a policy that store
-// does not know.
+// tune applies the settings of encodings and eviction to the keyspace. It fails only if config accepts a policy that
+// store does not know.
 func tune(ks *store.Keyspace, c *config.Config) error {
 	policy, err := store.ParsePolicy(c.MaxMemoryPolicy)
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/metrics"
 )
 
-// awaitHTTPPort returns when the HTTP port is free. A node asks before it joins, so that a port that is taken causes no failover.
+// awaitHTTPPort waits until the HTTP port is free. It runs before joining, so that a busy port causes no failover.
 func awaitHTTPPort(ctx context.Context, log *slog.Logger, cfg *config.Config) error {
 	addrs, err := cfg.HTTPAddrs()
 	if err != nil {
@@ -29,9 +29,9 @@ func awaitHTTPPort(ctx context.Context, log *slog.Logger, cfg *config.Config) er
 	return nil
 }
 
-// serveHTTP opens the HTTP port, if the node has one. stop closes it. ctx ends when a signal tells the node to stop.
+// serveHTTP opens the HTTP port, if configured, until stop is called. ctx is canceled when shutdown is signalled.
 func serveHTTP(ctx context.Context, w watched) (stop func(), err error) {
-	// Other nodes ask the checker, even if this one has no HTTP port.
+	// Other nodes query the checker, so it is needed even without an HTTP port.
 	checker := health.New(func() health.State { return readyState(ctx, w) }, w.survey, w.control.RunsAsMapped)
 	cfg := w.settings.Load()
 	addrs, err := cfg.HTTPAddrs()
@@ -61,13 +61,13 @@ func serveHTTP(ctx context.Context, w watched) (stop func(), err error) {
 	return s.Close, nil
 }
 
-// readyState is what the node knows of itself and of the cluster.
+// healthState collects the inputs of the health checks.
 func readyState(ctx context.Context, w watched) health.State {
 	self, view := w.control.Self(), w.control.View()
 	s := health.State{
 		Self: string(self), Listening: w.server.HasListened(), Stopping: ctx.Err() != nil || view.Nodes[self].Leaving,
 		Leased: control.Mono() < w.control.LeaseUntil(), Status: new(client.Status),
-		Copying: w.control.Level() >= feature.Scripts && !w.server.HasScripts(), // older nodes have none to give
+		Copying: w.control.Level() >= feature.Scripts && !w.server.HasScripts(), // older nodes have no scripts to sync
 	}
 	select {
 	case <-w.control.Removed():
@@ -79,11 +79,10 @@ func readyState(ctx context.Context, w watched) health.State {
 			s.Leaving++
 		}
 	}
-	_ = json.Unmarshal(w.server.Node().StatusJSON(), s.Status) // it is the node's own JSON; without it the node counts as no member
+	_ = json.Unmarshal(w.server.Node().StatusJSON(), s.Status) // our own JSON; on error the node counts as a non-member
 	return s
 }
 
-// metricsSnapshot reads what a scrape shows.
 func metricsSnapshot(ctx context.Context, w watched) *metrics.Snapshot {
 	state := readyState(ctx, w)
 	s := &metrics.Snapshot{

@@ -32,8 +32,8 @@ func newNodeLog(o *Options) *nodeLog {
 	return &nodeLog{o.Log, p.book.Handler(o.LogLevel), p}
 }
 
-// shown is an attribute as people see it: with addresses for the ids of nodes, and without secrets. This is not left to the option
-// ReplaceAttr of each handler, which would double the cost of a line.
+// sanitize replaces node IDs with addresses, and masks secrets. Doing this in each handler's ReplaceAttr would double
+// the cost of a log line.
 func (p *logParts) shown(a slog.Attr) slog.Attr {
 	if a.Value = a.Value.Resolve(); a.Value.Kind() == slog.KindGroup {
 		return slog.GroupAttrs(a.Key, p.allShown(a.Value.Group())...)
@@ -71,7 +71,7 @@ func (p *nodeLog) Handle(ctx context.Context, r slog.Record) error {
 	return errors.Join(err, p.kept.Handle(ctx, shown))
 }
 
-// WithAttrs implements slog.Handler. The book does without the attribute "self", because the merged log names the node of each line.
+// WithAttrs implements slog.Handler. The buffer omits "self", because the merged log names each line's node anyway.
 func (p *nodeLog) WithAttrs(attrs []slog.Attr) slog.Handler {
 	written := p.written.WithAttrs(p.allShown(attrs))
 	kept := slices.DeleteFunc(p.allShown(attrs), func(a slog.Attr) bool { return a.Key == "self" })
@@ -83,17 +83,17 @@ func (p *nodeLog) WithGroup(name string) slog.Handler {
 	return &nodeLog{p.written.WithGroup(name), p.kept.WithGroup(name), p.logParts}
 }
 
-// shareLogs lets the cluster read the log of this node, and passes its warnings on until stop is called.
+// shareLogs lets other nodes read this node's log, and forwards its warnings to them until stop is called.
 func shareLogs(w watched, p *nodeLog) (stop func()) {
 	p.secrets.learn(w.settings.Load())
 	w.settings.OnSet(func(_, now *config.Config) { p.secrets.learn(now) })
 	return logs.Share(p.book, w.survey, w.control.Ready()).Close
 }
 
-// keepEnd notes for the other nodes why this one ends, if that is an error. It has to be called while the node can still reach them.
-// Standard error gets its own line later, as the very last one.
+// recordExitError logs a fatal error to the shared buffer only; Run writes it to the program's log as the last line. It
+// must be called while the other nodes are still reachable.
 func keepEnd(log *slog.Logger, err error) {
-	if again(err) || errors.Is(err, control.ErrRemoved) { // the process goes on, or has nobody to tell
+	if again(err) || errors.Is(err, control.ErrRemoved) { // the node restarts, or has no peers left
 		return
 	}
 	if p, ok := log.Handler().(*nodeLog); ok && err != nil {

@@ -16,8 +16,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/logs"
 )
 
-// TestLogHidesSecrets: neither standard error nor the view has a secret, also not an earlier password, or a part at the end of a line
-// that is cut. The error with which the node ends is in the view only.
+// TestLogHidesSecrets checks that neither the log output nor the logs view shows a current, old or truncated secret.
+// The exit error must appear only in the view.
 func TestLogHidesSecrets(t *testing.T) {
 	var out bytes.Buffer
 	p := testLog(config.Config{RequirePass: "hunter2", ClusterSecret: "hunter2-and-more"}, &out)
@@ -27,7 +27,7 @@ func TestLogHidesSecrets(t *testing.T) {
 	log.Warn("a script logs: " + strings.Repeat("x", 2025) + "hunter2" + strings.Repeat("x", 100))
 	log.Warn("a node is down", "err", errors.New("AUTH hunter2"))
 	keepEnd(log, nil)
-	keepEnd(log, control.ErrStartAnew) // the process goes on
+	keepEnd(log, control.ErrStartAnew) // a restart, not an exit
 	keepEnd(log, control.ErrRemoved)
 	keepEnd(log, errors.New("the disk is gone"))
 
@@ -47,7 +47,7 @@ func TestLogHidesSecrets(t *testing.T) {
 	}
 }
 
-// BenchmarkLogFlood is what a line of a flood costs the goroutine that logs it.
+// BenchmarkLogFlood measures the cost of one log line to its caller.
 func BenchmarkLogFlood(b *testing.B) {
 	p := testLog(config.Default(), io.Discard)
 	h := slog.New(p).With("self", "host:7000").Handler()

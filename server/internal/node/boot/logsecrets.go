@@ -10,21 +10,21 @@ import (
 )
 
 const (
-	// shortestSecret is the length in bytes from which a secret is looked for. A shorter one would be found in many harmless texts.
+	// minSecretLen is the shortest secret that is masked, in bytes. Shorter ones would match much harmless text.
 	shortestSecret = 4
-	// keptSecrets is how many secrets are looked for. Earlier passwords are among them, because other nodes may still have those.
+	// maxSecrets is how many secrets are masked. That includes old passwords, which other nodes may still use.
 	keptSecrets = 8
 	secretMask  = "(hidden)"
-	// scriptSays begins the only kind of message that has text of users in it.
+	// scriptLogPrefix starts the only log message that contains user-supplied text.
 	scriptSays = "a script logs: "
 )
 
-// secrets takes the node's secrets out of log lines. The node itself logs none, but a script or the text of an error might.
+// secrets masks passwords in log lines. The node itself logs none, but a script or an error text might.
 type secrets struct {
 	known atomic.Pointer[[]string] // the newest is last
 }
 
-// learn notes the secrets of the settings. Only one goroutine calls it at a time.
+// learn adds the secrets in cfg. It must not be called concurrently.
 func (s *secrets) learn(cfg *config.Config) {
 	var known []string
 	if old := s.known.Load(); old != nil {
@@ -39,8 +39,8 @@ func (s *secrets) learn(cfg *config.Config) {
 	s.known.Store(&known)
 }
 
-// inMessage masks the secrets in what a script says. It leaves the node's own messages alone: a gap in a known sentence would give the
-// secret away.
+// inMessage masks secrets in a script's log message. The node's own messages are left alone, because a gap in a known
+// sentence would reveal the secret.
 func (s *secrets) inMessage(message string) string {
 	if text, byScript := strings.CutPrefix(message, scriptSays); byScript {
 		if masked, found := s.mask(text); found {
@@ -65,7 +65,8 @@ func (s *secrets) mask(text string) (masked string, found bool) {
 	if !slices.ContainsFunc(known, func(secret string) bool { return strings.Contains(text, secret) }) {
 		return text, false
 	}
-	for _, secret := range slices.SortedFunc(slices.Values(known), func(a, b string) int { return len(b) - len(a) }) { // one may be a part of another
+	// Longest first, because one secret may contain another.
+	for _, secret := range slices.SortedFunc(slices.Values(known), func(a, b string) int { return len(b) - len(a) }) {
 		text = strings.ReplaceAll(text, secret, secretMask)
 	}
 	return text, true

@@ -10,7 +10,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/resources"
 )
 
-// recordResources records what the node uses, and offers the views that follow from it.
+// recordResources starts recording resource usage, and registers the resources, advice and doctor views.
 func recordResources(w watched) (stop func()) {
 	root := os.DirFS("/")
 	disk := resources.NewDisk(w.settings.Load().DataDir())

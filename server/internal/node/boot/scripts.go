@@ -13,7 +13,7 @@ import (
 
 const scriptsCall = "scripts"
 
-// askScripts asks another node about scripts.
+// scriptsCaller returns a function that sends a request to another node's script registry.
 func askScripts(ctl *control.Plane) func(context.Context, ring.NodeID, *registry.Question) (*registry.Answer, error) {
 	return func(ctx context.Context, to ring.NodeID, q *registry.Question) (*registry.Answer, error) {
 		if ctl.Level() < feature.Scripts {
@@ -23,7 +23,6 @@ func askScripts(ctl *control.Plane) func(context.Context, ring.NodeID, *registry
 	}
 }
 
-// answerScripts answers such questions of others.
 func answerScripts(ctl *control.Plane, s *node.Server) {
 	control.HandleCall(ctl, scriptsCall, func(ctx context.Context, _ bus.Peer, q *registry.Question) (*registry.Answer, error) {
 		return s.AnswerScripts(ctx, q)

@@ -16,17 +16,17 @@ import (
 	"github.com/ringcache/ringcache/ring/control"
 )
 
-// shardPort is the node's second client port, to which cluster-aware clients are sent (see docs/design.md). The node can
-// serve without it, so nothing waits for it.
+// shardPort is the node's second client port, to which cluster-aware clients are sent (see docs/design.md). The node
+// can serve without it, so nothing waits for it.
 type shardPort struct {
 	log  *slog.Logger
 	cfg  *config.Config
-	port int         // 0 = the node is to have none
+	port int         // 0 = disabled
 	open atomic.Bool // clients can connect there, or will be able to as soon as the node serves
 }
 
-// newShardPort checks whether the port is free. If so, the node reports it from the beginning. Otherwise clients that ask
-// for the cluster's map early would be told another port first.
+// newShardPort checks whether the port is free. If so, the node reports it from the beginning. Otherwise clients that
+// ask for the cluster's map early would be told another port first.
 func newShardPort(log *slog.Logger, cfg *config.Config, dir *control.Dir, self *ring.Node) *shardPort {
 	p := &shardPort{log: log, cfg: cfg, port: cfg.ShardPortFor(net.InterfaceAddrs)}
 	host, _, _ := net.SplitHostPort(self.Addr)
@@ -55,7 +55,7 @@ func newShardPort(log *slog.Logger, cfg *config.Config, dir *control.Dir, self *
 	return p
 }
 
-// told is the port that the node reports; 0 = it has none.
+// advertised returns the port to report to the cluster, or 0 if it is not open.
 func (p *shardPort) told() int {
 	if p.open.Load() {
 		return p.port
@@ -63,7 +63,8 @@ func (p *shardPort) told() int {
 	return 0
 }
 
-// listen opens the port and lets accept serve it. If an outgoing connection has the port, it waits until that has ended.
+// listen opens the port and lets accept serve it. If an outgoing connection has the port, it waits until that has
+// ended.
 func (p *shardPort) listen(ctx context.Context, accept func(addr string) (net.Addr, error)) {
 	if p.port == 0 {
 		return
@@ -86,7 +87,7 @@ func (p *shardPort) listen(ctx context.Context, accept func(addr string) (net.Ad
 	p.open.Store(true)
 }
 
-// orShardPort adds a hint to the error about a taken port if another node on this machine may have it as its shard port.
+// withShardPortHint adds a hint to an EADDRINUSE error if the port may be another local node's shard port.
 func orShardPort(err error, addr string) error {
 	host, _, _ := net.SplitHostPort(addr)
 	other := int(ports.Of(addr)) - config.ShardPortOffset

@@ -16,7 +16,7 @@ import (
 	"github.com/ringcache/ringcache/ring/control"
 )
 
-// shardOf is what a node that starts knows of its shard port, which is to be that one.
+// shardOf returns the shardPort of a starting node whose default shard port is port.
 func shardOf(t *testing.T, port int, dir string, bind ...string) *shardPort {
 	t.Helper()
 	cfg := config.Default()
@@ -43,7 +43,8 @@ func accepts(t *testing.T) func(string) (net.Addr, error) {
 	}
 }
 
-// TestShardPortTaken: a node whose shard port another server has does without it. One that an outgoing connection has it takes later, and tells it only then.
+// TestShardPortInUse checks that a node runs without its shard port if another server has it. If an outgoing connection
+// has it, the node opens and advertises it once it is free.
 func TestShardPortTaken(t *testing.T) {
 	server, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -53,7 +54,7 @@ func TestShardPortTaken(t *testing.T) {
 	p := shardOf(t, server.Addr().(*net.TCPAddr).Port, t.TempDir())
 	p.listen(t.Context(), accepts(t))
 	if got := p.told(); got != 0 {
-		t.Errorf("another server has the port, and the node tells port %d", got)
+		t.Errorf("another server has the port, and the node advertises port %d", got)
 	}
 
 	out, err := (&net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}}).Dial("tcp", server.Addr().String())
@@ -68,7 +69,7 @@ func TestShardPortTaken(t *testing.T) {
 		close(done)
 	}()
 	if got := p.told(); got != 0 {
-		t.Errorf("a connection has the port, and the node tells port %d", got)
+		t.Errorf("a connection has the port, and the node advertises port %d", got)
 	}
 	if err := out.(*net.TCPConn).SetLinger(0); err != nil { // the port is free as soon as it is closed
 		t.Fatal(err)
@@ -80,11 +81,11 @@ func TestShardPortTaken(t *testing.T) {
 		t.Fatal("the port is free, and nobody listens")
 	}
 	if got := p.told(); got != port {
-		t.Errorf("the port was free, and the node tells port %d, not %d", got, port)
+		t.Errorf("the port was free, and the node advertises port %d, not %d", got, port)
 	}
 }
 
-// TestShardPortLeft: a node leaves its shard port alone where another node of its cluster needs it, and where a cluster is older than such ports.
+// TestShardPortSkipped checks that the port stays closed if a peer needs it, or if the cluster predates shard ports.
 func TestShardPortLeft(t *testing.T) {
 	port := testenv.FreePort(t) + config.ShardPortOffset
 	id := strings.Repeat("a", 40)
@@ -107,12 +108,12 @@ func TestShardPortLeft(t *testing.T) {
 			}
 		}
 		if got := shardOf(t, port, dir, c.bind).told(); got != c.want {
-			t.Errorf("%s: the node tells port %d, want %d", name, got, c.want)
+			t.Errorf("%s: the node advertises port %d, want %d", name, got, c.want)
 		}
 	}
 }
 
-// TestWhoseShardPort: who cannot have a port is told that another node may have it as its shard port.
+// TestShardPortHint checks that the error for a busy port hints at another node's shard port.
 func TestWhoseShardPort(t *testing.T) {
 	var node, shard net.Listener
 	for node == nil {

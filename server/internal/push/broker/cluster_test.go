@@ -16,10 +16,10 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// patience is how long a test waits for what must happen.
+// testTimeout bounds every wait in a test.
 const patience = time.Minute
 
-// calm is a node timeout with which nobody is given up for silence.
+// neverTimeout is a node timeout that does not expire during a test.
 const calm = time.Hour
 
 // testCluster is nodes in one process, with connections over loopback.
@@ -33,7 +33,7 @@ type testCluster struct {
 	nodes map[ring.NodeID]*testNode
 	conns []net.Conn
 	cut   map[ring.NodeID]bool // nodes whose dials fail, and that cannot be dialled
-	slow  atomic.Bool          // sources take their time to read wishes
+	slow  atomic.Bool          // throttles the reading of subscriptions
 }
 
 // sourceConn is a source's end of a connection.
@@ -42,7 +42,7 @@ type sourceConn struct {
 	slow *atomic.Bool
 }
 
-// Read brings at most 100 KB a second while the cluster is slow.
+// Read is limited to 100 KB/s while slow is set.
 func (c sourceConn) Read(p []byte) (int, error) {
 	if c.slow.Load() {
 		time.Sleep(10 * time.Millisecond)
@@ -58,11 +58,11 @@ type testNode struct {
 	stop  func()
 }
 
-// testLoop is an event loop, and the audience of all kinds there.
+// testLoop is a fake event loop that records the events it consumes.
 type testLoop struct {
 	Loop
 	posted chan func()
-	heard  []string // the bodies of items, or "lost ID" and "back ID"
+	heard  []string // event bodies, or "lost ID" and "back ID"
 }
 
 func newTestCluster(t testing.TB, timeout time.Duration, ids ...ring.NodeID) *testCluster {
@@ -84,7 +84,7 @@ func mapOf(ids ...ring.NodeID) *ring.Map {
 	return m
 }
 
-// setMembers takes sorted ids.
+// setMembers replaces the cluster map. ids must be sorted.
 func (c *testCluster) setMembers(ids ...ring.NodeID) {
 	c.m.Store(mapOf(ids...))
 	c.Lock()
@@ -94,7 +94,7 @@ func (c *testCluster) setMembers(ids ...ring.NodeID) {
 	}
 }
 
-// options are those of a node that is alone, and a function that ends it.
+// options returns options for a broker whose dials are refused, and a function that stops it.
 func options(id ring.NodeID, timeout time.Duration, m func() *ring.Map) (Options, func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
@@ -131,14 +131,14 @@ func (c *testCluster) start(id ring.NodeID) *testNode {
 	return n
 }
 
-// startAll starts the members, and waits until they hear each other.
+// startAll starts all members, and waits until their streams are connected.
 func (c *testCluster) startAll() (nodes []*testNode) {
 	for _, n := range c.m.Load().Nodes {
 		nodes = append(nodes, c.start(n.ID))
 	}
 	for _, n := range nodes {
 		for _, other := range nodes {
-			eventually(c.t, "nodes to meet", func() bool { return n.Hears(other.opt.Self) && n.Ready() })
+			eventually(c.t, "nodes to connect", func() bool { return n.Hears(other.opt.Self) && n.Ready() })
 		}
 	}
 	return nodes
@@ -181,7 +181,7 @@ func (c *testCluster) breakAll(cut ...ring.NodeID) {
 	}
 }
 
-// run has a batch for each posted function, and none without. So a wake-up that is lost makes a test hang.
+// run runs a batch only when one is requested, so that a lost wake-up hangs the test.
 func (l *testLoop) run(ctx context.Context) {
 	for again := false; ctx.Err() == nil; again = l.Unfinished() {
 		fn := func() {}
@@ -205,17 +205,17 @@ func (l *testLoop) do(t testing.TB, fn func(done func())) {
 	select {
 	case <-ended:
 	case <-time.After(patience):
-		t.Fatal("a loop waits in vain")
+		t.Fatal("timed out waiting for the loop")
 	}
 }
 
-// want changes a wish, and waits until all nodes know of it.
+// subscribe changes a subscriber count, and waits until all nodes know it.
 func (l *testLoop) want(t testing.TB, kind Kind, name string, more int) {
 	t.Helper()
 	l.do(t, func(done func()) { l.Want(kind, name, more); l.WhenKnown(done) })
 }
 
-// wantMany wishes for so many channels, and waits until all nodes know of them.
+// subscribeMany subscribes to count channels, and waits until all nodes know them.
 func (l *testLoop) wantMany(t testing.TB, count int) {
 	t.Helper()
 	l.do(t, func(done func()) {
@@ -226,7 +226,7 @@ func (l *testLoop) wantMany(t testing.TB, count int) {
 	})
 }
 
-// answer is a Taker that calls a function.
+// funcSink is a ReplySink that calls a function.
 type answer func()
 
 func (a answer) Complete(uint32, []byte) { a() }
@@ -249,7 +249,7 @@ func (l *testLoop) publish(t testing.TB, channel string, bodies ...string) (clie
 	return clients
 }
 
-// take returns what the loop has heard, when it has given out all that the node has.
+// drain waits until the inbox is delivered, and returns the events received since the last call.
 func (l *testLoop) take(t testing.TB) (heard []string) {
 	t.Helper()
 	l.do(t, func(done func()) { l.InTurn(func() { heard, l.heard = l.heard, nil; done() }) })
@@ -274,7 +274,7 @@ func eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	for until := time.Now().Add(patience); !ok(); time.Sleep(time.Millisecond) {
 		if time.Now().After(until) {
-			t.Fatal("waited in vain for", what)
+			t.Fatal("timed out waiting for", what)
 		}
 	}
 }

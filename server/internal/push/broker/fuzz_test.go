@@ -10,7 +10,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// recording is a connection that brings certain bytes, and takes any.
+// replayConn is a connection that reads fixed bytes and discards writes.
 type recording struct {
 	net.Conn
 	in io.Reader
@@ -30,7 +30,7 @@ func frames(items ...*Item) (p []byte) {
 
 var twoNodes = mapOf("a", "b")
 
-// FuzzFromListener: whatever a node sends to its source, nothing is left of it when it is given up.
+// FuzzFromListener checks that dropping a listener frees all its state, whatever it has sent.
 func FuzzFromListener(f *testing.F) {
 	fresh := hello(0, 0, 1)
 	f.Add(frames(fresh, wishFrame(Channel, []byte("c"), 2), wishFrame(Pattern, []byte("*"), 1), signal(frameSync, 1, 1), signal(frameAck, 26, 0)))
@@ -55,7 +55,7 @@ func FuzzFromListener(f *testing.F) {
 	})
 }
 
-// FuzzFromSource: whatever a source sends, a loop gets only whole items of known kinds. It is told when the stream begins and ends.
+// FuzzFromSource checks that arbitrary stream bytes yield only valid events, with StreamRestored and StreamLost paired.
 func FuzzFromSource(f *testing.F) {
 	welcome := signal(frameWelcome, 7, 0)
 	f.Add(frames(welcome, signal(frameSynced, 1, 1), &Item{Kind: Channel, Stamp: Stamp{1, 2}, Name: []byte("c"), Body: []byte("hello")}, &Item{Kind: Monitor}))

@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// TestGivenUpStreamIsReset: the connection of a node that is given up is reset. After an orderly end, the system would go on sending its items, however late that succeeds.
+// TestDroppedStreamIsReset expects a TCP reset. After an orderly close, the kernel could deliver stale events much
+// later.
 func TestGivenUpStreamIsReset(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -29,7 +30,7 @@ func TestGivenUpStreamIsReset(t *testing.T) {
 	l.out.Lock()
 	l.end()
 	l.out.Unlock()
-	near.Close() // as whoever reads it does
+	near.Close() // as the reading goroutine does
 
 	far.SetReadDeadline(time.Now().Add(time.Minute))
 	if _, err := io.ReadAll(far); !errors.Is(err, syscall.ECONNRESET) {

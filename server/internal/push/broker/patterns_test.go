@@ -13,7 +13,7 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// TestPatternsAgainstAll: the index finds just those patterns that are found by trying each.
+// TestPatternsAgainstAll compares the index with matching every pattern.
 func TestPatternsAgainstAll(t *testing.T) {
 	long := strings.Repeat("a", maxPlain-1)
 	text := func(parts ...string) *rapid.Generator[string] {
@@ -47,7 +47,7 @@ func TestPatternsAgainstAll(t *testing.T) {
 	})
 }
 
-// TestCostlyPatterns: the worst patterns take no more than the bound, and cheap ones among them still match.
+// TestCostlyPatterns checks that worst-case patterns stay within the step budget, and that cheap ones still match.
 func TestCostlyPatterns(t *testing.T) {
 	var p Patterns[string]
 	for i := range MaxAlike {
@@ -60,7 +60,7 @@ func TestCostlyPatterns(t *testing.T) {
 	}
 }
 
-// TestManyPatterns: a name is compared only with patterns that are like it.
+// TestManyPatterns checks that a name is matched only against patterns with its prefix or suffix.
 func TestManyPatterns(t *testing.T) {
 	var p Patterns[int]
 	for i := range 50_000 {

@@ -20,7 +20,7 @@ func someItem(t *rapid.T) *Item {
 	}
 }
 
-// TestQueue: a queue has the bytes that were added and not dropped, never changes what it has shown, and keeps little when it is empty.
+// TestQueue checks a queue against a model. Returned bytes must never change, and an empty queue must stay small.
 func TestQueue(t *testing.T) {
 	testenv.Property(t, 100, func(t *rapid.T) {
 		var q queue
@@ -51,7 +51,7 @@ func TestQueue(t *testing.T) {
 	})
 }
 
-// TestReader: frames come out whole and as they were, however the bytes arrive.
+// TestReader checks that frames are reassembled intact, however the bytes are split.
 func TestReader(t *testing.T) {
 	testenv.Property(t, 100, func(t *rapid.T) {
 		var all, got []byte

@@ -21,7 +21,7 @@ import (
 func wantHeard(t *testing.T, l *testLoop, want ...string) {
 	t.Helper()
 	if got := l.take(t); !slices.Equal(got, want) {
-		t.Fatalf("heard %.20q, want %.20q", got, want)
+		t.Fatalf("got %.20q, want %.20q", got, want)
 	}
 }
 
@@ -29,7 +29,8 @@ func messagesOf(heard []string) []string {
 	return slices.DeleteFunc(heard, func(s string) bool { return strings.HasPrefix(s, "lost ") || strings.HasPrefix(s, "back ") })
 }
 
-// TestOnceToEachNode: a node gets an item once however many of its wishes fit, and only if one does. All its clients are counted.
+// TestOnceToEachNode checks that a node gets an event once if any of its subscriptions match, and that all clients are
+// counted.
 func TestOnceToEachNode(t *testing.T) {
 	nodes := newTestCluster(t, calm, "a", "b", "c").startAll()
 	a, b, c := nodes[0].loops[0], nodes[1].loops[0], nodes[2].loops[0]
@@ -51,8 +52,8 @@ func TestOnceToEachNode(t *testing.T) {
 	}
 }
 
-// TestBrokenConnections: while connections break all the time, a confirmed wish gets each item once, and a reply to a publisher orders what is published after it at
-// another node. Lost and Back alternate.
+// TestBrokenConnections breaks connections continuously. A confirmed subscription must get each event once, and in the
+// order of the publishers' replies. StreamLost and StreamRestored must alternate.
 func TestBrokenConnections(t *testing.T) {
 	rng := testenv.Rand(t)
 	c := newTestCluster(t, calm, "a", "b", "c")
@@ -65,7 +66,7 @@ func TestBrokenConnections(t *testing.T) {
 		for !ended.Load() {
 			time.Sleep(time.Duration(rng.Int64N(int64(8 * redialLeast))))
 			c.breakAll()
-			for _, n := range nodes { // so that the waits between dials do not grow
+			for _, n := range nodes { // keep the redial backoff short
 				for _, s := range *n.sources.Load() {
 					s.dialSoon()
 				}
@@ -100,7 +101,7 @@ func TestBrokenConnections(t *testing.T) {
 		heard := l.take(t)
 		ofB := slices.DeleteFunc(slices.Clone(heard), func(s string) bool { return s != "lost b" && s != "back b" })
 		if n := len(ofB); len(slices.Compact(ofB)) != n {
-			t.Error("Lost and Back do not alternate")
+			t.Error("StreamLost and StreamRestored do not alternate")
 		}
 		if got := messagesOf(heard); !slices.Equal(got, want) {
 			t.Errorf("%d of %d messages, or in another order", len(got), len(want))
@@ -113,19 +114,20 @@ func TestBrokenConnections(t *testing.T) {
 	}
 }
 
-// TestLateGreeting: a connection that the node has left long ago does not end the stream of its present one.
+// TestStaleHello checks that a delayed hello from an earlier dial does not replace the current stream.
 func TestLateGreeting(t *testing.T) {
 	opt, stop := options("a", calm, func() *ring.Map { return twoNodes })
 	defer stop()
 	n := New(opt)
 	for _, p := range [][]byte{frames(hello(0, 0, 8), wishFrame(Channel, []byte("c"), 1)), frames(hello(0, 0, 7))} {
 		if n.Accept(&recording{in: bytes.NewReader(p)}, "b"); n.Clients(Channel, []byte("c")) != 1 {
-			t.Fatal("the wish is not there")
+			t.Fatal("the subscription is not there")
 		}
 	}
 }
 
-// TestWishesOfOthers: the name that another node wants takes no more of the heap than the manual says. To publish among many allocates nothing.
+// TestWishesOfOthers checks that a remote subscription uses no more heap than documented, and that Publish does not
+// allocate.
 func TestWishesOfOthers(t *testing.T) {
 	const count = 100_000
 	heap := func() uint64 {
@@ -154,7 +156,8 @@ func TestWishesOfOthers(t *testing.T) {
 	}
 }
 
-// TestRestart: a node that starts is not ready before it knows all wishes. Those of its former process end.
+// TestRestart checks that a restarted node learns all subscriptions before it is ready, and that its old ones are
+// removed.
 func TestRestart(t *testing.T) {
 	c := newTestCluster(t, calm, "a", "b")
 	nodes := c.startAll()
@@ -169,7 +172,7 @@ func TestRestart(t *testing.T) {
 	})
 	b.loops[0].take(t)
 	a.stop()
-	eventually(t, "its wish to end", func() bool { return !b.Wanted(Channel) && !b.Hears("a") })
+	eventually(t, "its subscription to end", func() bool { return !b.Wanted(Channel) && !b.Hears("a") })
 	b.loops[0].want(t, Channel, "meanwhile", 1)
 	a = c.start("a")
 	eventually(t, "it to be ready", a.Ready)
@@ -180,7 +183,8 @@ func TestRestart(t *testing.T) {
 	wantHeard(t, b.loops[0], "lost a", "back a", "hello")
 }
 
-// TestWishesThatTakeLong: a node that needs longer to read all wishes than others wait for a silent one is not given up. Else they would begin again for ever.
+// TestSlowSubscriptionSync checks that a node is not dropped while it reads subscriptions for longer than the timeout.
+// Otherwise the sync would restart forever.
 func TestWishesThatTakeLong(t *testing.T) {
 	const many = 5000 // a slow node reads them in a second and a half
 	c := newTestCluster(t, 300*time.Millisecond, "a", "b")
@@ -188,14 +192,14 @@ func TestWishesThatTakeLong(t *testing.T) {
 	b := nodes[1]
 	c.slow.Store(true)
 	b.loops[0].wantMany(t, many)
-	eventually(t, "a node to learn new wishes", func() bool { return b.Hears("a") && nodes[0].Names(Channel) == many })
+	eventually(t, "a node to learn new subscriptions", func() bool { return b.Hears("a") && nodes[0].Names(Channel) == many })
 	nodes[0].stop()
 	eventually(t, "it to be missed", func() bool { return !b.Hears("a") })
 	a := c.start("a")
 	eventually(t, "its next process to learn them", func() bool { return b.Hears("a") && a.Ready() && a.Names(Channel) == many })
 }
 
-// TestCutOff: nobody waits for ever for a node that cannot be reached. When it is back, it gets no old items.
+// TestPartition checks that an unreachable node is dropped, and gets no stale events when it returns.
 func TestCutOff(t *testing.T) {
 	c := newTestCluster(t, 200*time.Millisecond, "a", "b")
 	nodes := c.startAll()
@@ -204,26 +208,26 @@ func TestCutOff(t *testing.T) {
 	c.breakAll("b")
 	a.publish(t, "c", "old")
 	b.want(t, Channel, "d", 1)
-	eventually(t, "its wishes to end", func() bool { return !a.n.Wanted(Channel) })
+	eventually(t, "its subscriptions to end", func() bool { return !a.n.Wanted(Channel) })
 	c.breakAll()
 	eventually(t, "a message to come", func() bool {
 		a.publish(t, "d", "new")
 		got := messagesOf(b.take(t))
 		if slices.Contains(got, "old") {
-			t.Fatalf("heard %q", got)
+			t.Fatalf("got %q", got)
 		}
 		return len(got) > 0
 	})
 }
 
-// TestJoinAndRemove: a new member learns the wishes of the others, and nobody waits for one that was removed.
+// TestJoinAndRemove checks that a new member learns existing subscriptions, and that a removed one is not waited for.
 func TestJoinAndRemove(t *testing.T) {
 	c := newTestCluster(t, calm, "a", "b")
 	a := c.startAll()[0].loops[0]
 	a.want(t, Channel, "c", 1)
 	c.setMembers("a", "b", "c")
 	added := c.start("c")
-	eventually(t, "the new node to know the wish", func() bool { return added.Wanted(Channel) })
+	eventually(t, "the new node to know the subscription", func() bool { return added.Wanted(Channel) })
 	added.loops[0].want(t, Channel, "c", 1)
 	if n := added.loops[0].publish(t, "c", "hello"); n != 2 || !slices.Equal(messagesOf(a.take(t)), []string{"hello"}) {
 		t.Fatalf("%d clients, or the message is missing", n)
@@ -232,10 +236,11 @@ func TestJoinAndRemove(t *testing.T) {
 	c.setMembers("a", "b")
 	a.publish(t, "c", "bye")
 	a.want(t, Channel, "d", 1)
-	eventually(t, "its wish to end", func() bool { return a.n.Clients(Channel, []byte("c")) == 1 })
+	eventually(t, "its subscription to end", func() bool { return a.n.Clients(Channel, []byte("c")) == 1 })
 }
 
-// TestLapsedLease: after a time without a lease, a node is not ready before all have told their wishes again.
+// TestExpiredLease checks that after losing its lease, a node is not ready until all peers have resent their
+// subscriptions.
 func TestLapsedLease(t *testing.T) {
 	c := newTestCluster(t, calm, "a", "b")
 	a := c.startAll()[0]
@@ -249,7 +254,7 @@ func TestLapsedLease(t *testing.T) {
 	eventually(t, "it to be ready", a.Ready)
 }
 
-// TestSlowLoop: while a loop does not read, publishers wait for their replies at its node and at others. With much more, none may publish. Nothing is lost.
+// TestSlowLoop checks that a stalled loop first delays publishers' replies, then pauses publishing, and loses nothing.
 func TestSlowLoop(t *testing.T) {
 	for name, from := range map[string]int{"of the same node": 0, "of another node": 1} {
 		t.Run(name, func(t *testing.T) {
@@ -285,7 +290,7 @@ func TestSlowLoop(t *testing.T) {
 	}
 }
 
-// picky is an audience that takes one item between two flushes, and needs two batches for each flush.
+// slowConsumer accepts one event per flush, and needs two batches for each flush.
 type picky struct {
 	has   *Item
 	tired bool
@@ -311,7 +316,7 @@ func (p *picky) Flush(budget *int) bool {
 	return true
 }
 
-// TestAudiences: each audience gets its kinds, and Lost and Back once, in their order.
+// TestConsumers checks that each consumer gets its kinds, plus StreamLost and StreamRestored, once and in order.
 func TestAudiences(t *testing.T) {
 	n := newTestCluster(t, calm, "a").startAll()[0]
 	l := n.loops[0]
@@ -330,7 +335,7 @@ func TestAudiences(t *testing.T) {
 	}
 }
 
-// TestInSteps: a long task is finished without further wake-ups, and a batch does only a part of it.
+// TestRunInSteps checks that a long task is spread over batches, and finishes without outside wake-ups.
 func TestInSteps(t *testing.T) {
 	l := newTestCluster(t, calm, "a").startAll()[0].loops[0]
 	steps, atOnce := 0, 0
@@ -348,7 +353,7 @@ func TestInSteps(t *testing.T) {
 	}
 }
 
-// TestLimits: each bound has its error, and a name that is wanted already is always admitted.
+// TestLimits checks the error for each limit, and that an already subscribed name is always admitted.
 func TestLimits(t *testing.T) {
 	opt, stop := options("a", calm, func() *ring.Map { return mapOf("a") })
 	defer stop()

@@ -18,7 +18,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/push/broker"
 )
 
-// alone is the only loop of a node without others.
+// testLoop is the only event loop of a single node.
 type alone struct {
 	Subscriptions
 	events broker.Loop
@@ -35,7 +35,7 @@ func newAlone() *alone {
 	return a
 }
 
-// batch runs one, and reports whether another is due.
+// batch runs one batch, and reports whether another is due.
 func (a *alone) batch() bool {
 	a.events.Begin()
 	for _, fn := range a.posted {
@@ -53,11 +53,11 @@ func (a *alone) settle() (batches int) {
 	return batches
 }
 
-// client notes what it gets.
+// client records the messages pushed to it.
 type client struct {
 	proto int
 	got   []byte
-	long  []byte // the last body that was lent
+	long  []byte // the last body passed to PushLong
 }
 
 func (c *client) Proto() int        { return c.proto }
@@ -82,7 +82,8 @@ type subscription struct {
 	name string
 }
 
-// TestAgainstModel: however late the loop gives messages out, each client gets just those that were published while it was subscribed, in their order.
+// TestAgainstModel checks that each client gets exactly the messages published while it was subscribed, in order,
+// however late the loop delivers them.
 func TestAgainstModel(t *testing.T) {
 	type member struct {
 		client
@@ -90,7 +91,7 @@ func TestAgainstModel(t *testing.T) {
 		has  map[subscription]bool
 		want []byte
 	}
-	// No channel matches two of these patterns, whose messages would have no certain order.
+	// No channel matches two of these patterns, because the order of their messages would be unspecified.
 	subscriptions := rapid.SampledFrom([]subscription{{broker.Channel, "a"}, {broker.Channel, "b"}, {broker.Channel, ""}, {broker.Shard, "a"}, {broker.Pattern, "a*"}, {broker.Pattern, "[b]"}})
 	testenv.Property(t, 100, func(t *rapid.T) {
 		a, members, number := newAlone(), make([]*member, 4), 0
@@ -157,7 +158,8 @@ func TestAgainstModel(t *testing.T) {
 	})
 }
 
-// TestManySubscribers: a message to many takes several batches, and all share the bytes of a long one.
+// TestManySubscribers checks that a large fan-out is spread over batches, and that a long body is shared rather than
+// copied.
 func TestManySubscribers(t *testing.T) {
 	a, clients := newAlone(), make([]client, 500)
 	for i := range clients {
@@ -178,7 +180,7 @@ func TestManySubscribers(t *testing.T) {
 	}
 }
 
-// TestLeaveInSteps: a client with many subscriptions gets nothing once it has left, though they end over many batches.
+// TestLeaveInSteps checks that delivery stops at Leave, although removing the subscriptions takes many batches.
 func TestLeaveInSteps(t *testing.T) {
 	a, c := newAlone(), &client{proto: 2}
 	s := NewSubscriber(c)
@@ -193,7 +195,7 @@ func TestLeaveInSteps(t *testing.T) {
 	}
 }
 
-// TestSentAgain: a message with the id of an earlier one is left out, and the memory for that is bounded.
+// TestDeduplication checks that a message with a known ID is dropped, and that the set of IDs is bounded.
 func TestSentAgain(t *testing.T) {
 	a, c := newAlone(), &client{proto: 2}
 	a.Subscribe(NewSubscriber(c), broker.Channel, []byte("c"))
@@ -214,7 +216,7 @@ func TestSentAgain(t *testing.T) {
 	}
 }
 
-// TestMemory: a subscription of its own name takes no more of the heap at its node than the manual says.
+// TestMemory checks that a local subscription to a unique name uses no more heap than documented.
 func TestMemory(t *testing.T) {
 	const count = 100_000
 	for kind, most := range map[broker.Kind]uint64{broker.Channel: 350, broker.Pattern: 650} {
@@ -237,7 +239,7 @@ func heap() uint64 {
 	return m.HeapAlloc
 }
 
-// deaf is a client that reads nothing, and so keeps all that it gets.
+// stalledClient never reads, and so retains everything pushed to it.
 type deaf struct{ kept [][]byte }
 
 func (d *deaf) Proto() int              { return 2 }
@@ -246,7 +248,8 @@ func (d *deaf) Push(p []byte)           { d.kept = append(d.kept, slices.Clone(p
 func (d *deaf) PushSoon(p []byte)       { d.Push(p) }
 func (d *deaf) PushLong(_, body []byte) { d.kept = append(d.kept, body) }
 
-// TestUnreadMessagesKeepNoOthers: a message that is not read takes about the memory that counts for the subscriber's limit, and does not keep those that came with it.
+// TestUnreadMessagesKeepNoOthers checks that an unread message pins about its own size, and not its neighbours in the
+// inbox.
 func TestUnreadMessagesKeepNoOthers(t *testing.T) {
 	const count = 200
 	for _, size := range []int{32 << 10, 64 << 10} {

@@ -10,19 +10,19 @@ import (
 	"github.com/ringcache/ringcache/server/script/lua"
 )
 
-// The version of Redis that scripts are told.
+// The Redis version reported to scripts.
 const (
 	version       = "7.2.4"
 	versionNumber = 0x00070204
 )
 
-// The bits of redis.set_repl. What a script writes is always copied, whatever it sets.
+// Flags of redis.set_repl. They are only validated: a script's writes are always replicated.
 const (
 	replAOF     = 1
 	replReplica = 2
 )
 
-// newWorlds makes the libraries: for scripts, for functions, and for libraries that register their functions.
+// newEnvironments builds the global environments for scripts, for functions, and for loading libraries.
 func newWorlds() (eval, call, load *lua.World) {
 	api := map[string]func(*lua.Call) lua.Value{
 		"call": redisCall, "pcall": redisPcall, "setresp": redisSetresp, "sha1hex": redisSha1hex, "log": redisLog,
@@ -70,7 +70,7 @@ func putConstants(redis *lua.Table) {
 	}
 }
 
-// missing is the metatable of tables in which a field that is not there is an error.
+// strictMetatable returns a metatable that raises an error when a missing field is read.
 func missing() *lua.Table {
 	return lua.NewLibrary(map[string]func(*lua.Call) lua.Value{"__index": func(c *lua.Call) lua.Value {
 		if v := c.Arg(2); v.Kind() != lua.KindString && !v.IsNumber() {
@@ -81,13 +81,12 @@ func missing() *lua.Table {
 	}})
 }
 
-// of is the state in which a library function runs.
 func of(c *lua.Call) *state { return c.State().Host.(*state) }
 
-// fail ends a library function with an error of Redis, which has no line in its text.
+// fail raises a Redis error table, whose message has no line number.
 func fail(c *lua.Call, text string) { c.Throw(of(c).errorValue(c, text)) }
 
-// pcall returns the text of an error of Redis, rather than its table.
+// pcall is Lua's pcall, except that it unwraps a Redis error table to its message.
 func pcall(c *lua.Call) lua.Value {
 	c.CheckAny(1)
 	results, err := c.Try(c.Arg(1), c.Args[1:]...)
@@ -103,7 +102,7 @@ func pcall(c *lua.Call) lua.Value {
 	return c.Return(lua.False, v)
 }
 
-// command makes a request of the arguments, or returns what is wrong with them.
+// buildCommand converts the Lua arguments into st.argv. It returns an error message if they are invalid.
 func (st *state) command(c *lua.Call) (fault string) {
 	if len(c.Args) == 0 {
 		return "Please specify at least one argument for this redis lib call"
@@ -122,7 +121,7 @@ func (st *state) command(c *lua.Call) (fault string) {
 	if size > cap(st.bytes) {
 		c.Hold(size)
 		c.Hold(-size)
-		clear(st.argv[:cap(st.argv)]) // they would keep the old buffer
+		clear(st.argv[:cap(st.argv)]) // stale entries would pin the old buffer
 		st.bytes = longcopy.Room(size)
 	}
 	for _, v := range c.Args {

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// table is a Caller with a small map for GET, SET and INCR.
+// mapCaller is a Caller with a small map for GET, SET and INCR.
 type table struct {
 	few
 	m   map[string]string
@@ -34,7 +34,7 @@ func (s *table) Call(args [][]byte, proto int) []byte {
 	return s.few.Call(args, proto)
 }
 
-// processorTime is what this process has used, in nanoseconds. Other processes do not disturb it as they do the clock.
+// cpuTime returns the process's CPU time in nanoseconds, which other processes do not distort.
 func processorTime() int64 {
 	var u syscall.Rusage
 	if syscall.Getrusage(syscall.RUSAGE_SELF, &u) != nil {
@@ -43,7 +43,7 @@ func processorTime() int64 {
 	return u.Utime.Nano() + u.Stime.Nano()
 }
 
-// BenchmarkScripts measures whole runs. The three calls are also what redis-benchmark can send.
+// BenchmarkScripts measures complete runs. The "calls" script can also be sent by redis-benchmark, for comparison.
 func BenchmarkScripts(b *testing.B) {
 	e := New(Options{})
 	caller := &table{m: map[string]string{"x": "a"}}

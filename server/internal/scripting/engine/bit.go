@@ -7,7 +7,7 @@ import (
 	"github.com/ringcache/ringcache/server/script/lua"
 )
 
-// bitFunctions work on integers of 32 bits, as Mike Pall's library does.
+// bitFunctions implements Mike Pall's Lua BitOp library, on 32-bit integers.
 var bitFunctions = map[string]func(*lua.Call) lua.Value{
 	"tobit":  func(c *lua.Call) lua.Value { return signed(word(c, 1)) },
 	"bnot":   func(c *lua.Call) lua.Value { return signed(^word(c, 1)) },
@@ -25,10 +25,10 @@ var bitFunctions = map[string]func(*lua.Call) lua.Value{
 	"tohex": bitHex,
 }
 
-// word is argument number i as 32 bits: it is rounded, and higher bits are cut off.
+// word returns argument i, rounded and truncated to 32 bits.
 func word(c *lua.Call, i int) uint32 {
 	f, ok := lua.ToNumber(c.Arg(i))
-	const shifted = 1<<52 + 1<<51 // adding it brings the integer to the low bits
+	const shifted = 1<<52 + 1<<51 // adding this moves the integer into the low bits of the mantissa
 	w := uint32(math.Float64bits(f + shifted))
 	if w == 0 && !ok {
 		c.CheckNumber(i)

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// TestPartsHideNothing: a short value that is made of a long one does not keep that one. The limit would not count it.
+// TestSubstringsDoNotPinMemory checks that a short value does not retain the long one it came from, unseen by the
+// limit.
 func TestPartsHideNothing(t *testing.T) {
 	e := New(Options{Memory: 16 << 20})
 	for _, part := range []string{
@@ -29,7 +30,7 @@ func TestPartsHideNothing(t *testing.T) {
 	}
 }
 
-// TestLongLogLine: one string that a script logs many times over does not become one long line.
+// TestLongLogLine checks that redis.log truncates a line made of many long arguments.
 func TestLongLogLine(t *testing.T) {
 	var line string
 	e := New(Options{Memory: 16 << 20, Log: func(_ int, text string) { line = text }})
@@ -39,7 +40,7 @@ func TestLongLogLine(t *testing.T) {
 	}
 }
 
-// TestLibrariesKeepLittle: what a library keeps after it has run is in proportion to its source, which is limited.
+// TestLibrariesKeepLittle checks that function names and descriptions are limited in proportion to the source.
 func TestLibrariesKeepLittle(t *testing.T) {
 	e := New(Options{})
 	for source, fits := range map[string]bool{
@@ -53,9 +54,10 @@ func TestLibrariesKeepLittle(t *testing.T) {
 	}
 }
 
-// TestBudgetCoversAll has scripts do in one step, or in their reply, what takes minutes. An event loop would stand still meanwhile.
+// TestBudgetCoversAll checks that the time budget interrupts a single slow operation and reply encoding, which could
+// take minutes.
 func TestBudgetCoversAll(t *testing.T) {
-	const budget = 50 * time.Millisecond // they come to that step in time
+	const budget = 50 * time.Millisecond // long enough to reach the slow operation
 	e := New(Options{})
 	long := []byte(strings.Repeat("\n", 16<<20))
 	for _, source := range []string{
@@ -76,7 +78,7 @@ func TestBudgetCoversAll(t *testing.T) {
 	}
 }
 
-// TestLongValuesMakeLongSteps: a run that has long values looks at the clock after each step, since one may take milliseconds.
+// TestLongValuesMakeLongSteps checks that a run with large values checks the clock after every step.
 func TestLongValuesMakeLongSteps(t *testing.T) {
 	const budget = 50 * time.Millisecond
 	e := New(Options{})

@@ -9,7 +9,7 @@ import (
 	"github.com/ringcache/ringcache/server/script/lua"
 )
 
-// The fields of tables that stand for replies.
+// Field names of the Lua tables that represent replies.
 var (
 	textOK       = lua.Constant("ok")
 	textErr      = lua.Constant("err")
@@ -26,8 +26,8 @@ var (
 // textStatusOK is the most common status.
 var textStatusOK = lua.Constant("OK")
 
-// fromReply reads the value at the start of a reply, and returns what follows it. The reply is from our own node, so a broken
-// one is a fault, and becomes an error of the script.
+// fromReply converts the first RESP value in p to Lua, and returns the remaining bytes. A malformed reply is a server
+// bug, and raises a script error.
 func (st *state) fromReply(c *lua.Call, p []byte) (v lua.Value, rest []byte) {
 	end := bytes.IndexByte(p, '\n')
 	if end < 2 {
@@ -75,7 +75,7 @@ func (st *state) fromReply(c *lua.Call, p []byte) (v lua.Value, rest []byte) {
 		c.RawSet(t, textString, c.Text(string(text[4:])))
 		c.RawSet(t, textFormat, c.Text(string(text[:3])))
 		return st.one(c, textVerbatim, t.Value()), body[n+2:]
-	case '|': // facts about the reply that follows
+	case '|': // RESP3 attributes are skipped
 		for range 2 * n {
 			_, body = st.fromReply(c, body)
 		}
@@ -91,7 +91,7 @@ func (st *state) fromAggregate(c *lua.Call, kind byte, n int, body []byte) (lua.
 	}
 	switch kind {
 	case '%':
-		t := st.NewTable(0, 0) // it grows as in Redis, on which the order of pairs depends
+		t := st.NewTable(0, 0) // not presized, so that iteration order matches Redis
 		c.Keep(t.Value())
 		defer c.Drop()
 		for range n {
@@ -102,7 +102,7 @@ func (st *state) fromAggregate(c *lua.Call, kind byte, n int, body []byte) (lua.
 		}
 		return st.one(c, textMap, t.Value()), body
 	case '~':
-		t := st.NewTable(0, 0) // it grows as in Redis, on which the order of pairs depends
+		t := st.NewTable(0, 0) // not presized, so that iteration order matches Redis
 		c.Keep(t.Value())
 		defer c.Drop()
 		for range n {
@@ -122,19 +122,19 @@ func (st *state) fromAggregate(c *lua.Call, kind byte, n int, body []byte) (lua.
 	return t.Value(), body
 }
 
-// one makes a table with one field.
+// wrap returns the table {key = v}.
 func (st *state) one(c *lua.Call, key, v lua.Value) lua.Value {
 	t := st.NewTable(0, 1)
 	c.RawSet(t, key, v)
 	return t.Value()
 }
 
-// errorValue makes the table that stands for an error. text begins with '-' and a code, or is the message alone.
+// errorValue returns a Redis error table. text is either "-CODE message" or a bare message.
 func (st *state) errorValue(c *lua.Call, text string) lua.Value {
 	return st.one(c, textErr, c.Text(errorMessage(text)))
 }
 
-// errorMessage is how Redis puts an error before a script sees it.
+// errorMessage normalizes an error to "CODE message", as Redis does for scripts.
 func errorMessage(text string) string {
 	code := "ERR"
 	if len(text) > 0 && text[0] == '-' {

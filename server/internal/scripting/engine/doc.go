@@ -1,7 +1,7 @@
-// Package engine runs Lua scripts and function libraries as Redis 7.2 does. It knows no keys and no network: what a script
-// calls goes to the [Caller] of its run.
+// Package engine runs Lua scripts and function libraries as Redis 7.2 does. It must not access keys or the network: a
+// script's commands go to a [Caller].
 //
-// An [Engine] compiles each script once, and runs as many at a time as it has states. A script sees nothing of an
-// earlier run, and what all runs share never changes. A library has Lua states of its own, which keep its variables
-// from call to call (pool.go). Memory, time and the size of the reply are limited: see [Options].
+// An [Engine] caches compiled scripts, and runs them on a bounded pool of Lua states. Runs are isolated, and share only
+// immutable data. A library has its own states, which keep its variables between calls (pool.go). Memory, time and
+// reply size are limited: see [Options] and [Request].
 package engine

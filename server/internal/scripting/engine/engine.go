@@ -11,31 +11,29 @@ import (
 
 // Options are the limits of an [Engine]. The zero value of a field means its default.
 //
-// All runs together hold States * Memory bytes at most, and as much again for their replies. The process may take twice that,
-// until Go has collected the garbage. The stack of a run takes up to 64 MB.
+// All runs together hold States * Memory bytes at most, and as much again for their replies. The process may take twice
+// that, until Go has collected the garbage. The stack of a run takes up to 64 MB.
 type Options struct {
 	States  int // how many scripts may run at once; 16 by default
-	Memory  int // how many bytes the values of one run may take, and its reply as many; 256 MB by default
+	Memory  int // bytes for one run's values, and again for its reply; 256 MB by default
 	Scripts int // how many bytes of sources are kept compiled; 2 MB by default
-	// Log takes what scripts log with redis.log, and faults of the engine itself. Levels go from 0, for debugging, to 3, for
-	// warnings. It is called while the script runs.
+	// Log receives redis.log output and engine panics, while the script runs. Levels are 0 (debug) to 3 (warning).
 	Log func(level int, text string)
 }
 
 const levelWarning = 3
 
-// MaxSource is how long a script or a library may be, in bytes. Compiled, it takes up to 100 times as much. That takes about a
-// second.
+// MaxSource limits a script or library, in bytes. Compiling that much takes about 1 s and up to 100 times the memory.
 const MaxSource = 1 << 20
 
-// Engine runs scripts. Any number of goroutines may use it at once.
+// Engine runs scripts. It is safe for concurrent use.
 type Engine struct {
 	options Options
-	eval    *lua.World // what scripts see
-	call    *lua.World // what functions of libraries see
-	load    *lua.World // what libraries see while they register their functions
+	eval    *lua.World // globals for scripts
+	call    *lua.World // globals for functions
+	load    *lua.World // globals while a library registers its functions
 	idle    chan *state
-	pool    pool // of the libraries that this engine has loaded
+	pool    pool // idle states of the libraries that this engine has loaded
 
 	mu struct {
 		sync.RWMutex
@@ -66,7 +64,7 @@ func New(options Options) *Engine {
 	return e
 }
 
-// take waits for a state that nobody uses, and makes one as long as there may be more.
+// acquire returns an idle state, creates one if under the limit, or waits for one.
 func (e *Engine) take(ctx context.Context) (*state, error) {
 	select {
 	case st := <-e.idle:
@@ -90,15 +88,14 @@ func (e *Engine) take(ctx context.Context) (*state, error) {
 	}
 }
 
-// lose allows another state in the place of a broken one.
+// discardState accounts for a broken state, so that acquire can replace it.
 func (e *Engine) lose() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.mu.made--
 }
 
-// Compile returns the script with that source, which it compiles if it is not known yet. The error is a reply, without its
-// '-'.
+// Compile returns the compiled script, from the cache if possible. The error is a client reply without the '-'.
 func (e *Engine) Compile(source []byte) (*Script, error) {
 	if len(source) > MaxSource {
 		return nil, fmt.Errorf("ERR Error compiling script (new function): it is longer than %d bytes", MaxSource)
@@ -118,7 +115,7 @@ func (e *Engine) Compile(source []byte) (*Script, error) {
 	if known := e.mu.bySource[s.Source]; known != nil {
 		return known, nil
 	}
-	for sha, old := range e.mu.bySHA { // which ones go is left to chance: whoever loaded them keeps the sources
+	for sha, old := range e.mu.bySHA { // evict at random; the caller keeps the sources
 		if e.mu.bytes+len(source) <= e.options.Scripts {
 			break
 		}
@@ -129,29 +126,28 @@ func (e *Engine) Compile(source []byte) (*Script, error) {
 	return s, nil
 }
 
-// Known returns the script with that source if it is compiled, or nil.
+// Known returns the cached script with the given source, or nil.
 func (e *Engine) Known(source []byte) *Script {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
 	return e.mu.bySource[string(source)]
 }
 
-// forget drops a script. e.mu must be locked.
+// evict removes a script from the cache. The caller must hold e.mu.
 func (e *Engine) forget(sha string, s *Script) {
 	delete(e.mu.bySHA, sha)
 	delete(e.mu.bySource, s.Source)
 	e.mu.bytes -= len(s.Source)
 }
 
-// Script returns the compiled script with that SHA1 sum in lower-case hex digits, or nil if it is not there. It may be gone
-// although it was compiled.
+// Script returns the cached script with the given lower-case hex SHA1 digest, or nil if it is unknown or evicted.
 func (e *Engine) Script(sha []byte) *Script {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
 	return e.mu.bySHA[string(sha)]
 }
 
-// Flush forgets all compiled scripts. Runs that are under way go on.
+// Flush empties the cache of compiled scripts. Running scripts are unaffected.
 func (e *Engine) Flush() {
 	e.mu.Lock()
 	defer e.mu.Unlock()

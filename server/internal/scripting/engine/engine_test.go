@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// TestNothingRemains runs scripts that try to leave something for the next one.
+// TestRunsAreIsolated checks that a script cannot leave state behind for the next one.
 func TestNothingRemains(t *testing.T) {
 	e := New(Options{States: 1})
 	for _, c := range []struct{ leave, look, want string }{
@@ -70,7 +70,7 @@ func TestConcurrentManyAtOnce(t *testing.T) {
 	all.Wait()
 }
 
-// TestScriptsAreFound checks that scripts are known by their sums, and that old ones go when there are too many.
+// TestScriptsAreFound checks lookup by SHA1 digest, eviction from the cache, and Flush.
 func TestScriptsAreFound(t *testing.T) {
 	e := New(Options{Scripts: 1000})
 	s, err := e.Compile([]byte("return 1"))
@@ -96,7 +96,7 @@ func TestScriptsAreFound(t *testing.T) {
 	}
 }
 
-// TestFlags reads the first lines of scripts.
+// TestFlags checks the parsing of shebang lines.
 func TestFlags(t *testing.T) {
 	for source, want := range map[string]Flags{
 		"return 1":               Compat,
@@ -122,7 +122,7 @@ func TestFlags(t *testing.T) {
 	}
 }
 
-// signals is a Caller that says when it is called.
+// signalCaller is a Caller that signals each call on its channel.
 type signals chan struct{}
 
 func (s signals) Call([][]byte, int) []byte {

@@ -12,7 +12,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// strict is an Engine with little memory that reports its own faults.
+// strict returns an Engine with little memory that fails the test on an internal panic.
 func strict(t testing.TB) *Engine {
 	return New(Options{Memory: 8 << 20, Log: func(level int, text string) {
 		if strings.Contains(text, "goroutine") {
@@ -30,7 +30,8 @@ func call(t testing.TB, e *Engine, source string, args ...[]byte) []byte {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	reply := e.Run(ctx, nil, s, &Request{Args: args, Proto: 3, Caller: few{}})
-	nested := len(regexp.MustCompile(`[*%~]\d`).FindAll(reply, resp.MaxReplyDepth)) // other nodes refuse what is deeper
+	// resp.ReplyLen rejects deeper nesting
+	nested := len(regexp.MustCompile(`[*%~]\d`).FindAll(reply, resp.MaxReplyDepth))
 	if n, ok, err := resp.ReplyLen(reply); (n != len(reply) || !ok || err != nil) && nested < resp.MaxReplyDepth {
 		t.Fatalf("%s\nno reply: %.200q, %d, %v, %v", source, reply, n, ok, err)
 	}
@@ -48,7 +49,7 @@ func FuzzScript(f *testing.F) {
 	f.Fuzz(func(t *testing.T, source string) { call(t, strict(t), source) })
 }
 
-// FuzzJSON reads any text, and what was read must survive being written.
+// FuzzJSON checks that whatever cjson decodes survives a round trip.
 func FuzzJSON(f *testing.F) {
 	for _, seed := range []string{`{"a":[1,2.5e3,null,true],"b":{"c":"\u20ac\ud83d\ude00"}}`, `[[[]]]`, `"\`, `-`, `[1,`, "\x00\x00", `{"a":nan}`, `"\u12"`, `1e999`} {
 		f.Add([]byte(seed))
@@ -66,7 +67,7 @@ func FuzzJSON(f *testing.F) {
 	})
 }
 
-// FuzzMsgpack reads any bytes, and what was read must survive being written.
+// FuzzMsgpack checks that whatever cmsgpack unpacks survives a round trip.
 func FuzzMsgpack(f *testing.F) {
 	for _, seed := range []string{"\x93\x01\xa1a\xc0", "\x81\xa1a\xcb?\xf0\x00\x00\x00\x00\x00\x00", "\xdd\xff\xff\xff\xff", "\xdf\x00\x00\x00\x01\xc0\x01", "\xdb\x00\x00\x00\x05", "\xc1", "\xd3\x80\x00\x00\x00\x00\x00\x00\x00"} {
 		f.Add([]byte(seed), 0, 0)
@@ -106,7 +107,7 @@ func FuzzBit(f *testing.F) {
 	})
 }
 
-// answers gives a script any bytes as a reply.
+// fixedReplyCaller returns the same bytes for every command.
 type answers struct {
 	few
 	reply []byte
@@ -114,7 +115,7 @@ type answers struct {
 
 func (a answers) Call([][]byte, int) []byte { return a.reply }
 
-// FuzzReply reads any bytes as the reply to a command. They are from the node itself, but a fault there must not spread.
+// FuzzReply checks that a malformed command reply, which would be a server bug, causes no panic.
 func FuzzReply(f *testing.F) {
 	for _, seed := range []string{"*2\r\n$1\r\na\r\n:5\r\n", "%1\r\n+a\r\n,1.5\r\n", "~1\r\n#t\r\n", "=5\r\ntxt:a\r\n", "|1\r\n+a\r\n+b\r\n:1\r\n", "*-1\r\n", "$5\r\nab", "*99999999\r\n", "_\r\n", "(123\r\n", "-ERR x\r\n", "%1\r\n_\r\n_\r\n", "=5\r\n\x00\x00\x000a\r\n"} {
 		f.Add([]byte(seed))

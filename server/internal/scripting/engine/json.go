@@ -6,13 +6,12 @@ import (
 	"github.com/ringcache/ringcache/server/script/lua"
 )
 
-// jsonConfig is what scripts can set of cjson. Each script begins with the defaults; a library keeps them
-// with its variables.
+// jsonConfig holds the cjson settings. Each script starts with the defaults, whereas a library's settings persist.
 type jsonConfig struct {
 	sparseConvert, keepBuffer    bool
 	sparseRatio, sparseSafe      int
 	encodeDepth, decodeDepth     int
-	encodeInvalid, decodeInvalid int // 0 refuses numbers that JSON does not have, 1 takes them, 2 writes null
+	encodeInvalid, decodeInvalid int // for NaN, Inf and the like: 0 rejects, 1 accepts, 2 encodes null
 	precision                    int
 }
 
@@ -20,14 +19,13 @@ var defaultJSON = jsonConfig{
 	keepBuffer: true, sparseRatio: 2, sparseSafe: 10, encodeDepth: 1000, decodeDepth: 1000, decodeInvalid: 1, precision: 14,
 }
 
-// maxStack is how many values PUC Rio's Lua holds in a call. It limits how deep JSON may be, whatever scripts set.
+// maxStack is the C stack limit of PUC-Rio Lua. It caps JSON nesting regardless of the settings.
 const maxStack = 8000
 
-// jsonFunctions are the functions of cjson, which answers as Mark Pulford's does. Each works with the settings of its
-// instance of the library.
+// jsonFunctions implements Mark Pulford's Lua CJSON. Each function gets the settings of its library instance.
 var jsonFunctions = []struct {
 	name string
-	args int // the most that a function which changes settings takes
+	args int // maximum number of arguments
 	call func(*lua.Call, *jsonConfig) lua.Value
 }{
 	{"encode", math.MaxInt, jsonEncode},
@@ -76,7 +74,7 @@ func jsonNew(c *lua.Call) lua.Value {
 
 var jsonName, jsonVersion = lua.Constant("cjson"), lua.Constant("2.1.0")
 
-// fillJSON puts the fields into an instance of cjson. function makes a value of each of its functions.
+// fillJSON populates a cjson instance through put. function wraps a Go function as a Lua value.
 func fillJSON(
 	put func(string, lua.Value), function func(string, func(*lua.Call) lua.Value) lua.Value, config func(*lua.Call) *jsonConfig,
 ) {
@@ -105,7 +103,7 @@ func jsonInteger(c *lua.Call, i int, setting *int, least, most int) lua.Value {
 	return lua.Int(*setting)
 }
 
-// jsonOption sets one of several options. The first two are also false and true.
+// jsonOption gets or sets an enum setting. false and true are aliases for the first two options.
 func jsonOption(c *lua.Call, setting *int, options ...string) lua.Value {
 	switch v := c.Arg(1); v.Kind() {
 	case lua.KindNil:
@@ -133,7 +131,6 @@ func jsonSwitch(c *lua.Call, i int, setting *bool) lua.Value {
 	return lua.Bool(*setting)
 }
 
-// jsonWriter writes values as JSON.
 type jsonWriter struct {
 	*lua.Buffer
 	c   *lua.Call
@@ -153,7 +150,7 @@ func (w *jsonWriter) refuse(v lua.Value, why string) {
 	w.c.Errorf("Cannot serialise %s: %s", v.Kind(), why)
 }
 
-// add appends a value in so many tables. stack is how many values PUC Rio's Lua would hold meanwhile.
+// add encodes v at the given nesting depth. stack is the number of stack slots that PUC-Rio Lua would be using.
 func (w *jsonWriter) add(v lua.Value, depth, stack int) {
 	switch v.Kind() {
 	case lua.KindString:
@@ -263,7 +260,7 @@ func (w *jsonWriter) number(v lua.Value) {
 	w.B = lua.AppendG(w.B, f, w.cfg.precision)
 }
 
-// jsonEscapes are how bytes are written that do not stand for themselves.
+// jsonEscapes maps a byte to its escape sequence, or to "" if it needs none.
 var jsonEscapes = func() (escapes [256]string) {
 	const digits = "0123456789abcdef"
 	for i := range 32 {

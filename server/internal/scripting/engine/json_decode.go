@@ -29,7 +29,7 @@ var jsonSigns = map[byte]jsonToken{
 	'{': jsonObject, '}': jsonObjectEnd, '[': jsonArray, ']': jsonArrayEnd, ',': jsonComma, ':': jsonColon, 0: jsonEnd,
 }
 
-// jsonReader reads JSON, which may also have numbers that only C knows.
+// jsonReader parses JSON, optionally with the extra number formats of C's strtod.
 type jsonReader struct {
 	c     *lua.Call
 	st    *state
@@ -58,12 +58,12 @@ func jsonDecode(c *lua.Call, cfg *jsonConfig) lua.Value {
 	return v
 }
 
-// expected says what should stand where the token is.
+// expected raises a syntax error at the current token.
 func (r *jsonReader) expected(what string) {
 	r.c.Errorf("Expected %s but found %s at character %d", what, r.token, r.from+1)
 }
 
-// byteAt is a byte of the source, and 0 after its end.
+// byteAt returns src[i], or 0 past the end.
 func (r *jsonReader) byteAt(i int) byte {
 	if i < len(r.src) {
 		return r.src[i]
@@ -71,7 +71,7 @@ func (r *jsonReader) byteAt(i int) byte {
 	return 0
 }
 
-// next reads a token. One that is none gets the error's text as its type.
+// next scans a token. On a lexical error, it stores the error message in r.token.
 func (r *jsonReader) next() {
 	for strings.IndexByte(" \t\n\r", r.byteAt(r.at)) >= 0 {
 		r.at++
@@ -110,7 +110,7 @@ func (r *jsonReader) next() {
 	}
 }
 
-// strangeNumber reports whether s begins with a number that C knows and JSON does not.
+// nonJSONNumber reports whether s starts with a number that strtod accepts but JSON does not.
 func strangeNumber(s string) bool {
 	if s[0] == '+' {
 		return true
@@ -134,7 +134,7 @@ var jsonUnescape = map[byte]byte{'"': '"', '\\': '\\', '/': '/', 'b': '\b', 't':
 // text reads a string.
 func (r *jsonReader) text() {
 	r.at++
-	// Most strings have nothing to translate.
+	// Fast path for strings without escapes.
 	if n := strings.IndexAny(r.src[r.at:], "\"\\\x00"); n >= 0 && r.src[r.at+n] == '"' {
 		r.token, r.value = jsonString, r.c.Part(r.src[r.at:r.at+n])
 		r.at += n + 1
@@ -177,7 +177,7 @@ func (r *jsonReader) text() {
 	}
 }
 
-// escaped reads a character such as \u20ac, which may take two of them. size is 0 if it is none.
+// escaped decodes a \uXXXX escape or a surrogate pair. size is 0 if it is invalid.
 func (r *jsonReader) escaped() (size int, char rune) {
 	first, ok := hex4(r.src, r.at+2)
 	if !ok {

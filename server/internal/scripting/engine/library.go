@@ -17,15 +17,15 @@ type Library struct {
 	Functions []*Function // in the order in which they were registered
 	LoadID    uint64      // for the caller of [Engine.Load], to tell two loads of the same source apart
 	code      *lua.Code
-	loader    *Engine       // has the library's idle states
-	log       func(logLine) // takes what the body logs; nil after its first run
+	loader    *Engine       // pools the library's idle states
+	log       func(logLine) // receives the body's log lines; nil after its first run
 }
 
 // registration collects the functions that the body of a library registers.
 type registration struct {
 	functions []*Function
 	callbacks map[string]lua.Value
-	budget    int // bytes that further names and descriptions may have
+	budget    int // bytes left for names and descriptions
 }
 
 // Function is a function of a library.
@@ -38,8 +38,8 @@ type Function struct {
 	Pace
 }
 
-// Load compiles a library and runs it, so that it registers its functions. The run ends when ctx does. The error is a reply,
-// without its '-'. The library keeps Lua states in e until [Engine.Retain] leaves it out.
+// Load compiles a library and runs its body, until ctx is done, to register its functions. The error is a client reply
+// without the '-'. e pools Lua states for the library until a call of [Engine.Retain] omits it.
 func (e *Engine) Load(ctx context.Context, source []byte) (*Library, error) {
 	l := &Library{loader: e, log: func(line logLine) { e.options.Log(line.level, line.text) }}
 	e.pool.admit(l)
@@ -115,7 +115,7 @@ func registerText(e *lua.Error) string {
 	return "ERR " + e.Error()
 }
 
-// keptFactor is how many bytes of names and descriptions a library may have for each byte of its source. They outlast the run, and its limit.
+// metadataFactor limits names and descriptions to a multiple of the source size: they outlive the run's memory limit.
 const keptFactor = 100
 
 // register runs the body of the state's library, and returns the functions that it registers.
@@ -149,7 +149,7 @@ func (e *Engine) Call(ctx context.Context, dst []byte, fn *Function, r *Request)
 	})
 }
 
-// copies makes a table of strings that share no memory, since a library may retain any one of them.
+// copyStrings returns a table of separately allocated strings, since a library may retain any one of them.
 func (st *state) copies(c *lua.Call, list [][]byte) lua.Value {
 	t := st.NewTable(len(list), 0)
 	c.Keep(t.Value())

@@ -64,7 +64,7 @@ func TestLibrariesLikeRedis(t *testing.T) {
 	}
 }
 
-// TestLibraryFacts checks what is told of a library's functions.
+// TestLibraryMetadata checks the flags and descriptions of registered functions.
 func TestLibraryFacts(t *testing.T) {
 	l, err := New(Options{}).Load(context.Background(), []byte(`#!lua name=lib
 redis.register_function{function_name='f', callback=function() end, flags={'no-writes', 'allow-stale'}, description='what it does'}

@@ -49,7 +49,7 @@ var greedy = map[string]string{
 	"arguments":          `local s = ("x"):rep(1e6) local t = {} for i = 1, 1000 do t[i] = s end return redis.call("echo", unpack(t))`,
 }
 
-// TestGreedyScripts runs scripts that want more memory than there is, and looks how much the process has taken.
+// TestGreedyScripts checks that scripts that exceed the memory limit fail, and that the process stays small.
 func TestGreedyScripts(t *testing.T) {
 	const limit = 16 << 20
 	e := New(Options{Memory: limit})
@@ -58,7 +58,7 @@ func TestGreedyScripts(t *testing.T) {
 	runtime.ReadMemStats(&before)
 	for name, source := range greedy {
 		t.Run(name, func(t *testing.T) {
-			runtime.GC() // Go gives new goroutines stacks as large as those that it has seen last: the script before may have gone deep
+			runtime.GC() // Go sizes new stacks by recent usage, and the previous script may have recursed deeply.
 			goroutines := runtime.NumGoroutine()
 			s, err := e.Compile([]byte(source))
 			if err != nil {
@@ -148,7 +148,7 @@ func TestConcurrentEndlessScripts(t *testing.T) {
 	}
 }
 
-// stops is a Caller that ends the run of whoever calls it.
+// stoppingCaller is a Caller that stops the run.
 type stops struct {
 	few
 	stopper *Stopper
@@ -159,7 +159,7 @@ func (s stops) Call([][]byte, int) []byte {
 	return []byte("+OK\r\n")
 }
 
-// TestCallerStops has a command end the run, which the script must not notice.
+// TestCallerStops checks that a script cannot catch a stop triggered by one of its commands.
 func TestCallerStops(t *testing.T) {
 	e := New(Options{})
 	s, err := e.Compile([]byte(`pcall(redis.call, "x") coroutine.wrap(function() redis.pcall("x") end)() return "went on"`))
@@ -173,7 +173,7 @@ func TestCallerStops(t *testing.T) {
 	}
 }
 
-// slow is a Caller whose commands take longer than a script may.
+// slowCaller is a Caller whose commands exceed the time budget.
 type slow struct {
 	few
 	calls *int
@@ -185,7 +185,7 @@ func (s slow) Call([][]byte, int) []byte {
 	return []byte("+OK\r\n")
 }
 
-// TestSlowCommands has a script call commands that use up its budget. It ends behind the first one.
+// TestSlowCommands checks that a script is aborted right after the command that exhausts its budget.
 func TestSlowCommands(t *testing.T) {
 	e := New(Options{})
 	s, err := e.Compile([]byte(`for i = 1, 100 do redis.call("x") end`))
@@ -199,7 +199,7 @@ func TestSlowCommands(t *testing.T) {
 	}
 }
 
-// TestConcurrentOthersTurn counts how often others get the only processor while a long script runs.
+// TestConcurrentScriptYields checks that other goroutines run during a long script with GOMAXPROCS=1.
 func TestConcurrentOthersTurn(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	e := New(Options{})
@@ -228,7 +228,7 @@ func TestConcurrentOthersTurn(t *testing.T) {
 	}
 }
 
-// TestLongReplies: a long reply takes its own size in memory, and one that is too long takes none.
+// TestLongReplies checks that a long reply allocates about its own size, and an oversized one very little.
 func TestLongReplies(t *testing.T) {
 	const limit = 64 << 20
 	e := New(Options{Memory: limit})
@@ -247,7 +247,7 @@ func TestLongReplies(t *testing.T) {
 	}
 }
 
-// weighing answers each command with how many megabytes the process holds.
+// heapCaller replies to every command with the live heap in megabytes.
 type weighing struct{ few }
 
 func (weighing) Call([][]byte, int) []byte {
@@ -257,7 +257,7 @@ func (weighing) Call([][]byte, int) []byte {
 	return fmt.Appendf(nil, ":%d\r\n", stats.HeapAlloc>>20)
 }
 
-// TestGrownTablesHideNothing: a table that has grown does not keep a value that was removed from it. The limit would not count that one.
+// TestGrownTablesDoNotPinMemory checks that a resized table does not retain a removed value, unseen by the limit.
 func TestGrownTablesHideNothing(t *testing.T) {
 	e := New(Options{Memory: 16 << 20})
 	s, err := e.Compile([]byte(`local list, long, before = {}, ("x"):rep(2^20), redis.call("weigh")

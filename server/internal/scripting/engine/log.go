@@ -6,7 +6,7 @@ import (
 	"github.com/ringcache/ringcache/server/script/lua"
 )
 
-// maxLogLine is how many bytes of its arguments redis.log takes. They may be one long string thousands of times.
+// maxLogLine limits a redis.log line, in bytes. A script could pass the same long string thousands of times.
 const maxLogLine = 16 << 10
 
 func redisLog(c *lua.Call) lua.Value {
@@ -34,20 +34,19 @@ func redisLog(c *lua.Call) lua.Value {
 	return c.Return()
 }
 
-// logLine is what a script has logged.
 type logLine struct {
 	level int
 	text  string
 }
 
-// maxHeldLines is how many lines a run with a budget may log. With more, it is over its budget.
+// maxHeldLines is how many lines a run with a time budget may log before it counts as over budget.
 const maxHeldLines = 256
 
-// log logs a line. A run with a budget may have to begin again, so its lines wait for its end.
+// log emits a line. A run with a time budget may be restarted, so its lines are buffered until it completes.
 func (st *state) log(line logLine) {
 	switch {
 	case st.loading != nil:
-		if log := st.library.log; log != nil { // else the body has logged this when the library was loaded
+		if log := st.library.log; log != nil { // nil when the body is rerun for a new state
 			log(line)
 		}
 	case st.request.Budget == 0:
@@ -59,7 +58,7 @@ func (st *state) log(line logLine) {
 	}
 }
 
-// logHeld logs the lines that have waited for the end of a run, unless that was over its budget.
+// logHeld emits the buffered lines, or discards them if the run exceeded its budget.
 func (st *state) logHeld() {
 	if !st.request.Over {
 		for _, line := range st.held {

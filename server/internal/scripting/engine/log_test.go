@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// TestRunOverBudgetLogsNothing: such a script begins again, and its lines must not be in the log twice.
+// TestRunOverBudgetLogsNothing checks that an aborted run logs nothing, since its restart would duplicate the lines.
 func TestRunOverBudgetLogsNothing(t *testing.T) {
 	var lines []string
 	e := New(Options{States: 1, Log: func(_ int, text string) { lines = append(lines, text) }})

@@ -10,7 +10,7 @@ import (
 // maxMsgpackDepth is how deeply tables are packed. Deeper ones become nil.
 const maxMsgpackDepth = 16
 
-// newMsgpack makes the library cmsgpack, which answers as Salvatore Sanfilippo's does.
+// newMsgpack returns a library compatible with Salvatore Sanfilippo's lua-cmsgpack.
 func newMsgpack() *lua.Table {
 	t := lua.NewLibrary(map[string]func(*lua.Call) lua.Value{
 		"pack":   msgpackPack,
@@ -47,7 +47,7 @@ func msgpackPack(c *lua.Call) lua.Value {
 	return p.Value()
 }
 
-// head writes a type with the lowest size bytes of n.
+// head writes a type byte, followed by the low size bytes of n in big-endian order.
 func (p *packer) head(kind byte, n uint64, size int) {
 	p.Grow(9)
 	p.B = append(p.B, kind)
@@ -160,7 +160,7 @@ func (p *packer) table(t *lua.Table, depth int) {
 type unpacker struct {
 	c  *lua.Call
 	st *state
-	s  string // what is left
+	s  string // unread input
 }
 
 // msgpackUnpack reads up to limit values from offset on, or all if both are 0.

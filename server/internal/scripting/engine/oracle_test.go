@@ -11,7 +11,7 @@ import (
 	"github.com/ringcache/ringcache/internal/oracle"
 )
 
-// few is a Caller with the commands that need no keys.
+// basicCaller is a Caller that supports only PING and ECHO.
 type few struct{}
 
 func (few) Call(args [][]byte, _ int) []byte {
@@ -35,11 +35,10 @@ func eval(t testing.TB, e *Engine, proto int, source string) []byte {
 	return e.Run(context.Background(), nil, s, &Request{Proto: proto, Caller: few{}})
 }
 
-// address is part of texts that name an object.
+// address matches object addresses, as in the output of tostring.
 var address = regexp.MustCompile(`0x[0-9a-f]{6,}`)
 
-// notInOlder are scripts that 7.0 answers otherwise: it lacks these functions, and has another text for
-// redis.set_repl.
+// notInOlder matches scripts on which Redis 7.0 differs: it lacks these functions, or words the error differently.
 var notInOlder = regexp.MustCompile(`[sg]etfenv|newproxy|set_repl\(\)`)
 
 // sameReply compares a reply of redis-server with ours.

@@ -12,7 +12,7 @@ const (
 	maxPooled = 128 << 20
 	// maxRetained bounds the values of one state. A state that is found to have more is discarded.
 	maxRetained = 16 << 20
-	// stateBytes is what a state takes at most besides its values: cached call frames and buffers.
+	// stateBytes is the maximum overhead of a state: cached call frames and buffers.
 	stateBytes = 320 << 10
 )
 

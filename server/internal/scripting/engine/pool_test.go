@@ -149,7 +149,7 @@ func TestPoolEvictsLeastRecentlyUsed(t *testing.T) {
 	}
 }
 
-// TestConcurrentCallsShareNoState has each call check that nobody else changes its variables.
+// TestConcurrentCallsShareNoState checks that concurrent calls of a function do not share its library's variables.
 func TestConcurrentCallsShareNoState(t *testing.T) {
 	e := New(Options{States: 4})
 	fn := counting(t, e, `kept.mine = args[1] for i = 1, 5000 do assert(kept.mine == args[1]) end`)

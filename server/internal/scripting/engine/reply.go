@@ -13,7 +13,7 @@ const faultLong = "ERR the reply of the script is too long"
 // maxReplyDepth is how deeply tables may be nested in a reply, as in Redis.
 const maxReplyDepth = 7994
 
-// shortReply is up to how many bytes a reply grows as it is written. A longer one is measured first: growing takes several times its size.
+// A reply longer than shortReply bytes is measured before it is written, since growing a buffer multiplies its memory.
 const shortReply = 4 << 20
 
 // reply appends what a script returned to w, as a reply.
@@ -42,16 +42,16 @@ func (st *state) reply(c *lua.Call, w resp.Writer, v lua.Value) []byte {
 	return r.B
 }
 
-// replier writes values as replies.
+// replier encodes Lua values as RESP.
 type replier struct {
 	resp.Writer
 	st    *state
 	c     *lua.Call
-	limit int    // how long B may get
-	fault string // why nothing more is written
+	limit int    // maximum length of B
+	fault string // the error that stopped encoding
 
-	measures bool // B keeps only the last value
-	passed   int  // bytes that it has not kept
+	measures bool // only count bytes; B keeps just the last value
+	passed   int  // bytes counted but not kept in B
 }
 
 func (r *replier) add(v lua.Value, depth int) {
@@ -74,7 +74,7 @@ func (r *replier) add(v lua.Value, depth int) {
 	switch v.Kind() {
 	case lua.KindString:
 		if r.measures {
-			r.Int(int64(len(s))) // as long as its head
+			r.Int(int64(len(s))) // same length as the bulk string's header
 			r.passed += len(s) + len("\r\n")
 			return
 		}
@@ -97,7 +97,7 @@ func (r *replier) add(v lua.Value, depth int) {
 	}
 }
 
-// table writes a table: as what one of its fields says, or else as an array.
+// table encodes a table as the reply type that its special field (err, ok, map, ...) selects, or else as an array.
 func (r *replier) table(t *lua.Table, depth int) {
 	if s, ok := t.GetStr(textErr).Str(); ok {
 		r.Error(strings.Trim(untilZero(s), "\r\n"))
@@ -155,7 +155,7 @@ func (r *replier) table(t *lua.Table, depth int) {
 	}
 }
 
-// untilZero is the part of s that C's functions see.
+// untilZero truncates s at the first NUL byte, like a C string.
 func untilZero(s string) string {
 	s, _, _ = strings.Cut(s, "\x00")
 	return s

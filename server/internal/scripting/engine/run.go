@@ -15,41 +15,40 @@ import (
 
 // Caller runs the commands that a script calls.
 type Caller interface {
-	// Call runs a command and returns its reply in RESP, in the version that proto says. An error is a reply, too. args are
-	// valid until Call returns; the reply must stay as it is until the next call. Call may stop the run by its [Stopper]: then
-	// the script ends at once, and cannot catch that. If a script uses coroutines, calls come from several goroutines, but never
-	// at the same time.
+	// Call runs a command, and returns its reply or error in RESP version proto. args are valid only during the call,
+	// and the reply must stay valid until the next one. If Call triggers the run's [Stopper], the script ends at once
+	// and cannot catch that. With coroutines, calls come from several goroutines, but never concurrently.
 	Call(args [][]byte, proto int) []byte
 	// Allowed reports whether the user may run a command, for redis.acl_check_cmd, and whether there is such a command.
 	Allowed(args [][]byte) (allowed, known bool)
 }
 
-// Request is what a run needs to know.
+// Request holds the arguments and limits of one run.
 type Request struct {
 	Keys, Args [][]byte
-	Proto      int // the version of RESP in which the reply is to be
+	Proto      int // RESP version of the reply
 	Caller     Caller
 	Stopper    *Stopper // may be nil
 
-	// A run ends when it has taken longer than Budget, or when its values or its reply take more than so many bytes of Memory. 0 = any
-	// time, and the limit of the [Engine]. Over is set then, and the reply has no meaning. If Caller sets Over, the run ends, too.
+	// A run is aborted if it takes longer than Budget (0 = unlimited), or if its values or reply exceed Memory bytes (0
+	// = the engine's limit). OverBudget is then set, and the reply is meaningless. Caller may set it to abort the run.
 	Budget time.Duration
 	Memory int
 	Over   bool
 }
 
-// ErrKilled is why a script ends that somebody kills.
+// ErrKilled is the error of a script that SCRIPT KILL has stopped.
 var ErrKilled = errors.New("Script killed by user with SCRIPT KILL...") //nolint:staticcheck // Redis's words
 
-// Stopper ends a run. The zero value is ready. It is for one run.
+// Stopper interrupts a single run. The zero value is ready to use.
 type Stopper struct {
 	mu sync.Mutex
 	st *lua.State
 	by error
 }
 
-// Stop ends the run within about a millisecond, or as soon as it begins. The text of the error is in the reply. After the run,
-// it does nothing. A command that the script has called is not interrupted.
+// Stop ends the run within about a millisecond, or as soon as it begins. The text of the error is in the reply. After
+// the run, it does nothing. A command that the script has called is not interrupted.
 func (s *Stopper) Stop(why error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -66,17 +65,17 @@ func (s *Stopper) attach(st *lua.State) {
 	}
 }
 
-// state is a state of Lua, with what belongs to Redis.
+// state is a Lua state plus the data of the Redis API.
 type state struct {
 	*lua.State
 	engine  *Engine
 	request *Request
-	proto   int // of the replies that the script sees
+	proto   int // RESP version that redis.call uses
 	json    jsonConfig
 	keys    *lua.Table // KEYS
 	args    *lua.Table // ARGV
 	argv    [][]byte
-	bytes   []byte    // what argv lies in
+	bytes   []byte    // backing buffer of argv
 	held    []logLine // see log
 
 	// These are set in the state of a library.
@@ -106,11 +105,10 @@ func (e *Engine) Run(ctx context.Context, dst []byte, s *Script, r *Request) []b
 	})
 }
 
-// run lends a state to f, and makes a reply of what it returns. name is what errors call the script. If l is not
-// nil, the state is one of that library.
+// run calls f with a Lua state, one of library l if that is not nil, and encodes its result. name appears in errors.
 func (e *Engine) run(ctx context.Context, dst []byte, r *Request, name string, l *Library, f func(*state, *lua.Call) lua.Value) (reply []byte) {
 	w := resp.Writer{B: dst, Proto: r.Proto}
-	own, err := e.take(ctx) // also for a library: it bounds how many runs there are
+	own, err := e.take(ctx) // needed for a library too, to limit concurrent runs
 	if err != nil {
 		w.Error("ERR " + err.Error())
 		return w.B
@@ -120,7 +118,7 @@ func (e *Engine) run(ctx context.Context, dst []byte, r *Request, name string, l
 		st = l.borrow(e)
 	}
 	defer func() {
-		if p := recover(); p != nil { // a fault of ours costs the script its reply, and the engine the state
+		if p := recover(); p != nil { // an engine bug: fail the script and discard the state
 			e.options.Log(levelWarning, fmt.Sprintf("script %s: %v\n%s", name, p, debug.Stack()))
 			e.lose()
 			w.B = dst
@@ -148,7 +146,8 @@ func (e *Engine) run(ctx context.Context, dst []byte, r *Request, name string, l
 		defer stopper.attach(nil)
 	}
 	_, err = st.Run(func(c *lua.Call) lua.Value {
-		reply = st.reply(c, w, f(st, c)) // a few tables can make a reply that takes long, so that is a part of the run
+		// Encode inside the run, where its limits apply: a few nested tables can expand to a huge reply.
+		reply = st.reply(c, w, f(st, c))
 		return lua.Nil
 	})
 	interrupted := false
@@ -162,12 +161,12 @@ func (e *Engine) run(ctx context.Context, dst []byte, r *Request, name string, l
 	if st.held != nil {
 		st.logHeld()
 	}
-	// Code that was cut off at an arbitrary point may have left the library's variables half updated.
+	// An interrupted function may have left the library's variables half updated.
 	reusable = l != nil && !interrupted && st.park()
 	return reply
 }
 
-// errorText is the reply to an error that ended a script.
+// errorText formats a script's error as a Redis error reply.
 func errorText(name string, err error) string {
 	var e *lua.Error
 	if !errors.As(err, &e) {

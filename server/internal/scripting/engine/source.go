@@ -10,7 +10,7 @@ import (
 	"github.com/ringcache/ringcache/server/script/lua"
 )
 
-// Flags are what the first line of a script says about it, or what a library says about a function.
+// Flags are declared in a script's shebang line, or when a function is registered.
 type Flags uint8
 
 // The flags, by Redis's names: no-writes, allow-oom, allow-stale, no-cluster and allow-cross-slot-keys.
@@ -20,7 +20,7 @@ const (
 	AllowStale
 	NoCluster
 	AllowCrossSlot
-	// Compat is set for scripts without such a line. Commands may then do what they may without flags.
+	// Compat marks a script without a shebang line, which gets Redis's legacy behaviour.
 	Compat
 )
 
@@ -38,7 +38,7 @@ func flagNamed(name string) (Flags, bool) {
 
 // Script is a compiled script.
 type Script struct {
-	SHA    string // the SHA1 sum of the source, in hex digits
+	SHA    string // hex SHA1 digest of the source
 	Source string
 	Flags  Flags
 	// LastUse is a logical time that the caller keeps for its eviction order.
@@ -47,19 +47,19 @@ type Script struct {
 	Pace
 }
 
-// Pace remembers whether a script or a function has taken too long for an event loop.
+// SlowHint remembers that a script or function has recently been too slow for an event loop.
 type Pace struct{ left atomic.Int32 }
 
-// longRuns is for how many runs that counts. After these, an event loop tries again.
+// longRuns is how many runs avoid the event loop before it is tried again.
 const longRuns = 32
 
-// WasLong notes that a run has taken too long for an event loop.
+// MarkLong records that a run was too slow for an event loop.
 func (p *Pace) WasLong() { p.left.Store(longRuns) }
 
-// IsLong reports whether the next run had better not be on an event loop.
+// IsLong reports whether the next run should avoid the event loop. Each call counts as one of the longRuns.
 func (p *Pace) IsLong() bool { return p.left.Load() > 0 && p.left.Add(-1) >= 0 }
 
-// Compile compiles a source of [MaxSource] bytes at most, and keeps nothing. The error is a reply, without its '-'.
+// Compile compiles at most [MaxSource] bytes of source without caching. The error is a client reply without the '-'.
 func Compile(source string) (*Script, error) {
 	flags, body, err := readHeader(source)
 	if err != nil {
@@ -73,8 +73,7 @@ func Compile(source string) (*Script, error) {
 	return &Script{SHA: hex.EncodeToString(sum[:]), Source: source, Flags: flags, code: code}, nil
 }
 
-// readHeader reads a first line such as "#!lua flags=no-writes". The body begins with the end of that line, so that the lines
-// keep their numbers.
+// readHeader parses a shebang such as "#!lua flags=no-writes". body keeps its newline, to preserve line numbers.
 func readHeader(source string) (flags Flags, body string, err error) {
 	if !strings.HasPrefix(source, "#!") {
 		return Compat, source, nil
@@ -109,7 +108,7 @@ func readHeader(source string) (flags Flags, body string, err error) {
 	return flags, source[end:], nil
 }
 
-// splitWords cuts a line at its spaces, but not within quotes.
+// splitWords splits a line at whitespace outside quotes.
 func splitWords(line string) (words []string, ok bool) {
 	line, _, _ = strings.Cut(line, "\x00")
 	for {
@@ -134,7 +133,6 @@ func splitWords(line string) (words []string, ok bool) {
 	}
 }
 
-// escapes are the letters that stand for other bytes after a backslash.
 var escapes = map[byte]byte{'n': '\n', 'r': '\r', 't': '\t', 'b': '\b', 'a': '\a'}
 
 // unquote reads up to the closing quote, and returns what follows it.

@@ -8,16 +8,16 @@ import (
 	"github.com/ringcache/ringcache/server/script/lua"
 )
 
-// structFunctions pack values as C's structures have them (Roberto Ierusalimschy's library).
+// structFunctions implements Roberto Ierusalimschy's struct library, which packs values like C structs.
 var structFunctions = map[string]func(*lua.Call) lua.Value{"pack": structPack, "unpack": structUnpack, "size": structSize}
 
 // maxInteger is how many bytes an integer may have.
 const maxInteger = 32
 
-// layout reads a format, and knows the order of bytes and the alignment that it asks for.
+// layout parses a format string, tracking the current byte order and alignment.
 type layout struct {
 	c     *lua.Call
-	rest  string // of the format
+	rest  string // unparsed part of the format
 	order binary.ByteOrder
 	align int
 }
@@ -41,7 +41,7 @@ func (l *layout) number(otherwise int) int {
 	return n
 }
 
-// next returns the next option, its size, and how many bytes at position at are left out before it.
+// next returns the next option, its size, and the padding needed before it at offset at.
 func (l *layout) next(at int) (option byte, size, gap int) {
 	option, l.rest = l.rest[0], l.rest[1:]
 	switch option {
@@ -67,7 +67,7 @@ func (l *layout) next(at int) (option byte, size, gap int) {
 	return option, size, (unit - at&(unit-1)) & (unit - 1)
 }
 
-// control carries out an option that is about the layout.
+// control applies a byte order or alignment option.
 func (l *layout) control(option byte) {
 	switch option {
 	case ' ':
@@ -100,7 +100,7 @@ func (l *layout) putInteger(b *lua.Buffer, n uint64, size int) {
 
 func structPack(c *lua.Call) lua.Value {
 	l, b, arg, total := newLayout(c), c.NewBuffer(), 1, 0
-	c.Args = append(c.Args[:len(c.Args):len(c.Args)], lua.Nil) // as Redis's errors tell
+	c.Args = append(c.Args[:len(c.Args):len(c.Args)], lua.Nil) // Redis reports the first missing argument as nil
 	for l.rest != "" {
 		option, size, gap := l.next(total)
 		total += gap
@@ -153,7 +153,7 @@ func (l *layout) getInteger(data string, isSigned bool) float64 {
 	if !isSigned {
 		return float64(n)
 	}
-	// C shifts by this modulo 64 on the machines that Redis runs on.
+	// As in C on Redis's platforms, the shift count is taken modulo 64.
 	if mask := ^uint64(0) << ((len(data)*8 - 1) & 63); n&mask != 0 {
 		n |= mask
 	}

@@ -11,12 +11,11 @@ import (
 
 // Changes that a cluster client sends to every primary.
 //
-// In a Redis Cluster each node has its own libraries, so FUNCTION LOAD, DELETE and RESTORE succeed once at each node.
-// Here the first of these commands changes the whole cluster, and the others would fail with "already exists" or "not
-// found". So the home remembers through which shard ports a change has come. It accepts the same change once through
-// each of the other nodes. A second time through one node it fails, as in Redis.
+// In Redis Cluster each node has its own libraries, so FUNCTION LOAD, DELETE and RESTORE succeed once per node. Here
+// the first command changes the whole cluster, and the rest would fail with "already exists" or "not found". So the
+// coordinator accepts the same change once through each node's shard port. A repeat on one node fails, as in Redis.
 
-// maxFanOuts is how many changes the home remembers at least, and half of how many it does at most.
+// maxFanOuts is the number of changes in each of the two generations of fanOuts.
 const maxFanOuts = 1024
 
 // fanOuts has, for each recent change, the nodes at whose shard ports it has succeeded.
@@ -26,7 +25,7 @@ type fanOuts struct {
 
 type changeSum [sha256.Size]byte
 
-// sum identifies what a change does, whichever node it comes from.
+// digest identifies a change by its content, regardless of the node it comes from.
 func (c *Change) sum() changeSum {
 	text := fmt.Appendf(nil, "%q %t %t %t", c.Remove, c.Flush, c.Replace, c.Load)
 	for _, source := range c.Add {
@@ -55,8 +54,8 @@ func (n *Registry) ChangeAtShard(c *Change) error {
 	return n.Change(c)
 }
 
-// commitFanOut is commit, but also accepts a change that has already been made through the shard port of another
-// node. The caller holds n.order.
+// commitFanOut is like commit, but also accepts a change already made through another node's shard port. The caller
+// must hold reg.changes.
 func (n *Registry) commitFanOut(ctx context.Context, term uint64, c *Change) (*Functions, error) {
 	next, err := n.commit(ctx, term, c)
 	if c.Shard == "" {

@@ -31,7 +31,7 @@ func TestChangeSucceedsOnceAtEachShard(t *testing.T) {
 		{remove, "abc", false, ""},
 		{load, "a", true, "lib"},
 		{remove, "a", true, ""},
-		{load, "bac", true, "lib"}, // the earlier load at a is over
+		{load, "bac", true, "lib"}, // the earlier load at a no longer counts
 		{remove, "cba", true, ""},
 		{restore, "abc", true, "lib two"},
 		{restore, "abc", false, "lib two"},
@@ -49,7 +49,7 @@ func TestChangeSucceedsOnceAtEachShard(t *testing.T) {
 		}
 	}
 
-	// The client port is one server.
+	// The client ports act as a single server, so a repeat there fails.
 	first, second := remove, remove
 	if err := s.list["a"].ChangeAtShard(&first); err != nil {
 		t.Fatal(err)

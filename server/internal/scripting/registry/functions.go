@@ -14,15 +14,15 @@ import (
 	"github.com/ringcache/ringcache/server/internal/scripting/engine"
 )
 
-// Functions are all libraries, as they are after one change. They never change themselves.
+// Functions is an immutable snapshot of all function libraries.
 type Functions struct {
 	Version   Version
-	Libraries []*engine.Library           // by name
+	Libraries []*engine.Library           // sorted by name
 	byName    map[string]*engine.Function // in lower case
-	bytes     int                         // of sources
+	bytes     int                         // total size of the sources
 }
 
-// Version tells which of two states of the libraries is newer.
+// Version orders snapshots of the libraries.
 type Version struct {
 	Term   uint64 `json:"term"`
 	Change uint64 `json:"change"`
@@ -32,13 +32,13 @@ func (v Version) newer(than Version) bool {
 	return v.Term > than.Term || v.Term == than.Term && v.Change > than.Change
 }
 
-// Count is how many functions there are.
+// Count returns the number of functions.
 func (f *Functions) Count() int { return len(f.byName) }
 
-// maxLibraries bounds the sources of all libraries together, in bytes: one message between nodes holds them.
+// maxLibraryBytes limits the total size of all library sources, which must fit in one message between nodes.
 const maxLibraries = 2 << 20
 
-// What changes of functions are refused for. The words are Redis's, but for the last ones.
+// Error replies for rejected changes. Only the first exists in Redis.
 var (
 	errNoLibrary = errors.New("ERR Library not found")
 	errLibraries = fmt.Errorf("ERR all libraries together must not be longer than %d bytes", maxLibraries)
@@ -46,7 +46,7 @@ var (
 	errNoAnswer  = errors.New("ERR the node that changes functions has failed: the write may or may not have been done")
 )
 
-// Newest are all libraries, also if this node has missed a change. It may ask other nodes.
+// Newest is like Functions, but first syncs with other nodes if this node may have missed a change.
 func (n *Registry) Newest() *Functions {
 	if n.opt.Cluster != nil && (n.behind.Load() || n.synced.Load() == 0) {
 		n.Sync(n.opt.Context)
@@ -54,13 +54,13 @@ func (n *Registry) Newest() *Functions {
 	return n.functions.Load()
 }
 
-// Functions are the libraries that this node has now.
+// Functions returns this node's current libraries.
 func (n *Registry) Functions() *Functions { return n.functions.Load() }
 
-// Function is [Functions.Find] in these.
+// Function calls [Functions.Find] on the current libraries.
 func (n *Registry) Function(name []byte) *engine.Function { return n.Functions().Find(name) }
 
-// Find finds a function by its name, whatever its case, or returns nil.
+// Find returns the function with the given name, ignoring case, or nil.
 func (f *Functions) Find(name []byte) *engine.Function {
 	if fn := f.byName[string(name)]; fn != nil {
 		return fn
@@ -68,7 +68,7 @@ func (f *Functions) Find(name []byte) *engine.Function {
 	return f.byName[strings.ToLower(string(name))]
 }
 
-// with returns the libraries after some have been added. Each takes the place of one of its name if replace is true.
+// with returns a snapshot that includes added. An existing library name is an error unless replace is set.
 func (f *Functions) with(added []*engine.Library, replace bool) (*Functions, error) {
 	next := &Functions{Version: f.Version, byName: map[string]*engine.Function{}}
 	byName := map[string]*engine.Library{}
@@ -101,21 +101,20 @@ func (f *Functions) with(added []*engine.Library, replace bool) (*Functions, err
 	return next, nil
 }
 
-// existsError refuses a library because of its name.
 type existsError struct{ library string }
 
 func (e *existsError) Error() string { return "ERR Library " + e.library + " already exists" }
 
-// Change is what somebody wants to change about the libraries.
+// Change is a request to modify the libraries.
 type Change struct {
-	Remove  string   `json:"remove,omitempty"` // a library
-	Flush   bool     `json:"flush,omitempty"`  // all libraries; before Add
+	Remove  string   `json:"remove,omitempty"` // name of a library to delete
+	Flush   bool     `json:"flush,omitempty"`  // delete all libraries before Add
 	Add     [][]byte `json:"add,omitempty"`
-	Replace bool     `json:"replace,omitempty"` // Add takes the places of libraries with these names
-	Load    bool     `json:"load,omitempty"`    // it is FUNCTION LOAD, which has other words for an error
-	Again   bool     `json:"again,omitempty"`   // it may have been made already
+	Replace bool     `json:"replace,omitempty"` // Add may replace existing libraries
+	Load    bool     `json:"load,omitempty"`    // from FUNCTION LOAD, which words its error differently
+	Again   bool     `json:"again,omitempty"`   // the change may already have been applied
 
-	// Shard is the node at whose shard port the change was asked for, if any: see fanout.go.
+	// Shard is the node whose shard port received the request, if any. See fanout.go.
 	Shard ring.NodeID `json:"shard,omitempty"`
 }
 
@@ -124,15 +123,15 @@ const loadTime = 500 * time.Millisecond
 
 var errLoadTime = errors.New("FUNCTION LOAD timeout")
 
-// parse compiles a library, and has it register its functions. The error is a reply, without its '-'.
+// parse compiles a library and runs its body. The error is a client reply without the '-'.
 func (n *Registry) parse(ctx context.Context, source []byte) (*engine.Library, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, loadTime, errLoadTime)
 	defer cancel()
 	return n.patient.Load(ctx, source)
 }
 
-// check returns the error of the first library that does not load. The home makes one change at a time, so an endless
-// body would delay all other clients there.
+// check returns the error of the first library that fails to load. It runs before a change goes to the coordinator,
+// which serializes changes, so that an endless body does not delay other clients.
 func (n *Registry) check(sources [][]byte) error {
 	for _, source := range sources {
 		n.checks <- struct{}{} // the wait does not count against loadTime
@@ -179,20 +178,20 @@ func (n *Registry) apply(ctx context.Context, f *Functions, c *Change) (*Functio
 	return next, err
 }
 
-// order is what the home needs to make changes one after the other.
+// changeLock serializes changes on the coordinator.
 type order struct {
 	sync.Mutex
-	term    uint64 // for which the home has the newest libraries
+	term    uint64 // the term in which the coordinator last fetched the newest libraries
 	fanOuts fanOuts
 }
 
-// changeWithin is for how long somebody is looked for who can change functions.
+// changeTimeout is how long a change is retried while no coordinator is available.
 const changeWithin = 10 * time.Second
 
-// retryAfter is the pause before a change is sent again that nobody has made.
+// retryAfter is the delay before a failed request to another node is retried.
 const retryAfter = 50 * time.Millisecond
 
-// Change changes the libraries of the whole cluster. It returns when all nodes have the new ones. The error is a reply, without its '-'.
+// Change modifies the cluster's libraries, and waits until all nodes have them. The error is a reply without the '-'.
 func (n *Registry) Change(c *Change) error {
 	size := 0
 	for _, source := range c.Add {
@@ -235,7 +234,7 @@ func (n *Registry) Change(c *Change) error {
 	}
 }
 
-// changeHere makes a change at the home of functions. It answers false if this node turns out not to be that.
+// coordinateChange applies and broadcasts a change. done is false if this node cannot act as coordinator now.
 func (n *Registry) changeHere(ctx context.Context, term uint64, c *Change) (err error, done bool) { //nolint:revive // the error is the answer
 	n.order.Lock()
 	defer n.order.Unlock()
@@ -249,14 +248,15 @@ func (n *Registry) changeHere(ctx context.Context, term uint64, c *Change) (err 
 	if next == nil {
 		return err, err != nil
 	}
-	answered, of := n.others(n.opt.Context, &Question{Functions: next.state()}, func(*Answer) {}) // also if whoever wants the change has given up
+	// Broadcast even if the requester has timed out.
+	answered, of := n.others(n.opt.Context, &Question{Functions: next.state()}, func(*Answer) {})
 	if _, _, self := n.home(); answered == 0 && of > 0 && !self {
-		return errNoAnswer, true // this node is cut off, and the next home may never learn of the change
+		return errNoAnswer, true // partitioned: the next coordinator may never see the change
 	}
 	return nil, true
 }
 
-// commit makes a change in the libraries of this node. It returns nothing at all if this node is not the home any more.
+// commit applies a change locally. It returns nil, nil if this node is no longer the coordinator.
 func (n *Registry) commit(ctx context.Context, term uint64, c *Change) (*Functions, error) {
 	n.installing.Lock()
 	defer n.installing.Unlock()
@@ -274,5 +274,5 @@ func (n *Registry) commit(ctx context.Context, term uint64, c *Change) (*Functio
 	return next, nil
 }
 
-// freeUnloaded frees the Lua states of libraries that were removed, replaced or refused. n.installing must be locked.
+// freeUnloaded frees the Lua states of removed, replaced or rejected libraries. The caller must hold reg.installing.
 func (n *Registry) freeUnloaded() { n.patient.Retain(n.functions.Load().Libraries) }

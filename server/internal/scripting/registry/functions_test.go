@@ -49,8 +49,8 @@ func TestLoadResetsVariables(t *testing.T) {
 	}
 }
 
-// TestBadLibraryStaysOnItsNode: the client's node refuses a library that does not load. At the home, its body would
-// delay the changes of all other clients, and its error might not fit into an answer.
+// TestBadLibraryStaysOnItsNode checks that the client's node rejects a library that fails to load. On the coordinator
+// it would delay other changes, and its error might not survive encoding.
 func TestBadLibraryStaysOnItsNode(t *testing.T) {
 	s := newNodes(t, "a", "b")
 	var logs [2]strings.Builder
@@ -72,7 +72,7 @@ func TestBadLibraryStaysOnItsNode(t *testing.T) {
 		}
 		home, client := strings.Count(logs[0].String(), c.text), strings.Count(logs[1].String(), c.text)
 		if home != c.home || client != c.client {
-			t.Errorf("%s library: %d lines at the home, and %d at the client's node", c.text, home, client)
+			t.Errorf("%s library: %d lines at the coordinator, and %d at the client's node", c.text, home, client)
 		}
 	}
 }

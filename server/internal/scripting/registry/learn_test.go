@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestLearnCompilesNothing: an event loop learns all scripts of a transaction that it passes on, and these may be thousands.
+// TestLearnCompilesNothing checks that Learn is cheap: a loop calls it for every script in a forwarded transaction.
 func TestLearnCompilesNothing(t *testing.T) {
 	s := newNodes(t, "a", "b")
 	a, b := s.list["a"], s.list["b"]

@@ -12,48 +12,48 @@ import (
 	"github.com/ringcache/ringcache/server/internal/scripting/engine"
 )
 
-// An event loop must neither compile a long script nor ask other nodes. So before it runs a command, it asks whether all is at hand. If not, somebody else sees to that, and
-// the command waits in its place, as for a slot that is being handed over.
+// An event loop must not compile a long script or query other nodes. So it calls a Ready method before it runs a
+// script. If that returns false, a background lookup does the work, and the command is held as during a slot handoff.
 
-// search is the work for commands that wait.
+// lookup is a background fetch or compilation that held commands wait for.
 type search struct {
 	busy  bool
-	began time.Duration // of the last one that has ended; 0 = there was none
+	began time.Duration // start time of the last completed run, or 0
 }
 
-// asked are searches, by what is searched.
+// lookups holds the running and recent lookups, keyed by digest.
 type asked struct {
 	sync.Mutex
 	list  map[string]*search
-	busy  int           // how many are under way
-	ended time.Duration // when the last one ended
+	busy  int           // number of running lookups
+	ended time.Duration // when the last lookup ended
 
-	huge [hugeClasses]sync.Mutex // see inTurn
+	huge [hugeClasses]sync.Mutex // see throttle
 }
 
 const (
-	// maxSearches is how many searches may run at a time. Further commands wait. A request needs one search for all its
-	// sums, so a single client cannot take them all.
+	// maxLookups limits concurrent lookups; further commands wait. A request uses one lookup for all its digests, so a
+	// single client cannot exhaust them.
 	maxSearches = 1000
-	// maxCompiles is the limit for searches that only compile. Further commands do without, and leave the event loop.
+	// maxCompiles is the limit for compile-only lookups. Further commands skip the lookup, and run off the event loop.
 	maxCompiles = maxSearches / 2
-	// maxKept is how many searches are remembered.
+	// maxKept is how many lookups are remembered.
 	maxKept = 1 << 16
-	// searchLasts is for how long a search is remembered, unless there are more than maxKept.
+	// lookupRetention is how long completed lookups are remembered, unless there are more than maxKept.
 	searchLasts = 10 * time.Second
 	// longSource is the length in bytes from which a script is not compiled on an event loop.
 	longSource = 2 << 10
-	// hugeSource is the length in bytes from which scripts take turns in being compiled. Each doubling of it is another one of hugeClasses.
+	// hugeSource is the length in bytes from which compilation is throttled. Each doubling starts a new size class.
 	hugeSource  = 32 << 10
 	hugeClasses = 6
 )
 
-// Always is since when a caller waits to whom any recent search will do.
+// AnyRecent is the since argument for a caller that accepts the result of any recent lookup.
 const Always time.Duration = 1
 
-// ready reports whether a command need not wait for a search. It has waited since then, on the clock of clock.Mono; 0 = not so far. A search that has begun earlier
-// does not count: the script may have come between the two. asks says whether the search asks other nodes: without it,
-// the command would answer NOSCRIPT wrongly.
+// ready reports whether a command can run, and otherwise starts a lookup. since is the clock.Mono time at which the
+// command began waiting, or 0. An earlier lookup does not count, since the script may have been loaded in between. A
+// remote lookup queries other nodes, and cannot be skipped: the command would wrongly reply NOSCRIPT.
 func (n *Registry) ready(key string, since time.Duration, asks bool, look func(ctx context.Context)) bool {
 	a := &n.asked
 	a.Lock()
@@ -69,7 +69,7 @@ func (n *Registry) ready(key string, since time.Duration, asks bool, look func(c
 	case !asks && a.busy >= maxCompiles:
 		return true
 	case a.busy >= maxSearches:
-		return false // the end of each search wakes the event loops
+		return false // every finished lookup wakes the event loops
 	case s == nil:
 		s = &search{}
 		a.list[key] = s
@@ -88,8 +88,8 @@ func (n *Registry) ready(key string, since time.Duration, asks bool, look func(c
 	return false
 }
 
-// forget removes old searches. A transaction needs its first search until its last one has ended, however long that takes. So while searches go on, only a lack
-// of capacity removes any. A command that still needs one of those searches again.
+// expire removes old lookups. A transaction needs its first lookup until its last has ended, however long that takes.
+// So while any are running, entries are removed only at capacity. An affected command repeats its lookup.
 func (a *asked) forget(now time.Duration) {
 	switch {
 	case a.busy == 0 && now-a.ended > searchLasts && len(a.list) > 0:
@@ -99,8 +99,8 @@ func (a *asked) forget(now time.Duration) {
 	}
 }
 
-// inTurn has a script of so many bytes compiled, which takes up to a hundred times as much memory. A transaction may ask for hundreds at once, so huge ones of about
-// the same length wait for each other. No script waits for a much longer one.
+// throttle calls compile, one at a time for huge scripts of the same size class. Compiling needs up to 100 times the
+// source size in memory, and a transaction may request hundreds at once. No script waits for a much larger one.
 func (a *asked) inTurn(ctx context.Context, size int, compile func()) {
 	if size >= hugeSource {
 		turn := &a.huge[min(bits.Len(uint(size/hugeSource)), hugeClasses)-1] //nolint:gosec // a length
@@ -112,12 +112,13 @@ func (a *asked) inTurn(ctx context.Context, size int, compile func()) {
 	}
 }
 
-// SlowSource reports whether [Registry.Compile] would take too long for an event loop. That may be so although the script has been ready: it has a fault, or was dropped since.
+// SlowSource reports whether [Registry.Compile] would take too long for an event loop. That can happen even after
+// ReadySource, if the script does not compile or has since been evicted.
 func (n *Registry) SlowSource(source []byte) bool {
 	return len(source) >= longSource && len(source) <= engine.MaxSource && n.quick.Known(source) == nil
 }
 
-// SlowSum is SlowSource for [Registry.Script].
+// SlowDigest is like SlowSource, for [Registry.Script].
 func (n *Registry) SlowSum(sum []byte) bool {
 	if n.quick.Script(sum) != nil {
 		return false
@@ -126,23 +127,23 @@ func (n *Registry) SlowSum(sum []byte) bool {
 	return known && len(src.text) >= longSource && n.quick.Known([]byte(src.text)) == nil
 }
 
-// ReadySource reports whether EVAL can run a script at once. It has waited since then, on the clock of clock.Mono; 0 = not so far.
+// ReadySource reports whether EVAL can run now. since is the clock.Mono time at which it began waiting, or 0.
 func (n *Registry) ReadySource(source []byte, since time.Duration) bool {
 	if !n.SlowSource(source) {
 		return true
 	}
 	kept := append([]byte(nil), source...)
 	return n.ready(sumOf(source), since, false, func(ctx context.Context) {
-		n.asked.inTurn(ctx, len(kept), func() { _, _ = n.Compile(kept) }) // the command says what is wrong with it
+		n.asked.inTurn(ctx, len(kept), func() { _, _ = n.Compile(kept) }) // the command reports compile errors
 	})
 }
 
-// ReadySum reports whether EVALSHA can run a script at once, or all nodes have been asked for it. since is as for ReadySource.
+// ReadyDigest is like ReadySource, for EVALSHA. It is also true once all nodes have been asked in vain.
 func (n *Registry) ReadySum(sum []byte, since time.Duration) bool {
 	return n.quick.Script(sum) != nil || n.ReadySums([][]byte{sum}, since)
 }
 
-// ReadySums is ReadySum for all sums of a transaction.
+// ReadyDigests is like ReadyDigest, for all digests of a transaction.
 func (n *Registry) ReadySums(sums [][]byte, since time.Duration) bool {
 	unknown, slow := false, false
 	for _, sum := range sums {
@@ -155,7 +156,7 @@ func (n *Registry) ReadySums(sums [][]byte, since time.Duration) bool {
 	if !asks && !slow {
 		return true
 	}
-	var all []byte // a copy, because the search outlives the request's buffer
+	var all []byte // a copy, because the lookup outlives the request's buffer
 	for _, sum := range sums {
 		if len(sum) == sumLen {
 			all = append(all, sum...)
@@ -170,7 +171,7 @@ func (n *Registry) ReadySums(sums [][]byte, since time.Duration) bool {
 	})
 }
 
-// scriptInTurn is [Registry.Script] for those who can wait for their turn.
+// scriptThrottled is like [Registry.Script], but may block in throttle.
 func (n *Registry) scriptInTurn(ctx context.Context, sum []byte) *engine.Script {
 	s := n.quick.Script(sum)
 	if text, known := n.Source(sum); s == nil && known {
@@ -179,7 +180,8 @@ func (n *Registry) scriptInTurn(ctx context.Context, sum []byte) *engine.Script 
 	return s
 }
 
-// ReadyFunctions reports whether this node knows all functions. lost is when its lease was lost last, on the clock of clock.Mono; 0 = never. Since then, it may have missed a change.
+// ReadyFunctions reports whether the functions have been synced since lost, and otherwise starts a sync. lost is the
+// clock.Mono time at which the node last lost its lease, or 0.
 func (n *Registry) ReadyFunctions(lost time.Duration) bool {
 	if n.opt.Cluster == nil || time.Duration(n.gathered.Load()) > lost {
 		return true

@@ -10,7 +10,8 @@ import (
 	"github.com/ringcache/ringcache/internal/clock"
 )
 
-// TestOneHugeScriptAtATime: a transaction asks for all its scripts at once. Compiling one takes up to a hundred times its length in memory, so they must take turns.
+// TestOneHugeScriptAtATime checks that huge scripts are compiled one at a time, since each needs up to 100 times its
+// size.
 func TestOneHugeScriptAtATime(t *testing.T) {
 	for _, bySum := range []bool{false, true} {
 		n, since := newNodes(t, "a").list["a"], clock.Mono()
@@ -36,7 +37,7 @@ func TestOneHugeScriptAtATime(t *testing.T) {
 	}
 }
 
-// TestFirstSearchOutlastsTheLast: a transaction is ready when all its searches have ended, however long ago the first one did.
+// TestFirstLookupOutlastsTheLast checks that a transaction's first lookup is remembered until its last has ended.
 func TestFirstSearchOutlastsTheLast(t *testing.T) {
 	n := newNodes(t, "a").list["a"]
 	a, looks := &n.asked, 0
@@ -45,21 +46,20 @@ func TestFirstSearchOutlastsTheLast(t *testing.T) {
 	a.ended, a.busy = long, 1
 	a.list["first"], a.list["last"] = &search{began: Always}, &search{busy: true}
 	if !n.ready("first", Always, true, nil) || n.ready("last", Always, true, nil) {
-		t.Error("while the last search goes on, the first one does not count")
+		t.Error("while the last lookup goes on, the first one does not count")
 	}
 	a.ended, a.busy = clock.Mono(), 0
 	*a.list["last"] = search{began: Always}
 	if !n.ready("first", Always, true, nil) || !n.ready("last", Always, true, nil) || looks > 0 {
-		t.Errorf("the transaction is not ready, and %d searches began again", looks)
+		t.Errorf("the transaction is not ready, and %d lookups began again", looks)
 	}
 	a.ended = long
 	if n.ready("first", Always, true, nil) || len(a.list) != 1 {
-		t.Errorf("%d searches are kept long after the last one", len(a.list))
+		t.Errorf("%d lookups are kept long after the last one", len(a.list))
 	}
 }
 
-// TestSearchesAreBounded: clients may ask for new sums all the time. At a limit, a command waits for its search, and
-// never goes on without it.
+// TestLookupsAreBounded checks the limits on lookups. At the limit, a remote lookup must wait rather than be skipped.
 func TestSearchesAreBounded(t *testing.T) {
 	n := newNodes(t, "a").list["a"]
 	a := &n.asked
@@ -70,16 +70,16 @@ func TestSearchesAreBounded(t *testing.T) {
 	}
 	a.busy = 1
 	if n.ready("new", 0, true, nil) || len(a.list) > maxKept || a.busy != 2 {
-		t.Errorf("%d searches are kept, and %d run", len(a.list), a.busy)
+		t.Errorf("%d lookups are kept, and %d run", len(a.list), a.busy)
 	}
 	a.busy = maxSearches
 	if n.ready("unknown", 0, true, nil) || !n.ready("long", 0, false, nil) || a.busy != maxSearches {
-		t.Errorf("a lookup does not wait at the limit, or a compilation does; %d searches run", a.busy)
+		t.Errorf("a lookup does not wait at the limit, or a compilation does; %d lookups run", a.busy)
 	}
 }
 
-// TestUnknownSumsCostOneSearch: a transaction with any number of unknown sums does not keep others from finding a
-// script, and finds those of its own scripts that exist, even if one answer cannot hold them.
+// TestUnknownDigestsCostOneLookup checks that a transaction with many unknown digests does not starve other requests,
+// and finds its existing scripts even if they need several responses.
 func TestUnknownSumsCostOneSearch(t *testing.T) {
 	s := newNodes(t, "a", "b")
 	a, b, since := s.list["a"], s.list["b"], clock.Mono()
@@ -96,13 +96,13 @@ func TestUnknownSumsCostOneSearch(t *testing.T) {
 	}
 	sums = append(sums, exist[1:]...)
 	if a.ReadySums(sums, 0) || a.ReadySum(exist[0], 0) || len(searches) != 2 {
-		t.Fatalf("two requests have started %d searches", len(searches))
+		t.Fatalf("two requests have started %d lookups", len(searches))
 	}
 	for _, search := range searches {
 		search()
 	}
 	if !a.ReadySums(sums, since) || !a.ReadySum(exist[0], since) {
-		t.Error("a request still waits after its search")
+		t.Error("a request still waits after its lookup")
 	}
 	for i, sum := range exist {
 		if a.Script(sum) == nil {

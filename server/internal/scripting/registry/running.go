@@ -8,36 +8,35 @@ import (
 	"github.com/ringcache/ringcache/server/internal/scripting/engine"
 )
 
-// Running is a script that runs beside the event loops.
+// Running is a long-running script, which runs off the event loops.
 type Running struct {
 	function bool
-	args     [][]byte // of the command that calls it
+	args     [][]byte // the invoking command
 	since    time.Time
-	end      *time.Timer // ends it if it takes too long
+	end      *time.Timer // kills the script at maxRunTime
 
-	// The driver of transactions owns these.
-	left    time.Duration // of longest, when it was last resumed or paused
+	// Only the transaction driver uses these.
+	left    time.Duration // remaining run time as of the last pause
 	resumed time.Time     // zero while it is paused
 
 	mu struct {
 		sync.Mutex
-		stopper *engine.Stopper // of the attempt that is under way
-		killed  error           // why it was ended
+		stopper *engine.Stopper // for the current attempt
+		killed  error           // why the script was killed
 	}
 }
 
-// running are all of them.
 type running struct {
 	sync.Mutex
 	list map[*Running]bool
 }
 
-// longest is how long a script may run. Redis has no such limit, but nobody may be there to end it.
+// maxRunTime limits a script's run time. Redis has no such limit, but relies on an operator to send SCRIPT KILL.
 const longest = time.Minute
 
 var errLongest = errors.New("the script was ended after a minute, and all that it has done was taken back")
 
-// TakePlace answers false if as many scripts run beside the event loops as may.
+// AcquirePermit reserves one of the [MaxLongScripts] permits, and reports whether one was free.
 func (n *Registry) TakePlace() bool {
 	if n.places.Add(1) > Places {
 		n.places.Add(-1)
@@ -46,13 +45,13 @@ func (n *Registry) TakePlace() bool {
 	return true
 }
 
-// LeavePlace ends TakePlace.
+// ReleasePermit returns a permit, and wakes the requests that wait for one.
 func (n *Registry) LeavePlace() {
 	n.places.Add(-1)
 	n.opt.Wake()
 }
 
-// Begin notes a script that begins to run. args are those of its command.
+// Begin registers a long-running script and starts its time limit. args is the invoking command.
 func (n *Registry) Begin(function bool, args [][]byte) *Running {
 	r := &Running{function: function, args: args, since: time.Now(), left: longest, resumed: time.Now()}
 	r.end = time.AfterFunc(longest, func() { r.kill(errLongest) })
@@ -62,7 +61,7 @@ func (n *Registry) Begin(function bool, args [][]byte) *Running {
 	return r
 }
 
-// End notes that it has ended.
+// End unregisters a script.
 func (n *Registry) End(r *Running) {
 	n.running.Lock()
 	defer n.running.Unlock()
@@ -96,7 +95,7 @@ func (r *Running) Resume() {
 	}
 }
 
-// Attempt has a kill end an attempt.
+// Attempt sets the stopper of the current attempt, and triggers it if the script has already been killed.
 func (r *Running) Attempt(s *engine.Stopper) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -115,17 +114,17 @@ func (r *Running) kill(why error) {
 	}
 }
 
-// Killed is why the script was ended, or nil.
+// Killed returns why the script was killed, or nil.
 func (r *Running) Killed() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.mu.killed
 }
 
-// Kind says what runs, and what a kill is for.
+// Kind distinguishes scripts from functions, for SCRIPT KILL and FUNCTION KILL.
 type Kind string
 
-// The kinds.
+// Values of [Kind].
 const (
 	KindScript   Kind = "script"
 	KindFunction Kind = "function"
@@ -145,7 +144,7 @@ type Run struct {
 	Millis int64    `json:"ms"`
 }
 
-// killHere ends the oldest script of a kind at this node, besides those that are ending.
+// killOldest kills this node's oldest live script of a kind. Failing that, other says whether the other kind runs.
 func (n *Registry) killHere(kind Kind) (killed bool, other bool) {
 	n.running.Lock()
 	defer n.running.Unlock()
@@ -164,14 +163,14 @@ func (n *Registry) killHere(kind Kind) (killed bool, other bool) {
 	return true, false
 }
 
-// What Redis answers if nothing can be killed.
+// Redis's error replies when there is nothing to kill.
 var (
 	errNotBusy  = errors.New("NOTBUSY No scripts in execution right now.")                                               //nolint:staticcheck // Redis's words
 	errBusyEval = errors.New("BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE.")   //nolint:staticcheck // Redis's words
 	errBusyCall = errors.New("BUSY Redis is busy running a script. You can only call FUNCTION KILL or SHUTDOWN NOSAVE.") //nolint:staticcheck // Redis's words
 )
 
-// Kill ends the scripts of a kind that run longest, one at each node.
+// Kill kills the longest-running script of a kind on each node.
 func (n *Registry) Kill(kind Kind) error {
 	killed, other := n.killHere(kind)
 	n.others(n.opt.Context, &Question{Kill: kind}, func(a *Answer) {
@@ -198,7 +197,7 @@ func killResult(kind Kind, killed, other bool) error {
 	return errBusyEval
 }
 
-// Longest is the function that has run longest, at any node, or nil.
+// Longest returns the longest-running function in the cluster, or nil.
 func (n *Registry) Longest() (longest *Run) {
 	take := func(r *Run) {
 		if r != nil && (longest == nil || r.Millis > longest.Millis) {

@@ -18,37 +18,37 @@ import (
 // sources are the scripts that a node knows.
 type sources struct {
 	sync.RWMutex
-	list    map[string]source // by the sum, in lower-case hex digits
-	lru     list.List         // sums of those that are not loaded, the least recently used first
+	list    map[string]source // by lower-case hex SHA1 digest
+	lru     list.List         // digests of the evictable scripts, least recently used first
 	added   atomic.Uint64     // how many scripts have been added; see [Registry.isStale]
 	bytes   int
-	flushes uint64 // grows with each SCRIPT FLUSH; nodes that have missed one learn it by this
+	flushes uint64 // increased by each SCRIPT FLUSH, so that nodes can detect a missed one
 }
 
 // source is the text of a script.
 type source struct {
-	text   string
-	loaded bool          // by SCRIPT LOAD. The others are kept as long as there is room: a client may put its data into the text of each EVAL.
+	text string
+	// loaded is set by SCRIPT LOAD. Other scripts are evictable, since a client may embed its data in each EVAL.
+	loaded bool
 	entry  *list.Element // in lru; nil if it is loaded
 }
 
 const (
 	// maxSources bounds the scripts of the cluster, in bytes.
 	maxSources = 64 << 20
-	// sourceBytes is what a script takes besides its text.
+	// sourceBytes is the memory overhead of a script, excluding its text.
 	sourceBytes = 200
-	// sumLen is the length of a sum in hex digits.
+	// digestLen is the length of a SHA1 digest in hex.
 	sumLen = 2 * sha1.Size
 )
 
-// errFull refuses a script when there is no room for it.
 var errFull = errors.New("ERR too many scripts are loaded. SCRIPT FLUSH removes them all")
 
 // Compile returns the script with that source. The error is a reply, without its '-'.
 func (n *Registry) Compile(text []byte) (*engine.Script, error) {
 	s, err := n.quick.Compile(text)
 	if err == nil && n.isStale(s) {
-		n.sources.put(s.SHA, source{text: s.Source}) // if there is no room, EVALSHA will not find it
+		n.sources.put(s.SHA, source{text: s.Source}) // if the registry is full, EVALSHA will not find it
 	}
 	return s, err
 }
@@ -60,8 +60,8 @@ func (n *Registry) isStale(s *engine.Script) bool {
 	return s.LastUse.Load() != now && s.LastUse.Swap(now) != now
 }
 
-// Learn has this node know a script that another one is to run. It compiles nothing, so an event loop may call it for any number of scripts.
-// Therefore a source that is not loaded may have a fault. Then [Registry.Script] does not find it.
+// Learn records a script that another node will run. It does not compile, so it is cheap enough for an event loop. The
+// stored source may thus be invalid, in which case [Registry.Script] returns nil for it.
 func (n *Registry) Learn(text []byte) {
 	if len(text) > engine.MaxSource {
 		return
@@ -80,7 +80,7 @@ func (n *Registry) Learn(text []byte) {
 	}
 }
 
-// Script returns the script with that SHA1 sum, or nil if this node does not know it.
+// Script returns the script with the given SHA1 digest, or nil if this node does not know it.
 func (n *Registry) Script(sum []byte) *engine.Script {
 	s := n.quick.Script(sum)
 	if s == nil {
@@ -94,20 +94,20 @@ func (n *Registry) Script(sum []byte) *engine.Script {
 	return s
 }
 
-// Source returns the text of the script with that SHA1 sum, if this node knows it.
+// Source returns the text of the script with the given SHA1 digest, if this node knows it.
 func (n *Registry) Source(sum []byte) (text string, ok bool) {
 	src, ok := n.sources.get(sum)
 	return src.text, ok
 }
 
-// Kept are scripts and functions as they were at one moment, whatever is removed or replaced later.
+// Snapshot holds scripts and functions as of one moment, unaffected by later changes.
 type Kept struct {
 	*Functions
 	n     *Registry
-	texts map[string]string // by the sum, as it was asked for
+	texts map[string]string // by digest, in the caller's spelling
 }
 
-// Keep keeps all functions, and the scripts with these sums.
+// Snapshot captures all functions, and the scripts with the given digests.
 func (n *Registry) Keep(sums [][]byte) *Kept {
 	k := &Kept{Functions: n.Functions(), n: n, texts: map[string]string{}}
 	n.sources.RLock()
@@ -120,11 +120,11 @@ func (n *Registry) Keep(sums [][]byte) *Kept {
 	return k
 }
 
-// Script is [Registry.Script], but also finds what was kept. It may take long.
+// Script is like [Registry.Script], but falls back to compiling the captured source, which may be slow.
 func (k *Kept) Script(sum []byte) *engine.Script {
 	s := k.n.Script(sum)
 	if text, ok := k.texts[string(sum)]; s == nil && ok {
-		s, _ = engine.Compile(text) // the node must not know it again
+		s, _ = engine.Compile(text) // bypass the cache, so that a flushed script stays flushed
 	}
 	return s
 }
@@ -173,7 +173,7 @@ func (s *sources) touch(sum []byte) bool {
 	return known
 }
 
-// get finds a script by its sum, whatever the case of the digits.
+// get looks up a script by its digest, ignoring case.
 func (s *sources) get(sum []byte) (src source, ok bool) {
 	if len(sum) != sumLen {
 		return source{}, false
@@ -191,7 +191,7 @@ func (s *sources) get(sum []byte) (src source, ok bool) {
 	return src, ok
 }
 
-// flush removes all scripts, unless the node knows that flush already.
+// flush removes all scripts, unless a flush with this or a higher number has been applied.
 func (n *Registry) flush(count uint64) {
 	s := &n.sources
 	s.Lock()
@@ -207,7 +207,7 @@ func (n *Registry) flush(count uint64) {
 	n.patient.Flush()
 }
 
-// page adds scripts to an answer in the order of their sums, from the one behind after on, up to so many bytes, but one at least.
+// page adds the scripts whose digests sort after the given one, in order, up to maxBytes but at least one.
 func (s *sources) page(a *Answer, after string, most int) {
 	s.RLock()
 	defer s.RUnlock()
@@ -232,7 +232,7 @@ func sumOf(source []byte) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// Load gives a script to all nodes, and returns its sum. It waits for them. The error is a reply, without its '-'.
+// Load sends a script to all nodes, waits for them, and returns its digest. The error is a reply without the '-'.
 func (n *Registry) Load(text []byte) (sum string, err error) {
 	s, err := n.patient.Compile(text)
 	if err != nil {
@@ -260,7 +260,7 @@ func (n *Registry) Exist(sums [][]byte) []bool {
 func (n *Registry) Flush() {
 	for newest := uint64(0); ; {
 		n.sources.RLock()
-		// Two nodes that flush at once are to choose different numbers: else each would take the flush of the other for its own.
+		// The increment is random, so that two nodes flushing concurrently do not ignore each other's flush.
 		count := max(newest, n.sources.flushes) + 1 + rand.Uint64N(1<<20)
 		n.sources.RUnlock()
 		n.flush(count)
@@ -269,17 +269,17 @@ func (n *Registry) Flush() {
 		if newest == count {
 			return
 		}
-		// This node has missed flushes, since it has just started. The others took this one for an old one.
+		// This node had missed flushes, so its peers ignored the number as stale. Retry with a higher one.
 	}
 }
 
-// maxWanted is how many sums a node asks for at a time.
+// maxWanted limits the digests in one request.
 const maxWanted = 1000
 
-// find asks the other nodes for those of the scripts that this node does not know, and keeps what they have.
+// fetch requests the scripts that this node lacks from the other nodes, and stores them.
 func (n *Registry) find(ctx context.Context, sums [][]byte) {
 	for batch := range slices.Chunk(sums, maxWanted) {
-		// An answer holds pageBytes at most, so the rest is asked for again as long as the answers bring any.
+		// A response is limited to pageBytes, so repeat the request while it makes progress.
 		for before := len(batch) + 1; ; {
 			var want []string
 			for _, sum := range batch {
@@ -296,7 +296,7 @@ func (n *Registry) find(ctx context.Context, sums [][]byte) {
 	}
 }
 
-// takeSources keeps scripts that another node has given, unless they have been removed meanwhile.
+// storeSources stores the scripts in a response, unless it predates the last flush.
 func (n *Registry) takeSources(a *Answer) {
 	n.flush(a.Flushes)
 	n.sources.RLock()

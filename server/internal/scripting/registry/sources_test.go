@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// TestRoomForLoaded has a client put its data into the text of each script. That must not keep others from loading theirs.
+// TestEvalDoesNotCrowdOutLoad checks that many distinct EVAL scripts neither evict loaded scripts nor block SCRIPT
+// LOAD.
 func TestRoomForLoaded(t *testing.T) {
 	n := New(Options{})
 	first, err := n.Load([]byte("return 'first'"))
@@ -20,7 +21,7 @@ func TestRoomForLoaded(t *testing.T) {
 	}
 	second, err := n.Load([]byte("return 'second'"))
 	if err != nil {
-		t.Fatalf("there is no room: %v", err)
+		t.Fatalf("SCRIPT LOAD failed: %v", err)
 	}
 	if known := n.Exist([][]byte{[]byte(first), []byte(second)}); !known[0] || !known[1] {
 		t.Errorf("loaded scripts are known: %v", known)
@@ -30,7 +31,7 @@ func TestRoomForLoaded(t *testing.T) {
 	}
 }
 
-// TestFlushAfterStart has a node flush that does not know of earlier flushes, since it has just started.
+// TestFlushAfterStart checks that SCRIPT FLUSH works on a restarted node that has missed earlier flushes.
 func TestFlushAfterStart(t *testing.T) {
 	s := newNodes(t, "a", "b")
 	for range 3 {

@@ -11,52 +11,51 @@ import (
 	"github.com/ringcache/ringcache/server/internal/scripting/engine"
 )
 
-// Question is what nodes tell and ask each other about scripts.
+// Request is a message from one node's registry to another's.
 type Question struct {
-	Put     []byte   `json:"put,omitempty"`     // a script to keep
-	Want    []string `json:"want,omitempty"`    // sums of scripts that the asker lacks
-	Pages   bool     `json:"pages,omitempty"`   // it wants all scripts, in the order of their sums
-	After   string   `json:"after,omitempty"`   // from the one behind this on
-	Flushes uint64   `json:"flushes,omitempty"` // see sources
+	Put     []byte   `json:"put,omitempty"`     // a script to store
+	Want    []string `json:"want,omitempty"`    // digests of scripts to return
+	Pages   bool     `json:"pages,omitempty"`   // return a page of all scripts, ordered by digest
+	After   string   `json:"after,omitempty"`   // the page starts after this digest
+	Flushes uint64   `json:"flushes,omitempty"` // see sources.flushes
 
 	Kill    Kind `json:"kill,omitempty"`
-	Running bool `json:"running,omitempty"` // the asker wants to know what runs
+	Running bool `json:"running,omitempty"` // return the longest-running function
 
-	Functions *State   `json:"functions,omitempty"` // the libraries, if they are newer
-	Newer     *Version `json:"newer,omitempty"`     // the asker wants newer libraries than these
-	Change    *Change  `json:"change,omitempty"`    // of functions, for the home
+	Functions *State   `json:"functions,omitempty"` // libraries to install if they are newer
+	Newer     *Version `json:"newer,omitempty"`     // return the libraries if newer than this
+	Change    *Change  `json:"change,omitempty"`    // a change for the coordinator to apply
 }
 
-// Answer is the answer to a [Question].
+// Response is the reply to a [Request].
 type Answer struct {
 	Sources   [][]byte `json:"sources,omitempty"`
 	Loaded    []bool   `json:"loaded,omitempty"` // which of Sources are from SCRIPT LOAD
 	Flushes   uint64   `json:"flushes,omitempty"`
 	Killed    bool     `json:"killed,omitempty"`
-	Others    bool     `json:"others,omitempty"` // something else runs than what was to be killed
+	Others    bool     `json:"others,omitempty"` // only scripts of the other kind are running
 	Running   *Run     `json:"running,omitempty"`
 	Functions *State   `json:"functions,omitempty"`
-	Changed   bool     `json:"changed,omitempty"` // the home has made the change, or has refused it
-	Refused   string   `json:"refused,omitempty"` // why
-	Synced    bool     `json:"synced,omitempty"`  // the node knows what the others know
+	Changed   bool     `json:"changed,omitempty"` // the coordinator has applied or rejected the change
+	Refused   string   `json:"refused,omitempty"` // the error reply for a rejected change
+	Synced    bool     `json:"synced,omitempty"`  // the responding node has completed a sync
 }
 
-// add adds a script to the answer.
 func (a *Answer) add(src source) {
 	a.Sources, a.Loaded = append(a.Sources, []byte(src.text)), append(a.Loaded, src.loaded)
 }
 
-// ErrOldNodes is why nodes do not tell each other of scripts yet.
+// ErrOldNodes means that some nodes are too old to share scripts and functions.
 var ErrOldNodes = errors.New("ERR functions are possible when all nodes have this version")
 
-// State is a [Functions] on its way to another node.
+// State is the wire form of [Functions].
 type State struct {
 	Version Version  `json:"version"`
 	Sources [][]byte `json:"sources"`
 	LoadIDs []uint64 `json:"load_ids,omitempty"` // of each source; optional, and ignored by older nodes
 }
 
-// pageBytes is how many bytes of sources an answer holds at most, unless a single one is longer.
+// pageBytes limits the sources in one response, unless a single source is longer.
 const pageBytes = 1 << 20
 
 func (f *Functions) state() *State {
@@ -67,7 +66,7 @@ func (f *Functions) state() *State {
 	return s
 }
 
-// Answer answers another node.
+// Handle serves a request from another node.
 func (n *Registry) Answer(ctx context.Context, q *Question) (*Answer, error) {
 	a := &Answer{Synced: n.synced.Load() > 0}
 	if q.Flushes > 0 {
@@ -114,7 +113,7 @@ func (n *Registry) Answer(ctx context.Context, q *Question) (*Answer, error) {
 	return a, nil
 }
 
-// home tells who makes changes of functions.
+// coordinator returns the node that applies changes to functions.
 func (n *Registry) home() (id ring.NodeID, term uint64, self bool) {
 	if n.opt.Cluster == nil {
 		return n.opt.Self, 1, true
@@ -123,7 +122,7 @@ func (n *Registry) home() (id ring.NodeID, term uint64, self bool) {
 	return id, term, id == n.opt.Self
 }
 
-// install takes over newer libraries.
+// install replaces the libraries with s if s is newer.
 func (n *Registry) install(ctx context.Context, s *State) error {
 	n.installing.Lock()
 	defer n.installing.Unlock()
@@ -161,7 +160,7 @@ func (n *Registry) install(ctx context.Context, s *State) error {
 	return nil
 }
 
-// gather has this node know the newest libraries of all. It answers false if there are others, and none has answered.
+// syncFunctions installs the newest libraries of any node. It returns false if that fails or no peer responds.
 func (n *Registry) gather(ctx context.Context) bool {
 	failed := false
 	version := n.functions.Load().Version
@@ -173,7 +172,7 @@ func (n *Registry) gather(ctx context.Context) bool {
 	return !failed && (answered > 0 || of == 0)
 }
 
-// Sync has this node know all scripts and functions that others know. It answers false if it could not find out.
+// Sync fetches the functions and scripts from the other nodes. It returns false if the functions could not be synced.
 func (n *Registry) Sync(ctx context.Context) bool {
 	if n.opt.Cluster == nil {
 		return true
@@ -193,7 +192,7 @@ func (n *Registry) Sync(ctx context.Context) bool {
 	return true
 }
 
-// copyFrom copies all scripts of another node. It answers true if that one has had all scripts.
+// copyFrom copies all scripts from a node. It reports whether that succeeded and the node was itself synced.
 func (n *Registry) copyFrom(ctx context.Context, id ring.NodeID) bool {
 	for after := ""; ; {
 		asking, cancel := context.WithTimeout(ctx, n.opt.Patience)
@@ -209,7 +208,7 @@ func (n *Registry) copyFrom(ctx context.Context, id ring.NodeID) bool {
 	}
 }
 
-// Leased is called when the node has a lease until then, by the clock of clock.Mono. Whoever has had none for a while may have missed something.
+// LeaseRenewed must be called with the clock.Mono expiry of each new lease. A gap between leases triggers a sync.
 func (n *Registry) Leased(until time.Duration) {
 	if before := time.Duration(n.leased.Swap(int64(until))); before < clock.Mono() {
 		n.behind.Store(true)
@@ -223,12 +222,12 @@ func (n *Registry) Leased(until time.Duration) {
 	}
 }
 
-// CaughtUp reports whether this node has copied what the others know, since it has started or was without a lease.
+// CaughtUp reports whether this node has synced since it started or last lost its lease.
 func (n *Registry) CaughtUp() bool {
 	return n.opt.Cluster == nil || n.synced.Load() > 0 && !n.behind.Load() && !n.syncing.Load()
 }
 
-// catchUp syncs beside the loops, unless that is under way.
+// catchUp starts a background sync, unless one is running.
 func (n *Registry) catchUp() {
 	if !n.syncing.CompareAndSwap(false, true) {
 		return
@@ -243,10 +242,10 @@ func (n *Registry) catchUp() {
 	})
 }
 
-// compareEvery is how often a node compares its state with that of another one.
 const compareEvery = 5 * time.Second
 
-// compare asks some other node for newer libraries, if that is due. A node may miss a change and keep its lease: if only the sender cannot reach it, or does not know it yet.
+// antiEntropy asks a random peer for newer libraries, once per antiEntropyInterval. A node can miss a change without
+// losing its lease, if only the coordinator cannot reach it or does not know it yet.
 func (n *Registry) compare() {
 	last, now := n.compared.Load(), clock.Mono()
 	if now-time.Duration(last) < compareEvery || !n.compared.CompareAndSwap(last, int64(now)) {
@@ -261,8 +260,9 @@ func (n *Registry) compare() {
 		defer cancel()
 		version := n.functions.Load().Version
 		a, err := n.opt.Cluster.Ask(ctx, nodes[rand.IntN(len(nodes))], &Question{Newer: &version})
-		if err == nil && a.Functions != nil { // a missed flush of scripts does no harm, but a late one would
-			_ = n.install(n.opt.Context, a.Functions) // else next time
+		// a.Flushes is ignored: a missed SCRIPT FLUSH is harmless, but a late one is not.
+		if err == nil && a.Functions != nil {
+			_ = n.install(n.opt.Context, a.Functions) // the next round retries
 			n.opt.Wake()
 		}
 	})

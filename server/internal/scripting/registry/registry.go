@@ -1,12 +1,13 @@
-// Package registry has the scripts and functions that clients have loaded. They belong to the whole cluster: what is loaded through one node works through all.
+// Package registry stores the scripts and functions that clients have loaded. They are cluster-wide: what is loaded
+// through one node works on all. It must not make an event loop wait for a peer or a long compilation.
+//   - A script is immutable and named by its SHA1 digest. SCRIPT LOAD broadcasts it (sources.go). A node asks its peers
+//     for an unknown digest before it replies NOSCRIPT (ready.go).
+//   - Function libraries are mutable. The primary of slot 0, the coordinator, serializes all changes and broadcasts the
+//     new state before it replies (functions.go).
+//   - After a start or a lost lease, a node syncs with its peers before it runs functions. As anti-entropy, it also
+//     compares versions with a random peer every few seconds (sync.go).
 //
-//   - A script is named by the sum of its source, and never changes. Who gets one gives it to all nodes (sources.go). A node that does not know a sum asks the
-//     others before it says so (ready.go).
-//   - Libraries of functions change. The primary of slot 0 makes all changes, one after the other, and gives each node the new state before it answers (functions.go).
-//   - A node that has started, or has been without a lease, may have missed something. It asks the others before it runs functions (sync.go).
-//     Each node also compares its state with that of another one every few seconds.
-//
-// A [Registry] also runs scripts. It has two engines, so that scripts that take long never keep event loops from running theirs.
+// A [Registry] also runs scripts. It has two engines, so that long-running scripts cannot starve the event loops'.
 package registry
 
 import (
@@ -23,57 +24,57 @@ import (
 	"github.com/ringcache/ringcache/server/internal/scripting/engine"
 )
 
-// Cluster is what a [Registry] needs to know of the others. Any goroutine calls its methods.
+// Cluster connects a [Registry] to the other nodes. It must be safe for concurrent use.
 type Cluster interface {
-	Others() []ring.NodeID               // the nodes besides this one that are not down
-	Home() (id ring.NodeID, term uint64) // who changes functions, and a number that grows when somebody else does; "": nobody, for now
-	// Ask has [Registry.Answer] called at another node.
+	Others() []ring.NodeID               // the other nodes that are not down
+	Home() (id ring.NodeID, term uint64) // "" if there is none; term grows with each new coordinator
+	// Call invokes [Registry.Handle] on another node.
 	Ask(ctx context.Context, to ring.NodeID, q *Question) (*Answer, error)
 }
 
-// Options are what a [Registry] is made of.
+// Options configures a [Registry].
 type Options struct {
 	Self     ring.NodeID
 	Cluster  Cluster // nil: the node is alone
 	Loops    int     // event loops that run scripts
 	Context  context.Context
-	Go       func(func())  // has something done beside the event loops
-	Wake     func()        // has event loops look again at what [Registry.Ready] has made wait
-	Patience time.Duration // for how long a node that does not answer is waited for: then it has no lease
-	Logger   *slog.Logger  // takes what scripts log; nil: nobody does
+	Go       func(func())  // starts a background goroutine
+	Wake     func()        // makes event loops retry commands for which a Ready method returned false
+	Patience time.Duration // for requests to peers; after it, an unresponsive node has lost its lease
+	Logger   *slog.Logger  // receives redis.log output; may be nil
 }
 
 // Registry has the scripts and functions of one node.
 type Registry struct {
 	opt        Options
 	quick      *engine.Engine // for event loops
-	patient    *engine.Engine // for goroutines of their own
-	places     atomic.Int32   // that scripts have which run beside the event loops
+	patient    *engine.Engine // for background goroutines
+	places     atomic.Int32   // held by long-running scripts
 	running    running
 	sources    sources
 	asked      asked
 	functions  atomic.Pointer[Functions]
 	order      order
-	checks     chan struct{} // has an element for each library that is being checked
-	installing sync.Mutex    // one state of the libraries after the other
-	synced     atomic.Int64  // on the clock of clock.Mono: when the last sync began that has succeeded; 0 = none
-	gathered   atomic.Int64  // the same for the first part of a sync, which is about functions
+	checks     chan struct{} // semaphore for concurrent library checks
+	installing sync.Mutex    // serializes updates of functions
+	synced     atomic.Int64  // clock.Mono start time of the last successful sync, or 0
+	gathered   atomic.Int64  // like synced, for only the functions phase of a sync
 	syncing    atomic.Bool
-	behind     atomic.Bool  // something may have been missed
-	leased     atomic.Int64 // on the clock of clock.Mono: until when the node had its lease when it last got one
-	compared   atomic.Int64 // on the clock of clock.Mono: when it has begun last to compare its state with that of another node
+	behind     atomic.Bool  // a change may have been missed
+	leased     atomic.Int64 // clock.Mono expiry of the last lease
+	compared   atomic.Int64 // clock.Mono start time of the last anti-entropy round
 }
 
-// Places is how many scripts may run beside the event loops at a time. Each may take 256 MB.
+// MaxLongScripts limits concurrent long-running scripts. Each may use 256 MB.
 const Places = 12
 
-// loadStates are for libraries that register their functions: one for installing them, and the others for checks.
+// loadStates is the number of Lua states for loading libraries: one for installing, the rest for checks.
 const loadStates = 4
 
-// quickMemory is how much memory a run on an event loop may take if it has no smaller limit, in bytes.
+// inlineMemory is the most memory, in bytes, that a script may use on an event loop.
 const quickMemory = 64 << 20
 
-// New makes a Node.
+// New returns an empty registry.
 func New(opt Options) *Registry {
 	if opt.Go == nil {
 		opt.Go = func(f func()) { go f() }
@@ -94,13 +95,13 @@ func New(opt Options) *Registry {
 	return n
 }
 
-// Counts is how much a node has loaded.
+// Counts describes the scripts and functions on a node.
 type Counts struct {
 	Scripts, Functions, Libraries int
-	Bytes                         int // of their sources
+	Bytes                         int // total size of their sources
 }
 
-// Counts says how much the node has loaded now.
+// Counts returns the current counts.
 func (n *Registry) Counts() Counts {
 	f := n.functions.Load()
 	n.sources.RLock()
@@ -108,12 +109,12 @@ func (n *Registry) Counts() Counts {
 	return Counts{Scripts: len(n.sources.list), Functions: len(f.byName), Libraries: len(f.Libraries), Bytes: n.sources.bytes + f.bytes}
 }
 
-// levels are those of redis.log.
+// levels maps the levels of redis.log to slog.
 var levels = []slog.Level{slog.LevelDebug, slog.LevelDebug, slog.LevelInfo, slog.LevelWarn}
 
 func (n *Registry) log(level int, text string) {
 	if log := n.opt.Logger; log != nil && log.Enabled(n.opt.Context, levels[level]) {
-		// Logger.Log would look up its caller, which is a good part of the cost of a line. A line that fails is no fault of the script.
+		// Bypass Logger.Log, whose caller lookup is expensive. A logging error must not fail the script.
 		_ = log.Handler().Handle(n.opt.Context, slog.NewRecord(time.Now(), levels[level], "a script logs: "+text, 0))
 	}
 }
@@ -123,12 +124,12 @@ func (n *Registry) Run(dst []byte, s *engine.Script, r *engine.Request) []byte {
 	return n.quick.Run(context.Background(), dst, s, r)
 }
 
-// RunApart is Run on a goroutine of its own. There may be [Places] such runs at a time.
+// RunLong is like Run, for a background goroutine. At most [MaxLongScripts] may run at a time.
 func (n *Registry) RunApart(dst []byte, s *engine.Script, r *engine.Request) []byte {
 	return n.patient.Run(n.opt.Context, dst, s, r)
 }
 
-// CallApart is RunApart for a function.
+// CallLong is like RunLong, for a function.
 func (n *Registry) CallApart(dst []byte, fn *engine.Function, r *engine.Request) []byte {
 	return n.patient.Call(n.opt.Context, dst, fn, r)
 }
@@ -138,8 +139,8 @@ func (n *Registry) Call(dst []byte, fn *engine.Function, r *engine.Request) []by
 	return n.quick.Call(context.Background(), dst, fn, r)
 }
 
-// others asks all other nodes at once, and waits until each has answered or has no lease any more. It calls take for each answer, one at a time, and returns how many
-// there were, of so many nodes.
+// broadcast sends q to all other nodes concurrently, and calls handle for each response, one at a time. It returns the
+// numbers of responses and of nodes once each node has responded or timed out.
 func (n *Registry) others(ctx context.Context, q *Question, take func(*Answer)) (answered, of int) {
 	if n.opt.Cluster == nil {
 		return 0, 0
@@ -155,7 +156,8 @@ func (n *Registry) others(ctx context.Context, q *Question, take func(*Answer)) 
 	return answered, len(nodes)
 }
 
-// ask asks one node. What that node would not ask for by itself is sent until it answers, is down, or ctx ends.
+// call sends q to one node. Library updates and flushes, which the node would not fetch by itself, are retried until it
+// responds, is down, or ctx is done.
 func (n *Registry) ask(ctx context.Context, to ring.NodeID, q *Question) (*Answer, error) {
 	for {
 		a, err := n.opt.Cluster.Ask(ctx, to, q)

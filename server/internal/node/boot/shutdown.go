@@ -12,24 +12,23 @@ import (
 	"github.com/ringcache/ringcache/server/internal/node"
 )
 
-// leaveTimeout limits the last messages of a node that stops. It limits the whole stop if the node does not wait for
-// copies.
+// leaveTimeout limits the last messages of a stopping node, and the whole of a quick shutdown.
 const leaveTimeout = 5 * time.Second
 
-// stops knows how a node was asked to stop: by a signal, or by a client with SHUTDOWN, who can still call it off.
+// shutdown tracks shutdown requests. A signal is final, whereas a client's SHUTDOWN can be aborted.
 type stops struct {
-	aborted context.Context // ends when the node is to stop without a handover
-	asked   chan struct{}   // capacity 1: a client has asked
+	aborted context.Context // canceled to stop without a handover
+	asked   chan struct{}   // signalled by SHUTDOWN; capacity 1
 
 	mu    sync.Mutex         // guards what follows
-	off   chan struct{}      // closed when the stop is called off; nil while no client has asked for one
-	quick bool               // copies are not waited for
-	final bool               // it can't be called off any more
-	end   context.CancelFunc // ends the wait of the stop that is under way; nil while none is
-	cut   bool               // true if the wait ended because the stop was called off
+	off   chan struct{}      // closed by SHUTDOWN ABORT; nil unless a SHUTDOWN is pending
+	quick bool               // do not wait for replicas to sync
+	final bool               // the shutdown can no longer be aborted
+	end   context.CancelFunc // cancels the running handover; nil if there is none
+	cut   bool               // SHUTDOWN ABORT has interrupted the handover
 }
 
-// newStops asks for a stop when the context signalled ends.
+// newShutdown returns a shutdown that becomes final when signalled is done.
 func newStops(signalled, aborted context.Context) *stops {
 	s := &stops{aborted: aborted, asked: make(chan struct{}, 1)}
 	context.AfterFunc(signalled, func() {
@@ -40,7 +39,7 @@ func newStops(signalled, aborted context.Context) *stops {
 	return s
 }
 
-// ask has the node stop. The channel is closed if that is called off.
+// request starts a shutdown. The returned channel is closed if it is aborted.
 func (s *stops) ask(quick bool) (off <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -57,7 +56,7 @@ func (s *stops) ask(quick bool) (off <-chan struct{}) {
 	return s.off
 }
 
-// hurry makes the stop wait for no copies. The caller holds mu.
+// makeQuick stops waiting for replicas to sync. The caller must hold s.mu.
 func (s *stops) hurry() {
 	if s.quick = true; s.end != nil {
 		time.AfterFunc(leaveTimeout, s.end)
@@ -70,7 +69,7 @@ func (s *stops) isQuick() bool {
 	return s.quick
 }
 
-// callOff makes the node stay. It returns false if no client has asked for a stop, or if it is too late.
+// abort implements SHUTDOWN ABORT. It returns false if no SHUTDOWN is pending, or if it is too late.
 func (s *stops) callOff() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -85,9 +84,8 @@ func (s *stops) callOff() bool {
 	return true
 }
 
-// stands reports whether the node is still to stop. Once it has returned true for forGood, nobody can call the stop off.
-// If a stop was called off and then asked for again, the first answer for forGood is false: others may not have the data
-// yet, so the stop has to begin again.
+// pending reports whether the node should still stop. With commit, a true result makes the shutdown final. If it was
+// aborted and requested again, the first commit fails: the interrupted handover has to start over.
 func (s *stops) stands(forGood bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -98,8 +96,8 @@ func (s *stops) stands(forGood bool) bool {
 	return s.final || s.off != nil
 }
 
-// await returns when the node is to end: it was told to stop, and others have its data. It returns ErrRemoved if the
-// cluster had removed the node before it was started.
+// await blocks until the node should exit, normally after a shutdown request and the handover. It returns ErrRemoved if
+// the cluster had removed the node before this start.
 func (s *stops) await(ctx context.Context, o *Options, srv *node.Server, ctl *control.Plane, settings *config.Store, log *slog.Logger) (err error) {
 	defer func() { keepEnd(log, err) }()
 	for ready := ctl.Ready(); ; {
@@ -118,7 +116,7 @@ func (s *stops) await(ctx context.Context, o *Options, srv *node.Server, ctl *co
 			if !o.IdleWhenRemoved {
 				return errRemovedWhileRunning
 			}
-			// It has no place to go on from, and must not come back by itself, as it would if a supervisor saw it end. Clients find that nobody is here.
+			// Stop serving, but do not exit: a supervisor would restart the process, and the node would rejoin.
 			srv.CloseClients()
 			srv.Close()
 			log.Error("removed from the cluster: nothing is served here any more; stop this process")
@@ -133,7 +131,7 @@ func (s *stops) await(ctx context.Context, o *Options, srv *node.Server, ctl *co
 	}
 }
 
-// begin returns the context of a stop that may take at most timeout.
+// begin returns the context for one handover attempt. A zero timeout means a quick shutdown.
 func (s *stops) begin(timeout time.Duration) (context.Context, context.CancelFunc) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -153,7 +151,7 @@ func (s *stops) begin(timeout time.Duration) (context.Context, context.CancelFun
 	}
 }
 
-// giveUp lets a node leave the cluster that can't go on although nobody has asked it to stop. It may already have slots.
+// leaveAfterError leaves the cluster after a failed start, since the node may already have been given slots.
 func (s *stops) giveUp(srv *node.Server, ctl *control.Plane, timeout time.Duration, log *slog.Logger) error {
 	s.mu.Lock()
 	s.final = true
@@ -162,8 +160,8 @@ func (s *stops) giveUp(srv *node.Server, ctl *control.Plane, timeout time.Durati
 	return err
 }
 
-// leave waits until other nodes have everything that only this node has, for at most timeout. It returns false if the node
-// is to stay after all. The error says what is lost.
+// leave waits up to timeout for other nodes to take over this node's data. It returns false if the shutdown was
+// aborted. The error describes what was not handed over.
 func (s *stops) leave(srv *node.Server, ctl *control.Plane, timeout time.Duration, log *slog.Logger) (goes bool, err error) {
 	if s.aborted.Err() != nil {
 		return true, nil
@@ -177,7 +175,7 @@ func (s *stops) leave(srv *node.Server, ctl *control.Plane, timeout time.Duratio
 	began := control.Mono()
 	d := srv.Leave(ctx, began, s.isQuick)
 	if !d.Alone && ctl.Resign(ctx) && d.Safe {
-		d = srv.Leave(ctx, began, s.isQuick) // the leader may have changed, and the new one knows what has happened since
+		d = srv.Leave(ctx, began, s.isQuick) // confirm with the new leader, which has newer state
 	}
 	switch quick := s.isQuick(); {
 	case s.aborted.Err() != nil:
@@ -188,7 +186,7 @@ func (s *stops) leave(srv *node.Server, ctl *control.Plane, timeout time.Duratio
 	case d.Safe:
 	case d.Alone:
 		log.Info("nobody is there to take over the data")
-	case d.Left == 0: // but the others may not be able to elect a leader
+	case d.Left == 0: // no data is lost, but the others may be unable to elect a leader
 	case quick:
 		log.Warn("stopping before others have all data", "slots", d.Left)
 	case d.Left < 0:

@@ -12,16 +12,16 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// Background work on the keyspace, expiry, eviction and giving memory back, is done in slices of [memory.SliceBudget] each. There is a round every
-// roundEvery, and while there is more to do, after slicePause: a third of one core then, at most.
+// Keyspace maintenance (expiry, eviction, releasing memory) runs in time slices of [maxmemory.SliceBudget], one per
+// maintenanceInterval. While work remains, the next follows after slicePause, using at most a third of a core.
 const (
 	roundEvery = stats.SampleEvery
 	slicePause = 4 * time.Millisecond
-	// emptyRounds is how many times as long it is from one round to the next where there are no keys.
+	// emptyRounds multiplies the interval while the keyspace is empty.
 	emptyRounds = 10
 )
 
-// maintain runs beside the loops until the server closes: background work on the keyspace, rates, the highest memory.
+// maintain runs keyspace maintenance, and samples rates and peak memory, until the server closes.
 func (s *Server) maintain() {
 	rounds, skipped := make(chan struct{}, 1), 0
 	defer clock.Regularly(roundEvery, func() {
@@ -59,36 +59,36 @@ func (s *Server) maintain() {
 	}
 }
 
-// slice does a slice of background work on the keyspace, and reports whether there is more to do at once.
+// maintenanceStep runs one time slice of maintenance, and reports whether work remains.
 func (s *Server) slice(now int64) (more bool) {
-	if s.overview.Paused() == command.NoPause { // else the keys are to stay as they are
+	if s.overview.Paused() == command.NoPause { // keys must not change during CLIENT PAUSE
 		began := clock.Tick()
 		more = s.memory.Slice(now)
 		s.slow.Event(slowlog.EventExpireCycle, clock.Tick().Since(began))
 	}
-	if s.owner.Waiters.Marked() { // somebody waits for a key that has gone
+	if s.owner.Waiters.Marked() { // a command is blocked on a key that was just removed
 		s.loops[0].ev.Post(nothing)
 	}
 	more = s.serving.Drop(maxmemory.SliceBudget) || more
 	return s.memory.Tidy(s.opt.Cluster.Map().Rebalance.Running()) || more
 }
 
-// catchUp is the background work on a slot between two of its transactions. It reports whether there is more to do.
+// catchUp runs maintenance on a slot between two of its transactions, and reports whether work remains.
 func (s *Server) catchUp(slot uint16) (more bool) {
 	return s.overview.Paused() != command.NoPause || s.memory.CatchUp(slot)
 }
 
-// Relieve evicts keys of which another node has copies, as that node asks.
+// HandleRemoteEviction evicts keys at the request of a node that replicates them.
 func (s *Server) Relieve(from ring.NodeID, req *maxmemory.ReliefRequest) (maxmemory.ReliefReply, error) {
 	return s.memory.Relieve(from, req)
 }
 
-// Load is what a node reports of itself to the leader.
+// Load holds the load figures that a node reports to the leader.
 type Load struct {
 	Keys, MemoryBytes, OpsPerSec int64
 }
 
-// Load answers the node's load now.
+// Load returns the node's current load.
 func (s *Server) Load() Load {
 	own, keys := s.copies.Own(), int64(0)
 	for db := range store.Databases {
@@ -98,5 +98,5 @@ func (s *Server) Load() Load {
 	return Load{Keys: keys, MemoryBytes: s.opt.Keyspace.MemoryUsed(), OpsPerSec: ops}
 }
 
-// NonEmpty answers the slots that hold keys here: slot s is bit s%8 of byte s/8.
+// NonEmpty returns a bitmap of the slots that hold keys here: slot s is bit s%8 of byte s/8.
 func (s *Server) NonEmpty() []byte { return s.opt.Keyspace.NonEmpty()[:] }

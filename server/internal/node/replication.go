@@ -13,7 +13,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
-// replicationStats is what INFO and ROLE show of this node's streams, those to its replicas and those of which it applies the effects.
+// replicationStats describes the outbound and inbound replication streams, for INFO and ROLE.
 func (s *Server) replicationStats() stats.ReplicationStats {
 	m, now := s.opt.Cluster.Map(), clock.Mono()
 	r := stats.ReplicationStats{KeptAtMost: int64(s.copies.Options().Buffer), MinReplicas: s.settings.Load().MinReplicas, Good: s.leastInSync(m)}
@@ -52,7 +52,7 @@ func (s *Server) replicationStats() stats.ReplicationStats {
 
 func seconds(d time.Duration) int64 { return int64(max(0, d) / time.Second) }
 
-// leastInSync is how many replicas are in sync of the slot that has fewest, of those that this node is primary of; 0 = it is of none.
+// minInSync returns the lowest in-sync replica count among this node's primary slots, or 0 if it has none.
 func (s *Server) leastInSync(m *ring.Map) int {
 	self, least := m.IndexOf(s.opt.Self.ID), ring.MaxReplicas+1
 	for slot := range m.Slots {
@@ -66,17 +66,17 @@ func (s *Server) leastInSync(m *ring.Map) int {
 	return least
 }
 
-// adminTimeout bounds what a client asks of the leader.
+// adminTimeout limits administrative requests to the leader.
 const adminTimeout = 5 * time.Second
 
-// Failover has a node hand over what it is primary of; see [control.Plane.Failover].
+// Failover hands off a node's primary slots. See [control.Plane.Failover].
 func (n *node) Failover(id string) (handed, stuck int, err error) {
 	return n.srv().ask(func(ctx context.Context) (control.Handover, error) {
 		return n.opt.Cluster.Failover(ctx, ring.NodeID(id))
 	})
 }
 
-// Drain has a node be primary of nothing, or no longer; see [control.Plane.Drain].
+// Drain starts or stops draining a node. See [control.Plane.Drain].
 func (n *node) Drain(id string, on bool) (handed, stuck int, err error) {
 	return n.srv().ask(func(ctx context.Context) (control.Handover, error) {
 		return n.opt.Cluster.Drain(ctx, ring.NodeID(id), on)

@@ -10,7 +10,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/node"
 )
 
-// watched is a running node, for the parts that show it to people.
+// runningNode holds the parts of a node that monitoring needs.
 type watched struct {
 	server   *node.Server
 	control  *control.Plane
@@ -19,7 +19,7 @@ type watched struct {
 	log      *slog.Logger
 }
 
-// show starts these parts: logs, resources and the HTTP port. stop ends them and waits for them. It is to be called after an error, too.
+// startMonitoring starts log sharing, resource recording and the HTTP port. stop must be called even after an error.
 func (w watched) show(ctx context.Context, o *Options, handler *nodeLog) (stop func(), err error) {
 	o.OnStarted(w.log)
 	stopLogs, stopResources := shareLogs(w, handler), recordResources(w)

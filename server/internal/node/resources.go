@@ -10,7 +10,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
-// Reading implements resources.Source. It asks no loop, and takes no lock of a shard.
+// Reading implements resources.Source. It neither waits for an event loop nor takes a shard latch.
 func (s *Server) Reading() resources.Reading {
 	counts, resets := s.usage.Lifetime()
 	process, load := stats.ReadProcess(), s.Load()
@@ -28,9 +28,9 @@ func (s *Server) Reading() resources.Reading {
 	return r
 }
 
-// Resettable implements resources.Source. Latency is that of commands that work with keys: a look at the cluster must not show as a slow request.
+// Resettable implements resources.Source. Latency covers only data commands, so that monitoring does not skew it.
 func (s *Server) Resettable() (r resources.Resettable) {
-	// In this order: after a reset between the two lines, the next call tells of it, and nothing counts twice.
+	// Read the reset count first: the next call then detects a reset between these lines, and nothing counts twice.
 	_, r.Resets = s.usage.Lifetime()
 	st := s.Node().Stats()
 	r.Evicted = st.Evicted
@@ -49,7 +49,7 @@ func (s *Server) Resettable() (r resources.Resettable) {
 	return r
 }
 
-// Capacity is what the node may use, if no container limits it. It says nothing of processors and of the disk.
+// Capacity returns the node's resource limits, ignoring container limits. The CPU and disk fields are left unset.
 func (s *Server) Capacity() resources.Capacity {
 	return resources.Capacity{
 		Loops: len(s.loops), MemoryLimit: s.settings.Load().MaxMemory, MemoryMachine: stats.ReadProcess().Machine,
@@ -57,16 +57,16 @@ func (s *Server) Capacity() resources.Capacity {
 	}
 }
 
-// OpenFiles is how many files the process may have open. 0 = any number.
+// OpenFiles returns the process's open file limit, or 0 if unlimited.
 func (s *Server) OpenFiles() int64 { return s.sessions.Files }
 
-// AwaitLoops returns when each event loop has had a turn, or after two seconds. It must not be called on a loop.
+// AwaitLoops waits until each event loop has run, for at most two seconds. It must not be called on a loop.
 func (s *Server) AwaitLoops() { s.onLoops(func(*loop) {}) }
 
-// KeyRateShare is [usage.Totals.KeyRateShare].
+// KeyRateShare calls [stats.Totals.KeyRateShare].
 func (s *Server) KeyRateShare(slot int) float64 { return s.usage.KeyRateShare(slot) }
 
-// KeySamples is [usage.Totals.KeySamples].
+// KeySamples calls [stats.Totals.KeySamples].
 func (s *Server) KeySamples(slot int, opsPerSec float64) float64 {
 	return s.usage.KeySamples(slot, opsPerSec)
 }

@@ -8,10 +8,10 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/httpd"
 )
 
-// offerPageViews tells the pages of all nodes about this node's slots and hot keys. A node without an HTTP port needs that, too.
+// registerDashboardViews serves this node's slots and hot keys to all dashboards, even if it has no HTTP port.
 func offerPageViews(w watched) { dashboard.OfferViews(w.survey, w.server.Node()) }
 
-// newPage is what the HTTP port serves beside /metrics, /healthz and /readyz.
+// newDashboard returns the handler for all HTTP paths except /metrics, /healthz and /readyz.
 func newPage(w watched, hosts httpd.Hosts, guesses *httpd.Guesses) http.Handler {
 	p := dashboard.New(dashboard.Options{Node: w.server.Node(), Views: w.survey, Hosts: hosts, Guesses: guesses, Log: w.log})
 	w.settings.OnSet(func(old, now *config.Config) {

@@ -9,7 +9,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// TestLogNamesNodes: log lines show the addresses of nodes, whether the source has an id as text or not.
+// TestLogNamesNodes checks that node IDs are replaced with addresses, whether logged as string or as ring.NodeID.
 func TestLogNamesNodes(t *testing.T) {
 	a, b, c, gone := ring.NodeID(strings.Repeat("a", 40)), ring.NodeID(strings.Repeat("b", 40)), ring.NodeID(strings.Repeat("c", 40)), ring.NodeID(strings.Repeat("d", 40))
 	m := &ring.Map{Nodes: []ring.Node{{ID: a, Addr: "10.0.0.1:7000"}, {ID: b, Addr: "10.0.0.2:7000"}, {ID: c, Addr: "10.0.0.2:7000"}}}

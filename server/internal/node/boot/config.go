@@ -15,8 +15,8 @@ import (
 	"github.com/ringcache/ringcache/ring/control"
 )
 
-// shared is the settings of a node as clients read and change them. Some belong to the whole cluster: the number of copies, and those
-// that package config calls shared or cluster-wide.
+// clusterConfig implements CONFIG GET and SET. The replica count, and the settings that package config calls shared or
+// cluster-wide, go through the control plane.
 type shared struct {
 	*config.Store
 	ctl *control.Plane
@@ -104,14 +104,15 @@ func nodeFlags(c *config.Config) map[string]string {
 	return flags
 }
 
-// sharedFlags returns what a node was started with of the settings of the whole cluster, without defaults.
+// sharedFlags returns the non-default shared settings that the node was started with.
 func sharedFlags(c *config.Config) map[string]string {
 	flags := c.Shared()
 	maps.DeleteFunc(flags, func(_, value string) bool { return value == "" })
 	return flags
 }
 
-// follow has the store take the values that the cluster has agreed on. Call it before the server is made, so that they count before the server gets the same map.
+// follow applies the cluster's agreed settings to the store. Call it before creating the server, so that a map's
+// settings take effect before the server sees that map.
 func (s shared) follow() {
 	log := s.log
 	s.ctl.Subscribe(followOverrides(s.Store, log))

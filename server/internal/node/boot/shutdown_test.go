@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// TestStops: clients may call off what clients have asked for, until the node has left, or a signal asks for the same.
+// TestShutdownAbort checks that SHUTDOWN can be aborted until the node has left or a signal arrives.
 func TestStops(t *testing.T) {
 	isOff := func(off <-chan struct{}) bool {
 		select {
@@ -24,11 +24,11 @@ func TestStops(t *testing.T) {
 	first, second := s.ask(false), s.ask(false)
 	ctx, done := s.begin(time.Hour)
 	if !s.stands(false) || !s.callOff() || !isOff(first) || !isOff(second) || ctx.Err() == nil || s.stands(true) || s.callOff() {
-		t.Error("a stop was not called off as a whole")
+		t.Error("a stop was not aborted as a whole")
 	}
 	done()
 
-	// Who waits for copies stops waiting when somebody is in a hurry.
+	// SHUTDOWN NOW turns a running shutdown into a quick one.
 	third := s.ask(false)
 	ctx, done = s.begin(time.Hour)
 	if s.isQuick() {
@@ -36,7 +36,7 @@ func TestStops(t *testing.T) {
 	}
 	s.ask(true)
 	if !s.isQuick() || ctx.Err() != nil || isOff(third) {
-		t.Error("a stop in a hurry ends at once, or not at all")
+		t.Error("a quick shutdown ends at once, or not at all")
 	}
 	done()
 	if !s.stands(true) || s.callOff() || isOff(third) {
@@ -47,17 +47,19 @@ func TestStops(t *testing.T) {
 	signal()
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
-	for end := time.Now().Add(30 * time.Second); !s.stands(false); <-tick.C { // the signal is noted beside this
+	// the signal is handled on another goroutine
+	for end := time.Now().Add(30 * time.Second); !s.stands(false); <-tick.C {
 		if time.Now().After(end) {
 			t.Fatal("a signal does not stop the node")
 		}
 	}
 	if fourth := s.ask(false); s.callOff() || isOff(fourth) {
-		t.Error("a stop by a signal can be called off")
+		t.Error("a stop by a signal can be aborted")
 	}
 }
 
-// TestStopAgain: a stop that follows one which was called off waits for copies anew, also where the first has not ended yet.
+// TestShutdownAfterAbort checks that a shutdown after an aborted one restarts the handover, even if the first is still
+// ending.
 func TestStopAgain(t *testing.T) {
 	signalled, signal := context.WithCancel(t.Context())
 	s := newStops(signalled, t.Context())
@@ -65,11 +67,11 @@ func TestStopAgain(t *testing.T) {
 	<-s.asked
 	_, done := s.begin(time.Hour)
 	if !s.callOff() {
-		t.Fatal("the stop cannot be called off")
+		t.Fatal("the stop cannot be aborted")
 	}
 	s.ask(false)
 	if s.stands(true) {
-		t.Error("the node ends by a stop that was called off")
+		t.Error("the node ends by a stop that was aborted")
 	}
 	done()
 	select {
@@ -80,21 +82,20 @@ func TestStopAgain(t *testing.T) {
 	_, done = s.begin(time.Hour)
 	defer done()
 	if !s.callOff() {
-		t.Error("the second stop cannot be called off")
+		t.Error("the second stop cannot be aborted")
 	}
 	signal()
 	if s.stands(true) {
-		t.Error("the node ends by a signal that came when its stop had been called off")
+		t.Error("the node ends by a signal that came when its stop had been aborted")
 	}
 }
 
-// TestStopWithoutTime: a node that is given no time to stop is in a hurry from the start.
 func TestStopWithoutTime(t *testing.T) {
 	s := newStops(t.Context(), t.Context())
 	s.ask(false)
 	_, done := s.begin(0)
 	defer done()
 	if !s.isQuick() {
-		t.Error("it waits for copies")
+		t.Error("the shutdown waits for replicas")
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// shaky is a cluster in which all nodes have their leases, but calls may fail.
+// flakyCluster wraps a Cluster to intercept its calls.
 type shaky struct {
 	Cluster
 	ask func(ctx context.Context, to ring.NodeID, q *Question) (*Answer, error)
@@ -25,7 +25,7 @@ func (s shaky) Ask(ctx context.Context, to ring.NodeID, q *Question) (*Answer, e
 
 var errBroken = errors.New("the connection broke")
 
-// TestBrokenCall: a node whose connection breaks once has a change all the same when the client is answered.
+// TestBrokenCall checks that a failed broadcast is retried before the client gets its reply.
 func TestBrokenCall(t *testing.T) {
 	s := newNodes(t, "a", "b")
 	a, b := s.list["a"], s.list["b"]
@@ -47,7 +47,7 @@ func TestBrokenCall(t *testing.T) {
 	}
 }
 
-// TestMissedWithALease: a node that keeps its lease misses a change, since the home cannot reach it, or does not know it yet. It must not call old functions for ever.
+// TestMissedWithALease checks that anti-entropy repairs a node that missed a change without losing its lease.
 func TestMissedWithALease(t *testing.T) {
 	s := newNodes(t, "a", "b")
 	a, b := s.list["a"], s.list["b"]
@@ -63,7 +63,7 @@ func TestMissedWithALease(t *testing.T) {
 	s.await(t, "finding it out", func() bool { return names(b) == "one" })
 }
 
-// TestLateStateOfOldHome: the new home makes a change while it still compiles what the old one has sent. That must not take the place of the change.
+// TestLateStateOfOldCoordinator checks that a slow install of an old state does not overwrite a newer change.
 func TestLateStateOfOldHome(t *testing.T) {
 	s := newNodes(t, "a")
 	s.term = 2
@@ -80,7 +80,8 @@ func TestLateStateOfOldHome(t *testing.T) {
 	}
 }
 
-// TestLostAnswer: the home makes a change, but its answer never comes. CLUSTERDOWN would say that nothing was done.
+// TestLostAnswer loses the coordinator's response. The error must not be CLUSTERDOWN, which implies that nothing
+// changed.
 func TestLostAnswer(t *testing.T) {
 	s := newNodes(t, "a", "b")
 	b := s.list["b"]
@@ -94,11 +95,11 @@ func TestLostAnswer(t *testing.T) {
 	}}
 	err := b.Change(&Change{Add: [][]byte{library("one", "f")}})
 	if names(s.list["a"]) != "one" || err == nil || !strings.Contains(err.Error(), "may or may not") {
-		t.Errorf("the home has %q after %v", names(s.list["a"]), err)
+		t.Errorf("the coordinator has %q after %v", names(s.list["a"]), err)
 	}
 }
 
-// TestTooMuchAtOnce: a change that is too long is refused before it is compiled, or sent to a home that could not read it.
+// TestOversizedChange checks that such a change is rejected before it is compiled or sent.
 func TestTooMuchAtOnce(t *testing.T) {
 	s := newNodes(t, "a", "b")
 	b := s.list["b"]
@@ -110,7 +111,7 @@ func TestTooMuchAtOnce(t *testing.T) {
 	}
 }
 
-// TestHomeIsCutOff: the home has its lease when it makes a change, but reaches nobody. The next home will not know the change, so it must not be acknowledged.
+// TestPartitionedCoordinator checks that a change that reaches no other node is not acknowledged.
 func TestHomeIsCutOff(t *testing.T) {
 	s := newNodes(t, "a", "b", "c")
 	a := s.list["a"]
@@ -121,7 +122,7 @@ func TestHomeIsCutOff(t *testing.T) {
 		}
 		s.Lock()
 		defer s.Unlock()
-		s.home = "" // as it looks to a home without a lease
+		s.home = "" // the coordinator has lost its lease
 		return nil, errBroken
 	}}
 	if err := a.Change(&Change{Add: [][]byte{library("one", "f")}}); !errors.Is(err, errNoAnswer) {
@@ -129,7 +130,8 @@ func TestHomeIsCutOff(t *testing.T) {
 	}
 }
 
-// TestLateFlush: a node that was cut off has flushed its scripts. Comparing states does not remove what others have loaded since.
+// TestLateFlush checks that anti-entropy does not spread a partitioned node's SCRIPT FLUSH, which would drop newer
+// scripts.
 func TestLateFlush(t *testing.T) {
 	s := newNodes(t, "a", "b")
 	a, b := s.list["a"], s.list["b"]
@@ -144,7 +146,8 @@ func TestLateFlush(t *testing.T) {
 	}
 }
 
-// TestFunctionsBeforeScripts: a node that has started calls functions while it still copies scripts, which may take seconds.
+// TestFunctionsBeforeScripts: a node that has started calls functions while it still copies scripts, which may take
+// seconds.
 func TestFunctionsBeforeScripts(t *testing.T) {
 	s := newNodes(t, "a", "b")
 	if err := s.list["a"].Change(&Change{Add: [][]byte{library("one", "f")}}); err != nil {

@@ -15,7 +15,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/scripting/engine"
 )
 
-// nodes are some nodes that ask each other, as JSON.
+// testCluster is a set of registries that exchange JSON-encoded requests.
 type nodes struct {
 	sync.Mutex
 	list map[ring.NodeID]*Registry
@@ -25,7 +25,7 @@ type nodes struct {
 	news chan struct{}
 }
 
-// seen is what one of them sees.
+// clusterView implements Cluster for one node of a testCluster.
 type seen struct {
 	*nodes
 	self ring.NodeID
@@ -92,7 +92,7 @@ func (s *nodes) start(t *testing.T, id ring.NodeID) *Registry {
 	return n
 }
 
-// await waits until something is so, and looks whenever a node has something new.
+// await waits for a condition, rechecking it whenever a node calls Wake.
 func (s *nodes) await(t *testing.T, what string, is func() bool) {
 	t.Helper()
 	for late := time.After(time.Minute); !is(); {
@@ -112,12 +112,12 @@ func library(name string, functions ...string) []byte {
 	return []byte(source)
 }
 
-// long is a library that is nearly as long as one may be.
+// long returns a library of nearly the maximum size.
 func long(name string) []byte {
 	return append(library(name, name), "--"+strings.Repeat("x", engine.MaxSource*9/10)...)
 }
 
-// names are the libraries that a node has.
+// names returns the names of a node's libraries.
 func names(n *Registry) string {
 	var list []string
 	for _, l := range n.functions.Load().Libraries {
@@ -126,7 +126,7 @@ func names(n *Registry) string {
 	return strings.Join(list, " ")
 }
 
-// TestScriptsAreEverywhere loads scripts through one node, and looks for them at the others, also at one that has started anew.
+// TestScriptsAreEverywhere checks that a loaded script reaches all nodes, including a restarted one.
 func TestScriptsAreEverywhere(t *testing.T) {
 	s := newNodes(t, "a", "b", "c")
 	sum, err := s.list["a"].Load([]byte("return 1"))
@@ -150,7 +150,7 @@ func TestScriptsAreEverywhere(t *testing.T) {
 	if n.Script([]byte(sum)) == nil {
 		t.Error("the new node has not found it")
 	}
-	// An EVAL has it known at one node only.
+	// EVAL stores the script on one node only.
 	only, _ := s.list["c"].Compile([]byte("return 2"))
 	if got := s.list["a"].Exist([][]byte{[]byte(only.SHA), []byte(sum), []byte("x"), []byte(strings.Repeat("0", 40))}); fmt.Sprint(got) != "[true true false false]" {
 		t.Errorf("EXISTS says %v", got)
@@ -169,7 +169,7 @@ func TestScriptsAreEverywhere(t *testing.T) {
 	}
 }
 
-// TestFunctionsAreEverywhere changes libraries through several nodes at once, and after the home has changed.
+// TestFunctionsAreEverywhere changes libraries through several nodes concurrently, and after a failover.
 func TestFunctionsAreEverywhere(t *testing.T) {
 	s := newNodes(t, "a", "b", "c")
 	won := make(chan string, 3)
@@ -207,7 +207,7 @@ func TestFunctionsAreEverywhere(t *testing.T) {
 			t.Errorf("got %v, want %s", err, c.err)
 		}
 	}
-	// The home fails, and another node takes over while one has missed a change.
+	// The coordinator fails, and its successor has missed a change.
 	s.down["c"] = true
 	if err := s.list["b"].Change(&Change{Remove: "one"}); err != nil {
 		t.Fatal(err)
@@ -227,7 +227,7 @@ func TestFunctionsAreEverywhere(t *testing.T) {
 	s.down["a"] = false
 	s.Unlock()
 	if got := s.list["a"].Newest(); len(got.Libraries) != 2 || got.Count() != 2 {
-		t.Errorf("the old home has %s", names(s.list["a"]))
+		t.Errorf("the old coordinator has %s", names(s.list["a"]))
 	}
 	if err := s.list["a"].Change(&Change{Flush: true}); err != nil || names(s.list["c"]) != "" {
 		t.Errorf("after FLUSH there are %s, %v", names(s.list["c"]), err)
@@ -256,7 +256,7 @@ func TestLostLease(t *testing.T) {
 	}
 }
 
-// FuzzAnswer sends what another node might.
+// FuzzHandle sends arbitrary requests from a peer.
 func FuzzAnswer(f *testing.F) {
 	for _, q := range []Question{
 		{Put: []byte("return 1")},
@@ -284,7 +284,7 @@ func FuzzAnswer(f *testing.F) {
 	})
 }
 
-// TestCaughtUp: a node that has started says so only when it has the functions of the others.
+// TestCaughtUp checks that a restarted node reports CaughtUp only once it has the cluster's functions.
 func TestCaughtUp(t *testing.T) {
 	s := newNodes(t, "a", "b")
 	if err := s.list["a"].Change(&Change{Add: [][]byte{library("one", "f")}}); err != nil {

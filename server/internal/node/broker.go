@@ -10,7 +10,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/push/broker"
 )
 
-// newNews makes the node's part in bringing messages to other nodes, and has handoffs wait for them.
+// newBroker creates the event broker, and makes handoffs wait for the delivery of its events.
 func (s *Server) newNews() *broker.Broker {
 	dial := s.opt.DialNews
 	if dial == nil {
@@ -25,8 +25,7 @@ func (s *Server) newNews() *broker.Broker {
 	return n
 }
 
-// AcceptNews takes over a connection that a peer has opened to get messages (bus kind 'N', handshake done).
+// AcceptEvents serves a peer's connection for an event stream (bus kind 'N', after the handshake).
 func (s *Server) AcceptNews(nc net.Conn, from bus.Peer) { s.news.Accept(nc, ring.NodeID(from.NodeID)) }
 
-// News implements command.Node.
 func (n *node) News() *broker.Broker { return n.news }

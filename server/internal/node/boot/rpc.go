@@ -10,18 +10,17 @@ import (
 	"github.com/ringcache/ringcache/ring/control"
 )
 
-// surveyCall needs no protocol level: a node that does not know it says so, and is left out.
+// topicCall needs no protocol level: an older node rejects the unknown call, and is skipped.
 const surveyCall = "survey"
 
-// surveyed is the control plane as package rpc uses it.
+// rpcCluster adapts the control plane to rpc.Cluster.
 type surveyed struct{ ctl *control.Plane }
 
-// newSurvey lets this node ask all others about themselves. They can ask it after answerSurvey.
+// newTopicRegistry returns the registry for querying other nodes. They can query this one after serveTopics.
 func newSurvey(ctl *control.Plane, self *ring.Node) *rpc.Registry {
 	return rpc.NewRegistry(rpc.Member{ID: self.ID, Addr: self.Addr}, surveyed{ctl})
 }
 
-// answerSurvey answers the questions of other nodes.
 func answerSurvey(ctl *control.Plane, n *rpc.Registry) {
 	control.HandleCall(ctl, surveyCall, func(ctx context.Context, from bus.Peer, q *rpc.TopicRequest) (*rpc.TopicReply, error) {
 		return n.Answer(ctx, ring.NodeID(from.NodeID), q)

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// TestBusWarning: an open bus is told of once it has been open for a while, and once each time.
+// TestBusWarning checks that an unauthenticated bus is reported after the grace period, once per occurrence.
 func TestBusWarning(t *testing.T) {
 	var text bytes.Buffer
 	log := slog.New(slog.NewTextHandler(&text, nil))

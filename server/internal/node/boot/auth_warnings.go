@@ -10,7 +10,7 @@ import (
 	"github.com/ringcache/ringcache/internal/config"
 )
 
-// warnOpen logs a warning when a change of the settings lets everybody use the node who can reach it.
+// warnOpen warns when a settings change leaves the node reachable without a password.
 func warnOpen(log *slog.Logger, old, now *config.Config) {
 	if now.Open() && !old.Open() {
 		log.Warn("whoever can reach this node may read and write all keys: set a password with requirepass", "bind", strings.Join(now.Bind, ","))
@@ -26,18 +26,17 @@ func openBus(id *bus.Identity) bool {
 	return !inUse
 }
 
-// busPatience is how long the bus may be open before the log warns of it. After a new password has been set on all nodes,
-// they still have to agree on a key.
+// openBusGrace delays the warning about an unauthenticated bus: after a password is set, nodes must agree on a key.
 const busPatience = 15 * time.Second
 
-// busWarning warns of an open bus, once each time.
+// busWarning logs one warning for each period in which the bus is unauthenticated.
 type busWarning struct {
 	mu     sync.Mutex // guards what follows
 	since  time.Time  // zero while the bus is not open
 	warned bool
 }
 
-// look is called regularly, and told whether the bus is open.
+// check must be called periodically with the result of openBus.
 func (w *busWarning) look(log *slog.Logger, open bool, now time.Time) {
 	w.mu.Lock()
 	if !open {

@@ -8,9 +8,9 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command"
 )
 
-// The views of the cluster that clients build their maps from: NODES, SLOTS, SHARDS and LINKS, byte for byte in Redis's shape.
+// The CLUSTER subcommands that describe nodes. Clients parse these replies, so they match Redis's format exactly.
 
-// clusterNodes is CLUSTER NODES: a line a node,
+// clusterNodes implements CLUSTER NODES, with one line per node:
 //
 //	<id> <ip:port@bus-port> <flags> <master> <ping-sent> <pong-received> <config-epoch> <link-state> <slot> ...
 func clusterNodes(c *command.Ctx) {
@@ -35,7 +35,7 @@ func clusterNodes(c *command.Ctx) {
 	c.Out.Verbatim("txt", string(b))
 }
 
-// appendNode appends the line of node i without its slots, as slave of the node master; -1 = as a master itself.
+// appendNode appends node i's line without its slots. master is the index of its master, or -1 if it is one itself.
 func (t *Topology) appendNode(b []byte, i, master int) []byte {
 	n := &t.Nodes[i]
 	b = append(append(append(b, n.ID...), ' '), n.Host...)
@@ -68,8 +68,8 @@ func (t *Topology) appendNode(b []byte, i, master int) []byte {
 	return append(b, " disconnected"...)
 }
 
-// clusterReplicas is CLUSTER REPLICAS: a line, as in CLUSTER NODES, for each node that has copies of slots of the named
-// node. Each is shown as slave of that one, whatever else it is.
+// clusterReplicas implements CLUSTER REPLICAS. Every node that replicates a slot of the named node is listed as its
+// slave, even if it is the primary of other slots.
 func clusterReplicas(c *command.Ctx) {
 	t, id := nodeOf(c).Topology(), string(c.Args[2])
 	of := slices.IndexFunc(t.Nodes, func(n TopologyNode) bool { return n.ID == id })
@@ -98,7 +98,7 @@ func clusterReplicas(c *command.Ctx) {
 	}
 }
 
-// copiesOf counts for each node the slots of a primary that it has copies of.
+// replicaCounts returns, for each node, how many of the primary's slots it replicates.
 func (t *Topology) copiesOf(primary int) []int {
 	copies := make([]int, len(t.Nodes))
 	for i := range t.Slots {
@@ -115,8 +115,7 @@ func (t *Topology) copiesOf(primary int) []int {
 	return copies
 }
 
-// samePrimary finds the end of the run of adjoining ranges with one primary that begins at ranges[i]. It returns the index
-// after it and its last slot. In CLUSTER NODES, ranges that differ only in their replicas are one range.
+// samePrimary returns the index after the run of adjacent ranges with the primary of ranges[i], and its last slot.
 func samePrimary(ranges []SlotRange, i int) (next int, end uint16) {
 	first, end := &ranges[i], ranges[i].End
 	for next = i + 1; next < len(ranges); next++ {
@@ -129,9 +128,8 @@ func samePrimary(ranges []SlotRange, i int) (next int, end uint16) {
 	return next, end
 }
 
-// mastersOf returns for each node the primary as whose slave it is shown. It is -1 for a node that is primary of slots
-// itself or has no copies. Otherwise it is the primary of which the node copies most slots; among equals, the lowest
-// index.
+// mastersOf returns the master to show for each node: the primary from which it replicates most slots, with ties going
+// to the lowest index. The value is -1 for a node that has primary slots or replicates none.
 func mastersOf(t *Topology) []int {
 	n := countTopology(t)
 	masters, most := make([]int, len(t.Nodes)), make([]int, len(t.Nodes))
@@ -151,16 +149,15 @@ func mastersOf(t *Topology) []int {
 	return masters
 }
 
-// shard is one entry of CLUSTER SHARDS: a primary with its slots, and the nodes that have copies of some of them. Clients
-// identify a shard by its primary, and a second entry with the same primary would replace the first. So there is only one,
-// although not every node in it has all of the slots.
+// shard is an entry of CLUSTER SHARDS: a primary, its slots, and all nodes that replicate any of them. There is only
+// one entry per primary, because clients key shards by primary and a second entry would replace the first.
 type shard struct {
 	primary int
 	slots   [][2]uint16
-	copies  map[int]bool // nodes; true: what they have is in sync
+	copies  map[int]bool // by node index; true if all its replicas of these slots are in sync
 }
 
-// shardsOf gathers the ranges of t by their primaries, in the order of each one's first slot.
+// shardsOf groups the ranges of t by primary, ordered by first slot.
 func shardsOf(t *Topology) []*shard {
 	var shards []*shard
 	of := make([]*shard, len(t.Nodes))
@@ -192,8 +189,7 @@ func shardsOf(t *Topology) []*shard {
 	return shards
 }
 
-// clusterShards is CLUSTER SHARDS. Nodes that neither serve nor copy a slot are an entry of their own without slots, as in
-// Redis.
+// clusterShards implements CLUSTER SHARDS. As in Redis, a node without any slot gets an entry of its own.
 func clusterShards(c *command.Ctx) {
 	t := nodeOf(c).Topology()
 	shards := shardsOf(t)
@@ -248,7 +244,6 @@ func writeShardNode(c *command.Ctx, n *TopologyNode, role, health string) {
 	w.BulkString(health)
 }
 
-// clusterLinks is CLUSTER LINKS.
 func clusterLinks(c *command.Ctx) {
 	t := nodeOf(c).Topology()
 	linked := func(i int) bool { return i != t.Self && t.Nodes[i].Linked }

@@ -7,13 +7,12 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// names replaces the ids of nodes in log lines by their addresses, which people know. The source names nodes by their ids
-// everywhere, because addresses change.
+// names replaces node IDs in log lines with addresses, which operators recognize. The code uses IDs, which are stable.
 type names struct {
 	current atomic.Pointer[func() *ring.Map] // nil until this node has a control plane
 }
 
-// follow takes the names from the map that current returns at the time of each line.
+// follow sets the function that supplies the current cluster map.
 func (n *names) follow(current func() *ring.Map) { n.current.Store(&current) }
 
 // replace has the form of slog.HandlerOptions.ReplaceAttr.
@@ -31,8 +30,8 @@ func (n *names) replace(_ []string, a slog.Attr) slog.Attr {
 	return a
 }
 
-// nameIn is the address of a node in m, or the id if m does not have the node. A node that has lost its directory comes
-// back as a new one at the same address. While m has both, the beginning of the id tells them apart.
+// nameIn returns a node's address, or its ID if it is not in m. A node that lost its data directory rejoins with a new
+// ID at the same address. While m has both, the short ID is appended to tell them apart.
 func nameIn(m *ring.Map, id ring.NodeID) string {
 	if m == nil || m.IndexOf(id) < 0 {
 		return string(id)

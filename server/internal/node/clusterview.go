@@ -11,9 +11,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
-// startOverview makes what answers CLIENT, SLOWLOG and LATENCY for all nodes.
-//
-// Nobody tells a node that is down that a pause begins or ends. So it asks the others whenever it gets a lease after a time without one.
+// startClusterView creates the collector behind cluster-wide CLIENT, SLOWLOG and LATENCY. A node that is down misses
+// CLIENT PAUSE and UNPAUSE, so it fetches the pause state whenever it regains its lease.
 func (s *Server) startOverview() {
 	s.overview = clusterview.New(clusterview.Options{Context: s.ctx, Survey: s.opt.Survey, Local: (*node)(s), Slow: s.slow, Logger: s.log})
 	var leasedUntil atomic.Int64
@@ -41,19 +40,19 @@ func (s *Server) startOverview() {
 	})
 }
 
-// knownAfter is how long the others may still hold a node for down that is back. It asks a second time then.
+// After rejoinDelay the pause state is fetched again, since peers may have considered the node down until then.
 const knownAfter = 2 * time.Second
 
 // Scope implements admin.Node.
 func (n *node) Scope(alone bool) admin.Scope { return n.overview.Scope(alone) }
 
-// Usage implements overview.Local.
+// Usage implements clusterview.Local.
 func (n *node) Usage() *stats.Usage {
 	g := n.usage.Commands
 	return stats.UsageOf(n.opt.Table, g.Totals(), g.Times(), g.Errors.Counts())
 }
 
-// ConfigSetCluster implements overview.Local.
+// ConfigSetCluster implements clusterview.Local.
 func (n *node) ConfigSetCluster(pairs [][2]string) (localOnly bool, err error) {
 	if n.opt.SetCluster == nil {
 		return true, n.ConfigSet(pairs)
@@ -61,18 +60,16 @@ func (n *node) ConfigSetCluster(pairs [][2]string) (localOnly bool, err error) {
 	return n.opt.SetCluster(pairs)
 }
 
-// FollowPause implements overview.Local.
 func (n *node) FollowPause() {
 	n.srv().onLoops(func(l *loop) { l.sessions.SetPause(n.overview.Paused()) })
 }
 
-// awaitStep is how often AwaitRequests looks.
 const awaitStep = time.Millisecond
 
-// AwaitRequests implements overview.Local.
+// AwaitRequests waits until the requests now in flight have finished, or the timeout expires.
 func (n *node) AwaitRequests(most time.Duration) {
 	s, deadline := n.srv(), time.Now().Add(most)
-	underWay := make(map[*loop]*func() bool, len(s.loops)) // each loop uses only its own
+	underWay := make(map[*loop]*func() bool, len(s.loops)) // each loop uses only its own entry
 	for _, l := range s.loops {
 		underWay[l] = new(func() bool)
 	}

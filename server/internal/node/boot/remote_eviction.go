@@ -13,7 +13,7 @@ import (
 
 const reliefCall = "relief"
 
-// askRelief asks another node to evict keys of which this node has copies.
+// remoteEvictionCaller returns a function that asks a primary to evict keys that this node replicates.
 func askRelief(ctl *control.Plane) func(context.Context, ring.NodeID, maxmemory.ReliefRequest) (maxmemory.ReliefReply, error) {
 	return func(ctx context.Context, to ring.NodeID, req maxmemory.ReliefRequest) (maxmemory.ReliefReply, error) {
 		if ctl.Level() < feature.RemoteEviction {
@@ -23,7 +23,6 @@ func askRelief(ctl *control.Plane) func(context.Context, ring.NodeID, maxmemory.
 	}
 }
 
-// giveRelief answers such questions of others.
 func giveRelief(ctl *control.Plane, s *node.Server) {
 	control.HandleCall(ctl, reliefCall, func(_ context.Context, from bus.Peer, req maxmemory.ReliefRequest) (maxmemory.ReliefReply, error) {
 		return s.Relieve(ring.NodeID(from.NodeID), &req)

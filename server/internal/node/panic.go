@@ -21,7 +21,7 @@ const errPanicked = "ERR the node that owned the key has failed over this reques
 func (l *loop) panicked() {
 	defer func() {
 		if r := recover(); r != nil {
-			l.srv.log.ErrorContext(logs.LastWords(), "the request over which this node has panicked cannot be told", "err", r)
+			l.srv.log.ErrorContext(logs.LastWords(), "cannot report the request that caused the panic", "err", r)
 		}
 	}()
 	c, by := l.own.UnderWay()

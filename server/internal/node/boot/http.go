@@ -56,7 +56,7 @@ func serveHTTP(ctx context.Context, w watched) (stop func(), err error) {
 		w.log.Info("serving HTTP", "addr", l.Addr().String())
 	}
 	if cfg.HTTPOpen() {
-		w.log.Warn("whoever can reach the HTTP port may watch and steer the cluster: set a password with requirepass", "port", cfg.HTTPPort)
+		w.log.Warn("anyone who can reach the HTTP port can monitor and control the cluster: set a password with requirepass", "port", cfg.HTTPPort)
 	}
 	return s.Close, nil
 }

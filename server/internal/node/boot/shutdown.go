@@ -180,7 +180,7 @@ func (s *stops) leave(srv *node.Server, ctl *control.Plane, timeout time.Duratio
 	switch quick := s.isQuick(); {
 	case s.aborted.Err() != nil:
 	case !s.stands(true):
-		log.Info("the stop was called off")
+		log.Info("shutdown aborted")
 		srv.Stay()
 		return false, nil
 	case d.Safe:

@@ -261,7 +261,7 @@ func (n *Broker) wakeLoops() {
 
 func (n *Broker) tooCostly(patterns, nameBytes int) {
 	if leftOut, due := n.costly.Due(); due {
-		n.opt.Logger.Warn("patterns take too long to compare with a name, so their subscribers miss a message", "patterns", patterns, "name_bytes", nameBytes, "unlogged_before", leftOut)
+		n.opt.Logger.Warn("patterns exceed their matching budget, so their subscribers miss a message", "patterns", patterns, "name_bytes", nameBytes, "unlogged_before", leftOut)
 	}
 }
 

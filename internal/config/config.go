@@ -105,7 +105,7 @@ type Config struct {
 	EnableDebug       string `name:"enable-debug-command" group:"security" default:"local" enum:"no,yes,local" conf:"immutable" help:"Who may run DEBUG: no client, yes for all, or local for those on this machine."`
 
 	MaxClients       int          `name:"maxclients" group:"clients" default:"10000" range:"1 4294967295" help:"Most client connections at a time."`
-	Timeout          Duration     `name:"timeout" group:"clients" default:"0" range:"0 2147483647" unit:"s" help:"Close a connection that is idle for so long; 0: never."`
+	Timeout          Duration     `name:"timeout" group:"clients" default:"0" range:"0 2147483647" unit:"s" help:"Close a connection that is idle for this many seconds; 0: never."`
 	TCPKeepAlive     Duration     `name:"tcp-keepalive" group:"clients" default:"300" range:"0 2147483647" unit:"s" help:"Seconds between TCP keepalives to clients; 0: off."`
 	OutputLimits     OutputLimits `name:"client-output-buffer-limit" group:"clients" default:"normal 0 0 0 slave 268435456 67108864 60 pubsub 33554432 8388608 60" conf:"words" placeholder:"'CLASS HARD SOFT SECONDS'" help:"Close a client whose unread replies outgrow this; classes: normal, replica, pubsub."`
 	BusyAfter        int          `name:"busy-reply-threshold" older:"lua-time-limit" group:"clients" default:"5000" conf:"clusterwide" placeholder:"MS" help:"Milliseconds that a script of this node may run before others who need its slots get BUSY; 0: never."`

@@ -6,28 +6,27 @@ import (
 	"slices"
 )
 
-// The first byte of a length says by its top two bits how the length, or what stands in its place, goes on.
+// The top two bits of a length's first byte select its encoding.
 const (
 	len6    = 0 << 6 // in the other 6 bits
 	len14   = 1 << 6 // in the other 6 bits and the next byte, big endian
 	len32   = 2 << 6 // in the next 4 bytes, big endian
 	len64   = len32 + 1
-	special = 3 << 6 // no length: a string in the encoding of the other 6 bits
+	special = 3 << 6 // not a length: the other 6 bits select a string encoding
 )
 
-// Encodings of strings in place of a length.
+// Special string encodings.
 const (
 	encInt8  = special + iota // one byte: the string is that number in decimal
 	encInt16                  // little endian
 	encInt32                  // little endian
-	encLZF                    // lengths in LZF and of the string, then LZF
+	encLZF                    // compressed length, original length, LZF data
 )
 
 const (
 	maxIntText  = len("-2147483648")
-	compressMin = 21 // bytes from which on Redis compresses a string
-	// compressMax is the longest string in bytes that is compressed: more takes an event loop longer than other clients should
-	// wait: a megabyte takes several milliseconds. Longer strings are written as they are, which every reader takes as well.
+	compressMin = 21 // length of the shortest string that Redis compresses
+	// compressMax is the longest string that is compressed. A megabyte already stalls an event loop for milliseconds.
 	compressMax = 1 << 20
 	// compressGain is how many bytes compression must save at least, as in Redis.
 	compressGain = 4
@@ -50,7 +49,7 @@ func AppendLength(dst []byte, n uint64) []byte {
 	}
 }
 
-// lengthSize is how many bytes AppendLength appends.
+// lengthSize returns how many bytes AppendLength appends.
 func lengthSize(n uint64) int {
 	switch {
 	case n < 1<<6:
@@ -64,8 +63,8 @@ func lengthSize(n uint64) int {
 	}
 }
 
-// AppendString appends a string as Redis does: the decimal form of an integer of up to 32 bits as that integer, and what gets
-// shorter by it compressed. It allocates nothing where dst has room for the longest form, len(s)+9 bytes.
+// AppendString appends a string as Redis does: as an integer if it is a canonical int32, and compressed if that saves
+// space. It does not allocate if dst has len(s)+9 bytes of spare capacity.
 func AppendString(dst, s []byte) []byte {
 	if n, ok := parseInt32(s); ok {
 		return appendInt(dst, n)
@@ -95,13 +94,13 @@ func appendInt(dst []byte, n int32) []byte {
 	}
 }
 
-// appendLZF appends s compressed, or returns false where that saves too little.
+// appendLZF appends s compressed, or returns false if that saves too little.
 func appendLZF(dst, s []byte) ([]byte, bool) {
 	room := len(s) - compressGain
 	from := len(dst)
 	dst = slices.Grow(dst, len(s)+9)
 	dst = append(dst, encLZF)
-	// The length in LZF stands before it and is not known yet: its size is that of the longest, and put right afterwards.
+	// The compressed length comes first but is not known yet. Reserve its maximum size, and close the gap afterwards.
 	guess := lengthSize(uint64(room)) + lengthSize(uint64(len(s)))
 	begin := len(dst) + guess
 	packed, ok := compress(dst[:begin], s, room)
@@ -125,7 +124,7 @@ func parseInt32(s []byte) (int32, bool) {
 	if len(digits) == 0 || digits[0] == '0' && len(s) > 1 {
 		return 0, false
 	}
-	n := int64(0) // 11 digits fit
+	n := int64(0) // 11 digits cannot overflow
 	for _, c := range digits {
 		if c < '0' || c > '9' {
 			return 0, false

@@ -2,14 +2,13 @@ package rdb
 
 import "encoding/binary"
 
-// The checksum is the CRC-64 with the polynomial that D. T. Jones found ("An improved 64-bit cyclic redundancy check for
-// protein sequences", 2002) in the reflected form, from 0 and not inverted at the end: that of "123456789" is
-// e9c6d914c4b8d9ca. The standard library's hash/crc64 inverts, which could be undone, but it takes polynomials other than its
-// own a byte at a time, or makes its large tables anew with each call.
+// jones is the reflected CRC-64 polynomial of D. T. Jones ("An improved 64-bit cyclic redundancy check for protein
+// sequences", 2002), used with initial value 0 and no final inversion: "123456789" gives e9c6d914c4b8d9ca. hash/crc64
+// is too slow: for custom polynomials it works bytewise, or rebuilds its tables on every call.
 const jones = 0x95ac9329ac4bc9b5
 
-// crcTables are for eight bytes at a time ("slicing by 8": M. Kounavis and F. Berry, "A systematic approach to building high
-// performance software-based CRC generators", 2005): table i says what a byte does to the checksum with i more bytes behind it.
+// crcTables implements slicing-by-8 (M. Kounavis and F. Berry, "A systematic approach to building high performance
+// software-based CRC generators", 2005). Table i holds the CRC of a byte followed by i zero bytes.
 var crcTables = makeTables()
 
 func makeTables() (t [8][256]uint64) {
@@ -28,7 +27,7 @@ func makeTables() (t [8][256]uint64) {
 	return t
 }
 
-// checksum is the checksum of some bytes, the first of which had crc, followed by p.
+// checksum returns crc updated with the bytes of p.
 func checksum(crc uint64, p []byte) uint64 {
 	t := &crcTables
 	for ; len(p) >= 8; p = p[8:] {

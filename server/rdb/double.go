@@ -5,14 +5,14 @@ import (
 	"strconv"
 )
 
-// Lengths of a number in text that are the number itself.
+// Length bytes that stand for special values, with no text after them.
 const (
 	textNaN    = 253
 	textInf    = 254
 	textNegInf = 255
 )
 
-// TextFloat64 reads a number in decimal, as sorted sets had them before Redis 4.0: a byte with the length of the text, and the text.
+// TextFloat64 reads a score in the format used before Redis 4.0: a length byte, followed by decimal text.
 func (r *Reader) TextFloat64() (float64, error) {
 	head, err := r.take(1)
 	if err != nil {

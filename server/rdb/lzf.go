@@ -5,42 +5,39 @@ import (
 	"math/bits"
 )
 
-// LZF, the compression of strings, is a sequence of items:
+// LZF data is a sequence of items:
 //
-//	000nnnnn                     and n+1 bytes: those bytes, 1 to 32
+//	000nnnnn                     n+1 literal bytes follow, 1 to 32
 //	lllooooo oooooooo            a match of l+2 bytes, 3 to 8 (l is 1 to 6)
 //	111ooooo llllllll oooooooo   a match of l+9 bytes, 9 to 264
 //
-// A match repeats what was put out o+1 bytes ago, 1 to 8192. It may reach into what itself puts out, which makes runs of equal
-// bytes short.
-//
-// The compressor is greedy: a table remembers, by a hash of three bytes, where they were last seen; where they are seen again,
-// the longest match from there is taken. It reads each byte about once, and hurries over what does not compress.
+// A match copies output from o+1 bytes back, 1 to 8192. It may overlap its own output, which encodes repeated bytes.
+// The compressor is greedy: a hash table maps three bytes to their last position. It reads each byte about once, and
+// skips faster through incompressible data.
 const (
 	lzfMaxRun    = 1 << 5
 	lzfMaxOffset = 1 << 13
-	lzfMidMatch  = 8 // the longest in two bytes
+	lzfMidMatch  = 8 // the longest match that is encoded in two bytes
 	lzfMaxMatch  = lzfMidMatch + 1 + 255
 
-	// lzfMaxRatio is how many bytes one byte can stand for: 264 in 3.
+	// lzfMaxRatio is the highest possible compression ratio: 264 bytes from 3.
 	lzfMaxRatio = lzfMaxMatch / 3
 )
 
 const (
-	lzfLoad   = 4  // bytes that are read at once to compare and hash 3: the last 3 bytes begin no match
-	lzfHurry  = 7  // after each 1<<lzfHurry bytes without a match, the steps in which one is looked for get a byte longer
-	lzfStride = 32 // bytes that such a step has at most, so that what compresses is noticed soon after what does not
+	lzfLoad   = 4  // bytes loaded to hash and compare 3, so no match starts in the last 3 bytes
+	lzfHurry  = 7  // the search step grows by one after each 1<<lzfSkipShift bytes without a match
+	lzfStride = 32 // maximum search step, so that compressible data is noticed soon
 )
 
-// Sizes of the table of positions, in bits: a cleared table of 16 KB would take a short string longer than its compression.
+// Hash table sizes, in bits. For a short string, clearing the 16 KB table would take longer than compressing.
 const (
 	lzfSmallBits = 8
 	lzfLargeBits = 12
-	lzfSmall     = 1 << 10 // bytes up to which a string takes the small table
+	lzfSmall     = 1 << 10 // longest string that uses the small table
 )
 
-// compress appends src, which is shorter than 4 GB, in LZF to dst. Where that takes more than room bytes it returns false, and
-// dst as it was.
+// compress appends the LZF form of src (under 4 GB) to dst. If that exceeds maxLen bytes, it returns dst and false.
 func compress(dst, src []byte, room int) ([]byte, bool) {
 	if len(src) <= lzfSmall {
 		var seen [1 << lzfSmallBits]uint32
@@ -50,16 +47,16 @@ func compress(dst, src []byte, room int) ([]byte, bool) {
 	return compressWith(seen[:], lzfLargeBits, dst, src, room)
 }
 
-// compressWith is compress with a cleared table of 1<<width positions. A position is kept plus one: 0 is none.
+// compressWith implements compress with a zeroed table of 1<<width entries, which hold positions plus one.
 func compressWith(seen []uint32, width uint, dst, src []byte, room int) ([]byte, bool) {
 	start, limit := len(dst), len(dst)+room
-	run := 0 // src[run:i] is still to be written as it is
+	run := 0 // src[run:i] are pending literals
 	for i := 0; i+lzfLoad <= len(src); {
 		head := binary.LittleEndian.Uint32(src[i:]) << 8
 		h := lzfHash(head, width)
 		at := int(seen[h]) - 1
 		seen[h] = uint32(i + 1)
-		// The comparison comes before that of the distance: a processor foresees its outcome, in data that does not compress too.
+		// Compare the bytes before the distance, because that branch is predictable even in incompressible data.
 		if at < 0 || binary.LittleEndian.Uint32(src[at:])<<8 != head || i-at > lzfMaxOffset {
 			i += 1 + min((i-run)>>lzfHurry, lzfStride-1)
 			continue
@@ -71,7 +68,7 @@ func compressWith(seen []uint32, width uint, dst, src []byte, room int) ([]byte,
 		dst = appendMatch(appendRun(dst, src[run:i]), i-at-1, n)
 		i += n
 		run = i
-		if last := i - 2; last+lzfLoad <= len(src) { // what follows a repetition is often repeated with its end
+		if last := i - 2; last+lzfLoad <= len(src) { // index the end of the match, where later matches often start
 			seen[lzfHash(binary.LittleEndian.Uint32(src[last:])<<8, width)] = uint32(last + 1)
 		}
 	}
@@ -81,10 +78,10 @@ func compressWith(seen []uint32, width uint, dst, src []byte, room int) ([]byte,
 	return appendRun(dst, src[run:]), true
 }
 
-// lzfHash spreads the upper 24 bits of head over width bits, by a multiplication with the golden ratio of 2^32.
+// lzfHash maps the upper 24 bits of head to width bits by Fibonacci hashing.
 func lzfHash(head uint32, width uint) uint32 { return head * 0x9E3779B1 >> (32 - width) }
 
-// matchLen is how many bytes from i on, at most lzfMaxMatch, equal those from at on, which is before i.
+// matchLen returns the length of the common prefix of src[at:] and src[i:], up to lzfMaxMatch. at must be below i.
 func matchLen(src []byte, at, i int) int {
 	old, p := src[at:], src[i:min(len(src), i+lzfMaxMatch)]
 	n := 0
@@ -99,7 +96,7 @@ func matchLen(src []byte, at, i int) int {
 	return n
 }
 
-// appendRun appends bytes as they are: runSize(len(run)) bytes.
+// appendRun appends literals, which take runSize(len(run)) bytes.
 func appendRun(dst, run []byte) []byte {
 	for len(run) > 0 {
 		n := min(len(run), lzfMaxRun)
@@ -126,7 +123,7 @@ func matchSize(n int) int {
 	return 3
 }
 
-// decompress fills dst with what src holds in LZF; false says that src is no LZF, or holds another number of bytes.
+// decompress decodes src into dst, and reports whether src is valid LZF of exactly len(dst) bytes.
 func decompress(dst, src []byte) bool {
 	to := 0
 	for len(src) > 0 {
@@ -157,7 +154,7 @@ func decompress(dst, src []byte) bool {
 		if from < 0 || n > len(dst)-to {
 			return false
 		}
-		// Each copy doubles what lies between from and to, so a match that reaches into itself finds its bytes there.
+		// A match may overlap its own output, so copy in steps that double the available source.
 		for end := to + n; to < end; {
 			to += copy(dst[to:end], dst[from:to])
 		}

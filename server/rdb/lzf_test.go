@@ -28,10 +28,11 @@ func samples(seed uint64) [][]byte {
 			[]byte(strings.Repeat("0123456789", n/10)))
 	}
 	far := noise(64, 256)
-	for _, gap := range []int{8192 - 65, 8192 - 64, 8192 - 63} { // a repetition just within reach of a match, and just beyond
+	// a repetition just within reach of a match, and just beyond
+	for _, gap := range []int{8192 - 65, 8192 - 64, 8192 - 63} {
 		all = append(all, bytes.Join([][]byte{far, noise(gap, 256), far}, nil))
 	}
-	for range 100 { // pieces of itself, from anywhere, of any length
+	for range 100 { // strings that repeat random parts of themselves
 		b := noise(40, 256)
 		for range rng.IntN(60) {
 			from := rng.IntN(len(b))
@@ -70,7 +71,7 @@ func TestCompress(t *testing.T) {
 	}
 }
 
-// TestCompressRatio: what is obviously shorter gets short.
+// TestCompressRatio checks that repetitive input compresses well.
 func TestCompressRatio(t *testing.T) {
 	for s, most := range map[string]int{
 		strings.Repeat("x", 264*100):                                 320,
@@ -98,7 +99,8 @@ func TestDecompress(t *testing.T) {
 	for _, tc := range []struct{ packed, want string }{
 		{"\x00a", "a"},
 		{"\x02abc", "abc"},
-		{"\x00a\x20\x00", "aaaa"},                                     // 3 bytes, the shortest match, into itself
+		// the shortest match, 3 bytes, overlapping its output
+		{"\x00a\x20\x00", "aaaa"},
 		{"\x01ab\xc0\x01", "abababab" + "ab"},                         // 8 bytes of a period of two
 		{"\x02abc\xe0\x00\x02", "abcabcabcabc"},                       // 9 bytes, the shortest long match
 		{"\x00x\xe0\xff\x00", "x" + strings.Repeat("x", lzfMaxMatch)}, // the longest
@@ -124,7 +126,7 @@ func TestDecompress(t *testing.T) {
 	}
 }
 
-// FuzzDecompress: whatever the bytes, nothing is read or written beyond, and what passes can be compressed and come back.
+// FuzzDecompress checks that decompress stays in bounds, and that accepted data round-trips.
 func FuzzDecompress(f *testing.F) {
 	f.Add([]byte("\x00a\x20\x00"), 4)
 	f.Add([]byte("\x00x\xe0\xff\x00"), 265)

@@ -9,8 +9,7 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// TestReaderOnRedis reads what redis-server writes, of a type with more than a string in it: a sorted set is a number of
-// members, each with its score in 8 bytes.
+// TestReaderOnRedis reads a sorted set dumped by redis-server: a count, then members with 8-byte scores.
 func TestReaderOnRedis(t *testing.T) {
 	const zset2 = Type(5)
 	testenv.ModelRedis(t)

@@ -1,18 +1,15 @@
-// Package rdb is the serialization that Redis calls RDB, as far as DUMP and RESTORE need it: values as bytes, and payloads of
-// one value with a version and a checksum behind it. It knows no keyspace: bytes go in, bytes and errors come out.
+// Package rdb implements the part of Redis's RDB format that DUMP and RESTORE need. It works on bytes only, and must
+// not depend on the keyspace. A payload is:
 //
-// A payload is
+//	type    1 byte                    [Type]: the value's type and encoding
+//	value   any number of bytes       see [AppendLength], [AppendString], [AppendFloat64]
+//	version 2 bytes, little endian    [Version]
+//	crc     8 bytes, little endian    CRC-64 of everything before it
 //
-//	type    1 byte                     [Type]: what follows, and how it is encoded
-//	value   any number of bytes        of lengths, strings and numbers: [AppendLength], [AppendString], [AppendFloat64]
-//	version 2 bytes, little endian     [Version]
-//	crc     8 bytes, little endian     CRC-64 of everything before it
+// Writers append to the caller's buffer. A [Reader] treats its input as untrusted: before allocating, it checks each
+// length against the remaining input and its size limit.
 //
-// Writing appends to the caller's buffer. Reading is by a [Reader], which trusts nothing: what it hands out is bounded by the
-// bytes that are there and by the limit that it was opened with, before anything is allocated.
-//
-// Source: https://rdb.fnordig.de/file_format.html describes the format; that redis-server 7.0.15 reads and writes the same is
-// tested.
+// Source: https://rdb.fnordig.de/file_format.html. Tests compare the format with that of redis-server 7.0.15.
 package rdb
 
 import (
@@ -21,12 +18,11 @@ import (
 	"fmt"
 )
 
-// Versions of the format. A version says which types there may be; how a type is encoded never changes, as what is encoded
-// another way is another type. So everything up to MaxVersion is read alike.
+// RDB versions. New versions only add types and never change existing ones, so all are read the same way.
 const (
-	Version       = 10 // written, but for types that it lacks: Redis 7.0's, which Redis and Valkey of all later versions read as well
+	Version       = 10 // written unless a type needs more: Redis 7.0's, which later Redis and Valkey also read
 	MaxVersion    = 12 // read: Redis 7.2 and Valkey 8 write 11, Redis 7.4 and 8.0 write 12
-	ValkeyVersion = 80 // read: Valkey from 9.0 on counts on its own from here
+	ValkeyVersion = 80 // read: Valkey 9.0 starts its own numbering here
 )
 
 // Type is the first byte of a payload: the type of a value and its encoding.
@@ -35,7 +31,7 @@ type Type uint8
 // TypeString is a string: one string follows.
 const TypeString Type = 0
 
-// Errors of reading. Those of a value wrap ErrFormat, and say what is wrong.
+// Read errors. Errors in a value wrap ErrFormat.
 var (
 	ErrFooter = errors.New("rdb: version or checksum is wrong")
 	ErrFormat = errors.New("rdb: bad data format")
@@ -50,39 +46,38 @@ var (
 	errZiplist  = fmt.Errorf("%w: no ziplist", ErrFormat)
 )
 
-// Bytes of a footer.
 const (
 	versionLen = 2
 	crcLen     = 8
 	footerLen  = versionLen + crcLen
 )
 
-// AppendFooter ends the payload that begins at offset from of dst: version and checksum.
+// AppendFooter appends the version and checksum of the payload dst[from:].
 func AppendFooter(dst []byte, from int) []byte {
 	s := SumFrom(from)
 	return s.AppendFooter(dst)
 }
 
-// Sum is the checksum of a payload that is written bit by bit.
+// Sum is the running checksum of a payload that is written incrementally.
 type Sum struct {
-	from, to int // offsets of what it has
+	from, to int // the byte range covered so far
 	crc      uint64
 }
 
-// SumFrom is that of a payload which begins at an offset.
+// SumFrom returns a Sum for a payload that starts at offset from.
 func SumFrom(from int) Sum { return Sum{from, from, 0} }
 
-// Add adds what has been appended to dst since the last time.
+// Add updates the checksum with the bytes appended to dst since the last call.
 func (s *Sum) Add(dst []byte) { s.crc, s.to = checksum(s.crc, dst[s.to:]), len(dst) }
 
-// AppendFooter ends the payload.
+// AppendFooter appends the payload's version and checksum.
 func (s *Sum) AppendFooter(dst []byte) []byte {
 	dst = binary.LittleEndian.AppendUint16(dst, versionOf(dst[s.from:]))
 	s.Add(dst)
 	return binary.LittleEndian.AppendUint64(dst, s.crc)
 }
 
-// body is a payload without its footer, or ErrFooter where that is not right.
+// body verifies and strips a payload's footer, or returns ErrFooter.
 func body(payload []byte) ([]byte, error) {
 	end := len(payload) - footerLen
 	if end < 0 {

@@ -130,7 +130,6 @@ func TestStringsComeBack(t *testing.T) {
 	}
 }
 
-// TestLimitIsForAll: the limit is for all strings of a value together.
 func TestLimitIsForAll(t *testing.T) {
 	var p []byte
 	for range 3 {
@@ -151,7 +150,7 @@ func TestBadStrings(t *testing.T) {
 		"\xc0", "\xc1\x01", "\xc2\x01\x02\x03", "\xc4\x00",
 		"\xff\x00\x00",
 		"\xc3", "\xc3\x01", "\xc3\x02\x01\x00", "\xc3\x02\x02\x00a", "\xc3\xc0\x02\x01\x00a", "\xc3\x02\xc0\x01\x00a", "\xc3\x00\x00",
-		"\xc3\x02\x81\xff\xff\xff\xff\xff\xff\xff\xff\x00a", // more than two bytes can hold
+		"\xc3\x02\x81\xff\xff\xff\xff\xff\xff\xff\xff\x00a", // declares more than two bytes of LZF can expand to
 		"\xc3\x81\xff\xff\xff\xff\xff\xff\xff\xff\x01\x00a",
 	} {
 		r := Reader{p: []byte(bad), room: 1 << 30}
@@ -161,13 +160,12 @@ func TestBadStrings(t *testing.T) {
 	}
 }
 
-// TestNoRoomForLies: a length that its data cannot fill takes no memory.
 func TestNoRoomForLies(t *testing.T) {
 	lie := []byte("\xc3\x03\x80\x40\x00\x00\x00\x00a\x20")
 	if n := testing.AllocsPerRun(10, func() {
 		r := Reader{p: lie, room: math.MaxInt}
 		if _, err := r.String(nil); err == nil {
-			t.Fatal("the lie passes")
+			t.Fatal("the bogus length is accepted")
 		}
 	}); n != 0 {
 		t.Errorf("%v allocations", n)
@@ -230,7 +228,7 @@ func TestAllocations(t *testing.T) {
 	}
 }
 
-// FuzzReader reads whatever there is, by all methods in any order: an error, or something that is written and read alike.
+// FuzzReader calls the methods in any order on any input. Each must fail or make progress, and strings must round-trip.
 func FuzzReader(f *testing.F) {
 	f.Add([]byte("\xc3\x05\x15\x00x\xe0\x0b\x00"), []byte("s"))
 	f.Add([]byte("\x03\xc0\x01\xc1\x01\x02\x05abcdef"), []byte("csss"))

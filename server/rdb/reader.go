@@ -7,25 +7,25 @@ import (
 	"strconv"
 )
 
-// Reader reads a value, front to back. After an error it stands anywhere, and is of no more use. The zero value is at its end.
+// Reader decodes a value sequentially. It must not be used after an error. The zero value has no input.
 type Reader struct {
-	p    []byte // what is still to be read
-	room int    // how many more bytes the strings may have
+	p    []byte // unread input
+	room int    // remaining limit for decoded strings, in bytes
 
-	valkey bool // the payload is of a version that Valkey counts
+	valkey bool // the payload has ValkeyVersion
 }
 
-// Open returns a reader of a payload once its version and its checksum are right: otherwise ErrFooter. All strings that will be
-// read may have limit bytes together, decompressed: a payload of a megabyte could hold 88 otherwise.
+// Open verifies a payload's version and checksum, and returns a reader or ErrFooter. limit bounds the total decoded
+// size of all strings, because LZF can expand 88-fold.
 func Open(payload []byte, limit int) (Reader, error) {
 	p, err := body(payload)
 	return Reader{p: p, room: limit, valkey: err == nil && binary.LittleEndian.Uint16(payload[len(p):]) == ValkeyVersion}, err
 }
 
-// Remaining is how many bytes are still to be read. A whole value has been read when it is 0.
+// Remaining returns the number of unread bytes, which is 0 after a complete value.
 func (r *Reader) Remaining() int { return len(r.p) }
 
-// Type reads the type that a payload begins with: any byte at all, but for those that mean something else to Valkey than to Redis.
+// Type reads the payload's type byte. It rejects only types that mean something different in a Valkey payload.
 func (r *Reader) Type() (Type, error) {
 	b, err := r.take(1)
 	if err != nil {
@@ -37,7 +37,7 @@ func (r *Reader) Type() (Type, error) {
 	return 0, errType
 }
 
-// Length reads a length. It may be larger than anything that is there: see Count.
+// Length reads a length, without checking it against the remaining input: see Count.
 func (r *Reader) Length() (uint64, error) {
 	n, head, err := r.length()
 	if err == nil && head&special == special {
@@ -46,8 +46,8 @@ func (r *Reader) Length() (uint64, error) {
 	return n, err
 }
 
-// Count reads a number of elements, each of which takes at least size bytes (1 or more). It is an error where they could not be
-// there, so that room may be made for as many.
+// Count reads a number of elements of at least size bytes each (size >= 1). It fails if the remaining input cannot hold
+// that many, so the result is safe to allocate for.
 func (r *Reader) Count(size int) (int, error) {
 	n, err := r.Length()
 	if err == nil && n > uint64(len(r.p)/size) {
@@ -59,8 +59,7 @@ func (r *Reader) Count(size int) (int, error) {
 	return int(n), nil
 }
 
-// String reads a string. It is a part of the payload where it stands there as it is; otherwise it is made in buf, from its
-// beginning, or in a new slice where buf has too little room.
+// String reads a string. An unencoded one aliases the payload; others are decoded into buf, which grows if needed.
 func (r *Reader) String(buf []byte) ([]byte, error) {
 	n, head, err := r.length()
 	if err != nil {
@@ -107,7 +106,7 @@ func (r *Reader) Float64() (float64, error) {
 	return math.Float64frombits(binary.LittleEndian.Uint64(b)), nil
 }
 
-// length reads a length and returns the byte that it begins with. Where that byte is an encoding, n means nothing.
+// length reads a length and also returns its first byte. If that byte is a string encoding, n is meaningless.
 func (r *Reader) length() (n uint64, head byte, err error) {
 	b, err := r.take(1)
 	if err != nil {
@@ -150,7 +149,7 @@ func (r *Reader) take(n uint64) ([]byte, error) {
 	return b, nil
 }
 
-// charge takes the n bytes of a string from what strings may have.
+// charge deducts n bytes from the string budget.
 func (r *Reader) charge(n uint64) error {
 	if r.room < 0 || n > uint64(r.room) {
 		return errLimit
@@ -164,7 +163,7 @@ func (r *Reader) decimal(buf []byte, n int64) ([]byte, error) {
 	return s, r.charge(uint64(len(s)))
 }
 
-// lzf reads the rest of a compressed string. Its length is believed no further than its data could make it.
+// lzf reads the rest of a compressed string. It rejects a declared length that the data could not expand to.
 func (r *Reader) lzf(buf []byte) ([]byte, error) {
 	packed, err := r.Length()
 	if err != nil {

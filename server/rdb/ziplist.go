@@ -5,15 +5,10 @@ import (
 	"strconv"
 )
 
-// A ziplist is what small collections were kept in, and dumped as, before Redis 7.0:
+// A ziplist is the format of small collections before Redis 7.0. All numbers but string lengths are little-endian.
 //
-//	+----------+------------------+-------------+---------+-----+---------+------+
-//	| bytes, 4 | place of last, 4 | elements, 2 | element | ... | element | 0xFF |
-//	+----------+------------------+-------------+---------+-----+---------+------+
-//	  of all of this                 65535: unknown  |
-//	                                                 +--> | size of the one before, 1 or 0xFE and 4 | encoding | data |
-//
-// All numbers but the lengths of strings are little endian.
+//	ziplist:  | total size, 4 bytes | offset of last element, 4 | count, 2 (65535 = unknown) | element | ... | 0xFF |
+//	element:  | size of previous element: 1 byte, or 0xFE and 4 | encoding | data |
 const (
 	ziplistHead      = 10
 	ziplistEnd       = 0xFF
@@ -21,7 +16,7 @@ const (
 	ziplistUncounted = 1<<16 - 1
 )
 
-// First bytes of elements, behind the size of the one before. Below zipInt16 are the lengths of strings: 6 bits, 14 or 32, big endian.
+// Encoding bytes. Those below zipInt16 start a big-endian string length of 6, 14 or 32 bits.
 const (
 	zipStr14 = 0x40
 	zipStr32 = 0x80
@@ -29,11 +24,11 @@ const (
 	zipInt32 = 0xD0
 	zipInt64 = 0xE0
 	zipInt24 = 0xF0
-	zipSmall = 0xF1 // from here to zipInt8 the integers from 0 to 12
+	zipSmall = 0xF1 // 0xF1 to 0xFD are the integers 0 to 12
 	zipInt8  = 0xFE
 )
 
-// Ziplist returns the elements of a ziplist, all of which is checked first. Strings are parts of b.
+// Ziplist validates a ziplist and returns its elements. Strings alias b.
 func Ziplist(b []byte) ([][]byte, error) {
 	if len(b) <= ziplistHead || uint64(binary.LittleEndian.Uint32(b)) != uint64(len(b)) || b[len(b)-1] != ziplistEnd {
 		return nil, errZiplist
@@ -55,7 +50,7 @@ func Ziplist(b []byte) ([][]byte, error) {
 	return elements, nil
 }
 
-// zipElement is the text of the element that b begins with, and its size in bytes. The one before it had so many.
+// zipElement returns the text and encoded size of the element at the start of b. before is the previous element's size.
 func zipElement(b []byte, before int) (text []byte, size int, ok bool) {
 	head, was := 1, uint64(b[0])
 	switch {
@@ -94,7 +89,7 @@ func zipElement(b []byte, before int) (text []byte, size int, ok bool) {
 	return rest[lead:end:end], head + end, true
 }
 
-// zipInt is an integer in the bytes after the first, or in that.
+// zipInt decodes an integer element. width is the number of bytes after the encoding byte.
 func zipInt(b []byte) (v int64, width int, ok bool) {
 	switch c := b[0]; {
 	case c == zipInt16:

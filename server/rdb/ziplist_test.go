@@ -44,7 +44,7 @@ func TestZiplist(t *testing.T) {
 			t.Errorf("element %d is %.40q, want %.40q", i, got[i], w)
 		}
 	}
-	for i := range good { // cut anywhere, it is none
+	for i := range good { // every truncation is invalid
 		if _, err := Ziplist(good[:i]); !errors.Is(err, ErrFormat) {
 			t.Fatalf("the first %d bytes: %v", i, err)
 		}
@@ -58,7 +58,7 @@ func TestZiplist(t *testing.T) {
 	}
 }
 
-// FuzzZiplist: whatever it is, it is read within its bounds or refused.
+// FuzzZiplist checks that any input is either rejected or read within its bounds.
 func FuzzZiplist(f *testing.F) {
 	f.Add(zipped("\x01a", "\xf5"))
 	f.Add(zipped("\x41\x2c"+strings.Repeat("x", 300), "\xc0\x01\x00"))

@@ -6,24 +6,20 @@ package geo
 
 import "math"
 
-// Geohashes: how a place on earth becomes the score of a sorted set, and a shape on earth some ranges of scores.
+// A geohash (G. Niemeyer, 2008) turns a point into a sorted-set score. Longitudes ±180 and latitudes ±85.05112878
+// (where the Mercator projection is square) are each halved 26 times. The interleaved bits form a 52-bit number, which
+// a score holds exactly. Points that share the first 2·step bits lie in one cell, and so in one score range.
 //
-// The map of the earth, longitudes ±180 and latitudes ±85.05112878 (where Mercator's projection is a square), is halved 26 times each
-// way; which half a place is in gives a bit each time, and the bits of both ways, interleaved, are a number of 52 bits, which a score
-// holds exactly. Places that share the first 2·step bits lie in one cell of that step, and their scores in one range. A search looks
-// into the cell of its centre and those around it, of a step chosen so that they cover the shape, and asks each place there whether it
-// is inside. The order in which it visits the cells is what clients see where they ask for no other.
-//
-// All of it is as in Redis 7.0, to the order of the floating-point operations, so that the same places come out in the same order. The
-// idea of geohashes is G. Niemeyer's (2008).
+// A search scans the cell of its centre and the eight neighbours, sized to cover the shape, and tests each point.
+// Unsorted replies expose the scan order, so everything follows Redis 7.0, down to the floating-point operations.
 
 const (
 	lonMax = 180.0
 	latMax = 85.05112878
 
-	cellSteps   = 26                 // of a score: the map is halved so many times each way
+	cellSteps   = 26                 // bits per coordinate in a score
 	earthRadius = 6372797.560856     // metres
-	mercatorMax = 20037726.37        // metres: half the length of the map
+	mercatorMax = 20037726.37        // metres: half the width of the Mercator map
 	degree      = pi / 180           // radians
 	latBits     = 0x5555555555555555 // the bits of an interleaved number that come from the latitude
 
@@ -33,13 +29,13 @@ const (
 // Point is a longitude and a latitude in degrees.
 type Point struct{ Lon, Lat float64 }
 
-// Cell is a cell of the map: 2·step bits. The zero value is none.
+// Cell is a geohash of 2·step bits. The zero value means no cell.
 type Cell struct {
 	bits uint64
 	step uint
 }
 
-// rect are those of a cell or a shape, in degrees.
+// rect is a bounding box in degrees.
 type rect struct{ minLon, minLat, maxLon, maxLat float64 }
 
 // Valid reports whether p can be stored.
@@ -47,7 +43,7 @@ func (p Point) Valid() bool {
 	return p.Lon >= -lonMax && p.Lon <= lonMax && p.Lat >= -latMax && p.Lat <= latMax
 }
 
-// cellOf is the cell of p, which lies on a map of latitudes ±maxLat.
+// cellOf returns the cell of p on a map that spans latitudes ±maxLat.
 func cellOf(p Point, maxLat float64, step uint) Cell {
 	scale := float64(uint64(1) << step)
 	x := (p.Lon + lonMax) / (2 * lonMax) * scale
@@ -55,10 +51,10 @@ func cellOf(p Point, maxLat float64, step uint) Cell {
 	return Cell{spreadBits(uint32(x))<<1 | spreadBits(uint32(y)), step}
 }
 
-// Encode is the score of p.
+// Encode returns the 52-bit geohash of p as a score.
 func Encode(p Point) float64 { return float64(cellOf(p, latMax, cellSteps).bits) }
 
-// Decode is the middle of a score's cell.
+// Decode returns the centre of a score's cell.
 func Decode(score float64) Point {
 	b := Cell{ScoreBits(score), cellSteps}.bounds()
 	return Point{
@@ -67,7 +63,7 @@ func Decode(score float64) Point {
 	}
 }
 
-// ScoreBits makes an integer of a score. Scores that GEOADD did not make become what x86-64 makes of them, so that all nodes agree.
+// ScoreBits converts a score to an integer. Out-of-range scores convert as on x86-64, so that all nodes agree.
 func ScoreBits(score float64) uint64 {
 	const half = 1 << 63
 	switch {
@@ -75,13 +71,13 @@ func ScoreBits(score float64) uint64 {
 		return 0
 	case score >= half:
 		return uint64(score-half) | half
-	case score > -half: // and NaN is never a score
+	case score > -half: // a score is never NaN
 		return uint64(int64(score)) //nolint:gosec // negative ones wrap
 	}
 	return half
 }
 
-// spreadBits puts the bits of n at the even places.
+// spreadBits moves the bits of n to the even bit positions.
 func spreadBits(n uint32) uint64 {
 	x := uint64(n)
 	x = (x | x<<16) & 0x0000ffff0000ffff
@@ -91,7 +87,7 @@ func spreadBits(n uint32) uint64 {
 	return (x | x<<1) & latBits
 }
 
-// gatherBits takes the bits at the even places.
+// gatherBits is the inverse of spreadBits.
 func gatherBits(x uint64) uint32 {
 	x &= latBits
 	x = (x | x>>1) & 0x3333333333333333
@@ -110,8 +106,8 @@ func (h Cell) bounds() rect {
 	}
 }
 
-// next is the cell so many to the east (or, negative, the west) and so many to the north. The map's edges meet: what lies on the upper
-// edge is in a cell beyond the last.
+// neighbor returns the cell at the given offset, wrapping around the map. An unchanged coordinate is not wrapped,
+// because points on the upper edge lie in a cell beyond the last.
 func (h Cell) next(east, north int) Cell {
 	mask := uint32(1)<<h.step - 1
 	x, y := gatherBits(h.bits>>1), gatherBits(h.bits)
@@ -119,12 +115,12 @@ func (h Cell) next(east, north int) Cell {
 		x = (x + uint32(east)) & mask //nolint:gosec // a negative number wraps, as does the map
 	}
 	if north != 0 {
-		y = (y + uint32(north)) & mask //nolint:gosec // so does this
+		y = (y + uint32(north)) & mask //nolint:gosec // wraps likewise
 	}
 	return Cell{spreadBits(x)<<1 | spreadBits(y), h.step}
 }
 
-// Scores is the range of scores in a Cell, the first included, the second not.
+// Scores returns the cell's score range [from, to).
 func (h Cell) Scores() (from, to float64) {
 	shift := 2 * (cellSteps - h.step)
 	return float64(h.bits << shift), float64((h.bits + 1) << shift)
@@ -136,7 +132,7 @@ type Shape struct {
 	Box           bool
 	Radius        float64
 	Width, Height float64
-	Unit          float64 // metres
+	Unit          float64 // metres per unit
 
 	// Set by Prepare.
 	cosLat, far float64
@@ -144,14 +140,13 @@ type Shape struct {
 	limited     bool
 }
 
-// around are the limits of the shape.
 func (s *Shape) around() rect {
 	h, w := s.Unit*s.Radius, s.Unit*s.Radius
 	if s.Box {
 		h, w = s.Unit*(s.Height/2), s.Unit*(s.Width/2)
 	}
 	lat := h / earthRadius / degree
-	widest := s.Center.Lat + lat // where meridians lie closest
+	widest := s.Center.Lat + lat // the edge nearest the pole spans the most longitude
 	if s.Center.Lat < 0 {
 		widest = s.Center.Lat - lat
 	}
@@ -159,7 +154,7 @@ func (s *Shape) around() rect {
 	return rect{s.Center.Lon - lon, s.Center.Lat - lat, s.Center.Lon + lon, s.Center.Lat + lat}
 }
 
-// steps estimates the step of cells of which nine cover the shape.
+// steps estimates the geohash precision at which nine cells cover the shape.
 func (s *Shape) steps() uint {
 	r := s.Radius
 	if s.Box {
@@ -181,7 +176,7 @@ func (s *Shape) steps() uint {
 	return uint(max(1, min(step, cellSteps)))
 }
 
-// cells are those that may hold places within the shape, in the order of the search; some may be none.
+// cells returns the cells that may intersect the shape, in search order. Unneeded ones are zero.
 func (s *Shape) cells() [9]Cell {
 	limits, step := s.around(), s.steps()
 	centre := cellOf(s.Center, latMax, step)
@@ -193,7 +188,7 @@ func (s *Shape) cells() [9]Cell {
 	own := centre.bounds()
 	var list [len(all)]Cell
 	for i, to := range all {
-		switch { // where the cell of the centre reaches to the shape's limits, or beyond, its neighbours on that side are no use
+		switch { // skip the neighbours on sides where the centre cell already covers the bounding box
 		case step < 2:
 		case to.north < 0 && own.minLat < limits.minLat, to.north > 0 && own.maxLat > limits.maxLat,
 			to.east < 0 && own.minLon < limits.minLon, to.east > 0 && own.maxLon > limits.maxLon:
@@ -204,24 +199,23 @@ func (s *Shape) cells() [9]Cell {
 	return list
 }
 
-// covered reports whether a cell and its neighbours reach as far as the limits.
+// covered reports whether a cell and its neighbours cover limits.
 func (h Cell) covered(limits rect) bool {
 	return !(h.next(0, 1).bounds().maxLat < limits.maxLat || h.next(0, -1).bounds().minLat > limits.minLat ||
 		h.next(1, 0).bounds().maxLon < limits.maxLon || h.next(-1, 0).bounds().minLon > limits.minLon)
 }
 
-// Prepare works out what the search would for each place again.
+// Prepare precomputes the values that [Shape.Distance] needs.
 func (s *Shape) Prepare() {
 	s.limit()
 	s.cosLat = cosOf(s.Center.Lat * degree)
-	s.far = 2 // beyond any
+	s.far = 2 // no limit: a haversine is at most 1
 	if half := s.Radius * s.Unit / (2 * earthRadius); !s.Box && half < math.Pi/2 {
 		s.far = math.Sin(half) * math.Sin(half) * (1 + slack)
 	}
 }
 
-// limit notes the limits of a circle, beyond which nothing can lie within it, unless they go over the edge of the map or a pole: whoever
-// goes no farther than the radius stays below the latitude where meridians lie closest.
+// setLimits sets the bounding box that rejects points quickly. It applies to circles that cross no map edge or pole.
 func (s *Shape) limit() {
 	b := s.around()
 	s.limits = rect{b.minLon - slack, b.minLat - slack, b.maxLon + slack, b.maxLat + slack}
@@ -231,7 +225,7 @@ func (s *Shape) limit() {
 // slack is a safety margin for quick comparisons with the limit: far more than a rounding error.
 const slack = 1e-9
 
-// Distance is how far a place is from the centre, in metres, and whether it lies within the shape.
+// Distance returns p's distance from the centre in metres, and whether p is inside the shape.
 func (s *Shape) Distance(p Point) (float64, bool) {
 	if s.Box {
 		if meridianArc(p.Lat, s.Center.Lat) > s.Unit*s.Height/2 {
@@ -256,7 +250,7 @@ func (s *Shape) Distance(p Point) (float64, bool) {
 	return d, !(d > s.Radius*s.Unit)
 }
 
-// Distance is the distance of two places, in metres.
+// Distance returns the great-circle distance between two points, in metres.
 func Distance(a, b Point) float64 {
 	h, same := haversine(a, b, cosOf(a.Lat*degree))
 	if same {
@@ -265,8 +259,8 @@ func Distance(a, b Point) float64 {
 	return arc(h)
 }
 
-// haversine is that of the angle between two places, seen from the middle of the earth, where cosLat is the cosine of the first one's
-// latitude; or they are on the same meridian, which saves the work. https://en.wikipedia.org/wiki/Haversine_formula
+// haversine returns the haversine of the central angle between a and b, or same if they share a meridian. cosLat is the
+// cosine of a's latitude. https://en.wikipedia.org/wiki/Haversine_formula
 func haversine(a, b Point, cosLat float64) (h float64, same bool) {
 	v := sinOf((float64(b.Lon*degree) - float64(a.Lon*degree)) / 2)
 	if v == 0 {
@@ -277,19 +271,19 @@ func haversine(a, b Point, cosLat float64) (h float64, same bool) {
 	return float64(u*u) + float64(cosLat*cosOf(lat2)*v*v), false
 }
 
-// arc is the length of an arc on the earth by its haversine.
+// arc converts a haversine to metres.
 func arc(h float64) float64 { return 2 * earthRadius * asinOf(math.Sqrt(h)) }
 
-// meridianArc is that of two places on one meridian.
+// meridianArc returns the distance in metres between two latitudes on one meridian.
 func meridianArc(a, b float64) float64 {
 	return earthRadius * math.Abs(float64(b*degree)-float64(a*degree))
 }
 
-// AppendHash appends the usual geohash of p, of 11 characters, the last always '0': https://en.wikipedia.org/wiki/Geohash
+// AppendHash appends p's standard 11-character geohash, which always ends in '0': https://en.wikipedia.org/wiki/Geohash
 func AppendHash(dst []byte, p Point) []byte {
 	const (
 		alphabet = "0123456789bcdefghjkmnpqrstuvwxyz"
-		length   = 11 // a score has bits for a bit more than 10
+		length   = 11 // 52 bits fill only 10 characters
 		allLat   = 90.0
 	)
 	bits := cellOf(p, allLat, cellSteps).bits
@@ -299,12 +293,12 @@ func AppendHash(dst []byte, p Point) []byte {
 	return append(dst, alphabet[0])
 }
 
-// EachCell calls fn with the cells that a shape touches until it answers false.
+// EachCell calls fn with each cell that may intersect the shape, until fn returns false.
 func (s *Shape) EachCell(fn func(Cell) bool) {
 	cells := s.cells()
 	last := 0
 	for i, cell := range cells {
-		// Where the map has few cells, neighbours are the same; two in a row are searched once.
+		// At low precision neighbours can coincide. Skip consecutive duplicates.
 		if cell.step == 0 || last > 0 && cell == cells[last] {
 			continue
 		}

@@ -8,7 +8,7 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// The places of Redis's own documentation, and what redis-server 7.0.15 makes of them.
+// The points from Redis's documentation. Expected values come from redis-server 7.0.15.
 var (
 	palermo = Point{13.361389, 38.115556}
 	catania = Point{15.087269, 37.502669}
@@ -40,7 +40,7 @@ func TestGeoScores(t *testing.T) {
 	}
 }
 
-// TestGeoCells: every place within a shape lies in one of the cells that are searched, and in no two of them.
+// TestGeoCells checks that every point in a shape lies in exactly one searched cell.
 func TestGeoCells(t *testing.T) {
 	seed := testenv.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 0))
@@ -76,7 +76,7 @@ func TestGeoCells(t *testing.T) {
 		}
 	}
 	if inside < 1000 {
-		t.Errorf("seed %d: only %d places were inside", seed, inside)
+		t.Errorf("seed %d: only %d points were inside", seed, inside)
 	}
 }
 
@@ -91,7 +91,7 @@ func TestGeoCellNeighbours(t *testing.T) {
 	}
 }
 
-// TestOddScores: scores that no place has still read as one.
+// TestOutOfRangeScores checks that scores that are not geohashes still decode to valid points.
 func TestOddScores(t *testing.T) {
 	for score, want := range map[float64]uint64{
 		-1: math.MaxUint64, 1.9: 1, 1e19: 1e19, 1e300: 0, math.Inf(1): 0, math.Inf(-1): 1 << 63, -1e300: 1 << 63, -9e18: 1<<64 - 9e18,

@@ -2,29 +2,25 @@ package geo
 
 import "math"
 
-// Sine, cosine and arc sine, rounded correctly in all but some ten-thousandths of cases.
+// GEOSEARCHSTORE STOREDIST exposes every digit of a distance. Redis's C library rounds almost correctly, while package
+// math is sometimes off by one ulp. These functions round correctly in all but a few cases per ten thousand:
+//   - sin(x) = sin(a)·cos(r) + cos(a)·sin(r), where a is the multiple of 1/64 nearest to x, and r = x-a is exact and at
+//     most 1/128. A table holds sin(a) and cos(a) to about 106 bits. Only the term cos(a)·r needs more than 53 bits:
+//     rounding the rest of the series costs at most 2^-15 ulp.
+//   - asin(z) is one Newton step from an approximation y: y + (z - sin y)/cos y, with sin y as a float2.
 //
-// GEOSEARCHSTORE STOREDIST makes distances scores, with all their digits. The C library that redis-server calls rounds its functions
-// to within a hair of correctly; those of package math are off by a unit in the last place now and then, which shows. Hence:
-//
-//   - sin(x) = sin(a)·cos(r) + cos(a)·sin(r), where a is the multiple of 1/64 next to x, and r = x-a, which is exact, at most 1/128.
-//     The table has sin(a) and cos(a) as sums of two floats, about 106 bits. Only the term cos(a)·r needs more than 53 bits: the rest
-//     of the series is so small that its rounding comes 2^-15 units in the last place and less.
-//   - asin(z) is one step of Newton from an approximation y: y + (z - sin y)/cos y, with sin y in two floats.
-//
-// Products that go into a sum stand in float64(): otherwise a compiler may fuse them on some machines, and the digits of one cluster
-// would depend on where a command ran.
+// Products inside sums are wrapped in float64() to prevent fused multiply-add, whose results differ between CPUs.
 
-// float2 is an unevaluated sum of two floats, the second of which is less than half a unit in the last place of the first.
+// float2 is a double-double number: the unevaluated sum hi+lo, where lo is below half an ulp of hi.
 type float2 struct{ hi, lo float64 }
 
-// twoSum is a+b without error, for |a| >= |b| or a == 0.
+// twoSum returns a+b exactly (Dekker's Fast2Sum). It requires |a| >= |b| or a == 0.
 func twoSum(a, b float64) float2 {
 	s := a + b
 	return float2{s, b - (s - a)}
 }
 
-// twoProduct is a*b without error.
+// twoProduct returns a*b exactly.
 func twoProduct(a, b float64) float2 {
 	p := a * b
 	return float2{p, math.FMA(a, b, -p)}
@@ -45,25 +41,25 @@ func (p float2) times(q float2) float2 {
 }
 
 const (
-	angleSteps = 64      // per radian
+	angleSteps = 64      // table entries per radian
 	angleMax   = math.Pi // the greatest angle that the table serves
-	angleCount = 202     // up to π
+	angleCount = 202     // table entries up to π
 )
 
-// sine and cosine of the table's angles.
+// angleTable holds the sine and cosine of each multiple of 1/angleSteps.
 var angleTable = makeAngles()
 
 type tableAngle struct{ sin, cos float2 }
 
-// makeAngles turns by 1/64 of a radian, again and again; after two hundred turns there are still 95 bits.
+// makeAngles builds the table by repeated rotation. After 200 rotations, 95 bits are still accurate.
 func makeAngles() (t [angleCount]tableAngle) {
-	const ( // the series, which the compiler evaluates to hundreds of bits
+	const ( // Taylor series, which the compiler evaluates to hundreds of bits
 		x   = 1.0 / angleSteps
 		xx  = x * x
 		sin = x * (1 - xx/6*(1-xx/20*(1-xx/42*(1-xx/72*(1-xx/110*(1-xx/156*(1-xx/210*(1-xx/272))))))))
 		cos = 1 - xx/2*(1-xx/12*(1-xx/30*(1-xx/56*(1-xx/90*(1-xx/132*(1-xx/182*(1-xx/240*(1-xx/306))))))))
 
-		sinHi = 0x3fff5555dddda0p-60 // of the above, 50 bits
+		sinHi = 0x3fff5555dddda0p-60 // the leading 50 bits or so of sin and cos
 		cosHi = 0x3ffe0002aaa93p-50
 	)
 	s, c := twoSum(sinHi, sin-sinHi), twoSum(cosHi, cos-cosHi)
@@ -77,7 +73,7 @@ func makeAngles() (t [angleCount]tableAngle) {
 	return t
 }
 
-// nearAngle finds the table's angle next to x, in [0, angleMax], and the rest.
+// nearAngle returns the table entry nearest to x, which must be in [0, angleMax], and the remainder.
 func nearAngle(x float64) (a *tableAngle, rest float64) {
 	i := int(x*angleSteps + 0.5)
 	return &angleTable[i], x - float64(i)/angleSteps
@@ -112,7 +108,6 @@ func addAngle(p, q float2, r, sin, cos float64) float2 {
 	return twoSum(s.hi, s.lo+rest)
 }
 
-// sinOf is the sine of an angle in radians.
 func sinOf(x float64) float64 {
 	switch {
 	case x == 0, !(math.Abs(x) <= angleMax):
@@ -123,7 +118,6 @@ func sinOf(x float64) float64 {
 	return sin2(x).hi
 }
 
-// cosOf is the cosine of an angle in radians.
 func cosOf(x float64) float64 {
 	x = math.Abs(x)
 	if !(x <= angleMax) {
@@ -134,7 +128,7 @@ func cosOf(x float64) float64 {
 	return addAngle(a.cos, float2{-a.sin.hi, -a.sin.lo}, r, sin, cos).hi
 }
 
-// asinOf is the arc sine of z in [0, 1]; beyond, NaN.
+// asinOf returns the arc sine of z in [0, 1], or NaN for a greater z.
 func asinOf(z float64) float64 {
 	if !(z > 0 && z < 1) {
 		return math.Asin(z) // 0, π/2, NaN

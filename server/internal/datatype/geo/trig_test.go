@@ -11,7 +11,7 @@ import (
 
 const exactBits = 200
 
-// exactSinCos works sine and cosine out by their series.
+// exactSinCos computes sine and cosine by Taylor series in high precision.
 func exactSinCos(x float64) (sin, cos *big.Float) {
 	term := big.NewFloat(1).SetPrec(exactBits)
 	bx := new(big.Float).SetPrec(exactBits).SetFloat64(x)
@@ -28,7 +28,7 @@ func exactSinCos(x float64) (sin, cos *big.Float) {
 	return sin, cos
 }
 
-// TestGeoMathIsRounded: nearly all results are the floats next to the exact ones, and none is off by more than a hair.
+// TestGeoMathIsRounded checks that nearly all results are correctly rounded, and none is off by more than an ulp.
 func TestGeoMathIsRounded(t *testing.T) {
 	testenv.SkipUnderRace(t, "arithmetic of one goroutine")
 	const cases = 4000

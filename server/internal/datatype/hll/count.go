@@ -5,19 +5,17 @@ import (
 	"math"
 )
 
-// The cardinality is estimated from how many registers have which rank, as in Otmar Ertl, "New cardinality estimation algorithms for
-// HyperLogLog sketches", 2017 (https://arxiv.org/abs/1702.01284), algorithm 6. It needs no correction by tables. Each operation rounds
-// to a float64, on every processor: conversions keep the compiler from joining a product and a sum. So the estimate is the same
-// everywhere, and Redis's.
+// The estimator is algorithm 6 of Otmar Ertl, "New cardinality estimation algorithms for HyperLogLog sketches", 2017
+// (https://arxiv.org/abs/1702.01284), which needs no bias tables. The float64 conversions prevent fused multiply-add,
+// so the estimate equals Redis's on every CPU.
 
-// ranks counts the registers of each rank. A dense sketch that a client wrote may have ranks above maxRank, which count for nothing.
+// histogram counts registers by rank. Ranks above maxRank, which a client can write, do not affect the estimate's sum.
 type ranks [rankMask + 1]int
 
-// rankParts counts the registers of each place in a group by themselves: neighbours often have the same rank, and need not wait for each
-// other.
+// laneHistograms has one histogram per position in a group, so that equal neighbours do not stall on one counter.
 type rankParts [groupLen][rankMask + 1]uint32
 
-// add counts the registers of a group that has been spread.
+// add counts eight registers, given as one byte each.
 func (p *rankParts) add(w uint64) {
 	p[0][w>>0&rankMask]++
 	p[1][w>>8&rankMask]++
@@ -38,7 +36,6 @@ func (p *rankParts) sum() (h ranks) {
 	return h
 }
 
-// count counts registers by rank.
 func (r *Registers) count() ranks {
 	var parts rankParts
 	for i := 0; i < NumRegisters; i += groupLen {
@@ -47,7 +44,7 @@ func (r *Registers) count() ranks {
 	return parts.sum()
 }
 
-// count counts registers by rank, or returns false where the sketch is corrupt.
+// count returns the histogram of the registers, or false if the sketch is corrupt.
 func (s Sketch) count() (h ranks, ok bool) {
 	if !s.Dense() {
 		ok = s.runs(func(_, n int, rank uint8) { h[rank] += n })
@@ -60,8 +57,7 @@ func (s Sketch) count() (h ranks, ok bool) {
 	return parts.sum(), true
 }
 
-// estimate is the cardinality. Where it is without bounds, as every register has the highest rank or an impossible one, it is 1<<63: what
-// Redis makes of that.
+// estimate returns the cardinality. If all registers are saturated or invalid, it returns 1<<63, as Redis does.
 func (h *ranks) estimate() uint64 {
 	const (
 		m     = float64(NumRegisters)
@@ -79,7 +75,7 @@ func (h *ranks) estimate() uint64 {
 	return uint64(n)
 }
 
-// sigma is x + the sum over k from 1 on of x^(2^k) 2^(k-1), for x from 0 to 1.
+// sigma returns x + Σ x^(2^k)·2^(k-1) over k >= 1, for x in [0, 1].
 func sigma(x float64) float64 {
 	if x == 1 {
 		return math.Inf(1)
@@ -96,7 +92,7 @@ func sigma(x float64) float64 {
 	}
 }
 
-// tau is a third of 1 - x - the sum over k from 1 on of (1 - x^(2^-k))^2 2^-k, for x from 0 to 1.
+// tau returns (1 - x - Σ (1 - x^(2^-k))^2·2^-k) / 3 over k >= 1, for x in [0, 1].
 func tau(x float64) float64 {
 	if x == 0 || x == 1 {
 		return 0

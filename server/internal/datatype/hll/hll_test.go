@@ -8,8 +8,7 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// TestSparseAgainstRegisters changes sparse sketches in any order: they hold what plain registers hold, and searches that go on from the
-// last find what searches from the beginning find.
+// TestSparseAgainstRegisters compares a sparse sketch with plain registers, and resumed searches with fresh ones.
 func TestSparseAgainstRegisters(t *testing.T) {
 	seed := testenv.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 0))

@@ -9,11 +9,10 @@ import (
 	"strconv"
 )
 
-// Bounds of PFSELFTEST.
 const (
-	selfTestRounds   = 1000      // of a whole dense sketch
-	selfTestElements = 1_000_000 // at most in one sketch
-	selfTestErrors   = 6         // standard errors that an estimate may be off
+	selfTestRounds   = 1000      // times that all dense registers are written and read back
+	selfTestElements = 1_000_000 // elements added in the accuracy test
+	selfTestErrors   = 6         // tolerance, in standard errors
 )
 
 // SelfTest runs the checks of PFSELFTEST. It describes the first failure, or returns "".

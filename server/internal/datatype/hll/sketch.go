@@ -9,55 +9,50 @@ import (
 	"math/bits"
 )
 
-// A HyperLogLog estimates how many different elements it has seen (Flajolet and others, "HyperLogLog: the analysis of a near-optimal
-// cardinality estimation algorithm", 2007). An element's hash picks one of 16384 registers by its low 14 bits; the other 50 bits have a
-// rank, the position of their lowest 1 counted from 1, and the register keeps the highest rank that it was given. The error is about
-// 0.81 %.
+// HyperLogLog (Flajolet et al., "HyperLogLog: the analysis of a near-optimal cardinality estimation algorithm", 2007)
+// counts distinct elements with an error of about 0.81%. The low 14 bits of an element's hash select a register, which
+// keeps the highest rank seen: the 1-based position of the lowest set bit among the other 50.
 //
-// It is a string, which clients may read, write and carry elsewhere, so its bytes are those of Redis:
+// Clients can read and write a sketch as a string, so the format is Redis's:
 //
 //	| "HYLL" | form 1 | unused 3 | cached cardinality 8 | registers |
 //
-// The cardinality is little-endian; its highest bit says that registers have changed since. There are two forms of the registers:
+// The cardinality is little-endian, and its top bit marks it stale. The registers have two forms:
 //
-//	dense    6 bits each, the first in the lowest bits of the first byte: 12288 bytes
-//	sparse   runs of equal registers, in ascending order:
-//	         00nnnnnn            n+1 registers of 0
-//	         01nnnnnn nnnnnnnn   n+1 registers of 0, n big-endian
-//	         1vvvvvnn            n+1 registers of v+1
+//	dense    6 bits each, starting at the low bits of the first byte: 12288 bytes
+//	sparse   runs: 00nnnnnn and 01nnnnnn nnnnnnnn are n+1 zeros; 1vvvvvnn is n+1 registers of rank v+1
 //
-// A new one is sparse, and becomes dense for good once a rank is above 32 or it is longer than hll-sparse-max-bytes. How a sparse one
-// is changed decides its bytes, and is in sparse.go.
-//
-// What claims to be one may be anything that a client has written. A dense one of the right length is valid, whatever it says. A
-// sparse one is found out while it is read.
+// A sketch starts sparse, and becomes dense for good when a rank exceeds 32 or its size exceeds hll-sparse-max-bytes.
+// Any dense sketch of the right length is valid. A corrupt sparse sketch is detected while it is read.
 
 const (
 	magic        = "HYLL"
-	formAt       = 4 // offsets of the header's parts, in bytes
+	formAt       = 4 // byte offsets in the header
 	cachedAt     = 8
-	HeaderLen    = 16
-	NumRegisters = 1 << indexBits
+	HeaderLen    = 16             // size of the header in bytes
+	NumRegisters = 1 << indexBits // registers per sketch: 16384
 	indexBits    = 14
 	rankBits     = 64 - indexBits
-	maxRank      = rankBits + 1 // of a hash whose other bits are all 0
+	maxRank      = rankBits + 1 // rank of a hash whose upper 50 bits are 0
 	registerBits = 6            // bits of a dense register
-	DenseLen     = HeaderLen + NumRegisters*registerBits/8
 
-	// maxSparseLen bounds the length of a valid sparse one in bytes: no run takes more than two, and none is empty.
+	// DenseLen is the size of a dense sketch in bytes, including the header.
+	DenseLen = HeaderLen + NumRegisters*registerBits/8
+
+	// maxSparseLen bounds the size of a valid sparse sketch: a run takes at most two bytes, and is never empty.
 	maxSparseLen = HeaderLen + 2*NumRegisters
 )
 
-// The forms.
+// Values of the header's form byte.
 const (
 	formDense  = 0
 	formSparse = 1
 )
 
-// Sketch is a whole HyperLogLog, of which Valid has been asked.
+// Sketch is an encoded HyperLogLog that has passed [Valid].
 type Sketch []byte
 
-// Valid reports whether a string claims to be a HyperLogLog.
+// Valid reports whether b has a HyperLogLog header and, if dense, the right length.
 func Valid(b []byte) bool {
 	if len(b) < HeaderLen || string(b[:len(magic)]) != magic {
 		return false
@@ -71,7 +66,7 @@ func Valid(b []byte) bool {
 	return false
 }
 
-// appendSketch appends an empty one: a single run of zeros.
+// appendSketch appends an empty sketch: a single run of zeros.
 func appendSketch(dst []byte) Sketch {
 	dst = append(dst, magic...)
 	dst = append(dst, formSparse)
@@ -82,7 +77,7 @@ func appendSketch(dst []byte) Sketch {
 // Dense reports whether the sketch has the dense form.
 func (s Sketch) Dense() bool { return s[formAt] == formDense }
 
-// Cached is the cardinality that was last counted, if no register has changed since.
+// Cached returns the cached cardinality, and whether it is still current.
 func (s Sketch) Cached() (n uint64, ok bool) {
 	n = binary.LittleEndian.Uint64(s[cachedAt:])
 	return n, n>>63 == 0
@@ -94,13 +89,13 @@ func (s Sketch) SetCached(n uint64) (offset int64, written []byte) {
 	return cachedAt, s[cachedAt:HeaderLen]
 }
 
-// Invalidate notes that registers have changed.
+// Invalidate marks the cached cardinality as stale.
 func (s Sketch) Invalidate() { s[HeaderLen-1] |= 1 << 7 }
 
-// hashSeed is Redis's.
+// hashSeed is the seed that Redis uses.
 const hashSeed = 0xadc83b19
 
-// Position is the register of an element, and the rank that it is given.
+// Position hashes an element to its register index and rank.
 func Position(element []byte) (index int, rank uint8) {
 	h := murmur64(element, hashSeed)
 	rest := h>>indexBits | 1<<rankBits
@@ -129,17 +124,17 @@ func murmur64(b []byte, seed uint64) uint64 {
 	return h ^ h>>r
 }
 
-// Registers are those of a whole HyperLogLog, or of several: the higher of each.
+// Registers holds one byte per register, for a sketch or the union of several.
 type Registers [NumRegisters]uint8
 
-// Eight dense registers are six bytes.
+// A group is eight dense registers, which take six bytes.
 const (
 	groupLen   = 8
 	groupBytes = groupLen * registerBits / 8
 	rankMask   = 1<<registerBits - 1
 )
 
-// group is the word of the eight registers at b.
+// group loads the group at the start of b.
 func group(b []byte) uint64 {
 	return uint64(binary.LittleEndian.Uint32(b)) | uint64(binary.LittleEndian.Uint16(b[4:groupBytes]))<<32
 }
@@ -149,20 +144,20 @@ func putGroup(b []byte, w uint64) {
 	binary.LittleEndian.PutUint16(b[4:groupBytes], uint16(w>>32))
 }
 
-// Register is one of a dense sketch.
+// Register returns register i of a dense sketch.
 func (s Sketch) Register(i int) uint8 {
 	w := group(s[HeaderLen+i/groupLen*groupBytes:])
 	return uint8(w>>(i%groupLen*registerBits)) & rankMask
 }
 
-// SetRegister sets one of a dense sketch.
+// SetRegister sets register i of a dense sketch.
 func (s Sketch) SetRegister(i int, rank uint8) {
 	b := s[HeaderLen+i/groupLen*groupBytes:]
 	shift := i % groupLen * registerBits
 	putGroup(b, group(b)&^(rankMask<<shift)|uint64(rank)<<shift)
 }
 
-// The eight registers of a group, in 6 bits each, and in a byte each.
+// Masks for processing the eight registers of a group in one word.
 const (
 	halves   = 0x0000_0000_00ff_ffff
 	quarters = 0x0000_0fff_0000_0fff
@@ -170,7 +165,7 @@ const (
 	topBits  = 0x8080_8080_8080_8080
 )
 
-// spread has the registers of a group in a byte each.
+// spread expands a group's 6-bit registers to one byte each.
 func spread(w uint64) uint64 {
 	w = w&halves | w&(halves<<24)<<8
 	w = w&quarters | w&(quarters<<12)<<4
@@ -196,7 +191,7 @@ func (r *Registers) Merge(s Sketch) bool {
 	b := s[HeaderLen:DenseLen]
 	for i := 0; i < NumRegisters; i += groupLen {
 		have, more := binary.LittleEndian.Uint64(r[i:]), spread(group(b[i/groupLen*groupBytes:]))
-		keep := ((have | topBits) - more) & topBits >> 7 * 0xff // the bytes of have that are not lower
+		keep := ((have | topBits) - more) & topBits >> 7 * 0xff // mask of the bytes where have >= more
 		binary.LittleEndian.PutUint64(r[i:], have&keep|more&^keep)
 	}
 	return true
@@ -210,7 +205,7 @@ func (r *Registers) pack(s Sketch) {
 	}
 }
 
-// ToDense is a sparse sketch in the dense form, in memory of its own; or false where it is corrupt.
+// ToDense returns a dense copy of a sparse sketch, or false if it is corrupt.
 func (s Sketch) ToDense() (Sketch, bool) {
 	d := Sketch(make([]byte, DenseLen))
 	copy(d, s[:HeaderLen])

@@ -5,22 +5,18 @@ import (
 	"strconv"
 )
 
-// A sparse HyperLogLog is changed one register at a time: the run that has the register is split in up to three, and then neighbours
-// with the same rank become one, where they are at most four registers together. Redis looks for those in the run before the change
-// and four steps on, so other neighbours may stay apart; the bytes depend on that, and it is done the same way here.
-//
-// To change registers in ascending order costs no search from the beginning each: a search goes on from the run before the last that
-// was found, which no change after it has moved.
+// Setting a sparse register splits its run into up to three, and then merges adjacent runs of equal rank, up to four
+// registers. To produce the same bytes as Redis, merging starts at the previous run and stops after five steps. A
+// search resumes at the run before the last match, which edits do not move, so ascending updates avoid rescanning.
 
 const (
-	maxZeros      = 64 // registers in a run of zeros of one byte
-	maxRun        = 4  // registers in a run of a rank
+	maxZeros      = 64 // longest run of zeros in one byte
+	maxRun        = 4  // longest run of a non-zero rank
 	maxSparseRank = 32 // the highest rank of a run
-	mergeSteps    = 5  // runs looked at for neighbours
+	mergeSteps    = 5  // runs examined for merging
 )
 
-// run reads the run at an offset: its rank, its length in registers, its size in bytes. One of two bytes that is cut off reads as if a
-// byte of 0 followed, as in Redis.
+// run decodes the run of n registers at an offset. As in Redis, a truncated two-byte run reads as if 0 followed.
 func (s Sketch) run(at int) (rank uint8, n, size int) {
 	switch b := s[at]; {
 	case b>>7 == 1:
@@ -34,8 +30,8 @@ func (s Sketch) run(at int) (rank uint8, n, size int) {
 	}
 }
 
-// runs calls do for each run of a sparse sketch: its first register, its length, its rank. It returns false where the sketch is corrupt:
-// it has more registers or fewer than there are. do is not called for registers that there are not.
+// runs calls do with each run's first register, length and rank. It returns false unless the runs cover exactly
+// NumRegisters, and never passes a register out of range.
 func (s Sketch) runs(do func(from, n int, rank uint8)) bool {
 	from := 0
 	for at := HeaderLen; at < len(s); {
@@ -70,27 +66,27 @@ func appendRun(dst []byte, rank uint8, n int) []byte {
 // sparseEdit is a sparse sketch that is being changed.
 type sparseEdit struct {
 	s    Sketch
-	most int       // bytes that it may have
-	from sparseRun // where searches begin for registers not before it; the zero value is the beginning
+	most int       // size limit in bytes
+	from sparseRun // where searches for later registers resume; zero = the start
 }
 
-// sparseRun is one run of a sparse sketch. Offsets are of bytes after the header.
+// sparseRun locates one run of a sparse sketch. Offsets are in bytes from the end of the header.
 type sparseRun struct {
-	at     int // its offset
+	at     int
 	first  int // its first register
-	before int // the offset of the run before it, where it is not the first
+	before int // offset of the previous run, if any
 }
 
-// sparseSpot is where a register is.
+// registerPos describes the run that contains a register.
 type sparseSpot struct {
 	sparseRun
-	prev    sparseRun // the run before it
-	known   bool      // so is prev: whether a search may begin there
+	prev    sparseRun
+	known   bool // prev is set, so a search may resume there
 	n, size int
 	rank    uint8
 }
 
-// runLengths are the registers of a run by its first byte; 0 where it has two bytes.
+// runLengths maps a run's first byte to its length in registers, or to 0 for a two-byte run.
 var runLengths = func() (t [256]uint8) {
 	for b := range t {
 		if _, n, size := (Sketch{byte(b)}).run(0); size == 1 {
@@ -100,13 +96,13 @@ var runLengths = func() (t [256]uint8) {
 	return t
 }()
 
-// eightRuns returns how many registers eight runs of one byte have together, and the last of them; or 0 where one has two bytes.
+// eightRuns returns the total length of eight one-byte runs and that of the last, or 0 if any run takes two bytes.
 func eightRuns(w uint64) (sum, last int) {
 	const (
 		ones   = 0x0101_0101_0101_0101
 		tops   = 0x80 * ones
-		zeros  = 0x3f * ones // what counts in a run of zeros
-		ranked = 0x3c        // and not in one of a rank
+		zeros  = 0x3f * ones // length bits of a run of zeros
+		ranked = 0x3c        // those of them that hold the rank in a non-zero run
 		evens  = 0x00ff_00ff_00ff_00ff
 	)
 	if w<<1&^w&tops != 0 {
@@ -117,7 +113,7 @@ func eightRuns(w uint64) (sum, last int) {
 	return int(pairs*0x0001_0001_0001_0001>>48) + 8, int(n>>56) + 1
 }
 
-// find looks for a register. It returns false where the sketch ends before.
+// find locates a register. It returns false if the sketch ends too early.
 func (e *sparseEdit) find(index int) (spot sparseSpot, ok bool) {
 	var begin sparseRun
 	if index >= e.from.first {
@@ -158,8 +154,7 @@ func (e *sparseEdit) find(index int) (spot sparseSpot, ok bool) {
 	return spot, false
 }
 
-// put gives a register, which is at spot and has a lower rank, another one. It returns false, and has done nothing, where the sketch
-// would have to become dense.
+// put raises the register at spot to rank. If the sketch must become dense first, it changes nothing and returns false.
 func (e *sparseEdit) put(spot *sparseSpot, index int, rank uint8) bool {
 	if rank > maxSparseRank {
 		return false
@@ -185,7 +180,7 @@ func (e *sparseEdit) put(spot *sparseSpot, index int, rank uint8) bool {
 	copy(e.s[at+len(seq):], e.s[at+spot.size:end])
 	e.s = e.s[:end+grown]
 	copy(e.s[at:], seq)
-	if cut { // then what took its place is
+	if cut { // keep a truncated sketch truncated
 		e.s = e.s[:len(e.s)-1]
 	}
 
@@ -197,7 +192,7 @@ func (e *sparseEdit) put(spot *sparseSpot, index int, rank uint8) bool {
 	return true
 }
 
-// join makes one run of neighbours, from the one at an offset on.
+// join merges adjacent runs of equal rank, starting at offset at.
 func (e *sparseEdit) join(at int) {
 	s := e.s
 	for steps := mergeSteps; steps > 0 && at < len(s); steps-- {

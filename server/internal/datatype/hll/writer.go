@@ -38,7 +38,7 @@ func (w *Writer) Finish() (s Sketch, scratch []byte) {
 	return s, w.sparse.s[:0]
 }
 
-// Raise gives a register a rank, unless it has a higher one. It returns false where the sketch is corrupt.
+// Raise sets a register to at least rank. It returns false if the sketch is corrupt.
 func (w *Writer) Raise(index int, rank uint8) (ok bool) {
 	if w.dense != nil {
 		if w.dense.Register(index) < rank {
@@ -65,7 +65,7 @@ func (w *Writer) Raise(index int, rank uint8) (ok bool) {
 	return ok
 }
 
-// Fill gives the sketch the ranks of all, into which it has been merged before. With dense, the result is dense.
+// Fill sets the registers to all, into which the sketch must already have been merged. dense forces the dense form.
 func (w *Writer) Fill(all *Registers, dense bool) {
 	if !w.owned {
 		w.own()

@@ -10,18 +10,17 @@ import (
 	"slices"
 )
 
-// The lengths of the longest common subsequences of all prefixes of a and b make a table (Cormen et al., "Introduction to Algorithms", 15.4). From one
-// place to the next in a row they grow by one or not at all, so a row is kept as bits, of which a word is worked out at once: H. Hyyrö, "Bit-parallel
-// LCS-length computation revisited" (2004). That takes a 32nd of the room of numbers, and much less time.
+// In the classic table of LCS lengths (Cormen et al., "Introduction to Algorithms", 15.4), adjacent cells of a row
+// differ by 0 or 1. So a row is stored as bits, in 1/32 of the space, and is computed a word at a time: H. Hyyrö,
+// "Bit-parallel LCS-length computation revisited" (2004).
 
-// row is a row of the table, for a prefix of a. It has a bit for each byte of b, which is 0 if the length grows by one
-// there.
+// row is the table row for a prefix of a. It has one bit per byte of b, which is 0 where the length increases.
 type row struct {
 	words []uint64
-	in    [256][]uint64 // for each byte of a: where b has it
+	in    [256][]uint64 // for each byte value in a, a bitmap of its positions in b
 }
 
-// newRow is the row of the empty prefix of a.
+// newRow returns the row for the empty prefix of a.
 func newRow(a, b []byte) *row {
 	n := (len(b) + 63) / 64
 	r := &row{words: make([]uint64, n)}
@@ -41,7 +40,7 @@ func newRow(a, b []byte) *row {
 	return r
 }
 
-// add makes it the row of a prefix that is longer by x.
+// add advances the row by x, the next byte of a.
 func (r *row) add(x byte) {
 	carry, in := uint64(0), r.in[x]
 	for i, w := range r.words {
@@ -51,7 +50,7 @@ func (r *row) add(x byte) {
 	}
 }
 
-// length is the last number of the row. Behind the end of b all bits are set.
+// length returns the row's last LCS length. The padding bits beyond b are all 1.
 func (r *row) length() (n int) {
 	for _, w := range r.words {
 		n += bits.OnesCount64(^w)
@@ -59,7 +58,7 @@ func (r *row) length() (n int) {
 	return n
 }
 
-// Length is the length of the longest common subsequence. It needs one row, of the shorter string.
+// Length returns the length of the longest common subsequence. It keeps one row, as long as the shorter string.
 func Length(a, b []byte) int {
 	if len(a) < len(b) {
 		a, b = b, a
@@ -71,12 +70,12 @@ func Length(a, b []byte) int {
 	return r.length()
 }
 
-// Table is all rows, from which the subsequence itself is read.
+// Table holds all rows, so that the subsequence itself can be recovered.
 type Table struct {
 	a, b   []byte
-	rows   []byte // for each prefix of a but the empty one
+	rows   []byte // one row per non-empty prefix of a
 	width  int    // bytes of a row
-	Length int    // of the longest common subsequence
+	Length int    // length of the longest common subsequence
 }
 
 // NewTable computes the table of a and b. It keeps references to both.
@@ -95,13 +94,13 @@ func NewTable(a, b []byte) *Table {
 	return t
 }
 
-// grows reports whether the length for i bytes of a and j of b is more than for j-1.
+// grows reports whether the LCS of a[:i] and b[:j] is longer than that of a[:i] and b[:j-1].
 func (t *Table) grows(i, j int) bool {
 	return t.rows[(i-1)*t.width+(j-1)/8]>>((j-1)%8)&1 == 0
 }
 
-// Ranges returns the longest common subsequence as runs, the last one first. Of several longest ones Redis's choice is kept: going back from the
-// ends, it drops a byte of a where that leaves strictly more than dropping one of b. As one of the two leaves all, that is where the row grows.
+// Ranges returns the longest common subsequence as runs, last first. It breaks ties as Redis does: backtracking drops a
+// byte of a only if that is strictly better than dropping one of b, which is exactly where the row grows.
 func (t *Table) Ranges() (runs []Range) {
 	run := Range{}
 	for i, j := len(t.a), len(t.b); i > 0 && j > 0; {

@@ -8,7 +8,7 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// plainLCS works the table of lengths out number by number, and goes back through it as Redis does.
+// plainLCS is the textbook dynamic program, with Redis's backtracking.
 func plainLCS(a, b []byte) (length int, runs []Range) {
 	rows := make([][]int, len(a)+1)
 	rows[0] = make([]int, len(b)+1)
@@ -66,7 +66,7 @@ func TestLCSByBits(t *testing.T) {
 	}
 }
 
-// TestLCSTakesLittleRoom is about the longest strings that LCS takes: their lengths as numbers would take 512 MB.
+// TestLCSMemory uses about the longest strings that LCS accepts, for which a table of integers would take 512 MB.
 func TestLCSTakesLittleRoom(t *testing.T) {
 	const most = 16 << 20 // bytes
 	long := make([]byte, 11000)

@@ -6,8 +6,7 @@ import (
 	"slices"
 )
 
-// audit checks everything that must hold of a keyspace whose locks are free: the shape of tables, the counts, the memory, to the
-// byte. It returns the first thing that is wrong.
+// audit checks all invariants of an idle keyspace (table structure, counts, exact memory), and returns the first error.
 func (ks *Keyspace) audit() error {
 	var total int64
 	for i := range ks.shards {
@@ -38,7 +37,7 @@ func (ks *Keyspace) audit() error {
 }
 
 func (ks *Keyspace) auditShard(index int, sh *shard) error {
-	inPool, accounted := 0, 0 // bytes in blocks of the pool, and all that counts
+	inPool, accounted := 0, 0 // bytes in pool blocks, and total accounted bytes
 	for db := range Databases {
 		d := ks.dbs[db].Load()
 		if d == nil {
@@ -75,10 +74,10 @@ func (ks *Keyspace) auditShard(index int, sh *shard) error {
 			inPool += n
 		}
 	}
-	for i := range sh.mu.graves.tables { // what waits for its release is in blocks still
+	for i := range sh.mu.graves.tables { // tables queued for lazy freeing still hold blocks
 		a := tableAudit{ks: ks, sh: sh, t: &sh.mu.graves.tables[i], seen: map[string]bool{}, grave: true}
 		if err := a.run(); err != nil {
-			return fmt.Errorf("grave %d: %w", i, err)
+			return fmt.Errorf("detached table %d: %w", i, err)
 		}
 		inPool += a.inPool
 	}
@@ -91,8 +90,7 @@ func (ks *Keyspace) auditShard(index int, sh *shard) error {
 	return sh.mu.pool.audit()
 }
 
-// pooled is an Object with memory in its shard's pool. auditPool checks its shape and its Size, and answers how many bytes of blocks
-// it has in the pool.
+// pooled is an Object with pool memory. auditPool checks its structure and Size, and returns its bytes in the pool.
 type pooled interface {
 	auditPool() (inPool int, err error)
 }
@@ -227,7 +225,7 @@ func (a *tableAudit) segment(s *segment, prefix uint64) error {
 	return nil
 }
 
-// audit checks the chains and counts of a pool.
+// audit checks the page lists and counts of a pool.
 func (p *pool) audit() error {
 	chained := map[uint32]string{}
 	follow := func(name string, head uint32) (n int, err error) {
@@ -253,7 +251,7 @@ func (p *pool) audit() error {
 	for name, c := range map[string]struct {
 		head    uint32
 		n, each int
-	}{"dirty": {p.dirty, p.nDirty, p.sheetPages()}, "clean": {p.clean, p.nClean, p.sheetPages()}, "loose": {p.loose, p.nLoose - held, 1}} {
+	}{"dirty": {p.dirty, p.nDirty, p.sheetPages()}, "clean": {p.clean, p.nClean, p.sheetPages()}, "stranded": {p.loose, p.nLoose - held, 1}} {
 		if n, err := follow(name, c.head); err != nil || n*c.each != c.n {
 			return fmt.Errorf("%d pages are %s, %d counted: %w", n*c.each, name, c.n, err)
 		}
@@ -304,12 +302,12 @@ func (p *pool) audit() error {
 	return nil
 }
 
-// auditFree is in which chains a free page may be: it is loose beside pages in use; else the first of its sheet is dirty or clean, and stands for the others.
+// auditFree returns the lists that a free page may be in. In a wholly free OS page, only the first page is listed.
 func (p *pool) auditFree(n int) []string {
 	first := n &^ (p.sheetPages() - 1)
 	for i := range p.sheetPages() {
 		if p.pages[first+i].state != pageFree {
-			return []string{"loose"}
+			return []string{"stranded"}
 		}
 	}
 	if n != first {

@@ -1,24 +1,24 @@
 package store
 
-// Builder makes a collection in its large form that is no key's yet, a part of it under each hold of the lock of the slot that it is for. Compaction leaves
-// where it is what no key has. Each type has its own method to add to it. All methods want the lock.
+// Builder builds a large collection incrementally, releasing the latch between steps, before the collection is stored
+// under a key. Compaction does not move it until then. The caller of each method must hold the slot's latch.
 type Builder struct {
 	ks      *Keyspace
 	slot    uint16
 	made    Object
 	adopted func()
 
-	dict  *Dict     // of made; nil for a list
-	index []segment // that the dictionary is to have; nil = it has its index
-	have  int       // so many of these segments have their memory
+	dict  *Dict     // the object's dictionary; nil for a list
+	index []segment // the dictionary's planned index; nil once installed
+	have  int       // segments of index that have memory
 }
 
-// indexStep is how many segments of an index get their memory under one hold of the lock. For ten million members they are 131,072, and new memory is slow.
+// indexStep is the number of segments allocated per step. Ten million members need 131,072, and page faults are slow.
 const indexStep = 64
 
-// Build begins a list, a set, a sorted set or a hash for a key of slot. A dictionary has the room for so many members from the beginning, because they may
-// come in the order of their hashes, in which each part of a growing table would be split again and again. So nothing may be added until
-// [Builder.IndexLacks] is 0.
+// Build starts a list, set, sorted set or hash for a key of slot. It presizes the dictionary, because members may
+// arrive in hash order, which would split the same segments repeatedly. Add nothing until [Builder.NextIndexBytes] is
+// 0.
 func (ks *Keyspace) Build(slot uint16, t Type, members int) *Builder {
 	b := &Builder{ks: ks, slot: slot}
 	var d *Dict
@@ -38,7 +38,7 @@ func (ks *Keyspace) Build(slot uint16, t Type, members int) *Builder {
 		b.made, d = to, &to.Dict
 	}
 	b.dict, b.adopted = d, d.adopted
-	if keys := uint32(members); keys > capacity(maxSegment) { //nolint:gosec // a pool has room for fewer
+	if keys := uint32(members); keys > capacity(maxSegment) { //nolint:gosec // bounded by the pool size
 		b.index = planSegments(keys)
 	} else {
 		d.reserve(members)
@@ -46,7 +46,7 @@ func (ks *Keyspace) Build(slot uint16, t Type, members int) *Builder {
 	return b
 }
 
-// IndexLacks is how many bytes the next call of GrowIndex takes, or 0 if the index is complete. It needs no lock.
+// NextIndexBytes returns how much the next GrowIndex allocates, or 0 if the index is complete. It needs no latch.
 func (b *Builder) IndexLacks() int {
 	if b.index == nil {
 		return 0
@@ -54,7 +54,7 @@ func (b *Builder) IndexLacks() int {
 	return min(indexStep, len(b.index)-b.have) * segmentBytes(b.index[0].n)
 }
 
-// GrowIndex makes the next part of an index that is not complete.
+// GrowIndex allocates the next part of an incomplete index.
 func (b *Builder) GrowIndex() {
 	end := min(b.have+indexStep, len(b.index))
 	b.dict.sh.mu.pool.allocSegments(b.index[b.have:end])
@@ -64,42 +64,43 @@ func (b *Builder) GrowIndex() {
 	}
 }
 
-// AddRun adds elements at the right of a list.
+// AddRun appends the elements of p to a list.
 func (b *Builder) AddRun(p Packed) {
 	b.made.(*quicklist).add(p[packedHeader:len(p)-1], p.Len(), b.ks.listLimit())
 }
 
-// Push adds one element at the right of a list.
+// Push appends one element to a list.
 func (b *Builder) Push(elem []byte) {
 	b.made.(*quicklist).push(false, packText(elem), b.ks.listLimit())
 }
 
-// AddMember adds a member that a set does not have.
+// AddMember adds a new member to a set.
 func (b *Builder) AddMember(member []byte) {
 	to := b.made.(*largeSet)
 	to.Put(to.Hash(member), Item{}, member, nil, 0)
 }
 
-// AddScored adds a member that a sorted set does not have.
+// AddScored adds a new member to a sorted set.
 func (b *Builder) AddScored(m Scored) {
 	to := b.made.(*ranked)
 	to.put(to.Hash(m.Member), Item{}, m.Member, m.Score)
 }
 
-// AddField adds a field that a hash does not have.
+// AddField adds a new field to a hash.
 func (b *Builder) AddField(f HashField) {
 	to := b.made.(*hashTable)
 	to.set(to.Hash(f.Name), Item{}, f.Name, f.Value, f.At)
 }
 
-// Store gives a key of the slot the collection, which is not empty, and an expiry (unix ms, 0 = none). it is what Lookup found. The builder is of no more use.
+// Store sets key r to the collection, which must not be empty, with expiry at (unix ms, 0 = none). The item must come
+// from Lookup. The builder must not be used afterwards.
 func (b *Builder) Store(r Ref, it Item, at, now int64) Item {
 	it = b.ks.SetObject(r, it, b.made, at, now)
 	b.adopted()
 	return it
 }
 
-// Discard gives back what a collection takes that is not stored, bit by bit.
+// Discard lazily frees a collection that was not stored.
 func (b *Builder) Discard() {
 	sh := b.ks.shardOf(b.slot)
 	for _, s := range b.index[:b.have] {
@@ -109,13 +110,13 @@ func (b *Builder) Discard() {
 	sh.inter(b.made)
 }
 
-// IsLargeList reports whether a list has its large form whose elements are so many, and have at least so many bytes.
+// IsLargeList reports whether a list with this many elements and bytes needs the quicklist encoding.
 func (ks *Keyspace) IsLargeList(elements, bytes int) bool {
 	return !ks.listLimit().allows(elements, bytes)
 }
 
-// Unlocked gives back the locks of a set while fn runs. Others must keep off the slots that the caller needs, because they are taken. Items are not valid any more
-// afterwards. What others change meanwhile is not noted for the caller.
+// Unlocked releases the latches of set while fn runs, which invalidates all Items. The caller must hold transaction
+// locks on the slots it needs. Changes that others make meanwhile stay out of the caller's undo log.
 func (ks *Keyspace) Unlocked(set LockSet, fn func()) {
 	var notes [Shards]*Notes
 	swap := func() {

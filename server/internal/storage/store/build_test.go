@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestIndexIsBuiltInSteps: no step of a large index takes much memory, and what has been made of it is given back wherever the work ends.
+// TestIndexIsBuiltInSteps checks that each step allocates little, and that Discard frees a partly built index.
 func TestIndexIsBuiltInSteps(t *testing.T) {
 	const slot, members, most = 7, 200_000, 256 << 10
 	for _, steps := range []int{0, 1, 5, members} {

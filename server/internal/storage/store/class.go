@@ -1,12 +1,12 @@
 package store
 
-// Size classes of the pools. Up to 128 bytes every multiple of 8 is a class; from there eight classes a doubling, so that a
-// block wastes at most an eighth; above 2 KB as many equal blocks as a page holds.
+// Pool size classes: every multiple of 8 up to 128 bytes; then eight classes per doubling, so that a block wastes at
+// most an eighth; above 2 KB, equal fractions of a page.
 //
 //	8 16 24 .. 128 | 144 160 .. 256 | 288 .. 512 | .. | 1152 .. 2048 | 2336 2728 3272 4096 5456 8192 16384
 
 const (
-	unit      = 8        // bytes; blocks are multiples of it, and references count in it
+	unit      = 8        // bytes; the granularity of block sizes and refs
 	pageSize  = 16 << 10 // bytes; every page holds blocks of one class
 	pageUnits = pageSize / unit
 	maxBlock  = pageSize // bytes; the largest block of a pool
@@ -14,18 +14,17 @@ const (
 
 const (
 	smallStep  = 128  // up to here every multiple of unit is a class
-	stepsUntil = 2048 // up to here there are classesPerDoubling
+	stepsUntil = 2048 // up to this size there are perDouble classes per doubling
 	perDouble  = 8
 	numClasses = smallStep/unit + 4*perDouble + 7
 )
 
-// classes is computed once: sizes by class, and classes by size.
 var classes = makeClasses()
 
 type classTable struct {
 	size   [numClasses]uint16       // bytes
-	blocks [numClasses]uint16       // in a page
-	of     [maxBlock/unit + 1]uint8 // by size in units, rounded up
+	blocks [numClasses]uint16       // blocks per page
+	of     [maxBlock/unit + 1]uint8 // class by size in units, rounded up
 }
 
 func makeClasses() *classTable {
@@ -59,8 +58,7 @@ func makeClasses() *classTable {
 	return t
 }
 
-// classOf is the class of the least block of at least n bytes; n is at most maxBlock.
+// classOf returns the smallest class that holds n bytes. n must be at most maxBlock.
 func classOf(n int) uint8 { return classes.of[(n+unit-1)/unit] }
 
-// classSize is the size of a class's blocks in bytes.
 func classSize(c uint8) int { return int(classes.size[c]) }

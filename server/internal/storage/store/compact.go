@@ -6,40 +6,35 @@ import (
 	"time"
 )
 
-// Compaction.
-//
-// After deletes, pages are partly used, and only empty pages can be given back to the system. When the pages of a shard
-// have enough free room, a run begins. In each size class it marks the emptiest pages: as many as have their contents fit
-// into the free blocks of the others. From then on, nothing is allocated in marked pages. The run goes through all tables
-// of the shard in the order of hashes, a few segments under each hold of the lock, and then through all Objects. It moves
-// every entry and segment that lies in a marked page. Because the walk comes from the tables, no entry needs a reference
-// back to its table. A page whose last block has moved is free.
+// Deletes leave pages partly used, and only empty pages can be returned to the OS. A compaction run starts when a shard
+// has enough free space. In each size class it marks the emptiest pages whose contents fit into the other pages.
+// Nothing is allocated in marked pages. The run then walks the shard's tables in hash order, a few segments per latch
+// hold, followed by all Objects, and moves every block out of marked pages. Because the walk starts from the tables,
+// entries need no back references.
 
 const (
-	compactShare   = 16  // a run begins when one in so many of a shard's pages could be free
-	compactMin     = 4   // and at least so many
-	compactSlack   = 32  // one in so many blocks of the pages that stay is left free
-	compactLevels  = 16  // degrees of use by which pages are told apart
-	compactEntries = 128 // looked at under one hold of the lock, at least: some tens of microseconds where all move
-	maintainHolds  = 8   // holds of a shard's lock before the next shard has its turn
+	compactShare   = 16  // a run starts when 1/16 of a shard's pages could be freed
+	compactMin     = 4   // minimum number of pages that a run must be able to free
+	compactSlack   = 32  // 1/32 of the blocks in the remaining pages is left free
+	compactLevels  = 16  // number of fill levels by which pages are ranked
+	compactEntries = 128 // minimum entries per latch hold: tens of microseconds if all move
+	maintainHolds  = 8   // steps in one shard before moving on to the next
 )
 
-// compaction is the state of a shard's run.
-//
-// Between two steps others have the lock. A slot may be emptied, and the number of a deleted Object may be given to
-// another one. So a position inside a table or an Object counts only as long as the same one is there.
+// compaction is the state of a shard's run. Between steps, a slot may be emptied or an Object's handle reused, so a
+// saved position is valid only while the same table or Object is there.
 type compaction struct {
 	running bool
 	db      int
-	slot    int    // of the shard's slots, from 0
-	object  int    // of the shard's Objects, once the tables are through
-	from    uint64 // where in the table or the Object the run goes on; 0 = at its beginning
-	inside  Object // the one that answered from; nil while the run is in no Object
-	sheets  bool   // the run empties sheets: see markSheets
-	quiet   int    // bytes in use when it was last found that no run pays
+	slot    int    // index among the shard's slots
+	object  int    // index among the shard's Objects, which follow the tables
+	from    uint64 // resume position in the table or Object; 0 = its start
+	inside  Object // the Object that from refers to, or nil
+	sheets  bool   // the run empties OS pages: see markOSPages
+	quiet   int    // bytes in use when compaction was last found not worthwhile
 }
 
-// excess is how many pages could be free if each class's blocks were in as few as possible.
+// excess returns how many pages compaction could free.
 func (p *pool) excess() int {
 	var used, pages [numClasses]int
 	for i := range p.pages {
@@ -58,7 +53,7 @@ func (p *pool) excess() int {
 
 // mark marks the pages to be emptied, and reports whether there are any.
 func (p *pool) mark() bool {
-	// Pages by class and degree of use.
+	// Count pages by class and fill level.
 	var levels [numClasses][compactLevels]uint32
 	var used [numClasses]int
 	for i := range p.pages {
@@ -67,7 +62,7 @@ func (p *pool) mark() bool {
 			used[pg.class] += int(pg.used)
 		}
 	}
-	// The fullest stay, until they have room for all: those above a degree, and some of that degree.
+	// Keep the fullest pages until they can hold all blocks: every page above a fill level, and some at that level.
 	var degree, keep [numClasses]int
 	for c := range levels {
 		per := int(classes.blocks[c])
@@ -97,12 +92,12 @@ func (p *pool) mark() bool {
 	return found
 }
 
-// level is a page's degree of use.
+// level returns a page's fill level, from 0 to compactLevels-1.
 func (pg *page) level() int {
 	return (int(pg.used) - 1) * compactLevels / int(classes.blocks[pg.class])
 }
 
-// unmark ends a run: what could not be emptied is used on.
+// unmark ends a run, and makes the pages that could not be emptied usable again.
 func (p *pool) unmark() {
 	for i := range p.pages {
 		if pg := &p.pages[i]; pg.state == pageMarked {
@@ -119,7 +114,7 @@ func (p *pool) unmark() {
 	}
 }
 
-// compact begins, continues or ends a run, and reports whether there is more to do. Under the lock.
+// compact starts, continues or ends a run, and reports whether work remains. The caller must hold the latch.
 func (ks *Keyspace) compact(index int, sh *shard) (more bool) {
 	c, p := &sh.mu.compaction, &sh.mu.pool
 	if !c.running {
@@ -135,7 +130,8 @@ func (ks *Keyspace) compact(index int, sh *shard) (more bool) {
 		*c = compaction{running: true, sheets: !byClass}
 	}
 	for budget := compactEntries; budget > 0; {
-		if c.db == Databases && c.object == len(sh.mu.objects.all) || p.left() < p.limit/spareShare/2 { // it needs a few pages itself
+		// moving needs free pages
+		if c.db == Databases && c.object == len(sh.mu.objects.all) || p.left() < p.limit/spareShare/2 {
 			p.unmark()
 			again := !c.sheets && p.markSheets()
 			*c = compaction{running: again, sheets: again, quiet: p.live}
@@ -158,7 +154,7 @@ func (ks *Keyspace) compact(index int, sh *shard) (more bool) {
 		slot := c.slot*Shards + index
 		if d.tables[slot].keys == 0 {
 			c.slot++
-			c.from = 0 // it may have been emptied half way through
+			c.from = 0 // the slot may have been emptied mid-walk
 			budget--
 			continue
 		}
@@ -171,9 +167,9 @@ func (ks *Keyspace) compact(index int, sh *shard) (more bool) {
 	return true
 }
 
-// evacuateObject moves a part of an Object (nil: it is gone) out of marked pages, and returns how much it looked at.
+// evacuateObject moves part of an Object (nil if deleted) out of marked pages, and returns the budget it used.
 func (c *compaction) evacuateObject(o Object, budget int) (n int) {
-	if o != c.inside { // the one that answered the position has been deleted, or taken to another key
+	if o != c.inside { // the previous Object was deleted or moved to another key
 		c.from = 0
 	}
 	c.inside = nil
@@ -188,8 +184,8 @@ func (c *compaction) evacuateObject(o Object, budget int) (n int) {
 	return n + 1
 }
 
-// evacuate moves the segment for a hash, and its entries, out of marked pages. It returns how many entries it looked at, and the
-// hash with which the next segment begins, or 0. moved, if there is one, is told of each entry that has moved.
+// evacuate moves the segment for hash, and its entries, out of marked pages. It returns the number of entries visited
+// and the first hash of the next segment, or 0. It calls moved, if not nil, for each entry that moves.
 func (t *table) evacuate(p *pool, hash uint64, moved func(from, to ref)) (n int, next uint64) {
 	s := *t.counting(hash)
 	if s.n*bucketSize <= maxBlock && p.pages[s.at.page()].state == pageMarked {
@@ -221,22 +217,21 @@ func (t *table) evacuate(p *pool, hash uint64, moved func(from, to ref)) (n int,
 	return int(s.used), (hash>>(64-s.depth) + 1) << (64 - s.depth)
 }
 
-// maintainer is the state of MaintainSlice. One call at a time has it.
+// maintainer is the state of MaintainSlice and ReleaseSlice.
 type maintainer struct {
-	sync.Mutex     // guards the rest; a shard's lock is taken while it is held, never the other way round
-	shard      int // that has its turn
-	grave      int // shard that has its turn in ReleaseSlice
+	sync.Mutex     // guards the fields below; acquired before any latch
+	shard      int // next shard for MaintainSlice
+	grave      int // next shard for ReleaseSlice
 }
 
-// MaintainSlice gives back memory that is not needed any more. It releases what was flushed and large collections that
-// were deleted, compacts pages, and returns free pages to the system. It works for about as long as budget, holding a lock
-// for some tens of microseconds at a time, and reports whether there is more to do. If another call is under way, it does
-// nothing. The caller holds no lock.
+// MaintainSlice frees flushed tables and deleted collections, compacts pages, and returns free pages to the OS. It runs
+// for about budget, holds a latch for tens of microseconds at a time, and reports whether work remains. It does nothing
+// while another call is running. The caller must hold no latch.
 func (ks *Keyspace) MaintainSlice(budget time.Duration) (more bool) {
 	return ks.maintainSlice(budget, 0)
 }
 
-// TidySlice is MaintainSlice where memory is not short: that of very long values is kept for a moment, for the next one.
+// LazyMaintainSlice is MaintainSlice for when memory is not short: it briefly keeps huge free blocks for reuse.
 func (ks *Keyspace) TidySlice(budget time.Duration) (more bool) {
 	return ks.maintainSlice(budget, keepHuge)
 }
@@ -259,7 +254,7 @@ func (ks *Keyspace) maintainSlice(budget, keep time.Duration) (more bool) {
 				if !ks.maintain(m.shard) {
 					break
 				}
-				quiet = 0 // what has been released may have to be given back
+				quiet = 0 // freed pages may now need returning to the OS
 				if time.Since(start) >= budget {
 					break
 				}
@@ -273,14 +268,14 @@ func (ks *Keyspace) maintainSlice(budget, keep time.Duration) (more bool) {
 	return false
 }
 
-// maintain does a little of what there is to do in one shard, and reports whether there is more.
+// maintain runs one maintenance step in a shard, and reports whether work remains.
 func (ks *Keyspace) maintain(index int) (more bool) {
 	free, more := ks.tidy(index)
 	ks.giveBack(index, &free)
 	return more
 }
 
-// tidy is what maintain does under one hold of the lock. It returns pages for giveBack.
+// maintainStep is the part of maintain that holds the latch. It returns pages for purgePages.
 func (ks *Keyspace) tidy(index int) (free purged, more bool) {
 	sh := &ks.shards[index]
 	sh.mu.Lock()
@@ -291,7 +286,7 @@ func (ks *Keyspace) tidy(index int) (free purged, more bool) {
 	return sh.mu.pool.takeDirty()
 }
 
-// giveBack gives the memory of free pages back to the system.
+// purgePages returns the memory of free pages to the OS.
 func (ks *Keyspace) giveBack(index int, free *purged) {
 	if free.n == 0 {
 		return

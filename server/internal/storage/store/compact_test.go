@@ -18,7 +18,7 @@ func maintainAll(ks *Keyspace) {
 	}
 }
 
-// pages is how many pages a keyspace's pools use, and how many more are resident.
+// pages returns the number of pool pages in use, and of free pages that are still resident.
 func (ks *Keyspace) pages() (used, dirty int) {
 	for i := range ks.shards {
 		sh := &ks.shards[i]
@@ -30,7 +30,7 @@ func (ks *Keyspace) pages() (used, dirty int) {
 	return used, dirty
 }
 
-// compactKey is a key by number, in one of 64 slots of two shards: in all 64 a page of each class would hide the rest.
+// compactKey returns key i and its slot. It uses only two shards, as partly used pages in all 64 would dominate.
 func compactKey(i int) (slot uint16, key []byte) {
 	key = fmt.Appendf(nil, "key:%d", i)
 	return compactSlot(goodHash(key)), key
@@ -56,8 +56,8 @@ func setCompact(ks *Keyspace, i int) {
 	ks.UnlockSlot(slot)
 }
 
-// TestCompactionGivesMemoryBack: after nine tenths of the keys are deleted at random, maintenance leaves hardly more pages in use
-// than the rest would need in a new keyspace, the others are not resident, and no value has changed.
+// TestCompactionGivesMemoryBack deletes 90% of the keys. Maintenance must then leave about as many pages resident as a
+// fresh keyspace needs, without changing any value.
 func TestCompactionGivesMemoryBack(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine does it all")
 	keys := 300_000
@@ -111,8 +111,7 @@ func TestCompactionGivesMemoryBack(t *testing.T) {
 	}
 }
 
-// TestConcurrentMaintenanceBesideOthers: readers, writers, walks and expiry go on while maintenance moves what they use, and holds no lock
-// for long.
+// TestConcurrentMaintenance runs reads, writes, walks and expiry while maintenance moves their blocks.
 func TestConcurrentMaintenanceBesideOthers(t *testing.T) {
 	keys, rounds := 60_000, 3
 	if !testenv.Soak() || raceEnabled {
@@ -179,8 +178,7 @@ func TestConcurrentMaintenanceBesideOthers(t *testing.T) {
 	checkAllGone(t, ks)
 }
 
-// longest are the greatest of some times. A machine that is shared spoils some each second, CPU time or not: what a step takes by itself, others of
-// the thousands take as well.
+// longest keeps the 16 longest durations. A shared machine causes a few outliers, but a really slow step recurs.
 type longest [16]time.Duration
 
 func (l *longest) add(d time.Duration) {
@@ -191,10 +189,10 @@ func (l *longest) add(d time.Duration) {
 	}
 }
 
-// worst is the longest time but fifteen.
+// worst returns the 16th longest duration.
 func (l *longest) worst() time.Duration { return l[len(l)-1] }
 
-// worstHold is the most CPU time that maintenance takes under one hold of a lock, step by step until there is nothing left to do.
+// worstHold runs maintenance to completion, and returns the worst CPU time of one latch hold, ignoring outliers.
 func worstHold(ks *Keyspace) (worst time.Duration, steps int) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -202,7 +200,7 @@ func worstHold(ks *Keyspace) (worst time.Duration, steps int) {
 	for more := true; more; {
 		more = false
 		for i := range ks.shards {
-			for left := true; left; { // to its end: to ask the clock about every idle shard after each step takes longer than the steps
+			for left := true; left; { // finish each shard first: timing all idle shards after every step is too slow
 				begin := cpuTime()
 				var free purged
 				free, left = ks.tidy(i)
@@ -230,7 +228,7 @@ func holdBound() time.Duration {
 	return 5 * time.Millisecond
 }
 
-// TestMaintenanceStepsAreShort: no step of maintenance takes a time that a request would notice, though a slot be large.
+// TestMaintenanceStepsAreShort checks that maintenance holds the latch only briefly, even for a large slot.
 func TestMaintenanceStepsAreShort(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine does it all")
 	keys := 200_000
@@ -257,18 +255,18 @@ func TestMaintenanceStepsAreShort(t *testing.T) {
 	}
 }
 
-// TestCompactionForgetsItsPlace: a run stops half way through a value or a slot, which is gone when it goes on. A stream is next. To a stream the position
-// that the run has kept, part of a hash, would be a number of blocks.
+// TestCompactionResetsStaleCursor deletes the value or slot that a run has paused in. The next object is a stream,
+// which would misread the stale hash cursor as a block index.
 func TestCompactionForgetsItsPlace(t *testing.T) {
-	const slot, other = 3, 3 + Shards // of one shard
+	const slot, other = 3, 3 + Shards // in the same shard
 	for _, c := range []struct {
 		name   string
-		before func(ks *Keyspace, set Ref) // a run begins, and stops half way
+		before func(ks *Keyspace, set Ref) // creates the data in which the run pauses
 		inside func(c *compaction) bool
 		gone   func(ks *Keyspace, set Ref)
 	}{
 		{
-			"the place of a deleted set is taken", func(ks *Keyspace, set Ref) { largeOf(ks, set, 5000) },
+			"a deleted set's handle is reused", func(ks *Keyspace, set Ref) { largeOf(ks, set, 5000) },
 			func(c *compaction) bool { return c.db == Databases && c.from != 0 },
 			func(ks *Keyspace, set Ref) {
 				ks.Delete(set, ks.Lookup(set, now, 0))
@@ -294,7 +292,8 @@ func TestCompactionForgetsItsPlace(t *testing.T) {
 			set := ks.Ref(slot, 0, []byte("set"))
 			c.before(ks, set)
 			forceCompaction(ks)
-			for run := &sh.mu.compaction; !c.inside(run) || run.from>>63 == 0; { // in the upper half: as a number it is negative
+			// until the cursor is negative as an int
+			for run := &sh.mu.compaction; !c.inside(run) || run.from>>63 == 0; {
 				if !ks.compact(slot, sh) {
 					t.Fatal("the run has ended")
 				}

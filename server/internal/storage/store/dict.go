@@ -1,31 +1,27 @@
 package store
 
-// Dict is a dictionary inside an Object: the members of a set, or the fields of a hash. It is made like a slot, of a table
-// and entries in the pool of its shard. A member is an entry; its value is what belongs to it, and its expiry is that of a
-// hash field. So a member costs as much as a key, SSCAN is Walk, SPOP is Random, and a dictionary is released, compacted
-// and audited like a slot.
-//
-// Items of a Dict are valid until its next change. Everything is under the lock of its shard.
+// Dict is the dictionary inside an Object: the members of a set, or the fields of a hash. Like a slot, it is a table of
+// entries in the shard's pool. So a member costs as much as a key, SSCAN is Walk, SPOP is Random, and freeing and
+// compaction work the same way. Its Items are valid until its next change. The caller must hold the shard's latch.
 type Dict struct {
 	parts
 	t         table
 	volatile  int  // members with an expiry
-	releasing bool // nobody sees the members any more
+	releasing bool // the dictionary is being freed, and is no longer reachable
 }
 
-// newDict returns an empty dictionary for a key of slot.
 func (ks *Keyspace) newDict(slot uint16) Dict { return Dict{parts: ks.partsOf(slot)} }
 
-// Len is the number of members.
+// Len returns the number of members.
 func (d *Dict) Len() int { return int(d.t.keys) }
 
-// Volatile is the number of members with an expiry.
+// Volatile returns the number of members with an expiry.
 func (d *Dict) Volatile() int { return d.volatile }
 
-// Hash is the hash of a member's name, for the methods that want one.
+// Hash returns the hash of a member's name, which the other methods take as an argument.
 func (d *Dict) Hash(key []byte) uint64 { return d.ks.hash(key) }
 
-// Find finds a member; where there is none, the item's Exists is false.
+// Find looks up a member. If it is absent, the item's Exists returns false.
 func (d *Dict) Find(hash uint64, key []byte) Item {
 	p := &d.sh.mu.pool
 	r := d.t.find(p, hash, key)
@@ -35,8 +31,7 @@ func (d *Dict) Find(hash uint64, key []byte) Item {
 	return Item{e: entry{p.at(r)}, sh: d.sh, r: r}
 }
 
-// Put gives the member key the value val and an expiry (unix ms, 0 = none). it is what Find answered. val may be the value of another
-// item.
+// Put sets a member's value and expiry (unix ms, 0 = none). The item must come from Find. val may alias another item.
 func (d *Dict) Put(hash uint64, it Item, key, val []byte, at int64) Item {
 	v := value{layout: layoutOf(len(key), len(val), 0, expiryFlag(at)), bytes: val, at: at}
 	if d.log != nil {
@@ -63,7 +58,6 @@ func (d *Dict) Put(hash uint64, it Item, key, val []byte, at int64) Item {
 	return it
 }
 
-// counted1 notes that a member's expiry changed.
 func (d *Dict) counted1(was, at int64) {
 	if was != 0 {
 		d.volatile--
@@ -73,7 +67,7 @@ func (d *Dict) counted1(was, at int64) {
 	}
 }
 
-// Delete removes a member that Find answered.
+// Delete removes a member that Find returned.
 func (d *Dict) Delete(hash uint64, it Item) {
 	if d.log != nil {
 		d.log.member(it, it.Key())
@@ -83,8 +77,7 @@ func (d *Dict) Delete(hash uint64, it Item) {
 	d.bytes -= d.ks.freeBlocks(it)
 }
 
-// SetExpire sets or, with at 0, removes the expiry of a member that Find has returned. It returns the new handle of the
-// member.
+// SetExpire sets the expiry (0 = none) of a member that Find returned, and returns the member's new handle.
 func (d *Dict) SetExpire(hash uint64, it Item, at int64) Item {
 	if it.e.flags()&flagExpiry == 0 {
 		if at == 0 {
@@ -100,8 +93,7 @@ func (d *Dict) SetExpire(hash uint64, it Item, at int64) Item {
 	return it
 }
 
-// Walk calls fn with the members whose hash is at least from, as [Keyspace.Walk] does; those that have expired at now are left out. fn
-// must not change the dictionary.
+// Walk is [Keyspace.Walk] over the members. fn must not change the dictionary.
 func (d *Dict) Walk(from uint64, limit int, now int64, fn func(Item)) (next uint64, done bool) {
 	if d.t.keys == 0 {
 		return 0, true
@@ -109,7 +101,7 @@ func (d *Dict) Walk(from uint64, limit int, now int64, fn func(Item)) (next uint
 	return d.ks.walk(d.sh, &d.t, from, limit, now, fn)
 }
 
-// Random picks a member uniformly, or none where none is alive at now.
+// Random returns a uniformly chosen unexpired member, or the zero Item if there is none.
 func (d *Dict) Random(now int64) Item {
 	if d.t.keys == 0 {
 		return Item{}
@@ -117,7 +109,7 @@ func (d *Dict) Random(now int64) Item {
 	return d.ks.random(d.sh, &d.t, now, d.ks.chance)
 }
 
-// Release is that of an Object that has no memory beside its dictionary.
+// Release implements [Object] for types whose only memory is the dictionary.
 func (d *Dict) Release(budget int) (done bool) {
 	if !d.releasing {
 		d.releasing = true
@@ -130,12 +122,12 @@ func (d *Dict) Release(budget int) (done bool) {
 	return d.t.released()
 }
 
-// Evacuate is that of an Object to which nothing leads to its members but the dictionary.
+// Evacuate implements [Object] for types in which only the dictionary refers to the members.
 func (d *Dict) Evacuate(from uint64, budget int) (looked int, next uint64) {
 	return d.evacuateMembers(from, budget, nil)
 }
 
-// evacuateMembers is Evacuate of the dictionary; moved, if there is one, is told of each member that has moved.
+// evacuateMembers is Evacuate that also calls moved, if not nil, for each member that moves.
 func (d *Dict) evacuateMembers(from uint64, budget int, moved func(from, to ref)) (looked int, next uint64) {
 	if d.t.keys == 0 {
 		return 0, 0

@@ -9,13 +9,13 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// dictObject is a Dict as the whole of an Object.
+// dictObject wraps a Dict as an Object.
 type dictObject struct{ Dict }
 
 func (d *dictObject) Type() Type         { return TypeSet }
 func (d *dictObject) Encoding() Encoding { return EncHashtable }
 
-// dictModel is a dictionary twice: that of a key, and a map.
+// dictModel compares a stored Dict with a map.
 type dictModel struct {
 	t    *testing.T
 	rnd  *rand.Rand
@@ -36,7 +36,7 @@ func newDictModel(t *testing.T, seed uint64) *dictModel {
 	return m
 }
 
-// name is that of a member: short, longer than 255 bytes, or longer than a block.
+// name returns a random member name: short, over 255 bytes, or longer than a block.
 func (m *dictModel) name() string {
 	n := m.rnd.IntN(1500)
 	switch {
@@ -48,7 +48,7 @@ func (m *dictModel) name() string {
 	return fmt.Sprint("member", n)
 }
 
-// value is none, short, or longer than a block.
+// value returns a random value, from empty to longer than a block.
 func (m *dictModel) value() string {
 	switch m.rnd.IntN(20) {
 	case 0:
@@ -96,7 +96,7 @@ func (m *dictModel) step() {
 	m.d.settle(m.r)
 }
 
-// compare looks at all members, and draws some.
+// compare checks all members and some random draws against the map.
 func (m *dictModel) compare() {
 	volatile, alive := 0, 0
 	for _, f := range m.want {
@@ -131,8 +131,7 @@ func (m *dictModel) compare() {
 	}
 }
 
-// TestDictModel: random changes of a dictionary, of members of all lengths, with and without an expiry, lead to what they lead to in a map,
-// while its blocks are moved.
+// TestDictModel compares a Dict with a map under random changes and compaction.
 func TestDictModel(t *testing.T) {
 	rounds := testenv.Often(60, 10)
 	m := newDictModel(t, testenv.Seed(t))
@@ -156,7 +155,7 @@ func TestDictModel(t *testing.T) {
 	}
 }
 
-// TestDictReleasesInSteps: a call of Release gives back about as many members as it may.
+// TestDictReleasesInSteps checks that Release roughly keeps to its budget.
 func TestDictReleasesInSteps(t *testing.T) {
 	m := newDictModel(t, 1)
 	for i := range 20_000 {
@@ -179,7 +178,7 @@ func TestDictReleasesInSteps(t *testing.T) {
 	}
 }
 
-// TestHashReleasesInSteps: a large hash whose fields expire goes a little at a time.
+// TestHashReleasesInSteps checks that a large hash with field expiries is freed incrementally.
 func TestHashReleasesInSteps(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine does it all")
 	ks, r, fields := benchHash(100_000)
@@ -198,8 +197,7 @@ func TestHashReleasesInSteps(t *testing.T) {
 	}
 }
 
-// TestFieldsExpireInSteps: a hash of which many fields expire at once is emptied a little at a time, and all of it at once where none is
-// left.
+// TestFieldsExpireInSteps checks that fields that expire together are removed in bounded steps.
 func TestFieldsExpireInSteps(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine does it all")
 	ks, r, fields := benchHash(100_000)

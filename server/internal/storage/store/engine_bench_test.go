@@ -9,8 +9,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// Sizes of the keyspaces: one that stays in a processor's caches, one that does not fit its nearer ones, and one that is met
-// in memory.
+// Key counts that fit in the CPU's inner caches, in its outer cache, and only in main memory.
 const (
 	benchHot   = 1_000
 	benchCold  = 100_000
@@ -26,7 +25,7 @@ type engine struct {
 	value []byte
 	rnd   uint64
 
-	cpu, cpuFrom time.Duration // of the thread: in the time that is measured; when that began
+	cpu, cpuFrom time.Duration // thread CPU time: total measured, and at the last start
 }
 
 func prepare(b *testing.B, n uint64) *engine {
@@ -48,7 +47,7 @@ func (e *engine) fill() {
 
 func (e *engine) key(i uint64) []byte { return e.names[i*keySize : (i+1)*keySize : (i+1)*keySize] }
 
-// random is the number of one of n keys. (Marsaglia, "Xorshift RNGs", 2003; the product's top half instead of a division.)
+// random returns a key number below n, by xorshift (Marsaglia, 2003) and multiply-shift range reduction.
 func (e *engine) random() uint64 {
 	e.rnd ^= e.rnd << 13
 	e.rnd ^= e.rnd >> 7
@@ -56,7 +55,7 @@ func (e *engine) random() uint64 {
 	return (e.rnd >> 32) * e.n >> 32
 }
 
-// start and stop say what part of a benchmark counts for its CPU time.
+// start and stop bracket the code whose CPU time is measured.
 func (e *engine) start() { e.cpuFrom, _ = threadCPU() }
 
 func (e *engine) stop() {
@@ -64,9 +63,8 @@ func (e *engine) stop() {
 	e.cpu += now - e.cpuFrom
 }
 
-// benchEngine runs a benchmark at each size, on a keyspace that is still empty; with -short, not at the largest. What run does
-// before its b.Loop is not in the time. Beside that stands the CPU time of the thread, cpu-ns/op, which other programs on the
-// machine change far less; what the garbage collector does on other threads is not in it.
+// benchEngine runs a benchmark on an empty keyspace for each size; -short skips the largest. It also reports the
+// thread's CPU time as cpu-ns/op, which is less noisy on a busy machine but excludes GC work on other threads.
 func benchEngine(b *testing.B, run func(b *testing.B, e *engine)) {
 	for _, n := range []uint64{benchHot, benchCold, benchLarge} {
 		b.Run(fmt.Sprintf("keys=%d", n), func(b *testing.B) {
@@ -103,7 +101,7 @@ func BenchmarkLookup(b *testing.B) {
 	})
 }
 
-// BenchmarkLookupFetched finds random keys, 16 at a time, having said so beforehand.
+// BenchmarkLookupFetched looks up random keys that were prefetched in batches of 16.
 func BenchmarkLookupFetched(b *testing.B) {
 	benchEngine(b, func(b *testing.B, e *engine) {
 		e.fill()
@@ -130,7 +128,7 @@ func BenchmarkLookupFetched(b *testing.B) {
 	})
 }
 
-// BenchmarkSetOverwrite sets random keys that are there to values of the same length.
+// BenchmarkSetOverwrite overwrites random keys with values of the same length.
 func BenchmarkSetOverwrite(b *testing.B) {
 	benchEngine(b, func(b *testing.B, e *engine) {
 		e.fill()
@@ -145,8 +143,7 @@ func BenchmarkSetOverwrite(b *testing.B) {
 	})
 }
 
-// BenchmarkInsert sets new keys, from none to the size: growth is in the figure. A full keyspace is then changed for an empty
-// one, outside the time.
+// BenchmarkInsert inserts new keys, including table growth. Replacing a full keyspace is not timed.
 func BenchmarkInsert(b *testing.B) {
 	benchEngine(b, func(b *testing.B, e *engine) {
 		next := uint64(0)
@@ -169,12 +166,11 @@ func BenchmarkInsert(b *testing.B) {
 	})
 }
 
-// BenchmarkDeleteInsert deletes a random key and sets one that is not there, in another slot: the size stays, and what is free
-// moves about.
+// BenchmarkDeleteInsert deletes a random key and inserts one in another slot, so the size stays constant.
 func BenchmarkDeleteInsert(b *testing.B) {
 	benchEngine(b, func(b *testing.B, e *engine) {
 		e.fill()
-		second := make([]bool, e.n) // of keys i and n+i, the latter is there
+		second := make([]bool, e.n) // key n+i exists instead of key i
 		e.start()
 		for b.Loop() {
 			i := e.random()
@@ -200,10 +196,10 @@ func BenchmarkDeleteInsert(b *testing.B) {
 	})
 }
 
-// walkStep is how many items a walk sees under one hold of the lock.
+// walkStep is the number of items per latch hold.
 const walkStep = 64
 
-// BenchmarkWalk walks the keyspace slot by slot; an op is one hold of the lock, and ns/key what counts.
+// BenchmarkWalk walks the keyspace slot by slot. An op is one latch hold, so compare ns/key.
 func BenchmarkWalk(b *testing.B) {
 	benchEngine(b, func(b *testing.B, e *engine) {
 		e.fill()

@@ -9,8 +9,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// What the measurements of the storage engine share: keys and values of the size that the targets speak of (docs/benchmarks/measuring.md),
-// each a function of its number, so that tens of millions need no memory of the test's own.
+// Shared benchmark helpers. Sizes follow docs/benchmarks/measuring.md. Keys and values are derived from their number,
+// so the test needs no memory of its own for them.
 
 // Sizes in bytes.
 const (
@@ -21,10 +21,10 @@ const (
 // engineNow is the time of all measurements, unix milliseconds.
 const engineNow = 1_750_000_000_000
 
-// newEngine returns an empty keyspace with the hash that nodes use.
+// newEngine returns an empty keyspace.
 func newEngine() *store.Keyspace { return store.NewOnTestSystem(store.Options{Hash: xxhash.Sum64}) }
 
-// release gives back what a keyspace holds outside the Go heap, if it does: a benchmark makes one after another.
+// release frees a keyspace's off-heap memory.
 func release(ks *store.Keyspace) {
 	switch c := any(ks).(type) {
 	case interface{ Close() }:
@@ -44,7 +44,7 @@ func appendKey(b []byte, i uint64) []byte {
 	return b
 }
 
-// fillValue writes random bytes into v, the first eight of them the mark of key i, the others of version too.
+// fillValue fills v with pseudo-random bytes. The first eight depend only on i, and the rest also on version.
 func fillValue(v []byte, i, version uint64) {
 	binary.LittleEndian.PutUint64(v, mix(i))
 	state := mix(i ^ mix(version))
@@ -54,13 +54,14 @@ func fillValue(v []byte, i, version uint64) {
 	}
 }
 
-// anySlot spreads keys over all slots. It goes by another hash than the keyspace's, as CRC16 does.
+// anySlot spreads keys over all slots. Like CRC16, it is independent of the keyspace's hash.
 func anySlot(i uint64) uint16 { return uint16(mix(^i) % store.Slots) }
 
 // sameSlot is the slot of keys that share a hash tag.
 func sameSlot(uint64) uint16 { return 4711 }
 
-// mix is the output function of splitmix64 (Steele, Lea, Flood, "Fast splittable pseudorandom number generators", 2014).
+// mix is the output function of splitmix64 (Steele, Lea, Flood, "Fast splittable pseudorandom number generators",
+// 2014).
 func mix(x uint64) uint64 {
 	x += 0x9e3779b97f4a7c15
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
@@ -68,7 +69,7 @@ func mix(x uint64) uint64 {
 	return x ^ x>>31
 }
 
-// put sets one key under the lock of its slot, as a command does.
+// put sets one key under its slot's latch, as a command does.
 func put(ks *store.Keyspace, slot uint16, key, value []byte) {
 	ks.LockSlot(slot)
 	r := ks.Ref(slot, 0, key)

@@ -7,25 +7,22 @@ import (
 	"unsafe"
 )
 
-// An entry is a key with its value, in one block of its shard's pool:
+// An entry is a key with its value, in one block of its shard's pool. Sizes are in bytes:
 //
-//	| flags 1 | access 3 | key length 1 or 4 | value length 0, 1 or 2 | kind 0 or 1 | expiry 0 or 8 | large 0 or 16 | key | value |
+//	| flags 1 | access 3 | key len 1/4 | value len 0/1/2 | kind 0/1 | expiry 0/8 | large 0/16 | key | value |
 //
-// The flags say which of them are there, and the form of the value:
+// The flags say which fields are present, and the form of the value:
 //
-//	short, medium   the bytes, with a length of one or two bytes
-//	large           elsewhere: the 16 bytes are its address, and its length with the class of its large block
-//	int8 .. int64   an integer, for a string that is the canonical decimal form of one; a structure's handle (see object.go)
+//	short, medium   inline bytes, with a length of one or two bytes
+//	large           in a large block: the 16 bytes hold its address, the value's length and the block's class
+//	int8 .. int64   a string that is a canonical decimal integer, or an Object's handle (see object.go)
 //
-// Values that are not strings have a kind: type and encoding; so has an integer beside a very long key, which is kept as its
-// digits. A key that does not fit beside the rest lies in the large block too, before the value (far). Numbers are little-endian.
-//
-// The 3 bytes of access are the time of the last access, in seconds, or a logarithmic counter of accesses (see access.go).
-//
-// For a key of 17 bytes and a value of 32 that makes 4+1+1+17+32 = 55 bytes: a block of 56.
+// Non-strings have a kind (type and encoding), as does an integer under a very long key, which is stored as digits. A
+// key that does not fit in the entry precedes the value in the large block. Numbers are little-endian. For the access
+// field, see access.go. A 17-byte key with a 32-byte value takes 4+1+1+17+32 = 55 bytes, in a block of 56.
 type entry struct{ p unsafe.Pointer }
 
-// Forms of a value; with the flags in one byte. No form is 0: memory that is zero, or poisoned, is no entry.
+// Value forms and flags, which share one byte. Form 0 is invalid, so zeroed or poisoned memory is never a valid entry.
 const (
 	formShort  = 1
 	formMedium = 2
@@ -36,9 +33,9 @@ const (
 
 	flagExpiry  = 1 << 3
 	flagLongKey = 1 << 4 // the key's length has 4 bytes
-	flagFar     = 1 << 5 // the key lies in the large block
+	flagFar     = 1 << 5 // the key is in the large block
 	flagKind    = 1 << 6
-	flagRaw     = 1 << 7 // a string that Redis would hold raw, whatever its length
+	flagRaw     = 1 << 7 // the string has Redis's raw encoding, whatever its length
 )
 
 const (
@@ -46,10 +43,10 @@ const (
 	maxMedium = math.MaxUint16 // bytes of a medium value; blocks are smaller
 
 	expirySize = 8
-	descSize   = 16 // bytes of what describes a large block
+	descSize   = 16 // bytes of a large block's descriptor
 )
 
-// keyStart is where the key begins, by the flags.
+// keyStart maps an entry's flags to the offset of its key.
 var keyStart = func() (t [256]uint8) {
 	for f := range t {
 		n := 4 + 1
@@ -95,7 +92,6 @@ func (e entry) putU64(at uintptr, v uint64) {
 	binary.LittleEndian.PutUint64((*[8]byte)(unsafe.Add(e.p, at))[:], v)
 }
 
-// access is 24 bits: see access.go.
 func (e entry) access() uint32 { return e.u32(0) >> 8 }
 
 func (e entry) setAccess(a uint32) { e.putU32(0, uint32(e.flags())|a<<8) }
@@ -122,7 +118,7 @@ func (e entry) key() []byte {
 
 func panicFreed() { panic("store: an entry is used after it was freed") }
 
-// lengthAt is where the value's length stands, and behind it the kind.
+// lengthAt returns the offset of the value's length, which the kind follows.
 func lengthAt(f uint8) uintptr {
 	if f&flagLongKey != 0 {
 		return 8
@@ -130,7 +126,7 @@ func lengthAt(f uint8) uintptr {
 	return 5
 }
 
-// valueLen is the length of the value as stored, without a far key; for integers their width.
+// valueLen returns the stored length of the value, excluding an external key. For an integer it is the width.
 func (e entry) valueLen() int {
 	f := e.flags()
 	switch form := f & formMask; form {
@@ -150,7 +146,7 @@ func (e entry) valueLen() int {
 	}
 }
 
-// stored is the value as it is stored.
+// stored returns the value's raw bytes, without converting an integer to decimal.
 func (e entry) stored() []byte {
 	f := e.flags()
 	n := e.valueLen()
@@ -168,7 +164,6 @@ func (e entry) stored() []byte {
 // isInt reports whether the value is an integer or a handle.
 func (e entry) isInt() bool { return e.flags()&formMask >= formInt8 }
 
-// int is the integer of a value that isInt.
 func (e entry) int() int64 {
 	f := e.flags()
 	at := uintptr(keyStart[f]) + uintptr(e.keyLen())
@@ -200,7 +195,7 @@ func (e entry) putInt(n int64) {
 	}
 }
 
-// intForm is the narrowest form of an integer.
+// intForm returns the narrowest form that holds n.
 func intForm(n int64) uint8 {
 	switch {
 	case int64(int8(n)) == n:
@@ -214,13 +209,11 @@ func intForm(n int64) uint8 {
 	}
 }
 
-// decimalLen is the length of an integer's decimal form.
 func decimalLen(n int64) int {
 	var b [20]byte
 	return len(strconv.AppendInt(b[:0], n, 10))
 }
 
-// kind is type and encoding of a value that is not a string.
 func (e entry) kind() (Type, Encoding) {
 	f := e.flags()
 	if f&flagKind == 0 {
@@ -248,7 +241,7 @@ func (e entry) stringEncoding() Encoding {
 	}
 }
 
-// expiry is in unix ms; 0 = none.
+// expiry returns the expiry in unix ms, or 0 for none.
 func (e entry) expiry() int64 {
 	f := e.flags()
 	if f&flagExpiry == 0 {
@@ -265,14 +258,14 @@ func expiryAt(f uint8) uintptr {
 	return at
 }
 
-// putExpiry sets the expiry of an entry that has room for one.
+// putExpiry sets the expiry. The entry must have an expiry field.
 func (e entry) putExpiry(at int64) { e.putU64(expiryAt(e.flags()), uint64(at)) }
 
-// large describes the entry's large block: its address, the length of the value in it, and the class of its address space.
+// large returns the address of the entry's large block, the length of the value in it, and the block's class.
 func (e entry) large() (p unsafe.Pointer, n, class int) {
 	at := uintptr(keyStart[e.flags()]) - descSize
 	addr, w := e.u64(at), e.u64(at+8)
-	// The address is the system's, not the Go heap's: the collector need not see it.
+	// The address is outside the Go heap, so the garbage collector need not see it.
 	return *(*unsafe.Pointer)(unsafe.Pointer(&addr)), int(w >> 8), int(w & 0xFF)
 }
 
@@ -282,17 +275,16 @@ func (e entry) putLarge(p unsafe.Pointer, n, class int) {
 	e.putU64(at+8, uint64(n)<<8|uint64(class))
 }
 
-// layout is what determines an entry's form and size.
+// layout describes an entry's form and size.
 type layout struct {
 	flags  uint8
 	klen   int
 	vlen   int // as stored
 	size   int // bytes of the entry itself
-	beside int // bytes in a large block: the value, and a far key
+	beside int // bytes in a large block: the value, and an external key
 }
 
-// layoutOf is how an entry is laid out. form is that of an integer, or 0 for vlen bytes; flags may be flagExpiry, flagKind and
-// flagRaw.
+// layoutOf computes a layout. form is an integer form, or 0 for vlen bytes. flags may be flagExpiry, flagKind, flagRaw.
 func layoutOf(klen, vlen int, form, flags uint8) layout {
 	l := layout{klen: klen, vlen: vlen}
 	if klen > math.MaxUint8 {
@@ -311,7 +303,7 @@ func layoutOf(klen, vlen int, form, flags uint8) layout {
 	if l.size <= maxBlock {
 		return l
 	}
-	if form >= formInt8 { // only a key can be so long: a handle stays beside it, a number becomes its digits
+	if form >= formInt8 { // with such a long key, callers must pass an integer or handle as bytes
 		panic("store: a number with a key beyond a block")
 	}
 	l.flags = flags | formLarge
@@ -323,7 +315,7 @@ func layoutOf(klen, vlen int, form, flags uint8) layout {
 	return l
 }
 
-// write fills a new entry but for access and large block; val is not written where the value is large or an integer.
+// write fills a new entry, except for the access field and for a large or integer value.
 func (l *layout) write(e entry, key, val []byte, kind uint8, at int64) {
 	*(*uint8)(e.p) = l.flags
 	next := uintptr(5)

@@ -8,11 +8,11 @@ import (
 	"unsafe"
 )
 
-// entryCase is what one entry is to hold.
+// entryCase is the content of one test entry.
 type entryCase struct {
 	key, val []byte
 	n        int64
-	form     uint8 // of an integer, or 0
+	form     uint8 // an integer form, or 0
 	flags    uint8 // flagExpiry, flagKind, flagRaw
 	kind     uint8
 	at       int64
@@ -116,7 +116,8 @@ func TestEntryKeepsAll(t *testing.T) {
 		l := layoutOf(len(c.key), len(c.val), c.form, c.flags)
 		seen[l.flags] = true
 	}
-	// Every combination: 8 of expiry, kind and raw; integers of 4 widths and values of 3 forms with short and long keys; far keys.
+	// 8 combinations of expiry, kind and raw, times: 4 integer and 3 byte forms with short and long keys, and external
+	// keys.
 	if want := 8 * (4*2 + 3*2 + 1); len(seen) != want {
 		t.Errorf("%d combinations of flags were tried, should be %d", len(seen), want)
 	}

@@ -5,7 +5,7 @@ type EventClass uint16
 
 // The classes of events.
 const (
-	EventGeneric EventClass = 1 << iota // of keys of any type
+	EventGeneric EventClass = 1 << iota // events that apply to any type
 	EventString
 	EventList
 	EventSet
@@ -14,29 +14,30 @@ const (
 	EventExpired
 	EventEvicted
 	EventStream
-	EventMiss // a key was read and is not there
-	EventNew  // a key was made
+	EventMiss // a read did not find its key
+	EventNew  // a key was created
 )
 
-// Events says which events are wanted, and who gets them. It never changes: a new one replaces it.
+// Events holds the enabled event classes and their receiver. It is immutable.
 type Events struct {
 	Classes EventClass
 	To      EventSink
 }
 
-// An EventSink gets events. The keyspace tells it of keys and fields that it removes by itself. Commands tell it what they do.
+// An EventSink receives keyspace events: expiry and eviction from the keyspace, all others from commands.
 type EventSink interface {
-	// Event is called under the lock of the key's slot. The key is valid during the call only. If the change may still be undone, notes are those of its run.
+	// Event is called under the slot's latch. The key is valid only during the call. undo is not nil if the change may
+	// still be rolled back.
 	Event(name string, r Ref, notes *Notes)
 }
 
-// SetEvents says which events are wanted from now on; nil = none. No lock is needed.
+// SetEvents configures keyspace events; nil disables them. It needs no latch.
 func (ks *Keyspace) SetEvents(e *Events) { ks.events.Store(e) }
 
-// Events returns what SetEvents was given.
+// Events returns the current event configuration, or nil.
 func (ks *Keyspace) Events() *Events { return ks.events.Load() }
 
-// event tells of something that the keyspace is about to do to an item by itself. Under the lock.
+// event emits an event for an item that is about to be expired or evicted. The caller must hold the latch.
 func (ks *Keyspace) event(class EventClass, name string, slot uint16, db int, it Item) {
 	if e := ks.Events(); e != nil && e.Classes&class != 0 {
 		e.To.Event(name, Ref{Slot: slot, DB: db, Key: it.Key()}, it.sh.mu.notes)

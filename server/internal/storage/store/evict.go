@@ -7,76 +7,65 @@ import (
 	"time"
 )
 
-// Eviction.
-//
-// When memory is over its limit, keys are removed until it is not, in an order that the policy chooses. An exact order
-// would need a list or a heap of all keys, which would have to be changed at each access. Instead it works as in Redis:
-// look at a few random keys, keep the best candidates in a small pool, evict the best of the pool, and repeat. The others
-// stay in the pool for the next eviction. So the samples of many evictions add up, and the order comes close to the exact
-// one.
+// Exact eviction order would need a list or heap of all keys, updated on every access. So eviction is approximate, as
+// in Redis: sample a few random keys, keep the best candidates in a small pool, evict the best, and repeat. The pool
+// persists between evictions, so the order comes close to the exact one.
 // https://redis.io/docs/latest/develop/reference/eviction/#approximated-lru-algorithm
 //
-// A candidate may have been used, changed or deleted since it was looked at. So it is found and ranked again under its
-// lock before it is evicted. If it now ranks behind the next one of the pool, it goes back. Ranks do not change just
-// because time passes: they use the time of the last access rather than how long ago it was, and the time of expiry rather
-// than what is left.
+// A candidate may have changed since it was sampled, so it is ranked again under its latch, and goes back to the pool
+// if it is no longer the best. Ranks use absolute times, so they do not change as time passes.
 //
-// Random policies evict the best of random ranks. A run of neighbours in the order of hashes favours keys that have a wide
-// gap before them, and a choice among several keys evens that out.
+// Random policies evict the best of several random ranks, because sampling neighbours in hash order favours keys that
+// follow a wide gap. If a volatile policy has too few keys to sample, see volatileScanner.
 //
-// A command that writes evicts for itself. Each caller of Evict takes one of a few evictors, which have their own pools
-// and work at the same time. If all had to wait for a single one, the system might take its thread off the processor while
-// it evicts. That would either stop all others or let them write without a limit.
-//
-// If few keys have an expiry and the policy wants one, random keys hardly ever have one: see walker.
+// Writers evict inline, each with one of a few evictors that have separate pools. With a single evictor, a preempted
+// thread would either stall all other writers or let them write without limit.
 
-// EvictResult is how a call of [Keyspace.Evict] ended.
+// EvictResult is the outcome of [Keyspace.Evict].
 type EvictResult uint8
 
-// The results.
+// Outcomes of Evict.
 const (
 	EvictDone    EvictResult = iota // memory is within the limit
-	EvictMore                       // it is not yet, but the time is spent, or others are at it, or what could give way has: call again
-	EvictNothing                    // it is not, and no key may give way
+	EvictMore                       // still over the limit, but some keys were or may yet be evicted: call again
+	EvictNothing                    // still over the limit, and no key is evictable
 )
 
-// Bounds of eviction.
 const (
-	evictors   = 8    // callers that evict at the same time; further ones are told EvictMore at once
-	maxSamples = 1024 // keys looked at for one eviction; pools make more of them pointless long before
-	maxRun     = 64   // keys looked at under one hold of a lock: some microseconds
-	maxLook    = 512  // keys looked at by drawing for one eviction, where few of them have an expiry
-	sumEvery   = 8    // evictions between two looks at the clock and the sum of memory
-	huntShare  = 2    // a search for expired keys takes one in so many parts of a call's time
-	huntMargin = 64   // and frees one in so many parts of the limit more than is needed: the next writes need not search
+	evictors   = 8    // concurrent callers; further ones get EvictMore at once
+	maxSamples = 1024 // keys sampled per eviction; the pool makes more pointless
+	maxRun     = 64   // keys sampled per latch hold: a few microseconds
+	maxLook    = 512  // keys sampled per eviction when few have an expiry
+	sumEvery   = 8    // evictions between checks of the clock and of total memory
+	huntShare  = 2    // urgent expiry gets half of a call's time
+	huntMargin = 64   // urgent expiry frees an extra 1/64 of the limit, for the next writes
 	huntRest   = 5 * time.Millisecond
-	restFactor = 10 // after a search in vain none is made for so many times its duration: a tenth of a processor at most
+	restFactor = 10 // wait 10 times as long as a failed search took: at most 10% of a CPU
 	maxKeptKey = 64 << 10
 )
 
 // defaultSamples is Redis's maxmemory-samples.
 const defaultSamples = 5
 
-// eviction is the part of a [Keyspace] that evicts.
+// eviction is the eviction state of a [Keyspace].
 type eviction struct {
-	start     time.Time     // times below are since then, monotonic, in nanoseconds
+	start     time.Time     // origin of the monotonic nanosecond times below
 	setting   atomic.Uint64 // the policy in the upper 32 bits, samples in the lower
 	evicted   atomic.Uint64 // keys
-	restUntil atomic.Int64  // searches have been in vain: nothing to evict until then. Below 0: one is under way
-	huntAfter atomic.Int64  // until then keys give way without a search for expired ones
-	hunted    atomic.Int64  // unix ms at which nothing had expired
-	overSince atomic.Int64  // 0 = within the limit, by the last call of Evict
-	overFor   atomic.Int64  // nanoseconds over the limit, all times before overSince
+	restUntil atomic.Int64  // no search until then, because the last one failed; negative while one runs
+	huntAfter atomic.Int64  // until then, evict without first looking for expired keys
+	hunted    atomic.Int64  // unix ms
+	overSince atomic.Int64  // when Evict first found memory over the limit; 0 = within the limit
+	overFor   atomic.Int64  // total nanoseconds over the limit before overSince
 	walker    walker
 	parts     [evictors]evictor
-	shed      atomic.Int64 // bytes that the evictors have freed
+	shed      atomic.Int64
 	relief    relief
 }
 
 func (x *eviction) clock() time.Duration { return time.Since(x.start) }
 
-// SetEviction chooses what gives way, and how many keys are looked at for each that does (at least 1; more than 1024 count as
-// 1024). It also chooses, as TrackLFU does, what accesses leave behind. No lock is needed.
+// SetEviction sets the policy, the samples per eviction (clamped to 1..1024), and TrackLFU to match. It needs no latch.
 func (ks *Keyspace) SetEviction(p Policy, samples int) {
 	samples = max(1, min(samples, maxSamples))
 	ks.TrackLFU(p.LFU())
@@ -84,17 +73,16 @@ func (ks *Keyspace) SetEviction(p Policy, samples int) {
 	ks.eviction.restUntil.Store(0)
 }
 
-// Eviction returns what SetEviction chose; at first that is NoEviction.
+// Eviction returns the current policy, initially NoEviction, and the number of samples.
 func (ks *Keyspace) Eviction() (p Policy, samples int) {
 	v := ks.eviction.setting.Load()
 	return Policy(v >> 32), int(v & (1<<32 - 1))
 }
 
-// Evict removes keys, by the policy, until MemoryUsed is at most limit (bytes; 0 = no limit) or about budget is spent. It
-// touches only keys of slots that owned picks (nil: all), because copies follow their primary, which sends each eviction
-// as a DEL. now is in unix milliseconds. Keys that have expired go first, even if the policy evicts nothing. It holds a
-// lock for some microseconds at a time. Several goroutines may call it at once, holding no lock. If memory is within the
-// limit, it costs an atomic load or two.
+// Evict removes keys until MemoryUsed is at most limit (bytes; 0 = none) or about budget has elapsed. It touches only
+// slots for which owned is true (nil = all), because replicas get evictions from their primary as DELs. Expired keys go
+// first, even under NoEviction. It holds a latch for microseconds at a time, and costs an atomic load or two when
+// memory is within the limit. It is safe for concurrent use. The caller must hold no latch.
 func (ks *Keyspace) Evict(now, limit int64, budget time.Duration, owned func(slot uint16) bool) EvictResult {
 	x := &ks.eviction
 	if limit <= 0 || !ks.OverMemory(limit) {
@@ -113,7 +101,7 @@ func (ks *Keyspace) Evict(now, limit int64, budget time.Duration, owned func(slo
 	return result
 }
 
-// evict finds an evictor that is free and lets it work.
+// evict removes expired keys, and then runs a free evictor.
 func (ks *Keyspace) evict(now, limit int64, at, until time.Duration, owned func(slot uint16) bool) EvictResult {
 	x := &ks.eviction
 	p, samples := ks.Eviction()
@@ -146,14 +134,14 @@ func (ks *Keyspace) evict(now, limit int64, at, until time.Duration, owned func(
 		e.mu.Unlock()
 		if result == EvictNothing {
 			end := x.clock()
-			x.restUntil.CompareAndSwap(-int64(at), int64(end+restFactor*(end-at))) // unless a key came that may go
+			x.restUntil.CompareAndSwap(-int64(at), int64(end+restFactor*(end-at))) // unless reset meanwhile
 		}
 		return result
 	}
 	return EvictMore
 }
 
-// evictExpired is evict where nothing but what has expired may go.
+// evictExpired implements evict for NoEviction, where only expired keys may be removed.
 func (ks *Keyspace) evictExpired(now, limit int64, budget time.Duration, owned func(slot uint16) bool) EvictResult {
 	more := ks.hunt(now, limit, budget, owned)
 	switch {
@@ -174,15 +162,15 @@ func (ks *Keyspace) anyVolatile() bool {
 	return false
 }
 
-// evictor evicts for one caller at a time. Candidates and sizes serve the next caller too.
+// evictor serves one caller at a time. Its candidates and slot weights carry over to the next caller.
 type evictor struct {
-	mu sync.Mutex // guards what follows; a shard's lock may be taken while it is held, never the other way round
+	mu sync.Mutex // guards the fields below; acquired before any latch
 
 	best   candidates
 	picks  picks
 	walker *walker
 
-	// Of the call under way.
+	// State of the current call.
 	ks      *Keyspace
 	policy  Policy
 	samples int
@@ -190,26 +178,25 @@ type evictor struct {
 	at      time.Duration
 	until   time.Duration
 	owned   func(slot uint16) bool
-	ceiling int64 // no key of a higher rank goes
+	ceiling int64 // keys with a higher rank are not evicted
 	gone    int   // keys
 	freed   int64 // bytes
 
-	// Of the visit of a slot under way.
+	// State of the slot being sampled.
 	slot uint16
 	db   int
-	seen int // items that may give way
+	seen int // evictable items found
 
-	// Of the candidate that is about to go.
+	// State of the candidate being evicted.
 	hash  uint64
 	found Item
 
 	lookFn, matchFn func(Item) // bound once, so that passing them allocates nothing
-	key             []byte     // scratch: the name of the key that goes
-	_               [128]byte  // see shard
+	key             []byte     // scratch buffer for the victim's key
+	_               [128]byte  // avoids false sharing
 }
 
-// begin prepares e for a call. Candidates that were found under another policy, or with another number of samples, are
-// dropped.
+// begin prepares e for a call. It drops the candidates if the policy or the number of samples has changed.
 func (e *evictor) begin(ks *Keyspace, p Policy, samples int, now int64, at, until time.Duration, owned func(slot uint16) bool) {
 	if e.ks == nil {
 		e.ks, e.walker, e.lookFn, e.matchFn, e.ceiling = ks, &ks.eviction.walker, e.look, e.match, math.MaxInt64
@@ -228,8 +215,8 @@ func (e *evictor) run(limit int64) EvictResult {
 		if over <= 0 {
 			return EvictDone
 		}
-		// What a key frees is an estimate, which saves most of the sums over all shards. It leaves out what goes with the last
-		// key of a slot, so that the sum must have its say before long.
+		// Estimating the freed bytes avoids most sums over all shards. The estimate omits the table that is freed with
+		// a slot's last key, so it is corrected every sumEvery evictions.
 		for tries := 0; over > 0 && tries < sumEvery; tries++ {
 			if result := e.gather(); result != EvictDone {
 				return e.end(result, limit)
@@ -242,7 +229,7 @@ func (e *evictor) run(limit int64) EvictResult {
 	}
 }
 
-// end ends a call that finds no more keys. If a key was evicted for this write, the write is not refused.
+// end returns the result of a call that found no more keys. A write that evicted at least one key is not refused.
 func (e *evictor) end(result EvictResult, limit int64) EvictResult {
 	switch {
 	case !e.ks.OverMemory(limit):
@@ -255,13 +242,13 @@ func (e *evictor) end(result EvictResult, limit int64) EvictResult {
 
 func (e *evictor) spent() bool { return e.ks.eviction.clock() >= e.until }
 
-// gather looks at some more keys for one eviction. It returns EvictDone if the pool may hold something.
+// fillPool samples keys for one eviction. It returns EvictDone if the pool may hold a candidate.
 func (e *evictor) gather() EvictResult {
 	if !e.picks.fresh(e.at) {
 		e.picks.count(e.ks, e.policy.Volatile(), e.samples, e.owned, e.at)
 		if e.picks.total() == 0 {
 			e.picks.left, e.best.n = 0, 0
-			return EvictNothing // no key is ours
+			return EvictNothing // this node is primary for no keys
 		}
 	}
 	if e.picks.rare {

@@ -11,7 +11,7 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// floodSink replays effects on a copy, slot by slot in their order.
+// replicaSink applies effects to a replica keyspace.
 type floodSink struct{ copy *Keyspace }
 
 func (f *floodSink) Effect(slot uint16, db int, args [][]byte) {
@@ -26,11 +26,11 @@ func (f *floodSink) Effect(slot uint16, db int, args [][]byte) {
 	}
 }
 
-// contents is everything that a keyspace holds.
+// contents returns the value length of every key.
 func contents(ks *Keyspace) map[modelKey]int {
 	all := map[modelKey]int{}
 	for db := range Databases {
-		if ks.dbs[db].Load() == nil { // as for most: a quarter of a million looks take seconds under the race detector
+		if ks.dbs[db].Load() == nil { // skip unused databases, which take seconds under the race detector
 			continue
 		}
 		for slot := range uint16(Slots) {
@@ -45,7 +45,7 @@ func contents(ks *Keyspace) map[modelKey]int {
 	return all
 }
 
-// flood writes random keys and values from several goroutines, as commands would: evict, and if that is of use write.
+// flood writes random keys from several goroutines. Like a command, each write evicts first and may be refused.
 type flood struct {
 	ks      *Keyspace
 	limit   int64
@@ -56,7 +56,7 @@ type flood struct {
 const (
 	floodWriters = 4
 	floodValue   = 4000 // bytes at most
-	floodSample  = 4    // a writer's writes between two looks at the memory used
+	floodSample  = 4    // writes between samples of memory usage
 )
 
 func (f *flood) run(writes int, at func(i int) int64) {
@@ -80,7 +80,7 @@ func (f *flood) run(writes int, at func(i int) int64) {
 				if i%floodSample != 0 {
 					continue
 				}
-				// The sum over the shards of one moment: without the locks, who is interrupted halfway through it adds up two moments.
+				// Hold all latches, so that the sum over the shards is a consistent snapshot.
 				f.ks.Lock(^LockSet(0))
 				used := f.ks.MemoryUsed()
 				f.ks.Unlock(^LockSet(0))
@@ -93,10 +93,9 @@ func (f *flood) run(writes int, at func(i int) int64) {
 	wg.Wait()
 }
 
-// TestConcurrentFlood: under a flood of writes memory stays within 2% of the limit at every moment, and the effects make the same
-// keyspace.
+// TestConcurrentFlood checks that memory stays within 2% of the limit, and that the effects reproduce the keyspace.
 func TestConcurrentFlood(t *testing.T) {
-	limit, writes := int64(2<<20), 800 // three times as many bytes as there is room for
+	limit, writes := int64(2<<20), 800 // the writes total three times the limit
 	if testenv.Soak() {
 		limit, writes = 16<<20, 20_000
 	}
@@ -120,17 +119,17 @@ func TestConcurrentFlood(t *testing.T) {
 		}
 		got, want := contents(sink.copy), contents(f.ks)
 		if len(got) != len(want) || len(want) != int(f.ks.Keys()) {
-			t.Fatalf("%v: the copy has %d keys, the original %d", p, len(got), len(want))
+			t.Fatalf("%v: the replica has %d keys, the primary %d", p, len(got), len(want))
 		}
 		for k, n := range want {
 			if got[k] != n {
-				t.Fatalf("%v: %v has %d bytes, in the copy %d", p, k, n, got[k])
+				t.Fatalf("%v: %v has %d bytes, in the replica %d", p, k, n, got[k])
 			}
 		}
 	}
 }
 
-// TestConcurrentFloodRefused: where nothing may go, writes are refused and nothing is lost.
+// TestConcurrentFloodRefused checks that writes are refused, and no key is lost, when nothing is evictable.
 func TestConcurrentFloodRefused(t *testing.T) {
 	for _, p := range []Policy{NoEviction, VolatileLRU, VolatileTTL} {
 		f := &flood{ks: newKeyspace(Options{Hash: hash}), limit: 4 << 20}
@@ -143,7 +142,7 @@ func TestConcurrentFloodRefused(t *testing.T) {
 	}
 }
 
-// TestFairness: keys of slots of any size have about the same chance to be looked at.
+// TestFairness checks that a key's chance of eviction does not depend on the size of its slot.
 func TestFairness(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine does it all")
 	rounds, perRound := 400, 100
@@ -200,12 +199,12 @@ func TestFairness(t *testing.T) {
 			never++
 		}
 	}
-	if mean > 5 && never > len(refs)/100 { // of independent draws with this mean, one in 3000
+	if mean > 5 && never > len(refs)/100 { // independent draws would miss one key in 3000
 		t.Errorf("%d of %d keys were never evicted, in the mean a key was %.1f times", never, len(refs), mean)
 	}
 }
 
-// BenchmarkEvict is a write of a new key at the limit, its eviction included.
+// BenchmarkEvict measures inserting a key at the memory limit, including eviction.
 func BenchmarkEvict(b *testing.B) {
 	for _, p := range append([]Policy{NoEviction}, evicting...) {
 		b.Run(p.String(), func(b *testing.B) {

@@ -2,7 +2,7 @@ package store
 
 import "math"
 
-// visit looks at a run of items from a random place of a slot on.
+// sampleSlot considers a run of adjacent items, starting at a random position in a slot.
 func (e *evictor) visit(slot uint16, db int) {
 	e.slot, e.db = slot, db
 	e.ks.LockSlot(slot)
@@ -10,7 +10,7 @@ func (e *evictor) visit(slot uint16, db int) {
 	e.ks.UnlockSlot(slot)
 }
 
-// look puts an item of the slot that is visited into the pool, if it is good enough. Under the slot's lock.
+// consider adds an item of the current slot to the pool if it ranks low enough. The caller must hold the latch.
 func (e *evictor) look(it Item) {
 	rank, ok := e.rank(it)
 	if !ok {
@@ -22,12 +22,12 @@ func (e *evictor) look(it Item) {
 	}
 }
 
-// rank says how soon an item gives way, lowest first; not ok if it must not. Under its slot's lock.
+// rank returns an item's eviction rank, lowest first, or false if it is not evictable. The caller must hold the latch.
 func (e *evictor) rank(it Item) (rank int64, ok bool) {
 	at := it.ExpireAt()
 	switch {
 	case at != 0 && at < e.now:
-		return math.MinInt64, true // it is gone anyway
+		return math.MinInt64, true // already expired
 	case at == 0 && e.policy.Volatile():
 		return 0, false
 	case e.policy == VolatileTTL:
@@ -37,13 +37,13 @@ func (e *evictor) rank(it Item) (rank int64, ok bool) {
 	}
 	used := e.ks.lastUse(it, e.now)
 	if e.policy.LFU() {
-		// Most keys of a large keyspace share the lowest few counts. Among equals the one unused for longest goes.
+		// Most keys of a large keyspace share the lowest few counts, so break ties by last access.
 		return int64(e.ks.Freq(it, e.now))<<48 | used&(1<<48-1), true
 	}
 	return used, true
 }
 
-// evictBest evicts the best candidate that still is one, and returns about how many bytes that freed; 0 = the pool ran empty.
+// evictBest evicts the best valid candidate, and returns roughly the bytes freed, or 0 if the pool ran empty.
 func (e *evictor) evictBest() int64 {
 	for try := 0; ; try++ {
 		c, ok := e.best.pop()
@@ -53,15 +53,14 @@ func (e *evictor) evictBest() int64 {
 		if e.owned != nil && !e.owned(c.slot) {
 			continue
 		}
-		// Each candidate goes back once at most: then the best is the best, unless it is being used this very moment.
+		// Requeue at most poolSize times: by then all ranks are fresh, except for keys in use right now.
 		if freed := e.evict(&c, try < poolSize); freed > 0 {
 			return freed
 		}
 	}
 }
 
-// evict deletes a candidate and returns about how many bytes that freed: 0 if it is gone, or no longer one, or, where that is
-// allowed, went back to the pool.
+// evict deletes a candidate and returns roughly the bytes freed: 0 if it is gone, not evictable, or was requeued.
 func (e *evictor) evict(c *candidate, mayReturn bool) int64 {
 	ks, db := e.ks, int(c.db)
 	ks.LockSlot(c.slot)
@@ -70,7 +69,7 @@ func (e *evictor) evict(c *candidate, mayReturn bool) int64 {
 		return 0
 	}
 	e.hash, e.found = c.hash, Item{}
-	ks.Walk(c.slot, db, c.hash, 1, 0, e.matchFn) // every item with that hash is in the first bucket it goes through
+	ks.Walk(c.slot, db, c.hash, 1, 0, e.matchFn) // all items with that hash share the first bucket walked
 	it := e.found
 	if e.found = (Item{}); !it.Exists() {
 		return 0
@@ -87,7 +86,7 @@ func (e *evictor) evict(c *candidate, mayReturn bool) int64 {
 	size := int64(it.Size())
 	e.gone++
 	e.freed += size
-	e.key = append(e.key[:0], it.Key()...) // the item's own goes with it
+	e.key = append(e.key[:0], it.Key()...) // deletion frees the item's own copy
 	r := Ref{Slot: c.slot, DB: db, Hash: c.hash, Key: e.key}
 	if at := it.ExpireAt(); at != 0 && at < e.now {
 		ks.Lookup(r, e.now, 0) // expires it

@@ -2,18 +2,17 @@ package store
 
 import "fmt"
 
-// Policy says what gives way when memory is over its limit: maxmemory-policy.
-// https://redis.io/docs/latest/develop/reference/eviction/
+// Policy is a maxmemory-policy: https://redis.io/docs/latest/develop/reference/eviction/
 type Policy uint8
 
-// The policies.
+// The policies, and what each evicts.
 const (
 	NoEviction     Policy = iota // nothing: writes that need memory fail
-	AllKeysLRU                   // the key whose last access is longest ago
-	AllKeysLFU                   // the key with the least frequency of access
+	AllKeysLRU                   // the least recently used key
+	AllKeysLFU                   // the least frequently used key
 	AllKeysRandom                // any key
-	VolatileLRU                  // as AllKeysLRU, of the keys that have an expiry
-	VolatileLFU                  // as AllKeysLFU, of the keys that have an expiry
+	VolatileLRU                  // the least recently used key with an expiry
+	VolatileLFU                  // the least frequently used key with an expiry
 	VolatileRandom               // any key that has an expiry
 	VolatileTTL                  // the key that expires soonest
 )
@@ -33,7 +32,7 @@ func ParsePolicy(name string) (Policy, error) {
 	return NoEviction, fmt.Errorf("store: no eviction policy is called %q", name)
 }
 
-// String is Redis's name.
+// String returns Redis's name for the policy.
 func (p Policy) String() string {
 	if int(p) < len(policyNames) {
 		return policyNames[p]
@@ -41,10 +40,10 @@ func (p Policy) String() string {
 	return fmt.Sprintf("Policy(%d)", uint8(p))
 }
 
-// LFU reports whether the policy goes by how often keys are used, and not by when.
+// LFU reports whether the policy ranks keys by access frequency.
 func (p Policy) LFU() bool { return p == AllKeysLFU || p == VolatileLFU }
 
-// Volatile reports whether only keys with an expiry give way.
+// Volatile reports whether the policy evicts only keys with an expiry.
 func (p Policy) Volatile() bool { return p >= VolatileLRU }
 
 func (p Policy) random() bool { return p == AllKeysRandom || p == VolatileRandom }

@@ -1,9 +1,9 @@
 package store
 
-// candidate is a key that may give way. It is known by its hash, so that a pool holds no keys, whatever their length: two keys
-// of a slot whose 64 bits agree stand for each other, and either may go.
+// candidate identifies an evictable key by its hash, so that the pool copies no keys. If two keys of a slot have the
+// same 64-bit hash, either may be evicted.
 type candidate struct {
-	rank int64 // the lowest goes first; of the time that it was looked at
+	rank int64 // as of sampling; the lowest is evicted first
 	hash uint64
 	slot uint16
 	db   uint8
@@ -22,10 +22,9 @@ type candidates struct {
 	held [poolSize]candidate
 }
 
-// wants reports whether a candidate of that rank would be kept.
 func (p *candidates) wants(rank int64) bool { return p.n < poolSize || rank < p.held[0].rank }
 
-// put keeps c, once, by what is known of it now. Where there is no room, the worst candidate is forgotten.
+// put adds or updates c. If the pool is full, it drops the worst candidate.
 func (p *candidates) put(c candidate) {
 	for i := range p.held[:p.n] {
 		if p.held[i].same(&c) {
@@ -49,7 +48,7 @@ func (p *candidates) put(c candidate) {
 	p.n++
 }
 
-// pop takes the best candidate out.
+// pop removes and returns the best candidate.
 func (p *candidates) pop() (c candidate, ok bool) {
 	if p.n == 0 {
 		return candidate{}, false

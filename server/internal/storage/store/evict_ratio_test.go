@@ -14,7 +14,7 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// zipf draws from 0..n-1 with probabilities that fall by rank to the power of s, at any s. (rand.Zipf wants s > 1.)
+// zipf draws from 0..n-1 with a Zipf distribution of any exponent s. rand.Zipf requires s > 1.
 type zipf struct {
 	cdf []float64
 	rng *rand.Rand
@@ -32,7 +32,7 @@ func newZipf(n int, s float64, rng *rand.Rand) *zipf {
 
 func (z *zipf) next() int { return sort.SearchFloat64s(z.cdf, z.rng.Float64()*z.cdf[len(z.cdf)-1]) }
 
-// cache is what a trace runs through: access reports whether the key was there, and puts it there if not.
+// cache is a cache under test. access reports a hit, and inserts the key on a miss.
 type cache interface {
 	access(key int, now int64) bool
 }
@@ -42,7 +42,7 @@ type storeCache struct {
 	ks   *Keyspace
 	refs []Ref
 	size int64
-	keys int64 // that were ever put there
+	keys int64 // total insertions
 }
 
 func newStoreCache(p Policy, decayMinutes, keys, size int) *storeCache {
@@ -69,7 +69,7 @@ func (c *storeCache) access(key int, now int64) bool {
 	return false
 }
 
-// exactLRU is the textbook's: a list in the order of access.
+// exactLRU is a textbook LRU cache.
 type exactLRU struct {
 	size  int
 	order *list.List
@@ -92,17 +92,16 @@ func (c *exactLRU) access(key int, _ int64) bool {
 	return false
 }
 
-// exactLFU evicts the least of a heap: by exact counts, or by the counter that the keyspace keeps, which decays.
+// exactLFU evicts the minimum of a heap, ordered by exact counts or by a decaying counter like the keyspace's.
 type exactLFU struct {
 	size  int
 	decay bool
-	rng   *rand.Rand // of the counters that decay
+	rng   *rand.Rand // for the logarithmic counters
 	at    map[int]*lfuKey
 	heap  lfuHeap
 }
 
-// lfuKey is a key of exactLFU. All counters that decay do so at the same pace, so that the counter plus the minute of its
-// access tells their order at any time.
+// lfuKey is a key of exactLFU. All counters decay at the same rate, so count+minute orders them at any time.
 type lfuKey struct{ key, count, minute, used, index int }
 
 func (k *lfuKey) rank() int { return k.count + k.minute }
@@ -188,7 +187,7 @@ func TestHitRatios(t *testing.T) {
 			counts := hitRatio(&exactLFU{size: size, at: map[int]*lfuKey{}}, trace, lfuMilli)
 			fmt.Fprintf(&table, "%5.1f %4d%% | %6.2f | %6.2f %6.2f | %6.2f %6.2f | %6.2f %6.2f\n", s, percent, random, lru, exactLRU,
 				lfu, exact, still, counts)
-			// In percentage points. Counters that grow by chance differ from run to run, most where a cache holds 100 keys.
+			// Tolerances in percentage points. Probabilistic counters vary between runs, most for small caches.
 			for _, check := range []struct {
 				name      string
 				got, want float64

@@ -1,11 +1,8 @@
 package store
 
-// sample calls fn with n items of a slot and database, or all where there are fewer: those that lie side by side from a place on
-// that the random number r says, round the segment there, and on in the next ones. Those that have expired are among them. Under
-// the lock; fn must not change the slot.
-//
-// It takes entries as they lie, not as Walk does by whole buckets: a key's chance must not depend on how many others its bucket
-// holds.
+// sample calls fn with up to n adjacent items, including expired ones, from a position derived from the random number
+// r. Unlike Walk it does not round to whole buckets, because a key's chance must not depend on how full its bucket is.
+// The caller must hold the latch, and fn must not change the slot.
 func (ks *Keyspace) sample(slot uint16, db int, r uint64, n int, fn func(Item)) {
 	d := ks.dbs[db].Load()
 	if d == nil {

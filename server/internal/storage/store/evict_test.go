@@ -11,13 +11,13 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// evicting are the policies that evict; the first three have the most different ways.
+// evicting lists the policies that evict. The first three cover the most distinct code paths.
 var evicting = []Policy{AllKeysLRU, VolatileLFU, VolatileTTL, AllKeysLFU, AllKeysRandom, VolatileLRU, VolatileRandom}
 
-// long is a budget that does not end.
+// long is a time budget that never runs out.
 const long = time.Hour
 
-// put stores a key in a slot of the test's choice and returns its name.
+// put stores a key in the given slot and returns its Ref.
 func put(ks *Keyspace, slot uint16, db int, key string, at int64) Ref {
 	r := ks.Ref(slot, db, []byte(key))
 	ks.LockSlot(slot)
@@ -35,7 +35,7 @@ func exists(ks *Keyspace, r Ref) bool {
 // spread is a slot for the i-th key.
 func spread(i int) uint16 { return uint16(i * 7919 % Slots) }
 
-// shed evicts until n bytes fewer are used.
+// evictBytes evicts until usage has dropped by n bytes.
 func shed(ks *Keyspace, n, at int64) EvictResult { return ks.Evict(at, ks.MemoryUsed()-n, long, nil) }
 
 func TestPolicyNames(t *testing.T) {
@@ -109,7 +109,7 @@ func TestPool(t *testing.T) {
 	}
 }
 
-// TestNothingToEvict: where no key may go, none does, and Evict says so.
+// TestNothingToEvict checks that Evict removes nothing and returns EvictNothing when no key is evictable.
 func TestNothingToEvict(t *testing.T) {
 	for p := NoEviction; p <= VolatileTTL; p++ {
 		ks := newKeyspace(Options{Hash: hash})
@@ -143,7 +143,7 @@ func TestNothingToEvict(t *testing.T) {
 	}
 }
 
-// TestEvictAll: every policy evicts every key it may, in all databases, also the one that came late, and no other.
+// TestEvictAll checks that every policy evicts exactly the evictable keys, in all databases.
 func TestEvictAll(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine does it all")
 	for _, p := range evicting {
@@ -189,7 +189,7 @@ func TestEvictAll(t *testing.T) {
 	}
 }
 
-// TestEvictOrder: what the policy would have go is gone first, about.
+// TestEvictOrder checks that keys are evicted roughly in the policy's order.
 func TestEvictOrder(t *testing.T) {
 	rng := testenv.Rand(t)
 	testenv.SkipUnderRace(t, "one goroutine does it all")
@@ -231,7 +231,7 @@ func TestEvictOrder(t *testing.T) {
 	}
 }
 
-// TestUsedSinceSampled: a candidate that has been used since it was looked at stays.
+// TestUsedSinceSampled checks that a candidate that was accessed after sampling is not evicted.
 func TestUsedSinceSampled(t *testing.T) {
 	ks := newKeyspace(Options{Hash: hash})
 	ks.SetEviction(AllKeysLRU, 64)
@@ -259,7 +259,7 @@ func TestUsedSinceSampled(t *testing.T) {
 	}
 }
 
-// TestExpiredGoFirst: keys that have expired go before any other, as expired ones.
+// TestExpiredGoFirst checks that expired keys are removed first, and count as expired rather than evicted.
 func TestExpiredGoFirst(t *testing.T) {
 	for _, p := range evicting {
 		ks := newKeyspace(Options{Hash: hash})
@@ -274,8 +274,7 @@ func TestExpiredGoFirst(t *testing.T) {
 	}
 }
 
-// TestRareVolatile: the only keys with an expiry among very many are found, wherever they are, and only then is there
-// nothing to evict.
+// TestRareVolatile checks that Evict finds all of a few volatile keys before it returns EvictNothing.
 func TestRareVolatile(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine does it all")
 	n := 100_000
@@ -307,7 +306,7 @@ func TestRareVolatile(t *testing.T) {
 		if ks.Keys() != int64(n) || ks.Stats().Evicted != uint64(len(rare)) {
 			t.Errorf("%v: %d keys left of %d, %+v", p, ks.Keys(), n, ks.Stats())
 		}
-		add(1, 0) // behind the walker or before it
+		add(1, 0) // the scanner may already have passed this slot
 		for calls := 0; exists(ks, rare[3]); calls++ {
 			if got := ks.Evict(now, 1, 1, nil); got != EvictMore || calls > n {
 				t.Fatalf("%v: a key that came later: result %v after %d calls", p, got, calls)
@@ -316,7 +315,7 @@ func TestRareVolatile(t *testing.T) {
 	}
 }
 
-// TestVolatileOfOthers: keys with an expiry that are copies of other nodes' are no reason to search at every call.
+// TestVolatileReplicaKeysCauseBackoff checks that volatile replica keys do not trigger a scan on every call.
 func TestVolatileOfOthers(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine does it all")
 	ks := newKeyspace(Options{Hash: hash})
@@ -331,26 +330,26 @@ func TestVolatileOfOthers(t *testing.T) {
 	odd := func(slot uint16) bool { return slot%2 == 1 }
 	for calls := 0; ks.Evict(now, 1, long, odd) != EvictNothing; calls++ {
 		if calls > 10 {
-			t.Fatal("a whole round in vain is not enough")
+			t.Fatal("the scan continues after a full empty round")
 		}
 	}
 	if ks.Stats().Evicted != 0 {
-		t.Errorf("%d copies were evicted", ks.Stats().Evicted)
+		t.Errorf("%d replica keys were evicted", ks.Stats().Evicted)
 	}
 	if ks.eviction.restUntil.Load() == 0 {
-		t.Error("after a search in vain the next call searches at once")
+		t.Error("after a failed search the next call searches at once")
 	}
 	ks.eviction.restUntil.Store(math.MaxInt64)
 	if got := ks.Evict(now, 1, long, nil); got != EvictNothing || ks.Stats().Evicted != 0 {
-		t.Errorf("while search rests: %v, %d evicted", got, ks.Stats().Evicted)
+		t.Errorf("during backoff: %v, %d evicted", got, ks.Stats().Evicted)
 	}
-	ks.SetEviction(VolatileLRU, 6) // new settings end the rest
+	ks.SetEviction(VolatileLRU, 6) // new settings end the backoff
 	if ks.Evict(now, 1, long, nil); ks.Stats().Evicted != 50 {
 		t.Errorf("%d keys were evicted, want 50", ks.Stats().Evicted)
 	}
 }
 
-// TestEvictBudget: a call stops when its time is spent, and says that there is more.
+// TestEvictBudget checks that Evict returns EvictMore when its time is up or all evictors are busy.
 func TestEvictBudget(t *testing.T) {
 	ks := newKeyspace(Options{Hash: hash})
 	ks.SetEviction(AllKeysLRU, 5)
@@ -364,7 +363,7 @@ func TestEvictBudget(t *testing.T) {
 		ks.eviction.parts[i].mu.Lock()
 	}
 	if got := ks.Evict(now, 1, long, nil); got != EvictMore {
-		t.Errorf("while all evictors are taken: %v", got)
+		t.Errorf("while all evictors are busy: %v", got)
 	}
 	ks.eviction.parts[3].mu.Unlock()
 	if got := ks.Evict(now, 1, long, nil); got != EvictDone && got != EvictNothing || ks.Keys() != 0 {
@@ -400,13 +399,13 @@ func TestSetLFU(t *testing.T) {
 	}
 }
 
-// TestStaleCandidate: a remembered candidate that now ranks behind the next one goes back to the pool, and the next one goes.
+// TestStaleCandidate checks that a candidate whose rank has risen is requeued, and the next one is evicted.
 func TestStaleCandidate(t *testing.T) {
 	ks := newKeyspace(Options{Hash: hash})
 	used, idle := put(ks, 5, 0, "used", 0), put(ks, 5, 0, "idle", 0)
 	e := &ks.eviction.parts[0]
 	e.begin(ks, AllKeysLRU, 5, now, 0, long, nil)
-	e.best.put(candidate{rank: now/1000 - 100, hash: used.Hash, slot: 5}) // it was idle for long when it was looked at
+	e.best.put(candidate{rank: now/1000 - 100, hash: used.Hash, slot: 5}) // a stale rank: the key has been used since
 	e.best.put(candidate{rank: now/1000 - 50, hash: idle.Hash, slot: 5})
 	ks.LockSlot(5)
 	ks.Touch(ks.Lookup(idle, now, 0), now-50_000)

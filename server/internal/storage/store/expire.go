@@ -7,78 +7,68 @@ import (
 	"time"
 )
 
-// Expiry in the background.
+// Background expiry trades the memory of expired keys against the time spent finding them. A pass walks one table in
+// small steps, deletes expired keys, and builds a histogram of the other expiries. From that it schedules the next pass
+// for when about 1/32 of the volatile keys (at least one) will have expired. So keys that expire in an hour cost
+// nothing until then. Enough new keys with earlier expiries bring the next pass forward.
 //
-// Keys that have expired but are still there cost memory, and looking for them costs time. A pass goes through one slot's
-// table in the order of hashes, a step under the lock at a time. It deletes what has expired, and notes when the other
-// keys will expire. So it knows when the next pass is worth its time: when about one in 32 keys with an expiry has
-// expired, or a single one if there are few. Until then the table is left alone, so keys that expire in an hour cost
-// nothing before, however many there are. Keys that are set meanwhile, and expire earlier, bring the next pass forward if
-// there are enough of them.
-//
-// A few expired keys may hold most of the memory. So there is also a pass if one key has been expired for longer than the
-// patience. The patience grows with the keyspace, so that all such passes together take about a hundredth of a processor.
-// While memory is over its limit, hunt looks for expired keys at once.
-//
-// Each slot's due is the least of its tables', in an atomic; a slice of background work visits only slots that are due.
+// A few expired keys may hold most of the memory, so a pass also runs once any key has been expired for maxLag. maxLag
+// grows with the keyspace, so that such passes use about 1% of a CPU. Over the memory limit, expireUrgently does not
+// wait. Each slot publishes the earliest due time of its tables in an atomic, and only due slots are visited.
 
-// expiry is what is known of the expiries in a slot of a database.
+// expiry is the expiry schedule of one slot in one database.
 type expiry struct {
-	volatile int   // keys that have one
-	early    int   // keys that were set to expire before due since it was worked out
-	soonest  int64 // of the early ones, unix ms
-	first    int64 // unix ms; no key expires before
-	due      int64 // unix ms from which a pass pays; never if nothing expires, or a pass is under way
+	volatile int   // keys with an expiry
+	early    int   // keys set to expire before due since due was computed
+	soonest  int64 // earliest expiry of the early keys, unix ms
+	first    int64 // lower bound of all expiries, unix ms
+	due      int64 // time of the next pass, unix ms; never if nothing expires or a pass is running
 }
 
-// never is an expiry that lies after all others.
 const never = math.MaxInt64
 
-// latest is when a pass pays at the latest where a key expires: never then says only that nothing does, or that a pass is under way. Clients may
-// set any expiry up to the end of time.
+// maxDue caps due times. Clients may set any expiry, but the value never must keep its special meaning.
 const latest = never - 1
 
 var noExpiry = expiry{first: never, due: never}
 
-// Bounds of background expiry.
 const (
-	expireStep  = 64 // items looked at under one hold of a lock: some microseconds
-	expireSlots = 64 // slots between two looks at the clock, when they have nothing to do
-	expireWorth = 32 // a pass pays when one in so many keys with an expiry has expired
+	expireStep  = 64 // items per latch hold: a few microseconds
+	expireSlots = 64 // idle slots between clock checks
+	expireWorth = 32 // a pass is due when 1/32 of the volatile keys have expired
 
-	minPatience  = 1000 // ms that a key may have expired for and be there, at least, and
-	patientShare = 200  // a millisecond more for each so many keys: a look at each takes a hundredth of that
+	minPatience  = 1000 // minimum of maxLag, in ms
+	patientShare = 200  // maxLag is 1 ms per this many keys; scanning them takes 1% of that
 )
 
-// expirer is the state of background expiry. One call of ExpireSlice at a time has it.
+// expirer is the state of background expiry.
 type expirer struct {
-	sync.Mutex     // guards the rest; a shard's lock is taken while it is held, never the other way round
-	slot       int // at which to go on
+	sync.Mutex     // guards the fields below; acquired before any latch
+	slot       int // next slot to visit
 
-	pass uint16 // slot of the pass under way
+	pass uint16 // slot of the current pass
 	progress
-	aside map[uint16]*progress // passes that were cut short before it, by their slots
+	aside map[uint16]*progress // other interrupted passes, by slot
 
-	fields int // shard at which to go on with fields of hashes
-	looked int // items that passes have looked at since the beginning: what they cost
+	fields int // next shard for hash field expiry
+	looked int // total items scanned, as a measure of cost
 
-	limit    int64 // of memory that a hunt is to reach; 0 = none is under way
-	patience int64 // ms
-	weighed  int64 // unix ms at which the patience was worked out
+	limit    int64 // memory target of expireUrgently; 0 = not running
+	patience int64 // how long an expired key may linger, in ms
+	weighed  int64 // unix ms
 }
 
-// progress is how far a pass has come.
 type progress struct {
-	db      int     // its database
-	begun   bool    // there is one
-	from    uint64  // where it goes on
-	since   int64   // unix ms at which it began
-	seen    [64]int // keys that it left, which expire within 2^i ms of its beginning, by i
-	soonest int64   // of them
+	db      int
+	begun   bool    // a pass is in progress
+	from    uint64  // hash to resume from
+	since   int64   // start of the pass, unix ms
+	seen    [64]int // histogram: seen[i] counts surviving keys that expire within 2^i ms of since
+	soonest int64   // earliest expiry of the surviving keys
 }
 
-// turnTo makes the pass through a slot the one under way. Another that was cut short is put aside, and goes on at its next turn. If it began anew, it would never
-// get to the end of a large slot while a slot with many transactions has turns in between.
+// switchTo makes slot's pass the current one, and suspends an unfinished pass. If that pass restarted instead, it might
+// never finish a large slot, because slots with many transactions keep interrupting it.
 func (x *expirer) turnTo(slot uint16) {
 	if x.pass == slot {
 		return
@@ -97,7 +87,7 @@ func (x *expirer) turnTo(slot uint16) {
 	}
 }
 
-// bePatient updates the patience about once a second. Whoever sets an expiry reads it without a lock.
+// updateMaxLag recomputes maxLag about once a second, and publishes it atomically for writers.
 func (ks *Keyspace) bePatient(x *expirer, now int64) {
 	if d := now - x.weighed; x.weighed == 0 || d >= minPatience || d < 0 {
 		x.weighed, x.patience = now, max(minPatience, ks.Keys()/patientShare)
@@ -105,10 +95,10 @@ func (ks *Keyspace) bePatient(x *expirer, now int64) {
 	}
 }
 
-// later is the time at plus a patience, and latest near the end of time.
+// addLag returns at+lag, capped at maxDue.
 func later(at, patience int64) int64 { return min(at, latest-patience) + patience }
 
-// noteExpiry notes that a key's expiry changed from was to at. Under the lock.
+// trackExpiry updates the schedule after a key's expiry changed from was to at. The caller must hold the latch.
 func (ks *Keyspace) noteExpiry(slot uint16, db int, was, at int64) {
 	sh := ks.shardOf(slot)
 	x := &ks.dbs[db].Load().info[slot].expiry
@@ -157,13 +147,12 @@ func (ks *Keyspace) noteExpiry(slot uint16, db int, was, at int64) {
 	}
 }
 
-// earlyPay reports whether the early keys are reason enough for a pass before it is due. They become one also when there are
-// less of the others.
+// needsEarlyPass reports whether the early keys are a large enough share of the volatile keys to advance the pass.
 func (x *expiry) earlyPay() bool {
 	return x.early > 0 && x.soonest < x.due && x.early*expireWorth >= x.volatile
 }
 
-// refreshDue works out anew when the slot's next pass pays. Under the lock.
+// refreshDue recomputes a slot's due time from all its databases. The caller must hold the latch.
 func (ks *Keyspace) refreshDue(slot uint16) {
 	due, first := int64(never), int64(never)
 	for db := range ks.dbs {
@@ -172,7 +161,7 @@ func (ks *Keyspace) refreshDue(slot uint16) {
 			continue
 		}
 		if x := &d.info[slot].expiry; x.due == never {
-			due, first = 1, min(first, x.first) // a pass that is under way goes on
+			due, first = 1, min(first, x.first) // resume the running pass at once
 		} else {
 			due, first = min(due, x.due), min(first, x.first)
 		}
@@ -190,19 +179,19 @@ func (ks *Keyspace) refreshDue(slot uint16) {
 
 var delName = []byte("DEL")
 
-// expire deletes an item that has expired, and says so to the sink. Under the lock.
+// expire deletes an expired item, and emits its event and effect. The caller must hold the latch.
 func (ks *Keyspace) expire(slot uint16, db int, hash uint64, it Item) {
 	it.sh.mu.expired++
 	ks.event(EventExpired, "expired", slot, db, it)
 	ks.deleteWithEffect(slot, db, hash, it)
 }
 
-// deleteWithEffect deletes an item that no client has deleted, and tells the sink. The caller holds the lock.
+// deleteWithEffect deletes an expired or evicted item, and emits a DEL effect. The caller must hold the latch.
 func (ks *Keyspace) deleteWithEffect(slot uint16, db int, hash uint64, it Item) {
 	if n := it.sh.mu.notes; n != nil {
 		n.Note(ks, Ref{Slot: slot, DB: db, Hash: hash, Key: it.Key()})
 	}
-	if ks.sink != nil { // before the key's memory is given back; the order of effects is that of changes all the same
+	if ks.sink != nil { // emit before the key's memory is freed; the latch keeps effects in order
 		mu := &it.sh.mu
 		mu.effect = [2][]byte{delName, it.Key()}
 		ks.sink.Effect(slot, db, mu.effect[:])
@@ -211,10 +200,9 @@ func (ks *Keyspace) deleteWithEffect(slot uint16, db int, hash uint64, it Item) 
 	ks.drop(slot, db, hash, it)
 }
 
-// ExpireSlice deletes keys that have expired at now, in slots that owned picks (nil: all), for about as long as budget. It
-// returns how many it has deleted, and whether there is more to do at once. It holds a lock for a few microseconds at a
-// time, and continues where the last call stopped. If another call is under way, it does nothing. The caller holds no
-// lock.
+// ExpireSlice deletes expired keys in owned slots (nil = all) for about budget, resuming where the last call stopped.
+// It returns the number deleted and whether work remains. It holds a latch for microseconds at a time, and does nothing
+// while another call is running. The caller must hold no latch.
 func (ks *Keyspace) ExpireSlice(now int64, budget time.Duration, owned func(slot uint16) bool) (expired int, more bool) {
 	x := &ks.expirer
 	if !x.TryLock() {
@@ -225,7 +213,7 @@ func (ks *Keyspace) ExpireSlice(now int64, budget time.Duration, owned func(slot
 	return ks.expireRound(x, now, budget, owned)
 }
 
-// ExpireIn is ExpireSlice for one slot. If another call is under way, it does nothing and answers that there is more to do.
+// ExpireIn is ExpireSlice for one slot. While another call is running, it does nothing and returns true.
 func (ks *Keyspace) ExpireIn(slot uint16, now int64, budget time.Duration) (more bool) {
 	x := &ks.expirer
 	if !x.TryLock() {
@@ -234,7 +222,7 @@ func (ks *Keyspace) ExpireIn(slot uint16, now int64, budget time.Duration) (more
 	defer x.Unlock()
 	sh, start := ks.shardOf(slot), time.Now()
 	ks.reapLent(sh, now, budget/reapShare)
-	more = sh.fieldsDue.Load() <= now+reapAgain // a hash that was passed over has been put off for so long
+	more = sh.fieldsDue.Load() <= now+reapAgain // a skipped hash was postponed by that long
 	if due := ks.dueAt(x, int(slot)); due == 0 || due >= now {
 		return more
 	}
@@ -242,7 +230,7 @@ func (ks *Keyspace) ExpireIn(slot uint16, now int64, budget time.Duration) (more
 	return more || !done
 }
 
-// expireRound goes once through the slots in which there is something to do, for about as long as budget.
+// expireRound visits each due slot once, for about budget.
 func (ks *Keyspace) expireRound(x *expirer, now int64, budget time.Duration, owned func(slot uint16) bool) (expired int, more bool) {
 	start := time.Now()
 	quiet, again := 0, ks.reapSlice(now, budget/reapShare, owned)
@@ -263,7 +251,7 @@ func (ks *Keyspace) expireRound(x *expirer, now int64, budget time.Duration, own
 			if expired += n; !done || x.limit > 0 && !ks.OverMemory(x.limit) {
 				return expired, true
 			}
-			// A pass that began in an earlier call has left what expired since, behind it.
+			// A resumed pass misses keys that have since expired in the part it already scanned.
 			if due := ks.dueAt(x, x.slot); due != 0 && due < now {
 				again = true
 			}
@@ -279,8 +267,8 @@ func (ks *Keyspace) expireRound(x *expirer, now int64, budget time.Duration, own
 	}
 }
 
-// dueAt is from when on a slot is gone through: as a rule when that pays, in a hunt as soon as a key may have expired. A pass that was cut short goes
-// on at once: what the slot's due says meanwhile is of other keys.
+// dueAt returns when a slot should be scanned: normally as scheduled, but in urgent expiry as soon as a key may have
+// expired. An interrupted pass is due at once, because the schedule then covers only newly set keys.
 func (ks *Keyspace) dueAt(x *expirer, slot int) int64 {
 	switch {
 	case x.begun && int(x.pass) == slot, x.aside[uint16(slot)] != nil:
@@ -291,7 +279,7 @@ func (ks *Keyspace) dueAt(x *expirer, slot int) int64 {
 	return ks.due[slot].Load()
 }
 
-// expireSlot goes on with the passes through a slot. It reports whether they are through, not cut short by the budget.
+// expireSlot continues the passes over a slot's databases. done is false if the budget ran out.
 func (ks *Keyspace) expireSlot(x *expirer, slot uint16, now int64, start time.Time, budget time.Duration) (expired int, done bool) {
 	x.turnTo(slot)
 	for ; x.db < Databases; x.db, x.begun = x.db+1, false {
@@ -306,7 +294,7 @@ func (ks *Keyspace) expireSlot(x *expirer, slot uint16, now int64, start time.Ti
 				n, through = ks.expireStep(x, slot, now)
 			}
 			ks.UnlockSlot(slot)
-			if !ours { // a pass that has begun goes on when the slot is ours again
+			if !ours { // an unfinished pass resumes when keys may be removed again
 				if !x.begun {
 					x.db = 0
 				}
@@ -321,8 +309,7 @@ func (ks *Keyspace) expireSlot(x *expirer, slot uint16, now int64, start time.Ti
 	return expired, true
 }
 
-// expireStep goes a step further through the table of slot and x.db, and reports whether that was the last of a pass, or there is
-// nothing to do. Under the lock.
+// expireStep advances the pass over slot in x.db by one step. The caller must hold the latch.
 func (ks *Keyspace) expireStep(x *expirer, slot uint16, now int64) (expired int, through bool) {
 	info := &ks.dbs[x.db].Load().info[slot]
 	due := info.due
@@ -353,7 +340,7 @@ func (ks *Keyspace) expireStep(x *expirer, slot uint16, now int64) (expired int,
 	for _, it := range doomed[:expired] {
 		ks.expire(slot, x.db, ks.HashOf(it), it)
 	}
-	if !done && info.volatile > 0 { // the rest of the table has nothing to see once the last key that expires is gone
+	if !done && info.volatile > 0 { // the pass ends early if no volatile key is left
 		return expired, false
 	}
 	if info.volatile > 0 {
@@ -366,13 +353,13 @@ func (ks *Keyspace) expireStep(x *expirer, slot uint16, now int64) (expired int,
 	return expired, true
 }
 
-// nextDue is when the next pass pays, after one that found the keys x.seen.
+// nextDue returns the time of the next pass, based on the histogram x.seen.
 func (x *expirer) nextDue(volatile int) int64 {
 	worth := max(1, volatile/expireWorth)
 	n := 0
 	for i, seen := range x.seen {
 		if n += seen; n >= worth {
-			if n == seen || i == 0 { // the first to expire are enough
+			if n == seen || i == 0 { // the first non-empty bucket has enough keys
 				return x.soonest
 			}
 			return x.since + 1<<(i-1)

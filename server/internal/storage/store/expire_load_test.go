@@ -11,13 +11,13 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// expireLoad has keys expire over a minute as a server would: a slice each tenth of a second, and some more while there is more.
+// expireLoad drives expiry as a server would: one slice every 100 ms, and more while work remains.
 type expireLoad struct {
 	ks      *Keyspace
 	rnd     *rand.Rand
-	slots   int // that keys are spread over
-	forever int // keys of ten that do not expire
-	looks   int // for each key that expires, at most
+	slots   int // number of slots used
+	forever int // keys out of ten that have no expiry
+	looks   int // limit on items scanned per expired key
 
 	made, expired int
 	byMs          []int         // keys that expire, by ms from the beginning
@@ -29,7 +29,7 @@ type expireLoad struct {
 const (
 	loadMinute = 60_000 // ms
 	loadTick   = 100    // ms
-	loadSlices = 10     // in a tick, at most
+	loadSlices = 10     // maximum per tick
 	loadBudget = time.Millisecond
 )
 
@@ -60,8 +60,7 @@ func (l *expireLoad) tick(ms int64) {
 	}
 }
 
-// TestExpiredKeysGoSoon: of keys that expire all the time few are there beyond their end, be they in large slots or small ones,
-// alone or among others; and the looks at others that this costs are bounded.
+// TestExpiredKeysGoSoon checks that few expired keys linger, and that the scan cost is bounded, for various slot sizes.
 func TestExpiredKeysGoSoon(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine does it all")
 	keys := testenv.Often(200_000, 50_000)
@@ -70,7 +69,7 @@ func TestExpiredKeysGoSoon(t *testing.T) {
 		{slots: Slots, forever: 8, looks: 40},
 		{slots: 100, looks: 90},
 		{slots: 2, looks: 90},
-		{slots: 2, forever: 8, looks: 2000}, // the last keys cost a pass each through all that do not expire
+		{slots: 2, forever: 8, looks: 2000}, // each of the last keys costs a pass over all persistent keys
 	} {
 		t.Run(fmt.Sprintf("%d slots, %d0%% forever", l.slots, l.forever), func(t *testing.T) {
 			runtime.LockOSThread()
@@ -86,7 +85,7 @@ func TestExpiredKeysGoSoon(t *testing.T) {
 					past += l.byMs[ms-1]
 				}
 				if ms%loadTick == 0 {
-					if ms < loadMinute { // others come: the keyspace is as large for a minute
+					if ms < loadMinute { // new keys keep the size steady for a minute
 						for range keys / (loadMinute / loadTick) {
 							l.set(now + ms + 1 + l.rnd.Int64N(loadMinute))
 						}
@@ -103,14 +102,14 @@ func TestExpiredKeysGoSoon(t *testing.T) {
 					}
 				}
 			}
-			t.Logf("at most %.2f%% of keys expired and present; %.1f looks for each of %d that expired, %d slices of at most %v, %v in all",
+			t.Logf("at most %.2f%% of keys expired and present; %.1f items scanned for each of %d that expired, %d slices of at most %v, %v in all",
 				worst*100, float64(l.ks.expirer.looked)/float64(l.expired), l.expired, l.slices, l.longest.worst(), l.all)
 			l.tick(4 * loadMinute)
 			if n := l.ks.VolatileLen(0); n != 0 {
 				t.Errorf("%d keys never expire", n)
 			}
 			if looks := l.ks.expirer.looked / l.expired; looks > l.looks {
-				t.Errorf("%d looks for each key that expired", looks)
+				t.Errorf("%d items scanned for each key that expired", looks)
 			}
 			if worst := l.longest.worst(); worst > loadBudget+holdBound() {
 				t.Errorf("slices of %v took %v", loadBudget, worst)
@@ -119,8 +118,7 @@ func TestExpiredKeysGoSoon(t *testing.T) {
 	}
 }
 
-// TestOneKeyAmongMany: one key that expires among a hundred thousand that do not, or not soon, is gone soon after its end, and
-// costs one pass.
+// TestOneKeyAmongMany checks that one volatile key among 100,000 is removed promptly, in a single pass.
 func TestOneKeyAmongMany(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine does it all")
 	const keys = 100_000
@@ -139,17 +137,17 @@ func TestOneKeyAmongMany(t *testing.T) {
 			}
 			l.tick(ms)
 			if now+ms <= at && l.ks.expirer.looked != before {
-				t.Fatalf("%d looks before there is anything to see", l.ks.expirer.looked-before)
+				t.Fatalf("%d items scanned before anything expired", l.ks.expirer.looked-before)
 			}
 		}
 		if looked := l.ks.expirer.looked - before; looked > keys+1 {
-			t.Errorf("%d looks for one key", looked)
+			t.Errorf("%d items scanned for one key", looked)
 		}
 	}
 }
 
-// TestPassEndsWithTheLastExpiry: a pass that was cut short and has deleted the last key that expires is over. The next key that is to
-// expire has nobody look at the table before its time.
+// TestPassEndsWithTheLastExpiry checks that deleting the last volatile key ends a pass, so that a new volatile key does
+// not resume it early.
 func TestPassEndsWithTheLastExpiry(t *testing.T) {
 	const keys = 10_000
 	ks := newKeyspace(Options{Hash: goodHash})
@@ -163,19 +161,18 @@ func TestPassEndsWithTheLastExpiry(t *testing.T) {
 		ks.Set(one, Item{sh: ks.shardOf(0)}, []byte("value"), at, now)
 		before := ks.expirer.looked
 		if ks.ExpireSlice(at, 0, nil); ks.expirer.looked != before {
-			t.Fatalf("%d looks before there is anything to see", ks.expirer.looked-before)
+			t.Fatalf("%d items scanned before anything expired", ks.expirer.looked-before)
 		}
 		for n := 0; ks.VolatileLen(0) > 0; n++ {
 			if n > keys {
 				t.Fatal("the key stays")
 			}
-			ks.ExpireSlice(at+minPatience+1, 0, nil) // no time: a step of the pass in each call
+			ks.ExpireSlice(at+minPatience+1, 0, nil) // a zero budget runs one step
 		}
 	}
 }
 
-// TestNoExpiryIsForgotten: whatever expiries are set, changed and removed while passes are under way, and wherever, all keys
-// that expire are gone when their time is past.
+// TestNoExpiryIsForgotten checks that all keys eventually expire, although expiries change at random during passes.
 func TestNoExpiryIsForgotten(t *testing.T) {
 	rounds := testenv.Often(2000, 200)
 	seed := testenv.Seed(t)
@@ -230,7 +227,7 @@ func TestNoExpiryIsForgotten(t *testing.T) {
 	}
 }
 
-// TestSwapDuringPass: keys that move to another database while a pass goes through them expire there.
+// TestSwapDuringPass checks that keys still expire if their database is swapped during a pass.
 func TestSwapDuringPass(t *testing.T) {
 	ks := newKeyspace(Options{Hash: goodHash})
 	defer ks.Close()

@@ -69,7 +69,7 @@ func TestExpireSlice(t *testing.T) {
 	if deleted != n/4 || ks.Keys() != n-n/4 {
 		t.Errorf("%d of %d keys expired, %d are left", deleted, n/4, ks.Keys())
 	}
-	// All that is left to expire lies far ahead: nothing is looked at, however little time there is.
+	// The remaining expiries are far in the future, so no slot is due.
 	if steps := testing.AllocsPerRun(10, func() { ks.ExpireSlice(now+11, 0, nil) }); steps != 0 {
 		t.Errorf("an idle slice allocates")
 	}
@@ -80,7 +80,7 @@ func TestExpireSlice(t *testing.T) {
 	}
 }
 
-// TestExpiryAtTheEndOfTime: a key that expires at the end of time, or near it, keeps no slice busy.
+// TestExpiryAtTheEndOfTime checks that an expiry near MaxInt64 does not keep background expiry busy.
 func TestExpiryAtTheEndOfTime(t *testing.T) {
 	for _, at := range []int64{math.MaxInt64, math.MaxInt64 - 1, math.MaxInt64 - minPatience/2} {
 		ks := newKeyspace(Options{Hash: hash})
@@ -99,7 +99,7 @@ func TestExpiryAtTheEndOfTime(t *testing.T) {
 	}
 }
 
-// TestExpireSliceBudget: a slice stops soon after its budget, and the next goes on.
+// TestExpireSliceBudget checks that a slice stops soon after its budget, and that the next one resumes.
 func TestExpireSliceBudget(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine does it all")
 	ks := newKeyspace(Options{Hash: hash})
@@ -119,7 +119,7 @@ func TestExpireSliceBudget(t *testing.T) {
 	}
 }
 
-// TestExpireGoesOnBesideOthers: a pass that was cut short goes on, though another database of the slot has lost its last key that expires.
+// TestPassSurvivesChangeInOtherDB checks that a pass resumes after another database loses its last volatile key.
 func TestExpireGoesOnBesideOthers(t *testing.T) {
 	ks := newKeyspace(Options{Hash: hash})
 	defer ks.Close()

@@ -6,7 +6,7 @@ import (
 	"unsafe"
 )
 
-// Bytes of a word, for the search of one in it: Mycroft's test, 1987.
+// Masks for finding a byte within a word (Mycroft's zero-byte test, 1987).
 const (
 	lows    = 0x0101010101010101
 	highs   = 0x8080808080808080
@@ -14,8 +14,7 @@ const (
 	highs32 = highs & 0xFFFFFFFF
 )
 
-// find returns the entry of a key, or 0. It is the hot path of everything, and written out for that: one line of the table, one of
-// the directory if there is one, one of the bucket, and those of the entry.
+// find returns the entry of a key, or 0. It is the hottest path, so its helpers are inlined by hand.
 func (t *table) find(p *pool, hash uint64, key []byte) ref {
 	s := &t.root
 	if t.depth != 0 {
@@ -31,7 +30,7 @@ func (t *table) find(p *pool, hash uint64, key []byte) ref {
 	for range s.n {
 		b := (*bucket)(unsafe.Add(buckets, uintptr(i)*bucketSize))
 		x := binary.LittleEndian.Uint64(b.tags[:8]) ^ tag
-		for m := (x - lows) &^ x & highs; m != 0; m &= m - 1 { // a byte above one that matches may be there falsely
+		for m := (x - lows) &^ x & highs; m != 0; m &= m - 1 { // bytes above a match may be false positives
 			w := b.refs[bits.TrailingZeros64(m)>>3&7]
 			if w>>refBits == frag>>tagBits && w != 0 && keyIs(unsafe.Add(base, uintptr(w&refMask)*unit), key) {
 				return ref(w & refMask)

@@ -8,7 +8,7 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// TestFootprint: what the system has given for strings is known at every moment, whatever their sizes do, and falls when they go.
+// TestFootprint checks that Footprint stays exact under random writes, and falls after eviction.
 func TestFootprint(t *testing.T) {
 	ks := newKeyspace(Options{Hash: hash})
 	defer ks.Close()

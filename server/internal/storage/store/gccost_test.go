@@ -9,12 +9,10 @@ import (
 	"time"
 )
 
-// gcReading is what the runtime has counted up to now.
-//
-// Its processor time is that of the scheduler's processors, by the clock: on a busy machine, which lets threads wait, more of
-// it passes than they get of CPU time. So it is compared with itself alone, never with the CPU time that the system counts.
+// gcReading is a snapshot of runtime metrics. Its CPU time is the scheduler's wall-clock estimate, which is inflated on
+// a busy machine, so never compare it with the OS's CPU time.
 type gcReading struct {
-	gc, busy           float64 // seconds of processor time, as of the last cycle's end: of the collector; of everything but idling
+	gc, busy           float64 // CPU seconds as of the last cycle's end: for GC, and for all work
 	cycles             float64
 	allocs, live, goal float64 // bytes: allocated ever; live after the last cycle; heap size at which the next is due
 	pauses             *metrics.Float64Histogram
@@ -30,7 +28,6 @@ var gcNames = [...]string{
 	"/sched/pauses/total/gc:seconds",
 }
 
-// readGC reads the counters.
 func readGC(t *testing.T) gcReading {
 	t.Helper()
 	var samples [len(gcNames)]metrics.Sample
@@ -60,10 +57,10 @@ func readGC(t *testing.T) gcReading {
 	}
 }
 
-// gcShare is the collector's share of the processor time between two readings, each right after a cycle.
+// gcShare returns GC's share of CPU time between two readings, each taken right after a cycle.
 func gcShare(from, to gcReading) float64 { return (to.gc - from.gc) / (to.busy - from.busy) }
 
-// longestPause is the upper bound of the longest stop of the world between two readings; 0 if there was none.
+// longestPause returns an upper bound on the longest GC pause between two readings, or 0 if there was none.
 func longestPause(from, to gcReading) time.Duration {
 	for i := len(to.pauses.Counts) - 1; i >= 0; i-- {
 		if to.pauses.Counts[i] > from.pauses.Counts[i] {
@@ -79,26 +76,23 @@ func longestPause(from, to gcReading) time.Duration {
 
 // gcCost is what the garbage collector costs while the keyspace is in use.
 type gcCost struct {
-	share    float64       // of the processor time
-	cycle    time.Duration // processor time of one cycle
+	share    float64       // fraction of CPU time
+	cycle    time.Duration // CPU time of one cycle
 	interval time.Duration // between two cycles
-	pause    time.Duration // the longest stop
+	pause    time.Duration // longest stop-the-world pause
 }
 
 func (c gcCost) String() string {
-	return fmt.Sprintf("%.2f%% of the processor time, longest stop %v; a cycle takes %v of it, every %v", 100*c.share, c.pause,
+	return fmt.Sprintf("%.2f%% of the CPU time, longest pause %v; a cycle takes %v of it, every %v", 100*c.share, c.pause,
 		c.cycle.Round(time.Microsecond), c.interval.Round(time.Millisecond))
 }
 
 // forcedEvery is how long the runtime waits at most between two cycles.
 const forcedEvery = 2 * time.Minute
 
-// measureGC returns what garbage collection costs while load runs, for about the time window; load must go on until the
-// function that it answered is called, and make the garbage that the program would.
-//
-// A large heap is seldom collected: perhaps not once in the window, which would then show nothing. So a cycle is run at its
-// end, under the same load; how often cycles come follows from the garbage made in the window, the room that the
-// heap has, and the runtime's rule of one in two minutes.
+// measureGC measures the cost of GC for about window. load must run, making realistic garbage, until it is stopped. A
+// large heap may not be collected within the window, so one cycle is forced at the end. The cycle frequency is derived
+// from the allocation rate, the heap's headroom, and forcedEvery.
 func measureGC(t *testing.T, window time.Duration, load func() (stop func())) gcCost {
 	t.Helper()
 	runtime.GC() // brings the counters up to date
@@ -121,7 +115,7 @@ func measureGC(t *testing.T, window time.Duration, load func() (stop func())) gc
 	if natural := after.cycles - before.cycles; natural > 0 {
 		c.interval = min(c.interval, time.Duration(float64(wall)/natural))
 	}
-	busy := (last.busy - before.busy) / (last.at - before.at).Seconds() // processors
+	busy := (last.busy - before.busy) / (last.at - before.at).Seconds() // average CPUs in use
 	c.share = c.cycle.Seconds() / (c.interval.Seconds() * busy)
 	return c
 }

@@ -13,27 +13,27 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// The bounds of what is measured here, with tens of millions of keys (docs/benchmarks/measuring.md).
+// Performance targets for tens of millions of keys (docs/benchmarks/measuring.md).
 const (
 	maxSet     = 2 * time.Millisecond // CPU time of one SET
-	maxGCShare = 0.01                 // of the processor time
-	maxPause   = time.Millisecond     // the longest stop of the world
+	maxGCShare = 0.01                 // fraction of CPU time
+	maxPause   = time.Millisecond     // longest GC pause
 )
 
-// sizeVariable names the variable of the environment that sets the number of keys, and has the bounds checked.
+// sizeVariable is the environment variable that sets the number of keys, and enables checking the targets.
 const sizeVariable = "RINGCACHE_KEYS"
 
-// maxSize bounds it: 24 GB of keys and values.
+// maxSize is the most keys allowed: 24 GB of keys and values.
 const maxSize = 500_000_000
 
 // plan is how large a measurement is.
 type plan struct {
 	keys    uint64
-	window  time.Duration // of steady writes
-	bounded bool          // the bounds are checked: the machine is said to be quiet, and the size worth it
+	window  time.Duration // duration of the steady writes
+	bounded bool          // check the targets, which needs a quiet machine and many keys
 }
 
-// planned returns the plan: usual keys in `make soak`, otherwise short, or the share of what sizeVariable says.
+// planned returns a plan with sizeVariable/share keys if that is set, usual keys in `make soak`, and otherwise short.
 func planned(t *testing.T, usual, short, share uint64) plan {
 	t.Helper()
 	if text := os.Getenv(sizeVariable); text != "" {
@@ -49,15 +49,15 @@ func planned(t *testing.T, usual, short, share uint64) plan {
 	return plan{keys: usual, window: 500 * time.Millisecond}
 }
 
-// TestGrowthLatency sets new keys one after the other, from none to all, then old ones at random, and times each SET inside
-// the keyspace: lock, hash, look-up and set.
+// TestGrowthLatency sets new keys one after the other, from none to all, then old ones at random, and times each SET
+// inside the keyspace: lock, hash, look-up and set.
 //
 //	RINGCACHE_KEYS=20000000 go test ./server/internal/storage/store -run 'TestGrowthLatency$' -v -timeout 30m
 func TestGrowthLatency(t *testing.T) {
 	measureGrowth(t, planned(t, 1_000_000, 200_000, 1), anySlot)
 }
 
-// TestGrowthLatencyOneSlot is the same where all keys share a hash tag, with a quarter of them.
+// TestGrowthLatencyOneSlot is TestGrowthLatency with all keys in one slot, and a quarter of sizeVariable.
 func TestGrowthLatencyOneSlot(t *testing.T) {
 	measureGrowth(t, planned(t, 1_000_000, 200_000, 4), sameSlot)
 }
@@ -71,7 +71,7 @@ func measureGrowth(t *testing.T, p plan, slotOf func(uint64) uint16) {
 	runtime.GC()
 	after := readGC(t)
 	growth.report(t, "growth")
-	t.Logf("  %v a SET with the test's own part; GC %.2f%% of the processor time, longest stop %v",
+	t.Logf("  %v a SET with the test's own part; GC %.2f%% of the CPU time, longest pause %v",
 		(after.at-before.at)/time.Duration(p.keys), 100*gcShare(before, after), longestPause(before, after))
 	checkEngine(t, ks, p.keys, slotOf)
 
@@ -95,10 +95,10 @@ func measureGrowth(t *testing.T, p plan, slotOf func(uint64) uint16) {
 		}
 	}
 	if gc.share > maxGCShare {
-		t.Errorf("steady writes: GC takes %.2f%% of the processor time, want at most %.0f%%", 100*gc.share, 100*maxGCShare)
+		t.Errorf("steady writes: GC takes %.2f%% of the CPU time, want at most %.0f%%", 100*gc.share, 100*maxGCShare)
 	}
 	if gc.pause > maxPause {
-		t.Errorf("steady writes: the longest stop is %v, want at most %v", gc.pause, maxPause)
+		t.Errorf("steady writes: the longest pause is %v, want at most %v", gc.pause, maxPause)
 	}
 }
 
@@ -113,8 +113,7 @@ type writer struct {
 	written uint64
 }
 
-// Garbage like that of a server that allocates nothing per request but has connections, links and statistics: some 8 bytes an
-// operation, of which half a megabyte lives for a while.
+// Simulated background garbage of a server: about 8 bytes per operation, with half a megabyte live.
 const (
 	garbageEvery = 64 // operations
 	garbageSize  = 512
@@ -149,11 +148,10 @@ func grow(ks *store.Keyspace, n uint64, slotOf func(uint64) uint16) *latencies {
 	return &w.times
 }
 
-// longEvery is of how many steady writes one makes a value long, until another write of the same key makes it short again.
+// One steady write in longEvery stores a long value.
 const longEvery = 16
 
-// overwrite sets random ones of n keys, on as many threads as there are processors, until it is stopped; what they measured is
-// then added to times.
+// overwrite writes random keys on GOMAXPROCS threads until it is stopped, and then adds their latencies to times.
 func overwrite(ks *store.Keyspace, n uint64, slotOf func(uint64) uint16, times *latencies) (stop func()) {
 	var (
 		wg      sync.WaitGroup
@@ -164,7 +162,7 @@ func overwrite(ks *store.Keyspace, n uint64, slotOf func(uint64) uint16, times *
 		w := &writer{ks: ks, slotOf: slotOf}
 		writers[id] = w
 		wg.Go(func() {
-			runtime.LockOSThread() // for good: the thread ends with the goroutine
+			runtime.LockOSThread() // never unlocked: the thread exits with the goroutine
 			w.times.begin()
 			for state := mix(uint64(id)); !stopped.Load(); {
 				state = mix(state)

@@ -2,26 +2,22 @@ package store
 
 import "math/rand/v2"
 
-// Hash is a key that holds a hash, or no key yet: a handle that hides which form the hash has.
+// Hash is a handle to a hash key, which need not exist yet. It is valid under the slot's latch, until the key is
+// changed by other means. A small hash is a [Packed] of alternating fields and values, edited in place. A large hash,
+// or one that ever had a field expiry, is a hashTable.
 //
-// A small one is a [Packed] in which each field stands before its value. It is changed where it lies, in its entry, and moves only when
-// it outgrows its block. A large one is a hashTable, and so is one of which a field was ever given an expiry.
-//
-// An expired field stays until it is removed, which is an effect (see hash_expire.go), but nobody sees it. Call Reap
-// before you change a hash.
-//
-// A Hash is valid under the lock of its slot until something else changes the key.
+// Expired fields are invisible until they are removed (see hash_expire.go). Call ExpireFields before changing a hash.
 type Hash struct {
 	ks   *Keyspace
 	r    Ref
 	it   Item
-	t    *hashTable // of the large form, or nil
+	t    *hashTable // nil for the small form
 	now  int64      // unix ms
-	asOf int64      // the time at which fields count as expired: now, or 0 where none does
+	asOf int64      // fields that expired before this time are hidden; 0 hides none
 }
 
-// Hash returns the hash at r, where Lookup found it: a hash, or no key. With keep no field has expired: effects of a primary are applied,
-// which says by them what has. Under the lock.
+// Hash returns a handle for r, whose item must be a hash or absent. With keep, no field counts as expired: a replica
+// leaves that decision to its primary. The caller must hold the latch.
 func (ks *Keyspace) Hash(r Ref, it Item, now int64, keep bool) Hash {
 	h := Hash{ks: ks, r: r, now: now, asOf: now}
 	if keep {
@@ -31,14 +27,13 @@ func (ks *Keyspace) Hash(r Ref, it Item, now int64, keep bool) Hash {
 	return h
 }
 
-// Hash returns the hash of an item for Stored, Volatile, Soonest and EachExpiry, of which it shows what is there.
+// Hash returns a read-only handle for Stored, Volatile, Soonest and EachExpiry. It shows expired fields too.
 func (it Item) Hash() Hash {
 	h := Hash{}
 	h.found(it)
 	return h
 }
 
-// found notes where the key is.
 func (h *Hash) found(it Item) {
 	h.it, h.t = it, nil
 	if it.r != 0 {
@@ -46,16 +41,15 @@ func (h *Hash) found(it Item) {
 	}
 }
 
-// Item is the key. It is valid until the hash is changed.
+// Item returns the key's item, which is valid until the hash changes.
 func (h *Hash) Item() Item { return h.it }
 
-// Exists reports whether there is a key.
+// Exists reports whether the key exists.
 func (h *Hash) Exists() bool { return h.it.r != 0 }
 
-// packed is the small form.
 func (h *Hash) packed() Packed { return h.it.e.stored() }
 
-// Stored is the number of fields, those that have expired included.
+// Stored returns the number of fields, including expired ones.
 func (h *Hash) Stored() int {
 	switch {
 	case h.it.r == 0:
@@ -67,7 +61,7 @@ func (h *Hash) Stored() int {
 	}
 }
 
-// Len is the number of fields.
+// Len returns the number of unexpired fields.
 func (h *Hash) Len() int {
 	if h.t != nil && h.t.soonest() < h.asOf {
 		return h.t.Len() - h.t.expired(h.asOf)
@@ -75,7 +69,7 @@ func (h *Hash) Len() int {
 	return h.Stored()
 }
 
-// Get is the value of a field. Its string is a part of the hash.
+// Get returns a field's value, which aliases the hash's memory.
 func (h *Hash) Get(field []byte) (val Element, ok bool) {
 	switch {
 	case h.it.r == 0:
@@ -95,13 +89,12 @@ func (h *Hash) Get(field []byte) (val Element, ok bool) {
 	return p.At(p.after(pos)), true
 }
 
-// dead reports whether a field of the large form has expired.
 func (h *Hash) dead(it Item) bool {
 	at := it.e.expiry()
 	return at != 0 && at < h.asOf
 }
 
-// Expiry is when a field expires: unix ms, 0 = never. It is false where there is no such field.
+// Expiry returns a field's expiry (unix ms, 0 = never), or false if there is no such field.
 func (h *Hash) Expiry(field []byte) (at int64, ok bool) {
 	if h.t == nil {
 		_, ok = h.Get(field)
@@ -114,7 +107,7 @@ func (h *Hash) Expiry(field []byte) (at int64, ok bool) {
 	return it.e.expiry(), true
 }
 
-// Each calls fn with all fields and their values, parts of the hash: those of a small one in their order. fn must not change it.
+// Each calls fn with every field and value, in order for a small hash. They alias the hash, which fn must not change.
 func (h *Hash) Each(fn func(field, val Element)) {
 	switch {
 	case h.it.r == 0:
@@ -130,12 +123,11 @@ func (h *Hash) Each(fn func(field, val Element)) {
 	}
 }
 
-// fieldOf is a field of the large form.
 func fieldOf(it Item) (field, val Element) {
 	return Element{Str: it.e.key()}, Element{Str: it.e.stored()}
 }
 
-// EachExpiry is Each of all fields with their expiries (unix ms, 0 = none), those that have expired included.
+// EachExpiry is like Each, but passes expiries (unix ms, 0 = none) and includes expired fields.
 func (h *Hash) EachExpiry(fn func(field, val Element, at int64)) {
 	if h.t == nil {
 		h.Each(func(field, val Element) { fn(field, val, 0) })
@@ -147,7 +139,7 @@ func (h *Hash) EachExpiry(fn func(field, val Element, at int64)) {
 	})
 }
 
-// Volatile is the number of fields with an expiry, those that have expired included.
+// Volatile returns the number of fields with an expiry, including expired ones.
 func (h *Hash) Volatile() int {
 	if h.t == nil {
 		return 0
@@ -155,7 +147,7 @@ func (h *Hash) Volatile() int {
 	return h.t.Volatile()
 }
 
-// Soonest is no later than any field's expiry, and one of them: 0 = no field has one.
+// Soonest returns the earliest field expiry, or 0 if there is none.
 func (h *Hash) Soonest() int64 {
 	if h.t == nil || h.t.Volatile() == 0 {
 		return 0
@@ -163,8 +155,8 @@ func (h *Hash) Soonest() int64 {
 	return h.t.soonest()
 }
 
-// Scan calls fn with fields from a position on, at first 0, until it has seen about limit, and returns where to go on: 0 = it is
-// through. Every field that is there throughout is seen once, as [Keyspace.Walk] has it. A small hash is seen whole.
+// Scan calls fn with about limit fields from the cursor from (initially 0), and returns the next cursor, or 0 at the
+// end. It has the guarantees of [Keyspace.Walk]. A small hash is scanned in one call.
 func (h *Hash) Scan(from uint64, limit int, fn func(field, val Element)) (next uint64) {
 	if h.t == nil {
 		h.Each(fn)
@@ -177,7 +169,7 @@ func (h *Hash) Scan(from uint64, limit int, fn func(field, val Element)) (next u
 	return next
 }
 
-// Random draws one field, uniformly; false where there is none.
+// Random returns a uniformly chosen field, or false if there is none.
 func (h *Hash) Random() (field, val Element, ok bool) {
 	if h.t == nil {
 		if n := h.Stored(); n > 0 {
@@ -195,9 +187,9 @@ func (h *Hash) Random() (field, val Element, ok bool) {
 	return field, val, true
 }
 
-// Draw calls fn with n fields, each drawn from all of them, or until fn answers false. There must be one.
+// Draw calls fn with n random fields, with replacement, until fn returns false. The hash must not be empty.
 func (h *Hash) Draw(n int, fn func(field, val Element) bool) {
-	if h.t != nil && n > 1 && h.Len()*sampleFew < h.Stored() { // most places hold what has expired
+	if h.t != nil && n > 1 && h.Len()*sampleFew < h.Stored() { // most fields have expired
 		h.drawAlive(n, fn)
 		return
 	}
@@ -221,7 +213,7 @@ func (h *Hash) Draw(n int, fn func(field, val Element) bool) {
 	}
 }
 
-// drawAlive is Draw of a large hash, after a look at all of it.
+// drawAlive implements Draw by first collecting all unexpired fields of a large hash.
 func (h *Hash) drawAlive(n int, fn func(field, val Element) bool) {
 	alive := make([]Item, 0, h.Len())
 	h.t.Walk(0, h.t.Len(), h.asOf, func(it Item) { alive = append(alive, it) })
@@ -232,10 +224,10 @@ func (h *Hash) drawAlive(n int, fn func(field, val Element) bool) {
 	}
 }
 
-// sampleFew is how many times as many fields there must be as are wanted for drawing until as many different ones were met to pay.
+// Drawing with retries beats a full scan if there are more than sampleRatio fields per wanted field.
 const sampleFew = 3
 
-// Sample calls fn with n different fields, of which there must be as many: each set of n is as likely as any other.
+// Sample calls fn with n distinct, uniformly chosen fields. n must be at most Len.
 func (h *Hash) Sample(n int, fn func(field, val Element)) {
 	left := h.Len()
 	if h.t != nil && n*sampleFew < left && h.t.Volatile() == 0 {
@@ -259,8 +251,7 @@ func (h *Hash) Sample(n int, fn func(field, val Element)) {
 	})
 }
 
-// findField is Find of a field among fields and values. Names that are short, and no integers, are looked for in fewer steps: only an
-// element with their very first byte can be one.
+// findField is Find for a hash field. Short non-integer names take a fast path that compares the header byte first.
 func (p Packed) findField(name []byte) (Pos, bool) {
 	n := len(name)
 	if n >= packedShort || n == 0 {
@@ -279,7 +270,7 @@ func (p Packed) findField(name []byte) (Pos, bool) {
 	return p.end(), false
 }
 
-// pass is after for elements that are short strings or small integers, as most are.
+// skip is like after, with a fast path for short strings and small integers.
 func (p Packed) pass(pos Pos) Pos {
 	switch c := p[pos]; {
 	case c < packedStr6:

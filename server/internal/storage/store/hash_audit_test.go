@@ -2,7 +2,7 @@ package store
 
 import "fmt"
 
-// auditPool checks the dictionary, the heap of expiries, and where the shard has the hash among those that are due.
+// auditPool checks the dictionary, the field heap, and the hash's position in the shard's expiry heap.
 func (t *hashTable) auditPool() (inPool int, err error) {
 	a := tableAudit{ks: t.ks, sh: t.sh, t: &t.t, seen: map[string]bool{}, grave: t.releasing}
 	if err := a.run(); err != nil {
@@ -25,7 +25,7 @@ func (t *hashTable) auditPool() (inPool int, err error) {
 	for i, f := range all {
 		e := entry{t.at(f.entry)}
 		if e.expiry() != f.when() || int(e.access()) != i/dueGroup || i > 0 && all[(i-1)/2].when() > f.when() {
-			return 0, fmt.Errorf("place %d of the heap: %q, at %d, entry %d, group %d", i, e.key(), f.when(), e.expiry(), e.access())
+			return 0, fmt.Errorf("position %d of the heap: %q, at %d, entry %d, group %d", i, e.key(), f.when(), e.expiry(), e.access())
 		}
 		if f.when() > t.latest {
 			return 0, fmt.Errorf("%q expires at %d, after the latest %d", e.key(), f.when(), t.latest)
@@ -34,7 +34,7 @@ func (t *hashTable) auditPool() (inPool int, err error) {
 	return a.inPool, t.auditPlace()
 }
 
-// auditPlace checks that a hash with expiries is among those that are due, in time.
+// auditSchedule checks that the hash is in the shard's expiry heap if and only if it has field expiries.
 func (t *hashTable) auditPlace() error {
 	x := &t.sh.mu.dueHashes
 	if t.due.n == 0 {
@@ -44,14 +44,14 @@ func (t *hashTable) auditPlace() error {
 		return nil
 	}
 	if t.place == 0 || int(t.place) > len(x.heap) {
-		return fmt.Errorf("a hash with expiries has the place %d of %d", t.place, len(x.heap))
+		return fmt.Errorf("a hash with expiries has the position %d of %d", t.place, len(x.heap))
 	}
 	me := x.heap[t.place-1]
 	if t.sh.mu.objects.get(me.object) != Object(t) {
-		return fmt.Errorf("place %d is another's", t.place)
+		return fmt.Errorf("position %d is another's", t.place)
 	}
 	if up := (t.place - 2) / 2; t.place > 1 && x.heap[up].at > me.at {
-		return fmt.Errorf("place %d is due before the one above it", t.place)
+		return fmt.Errorf("position %d is due before the one above it", t.place)
 	}
 	if first := t.sh.fieldsDue.Load(); first != x.heap[0].at {
 		return fmt.Errorf("the first is due at %d, published is %d", x.heap[0].at, first)

@@ -53,7 +53,8 @@ func BenchmarkHashExpiry(b *testing.B) {
 	benchHashes(b, func(h *Hash, field []byte, i int) { h.SetExpiry(field, now+int64(i*7919%1_000_000)+1) })
 }
 
-// TestHashNoAllocations: fields of small and of large hashes are read, set, counted and given expiries without allocating.
+// TestHashNoAllocations: fields of small and of large hashes are read, set, counted and given expiries without
+// allocating.
 func TestHashNoAllocations(t *testing.T) {
 	for _, n := range []int{12, 2000} {
 		ks, r, fields := benchHash(n)

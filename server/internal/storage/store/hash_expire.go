@@ -5,22 +5,18 @@ import (
 	"time"
 )
 
-// Expiry of fields.
+// Removing an expired field emits an HDEL effect, or DEL if no field is left. That happens before a hash is changed
+// (ExpireFields), and in the background. Each shard keeps its hashes with volatile fields in a heap, ordered by when to
+// check them. That time is never later than the first field expiry. It may be earlier if that field was deleted, and
+// then the check reschedules the hash. So a hash costs nothing until it is due.
 //
-// A field that has expired is removed by HDEL, which is an effect as if a client had sent it; where no field is left, by DEL of the key.
-// That happens when somebody is about to change the hash (Reap), and in the background: each shard keeps the hashes that have fields with
-// an expiry in a heap, by the time from which on it pays to look at them. That is never later than a field's expiry, and may be
-// earlier, when that field went meanwhile: then the look finds the right time. So a hash costs nothing before its time, and a field
-// is removed soon after it expired though nobody asks.
-//
-// Copies of other nodes' slots are left alone: their primaries say what goes. Background work looks at them again after reapAgain.
+// Replicas leave field expiry to their primary, and check such hashes again after fieldExpireRetry.
 
-// Bounds of removing fields.
 const (
-	reapStep  = 64   // fields that are removed under one hold of a lock, and by one effect
-	reapLook  = 64   // hashes that are looked at under one hold, and have nothing to remove
-	reapAgain = 1000 // ms after which another node's hash is looked at again: it may be ours by then
-	reapShare = 2    // which part of ExpireSlice's time fields may take: one in so many
+	reapStep  = 64   // fields removed per latch hold, and per effect
+	reapLook  = 64   // hashes with nothing to remove that are checked per latch hold
+	reapAgain = 1000 // ms until a skipped hash is checked again; this node may be its primary by then
+	reapShare = 2    // fields get at most half of ExpireSlice's time
 )
 
 // dueHashes are the hashes of a shard that have fields with an expiry.
@@ -30,15 +26,14 @@ type dueHashes struct {
 	removed uint64    // fields that were removed because they had expired
 }
 
-// dueHash is one of them.
 type dueHash struct {
-	at     int64  // unix ms from which on to look at it
-	object uint32 // among the shard's Objects
+	at     int64  // when to check the hash, unix ms
+	object uint32 // handle among the shard's Objects
 }
 
 var hdelName = []byte("HDEL")
 
-// Reap removes fields that have expired, reapStep of them at most. Where no other is left, the key goes.
+// ExpireFields removes up to fieldExpireStep expired fields. If all fields have expired, it deletes the key.
 func (h *Hash) Reap() {
 	if h.t != nil && h.t.soonest() < h.asOf {
 		gone := h.ks.reap(h.r.Slot, h.r.DB, h.r.Hash, h.it, h.t, h.asOf)
@@ -52,8 +47,7 @@ func (h *Hash) Reap() {
 	}
 }
 
-// reap removes up to reapStep fields of the hash t, at the key it, that have expired, and reports whether the key is gone. Under the
-// lock.
+// expireFields removes up to fieldExpireStep expired fields of t, and reports whether it deleted the key.
 func (ks *Keyspace) reap(slot uint16, db int, hash uint64, it Item, t *hashTable, now int64) (gone bool) {
 	if t.due.n == t.Len() && t.latest < now {
 		ks.reapAll(slot, db, hash, it, t)
@@ -82,7 +76,7 @@ func (ks *Keyspace) reap(slot uint16, db int, hash uint64, it Item, t *hashTable
 	return false
 }
 
-// reapAll removes a hash of which all fields have expired.
+// expireHash deletes a hash whose fields have all expired.
 func (ks *Keyspace) reapAll(slot uint16, db int, hash uint64, it Item, t *hashTable) {
 	t.sh.mu.dueHashes.removed += uint64(t.Len()) //nolint:gosec // not negative
 	ks.event(EventHash, "hexpired", slot, db, it)
@@ -90,7 +84,7 @@ func (ks *Keyspace) reapAll(slot uint16, db int, hash uint64, it Item, t *hashTa
 	ks.deleteWithEffect(slot, db, hash, it)
 }
 
-// reaped says to the sink that fields of the key it go. Under the lock, before they do.
+// emitFieldsExpired emits the event and the HDEL effect. Call it under the latch, before the fields are freed.
 func (ks *Keyspace) reaped(slot uint16, db int, it Item, fields ...Item) {
 	x := &it.sh.mu.dueHashes
 	x.removed += uint64(len(fields))
@@ -106,19 +100,19 @@ func (ks *Keyspace) reaped(slot uint16, db int, it Item, fields ...Item) {
 	clear(x.args)
 }
 
-// CountExpiredFields counts fields that were removed because somebody gave them an expiry that had passed. Under the lock of their slot.
+// CountExpiredFields counts n fields that a command removed by setting a past expiry. The caller must hold the latch.
 func (ks *Keyspace) CountExpiredFields(slot uint16, n int) {
 	ks.shardOf(slot).mu.dueHashes.removed += uint64(n) //nolint:gosec // not negative
 }
 
-// enter notes that a hash is the value of r, as the Object of a number. Under the lock.
+// attach records the hash's key and Object handle, and schedules its field expiry. The caller must hold the latch.
 func (t *hashTable) enter(r Ref, object uint32) {
 	t.slot, t.db, t.hash, t.object = r.Slot, uint8(r.DB), r.Hash, object //nolint:gosec // 0..15
 	t.place = 0
 	t.index()
 }
 
-// leave notes that a hash is no key's value any more.
+// unschedule removes the hash from the shard's expiry heap.
 func (t *hashTable) leave() {
 	if t.place != 0 {
 		t.sh.mu.dueHashes.remove(t.sh, int(t.place)-1)
@@ -126,7 +120,7 @@ func (t *hashTable) leave() {
 	}
 }
 
-// index notes that the expiries of a hash's fields changed.
+// schedule updates the shard's expiry heap after the hash's field expiries changed.
 func (t *hashTable) index() {
 	x := &t.sh.mu.dueHashes
 	switch at := t.soonest(); {
@@ -150,11 +144,11 @@ func (x *dueHashes) remove(sh *shard, pos int) {
 	x.publish(sh)
 }
 
-// settle finds the place for f, from the free one at pos on, up or down.
+// sift moves the hole at pos up or down, and stores f in it.
 func (x *dueHashes) settle(sh *shard, pos int, f dueHash) {
 	put := func(pos int, f dueHash) {
 		x.heap[pos] = f
-		sh.mu.objects.get(f.object).(*hashTable).place = int32(pos + 1) //nolint:gosec,forcetypeassert // no shard has as many; hashes alone are here
+		sh.mu.objects.get(f.object).(*hashTable).place = int32(pos + 1) //nolint:gosec,forcetypeassert // bounded; only hashes
 	}
 	for pos > 0 && x.heap[(pos-1)/2].at > f.at {
 		put(pos, x.heap[(pos-1)/2])
@@ -174,7 +168,7 @@ func (x *dueHashes) settle(sh *shard, pos int, f dueHash) {
 	x.publish(sh)
 }
 
-// publish says when there is something to do next, for those who have no lock.
+// publish stores the next due time for readers that do not hold the latch.
 func (x *dueHashes) publish(sh *shard) {
 	if len(x.heap) == 0 {
 		sh.fieldsDue.Store(never)
@@ -183,8 +177,8 @@ func (x *dueHashes) publish(sh *shard) {
 	sh.fieldsDue.Store(x.heap[0].at)
 }
 
-// reapSlice removes fields that have expired at now, in slots that owned picks (nil: all), for about as long as budget, and reports
-// whether there is more to do at once. No lock may be held but the expirer's.
+// expireFieldsSlice removes expired fields in owned slots (nil = all) for about budget, and reports whether work
+// remains. The caller must hold the expirer's mutex and no latch.
 func (ks *Keyspace) reapSlice(now int64, budget time.Duration, owned func(slot uint16) bool) (more bool) {
 	x := &ks.expirer
 	start := time.Now()
@@ -195,7 +189,7 @@ func (ks *Keyspace) reapSlice(now int64, budget time.Duration, owned func(slot u
 			ks.reapShard(sh, now, owned, nil)
 			sh.mu.Unlock()
 			if time.Since(start) >= budget {
-				x.fields = (x.fields + 1) % Shards // each has its turn
+				x.fields = (x.fields + 1) % Shards // so that no shard starves
 				return true
 			}
 		}
@@ -204,8 +198,8 @@ func (ks *Keyspace) reapSlice(now int64, budget time.Duration, owned func(slot u
 	return false
 }
 
-// reapLent is reapSlice for the shard of a slot that is lent. Hashes of slots that transactions have are put off only until it returns. Their slot may be lent next,
-// and would never find them due if it always came second.
+// expireFieldsInCleanup is expireFieldsSlice for one shard, during BeginCleanup. It postpones the hashes of other
+// locked slots only until it returns. Otherwise a slot that is always cleaned up second would never find them due.
 func (ks *Keyspace) reapLent(sh *shard, now int64, budget time.Duration) {
 	var kept []uint32
 	for start := time.Now(); sh.fieldsDue.Load() < now && time.Since(start) < budget; {
@@ -216,7 +210,7 @@ func (ks *Keyspace) reapLent(sh *shard, now int64, budget time.Duration) {
 	for some := range slices.Chunk(kept, reapLook) {
 		sh.mu.Lock()
 		for _, object := range some {
-			if t, ok := sh.mu.objects.get(object).(*hashTable); ok && t.place != 0 { // it may be another one by now, which does no harm
+			if t, ok := sh.mu.objects.get(object).(*hashTable); ok && t.place != 0 { // a reused handle is harmless
 				t.index()
 			}
 		}
@@ -224,11 +218,12 @@ func (ks *Keyspace) reapLent(sh *shard, now int64, budget time.Duration) {
 	}
 }
 
-// reapShard goes a step further in a shard. If kept is not nil, it gets the hashes that are put off because a transaction has their slot. Under the shard's lock.
+// expireFieldsStep does one step of field expiry in a shard. If kept is not nil, it collects the hashes that were
+// postponed because a transaction has locked their slot. The caller must hold the latch.
 func (ks *Keyspace) reapShard(sh *shard, now int64, owned func(slot uint16) bool, kept *[]uint32) {
 	x := &sh.mu.dueHashes
 	for look := 0; look < reapLook && len(x.heap) > 0 && x.heap[0].at < now; look++ {
-		t := sh.mu.objects.get(x.heap[0].object).(*hashTable) //nolint:forcetypeassert // hashes alone are here
+		t := sh.mu.objects.get(x.heap[0].object).(*hashTable) //nolint:forcetypeassert // the heap holds only hashes
 		if soonest := t.soonest(); soonest >= now {
 			x.settle(sh, 0, dueHash{soonest, t.object})
 			continue
@@ -241,7 +236,7 @@ func (ks *Keyspace) reapShard(sh *shard, now int64, owned func(slot uint16) bool
 			continue
 		}
 		it, db := ks.holder(t)
-		if it.r == 0 { // its slot was flushed, and it waits for its release
+		if it.r == 0 { // the slot was flushed, and the hash is queued for lazy freeing
 			t.leave()
 			continue
 		}
@@ -250,7 +245,7 @@ func (ks *Keyspace) reapShard(sh *shard, now int64, owned func(slot uint16) bool
 	}
 }
 
-// holder finds the key whose value a hash is, and its database. Whoever exchanges or flushes databases does not tell it.
+// findHashKey returns the key that holds t, and its database. It searches, because SWAPDB and flushes do not update t.
 func (ks *Keyspace) holder(t *hashTable) (it Item, db int) {
 	for i := range Databases {
 		db = (int(t.db) + i) % Databases

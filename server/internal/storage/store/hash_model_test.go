@@ -16,14 +16,14 @@ type modelField struct {
 	at  int64 // unix ms; 0 = never
 }
 
-// hashModel is hashes twice: in a keyspace, and in maps.
+// hashModel compares hashes in a keyspace with maps.
 type hashModel struct {
 	t    *testing.T
 	rnd  *rand.Rand
 	ks   *Keyspace
 	want map[modelKey]map[string]modelField
 	now  int64
-	big  bool // hashes are to become large
+	big  bool // use enough fields for the large form
 }
 
 func (m *hashModel) fail(format string, args ...any) {
@@ -31,7 +31,7 @@ func (m *hashModel) fail(format string, args ...any) {
 	m.t.Fatalf(format, args...)
 }
 
-// key picks one of few, in few slots of two shards, one of them with a long name.
+// key picks one of a few keys in two shards. Two of them have long names.
 func (m *hashModel) key() modelKey {
 	n := m.rnd.IntN(12)
 	name := fmt.Sprint("key", n)
@@ -84,7 +84,6 @@ func (m *hashModel) open(k modelKey) (Ref, Hash) {
 
 func (f modelField) alive(now int64) bool { return f.at == 0 || f.at >= now }
 
-// forget drops the fields of the model that have expired.
 func (m *hashModel) forget(k modelKey) map[string]modelField {
 	fields := m.want[k]
 	if fields == nil {
@@ -120,13 +119,13 @@ func (m *hashModel) step() {
 			at, f.at = KeepExpiry, fields[name].at
 		}
 		if created := h.Set([]byte(name), []byte(f.val), at); created == there {
-			m.fail("Set of %.20q, which was there: %v, answers %v", name, there, created)
+			m.fail("Set of %.20q, which was there: %v, returned %v", name, there, created)
 		}
 		fields[name] = f
 	case op < 60:
 		h.Reap()
 		if gone := h.Delete([]byte(name)); gone != there {
-			m.fail("Delete of %.20q, which was there: %v, answers %v", name, there, gone)
+			m.fail("Delete of %.20q, which was there: %v, returned %v", name, there, gone)
 		}
 		delete(fields, name)
 		if h.Exists() && h.Stored() == 0 {
@@ -156,7 +155,7 @@ func (m *hashModel) step() {
 
 func (m *hashModel) soon() int64 { return m.now + m.rnd.Int64N(1+int64(1)<<m.rnd.IntN(14)) }
 
-// look compares one field, and now and then all.
+// compare checks one field, and occasionally all of them.
 func (m *hashModel) look(h *Hash, name string, fields map[string]modelField) {
 	f, there := fields[name]
 	val, ok := h.Get([]byte(name))
@@ -205,7 +204,7 @@ func (m *hashModel) rename(k modelKey, r Ref, h *Hash) {
 	delete(m.want, k)
 }
 
-// beside is what others do meanwhile.
+// background runs a random background operation, such as expiry, compaction, a flush or a swap.
 func (m *hashModel) beside() {
 	switch m.rnd.IntN(8) {
 	case 0:
@@ -215,7 +214,7 @@ func (m *hashModel) beside() {
 	case 4:
 		m.ks.MaintainSlice(time.Duration(m.rnd.IntN(300)) * time.Microsecond)
 	case 5:
-		for i := range 2 { // as if it paid
+		for i := range 2 { // force a compaction run
 			sh := &m.ks.shards[i]
 			if sh.mu.Lock(); !sh.mu.compaction.running && sh.mu.pool.mark() {
 				sh.mu.compaction = compaction{running: true}
@@ -259,7 +258,7 @@ func (m *hashModel) beside() {
 	}
 }
 
-// TestHashModel: random changes of hashes lead to what they lead to in maps, while keys go, databases are exchanged and memory is compacted.
+// TestHashModel compares hashes with maps under random changes, flushes, swaps and compaction.
 func TestHashModel(t *testing.T) {
 	steps := testenv.Often(120_000, 15_000)
 	first := testenv.Seed(t)
@@ -288,7 +287,7 @@ func TestHashModel(t *testing.T) {
 	}
 }
 
-// end lets all fields that ever will expire, and leaves nothing behind.
+// end expires all volatile fields, deletes the rest, and checks for leaks.
 func (m *hashModel) end() {
 	m.now += 1 << 20
 	for more := true; more; {

@@ -2,24 +2,22 @@ package store
 
 import "unsafe"
 
-// hashTable is the large form of a hash: a [Dict] whose members are the fields, with their expiries in a heap (see dueFields).
-//
-// A small hash takes this form too when a field of it is given an expiry, as a packed one has no place for that, and counts as small as
-// long as it stays below the thresholds.
+// hashTable is the large form of a hash: a [Dict] of fields, and a heap of their expiries. A small hash with a field
+// expiry also uses it, because the packed form cannot store expiries.
 type hashTable struct {
 	Dict
 	due dueFields
 
-	small  bool  // it is called listpackex, as in Redis
-	db     uint8 // where its key was last: see holder
+	small  bool  // still within the thresholds, so reported as listpackex, as in Redis
+	db     uint8 // the key's last known database: see findHashKey
 	slot   uint16
-	object uint32 // its number among the shard's Objects
-	place  int32  // in the shard's dueHashes, from 1 on; 0 = it is not there
-	hash   uint64 // of its key
-	latest int64  // no field expires later, unix ms
+	object uint32 // handle among the shard's Objects
+	place  int32  // 1-based position in the shard's dueHashes; 0 = absent
+	hash   uint64 // hash of the key
+	latest int64  // upper bound of the field expiries, unix ms
 }
 
-// hashTableSize is what a hashTable takes on the Go heap, with its place among the Objects, in bytes.
+// hashTableSize is the Go heap size of a hashTable and its element in the shard's Objects, in bytes.
 const hashTableSize = int(unsafe.Sizeof(hashTable{}) + unsafe.Sizeof(Object(nil)))
 
 func (ks *Keyspace) newHashTable(slot uint16, small bool) *hashTable {
@@ -28,10 +26,8 @@ func (ks *Keyspace) newHashTable(slot uint16, small bool) *hashTable {
 	return t
 }
 
-// Type is that of an [Object].
 func (t *hashTable) Type() Type { return TypeHash }
 
-// Encoding is that of an [Object].
 func (t *hashTable) Encoding() Encoding {
 	if t.small {
 		return EncListpackEx
@@ -39,13 +35,11 @@ func (t *hashTable) Encoding() Encoding {
 	return EncHashtable
 }
 
-// Release is that of an [Object].
 func (t *hashTable) Release(budget int) (done bool) {
 	t.due.free(&t.parts)
 	return t.Dict.Release(budget)
 }
 
-// Evacuate is that of an [Object].
 func (t *hashTable) Evacuate(from uint64, budget int) (looked int, next uint64) {
 	if from == 0 {
 		t.due.at.evacuate(&t.parts)
@@ -57,7 +51,7 @@ func (t *hashTable) Evacuate(from uint64, budget int) (looked int, next uint64) 
 	})
 }
 
-// set gives a field a value and an expiry. it is what Find answered.
+// set sets a field's value and expiry. The item must come from Find.
 func (t *hashTable) set(hash uint64, it Item, field, val []byte, at int64) {
 	pos := t.unexpire(it, at)
 	t.latest = max(t.latest, at)
@@ -65,7 +59,7 @@ func (t *hashTable) set(hash uint64, it Item, field, val []byte, at int64) {
 	t.due.put(&t.parts, pos, it.r, at)
 }
 
-// expire gives a field that is there an expiry.
+// expire sets the expiry of an existing field.
 func (t *hashTable) expire(hash uint64, it Item, at int64) {
 	pos := t.unexpire(it, at)
 	t.latest = max(t.latest, at)
@@ -73,13 +67,13 @@ func (t *hashTable) expire(hash uint64, it Item, at int64) {
 	t.due.put(&t.parts, pos, it.r, at)
 }
 
-// unset removes a field that is there.
+// unset removes an existing field.
 func (t *hashTable) unset(hash uint64, it Item) {
 	t.unexpire(it, 0)
 	t.Delete(hash, it)
 }
 
-// unexpire returns where a field whose expiry will be `at` is in the heap, or -1. It is taken out where it will have none.
+// unexpire prepares a field for its new expiry at, and returns its heap position or -1. If at is 0, it leaves the heap.
 func (t *hashTable) unexpire(it Item, at int64) (pos int) {
 	if it.r == 0 || it.e.expiry() == 0 {
 		return -1
@@ -92,7 +86,7 @@ func (t *hashTable) unexpire(it Item, at int64) (pos int) {
 	return pos
 }
 
-// soonest is the least expiry of a field, or never.
+// soonest returns the earliest field expiry, or never.
 func (t *hashTable) soonest() int64 {
 	if t.due.n == 0 {
 		return never

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestSetHash: an empty keyspace takes another hash, and from then on goes by it; one with keys refuses.
+// TestSetHash checks that SetHash works on an empty keyspace, and panics on a non-empty one.
 func TestSetHash(t *testing.T) {
 	ks := newKeyspace(Options{Hash: hash})
 	other := goodHash

@@ -1,6 +1,6 @@
 package store
 
-// Widen gives the hash its large form if a field or a value of n bytes is too long for the small one.
+// ConvertIfTooLong converts the hash to the large form if a field or value of n bytes exceeds the small form's limit.
 func (h *Hash) Widen(n int) {
 	if n <= h.ks.Thresholds().HashValue {
 		return
@@ -14,8 +14,8 @@ func (h *Hash) Widen(n int) {
 	}
 }
 
-// Set gives a field a value, and the time at which it expires: unix ms, 0 = never, or KeepExpiry. It reports whether the field is new.
-// Where there is no key it makes one, which does not expire. Neither string may be a part of the hash.
+// Set sets a field's value and expiry (unix ms, 0 = never, or KeepExpiry), and reports whether the field is new. It
+// creates the key if needed, without an expiry. field and val must not alias the hash's memory.
 func (h *Hash) Set(field, val []byte, at int64) (created bool) {
 	h.Widen(max(len(field), len(val)))
 	if h.it.r == 0 {
@@ -43,10 +43,10 @@ func (h *Hash) Set(field, val []byte, at int64) (created bool) {
 	return created
 }
 
-// KeepExpiry has Set leave a field's expiry as it is.
+// KeepExpiry makes Set leave a field's expiry unchanged.
 const KeepExpiry = -1
 
-// changed settles a change of the large form.
+// afterChange updates the encoding, memory accounting and expiry schedule of the large form.
 func (h *Hash) changed() {
 	if h.t.small && h.t.Len() > h.ks.Thresholds().HashEntries {
 		h.t.small = false
@@ -55,8 +55,8 @@ func (h *Hash) changed() {
 	h.t.index()
 }
 
-// Bury removes a field that has expired, which is an effect: before a change that depends on whether there is the field, or keeps its
-// expiry.
+// ExpireField removes the field if it has expired, and emits an effect. Call it before a change that depends on whether
+// the field exists, or that keeps its expiry.
 func (h *Hash) Bury(field []byte) {
 	if h.t == nil || h.t.soonest() >= h.asOf {
 		return
@@ -69,7 +69,6 @@ func (h *Hash) Bury(field []byte) {
 	}
 }
 
-// create makes the key, with one field.
 func (h *Hash) create(field, val []byte) {
 	if th := h.ks.Thresholds(); max(len(field), len(val)) > th.HashValue || th.HashEntries < 1 {
 		t := h.ks.newHashTable(h.r.Slot, false)
@@ -82,7 +81,6 @@ func (h *Hash) create(field, val []byte) {
 	h.insert(f, v)
 }
 
-// emptyPacked is what NewPacked makes.
 var emptyPacked = [...]byte{packedHeader + 1, 0, 0, 0, 0, 0, packedEnd}
 
 // insert appends a field and its value to the small form.
@@ -94,7 +92,7 @@ func (h *Hash) insert(f, v packedElement) {
 	p.splice(p.end(), 0, v)
 }
 
-// setPacked is Set of the small form, which it may outgrow.
+// setPacked implements Set for the small form, and converts the hash if it becomes too large.
 func (h *Hash) setPacked(field, val []byte) (created bool) {
 	p := h.packed()
 	v := packText(val)
@@ -103,7 +101,7 @@ func (h *Hash) setPacked(field, val []byte) (created bool) {
 		f := packText(field)
 		if !p.Fits(f.total() + v.total()) {
 			h.enlarge(false)
-			return false // it is not set yet
+			return false // the caller sets the field in the large form
 		}
 		h.insert(f, v)
 		if h.packed().Len()/2 > h.ks.Thresholds().HashEntries {
@@ -129,7 +127,7 @@ func (h *Hash) setPacked(field, val []byte) (created bool) {
 	return false
 }
 
-// enlarge gives a small hash its large form; small says that it counts as a small one still.
+// enlarge converts the hash to a hashTable. With small, its encoding is reported as listpackex.
 func (h *Hash) enlarge(small bool) {
 	t := h.ks.newHashTable(h.r.Slot, small)
 	var f, v [maxIntLen]byte
@@ -146,7 +144,7 @@ func (h *Hash) enlarge(small bool) {
 	h.adopt(t, h.it.ExpireAt())
 }
 
-// adopt gives the key a large form and an expiry.
+// setTable stores t under the key, with key expiry at.
 func (h *Hash) adopt(t *hashTable, at int64) {
 	h.found(h.ks.SetObject(h.r, h.it, t, at, h.now))
 	t.adopted()
@@ -177,7 +175,7 @@ func (h *Hash) Delete(field []byte) bool {
 	return ok
 }
 
-// SetExpiry has a field that is there expire at a time: unix ms, 0 = never.
+// SetExpiry sets the expiry of an existing field (unix ms, 0 = never).
 func (h *Hash) SetExpiry(field []byte, at int64) {
 	if h.t == nil {
 		if at == 0 {
@@ -192,23 +190,23 @@ func (h *Hash) SetExpiry(field []byte, at int64) {
 	}
 }
 
-// HashForm is the form that a restored hash is to have.
+// HashForm selects the encoding of a restored hash.
 type HashForm uint8
 
-// The forms.
+// Values of HashForm.
 const (
-	HashAsBig   HashForm = iota // the one for its size
-	HashSmallEx                 // large, counting as small
+	HashAsBig   HashForm = iota // chosen by the thresholds
+	HashSmallEx                 // a hashTable that is reported as listpackex
 	HashLarge
 )
 
-// HashField is a field of a hash that is made at once.
+// HashField is one field of a hash that is built in bulk.
 type HashField struct {
 	Name, Value []byte
 	At          int64 // its expiry in unix ms; 0 = none
 }
 
-// CreateHash makes a hash of fields, one at least and none twice, and gives it and an expiry to a key that is not there.
+// CreateHash creates key r, which must not exist, with expiry at. There must be at least one field, and no duplicates.
 func (ks *Keyspace) CreateHash(r Ref, it Item, fields []HashField, form HashForm, at, now int64) Item {
 	h := ks.Hash(r, it, now, true)
 	if form == HashAsBig && ks.fitsPacked(fields) {
@@ -228,7 +226,7 @@ func (ks *Keyspace) CreateHash(r Ref, it Item, fields []HashField, form HashForm
 	return h.it
 }
 
-// fitsPacked reports whether a hash of the fields has the small form.
+// fitsPacked reports whether the fields can be stored as a listpack.
 func (ks *Keyspace) fitsPacked(fields []HashField) bool {
 	for i := range fields {
 		if fields[i].At != 0 {
@@ -238,7 +236,7 @@ func (ks *Keyspace) fitsPacked(fields []HashField) bool {
 	return ks.smallHash(fields)
 }
 
-// smallHash reports whether a hash of the fields counts as a small one.
+// smallHash reports whether the fields are within the size thresholds.
 func (ks *Keyspace) smallHash(fields []HashField) bool {
 	th := ks.Thresholds()
 	bytes := 0

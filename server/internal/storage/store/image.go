@@ -5,16 +5,16 @@ import (
 	"unsafe"
 )
 
-// An image is a string with its key, expiry and access as one run of bytes: its entry as it lies in memory (see entry.go). So a copy of a
-// slot is made by copying bytes, on either side, and no command runs for it. Strings in large blocks and collections have none.
+// An image is the raw in-memory entry of a string key (see entry.go), with its expiry and access metadata. Images let a
+// slot be copied without running commands. Collections and strings in large blocks have no image.
 
 // MaxImage is the longest image in bytes.
 const MaxImage = maxBlock
 
-// ErrImage says that what should be images are none.
+// ErrImage is returned for a malformed image.
 var ErrImage = errors.New("store: malformed image of a key")
 
-// Image returns the item's image for [Keyspace.Load], or nil where it has none. It must not be changed or kept. Under the lock.
+// Image returns the item's image for [Keyspace.Load], or nil if it has none. It is read-only and valid under the latch.
 func (it Item) Image() []byte {
 	f := it.e.flags()
 	if f&(flagKind|flagFar) != 0 || f&formMask == formLarge {
@@ -23,16 +23,16 @@ func (it Item) Image() []byte {
 	return bytesAt(it.e.p, int(keyStart[f])+it.e.keyLen()+it.e.valueLen())
 }
 
-// image is what an image says of itself.
+// image is the parsed header of an image.
 type image struct {
 	size int
 	key  []byte
 	at   int64 // expiry in unix ms; 0 = none
 }
 
-// parseImage reads the image at the start of p. It accepts what the keyspace itself would have made, and nothing else.
+// parseImage parses the image at the start of p. It accepts only what a keyspace could have produced.
 func parseImage(p []byte) (im image, err error) {
-	if len(p) == 0 || len(p) < int(keyStart[p[0]]) { // all lengths stand before the key
+	if len(p) == 0 || len(p) < int(keyStart[p[0]]) { // all lengths precede the key
 		return im, ErrImage
 	}
 	e := entry{unsafe.Pointer(&p[0])}
@@ -53,14 +53,12 @@ func parseImage(p []byte) (im image, err error) {
 	return im, nil
 }
 
-// imageSpread is how many times its length an image takes in blocks at most, with its share of the index.
+// imageExpansion bounds the ratio of an image's pool usage, including the index, to its length.
 const imageSpread = 4
 
-// Load adds the strings whose images are in p, one after the other, to a slot, and replaces what the slot has at their
-// keys. lfu says whether the keyspace that made them TracksLFU; if this one does not do the same, the keys count as used
-// now. belongs says whether a key belongs to the slot. No effect is emitted. After the error ErrImage, the images before
-// the malformed one have been added. After ErrFull, the shard had no room for all, and none has been added. The caller
-// holds the lock.
+// Load adds the concatenated images in p to a slot, replacing existing keys, and emits no effect. lfu is the source's
+// TracksLFU; if ours differs, the keys count as just accessed. belongs reports whether a key hashes to the slot. After
+// ErrImage, the images before the bad one have been added; after ErrFull, none has. The caller must hold the latch.
 func (ks *Keyspace) Load(slot uint16, db int, p []byte, lfu bool, now int64, belongs func(key []byte) bool) error {
 	sh, d := ks.shardOf(slot), ks.database(db)
 	t, pool := &d.tables[slot], &sh.mu.pool
@@ -69,7 +67,7 @@ func (ks *Keyspace) Load(slot uint16, db int, p []byte, lfu bool, now int64, bel
 	}
 	sameAccess := lfu == ks.trackLFU.Load()
 	bytes, keys := 0, int32(0)
-	account := func() { // at the end, not for each
+	account := func() { // batched rather than per key
 		if keys > 0 {
 			ks.counted(slot, db, keys)
 		}

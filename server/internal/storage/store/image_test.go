@@ -9,7 +9,7 @@ import (
 
 func anyKey([]byte) bool { return true }
 
-// TestLoad: copies made of images are what their originals are, their access included.
+// TestLoad checks that loading images reproduces keys, including their access metadata.
 func TestLoad(t *testing.T) {
 	from, to, counts := newKeyspace(Options{Hash: goodHash}), newKeyspace(Options{Hash: goodHash}), newKeyspace(Options{Hash: goodHash})
 	defer from.Close()
@@ -26,7 +26,7 @@ func TestLoad(t *testing.T) {
 		images = append(images, it.Image()...)
 	}
 	for _, ks := range []*Keyspace{to, counts} {
-		for range 2 { // the second time, they are there
+		for range 2 { // the second load overwrites
 			if err := ks.Load(7, 3, images, false, now, anyKey); err != nil {
 				t.Fatal(err)
 			}
@@ -48,11 +48,11 @@ func TestLoad(t *testing.T) {
 		}
 	}
 	if err := to.Load(7, 3, images, false, now, func(key []byte) bool { return len(key) != 1 }); !errors.Is(err, ErrImage) {
-		t.Errorf("keys of another slot are taken: %v", err)
+		t.Errorf("keys of another slot are accepted: %v", err)
 	}
 }
 
-// FuzzLoad loads anything. What is accepted can be looked up, changed, and has the same image again.
+// FuzzLoad checks that any image that Load accepts can be looked up and changed, and round-trips.
 func FuzzLoad(f *testing.F) {
 	ks := newKeyspace(Options{Hash: goodHash})
 	for i, val := range []string{"", "x", "42", "-70000", "5000000000", string(make([]byte, 300))} {
@@ -98,9 +98,9 @@ func FuzzLoad(f *testing.F) {
 	})
 }
 
-// BenchmarkCopySlot: what a replica does for each key of a full sync, where it comes as an image and where a SET is run for it.
+// BenchmarkCopySlot compares a replica's cost per key in a full sync: loading an image or running SET.
 func BenchmarkCopySlot(b *testing.B) {
-	const keys = 128 // of 17 bytes, with 32
+	const keys = 128 // 17-byte keys with 32-byte values
 	from := newKeyspace(Options{Hash: goodHash})
 	defer from.Close()
 	var images []byte

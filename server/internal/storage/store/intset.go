@@ -8,32 +8,28 @@ import (
 	"slices"
 )
 
-// Intset is a small set of integers in one run of bytes, in Redis's format: what DUMP and RESTORE of such a set copy as it is.
+// Intset is a small set of integers in Redis's intset format, so DUMP and RESTORE copy it unchanged.
 //
-//	+----------+------------+---------+---------+-----+---------+
-//	| width, 4 | members, 4 | integer | integer | ... | integer |
-//	+----------+------------+---------+---------+-----+---------+
+//	| width, 4 bytes | count, 4 bytes | integer | integer | ... |
 //
-// The integers ascend. All have the same width in bytes: 2, 4 or 8, as wide as the widest that was ever among them; it does not
-// shrink again. Numbers are little endian.
+// The integers are sorted and little-endian. All have the same width (2, 4 or 8 bytes), which never shrinks. Lookup is
+// a binary search; insertion and removal shift the later members.
 //
-// Finding a member is a binary search; adding and removing one moves those behind it.
-//
-// Source: https://github.com/redis/redis/blob/7.2/src/intset.h; that redis-server's is the same is tested.
+// Source: https://github.com/redis/redis/blob/7.2/src/intset.h. Tests compare the format with redis-server's.
 type Intset []byte
 
 const (
 	intsetHeader = 8       // bytes before the first integer
-	intsetMost   = 1 << 30 // members, whatever set-max-intset-entries says: so many of 8 bytes are more than 4 GB
-	intsetNarrow = 2       // bytes of an integer, at least
+	intsetMost   = 1 << 30 // hard cap on set-max-intset-entries; that many 8-byte members exceed 4 GB
+	intsetNarrow = 2       // minimum width in bytes
 	intsetWidest = 8
 	intsetNumber = 4 // bytes of a number in the header
 )
 
-// newIntset returns an empty Intset in the room of buf, from its beginning, or in a new slice where that is too small.
+// newIntset returns an empty Intset, reusing buf if it is large enough.
 func newIntset(buf []byte) Intset { return append(buf[:0], intsetNarrow, 0, 0, 0, 0, 0, 0, 0) }
 
-// Len is the number of members; of nil it is 0.
+// Len returns the number of members, which is 0 for nil.
 func (s Intset) Len() int {
 	if s == nil {
 		return 0
@@ -45,19 +41,19 @@ func (s Intset) width() int { return int(s[0]) }
 
 func (s Intset) setLen(n int) { binary.LittleEndian.PutUint32(s[intsetNumber:], uint32(n)) } //nolint:gosec // intsetMost
 
-// At is the member that has the number i, from 0 on, in ascending order.
+// At returns the member at index i, in ascending order.
 func (s Intset) At(i int) int64 { return s.as(s.width(), i) }
 
-// as is the integer number i of a run of integers of a width.
+// atWidth is At for an explicit width.
 func (s Intset) as(width, i int) int64 {
 	b := s[intsetHeader+i*width:]
 	switch width {
 	case intsetNarrow:
 		return int64(int16(binary.LittleEndian.Uint16(b))) //nolint:gosec // the top bit is the sign, as wanted
 	case intsetWidest:
-		return int64(binary.LittleEndian.Uint64(b)) //nolint:gosec // so here
+		return int64(binary.LittleEndian.Uint64(b)) //nolint:gosec // the top bit is the sign
 	}
-	return int64(int32(binary.LittleEndian.Uint32(b))) //nolint:gosec // and here
+	return int64(int32(binary.LittleEndian.Uint32(b))) //nolint:gosec // the top bit is the sign
 }
 
 func (s Intset) put(width, i int, v int64) {
@@ -68,11 +64,11 @@ func (s Intset) put(width, i int, v int64) {
 	case intsetWidest:
 		binary.LittleEndian.PutUint64(b, uint64(v)) //nolint:gosec // the sign is the top bit
 	default:
-		binary.LittleEndian.PutUint32(b, uint32(v)) //nolint:gosec // as above
+		binary.LittleEndian.PutUint32(b, uint32(v)) //nolint:gosec // the value fits
 	}
 }
 
-// intWidth is how many bytes an integer has in an Intset, at least.
+// intWidth returns the smallest width in bytes that holds v.
 func intWidth(v int64) int {
 	switch {
 	case v == int64(int16(v)):
@@ -83,11 +79,11 @@ func intWidth(v int64) int {
 	return intsetWidest
 }
 
-// Find is the number of the member v, or of the least one above it, and false.
+// Find returns the index of v, or its insertion point and false.
 func (s Intset) Find(v int64) (i int, found bool) {
 	width, low, high := s.width(), 0, s.Len()
 	if high == 0 || v > s.as(width, high-1) {
-		return high, false // what is added is often the greatest
+		return high, false // fast path: new members are often the greatest
 	}
 	for low < high {
 		mid := int(uint(low+high) >> 1)
@@ -100,16 +96,16 @@ func (s Intset) Find(v int64) (i int, found bool) {
 	return low, s.as(width, low) == v
 }
 
-// grown is how many bytes there are to be with one more member, v.
+// sizeWith returns the size in bytes after adding v.
 func (s Intset) grown(v int64) int { return intsetHeader + (s.Len()+1)*max(s.width(), intWidth(v)) }
 
-// insert adds v, which is not there and belongs before number i. s has grown(v) bytes, of which the first are the set as it is.
+// insert adds the new member v at index i. s must already be extended to sizeWith(v) bytes.
 func (s Intset) insert(i int, v int64) {
 	n, was, width := s.Len(), s.width(), max(s.width(), intWidth(v))
 	if width == was {
 		at := intsetHeader + i*width
 		copy(s[at+width:], s[at:intsetHeader+n*width])
-	} else { // the widest is the least of all, or the greatest
+	} else { // v needs a greater width, so re-encode all members
 		for j := n - 1; j >= 0; j-- {
 			to := j
 			if j >= i {
@@ -123,7 +119,7 @@ func (s Intset) insert(i int, v int64) {
 	s.setLen(n + 1)
 }
 
-// Add adds v, in place where the capacity suffices, and returns the set; or false where v is in it already.
+// Add adds v, in place if the capacity suffices. It returns the set and whether v is new.
 func (s Intset) Add(v int64) (Intset, bool) {
 	i, found := s.Find(v)
 	if found {
@@ -135,7 +131,7 @@ func (s Intset) Add(v int64) (Intset, bool) {
 	return s, true
 }
 
-// remove takes the member number i out and returns what is left, in place.
+// remove deletes member i in place, and returns the shortened set.
 func (s Intset) remove(i int) Intset {
 	width := s.width()
 	at := intsetHeader + i*width
@@ -144,7 +140,7 @@ func (s Intset) remove(i int) Intset {
 	return s[:len(s)-width]
 }
 
-// longest is the length of the longest decimal form of a member in bytes.
+// longest returns the length of the longest member in decimal.
 func (s Intset) longest() int {
 	n := s.Len()
 	if n == 0 {
@@ -153,7 +149,7 @@ func (s Intset) longest() int {
 	return max(decimalLen(s.At(0)), decimalLen(s.At(n-1)))
 }
 
-// ErrIntset says that bytes are no Intset; errors of CheckIntset wrap it, and say why.
+// ErrIntset is wrapped by all errors of CheckIntset.
 var ErrIntset = errors.New("store: not a set of integers")
 
 var (
@@ -161,8 +157,7 @@ var (
 	errIntsetOrder  = fmt.Errorf("%w: the integers do not ascend", ErrIntset)
 )
 
-// CheckIntset returns b as an Intset once all of it is one, and not empty: otherwise an error that wraps ErrIntset. It is for
-// bytes from elsewhere, as RESTORE has them.
+// CheckIntset validates untrusted bytes, such as a RESTORE payload, as a non-empty Intset. Errors wrap ErrIntset.
 func CheckIntset(b []byte) (Intset, error) {
 	if len(b) <= intsetHeader || len(b) > math.MaxUint32 {
 		return nil, errIntsetHeader

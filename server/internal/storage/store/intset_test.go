@@ -10,13 +10,13 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// intsetBorders are integers about the borders between widths.
+// intsetBorders are the integers at the boundaries between widths.
 var intsetBorders = []int64{
 	0, -1, math.MaxInt16, math.MaxInt16 + 1, math.MinInt16, math.MinInt16 - 1, math.MaxInt32, math.MaxInt32 + 1, math.MinInt32,
 	math.MinInt32 - 1, math.MaxInt64, math.MinInt64,
 }
 
-// TestIntset: random integers of all widths come and go as in a sorted slice, and the bytes are right at any time.
+// TestIntset compares an Intset with a sorted slice under random changes, and validates the encoding.
 func TestIntset(t *testing.T) {
 	seed := testenv.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 0))
@@ -62,7 +62,7 @@ func TestIntset(t *testing.T) {
 	}
 }
 
-// FuzzCheckIntset: whatever passes can be read whole, ascends, and takes another member; whatever does not is said to be none.
+// FuzzCheckIntset checks that accepted input is readable, sorted and extensible, and that all errors wrap ErrIntset.
 func FuzzCheckIntset(f *testing.F) {
 	for _, ints := range [][]int64{{1}, {-1, 7}, {1, 40_000}, intsetBorders} {
 		s := newIntset(nil)

@@ -18,28 +18,28 @@ type Ref struct {
 	Key  []byte
 }
 
-// Ref makes the name of a key. No lock is needed.
+// Ref returns the Ref of a key. It needs no latch.
 func (ks *Keyspace) Ref(slot uint16, db int, key []byte) Ref {
 	return Ref{Slot: slot, DB: db, Hash: ks.hash(key), Key: key}
 }
 
-// Item is a handle of one key and its value. It is valid under the lock of its slot, until the next change of the same key.
+// Item is a handle to one key and its value. It is valid under the slot's latch, until that key changes.
 type Item struct {
 	e  entry
 	sh *shard
 	r  ref
 }
 
-// Exists reports whether there is a key at all.
+// Exists reports whether the key exists.
 func (it Item) Exists() bool { return it.r != 0 }
 
-// Key is the key's name. It must not be changed or kept.
+// Key returns the key's name, which must not be modified or retained.
 func (it Item) Key() []byte { return it.e.key() }
 
-// Value is the string, or the bytes of a packed collection. It must not be changed or kept; that of a string which is an
-// integer is valid until the next call of Value for an item of the same shard.
+// Value returns the string, or the bytes of a packed collection, which must not be modified or retained. An integer's
+// digits are valid only until the next call of Value in the same shard.
 func (it Item) Value() []byte {
-	if f := it.e.flags(); f&(formMask|flagLongKey) == formShort { // nearly all
+	if f := it.e.flags(); f&(formMask|flagLongKey) == formShort { // the common case
 		n := it.e.u8(5)
 		return bytesAt(unsafe.Add(it.e.p, uintptr(keyStart[f])+uintptr(it.e.u8(4))), int(n))
 	}
@@ -49,7 +49,7 @@ func (it Item) Value() []byte {
 	return it.e.stored()
 }
 
-// Int is the value of a string that is an integer in its canonical decimal form.
+// Int returns the value if it is a string that holds a canonical decimal integer.
 func (it Item) Int() (int64, bool) {
 	f := it.e.flags()
 	switch {
@@ -64,7 +64,7 @@ func (it Item) Int() (int64, bool) {
 	return 0, false
 }
 
-// Len is the length of the Value in bytes.
+// Len returns the length of Value in bytes.
 func (it Item) Len() int {
 	if it.e.isInt() {
 		return decimalLen(it.e.int())
@@ -72,13 +72,13 @@ func (it Item) Len() int {
 	return it.e.valueLen()
 }
 
-// Type is the type of the value.
+// Type returns the type of the value.
 func (it Item) Type() Type {
 	t, _ := it.e.kind()
 	return t
 }
 
-// Encoding is how Redis would hold the value.
+// Encoding returns the encoding that Redis would report for the value.
 func (it Item) Encoding() Encoding {
 	_, enc := it.e.kind()
 	if enc.structured() {
@@ -87,7 +87,7 @@ func (it Item) Encoding() Encoding {
 	return enc
 }
 
-// Object is the structure of a large collection, or nil.
+// Object returns the large collection that the item holds, or nil.
 func (it Item) Object() Object {
 	if _, enc := it.e.kind(); !enc.structured() {
 		return nil
@@ -95,18 +95,18 @@ func (it Item) Object() Object {
 	return it.sh.mu.objects.get(it.handle())
 }
 
-// handle is that of an Object.
+// handle returns the index of the item's Object in its shard.
 func (it Item) handle() uint32 {
 	if it.e.isInt() {
 		return uint32(it.e.int())
 	}
-	return uint32(binary.LittleEndian.Uint64(it.e.stored())) // beside a key too long for a block
+	return uint32(binary.LittleEndian.Uint64(it.e.stored())) // stored as bytes if the key exceeds maxIntKey
 }
 
-// ExpireAt is the expiry in unix milliseconds, or 0.
+// ExpireAt returns the expiry in unix milliseconds, or 0.
 func (it Item) ExpireAt() int64 { return it.e.expiry() }
 
-// Size is the memory that key and value take with their share of the index, in bytes.
+// Size returns the bytes used by the key, its value and its share of the index.
 func (it Item) Size() int {
 	n := it.sh.entryBytes(it.r) + indexShare
 	if o := it.Object(); o != nil {
@@ -115,10 +115,10 @@ func (it Item) Size() int {
 	return n
 }
 
-// indexShare is what an entry takes in the index, about, in bytes.
+// indexShare is the approximate index size per entry, in bytes.
 const indexShare = bucketSize / (bucketSlots * 3 / 4)
 
-// entryBytes is the memory of an entry and its large block.
+// entryBytes returns the memory of an entry and its large block.
 func (sh *shard) entryBytes(r ref) int {
 	p := &sh.mu.pool
 	e := entry{p.at(r)}
@@ -129,7 +129,7 @@ func (sh *shard) entryBytes(r ref) int {
 	return n
 }
 
-// besideLen is what of an entry lies in its large block, in bytes.
+// externalLen returns the number of bytes in the entry's large block.
 func (e entry) besideLen() int {
 	_, n, _ := e.large()
 	if e.flags()&flagFar != 0 {
@@ -138,22 +138,22 @@ func (e entry) besideLen() int {
 	return n
 }
 
-// HashOf is the hash of an item's key.
+// HashOf returns the hash of an item's key.
 func (ks *Keyspace) HashOf(it Item) uint64 { return ks.hash(it.Key()) }
 
-// Mode says what a lookup does besides finding the key.
+// Mode holds the options of a lookup.
 type Mode uint8
 
 // Bits of a Mode.
 const (
 	Touch   Mode = 1 << iota // the key counts as accessed now
 	Count                    // hits and misses are counted
-	Hide                     // an expired key is not seen, but left alone: a copy is expired by its primary
-	Expired                  // an expired key is seen like any other: effects of a primary are applied
+	Hide                     // hide an expired key but keep it: a replica waits for the primary's DEL
+	Expired                  // return expired keys too, for applying a primary's effects
 )
 
-// Lookup finds a key; where there is none, the item's Exists is false. A key that has expired at `now` (unless mode says
-// otherwise) is deleted, which is an effect. Under the lock.
+// Lookup finds a key. If it is absent, the item's Exists returns false. Unless mode says otherwise, Lookup deletes an
+// expired key and emits an effect. The caller must hold the latch.
 func (ks *Keyspace) Lookup(r Ref, now int64, mode Mode) Item {
 	sh := ks.shardOf(r.Slot)
 	it := Item{sh: sh}

@@ -9,53 +9,49 @@ import (
 	"unsafe"
 )
 
-// Large blocks hold what is too long for the pools: strings above some 16 KB.
-//
-// They take address space, not memory. Each block has a power of two of address space, of which only what was written
-// takes memory. A value can grow in place up to that size. Addresses are reserved by the region, and are never given back
-// or split: there are 2^47 of them, and all blocks of one size together never need more than twice the memory of the
-// machine.
-//
-// A freed block keeps its memory until purge takes it: a value that is written again and again costs no system call.
+// Large blocks hold values that exceed the pools' 16 KB. Each reserves a power of two of address space, of which only
+// the written part is resident, so a value can grow in place. Address space is reserved in regions and is never
+// unmapped or split: there are 2^47 bytes of it, and no class needs more than twice the machine's memory. A freed block
+// stays resident until purge, so rewriting a value repeatedly costs no system calls.
 
 const (
-	minLarge    = 15       // log2 of the least address space of a large block, 32 KB
-	maxLarge    = 42       // log2 of the most
+	minLarge    = 15       // log2 of the smallest block, 32 KB
+	maxLarge    = 42       // log2 of the largest block
 	largeRegion = 64 << 20 // bytes of address space reserved at a time, at least
-	hugeClass   = 24       // log2 of the least address space of a block that may lie in huge pages: each such block takes some of the few mappings of a process
+	hugeClass   = 24       // log2 of the smallest block that uses huge pages; each costs scarce kernel mappings
 )
 
-// block is a piece of address space.
+// block is a free large block.
 type block struct {
 	p       unsafe.Pointer
-	touched int // bytes that may be resident, from its beginning; a multiple of the system's page
+	touched int // length of the prefix that may be resident; a multiple of the OS page size
 	freed   time.Time
 }
 
 // large is the allocator of large blocks of a keyspace.
 type large struct {
 	maps *mappings
-	mu   struct { // taken while a shard's lock is held; no lock but that of maps is taken under it
+	mu   struct { // acquired after a latch and before maps.mu
 		sync.Mutex
-		dirty, clean [maxLarge + 1][]block // free, by log2 of their address space
+		dirty, clean [maxLarge + 1][]block // free lists by class; dirty blocks are still resident
 		nDirty       int                   // bytes
 		pins         map[unsafe.Pointer]*pin
 	}
-	pinned atomic.Int32 // how many pins there are
+	pinned atomic.Int32 // len(mu.pins)
 	poison bool
 }
 
-// largeClass is the log2 of the address space for n bytes. No two blocks share one of the system's pages.
+// largeClass returns the log2 of the block size for n bytes. No two blocks share an OS page.
 func (s *system) largeClass(n int) int { return max(minLarge, bits.Len(uint(max(n, s.page)-1))) }
 
-// largeSize is what n bytes of a large block take, in bytes.
+// largeSize returns the resident size of n bytes in a large block.
 func (s *system) largeSize(n int) int { return s.roundUp(n) }
 
-// alloc returns room for n bytes; more of the block of that class may be used, up to 1<<class. Its content is undefined.
+// alloc returns an uninitialized block for n bytes, which may grow in place up to 1<<largeClass(n).
 func (l *large) alloc(n int) unsafe.Pointer {
 	c := l.maps.largeClass(n)
 	if c > maxLarge {
-		panic("store: a value beyond all bounds")
+		panic("store: value exceeds the largest block")
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -81,29 +77,28 @@ func (l *large) alloc(n int) unsafe.Pointer {
 	return b.p
 }
 
-// back chooses the pages for n bytes in a block of class c.
 func (l *large) back(p unsafe.Pointer, c, n int) {
 	if c >= hugeClass {
 		l.maps.hugePages(bytesAt(p, 1<<c), n)
 	}
 }
 
-// carve reserves a region and makes blocks of it.
+// addRegion reserves a region and splits it into free blocks of class c.
 func (l *large) carve(c int) {
 	region := l.maps.reserve(max(largeRegion, 1<<c))
 	if err := l.maps.commit(region); err != nil {
 		panic(err)
 	}
-	for at := len(region) - 1<<c; at >= 0; at -= 1 << c { // the lowest comes out first
+	for at := len(region) - 1<<c; at >= 0; at -= 1 << c { // so that the lowest address is used first
 		l.mu.clean[c] = append(l.mu.clean[c], block{p: unsafe.Pointer(&region[at])})
 	}
 }
 
-// trimStep is how finely the memory behind a value is given back: less is not worth a system call, and no system that Go runs on has larger
-// pages. What is resident of a block never goes beyond the multiple of it that the value reaches into, however it came to be so long.
+// trimStep is the granularity at which a block's unused tail is released. Less is not worth a system call, and no OS
+// that Go supports has larger pages. A block is never resident beyond its length rounded up to trimStep.
 const trimStep = 64 << 10
 
-// trim notes that n bytes of a block are used of which was bytes were, and gives back what lies behind them.
+// trim accounts for a block's length changing from was to n, and returns the unused tail to the OS.
 func (l *large) trim(p unsafe.Pointer, n, was int) {
 	l.maps.resident.Add(int64(l.maps.largeSize(n) - l.maps.largeSize(was)))
 	n, was = (n+trimStep-1)&^(trimStep-1), (was+trimStep-1)&^(trimStep-1)
@@ -112,7 +107,7 @@ func (l *large) trim(p unsafe.Pointer, n, was int) {
 	}
 }
 
-// free gives a block of the class of address space c back, of which n bytes were used at most.
+// free frees a block of class c, of which at most n bytes were used.
 func (l *large) free(p unsafe.Pointer, c, n int) {
 	if l.freeLater(p, n) {
 		return
@@ -131,16 +126,16 @@ func (l *large) free(p unsafe.Pointer, c, n int) {
 	l.mu.nDirty += touched
 }
 
-// purgeBytes is how much memory of large blocks one call of purge gives back, at most, and at least one block's.
+// purgeBytes is the most memory that one call of purge returns to the OS.
 const purgeBytes = 4 << 20
 
-// keepHuge is for how long the memory of a block that may lie in huge pages is kept for the next long value: to get it anew takes the system longer than to write it.
+// keepHuge is how long a free huge block stays resident for reuse. Faulting it in again takes longer than writing it.
 const keepHuge = time.Second
 
-// purge gives memory of free blocks back to the system. It reports whether there is more. No lock may be held.
+// purge returns some free memory to the OS, and reports whether there is more. The caller must hold no latch.
 func (l *large) purge() (more bool) { return l.purgeOld(0) }
 
-// purgeOld is purge but for blocks that may lie in huge pages and have been freed within such a time.
+// purgeOld is like purge, but skips huge blocks that were freed less than age ago.
 func (l *large) purgeOld(age time.Duration) (more bool) {
 	l.mu.Lock()
 	if l.mu.nDirty == 0 {
@@ -161,7 +156,7 @@ func (l *large) purgeOld(age time.Duration) (more bool) {
 				}
 			}
 			b := &l.mu.dirty[c][i]
-			// A long block is given back from its end, a piece at a time. What a longer value once left behind goes too.
+			// Release a long block piecewise from its end, including what a longer value left resident.
 			piece := min(b.touched, purgeBytes)
 			b.touched -= piece
 			l.mu.nDirty -= piece
@@ -182,7 +177,7 @@ func (l *large) purgeOld(age time.Duration) (more bool) {
 	if taken.p == nil {
 		return more
 	}
-	l.maps.decommit(bytesAt(taken.p, taken.touched)) // nobody else knows of the block now
+	l.maps.decommit(bytesAt(taken.p, taken.touched)) // the block is in no list, so no lock is needed
 	l.mu.Lock()
 	taken.touched = 0
 	l.mu.clean[class] = append(l.mu.clean[class], taken)
@@ -190,7 +185,7 @@ func (l *large) purgeOld(age time.Duration) (more bool) {
 	return more
 }
 
-// dirty is how much memory free blocks still hold, in bytes.
+// dirty returns the resident bytes of free blocks.
 func (l *large) dirty() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()

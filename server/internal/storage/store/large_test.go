@@ -9,7 +9,7 @@ import (
 
 func newLarge() *large { return &large{maps: &mappings{system: *testSystem}, poison: true} }
 
-// residentIn is what of all that an allocator reserved is resident, in bytes.
+// residentIn returns the resident bytes of the allocator's mappings.
 func (l *large) residentIn(t *testing.T) int {
 	n := 0
 	for _, m := range l.maps.mu.all {
@@ -18,8 +18,8 @@ func (l *large) residentIn(t *testing.T) int {
 	return n
 }
 
-// TestLargeBlocks: large blocks keep what is in them, growing and shrinking in place, and hold hardly more memory than they
-// count; freed ones hold none once they are purged.
+// TestLargeBlocks checks that blocks keep their content when resized, that accounting is close to the resident memory,
+// and that purged blocks are not resident.
 func TestLargeBlocks(t *testing.T) {
 	type held struct {
 		p      unsafe.Pointer
@@ -49,7 +49,7 @@ func TestLargeBlocks(t *testing.T) {
 		}
 	}
 	l := newLarge()
-	l.poison = false // it would touch everything
+	l.poison = false // poisoning would make every page resident
 	defer l.maps.close()
 	rnd := rand.New(rand.NewPCG(1, 2))
 	var blocks []*held
@@ -60,7 +60,7 @@ func TestLargeBlocks(t *testing.T) {
 			b.p, b.class = l.alloc(b.n), testSystem.largeClass(b.n)
 			write(b)
 			blocks = append(blocks, b)
-		case n < 8: // another length in place, of the same class
+		case n < 8: // resize in place, within the class
 			b := blocks[rnd.IntN(len(blocks))]
 			check(b)
 			m := 1<<(b.class-1) + 1 + rnd.IntN(1<<(b.class-1)-1)
@@ -104,7 +104,7 @@ func TestLargeBlocks(t *testing.T) {
 	}
 }
 
-// TestLargePurgeInSteps: a long block is given back piece by piece, and what was freed last is used first.
+// TestLargePurgeInSteps checks that a long block is released piecewise, and that freed blocks are reused.
 func TestLargePurgeInSteps(t *testing.T) {
 	l := newLarge()
 	defer l.maps.close()
@@ -136,7 +136,7 @@ func TestLargePurgeInSteps(t *testing.T) {
 	}
 }
 
-// TestLargeValueInPlace: a value that grows by little stays where it is, new bytes are zero, and memory follows.
+// TestLargeValueInPlace checks that small resizes rarely move a value, zero the new bytes, and adjust memory usage.
 func TestLargeValueInPlace(t *testing.T) {
 	ks := newKeyspace(Options{Hash: hash, Poison: true})
 	defer ks.Close()
@@ -158,7 +158,7 @@ func TestLargeValueInPlace(t *testing.T) {
 			last = &val[0]
 			moves++
 		}
-		for ks.large.purge() { // of blocks that it left
+		for ks.large.purge() { // release the value's former blocks
 		}
 		used, there := int(ks.MemoryUsed()), residentOf(t, ks)
 		if used < len(val) || used > len(val)+osPage+200 || there > used+trimStep+8*pageSize {

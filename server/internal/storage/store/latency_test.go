@@ -9,12 +9,11 @@ import (
 	"time"
 )
 
-// latencies is a histogram of durations with the slowest ones singled out.
+// latencies is a latency histogram that also keeps the slowest operations.
 //
-// On a machine that is shared, the slowest operations of many millions are those during which the thread did not run. So the
-// CPU time of the thread tells them from those that had much to do. Reading it costs as much as an operation: it is read
-// once in cpuEvery operations, and after each slow one. The time since the reading before bounds that one's own from above, and
-// exceeds it by what fewer than cpuEvery quick ones took.
+// On a shared machine the slowest operations are mostly those that were descheduled, and thread CPU time tells them
+// apart. Reading it costs as much as an operation, so it is read only every cpuEvery operations and after slow ones. A
+// slow operation's CPU time is thus an upper bound, which includes fewer than cpuEvery fast ones.
 type latencies struct {
 	buckets [64 * subBuckets]uint64
 	n       uint64
@@ -22,31 +21,31 @@ type latencies struct {
 	worst   []slowOp // by CPU time, at most worstKept
 	longest slowOp   // by wall time
 	mark    time.Duration
-	known   bool   // mark is CPU time, and means something
+	known   bool   // thread CPU time is available
 	since   uint64 // operations since mark
 }
 
 const (
 	subBuckets = 16 // for each power of two: values are known to one part in 16
 	cpuEvery   = 32
-	slow       = 200 * time.Microsecond // operations that take longer are looked at
+	slow       = 200 * time.Microsecond // slower operations are recorded individually
 	worstKept  = 5
 )
 
-// limits are those whose exceeding is counted.
+// limits are the thresholds for the counters in latencies.over.
 var limits = [...]time.Duration{100 * time.Microsecond, time.Millisecond, 2 * time.Millisecond}
 
 // slowOp is an operation that took more than slow.
 type slowOp struct {
-	wall, cpu time.Duration // cpu: at most
-	at        uint64        // which operation it was
+	wall, cpu time.Duration // cpu is an upper bound
+	at        uint64        // sequence number
 }
 
 func (s slowOp) String() string {
 	return fmt.Sprintf("%v (CPU at most %v) at operation %d", s.wall.Round(time.Microsecond), s.cpu.Round(time.Microsecond), s.at)
 }
 
-// begin is called on the thread whose operations follow, which must be locked to its goroutine.
+// begin starts measuring. The goroutine must be locked to its thread.
 func (l *latencies) begin() { l.readCPU() }
 
 func (l *latencies) readCPU() (passed time.Duration) {
@@ -89,7 +88,7 @@ func (l *latencies) keep(op slowOp) {
 		l.longest = op
 	}
 	if slices.Contains(l.worst, op) {
-		return // merge comes with the longest twice, where it is among those with most work
+		return // merge may pass the longest operation twice
 	}
 	l.worst = append(l.worst, op)
 	slices.SortFunc(l.worst, func(a, b slowOp) int { return int(b.cpu - a.cpu) })
@@ -115,7 +114,7 @@ func (l *latencies) merge(o *latencies) {
 	l.known = o.known
 }
 
-// mostCPU is the most CPU time that one operation took; at most slow where none was looked at.
+// mostCPU returns the highest CPU time of one operation, or at most slow if none was recorded.
 func (l *latencies) mostCPU() time.Duration {
 	if len(l.worst) > 0 {
 		return l.worst[0].cpu
@@ -123,7 +122,7 @@ func (l *latencies) mostCPU() time.Duration {
 	return min(slow, l.quantile(1))
 }
 
-// quantile is the duration that the share q of the operations did not exceed, rounded up by at most one part in subBuckets.
+// quantile returns the q-quantile, rounded up by at most 1/subBuckets.
 func (l *latencies) quantile(q float64) time.Duration {
 	rank, seen := uint64(q*float64(l.n)), uint64(0)
 	for i, n := range l.buckets {
@@ -175,7 +174,7 @@ func bucketEnd(i int) time.Duration {
 func TestLatencies(t *testing.T) {
 	var l latencies
 	for i := 1; i <= 1000; i++ {
-		l.add(time.Duration(i) * 100) // to 100 us, of which none is slow
+		l.add(time.Duration(i) * 100) // up to 100 us, so none is slow
 	}
 	for q, want := range map[float64]time.Duration{.5: 50_000, .99: 99_000, 1: 100_000} {
 		if got := l.quantile(q); got < want || got > want+want/subBuckets {
@@ -192,7 +191,7 @@ func TestLatencies(t *testing.T) {
 	}
 }
 
-// TestLatenciesCPU: an operation during which the thread did nothing is told from one that worked, and merging keeps both.
+// TestLatenciesCPU checks that idle and busy slow operations are told apart, and that merge keeps both.
 func TestLatenciesCPU(t *testing.T) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()

@@ -2,22 +2,22 @@ package store
 
 import "math"
 
-// List is a key that holds a list, or no key yet: a handle that hides which form the list has. A small list is a [Packed]
-// that is changed in place, and a large one a quicklist. A list becomes large when a chunk would be full, and small again
-// when it is down to half of a chunk, as in Redis 7.2. (Redis also wants it to be in a single chunk then. Here chunks do
-// not matter, so that replicas, which may have other chunks, agree.)
+// List is a handle to a list key, which need not exist yet. It is valid under the slot's latch, until the key is
+// changed by other means. A small list is a [Packed], edited in place. It becomes a quicklist when it exceeds one
+// chunk, and converts back at half a chunk, as in Redis 7.2. Unlike in Redis, it need not be in a single chunk then,
+// because a replica's chunk boundaries may differ.
 //
-// There is no empty list: whoever would take the last element deletes the key instead. Only Remove may leave an empty one,
-// and then the key must be deleted. A List is valid under the lock of its slot until something else changes the key.
+// A list is never empty: callers delete the key instead of removing the last element. Only Remove may leave an empty
+// list, and the caller must then delete the key.
 type List struct {
 	ks  *Keyspace
 	r   Ref
 	it  Item
-	q   *quicklist // of the large form, or nil
+	q   *quicklist // nil for the small form
 	now int64      // unix ms
 }
 
-// List returns the list at r, where Lookup found it: a list, or no key. Under the lock.
+// List returns a handle for r, whose item must be a list or absent. The caller must hold the latch.
 func (ks *Keyspace) List(r Ref, it Item, now int64) List {
 	l := List{ks: ks, r: r, it: it, now: now}
 	if it.r != 0 {
@@ -26,17 +26,17 @@ func (ks *Keyspace) List(r Ref, it Item, now int64) List {
 	return l
 }
 
-// ListOf is the list of an item, for reading.
+// ListOf returns a read-only handle to an item's list.
 func ListOf(it Item) List {
 	l := List{it: it}
 	l.q, _ = it.Object().(*quicklist)
 	return l
 }
 
-// Item is the key. It is valid until the list is changed.
+// Item returns the key's item, which is valid until the list changes.
 func (l *List) Item() Item { return l.it }
 
-// Len is the number of elements.
+// Len returns the number of elements.
 func (l *List) Len() int {
 	switch {
 	case l.it.r == 0:
@@ -48,10 +48,9 @@ func (l *List) Len() int {
 	}
 }
 
-// small is the small form.
 func (l *List) small() Packed { return l.it.e.stored() }
 
-// Chunks is the number of runs of elements, one after the other, that EachChunk calls fn with. They must not be changed or kept.
+// Chunks returns the number of chunks that EachChunk visits.
 func (l *List) Chunks() int {
 	if l.q == nil {
 		return min(1, int(l.it.r))
@@ -63,7 +62,7 @@ func (l *List) Chunks() int {
 	return n
 }
 
-// EachChunk is described beside Chunks.
+// EachChunk calls fn with each chunk in order. Chunks must not be modified or retained.
 func (l *List) EachChunk(fn func(Packed)) {
 	if l.q == nil {
 		if l.it.r != 0 {
@@ -76,7 +75,7 @@ func (l *List) EachChunk(fn func(Packed)) {
 	}
 }
 
-// seek is the chunk of element index, which is there, its place in a quicklist, and the position of the element in it.
+// seek returns the chunk of an existing element, the chunk's position in the list, and the element's in the chunk.
 func (l *List) seek(index int) (p Packed, at chunkPos, pos Pos) {
 	if l.q == nil {
 		p = l.small()
@@ -88,7 +87,7 @@ func (l *List) seek(index int) (p Packed, at chunkPos, pos Pos) {
 	return p, at, pos
 }
 
-// Index is element i, from 0 on. Its string is a part of the list.
+// Index returns element i, counted from 0. Its string aliases the list's memory.
 func (l *List) Index(i int) (Element, bool) {
 	if i < 0 || i >= l.Len() {
 		return Element{}, false
@@ -97,8 +96,8 @@ func (l *List) Index(i int) (Element, bool) {
 	return p.At(pos), true
 }
 
-// Runs calls fn with the chunks of n elements from first on, which must be there: the elements that count are so many from pos on.
-// They must not be changed or kept.
+// Runs visits n existing elements from index first, one chunk per call. fn gets the chunk, which it must not modify or
+// retain, and the start and count of the range within it.
 func (l *List) Runs(first, n int, fn func(p Packed, pos Pos, n int)) {
 	if n <= 0 {
 		return
@@ -127,7 +126,7 @@ func (l *List) Runs(first, n int, fn func(p Packed, pos Pos, n int)) {
 	}
 }
 
-// Scan calls fn with n elements from first on, which must be there, until it answers false.
+// Scan calls fn with n existing elements from index first, until fn returns false.
 func (l *List) Scan(first, n int, fn func(Element) bool) {
 	if n <= 0 {
 		return
@@ -144,7 +143,7 @@ func (l *List) Scan(first, n int, fn func(Element) bool) {
 	}
 }
 
-// ScanBack calls fn with n elements from first on towards the beginning, which must be there, until it answers false.
+// ScanBack is like Scan, but moves towards the head.
 func (l *List) ScanBack(first, n int, fn func(Element) bool) {
 	if n <= 0 {
 		return
@@ -162,7 +161,7 @@ func (l *List) ScanBack(first, n int, fn func(Element) bool) {
 	}
 }
 
-// Push adds elements at an end, one after the other: of several at the left the last comes first.
+// Push adds elements one by one at an end, so on the left they end up in reverse order.
 func (l *List) Push(left bool, elems ...[]byte) {
 	limit := l.ks.listLimit()
 	if l.q == nil {
@@ -180,7 +179,7 @@ func (l *List) Push(left bool, elems ...[]byte) {
 	l.q.settle(l.r)
 }
 
-// Add adds the elements of a Packed at the right, which makes a list as large as Push would.
+// Add appends the elements of p, converting the list as Push would.
 func (l *List) Add(p Packed) {
 	limit := l.ks.listLimit()
 	elements, count := p[packedHeader:len(p)-1], p.Len()
@@ -203,7 +202,7 @@ func (l *List) Add(p Packed) {
 	l.q.settle(l.r)
 }
 
-// Grow gives the list its large form, unless it has it.
+// Grow converts the list to a quicklist, unless it is one already.
 func (l *List) Grow() {
 	if l.q != nil {
 		return
@@ -220,7 +219,7 @@ func (l *List) Grow() {
 	l.q = q
 }
 
-// Shrink gives the list its small form if it is down to half of a chunk. Call it after you have removed elements.
+// Shrink converts the list to the small form if it fits in half a chunk. Call it after removing elements.
 func (l *List) Shrink() {
 	if l.q == nil || !l.ks.listLimit().half().allows(l.q.n, packedFrame+l.q.size) {
 		return
@@ -232,7 +231,7 @@ func (l *List) Shrink() {
 	l.q = nil
 }
 
-// Cut removes n elements from one end: fewer than there are.
+// Cut removes n elements from one end. n must be less than Len.
 func (l *List) Cut(left bool, n int) {
 	switch {
 	case n == 0:
@@ -249,7 +248,7 @@ func (l *List) Cut(left bool, n int) {
 	}
 }
 
-// Set puts an element in the place of element i, which is there.
+// Set replaces element i, which must exist.
 func (l *List) Set(i int, elem []byte) {
 	limit := l.ks.listLimit()
 	l.growFor(elem, limit)
@@ -266,7 +265,7 @@ func (l *List) Set(i int, elem []byte) {
 	l.spliceSmall(pos, int(p.after(pos)-pos), e)
 }
 
-// growFor gives the list its large form where an element more would make it too large.
+// growFor converts the list to a quicklist if adding elem would exceed the limit.
 func (l *List) growFor(elem []byte, limit listLimit) {
 	if l.q == nil {
 		if was, had := l.extent(); !limit.allows(had+1, was+len(elem)) {
@@ -275,14 +274,14 @@ func (l *List) growFor(elem []byte, limit listLimit) {
 	}
 }
 
-// Insert adds an element before or after the first that is pivot, and reports whether there is one.
+// Insert adds an element before or after the first occurrence of pivot, and reports whether pivot was found.
 func (l *List) Insert(before bool, pivot, elem []byte) bool {
 	if _, _, ok := l.find(pivot); !ok {
 		return false
 	}
 	limit := l.ks.listLimit()
 	l.growFor(elem, limit)
-	at, pos, _ := l.find(pivot) // anew, as it may have become large
+	at, pos, _ := l.find(pivot) // again, because the list may have been converted
 	e := packText(elem)
 	if l.q == nil {
 		if !before {
@@ -302,7 +301,7 @@ func (l *List) Insert(before bool, pivot, elem []byte) bool {
 	return true
 }
 
-// find is the chunk of the first element that is elem, and its position there.
+// find returns the chunk and position of the first occurrence of elem.
 func (l *List) find(elem []byte) (at chunkPos, pos Pos, ok bool) {
 	if l.q == nil {
 		p := l.small()
@@ -318,14 +317,13 @@ func (l *List) find(elem []byte) (at chunkPos, pos Pos, ok bool) {
 	return at, 0, false
 }
 
-// Remove removes elements that are elem: count of them from the beginning on, or, if it is negative, from the end; 0 = all. It
-// returns how many there were.
+// Remove removes up to |count| occurrences of elem (0 = all), from the tail if count is negative. It returns how many.
 func (l *List) Remove(count int, elem []byte) (removed int) {
 	if l.it.r == 0 {
 		return 0
 	}
 	back, most := count < 0, max(count, -count)
-	if most <= 0 { // 0, or the least integer, which has no opposite
+	if most <= 0 { // 0, or MinInt, whose negation overflows
 		most = math.MaxInt
 	}
 	if l.q != nil {

@@ -97,7 +97,7 @@ func TestListGroups(t *testing.T) {
 	}
 }
 
-// TestListAdd: what is added in runs is what would be pushed, and is cut into as few chunks.
+// TestListAdd checks that Add gives the same elements as Push would, in as few chunks.
 func TestListAdd(t *testing.T) {
 	for _, limit := range []int{-2, 5} {
 		ks, r := listOf(t, 1, 5, limit)
@@ -123,7 +123,7 @@ func TestListAdd(t *testing.T) {
 	}
 }
 
-// TestListCrumbs: a list of which little is left takes little memory, however that little was spread.
+// TestListMergesSmallChunks checks that a list stays compact after 99% of its elements are removed throughout.
 func TestListCrumbs(t *testing.T) {
 	for _, back := range []int{1, -1} {
 		ks, r := listOf(t, 0, 0, -2)
@@ -147,7 +147,7 @@ func TestListCrumbs(t *testing.T) {
 	}
 }
 
-// TestListReleaseSteps: no step of deleting or cutting a list of a million elements takes a time that a request would notice.
+// TestListReleaseSteps checks that deleting or trimming a huge list holds the latch only briefly per step.
 func TestListReleaseSteps(t *testing.T) {
 	n := 1_000_000
 	if !testenv.Soak() || raceEnabled {
@@ -175,7 +175,7 @@ func TestListReleaseSteps(t *testing.T) {
 	}
 }
 
-// BenchmarkListMiddle looks at, sets and inserts beside an element in the middle of a list.
+// BenchmarkListMiddle reads and sets elements in the middle of a list.
 func BenchmarkListMiddle(b *testing.B) {
 	for _, c := range []struct{ n, size int }{{10_000_000, 8}, {10_000_000, 100}} {
 		n := c.n

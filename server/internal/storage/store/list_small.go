@@ -1,8 +1,6 @@
 package store
 
-// The small form of a list, changed where it lies.
-
-// extent is how many bytes the small form has, and how many elements; that of no key, of which it would begin.
+// extent returns the size and element count of the small form. A missing key counts as an empty listpack.
 func (l *List) extent() (bytes, count int) {
 	if l.it.r == 0 {
 		return packedFrame, 0
@@ -11,8 +9,7 @@ func (l *List) extent() (bytes, count int) {
 	return len(p), p.Len()
 }
 
-// resizeSmall makes the small form n bytes long, as resizePacked does; of a key that is not there, a new one with all but the
-// header undefined.
+// resizeSmall is resizePacked for a list. It creates a missing key, with only the header initialized.
 func (l *List) resizeSmall(n int) {
 	if l.it.r != 0 {
 		l.it = l.ks.resizePacked(l.r, l.it, n)
@@ -25,7 +22,7 @@ func (l *List) resizeSmall(n int) {
 	l.it = l.ks.create(l.r, &v, l.now)
 }
 
-// pushSmall is Push for the small form, or returns false where that would be too large.
+// pushSmall implements Push for the small form. It returns false if the list would become too large.
 func (l *List) pushSmall(left bool, elems [][]byte, limit listLimit) bool {
 	was, had := l.extent()
 	size, text := 0, 0
@@ -33,7 +30,7 @@ func (l *List) pushSmall(left bool, elems [][]byte, limit listLimit) bool {
 		size += packText(e).total()
 		text += len(e)
 	}
-	if !limit.allows(had+len(elems), was+text) { // Redis, too, has the strings without what encodes them here
+	if !limit.allows(had+len(elems), was+text) { // like Redis, ignore the encoding overhead here
 		return false
 	}
 	l.resizeSmall(was + size)
@@ -58,7 +55,7 @@ func (l *List) pushSmall(left bool, elems [][]byte, limit listLimit) bool {
 	return true
 }
 
-// spliceSmall puts an element in the place of the old bytes at pos.
+// spliceSmall replaces old bytes at pos with an element.
 func (l *List) spliceSmall(pos Pos, old int, e packedElement) {
 	n := len(l.small())
 	if grow := e.total() - old; grow > 0 {
@@ -69,11 +66,11 @@ func (l *List) spliceSmall(pos Pos, old int, e packedElement) {
 	}
 }
 
-// cutSmall notes that the small form has become p, shorter, where it lies.
+// cutSmall truncates the small form after it was shortened in place to p.
 func (l *List) cutSmall(p Packed) { l.resizeSmall(len(p)) }
 
-// Take is the element at pos, its string or (str is nil) its integer, and the position behind it. It is At for who takes many: an
-// Element goes through memory, which costs more than all the rest.
+// Take returns the element at pos as a string or, if str is nil, an integer, and the next position. It is a faster At
+// for loops, because an Element is returned through memory.
 func (p Packed) Take(pos Pos) (str []byte, n int64, after Pos) {
 	b := p[pos:]
 	if c := b[0]; c < packedInt13 && c >= packedStr6 {
@@ -88,7 +85,7 @@ func (p Packed) Take(pos Pos) (str []byte, n int64, after Pos) {
 	return b[head : head+data : head+data], 0, after
 }
 
-// without removes, where it lies, at most `most` elements that are elem: the first ones or (back) the last. It returns how many.
+// without removes, in place, the first (with back, the last) most occurrences of elem, and returns how many it removed.
 func (p Packed) without(back bool, most int, elem []byte) (Packed, int) {
 	first, ok := p.Find(p.First(), 0, elem)
 	if !ok {
@@ -101,7 +98,7 @@ func (p Packed) without(back bool, most int, elem []byte) (Packed, int) {
 		}
 	}
 	removed := min(found, most)
-	skip := found - removed // of those found, so many stay before the first that goes
+	skip := found - removed // matches to keep before the first removal
 	if !back {
 		skip = 0
 	}

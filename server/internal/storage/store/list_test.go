@@ -47,7 +47,7 @@ func (q *quicklist) auditPool() (inPool int, err error) {
 	return inPool, nil
 }
 
-// listModel is a list beside what it should hold.
+// listModel compares a list with a slice.
 type listModel struct {
 	t    *testing.T
 	ks   *Keyspace
@@ -174,7 +174,7 @@ func (m *listModel) step(rnd *rand.Rand) {
 	}
 }
 
-// without is list less count times e, from the end where count is negative, or all of them for 0.
+// without returns list after LREM with count and e.
 func without(list []string, count int, e string) (out []string) {
 	list = slices.Clone(list)
 	if count < 0 {
@@ -195,7 +195,7 @@ func without(list []string, count int, e string) (out []string) {
 	return out
 }
 
-// TestListModel: random changes of lists under several limits, beside slices, while pages are emptied.
+// TestListModel compares a list with a slice under random changes and compaction, for several chunk limits.
 func TestListModel(t *testing.T) {
 	for _, size := range []int{-5, -2, -1, 1, 4, 128} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
@@ -227,7 +227,7 @@ func TestListModel(t *testing.T) {
 	}
 }
 
-// emptyPages marks random pages of a slot's shard and moves all that lies there, as compaction does.
+// emptyPages marks random pages of a slot's shard, and runs compaction on them.
 func emptyPages(ks *Keyspace, slot uint16, rnd *rand.Rand) {
 	sh := ks.shardOf(slot)
 	p := &sh.mu.pool

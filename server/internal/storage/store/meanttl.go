@@ -4,13 +4,13 @@ import "github.com/ringcache/ringcache/internal/slots"
 
 // Bounds of one estimate of the mean TTL. It samples on demand, so that writes keep no sum.
 const (
-	ttlSlots = 64  // slots that are sampled, about
-	ttlKeys  = 8   // keys with an expiry that are enough for a slot
-	ttlLooks = 256 // keys of a slot that are looked at, at most
+	ttlSlots = 64  // approximate number of slots sampled
+	ttlKeys  = 8   // volatile keys wanted per slot
+	ttlLooks = 256 // maximum keys scanned per slot
 )
 
-// MeanTTL estimates the mean time to live, in ms, of the keys with an expiry of one database in some slots. volatile is
-// their number, from [Keyspace.VolatileIn]. It takes every shard's lock for some microseconds: none may be held.
+// MeanTTL estimates the mean TTL, in ms, of the volatile keys of one database in the given slots. volatile is their
+// number, from [Keyspace.VolatileIn]. The caller must hold no latch.
 func (ks *Keyspace) MeanTTL(db int, in *slots.Set, volatile, now int64) int64 {
 	d := ks.dbs[db].Load()
 	if d == nil || volatile <= 0 {
@@ -41,8 +41,8 @@ func (ks *Keyspace) MeanTTL(db int, in *slots.Set, volatile, now int64) int64 {
 	return int64(min(sum/float64(max(samples, 1)), never/2))
 }
 
-// sampleTTL is the mean TTL of the first keys with an expiry in a slot, in hash order. If they are too rare to be
-// found, it goes by earliest, the lower bound of the slot's expiries. The caller holds the slot's lock.
+// sampleTTL returns the mean TTL of a slot's first volatile keys in hash order. If it finds none, it uses earliest, the
+// lower bound of the slot's expiries. The caller must hold the latch.
 func (ks *Keyspace) sampleTTL(slot uint16, db int, earliest, now int64) float64 {
 	var sum float64
 	found, from := 0, uint64(0)

@@ -4,29 +4,25 @@ import (
 	"strconv"
 )
 
-// Members are the members of a set, in whichever of its forms they are:
+// Members is a read-only view of a set, valid until its key changes. The encodings are:
 //
 //	intset      integers only, at most set-max-intset-entries: an [Intset]
 //	listpack    at most set-max-listpack-entries, none longer than set-max-listpack-value: a [Packed]
 //	hashtable   all others: a [Dict], in a [largeSet]
-//
-// They are valid until the next change of their key.
 type Members struct {
-	enc   Encoding // one of the three, or EncRaw: there is none
-	small []byte   // of the first two
+	enc   Encoding // EncRaw if the set does not exist
+	small []byte   // the intset or listpack
 	large *largeSet
 }
 
 // largeSet is the Object of a set in its large form: a dictionary without values.
 type largeSet struct{ Dict }
 
-// Type is that of a set.
 func (*largeSet) Type() Type { return TypeSet }
 
-// Encoding is Redis's for such a set.
 func (*largeSet) Encoding() Encoding { return EncHashtable }
 
-// put adds a member, and reports false where it is there already.
+// put adds a member, and reports whether it is new.
 func (l *largeSet) put(member []byte) bool {
 	hash := l.Hash(member)
 	it := l.Find(hash, member)
@@ -37,7 +33,7 @@ func (l *largeSet) put(member []byte) bool {
 	return true
 }
 
-// drop removes a member, and reports false where it is not there.
+// drop removes a member, and reports whether it existed.
 func (l *largeSet) drop(member []byte) bool {
 	hash := l.Hash(member)
 	it := l.Find(hash, member)
@@ -48,7 +44,7 @@ func (l *largeSet) drop(member []byte) bool {
 	return true
 }
 
-// MembersOf returns the members of the set that an item holds; none where the item does not exist.
+// MembersOf returns a view of an item's set, which is empty if the item does not exist.
 func MembersOf(it Item) Members {
 	if !it.Exists() {
 		return Members{}
@@ -60,10 +56,10 @@ func MembersOf(it Item) Members {
 	return Members{enc: enc, small: it.Value()}
 }
 
-// Encoding is how Redis would hold them.
+// Encoding returns the set's Redis encoding.
 func (m *Members) Encoding() Encoding { return m.enc }
 
-// Len is how many there are.
+// Len returns the number of members.
 func (m *Members) Len() int {
 	switch m.enc {
 	case EncIntset:
@@ -76,7 +72,7 @@ func (m *Members) Len() int {
 	return 0
 }
 
-// Has reports whether there is a member of that text.
+// Has reports whether text is a member.
 func (m *Members) Has(text []byte) bool {
 	switch m.enc {
 	case EncIntset:
@@ -107,7 +103,7 @@ func (m *Members) HasElement(e Element) bool {
 	return m.Has(strconv.AppendInt(digits[:0], e.Int, 10))
 }
 
-// Each calls fn with the members, one after another, until it answers false. fn must not change the set.
+// Each calls fn with each member until fn returns false. fn must not change the set.
 func (m *Members) Each(fn func(Element) bool) {
 	switch m.enc {
 	case EncIntset:
@@ -134,11 +130,10 @@ func (m *Members) Each(fn func(Element) bool) {
 	}
 }
 
-// eachStep is after how many members of a dictionary Each looks whether it is to go on.
+// eachStep is how many members Each walks between checks for an early stop.
 const eachStep = 16
 
-// Scan calls fn with the members whose hash is at least from, of a set in its large form; with all of a small one, whatever from
-// says. It returns the hash from which to go on, or done: see [Dict.Walk].
+// Scan is [Dict.Walk] for a large set. For a small set it ignores from and visits all members.
 func (m *Members) Scan(from uint64, limit int, fn func(Element)) (next uint64, done bool) {
 	if m.enc == EncHashtable {
 		return m.large.Walk(from, limit, 0, func(it Item) { fn(Element{Str: it.Key()}) })
@@ -150,7 +145,7 @@ func (m *Members) Scan(from uint64, limit int, fn func(Element)) (next uint64, d
 	return 0, true
 }
 
-// newLarge makes the large form of members of small ones, for a key of slot; it is not in the keyspace yet.
+// newLarge copies m into a new large set for a key of slot, without storing it.
 func (ks *Keyspace) newLarge(slot uint16, m *Members) *largeSet {
 	l := &largeSet{ks.newDict(slot)}
 	var digits [maxIntLen]byte
@@ -165,7 +160,7 @@ func (ks *Keyspace) newLarge(slot uint16, m *Members) *largeSet {
 	return l
 }
 
-// packedOf makes the packed form of integers.
+// packedOf converts an intset to a listpack.
 func packedOf(s Intset) Packed {
 	p := NewPacked(nil)
 	for i := range s.Len() {
@@ -174,13 +169,12 @@ func packedOf(s Intset) Packed {
 	return p
 }
 
-// How sets change their form, as in Redis 7.2. With a set-max-listpack-entries of 0 it is as in Redis 7.0, which has no packed
-// sets: how many members are to come does not count then.
+// Set encodings change as in Redis 7.2. With set-max-listpack-entries 0 they change as in Redis 7.0, which has no
+// listpack sets and ignores the expected number of members.
 
-// maxInts is how many members an intset has at most.
 func (t *Thresholds) maxInts() int { return min(t.SetIntset, intsetMost) }
 
-// setForm is the form of a new set, of which the first member is text, and which is to get about so many.
+// setForm returns the encoding of a new set, given its first member and expected size.
 func (t *Thresholds) setForm(text []byte, expected int) Encoding {
 	if t.SetEntries == 0 {
 		expected = 1
@@ -194,12 +188,12 @@ func (t *Thresholds) setForm(text []byte, expected int) Encoding {
 	return EncHashtable
 }
 
-// outgrown reports whether a set of a form is to become large for so many members to come.
+// outgrown reports whether a set in encoding enc must become large before the expected members are added.
 func (t *Thresholds) outgrown(enc Encoding, expected int) bool {
 	return t.SetEntries > 0 && (enc == EncListpack && expected > t.SetEntries || enc == EncIntset && expected > t.maxInts())
 }
 
-// withText is the form of an intset once text, which is no integer, is a member too.
+// withText returns the encoding that an intset converts to when the non-integer text is added.
 func (t *Thresholds) withText(s Intset, text []byte) Encoding {
 	if s.Len() < t.SetEntries && len(text) <= t.SetValue && s.longest() <= t.SetValue {
 		return EncListpack
@@ -207,7 +201,7 @@ func (t *Thresholds) withText(s Intset, text []byte) Encoding {
 	return EncHashtable
 }
 
-// holds reports whether a packed set stays packed with text as one more member.
+// fitsPackedSet reports whether a listpack set stays within the thresholds when text is added.
 func (t *Thresholds) holds(p Packed, text []byte) bool {
 	return p.Len() < t.SetEntries && len(text) <= t.SetValue && p.Fits(len(text))
 }

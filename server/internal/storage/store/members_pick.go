@@ -2,19 +2,14 @@ package store
 
 import "math/rand/v2"
 
-// Random choice.
-//
-// A member is drawn from a small form by its number, and from a dictionary by [Dict.Random]: from any place of any bucket, again
-// and again until one is in use, so that each member has the same chance however unevenly they lie. Several different ones are taken
-// by going through all members once, each being taken with the chance that just so many of those left are still wanted ("selection
-// sampling": Knuth, The Art of Computer Programming, volume 2, 3.4.2, algorithm S), or, where they are few among many, by drawing
-// until enough different ones have come.
+// A single member is drawn by index from a small set, and by rejection sampling ([Dict.Random]) from a large one.
+// Distinct members are chosen by selection sampling (Knuth, The Art of Computer Programming, volume 2, 3.4.2, algorithm
+// S) or, if few are wanted, by drawing until enough distinct ones are found.
 
-// pickShare is how many members there must be to each wanted one for drawing to be the cheaper way: a draw costs about three steps
-// of a walk, and may have to be repeated.
+// Drawing beats a full scan above pickRatio members per wanted member: a draw costs three scan steps, and may repeat.
 const pickShare = 4
 
-// chance is the source of random numbers of a keyspace: the runtime's, or a test's, which repeats.
+// randSource supplies random numbers from the runtime or, in tests, from a seeded generator.
 type chance struct{ r *rand.Rand }
 
 func (c chance) uint64() uint64 {
@@ -24,7 +19,6 @@ func (c chance) uint64() uint64 {
 	return rand.Uint64()
 }
 
-// below is a number from 0 to n-1; n is at least 1.
 func (c chance) below(n int) int {
 	if c.r != nil {
 		return c.r.IntN(n)
@@ -32,7 +26,6 @@ func (c chance) below(n int) int {
 	return rand.IntN(n)
 }
 
-// below64 is below for a larger range.
 func (c chance) below64(n uint64) uint64 {
 	if c.r != nil {
 		return c.r.Uint64N(n)
@@ -40,7 +33,7 @@ func (c chance) below64(n uint64) uint64 {
 	return rand.Uint64N(n)
 }
 
-// RandomMember draws a member uniformly. There must be one.
+// RandomMember returns a uniformly chosen member. The set must not be empty.
 func (ks *Keyspace) RandomMember(m *Members) Element {
 	switch m.enc {
 	case EncIntset:
@@ -54,7 +47,7 @@ func (ks *Keyspace) RandomMember(m *Members) Element {
 	return Element{Str: m.large.Random(0).Key()}
 }
 
-// RandomMembers calls fn with n members, each drawn anew: the same may come several times. It goes on until fn answers false.
+// RandomMembers calls fn with n random members, with replacement, until fn returns false.
 func (ks *Keyspace) RandomMembers(m *Members, n int, fn func(Element) bool) {
 	if m.enc != EncListpack || n < m.Len()/pickShare {
 		for range n {
@@ -64,7 +57,7 @@ func (ks *Keyspace) RandomMembers(m *Members, n int, fn func(Element) bool) {
 		}
 		return
 	}
-	p := Packed(m.small) // a step to each number would take long
+	p := Packed(m.small) // index the positions once, because each Seek is linear
 	at := make([]uint32, 0, p.Len())
 	for pos := p.First(); !p.AtEnd(pos); pos = p.after(pos) {
 		at = append(at, uint32(pos)) //nolint:gosec // PackedMax
@@ -76,7 +69,7 @@ func (ks *Keyspace) RandomMembers(m *Members, n int, fn func(Element) bool) {
 	}
 }
 
-// PickMembers calls fn with n different members: any n have the same chance. n is at most their number.
+// PickMembers calls fn with n distinct, uniformly chosen members. n must be at most m.Len().
 func (ks *Keyspace) PickMembers(m *Members, n int, fn func(Element)) {
 	if m.enc == EncHashtable && n < m.Len()/pickShare {
 		ks.drawMembers(m.large, n, func(it Item) { fn(Element{Str: it.Key()}) })
@@ -93,10 +86,10 @@ func (ks *Keyspace) PickMembers(m *Members, n int, fn func(Element)) {
 	})
 }
 
-// fewDraws: up to so many members are compared with each other, to see whether they are different.
+// fewDraws is the largest sample that is deduplicated by linear search instead of a map.
 const fewDraws = 32
 
-// drawMembers calls fn with n different members, of which there are many more.
+// drawMembers calls fn with n distinct random members. The set must be much larger than n.
 func (ks *Keyspace) drawMembers(l *largeSet, n int, fn func(Item)) {
 	var few [fewDraws]ref
 	var many map[ref]struct{}
@@ -130,5 +123,5 @@ func contains(refs []ref, r ref) bool {
 	return false
 }
 
-// RandomBelow is a number from 0 to below n, for who draws by rank. Under a lock.
+// RandomBelow returns a random number in [0, n). The caller must hold a latch.
 func (ks *Keyspace) RandomBelow(n int) int { return ks.chance.below(n) }

@@ -11,9 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Memory outside the Go heap: the system's pages, by mmap. The garbage collector neither scans nor counts it.
-
-// system is the operating system's virtual memory. Tests pass one that simulates larger pages.
+// system is the OS's virtual memory, which the GC neither scans nor counts. Tests use one that simulates larger pages.
 type system struct {
 	// page is the page size in bytes: usually 4 KB, on some machines 16 or 64 KB. Only whole pages can be released.
 	page int
@@ -28,7 +26,7 @@ func realSystem() *system {
 	return &system{os.Getpagesize(), unix.Mmap, unix.Munmap, unix.Mprotect, unix.Madvise}
 }
 
-// reserve takes n bytes of address space that nothing may touch until commit. It costs no memory.
+// reserve maps n bytes of address space, which is inaccessible until commit and costs no memory.
 func (s *system) reserve(n int) ([]byte, error) {
 	m, err := s.mmap(-1, 0, n, unix.PROT_NONE, unix.MAP_ANON|unix.MAP_PRIVATE|unix.MAP_NORESERVE)
 	if err != nil {
@@ -38,7 +36,7 @@ func (s *system) reserve(n int) ([]byte, error) {
 	return m, nil
 }
 
-// commit makes reserved memory usable. It is zero, and resident only once it is touched. It must begin and end at page boundaries.
+// commit makes the page-aligned range m accessible. It reads as zero, and becomes resident when touched.
 func (s *system) commit(m []byte) error {
 	if err := s.mprotect(m, unix.PROT_READ|unix.PROT_WRITE); err != nil {
 		return fmt.Errorf("store: making %d bytes of memory usable: %w", len(m), err)
@@ -46,30 +44,28 @@ func (s *system) commit(m []byte) error {
 	return nil
 }
 
-// decommit gives memory back to the system; it stays usable, its content is lost. It must begin and end at page boundaries.
+// decommit returns the page-aligned range m to the OS. It stays accessible, but its content is lost.
 func (s *system) decommit(m []byte) {
-	// An error leaves the memory resident, and nothing else: there is nothing to do about it.
+	// On error the memory merely stays resident.
 	_ = s.madvise(m, unix.MADV_DONTNEED)
 }
 
-// roundUp is the least multiple of the system's page that is at least n.
+// roundUp rounds n up to a multiple of the OS page size.
 func (s *system) roundUp(n int) int { return (n + s.page - 1) &^ (s.page - 1) }
 
-// mappings are what a keyspace has reserved. It is a struct of its own so that a keyspace which nobody has closed can be cleaned
-// up after.
+// mappings tracks a keyspace's address space. It is separate so that a runtime cleanup can unmap an unclosed keyspace.
 type mappings struct {
 	system
-	resident atomic.Int64 // bytes of pages and large blocks that the system has given and not got back
+	resident atomic.Int64 // resident bytes of pool pages and large blocks
 
-	mu struct { // taken with the lock of a shard, or of the large blocks, held; no other lock is taken under it
+	mu struct { // acquired after a latch or large.mu; no other lock is acquired under it
 		sync.Mutex
 		all    [][]byte
 		closed bool
 	}
 }
 
-// reserve is reserve, to be undone by close. Memory that cannot be had ends the process, as the Go heap's own would: there is no
-// way to go on.
+// reserve maps address space until close. It panics on failure, which is as fatal as exhausting the Go heap.
 func (m *mappings) reserve(n int) []byte {
 	b, err := m.system.reserve(n)
 	if err != nil {
@@ -84,7 +80,6 @@ func (m *mappings) reserve(n int) []byte {
 	return b
 }
 
-// close gives everything back.
 func (m *mappings) close() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -94,17 +89,16 @@ func (m *mappings) close() {
 	m.mu.all, m.mu.closed = nil, true
 }
 
-// bytesAt is n bytes of memory at p.
 func bytesAt(p unsafe.Pointer, n int) []byte { return unsafe.Slice((*byte)(p), n) }
 
-// Freed memory is poisoned, where that is asked for (Options.Poison, and always under the race detector): the byte is no entry's
-// first, so a reader stops at once, and a change of it is noticed when the memory is used again.
+// Poison bytes, used with Options.Poison and under the race detector. No entry starts with poisonFreed, so a read after
+// free panics at once. A write after free is detected when the memory is reused.
 const (
-	poisonFreed = 0xB8 // no form, and flags that mislead
-	poisonNew   = 0xA5 // what nobody has written yet
+	poisonFreed = 0xB8 // an invalid form with misleading flags
+	poisonNew   = 0xA5 // allocated but not yet written
 )
 
-// fill writes one byte all over b. It copies, as a loop over bytes is slow under the race detector.
+// fill sets every byte of b. It uses copy, because a byte loop is slow under the race detector.
 func fill(b []byte, with byte) {
 	if len(b) == 0 {
 		return
@@ -115,7 +109,6 @@ func fill(b []byte, with byte) {
 	}
 }
 
-// filled reports whether b is one byte all over.
 func filled(b []byte, with byte) bool {
 	return len(b) == 0 || b[0] == with && bytes.Equal(b[1:], b[:len(b)-1])
 }

@@ -2,10 +2,9 @@
 
 package store
 
-// smallPages does nothing: other systems do not use huge pages unasked.
+// smallPages does nothing: other systems do not use huge pages by default.
 func (*system) smallPages([]byte) {}
 
 func (*system) hugePages([]byte, int) {}
 
-// populate is of use on Linux.
 func (*system) populate([]byte) {}

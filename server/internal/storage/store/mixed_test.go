@@ -13,22 +13,21 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// mixed is a run of random operations on values of all types. They share one shard, so they take over each other's blocks, pages and
-// numbers, while compaction is under way.
+// mixed runs random operations on all types in one shard, so that values reuse each other's blocks and handles.
 type mixed struct {
 	t     *testing.T
 	rnd   *rand.Rand
 	ks    *Keyspace
 	want  map[modelKey]*mixedValue
 	steps int
-	last  string // what the last steps were, for a failure
+	last  string // recent steps, for failure messages
 }
 
 // mixedValue is what a key should hold.
 type mixedValue struct {
 	typ     Type
 	text    []byte            // of a string
-	members map[string]string // of a set, with nothing; of a hash, with values; of a sorted set, with scores; of a stream, by id
+	members map[string]string // set members, hash values by field, scores by member, or stream entries by ID
 	list    []string
 	at      int64
 }
@@ -37,7 +36,7 @@ const (
 	mixedShard = 3
 	mixedLater = 1 << 40 // ms after now: nothing expires during a run
 	mixedLarge = 4000    // members that one step may add
-	mixedSteps = 700     // of a round
+	mixedSteps = 700     // per round
 )
 
 func (m *mixed) fail(format string, args ...any) {
@@ -54,7 +53,7 @@ func (m *mixed) key() modelKey {
 	return modelKey{slot: uint16(mixedShard + Shards*m.rnd.IntN(3)), db: m.rnd.IntN(2), key: name}
 }
 
-// text is a value: most are short, and some of a length at which something changes.
+// text returns a random value: usually short, sometimes at an encoding boundary.
 func (m *mixed) text() string {
 	n := m.rnd.IntN(12)
 	switch m.rnd.IntN(60) {
@@ -221,7 +220,7 @@ func (m *mixed) changeMembers(r Ref, it Item, v *mixedValue) Item {
 	return item()
 }
 
-// members answers how a set, a hash or a sorted set is changed.
+// members returns functions that change a set, hash or sorted set.
 func (m *mixed) members(r Ref, it Item, typ Type) (add func(e, val string) bool, remove func([]byte) bool, item func() Item) {
 	switch typ {
 	case TypeSet:
@@ -354,7 +353,7 @@ func (m *mixed) check(k modelKey, it Item, v *mixedValue) {
 	}
 }
 
-// beside is what happens between the steps: a little maintenance, and now and then a slot that is emptied or swapped.
+// background runs a little maintenance, and occasionally flushes or swaps a slot.
 func (m *mixed) beside() {
 	switch m.rnd.IntN(24) {
 	case 0, 1, 2, 3, 4, 5, 6, 7:
@@ -387,7 +386,7 @@ func (m *mixed) beside() {
 	}
 }
 
-// TestMixedTypes: values of all types in one shard stay what they are, whatever becomes of their neighbours during compaction.
+// TestMixedTypes checks that values of all types in one shard survive their neighbours' changes and compaction.
 func TestMixedTypes(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(400))
 	m := &mixed{t: t, want: map[modelKey]*mixedValue{}}
@@ -403,7 +402,7 @@ func TestMixedTypes(t *testing.T) {
 			_, it := m.find(k)
 			m.check(k, it, v)
 		}
-		for m.ks.release(&m.ks.shards[mixedShard]) { // the audit wants whole streams
+		for m.ks.release(&m.ks.shards[mixedShard]) { // audit cannot handle partly freed streams
 		}
 		if err := m.ks.audit(); err != nil {
 			m.fail("%v", err)

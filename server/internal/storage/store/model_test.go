@@ -8,8 +8,7 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// Operations of the oracle's runs: these take some ten seconds, and five in a short run or under the race detector.
-// RINGCACHE_MODEL_OPS asks for other numbers, RINGCACHE_SEED repeats a run.
+// Operations per oracle run. RINGCACHE_MODEL_OPS overrides the number, and RINGCACHE_SEED repeats a run.
 const (
 	modelOps      = 3_000_000
 	modelOpsShort = 150_000
@@ -32,7 +31,7 @@ func envInt(t *testing.T, name string, otherwise int) int {
 	return n
 }
 
-// TestOracle: millions of random operations lead to what they lead to on a plain map, and leave nothing behind.
+// TestOracle compares the keyspace with a plain model over millions of random operations, and checks for leaks.
 func TestOracle(t *testing.T) {
 	o := newOracle(t, testenv.Seed(t), oracleKeys, goodHash)
 	defer o.ks.Close()
@@ -40,14 +39,13 @@ func TestOracle(t *testing.T) {
 	o.end()
 }
 
-// TestOracleEvicts is the same with eviction among the operations. What is evicted is a matter of chance and of time, so a seed
-// does not repeat it exactly.
+// TestOracleEvicts is TestOracle with eviction, which depends on timing, so a seed does not repeat it exactly.
 func TestOracleEvicts(t *testing.T) {
 	o := newOracle(t, testenv.Seed(t), 20_000, goodHash)
 	defer o.ks.Close()
 	o.evicts = true
 	o.run(modelSize(t) / 10)
-	for tries := 0; o.evicted == 0; tries++ { // where a short run on a busy machine came to nothing
+	for tries := 0; o.evicted == 0; tries++ { // a short run on a busy machine may have evicted nothing
 		if tries == 1000 {
 			t.Fatal("no key was evicted")
 		}
@@ -57,7 +55,7 @@ func TestOracleEvicts(t *testing.T) {
 	o.end()
 }
 
-// TestOraclePoorHash is the same with hashes of which many are equal, or begin alike.
+// TestOraclePoorHash is TestOracle with many colliding hashes and shared prefixes.
 func TestOraclePoorHash(t *testing.T) {
 	o := newOracle(t, testenv.Seed(t), 2000, poorHash)
 	defer o.ks.Close()

@@ -2,24 +2,23 @@ package store
 
 import "time"
 
-// Object is a collection that is too large for packed bytes: a structure with memory of its own. Package store keeps it for its
-// key, counts its memory and has it released; what is in it is its type's concern.
+// Object is a large collection with its own memory. The keyspace stores, accounts for and frees it opaquely.
 type Object interface {
 	Type() Type
 	Encoding() Encoding
 	Size() int // memory in bytes
 
-	// Release gives memory back, for at most about budget members, and reports whether nothing is left. It is called under the
-	// lock of the object's shard, until it answers true: a collection of millions is released a little at a time.
+	// Release frees about budget members, and reports whether nothing is left. It is called repeatedly under the
+	// shard's latch, so that huge collections are freed incrementally.
 	Release(budget int) (done bool)
 
-	// Evacuate moves what the object has in marked pages of its pool (see compact.go), from a position on, 0 at first, and for about
-	// budget members. It answers how many it looked at and where to go on; 0 = it is through. Under the lock, which others may have
-	// had since the last call.
+	// Evacuate moves about budget members out of marked pages (see compact.go), from the cursor from (initially 0). It
+	// returns the number visited and the next cursor, or 0 at the end. It is called under the latch, but the object may
+	// have changed between calls.
 	Evacuate(from uint64, budget int) (looked int, next uint64)
 }
 
-// objects are the Objects of a shard. An entry holds its object's number, as nothing in a pool may point into the Go heap.
+// objects holds a shard's Objects. Entries refer to them by index, because pool memory must not point into the Go heap.
 type objects struct {
 	all  []Object
 	free []uint32
@@ -48,23 +47,21 @@ func (o *objects) remove(h uint32) Object {
 	return obj
 }
 
-// graves hold what was removed at once and is released bit by bit: large collections, and the tables of flushed slots. Their
-// memory counts no more; MaintainSlice gives it back.
+// lazyFreeQueue holds deleted collections and flushed tables until MaintainSlice frees them. MemoryUsed excludes them.
 type graves struct {
 	objects []Object
 	tables  []table
-	bytes   int // memory that they still hold, about
+	bytes   int // approximate memory still held
 
-	released uint64 // how many were, in all
+	released uint64 // total objects and tables freed
 }
 
-// Bounds of releasing.
 const (
-	releaseAtOnce = 64  // keys of a flushed table, or members of a collection, that are released at once
-	releaseStep   = 256 // under one hold of the lock: some tens of microseconds
+	releaseAtOnce = 64  // keys or members that are freed synchronously
+	releaseStep   = 256 // keys or members freed per latch hold: tens of microseconds
 )
 
-// bury releases an object, or leaves that to MaintainSlice. It returns how many bytes of memory do not count any more.
+// freeObject unregisters an object and frees it lazily, unless the undo log retains it. It returns the object's size.
 func (sh *shard) bury(h uint32) (bytes int) {
 	obj := sh.mu.objects.remove(h)
 	bytes = obj.Size()
@@ -74,7 +71,7 @@ func (sh *shard) bury(h uint32) (bytes int) {
 	return bytes
 }
 
-// inter is bury for an object that belongs to no key, and whose memory has never been counted.
+// freeLazily frees an object that no key holds: a small one at once, a large one in the background.
 func (sh *shard) inter(obj Object) {
 	if !obj.Release(releaseAtOnce) {
 		sh.mu.graves.objects = append(sh.mu.graves.objects, obj)
@@ -82,7 +79,7 @@ func (sh *shard) inter(obj Object) {
 	}
 }
 
-// release goes on with releasing and reports whether there was anything to release: what that has freed may still have to be given back. Under the lock.
+// release does one step of lazy freeing, and reports whether it found any work. The caller must hold the latch.
 func (ks *Keyspace) release(sh *shard) (some bool) {
 	g := &sh.mu.graves
 	if n := len(g.objects); n > 0 {
@@ -114,14 +111,13 @@ func (ks *Keyspace) release(sh *shard) (some bool) {
 	return true
 }
 
-// releaseTable frees about n entries of a table that nobody sees any more, from the greatest hashes on, a segment at a time, and
-// returns how many bytes that gave back.
+// releaseTable frees about n entries of a detached table, by segment from the highest hash, and returns the bytes.
 func (ks *Keyspace) releaseTable(sh *shard, t *table, n int) (bytes int) {
 	p := &sh.mu.pool
 	for !t.released() && n > 0 {
 		s := &t.root
 		if t.depth > 0 {
-			t.root.n-- // entries of the directory that are left
+			t.root.n-- // root.n counts the remaining directory entries
 			first, _ := t.copies(uint64(t.root.n) << (64 - t.depth))
 			t.root.n = uint32(first)
 			s = t.entryAt(first)
@@ -146,7 +142,7 @@ func (t *table) released() bool {
 	return t.keys == 0
 }
 
-// detach takes all keys out of a slot's table, and answers how many bytes of memory count no more.
+// detach empties t, and lazily frees its former contents, whose size is bytes.
 func (ks *Keyspace) detach(sh *shard, t *table, bytes int) {
 	old := *t
 	*t = table{}
@@ -163,8 +159,8 @@ func (ks *Keyspace) detach(sh *shard, t *table, bytes int) {
 	}
 }
 
-// ReleaseSlice is the part of MaintainSlice that does not pay more later: it releases what was flushed and large collections that were deleted, whose room others need, and neither
-// compacts pages nor returns them to the system. No lock may be held.
+// ReleaseSlice does only the lazy freeing of MaintainSlice, which makes memory reusable and gains nothing from being
+// postponed. It neither compacts nor returns pages to the OS. The caller must hold no latch.
 func (ks *Keyspace) ReleaseSlice(budget time.Duration) (more bool) {
 	m := &ks.maintainer
 	if !m.TryLock() {
@@ -187,7 +183,7 @@ func (ks *Keyspace) ReleaseSlice(budget time.Duration) (more bool) {
 	return false
 }
 
-// releaseIn is release in a shard by its number. No lock may be held.
+// releaseIn calls release under the latch of the shard with the given index.
 func (ks *Keyspace) releaseIn(index int) (some bool) {
 	sh := &ks.shards[index]
 	sh.mu.Lock()

@@ -1,7 +1,7 @@
 package store
 
-// CopyObject returns a copy of the large collection that an item holds, for [Keyspace.SetObject] of a key of slot, or false where its type has no such copy:
-// that of streams. Under the locks of both slots.
+// CopyObject copies an item's large collection for [Keyspace.SetObject] on a key of slot. It returns false for a
+// stream. The caller must hold the latches of both slots.
 func (ks *Keyspace) CopyObject(it Item, slot uint16) (Object, bool) {
 	c := ks.CopyInSteps(it, slot)
 	if c == nil {
@@ -15,17 +15,16 @@ func (ks *Keyspace) CopyObject(it Item, slot uint16) (Object, bool) {
 	return c.made, true
 }
 
-// ObjectCopy is a copy of a large collection that is no key's yet, a part of it made under each hold of the locks of both slots. The collection stays as it is
-// meanwhile.
+// ObjectCopy copies a large collection in steps, each under the latches of both slots. The source must not change.
 type ObjectCopy struct {
 	*Builder
 	members int
 
-	from uint64 // the hash from which to go on
-	rank int    // elements that have been copied, of a list or a sorted set
+	from uint64 // hash to resume from
+	rank int    // elements of a list or sorted set copied so far
 }
 
-// CopyInSteps begins a copy of the list, the hash, the set or the sorted set that an item holds in its large form, for a key of slot. For others it returns nil.
+// CopyInSteps starts copying an item's large list, hash, set or sorted set to slot. For other values it returns nil.
 func (ks *Keyspace) CopyInSteps(it Item, slot uint16) *ObjectCopy {
 	c := new(ObjectCopy)
 	switch from := it.Object().(type) {
@@ -47,7 +46,7 @@ func (ks *Keyspace) CopyInSteps(it Item, slot uint16) *ObjectCopy {
 	return c
 }
 
-// Step copies about so many members more of the collection, which the item still holds, and reports whether those were the last. The index must be complete.
+// Step copies about members more members from it, and reports whether the copy is finished. The index must be complete.
 func (c *ObjectCopy) Step(it Item, members int) (done bool) {
 	switch from := it.Object().(type) {
 	case *quicklist:
@@ -73,9 +72,9 @@ func (c *ObjectCopy) Step(it Item, members int) (done bool) {
 	return done
 }
 
-// reserve gives an empty dictionary the room for so many members, which come at once.
+// reserve presizes an empty dictionary for a bulk insert.
 func (d *Dict) reserve(members int) {
 	if members > 0 {
-		d.bytes += d.t.reserve(&d.sh.mu.pool, uint32(members)) //nolint:gosec // a pool has room for fewer
+		d.bytes += d.t.reserve(&d.sh.mu.pool, uint32(members)) //nolint:gosec // bounded by the pool size
 	}
 }

@@ -8,8 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestCopyObject: the copy of a large collection has all that the collection has, in the same form, and neither knows of the other. It has room for its members from
-// the beginning, so that it takes about as much memory.
+// TestCopyObject checks that a copy is independent, and has the same content and encoding and about the same size.
 func TestCopyObject(t *testing.T) {
 	const expiring = now + 1000
 	fill := map[string]func(ks *Keyspace, r Ref, i int){
@@ -58,7 +57,7 @@ func TestCopyObject(t *testing.T) {
 			t.Run(fmt.Sprint(name, n), func(t *testing.T) {
 				ks := newKeyspace(Options{Hash: goodHash, Poison: true})
 				defer ks.Close()
-				ks.SetThresholds(Thresholds{ListSize: 2}) // all but the least are large
+				ks.SetThresholds(Thresholds{ListSize: 2}) // forces the large forms
 				from, to := ks.Ref(7, 0, []byte("from")), ks.Ref(70, 1, []byte("to"))
 				locks := ks.SetOf(from.Slot) | ks.SetOf(to.Slot)
 				ks.Lock(locks)

@@ -7,11 +7,11 @@ import (
 	"strconv"
 )
 
-// What the oracle's random operations are made of: keys by number, values cut from one random text, and structures.
+// Test data for the oracle: numbered keys, values sliced from one random text, and fake Objects.
 
-const oracleKeys = 100_000 // numbers of keys
+const oracleKeys = 100_000 // distinct keys
 
-// oracleNames are the keys by number: mostly short, some about the borders where an entry's layout changes.
+// oracleNames returns the key names: mostly short, some at the boundaries between entry layouts.
 func oracleNames(rnd *rand.Rand) []string {
 	borders := []int{0, 254, 255, 256, 257, 4095, 4096, 4097, 16_100, 16_350, 16_360, 16_370, 16_384, 16_400, 20_000}
 	names := make([]string, oracleKeys)
@@ -39,7 +39,7 @@ const (
 	oracleHuge     = 3 << 20 // bytes of the longest values
 )
 
-// oracleText is what values are cut from.
+// oracleText returns the random text that values are sliced from.
 func oracleText(rnd *rand.Rand) []byte {
 	text := make([]byte, oracleTextSize)
 	for i := 0; i < len(text); i += 8 {
@@ -48,7 +48,7 @@ func oracleText(rnd *rand.Rand) []byte {
 	return text
 }
 
-// length is that of a value in bytes: mostly short, then about the borders of layouts, then long.
+// length returns a random value length: usually short, sometimes at a layout boundary, rarely long.
 func (o *oracle) length() int {
 	switch n := o.rnd.IntN(100_000); {
 	case n < 60_000:
@@ -71,7 +71,7 @@ func (o *oracle) length() int {
 	}
 }
 
-// value is one for a string; it must not be changed.
+// value returns a random string value, which must not be modified.
 func (o *oracle) value() []byte {
 	if o.rnd.IntN(4) == 0 {
 		return strconv.AppendInt(nil, o.integer(), 10)
@@ -85,7 +85,7 @@ func (o *oracle) bytes() []byte {
 	return o.text[at : at+n : at+n]
 }
 
-// integer is one of any width, often at a border between two.
+// integer returns a random integer, often at the boundary between two widths.
 func (o *oracle) integer() int64 {
 	n := int64(o.rnd.Uint64()) >> o.rnd.IntN(64)
 	if o.rnd.IntN(3) == 0 {
@@ -97,7 +97,7 @@ func (o *oracle) integer() int64 {
 	return n
 }
 
-// expiryTime is in the past, near or far; 0 = none.
+// expiryTime returns a random past or future expiry, or 0 for none.
 func (o *oracle) expiryTime() int64 {
 	switch o.rnd.IntN(8) {
 	case 0:
@@ -113,7 +113,7 @@ func (o *oracle) expiryTime() int64 {
 	}
 }
 
-// goodHash spreads keys over all of its bits; a seed repeats it, as maphash's does not.
+// goodHash is a well-distributed hash that, unlike maphash, is the same in every run.
 func goodHash(key []byte) uint64 {
 	const m = 0x9E3779B97F4A7C15
 	h := uint64(len(key)) * m
@@ -128,7 +128,7 @@ func goodHash(key []byte) uint64 {
 	return hi ^ lo
 }
 
-// poorHash has whole groups of keys begin alike, and many the same.
+// poorHash gives many keys the same hash, or the same prefix.
 func poorHash(key []byte) uint64 {
 	h := goodHash(key)
 	switch h & 7 {
@@ -147,15 +147,15 @@ func poorHash(key []byte) uint64 {
 	}
 }
 
-// fakeObject is a structure that is nothing but its number of members.
+// fakeObject is an Object that has only a member count.
 type fakeObject struct {
 	typ      Type
 	enc      Encoding
 	members  int
 	released bool
 	steps    int  // calls of Release
-	most     int  // members that one of them released
-	alive    *int // counts structures that have not been released; may be nil
+	most     int  // most members freed in one call
+	alive    *int // counts unreleased objects; may be nil
 }
 
 const fakeMember = 40 // bytes
@@ -168,7 +168,7 @@ func (f *fakeObject) Evacuate(uint64, int) (looked int, next uint64) { return 0,
 
 func (f *fakeObject) Release(budget int) bool {
 	if f.released {
-		panic("a structure is released after its end")
+		panic("an object is released twice")
 	}
 	n := min(budget, f.members)
 	f.members -= n

@@ -7,13 +7,12 @@ import (
 	"time"
 )
 
-// operation is one that the oracle runs at a place; weight is how often, by the place's mood.
+// operation is one of the oracle's operations, with its relative frequency in each phase.
 type operation struct {
 	weight [moods]int
 	run    func(*place)
 }
 
-// operations are all that the oracle does. Another one is another row.
 func (o *oracle) operations() []operation {
 	return []operation{
 		{[moods]int{40, 30, 10}, o.set},
@@ -42,7 +41,7 @@ func (o *oracle) operations() []operation {
 	}
 }
 
-// seldom are operations that would leave nothing for others to do if they came often.
+// rareOp runs one of the destructive operations, which would keep the tables empty if they ran often.
 func (o *oracle) seldom(p *place) {
 	switch o.rnd.IntN(24) {
 	case 0, 1:
@@ -64,7 +63,7 @@ func (o *oracle) seldom(p *place) {
 
 func (o *oracle) ref(p *place, id int32) Ref { return o.ks.Ref(p.slot, p.db, []byte(o.names[id])) }
 
-// pick is a key, mostly one that is there.
+// pick returns a random key, usually an existing one.
 func (o *oracle) pick(p *place) int32 {
 	if len(p.live) > 0 && o.rnd.IntN(8) != 0 {
 		return p.live[o.rnd.IntN(len(p.live))]
@@ -72,7 +71,7 @@ func (o *oracle) pick(p *place) int32 {
 	return int32(o.rnd.IntN(p.keys))
 }
 
-// lookup looks a key up in any mode that shows whether it can be written to, and compares what it finds.
+// lookup finds and checks a key, in a random mode that is valid before a write.
 func (o *oracle) lookup(p *place, id int32) (Ref, Item, bool) {
 	modes := [...]Mode{0, Touch, Count, Touch | Count, Expired, Expired | Touch}
 	return o.lookupAs(p, id, modes[o.rnd.IntN(len(modes))])
@@ -107,14 +106,14 @@ func (o *oracle) lookupAs(p *place, id int32, mode Mode) (Ref, Item, bool) {
 	return r, it, there
 }
 
-// put notes what an operation stored and compares the item that it answered.
+// put records a write in the model, and checks the item that it returned.
 func (o *oracle) put(p *place, id int32, it Item, v truth) {
 	v.used = o.now / 1000
 	p.put(id, v, o.ops)
 	o.compare(p, it, id)
 }
 
-// stringOf is the truth of a string that was set with an encoding.
+// stringOf returns the model value of a string that was set with encoding enc.
 func stringOf(val []byte, enc Encoding, at int64) truth {
 	_, isInt := ParseInt(val)
 	switch {
@@ -180,7 +179,7 @@ func (o *oracle) setObject(p *place) {
 	o.put(p, id, o.ks.SetObject(r, it, obj, v.at, o.now), v)
 }
 
-// copyValue gives a key the value of another, straight from there.
+// copyValue sets a key to a slice that aliases another key's value.
 func (o *oracle) copyValue(p *place) {
 	o.ks.LockSlot(p.slot)
 	defer o.ks.UnlockSlot(p.slot)
@@ -194,7 +193,7 @@ func (o *oracle) copyValue(p *place) {
 	o.put(p, id, o.ks.SetAs(r, it, source.Value(), source.Encoding(), 0, o.now), v)
 }
 
-// load makes copies of some keys at another place.
+// load copies some keys to a random table, as images.
 func (o *oracle) load(p *place) {
 	q := o.places[o.rnd.IntN(len(o.places))]
 	var images []byte
@@ -307,11 +306,11 @@ func (o *oracle) delete(p *place) {
 		p.remove(id)
 	}
 	if o.ks.Lookup(o.ref(p, id), o.now, Expired).Exists() {
-		o.fail("the key %d is there after its end", id)
+		o.fail("the key %d exists after its deletion", id)
 	}
 }
 
-// look only looks, in any mode.
+// look reads a random key in a random mode.
 func (o *oracle) look(p *place) {
 	o.ks.LockSlot(p.slot)
 	defer o.ks.UnlockSlot(p.slot)
@@ -372,7 +371,7 @@ func (o *oracle) passTime(*place) {
 	o.now += int64(o.rnd.IntN(most))
 }
 
-// expire has keys expire in the background, and reports whether there is more to do.
+// expire runs background expiry, and reports whether work remains.
 func (o *oracle) expire(budget time.Duration) bool {
 	var owned func(uint16) bool
 	if budget == 0 && o.rnd.IntN(10) == 0 {
@@ -384,7 +383,7 @@ func (o *oracle) expire(budget time.Duration) bool {
 	return more
 }
 
-// evict has up to a twentieth of all memory give way. Policies that count accesses are left out, as the oracle knows times only.
+// evict frees up to 5% of memory. It omits the LFU policies, because the model tracks only access times.
 func (o *oracle) evict() {
 	policies := [...]Policy{AllKeysLRU, AllKeysRandom, VolatileLRU, VolatileRandom, VolatileTTL}
 	o.policy = policies[o.rnd.IntN(len(policies))]

@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// An oracle runs random operations on a keyspace and on plain Go values beside it, and compares all that can be seen: far
-// faster than a property-testing library does, as bugs of an allocator and of a growing table show after millions of operations.
-// A run is repeated by its seed: nothing in it depends on time or on the order of maps.
+// An oracle runs random operations on a keyspace and on a plain model, and compares them. It is much faster than a
+// property-testing library, which matters because allocator and table bugs need millions of operations to show. A seed
+// reproduces a run: nothing depends on time or map order.
 type oracle struct {
 	t     *testing.T
 	rnd   *rand.Rand
@@ -24,35 +24,35 @@ type oracle struct {
 
 	places  []*place
 	focus   *place // where most operations of an epoch go
-	keys    int    // numbers of keys that the run uses, at most
+	keys    int    // maximum distinct keys
 	ops     int    // operations so far
-	objects int    // structures that are not released
+	objects int    // unreleased Objects
 
 	hits, misses, expired, evicted uint64 // as Stats should count them
 
-	due    int    // keys that operations had expire; the sink counts it down
+	due    int    // expirations expected but not yet seen by the sink
 	evicts bool   // eviction is among the operations
-	policy Policy // of the eviction under way
+	policy Policy // policy of the running eviction
 }
 
-// place is what is known of one slot in one database.
+// modelTable is the model of one slot in one database.
 type place struct {
 	slot uint16
 	db   int
 	*content
-	keys int  // numbers of keys in use now
-	mood mood // of the epoch
+	keys int // distinct keys currently in use
+	mood mood
 }
 
-// content is what a place holds. SwapSlot exchanges contents.
+// content holds the keys of a modelTable. SwapSlot exchanges it.
 type content struct {
 	vals     []truth // by number of key; grows
 	live     []int32 // the keys that are there, in any order
-	volatile int     // of them
+	volatile int     // live keys with an expiry
 	walks    []*walk
 }
 
-// truth is what is known of a key.
+// modelValue is the expected state of a key.
 type truth struct {
 	val  []byte // of a string or a packed collection
 	obj  *fakeObject
@@ -60,9 +60,9 @@ type truth struct {
 	enc  Encoding
 	at   int64
 	used int64 // second of the last access
-	pos  int32 // in live, from 1; 0 = the key is not there
-	born int   // operation since which it is there
-	calm int   // operation since which its expiry is what it is
+	pos  int32 // 1-based index in live; 0 = the key does not exist
+	born int   // operation number
+	calm int   // operation number
 }
 
 type mood int
@@ -91,7 +91,7 @@ func newOracle(t *testing.T, seed uint64, keys int, hash func([]byte) uint64) *o
 	return o
 }
 
-// effect is the keyspace's sink: an effect must be the deletion of a key that has expired, and is one here too.
+// effect is the keyspace's sink. It accepts only the DEL of an expired or evicted key, and applies it to the model.
 func (o *oracle) effect(slot uint16, db int, args [][]byte) {
 	p := o.place(slot, db)
 	id, ok := o.ids[string(args[len(args)-1])]
@@ -139,7 +139,7 @@ func (c *content) at(id int32) *truth {
 
 func (c *content) has(id int32) bool { return int(id) < len(c.vals) && c.vals[id].pos != 0 }
 
-// put notes a key's new value and expiry.
+// put records a key's new value and expiry.
 func (c *content) put(id int32, v truth, op int) {
 	was := c.at(id)
 	v.pos, v.born, v.calm = was.pos, was.born, was.calm
@@ -171,7 +171,7 @@ func (c *content) remove(id int32) {
 	*v = truth{}
 }
 
-// newEpoch has another place be the focus, and others grow or shrink.
+// newEpoch picks a new focus table, and a new phase for every table.
 func (o *oracle) newEpoch() {
 	for _, p := range o.places {
 		p.keys = min([...]int{3, 30, 300, 3000}[o.rnd.IntN(4)], o.keys)
@@ -185,10 +185,10 @@ func (o *oracle) newEpoch() {
 }
 
 const (
-	epoch      = 20_000 // turns, about
+	epoch      = 20_000 // mean turns per epoch
 	countEach  = 500    // turns between two comparisons of counts
 	auditEach  = 60_000 // operations between two audits, and comparisons of all keys
-	swapsMoods = 60     // turns after which a place's mood changes, times its keys over 100, about
+	swapsMoods = 60     // mean turns per phase, for every 100 keys of a table
 )
 
 // run executes n operations.
@@ -198,7 +198,7 @@ func (o *oracle) run(n int) {
 			o.t.Fatalf("operation %d: %v\n%s", o.ops, r, debug.Stack())
 		}
 	}()
-	debug.SetPanicOnFault(true) // what points nowhere tells the seed, too
+	debug.SetPanicOnFault(true) // so that a segfault also reports the seed
 	choices := make([][]func(*place), moods)
 	for m := range choices {
 		for _, op := range o.operations() {
@@ -237,7 +237,7 @@ func (o *oracle) run(n int) {
 	o.compareAll()
 }
 
-// compareCounts compares what can be counted without a look at the keys.
+// compareCounts checks the keyspace's counters against the model.
 func (o *oracle) compareCounts() {
 	var keys, volatile [Databases]int64
 	var total int64
@@ -308,7 +308,7 @@ func (o *oracle) id(it Item) int32 {
 	return id
 }
 
-// compare compares an item with what is known of it.
+// compare checks an item against the model.
 func (o *oracle) compare(p *place, it Item, id int32) {
 	if !p.has(id) {
 		o.fail("the key %d, %.100q, should not be there", id, it.Key())
@@ -318,11 +318,11 @@ func (o *oracle) compare(p *place, it Item, id int32) {
 	if string(it.Key()) != o.names[id] || typ != v.typ || enc != v.enc || at != v.at || o.ks.HashOf(it) != o.hash[id] {
 		o.fail("%.100q is a %v, %v, until %d; should be %.100q, %v, %v, %d", it.Key(), typ, enc, at, o.names[id], v.typ, v.enc, v.at)
 	}
-	size := 3*(len(o.names[id])+len(v.val)) + 2*osPage // room to grow, and the rounding up
+	size := 3*(len(o.names[id])+len(v.val)) + 2*osPage // allows for spare capacity and rounding
 	if v.obj != nil {
 		size += v.obj.Size()
 		if it.Object() != v.obj {
-			o.fail("%.100q has the structure %v, should be %v", it.Key(), it.Object(), v.obj)
+			o.fail("%.100q has the object %v, should be %v", it.Key(), it.Object(), v.obj)
 		}
 	} else {
 		if it.Len() != len(v.val) || string(it.Value()) != string(v.val) || it.Object() != nil {
@@ -341,7 +341,7 @@ func (o *oracle) compare(p *place, it Item, id int32) {
 	}
 }
 
-// end has everything expire that does, deletes the rest, and looks at what is left behind: nothing.
+// end expires or deletes all keys, and checks for leaks.
 func (o *oracle) end() {
 	o.now += 1 << 31
 	for o.expire(time.Hour) {
@@ -365,20 +365,20 @@ func (o *oracle) end() {
 	o.compareAll()
 	checkAllGone(o.t, o.ks)
 	if o.objects != 0 {
-		o.fail("%d structures are not released", o.objects)
+		o.fail("%d objects are not released", o.objects)
 	}
 }
 
-// checkAllGone checks that a keyspace without keys has given everything back.
+// checkAllGone checks that an empty keyspace has freed all its memory.
 func checkAllGone(t *testing.T, ks *Keyspace) {
 	t.Helper()
 	for i := range ks.shards {
 		p := &ks.shards[i].mu.pool
 		if p.live != 0 || p.nUsed != 0 || p.nDirty != 0 || p.nLoose != 0 {
-			t.Errorf("shard %d: %d bytes live, %d pages used, %d dirty, %d loose", i, p.live, p.nUsed, p.nDirty, p.nLoose)
+			t.Errorf("shard %d: %d bytes live, %d pages used, %d dirty, %d stranded", i, p.live, p.nUsed, p.nDirty, p.nLoose)
 		}
 		if g := &ks.shards[i].mu.graves; len(g.objects) != 0 || len(g.tables) != 0 || g.bytes != 0 {
-			t.Errorf("shard %d: %d structures, %d tables, %d bytes wait for their release", i, len(g.objects), len(g.tables), g.bytes)
+			t.Errorf("shard %d: %d objects, %d tables, %d bytes wait for their release", i, len(g.objects), len(g.tables), g.bytes)
 		}
 	}
 	if n := ks.large.mu.nDirty; n != 0 {

@@ -2,18 +2,17 @@ package store
 
 import "math/bits"
 
-// walk is one in progress, while its place changes.
+// walk is a scan in progress, during which its table changes.
 type walk struct {
 	begin, from uint64
 	all         bool   // expired keys are seen too
 	born        int    // operation at which it began
-	seen        []byte // a bit a key
+	seen        []byte // bitmap by key number
 }
 
-const walksAtOnce = 4 // at a place
+const walksAtOnce = 4 // per table
 
-// walkOn begins a walk, or takes one a step on. A key that is there from a walk's beginning to its end is seen exactly once, and
-// no key twice, whatever happens in between.
+// walkOn starts or advances a walk. It checks that no key is seen twice, and that none present throughout is missed.
 func (o *oracle) walkOn(p *place) {
 	o.ks.LockSlot(p.slot)
 	defer o.ks.UnlockSlot(p.slot)
@@ -41,7 +40,7 @@ func (o *oracle) walkOn(p *place) {
 	p.walks = append(p.walks[:i], p.walks[i+1:]...)
 }
 
-// step takes a walk a step on, and reports whether that was the last.
+// step advances a walk, and reports whether it is finished.
 func (o *oracle) step(p *place, w *walk) (done bool) {
 	at, limit := o.now, 1<<o.rnd.IntN(11)
 	if w.all {
@@ -69,8 +68,7 @@ func (o *oracle) step(p *place, w *walk) (done bool) {
 	return done
 }
 
-// walkOnce takes a single step from anywhere, which sees exactly the keys between its beginning and its end, and no more of them
-// than the limit and those of a bucket.
+// walkOnce checks that one step from a random cursor sees exactly the keys in its hash range.
 func (o *oracle) walkOnce(p *place) {
 	if len(p.live) > 3000 && o.rnd.IntN(50) != 0 {
 		return
@@ -78,7 +76,7 @@ func (o *oracle) walkOnce(p *place) {
 	o.ks.LockSlot(p.slot)
 	defer o.ks.UnlockSlot(p.slot)
 	from := o.rnd.Uint64() << o.rnd.IntN(64)
-	if len(p.live) > 0 && o.rnd.IntN(2) == 0 { // right at a key, or beside it
+	if len(p.live) > 0 && o.rnd.IntN(2) == 0 { // at a key's hash, or off by one
 		from = o.hash[o.pick(p)] + uint64(o.rnd.IntN(3)) - 1
 	}
 	n, want, limit := 0, 0, 1<<o.rnd.IntN(bits.Len(uint(len(p.live)))+1)

@@ -6,62 +6,57 @@ import (
 	"slices"
 )
 
-// Packed is a small collection in one run of bytes, in Redis's listpack format: what DUMP and RESTORE of such a collection
-// copy as it is.
+// Packed is a small collection in Redis's listpack format, so DUMP and RESTORE copy it unchanged.
 //
-//	+----------------+-----------------+---------+---------+-----+---------+------+
-//	| bytes, 4       | elements, 2     | element | element | ... | element | 0xFF |
-//	+----------------+-----------------+---------+---------+-----+---------+------+
-//	  of all of this   65535: unknown,     |
-//	                   count them          +--> | encoding | data | backlen |
+//	listpack:  | total size, 4 bytes | count, 2 bytes (65535 = unknown) | element | element | ... | 0xFF |
+//	element:   | encoding | data | backlen |
 //
-// An element is a string, or an integer where the string is the canonical decimal form of an int64, in the shortest of these
-// encodings that holds it. Numbers are little endian but for those of 12 and 13 bits, whose high bits come first.
+// A string that is a canonical decimal int64 is stored as an integer. Each element uses the shortest encoding that
+// holds it. Numbers are little-endian, except those of 12 and 13 bits, whose high bits come first.
 //
 //	0nnnnnnn                    an integer from 0 to 127
 //	10llllll                    a string of up to 63 bytes
-//	110nnnnn nnnnnnnn           an integer of 13 bits, with its sign
+//	110nnnnn nnnnnnnn           a signed 13-bit integer
 //	1110llll llllllll           a string of up to 4095 bytes
 //	0xF0 and 4 bytes            a longer string
-//	0xF1 and 2 bytes, 0xF2 and 3, 0xF3 and 4, 0xF4 and 8: an integer with its sign
+//	0xF1, 0xF2, 0xF3, 0xF4      a signed integer of 2, 3, 4 or 8 bytes
 //
-// The backlen is the length of encoding and data, for who comes from the right: 7 bits a byte, the lowest in the last, and the
-// top bit says that more are to the left. See [backlenSize] for how many there are.
+// The backlen is the size of encoding and data, for iterating backwards. It has 7 bits per byte, lowest last, and the
+// top bit means that more bytes precede. See [backlenSize].
 //
-// Whatever finds its way to an element walks there, a step an element, so a collection is better something else before it has
-// many. Those methods that change it do so in place where its capacity suffices, and answer it: the receiver is of no more use.
-// What is in the keyspace must not be changed so: copy it first. They panic where it would get longer than [PackedMax] (see
-// Fits) or where no element begins at a position, and for no content.
+// Access takes linear time. Like append, mutating methods work in place if the capacity suffices, and return the
+// result, so copy a value from the keyspace first. They panic only if the size would exceed [PackedMax] (see Fits), or
+// if no element starts at a position.
 //
-// Source: https://github.com/antirez/listpack/blob/master/listpack.md; that redis-server's is the same is tested.
+// Source: https://github.com/antirez/listpack/blob/master/listpack.md. Tests compare the format with redis-server's.
 type Packed []byte
 
-// PackedMax is the most bytes of a Packed: 1 GB, as Redis has it. Its length has 4 bytes, so this leaves a factor of four.
+// PackedMax is the maximum size of a Packed: 1 GB as in Redis, a quarter of what its size field can hold.
 const PackedMax = 1 << 30
 
 const (
 	packedHeader    = 6         // bytes before the first element
-	packedEnd       = 0xFF      // after the last one
-	packedUncounted = 1<<16 - 1 // in place of the number of elements, where that is as many or more, or unknown
-	packedOverhead  = 10        // bytes of an element beside its string, at most: encoding 5, backlen 5
-	packedMinimum   = 2         // bytes of an element, at least
+	packedEnd       = 0xFF      // terminator byte
+	packedUncounted = 1<<16 - 1 // count that means "unknown, or at least this many"
+	packedOverhead  = 10        // maximum overhead per element: encoding 5, backlen 5
+	packedMinimum   = 2         // minimum size of an element
 )
 
-// Pos is where an element begins in a Packed, in bytes, or where the elements end. It is good until the Packed is changed.
+// Pos is the byte offset of an element, or of the end, in a Packed. It is valid until the Packed changes.
 type Pos int
 
-// NewPacked returns an empty Packed in the room of buf, from its beginning, or in a new slice where that is too small.
+// NewPacked returns an empty Packed, reusing buf if it is large enough.
 func NewPacked(buf []byte) Packed {
 	return append(buf[:0], packedHeader+1, 0, 0, 0, 0, 0, packedEnd)
 }
 
-// Bytes is its length in bytes.
+// Bytes returns the size of p in bytes.
 func (p Packed) Bytes() int { return len(p) }
 
-// Fits reports whether an element of n bytes may be added or put in place of another.
+// Fits reports whether an element of n bytes can be added without exceeding PackedMax.
 func (p Packed) Fits(n int) bool { return n <= PackedMax-packedOverhead-len(p) }
 
-// Len is the number of elements. From 65535 on it counts them.
+// Len returns the number of elements. For 65535 or more it takes linear time.
 func (p Packed) Len() int {
 	if n := p.count(); n != packedUncounted {
 		return n
@@ -69,10 +64,9 @@ func (p Packed) Len() int {
 	return p.walked()
 }
 
-// count is the number of elements in the header.
+// count returns the header's count field, which may be packedUncounted.
 func (p Packed) count() int { return int(binary.LittleEndian.Uint16(p[4:])) }
 
-// walked is the number of elements, counted.
 func (p Packed) walked() int {
 	n := 0
 	for pos := p.First(); !p.AtEnd(pos); pos = p.after(pos) {
@@ -81,22 +75,21 @@ func (p Packed) walked() int {
 	return n
 }
 
-// end is the position behind the last element.
 func (p Packed) end() Pos { return Pos(len(p) - 1) }
 
-// after is the position behind the element at pos.
+// after returns the position that follows the element at pos.
 func (p Packed) after(pos Pos) Pos {
-	if c := p[pos]; c < packedInt13 && c >= packedStr6 { // as most are: one byte before the string, and one after it
+	if c := p[pos]; c < packedInt13 && c >= packedStr6 { // fast path: a short string
 		return pos + 2 + Pos(c&^packedStr6)
 	}
 	head, data := p.head(pos)
 	return behind(pos, head+data)
 }
 
-// behind is the position after an element at pos, whose encoding and data have size bytes.
+// posAfter returns the position after an element at pos whose encoding and data take size bytes.
 func behind(pos Pos, size int) Pos { return pos + Pos(size+backlenSize(size)) }
 
-// head is the size of the encoding and of the data of the element at pos.
+// head returns the sizes of the encoding and of the data of the element at pos.
 func (p Packed) head(pos Pos) (head, data int) {
 	head, data = packedHead(p[pos:])
 	if head == 0 {
@@ -105,19 +98,19 @@ func (p Packed) head(pos Pos) (head, data int) {
 	return head, data
 }
 
-// AtEnd reports whether pos is behind the last element, where there is none.
+// AtEnd reports whether pos is past the last element.
 func (p Packed) AtEnd(pos Pos) bool { return pos == p.end() }
 
-// First is the position of the first element, or the end where there is none.
+// First returns the position of the first element, or the end if p is empty.
 func (p Packed) First() Pos { return packedHeader }
 
-// Last is the position of the last element, or the end where there is none.
+// Last returns the position of the last element, or the end if p is empty.
 func (p Packed) Last() Pos {
 	pos, _ := p.Prev(p.end())
 	return pos
 }
 
-// Next is the position of the element after that at pos. Where there is none it is the end, and false.
+// Next returns the position of the element after pos, or the end and false.
 func (p Packed) Next(pos Pos) (Pos, bool) {
 	if p.AtEnd(pos) {
 		return pos, false
@@ -126,7 +119,7 @@ func (p Packed) Next(pos Pos) (Pos, bool) {
 	return pos, !p.AtEnd(pos)
 }
 
-// Prev is the position of the element before that at pos, or before the end. Where there is none it is pos, and false.
+// Prev returns the position of the element before pos, or pos and false.
 func (p Packed) Prev(pos Pos) (Pos, bool) {
 	if pos <= packedHeader {
 		return pos, false
@@ -135,10 +128,9 @@ func (p Packed) Prev(pos Pos) (Pos, bool) {
 	return pos - Pos(n+size), true
 }
 
-// Seek is the position of the element that has a number: from 0 on from the first, from -1 down from the last. Where there is
-// none it is the end, and false.
+// Seek returns the position of an element by index, or the end and false. Negative indexes count from the end.
 func (p Packed) Seek(index int) (Pos, bool) {
-	if n := p.count(); n != packedUncounted { // come from the nearer end
+	if n := p.count(); n != packedUncounted { // walk from the nearer end
 		switch {
 		case index >= n || index < -n:
 			return p.end(), false
@@ -165,7 +157,7 @@ func (p Packed) Seek(index int) (Pos, bool) {
 	return pos, !p.AtEnd(pos)
 }
 
-// At is the element at pos. Its string is a part of p.
+// At returns the element at pos. Its string aliases p.
 func (p Packed) At(pos Pos) Element {
 	head, data := p.head(pos)
 	b := p[pos:]
@@ -175,15 +167,15 @@ func (p Packed) At(pos Pos) Element {
 	return Element{Str: b[head : head+data : head+data]}
 }
 
-// Find is the position of the first element that is the string elem, among that at from and every skip+1st after it: with a
-// skip of 1 it looks at the fields of a hash and not at the values. Where there is none it is the end, and false.
+// Find returns the first position of elem at or after from, or the end and false. It skips skip elements after each
+// comparison, so a skip of 1 searches only the fields of a hash.
 func (p Packed) Find(from Pos, skip int, elem []byte) (Pos, bool) {
 	want, isInt := ParseInt(elem)
 	for pos, end := from, p.end(); pos != end; {
 		head, data := p.head(pos)
 		b := p[pos:]
 		if data == len(elem) && bytes.Equal(b[head:head+data], elem) && p.At(pos).Is(elem) {
-			return pos, true // Is knows the empty string from an integer, which has no data either
+			return pos, true // Is tells the empty string from an integer, which also has no data
 		}
 		if isInt && data == 0 {
 			if n, ok := packedInt(b, head); ok && n == want {
@@ -198,14 +190,13 @@ func (p Packed) Find(from Pos, skip int, elem []byte) (Pos, bool) {
 	return p.end(), false
 }
 
-// Append adds an element at the end. It may be a part of p.
+// Append adds an element at the end. elem may alias p.
 func (p Packed) Append(elem []byte) Packed { return p.splice(p.end(), 0, packText(elem)) }
 
-// AppendInt is Append of an integer's decimal form.
+// AppendInt adds an integer element at the end.
 func (p Packed) AppendInt(n int64) Packed { return p.splice(p.end(), 0, packInt(n)) }
 
-// Insert adds an element before or after that at pos, so that pos is then its position, or still that of the other. Before the
-// end is where Append adds. The element must not be a part of p.
+// Insert adds elem, which must not alias p, before or after pos. Inserting before the end appends.
 func (p Packed) Insert(pos Pos, before bool, elem []byte) Packed {
 	if !before {
 		pos = p.after(pos)
@@ -213,15 +204,14 @@ func (p Packed) Insert(pos Pos, before bool, elem []byte) Packed {
 	return p.splice(pos, 0, packText(elem))
 }
 
-// Replace puts an element in the place of that at pos, and returns the position of the next one, or the end. The element must
-// not be a part of p.
+// Replace overwrites the element at pos with elem, which must not alias p, and also returns the next position.
 func (p Packed) Replace(pos Pos, elem []byte) (Packed, Pos) {
 	next := p.after(pos)
 	e := packText(elem)
 	return p.splice(pos, int(next-pos), e), pos + Pos(e.total())
 }
 
-// splice puts e in the place of the old bytes at pos: one element, or none where old is 0.
+// splice replaces the old bytes of the element at pos with e. If old is 0, it inserts e.
 func (p Packed) splice(pos Pos, old int, e packedElement) Packed {
 	size := e.total()
 	grow := size - old
@@ -243,8 +233,7 @@ func (p Packed) splice(pos Pos, old int, e packedElement) Packed {
 	return p
 }
 
-// Delete removes n elements from that at pos on, or as many as there are. Then pos is the position of what came after them, or
-// the end.
+// Delete removes up to n elements starting at pos. Afterwards pos refers to the next element, or the end.
 func (p Packed) Delete(pos Pos, n int) Packed {
 	next, gone := pos, 0
 	for ; gone < n && !p.AtEnd(next); gone++ {
@@ -258,14 +247,14 @@ func (p Packed) Delete(pos Pos, n int) Packed {
 	return p
 }
 
-// recount sets the header after the length has changed, where the number of elements is known.
+// recount rewrites the header for the current size and n elements.
 func (p Packed) recount(n int) {
 	binary.LittleEndian.PutUint32(p, uint32(len(p)))                      //nolint:gosec // PackedMax
 	binary.LittleEndian.PutUint16(p[4:], uint16(min(n, packedUncounted))) //nolint:gosec // packedUncounted
 }
 
-// setHeader sets the header after the length has changed, and the number of elements by added. An unknown number gets known
-// once there is no room for so many: so that is counted one time, not at each Len.
+// setHeader rewrites the header for the current size, and adjusts the count by added. An unknown count is recomputed
+// once p is too short to hold packedUncounted elements, so that Len is fast again.
 func (p Packed) setHeader(added int) {
 	binary.LittleEndian.PutUint32(p, uint32(len(p))) //nolint:gosec // PackedMax
 	n := p.count()

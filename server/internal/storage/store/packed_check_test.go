@@ -19,7 +19,7 @@ func TestPackedCheck(t *testing.T) {
 		if _, err := Check(p[:i], n); !errors.Is(err, ErrPacked) {
 			t.Fatalf("%d bytes of %d: %v", i, len(p), err)
 		}
-		cut := append(slices.Clone(p[:i]), packedEnd) // the header and the end are right, what is between them stops short
+		cut := append(slices.Clone(p[:i]), packedEnd) // valid header and terminator, truncated content
 		if i >= packedHeader && i < len(p)-1 {
 			binary.LittleEndian.PutUint32(cut, uint32(len(cut)))
 			if _, err := Check(cut, n); !errors.Is(err, ErrPacked) {
@@ -63,7 +63,7 @@ func TestPackedCheck(t *testing.T) {
 	}
 }
 
-// FuzzPacked: what passes Check can be walked both ways, read and changed, and is made again of its texts.
+// FuzzPacked checks that input accepted by Check can be iterated both ways, changed, and rebuilt from its elements.
 func FuzzPacked(f *testing.F) {
 	seed := NewPacked(nil)
 	f.Add([]byte(seed), uint8(0))
@@ -86,7 +86,8 @@ func FuzzPacked(f *testing.F) {
 		for _, s := range all {
 			again = again.Append([]byte(s))
 		}
-		if !slices.Equal(texts(again), all) || !slices.Equal(again[packedHeader:], p[packedHeader:]) { // each in its shortest encoding
+		// each in its shortest encoding
+		if !slices.Equal(texts(again), all) || !slices.Equal(again[packedHeader:], p[packedHeader:]) {
 			t.Fatalf("%q made of %q", again, p)
 		}
 		if len(all) == 0 {

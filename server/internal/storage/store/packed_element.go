@@ -33,16 +33,16 @@ func (e Element) Is(text []byte) bool {
 	return ok && n == e.Int
 }
 
-// First bytes of elements, as [Packed] shows them: an encoding has those from its own to the next one's.
+// The lowest first byte of each encoding: see [Packed].
 const (
-	packedStr6  = 0x80 // below: an integer of 7 bits
+	packedStr6  = 0x80 // lower bytes are 7-bit integers
 	packedInt13 = 0xC0
 	packedStr12 = 0xE0
 	packedStr32 = 0xF0
 	packedInt16 = 0xF1
 	packedInt24 = 0xF2
 	packedInt32 = 0xF3
-	packedInt64 = 0xF4 // above: none
+	packedInt64 = 0xF4 // higher bytes start no element
 )
 
 // Lengths of strings that take the next longer encoding, in bytes.
@@ -51,8 +51,8 @@ const (
 	packedLong  = 1 << 12
 )
 
-// packedHead is the size of an element's encoding, at the beginning of b, and of the string after it: 0 for an integer, which
-// is all encoding. The first is 0 where there is no element, or b ends before its encoding does.
+// packedHead returns the sizes of the encoding and string data of the element at the start of b. Integers have no data.
+// head is 0 if b does not start with a complete encoding.
 func packedHead(b []byte) (head, data int) {
 	if len(b) == 0 {
 		return 0, 0
@@ -85,7 +85,7 @@ func packedHead(b []byte) (head, data int) {
 	return head, 0
 }
 
-// packedInt is the integer that b begins with, in an encoding of head bytes; or false for a string.
+// packedInt decodes the integer at the start of b, whose encoding takes head bytes. It returns false for a string.
 func packedInt(b []byte, head int) (int64, bool) {
 	switch c := b[0]; {
 	case c < packedStr6:
@@ -102,21 +102,21 @@ func packedInt(b []byte, head int) (int64, bool) {
 	return 0, false
 }
 
-// signed is the integer of which n has the lowest bits.
+// signed sign-extends the low bits of n.
 func signed(n uint64, bits int) int64 {
 	unused := 64 - bits
 	return int64(n<<unused) >> unused //nolint:gosec // the top bit is the sign, as wanted
 }
 
-// packedElement is an element before it is in a Packed.
+// packedElement is an element with its chosen encoding, ready to be written.
 type packedElement struct {
-	text []byte // of a string
+	text []byte // nil for an integer
 	num  int64
 	head int // bytes of the encoding
 	kind byte
 }
 
-// packText is the element for a string.
+// packText chooses the shortest encoding for s, which may be an integer encoding.
 func packText(s []byte) packedElement {
 	if n, ok := ParseInt(s); ok {
 		return packInt(n)
@@ -130,9 +130,8 @@ func packText(s []byte) packedElement {
 	return packedElement{text: s, head: 5, kind: packedStr32}
 }
 
-// packInt is the element for an integer.
 func packInt(n int64) packedElement {
-	switch magnitude := n ^ n>>63; { // without its sign: as many bits as n needs beside that
+	switch magnitude := n ^ n>>63; { // the significant bits of n, without the sign
 	case n >= 0 && n < 1<<7:
 		return packedElement{num: n, head: 1}
 	case magnitude < 1<<12:
@@ -147,13 +146,13 @@ func packInt(n int64) packedElement {
 	return packedElement{num: n, head: 9, kind: packedInt64}
 }
 
-// total is the element's size in bytes.
+// total returns the element's encoded size, including the backlen.
 func (e packedElement) total() int {
 	n := e.head + len(e.text)
 	return n + backlenSize(n)
 }
 
-// put writes the element to the beginning of b, which has room.
+// put writes the element to the start of b, which must be large enough.
 func (e packedElement) put(b []byte) {
 	n := len(e.text)
 	switch e.kind {
@@ -177,8 +176,7 @@ func (e packedElement) put(b []byte) {
 	putBacklen(b[e.head+copy(b[e.head:], e.text):], e.head+n)
 }
 
-// backlenSize is the size of the backlen for n bytes, in bytes. The greatest number that 2, 3 or 4 bytes could hold has one more
-// in Redis, and so here: 16383 has three.
+// backlenSize returns the size of the backlen for n. The limits are off by one, as in Redis: 16383 takes three bytes.
 func backlenSize(n int) int {
 	switch {
 	case n < 1<<7:
@@ -193,7 +191,6 @@ func backlenSize(n int) int {
 	return 5
 }
 
-// putBacklen writes the backlen for n bytes to the beginning of b.
 func putBacklen(b []byte, n int) {
 	for i := backlenSize(n) - 1; i > 0; i-- {
 		b[i] = byte(n) | 0x80
@@ -214,7 +211,7 @@ func readBacklen(b []byte) (n, size int) {
 	}
 }
 
-// ErrPacked says that bytes are no Packed; errors of Check wrap it, and say why.
+// ErrPacked is wrapped by all errors of Check.
 var ErrPacked = errors.New("store: not a packed collection")
 
 var (
@@ -225,9 +222,9 @@ var (
 	errPackedMany    = fmt.Errorf("%w: too many elements", ErrPacked)
 )
 
-// Check returns b as a Packed once all of it is one, of maxElements at most: otherwise an error that wraps ErrPacked. It is for
-// bytes from elsewhere, as RESTORE has them: nothing that is done with the answer reads outside it. Redis takes elements that have a longer
-// encoding than they need, or are numbers as text. Lookups here compare encodings, so such bytes are written anew: then the answer is no part of b.
+// Check validates untrusted bytes, such as a RESTORE payload, as a Packed of at most maxElements, so that no method
+// reads out of bounds. Redis accepts non-minimal encodings, but lookups here compare encodings, so such input is
+// re-encoded into a new slice. Errors wrap ErrPacked.
 func Check(b []byte, maxElements int) (Packed, error) {
 	if len(b) <= packedHeader || len(b) > PackedMax ||
 		int(binary.LittleEndian.Uint32(b)) != len(b) || b[len(b)-1] != packedEnd {
@@ -271,7 +268,7 @@ func packedShortest(b []byte, head, data int) bool {
 	return e.head == head && len(e.text) == data
 }
 
-// rewritten is a Packed of the same elements, each in its shortest encoding.
+// rewritten returns a copy of p with each element in its shortest encoding.
 func (p Packed) rewritten() Packed {
 	to := NewPacked(make([]byte, 0, len(p)))
 	for pos := p.First(); !p.AtEnd(pos); pos = p.after(pos) {

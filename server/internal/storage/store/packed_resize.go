@@ -1,11 +1,9 @@
 package store
 
-// packedSpare is which part of a packed collection that grows is left free behind it: one in so many bytes. Size classes leave as much
-// again.
+// A growing packed collection gets 1/packedSpare of extra capacity, on top of what its size class adds.
 const packedSpare = 64
 
-// resizePacked makes the bytes of a packed collection n bytes long, so that it can be changed where it lies: what was there stays, as far
-// as n reaches; what comes after it is undefined. Under the lock.
+// resizePacked resizes a packed collection to n bytes for in-place editing. Added bytes are uninitialized.
 func (ks *Keyspace) resizePacked(r Ref, it Item, n int) Item {
 	f := it.e.flags()
 	l := layoutOf(len(r.Key), n, 0, f&(flagExpiry|flagKind))

@@ -23,7 +23,7 @@ func texts(p Packed) (out []string) {
 	return out
 }
 
-// checkWalks demands that p passes Check, has n elements, and is the same from both ends and by numbers near the ends.
+// checkWalks checks that p is valid and has n elements, and that Next, Prev and Seek agree.
 func checkWalks(t *testing.T, p Packed, n int) {
 	t.Helper()
 	if _, err := Check(p, n); err != nil || p.Len() != n || p.Bytes() != len(p) {
@@ -57,10 +57,10 @@ func checkWalks(t *testing.T, p Packed, n int) {
 	}
 }
 
-// TestPackedBytes holds every encoding against bytes that were worked out by hand from the format.
+// TestPackedBytes compares every encoding with bytes derived by hand from the specification.
 func TestPackedBytes(t *testing.T) {
 	run := func(n int) string { return strings.Repeat("x", n) }
-	for _, tc := range []struct{ text, head, tail string }{ // the element is head, text where it is a string, tail
+	for _, tc := range []struct{ text, head, tail string }{ // the encoding is head, then text (for strings), then tail
 		{"0", "00", "01"},
 		{"127", "7f", "01"},
 		{"128", "c080", "02"},
@@ -85,9 +85,9 @@ func TestPackedBytes(t *testing.T) {
 		{"-9223372036854775808", "f40000000000000080", "09"},
 		{"", "80", "01"},
 		{"a", "81", "02"},
-		{"9223372036854775808", "93", "14"}, // no int64
+		{"9223372036854775808", "93", "14"}, // overflows int64
 		{"-9223372036854775809", "94", "15"},
-		{"-0", "82", "03"}, // no canonical decimal form
+		{"-0", "82", "03"}, // not canonical
 		{"007", "83", "04"},
 		{"+1", "82", "03"},
 		{" 1", "82", "03"},
@@ -134,7 +134,7 @@ func TestPackedBytes(t *testing.T) {
 	}
 }
 
-// TestBacklen goes to lengths that would take too much memory as elements.
+// TestBacklen covers lengths that would take too much memory as real elements.
 func TestBacklen(t *testing.T) {
 	for _, tc := range []struct {
 		n    int
@@ -171,7 +171,7 @@ type packedModel struct {
 	rnd  *rand.Rand
 }
 
-// text is an element: an integer of any size, or a string whose length is near those where encodings change.
+// text returns a random integer, or a string with a length near an encoding boundary.
 func (m *packedModel) text() []byte {
 	switch m.rnd.IntN(4) {
 	case 0:
@@ -226,7 +226,7 @@ func (m *packedModel) step(t *testing.T) {
 	}
 }
 
-// find compares what is found from element i, at pos, with what is there.
+// find checks Find, starting from element i at pos, against the model.
 func (m *packedModel) find(t *testing.T, i int, pos Pos, elem []byte) {
 	skip := m.rnd.IntN(3)
 	for ; i < len(m.want) && m.want[i] != string(elem); i += skip + 1 {
@@ -258,7 +258,7 @@ func TestPackedModel(t *testing.T) {
 	}
 }
 
-// TestPackedUncounted: from 65535 elements on the header does not have their number, until there are far fewer again.
+// TestPackedUncounted checks that the header's count becomes unknown at 65535, and is restored after enough deletes.
 func TestPackedUncounted(t *testing.T) {
 	const most = packedUncounted
 	p := NewPacked(nil)
@@ -302,11 +302,11 @@ func TestPackedAllocations(t *testing.T) {
 			t.Fatalf("%q", texts(p))
 		}
 	}); n != 0 {
-		t.Errorf("%v allocations where there was room", n)
+		t.Errorf("%v allocations despite enough capacity", n)
 	}
 	p := NewPacked(nil).Append(elem).Append(elem)
 	_ = append(p.At(p.First()).Str, 'x')
-	checkWalks(t, p, 2) // the answered string has no room over what follows it
+	checkWalks(t, p, 2) // appending to a returned string must not overwrite the next element
 	for range 10 {
 		p = p.Append(p.At(p.First()).Str)
 	}
@@ -315,7 +315,7 @@ func TestPackedAllocations(t *testing.T) {
 	}
 }
 
-// TestPackedMisuse: what no content can lead to panics, before anything is changed.
+// TestPackedMisuse checks that programming errors panic before anything is changed.
 func TestPackedMisuse(t *testing.T) {
 	p := NewPacked(nil).Append([]byte("\xff\xff"))
 	was := slices.Clone(p)

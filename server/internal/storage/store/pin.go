@@ -2,24 +2,22 @@ package store
 
 import "unsafe"
 
-// Pins.
-//
-// To copy a string of 100 MB for a reply takes long, and as much memory again. So it is sent from where it lies. Until that is done, its block is pinned: it is neither
-// changed nor freed. A write to the key gives the key another block, and the last reader frees the old one.
+// Copying a 100 MB string into a reply is slow and doubles its memory, so it is sent zero-copy. Meanwhile its block is
+// pinned: a write to the key allocates a new block, and the last reader frees the old one.
 
-// PinFrom is the least length in bytes of a string that is worth pinning.
+// MinPinLen is the length in bytes of the shortest string worth pinning.
 const PinFrom = 256 << 10
 
-// pin is a large block that somebody reads without a lock.
+// pin is the reference count of a large block that is read without a latch.
 type pin struct {
 	readers int
 	freed   bool // no key has the block any more
 	class   int
-	used    int // bytes, once it has been freed
+	used    int // bytes in use; set when freed
 }
 
-// Pin returns the value of a string of PinFrom bytes or more. The bytes stay as they are until unpin is called, which needs no lock, and must happen before the keyspace
-// is closed. Under the lock.
+// Pin returns a string of at least MinPinLen bytes, which stays unchanged until unpin is called. The caller must hold
+// the latch for Pin but not for unpin, and must unpin before the keyspace is closed.
 func (ks *Keyspace) Pin(it Item) (val []byte, unpin func()) {
 	l := &ks.large
 	p, _, class := it.e.large()
@@ -36,7 +34,7 @@ func (ks *Keyspace) Pin(it Item) (val []byte, unpin func()) {
 	return it.Value(), func() { l.unpin(p) }
 }
 
-// Pinned is how many strings are pinned.
+// Pinned returns the number of pinned strings.
 func (ks *Keyspace) Pinned() int { return int(ks.large.pinned.Load()) }
 
 func (l *large) unpin(p unsafe.Pointer) {
@@ -55,7 +53,7 @@ func (l *large) unpin(p unsafe.Pointer) {
 	}
 }
 
-// isPinned reports whether a block must stay as it is. The lock of its key's slot is held, so nobody pins it meanwhile.
+// isPinned reports whether a block is pinned. The caller must hold its key's latch, which prevents new pins.
 func (l *large) isPinned(p unsafe.Pointer) bool {
 	if l.pinned.Load() == 0 {
 		return false
@@ -65,8 +63,8 @@ func (l *large) isPinned(p unsafe.Pointer) bool {
 	return l.mu.pins[p] != nil
 }
 
-// freeLater leaves it to the last reader to free a block, and reports whether there is one. Until then, the block counts as a buffer of that client, and not as memory of
-// keys. Otherwise other keys would be evicted because a client reads slowly.
+// freeLater reports whether a block is pinned and, if so, leaves freeing it to the last reader. Until then it counts as
+// a client buffer rather than key memory, so that a slow reader causes no evictions.
 func (l *large) freeLater(p unsafe.Pointer, used int) bool {
 	if l.pinned.Load() == 0 {
 		return false

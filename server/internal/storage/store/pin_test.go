@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestPins: a pinned string stays as it is until its last reader is done, however its key is changed. Once no key has it, it does not count as memory of keys.
+// TestPins checks that a pinned string survives any change to its key, and then no longer counts as key memory.
 func TestPins(t *testing.T) {
 	ks := newKeyspace(Options{Hash: hash, Poison: true})
 	defer ks.Close()
@@ -32,7 +32,7 @@ func TestPins(t *testing.T) {
 		for ks.MaintainSlice(1 << 40) {
 		}
 		if !bytes.Equal(val, old) {
-			t.Errorf("a pinned string is another one after it was %s", name)
+			t.Errorf("a pinned string changed after it was %s", name)
 		}
 		if n := ks.Footprint(); n >= PinFrom {
 			t.Errorf("%d bytes count as memory after it was %s", n, name)

@@ -6,8 +6,7 @@ import (
 	"testing"
 )
 
-// TestFreedItemsPanic: an item that is used after its key was deleted or changed does not answer another's bytes. Wherever in its
-// page the entry lay, and whatever was freed before it.
+// TestFreedItemsPanic checks that using a stale Item panics, wherever its entry was in its page.
 func TestFreedItemsPanic(t *testing.T) {
 	long := strings.Repeat("v", 60_000)
 	for name, change := range map[string]func(ks *Keyspace, r Ref, it Item){
@@ -38,7 +37,7 @@ func TestFreedItemsPanic(t *testing.T) {
 					t.Fatal("a key is lost")
 				}
 				if it.r == 0 || name == "SetExpire" && ks.Lookup(r, now, 0).e == it.e {
-					continue // there was room for the expiry
+					continue // the expiry fit in place
 				}
 				if name == "Resize" && ks.Lookup(r, now, 0).e == it.e {
 					continue

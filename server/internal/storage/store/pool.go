@@ -5,30 +5,27 @@ import (
 	"unsafe"
 )
 
-// A pool is the memory of one shard: address space of arenaSize bytes, of which pages of 16 KB are taken into use one
-// after the other. A page holds blocks of one size class. The descriptions of pages are not in the arena, so that a page
-// of free blocks need not be touched.
+// A pool is a shard's slab allocator. It splits an arena of address space into 16 KB pages, each holding blocks of one
+// size class. Page descriptors live outside the arena, so free pages need not be touched. A ref is a block's offset in
+// the arena in units of 8 bytes. Page 0 is never used, so ref 0 is nil.
 //
-// A reference names a block by its distance from the arena's beginning, in units of 8 bytes. Page 0 is never used: reference 0 is
-// none.
-//
-// Blocks that are free hold, in their first two bytes, where in the page the next free one begins. That is a multiple of 8, so no
-// free block looks like an entry (see entry.go: forms). Pages with free blocks are
-// chained by class. A page whose last block is freed goes to the dirty pages, which are used first; [Keyspace.MaintainSlice] gives their
-// memory back to the system and makes them clean. Where the system's own pages are larger, they go back as sheets: see sheet.go.
+// The first two bytes of a free block hold the offset of the page's next free block. That is a multiple of 8, so a free
+// block never looks like a valid entry. Pages with free blocks are linked by class. An emptied page goes on the dirty
+// list and is reused first. [Keyspace.MaintainSlice] returns dirty pages to the OS, which makes them clean. For OS
+// pages above 16 KB, see ospage.go.
 
 const (
 	refBits   = 29
 	refMask   = 1<<refBits - 1
 	arenaSize = unit << refBits // 4 GB
 	maxPages  = arenaSize / pageSize
-	noBlock   = 0xFFF8 // no block's place in a page; a multiple of 8, too
+	noBlock   = 0xFFF8 // ends a page's free list; also a multiple of 8
 
-	commitMin   = 16 // pages made usable at a time: at least, and
-	commitShare = 8  // a share of those in use
+	commitMin   = 16 // minimum pages committed at a time
+	commitShare = 8  // commit at least 1/8 of the pages in use at a time
 )
 
-// ref is the reference of a block in its shard's pool. Its upper bits are free for others' use.
+// ref identifies a block in its shard's pool. Callers may use the bits above refBits.
 type ref uint32
 
 func (r ref) page() uint32 { return uint32(r&refMask) / pageUnits }
@@ -38,58 +35,56 @@ type pageState uint8
 const (
 	pageFree   pageState = iota // dirty or clean
 	pageUsed                    // holds blocks of its class
-	pageMarked                  // the same, and compaction wants it empty: nothing is allocated there; see held for those without blocks
+	pageMarked                  // being emptied by compaction, so not allocated from; see also markedFree
 	pageRun                     // part of a run, a block of several pages
 )
 
-// page is what is known of a page: 16 bytes.
+// page is the 16-byte descriptor of a page.
 type page struct {
 	class      uint8
 	state      pageState
 	used       uint16 // blocks in use
-	free       uint16 // place of the first free block that was in use before, in bytes from the page's beginning, or noBlock
-	bump       uint16 // number of the block that is used next where free is noBlock: from there on, round the page, none ever was
-	next, prev uint32 // in the chain of the class, or of free pages; 0 = none
+	free       uint16 // byte offset of the first block on the free list, or noBlock
+	bump       uint16 // index of the next never-used block, which wraps around; used when the free list is empty
+	next, prev uint32 // links in the list of the class, or of free pages; 0 = none
 }
 
-// pool is guarded by its shard's lock.
+// pool is guarded by its shard's latch.
 type pool struct {
-	// Every write reads these three, so they lie in one cache line.
+	// Every write reads these three fields, so they share a cache line.
 	base  unsafe.Pointer // the arena; nil until the first page
 	nUsed int            // pages in use
 	limit int            // pages that the arena may have
 
-	pages     []page // by number, those ever used
+	pages     []page // descriptors of all pages ever used
 	arena     []byte
 	maps      *mappings
 	committed uint32 // pages made usable
 
-	partial [numClasses]uint32 // first page of each class that has room
+	partial [numClasses]uint32 // per class, the list of pages with free blocks
 	filled  [numClasses]uint8  // pages of each class that have been full, up to populateFrom
-	dirty   uint32             // first free page whose memory is resident
-	clean   uint32             // first free page whose memory was given back
-	loose   uint32             // first free page that shares a sheet with pages in use
+	dirty   uint32             // list of free pages that are still resident
+	clean   uint32             // list of free pages that were returned to the OS
+	loose   uint32             // list of free pages that share an OS page with pages in use
 
 	nDirty, nClean, nLoose int // free pages
 	live                   int // bytes of blocks in use
 	poison                 bool
-	color                  uint32 // number of the shard
+	color                  uint32 // the shard's index, for cache coloring
 }
 
-// Arenas begin alike, at multiples of the page. So that the first blocks of 64 shards do not all fall into the same few sets of a
-// processor's caches, each arena begins with another page, and each page with another block.
+// Cache coloring: each arena starts at a different page, and each page at a different block, so that the first blocks
+// of the 64 shards do not compete for the same CPU cache sets.
 const (
 	colors      = 8  // pages: 128 KB, one way of a level-2 cache
 	colorStride = 37 // blocks
 )
 
-// at is the address of a block.
 func (p *pool) at(r ref) unsafe.Pointer { return unsafe.Add(p.base, uintptr(r&refMask)*unit) }
 
-// classAt is the size class of the block r.
 func (p *pool) classAt(r ref) uint8 { return p.pages[r.page()].class }
 
-// alloc returns a block of class c. Its content is undefined.
+// alloc returns an uninitialized block of class c.
 func (p *pool) alloc(c uint8) ref {
 	n := p.partial[c]
 	if n == 0 {
@@ -121,7 +116,6 @@ func (p *pool) alloc(c uint8) ref {
 	return r
 }
 
-// free gives a block back.
 func (p *pool) free(r ref) {
 	n := r.page()
 	pg := &p.pages[n]
@@ -177,7 +171,7 @@ func (p *pool) newPage(c uint8) uint32 {
 		p.maps.resident.Add(int64(taken) * pageSize)
 		p.populate(n, c)
 	case p.nLoose != 0 && len(p.pages)+p.sheetPages() > p.limit:
-		p.unmark() // the last pages are those that compaction holds back
+		p.unmark() // the only free pages left are marked by compaction
 		return p.newPage(c)
 	default:
 		n = p.extend(1)
@@ -189,8 +183,8 @@ func (p *pool) newPage(c uint8) uint32 {
 	return n
 }
 
-// populateFrom is how many pages of a class must have been full for a new one to be made resident whole, which takes an eighth of the time that its four faults
-// would. Much of the pages of rare classes is never touched. Where the system's pages are as large, there is but one fault.
+// Once populateFrom pages of a class have filled up, its new pages are prefaulted, which takes an eighth of the time of
+// four faults. Pages of rare classes stay mostly untouched, and large OS pages fault only once anyway.
 const populateFrom = 2
 
 func (p *pool) populate(n uint32, c uint8) {
@@ -199,17 +193,17 @@ func (p *pool) populate(n uint32, c uint8) {
 	}
 }
 
-// extend takes n pages into use that never were, one after the other, and returns the first. What is left of their last sheet is loose.
+// extend takes n contiguous never-used pages, and returns the first. The rest of their last OS page is stranded.
 func (p *pool) extend(n int) uint32 {
 	if p.base == nil {
 		p.arena = p.maps.reserve(arenaSize)
 		p.base = unsafe.Pointer(&p.arena[0])
-		p.pages = make([]page, p.wholeSheets(1+int(p.color%colors))) // page 0 among them
+		p.pages = make([]page, p.wholeSheets(1+int(p.color%colors))) // skipped pages, including page 0
 	}
 	first := len(p.pages)
 	end := first + p.wholeSheets(n)
 	if end > p.limit {
-		panic("store: a shard outgrew its arena") // Keyspace.Room tells of it in time
+		panic("store: a shard outgrew its arena") // callers prevent this with Keyspace.HasCapacity
 	}
 	if end > int(p.committed) {
 		upto := p.wholeSheets(min(max(end, first+commitMin, first+p.nUsed/commitShare), p.limit))
@@ -218,15 +212,14 @@ func (p *pool) extend(n int) uint32 {
 		}
 		p.committed = uint32(upto)
 	}
-	p.maps.resident.Add(int64(end-first) * pageSize) // it is used at once
+	p.maps.resident.Add(int64(end-first) * pageSize) // the pages are used at once
 	p.pages = slices.Grow(p.pages, end-first)[:end]
 	clear(p.pages[first:])
 	p.addLoose(first+n, end)
 	return uint32(first)
 }
 
-// allocRun returns a block of n pages that lie side by side. It serves what is beyond any measure only, and takes pages that were
-// never used: freed, they are pages like others.
+// allocRun returns n contiguous never-used pages, for an oversized segment. Once freed they are ordinary pages.
 func (p *pool) allocRun(n int) ref {
 	first := p.extend(n)
 	for i := range n {
@@ -244,7 +237,7 @@ func (p *pool) freeRun(r ref, n int) {
 	p.live -= n * pageSize
 }
 
-// release makes a page free that has no blocks in use and is in no chain.
+// release frees a page, which must be empty and in no list.
 func (p *pool) release(n uint32) {
 	marked := p.pages[n].state == pageMarked
 	p.pages[n] = page{state: pageFree}
@@ -260,7 +253,7 @@ func (p *pool) release(n uint32) {
 	p.nDirty++
 }
 
-// memory is that of n pages from the page numbered first on.
+// memory returns the bytes of n pages, starting at page first.
 func (p *pool) memory(first uint32, n int) []byte {
 	return p.arena[int(first)*pageSize : (int(first)+n)*pageSize]
 }
@@ -288,17 +281,17 @@ func (p *pool) unlink(head *uint32, n uint32) {
 }
 
 const (
-	purgeBatch = 16 // sheets given back at a time
-	keepShare  = 64 // of the pages in use, so many dirty ones are kept for what comes next
+	purgeBatch = 16 // OS pages released at a time
+	keepShare  = 64 // keep 1/64 as many dirty pages as are in use, for reuse
 )
 
-// purged are free sheets whose memory is about to be given back: in no chain meanwhile.
+// purgeList holds free memory on its way back to the OS. Its pages are in no other list meanwhile.
 type purged struct {
-	first [purgeBatch]uint32 // page of each
+	first [purgeBatch]uint32 // the first pool page of each OS page
 	n     int
 }
 
-// takeDirty takes some free sheets out, for decommit and giveClean, and reports whether there are more.
+// takeDirty removes a batch from the dirty list, for decommit and addClean, and reports whether more remain.
 func (p *pool) takeDirty() (batch purged, more bool) {
 	keep, sheet := p.nUsed/keepShare, p.sheetPages()
 	batch.n = max(0, min((p.nDirty-keep)/sheet, purgeBatch))
@@ -311,11 +304,10 @@ func (p *pool) takeDirty() (batch purged, more bool) {
 	return batch, p.nDirty-keep >= sheet
 }
 
-// decommit gives the memory of sheets back to the system. The lock need not be held, and should not: the system stops all processors of the process for it,
-// and on a busy machine waits for one that does not run.
+// decommit returns a batch to the OS. Call it without the latch: the TLB shootdown can stall on a busy machine.
 func (p *pool) decommit(batch *purged) {
 	sheet := p.sheetPages()
-	for i := 0; i < batch.n; { // those that lie side by side in one call
+	for i := 0; i < batch.n; { // one system call per contiguous range
 		run := 1
 		for i+run < batch.n && batch.first[i+run] == batch.first[i]+uint32(run*sheet) {
 			run++
@@ -325,9 +317,9 @@ func (p *pool) decommit(batch *purged) {
 	}
 }
 
-// giveClean has the sheets used again.
+// addClean puts a decommitted batch on the clean list.
 func (p *pool) giveClean(batch *purged) {
-	for i := batch.n - 1; i >= 0; i-- { // the lowest first in the chain: use stays dense
+	for i := batch.n - 1; i >= 0; i-- { // lowest page at the head, to keep usage dense
 		p.link(&p.clean, batch.first[i])
 	}
 	n := batch.n * p.sheetPages()

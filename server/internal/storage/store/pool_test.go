@@ -24,14 +24,14 @@ func TestClassesFit(t *testing.T) {
 			t.Fatalf("blocks of %d leave %d bytes of a page", size, pageSize%size)
 		}
 	}
-	for _, n := range segmentSteps { // a segment of so many buckets wastes nothing, or hardly anything
+	for _, n := range segmentSteps { // every segment size must be a size class
 		if bytes := int(n) * bucketSize; classSize(classOf(bytes)) != bytes {
 			t.Errorf("a segment of %d buckets, %d bytes, lies in a block of %d", n, bytes, classSize(classOf(bytes)))
 		}
 	}
 }
 
-// TestWritesReadOneLine: a lookup has the arena's address in the processor's cache, and with it all that a write asks for to know whether there is room.
+// TestWritesReadOneLine checks that the fields for a write's capacity check share a cache line with pool.base.
 func TestWritesReadOneLine(t *testing.T) {
 	ks := newKeyspace(Options{Hash: hash})
 	defer ks.Close()
@@ -48,8 +48,7 @@ func newPool(color uint32) *pool {
 	return &pool{maps: &mappings{system: *testSystem}, poison: true, color: color, limit: maxPages}
 }
 
-// TestPoolBlocks: blocks that are allocated and freed at random keep what is in them, so they do not overlap; the pool's counts
-// are right, and in the end every page is free.
+// TestPoolBlocks allocates and frees at random, and checks for overlaps, wrong counts and leaked pages.
 func TestPoolBlocks(t *testing.T) {
 	type held struct {
 		r    ref
@@ -105,7 +104,7 @@ func TestPoolBlocks(t *testing.T) {
 			case n == 2:
 				p.purge()
 			case (n < 60) == grow || len(blocks) == 0:
-				b := held{c: uint8(rnd.IntN(numClasses)), mark: byte(1 + rnd.IntN(150))} // not what freed memory is filled with
+				b := held{c: uint8(rnd.IntN(numClasses)), mark: byte(1 + rnd.IntN(150))} // never a poison byte
 				if rnd.IntN(2) == 0 {
 					b.c %= 8 // small ones, of which a page holds many
 				}
@@ -140,7 +139,7 @@ func TestPoolBlocks(t *testing.T) {
 	}
 }
 
-// TestPoolUsesPagesAgain: what is freed is taken before new pages are.
+// TestPoolUsesPagesAgain checks that freed pages are reused before new ones.
 func TestPoolUsesPagesAgain(t *testing.T) {
 	p := newPool(0)
 	defer p.maps.close()
@@ -151,7 +150,7 @@ func TestPoolUsesPagesAgain(t *testing.T) {
 			refs = append(refs, p.alloc(classOf(100+round*50)))
 		}
 		if high == 0 {
-			high = len(p.pages) * 13 // blocks of the last rounds are so much larger
+			high = len(p.pages) * 13 // the last round's blocks are up to 13 times as large
 		}
 		for _, r := range refs {
 			p.free(r)
@@ -176,9 +175,9 @@ func TestPoolPoison(t *testing.T) {
 	for _, size := range []int{8, 56, 1000, 5000} {
 		p := newPool(3)
 		c := classOf(size)
-		keep, r := p.alloc(c), p.alloc(c) // keep has the page stay
+		keep, r := p.alloc(c), p.alloc(c) // keep prevents the page from being freed
 		p.free(r)
-		if size > unit { // in the least blocks there is hardly room to tell
+		if size > unit { // the smallest blocks hold too little poison for this check
 			if got := panicOf(func() { p.free(r) }); got != "store: a block is freed twice" {
 				t.Errorf("a block of %d freed twice: %v", size, got)
 			}
@@ -193,13 +192,13 @@ func TestPoolPoison(t *testing.T) {
 	p := newPool(3)
 	defer p.maps.close()
 	r := p.alloc(0)
-	p.free(r) // the page is free with it
+	p.free(r) // this frees the page too
 	if got := panicOf(func() { p.free(r) }); got != "store: a block is freed twice" {
 		t.Errorf("a block of a free page freed: %v", got)
 	}
 }
 
-// TestPoolFull: a pool says that it is full before it is.
+// TestPoolFull checks that a pool reports full before it is exhausted.
 func TestPoolFull(t *testing.T) {
 	p := newPool(0)
 	p.poison = false
@@ -216,7 +215,7 @@ func TestPoolFull(t *testing.T) {
 	}
 }
 
-// resident is how much of some memory is resident, in bytes.
+// resident returns the resident bytes of m.
 func resident(t testing.TB, m []byte) int {
 	t.Helper()
 	if len(m) == 0 {
@@ -229,7 +228,7 @@ func resident(t testing.TB, m []byte) int {
 	return n * osPage
 }
 
-// residentOf is what of a keyspace's reserved memory is resident, in bytes.
+// residentOf returns the resident bytes of a keyspace's mappings.
 func residentOf(t testing.TB, ks *Keyspace) int {
 	t.Helper()
 	n := 0

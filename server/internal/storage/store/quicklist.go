@@ -5,56 +5,47 @@ import (
 	"unsafe"
 )
 
-// quicklist is the large form of a list: chunks of elements, each a [Packed] in a block of its own, bounded by list-max-listpack-size; an
-// element beyond that has a chunk to itself.
+// quicklist is the large form of a list: a sequence of chunks, each a [Packed] in its own block, bounded by
+// list-max-listpack-size. A larger element gets a chunk to itself.
 //
-//	 Go heap: groups           pool: up to 64 chunks each            pool, or large blocks
-//	+-------------------+     +---------------------------+
-//	| block, 64, 51_200 |---->| block, room before, count |---->  | free |  Packed of 800 elements  | free |
-//	| block,  3,  2_400 |--+  | block, room before, count |-->
-//	+-------------------+  |  | ...                       |
-//	                       |  +---------------------------+
-//	                       +->| ...
+//	groups (Go heap)          up to 64 descriptors (pool)     chunk (pool or large block)
+//	| block, 64, 51_200 |---->| block, headroom, count |----> | free | Packed of 800 elements | free |
+//	| block,  3,  2_400 |     | ...                    |
 //
-// Both ends are at hand. An index is found by the counts of groups, from the nearer end, then of a group's chunks, then in the
-// chunk: among ten million elements of 100 bytes that are some 1000 groups, 64 chunks and 40 elements. A chunk comes or goes in
-// the middle at the price of moving some of its group's descriptions.
+// Both ends take constant time. Seeking scans the groups from the nearer end, then a group's chunks, then one chunk:
+// about 1000, 64 and 40 steps for ten million 100-byte elements. Adding or removing a chunk shifts only its group's
+// descriptors. A chunk in a pool block may have headroom, so that pushes and pops on the left move only the header.
 //
-// A Packed grows at its end. So that elements also come and go at the beginning without moving all others, a chunk may have free
-// room before its Packed as well: what is pushed there is written before the first element, with the header anew before it. That is for
-// blocks of the pool; in a large block the Packed begins at the beginning.
-//
-// How the elements are cut into chunks follows from what happened to the list, and nothing else does: the same elements in other
-// chunks are the same list, on a replica for instance.
+// Chunk boundaries depend on the list's history, and must not affect behaviour: a replica's may differ.
 type quicklist struct {
 	parts
 	groups []group // none is empty
 	n      int     // elements
-	size   int     // bytes of the elements, as a Packed has them
+	size   int     // total encoded size of the elements
 
-	releasing bool // nobody sees it any more, and only the chunks are right
+	releasing bool // being freed; the counts are no longer maintained
 }
 
 // group is a run of chunks: 16 bytes of the Go heap.
 type group struct {
-	at     ref    // a block of descriptions
-	chunks uint32 // in use
-	n      int    // elements in them
+	at     ref    // block of chunk descriptors
+	chunks uint32 // descriptors in use
+	n      int    // total elements
 }
 
-// chunk describes a Packed of some elements, at least one: 24 bytes.
+// chunk is the 24-byte descriptor of a non-empty Packed.
 type chunk struct {
-	span          // the free room before the Packed counts
-	before uint32 // bytes of that
+	span          // includes the headroom
+	before uint32 // free bytes before the Packed
 	count  uint32 // elements
 }
 
-// chunkPos is where a chunk stands: the numbers of its group, and in the group. Behind the last one there is none.
+// chunkPos is a chunk's position: its group's index, and its index in the group.
 type chunkPos struct{ group, chunk int }
 
 const (
-	groupMax        = 64 // chunks of a group
-	groupMin        = 2  // that a group has room for, at least
+	groupMax        = 64 // maximum chunks per group
+	groupMin        = 2  // minimum capacity of a group
 	chunkGroupBytes = int(unsafe.Sizeof(group{}))
 	chunkBytes      = int(unsafe.Sizeof(chunk{}))
 )
@@ -63,27 +54,26 @@ func (q *quicklist) Type() Type { return TypeList }
 
 func (q *quicklist) Encoding() Encoding { return EncQuicklist }
 
-// chunk returns a description: valid until chunks come or go.
+// chunk returns a descriptor, which is valid until chunks are added or removed.
 func (q *quicklist) chunk(at chunkPos) *chunk { return q.chunkOf(&q.groups[at.group], at.chunk) }
 
 func (q *quicklist) chunkOf(g *group, i int) *chunk {
 	return (*chunk)(unsafe.Add(q.at(g.at), i*chunkBytes))
 }
 
-// chunksOf are the descriptions of a group.
 func (q *quicklist) chunksOf(g *group) []chunk {
 	return unsafe.Slice((*chunk)(q.at(g.at)), int(g.chunks))
 }
 
 func (q *quicklist) packed(at chunkPos) Packed { return q.chunk(at).packed(&q.parts) }
 
-// last is the place of the last chunk. There must be one.
+// last returns the position of the last chunk. The list must not be empty.
 func (q *quicklist) last() chunkPos {
 	g := len(q.groups) - 1
 	return chunkPos{g, int(q.groups[g].chunks) - 1}
 }
 
-// end is the place of the chunk at an end. There must be one.
+// end returns the position of the leftmost or rightmost chunk. The list must not be empty.
 func (q *quicklist) end(left bool) chunkPos {
 	if left {
 		return chunkPos{}
@@ -91,8 +81,7 @@ func (q *quicklist) end(left bool) chunkPos {
 	return q.last()
 }
 
-// there reports whether a chunk is at a place. If a group ends there, the place is the beginning of the next group, which
-// is returned.
+// normalize moves a position past a group's end to the next group's start, and reports whether a chunk is there.
 func (q *quicklist) there(at chunkPos) (chunkPos, bool) {
 	if at.group < len(q.groups) && at.chunk >= int(q.groups[at.group].chunks) {
 		at = chunkPos{at.group + 1, 0}
@@ -117,7 +106,7 @@ func (q *quicklist) prev(at chunkPos) (chunkPos, bool) {
 	return at, true
 }
 
-// seek returns the chunk that has element index, which is there, and the index in it.
+// seek returns the chunk that holds an existing element, and the element's index in that chunk.
 func (q *quicklist) seek(index int) (at chunkPos, rest int) {
 	if index < q.n/2 {
 		for ; index >= q.groups[at.group].n; at.group++ {
@@ -142,7 +131,7 @@ func (q *quicklist) seek(index int) (at chunkPos, rest int) {
 	return at, index
 }
 
-// counted notes that a chunk has more elements, and more bytes of them, or fewer.
+// addCounts adjusts the counters of a chunk, its group and the list.
 func (q *quicklist) counted(at chunkPos, elements, bytes int) {
 	c := q.chunk(at)
 	c.count = uint32(int(c.count) + elements)
@@ -151,7 +140,7 @@ func (q *quicklist) counted(at chunkPos, elements, bytes int) {
 	q.size += bytes
 }
 
-// insertChunk puts a chunk without elements before the one at a place, or behind the last of its group, and returns its place.
+// insertChunk inserts an empty chunk at a position, which may be a group's end, and returns the final position.
 func (q *quicklist) insertChunk(at chunkPos) chunkPos {
 	at = q.makeRoom(at)
 	g := &q.groups[at.group]
@@ -162,7 +151,7 @@ func (q *quicklist) insertChunk(at chunkPos) chunkPos {
 	return at
 }
 
-// makeRoom makes room for one more chunk in a group, and returns the place anew.
+// growGroup ensures capacity for one more chunk at a position, and returns the adjusted position.
 func (q *quicklist) makeRoom(at chunkPos) chunkPos {
 	if len(q.groups) == 0 {
 		q.insertGroup(0, groupMin)
@@ -187,7 +176,7 @@ func (q *quicklist) makeRoom(at chunkPos) chunkPos {
 	return at
 }
 
-// insertGroup puts an empty group with room for some chunks before group i, or behind the last.
+// insertGroup inserts an empty group at index i.
 func (q *quicklist) insertGroup(i, room int) {
 	q.groups = slices.Insert(q.groups, i, group{at: q.alloc(room * chunkBytes)})
 	q.bytes += chunkGroupBytes
@@ -206,7 +195,6 @@ func (q *quicklist) splitGroup(i int) {
 	from.n -= to.n
 }
 
-// resizeGroup gives a group room for so many chunks.
 func (q *quicklist) resizeGroup(g *group, room int) {
 	to := group{at: q.alloc(room * chunkBytes), chunks: g.chunks, n: g.n}
 	copy(q.chunksOf(&to), q.chunksOf(g))
@@ -214,7 +202,7 @@ func (q *quicklist) resizeGroup(g *group, room int) {
 	*g = to
 }
 
-// removeChunk removes a chunk with what elements it has. Then the next one stands at its place (see there).
+// removeChunk removes a chunk and its elements. Afterwards normalize(at) is the next chunk.
 func (q *quicklist) removeChunk(at chunkPos) {
 	c := q.chunk(at)
 	q.counted(at, -int(c.count), -c.elementBytes())
@@ -232,18 +220,17 @@ func (q *quicklist) removeChunk(at chunkPos) {
 	}
 }
 
-// removeGroup removes a group that has no chunks any more.
 func (q *quicklist) removeGroup(i int) {
 	q.free(q.groups[i].at)
 	q.bytes -= chunkGroupBytes
 	if i == 0 {
-		q.groups = q.groups[1:] // its room goes when there is no more behind the last
+		q.groups = q.groups[1:] // the space is reclaimed when the slice is next reallocated
 	} else {
 		q.groups = slices.Delete(q.groups, i, i+1)
 	}
 }
 
-// releaseChunk is what freeing a chunk counts in the budget of Release.
+// releaseChunk is the cost of freeing one chunk in Release's budget.
 const releaseChunk = 2
 
 // Release implements Object.
@@ -264,10 +251,10 @@ func (q *quicklist) Release(budget int) (done bool) {
 	return len(q.groups) == 0
 }
 
-// evacuateUnit is how many bytes of a chunk count as much as an element elsewhere in the budget of Evacuate.
+// evacuateUnit is how many moved bytes cost one unit of Evacuate's budget.
 const evacuateUnit = 256
 
-// Evacuate implements Object. Its position is the number of a group and, in the lowest bits, of a chunk.
+// Evacuate implements Object. The cursor is a group index, with a chunk index in the low bits.
 func (q *quicklist) Evacuate(from uint64, budget int) (looked int, next uint64) {
 	const shift = 8
 	at := chunkPos{int(from >> shift), int(from & (1<<shift - 1))}

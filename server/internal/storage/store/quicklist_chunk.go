@@ -8,19 +8,19 @@ import (
 // listLimit is how much a chunk may hold, by list-max-listpack-size.
 type listLimit struct {
 	count   int  // elements
-	bytes   int  // of the Packed
-	counted bool // it is the number of elements that was set
+	bytes   int  // size of the Packed
+	counted bool // the setting limits elements rather than bytes
 }
 
-// Limits of chunks, by Redis's configuration: https://redis.io/docs/latest/operate/oss_and_stack/management/config-file/
+// Limits of chunks, by Redis's configuration:
+// https://redis.io/docs/latest/operate/oss_and_stack/management/config-file/
 const (
-	listSafety    = 8 << 10   // bytes of a chunk that is bounded by its count
-	listCountMax  = 1<<15 - 1 // elements of one
+	listSafety    = 8 << 10   // size cap of a chunk that is limited by count
+	listCountMax  = 1<<15 - 1 // largest count limit
 	listLeastSize = 4 << 10   // bytes for -1; each further step doubles it
 	listSteps     = 5
 )
 
-// listLimit is the limit in force.
 func (ks *Keyspace) listLimit() listLimit {
 	size := ks.Thresholds().ListSize
 	if size < 0 {
@@ -41,22 +41,21 @@ func (l listLimit) half() listLimit {
 	return l
 }
 
-// putPackedHeader writes the header of a Packed of n elements over the first bytes of b, which is all of it.
+// putPackedHeader writes the header of b, a complete Packed of n elements.
 func putPackedHeader(b []byte, n int) {
 	binary.LittleEndian.PutUint32(b, uint32(len(b))) //nolint:gosec // PackedMax
 	binary.LittleEndian.PutUint16(b[4:], uint16(min(n, packedUncounted)))
 }
 
-// chunkSpare is which part of a chunk that grows is left free, beside what its size class leaves.
+// A growing chunk gets 1/chunkSpare of extra capacity, on top of what its size class adds.
 const chunkSpare = 8
 
-// packedFrame is the bytes of a Packed that has no elements.
+// packedFrame is the size of an empty Packed.
 const packedFrame = packedHeader + 1
 
-// bytes is the length of the chunk's Packed.
+// bytes returns the size of the chunk's Packed, without headroom.
 func (c *chunk) bytes() int { return int(c.n - c.before) }
 
-// elementBytes is the length of its elements.
 func (c *chunk) elementBytes() int { return max(0, c.bytes()-packedFrame) }
 
 func (c *chunk) packed(m *parts) Packed { return c.data(m)[c.before:] }
@@ -64,8 +63,7 @@ func (c *chunk) packed(m *parts) Packed { return c.data(m)[c.before:] }
 // pooled reports whether the chunk, were it n bytes long, could stay in a block of the pool.
 func (c *chunk) pooled(n int) bool { return c.large == 0 && n <= maxBlock }
 
-// front makes room for size bytes more before the first element, which begins so much further on in the Packed then. most is how
-// long it will get.
+// growFront opens a gap of size bytes before the first element. most is the chunk's size limit.
 func (c *chunk) front(m *parts, size, most int) Packed {
 	n := c.bytes()
 	if !c.pooled(n + size) {
@@ -86,8 +84,7 @@ func (c *chunk) front(m *parts, size, most int) Packed {
 	return c.packed(m)
 }
 
-// back makes room for size bytes more behind the Packed, which is answered with that as its capacity. The chunk's length has
-// grown; most is how long it will get.
+// growBack extends the chunk by size bytes, and returns its Packed with them as spare capacity. most is the size limit.
 func (c *chunk) back(m *parts, size, most int) Packed {
 	n := c.bytes()
 	if !c.pooled(n + size) {
@@ -105,7 +102,7 @@ func (c *chunk) back(m *parts, size, most int) Packed {
 	return c.packed(m)[: n : n+size]
 }
 
-// align has the Packed begin at the beginning of its block.
+// align moves the Packed to the start of its block.
 func (c *chunk) align(m *parts) {
 	if c.before > 0 {
 		c.n = uint32(copy(c.data(m), c.packed(m)))
@@ -113,7 +110,7 @@ func (c *chunk) align(m *parts) {
 	}
 }
 
-// move gives the chunk another block, of the pool, with its Packed at the block's end or at its beginning.
+// move copies the chunk to the start or the end of a new pool block.
 func (c *chunk) move(m *parts, room int, atEnd bool) {
 	n := c.bytes()
 	to := chunk{span: newSpan(m, min(room, maxBlock), 0), count: c.count}
@@ -128,7 +125,7 @@ func (c *chunk) move(m *parts, room int, atEnd bool) {
 	*c = to
 }
 
-// shrunk notes that the Packed has become p, which begins where it did, and gives back what room is too much.
+// truncate records that the Packed was shortened in place to p, and frees excess capacity.
 func (c *chunk) shrunk(m *parts, p Packed) {
 	if c.large != 0 {
 		c.resize(m, len(p), 0)
@@ -138,21 +135,19 @@ func (c *chunk) shrunk(m *parts, p Packed) {
 	c.spare(m)
 }
 
-// spare gives back the block where most of it is free.
 func (c *chunk) spare(m *parts) {
 	if n := c.bytes(); c.large == 0 && m.room(ref(c.at)) > 2*n+wasteMin {
 		c.move(m, n, false)
 	}
 }
 
-// fit gives back all room for growth, where that makes a difference.
 func (c *chunk) fit(m *parts) {
 	if n := c.bytes(); c.large == 0 && m.room(ref(c.at)) > classSize(classOf(n)) {
 		c.move(m, n, false)
 	}
 }
 
-// fill makes an empty chunk one of the elements that a Packed has between two positions, count of them.
+// fill initializes an empty chunk with count listpack-encoded elements.
 func (c *chunk) fill(m *parts, elements []byte, count int) {
 	c.span = newSpan(m, packedFrame+len(elements), 0)
 	p := c.data(m)

@@ -1,6 +1,5 @@
 package store
 
-// push adds an element at an end.
 func (q *quicklist) push(left bool, e packedElement, limit listLimit) {
 	size := e.total()
 	at := chunkPos{}
@@ -10,7 +9,7 @@ func (q *quicklist) push(left bool, e packedElement, limit listLimit) {
 			q.put(at, left, e, limit)
 			return
 		}
-		q.chunk(at).fit(&q.parts) // nothing is pushed to it any more
+		q.chunk(at).fit(&q.parts) // the chunk is full
 		if !left {
 			at.chunk++
 		}
@@ -18,7 +17,7 @@ func (q *quicklist) push(left bool, e packedElement, limit listLimit) {
 	q.newChunk(at, e)
 }
 
-// put adds an element to a chunk, as the first or the last of it.
+// put adds an element at the start or the end of a chunk.
 func (q *quicklist) put(at chunkPos, left bool, e packedElement, limit listLimit) {
 	c, size := q.chunk(at), e.total()
 	if left {
@@ -32,7 +31,7 @@ func (q *quicklist) put(at chunkPos, left bool, e packedElement, limit listLimit
 	q.counted(at, 1, size)
 }
 
-// newChunk puts a chunk of one element before the one at a place, or behind the last.
+// newChunk inserts a chunk that holds only e.
 func (q *quicklist) newChunk(at chunkPos, e packedElement) {
 	at = q.insertChunk(at)
 	c, size := q.chunk(at), e.total()
@@ -41,7 +40,7 @@ func (q *quicklist) newChunk(at chunkPos, e packedElement) {
 	q.counted(at, 1, size)
 }
 
-// add adds elements of a Packed, count of them, at the right: in as few chunks as they need.
+// add appends count listpack-encoded elements to the list, starting new chunks as needed.
 func (q *quicklist) add(elements []byte, count int, limit listLimit) {
 	if count == 0 {
 		return
@@ -70,7 +69,7 @@ func (q *quicklist) add(elements []byte, count int, limit listLimit) {
 	}
 }
 
-// join adds elements of a Packed, count of them, to the end of a chunk. They must not lie in it.
+// join appends count listpack-encoded elements to a chunk. They must not alias the chunk.
 func (q *quicklist) join(at chunkPos, elements []byte, count int, limit listLimit) {
 	c := q.chunk(at)
 	p := c.back(&q.parts, len(elements), limit.bytes)
@@ -81,7 +80,7 @@ func (q *quicklist) join(at chunkPos, elements []byte, count int, limit listLimi
 	q.counted(at, count, len(elements))
 }
 
-// cut removes n elements from an end: they must be there.
+// cut removes n elements from an end. n must not exceed the length.
 func (q *quicklist) cut(left bool, n int) {
 	n -= q.cutGroups(left, n)
 	if q.log != nil && n > 0 {
@@ -113,8 +112,7 @@ func (q *quicklist) cut(left bool, n int) {
 	}
 }
 
-// cutGroups removes whole groups from an end, of at most n elements together, and returns how many elements they had. Many of them go
-// bit by bit, as a collection that is deleted.
+// cutGroups lazily frees whole groups at an end, up to n elements in total, and returns the number of elements.
 func (q *quicklist) cutGroups(left bool, n int) (cut int) {
 	k := 0
 	for ; k < len(q.groups); k++ {
@@ -160,7 +158,7 @@ func (q *quicklist) cutGroups(left bool, n int) (cut int) {
 	return cut
 }
 
-// insert adds an element before that at pos of a chunk, or behind its last.
+// insert adds an element at pos of a chunk, which may be the chunk's end.
 func (q *quicklist) insert(at chunkPos, pos Pos, e packedElement, limit listLimit) {
 	c, size := q.chunk(at), e.total()
 	p := c.packed(&q.parts)
@@ -185,17 +183,15 @@ func (q *quicklist) insert(at chunkPos, pos Pos, e packedElement, limit listLimi
 	}
 }
 
-// takes reports whether a chunk has room for an element of size bytes.
 func (q *quicklist) takes(at chunkPos, size int, limit listLimit) bool {
 	c := q.chunk(at)
 	return limit.allows(int(c.count)+1, c.bytes()+size)
 }
 
-// split cuts a chunk in two before pos, which is neither its beginning nor its end, and adds an element between them: to the smaller
-// part, if that has room for it.
+// split divides a chunk at the interior position pos, and inserts e there: into the smaller half, if it fits.
 func (q *quicklist) split(at chunkPos, pos Pos, e packedElement, limit listLimit) {
 	right := q.insertChunk(chunkPos{at.group, at.chunk + 1})
-	at, _ = q.prev(right) // its group may have been split
+	at, _ = q.prev(right) // the chunk's group may have been split
 	c := q.chunk(at)
 	p := c.packed(&q.parts)
 	left := 0
@@ -220,7 +216,6 @@ func (q *quicklist) split(at chunkPos, pos Pos, e packedElement, limit listLimit
 	}
 }
 
-// replace puts an element in the place of that at pos of a chunk.
 func (q *quicklist) replace(at chunkPos, pos Pos, e packedElement, limit listLimit) {
 	c := q.chunk(at)
 	p := c.packed(&q.parts)
@@ -240,7 +235,7 @@ func (q *quicklist) replace(at chunkPos, pos Pos, e packedElement, limit listLim
 	q.counted(at, 0, grow)
 }
 
-// removeFrom removes at most `most` elements that are elem from a chunk, the first ones or the last, and returns how many.
+// removeFrom removes the first (with back, the last) most occurrences of elem from a chunk, and returns how many.
 func (q *quicklist) removeFrom(at chunkPos, back bool, most int, elem []byte) (removed int) {
 	c := q.chunk(at)
 	was := c.bytes()
@@ -253,8 +248,7 @@ func (q *quicklist) removeFrom(at chunkPos, back bool, most int, elem []byte) (r
 	return removed
 }
 
-// merge joins a chunk with the next one where that leaves half of the limit free, so that no crumbs are left of many removals. It
-// reports whether it did.
+// merge joins a chunk with the next if the result is at most half full, to avoid tiny chunks. It reports success.
 func (q *quicklist) merge(at chunkPos, limit listLimit) bool {
 	after, ok := q.next(at)
 	if !ok {
@@ -270,13 +264,13 @@ func (q *quicklist) merge(at chunkPos, limit listLimit) bool {
 	return true
 }
 
-// remove removes elements that are elem, at most `most`, from the beginning on or (back) from the end, and returns how many.
+// remove removes the first (with back, the last) most occurrences of elem from the list, and returns how many.
 func (q *quicklist) remove(back bool, most int, elem []byte, limit listLimit) (removed int) {
 	at, more := q.end(!back), true
 	for more && removed < most {
 		n := q.removeFrom(at, back, most-removed, elem)
 		removed += n
-		gone := false // then the next chunk stands at this place
+		gone := false // the chunk was removed, so at refers to the next one
 		switch {
 		case n == 0:
 		case q.chunk(at).count == 0:

@@ -7,8 +7,7 @@ import (
 	"time"
 )
 
-// TestFlushIsLazy: a large slot's keys are out of sight and out of the count at once, in a time that does not depend on how many
-// they are; their memory comes back bit by bit.
+// TestFlushIsLazy checks that a flush hides a slot's keys in constant time, and frees their memory incrementally.
 func TestFlushIsLazy(t *testing.T) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -21,7 +20,7 @@ func TestFlushIsLazy(t *testing.T) {
 	}
 	for i, n := range sizes {
 		took[i] = time.Hour
-		for range tries { // the best of some: others use the machine too
+		for range tries { // take the fastest try, as the machine is shared
 			ks := newKeyspace(Options{Hash: goodHash})
 			for k := range n {
 				ks.Set(ks.Ref(7, 0, strconv.AppendInt(nil, int64(k), 10)), Item{}, []byte("some value that is a little longer"), now+1000, now)
@@ -33,7 +32,7 @@ func TestFlushIsLazy(t *testing.T) {
 			if after, _ := ks.pages(); flushed != n || ks.MemoryUsed() != 0 || ks.Keys() != 0 || ks.VolatileLen(0) != 0 || n > 10_000 && after < used/2 {
 				t.Errorf("%d of %d keys flushed; %d bytes used, %d pages of %d", flushed, n, ks.MemoryUsed(), after, used)
 			}
-			// The slot is used again while the old keys wait.
+			// Reuse the slot while the old keys are queued for freeing.
 			r := ks.Ref(7, 0, []byte("5"))
 			if ks.Lookup(r, now, 0).Exists() {
 				t.Error("a flushed key is there")
@@ -64,7 +63,7 @@ func TestFlushIsLazy(t *testing.T) {
 	}
 }
 
-// TestObjectsAreReleasedInSteps: deleting a structure of millions releases a few members at once, and the others step by step.
+// TestObjectsAreReleasedInSteps checks that a huge Object is freed incrementally, however its key is removed.
 func TestObjectsAreReleasedInSteps(t *testing.T) {
 	const members = 3_000_000
 	for name, remove := range map[string]func(*Keyspace, Ref, Item){
@@ -110,7 +109,7 @@ func TestObjectsAreReleasedInSteps(t *testing.T) {
 	}
 }
 
-// TestMaintenanceGivesAllBack: what is released last of all, in the shard after the large blocks' turn, is given back to the system, too.
+// TestMaintenanceGivesAllBack checks that large blocks freed just after the purge step still return to the OS.
 func TestMaintenanceGivesAllBack(t *testing.T) {
 	ks := newKeyspace(Options{Hash: goodHash})
 	defer ks.Close()
@@ -118,7 +117,7 @@ func TestMaintenanceGivesAllBack(t *testing.T) {
 		ks.Set(ks.Ref(0, 0, strconv.AppendInt(nil, int64(k), 10)), Item{}, make([]byte, 20_000), 0, now)
 	}
 	ks.FlushSlot(0)
-	for ks.large.purge() { // what was released at once
+	for ks.large.purge() { // purge the blocks that the flush freed synchronously
 	}
 	ks.maintainer.shard = Shards
 	maintainAll(ks)

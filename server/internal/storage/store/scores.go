@@ -5,19 +5,17 @@ import (
 	"slices"
 )
 
-// Scores are the members of a sorted set with their scores, in order: by score, and where scores are equal by name, as bytes. They have
-// one of two forms:
+// Scores is a read-only view of a sorted set, ordered by score and then bytewise by name. It is valid until its key
+// changes. The zero value is empty. The encodings are:
 //
-//	listpack    at most zset-max-listpack-entries, none longer than zset-max-listpack-value: a [Packed] of members and scores in turn
-//	skiplist    all others: a [Dict] and a tree (see ranks), in a [ranked]
-//
-// They are valid until the next change of their key. The zero value has no members.
+//	listpack    within the zset-max-listpack-* limits: a [Packed] of alternating members and scores
+//	skiplist    all others: a [largeZset]
 type Scores struct {
 	small Packed
 	large *ranked
 }
 
-// ScoresOf returns the members of the sorted set that an item holds; none where the item does not exist.
+// ScoresOf returns a view of an item's sorted set, which is empty if the item does not exist.
 func ScoresOf(it Item) Scores {
 	if !it.Exists() {
 		return Scores{}
@@ -28,7 +26,7 @@ func ScoresOf(it Item) Scores {
 	return Scores{small: it.Value()}
 }
 
-// Len is how many there are.
+// Len returns the number of members.
 func (s *Scores) Len() int {
 	switch {
 	case s.large != nil:
@@ -39,7 +37,7 @@ func (s *Scores) Len() int {
 	return 0
 }
 
-// Score is the score of a member, if it is one.
+// Score returns a member's score, or false if it is absent.
 func (s *Scores) Score(member []byte) (float64, bool) {
 	switch {
 	case s.large != nil:
@@ -63,7 +61,7 @@ func (s *Scores) ScoreOfElement(e Element) (float64, bool) {
 	return s.Score(e.Append(digits[:0]))
 }
 
-// Rank is the rank of a member, from 0 on, and its score, if it is one.
+// Rank returns a member's 0-based rank and its score, or false if it is absent.
 func (s *Scores) Rank(member []byte) (rank int, score float64, ok bool) {
 	switch {
 	case s.large != nil:
@@ -82,7 +80,7 @@ func (s *Scores) Rank(member []byte) (rank int, score float64, ok bool) {
 	return 0, 0, false
 }
 
-// scoreAfter is the score of the member at pos.
+// scoreAfter returns the score of the member at pos.
 func (p Packed) scoreAfter(pos Pos) float64 {
 	return scoreOf(p.At(p.after(pos)))
 }
@@ -90,10 +88,10 @@ func (p Packed) scoreAfter(pos Pos) float64 {
 // ScoreRange is a range of scores.
 type ScoreRange struct {
 	Min, Max            float64
-	AfterMin, BeforeMax bool // the ends are not in it
+	AfterMin, BeforeMax bool // whether Min and Max are exclusive
 }
 
-// ByScore returns the rank of the first member in a range, and how many are in it. Where there are none the rank means nothing.
+// ByScore returns the rank of the first member in a range, and the member count. If n is 0, rank is undefined.
 func (s *Scores) ByScore(r *ScoreRange) (rank, n int) {
 	low, high := bound{kind: boundScore, score: r.Min}, bound{kind: boundAfterScore, score: r.Max}
 	if r.AfterMin {
@@ -114,22 +112,22 @@ func (s *Scores) ByScore(r *ScoreRange) (rank, n int) {
 	return rank, max(0, end-rank)
 }
 
-// beforeScore reports whether a score lies before a bound of a kind of scores.
+// beforeScore reports whether f sorts before a score bound.
 func (b *bound) beforeScore(f float64) bool {
 	return f < b.score || f == b.score && b.kind == boundAfterScore
 }
 
-// LexEnd is an end of a range of names.
+// LexEnd is one end of a lexicographic range.
 type LexEnd struct {
 	Name []byte
 	Open bool // the name itself is not in the range
-	Inf  int8 // -1: before all names, 1: behind all; Name is nothing then
+	Inf  int8 // -1: before all names; 1: after all names; Name is then ignored
 }
 
 // LexRange is a range of names, of members with the same score.
 type LexRange struct{ Min, Max LexEnd }
 
-// atLeast reports whether a name lies behind the end of a range where it begins.
+// atLeast reports whether name satisfies e as a lower bound.
 func (e *LexEnd) atLeast(name []byte) bool {
 	if e.Inf != 0 {
 		return e.Inf < 0
@@ -138,7 +136,7 @@ func (e *LexEnd) atLeast(name []byte) bool {
 	return c > 0 || c == 0 && !e.Open
 }
 
-// atMost reports whether a name lies before the end of a range where it ends.
+// atMost reports whether name satisfies e as an upper bound.
 func (e *LexEnd) atMost(name []byte) bool {
 	if e.Inf != 0 {
 		return e.Inf > 0
@@ -156,12 +154,9 @@ func (r *LexRange) empty() bool {
 	return c > 0 || c == 0 && (r.Min.Open || r.Max.Open)
 }
 
-// ByLex returns the rank of the lowest member whose name is in a range, and how many are, but for the first offset of them, from the end
-// with reverse.
-//
-// Where scores differ, that has no meaning. Redis then answers for a packed set what it finds from the beginning, or from the end with
-// reverse, from the first name in the range and offset more on, up to the first that lies behind it; so do we. What it answers for a
-// large one is chance.
+// ByLex returns the lowest rank and the count of the members in a range, after skipping offset members (from the high
+// end with reverse). The result is unspecified if scores differ. For a packed set it still matches Redis, which scans
+// linearly from the first name in the range to the first beyond it. For a large set, Redis's result is random.
 func (s *Scores) ByLex(r *LexRange, reverse bool, offset int64) (rank, n int) {
 	if r.empty() || offset < 0 || offset >= int64(s.Len()) {
 		return 0, 0
@@ -197,7 +192,7 @@ func (s *Scores) byLexSmall(r *LexRange, reverse bool, offset int) (rank, n int)
 	var digits [maxIntLen]byte
 	size := s.Len()
 	enter, leave := r.Min.atLeast, r.Max.atMost
-	for _, end := range []bool{false, true} { // is there anything at all?
+	for _, end := range []bool{false, true} { // check the first and last members for any overlap
 		it := s.Range(0, size, end)
 		e, ok := it.NextMember()
 		if !ok || !end && !r.Max.atMost(e.text(&digits)) || end && !r.Min.atLeast(e.text(&digits)) {
@@ -218,7 +213,7 @@ func (s *Scores) byLexSmall(r *LexRange, reverse bool, offset int) (rank, n int)
 			skipped++
 			continue
 		}
-		if !begun && !leave(name) { // not even the first is in it
+		if !begun && !leave(name) { // the first candidate is already past the range
 			return 0, 0
 		}
 		begun = true
@@ -238,18 +233,18 @@ func (s *Scores) byLexSmall(r *LexRange, reverse bool, offset int) (rank, n int)
 	return skipped, n
 }
 
-// ScoreIter goes through members, one after another. It is valid as long as its Scores are.
+// ScoreIter iterates over members in order. It is valid as long as its Scores is.
 type ScoreIter struct {
 	s    *Scores
 	left int
 	step int      // 1 or -1
-	pos  Pos      // in a small set, of the next member
-	path rankPath // in a large one, to it
+	pos  Pos      // next member of a small set
+	path rankPath // next member of a large set
 	leaf rankNode
 	used int // entries of leaf
 }
 
-// Range goes through n members, of which rank is the lowest; with reverse it begins with the highest. They must be there.
+// Range iterates over ranks [rank, rank+n), which must exist. With reverse it starts at the highest.
 func (s *Scores) Range(rank, n int, reverse bool) (it ScoreIter) {
 	it.s, it.left, it.step = s, n, 1
 	if n == 0 {
@@ -290,7 +285,7 @@ func (it *ScoreIter) Next() (e Element, score float64, ok bool) {
 	return e, score, ok
 }
 
-// NextMember is Next without the score, which a small set has in text.
+// NextMember is like Next, but skips the score, which a small set would have to parse.
 func (it *ScoreIter) NextMember() (e Element, ok bool) {
 	if it.left == 0 {
 		return Element{}, false
@@ -319,8 +314,7 @@ func (it *ScoreIter) NextMember() (e Element, ok bool) {
 	return e, true
 }
 
-// Scan calls fn with the members whose hash is at least from, of a set in its large form; with all of a small one, whatever from
-// says. It returns the hash from which to go on, or done: see [Dict.Walk].
+// Scan is [Dict.Walk] for a large sorted set. For a small one it ignores from and visits all members.
 func (s *Scores) Scan(from uint64, limit int, fn func(Element, float64)) (next uint64, done bool) {
 	if s.large != nil {
 		return s.large.Walk(from, limit, 0, func(it Item) { fn(Element{Str: it.Key()}, entryScore(it.e)) })
@@ -348,14 +342,12 @@ func CompareScored(a, b Scored) int {
 	return bytes.Compare(a.Member, b.Member)
 }
 
-// compare orders the text of an element against another.
 func (e Element) compare(text []byte) int {
 	var digits [maxIntLen]byte
 	return bytes.Compare(e.text(&digits), text)
 }
 
-// Mixed reports whether a large set has different scores, so that what a range of names finds in it depends on how the tree came to
-// be.
+// Mixed reports whether a large set has unequal scores, in which case ByLex depends on the shape of the tree.
 func (s *Scores) Mixed() bool {
 	if s.large == nil || s.large.ranks.n == 0 {
 		return false
@@ -366,5 +358,5 @@ func (s *Scores) Mixed() bool {
 	return low != high
 }
 
-// Small reports whether the members are packed, so that each way to one is a walk.
+// Small reports whether the set is packed, so that each access takes linear time.
 func (s *Scores) Small() bool { return s.large == nil }

@@ -7,17 +7,15 @@ import (
 	"github.com/ringcache/ringcache/internal/prefetch"
 )
 
-// A segment is a small hash table: n buckets side by side, each a cache line. It holds the entries whose hashes begin with the
-// segment's prefix of depth bits. The next fragBits bits of a hash are the entry's fragment. Its home is bucket fragment*n >>
-// fragBits, so that buckets are in the order of hashes for any n, and a segment grows by a bucket or two at a time. An entry
-// whose home is full goes to the next bucket that has room, round the segment.
+// A segment is a small hash table of n contiguous buckets, for the hashes with a given prefix of depth bits. The next
+// fragBits bits are an entry's fragment. Its home bucket is fragment*n >> fragBits, so buckets are in hash order for
+// any n, and a segment can grow a bucket or two at a time. Collisions probe the next buckets, wrapping around.
 //
-// A bucket says of each of its 12 entries its reference (29 bits) and its fragment (the low 8 bits as a tag, the upper 3
-// beside the reference). So a segment is rebuilt with another number of buckets, and merged with its neighbour, without a look at
-// the entries; and of the keys that a lookup does not want it compares hardly any.
+// A bucket stores 12 refs (29 bits) and their fragments (the low 8 bits as a tag, the upper 3 above the ref). So a
+// segment is resized or merged without reading entries, and a lookup rarely compares a wrong key.
 //
-// `over` counts the entries that passed this bucket on their way to a later one: where it is 0, a search ends. (F14's hash
-// tables count the same: https://engineering.fb.com/2019/04/25/developer-tools/f14/.)
+// overflow counts the entries that probed past a bucket, and a search ends where it is 0, as in F14:
+// https://engineering.fb.com/2019/04/25/developer-tools/f14/
 
 const (
 	bucketSlots = 12
@@ -27,13 +25,13 @@ const (
 	fragBits = tagBits + 32 - refBits // 11
 )
 
-// bucket is one cache line; it lies in a pool.
+// bucket is one cache line of pool memory.
 type bucket struct {
 	tags [bucketSlots]uint8
 	used uint16 // a bit for each slot in use
-	over uint8  // maxOver sticks
+	over uint8  // never decremented once it reaches maxOverflow
 	_    uint8
-	refs [bucketSlots]uint32 // upper bits of the fragment, reference
+	refs [bucketSlots]uint32 // the fragment's upper bits, and the entry's ref
 }
 
 const (
@@ -41,9 +39,9 @@ const (
 	maxOver = 255
 )
 
-// segment describes a segment. In a directory it is repeated for every prefix that leads to it; only the first counts its entries.
+// segment is a segment's descriptor. A directory repeats it for each matching prefix; only the first maintains used.
 type segment struct {
-	at    ref    // of the first bucket; 0 = there is none
+	at    ref    // the first bucket; 0 = none
 	used  uint32 // entries
 	n     uint32 // buckets
 	depth uint32 // bits of prefix
@@ -54,7 +52,7 @@ var segmentSteps = [...]uint32{1, 2, 3, 4, 5, 6, 7, 8, 10, 12, 14, 16}
 
 const maxSegment = 16 // buckets; a larger segment is split, if that helps
 
-// capacity is how many entries n buckets hold before there are to be more of them: seven eighths, and all of a single one.
+// capacity returns how many entries n buckets hold before they must grow: 7/8 of the positions, or all if n is 1.
 func capacity(n uint32) uint32 {
 	if n == 1 {
 		return bucketSlots
@@ -62,14 +60,14 @@ func capacity(n uint32) uint32 {
 	return n * bucketSlots * 7 / 8
 }
 
-// bucketsFor is the least size of a segment that holds n entries.
+// bucketsFor returns the smallest segment size that holds n entries.
 func bucketsFor(n uint32) uint32 {
 	for _, s := range segmentSteps {
 		if n <= capacity(s) {
 			return s
 		}
 	}
-	// Beyond all measure: many hashes that begin alike. Sizes are those of blocks, then of whole pages.
+	// An oversized segment: many hashes share a prefix. Round up to a block size, or to whole pages.
 	bytes := int(n) * bucketSize * 8 / (7 * bucketSlots)
 	if bytes+bucketSize <= maxBlock {
 		return uint32(classSize(classOf(bytes+bucketSize)) / bucketSize)
@@ -97,7 +95,6 @@ func (p *pool) freeSegment(r ref, n uint32) {
 	}
 }
 
-// segmentBytes is what a segment of n buckets takes.
 func segmentBytes(n uint32) int {
 	if bytes := int(n) * bucketSize; bytes <= maxBlock {
 		return classSize(classOf(bytes))
@@ -109,12 +106,11 @@ func (s *segment) bucket(p *pool, i uint32) *bucket {
 	return (*bucket)(unsafe.Add(p.at(s.at), uintptr(i)*bucketSize))
 }
 
-// fragment is that of a hash in a segment of the given depth.
+// fragment returns the fragBits bits of hash that follow a prefix of depth bits.
 func fragment(hash uint64, depth uint32) uint32 {
 	return uint32(hash << (depth & 63) >> (64 - fragBits))
 }
 
-// home is the bucket of a fragment among n.
 func home(frag, n uint32) uint32 { return uint32(uint64(frag) * uint64(n) >> fragBits) }
 
 func (b *bucket) frag(i int) uint32 { return b.refs[i]>>refBits<<tagBits | uint32(b.tags[i]) }
@@ -125,7 +121,7 @@ func (b *bucket) put(i int, frag uint32, r ref) {
 	b.used |= 1 << i
 }
 
-// locate returns where the entry r stands, whose hash is given: it is there.
+// locate returns the position of entry r, which must be in the segment.
 func (s *segment) locate(p *pool, hash uint64, r ref) (bucket uint32, slot int) {
 	i := home(fragment(hash, s.depth), s.n)
 	for range s.n {
@@ -142,7 +138,7 @@ func (s *segment) locate(p *pool, hash uint64, r ref) (bucket uint32, slot int) 
 	panic("store: an entry is not in its segment")
 }
 
-// insert adds an entry; there is room.
+// insert adds an entry. The segment must not be full.
 func (s *segment) insert(p *pool, frag uint32, r ref) {
 	i := home(frag, s.n)
 	for {
@@ -160,7 +156,7 @@ func (s *segment) insert(p *pool, frag uint32, r ref) {
 	}
 }
 
-// remove takes the entry in a slot out.
+// remove clears a position, and decrements the overflow counts along the entry's probe sequence.
 func (s *segment) remove(p *pool, hash uint64, at uint32, slot int) {
 	b := s.bucket(p, at)
 	b.used &^= 1 << slot
@@ -188,7 +184,7 @@ func (s *segment) each(p *pool, fn func(frag uint32, r ref)) {
 	}
 }
 
-// fetch has the processor bring the entries of a bucket into its cache, if there is one: nearly each of them is elsewhere in memory.
+// prefetchEntries prefetches the entries of bucket i, if it exists. They are scattered in memory.
 func (s *segment) fetch(p *pool, i uint32) {
 	if i >= s.n {
 		return

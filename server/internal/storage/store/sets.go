@@ -2,9 +2,8 @@ package store
 
 import "slices"
 
-// Set is the set of a key, for changing it. It is valid under the lock of its slot, until the key is changed by other means.
-//
-// Small forms are changed where they lie. A set without members is no value: whoever takes the last one out deletes the key.
+// Set is a mutable handle to a set key. It is valid under the slot's latch, until the key is changed by other means.
+// Small sets are edited in place. A caller that removes the last member must delete the key.
 type Set struct {
 	Members
 	ks  *Keyspace
@@ -12,19 +11,19 @@ type Set struct {
 	it  Item
 	now int64
 
-	expected int // members to come: see Expect
+	expected int // see Expect
 }
 
-// OpenSet returns the set of a key. it is what Lookup found: a set, or nothing. Under the lock.
+// OpenSet returns a handle for r, whose item must be a set or absent. The caller must hold the latch.
 func (ks *Keyspace) OpenSet(r Ref, it Item, now int64) Set {
 	return Set{Members: MembersOf(it), ks: ks, r: r, it: it, now: now}
 }
 
-// Item is the key's, as it is now.
+// Item returns the key's current item.
 func (s *Set) Item() Item { return s.it }
 
-// Expect says how many members are to be added at most. A new set takes its form by it, and one that is there becomes large where so
-// many would not fit, though they may turn out to be fewer. It reports whether that changed the set.
+// Expect declares the most members that will be added, which determines a new set's encoding. An existing set is
+// converted to the large form if that many would not fit. Expect reports whether it converted the set.
 func (s *Set) Expect(members int) (changed bool) {
 	s.expected = members
 	if s.it.Exists() && s.ks.Thresholds().outgrown(s.enc, members) {
@@ -34,7 +33,7 @@ func (s *Set) Expect(members int) (changed bool) {
 	return false
 }
 
-// Add adds a member, and reports false where it is there already.
+// Add adds a member, and reports whether it is new.
 func (s *Set) Add(text []byte) (added bool) {
 	switch s.enc {
 	case EncIntset:
@@ -69,7 +68,7 @@ func (s *Set) create(text []byte) {
 	}
 }
 
-// pack gives the key a small form.
+// pack stores an intset or listpack under the key.
 func (s *Set) pack(enc Encoding, bytes []byte) {
 	s.it = s.ks.SetPacked(s.r, s.it, TypeSet, enc, bytes, s.expiry(), s.now)
 	s.Members = MembersOf(s.it)
@@ -82,14 +81,13 @@ func (s *Set) expiry() int64 {
 	return s.it.ExpireAt()
 }
 
-// createLarge makes a set large from the beginning.
 func (s *Set) createLarge(text []byte) {
 	l := s.ks.newLarge(s.r.Slot, &Members{})
 	l.put(text)
 	s.adopt(l)
 }
 
-// enlarge gives a small set its large form.
+// enlarge converts a small set to the large form.
 func (s *Set) enlarge() { s.adopt(s.ks.newLarge(s.r.Slot, &s.Members)) }
 
 func (s *Set) adopt(l *largeSet) {
@@ -135,11 +133,11 @@ func (s *Set) addToPacked(text []byte) (added bool) {
 	}
 	was := len(p)
 	s.resize(was + packText(text).total())
-	s.small = Packed(s.small[:was]).Append(text) // in place: it has the room
+	s.small = Packed(s.small[:was]).Append(text) // in place, thanks to the resize
 	return true
 }
 
-// Remove removes a member, and reports false where it is not there.
+// Remove removes a member, and reports whether it existed.
 func (s *Set) Remove(text []byte) (removed bool) {
 	switch s.enc {
 	case EncIntset:
@@ -166,33 +164,32 @@ func (s *Set) Remove(text []byte) (removed bool) {
 	return removed
 }
 
-// shrink notes that of a small form only these bytes are left, which lie at its beginning.
+// shrink truncates the small form after it was shortened in place to left.
 func (s *Set) shrink(left []byte) { s.resize(len(left)) }
 
-// resize makes a small form n bytes long, where it lies or elsewhere; new bytes are undefined.
+// resize resizes the small form to n bytes, which may move it. Added bytes are uninitialized.
 func (s *Set) resize(n int) {
 	s.it = s.ks.resizePacked(s.r, s.it, n)
 	s.small = s.it.e.stored()
 }
 
-// replace gives the key what a builder made, in the place of what it holds; its expiry stays.
+// replace stores the builder's set under the key, keeping the expiry.
 func (s *Set) replace(b *SetBuilder) {
 	s.it = b.Store(s.r, s.it, s.expiry(), s.now)
 	s.Members = MembersOf(s.it)
 }
 
-// SetBuilder makes a set that is no key's yet: the result of an operation on others. It begins small where that may do, in bytes
-// of its own, and goes on in the pool of a shard. Everything is under the lock of the slot that it is made for, up to Store or
-// Discard.
+// SetBuilder builds the result of a set operation. Small forms live on the Go heap, and the large form in the shard's
+// pool. The caller must hold the target slot's latch until Store or Discard.
 type SetBuilder struct {
 	Members
 	ks     *Keyspace
 	slot   uint16
-	texts  int // members that are no integers
+	texts  int // members that are not integers
 	digits [maxIntLen]byte
 }
 
-// BuildSet begins a set for a key of slot, in a form: EncIntset, EncListpack or EncHashtable.
+// BuildSet starts a set for a key of slot, in the initial encoding EncIntset, EncListpack or EncHashtable.
 func (ks *Keyspace) BuildSet(slot uint16, form Encoding) SetBuilder {
 	b := SetBuilder{ks: ks, slot: slot, Members: Members{enc: form}}
 	switch form {
@@ -206,7 +203,7 @@ func (ks *Keyspace) BuildSet(slot uint16, form Encoding) SetBuilder {
 	return b
 }
 
-// Add adds a member, which may be one of a set in the keyspace, and reports false where it is there already.
+// Add adds a member, which may alias a stored set, and reports whether it is new.
 func (b *SetBuilder) Add(e Element) (added bool) {
 	t := b.ks.Thresholds()
 	if !e.IsInt {
@@ -244,7 +241,7 @@ func (b *SetBuilder) Add(e Element) (added bool) {
 	return b.large.put(text)
 }
 
-// text is that of an element, in the room of digits where it is an integer.
+// text returns the element as a string, formatting an integer into digits.
 func (e Element) text(digits *[maxIntLen]byte) []byte {
 	if e.Str != nil {
 		return e.Str
@@ -252,7 +249,7 @@ func (e Element) text(digits *[maxIntLen]byte) []byte {
 	return e.Append(digits[:0])
 }
 
-// Remove removes a member, and reports false where it is not there.
+// Remove removes a member, and reports whether it existed.
 func (b *SetBuilder) Remove(e Element) (removed bool) {
 	if b.enc == EncHashtable {
 		return b.large.drop(e.text(&b.digits))
@@ -280,14 +277,14 @@ func (b *SetBuilder) enlarge() {
 	b.enc, b.small = EncHashtable, nil
 }
 
-// Enlarge has the set take its large form, however small it is.
+// Enlarge converts the set to the large form, whatever its size.
 func (b *SetBuilder) Enlarge() {
 	if b.enc != EncHashtable {
 		b.enlarge()
 	}
 }
 
-// ToInts makes the set an intset if all of its members are integers, and they may be one.
+// ToInts converts the set to an intset if all members are integers and the threshold allows it.
 func (b *SetBuilder) ToInts() {
 	n := b.Len()
 	if b.enc == EncIntset || b.texts > 0 || n > b.ks.Thresholds().maxInts() {
@@ -310,8 +307,8 @@ func (b *SetBuilder) ToInts() {
 	b.enc, b.small, b.large = EncIntset, s, nil
 }
 
-// Store gives a key of the builder's slot the set and an expiry (unix ms, 0 = none). it is what Lookup found. The set has members;
-// the builder is of no more use.
+// Store sets key r to the set, which must not be empty, with expiry at (unix ms, 0 = none). The item must come from
+// Lookup. The builder must not be used afterwards.
 func (b *SetBuilder) Store(r Ref, it Item, at, now int64) Item {
 	if b.enc != EncHashtable {
 		return b.ks.SetPacked(r, it, TypeSet, b.enc, b.small, at, now)
@@ -321,15 +318,15 @@ func (b *SetBuilder) Store(r Ref, it Item, at, now int64) Item {
 	return it
 }
 
-// Discard gives back what a set takes that is not stored: at once, or bit by bit where it is large.
+// Discard lazily frees a set that was not stored.
 func (b *SetBuilder) Discard() {
 	if b.enc == EncHashtable {
 		b.ks.shardOf(b.slot).inter(b.large)
 	}
 }
 
-// Drop gives back at once what a set takes that has served a reply, however large it is: that takes a part of the time which making it took. Were it left to
-// MaintainSlice, readers could fill the shard: that has a small part of a processor, and gets the lock only between two of their commands.
+// Drop synchronously frees a set that was built only for a reply, which takes less time than building it did. With lazy
+// freeing, read commands could fill the shard faster than MaintainSlice empties it.
 func (b *SetBuilder) Drop() {
 	for done := b.enc != EncHashtable; !done; {
 		done = b.large.Release(releaseStep)

@@ -16,7 +16,7 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// largeOf makes a large set of members by number.
+// largeOf creates a large set of n numbered members.
 func largeOf(ks *Keyspace, r Ref, n int) Set {
 	ks.LockSlot(r.Slot)
 	defer ks.UnlockSlot(r.Slot)
@@ -29,8 +29,8 @@ func largeOf(ks *Keyspace, r Ref, n int) Set {
 	return s
 }
 
-// unevenly is how far from uniform counts are, in standard deviations of what chance makes of them: chi-square, made normal as
-// Wilson and Hilferty do. Without that, one fair run of a thousand with few members lies five deviations off.
+// chiSquareZ returns the deviation of counts from uniform as a z-score: chi-square with the Wilson-Hilferty transform.
+// Without the transform, one fair run in a thousand with few members would be off by five sigma.
 func unevenly(counts map[string]int, members, draws int) float64 {
 	expected := float64(draws) / float64(members)
 	chi := expected * float64(members-len(counts)) // those that were never drawn
@@ -43,8 +43,7 @@ func unevenly(counts map[string]int, members, draws int) float64 {
 	return (math.Cbrt(chi/freedom) - (1 - variance)) / math.Sqrt(variance)
 }
 
-// TestRandomMembersAreFair draws from sets of all forms and from dictionaries of uneven shape: half of the hashes' range nearly empty
-// after deletes, segments of very different depth, few members left of many.
+// TestRandomMembersAreFair checks that draws are uniform, even from dictionaries that deletes have left lopsided.
 func TestRandomMembersAreFair(t *testing.T) {
 	seed := testenv.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 0))
@@ -107,7 +106,7 @@ func TestRandomMembersAreFair(t *testing.T) {
 				for range draws / n {
 					ks.PickMembers(&s.Members, n, func(e Element) { picked[string(e.Str)]++ })
 				}
-				// Different ones are drawn together, so they spread more evenly than chance has it: that is no fault.
+				// Sampling without replacement is more even than independent draws, so the test is one-sided.
 				if z := unevenly(picked, members, draws/n*n); z > 5 {
 					t.Errorf("%s, %v: members picked are off by %.1f deviations", name, form, z)
 				}
@@ -159,8 +158,7 @@ func TestPopIsFair(t *testing.T) {
 	}
 }
 
-// TestSetScanGuarantee scans a large set in steps while members come and go, the dictionary grows and shrinks and its memory moves:
-// every member that is there throughout is seen exactly once.
+// TestSetScanGuarantee checks that a scan sees each stable member exactly once, despite resizing and compaction.
 func TestSetScanGuarantee(t *testing.T) {
 	testenv.Property(t, 100, func(t *rapid.T) {
 		ks := newKeyspace(Options{Hash: hash, Poison: true})
@@ -203,12 +201,11 @@ func TestSetScanGuarantee(t *testing.T) {
 	})
 }
 
-// TestSetIsReleasedInSteps: deleting a set of millions takes no time that a request would notice, neither at once nor in any step of
-// what is left to do; so does throwing away one that was never stored.
+// TestSetIsReleasedInSteps checks that deleting or discarding a huge set holds the latch only briefly per step.
 func TestSetIsReleasedInSteps(t *testing.T) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	members := 1_000_000 // to release them at once takes thirty times as long as a step may
+	members := 1_000_000 // freeing these at once would take 30 times the step limit
 	switch {
 	case !testenv.Soak() || raceEnabled:
 		members = 300_000
@@ -226,7 +223,7 @@ func TestSetIsReleasedInSteps(t *testing.T) {
 	if ks.MemoryUsed() > 1000 || took > holdBound() {
 		t.Errorf("deleting took %v, %d bytes of %d are used", took, ks.MemoryUsed(), used)
 	}
-	if members < 1_000_000 { // it takes long
+	if members < 1_000_000 { // auditing more is too slow
 		if err := ks.audit(); err != nil {
 			t.Error(err)
 		}
@@ -251,8 +248,8 @@ func TestSetIsReleasedInSteps(t *testing.T) {
 	checkAllGone(t, ks)
 }
 
-// TestRandomMemberIsQuick: one member of a large set costs no more than of a small one, but for what is not in the caches, though most
-// members are gone.
+// TestRandomMemberIsQuick: one member of a large set costs no more than of a small one, but for what is not in the
+// caches, though most members are gone.
 func TestRandomMemberIsQuick(t *testing.T) {
 	ks := newKeyspace(Options{Hash: goodHash})
 	defer ks.Close()

@@ -1,15 +1,15 @@
 package store
 
-// popShare is when popping n of a set leaves so few that it is cheaper to make a set of these: where n is at least so many times as
-// much as what is left. The set that is left then takes the form of a new one, as in Redis.
+// If at least popRatio members are popped per member left, rebuilding is cheaper. As in Redis, that resets the
+// encoding.
 const popShare = 5
 
-// PopRebuilds reports whether Pop of n members makes a new set of those that are left.
+// PopRebuilds reports whether popping n members rebuilds the set from the remaining ones.
 func (s *Set) PopRebuilds(n int) bool {
-	return (s.Len()-n)*popShare <= n && s.ks.Ample(s.ks.SetOf(s.r.Slot)) // the other set is there before this one is gone
+	return (s.Len()-n)*popShare <= n && s.ks.Ample(s.ks.SetOf(s.r.Slot)) // both sets exist briefly
 }
 
-// Pop removes n members, any n with the same chance, and calls fn with each, before it is removed. n is below their number.
+// Pop removes n uniformly chosen members, and calls fn with each before removing it. n must be less than Len.
 func (s *Set) Pop(n int, fn func(Element)) {
 	switch {
 	case s.PopRebuilds(n):
@@ -42,7 +42,7 @@ func (s *Set) popOne(fn func(Element)) {
 	s.shrink(p.Delete(pos, 1))
 }
 
-// popPacked is Pop of some members of a small set, in one go: those that stay move together.
+// popPacked pops several members of a small set in one pass, compacting the rest.
 func (s *Set) popPacked(n int, fn func(Element)) {
 	left := s.Len()
 	stays := left - n
@@ -82,7 +82,7 @@ func (s *Set) popPacked(n int, fn func(Element)) {
 	s.shrink(p)
 }
 
-// popMost is Pop of nearly all: the others are copied into a new set.
+// popMost pops nearly all members by copying the remaining ones into a new set.
 func (s *Set) popMost(n int, fn func(Element)) {
 	b := s.ks.BuildSet(s.r.Slot, s.formOfRest())
 	left := s.Len()
@@ -113,10 +113,9 @@ func (s *Set) popMost(n int, fn func(Element)) {
 	s.replace(&b)
 }
 
-// everyMember is a limit that no walk reaches.
 const everyMember = 1 << 62
 
-// formOfRest is the form that the few members which Pop leaves begin in.
+// formOfRest returns the initial encoding of the set that popMost builds.
 func (s *Set) formOfRest() Encoding {
 	t := s.ks.Thresholds()
 	switch {
@@ -125,5 +124,5 @@ func (s *Set) formOfRest() Encoding {
 	case t.SetEntries > 0:
 		return EncListpack
 	}
-	return EncIntset // Redis 7.0: what it becomes is up to its members
+	return EncIntset // as in Redis 7.0; the members determine the final encoding
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// auditPool is that of a dictionary: a set has nothing beside.
+// auditPool audits the dictionary, and checks that no member has a value or an expiry.
 func (l *largeSet) auditPool() (int, error) {
 	for done, from := false, uint64(0); !done && !l.releasing; {
 		bad := 0
@@ -27,7 +27,7 @@ func (l *largeSet) auditPool() (int, error) {
 	return l.Dict.auditPool()
 }
 
-// setModel is some sets in a keyspace, beside what should be in them.
+// setModel compares sets in a keyspace with maps.
 type setModel struct {
 	t    *testing.T
 	ks   *Keyspace
@@ -36,8 +36,8 @@ type setModel struct {
 	keys []modelKey
 }
 
-// TestSetsModel: tens of thousands of random changes of sets, in all forms and over all borders between them, with compaction and
-// expiry in between, lead to what they lead to on plain maps; the keyspace is whole at any time, and nothing is left in the end.
+// TestSetsModel compares sets with maps under random changes, encoding conversions and compaction, and checks for
+// leaks.
 func TestSetsModel(t *testing.T) {
 	seed := testenv.Seed(t)
 	steps := testenv.Often(30_000, 4000)
@@ -252,7 +252,7 @@ func (m *setModel) check() {
 	}
 }
 
-// picks draws members in all ways.
+// picks checks PickMembers and RandomMembers.
 func (m *setModel) picks(members *Members, want map[string]bool) {
 	if len(want) == 0 {
 		return

@@ -16,34 +16,33 @@ import (
 const (
 	Slots     = slots.Count
 	Databases = 16 // 0..15
-	Shards    = 64 // mutexes; one bit each in a LockSet
+	Shards    = 64 // one latch each, and one bit in a LockSet
 )
 
-// Sink receives the effects of what happens to a keyspace: the commands whose replay leads to the same state.
+// Sink receives a keyspace's effects: the commands whose replay reproduces its state.
 type Sink interface {
-	// Effect is called under the lock of slot, in the order of the changes. args is valid during the call only.
+	// Effect is called under the slot's latch, in the order of the changes. args is valid only during the call.
 	Effect(slot uint16, db int, args [][]byte)
 }
 
 // Options configure a [Keyspace].
 type Options struct {
-	Hash func(key []byte) uint64 // a hash of good quality in its top bits; required. See SetHash
+	Hash func(key []byte) uint64 // required; the top bits must be well distributed. See SetHash
 	Sink Sink                    // may be nil: effects then cost nothing
 
-	// Poison has freed memory filled with a pattern that no reader takes for an entry, and looks for changes of it when it is
-	// used again. For tests; the race detector turns it on.
+	// Poison fills freed memory with a pattern, to detect use after free. For tests; the race detector turns it on.
 	Poison bool
 
-	// Arena is how many bytes of small blocks a shard may have: 4 GB where it is 0. For tests.
+	// Arena limits each shard's pool, in bytes; 0 means 4 GB. For tests.
 	Arena int
 
-	// Random makes random members, eviction samples and LFU counters repeatable. For tests: it is used under any lock. nil = the runtime's numbers.
+	// Random, if not nil, makes sampling and LFU counters repeatable. For tests: all shards share it without a lock.
 	Random *rand.Rand
 
 	system *system // nil means the real one
 }
 
-// Keyspace holds all keys of a node. Methods say whether they want the slot's lock held.
+// Keyspace holds all keys of a node. "The latch" in a method's comment is the mutex of the slot's shard.
 type Keyspace struct {
 	hash func([]byte) uint64
 	sink Sink
@@ -58,12 +57,12 @@ type Keyspace struct {
 	drafts drafts
 
 	nonEmpty bitmap              // slots that hold a key in any database
-	due      [Slots]atomic.Int64 // lower bound of the slot's next expiry, unix ms; 0 = nothing expires
-	first    [Slots]atomic.Int64 // unix ms; no key of the slot expires before; 0 = nothing expires
+	due      [Slots]atomic.Int64 // time of the slot's next expiry pass, unix ms; 0 = nothing expires
+	first    [Slots]atomic.Int64 // lower bound of the slot's expiries, unix ms; 0 = nothing expires
 	dueSlots bitmap              // slots whose due is not 0: those with a key that expires
-	patience atomic.Int64        // ms: see expirer
+	patience atomic.Int64        // copy of expirer.maxLag, in ms
 
-	coarseMem  atomic.Int64 // memory in bytes, behind the shards' exact sum by at most Shards*memFlush either way
+	coarseMem  atomic.Int64 // approximates MemoryUsed to within Shards*memFlush bytes
 	trackLFU   atomic.Bool
 	lfuFactor  atomic.Int64 // see SetLFU
 	lfuDecay   atomic.Int64 // minutes; 0 = never
@@ -74,36 +73,36 @@ type Keyspace struct {
 	chance     chance
 
 	taken   taken
-	awaited func(slot uint16) // see OnAwaited
+	awaited func(slot uint16)
 }
 
-// database is one of the 16: what is known of each slot in it. What a lookup needs lies close together.
+// database holds the per-slot state of one database, in separate arrays so that lookups touch only tables.
 type database struct {
-	tables [Slots]table        // guarded by the slot's shard
-	info   [Slots]slotInfo     // guarded by the slot's shard
-	counts [Slots]atomic.Int32 // keys; changed under the lock of the slot's shard
+	tables [Slots]table        // guarded by the slot's latch
+	info   [Slots]slotInfo     // guarded by the slot's latch
+	counts [Slots]atomic.Int32 // keys; written under the slot's latch
 }
 
-// slotInfo is what is known of a slot in one database besides its keys.
+// slotInfo holds the memory usage and expiry schedule of a slot in one database.
 type slotInfo struct {
 	bytes int // memory of the slot's entries and their index
 	expiry
 }
 
-// memFlush is how many bytes a shard's memory may change before the common counter learns of it: large enough that writers on
-// several cores rarely touch the common cache line, small against any sensible limit (64 shards: 256 KB).
+// memFlush is how far a shard's usage may drift before coarseMem is updated. It is large enough that writers rarely
+// contend for that cache line, and small against any sensible limit (256 KB over 64 shards).
 const memFlush = 4 << 10
 
-// shard is padded to two cache lines of 64 bytes beyond its fields, as processors prefetch lines in pairs.
+// shard is padded by about two cache lines against false sharing, because CPUs prefetch lines in pairs.
 type shard struct {
 	mu struct {
-		sync.Mutex        // with what follows up to pool.limit in one cache line, or in two
+		sync.Mutex        // the latch; it shares one or two cache lines with the fields up to pool.limit
 		hits       uint64 // reads that found their key
-		misses     uint64 // reads that did not
+		misses     uint64
 		pool       pool
-		flushedMem int64  // what coarseMem knows of mem
+		flushedMem int64  // the part of mem that coarseMem includes
 		expired    uint64 // keys that expired
-		changes    uint64 // effects: see Effect
+		changes    uint64 // effects emitted
 		watched    bool   // see Watch
 		effect     [2][]byte
 		objects    objects
@@ -111,13 +110,13 @@ type shard struct {
 		dueHashes  dueHashes
 		compaction compaction
 		awaited    awaited
-		notes      *Notes          // see Noting
-		number     [maxIntLen]byte // the decimal form of the last integer that an Item's Value answered
+		notes      *Notes          // see SetUndoLog
+		number     [maxIntLen]byte // buffer in which Item.Value formats integers
 	}
 	mem      atomic.Int64            // bytes; changed under mu
 	volatile [Databases]atomic.Int32 // keys with an expiry; changed under mu
 
-	fieldsDue atomic.Int64 // unix ms from which on to look for expired fields of hashes; changed under mu
+	fieldsDue atomic.Int64 // when to next check for expired hash fields, unix ms; changed under mu
 	_         [112]byte    // so that each shard takes whole cache lines
 }
 
@@ -145,10 +144,8 @@ func New(o Options) *Keyspace {
 	return ks
 }
 
-// Close gives all memory back to the system. The keyspace, its items and their values must not be used any more. A keyspace that
-// the program forgets is closed by the garbage collector.
-//
-// If the caller holds all locks, other goroutines may still ask for statistics. They find the databases empty.
+// Close returns all memory to the OS, which invalidates the keyspace and its items. An unreachable keyspace is closed
+// automatically. If the caller holds all latches, other goroutines may still read statistics, and see no keys.
 func (ks *Keyspace) Close() {
 	for db := range ks.dbs {
 		ks.dbs[db].Store(nil)
@@ -156,21 +153,20 @@ func (ks *Keyspace) Close() {
 	ks.maps.close()
 }
 
-// database returns a database, made if it has never been used.
+// database returns a database, creating it on first use.
 func (ks *Keyspace) database(db int) *database {
 	d := ks.dbs[db].Load()
 	if d == nil {
 		d = new(database)
 		if !ks.dbs[db].CompareAndSwap(nil, d) {
-			d = ks.dbs[db].Load() // another shard was first
+			d = ks.dbs[db].Load() // lost the race to another shard
 		}
 	}
 	return d
 }
 
-// SetHash replaces Options.Hash: the nodes of a cluster use a hash with a secret that they learn when they become members.
-// It must be called before any [Keyspace.Ref], which carries the hash, and before any write, because the hash is read
-// without a lock. It panics if there are keys already.
+// SetHash replaces Options.Hash, because a node learns the cluster's hash secret only when it joins. The hash is read
+// without a lock, so call SetHash before any [Keyspace.Ref] or write. It panics if there are keys already.
 func (ks *Keyspace) SetHash(hash func(key []byte) uint64) {
 	if hash == nil || ks.NextNonEmpty(0) < Slots {
 		panic("store: SetHash of nil, or with keys")
@@ -181,17 +177,17 @@ func (ks *Keyspace) SetHash(hash func(key []byte) uint64) {
 // LockSet is a set of shards: one bit each.
 type LockSet uint64
 
-// SetOf is the set of the one shard that holds slot.
+// SetOf returns the LockSet that contains only slot's shard.
 func (ks *Keyspace) SetOf(slot uint16) LockSet { return 1 << (slot % Shards) }
 
-// Lock takes the locks of a set, in ascending order.
+// Lock acquires the latches of set, in ascending order.
 func (ks *Keyspace) Lock(set LockSet) {
 	for s := uint64(set); s != 0; s &= s - 1 {
 		ks.shards[bits.TrailingZeros64(s)].mu.Lock()
 	}
 }
 
-// TryLock takes the locks of a set if nobody has any of them.
+// TryLock acquires all latches of set without blocking, or none, and reports whether it succeeded.
 func (ks *Keyspace) TryLock(set LockSet) bool {
 	for s := uint64(set); s != 0; s &= s - 1 {
 		if !ks.shards[bits.TrailingZeros64(s)].mu.TryLock() {
@@ -202,23 +198,23 @@ func (ks *Keyspace) TryLock(set LockSet) bool {
 	return true
 }
 
-// Unlock gives the locks of a set back.
+// Unlock releases the latches of set.
 func (ks *Keyspace) Unlock(set LockSet) {
 	for s := uint64(set); s != 0; s &= s - 1 {
 		ks.shards[bits.TrailingZeros64(s)].mu.Unlock()
 	}
 }
 
-// LockSlot takes the lock of one slot's shard.
+// LockSlot acquires the latch of slot's shard.
 func (ks *Keyspace) LockSlot(slot uint16) { ks.shards[slot%Shards].mu.Lock() }
 
-// UnlockSlot gives the lock of one slot's shard back.
+// UnlockSlot releases the latch of slot's shard.
 func (ks *Keyspace) UnlockSlot(slot uint16) { ks.shards[slot%Shards].mu.Unlock() }
 
-// HasSink reports whether effects go anywhere.
+// HasSink reports whether the keyspace has a [Sink].
 func (ks *Keyspace) HasSink() bool { return ks.sink != nil }
 
-// Effect hands an effect to the sink, if there is one. Under the lock of slot.
+// Effect counts an effect and passes it to the sink, if there is one. The caller must hold the latch.
 func (ks *Keyspace) Effect(slot uint16, db int, args [][]byte) {
 	ks.shardOf(slot).mu.changes++
 	if ks.sink != nil {

@@ -18,15 +18,14 @@ func hash(key []byte) uint64 { return xxhash.Sum64(key) }
 
 const now = 1_750_000_000_000
 
-// modelKey is where a key is, in maps beside a keyspace.
+// modelKey identifies a key in a test's model.
 type modelKey struct {
 	slot uint16
 	db   int
 	key  string
 }
 
-// TestWalkGuarantee walks a slot in steps while others come and go and the table grows and shrinks: every key that is present
-// throughout is seen exactly once.
+// TestWalkGuarantee checks that a walk sees each stable key exactly once, while the table grows and shrinks.
 func TestWalkGuarantee(t *testing.T) {
 	testenv.Property(t, 100, func(t *rapid.T) {
 		ks := newKeyspace(Options{Hash: hash, Poison: true})
@@ -125,7 +124,7 @@ func TestRandomIsUniform(t *testing.T) {
 		count[string(ks.Random(9, 0, now).Key())]++
 	}
 	for i := range keys {
-		// A key that shares its bucket with three others is drawn a quarter as often.
+		// The bounds are loose enough to tolerate uneven buckets.
 		if n := count[strconv.Itoa(i)]; n < draws/keys/6 || n > draws/keys*4 {
 			t.Errorf("key %d was drawn %d times of %d", i, n, draws)
 		}
@@ -234,8 +233,7 @@ func TestNoAllocations(t *testing.T) {
 	}
 }
 
-// TestConcurrentLockSets has many goroutines move one unit between two slots' keys under sets of locks, while others walk, count and
-// expire: the sum never changes.
+// TestConcurrentLockSets checks that concurrent transfers between slots, under LockSets, keep the total constant.
 func TestConcurrentLockSets(t *testing.T) {
 	ks := newKeyspace(Options{Hash: hash, Poison: true})
 	slots := []uint16{3, 67, 4, 131, 9000, 16383} // 3, 67 and 131 share a shard

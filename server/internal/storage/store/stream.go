@@ -6,31 +6,28 @@ import (
 	"unsafe"
 )
 
-// Stream is the one form that streams have: a directory of nodes by their first ids, each node some hundred entries in a span, and
-// consumer groups. Appending works on the last node, an id is found by binary search, and trimming takes nodes off the front. When
-// a node is full, when it goes, and that deleted entries stay in it, is as in Redis: DUMP shows it, and so does
-// approximate trimming.
-//
-// Methods that change a stream are followed by Settle. Everything is under the lock of its shard.
+// Stream is a Redis stream: consumer groups, and a sorted directory of nodes of about a hundred entries each. Node
+// boundaries and tombstones follow Redis exactly, because DUMP and approximate trimming expose them. The caller must
+// hold the shard's latch, and call SyncUsage after changes.
 type Stream struct {
 	parts
 	streamHead
 	nodes  []streamNode
-	groups []*StreamGroup // by name
+	groups []*StreamGroup // sorted by name
 	heap   int            // bytes of the Go heap: directories, groups, consumers
 }
 
-// streamHead is what a stream knows of all its entries.
+// streamHead holds a stream's metadata.
 type streamHead struct {
 	length     int
-	last       StreamID // the greatest that ever was, or XSETID set
-	first      StreamID // of the first entry; 0-0 where there is none
-	maxDeleted StreamID // the greatest that XDEL deleted, or XSETID set
-	added      uint64   // entries ever added, or XSETID set
+	last       StreamID // greatest ID ever added, or set by XSETID
+	first      StreamID // ID of the first entry; 0-0 if empty
+	maxDeleted StreamID // greatest ID deleted by XDEL, or set by XSETID
+	added      uint64   // entries ever added, or set by XSETID
 }
 
 const (
-	streamHeader   = int(unsafe.Sizeof(Stream{})) + 16 // bytes; 16 for its place among the shard's Objects
+	streamHeader   = int(unsafe.Sizeof(Stream{})) + 16 // bytes; 16 for its element in the shard's Objects
 	streamNodeSize = int(unsafe.Sizeof(streamNode{}))
 )
 
@@ -41,46 +38,46 @@ func (ks *Keyspace) NewStream(slot uint16) *Stream {
 	return s
 }
 
-// Settle charges the key r for what the stream has grown.
+// SyncUsage charges r's slot for the stream's change in size.
 func (s *Stream) Settle(r Ref) { s.settle(r) }
 
-// Adopted notes that the keyspace has the stream now.
+// MarkAccounted records that SetObject has charged the slot for the stream's current size.
 func (s *Stream) Adopted() { s.adopted() }
 
-// account counts bytes of the Go heap.
+// account adds delta bytes of Go heap to the stream's size.
 func (s *Stream) account(delta int) {
 	s.heap += delta
 	s.bytes += delta
 }
 
-// Type is TypeStream.
+// Type returns TypeStream.
 func (s *Stream) Type() Type { return TypeStream }
 
-// Encoding is EncStream.
+// Encoding returns EncStream.
 func (s *Stream) Encoding() Encoding { return EncStream }
 
-// Len is the number of entries.
+// Len returns the number of entries.
 func (s *Stream) Len() int { return s.length }
 
-// Nodes is the number of nodes.
+// Nodes returns the number of nodes.
 func (s *Stream) Nodes() int { return len(s.nodes) }
 
-// Node is the id and the bytes of a node, valid until the next change.
+// Node returns the ID and listpack of node i, valid until the next change.
 func (s *Stream) Node(i int) (StreamID, Packed) { return s.nodes[i].id, s.packed(i) }
 
-// LastID is the greatest id that ever was, or that XSETID set.
+// LastID returns the greatest ID ever added, or the one set by XSETID.
 func (s *Stream) LastID() StreamID { return s.last }
 
-// FirstID is that of the first entry, or 0-0.
+// FirstID returns the ID of the first entry, or 0-0.
 func (s *Stream) FirstID() StreamID { return s.first }
 
-// MaxDeletedID is the greatest id that XDEL deleted, or that XSETID set.
+// MaxDeletedID returns the greatest ID deleted by XDEL, or the one set by XSETID.
 func (s *Stream) MaxDeletedID() StreamID { return s.maxDeleted }
 
-// Added is the number of entries ever added, or what XSETID set.
+// Added returns the number of entries ever added, or the one set by XSETID.
 func (s *Stream) Added() uint64 { return s.added }
 
-// SetID sets the last id and, where they are given (not -1, not 0-0), how many entries there ever were and the greatest deleted id.
+// SetID implements XSETID. It ignores a negative added and a zero maxDeleted.
 func (s *Stream) SetID(last StreamID, added int64, maxDeleted StreamID) {
 	s.last = last
 	if added >= 0 {
@@ -93,8 +90,7 @@ func (s *Stream) SetID(last StreamID, added int64, maxDeleted StreamID) {
 
 func (s *Stream) packed(i int) Packed { return Packed(s.nodes[i].data.data(&s.parts)) }
 
-// Append adds an entry, whose id must be greater than LastID, and whose fields and values alternate. buf is room to work in; it is
-// answered, maybe grown.
+// Append adds an entry of field-value pairs. id must exceed LastID. buf is scratch space, and is returned for reuse.
 func (s *Stream) Append(id StreamID, pairs [][]byte, buf []byte) []byte {
 	size := 0
 	for _, p := range pairs {
@@ -105,7 +101,7 @@ func (s *Stream) Append(id StreamID, pairs [][]byte, buf []byte) []byte {
 		limit = PackedMax
 	}
 	for i := len(s.nodes) - 1; i >= 0 && id.Less(s.nodes[i].id); i-- {
-		s.dropNodes(i, i+1) // XSETID has gone back behind it, as all in it is deleted: it cannot have what comes now
+		s.dropNodes(i, i+1) // XSETID went back before this node, which holds only tombstones
 	}
 	if s.full(size, limit) {
 		buf = newNodeBytes(buf[:0], pairs)
@@ -127,7 +123,7 @@ func (s *Stream) Append(id StreamID, pairs [][]byte, buf []byte) []byte {
 	return buf
 }
 
-// full reports whether the last node takes no entry of size bytes more.
+// full reports whether an entry of size bytes needs a new node. If so, it frees the last node's spare capacity.
 func (s *Stream) full(size, limit int) bool {
 	if len(s.nodes) == 0 {
 		return true
@@ -150,7 +146,7 @@ func (s *Stream) extend(n *streamNode, id StreamID, pairs [][]byte, buf []byte, 
 	h := p.nodeHead()
 	delta := StreamID{id.Ms - n.id.Ms, id.Seq - n.id.Seq}
 	buf, elements := appendEntry(buf, delta, pairs, p.sameFields(&h, pairs))
-	elements += p.count() // where it is not known, it stays so
+	elements += p.count() // an unknown count stays unknown
 	was := len(p)
 	size := was + len(buf)
 	p = Packed(n.data.resize(&s.parts, size, min(size/2, max(0, limit-size))))
@@ -163,7 +159,7 @@ func (s *Stream) extend(n *streamNode, id StreamID, pairs [][]byte, buf []byte, 
 	return buf
 }
 
-// setNodeInt puts an integer in the place of that at pos, and returns by how much what follows it has moved.
+// setNodeInt replaces the integer at pos, and returns how far the following bytes shifted.
 func (s *Stream) setNodeInt(n *streamNode, pos Pos, v int64) (moved int) {
 	p := Packed(n.data.data(&s.parts))
 	e := packInt(v)
@@ -184,7 +180,7 @@ func (s *Stream) setNodeInt(n *streamNode, pos Pos, v int64) (moved int) {
 	return moved
 }
 
-// setCounts writes the numbers of entries into a node's bytes.
+// setCounts writes the live and deleted counts into a node's master entry.
 func (s *Stream) setCounts(n *streamNode) {
 	s.setNodeInt(n, packedHeader, int64(n.live))
 	p := Packed(n.data.data(&s.parts))
@@ -197,7 +193,7 @@ func (s *Stream) push(n streamNode) {
 	s.account((cap(s.nodes) - was) * streamNodeSize)
 }
 
-// dropNodes removes the nodes from i to j.
+// dropNodes removes nodes [i, j).
 func (s *Stream) dropNodes(i, j int) {
 	if s.log != nil {
 		s.log.removing(s, i, j)
@@ -219,7 +215,7 @@ func (s *Stream) dropNodes(i, j int) {
 	s.account((cap(s.nodes) - was) * streamNodeSize)
 }
 
-// nodeFor is the number of the node in which an id lies, if it is there at all: the last that does not begin after it, or -1.
+// nodeFor returns the index of the last node that starts at or before id, or -1.
 func (s *Stream) nodeFor(id StreamID) int {
 	if n := len(s.nodes); n > 0 && !id.Less(s.nodes[n-1].id) {
 		return n - 1
@@ -263,7 +259,7 @@ func (s *Stream) Delete(id StreamID) bool {
 	return true
 }
 
-// setFirst finds out which entry is the first.
+// setFirst recomputes s.first.
 func (s *Stream) setFirst() {
 	s.first = StreamID{}
 	if s.length > 0 {
@@ -273,7 +269,7 @@ func (s *Stream) setFirst() {
 	}
 }
 
-// LastEntry is the id of the last entry; false where there is none.
+// LastEntry returns the ID of the last entry, or false if the stream is empty.
 func (s *Stream) LastEntry() (StreamID, bool) {
 	if s.length == 0 {
 		return StreamID{}, false
@@ -283,9 +279,9 @@ func (s *Stream) LastEntry() (StreamID, bool) {
 	return it.ID(), true
 }
 
-// Release is that of an Object.
+// Release implements [Object].
 func (s *Stream) Release(budget int) (done bool) {
-	const block = 4 // giving a block back takes about as long as so many members
+	const block = 4 // budget cost of freeing one block
 	for ; budget > 0 && len(s.nodes) > 0; budget -= block {
 		n := len(s.nodes) - 1
 		s.nodes[n].data.free(&s.parts)
@@ -306,7 +302,7 @@ func (s *Stream) Release(budget int) (done bool) {
 	return true
 }
 
-// Evacuate is that of an Object. Positions count the nodes, and then the chunks of the groups.
+// Evacuate implements [Object]. The cursor counts the nodes, and then the groups' chunks.
 func (s *Stream) Evacuate(from uint64, budget int) (looked int, next uint64) {
 	at := int(from) //nolint:gosec // a number of blocks
 	for ; at < len(s.nodes); at++ {
@@ -333,17 +329,17 @@ func (s *Stream) Evacuate(from uint64, budget int) (looked int, next uint64) {
 	return looked, 0
 }
 
-// Trim says what Stream.Trim is to remove.
+// Trim holds the options of [Stream.Trim].
 type Trim struct {
-	MinID  bool     // entries below ID, not those above MaxLen
+	MinID  bool     // trim by ID rather than by MaxLen
 	MaxLen int64    // entries to keep
-	ID     StreamID // the least to keep
+	ID     StreamID // lowest ID to keep
 	Approx bool     // whole nodes only
-	Nodes  bool     // what another copy has lost, whose first node is now that with ID, or without MinID that has nothing left
+	Nodes  bool     // replay a primary's trim: its first node now has ID or, without MinID, it has none
 	AtMost int64    // entries to remove at most; 0 = any number
 }
 
-// Trim removes entries from the front. It returns how many, and whether anything has changed: a node may go that has none.
+// Trim removes entries from the front and returns how many. Dropping a node of tombstones also sets changed.
 func (s *Stream) Trim(t *Trim) (removed int64, changed bool) {
 	drop := 0
 	for ; drop < len(s.nodes); drop++ {
@@ -362,7 +358,7 @@ func (s *Stream) Trim(t *Trim) (removed int64, changed bool) {
 			whole = int64(s.length)-live >= t.MaxLen
 		}
 		if !whole {
-			if !t.Approx || t.Nodes { // the copy's nodes may have other bounds
+			if !t.Approx || t.Nodes { // a replica's node boundaries may differ
 				removed += s.trimNode(n, t)
 			}
 			break
@@ -379,7 +375,7 @@ func (s *Stream) Trim(t *Trim) (removed int64, changed bool) {
 	return removed, removed > 0 || drop > 0
 }
 
-// trimNode deletes entries from the front of a node, as many as are to go.
+// trimNode marks the leading entries of a node as deleted, as far as t requires.
 func (s *Stream) trimNode(n *streamNode, t *Trim) (removed int64) {
 	if s.log != nil {
 		s.log.changing(s, n)
@@ -407,7 +403,7 @@ func (s *Stream) trimNode(n *streamNode, t *Trim) (removed int64) {
 	return removed
 }
 
-// nodeLast is the id of a node's last entry, deleted or not.
+// nodeLast returns the ID of a node's last entry, even if it is deleted.
 func (s *Stream) nodeLast(i int) StreamID {
 	p := s.packed(i)
 	h := p.nodeHead()
@@ -415,7 +411,7 @@ func (s *Stream) nodeLast(i int) StreamID {
 	return e.id
 }
 
-// lastLive is the id of a node's last entry that is not deleted, or zero.
+// lastLive returns the ID of a node's last undeleted entry, or 0-0.
 func (s *Stream) lastLive(i int) (last StreamID) {
 	n := &s.nodes[i]
 	p := s.packed(i)
@@ -431,7 +427,7 @@ func (s *Stream) lastLive(i int) (last StreamID) {
 	return last
 }
 
-// Edge is the id that the first node goes by: see Trim.Nodes; false where there is none.
+// FirstNodeID returns the ID of the first node, for Trim.Nodes, or false if there is none.
 func (s *Stream) Edge() (StreamID, bool) {
 	if len(s.nodes) == 0 {
 		return StreamID{}, false

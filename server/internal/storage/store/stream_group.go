@@ -6,7 +6,7 @@ import (
 	"unsafe"
 )
 
-// StreamGroup is a consumer group of a stream. It is valid while the stream has it.
+// StreamGroup is a consumer group. It is valid until it is deleted from its stream.
 type StreamGroup struct {
 	Name string
 	Last StreamID // last delivered
@@ -14,51 +14,51 @@ type StreamGroup struct {
 
 	s       *Stream
 	pending records[pending]
-	all     []*StreamConsumer // by number; nil where a number is free
+	all     []*StreamConsumer // indexed by consumer number; nil if unused
 	sorted  []*StreamConsumer // by name
 }
 
-// ReadUnknown says that the number of entries that a group has read is not known.
+// ReadUnknown is the value of StreamGroup.Read when the count is unknown.
 const ReadUnknown = -1
 
-// NeverActive is the Active of a consumer that has got no entry yet.
+// NeverActive is the value of StreamConsumer.Active before the consumer's first entry.
 const NeverActive = -1
 
 // StreamConsumer is a consumer of a group.
 type StreamConsumer struct {
 	Name   string
-	Seen   int64 // when it last asked for something, unix ms
-	Active int64 // when it last got or claimed an entry, unix ms; NeverActive = it has not yet
+	Seen   int64 // last attempted read or claim, unix ms
+	Active int64 // last successful read or claim, unix ms, or NeverActive
 
 	number uint32
-	ids    records[StreamID] // of its pending entries
+	ids    records[StreamID] // IDs of the consumer's pending entries
 }
 
-// Pending is the number of its pending entries.
+// Pending returns the number of the consumer's pending entries.
 func (c *StreamConsumer) Pending() int { return c.ids.n }
 
 // PendingEntry is an entry that was delivered and is not acknowledged.
 type PendingEntry struct {
 	ID       StreamID
-	Time     int64 // of its last delivery, unix ms
+	Time     int64 // last delivery, unix ms
 	Count    int64 // deliveries
 	Consumer *StreamConsumer
 }
 
-// About what a group and a consumer take on the Go heap besides their names, in bytes.
+// Approximate Go heap bytes of a group and a consumer, excluding their names.
 const (
 	groupBytes    = int(unsafe.Sizeof(StreamGroup{})) + 16
 	consumerBytes = int(unsafe.Sizeof(StreamConsumer{})) + 4*8
 )
 
-// Groups are the groups by name. They must not be changed.
+// Groups returns the groups, sorted by name. The caller must not modify them.
 func (s *Stream) Groups() []*StreamGroup { return s.groups }
 
 func (s *Stream) groupAt(name []byte) (int, bool) {
 	return slices.BinarySearchFunc(s.groups, name, func(g *StreamGroup, name []byte) int { return compareName(g.Name, name) })
 }
 
-// compareName orders names. By operators, as a function for strings would have b copied to the heap.
+// compareName uses operators, because passing string(b) to a function would allocate.
 func compareName(a string, b []byte) int {
 	switch {
 	case a < string(b):
@@ -69,19 +69,19 @@ func compareName(a string, b []byte) int {
 	return 0
 }
 
-// Group finds a group, or nil.
+// Group returns the named group, or nil.
 func (s *Stream) Group(name []byte) *StreamGroup {
 	i, found := s.groupAt(name)
 	if !found {
 		return nil
 	}
 	if s.log != nil {
-		s.log.group(s.groups[i]) // whoever finds it may change it
+		s.log.group(s.groups[i]) // the caller may modify the group's fields
 	}
 	return s.groups[i]
 }
 
-// AddGroup adds a group that is not there.
+// AddGroup adds a group, which must not exist yet.
 func (s *Stream) AddGroup(name []byte, last StreamID, read int64) *StreamGroup {
 	i, _ := s.groupAt(name)
 	g := &StreamGroup{Name: string(name), Last: last, Read: read, s: s}
@@ -93,7 +93,7 @@ func (s *Stream) AddGroup(name []byte, last StreamID, read int64) *StreamGroup {
 	return g
 }
 
-// DeleteGroup removes a group with all it has.
+// DeleteGroup removes a group with its consumers and pending entries.
 func (s *Stream) DeleteGroup(g *StreamGroup) {
 	if s.log != nil {
 		s.log.groupGoes(g)
@@ -104,10 +104,10 @@ func (s *Stream) DeleteGroup(g *StreamGroup) {
 	s.groups = slices.Delete(s.groups, i, i+1)
 }
 
-// releaseChunks is how many chunks of a group are given back in one step.
+// releaseChunks is how many chunks of a group are freed per step.
 const releaseChunks = 16
 
-// release gives a part of a group's memory back, and reports whether nothing is left.
+// release frees part of a group's memory, and reports whether nothing is left.
 func (g *StreamGroup) release(s *Stream) (done bool) {
 	if !g.pending.release(s, releaseChunks) {
 		return false
@@ -125,7 +125,7 @@ func (g *StreamGroup) release(s *Stream) (done bool) {
 	return true
 }
 
-// chunkList is a list of records, whatever they are.
+// chunkList is a records list of any element type.
 type chunkList interface {
 	chunks() int
 	evacuate(m *parts, i int)
@@ -139,26 +139,26 @@ func (g *StreamGroup) chunkLists() []chunkList {
 	return lists
 }
 
-// Consumers are the consumers by name. They must not be changed.
+// Consumers returns the consumers, sorted by name. The caller must not modify them.
 func (g *StreamGroup) Consumers() []*StreamConsumer { return g.sorted }
 
 func (g *StreamGroup) consumerAt(name []byte) (int, bool) {
 	return slices.BinarySearchFunc(g.sorted, name, func(c *StreamConsumer, name []byte) int { return compareName(c.Name, name) })
 }
 
-// Consumer finds a consumer, or nil.
+// Consumer returns the named consumer, or nil.
 func (g *StreamGroup) Consumer(name []byte) *StreamConsumer {
 	i, found := g.consumerAt(name)
 	if !found {
 		return nil
 	}
 	if g.s.log != nil {
-		g.s.log.consumer(g, g.sorted[i]) // as Group
+		g.s.log.consumer(g, g.sorted[i]) // the caller may modify the consumer's fields
 	}
 	return g.sorted[i]
 }
 
-// AddConsumer adds a consumer that is not there.
+// AddConsumer adds a consumer, which must not exist yet.
 func (g *StreamGroup) AddConsumer(name []byte, seen int64) *StreamConsumer {
 	c := &StreamConsumer{Name: string(name), Seen: seen, Active: NeverActive}
 	if len(g.sorted) < len(g.all) {
@@ -195,7 +195,7 @@ func (g *StreamGroup) DeleteConsumer(c *StreamConsumer) {
 	g.s.account(-consumerBytes - len(c.Name))
 }
 
-// Pending is the number of pending entries.
+// Pending returns the number of pending entries.
 func (g *StreamGroup) Pending() int { return g.pending.n }
 
 // PendingOf finds a pending entry.
@@ -210,14 +210,13 @@ func (g *StreamGroup) entry(p *pending) PendingEntry {
 	return PendingEntry{p.id, p.time, p.count, g.all[p.consumer]}
 }
 
-// PendingEnds are the least and the greatest id that are pending. There must be one.
+// PendingEnds returns the lowest and highest pending IDs. At least one entry must be pending.
 func (g *StreamGroup) PendingEnds() (first, last StreamID) {
 	m := &g.s.parts
 	return g.pending.at(m, recordAt{}).id, g.pending.last(m).id
 }
 
-// Deliver notes that an entry was delivered to a consumer: when, and how many times in all. It may have belonged to
-// another consumer.
+// Deliver makes an entry pending for c, with the given delivery time and count. It may take it from another consumer.
 func (g *StreamGroup) Deliver(id StreamID, c *StreamConsumer, time, count int64) {
 	if g.s.log != nil {
 		g.s.log.pending(g, id)
@@ -250,7 +249,7 @@ func (g *StreamGroup) Ack(id StreamID) bool {
 	return true
 }
 
-// NextPending is the first pending entry with an id of at least from: of the consumer c or, where that is nil, of any.
+// NextPending returns the first pending entry of c (nil = any consumer) with an ID of at least from.
 func (g *StreamGroup) NextPending(from StreamID, c *StreamConsumer) (PendingEntry, bool) {
 	m := &g.s.parts
 	if c != nil {

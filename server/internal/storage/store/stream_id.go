@@ -5,7 +5,7 @@ import (
 	"strconv"
 )
 
-// StreamID is the id of an entry of a stream: a time in unix milliseconds, and a number within it.
+// StreamID identifies a stream entry by a time in unix milliseconds and a sequence number.
 type StreamID struct {
 	Ms, Seq uint64
 }
@@ -13,13 +13,13 @@ type StreamID struct {
 // MaxStreamID is the greatest id.
 var MaxStreamID = StreamID{math.MaxUint64, math.MaxUint64}
 
-// StreamIDText is the length of the longest id's text in bytes.
+// StreamIDText is the maximum length of a formatted ID.
 const StreamIDText = 2*20 + 1
 
 // Less reports whether a comes before b.
 func (a StreamID) Less(b StreamID) bool { return a.Ms < b.Ms || a.Ms == b.Ms && a.Seq < b.Seq }
 
-// Compare returns -1, 0 or 1: a before b, the same, or after it.
+// Compare returns -1, 0 or 1 if a is less than, equal to or greater than b.
 func (a StreamID) Compare(b StreamID) int {
 	switch {
 	case a.Less(b):
@@ -33,7 +33,7 @@ func (a StreamID) Compare(b StreamID) int {
 // Zero reports whether a is 0-0, which no entry has.
 func (a StreamID) Zero() bool { return a == StreamID{} }
 
-// Next is the id after a; false after the greatest.
+// Next returns the ID after a, or false on overflow.
 func (a StreamID) Next() (StreamID, bool) {
 	switch {
 	case a.Seq < math.MaxUint64:
@@ -47,7 +47,7 @@ func (a StreamID) Next() (StreamID, bool) {
 	return a, true
 }
 
-// Prev is the id before a; false before 0-0.
+// Prev returns the ID before a, or false if a is 0-0.
 func (a StreamID) Prev() (StreamID, bool) {
 	switch {
 	case a.Seq > 0:
@@ -68,5 +68,5 @@ func (a StreamID) Append(dst []byte) []byte {
 	return strconv.AppendUint(dst, a.Seq, 10)
 }
 
-// String is the text of the id.
+// String formats the ID as Append does.
 func (a StreamID) String() string { return string(a.Append(nil)) }

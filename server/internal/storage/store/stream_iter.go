@@ -6,7 +6,7 @@ import (
 	"github.com/ringcache/ringcache/internal/prefetch"
 )
 
-// StreamIter goes through the entries of a stream, deleted ones left out. It is good until the stream changes.
+// StreamIter iterates over a stream's undeleted entries. It is valid until the stream changes.
 type StreamIter struct {
 	s      *Stream
 	lo, hi StreamID
@@ -15,13 +15,13 @@ type StreamIter struct {
 	node int
 	p    Packed // nil before the first node
 	head nodeHead
-	pos  Pos // where the next entry begins or, in reverse, what is behind it
+	pos  Pos // start of the next entry or, in reverse, its end
 
 	entry   streamEntry
 	flagsAt Pos
-	field   Pos // the next field that Pair answers, where it is one of the master entry's
-	value   Pos // the next element of the entry that Pair has not answered
-	left    int // elements from there to the end of the entry
+	field   Pos // next field name for Pair, if the entry uses the master entry's fields
+	value   Pos // next unread element of the entry
+	left    int // unread elements of the entry
 }
 
 // Iter returns an iterator over the ids from lo to hi, or in reverse from hi to lo, both included.
@@ -35,10 +35,10 @@ func (s *Stream) Iter(lo, hi StreamID, rev bool) StreamIter {
 	return it
 }
 
-// ID is the id of the entry that Next found.
+// ID returns the ID of the current entry.
 func (it *StreamIter) ID() StreamID { return it.entry.id }
 
-// Fields is the number of its fields.
+// Fields returns the number of fields of the current entry.
 func (it *StreamIter) Fields() int { return it.entry.fields }
 
 // Next finds the next entry and reports whether there is one.
@@ -61,14 +61,14 @@ func (it *StreamIter) Next() bool {
 		}
 		it.read(it.pos)
 		it.left = it.entry.elements + 1
-		// An entry that is deleted ends nothing: XSETID may have gone back below its id, and what came after it have a lower one.
+		// A deleted entry never ends the iteration: after XSETID, later entries may have lower IDs.
 		if it.entry.flags&entryDeleted == 0 && !it.entry.id.Less(it.lo) {
 			return !it.hi.Less(it.entry.id)
 		}
 	}
 }
 
-// skip goes over the rest of the entry, and reports whether the node is at its end.
+// skip moves past the current entry, and reports whether that was the node's last.
 func (it *StreamIter) skip() bool {
 	it.pos = it.value
 	for ; it.left > 0; it.left-- {
@@ -110,7 +110,6 @@ func (it *StreamIter) prefetchNode() {
 	}
 }
 
-// read reads the entry at pos.
 func (it *StreamIter) read(pos Pos) {
 	it.flagsAt = pos
 	it.entry = it.p.entryAt(pos, &it.head, it.s.nodes[it.node].id)
@@ -120,7 +119,7 @@ func (it *StreamIter) read(pos Pos) {
 	}
 }
 
-// Pair returns the next field of the entry with its value. It is called at most Fields times.
+// Pair returns the entry's next field and value. Call it at most Fields times.
 func (it *StreamIter) Pair() (field, value Element) {
 	if it.entry.flags&entrySame != 0 {
 		field = it.p.At(it.field)

@@ -5,14 +5,12 @@ import (
 	"math/bits"
 )
 
-// How far groups are behind, and what else XINFO tells.
-
-// deletedFrom reports whether an entry may be deleted among those from an id on.
+// deletedFrom reports whether there may be a tombstone at or after id.
 func (s *Stream) deletedFrom(id StreamID) bool {
 	return s.length > 0 && !s.maxDeleted.Zero() && !s.maxDeleted.Less(s.first) && !s.maxDeleted.Less(id)
 }
 
-// readUpTo is how many entries there ever were up to an id, or ReadUnknown.
+// readUpTo returns the number of entries ever added up to and including id, or ReadUnknown.
 func (s *Stream) readUpTo(id StreamID) int64 {
 	added := int64(min(s.added, math.MaxInt64)) //nolint:gosec // bounded
 	switch {
@@ -23,7 +21,7 @@ func (s *Stream) readUpTo(id StreamID) int64 {
 	case s.last.Less(id):
 		return ReadUnknown
 	}
-	if s.maxDeleted.Zero() || s.maxDeleted.Less(s.first) { // nothing is deleted among the entries that are there
+	if s.maxDeleted.Zero() || s.maxDeleted.Less(s.first) { // no tombstones among the current entries
 		switch {
 		case id.Less(s.first):
 			return added - int64(s.length)
@@ -34,10 +32,10 @@ func (s *Stream) readUpTo(id StreamID) int64 {
 	return ReadUnknown
 }
 
-// Delivered notes that an entry beyond Last was delivered, the first that there is.
+// Delivered advances the group to id, which must be the first entry after Last.
 func (g *StreamGroup) Delivered(id StreamID) {
 	s := g.s
-	// It is the next of all that were ever added if none behind Last is gone, neither trimmed nor deleted.
+	// The count can simply be incremented if no entry after Last was trimmed or deleted.
 	if g.Read != ReadUnknown && !g.Last.Less(s.first) && !s.deletedFrom(g.Last) {
 		g.Read = OneMore(g.Read)
 	} else if s.added > 0 {
@@ -46,7 +44,7 @@ func (g *StreamGroup) Delivered(id StreamID) {
 	g.Last = id
 }
 
-// OneMore is n+1, or n where that is the greatest number: clients may set the counters of groups to any.
+// SaturatingInc returns n+1, capped at MaxInt64, because clients may set a group's counters to any value.
 func OneMore(n int64) int64 {
 	if n == math.MaxInt64 {
 		return n
@@ -54,7 +52,7 @@ func OneMore(n int64) int64 {
 	return n + 1
 }
 
-// Lag is how many entries are still to be delivered, or false where that is not known.
+// Lag returns the number of undelivered entries, or false if it is unknown.
 func (g *StreamGroup) Lag() (int64, bool) {
 	s := g.s
 	switch {
@@ -74,23 +72,23 @@ func (g *StreamGroup) Lag() (int64, bool) {
 	return 0, false
 }
 
-// RadixNodes is how many nodes Redis's radix tree would have for the ids of the stream's nodes: one for each id, for each
-// place in which ids part, and for each run of bytes in between that several have in common, or one alone.
+// RadixNodes returns, for XINFO, how many nodes Redis's radix tree would need for the stream's node IDs: one per ID,
+// one per branch point, and one per compressed run of bytes between them.
 func (s *Stream) RadixNodes() int {
 	const idBytes = 16
 	if len(s.nodes) == 0 {
 		return 1
 	}
 	count := 0
-	var stack [idBytes + 1]int // the bytes, from the beginning, that the open places of parting have before them
+	var stack [idBytes + 1]int // prefix lengths of the open branch points
 	depth := 0
-	edge := func(from, to int) { // the bytes from a place of parting, of which one is its own, to the next place
+	edge := func(from, to int) { // counts a compressed run; the branch point itself consumes one byte
 		if to > from+1 {
 			count++
 		}
 	}
 	for i := range s.nodes {
-		count++ // its end
+		count++ // the leaf
 		common := -1
 		if i+1 < len(s.nodes) {
 			common = commonBytes(s.nodes[i].id, s.nodes[i+1].id)
@@ -109,7 +107,7 @@ func (s *Stream) RadixNodes() int {
 		case depth > 0 && stack[depth-1] == common:
 			edge(common, child)
 		default:
-			count++ // a new place
+			count++ // a new branch point
 			stack[depth] = common
 			depth++
 			edge(common, child)
@@ -118,7 +116,7 @@ func (s *Stream) RadixNodes() int {
 	return count
 }
 
-// commonBytes is how many of their 16 bytes, big endian, two ids have in common.
+// commonBytes returns the length of the common prefix of two IDs in their 16-byte big-endian form.
 func commonBytes(a, b StreamID) int {
 	if a.Ms != b.Ms {
 		return bits.LeadingZeros64(a.Ms^b.Ms) / 8

@@ -6,31 +6,31 @@ import (
 	"slices"
 )
 
-// ErrStream says that what is read from elsewhere is no stream.
+// ErrStream is returned for inconsistent stream data.
 var ErrStream = errors.New("store: not a stream")
 
-// StreamData is a stream as a payload has it. Nothing of it need be true before Check has said so.
+// StreamData is a stream decoded from a payload. It is untrusted until Check succeeds.
 type StreamData struct {
 	Nodes      []StreamNodeData
 	Length     uint64
 	Last       StreamID
 	MaxDeleted StreamID
 	Added      uint64
-	Uncounted  bool // it has no MaxDeleted, Added and Read: they are estimated
+	Uncounted  bool // the payload lacks MaxDeleted, Added and Read, so they are estimated
 	Groups     []StreamGroupData
 
 	counts []streamNode
 	first  StreamID
-	loose  bool // a node has lower ids than its own, as Redis makes them: its entries are added one by one
+	loose  bool // node IDs do not bound their entries, as Redis can produce; entries are re-added singly
 }
 
-// StreamNodeData is the id and the bytes of a node.
+// StreamNodeData is the ID and listpack of a node in a payload.
 type StreamNodeData struct {
 	ID   StreamID
 	Data []byte
 }
 
-// StreamGroupData is a group.
+// StreamGroupData is a consumer group in a payload.
 type StreamGroupData struct {
 	Name      []byte
 	Last      StreamID
@@ -39,15 +39,15 @@ type StreamGroupData struct {
 	Consumers []StreamConsumerData
 }
 
-// PendingData is a pending entry.
+// PendingData is a pending entry in a payload.
 type PendingData struct {
 	ID          StreamID
 	Time, Count int64
 
-	consumer int // the number of its consumer, from 1 on
+	consumer int // 1-based index of its consumer
 }
 
-// StreamConsumerData is a consumer.
+// StreamConsumerData is a consumer in a payload.
 type StreamConsumerData struct {
 	Name    []byte
 	Seen    int64
@@ -55,7 +55,7 @@ type StreamConsumerData struct {
 	Pending []StreamID // ascending
 }
 
-// Check finds out whether all of it makes one stream.
+// Check verifies that d is a consistent stream.
 func (d *StreamData) Check() error {
 	var last StreamID
 	length := uint64(0)
@@ -82,7 +82,7 @@ func (d *StreamData) Check() error {
 	if d.Uncounted {
 		d.Added = d.Length
 	}
-	// XSETID may set the count of added entries to the greatest of 63 bits, and one more entry takes it beyond.
+	// Added has no upper bound: XSETID may set it to MaxInt64, and XADD then exceeds that.
 	if length != d.Length || len(d.Nodes) > 0 && d.Last.Less(last) || d.Added < d.Length {
 		return ErrStream
 	}
@@ -94,9 +94,8 @@ func (d *StreamData) Check() error {
 	return distinct(d.Groups, func(g *StreamGroupData) []byte { return g.Name })
 }
 
-// checkNode checks a node. It returns its counts, with the last id that is not deleted in place of its own, the first such, and whether there are
-// ids before the node's own. Deleted entries may have any ids behind it: XSETID goes back as far as the last that is left, and what is added then
-// comes later. The node's bytes are as Check returns them.
+// checkNode validates and normalizes n.Data. It returns the node's counts with its last live ID, its first live ID, and
+// whether any ID is below the node's own. Deleted entries may be out of order, because XSETID can go back.
 func checkNode(n *StreamNodeData) (c streamNode, first StreamID, loose bool, err error) {
 	p, err := Check(n.Data, math.MaxInt)
 	if err != nil {
@@ -133,11 +132,11 @@ func checkNode(n *StreamNodeData) (c streamNode, first StreamID, loose bool, err
 	return c, first, loose, nil
 }
 
-// nodeReader reads a node that may be wrong.
+// nodeReader reads an untrusted node.
 type nodeReader struct {
 	p   Packed
 	pos Pos
-	bad bool // something was missing, or was no number
+	bad bool // an element was missing, or not an integer
 }
 
 func (r *nodeReader) int() int64 {
@@ -159,7 +158,7 @@ func (r *nodeReader) skip(n int) {
 	}
 }
 
-// entry reads an entry of a node with so many fields of its own.
+// entry reads one entry. fields is the number of fields in the master entry.
 func (r *nodeReader) entry(master StreamID, fields int) (id StreamID, deleted bool) {
 	flags := r.int()
 	id = StreamID{master.Ms + uint64(r.int()), master.Seq + uint64(r.int())} //nolint:gosec // differences wrap, as in Redis
@@ -184,7 +183,7 @@ func (r *nodeReader) entry(master StreamID, fields int) (id StreamID, deleted bo
 // check checks that every pending entry has one consumer.
 func (g *StreamGroupData) check() error {
 	if g.Read < ReadUnknown {
-		g.Read = math.MaxInt64 // elsewhere it overflows: see OneMore
+		g.Read = math.MaxInt64 // the source's counter overflowed: see SaturatingInc
 	}
 	if !ascending(g.Pending, func(p PendingData) StreamID { return p.ID }) {
 		return ErrStream
@@ -235,7 +234,6 @@ func distinct[T any](list []T, name func(*T) []byte) error {
 	return nil
 }
 
-// fill gives a stream the nodes as they are.
 func (d *StreamData) fill(s *Stream) {
 	for i, n := range d.counts {
 		n.data = newSpan(&s.parts, len(d.Nodes[i].Data), 0)
@@ -244,7 +242,6 @@ func (d *StreamData) fill(s *Stream) {
 	}
 }
 
-// refill adds the entries to a stream one by one.
 func (d *StreamData) refill(s *Stream) {
 	var pairs [][]byte
 	var buf []byte
@@ -267,7 +264,7 @@ func (d *StreamData) refill(s *Stream) {
 	}
 }
 
-// LoadStream makes a stream of what has been checked, for a key of slot.
+// LoadStream builds a stream for a key of slot from d, which must have passed Check.
 func (ks *Keyspace) LoadStream(slot uint16, d *StreamData) *Stream {
 	s := ks.NewStream(slot)
 	if d.loose {
@@ -275,7 +272,7 @@ func (ks *Keyspace) LoadStream(slot uint16, d *StreamData) *Stream {
 	} else {
 		d.fill(s)
 	}
-	s.length, s.last, s.first, s.maxDeleted, s.added = int(d.Length), d.Last, d.first, d.MaxDeleted, d.Added //nolint:gosec // counted
+	s.length, s.last, s.first, s.maxDeleted, s.added = int(d.Length), d.Last, d.first, d.MaxDeleted, d.Added //nolint:gosec // verified by Check
 	for i := range d.Groups {
 		g := &d.Groups[i]
 		if d.Uncounted {

@@ -2,15 +2,13 @@ package store
 
 import "encoding/binary"
 
-// A node of a stream is a Packed, in Redis's format of it. It begins with what its entries share, and ids in it are differences to
-// the node's own, that of its first entry:
+// A stream node is a Packed in Redis's format. Entry IDs are deltas from the node's ID, which is its first entry's.
 //
 //	count | deleted | number of fields | field ... field | 0     the master entry
-//	flags | ms | seq | [number of fields] | ... | elements      an entry, and the next, in the order of ids
+//	flags | ms | seq | [number of fields] | ... | elements       each entry, in ID order
 //
-// count and deleted are how many entries are there, and how many are deleted but keep their place. An entry with the flag
-// "same fields" has values only; the others have their number of fields, and then fields and values by turns. The last element of
-// an entry is how many elements it has before that, for who comes from the right.
+// count and deleted are the numbers of live entries and tombstones. An entry with the entrySame flag has only values;
+// others have a field count and field-value pairs. The last element counts the entry's others, for reverse iteration.
 
 const (
 	entryDeleted = 1 // flags of an entry
@@ -19,20 +17,19 @@ const (
 
 // streamNode is a node in a stream's directory: 40 bytes, without pointers.
 type streamNode struct {
-	id    StreamID // that of the first entry, deleted or not: no entry's is less
+	id    StreamID // ID of the first entry, even if deleted; no entry's ID is lower
 	data  span
-	live  uint32 // entries
-	total uint32 // entries and deleted ones
+	live  uint32 // undeleted entries
+	total uint32 // entries including tombstones
 }
 
-// nodeHead is where in a node what begins.
+// nodeHead is the parsed master entry of a node.
 type nodeHead struct {
-	fields  int // of the master entry
+	fields  int
 	fieldAt Pos
 	entries Pos // the first entry
 }
 
-// intAt is the integer at pos.
 func (p Packed) intAt(pos Pos) int64 {
 	if c := p[pos]; c < packedStr6 {
 		return int64(c)
@@ -58,11 +55,11 @@ type streamEntry struct {
 	id       StreamID
 	flags    int64
 	fields   int
-	values   Pos // the first value or, without the flag "same", the first field
-	elements int // from there on, but for the last
+	values   Pos // the first value or, without entrySame, the first field
+	elements int // elements from values on, excluding the trailing count
 }
 
-// entryAt reads the beginning of the entry at pos of a node with the id master.
+// entryAt parses the header of the entry at pos. master is the node's ID.
 func (p Packed) entryAt(pos Pos, h *nodeHead, master StreamID) (e streamEntry) {
 	e.flags = p.intAt(pos)
 	pos = p.after(pos)
@@ -81,7 +78,6 @@ func (p Packed) entryAt(pos Pos, h *nodeHead, master StreamID) (e streamEntry) {
 	return e
 }
 
-// behindEntry is the position behind an entry.
 func (p Packed) behindEntry(e *streamEntry) Pos {
 	pos := e.values
 	for range e.elements {
@@ -90,7 +86,7 @@ func (p Packed) behindEntry(e *streamEntry) Pos {
 	return p.after(pos)
 }
 
-// entryBefore is the position of the entry before that at pos.
+// entryBefore returns the position of the entry that ends at pos.
 func (p Packed) entryBefore(pos Pos) Pos {
 	pos, _ = p.Prev(pos)
 	for n := p.intAt(pos); n > 0; n-- {
@@ -152,7 +148,6 @@ func newNodeBytes(dst []byte, pairs [][]byte) []byte {
 	return dst
 }
 
-// seal writes the header of a Packed that has so many elements.
 func (p Packed) seal(elements int) {
 	binary.LittleEndian.PutUint32(p, uint32(len(p)))                             //nolint:gosec // PackedMax
 	binary.LittleEndian.PutUint16(p[4:], uint16(min(elements, packedUncounted))) //nolint:gosec // bounded
@@ -173,7 +168,7 @@ func (p Packed) sameFields(h *nodeHead, pairs [][]byte) bool {
 	return true
 }
 
-// fit moves the span into the least block that has room for it.
+// shrinkToFit moves the span into the smallest block that holds it.
 func (s *span) fit(m *parts) {
 	if s.at == 0 || s.large != 0 || m.sh.mu.pool.classAt(ref(s.at)) == classOf(int(s.n)) {
 		return

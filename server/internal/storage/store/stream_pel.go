@@ -5,14 +5,14 @@ import (
 	"unsafe"
 )
 
-// Pending entries are records in the order of their ids, in chunks: a directory of spans, each with as many records as fit into a
-// block. A group has its pending entries whole, a consumer the ids of its own. Ids come mostly in ascending order and go mostly from
-// the front, but every place is found by two binary searches. Nothing in a record is a pointer.
+// A pending entries list (PEL) is a sorted array of pointer-free records, split into chunks of one block each. A group
+// stores full records, and a consumer only their IDs. IDs are mostly appended at the end and removed from the front,
+// but any ID is found by two binary searches.
 
 // pending is a record of a group: an entry that was delivered and is not acknowledged. 40 bytes.
 type pending struct {
 	id       StreamID
-	time     int64 // of its delivery, unix ms
+	time     int64 // last delivery, unix ms
 	count    int64 // deliveries
 	consumer uint32
 }
@@ -27,7 +27,7 @@ type record interface {
 
 const recordChunk = 4096 // bytes of a chunk, at most
 
-// records is a list of them, in chunks that are not empty.
+// records is a list sorted by ID, in non-empty chunks.
 type records[T record] struct {
 	dir []recordDir
 	n   int
@@ -35,11 +35,11 @@ type records[T record] struct {
 
 // recordDir is a chunk in the directory: 32 bytes.
 type recordDir struct {
-	first StreamID // no record's id is less, and those of all chunks before are
+	first StreamID // at most the chunk's lowest ID, and above all IDs of earlier chunks
 	data  span
 }
 
-// recordAt is where a record is, or would be.
+// recordAt is a record's position or insertion point.
 type recordAt struct{ chunk, i int }
 
 // perChunk is the number of records in a full chunk.
@@ -52,14 +52,14 @@ func (l *records[T]) chunks() int { return len(l.dir) }
 
 func (l *records[T]) evacuate(m *parts, i int) { l.dir[i].data.evacuate(m) }
 
-// chunk is the records of a chunk: memory of the pool.
+// chunk returns the records of chunk i, which alias pool memory.
 func (l *records[T]) chunk(m *parts, i int) []T {
 	var zero T
 	d := &l.dir[i].data
 	return unsafe.Slice((*T)(d.pointer(m)), int(d.n)/int(unsafe.Sizeof(zero)))
 }
 
-// seek is the place of the first record with an id of at least id. Where there is none, its chunk is behind the last.
+// seek returns the position of the first record at or after id. If there is none, its chunk is len(l.dir).
 func (l *records[T]) seek(m *parts, id StreamID) recordAt {
 	at, _ := l.find(m, id)
 	if at.chunk < len(l.dir) && at.i == len(l.chunk(m, at.chunk)) {
@@ -68,7 +68,7 @@ func (l *records[T]) seek(m *parts, id StreamID) recordAt {
 	return at
 }
 
-// find is the place of a record; where it is not there, the place at which it would go into a chunk.
+// find returns the position of id, or its insertion point and false.
 func (l *records[T]) find(m *parts, id StreamID) (at recordAt, found bool) {
 	if len(l.dir) == 0 {
 		return at, false
@@ -81,14 +81,14 @@ func (l *records[T]) find(m *parts, id StreamID) (at recordAt, found bool) {
 		}
 	}
 	c := l.chunk(m, n)
-	if last := len(c) - 1; c[last].key().Less(id) { // as most are that come
+	if last := len(c) - 1; c[last].key().Less(id) { // fast path: most IDs are appended
 		return recordAt{n, last + 1}, false
 	}
 	i, found := slices.BinarySearchFunc(c, id, func(r T, id StreamID) int { return r.key().Compare(id) })
 	return recordAt{n, i}, found
 }
 
-// at is the record at a place, or nil behind the last.
+// at returns the record at a position, or nil past the end.
 func (l *records[T]) at(m *parts, at recordAt) *T {
 	if at.chunk >= len(l.dir) {
 		return nil
@@ -96,7 +96,6 @@ func (l *records[T]) at(m *parts, at recordAt) *T {
 	return &l.chunk(m, at.chunk)[at.i]
 }
 
-// next is the place after that of a record.
 func (l *records[T]) next(m *parts, at recordAt) recordAt {
 	if at.i+1 < len(l.chunk(m, at.chunk)) {
 		return recordAt{at.chunk, at.i + 1}
@@ -104,7 +103,6 @@ func (l *records[T]) next(m *parts, at recordAt) recordAt {
 	return recordAt{at.chunk + 1, 0}
 }
 
-// get is the record with an id, or nil.
 func (l *records[T]) get(m *parts, id StreamID) *T {
 	if at, found := l.find(m, id); found {
 		return l.at(m, at)
@@ -112,13 +110,12 @@ func (l *records[T]) get(m *parts, id StreamID) *T {
 	return nil
 }
 
-// last is the record with the greatest id.
 func (l *records[T]) last(m *parts) *T {
 	c := l.chunk(m, len(l.dir)-1)
 	return &c[len(c)-1]
 }
 
-// insert adds a record, and reports whether that is new: it is not where there is one with the same id, which stays.
+// insert adds a record unless its ID exists, and reports whether it did.
 func (l *records[T]) insert(s *Stream, r T) bool {
 	at, found := l.find(&s.parts, r.key())
 	if found {
@@ -142,7 +139,7 @@ func (l *records[T]) insert(s *Stream, r T) bool {
 	return true
 }
 
-// put makes room for a record in a chunk, and writes it.
+// put inserts a record into a chunk that is not full.
 func (l *records[T]) put(s *Stream, at recordAt, r T) {
 	d := &l.dir[at.chunk]
 	size := int(unsafe.Sizeof(r))
@@ -163,7 +160,7 @@ func (l *records[T]) grow(s *Stream, i int, first StreamID) {
 	s.account((cap(l.dir) - was) * int(unsafe.Sizeof(recordDir{})))
 }
 
-// split makes two chunks of a full one, and returns where the place is then.
+// split halves a full chunk, and returns the adjusted position.
 func (l *records[T]) split(s *Stream, at recordAt) recordAt {
 	c := l.chunk(&s.parts, at.chunk)
 	half := len(c) / 2
@@ -189,7 +186,7 @@ func (l *records[T]) remove(s *Stream, id StreamID) bool {
 	return found
 }
 
-// cut removes the record at a place, where then the next one is, if it is in the same chunk.
+// cut removes the record at a position.
 func (l *records[T]) cut(s *Stream, at recordAt) {
 	c := l.chunk(&s.parts, at.chunk)
 	l.n--
@@ -201,7 +198,7 @@ func (l *records[T]) cut(s *Stream, at recordAt) {
 	copy(c[at.i:], c[at.i+1:])
 	d := &l.dir[at.chunk].data
 	d.resize(&s.parts, (len(c)-1)*size, 0)
-	if int(d.n) < recordChunk/4 && at.chunk+1 < len(l.dir) { // two little ones become one
+	if int(d.n) < recordChunk/4 && at.chunk+1 < len(l.dir) { // merge two small chunks
 		if other := &l.dir[at.chunk+1].data; int(other.n) < recordChunk/4 {
 			n := int(d.n)
 			copy(d.resize(&s.parts, n+int(other.n), 0)[n:], other.data(&s.parts))
@@ -225,7 +222,7 @@ func (l *records[T]) drop(s *Stream, i int) {
 	s.account((cap(l.dir) - was) * int(unsafe.Sizeof(recordDir{})))
 }
 
-// release gives all chunks back, or as many as budget says, and reports whether none is left.
+// release frees up to budget chunks, and reports whether none is left.
 func (l *records[T]) release(s *Stream, budget int) (done bool) {
 	for ; budget > 0 && len(l.dir) > 0; budget-- {
 		n := len(l.dir) - 1

@@ -12,7 +12,7 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// modelStream is a stream as simple as it can be.
+// modelStream is the reference model of a stream.
 type modelStream struct {
 	ids    []StreamID
 	fields map[StreamID]string
@@ -201,7 +201,7 @@ func (m *streamModel) compare(s *Stream, w *modelStream) {
 		for it := s.Iter(lo, hi, rev); it.Next(); {
 			got = append(got, it.ID())
 			var pairs [][]byte
-			for range m.rnd.IntN(2) * it.Fields() { // read them or not
+			for range m.rnd.IntN(2) * it.Fields() { // sometimes skip the fields
 				f, v := it.Pair()
 				pairs = append(pairs, f.Append(nil), v.Append(nil))
 			}
@@ -234,7 +234,7 @@ func (m *streamModel) compare(s *Stream, w *modelStream) {
 	}
 }
 
-// TestStreamModel runs random operations beside a model, with compaction and audits in between.
+// TestStreamModel compares streams with a model under random changes and compaction.
 func TestStreamModel(t *testing.T) {
 	steps := testenv.Often(30_000, 6000)
 	for seed := range testenv.Seeds(t, 3) {
@@ -291,7 +291,7 @@ func forceCompaction(ks *Keyspace) {
 	}
 }
 
-// TestStreamRelease: a large stream with a large group goes in small steps.
+// TestStreamRelease checks that a large stream with a large group is freed incrementally.
 func TestStreamRelease(t *testing.T) {
 	const entries = 200_000
 	ks := newKeyspace(Options{Hash: goodHash})

@@ -8,9 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-const residentPiece = 1 << 30 // bytes asked about at a time: arenas are long
+const residentPiece = 1 << 30 // bytes per mincore call, because arenas are huge
 
-// residentPages is how many of the system's pages of some memory are resident, or of the larger ones that are simulated.
+// residentPages returns how many pages of m are resident, in units of osPage.
 func residentPages(m []byte) (n int, err error) {
 	own := os.Getpagesize()
 	vec := make([]byte, residentPiece/own)
@@ -35,8 +35,7 @@ func residentPages(m []byte) (n int, err error) {
 	return n, nil
 }
 
-// cpuTime is what the present thread has run; what others do to a busy machine is not in it. A test that uses it locks its
-// goroutine to the thread.
+// cpuTime returns the current thread's CPU time. The goroutine must be locked to its thread.
 func cpuTime() time.Duration {
 	var ts unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &ts); err != nil {

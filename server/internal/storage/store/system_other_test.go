@@ -11,5 +11,5 @@ func residentPages([]byte) (int, error) { return 0, errors.ErrUnsupported }
 
 var processStart = time.Now()
 
-// cpuTime is the time, for want of a better one.
+// cpuTime falls back to wall time.
 func cpuTime() time.Duration { return time.Since(processStart) }

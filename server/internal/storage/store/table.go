@@ -5,24 +5,21 @@ import (
 	"unsafe"
 )
 
-// table is the dictionary of one slot in one database: one segment, or a directory of them by the first bits of the hash
-// (extendible hashing: Fagin, Nievergelt, Pippenger, Strong, 1979). A segment grows until it has maxSegment buckets and then splits;
-// where two neighbours have become small they merge. So an insert never costs more than the entries of one segment, and memory
-// follows the number of keys closely at any size.
-//
-// It is 32 bytes, and what a lookup needs is all of them.
+// table is the hash table of one slot in one database: a single segment, or a directory of segments by hash prefix
+// (extendible hashing: Fagin, Nievergelt, Pippenger, Strong, 1979). A segment grows to maxSegment buckets and then
+// splits, and small siblings merge. So an insert rehashes at most one segment, and memory tracks the key count closely.
+// The struct takes 32 bytes.
 type table struct {
-	root  segment  // the one segment while there is no directory; with one, root.used counts the segments of its depth
+	root  segment  // the only segment; with a directory, root.used instead counts the segments at full depth
 	dir   *segment // 1<<depth segments, in the order of hashes; nil at depth 0
 	keys  uint32
 	depth uint32
 }
 
-// Bounds of a directory.
 const (
 	dirEntry   = 16 // bytes
-	dirMinFill = 8  // keys for each entry without which a directory does not double: hashes that begin alike do not blow it up
-	dirKeep    = 32 // keys for each entry from which on it is not halved, lest it double again at once
+	dirMinFill = 8  // keys per entry needed to double, so that colliding prefixes cannot blow up the directory
+	dirKeep    = 32 // keys per entry at which the directory is not halved, as it would soon double again
 	maxDepth   = 28 // bits
 )
 
@@ -30,7 +27,7 @@ func (t *table) entryAt(i uint64) *segment {
 	return (*segment)(unsafe.Add(unsafe.Pointer(t.dir), i*dirEntry))
 }
 
-// segment is the one for a hash: any of its copies.
+// segment returns any copy of the segment descriptor for hash.
 func (t *table) segment(hash uint64) *segment {
 	if t.depth == 0 {
 		return &t.root
@@ -48,7 +45,7 @@ func (t *table) copies(hash uint64) (first, n uint64) {
 	return i &^ (n - 1), n
 }
 
-// counting is the copy that counts the entries of the segment for a hash.
+// canonical returns the first copy of the segment descriptor for hash, whose used field is maintained.
 func (t *table) counting(hash uint64) *segment {
 	if t.depth == 0 {
 		return &t.root
@@ -69,7 +66,7 @@ func (t *table) put(hash uint64, s segment) {
 	}
 }
 
-// insert adds an entry whose key is not there.
+// insert adds an entry for a new key, and returns the table's growth in bytes.
 func (t *table) insert(ks *Keyspace, p *pool, hash uint64, r ref) (bytes int) {
 	s := t.counting(hash)
 	for s.used >= capacity(s.n) || s.n == 0 {
@@ -82,7 +79,7 @@ func (t *table) insert(ks *Keyspace, p *pool, hash uint64, r ref) (bytes int) {
 	return bytes
 }
 
-// grow makes room in the segment for a hash and returns how many bytes that took.
+// grow enlarges or splits the segment for hash, and returns the table's growth in bytes.
 func (t *table) grow(ks *Keyspace, p *pool, hash uint64) (bytes int) {
 	s := *t.counting(hash)
 	if s.n >= maxSegment && s.depth < maxDepth &&
@@ -106,15 +103,15 @@ func (t *table) resize(p *pool, hash uint64, n uint32) (bytes int) {
 	return bytes
 }
 
-// A table for which room is made has segments for half of reservedFill keys up to all, on average, and little more: hashes do not fall evenly, and a segment to
-// which more come grows by a bucket or two. Beyond maxReserved keys it grows as they come: room for them would take longer than a client should wait.
+// A presized table averages between reservedFill/2 and reservedFill keys per segment; segments that get more grow as
+// usual. Reserve presizes for at most maxReserved keys, because more would stall clients.
 const (
 	reservedFill  = 144
-	reservedSpare = 16 // the part by which a segment has room for more than its share
+	reservedSpare = 16 // each segment gets 1/16 extra capacity
 	maxReserved   = 1 << 14
 )
 
-// reserve gives an empty table the size that so many keys will need, and returns how many bytes that took.
+// reserve presizes an empty table, and returns the bytes allocated.
 func (t *table) reserve(p *pool, keys uint32) (bytes int) {
 	if keys <= capacity(maxSegment) {
 		return t.resize(p, 0, bucketsFor(keys))
@@ -124,7 +121,7 @@ func (t *table) reserve(p *pool, keys uint32) (bytes int) {
 	return t.install(dir)
 }
 
-// planSegments is the directory of a table for more keys than one segment has. Its segments have no memory yet.
+// planSegments returns the directory for a table that needs several segments, without allocating the segments.
 func planSegments(keys uint32) []segment {
 	depth := uint32(bits.Len32((keys - 1) / reservedFill))
 	dir := make([]segment, 1<<depth)
@@ -136,21 +133,19 @@ func planSegments(keys uint32) []segment {
 	return dir
 }
 
-// allocSegments gives planned segments their memory.
 func (p *pool) allocSegments(list []segment) {
 	for i := range list {
 		list[i].at = p.allocSegment(list[i].n)
 	}
 }
 
-// install gives an empty table a planned directory whose segments have their memory, and returns how many bytes that is.
+// install makes a fully allocated directory that of an empty table, and returns its total size in bytes.
 func (t *table) install(dir []segment) (bytes int) {
 	t.dir, t.depth, t.root.used = &dir[0], dir[0].depth, uint32(len(dir))
 	return len(dir) * (segmentBytes(dir[0].n) + dirEntry)
 }
 
-// split makes two segments of one, by the next bit of the hash. The entries' hashes are worked out anew: their fragments lack the
-// bit that the longer prefix uncovers.
+// split divides a segment by the next hash bit. It rehashes the keys, because the new fragments need one more bit.
 func (t *table) split(ks *Keyspace, p *pool, hash uint64) (bytes int) {
 	if t.counting(hash).depth == t.depth {
 		bytes += t.double()
@@ -199,7 +194,7 @@ func (t *table) double() (bytes int) {
 	return len(old) * dirEntry
 }
 
-// replace has the index lead to the entry `to` instead of from, which is there.
+// replace points the index at entry to instead of the existing entry from.
 func (t *table) replace(p *pool, hash uint64, from, to ref) {
 	s := t.segment(hash)
 	i, slot := s.locate(p, hash, from)
@@ -207,7 +202,7 @@ func (t *table) replace(p *pool, hash uint64, from, to ref) {
 	b.refs[slot] = b.refs[slot]&^refMask | uint32(to)
 }
 
-// remove takes an entry out that is there, and returns by how many bytes the table changed.
+// remove removes an existing entry, and returns the change in the table's size in bytes.
 func (t *table) remove(p *pool, hash uint64, r ref) (bytes int) {
 	s := t.counting(hash)
 	at, slot := s.locate(p, hash, r)
@@ -217,7 +212,7 @@ func (t *table) remove(p *pool, hash uint64, r ref) (bytes int) {
 	switch {
 	case t.keys == 0:
 		return t.clear(p)
-	case p.spare(): // it does without a new block
+	case p.spare(): // shrinking would need a new block
 		return 0
 	case s.depth > 0 && s.used <= mergeAt:
 		if bytes, merged := t.merge(p, hash); merged {
@@ -234,15 +229,15 @@ func (t *table) remove(p *pool, hash uint64, r ref) (bytes int) {
 	return bytes
 }
 
-// A segment shrinks when less than half of its capacity is used, to a fourth more than it needs; neighbours merge when together
-// they are below half of what splits. So a key that comes and goes does not have a segment rebuilt each time.
+// Hysteresis, so that adding and removing one key does not rebuild a segment each time: a segment shrinks when under
+// half full, to a quarter more than it needs, and siblings merge when together they are at most half the split size.
 const (
 	shrinkAt   = 2
 	shrinkRoom = 4
-	mergeAt    = maxSegment * bucketSlots * 7 / 8 / 4 // entries of each
+	mergeAt    = maxSegment * bucketSlots * 7 / 8 / 4 // entries per sibling
 )
 
-// merge joins the segment for a hash with its neighbour of the same prefix but for the last bit, where both are small.
+// merge joins the segment for hash with its sibling, whose prefix differs in the last bit, if both are small.
 func (t *table) merge(p *pool, hash uint64) (bytes int, merged bool) {
 	s := *t.counting(hash)
 	bit := uint64(1) << (64 - s.depth)

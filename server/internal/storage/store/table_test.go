@@ -9,7 +9,7 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// degenerate are hashes that a table must survive, if not love.
+// degenerate lists pathological hash functions that a table must tolerate.
 var degenerate = map[string]func([]byte) uint64{
 	"constant 0":        func([]byte) uint64 { return 0 },
 	"constant, all set": func([]byte) uint64 { return ^uint64(0) },
@@ -22,8 +22,7 @@ var degenerate = map[string]func([]byte) uint64{
 	"a bit in the last": func(k []byte) uint64 { return ^(goodHash(k) & 1) },
 }
 
-// TestDegenerateHashes: with hashes that are alike a table finds all keys, its directory stays small, it shrinks with deletes, and
-// nothing is left of it in the end, be it deleted or flushed.
+// TestDegenerateHashes checks that despite collisions a table finds all keys, stays small, shrinks, and does not leak.
 func TestDegenerateHashes(t *testing.T) {
 	n := 5000
 	if !testenv.Soak() || raceEnabled {
@@ -92,8 +91,7 @@ func TestDegenerateHashes(t *testing.T) {
 	}
 }
 
-// TestWalkIsExact: from anywhere, whatever the limit, a walk sees the keys from there to where it says that it stopped, all of
-// them and no other, and not many more than the limit.
+// TestWalkIsExact checks that a step sees exactly the keys in its hash range, and not many more than the limit.
 func TestWalkIsExact(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(5, 6))
 	for _, n := range []int{1, 5, 12, 13, 40, 170, 1000, 20_000} {
@@ -134,8 +132,8 @@ func TestWalkIsExact(t *testing.T) {
 	}
 }
 
-// TestDirectoryFollowsKeys: a slot of a hundred thousand keys has a directory in proportion, and none any more when they are gone,
-// even if those of one half go first.
+// TestDirectoryFollowsKeys checks that the directory tracks the key count, even if one half of the hashes empties
+// first.
 func TestDirectoryFollowsKeys(t *testing.T) {
 	ks := newKeyspace(Options{Hash: goodHash, Poison: true})
 	defer ks.Close()
@@ -166,7 +164,7 @@ func TestDirectoryFollowsKeys(t *testing.T) {
 	}
 }
 
-// TestReserve: a table that is filled after Reserve is what it would be without, whatever was promised; nothing stays of a promise that was not kept.
+// TestReserve checks that a table works, and does not leak, however wrong the size hint is.
 func TestReserve(t *testing.T) {
 	for _, promised := range []int{0, 1, 12, 168, 169, 300, 5000, maxReserved, 1 << 20} {
 		for _, keys := range []int{1, 100, 3000} {
@@ -198,7 +196,7 @@ func TestReserve(t *testing.T) {
 	}
 }
 
-// TestReserveSpares: where the promise was right, a table is made once, and is no larger than one that grew.
+// TestReserveDoesNotOverallocate checks that a correctly presized table is at most 5% larger than one that grew.
 func TestReserveSpares(t *testing.T) {
 	for _, keys := range []int{122, 488, 1220, 10_000} {
 		size := func(promised int) int64 {
@@ -212,7 +210,7 @@ func TestReserveSpares(t *testing.T) {
 		}
 		grown, made := size(0), size(keys)
 		if made > grown*21/20 {
-			t.Errorf("%d keys take %d bytes where room was made for them, else %d", keys, made, grown)
+			t.Errorf("%d keys take %d bytes when presized, else %d", keys, made, grown)
 		}
 	}
 }

@@ -4,5 +4,5 @@ package store_test
 
 import "time"
 
-// threadCPU is not known here: what took long counts as work.
+// threadCPU is unavailable on this OS, so callers fall back to wall time.
 func threadCPU() (used time.Duration, known bool) { return 0, false }

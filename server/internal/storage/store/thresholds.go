@@ -1,15 +1,14 @@
 package store
 
-// Thresholds are the bounds of small forms, by Redis's settings of the same names. A collection that outgrows one takes its large form,
-// and keeps it when it shrinks, as in Redis.
+// Thresholds holds Redis's size limits for small encodings. Except for lists, a collection never converts back.
 type Thresholds struct {
-	HashEntries, HashValue    int // hash-max-listpack-entries: fields; hash-max-listpack-value: bytes of a field or a value
-	SetIntset                 int // set-max-intset-entries: members
-	SetEntries, SetValue      int // set-max-listpack-entries, set-max-listpack-value: members, bytes of one
-	ZsetEntries, ZsetValue    int // zset-max-listpack-entries, zset-max-listpack-value: members, bytes of one
-	ListSize                  int // list-max-listpack-size: elements of a chunk, or, from -1 to -5, 4 to 64 KB
-	StreamBytes, StreamLength int // stream-node-max-bytes, stream-node-max-entries: of one node of a stream; 0 = any number
-	HLLSparse                 int // hll-sparse-max-bytes: of a sparse HyperLogLog
+	HashEntries, HashValue    int // hash-max-listpack-entries, hash-max-listpack-value
+	SetIntset                 int // set-max-intset-entries
+	SetEntries, SetValue      int // set-max-listpack-entries, set-max-listpack-value
+	ZsetEntries, ZsetValue    int // zset-max-listpack-entries, zset-max-listpack-value
+	ListSize                  int // list-max-listpack-size: elements per chunk, or -1 to -5 for 4 to 64 KB
+	StreamBytes, StreamLength int // stream-node-max-bytes, stream-node-max-entries; 0 = no limit
+	HLLSparse                 int // hll-sparse-max-bytes
 }
 
 // DefaultThresholds are those of Redis 7.2.
@@ -18,8 +17,8 @@ var DefaultThresholds = Thresholds{
 	StreamBytes: 4096, StreamLength: 100, HLLSparse: 3000,
 }
 
-// Thresholds returns what is in force. It must not be changed. No lock is needed.
+// Thresholds returns the current thresholds, which must not be modified. It needs no latch.
 func (ks *Keyspace) Thresholds() *Thresholds { return ks.thresholds.Load() }
 
-// SetThresholds replaces them; values that are there stay as they are. No lock is needed.
+// SetThresholds replaces the thresholds, without converting existing values. It needs no latch.
 func (ks *Keyspace) SetThresholds(t Thresholds) { ks.thresholds.Store(&t) }

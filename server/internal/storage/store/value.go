@@ -5,7 +5,7 @@ import "math"
 // Type is the type of a key's value.
 type Type uint8
 
-// The types.
+// Value types.
 const (
 	TypeString Type = iota
 	TypeList
@@ -17,13 +17,13 @@ const (
 
 var typeNames = [...]string{"string", "list", "set", "zset", "hash", "stream"}
 
-// String is Redis's name.
+// String returns the name that TYPE reports.
 func (t Type) String() string { return typeNames[t] }
 
-// Encoding is how Redis would hold a value, for OBJECT ENCODING.
+// Encoding is a value's Redis encoding, as OBJECT ENCODING reports it.
 type Encoding uint8
 
-// The encodings.
+// Value encodings.
 const (
 	EncRaw       Encoding = iota
 	EncEmbstr             // at most EmbstrMax bytes and not changed in place
@@ -41,19 +41,19 @@ var encodingNames = [...]string{
 	"raw", "embstr", "int", "listpack", "intset", "quicklist", "hashtable", "skiplist", "stream", "listpackex",
 }
 
-// String is Redis's name.
+// String returns the name that OBJECT ENCODING reports.
 func (e Encoding) String() string { return encodingNames[e] }
 
 // structured reports whether values of the encoding are Objects, not bytes.
 func (e Encoding) structured() bool { return e >= EncQuicklist }
 
-// kindOf is type and encoding in one byte, as entries have it.
+// kindOf packs a type and an encoding into an entry's kind byte.
 func kindOf(t Type, e Encoding) uint8 { return uint8(t)<<4 | uint8(e) }
 
 // EmbstrMax is the longest embstr in bytes: with its headers it fills a 64-byte block of Redis's allocator.
 const EmbstrMax = 44
 
-// EncodingOf is the encoding that Redis would choose for a new string v.
+// EncodingOf returns the encoding that Redis would choose for a new string v.
 func EncodingOf(v []byte) Encoding {
 	if len(v) > EmbstrMax {
 		return EncRaw
@@ -68,7 +68,7 @@ func EncodingOf(v []byte) Encoding {
 
 const maxIntLen = len("-9223372036854775808")
 
-// ParseInt reads the canonical decimal form of an int64: no sign but '-', no leading zeros or spaces. (Redis: string2ll.)
+// ParseInt parses a canonical decimal int64, like Redis's string2ll: no '+', leading zeros or spaces.
 func ParseInt(b []byte) (int64, bool) {
 	if len(b) == 0 || len(b) > maxIntLen {
 		return 0, false

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestEncodings: what a key holds has the encoding that it was set with, however long the key.
+// TestEncodings checks that a value keeps the encoding it was set with, for any key length.
 func TestEncodings(t *testing.T) {
 	ks := newKeyspace(Options{Hash: hash, Poison: true})
 	defer ks.Close()
@@ -19,7 +19,7 @@ func TestEncodings(t *testing.T) {
 			{"-9223372036854775808", EncInt},
 			{"012", EncEmbstr},
 			{"short", EncRaw},
-			{"12345", EncEmbstr}, // of INCRBYFLOAT
+			{"12345", EncEmbstr}, // as INCRBYFLOAT stores it
 			{string(make([]byte, EmbstrMax+1)), EncRaw},
 		} {
 			it := ks.SetAs(r, ks.Lookup(r, now, 0), []byte(tc.val), tc.enc, 0, now)

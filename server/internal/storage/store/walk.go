@@ -2,14 +2,12 @@ package store
 
 import "math/bits"
 
-// Walk calls fn with the items of one slot and database whose hash is at least from, bucket by bucket. Buckets are in the
-// order of hashes, but the items in one bucket are not. Walk stops after the bucket in which it has seen limit items. It
-// returns the hash from which to go on, or done. Items that have expired at now are left out but counted. The caller holds
-// the lock, and fn must not change the slot.
+// Walk calls fn with a table's items whose hash is at least from. Buckets are visited in hash order, but items within
+// one are unordered. Walk stops after the bucket in which it reaches limit items, and returns the next cursor, or done.
+// Expired items are skipped but count towards limit. The caller must hold the latch; fn must not change the slot.
 //
-// So each walk covers exactly the hashes [from, next), wherever the slot's segments begin and end. Between two walks the
-// lock can be given back, and the table may grow or shrink. A key that is there all the time is still seen exactly once.
-// The low 16 bits of next are 0.
+// Each call covers exactly the hashes [from, next). So a key that exists throughout is seen exactly once, even if the
+// table is resized between calls. The low 16 bits of next are 0.
 func (ks *Keyspace) Walk(slot uint16, db int, from uint64, limit int, now int64, fn func(Item)) (next uint64, done bool) {
 	d := ks.dbs[db].Load()
 	if d == nil || d.tables[slot].keys == 0 {
@@ -18,15 +16,15 @@ func (ks *Keyspace) Walk(slot uint16, db int, from uint64, limit int, now int64,
 	return ks.walk(ks.shardOf(slot), &d.tables[slot], from, limit, now, fn)
 }
 
-// walk is Walk of a table with keys.
+// walk implements Walk for a non-empty table.
 func (ks *Keyspace) walk(sh *shard, t *table, from uint64, limit int, now int64, fn func(Item)) (next uint64, done bool) {
 	for {
 		s := t.segment(from)
-		begin := from >> 1 >> (63 - s.depth) << 1 << (63 - s.depth) // the segment's least hash; a shift by 64 is two
+		begin := from >> 1 >> (63 - s.depth) << 1 << (63 - s.depth) // the segment's lowest hash; each shift is below 64
 		first := home(fragment(from, s.depth), s.n)
 		s.fetch(&sh.mu.pool, first)
 		for i := first; i < s.n; i++ {
-			s.fetch(&sh.mu.pool, i+1) // while those of this bucket are looked at
+			s.fetch(&sh.mu.pool, i+1) // overlaps with visiting bucket i
 			limit -= ks.walkHome(sh, s, i, from, now, fn)
 			next = s.homeEnd(begin, i)
 			if limit <= 0 && next != 0 {
@@ -34,27 +32,27 @@ func (ks *Keyspace) walk(sh *shard, t *table, from uint64, limit int, now int64,
 			}
 			from = next
 		}
-		if next == 0 { // beyond the greatest hash
+		if next == 0 { // wrapped past the highest hash
 			return 0, true
 		}
 	}
 }
 
-// homeEnd is the least hash beyond the home bucket i of a segment whose least hash is begin; 0 = 2^64.
+// homeEnd returns the lowest hash beyond home bucket i of a segment that starts at hash begin; 0 means 2^64.
 func (s *segment) homeEnd(begin uint64, i uint32) uint64 {
-	frag := (uint64(i+1)<<fragBits + uint64(s.n) - 1) / uint64(s.n) // the least fragment of the next home
+	frag := (uint64(i+1)<<fragBits + uint64(s.n) - 1) / uint64(s.n) // the next bucket's lowest fragment
 	return begin + frag<<(64-fragBits)>>s.depth + carry(frag, s.depth)
 }
 
 // carry is what frag<<(64-fragBits)>>depth loses when frag is 1<<fragBits, the end of the segment.
 func carry(frag uint64, depth uint32) uint64 {
 	if frag>>fragBits == 0 || depth == 0 {
-		return 0 // 2^64 is 0
+		return 0 // 2^64 wraps to 0
 	}
 	return 1 << (64 - depth)
 }
 
-// walkHome calls fn for the items whose home is bucket i and whose hash is at least from, and returns how many there are.
+// walkHome calls fn for the items with home bucket i and a hash of at least from, and returns their number.
 func (ks *Keyspace) walkHome(sh *shard, s *segment, i uint32, from uint64, now int64, fn func(Item)) (n int) {
 	p := &sh.mu.pool
 	least := fragment(from, s.depth)
@@ -69,7 +67,7 @@ func (ks *Keyspace) walkHome(sh *shard, s *segment, i uint32, from uint64, now i
 			r := ref(b.refs[j] & refMask)
 			e := entry{p.at(r)}
 			if frag == least && ks.hash(e.key()) < from {
-				continue // the position comes from another division of the hashes
+				continue // the cursor dates from before a resize
 			}
 			n++
 			if when := e.expiry(); when == 0 || when >= now {
@@ -86,11 +84,11 @@ func (ks *Keyspace) walkHome(sh *shard, s *segment, i uint32, from uint64, now i
 	return n
 }
 
-// randomTries is how many random places Random looks into before it takes the next key in order of hash. Two fifths of all
-// places are in use at least, but for single buckets, so that 64 tries fail hardly ever.
+// randomTries is how many positions Random probes before it falls back to a walk. Segments of several buckets are at
+// least 40% full, so that is rare.
 const randomTries = 256
 
-// Random picks a key of a slot and database uniformly. It returns no item where none is alive at now. Under the lock.
+// Random returns a uniformly chosen unexpired key of a slot, or the zero Item. The caller must hold the latch.
 func (ks *Keyspace) Random(slot uint16, db int, now int64) Item {
 	d := ks.dbs[db].Load()
 	if d == nil || d.tables[slot].keys == 0 {
@@ -99,8 +97,8 @@ func (ks *Keyspace) Random(slot uint16, db int, now int64) Item {
 	return ks.random(ks.shardOf(slot), &d.tables[slot], now, chance{})
 }
 
-// random is Random of a table with keys. A segment is met as often as its prefix is short, and taken the less often, the fewer its
-// buckets: so every bucket of the table has the same chance, and every place in it.
+// random implements Random for a non-empty table by rejection sampling. It rejects segments with a short prefix or few
+// buckets more often, so that every position in the table is equally likely.
 func (ks *Keyspace) random(sh *shard, t *table, now int64, by chance) Item {
 	for range randomTries {
 		s := t.segment(by.uint64())
@@ -130,7 +128,7 @@ func (ks *Keyspace) random(sh *shard, t *table, now int64, by chance) Item {
 	return found
 }
 
-// FlushSlot removes all keys of a slot, in all databases, and returns how many there were. It emits no effect. Under the lock.
+// FlushSlot is FlushSlotDB for all databases.
 func (ks *Keyspace) FlushSlot(slot uint16) int {
 	n := 0
 	for db := range Databases {
@@ -139,8 +137,8 @@ func (ks *Keyspace) FlushSlot(slot uint16) int {
 	return n
 }
 
-// FlushSlotDB removes all keys of a slot in one database and returns how many there were. It emits no effect. Many keys are out of
-// sight at once, and out of MemoryUsed; MaintainSlice gives their memory back. Under the lock.
+// FlushSlotDB removes a slot's keys in one database and returns their number. It emits no effect. The keys leave
+// MemoryUsed at once, but a large table is freed lazily by MaintainSlice. The caller must hold the latch.
 func (ks *Keyspace) FlushSlotDB(slot uint16, db int) int {
 	d := ks.dbs[db].Load()
 	if d == nil || d.tables[slot].keys == 0 {
@@ -166,7 +164,7 @@ func (ks *Keyspace) FlushSlotDB(slot uint16, db int) int {
 	return n
 }
 
-// SwapSlot exchanges what a slot holds in two databases. It emits no effect. Under the lock.
+// SwapSlot swaps a slot's contents in two databases. It emits no effect. The caller must hold the latch.
 func (ks *Keyspace) SwapSlot(slot uint16, a, b int) {
 	if a == b || ks.SlotLen(slot, a) == 0 && ks.SlotLen(slot, b) == 0 {
 		return
@@ -177,13 +175,13 @@ func (ks *Keyspace) SwapSlot(slot uint16, a, b int) {
 	da, db := ks.database(a), ks.database(b)
 	da.tables[slot], db.tables[slot] = db.tables[slot], da.tables[slot]
 	da.info[slot], db.info[slot] = db.info[slot], da.info[slot]
-	for _, d := range []*database{da, db} { // a pass of background expiry that is under way does not follow
+	for _, d := range []*database{da, db} { // reschedule, because a running expiry pass does not follow the swap
 		if info := &d.info[slot]; info.volatile > 0 {
 			info.due, info.first = 1, 1
 		}
 	}
 	ks.refreshDue(slot)
-	// The larger count goes up first: the slot is never seen empty in between.
+	// Increment first, so that the slot never appears empty.
 	switch n := int32(da.tables[slot].keys) - int32(db.tables[slot].keys); {
 	case n > 0:
 		ks.counted(slot, a, n)

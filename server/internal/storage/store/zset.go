@@ -7,9 +7,8 @@ import (
 
 var infinity = math.Inf(1)
 
-// Zset is the sorted set of a key, for changing it. It is valid under the lock of its slot, until the key is changed by other means.
-//
-// Small forms are changed where they lie. A set without members is no value: whoever takes the last one out deletes the key.
+// Zset is a mutable handle to a sorted set key. It is valid under the slot's latch, until the key is changed by other
+// means. Small sets are edited in place. A caller that removes the last member must delete the key.
 type Zset struct {
 	Scores
 	ks  *Keyspace
@@ -18,24 +17,24 @@ type Zset struct {
 	now int64
 }
 
-// OpenZset returns the sorted set of a key. it is what Lookup found: a sorted set, or nothing. Under the lock.
+// OpenZset returns a handle for r, whose item must be a sorted set or absent. The caller must hold the latch.
 func (ks *Keyspace) OpenZset(r Ref, it Item, now int64) Zset {
 	return Zset{Scores: ScoresOf(it), ks: ks, r: r, it: it, now: now}
 }
 
-// Item is the key's, as it is now.
+// Item returns the key's current item.
 func (z *Zset) Item() Item { return z.it }
 
-// AddMode says what Add is to do, by ZADD's options.
+// AddMode holds ZADD's options.
 type AddMode uint8
 
 // Bits of an AddMode.
 const (
 	AddNX   AddMode = 1 << iota // new members only
-	AddXX                       // members that are there only
-	AddGT                       // a score only gets greater; new members are added
-	AddLT                       // a score only gets less
-	AddIncr                     // the number is added to the score; that of a new member is 0
+	AddXX                       // existing members only
+	AddGT                       // only raise scores; new members are still added
+	AddLT                       // only lower scores; new members are still added
+	AddIncr                     // increment the score, which starts at 0 for a new member
 )
 
 // AddResult is what Add did.
@@ -43,15 +42,14 @@ type AddResult uint8
 
 // The results of Add.
 const (
-	AddNot     AddResult = iota // the mode forbids it
-	AddSame                     // the score is what it was
-	AddUpdated                  // the score is another
+	AddNot  AddResult = iota // the mode forbids the change
+	AddSame                  // the score is unchanged
+	AddUpdated
 	AddNew
-	AddNaN // the sum is no number: nothing has changed
+	AddNaN // the sum is NaN, so nothing changed
 )
 
-// Add gives a member a score, which is a number, or adds one to it. It returns the member's score then; where it did nothing, that means
-// nothing.
+// Add sets or increments a member's score. f must not be NaN. It returns the new score, unless AddSkipped or AddNaN.
 func (z *Zset) Add(member []byte, f float64, mode AddMode) (float64, AddResult) {
 	if z.large != nil {
 		return z.addLarge(member, f, mode)
@@ -82,7 +80,7 @@ func (z *Zset) Add(member []byte, f float64, mode AddMode) (float64, AddResult) 
 	return f, AddNew
 }
 
-// rescore is what becomes of a score.
+// rescore applies f and mode to an existing score.
 func rescore(was, f float64, mode AddMode) (float64, AddResult) {
 	if mode&AddNX != 0 {
 		return 0, AddNot
@@ -117,7 +115,7 @@ func (z *Zset) addLarge(member []byte, f float64, mode AddMode) (float64, AddRes
 	return f, res
 }
 
-// create makes the set, which has one member then.
+// create creates the key with one member.
 func (z *Zset) create(member []byte, f float64) {
 	if t := z.ks.Thresholds(); t.ZsetEntries < 1 || len(member) > t.ZsetValue {
 		l := &ranked{Dict: z.ks.newDict(z.r.Slot)}
@@ -130,13 +128,12 @@ func (z *Zset) create(member []byte, f float64) {
 	z.small = z.it.Value()
 }
 
-// appendScore adds a score at the end.
 func (p Packed) appendScore(f float64) Packed {
 	var text [maxScoreText]byte
 	return p.splice(p.end(), 0, packScore(&text, f))
 }
 
-// packScore is the element for a score; its text, if it has one, lies in the room of text.
+// packScore encodes a score, using text as the buffer for a non-integer.
 func packScore(text *[maxScoreText]byte, f float64) packedElement {
 	if n, ok := scoreInt(f); ok {
 		return packInt(n)
@@ -144,7 +141,7 @@ func packScore(text *[maxScoreText]byte, f float64) packedElement {
 	return packText(appendScore(text[:0], f))
 }
 
-// insert puts a member, which is not there, into its place in a small set.
+// insert adds a new member to a small set, in sort order.
 func (z *Zset) insert(member []byte, f float64) {
 	p := z.small
 	pos := p.place(member, f)
@@ -161,7 +158,6 @@ func (z *Zset) insert(member []byte, f float64) {
 	z.small.recount(n + 2)
 }
 
-// place is where a member belongs that is not there.
 func (p Packed) place(member []byte, f float64) Pos {
 	pos, _ := p.search(func(pos Pos) bool {
 		was := p.scoreAfter(pos)
@@ -170,10 +166,10 @@ func (p Packed) place(member []byte, f float64) Pos {
 	return pos
 }
 
-// search returns where the members end for which before is true, which come first, and how many they are. Scores are slow to read, so it
-// asks about few members, though it walks over all.
+// search returns the position and rank of the first member for which before is false. It walks all members, but uses
+// binary search to call before on only a few, because parsing scores is slow.
 func (p Packed) search(before func(pos Pos) bool) (pos Pos, rank int) {
-	var marks [64]Pos // of every stride-th member
+	var marks [64]Pos // positions of every stride-th member
 	n := p.Len() / 2
 	stride := n/len(marks) + 1
 	pos = p.First()
@@ -197,8 +193,7 @@ func (p Packed) search(before func(pos Pos) bool) (pos Pos, rank int) {
 	return pos, rank
 }
 
-// cut removes n members of a small set from that at pos on. The bytes behind those that are left stay with the key until they are shrunk
-// or grown.
+// cut removes n members at pos from a small set. It does not resize the entry: shrink or insert must follow.
 func (z *Zset) cut(pos Pos, n int) {
 	p := z.small
 	next, left := pos, p.Len()-2*n
@@ -209,16 +204,16 @@ func (z *Zset) cut(pos Pos, n int) {
 	z.small.recount(left)
 }
 
-// shrink gives back what cut left over.
+// shrink resizes the entry after cut.
 func (z *Zset) shrink() {
 	if z.small.count() == 0 {
-		return // the key is about to go
+		return // the caller is about to delete the key
 	}
 	z.it = z.ks.resizePacked(z.r, z.it, len(z.small))
 	z.small = z.it.e.stored()
 }
 
-// Remove removes a member, and reports false where it is not there.
+// Remove removes a member, and reports whether it existed.
 func (z *Zset) Remove(member []byte) bool {
 	switch {
 	case z.large != nil:
@@ -241,7 +236,7 @@ func (z *Zset) Remove(member []byte) bool {
 	return false
 }
 
-// RemoveRange removes n members, of which rank is the lowest. They must be there.
+// RemoveRange removes ranks [rank, rank+n), which must exist.
 func (z *Zset) RemoveRange(rank, n int) {
 	switch {
 	case n == 0:
@@ -255,7 +250,7 @@ func (z *Zset) RemoveRange(rank, n int) {
 	}
 }
 
-// enlarge gives a small set its large form.
+// enlarge converts a small set to the large form.
 func (z *Zset) enlarge() {
 	l := &ranked{Dict: z.ks.newDict(z.r.Slot)}
 	var digits [maxIntLen]byte
@@ -270,7 +265,7 @@ func (z *Zset) enlarge() {
 	z.adopt(l)
 }
 
-// adopt gives the key a large set.
+// setLarge stores l under the key, keeping the expiry.
 func (z *Zset) adopt(l *ranked) {
 	at := int64(0)
 	if z.it.Exists() {
@@ -287,9 +282,8 @@ type Scored struct {
 	Score  float64
 }
 
-// StoreScored gives the key r a sorted set and an expiry (unix ms, 0 = none). it is what Lookup found, of any type. The members are
-// different, in any order, and at least one; they may be those of sets in the keyspace, of r itself included. With large the set has its
-// large form, however small it is. Under the lock.
+// StoreScored is Set for a sorted set. members must be distinct and not empty. They may be in any order, and may alias
+// stored sets, including r's. large forces the large form.
 func (ks *Keyspace) StoreScored(r Ref, it Item, members []Scored, large bool, at, now int64) Item {
 	SortScored(members)
 	t := ks.Thresholds()

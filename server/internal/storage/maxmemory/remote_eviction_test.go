@@ -1,0 +1,119 @@
+package maxmemory
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"testing"
+
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+)
+
+// TestRequestsRemoteEviction checks that a node full of replica data asks the primary to free the whole excess, and
+// refuses writes only after a request has freed nothing.
+func TestAsksForRelief(t *testing.T) {
+	limit := int64(20_000)
+	for _, p := range []store.Policy{store.AllKeysLRU, store.AllKeysRandom} {
+		k := startKeeper(t, &limit, p)
+		for i := range 100 {
+			k.fill(1, i, 1000)
+		}
+		over := k.opt.Keyspace.MemoryUsed() - limit
+		var got ReliefRequest
+		var reply ReliefReply
+		k.opt.Ask = func(_ context.Context, to ring.NodeID, req ReliefRequest) (ReliefReply, error) {
+			if m, _ := k.opt.Map(); to != m.Nodes[1].ID {
+				t.Errorf("%v: %s was asked", p, to)
+			}
+			got = req
+			return reply, nil
+		}
+		if !k.Relieved() {
+			t.Errorf("%v: a write is refused before anybody was asked", p)
+		}
+		reply.Freed = 1000
+		if soon := k.askRound(t.Context()); !soon || !k.Relieved() || got.Older < over || got.Even < over || got.Policy != p.String() {
+			t.Errorf("%v: %+v was asked for, %d bytes are too much; writes are refused: %v", p, got, over, !k.Relieved())
+		}
+		reply.Freed = 0
+		if k.askRound(t.Context()); k.Relieved() {
+			t.Errorf("%v: writes wait for a node that freed nothing", p)
+		}
+	}
+}
+
+// TestRemoteEvictionAfterLimitIsSet checks that no request is sent without a limit and a policy, and that the first
+// write after they are set is not refused.
+func TestReliefAfterALimitIsSet(t *testing.T) {
+	for _, c := range []struct {
+		limit  int64
+		policy store.Policy
+	}{{0, store.VolatileLRU}, {1, store.NoEviction}} {
+		limit := c.limit
+		k := startKeeper(t, &limit, c.policy)
+		k.opt.Ask = func(context.Context, ring.NodeID, ReliefRequest) (ReliefReply, error) {
+			t.Errorf("limit %d, %v: somebody was asked", c.limit, c.policy)
+			return ReliefReply{}, nil
+		}
+		k.askRound(t.Context())
+		limit = 1
+		k.opt.Keyspace.SetEviction(store.VolatileLRU, 5)
+		if !k.Relieved() {
+			t.Errorf("limit %d, %v: the first write after that is refused before anybody was asked", c.limit, c.policy)
+		}
+	}
+}
+
+// TestRemoteEvictionPacing checks that requests repeat quickly only if primaries have colder keys or spare capacity, or
+// report that more can be freed.
+func TestReliefIsSeldomAskedFor(t *testing.T) {
+	limit := int64(100_000)
+	for _, c := range []struct {
+		reply ReliefReply
+		soon  bool
+	}{
+		{ReliefReply{Freed: 5000}, false},
+		{ReliefReply{Freed: 5000, Older: 5000}, true},
+		{ReliefReply{Freed: 5000, Room: true}, true},
+		{ReliefReply{More: true}, true},
+		{ReliefReply{}, false},
+	} {
+		k := startKeeper(t, &limit, store.AllKeysLRU)
+		for i := 0; k.opt.Keyspace.MemoryUsed() < limit; i++ {
+			k.fill(uint16(i%2), i, 100)
+		}
+		k.opt.Ask = func(context.Context, ring.NodeID, ReliefRequest) (ReliefReply, error) { return c.reply, nil }
+		if soon := k.askRound(t.Context()); soon != c.soon {
+			t.Errorf("after %+v the next request comes soon: %v", c.reply, soon)
+		}
+	}
+}
+
+// FuzzRemoteEvictionRequest checks that any request is either rejected or reports a plausible number of bytes.
+func FuzzReliefRequest(f *testing.F) {
+	f.Add([]byte(`{"older":1000,"even":500,"rank":1700000000,"now":1700000000000,"policy":"allkeys-lru"}`))
+	f.Add([]byte(`{"older":9223372036854775807,"rank":9223372036854775807,"policy":"allkeys-lfu"}`))
+	f.Add([]byte(`{"older":-1,"rank":-9223372036854775808,"now":-1,"policy":"lru"}`))
+	f.Fuzz(func(t *testing.T, body []byte) {
+		var req ReliefRequest
+		if json.Unmarshal(body, &req) != nil {
+			return
+		}
+		r, err := req.read()
+		if err != nil {
+			return
+		}
+		ks := store.New(store.Options{Hash: func(key []byte) uint64 { return uint64(len(key)) << 60 }})
+		defer ks.Close()
+		ks.SetEviction(r.By, 5)
+		for i := range 10 {
+			ks.Set(ks.Ref(uint16(i), 0, fmt.Append(nil, i)), store.Item{}, body, 0, 1)
+		}
+		before := ks.MemoryUsed()
+		freed := ks.Relieve(2, &r, reliefBudget, nil).Freed
+		if freed < 0 || freed > 2*before || freed == 0 && ks.Keys() != 10 {
+			t.Errorf("%d bytes freed of %d, %d keys left", freed, before, ks.Keys())
+		}
+	})
+}

@@ -1,0 +1,99 @@
+package maxmemory
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+)
+
+// TestMemoryFallsWhileWritesGoOn lowers maxmemory to a third. Writes of any size must proceed during eviction, while
+// usage never grows and eventually reaches the limit.
+func TestMemoryFallsWhileWritesGoOn(t *testing.T) {
+	testenv.SkipUnderRace(t, "one goroutine does it all")
+	for _, size := range []int{10, 16_000, 200_000} {
+		ks := store.New(store.Options{Hash: ring.HashKey{1, 2}.Func()})
+		defer ks.Close()
+		ks.SetEviction(store.AllKeysLRU, 5)
+		set := func(i, size int) {
+			slot := uint16(i % store.Slots)
+			ks.LockSlot(slot)
+			defer ks.UnlockSlot(slot)
+			ks.Set(ks.Ref(slot, 0, fmt.Append(nil, i)), store.Item{}, make([]byte, size), 0, 1)
+		}
+		n := 50_000
+		for i := range n {
+			set(i, 100)
+		}
+		begun := ks.MemoryUsed()
+		limit, q := begun/3, &squeeze{wake: make(chan struct{}, 1)}
+		q.lowered(ks)
+		written := 0
+		for ks.OverMemory(limit + limit/usedShare) {
+			if q.holds(ks, limit, int64(size+50)) {
+				ks.Evict(1, limit, 1, nil) // a few keys
+				ks.MaintainSlice(time.Millisecond)
+				q.settle(ks, limit, false)
+				continue
+			}
+			set(n+written, size)
+			written++
+			// Allow for size class rounding (an eighth), and for the index of a new slot.
+			if used := ks.MemoryUsed(); used > begun+int64(size/8+4096) {
+				t.Fatalf("after %d writes of %d bytes %d bytes are used, at first %d", written, size, used, begun)
+			}
+		}
+		if q.settle(ks, limit, false); written == 0 || q.lid.Load() != 0 {
+			t.Errorf("%d writes of %d bytes went on; the ceiling is %d", written, size, q.lid.Load())
+		}
+	}
+}
+
+// TestCeilingIsRemovedWhenLimitRises checks that the ceiling admits writes while over a lowered limit, and is then
+// removed.
+func TestRoomBeyondTheLimitIsTakenAway(t *testing.T) {
+	limit := int64(1 << 20)
+	k := startKeeper(t, &limit, store.AllKeysLRU)
+	for i := range 300 {
+		k.fill(1, i, 10_000) // replica data
+	}
+	for i := range 20 {
+		k.fill(0, i, 10_000)
+	}
+	k.LimitLowered()
+	for k.opt.Keyspace.SlotKeys(0) > 0 {
+		k.Slice(1)
+	}
+	if k.Tidy(false); k.squeeze.lid.Load() == 0 || k.MustWait(limit, 100) {
+		t.Errorf("small writes wait for keys that are not evictable; the ceiling is %d bytes", k.squeeze.lid.Load())
+	}
+	limit *= 100
+	if k.Tidy(false); k.squeeze.lid.Load() != 0 {
+		t.Errorf("the ceiling is still %d bytes", k.squeeze.lid.Load())
+	}
+}
+
+// TestNoEvictionAfterLimitIsRemoved covers a write that was being held when the limit was removed.
+func TestNoRoomIsMadeWithoutALimit(t *testing.T) { testMakesNoRoom(t, 0, 1000) }
+
+// TestOversizedWriteDoesNotEvictEverything covers a held write that is larger than the current limit.
+func TestRoomIsAPartOfTheLimit(t *testing.T) { testMakesNoRoom(t, 64<<20, 128<<20) }
+
+// testRetriesWithoutEviction checks that a held write of need bytes is retried without any key being evicted.
+func testMakesNoRoom(t *testing.T, limit, need int64) {
+	k := startKeeper(t, &limit, store.AllKeysLRU)
+	retried := 0
+	k.opt.Retry = func() { retried++ }
+	for i := range 100 {
+		k.fill(uint16(2*i), i, 1)
+	}
+	k.squeeze.need.Store(need)
+	k.squeeze.waiting.Store(true)
+	k.MakeRoom(t.Context())
+	if n := k.opt.Keyspace.CountIn(0, nil); n != 100 || k.squeeze.waiting.Load() || retried != 1 {
+		t.Errorf("%d keys are left; writes wait: %v; they were tried again %d times", n, k.squeeze.waiting.Load(), retried)
+	}
+}

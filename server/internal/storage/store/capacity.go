@@ -1,0 +1,139 @@
+package store
+
+import (
+	"errors"
+	"math/bits"
+)
+
+// A shard's pool is limited to a 4 GB arena, and a write cannot be undone if it runs out half way. So every write that
+// may be refused first checks the capacity for its worst case. There are three limits:
+//
+//	15/16 of the arena   writes that add data are refused (see Full)
+//	63/64                so is anything else that allocates: setting an expiry, moving a key, a primary's effect
+//	the rest             is kept for deletes, expiry, eviction and compaction, which avoid allocating if they can
+
+const (
+	fullShare  = 16
+	spareShare = 64
+
+	amplePages = maxPages / 2 // 2 GB, which no single request can fill
+)
+
+// ErrFull is returned when a shard lacks the capacity for the data to be loaded.
+var ErrFull = errors.New("store: a shard is full")
+
+func (p *pool) left() int { return p.limit - p.nUsed }
+
+func (p *pool) full() bool { return p.left() < p.limit/fullShare }
+
+// reserveOnly reports whether only the reserve for operations that free memory is left.
+func (p *pool) spare() bool { return p.left() <= p.limit/spareShare }
+
+// Full reports whether any shard of set has nearly filled its arena, as tens of millions of keys with one hash tag can.
+// Writes that may be refused must then be refused. The caller must hold the latches.
+func (ks *Keyspace) Full(set LockSet) bool {
+	for s := uint64(set); s != 0; s &= s - 1 {
+		if ks.shards[bits.TrailingZeros64(s)].mu.pool.full() {
+			return true
+		}
+	}
+	return false
+}
+
+// HasAmpleCapacity reports whether any request fits in every shard of set. The caller must hold the latches.
+func (ks *Keyspace) Ample(set LockSet) bool {
+	for s := uint64(set); s != 0; s &= s - 1 {
+		if ks.shards[bits.TrailingZeros64(s)].mu.pool.left() < amplePages {
+			return false
+		}
+	}
+	return true
+}
+
+// HasLittleData reports whether the shards of set hold so little that no command can expand it beyond what
+// HasAmpleCapacity guarantees. The caller must hold the latches.
+func (ks *Keyspace) Little(set LockSet) bool {
+	const most = amplePages * pageSize / 32 // bytes; an intset may grow 32-fold as a large sorted set
+	n := int64(0)
+	for s := uint64(set); s != 0; s &= s - 1 {
+		n += ks.shards[bits.TrailingZeros64(s)].mem.Load()
+	}
+	return n <= most
+}
+
+// HasCapacity reports whether each shard of set can allocate n bytes (see BlocksFor). The caller must hold the latches.
+func (ks *Keyspace) Room(set LockSet, n int) bool {
+	for s := uint64(set); s != 0; s &= s - 1 {
+		p := &ks.shards[bits.TrailingZeros64(s)].mu.pool
+		if p.left()-p.limit/spareShare < n/pageSize+numClasses { // each class may start a new page
+			return false
+		}
+	}
+	return true
+}
+
+// memberOverhead bounds the overhead of a key or member: entry header, score, and its share of index and tree.
+const besideMember = 128
+
+// BlocksFor returns an upper bound on the pool bytes for a key, value or member of n bytes.
+func BlocksFor(n int) int {
+	switch {
+	case n <= stepsUntil: // these classes waste at most an eighth
+		return n + n/8 + besideMember
+	case n <= maxBlock:
+		return 2*n + besideMember
+	default: // stored in a large block, outside the pool
+		return besideMember
+	}
+}
+
+// ChangeCost bounds the pool bytes needed to move the item or convert it to its large form, excluding added data.
+func (it Item) Changing() int {
+	if !it.Exists() {
+		return 0
+	}
+	if t, enc := it.e.kind(); t != TypeString && !enc.structured() {
+		return maxBlock + it.spread()
+	}
+	return maxBlock
+}
+
+// unpackedCost bounds the pool bytes of a packed collection's members in the large form.
+func (it Item) spread() int {
+	b := it.e.stored()
+	if _, enc := it.e.kind(); enc == EncIntset {
+		return Intset(b).Len() * besideMember
+	}
+	return len(b) + len(b)/8 + Packed(b).Len()*besideMember
+}
+
+// CopyCost bounds the pool bytes of a large set with the same members.
+func (m *Members) Copying() int {
+	switch m.enc {
+	case EncIntset:
+		return m.Len() * besideMember
+	case EncListpack:
+		return len(m.small) + len(m.small)/8 + m.Len()*besideMember
+	case EncHashtable:
+		return 2 * m.large.Size()
+	}
+	return 0
+}
+
+// CopyCost bounds the pool bytes of a copy of the value, even as a collection of another type.
+func (it Item) Copying() int {
+	if !it.Exists() {
+		return 0
+	}
+	o := it.Object()
+	switch {
+	case o == nil && it.Type() == TypeString:
+		return BlocksFor(it.Len())
+	case o == nil:
+		return BlocksFor(len(it.e.stored())) + it.spread()
+	case o.Type() == TypeSet:
+		return 4 * o.Size() // the copy may be a sorted set, which has more overhead per member
+	default:
+		return 2 * o.Size()
+	}
+}

@@ -1,0 +1,30 @@
+package store
+
+// ScanExpiry is like Scan, but passes expiries (unix ms, 0 = none) and includes expired fields. The hash must be large.
+func (h *Hash) ScanExpiry(from uint64, limit int, fn func(field, val Element, at int64)) (next uint64, done bool) {
+	return h.t.Walk(from, limit, 0, func(it Item) {
+		field, val := fieldOf(it)
+		fn(field, val, it.e.expiry())
+	})
+}
+
+// NodeLive returns the number of undeleted entries in node i.
+func (s *Stream) NodeLive(i int) int { return int(s.nodes[i].live) }
+
+// Extend appends the nodes of d, which must have passed Check, and takes over d's Last, MaxDeleted and Added. Groups
+// are unchanged. Call [Stream.SyncUsage] afterwards. If d's entries do not follow s's, it just returns false.
+func (s *Stream) Extend(d *StreamData) bool {
+	if last, some := s.LastEntry(); !some {
+		s.first = d.first
+	} else if d.Length > 0 && !last.Less(d.first) {
+		return false
+	}
+	for i, n := range d.counts {
+		n.data = newSpan(&s.parts, len(d.Nodes[i].Data), 0)
+		copy(n.data.data(&s.parts), d.Nodes[i].Data)
+		s.push(n)
+	}
+	s.length += int(d.Length) //nolint:gosec // verified by Check
+	s.last, s.maxDeleted, s.added = d.Last, d.MaxDeleted, d.Added
+	return true
+}

@@ -1,0 +1,46 @@
+package store_test
+
+import (
+	"fmt"
+	"sync"
+	"testing"
+
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+)
+
+// TestConcurrentPrefetch checks that prefetching present and absent keys is safe while the tables change.
+func TestConcurrentFetch(t *testing.T) {
+	ks := newEngine()
+	defer release(ks)
+	const keys = 20_000
+	slotOf := func(i int) uint16 { return uint16(i % 3 * i % 500) } // a third of the keys in slot 0
+	stop := make(chan struct{})
+	var writer sync.WaitGroup
+	writer.Go(func() {
+		for i := 0; ; i = (i + 1) % keys {
+			select {
+			case <-stop:
+				return
+			default:
+			}
+			key := fmt.Appendf(nil, "key%d", i)
+			if i%7 == 0 {
+				ks.LockSlot(slotOf(i))
+				ks.FlushSlot(slotOf(i))
+				ks.UnlockSlot(slotOf(i))
+				continue
+			}
+			put(ks, slotOf(i), key, make([]byte, i%100))
+		}
+	})
+	refs := make([]store.Ref, 2*store.MaxFetch)
+	for round := range 2000 {
+		for i := range refs {
+			k := (round*len(refs) + i) % (2 * keys)
+			refs[i] = ks.Ref(slotOf(k), round%store.Databases, fmt.Appendf(nil, "key%d", k))
+		}
+		ks.Fetch(refs[:round%len(refs)])
+	}
+	close(stop)
+	writer.Wait()
+}

@@ -1,0 +1,108 @@
+package store
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/slots"
+)
+
+// Keyspace-wide commands must not observe a transaction that may still roll back, not even as an empty slot. A running
+// transaction holds the slot's lock or its latch. So a count is valid only under the latch of an unlocked slot.
+
+// AnyDB stands for all databases in [Keyspace.NextUsed].
+const AnyDB = -1
+
+// NextUsed returns the first slot at or after from with keys in db, or Slots. With orLocked it also stops at locked
+// slots, and checks each skipped slot under its latch, so the caller must hold none.
+func (ks *Keyspace) NextUsed(from, db int, orTaken bool) int {
+	hasKeys := func(slot int) bool {
+		return ks.nonEmpty[slot/64].Load()>>(slot%64)&1 != 0 && (db == AnyDB || ks.SlotLen(uint16(slot), db) > 0)
+	}
+	next := ks.NextNonEmpty(from)
+	for next < Slots && !hasKeys(next) {
+		next = ks.NextNonEmpty(next + 1)
+	}
+	for first := from; orTaken && first < min(next, from+Shards); first++ { // recheck the skipped slots by shard
+		ks.LockSlot(uint16(first))
+		for slot := first; slot < next; slot += Shards {
+			if ks.IsTaken(uint16(slot)) || hasKeys(slot) {
+				next = slot
+			}
+		}
+		ks.UnlockSlot(uint16(first))
+	}
+	return next
+}
+
+// CountUnlocked is like CountIn, but skips locked slots and passes them to onLocked under their latch. The caller must
+// hold no latch.
+func (ks *Keyspace) CountUntaken(db int, in *slots.Set, leave func(slot uint16)) (n int64) {
+	for shard := range uint16(Shards) {
+		ks.LockSlot(shard)
+		for slot := shard; slot < Slots; slot += Shards {
+			switch {
+			case !in.Has(slot):
+			case ks.IsTaken(slot):
+				leave(slot)
+			default:
+				n += int64(ks.SlotLen(slot, db))
+			}
+		}
+		ks.UnlockSlot(shard)
+	}
+	return n
+}
+
+// pendingReads lists the reads that wait for locked slots. Each blocks a goroutine, which bounds their number.
+type visits struct {
+	sync.Mutex // no other lock is acquired under it
+	list       []*visit
+}
+
+type visit struct {
+	slot uint16
+	read func()
+	done chan struct{}
+}
+
+// ReadOnUnlock runs read when a locked slot is unlocked, and reports whether that happened within the timeout. read
+// runs under the latch on the unlocking goroutine, because the next transaction could lock the slot before the caller
+// wakes. The caller must hold the latch, which is released during the wait.
+func (ks *Keyspace) Visit(slot uint16, within time.Duration, read func()) bool {
+	all, v := &ks.taken.visits, &visit{slot, read, make(chan struct{})}
+	all.Lock()
+	all.list = append(all.list, v)
+	all.Unlock()
+	ks.AwaitTaken(slot)
+
+	ks.UnlockSlot(slot)
+	select {
+	case <-v.done:
+	case <-time.After(within):
+	}
+	ks.LockSlot(slot)
+	return len(all.remove(func(other *visit) bool { return other == v })) == 0
+}
+
+// remove removes and returns the matching reads.
+func (all *visits) remove(some func(*visit) bool) (removed []*visit) {
+	all.Lock()
+	defer all.Unlock()
+	all.list = slices.DeleteFunc(all.list, func(v *visit) bool {
+		if some(v) {
+			removed = append(removed, v)
+		}
+		return some(v)
+	})
+	return removed
+}
+
+// run executes the reads that wait for slot. The caller must hold the latch.
+func (all *visits) admit(slot uint16) {
+	for _, v := range all.remove(func(v *visit) bool { return v.slot == slot }) {
+		v.read()
+		close(v.done)
+	}
+}

@@ -1,0 +1,84 @@
+package store
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/slots"
+)
+
+// TestTxnLockedSlotIsNotEmpty checks that a locked slot never counts as empty, as its transaction may roll back.
+func TestTakenSlotIsNotEmpty(t *testing.T) {
+	ks := newKeyspace(Options{Hash: goodHash})
+	ks.Set(ks.Ref(9, 0, []byte("k")), Item{}, []byte("v"), 0, 0)
+	ks.Take(5)
+	for _, c := range []struct {
+		from, db int
+		orTaken  bool
+		want     int
+	}{{0, 0, false, 9}, {0, 0, true, 5}, {0, AnyDB, true, 5}, {6, AnyDB, true, 9}, {6, 1, true, Slots}, {0, 1, false, Slots}, {Slots, 0, true, Slots}} {
+		if got := ks.NextUsed(c.from, c.db, c.orTaken); got != c.want {
+			t.Errorf("%+v: got %d", c, got)
+		}
+	}
+	var set slots.Set
+	set.Add(5)
+	set.Add(9)
+	var left []uint16
+	if n := ks.CountUntaken(0, &set, func(slot uint16) { left = append(left, slot) }); n != 1 || !slices.Equal(left, []uint16{5}) {
+		t.Errorf("%d keys, and %v are left out", n, left)
+	}
+}
+
+// TestConcurrentReadOnUnlock checks that a read runs between back-to-back transactions, but never after its timeout.
+func TestConcurrentVisit(t *testing.T) {
+	ks, reads := newKeyspace(Options{Hash: goodHash}), 0
+	next := func() {
+		ks.LockSlot(5)
+		defer ks.UnlockSlot(5)
+		ks.GiveBack(5)
+		ks.Take(5)
+	}
+	visit := func(within time.Duration) bool {
+		ks.LockSlot(5)
+		defer ks.UnlockSlot(5)
+		return ks.Visit(5, within, func() { reads++ })
+	}
+	next()
+	if visit(time.Millisecond) {
+		t.Error("the read ran while the slot was locked")
+	}
+	next()
+	ks.OnAwaited(func(uint16) { go next() })
+	if !visit(time.Minute) || reads != 1 {
+		t.Errorf("%d reads", reads)
+	}
+}
+
+// TestConcurrentLatchedSlotIsNotEmpty covers a script on an event loop, which holds only the latch while its key is
+// gone.
+func TestConcurrentLockedSlotIsNotEmpty(t *testing.T) {
+	const slot = 200
+	var set slots.Set
+	set.Add(slot)
+	for name, finds := range map[string]func(ks *Keyspace) bool{
+		"KEYS":     func(ks *Keyspace) bool { return ks.NextUsed(0, 0, true) == slot },
+		"FLUSHALL": func(ks *Keyspace) bool { return ks.NextUsed(slot, AnyDB, true) == slot },
+		"DBSIZE":   func(ks *Keyspace) bool { return ks.CountUntaken(0, &set, nil) == 1 },
+	} {
+		ks, found := newKeyspace(Options{Hash: goodHash}), make(chan bool, 1)
+		ks.LockSlot(slot)
+		go func() { found <- finds(ks) }()
+		select {
+		case early := <-found:
+			found <- early
+		case <-time.After(20 * time.Millisecond): // only a wrong answer can come sooner
+		}
+		ks.Set(ks.Ref(slot, 0, []byte("k")), Item{}, []byte("v"), 0, 0)
+		ks.UnlockSlot(slot)
+		if !<-found {
+			t.Errorf("%s skips the slot", name)
+		}
+	}
+}

@@ -1,0 +1,43 @@
+package store
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/ringcache/ringcache/internal/slots"
+)
+
+// TestCountIn counts the keys of some slots, and finds the slot of each.
+func TestCountIn(t *testing.T) {
+	ks := newKeyspace(Options{Hash: hash})
+	in := new(slots.Set)
+	var each []int // the slot of each key in the set, in order
+	for slot := 0; slot < Slots; slot += 977 {
+		keys := slot / 977 % 4
+		for i := range keys {
+			ks.Set(ks.Ref(uint16(slot), 2, fmt.Append(nil, i)), Item{}, []byte("v"), 0, now)
+			ks.Set(ks.Ref(uint16(slot), 5, fmt.Append(nil, i)), Item{}, []byte("v"), 0, now)
+		}
+		if slot%2 == 0 {
+			in.Add(uint16(slot))
+			for range keys {
+				each = append(each, slot)
+			}
+		}
+	}
+	in[3] |= 1 // add an empty slot
+	if n := ks.CountIn(2, in); n != int64(len(each)) {
+		t.Errorf("%d keys, want %d", n, len(each))
+	}
+	for n, want := range append(each, Slots) {
+		if got := ks.NthIn(2, in, int64(n)); got != want {
+			t.Errorf("key %d is in slot %d, want %d", n, got, want)
+		}
+	}
+	if n := ks.CountIn(2, new(slots.Set)) + ks.CountIn(3, nil); n != 0 {
+		t.Errorf("%d keys in no slots, and in an empty database", n)
+	}
+	if all := ks.CountIn(5, nil); all <= int64(len(each)) || all != ks.DBLen(5) {
+		t.Errorf("%d keys in all slots, of them %d in some", all, len(each))
+	}
+}

@@ -1,0 +1,240 @@
+package store
+
+import (
+	"slices"
+	"unsafe"
+)
+
+// listChange describes how to undo one change to a large list.
+type listChange struct {
+	kind listUndo
+	left bool
+	n    int        // element count or index, depending on kind
+	at   int        // offset of the saved elements in objectUndo.text
+	size int        // length of the saved elements
+	gone *quicklist // the groups that were cut off
+}
+
+const listChangeSize = int(unsafe.Sizeof(listChange{}))
+
+type listUndo uint8
+
+const (
+	undoPush   listUndo = iota // cut n elements from an end
+	undoCut                    // put n elements back to an end
+	undoGroups                 // reattach the groups that were cut off
+	undoSet                    // restore the value of element n
+	undoInsert                 // remove element n
+	undoRemove                 // insert the text as element n
+)
+
+func (l *changes) list(c listChange) {
+	l.lists = append(l.lists, c)
+	l.takes(listChangeSize + c.size)
+}
+
+func (l *changes) pushed(left bool, n int) {
+	if k := len(l.lists); k > 0 && l.lists[k-1].kind == undoPush && l.lists[k-1].left == left {
+		l.lists[k-1].n += n
+		return
+	}
+	l.list(listChange{kind: undoPush, left: left, n: n})
+}
+
+// recordCut saves the n elements that are about to be removed from an end.
+func (l *changes) cutting(q *quicklist, left bool, n int) {
+	first := 0
+	if !left {
+		first = q.n - n
+	}
+	c := listChange{kind: undoCut, left: left, n: n, at: len(l.text)}
+	(&List{q: q}).Runs(first, n, func(p Packed, pos Pos, n int) {
+		end := pos
+		for range n {
+			end = p.after(end)
+		}
+		l.text = append(l.text, p[pos:end]...)
+	})
+	c.size = len(l.text) - c.at
+	l.list(c)
+}
+
+// recordCutGroups retains groups, with n elements in total, that were cut off an end.
+func (l *changes) cutOff(left bool, n int, gone *quicklist) {
+	l.list(listChange{kind: undoGroups, left: left, n: n, gone: gone})
+	l.takes(gone.bytes)
+}
+
+func (l *changes) element(kind listUndo, i int, text []byte) {
+	c := listChange{kind: kind, n: i, at: len(l.text), size: len(text)}
+	l.text = append(l.text, text...)
+	l.list(c)
+}
+
+func (l *changes) undoList(q *quicklist) {
+	limit := q.ks.listLimit()
+	for i := len(l.lists) - 1; i >= 0; i-- {
+		c := &l.lists[i]
+		text := l.text[c.at:][:c.size]
+		switch c.kind {
+		case undoPush:
+			q.cut(c.left, c.n)
+		case undoCut:
+			q.putBack(c.left, text, c.n, limit)
+		case undoGroups:
+			q.rejoin(c.left, c.n, c.gone)
+		case undoSet:
+			at, i := q.seek(c.n)
+			pos, _ := q.packed(at).Seek(i)
+			q.replace(at, pos, packText(text), limit)
+		case undoInsert:
+			q.removeAt(c.n)
+		case undoRemove:
+			q.insertAt(c.n, packText(text), limit)
+		}
+	}
+}
+
+// putBack adds n listpack-encoded elements at an end, keeping their order.
+func (q *quicklist) putBack(left bool, elements []byte, n int, limit listLimit) {
+	if !left {
+		q.add(elements, n, limit)
+		return
+	}
+	ends := make([]int, 0, n)
+	for at := 0; at < len(elements); {
+		head, data := packedHead(elements[at:])
+		at = int(behind(Pos(at), head+data))
+		ends = append(ends, at)
+	}
+	var digits [maxIntLen]byte
+	for i := n - 1; i >= 0; i-- {
+		from := 0
+		if i > 0 {
+			from = ends[i-1]
+		}
+		b := elements[from:ends[i]]
+		head, data := packedHead(b)
+		e := Element{Str: b[head:][:data]}
+		if n, ok := packedInt(b, head); ok {
+			e = Element{Int: n, IsInt: true}
+		}
+		q.push(true, packText(e.text(&digits)), limit)
+	}
+}
+
+// rejoin reattaches groups, with n elements in total, that were cut off an end.
+func (q *quicklist) rejoin(left bool, n int, gone *quicklist) {
+	for i := range gone.groups {
+		for _, c := range q.chunksOf(&gone.groups[i]) {
+			q.size += c.elementBytes()
+		}
+	}
+	q.n += n
+	q.bytes += gone.bytes
+	if left {
+		q.groups = append(gone.groups, q.groups...)
+	} else {
+		q.groups = append(q.groups, gone.groups...)
+	}
+}
+
+// index returns the list index of the element at pos of a chunk.
+func (q *quicklist) index(at chunkPos, pos Pos) (i int) {
+	for g := range at.group {
+		i += q.groups[g].n
+	}
+	for _, c := range q.chunksOf(&q.groups[at.group])[:at.chunk] {
+		i += int(c.count)
+	}
+	p := q.packed(at)
+	for other := p.First(); other < pos; other = p.after(other) {
+		i++
+	}
+	return i
+}
+
+func (q *quicklist) removeAt(i int) {
+	at, i := q.seek(i)
+	c := q.chunk(at)
+	if c.count == 1 {
+		q.removeChunk(at)
+		return
+	}
+	p, was := c.packed(&q.parts), c.bytes()
+	pos, _ := p.Seek(i)
+	c.shrunk(&q.parts, p.Delete(pos, 1))
+	q.counted(at, -1, c.bytes()-was)
+}
+
+// insertAt adds an element before element i, or at the end if i is the length.
+func (q *quicklist) insertAt(i int, e packedElement, limit listLimit) {
+	if i == q.n {
+		q.push(false, e, limit)
+		return
+	}
+	at, i := q.seek(i)
+	pos, _ := q.packed(at).Seek(i)
+	q.insert(at, pos, e, limit)
+}
+
+// matches returns the indexes of the elements that Remove would remove, in ascending order.
+func (q *quicklist) matches(back bool, most int, elem []byte) (all []int) {
+	if q.n == 0 {
+		return nil
+	}
+	at, more := q.end(!back), true
+	first := 0 // list index of the chunk's first element
+	if back {
+		first = q.n
+	}
+	for more && len(all) < most {
+		p, count := q.packed(at), int(q.chunk(at).count)
+		if back {
+			first -= count
+		}
+		var some []int
+		i := first
+		for pos := p.First(); !p.AtEnd(pos); pos = p.after(pos) {
+			if p.At(pos).Is(elem) {
+				some = append(some, i)
+			}
+			i++
+		}
+		if left := most - len(all); len(some) > left {
+			if back {
+				some = some[len(some)-left:]
+			} else {
+				some = some[:left]
+			}
+		}
+		all = append(all, some...)
+		if back {
+			at, more = q.prev(at)
+		} else {
+			first += count
+			at, more = q.next(at)
+		}
+	}
+	slices.Sort(all)
+	return all
+}
+
+// If more than one element in copyRatio is removed, copying the list is faster than reinserting each on rollback.
+const copyShare = 64
+
+// recordRemove saves the elements that Remove will remove. If there are many, it retains the list and edits a copy.
+func (l *List) removing(back bool, most int, elem []byte) {
+	all := l.q.matches(back, most, elem)
+	if len(all) > copyShare && len(all)*copyShare > l.q.n {
+		if o, ok := l.ks.CopyObject(l.it, l.r.Slot); ok {
+			l.it = l.ks.SetObject(l.r, l.it, o, l.it.ExpireAt(), l.now)
+			l.q = o.(*quicklist) //nolint:forcetypeassert // a copy is of the same type
+			l.q.adopted()
+			return
+		}
+	}
+	for _, i := range slices.Backward(all) { // rollback then reinserts them in ascending order
+		l.q.log.element(undoRemove, i, elem)
+	}
+}

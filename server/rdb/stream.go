@@ -1,0 +1,27 @@
+package rdb
+
+import "encoding/binary"
+
+// Stream types. Version 2 adds the counters of Redis 7.0, and version 3 each consumer's active time.
+const (
+	TypeStreamListpacks  Type = 15
+	TypeStreamListpacks2 Type = 19
+	TypeStreamListpacks3 Type = 21
+)
+
+// Raw reads n unencoded bytes. The result aliases the payload.
+func (r *Reader) Raw(n int) ([]byte, error) { return r.take(uint64(n)) } //nolint:gosec // the caller's constant
+
+// Int64 reads an 8-byte little-endian integer, such as a stream timestamp.
+func (r *Reader) Int64() (int64, error) {
+	b, err := r.take(8)
+	if err != nil {
+		return 0, err
+	}
+	return int64(binary.LittleEndian.Uint64(b)), nil //nolint:gosec // with its sign
+}
+
+// AppendInt64 appends an 8-byte little-endian integer.
+func AppendInt64(dst []byte, n int64) []byte {
+	return binary.LittleEndian.AppendUint64(dst, uint64(n)) //nolint:gosec // with its sign
+}

@@ -19,11 +19,7 @@ func (s *Stream) Extend(d *StreamData) bool {
 	} else if d.Length > 0 && !last.Less(d.first) {
 		return false
 	}
-	for i, n := range d.counts {
-		n.data = newSpan(&s.parts, len(d.Nodes[i].Data), 0)
-		copy(n.data.data(&s.parts), d.Nodes[i].Data)
-		s.push(n)
-	}
+	d.fill(s)
 	s.length += int(d.Length) //nolint:gosec // verified by Check
 	s.last, s.maxDeleted, s.added = d.Last, d.MaxDeleted, d.Added
 	return true

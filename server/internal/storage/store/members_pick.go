@@ -1,6 +1,9 @@
 package store
 
-import "math/rand/v2"
+import (
+	"math/rand/v2"
+	"slices"
+)
 
 // A single member is drawn by index from a small set, and by rejection sampling ([Dict.Random]) from a large one.
 // Distinct members are chosen by selection sampling (Knuth, The Art of Computer Programming, volume 2, 3.4.2, algorithm
@@ -104,7 +107,7 @@ func (ks *Keyspace) drawMembers(l *largeSet, n int, fn func(Item)) {
 			}
 			many[it.r] = struct{}{}
 		} else {
-			if again := contains(few[:got], it.r); again {
+			if slices.Contains(few[:got], it.r) {
 				continue
 			}
 			few[got] = it.r
@@ -112,15 +115,6 @@ func (ks *Keyspace) drawMembers(l *largeSet, n int, fn func(Item)) {
 		got++
 		fn(it)
 	}
-}
-
-func contains(refs []ref, r ref) bool {
-	for _, other := range refs {
-		if other == r {
-			return true
-		}
-	}
-	return false
 }
 
 // RandomBelow returns a random number in [0, n). The caller must hold a latch.

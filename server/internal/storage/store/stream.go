@@ -152,7 +152,7 @@ func (s *Stream) extend(n *streamNode, id StreamID, pairs [][]byte, buf []byte, 
 	p = Packed(n.data.resize(&s.parts, size, min(size/2, max(0, limit-size))))
 	copy(p[was-1:], buf)
 	p[size-1] = packedEnd
-	p.seal(elements)
+	p.recount(elements)
 	n.live++
 	n.total++
 	s.setNodeInt(n, packedHeader, int64(n.live))

@@ -1,7 +1,5 @@
 package store
 
-import "encoding/binary"
-
 // A stream node is a Packed in Redis's format. Entry IDs are deltas from the node's ID, which is its first entry's.
 //
 //	count | deleted | number of fields | field ... field | 0     the master entry
@@ -144,13 +142,8 @@ func newNodeBytes(dst []byte, pairs [][]byte) []byte {
 	dst = packInt(0).append(dst)
 	dst, n := appendEntry(dst, StreamID{}, pairs, true)
 	dst = append(dst, packedEnd)
-	Packed(dst).seal(4 + fields + n)
+	Packed(dst).recount(4 + fields + n)
 	return dst
-}
-
-func (p Packed) seal(elements int) {
-	binary.LittleEndian.PutUint32(p, uint32(len(p)))                             //nolint:gosec // PackedMax
-	binary.LittleEndian.PutUint16(p[4:], uint16(min(elements, packedUncounted))) //nolint:gosec // bounded
 }
 
 // sameFields reports whether the fields of pairs are those of the master entry.

@@ -148,7 +148,7 @@ func grow(ks *store.Keyspace, n uint64, slotOf func(uint64) uint16) *latencies {
 	return &w.times
 }
 
-// One steady write in longEvery stores a long value.
+// longEvery is the number of steady writes per write of a long value.
 const longEvery = 16
 
 // overwrite writes random keys on GOMAXPROCS threads until it is stopped, and then adds their latencies to times.

@@ -224,7 +224,7 @@ func (h *Hash) drawAlive(n int, fn func(field, val Element) bool) {
 	}
 }
 
-// Drawing with retries beats a full scan if there are more than sampleRatio fields per wanted field.
+// sampleRatio is the number of fields per wanted field above which drawing with retries beats a full scan.
 const sampleFew = 3
 
 // Sample calls fn with n distinct, uniformly chosen fields. n must be at most Len.

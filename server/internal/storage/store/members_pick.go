@@ -9,7 +9,7 @@ import (
 // Distinct members are chosen by selection sampling (Knuth, The Art of Computer Programming, volume 2, 3.4.2, algorithm
 // S) or, if few are wanted, by drawing until enough distinct ones are found.
 
-// Drawing beats a full scan above pickRatio members per wanted member: a draw costs three scan steps, and may repeat.
+// pickRatio is the members per wanted member above which drawing beats a scan: a draw costs 3 steps, and may repeat.
 const pickShare = 4
 
 // randSource supplies random numbers from the runtime or, in tests, from a seeded generator.

@@ -1,6 +1,6 @@
 package store
 
-// A growing packed collection gets 1/packedSpare of extra capacity, on top of what its size class adds.
+// packedSpare gives a growing packed collection 1/64 of extra capacity, on top of what its size class adds.
 const packedSpare = 64
 
 // resizePacked resizes a packed collection to n bytes for in-place editing. Added bytes are uninitialized.

@@ -183,8 +183,8 @@ func (p *pool) newPage(c uint8) uint32 {
 	return n
 }
 
-// Once populateFrom pages of a class have filled up, its new pages are prefaulted, which takes an eighth of the time of
-// four faults. Pages of rare classes stay mostly untouched, and large OS pages fault only once anyway.
+// populateFrom is how many pages of a class must fill up before its new pages are prefaulted, which takes an eighth of
+// the time of four faults. Pages of rare classes stay mostly untouched, and large OS pages fault only once anyway.
 const populateFrom = 2
 
 func (p *pool) populate(n uint32, c uint8) {

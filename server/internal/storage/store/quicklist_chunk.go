@@ -47,7 +47,7 @@ func putPackedHeader(b []byte, n int) {
 	binary.LittleEndian.PutUint16(b[4:], uint16(min(n, packedUncounted)))
 }
 
-// A growing chunk gets 1/chunkSpare of extra capacity, on top of what its size class adds.
+// chunkSpare gives a growing chunk 1/8 of extra capacity, on top of what its size class adds.
 const chunkSpare = 8
 
 // packedFrame is the size of an empty Packed.

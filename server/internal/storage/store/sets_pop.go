@@ -1,7 +1,7 @@
 package store
 
-// If at least popRatio members are popped per member left, rebuilding is cheaper. As in Redis, that resets the
-// encoding.
+// popRatio is the ratio of popped to remaining members from which it is cheaper to rebuild the set. As in Redis,
+// rebuilding resets the encoding.
 const popShare = 5
 
 // PopRebuilds reports whether popping n members rebuilds the set from the remaining ones.

@@ -220,7 +220,7 @@ func (q *quicklist) matches(back bool, most int, elem []byte) (all []int) {
 	return all
 }
 
-// If more than one element in copyRatio is removed, copying the list is faster than reinserting each on rollback.
+// copyRatio is a threshold: if over 1/64 of a list is removed, copying it is faster than undoing each removal.
 const copyShare = 64
 
 // recordRemove saves the elements that Remove will remove. If there are many, it retains the list and edits a copy.

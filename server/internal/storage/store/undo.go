@@ -39,10 +39,10 @@ type slotNotes struct {
 const (
 	fewSlots   = 32
 	fewNotes   = 8
-	spareNotes = 16       // slotUndos kept for reuse
+	spareNotes = 16       // slot logs kept for reuse
 	spareText  = 64 << 10 // largest text buffer that is kept, in bytes
 
-	// More small slotUndos are kept, because each running distributed transaction needs some.
+	// More small slot logs are kept, because each running distributed transaction needs some.
 	spareSmall           = 512
 	smallText, smallKeys = 256, 4
 )

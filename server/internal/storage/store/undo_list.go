@@ -12,7 +12,7 @@ type listChange struct {
 	n    int        // element count or index, depending on kind
 	at   int        // offset of the saved elements in objectUndo.text
 	size int        // length of the saved elements
-	gone *quicklist // the groups that were cut off
+	gone *quicklist // the groups that were removed
 }
 
 const listChangeSize = int(unsafe.Sizeof(listChange{}))
@@ -22,7 +22,7 @@ type listUndo uint8
 const (
 	undoPush   listUndo = iota // cut n elements from an end
 	undoCut                    // put n elements back to an end
-	undoGroups                 // reattach the groups that were cut off
+	undoGroups                 // reattach the groups that were removed
 	undoSet                    // restore the value of element n
 	undoInsert                 // remove element n
 	undoRemove                 // insert the text as element n
@@ -59,7 +59,7 @@ func (l *changes) cutting(q *quicklist, left bool, n int) {
 	l.list(c)
 }
 
-// recordCutGroups retains groups, with n elements in total, that were cut off an end.
+// recordCutGroups retains groups, with n elements in total, that were removed from an end.
 func (l *changes) cutOff(left bool, n int, gone *quicklist) {
 	l.list(listChange{kind: undoGroups, left: left, n: n, gone: gone})
 	l.takes(gone.bytes)
@@ -123,7 +123,7 @@ func (q *quicklist) putBack(left bool, elements []byte, n int, limit listLimit) 
 	}
 }
 
-// rejoin reattaches groups, with n elements in total, that were cut off an end.
+// rejoin reattaches groups, with n elements in total, that were removed from an end.
 func (q *quicklist) rejoin(left bool, n int, gone *quicklist) {
 	for i := range gone.groups {
 		for _, c := range q.chunksOf(&gone.groups[i]) {

@@ -5,14 +5,14 @@ import (
 	"time"
 )
 
-// TestBackoff: dials come at greater and greater distances while they fail, at once after a connection that was of use, and one at a time.
+// The delay doubles while dials fail, and resets after a useful connection. Only one dial runs at a time.
 func TestBackoff(t *testing.T) {
 	r, now := backoff{min: defaultMinBackoff, max: 100 * ms}, time.Second
 	for i, wait := range []time.Duration{20 * ms, 40 * ms, 80 * ms, 100 * ms, 100 * ms} {
 		if !r.begin(now) || r.begin(now) {
 			t.Fatalf("dial %d does not come, or comes twice", i)
 		}
-		if longest := r.failed(now); longest != (i == 2) { // the wait after the next failure
+		if longest := r.failed(now); longest != (i == 2) { // refers to the next delay
 			t.Errorf("the wait has become the longest by failure %d: %v", i, longest)
 		}
 		if r.begin(now + wait - 1) {

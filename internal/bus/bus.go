@@ -1,7 +1,8 @@
-// Package bus connects the nodes of one cluster. Each node has one TCP listener. The first exchange on a connection says
-// what it is for, proves the cluster secret on both sides, and refuses strangers and nodes of other clusters. After this
-// handshake, the connection belongs to the room that has registered its kind. The frames of proxy links are here too
-// (Header).
+// Package bus provides authenticated connections between the nodes of one cluster.
+//
+// Each node has one TCP listener. A connection starts with an HMAC challenge-response handshake, which states its Kind
+// and rejects unauthenticated peers and nodes of other clusters. Only then does the handler of that kind get it. The
+// package also redials (Channel) and frames forwarded requests (Header), but never interprets those requests.
 package bus
 
 import (
@@ -19,13 +20,13 @@ type Kind byte
 
 // The kinds of connections.
 const (
-	KindProxy       Kind = 'P' // requests forwarded to their owner, in frames (Header)
-	KindRaft        Kind = 'R' // Raft's calls
-	KindGossip      Kind = 'G' // gossip's full state exchanges and its fallback pings
-	KindControl     Kind = 'C' // control calls; the only kind open to a node that has no cluster yet
-	KindReplication Kind = 'S' // streams of effects
-	KindTogether    Kind = 'T' // messages about transactions over several nodes
-	KindNews        Kind = 'N' // messages for subscribers, and other news for clients
+	KindProxy       Kind = 'P' // requests forwarded to a primary; see Header
+	KindRaft        Kind = 'R' // Raft RPCs
+	KindGossip      Kind = 'G' // gossip push/pull and fallback pings
+	KindControl     Kind = 'C' // control RPCs; the only kind open to a node that has no cluster yet
+	KindReplication Kind = 'S' // replication streams
+	KindTogether    Kind = 'T' // distributed transactions
+	KindNews        Kind = 'N' // pub/sub messages and other events for clients
 )
 
 // String names the kind for log lines.
@@ -52,18 +53,18 @@ func (k Kind) String() string {
 const (
 	// handshakeTimeout bounds a whole handshake: it costs two round trips, so only a hung or hostile peer takes longer.
 	handshakeTimeout = 3 * time.Second
-	// acceptPause is how long the listener waits after a failed accept (no descriptors left) before it tries again.
+	// acceptBackoff is the delay after a failed accept, for example for lack of file descriptors.
 	acceptPause = 50 * time.Millisecond
-	// logEvery is the least time between two log lines about refused connections: a scanner must not fill the disk.
+	// logInterval rate-limits warnings about refused connections, so that a port scanner cannot fill the disk.
 	logEvery = time.Second
 )
 
-// Identity is what a node says about itself in a handshake, and the network that it is on.
+// Identity holds a node's IDs and credentials for handshakes, and the network that it uses.
 type Identity struct {
 	ClusterID func() string // "" while the node has no cluster
 	NodeID    string
-	Secret    []byte  // the cluster secret; empty: Keys are proved
-	Keys      Keys    // nil: without a cluster secret, no proof is asked for or given
+	Secret    []byte  // the cluster secret; if empty, Keys is used
+	Keys      Keys    // if nil and Secret is empty, there is no authentication
 	Network   Network // nil: the system's TCP and UDP
 }
 
@@ -71,8 +72,8 @@ type Identity struct {
 type Peer struct {
 	NodeID    string
 	ClusterID string // "" when the peer has no cluster yet (KindControl only)
-	Addr      string // host:port of its end of the connection
-	Proof     Proof  // what the other side has proved, of one that has dialled
+	Addr      string // remote host:port
+	Proof     Proof  // how the peer authenticated; set only for accepted connections
 }
 
 // Listener accepts the connections of other nodes on one TCP port and hands each to the handler of its kind.
@@ -89,8 +90,8 @@ type Listener struct {
 		sync.Mutex
 		handlers  map[Kind]func(net.Conn, Peer)
 		closed    bool
-		lastLog   time.Time // of the last line about a refusal
-		unlogged  int       // refusals since then
+		lastLog   time.Time // when a refusal was last logged
+		unlogged  int       // refusals since lastLog
 		handshake time.Duration
 	}
 }
@@ -115,14 +116,14 @@ func Listen(addr string, id Identity, log *slog.Logger) (*Listener, error) {
 	return l, nil
 }
 
-// Addr is the address the listener is bound to.
+// Addr returns the address that the listener is bound to.
 func (l *Listener) Addr() net.Addr { return l.ln.Addr() }
 
-// Identity is what the listener says about this node. When the node itself connects to others, it uses the same.
+// Identity returns this node's identity, which the node also uses to dial.
 func (l *Listener) Identity() Identity { return l.id }
 
-// Handle sets the function for connections of kind k; with nil they are refused from now on. fn owns the connection (a
-// *net.TCPConn without a deadline) and is called on a goroutine of its own after the handshake.
+// Handle registers fn for connections of kind k, or refuses that kind if fn is nil. fn runs on its own goroutine after
+// the handshake, and owns the connection, which has no deadline.
 func (l *Listener) Handle(k Kind, fn func(nc net.Conn, from Peer)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -133,7 +134,7 @@ func (l *Listener) Handle(k Kind, fn func(nc net.Conn, from Peer)) {
 	l.mu.handlers[k] = fn
 }
 
-// Close stops accepting, ends the handshakes under way, and waits for them. Connections already handed over stay as they are.
+// Close stops accepting, aborts pending handshakes and waits for them. Connections that handlers own stay open.
 func (l *Listener) Close() {
 	l.mu.Lock()
 	if l.mu.closed {
@@ -178,7 +179,7 @@ func (l *Listener) accept() {
 	}
 }
 
-// shake takes one connection through the handshake and hands it over.
+// handshake authenticates an accepted connection and passes it to its handler.
 func (l *Listener) shake(g *guest) {
 	defer l.wg.Done()
 	nc := g.nc
@@ -212,7 +213,7 @@ func (l *Listener) shake(g *guest) {
 
 var errNoCluster = fmt.Errorf("%w: this node has no cluster yet", ErrKind)
 
-// admit decides whether a node that has proved the secret is let in.
+// admit returns the handler for an authenticated peer, or the reason for refusing the peer.
 func (l *Listener) admit(h hello) (func(net.Conn, Peer), error) {
 	mine := l.id.ClusterID()
 	switch {
@@ -236,8 +237,8 @@ func (l *Listener) admit(h hello) (func(net.Conn, Peer), error) {
 	return fn, nil
 }
 
-// refused logs a connection that was turned away, at most one line every logEvery. What happens while healthy nodes start and
-// stop is no warning: that a node is not ready yet, or has given up.
+// logRefusal logs a refused connection, with at most one warning per logInterval. Refusals that are normal while nodes
+// start and stop are logged at debug level.
 func (l *Listener) refused(from string, err error) {
 	if errors.Is(err, ErrKind) || errors.Is(err, errNoHello) {
 		l.log.Debug("bus connection refused", "from", from, "err", err)
@@ -256,21 +257,19 @@ func (l *Listener) refused(from string, err error) {
 	l.log.Warn("bus connection refused", "from", from, "err", err, "unlogged_before", unlogged)
 }
 
-// Dial connects to a node's bus address and does the handshake. If it returns no error, both sides belong to one cluster
-// and have proved the secret. want is the node id that must answer, or "" for any. The connection is a *net.TCPConn
-// without a deadline. If the other side has refused, the error wraps ErrSecret, ErrCluster, ErrNode, ErrKind or another of
-// these. Otherwise it is the error of the network or of the context.
+// Dial connects to a bus address and performs the handshake. want is the expected node ID, or "" for any. The
+// connection has no deadline. If the peer refuses, the error wraps a handshake error such as ErrSecret.
 func Dial(ctx context.Context, addr string, k Kind, id Identity, want string) (nc net.Conn, p Peer, err error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
-	err = fmt.Errorf("%w: this node has none to prove", ErrSecret) // where there is no offer
+	err = fmt.Errorf("%w: this node has none to prove", ErrSecret) // returned if there is no credential to try
 	tried := false
 	for secret := range id.offers(k) {
 		nc, p, now := attempt(ctx, addr, k, id, secret, want)
 		if !errors.Is(now, ErrSecret) {
 			return nc, p, now
 		}
-		if !tried || secret != nil { // "the proof is wrong" says more than "there was none"
+		if !tried || secret != nil { // a wrong proof is a more useful error than a missing one
 			err = now
 		}
 		tried = true
@@ -278,13 +277,12 @@ func Dial(ctx context.Context, addr string, k Kind, id Identity, want string) (n
 	return nil, Peer{}, err
 }
 
-// attempt is Dial with one secret to prove; nil for none.
+// dialWithSecret makes one attempt. A nil secret means no authentication.
 func attempt(ctx context.Context, addr string, k Kind, id Identity, secret []byte, want string) (net.Conn, Peer, error) {
 	nc, err := id.Net().Dial(ctx, addr)
 	if err != nil {
 		return nil, Peer{}, fmt.Errorf("bus: %w", err)
 	}
-	// The context ends the handshake by closing the connection under it.
 	stop := context.AfterFunc(ctx, func() { _ = nc.Close() })
 	p, err := greet(nc, k, id, secret)
 	if !stop() && err == nil {

@@ -19,14 +19,13 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// patience bounds every wait in tests.
 const patience = 30 * time.Second
 
 func identity(node, cluster, secret string) Identity {
 	return Identity{ClusterID: func() string { return cluster }, NodeID: node, Secret: []byte(secret)}
 }
 
-// safeLog is a log that tests read while others write it.
+// safeLog is a log buffer that is safe for concurrent use.
 type safeLog struct {
 	mu  sync.Mutex
 	buf bytes.Buffer
@@ -55,7 +54,7 @@ func listen(t *testing.T, id Identity) (*Listener, *safeLog) {
 	return l, log
 }
 
-// echo answers every byte and tells who came.
+// echo returns a handler that reports its peer and echoes all bytes.
 func echo(peers chan<- Peer) func(net.Conn, Peer) {
 	return func(nc net.Conn, p Peer) {
 		defer nc.Close()
@@ -110,7 +109,7 @@ func TestDial(t *testing.T) {
 			if err != nil {
 				if !errors.Is(err, ErrNode) {
 					waitLog(t, log, "refused")
-					// While nodes start, they ask others that are not ready yet.
+					// ErrKind is normal during startup, so it must not cause a warning.
 					if warned := strings.Contains(log.String(), "level=WARN"); warned == errors.Is(err, ErrKind) {
 						t.Errorf("warned: %v: %s", warned, log)
 					}
@@ -138,7 +137,7 @@ func TestDial(t *testing.T) {
 	}
 }
 
-// TestPortCheck: a connection that ends without a word is no reason for a warning.
+// A connection that closes without sending anything must not cause a warning.
 func TestPortCheck(t *testing.T) {
 	l, log := listen(t, identity("a", "c", "s"))
 	nc, err := net.Dial("tcp", l.Addr().String())
@@ -146,7 +145,7 @@ func TestPortCheck(t *testing.T) {
 		t.Fatal(err)
 	}
 	nc.Close()
-	waitLog(t, log, "ended before it began")
+	waitLog(t, log, "closed before the handshake")
 	if strings.Contains(log.String(), "level=WARN") {
 		t.Error(log)
 	}
@@ -184,11 +183,10 @@ func TestStrangers(t *testing.T) {
 	}
 	waitLog(t, log, "does not speak")
 	if n := strings.Count(log.String(), "\n"); n > 2 {
-		t.Errorf("%d lines for strangers within a second", n)
+		t.Errorf("%d lines for unauthenticated peers within a second", n)
 	}
 }
 
-// TestSilentStranger: who says nothing loses its connection when the handshake's time is over.
 func TestSilentStranger(t *testing.T) {
 	l, _ := listen(t, identity("a", "c", "s"))
 	l.mu.Lock()
@@ -201,11 +199,11 @@ func TestSilentStranger(t *testing.T) {
 	defer nc.Close()
 	_ = nc.SetDeadline(time.Now().Add(patience))
 	if _, err := nc.Read(make([]byte, 1)); err == nil || errors.Is(err, context.DeadlineExceeded) {
-		t.Fatalf("reading answers %v", err)
+		t.Fatalf("Read returned %v", err)
 	}
 }
 
-// silent opens connections to a listener that say nothing, from an address of this machine.
+// dialIdle opens connections from a local address and sends nothing on them.
 func silent(t *testing.T, l *Listener, from string, count int) []net.Conn {
 	t.Helper()
 	d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}}
@@ -221,16 +219,15 @@ func silent(t *testing.T, l *Listener, from string, count int) []net.Conn {
 	return held
 }
 
-// ended waits until the listener has closed a connection.
 func ended(t *testing.T, nc net.Conn) {
 	t.Helper()
 	_ = nc.SetDeadline(time.Now().Add(patience))
 	if _, err := nc.Read(make([]byte, 1)); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Fatalf("reading answers %v", err)
+		t.Fatalf("Read returned %v", err)
 	}
 }
 
-// patientListener waits for silent connections as long as the test does: they go for no other reason than want of room.
+// listenWithoutTimeout returns a listener that closes idle connections only by eviction.
 func patientListener(t *testing.T) *Listener {
 	t.Helper()
 	l, _ := listen(t, identity("a", "c", "s"))
@@ -241,7 +238,6 @@ func patientListener(t *testing.T) *Listener {
 	return l
 }
 
-// TestSilenceKeepsNobodyOut: members get in however many connections say nothing, and the oldest of these go.
 func TestSilenceKeepsNobodyOut(t *testing.T) {
 	l := patientListener(t)
 	held := silent(t, l, "127.0.0.1", maxPending)
@@ -254,7 +250,6 @@ func TestSilenceKeepsNobodyOut(t *testing.T) {
 	}
 }
 
-// TestOneAddressHasItsShare: an address that opens more connections than there is room for loses its own, and those of others stay.
 func TestOneAddressHasItsShare(t *testing.T) {
 	l := patientListener(t)
 	silent(t, l, "127.0.0.1", 1)
@@ -269,7 +264,7 @@ func TestOneAddressHasItsShare(t *testing.T) {
 	}
 }
 
-// TestNobodyGoesWhileThereIsRoom: all nodes of one machine may dial at the same moment.
+// All nodes of one machine may dial at once, so there must be no per-source limit.
 func TestNobodyGoesWhileThereIsRoom(t *testing.T) {
 	l := patientListener(t)
 	for i, nc := range silent(t, l, "127.0.0.1", maxPending) {
@@ -288,7 +283,7 @@ func TestNetwork(t *testing.T) {
 	}
 }
 
-// TestReflection: a listener that does not know the secret cannot pass by giving the dialler its own proof back.
+// A listener without the secret cannot authenticate by reflecting the dialer's proof.
 func TestReflection(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -325,7 +320,7 @@ func TestDialIsBounded(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer ln.Close() // accepts by the kernel's queue and never speaks
+	defer ln.Close() // the kernel completes the connection, but nothing is ever sent
 	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
 	defer cancel()
 	if _, _, err := Dial(ctx, ln.Addr().String(), KindProxy, identity("b", "c", "s"), ""); !errors.Is(err, context.DeadlineExceeded) {
@@ -333,7 +328,7 @@ func TestDialIsBounded(t *testing.T) {
 	}
 }
 
-// loopConn lets the handshake's readers run on bytes alone.
+// loopConn reads from a Reader and counts the bytes written.
 type loopConn struct {
 	net.Conn
 	io.Reader
@@ -365,7 +360,7 @@ func FuzzReceive(f *testing.F) {
 			}
 		}
 		if c.wrote > 1024 {
-			t.Fatalf("%d bytes were written to a stranger", c.wrote)
+			t.Fatalf("%d bytes were written to an unauthenticated peer", c.wrote)
 		}
 	})
 }
@@ -387,7 +382,7 @@ func FuzzGreet(f *testing.F) {
 	})
 }
 
-// dialConn has an address, as a dialler asks for it.
+// dialConn adds the RemoteAddr that clientHandshake needs.
 type dialConn struct{ loopConn }
 
 func (*dialConn) RemoteAddr() net.Addr { return &net.TCPAddr{} }

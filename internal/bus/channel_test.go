@@ -28,7 +28,7 @@ type channelTest struct {
 	state      sync.Mutex
 	onDial     func(ctx context.Context) error // decides the outcome of a dial; nil accepts
 	dials      []time.Duration
-	persistent []bool // of each reported failure
+	persistent []bool // one per DialFailed call
 }
 
 func testChannel(t *testing.T, test func(t *testing.T, c *channelTest)) {

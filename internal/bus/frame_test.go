@@ -2,8 +2,7 @@ package bus
 
 import "testing"
 
-// TestGatherRun: frames that belong together are gathered in one buffer, and the end of each is known only when its header has
-// come. The buffer moves seldom, or all of the copying would be many times their length.
+// Collecting a series of frames in one buffer must reallocate rarely, although each size is only known from its header.
 func TestGatherRun(t *testing.T) {
 	const frames, size = 100, 300 << 10
 	p := make([]byte, maxRead)

@@ -10,29 +10,29 @@ import (
 	"net"
 )
 
-// The handshake. Nothing else is read from a connection before it is through; every message has a fixed head that says how
-// long the rest is, at most a few hundred bytes, so a reader never takes a byte that belongs to what follows.
+// The handshake. Each message has a fixed-size header with the length of the rest (at most a few hundred bytes), so
+// neither side reads past the end of the handshake.
 //
-//	dialler                                      listener
+//	dialer                                       listener
 //	hello: magic, version, kind, auth,    ---->
 //	       nonce, cluster id, node id
 //	                                      <----  challenge: status, auth, nonce   (or a refusal, with its text)
 //	proof: HMAC (with a secret only)      ---->
 //	                                      <----  welcome: status, cluster id, node id, HMAC   (or a refusal)
 //
-// Both proofs are HMAC-SHA256 under the cluster secret over a label that names the side and over all that was said so far:
-// the nonces of both sides, the kind, and the ids. The label binds a proof to its direction, so a proof cannot be reflected
-// to the side that gave it; the nonces bind it to this connection. The dialler proves itself first, so a stranger that
-// merely connects gets nothing that was made with the secret.
+// Each proof is an HMAC-SHA256, keyed with the secret, of a label for the side and the transcript so far. The label
+// prevents reflection, and the nonces prevent replay. The dialer goes first, so an unauthenticated peer receives
+// nothing derived from the secret.
 const (
-	version = 2 // of the handshake and of what follows it
+	version = 2 // bus protocol version
 
 	nonceSize = 32 // bytes; random, so no two handshakes have the same transcript
 	proofSize = sha256.Size
 
-	helloHead     = 4 + 1 + 1 + 1 + 1 + 1 + nonceSize // magic, version, kind, auth, length of cluster id, of node id, nonce
-	challengeHead = 1 + 1 + 1 + nonceSize             // status, auth, length of text, nonce
-	welcomeHead   = 1 + 1 + 1 + 1                     // status, length of cluster id, of node id, of text
+	// magic, version, kind, auth, length of cluster id, of node id, nonce
+	helloHead     = 4 + 1 + 1 + 1 + 1 + 1 + nonceSize
+	challengeHead = 1 + 1 + 1 + nonceSize // status, auth, length of text, nonce
+	welcomeHead   = 1 + 1 + 1 + 1         // status, length of cluster id, of node id, of text
 
 	// MaxID is the longest cluster or node id in bytes; ids are 40 hexadecimal digits.
 	MaxID = 64
@@ -43,7 +43,7 @@ const (
 
 var magic = [4]byte{'R', 'C', 'B', 'S'}
 
-// The errors a handshake ends with; Dial's and the listener's log lines wrap one of them.
+// Handshake errors.
 var (
 	ErrNotBus    = errors.New("bus: the other side does not speak the ringcache bus protocol")
 	ErrVersion   = errors.New("bus: the other side speaks another version of the bus protocol")
@@ -53,7 +53,7 @@ var (
 	ErrNode      = errors.New("bus: another node than the wanted one answers at this address")
 	ErrSelf      = errors.New("bus: the address is this node's own")
 	ErrHandshake = errors.New("bus: malformed handshake")
-	ErrBusy      = errors.New("bus: too many connections that have not proved themselves")
+	ErrBusy      = errors.New("bus: too many pending handshakes")
 )
 
 // status is the byte that a challenge or a welcome begins with.
@@ -69,7 +69,6 @@ const (
 	statusSelf
 )
 
-// statusErrors pairs what goes over the wire with what the code tests for.
 var statusErrors = map[status]error{
 	statusVersion:   ErrVersion,
 	statusSecret:    ErrSecret,
@@ -88,7 +87,7 @@ func statusOf(err error) status {
 	return statusHandshake
 }
 
-// maxText bounds in bytes the text of a refusal.
+// maxText is the maximum length of a refusal's text in bytes.
 const maxText = 200
 
 func clip(s string) string {
@@ -98,10 +97,10 @@ func clip(s string) string {
 	return s
 }
 
-// hello is the dialler's first message.
+// hello is the dialer's first message.
 type hello struct {
 	Kind    Kind
-	Auth    bool // the dialler has a secret
+	Auth    bool // the dialer will authenticate
 	Nonce   [nonceSize]byte
 	Cluster string
 	Node    string
@@ -115,11 +114,10 @@ func (h *hello) bytes() []byte {
 	return append(b, h.Node...)
 }
 
-// errNoHello is the error for a connection that has ended without a word, as those of port checks and of nodes that gave up.
-var errNoHello = errors.New("bus: the connection ended before it began")
+// errNoHello means that the peer disconnected without sending anything, as port probes and cancelled dials do.
+var errNoHello = errors.New("bus: connection closed before the handshake")
 
-// readHello reads a hello and gives back its bytes too, for the transcript. It stops at the first byte that a ringcache node
-// would not have sent: an HTTP request costs its sender 4 bytes.
+// readHello reads a hello, and also returns its bytes for the transcript. It rejects other protocols after five bytes.
 func readHello(r io.Reader) (hello, []byte, error) {
 	b := make([]byte, helloHead, helloHead+2*MaxID)
 	if _, err := io.ReadFull(r, b[:5]); errors.Is(err, io.EOF) {
@@ -157,7 +155,7 @@ type challenge struct {
 	Status status
 	Auth   bool // the listener has a secret and wants a proof
 	Nonce  [nonceSize]byte
-	Text   string // of a refusal
+	Text   string // reason for a refusal
 }
 
 func (c *challenge) bytes() []byte {
@@ -189,7 +187,7 @@ type welcome struct {
 	Status  status
 	Cluster string
 	Node    string
-	Text    string // of a refusal
+	Text    string // reason for a refusal
 }
 
 func (w *welcome) append(b []byte) []byte {
@@ -220,7 +218,7 @@ func readWelcome(r io.Reader) (welcome, []byte, error) {
 	return w, b, nil
 }
 
-// greet runs the dialler's side, and proves the secret if there is one. The caller has set the connection's deadline.
+// clientHandshake runs the dialer's side of the handshake. The caller must enforce a timeout.
 func greet(nc net.Conn, kind Kind, id Identity, secret []byte) (Peer, error) {
 	h := hello{Kind: kind, Auth: len(secret) > 0, Cluster: id.ClusterID(), Node: id.NodeID}
 	if len(h.Cluster) > MaxID || len(h.Node) > MaxID || h.Node == "" {
@@ -231,7 +229,7 @@ func greet(nc net.Conn, kind Kind, id Identity, secret []byte) (Peer, error) {
 	}
 	said := h.bytes()
 	if _, err := nc.Write(said); err != nil {
-		return Peer{}, fmt.Errorf("bus: saying hello: %w", err)
+		return Peer{}, fmt.Errorf("bus: sending the hello: %w", err)
 	}
 
 	c, raw, err := readChallenge(nc)
@@ -271,8 +269,8 @@ func greet(nc net.Conn, kind Kind, id Identity, secret []byte) (Peer, error) {
 	return Peer{NodeID: w.Node, ClusterID: w.Cluster, Addr: nc.RemoteAddr().String()}, nil
 }
 
-// receive runs the listener's side up to the point where the dialler has proved what it must and said what it wants. check
-// decides whether it gets it. A refusal is told to the dialler. The caller has set the connection's deadline.
+// serverHandshake runs the listener's side of the handshake. check accepts or refuses the authenticated dialer. The
+// caller must set the connection's deadline.
 func receive(nc net.Conn, id Identity, check func(hello) error) (hello, Proof, error) {
 	h, said, err := readHello(nc)
 	if err != nil {
@@ -331,7 +329,7 @@ func refuse(nc net.Conn, err error) {
 	_, _ = nc.Write(c.bytes())
 }
 
-// refusal is the dialler's error for a status it was sent. The text is the other side's: printed only where it is printable.
+// refusal converts a received status to an error, which includes the peer's text only if that is printable.
 func refusal(s status, text string) error {
 	err, ok := statusErrors[s]
 	if !ok {
@@ -343,7 +341,7 @@ func refusal(s status, text string) error {
 	return &refusedError{text: text, cause: err}
 }
 
-// refusedError keeps the other side's words and still answers errors.Is.
+// refusedError wraps a handshake error with the peer's text.
 type refusedError struct {
 	text  string
 	cause error
@@ -366,7 +364,7 @@ func bit(b bool) byte {
 	return 0
 }
 
-// printable tells whether s is plain ASCII that may stand in a log line.
+// printable reports whether s is printable ASCII, and thus safe to log.
 func printable(s string) bool {
 	for i := range len(s) {
 		if s[i] < ' ' || s[i] > '~' {

@@ -7,9 +7,9 @@ import (
 )
 
 const (
-	// keepAlivePeriod is the TCP keepalive of bus connections: it ends those whose peer vanished without a word.
+	// keepAlivePeriod is the TCP keepalive interval, which detects dead peers.
 	keepAlivePeriod = 5 * time.Second
-	// udpBufferBytes is the receive buffer of the packet socket: a second of gossip of a large cluster.
+	// udpBufferBytes sizes the UDP receive buffer for one second of a large cluster's gossip.
 	udpBufferBytes = 2 << 20
 )
 
@@ -28,7 +28,6 @@ func (id Identity) Net() Network {
 	return id.Network
 }
 
-// systemNetwork is TCP and UDP.
 type systemNetwork struct{}
 
 func (systemNetwork) Listen(addr string) (net.Listener, error) {

@@ -11,27 +11,26 @@ const (
 	// maxPending bounds the accepted connections that have not finished their handshake: each costs a goroutine and a
 	// descriptor. A cluster of 1000 nodes that starts at once stays below it, as a handshake takes about a millisecond.
 	maxPending = 256
-	// wholeNetwork is the length in bits of the prefix of an IPv6 address that counts as one: who has one address there has them all.
+	// ipv6PrefixBits is the IPv6 prefix length that counts as one source, because a host usually controls a whole /64.
 	wholeNetwork = 64
 )
 
-// pending is the connections in their handshake. If there are too many, one is dropped that has proved nothing: the oldest
-// from the address that has the most. An honest node is through in a moment, and silent connections must not keep others
-// out. As long as there is room, none is dropped, because all nodes of one machine, or behind one router, share an address
-// and may connect at the same moment.
+// pending tracks connections during their handshake. When it is full, it evicts the oldest unauthenticated connection
+// of the source with the most connections, so idle connections cannot lock nodes out. There is no per-source limit,
+// because many nodes may share an address and connect at once.
 type pending struct {
 	sync.Mutex
-	guests []*guest // the oldest first
+	guests []*guest // oldest first
 	of     map[netip.Prefix]int
 	closed bool
 }
 
-// guest is one connection in its handshake. The lock of pending guards its fields.
+// pendingConn is a connection during its handshake. The mutex of pending guards its fields.
 type guest struct {
 	nc     net.Conn
 	from   netip.Prefix
-	proved bool // it only has to be told
-	ousted bool // it had to make room
+	proved bool
+	ousted bool
 }
 
 func network(a net.Addr) netip.Prefix {
@@ -48,8 +47,7 @@ func network(a net.Addr) netip.Prefix {
 	return p
 }
 
-// enter adds a connection, whose handshake may last until the deadline. It returns nil after close, and if no other
-// connection can be dropped for it.
+// add registers a connection and sets its deadline. It returns nil after close, or if p is full and cannot evict.
 func (p *pending) enter(nc net.Conn, deadline time.Time) *guest {
 	g := &guest{nc: nc, from: network(nc.RemoteAddr())}
 	p.Lock()
@@ -66,8 +64,7 @@ func (p *pending) enter(nc net.Conn, deadline time.Time) *guest {
 	return g
 }
 
-// oust drops one connection to make room. It returns false if all of them have proved themselves. The caller holds the
-// lock.
+// evict closes one unauthenticated connection, and reports whether there was one. The caller must hold the lock.
 func (p *pending) oust() bool {
 	var out *guest
 	for _, g := range p.guests {
@@ -84,7 +81,6 @@ func (p *pending) oust() bool {
 	return true
 }
 
-// drop forgets a connection. The lock is held.
 func (p *pending) drop(g *guest) {
 	for i, o := range p.guests {
 		if o == g {
@@ -97,7 +93,7 @@ func (p *pending) drop(g *guest) {
 	}
 }
 
-// prove notes that a connection has proved itself. It returns false if the connection has just been dropped.
+// markAuthenticated protects a connection from eviction. It returns false if the connection was already evicted.
 func (p *pending) prove(g *guest) bool {
 	p.Lock()
 	defer p.Unlock()
@@ -105,8 +101,7 @@ func (p *pending) prove(g *guest) bool {
 	return !g.ousted
 }
 
-// leave must be called when a handshake has ended, for whatever reason. It says whether the connection was closed
-// meanwhile, and whether that was to make room.
+// finish unregisters a connection after its handshake, and reports whether it was evicted or p was closed meanwhile.
 func (p *pending) leave(g *guest) (ousted, closed bool) {
 	p.Lock()
 	defer p.Unlock()
@@ -114,7 +109,7 @@ func (p *pending) leave(g *guest) (ousted, closed bool) {
 	return g.ousted, p.closed
 }
 
-// close ends all handshakes; nobody enters any more.
+// close aborts all handshakes and rejects new ones.
 func (p *pending) close() {
 	p.Lock()
 	defer p.Unlock()

@@ -17,7 +17,7 @@ const (
 // writer is the state of Channel.Send. The channel's mutex guards it.
 type writer struct {
 	nc      net.Conn        // nil while disconnected
-	raw     syscall.RawConn // of nc; nil if nc has no file descriptor
+	raw     syscall.RawConn // nil if nc has no file descriptor
 	unsent  []byte
 	writing bool     // a goroutine is draining unsent
 	torn    net.Conn // if set, unsent starts in the middle of a message that began on this connection

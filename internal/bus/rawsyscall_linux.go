@@ -12,17 +12,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// quietConn is a connection that reads and writes without telling Go's scheduler of the system calls. They never wait.
+// rawSyscallConn reads and writes with non-blocking system calls that bypass the Go scheduler.
 type quietConn struct {
 	net.Conn
 	raw syscall.RawConn
 }
 
-// quietMost is how many bytes one system call takes at most, since nothing can interrupt it.
+// maxRawTransfer limits the bytes per system call, because a raw call cannot be preempted.
 const quietMost = 64 << 10
 
-// Quiet returns a connection for short messages that come when the process has nothing else to do. An ordinary system call would wake the thread that watches
-// over Go's scheduler, which costs more than the message.
+// WithRawSyscalls wraps a connection that carries short messages while the process is idle. An ordinary system call
+// would wake the runtime's sysmon thread, which costs more than the message.
 func Quiet(nc net.Conn) net.Conn {
 	if tcp, ok := nc.(*net.TCPConn); ok {
 		if raw, err := tcp.SyscallConn(); err == nil {
@@ -32,7 +32,6 @@ func Quiet(nc net.Conn) net.Conn {
 	return nc
 }
 
-// Read implements net.Conn.
 func (c *quietConn) Read(p []byte) (n int, err error) {
 	if len(p) == 0 {
 		return 0, nil
@@ -48,7 +47,6 @@ func (c *quietConn) Read(p []byte) (n int, err error) {
 	return n, c.failure("read", errno, err)
 }
 
-// Write implements net.Conn.
 func (c *quietConn) Write(p []byte) (n int, err error) {
 	var errno syscall.Errno
 	err = c.raw.Write(func(fd uintptr) bool {
@@ -62,7 +60,7 @@ func (c *quietConn) Write(p []byte) (n int, err error) {
 	return n, c.failure("write", errno, err)
 }
 
-// failure is the error of a call as package net gives it, or nil.
+// opError converts the result of a call to the error that package net would return.
 func (c *quietConn) failure(op string, errno syscall.Errno, waiting error) error {
 	if waiting != nil || errno == 0 {
 		return waiting
@@ -70,7 +68,7 @@ func (c *quietConn) failure(op string, errno syscall.Errno, waiting error) error
 	return &net.OpError{Op: op, Net: "tcp", Source: c.LocalAddr(), Addr: c.RemoteAddr(), Err: os.NewSyscallError(op, errno)}
 }
 
-// transfer is recv(2) or send(2). n is 0 if errno is not.
+// transfer calls recv(2) or send(2). n is 0 on error.
 func transfer(call, fd uintptr, p []byte, flags uintptr) (n int, errno syscall.Errno) {
 	for {
 		r, _, errno := unix.RawSyscall6(call, fd, uintptr(unsafe.Pointer(unsafe.SliceData(p))), uintptr(min(len(p), quietMost)), flags|unix.MSG_DONTWAIT, 0, 0)

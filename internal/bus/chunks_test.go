@@ -11,12 +11,12 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// reader takes what a connection delivers, as nodes do.
+// reader decodes a connection's bytes as a node does.
 type reader struct {
 	in     []byte
 	pieces Pieces
 	got    []gotFrame
-	sinks  int // that have not ended
+	sinks  int // open sinks
 }
 
 type gotFrame struct {
@@ -24,13 +24,12 @@ type gotFrame struct {
 	body []byte
 }
 
-// sink takes a frame as it arrives.
 type sink struct {
 	r *reader
 	gotFrame
 }
 
-// divert has frames with odd ids go to a sink.
+// divert sends frames with odd IDs to a sink.
 func (r *reader) divert(h Header, begun []byte) Sink {
 	if h.ID%2 == 0 {
 		return nil
@@ -82,7 +81,7 @@ func (r *reader) take(p []byte) error {
 	return nil
 }
 
-// TestLanes has random frames of several clients wait: each arrives as it was, those of one client in their order, and none has to wait for all of a long one of another.
+// Random frames of several clients arrive intact and in per-client order, and long ones are split.
 func TestLanes(t *testing.T) {
 	noise := make([]byte, 4*LongFrame)
 	rnd := rand.New(rand.NewPCG(1, 2))
@@ -127,7 +126,7 @@ func TestLanes(t *testing.T) {
 			if by != nil && !l.Has(by) {
 				t.Fatal("a client whose frame waits is not known")
 			}
-			for range rapid.IntRange(0, 3).Draw(t, "pieces") {
+			for range rapid.IntRange(0, 3).Draw(t, "chunks") {
 				if !l.Empty() {
 					next()
 				}
@@ -158,7 +157,7 @@ func TestLanes(t *testing.T) {
 			last[want.by] = f.id
 		}
 		if len(r.got) != len(all) || len(r.pieces.frames) != 0 {
-			t.Fatalf("%d frames of %d arrived, %d are not whole", len(r.got), len(all), len(r.pieces.frames))
+			t.Fatalf("%d frames of %d arrived, %d are incomplete", len(r.got), len(all), len(r.pieces.frames))
 		}
 		if r.pieces.Drop(); r.sinks != 0 {
 			t.Errorf("%d sinks were not told of their end", r.sinks)
@@ -166,7 +165,7 @@ func TestLanes(t *testing.T) {
 	})
 }
 
-// TestShortPassesLong: a short frame of another client leaves behind one piece of a long one.
+// Another client's short frame waits for at most one chunk of a long frame.
 func TestShortPassesLong(t *testing.T) {
 	var l Lanes
 	l.Add("a", 1, AppendHeader(nil, Header{Bytes: 10 * LongFrame, ID: 1, Type: FrameRequest}), make([]byte, 10*LongFrame))
@@ -179,7 +178,7 @@ func TestShortPassesLong(t *testing.T) {
 			order = append(order, id)
 		}
 		if id == 3 && pieces > 2 {
-			t.Errorf("it waited for %d pieces", pieces)
+			t.Errorf("it waited for %d chunks", pieces)
 		}
 	}
 	if len(order) != 3 || order[0] != 3 || order[1] != 1 {
@@ -187,7 +186,6 @@ func TestShortPassesLong(t *testing.T) {
 	}
 }
 
-// FuzzPieces: whatever comes in pieces is refused, or makes frames.
 func FuzzPieces(f *testing.F) {
 	var l Lanes
 	l.Add(nil, 1, AppendHeader(nil, Header{Bytes: LongFrame, ID: 1, Type: FrameReply}), make([]byte, LongFrame))
@@ -207,7 +205,7 @@ func FuzzPieces(f *testing.F) {
 	})
 }
 
-// TestLongFramesTakeTurns: clients that always have another long frame do not keep others waiting.
+// Clients that always have another long frame must not starve other clients.
 func TestLongFramesTakeTurns(t *testing.T) {
 	var l Lanes
 	add := func(by int) {

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// keyring is keys of a test. A password is not stretched: that takes time.
+// keyring is a fake Keys that skips the slow key derivation.
 type keyring struct {
 	keys     []string
 	inUse    bool
@@ -27,7 +27,7 @@ func TestProofs(t *testing.T) {
 	for _, tt := range []struct {
 		name             string
 		listener, dialer Keys
-		cluster          string // the dialler's
+		cluster          string // the dialer's cluster ID
 		kind             Kind
 		by               Proof
 		err              error
@@ -72,7 +72,7 @@ func TestProofs(t *testing.T) {
 	}
 }
 
-// TestWrongPasswordIsNamed: a node that joins with another password tries without one, too, and is told what is wrong all the same.
+// A joining node with a wrong password also tries without one, but must still report the wrong password.
 func TestWrongPasswordIsNamed(t *testing.T) {
 	here, there := identity("a", "c", ""), identity("b", "", "")
 	here.Keys = keyring{[]string{"k"}, true, "p"}
@@ -86,14 +86,13 @@ func TestWrongPasswordIsNamed(t *testing.T) {
 	}
 }
 
-// takenAway is the keys of a node whose password is taken away between two looks at it.
+// removedPassword simulates a password that is removed between the calls of HasPassword and Password.
 type takenAway struct{ keyring }
 
 func (takenAway) HasPassword() bool { return true }
 func (takenAway) Password() []byte  { return nil }
 
-// TestNoPasswordProvesNothing: while a password is taken away, nobody proves one by an empty secret, which everybody knows, and a member still goes
-// nowhere without a proof.
+// While the password is being removed, the empty secret must be neither accepted nor tried.
 func TestNoPasswordProvesNothing(t *testing.T) {
 	id := identity("a", "c", "")
 	id.Keys = takenAway{keyring{keys: []string{"k"}, inUse: true}}
@@ -103,7 +102,7 @@ func TestNoPasswordProvesNothing(t *testing.T) {
 	}
 	for secret := range id.offers(KindControl) {
 		if string(secret) != "k" {
-			t.Errorf("a member offers to prove %q", secret)
+			t.Errorf("a member tries the secret %q", secret)
 		}
 	}
 }

@@ -7,5 +7,5 @@ import (
 	"time"
 )
 
-// limitSilence does nothing: this system cannot do it.
+// setUserTimeout does nothing, because TCP_USER_TIMEOUT is specific to Linux.
 func limitSilence(syscall.RawConn, time.Duration) {}

@@ -7,54 +7,50 @@ import (
 	"github.com/ringcache/ringcache/internal/longcopy"
 )
 
-// Long frames.
-//
-// A value of 512 MB takes seconds on its way, and the requests of everybody else must not wait for it. So a long frame is cut into pieces (FramePiece), and other
-// frames go between them. The payload of a piece is some bytes of the long frame, which begins with a header of its own. The id is that of the long frame. Nodes
-// of protocol levels below feature.FramePieces do not know such pieces.
-//
-// Frames that must not overtake each other share a lane: the requests of one client.
+// Sending a 512 MB value takes seconds. To avoid head-of-line blocking, a long frame, including its header, is split
+// into FrameChunk frames with its ID, and other frames are interleaved with them. This requires feature.FramePieces.
 
 const (
-	// LongFrame is the length in bytes, header included, from which a frame is cut into pieces.
+	// LongFrame is the size in bytes, including the header, from which a frame is split into chunks.
 	LongFrame = 256 << 10
-	// PieceSize is the length of a piece in bytes. With its header, it fills a buffer of 128 KB.
+	// ChunkSize is the payload size of a chunk in bytes. With its header, a chunk fills a 128 KB buffer.
 	PieceSize = 128<<10 - HeaderSize
-	// PiecesAhead is how many bytes of pieces may wait in a connection: as much as a batch of the other end reads.
+	// ChunkWindow is how many bytes of chunks a connection may buffer: as much as the peer reads in one batch.
 	PiecesAhead = 4 * PieceSize
-	// maxPieced is how many long frames are on their way at a time, in each direction of a connection. The next ones wait for their turn.
+	// maxLongFrames limits the long frames in flight in each direction of a connection.
 	maxPieced = 8
 )
 
-// Lanes are the frames that wait for their turn on a connection: long ones, and those that must stay behind them.
+// SendQueue holds a connection's long frames, and the frames that must stay behind them. Each client has a FIFO lane,
+// and the lanes are served round-robin.
 type Lanes struct {
 	list   []*lane
-	turn   int // of the lane that comes next
+	turn   int // index of the next lane to serve
 	bytes  int
-	passed int // bytes of other frames since the last piece that Passed has asked for
+	passed int // bytes sent past the queue since Bypassed last returned true
 }
 
 type lane struct {
-	by     any // whose frames they are; nil = nobody's, and no other frame joins them
+	by     any // the client; nil for a lane with a single frame
 	frames []waiting
-	sent   int // bytes of the first frame
+	sent   int // bytes already sent of the first frame
 }
 
-// waiting is a frame in parts, so that what is long need not be copied.
+// queuedFrame holds a frame as a list of slices, to avoid copying long values.
 type waiting struct {
 	id    uint32
-	size  int      // of the whole frame
-	parts [][]byte // what has not left
-	end   func()   // of their loan; nil = there is none
+	size  int      // total bytes, including the header
+	parts [][]byte // unsent bytes
+	end   func()   // releases borrowed parts; may be nil
 }
 
-// Empty reports whether nothing waits.
+// Empty reports whether no frame is queued.
 func (l *Lanes) Empty() bool { return len(l.list) == 0 }
 
-// Bytes is how many bytes wait.
+// Bytes returns the number of queued bytes.
 func (l *Lanes) Bytes() int { return l.bytes }
 
-// Beside is how many bytes wait besides those of the longest frame.
+// BytesExceptLongest returns the number of queued bytes without the longest frame at the head of a lane.
 func (l *Lanes) Beside() int {
 	longest := 0
 	for _, n := range l.list {
@@ -63,17 +59,17 @@ func (l *Lanes) Beside() int {
 	return l.bytes - longest
 }
 
-// Has reports whether somebody's frames wait: the next ones must, too.
+// Has reports whether a client has queued frames. If so, its later frames must be queued too.
 func (l *Lanes) Has(by any) bool {
 	return len(l.list) > 0 && by != nil && slices.ContainsFunc(l.list, func(n *lane) bool { return n.by == by })
 }
 
-// Add has a frame wait, behind the others of the same sender. Its bytes must not change until it has left. head begins with the header.
+// Add queues a frame in a client's lane. head starts with the header. The bytes must not change until they are sent.
 func (l *Lanes) Add(by any, id uint32, head []byte, body ...[]byte) {
 	l.Lend(by, id, head, &longcopy.Loan{Parts: body})
 }
 
-// Drop forgets the frames that wait.
+// Drop discards all queued frames.
 func (l *Lanes) Drop() {
 	for _, n := range l.list {
 		for _, f := range n.frames {
@@ -85,7 +81,7 @@ func (l *Lanes) Drop() {
 	*l = Lanes{}
 }
 
-// Lend is Add for a body whose loan ends when it has left, or is dropped.
+// AddZeroCopy is like Add, and releases the borrowed body once it is sent or dropped.
 func (l *Lanes) Lend(by any, id uint32, head []byte, body *longcopy.Loan) {
 	f := waiting{id: id, parts: append([][]byte{head}, body.Parts...), end: body.End}
 	for _, p := range f.parts {
@@ -103,8 +99,8 @@ func (l *Lanes) Lend(by any, id uint32, head []byte, body *longcopy.Loan) {
 	l.list = append(l.list, &lane{by: by, frames: []waiting{f}})
 }
 
-// Passed notes that n bytes of other frames have gone by, and reports whether a piece must follow them, however much is on its way already. So others never take
-// more than half of a connection from those that wait.
+// Bypassed records that n bytes were sent without queueing, and reports whether a chunk must follow even if the window
+// is full. This guarantees queued frames half of the bandwidth.
 func (l *Lanes) Passed(n int) bool {
 	if l.passed += n; l.passed < PieceSize {
 		return false
@@ -113,7 +109,8 @@ func (l *Lanes) Passed(n int) bool {
 	return true
 }
 
-// Next appends the next piece to dst, or a frame that is short. whole: that was the last of the frame with this id. There must be something that waits.
+// Next appends the next chunk or short frame to dst, and reports whether that completes the frame id. The queue must
+// not be empty.
 func (l *Lanes) Next(dst []byte) (out []byte, id uint32, whole bool) {
 	l.turn %= min(len(l.list), maxPieced)
 	n := l.list[l.turn]
@@ -144,7 +141,7 @@ func (l *Lanes) Next(dst []byte) (out []byte, id uint32, whole bool) {
 	switch {
 	case len(n.frames) == 0:
 		l.list = slices.Delete(l.list, l.turn, l.turn+1)
-	case whole && len(l.list) > maxPieced: // others have waited for longer
+	case whole && len(l.list) > maxPieced: // let a waiting lane start
 		l.list = append(slices.Delete(l.list, l.turn, l.turn+1), n)
 	default:
 		l.turn++
@@ -152,36 +149,35 @@ func (l *Lanes) Next(dst []byte) (out []byte, id uint32, whole bool) {
 	return dst, id, whole
 }
 
-// Pieces puts long frames together again.
+// Reassembler rebuilds long frames from their chunks.
 type Pieces struct {
-	// Divert, where it is not nil, is shown the beginning of each long frame's payload. If it returns a Sink, that has taken these bytes, and gets all others.
+	// Divert, if set, gets the start of each long frame's payload. It may consume it and return a Sink for the rest.
 	Divert func(h Header, begun []byte) Sink
 
 	frames map[uint32]*pieced
-	id     uint32 // of the piece that is being read
-	left   int    // bytes of it that have not come
+	id     uint32 // frame ID of the current chunk
+	left   int    // unread bytes of the current chunk
 }
 
-// Sink takes the payload of a long frame as it arrives, so that the frame need not be put together.
+// Sink consumes the payload of a long frame as it arrives, which avoids buffering the frame.
 type Sink interface {
-	// Add takes the next bytes, which are valid during the call only. last says that the frame ends with them.
+	// Add consumes the next bytes, which are valid only during the call. last marks the end of the frame.
 	Add(p []byte, last bool) error
-	// Drop says that the frame will never be whole.
+	// Drop is called if the frame will never complete.
 	Drop()
 }
 
-// pieced is a long frame that has begun.
 type pieced struct {
-	in   []byte // what has come, unless the sink has it
-	came int    // bytes
-	size int    // with its header; 0 = that has not come
+	in   []byte // received bytes, unless a sink consumes them
+	came int
+	size int // total bytes, including the header; 0 until the header has arrived
 	sink Sink
 }
 
-// begunBytes is how much of a frame must have come before Divert is asked: enough for a command and its key.
+// divertPrefix is how many bytes must arrive before Divert is called: enough for a command and its key.
 const begunBytes = 4 << 10
 
-// Begin takes the header of a piece.
+// Begin starts reading the chunk with the header h.
 func (g *Pieces) Begin(h *Header) error {
 	if g.frames == nil {
 		g.frames = map[uint32]*pieced{}
@@ -196,13 +192,13 @@ func (g *Pieces) Begin(h *Header) error {
 	return nil
 }
 
-// Any reports whether a long frame has begun that is not whole.
+// HasPartial reports whether any long frame is incomplete.
 func (g *Pieces) Any() bool { return len(g.frames) > 0 }
 
-// Within reports whether the next bytes belong to a piece. Then Take takes them.
+// InChunk reports whether the next bytes belong to a chunk, and so must be passed to Consume.
 func (g *Pieces) Within() bool { return g.left > 0 }
 
-// Drop forgets the frames that are not whole.
+// Drop discards the incomplete frames.
 func (g *Pieces) Drop() {
 	for _, f := range g.frames {
 		if f.sink != nil {
@@ -212,7 +208,8 @@ func (g *Pieces) Drop() {
 	g.frames, g.left = nil, 0
 }
 
-// Take takes the bytes at the start of p that belong to the piece. frame is the long frame if it is whole now and no Sink has it, else nil. It belongs to the caller.
+// Consume reads bytes of the current chunk from p. If they complete a frame that has no Sink, it returns the frame,
+// which the caller then owns.
 func (g *Pieces) Take(p []byte) (rest, frame []byte, err error) {
 	n := min(g.left, len(p))
 	p, rest = p[:n], p[n:]
@@ -247,7 +244,7 @@ func (g *Pieces) Take(p []byte) (rest, frame []byte, err error) {
 	return rest, nil, nil
 }
 
-// check reads the header of a frame once it has come, and says whether the piece that is being read can be a part of that frame.
+// check parses the frame's header once it has arrived, and verifies that the current chunk fits into the frame.
 func (g *Pieces) check(f *pieced) error {
 	if f.size == 0 {
 		h, ok, err := ParseHeader(f.in)
@@ -259,7 +256,7 @@ func (g *Pieces) check(f *pieced) error {
 		}
 	}
 	if f.came+g.left > f.size {
-		return fmt.Errorf("%w: the pieces of frame %d make no frame", ErrFrame, g.id)
+		return fmt.Errorf("%w: inconsistent chunks of frame %d", ErrFrame, g.id)
 	}
 	return nil
 }

@@ -5,7 +5,8 @@ import "strings"
 // maxClientPart bounds the address and the name in a FrameClient, in bytes each.
 const maxClientPart = 256
 
-// AppendClient appends the FrameClient that answers the question of that number. Its payload is the name, which has no spaces, a space, and the address.
+// AppendClient appends the FrameClient that answers the query with that number. Its payload is "name addr". Client
+// names contain no spaces.
 func AppendClient(dst []byte, number uint64, addr, name string) []byte {
 	payload := name[:min(len(name), maxClientPart)] + " " + addr[:min(len(addr), maxClientPart)]
 	return append(AppendHeader(dst, Header{Bytes: uint32(len(payload)), Type: FrameClient, Epoch: number}), payload...)

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestLimitSilence checks that Send sets TCP_USER_TIMEOUT to two node timeouts.
+// Send must set TCP_USER_TIMEOUT to two node timeouts.
 func TestLimitSilence(t *testing.T) {
 	c, goroutines, _ := tcpChannel(t)
 	c.Send([]byte("message"))

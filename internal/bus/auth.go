@@ -8,35 +8,34 @@ import (
 	"iter"
 )
 
-// Proof is what a node that connects has proved.
+// Proof says how a dialing node has authenticated.
 type Proof uint8
 
-// The proofs.
+// The authentication levels.
 const (
-	ProvedNothing  Proof = iota // it was not asked
-	ProvedPassword              // it knows the password of the node to which it has connected
-	ProvedMember                // it has the cluster's secret: the one that is set, or the members' key
+	ProvedNothing  Proof = iota // no authentication was required
+	ProvedPassword              // the dialer knows the listener's client password
+	ProvedMember                // the dialer knows the cluster secret or a member key
 )
 
-// Keys is what nodes prove to each other if the cluster has no secret. Its methods are called in each handshake, by many
-// goroutines.
+// Keys supplies the credentials of a cluster without a configured secret. It must be safe for concurrent use.
 type Keys interface {
-	// Members are the keys by which members know each other, the one to begin with first. Once one is in use, whoever proves nothing is refused.
+	// Members returns the member keys, the preferred one first. If inUse, unauthenticated peers are refused.
 	Members() (keys [][]byte, inUse bool)
-	// HasPassword reports whether clients need one. Without, a node that has no cluster may ask to join without a proof.
+	// HasPassword reports whether clients need a password. If not, a new node may ask to join unauthenticated.
 	HasPassword() bool
-	// Password is the stretched password (Stretch), by which a node that has no key may make control calls; nil for none.
+	// Password returns the result of Stretch, or nil. It authenticates control RPCs of nodes without a member key.
 	Password() []byte
 }
 
-// stretchRounds makes each guess cost milliseconds, for somebody who has seen a proof and tries passwords.
+// stretchRounds makes each guess of an offline dictionary attack cost milliseconds.
 const stretchRounds = 1 << 16
 
-// Stretch makes the key that proves a password. It takes milliseconds, so keep the result.
+// Stretch derives a key from a password with PBKDF2 (RFC 8018). It takes milliseconds, so cache the result.
 func Stretch(password string) []byte {
 	key, err := pbkdf2.Key(sha256.New, password, []byte("ringcache bus password 1"), stretchRounds, sha256.Size)
 	if err != nil {
-		panic(fmt.Sprintf("bus: stretching a password: %v", err)) // the numbers are constants, and they fit
+		panic(fmt.Sprintf("bus: stretching a password: %v", err)) // unreachable: the parameters are valid constants
 	}
 	return key
 }
@@ -52,10 +51,9 @@ const (
 	errWrongProof = secretError("bus: the password is another one than that of the node which was asked")
 )
 
-// offers are the secrets that a node tries to prove, one after the other, as long as it is refused because of the wrong
-// one; nil means no proof. If the members' key is in use, the node never goes without a proof, because the other side
-// might be anybody. The password comes last, because it takes time to stretch. Only a node that joins begins with it,
-// since a cluster with a password probably asks for it.
+// credentials yields the secrets that a dialer tries, in order. nil means no authentication, and is never tried while a
+// member key is in use, because the listener could be an impostor. The password comes last because it is slow to
+// derive, except on a joining node, which probably needs it.
 func (id *Identity) offers(k Kind) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		if len(id.Secret) > 0 || id.Keys == nil {
@@ -66,7 +64,7 @@ func (id *Identity) offers(k Kind) iter.Seq[[]byte] {
 		password, joins := k == KindControl && id.Keys.HasPassword(), id.ClusterID() == ""
 		prove := func() bool {
 			p := id.Keys.Password()
-			return len(p) == 0 || yield(p) // it may have been taken away just now
+			return len(p) == 0 || yield(p) // the password may just have been removed
 		}
 		if password && joins && !prove() || !inUse && !yield(nil) {
 			return
@@ -82,7 +80,7 @@ func (id *Identity) offers(k Kind) iter.Seq[[]byte] {
 	}
 }
 
-// asks returns nil if the listener goes on with a node that says whether it will prove something.
+// checkAuthMode returns an error if the listener does not accept the dialer's choice of whether to authenticate.
 func (id *Identity) asks(h *hello) error {
 	other := fmt.Errorf("%w: one side has a secret, the other none", ErrSecret)
 	if id.Keys == nil || len(id.Secret) > 0 {
@@ -94,7 +92,7 @@ func (id *Identity) asks(h *hello) error {
 	keys, inUse := id.Keys.Members()
 	switch {
 	case h.Cluster != "" && id.ClusterID() == "" && h.Node != id.NodeID:
-		return errNoCluster // other members hear of a node that joins before it has the key
+		return errNoCluster // members learn of a joining node before it has the key
 	case h.Auth && len(keys) == 0 && !id.Keys.HasPassword():
 		return other
 	case h.Auth, !inUse:
@@ -105,7 +103,7 @@ func (id *Identity) asks(h *hello) error {
 	return errNoProof
 }
 
-// verify finds the secret that the other side has used to prove what was said.
+// verify finds the secret with which the dialer has signed the transcript.
 func (id *Identity) verify(h *hello, got, said []byte) (secret []byte, by Proof, err error) {
 	proves := func(secret []byte) bool { return hmac.Equal(got, proof(secret, labelDialler, said)) }
 	if len(id.Secret) > 0 || id.Keys == nil {
@@ -121,7 +119,7 @@ func (id *Identity) verify(h *hello, got, said []byte) (secret []byte, by Proof,
 		}
 	}
 	if h.Kind == KindControl && id.Keys.HasPassword() {
-		if password := id.Keys.Password(); len(password) > 0 && proves(password) { // it may have been taken away just now
+		if password := id.Keys.Password(); len(password) > 0 && proves(password) { // may just have been removed
 			return password, ProvedPassword, nil
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// quietPair returns both ends of a connection, and the second one as it was before.
+// rawSyscallPair returns both wrapped ends of a connection, and the second end unwrapped.
 func quietPair(t *testing.T) (a, b net.Conn, plain *net.TCPConn) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -30,7 +30,7 @@ func quietPair(t *testing.T) (a, b net.Conn, plain *net.TCPConn) {
 	return Quiet(a), Quiet(b), b.(*net.TCPConn)
 }
 
-// TestQuietCarries: more bytes than the system buffers arrive in their order, and then the end.
+// Writes larger than the socket buffers arrive intact, followed by EOF.
 func TestQuietCarries(t *testing.T) {
 	for _, size := range []int{0, 1, 64 << 10, 20<<20 + 1} {
 		a, b, _ := quietPair(t)
@@ -50,7 +50,7 @@ func TestQuietCarries(t *testing.T) {
 	}
 }
 
-// TestQuietFails: its errors are those that callers know of connections.
+// The errors must match those of package net.
 func TestQuietFails(t *testing.T) {
 	a, _, plain := quietPair(t)
 	_ = a.SetDeadline(time.Now().Add(20 * time.Millisecond))

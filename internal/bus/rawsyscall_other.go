@@ -1,0 +1,8 @@
+//go:build !linux || race
+
+package bus
+
+import "net"
+
+// WithRawSyscalls returns nc unchanged. The optimization needs Linux, and would hide I/O from the race detector.
+func Quiet(nc net.Conn) net.Conn { return nc }

@@ -5,38 +5,37 @@ import (
 	"io"
 )
 
-// footprint is what was measured of one subject with one number of keys.
+// footprint is the memory use of one subject at one key count.
 type footprint struct {
 	subject string
 	keys    int64
 	loaded  loaded
-	reduced reduced // after deleting; no keys where nothing was deleted
-	fresh   loaded  // a fresh process with only what was left
+	reduced reduced // after deletion; zero without -delete
+	fresh   loaded  // a fresh process with only the remaining keys
 }
 
-// overhead is what the loaded keys take in resident memory, beyond their own bytes and those of their values, in bytes a key.
+// overhead returns the resident bytes per key, excluding the key and value themselves.
 func (f *footprint) overhead(d *dataset) float64 {
 	return float64(f.loaded.resident.bytes-f.loaded.empty.bytes)/float64(f.loaded.keys) - float64(d.keyLen+d.valueLen)
 }
 
-// counted is the same by the server's own count of its memory.
+// reportedOverhead is like overhead, but based on used_memory.
 func (f *footprint) counted(d *dataset) float64 {
 	return float64(f.loaded.used)/float64(f.loaded.keys) - float64(d.keyLen+d.valueLen)
 }
 
-// ratio is the resident memory of the process after deleting, over that of a fresh process with what was left.
+// ratio returns the RSS after deletion, relative to a fresh process with the same keys.
 func (f *footprint) ratio() float64 {
 	return float64(f.reduced.resident.bytes) / float64(f.fresh.resident.bytes)
 }
 
-// growthRatio is ratio without what the processes took when they were empty.
+// growthRatio is like ratio, but excludes the RSS of the empty processes.
 func (f *footprint) growthRatio() float64 {
 	return float64(f.reduced.resident.bytes-f.loaded.empty.bytes) / float64(f.fresh.resident.bytes-f.fresh.empty.bytes)
 }
 
 func mb(bytes int64) float64 { return float64(bytes) / (1 << 20) }
 
-// printFootprints prints tables of what was measured.
 func printFootprints(w io.Writer, d *dataset, all []footprint) {
 	expiry := "without expiry"
 	if d.ttl {
@@ -54,7 +53,7 @@ func printFootprints(w io.Writer, d *dataset, all []footprint) {
 	if d.deletePercent == 0 {
 		return
 	}
-	fmt.Fprintf(w, "\n%d%% of the keys deleted at random, beside a fresh process with the rest\n\n", d.deletePercent)
+	fmt.Fprintf(w, "\n%d%% of the keys deleted at random, compared with a fresh process with the rest\n\n", d.deletePercent)
 	fmt.Fprintln(w, "| subject | keys left | resident MB | fresh MB | ratio | ratio without the empty process | steady after |")
 	fmt.Fprintln(w, "|---|---|---|---|---|---|---|")
 	for i := range all {

@@ -12,14 +12,12 @@ import (
 	"time"
 )
 
-// idleOptions are what `bench idle` may be told.
 type idleOptions struct {
 	options
 	nodes []int
 	span  time.Duration
 }
 
-// parseIdle reads the flags of `bench idle`.
 func parseIdle(args []string, stderr io.Writer) (*idleOptions, error) {
 	var o idleOptions
 	fs := flag.NewFlagSet("bench idle", flag.ContinueOnError)
@@ -44,13 +42,12 @@ func parseIdle(args []string, stderr io.Writer) (*idleOptions, error) {
 	return &o, err
 }
 
-// idlers are so many nodes of a subject.
 type idlers struct {
 	nodes   int
 	subject string
 }
 
-// runIdle measures the processor time of nodes that have nothing to do.
+// runIdle measures the CPU time of idle nodes.
 func runIdle(ctx context.Context, o *idleOptions, stdout, stderr io.Writer) error {
 	dir, err := os.MkdirTemp("", "ringcache-bench-")
 	if err != nil {
@@ -90,7 +87,7 @@ func runIdle(ctx context.Context, o *idleOptions, stdout, stderr io.Writer) erro
 	if len(rows) == 0 {
 		return err
 	}
-	fmt.Fprintf(stdout, "Processor time of nodes without keys and clients, over %v; %s\n\n", o.span, roundsOf(runs))
+	fmt.Fprintf(stdout, "CPU time of nodes without keys and clients, over %v; %s\n\n", o.span, roundsOf(runs))
 	fmt.Fprintln(stdout, "| nodes | subject | % of a processor, all together |\n|---|---|---|")
 	for _, k := range rows {
 		fmt.Fprintf(stdout, "| %d | %s | %s |\n", k.nodes, k.subject, digits(median(runs[k]), 2))
@@ -98,7 +95,7 @@ func runIdle(ctx context.Context, o *idleOptions, stdout, stderr io.Writer) erro
 	return err
 }
 
-// measureIdle starts nodes, leaves them alone, and returns what they take together, in percent of a processor.
+// measureIdle starts nodes and returns their total idle CPU use, in percent of one core.
 func (o *idleOptions) measureIdle(ctx context.Context, dir string, k idlers) (float64, error) {
 	s, err := o.newSubject(dir, k.subject)
 	if err != nil {
@@ -117,7 +114,7 @@ func (o *idleOptions) measureIdle(ctx context.Context, dir string, k idlers) (fl
 			return 0, err
 		}
 	}
-	if err := rest(ctx, o.span); err != nil { // what a start leaves to be done ends
+	if err := rest(ctx, o.span); err != nil { // let startup work finish
 		return 0, err
 	}
 	before, err := s.cpuMicros()

@@ -12,19 +12,17 @@ import (
 	"time"
 )
 
-// largeOptions are what `bench large` may be told.
 type largeOptions struct {
 	options
-	megabytes []int         // of a value
-	rate      float64       // requests per second of the other clients
-	conns     int           // of these
-	span      time.Duration // for which each command is repeated
+	megabytes []int         // value sizes
+	rate      float64       // background requests per second
+	conns     int           // background connections
+	span      time.Duration // how long each command is repeated
 }
 
-// maxMegabytes is the largest value that Redis takes by default.
+// maxMegabytes is Redis's default limit on the size of a value.
 const maxMegabytes = 512
 
-// parseLarge reads the flags of `bench large`.
 func parseLarge(args []string, stderr io.Writer) (*largeOptions, error) {
 	o := largeOptions{options: options{sizes: []int{32}}}
 	fs := flag.NewFlagSet("bench large", flag.ContinueOnError)
@@ -59,35 +57,35 @@ func parseLarge(args []string, stderr io.Writer) (*largeOptions, error) {
 	return &o, nil
 }
 
-// way is a row of `bench large`: how a value of that size goes to which subject.
+// largeCase identifies a row of `bench large`.
 type way struct {
 	megabytes int
 	subject   string
-	through   string // throughOwner or throughOther
+	through   string // throughPrimary or throughOther
 }
 
 // The nodes that a client may send a large value to.
 const (
 	throughOwner = "the owner"
-	throughOther = "another node" // which has no copy of it either
+	throughOther = "another node" // neither primary nor replica
 )
 
-// carried is what was measured of one way. What failed is NaN.
+// largeResult is the result of one largeCase. Failed measurements are NaN.
 type carried struct {
 	set, get carriage
-	before   float64 // p99 of the other clients while there was no large value, in ms
+	before   float64 // baseline p99 of the background load, in ms
 	failed   int     // large requests
-	errors   uint64  // of other clients; a load that broke off counts as one
+	errors   uint64  // background errors; an aborted load counts as one
 }
 
-// carriage is what was measured of one command with a large value.
+// transferResult is the result of a large SET or GET.
 type carriage struct {
-	seconds  float64   // that it took, the median of its repetitions
-	p99Milli float64   // of the other clients meanwhile
-	peaks    []float64 // the most memory of each node over what it had before the value came, in MB: the owner, its copy, the others
+	seconds  float64   // median duration
+	p99Milli float64   // of the background load
+	peaks    []float64 // peak RSS growth in MB, in the order of nodesByRole
 }
 
-// runLarge measures how long large values take on their way, and what others notice of it.
+// runLarge measures the transfer time of large values, and their effect on other clients.
 func runLarge(ctx context.Context, o *largeOptions, stdout, stderr io.Writer) error {
 	dir, err := os.MkdirTemp("", "ringcache-bench-")
 	if err != nil {
@@ -125,7 +123,6 @@ func runLarge(ctx context.Context, o *largeOptions, stdout, stderr io.Writer) er
 	return err
 }
 
-// ways are the rows of a round, in their order.
 func (o *largeOptions) ways() (all []way) {
 	for _, megabytes := range o.megabytes {
 		for _, name := range o.subjects {
@@ -138,7 +135,7 @@ func (o *largeOptions) ways() (all []way) {
 	return all
 }
 
-// write prints a row for each way. Ratios are to the first subject, by the figures of the same round.
+// write prints one row per case. Ratios are relative to the first subject in the same round.
 func (o *largeOptions) write(w io.Writer, rows []way, runs map[way][]*carried) {
 	fmt.Fprintf(w, "Large values, each through a node that has just started. Meanwhile %d other clients at all nodes send %.0f requests/s, half GET and half SET; their\n"+
 		"latency counts from when a request was due. Memory is the most that each node took over what it had before the value came. These are\n"+
@@ -177,7 +174,7 @@ func (o *largeOptions) write(w io.Writer, rows []way, runs map[way][]*carried) {
 	}
 }
 
-// most is the largest value of each column, for a cell.
+// columnMaxima formats the maximum of each column as a comma-separated list.
 func most(rows [][]float64) string {
 	var cells []string
 	for i := range rows[0] {

@@ -16,7 +16,7 @@ import (
 
 const largeHead = "failed | others' errors |"
 
-// TestLarge sends one value of a MB each way, and reads it back.
+// TestLarge runs every case with a 1 MB value.
 func TestLarge(t *testing.T) {
 	testenv.Tool(t, "redis-server")
 	o, err := parseLarge(strings.Fields("-rounds 1 -mb 1 -keys 1000 -rate 500 -clients 6 -span 100ms"), t.Output())
@@ -43,7 +43,7 @@ func TestLarge(t *testing.T) {
 	}
 }
 
-// TestLargeFails: a round in which a value was refused leaves no time in its row, and is counted there.
+// A round with a rejected value counts as failed, and blanks the timings of its row.
 func TestLargeFails(t *testing.T) {
 	o, err := parseLarge(strings.Fields("-mb 100 -subjects redis-server,ringcache-1"), t.Output())
 	if err != nil {
@@ -69,7 +69,7 @@ func TestLargeFails(t *testing.T) {
 	}
 }
 
-// TestLargeLeavesOthersWaiting: when other clients get no replies, that is their error, and their latency is unknown.
+// A background load that times out counts as one error, and has no latency.
 func TestLargeLeavesOthersWaiting(t *testing.T) {
 	r := newCarried(1)
 	r.count(carriedWindows{set: []*load.Window{{}}}, os.ErrDeadlineExceeded)
@@ -78,7 +78,7 @@ func TestLargeLeavesOthersWaiting(t *testing.T) {
 	}
 }
 
-// TestLargeRefused: what the server says instead is in the error, also where it hangs up in the middle of the value, and a value that is not whole is one.
+// A rejected, missing or corrupt value is an error.
 func TestLargeRefused(t *testing.T) {
 	server := testenv.RedisServer(t, "--proto-max-bulk-len", "1mb")
 	const short, long = 1, 8

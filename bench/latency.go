@@ -15,7 +15,6 @@ import (
 	"github.com/ringcache/ringcache/bench/load"
 )
 
-// latencyOptions are what `bench latency` may be told.
 type latencyOptions struct {
 	options
 	rates      []int // requests per second
@@ -23,7 +22,6 @@ type latencyOptions struct {
 	setPercent uint64
 }
 
-// parseLatency reads the flags of `bench latency`.
 func parseLatency(args []string, stderr io.Writer) (*latencyOptions, error) {
 	var o latencyOptions
 	fs := flag.NewFlagSet("bench latency", flag.ContinueOnError)
@@ -56,17 +54,16 @@ func parseLatency(args []string, stderr io.Writer) (*latencyOptions, error) {
 	return &o, nil
 }
 
-// offered is what a load at a fixed rate showed; NaN = a figure is not known, as nothing was answered.
+// latencyResult is the result of a fixed-rate load. Values are NaN if there were no replies.
 type offered struct {
-	rps                                     float64 // replies
-	p50Milli, p99Milli, p999Milli, maxMilli float64 // latency of all requests that were due meanwhile, from when they were due
-	cpuMicro                                float64 // CPU time of all the subject's processes a reply
+	rps                                     float64 // replies per second
+	p50Milli, p99Milli, p999Milli, maxMilli float64 // measured from each request's scheduled time
+	cpuMicro                                float64 // CPU time per reply, over all processes
 }
 
-// warmSpan is offered before anything is measured.
 const warmSpan = 500 * time.Millisecond
 
-// offer offers a subject requests at a fixed rate, and measures for that span.
+// measureLatency sends requests at a fixed rate, and measures for span after a warm-up.
 func (s *subject) offer(ctx context.Context, t load.Options, rate int, span time.Duration) (r offered, err error) {
 	t.Rate = float64(rate)
 	l, err := load.Start(ctx, t)
@@ -95,7 +92,7 @@ func (s *subject) offer(ctx context.Context, t load.Options, rate int, span time
 		return w, err
 	}()
 	if stopped := l.Stop(); stopped != nil {
-		return r, stopped // the load's own error is why nothing was measured
+		return r, stopped // takes precedence, as the likely cause of err
 	}
 	if err != nil {
 		return r, err
@@ -107,7 +104,7 @@ func (s *subject) offer(ctx context.Context, t load.Options, rate int, span time
 	return r, nil
 }
 
-// medians are the medians of each figure, but for the longest latency: that is the longest of all runs.
+// medians returns the median of each metric, but the maximum of maxMilli.
 func medians(runs []offered) (m offered) {
 	values := func(f func(*offered) float64) (v []float64) {
 		for i := range runs {
@@ -125,7 +122,7 @@ func medians(runs []offered) (m offered) {
 	}
 }
 
-// String is a row's cells.
+// String formats the result as table cells.
 func (r offered) String() string {
 	return strings.Join([]string{
 		digits(r.rps, 0), digits(r.p50Milli, 2), digits(r.p99Milli, 2), digits(r.p999Milli, 2), digits(r.maxMilli, 2), digits(r.cpuMicro, 2),
@@ -134,22 +131,20 @@ func (r offered) String() string {
 
 const offeredHead = "answered/s | p50 ms | p99 ms | p99.9 ms | max ms | CPU us/request |"
 
-// offeredNote says how to read the columns of offeredHead.
 const offeredNote = "latency counts from when a request was due; max is that of all rounds"
 
-// offer is a row of `bench latency`.
+// latencyCase identifies a row of `bench latency`.
 type offer struct {
 	rate, size, clients int
 	subject             string
 }
 
-// offers are all runs of `bench latency`.
 type offers struct {
 	rows []offer
 	runs map[offer][]offered
 }
 
-// runLatency offers all subjects the same load in turn, in rounds.
+// runLatency applies the same loads to each subject, in interleaved rounds.
 func runLatency(ctx context.Context, o *latencyOptions, stdout, stderr io.Writer) error {
 	dir, err := os.MkdirTemp("", "ringcache-bench-")
 	if err != nil {
@@ -176,7 +171,7 @@ func runLatency(ctx context.Context, o *latencyOptions, stdout, stderr io.Writer
 	return nil
 }
 
-// offerAll offers one subject each load once.
+// measureAll runs every case once against s.
 func (o *latencyOptions) offerAll(ctx context.Context, s *subject, all *offers, round int, progress io.Writer) error {
 	for _, size := range o.sizes {
 		d := o.dataset(size)

@@ -29,12 +29,12 @@ func TestParseLatency(t *testing.T) {
 
 func TestMedians(t *testing.T) {
 	m := medians([]offered{{1, 2, 3, 4, 5, 6}, {9, 9, 9, 9, 9, 9}, {2, 3, 4, 5, 6, 7}})
-	if want := (offered{2, 3, 4, 5, 9, 7}); m != want { // the longest latency is that of all runs
+	if want := (offered{2, 3, 4, 5, 9, 7}); m != want { // maxMilli is a maximum, not a median
 		t.Errorf("%+v, want %+v", m, want)
 	}
 }
 
-// TestOfferToStalled: a server stands still from before the window's end until after it. What was due meanwhile counts with all its time.
+// A stall that outlasts the window counts in full for the requests due within the window.
 func TestOfferToStalled(t *testing.T) {
 	testenv.SoakOnly(t, "it asserts on latencies; package load tests the same by counts")
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -73,7 +73,7 @@ func TestOfferToStalled(t *testing.T) {
 	}
 }
 
-// TestUnknownFigures: what is not known is neither 0 nor a number that looks like a figure.
+// Unknown values must not appear as numbers or satisfy a target.
 func TestUnknownFigures(t *testing.T) {
 	nan := math.NaN()
 	if got := (offered{rps: 0, p50Milli: nan, p99Milli: nan, p999Milli: nan, maxMilli: math.Inf(1), cpuMicro: nan}).String(); got != "0 | - | - | - | - | - |" {
@@ -88,7 +88,7 @@ func TestUnknownFigures(t *testing.T) {
 	}
 }
 
-// cells are the cells of the rows of a table that has this text in its head.
+// cells parses the Markdown table whose header contains head.
 func cells(t *testing.T, text, head string) (rows [][]string) {
 	t.Helper()
 	_, after, found := strings.Cut(text, head)
@@ -105,7 +105,6 @@ func cells(t *testing.T, text, head string) (rows [][]string) {
 	return rows
 }
 
-// TestLatency offers one server and one cluster a small load: each answers what it is offered.
 func TestLatency(t *testing.T) {
 	testenv.Tool(t, "redis-server")
 	o, err := parseLatency(strings.Fields("-rounds 1 -rate 500 -clients 6 -keys 1000 -span 300ms -subjects redis-server,ringcache-3-aware"), t.Output())

@@ -1,37 +1,24 @@
-// Command bench measures ringcache beside what else one might run, in one run, so that a machine whose speed drifts is unfair to nobody.
+// Command bench compares ringcache with Redis, Redis Cluster, twemproxy and memcached. It measures these subjects in
+// interleaved rounds, so that drift in the machine's speed affects all alike. On a noisy machine, the most reliable
+// metric is server CPU time per request.
 //
-// Without a subcommand it measures speed and memory: redis-benchmark drives a ringcache node, a three-node ringcache cluster, redis-server,
-// Redis Cluster, and redis-servers behind twemproxy in turn, several rounds interleaved; memcached is driven by bench/load, and beside it
-// the others that are one process. The figure that holds on a noisy machine is the CPU time that the servers spend for a request.
+// Without a subcommand it measures throughput and memory, with redis-benchmark or, for memcached, with bench/load:
 //
-// Each subcommand measures something else:
+//	go run ./bench    # GET and SET at pipeline depths 1, 16 and 64
+//	go run ./bench -report docs/benchmarks -size 32,1024,16384 -clients 50,1,1000
+//	go run ./bench -tests default -pipeline 16 -subjects redis-server,ringcache-1
 //
-//   - latency: how late replies are at a fixed rate of requests
+// The subcommands are:
 //
-//   - scaling: what nodes and threads add, and what a request costs that comes to a node that passes it on
+//	latency -rate 20000               # latency at a fixed request rate
+//	scaling                           # gain from nodes and threads; cost of forwarding
+//	memory -keys 2000000 -delete 90   # resident memory per key, and after deletion
+//	sync -keys 2000000                # full sync and rebalance, and their effect on clients
+//	large -mb 1,10,100,512            # time and memory for large values, and their effect on clients
+//	pubsub -subscribers 1,100,10000   # message throughput and CPU time
+//	idle -nodes 3,10,20               # CPU time of idle nodes
 //
-//   - memory: what keys take in resident memory, and what is given back when they go
-//
-//   - sync: how long a new replica takes to copy a node with keys, and a new node to get its part of a cluster's, and what clients notice
-//
-//   - large: how long values of many MB take, how much memory, and what other clients notice
-//
-//   - pubsub: how many messages reach subscribers, and for how much processor time
-//
-//   - idle: the processor time of nodes that have nothing to do
-//
-//     go run ./bench                      # GET and SET at pipelines of 1, 16 and 64
-//     go run ./bench -report docs/benchmarks -size 32,1024,16384 -clients 50,1,1000
-//     go run ./bench -tests default -pipeline 16 -subjects redis-server,ringcache-1   # the commands of redis-benchmark's default list
-//     go run ./bench latency -rate 20000
-//     go run ./bench scaling
-//     go run ./bench memory -keys 2000000,20000000 -delete 90
-//     go run ./bench sync -keys 2000000
-//     go run ./bench large -mb 1,10,100,512
-//     go run ./bench pubsub -subscribers 1,100,10000
-//     go run ./bench idle -nodes 3,10,20
-//
-// In all but scaling, a subject that is a path (./old/cached) is another build of cached, run as one node: what to compare a change with.
+// Except in scaling, a subject can be the path of another build of cached (./old/cached), to evaluate a change.
 package main
 
 import (
@@ -56,7 +43,6 @@ type options struct {
 	report                             string // directory; "" = none
 }
 
-// exitUsage is the exit code for flags that mean nothing.
 const exitUsage = 2
 
 func main() {
@@ -74,7 +60,7 @@ func main() {
 	}
 }
 
-// errUsage is wrapped by what says that flags mean nothing.
+// errUsage is wrapped by errors about invalid flags.
 var errUsage = errors.New("bench -h and bench latency|scaling|memory|sync|large|pubsub|idle -h show how")
 
 func mainErr(ctx context.Context, args []string) error {
@@ -103,7 +89,6 @@ func mainErr(ctx context.Context, args []string) error {
 	return run(ctx, o, args, os.Stdout, os.Stderr)
 }
 
-// subcommand reads its flags and runs it.
 func subcommand[O any](ctx context.Context, args []string, parse func([]string, io.Writer) (*O, error),
 	run func(context.Context, *O, io.Writer, io.Writer) error,
 ) error {
@@ -114,7 +99,7 @@ func subcommand[O any](ctx context.Context, args []string, parse func([]string, 
 	return run(ctx, o, os.Stdout, os.Stderr)
 }
 
-// parseFlags parses args, none of which may be left over.
+// parseFlags parses args and rejects positional arguments.
 func parseFlags(fs *flag.FlagSet, args []string) error {
 	if err := fs.Parse(args); err != nil {
 		if errors.Is(err, flag.ErrHelp) {
@@ -128,7 +113,7 @@ func parseFlags(fs *flag.FlagSet, args []string) error {
 	return nil
 }
 
-// counts reads positive numbers, comma separated.
+// parseCounts parses a comma-separated list of positive integers.
 func counts(flagName, text string) ([]int, error) {
 	var list []int
 	for s := range strings.SplitSeq(text, ",") {

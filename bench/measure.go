@@ -15,7 +15,7 @@ import (
 	"github.com/ringcache/ringcache/bench/load"
 )
 
-// measurement is what one run showed.
+// measurement is the result of one throughput run.
 type measurement struct {
 	rps                           float64 // requests per second
 	p50Milli, p99Milli, p999Milli float64
@@ -71,12 +71,12 @@ func (o *options) driveRedis(ctx context.Context, s *subject, p *point, requests
 	return parseBenchmark(out)
 }
 
-// patience is how long redis-benchmark may take for so many requests: a server that answers less than a thousand a second has stopped.
+// benchmarkTimeout assumes that a server slower than 1000 requests per second has hung.
 func patience(requests int) time.Duration {
 	return time.Minute + time.Duration(requests)*time.Millisecond
 }
 
-// redisBenchmark returns what redis-benchmark prints. By itself it would wait for replies for ever.
+// redisBenchmark runs redis-benchmark, which has no timeout of its own, and returns its output.
 func (l launcher) redisBenchmark(ctx context.Context, limit time.Duration, args []string) (string, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("the server did not answer all requests within %v", limit))
 	defer cancel()
@@ -87,8 +87,8 @@ func (l launcher) redisBenchmark(ctx context.Context, limit time.Duration, args 
 	return string(out), nil
 }
 
-// errorReplies is how many errors the subject's nodes have answered, where clients know the slots. Of others it is 0: redis-benchmark ends at the first error
-// there, and here it counts errors as if they were replies.
+// errorReplies sums total_error_replies over a cluster-aware subject, because redis-benchmark --cluster counts errors
+// as successes. Without that flag it exits on an error, so errorReplies returns 0.
 func (s *subject) errorReplies(ctx context.Context) (total int64, err error) {
 	if !s.aware {
 		return 0, nil
@@ -103,7 +103,7 @@ func (s *subject) errorReplies(ctx context.Context) (total int64, err error) {
 	return total, nil
 }
 
-// ownTraffic is what bench/load sends to a subject.
+// ownTraffic returns the bench/load configuration for p.
 func (o *options) ownTraffic(ctx context.Context, s *subject, p *point) (load.Options, error) {
 	percent := uint64(0)
 	if p.test == "set" {
@@ -124,7 +124,7 @@ func (o *options) ownTraffic(ctx context.Context, s *subject, p *point) (load.Op
 	return t, err
 }
 
-// driveClosed sends the same requests from this process, on one processor, as redis-benchmark has one thread.
+// driveClosed runs a closed-loop load on one CPU, to match the single thread of redis-benchmark.
 func driveClosed(ctx context.Context, t *load.Options, p *point, requests int) (m measurement, err error) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	w, took, err := load.Closed(ctx, *t, p.depth, uint64(requests))
@@ -139,17 +139,16 @@ func driveClosed(ctx context.Context, t *load.Options, p *point, requests int) (
 	}, nil
 }
 
-// parseBenchmark reads what redis-benchmark prints for people, as its CSV has no quantile above 99%: a distribution of lines like
-// "99.902% <= 3.023 milliseconds (cumulative count 99904)", and a summary. Of the distribution the first line that reaches 99.9% counts,
-// which is that quantile or a little more.
+// parseBenchmark parses redis-benchmark's text output, because its CSV has no percentile above 99. p99.9 comes from the
+// first line that reaches it, such as "99.902% <= 3.023 milliseconds (cumulative count 99904)".
 //
-// With --cluster it has several threads, which end on a tick of 250 ms: its summary then counts a rest in which nothing was done. So the
-// rate is the one that it printed at the last tick at which work was left ("GET: rps=1.0 (overall: 1.0) ..."). It is unknown if all was done before the first.
+// With --cluster, the threads stop only on a 250 ms tick, so the summary includes idle time. The rate then comes from
+// the last progress line ("GET: rps=1.0 (overall: 1.0) ..."), and is NaN if there is none.
 func parseBenchmark(text string) (m measurement, err error) {
 	ticked := 0.0
 	progress, _, threads := strings.Cut(text, "multi-thread: yes")
 	if threads {
-		// The last tick's line has two of these, the first of which is the rate.
+		// A progress line has two "overall" values. The first is the rate.
 		if at := strings.LastIndex(progress, "rps="); at >= 0 {
 			_, overall, _ := strings.Cut(progress[at:], "(overall: ")
 			text, _, _ := strings.Cut(overall, ")")
@@ -183,7 +182,7 @@ func parseBenchmark(text string) (m measurement, err error) {
 	return m, errors.Join(err50, err99)
 }
 
-// cpuMicros is the CPU time that the subject's processes have used, in microseconds. Each measurement ends with it: it fails if one of them has ended.
+// cpuMicros returns the total CPU time of the subject's processes. It fails if one of them has exited.
 func (s *subject) cpuMicros() (int64, error) {
 	if err := s.lives(); err != nil {
 		return 0, err
@@ -199,8 +198,8 @@ func (s *subject) cpuMicros() (int64, error) {
 	return total, nil
 }
 
-// cpuMicros sums the run times of a process's threads from /proc/PID/task/*/schedstat (nanoseconds), which is finer than
-// the clock ticks of /proc/PID/stat.
+// cpuMicros sums the run times of a process's threads from /proc/PID/task/*/schedstat (nanoseconds), which is finer
+// than the clock ticks of /proc/PID/stat.
 func cpuMicros(pid int) (int64, error) {
 	dir := fmt.Sprintf("/proc/%d/task", pid)
 	tasks, err := os.ReadDir(dir)

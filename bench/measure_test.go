@@ -47,8 +47,7 @@ func TestParseBenchmark(t *testing.T) {
 	}
 }
 
-// TestParseClusterRate: with several threads redis-benchmark ends on a tick of 250 ms, so the rate at the last tick before counts. Without one the rate is
-// unknown: the summary counts up to the tick.
+// With several threads, the rate comes from the last progress line, and is unknown without one.
 func TestParseClusterRate(t *testing.T) {
 	lines := "GET: rps=0.0 (overall: 0.0) avg_msec=-nan (overall: -nan)\rGET: rps=9.0 (overall: 500000.0) avg_msec=0.9 (overall: 0.9)\r"
 	threads := "  multi-thread: yes\n  threads: 3\n"
@@ -61,7 +60,7 @@ func TestParseClusterRate(t *testing.T) {
 	}
 }
 
-// TestErrorsOfCluster: redis-benchmark counts the errors of a cluster as replies; they are no figures.
+// Error replies must fail the measurement, although redis-benchmark --cluster counts them as successes.
 func TestErrorsOfCluster(t *testing.T) {
 	testenv.Tool(t, "redis-server")
 	testenv.Tool(t, "redis-benchmark")
@@ -71,7 +70,7 @@ func TestErrorsOfCluster(t *testing.T) {
 	}
 	defer s.stop()
 	s.aware = true
-	for i, slots := range [][]string{{"0", "8191"}, {"8192", "16383"}} { // redis-benchmark takes a single node for no cluster
+	for i, slots := range [][]string{{"0", "8191"}, {"8192", "16383"}} { // redis-benchmark rejects a one-node cluster
 		if err := s.startRedis(t.Context(), "--cluster-enabled", "yes", "--cluster-config-file", slots[0]); err != nil {
 			t.Fatal(err)
 		}
@@ -102,10 +101,10 @@ func TestErrorsOfCluster(t *testing.T) {
 	}
 }
 
-// TestSilentServer: what never answers ends the run, and is why.
+// A server that never replies causes a timeout error.
 func TestSilentServer(t *testing.T) {
 	testenv.Tool(t, "redis-benchmark")
-	ln, err := net.Listen("tcp", "127.0.0.1:0") // the system takes connections, and nobody reads from them
+	ln, err := net.Listen("tcp", "127.0.0.1:0") // never accepts or reads
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -125,7 +124,6 @@ func TestMedian(t *testing.T) {
 	}
 }
 
-// TestRoundsOf: a table says of how many rounds its figures are, also after a run that was ended early.
 func TestRoundsOf(t *testing.T) {
 	for want, runs := range map[string]map[string][]int{
 		"figures of one round": {"a": {1}}, "medians of 3 rounds": {"a": {1, 2, 3}, "b": {1, 2, 3}}, "medians of 1 to 2 rounds": {"a": {1, 2}, "b": {1}},

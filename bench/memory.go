@@ -14,16 +14,14 @@ import (
 	"github.com/ringcache/ringcache/client"
 )
 
-// memoryOptions are what `bench memory` may be told.
 type memoryOptions struct {
 	launcher
 	sizes    []int // numbers of keys
 	subjects []string
 	threads  int
-	data     dataset // but for its number of keys
+	data     dataset // keys is set for each run
 }
 
-// parseMemory reads the flags of `bench memory`; what is wrong with them is said to stderr or in the error.
 func parseMemory(args []string, stderr io.Writer) (*memoryOptions, error) {
 	var o memoryOptions
 	fs := flag.NewFlagSet("bench memory", flag.ContinueOnError)
@@ -59,7 +57,7 @@ func parseMemory(args []string, stderr io.Writer) (*memoryOptions, error) {
 	return &o, nil
 }
 
-// check refuses keys and values of lengths that cannot be.
+// check validates the key and value lengths.
 func (d *dataset) check() error {
 	if d.valueLen < 0 || d.valueLen > maxValue {
 		return fmt.Errorf("-value: %d is not 0 to %d bytes (%w)", d.valueLen, maxValue, errUsage)
@@ -70,7 +68,7 @@ func (d *dataset) check() error {
 	return nil
 }
 
-// runMemory measures each subject at each size, each in a process of its own that ends before the next begins.
+// runMemory measures each subject at each size, in one fresh process at a time.
 func runMemory(ctx context.Context, o *memoryOptions, stdout, stderr io.Writer) error {
 	dir, err := os.MkdirTemp("", "ringcache-bench-")
 	if err != nil {
@@ -98,7 +96,7 @@ func runMemory(ctx context.Context, o *memoryOptions, stdout, stderr io.Writer) 
 	return nil
 }
 
-// measureMemory is one subject at one size: loaded, and then, if that is asked for, reduced and compared with a fresh process.
+// measureMemory fills one subject. With -delete, it then deletes keys and compares the result with a fresh process.
 func measureMemory(ctx context.Context, o *memoryOptions, dir, name string, keys uint64, progress io.Writer,
 ) (f footprint, err error) {
 	d := o.data
@@ -139,19 +137,18 @@ func measureMemory(ctx context.Context, o *memoryOptions, dir, name string, keys
 	return f, nil
 }
 
-// loaded is what loading keys into a process that was empty took.
+// fillResult is the cost of loading keys into an empty process.
 type loaded struct {
 	keys            int64
 	empty, resident settled // before and after
-	used            int64   // growth of what the server counts as its memory (INFO's used_memory), in bytes
+	used            int64   // growth of used_memory, in bytes
 	took            time.Duration
-	micros          int64 // CPU time of the server meanwhile, in microseconds
+	micros          int64 // server CPU time
 }
 
 func (l *loaded) rate() float64     { return float64(l.keys) / l.took.Seconds() }
 func (l *loaded) cpuMicro() float64 { return float64(l.micros) / float64(l.keys) }
 
-// reduced is what is left after most keys were deleted.
 type reduced struct {
 	keys     int64
 	resident settled
@@ -193,7 +190,7 @@ func (s *subject) load(ctx context.Context, d *dataset, pick func(i uint64) bool
 	return l, errors.Join(err, s.expectKeys(ctx, l.keys))
 }
 
-// reduce deletes the doomed keys of d.
+// reduce deletes the keys that d.isDeleted selects.
 func (s *subject) reduce(ctx context.Context, d *dataset) (r reduced, err error) {
 	order := d.scattered()
 	gone, err := send(ctx, addr(s.port), d.keys, ":1\r\n", func(b []byte, j uint64) []byte {
@@ -212,7 +209,7 @@ func (s *subject) reduce(ctx context.Context, d *dataset) (r reduced, err error)
 	return r, s.expectKeys(ctx, r.keys)
 }
 
-// ask sends the server on a port one request.
+// query runs one command on a new connection.
 func ask(ctx context.Context, port int, args ...string) (client.Value, error) {
 	ctx, cancel := context.WithTimeout(ctx, replyTimeout)
 	defer cancel()
@@ -233,12 +230,11 @@ func (s *subject) expectKeys(ctx context.Context, n int64) error {
 	return err
 }
 
-// usedMemory is the used_memory of the subject's INFO, in bytes.
 func (s *subject) usedMemory(ctx context.Context) (int64, error) {
 	return askInfo(ctx, s.port, "memory", "used_memory")
 }
 
-// askInfo asks the server on a port for a number of its INFO.
+// queryInfo returns an integer field of INFO.
 func askInfo(ctx context.Context, port int, section, field string) (int64, error) {
 	v, err := ask(ctx, port, "INFO", section)
 	if err != nil {
@@ -247,7 +243,6 @@ func askInfo(ctx context.Context, port int, section, field string) (int64, error
 	return infoInt(v.Str, field)
 }
 
-// infoInt finds a number in the text of INFO.
 func infoInt(text, field string) (int64, error) {
 	for line := range strings.SplitSeq(text, "\r\n") {
 		if value, ok := strings.CutPrefix(line, field+":"); ok {

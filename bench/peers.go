@@ -15,7 +15,7 @@ import (
 	"github.com/ringcache/ringcache/client"
 )
 
-// lookFor finds out whether a program of a package of Debian is installed.
+// requireProgram returns errMissing, with the Debian package to install, if program is not in PATH.
 func lookFor(program, debian string) error {
 	if _, err := exec.LookPath(program); err != nil {
 		return fmt.Errorf("%w: %s (Debian: apt-get install %s)", errMissing, program, debian)
@@ -23,13 +23,12 @@ func lookFor(program, debian string) error {
 	return nil
 }
 
-// ping reports whether a server answers.
 func ping(ctx context.Context, c *client.Conn) error {
 	_, err := c.Do(ctx, "PING")
 	return err
 }
 
-// startRedis starts one redis-server, with further arguments, and waits until it answers.
+// startRedis starts a redis-server with extra arguments, and waits until it responds.
 func (s *subject) startRedis(ctx context.Context, more ...string) error {
 	if err := s.launchRedis(more...); err != nil {
 		return err
@@ -37,7 +36,7 @@ func (s *subject) startRedis(ctx context.Context, more ...string) error {
 	return s.await(ctx, s.ports[len(s.ports)-1], ping)
 }
 
-// launchRedis starts one redis-server, with further arguments.
+// launchRedis is like startRedis, but does not wait.
 func (s *subject) launchRedis(more ...string) error {
 	if err := lookFor("redis-server", "redis-server"); err != nil {
 		return err
@@ -57,7 +56,6 @@ func (s *subject) launchRedis(more ...string) error {
 // redisClusterNodes are three primaries and a replica each.
 const redisClusterNodes = 6
 
-// startRedisCluster starts a Redis Cluster.
 func (s *subject) startRedisCluster(ctx context.Context) error {
 	if err := lookFor("redis-cli", "redis-tools"); err != nil {
 		return err
@@ -81,7 +79,7 @@ func (s *subject) startRedisCluster(ctx context.Context) error {
 	return nil
 }
 
-// clusterWhole reports an error until a Redis Cluster serves all slots and, where it asks a replica, that follows its primary.
+// checkRedisCluster returns an error unless the cluster state is ok and, on a replica, the link to the primary is up.
 func clusterWhole(ctx context.Context, c *client.Conn) error {
 	info, err := c.Do(ctx, "CLUSTER", "INFO")
 	if err != nil {
@@ -99,10 +97,10 @@ func clusterWhole(ctx context.Context, c *client.Conn) error {
 	return nil
 }
 
-// proxyStores are the redis-servers behind twemproxy.
+// proxyStores is the number of redis-servers behind twemproxy.
 const proxyStores = 3
 
-// proxyConfig is twemproxy's: what its own example has, for a cache that keeps its servers.
+// proxyConfig follows twemproxy's example configuration, without host ejection.
 const proxyConfig = `bench:
   listen: %s
   hash: fnv1a_64
@@ -113,12 +111,12 @@ const proxyConfig = `bench:
   servers:
 `
 
-// startProxy starts redis-servers that know nothing of each other, and twemproxy, which spreads keys over them.
+// startProxy starts twemproxy in front of independent redis-servers.
 func (s *subject) startProxy(ctx context.Context) error {
 	if err := lookFor("nutcracker", "nutcracker"); err != nil {
 		return err
 	}
-	ports := freePorts(2) // for clients and for its statistics, which cannot be left out
+	ports := freePorts(2) // client port and mandatory stats port
 	config := fmt.Sprintf(proxyConfig, addr(ports[0]))
 	for i := range proxyStores {
 		if err := s.startRedis(ctx); err != nil {
@@ -138,10 +136,9 @@ func (s *subject) startProxy(ctx context.Context) error {
 	return s.await(ctx, s.port, ping)
 }
 
-// memcachedMemory is the most that memcached takes for keys and values in MB: its default of 64 would have it evict.
+// memcachedMemory is in MB. The default of 64 would cause evictions.
 const memcachedMemory = "8192"
 
-// startMemcached starts memcached with its defaults, but for its memory and for clients enough.
 func (s *subject) startMemcached(ctx context.Context) error {
 	if err := lookFor("memcached", "memcached"); err != nil {
 		return err
@@ -149,7 +146,7 @@ func (s *subject) startMemcached(ctx context.Context) error {
 	s.port = freePorts(1)[0]
 	args := []string{"-l", "127.0.0.1", "-p", strconv.Itoa(s.port), "-U", "0", "-m", memcachedMemory, "-c", "12000"}
 	if os.Geteuid() == 0 {
-		args = append(args, "-u", "nobody") // it refuses to be root
+		args = append(args, "-u", "nobody") // memcached refuses to run as root
 	}
 	if err := s.start("memcached", args...); err != nil {
 		return err
@@ -158,7 +155,7 @@ func (s *subject) startMemcached(ctx context.Context) error {
 	return poll(ctx, s.port, func(ctx context.Context) error { return askMemcached(ctx, addr(s.port), "version") })
 }
 
-// askMemcached sends a command without a value, and waits for the first line of the reply.
+// queryMemcached sends a one-line command and waits for the first line of the reply.
 func askMemcached(ctx context.Context, address, command string) error {
 	d := net.Dialer{Timeout: replyTimeout}
 	nc, err := d.DialContext(ctx, "tcp", address)
@@ -174,7 +171,7 @@ func askMemcached(ctx context.Context, address, command string) error {
 	return err
 }
 
-// flush empties every store of the subject. Proxies do not know FLUSHALL, and replicas refuse it, so it goes to each store.
+// flush empties the subject. It addresses each server directly, because twemproxy does not support FLUSHALL.
 func (s *subject) flush(ctx context.Context) error {
 	if s.memcached {
 		return askMemcached(ctx, addr(s.port), "flush_all")

@@ -5,22 +5,21 @@ import (
 	"strings"
 )
 
-// Who sends the requests.
+// Load generators.
 const (
 	driverRedis = "redis-benchmark"
-	// driverOwn is bench/load, which knows memcached's protocol. It takes more processor time than redis-benchmark, so what it drives is
-	// compared only with what it drives too.
+	// driverOwn also speaks memcached's protocol. It uses more CPU, so results are comparable only within one driver.
 	driverOwn = "bench/load"
 )
 
-// point is what is asked of every subject.
+// point is one combination of benchmark parameters.
 type point struct {
 	driver, test         string
 	depth, size, clients int
 }
 
-// plan is all that is measured, by sizes of values: every pipeline depth with the first size and the first number of clients, and with
-// each further size or number while the other stays the first. All with all would take hours and tell little more.
+// plan returns the points to measure, grouped by value size. It varies the size and the client count separately, each
+// at every pipeline depth, because the full cross product would take hours.
 func (o *options) plan() [][]point {
 	bySize := make([][]point, len(o.sizes))
 	for i, size := range o.sizes {
@@ -45,7 +44,7 @@ func (o *options) plan() [][]point {
 	return bySize
 }
 
-// drives reports whether p's driver is for the subject.
+// drives reports whether p applies to s.
 func (p *point) drives(s *subject) bool {
 	if p.driver == driverOwn {
 		return s.memcached && !isOwn(p.test) || !s.memcached && (single(s.name) || isOwn(p.test) && !s.aware)
@@ -54,17 +53,17 @@ func (p *point) drives(s *subject) bool {
 }
 
 const (
-	// fewest is how many requests a round has at small pipelines, as far as -requests allows: enough for a quantile of 99.9%.
+	// minRequests is the minimum per round at small pipeline depths, if -requests allows. It suffices for a p99.9.
 	fewest = 100_000
-	// sizeShare: a value of so many bytes is as much work as a request, and there are the fewer of them.
+	// bytesPerRequestCost is the value size that costs as much as one extra request.
 	sizeShare = 2 << 10
-	// rangeShare: an LRANGE is as much work as so many other requests.
+	// lrangeCost is the cost of an LRANGE relative to other requests.
 	rangeShare = 10
-	// maxValues is the most that the values of a subject take together, in bytes: all subjects are in memory at once, some with two copies.
+	// maxValues limits the total size of a subject's values, in bytes, before replication.
 	maxValues = 128 << 20
 )
 
-// requestsAt is how many requests a round has.
+// requestsAt returns the number of requests per round.
 func (o *options) requestsAt(p *point) int {
 	n := o.requests
 	if p.depth < 16 {
@@ -76,5 +75,5 @@ func (o *options) requestsAt(p *point) int {
 	return max(n/(1+p.size/sizeShare), 1)
 }
 
-// keysAt is the number of different keys with values of that size.
+// keysAt returns the number of distinct keys for a value size.
 func (o *options) keysAt(size int) int { return min(o.keys, max(maxValues/size, 1)) }

@@ -26,11 +26,10 @@ func (l launcher) command(ctx context.Context, name string, args ...string) *exe
 	return exec.CommandContext(ctx, name, args...)
 }
 
-// process is one of a subject's.
 type process struct {
 	*exec.Cmd
-	log   string        // the file with what it prints
-	ended chan struct{} // closed when it has
+	log   string        // path of the output file
+	ended chan struct{} // closed on exit
 }
 
 func (s *subject) start(path string, args ...string) error {
@@ -48,16 +47,16 @@ func (s *subject) start(path string, args ...string) error {
 	}
 	s.procs = append(s.procs, p)
 	go func() {
-		_ = p.Wait() // ProcessState has it
+		_ = p.Wait() // the result is in ProcessState
 		close(p.ended)
 	}()
 	return nil
 }
 
-// errEnded is wrapped by what says that a process of a subject has ended by itself: figures of the others are not those of the subject.
+// errExited means that a process exited unexpectedly, which invalidates the subject's measurements.
 var errEnded = errors.New("has ended")
 
-// lives returns an error if one of the subject's processes has ended, with the last that it printed.
+// checkAlive returns an error with the last log line if one of the subject's processes has exited.
 func (s *subject) lives() error {
 	for _, p := range s.procs {
 		select {
@@ -71,7 +70,7 @@ func (s *subject) lives() error {
 	return nil
 }
 
-// stop ends the subject's processes and removes its files. It may be called again.
+// stop ends the subject's processes and removes its files. It is idempotent.
 func (s *subject) stop() {
 	for _, p := range s.procs {
 		_ = p.Process.Signal(syscall.SIGTERM) // it may have ended by itself
@@ -82,5 +81,5 @@ func (s *subject) stop() {
 		timer.Stop()
 	}
 	s.procs, s.ports = nil, nil
-	_ = os.RemoveAll(s.dir) // the directory around it goes at the end
+	_ = os.RemoveAll(s.dir) // the parent directory is removed later anyway
 }

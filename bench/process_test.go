@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestProcessEnds: when one of a subject's processes has ended by itself, nothing is measured of the others, and its last words are in the error.
+// After a process has exited, measurements fail with its last log line.
 func TestProcessEnds(t *testing.T) {
 	s, err := testLauncher().newSubject(t.TempDir(), "two")
 	if err != nil {

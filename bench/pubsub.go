@@ -16,7 +16,6 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// pubSubOptions are what `bench pubsub` may be told.
 type pubSubOptions struct {
 	options
 	subscribers []int
@@ -24,7 +23,6 @@ type pubSubOptions struct {
 	span        time.Duration
 }
 
-// parsePubSub reads the flags of `bench pubsub`.
 func parsePubSub(args []string, stderr io.Writer) (*pubSubOptions, error) {
 	var o pubSubOptions
 	fs := flag.NewFlagSet("bench pubsub", flag.ContinueOnError)
@@ -54,16 +52,15 @@ func parsePubSub(args []string, stderr io.Writer) (*pubSubOptions, error) {
 	return &o, err
 }
 
-// audience is so many subscribers of a subject, with a depth of the publisher's pipeline.
+// fanoutCase identifies a row of `bench pubsub`. depth is the publisher's pipeline depth.
 type audience struct {
 	subscribers, depth int
 	subject            string
 }
 
-// delivery is what was measured of an audience.
 type delivery struct{ perSecond, cpuMicro float64 }
 
-// runPubSub measures how many messages reach subscribers.
+// runPubSub measures message throughput.
 func runPubSub(ctx context.Context, o *pubSubOptions, stdout, stderr io.Writer) error {
 	dir, err := os.MkdirTemp("", "ringcache-bench-")
 	if err != nil {
@@ -120,7 +117,7 @@ func (o *pubSubOptions) print(w io.Writer, runs map[audience][]delivery) {
 	}
 }
 
-// measureDelivery has so many clients subscribe, and measures with each depth of the pipeline.
+// measureDelivery connects the subscribers, and measures each pipeline depth.
 func (o *pubSubOptions) measureDelivery(ctx context.Context, s *subject, subscribers int, note func(audience, delivery)) error {
 	channel := "news:" + strconv.Itoa(subscribers)
 	addrs, err := s.prepareChannel(ctx, channel)
@@ -133,7 +130,7 @@ func (o *pubSubOptions) measureDelivery(ctx context.Context, s *subject, subscri
 	}
 	defer f.Close()
 	for _, depth := range o.pipelines {
-		if _, _, err := f.Run(ctx, depth, o.span/10); err != nil { // buffers are made
+		if _, _, err := f.Run(ctx, depth, o.span/10); err != nil { // warm up
 			return err
 		}
 		before, err := s.cpuMicros()
@@ -153,8 +150,9 @@ func (o *pubSubOptions) measureDelivery(ctx context.Context, s *subject, subscri
 	return nil
 }
 
-// prepareChannel has the subject take enough clients, and returns its addresses. The first is for the publisher: the channel's primary if clients know the slots, and
-// another node if they do not. The last one is never the primary of a cluster, so a single subscriber gets its messages from another node.
+// prepareChannel raises maxclients on a single server, and returns the subject's addresses. The first is for the
+// publisher, and is the channel's primary only for a cluster-aware subject. In a cluster, the last is never the
+// primary, so a lone subscriber's messages cross nodes.
 func (s *subject) prepareChannel(ctx context.Context, channel string) (addrs []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, replyTimeout)
 	defer cancel()
@@ -184,5 +182,5 @@ func (s *subject) prepareChannel(ctx context.Context, channel string) (addrs []s
 	return nil, errors.Join(fmt.Errorf("nobody has slot %d", slot), err)
 }
 
-// spareClients is for how many clients a server has room beside the subscribers: the publisher, and those of the last measurement that it has not seen leave.
+// spareClients is headroom in maxclients for the publisher and for connections left from the previous measurement.
 const spareClients = 1000

@@ -14,21 +14,20 @@ import (
 	"github.com/ringcache/ringcache/bench/chart"
 )
 
-// report is all that a run of speed and memory has to say.
+// report holds the results of a throughput and memory run.
 type report struct {
 	date    time.Time
-	args    []string // of the command
+	args    []string // command line
 	options *options
 	facts   facts
-	missing []string // what is left out, and why
+	missing []string // skipped subjects, with reasons
 	table   *table
-	bytes   map[string]float64 // over key and value, by subject
+	bytes   map[string]float64 // overhead per key, by subject
 }
 
-// reportPage is the file of the page. README.md, in the same directory, is written by hand: it shows the charts and links to this page.
+// reportPage is the generated page. The hand-written README.md in the same directory links to it.
 const reportPage = "peers.md"
 
-// picture is a chart and its file.
 type picture struct {
 	file string
 	chart.Chart
@@ -50,7 +49,6 @@ func (r *report) save(dir string) error {
 	return os.WriteFile(filepath.Join(dir, reportPage), page.Bytes(), 0o644)
 }
 
-// what says what the subjects are.
 var what = map[string]string{
 	subjectRedis:        "one redis-server",
 	subjectNode:         "one node",
@@ -136,14 +134,13 @@ func (r *report) writeBytes(w io.Writer) {
 	}
 }
 
-// pictures are the charts of what was measured.
 func (r *report) pictures() (all []picture) {
 	o := r.options
 	var depths, sizes, clients []point
 	for _, n := range o.pipelines {
 		depths = append(depths, point{depth: n, size: o.sizes[0], clients: o.clients[0]})
 	}
-	// Of several depths the second shows sizes and numbers of clients best: neither system calls alone nor long batches.
+	// Use the second depth, at which neither system calls nor long batches dominate.
 	depth := o.pipelines[min(1, len(o.pipelines)-1)]
 	for _, n := range o.sizes {
 		sizes = append(sizes, point{depth: depth, size: n, clients: o.clients[0]})
@@ -187,7 +184,7 @@ func (r *report) pictures() (all []picture) {
 	return all
 }
 
-// figures is a chart with a line of panels for each test, at most two of them: GET and SET unless flags say otherwise.
+// figures builds a chart with one row of panels for each of the first two tests.
 func (r *report) figures(driver string, points []point, name func(point) string, f figure) (c chart.Chart, ok bool) {
 	tests := r.options.tests[:min(2, len(r.options.tests))]
 	at := func(s, test string, p point) float64 {

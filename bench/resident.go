@@ -11,19 +11,18 @@ import (
 	"time"
 )
 
-// When resident memory counts as steady: servers give memory back to the system some time after they have freed it.
+// Servers return freed memory to the OS with a delay, so RSS is sampled until it is steady.
 const (
 	settleEvery   = 250 * time.Millisecond
-	settleSamples = 25               // of about six seconds: a little more than the steps in which allocators give memory back
-	settleShare   = 500              // they may differ by one part in so many,
-	settleFloor   = 512 << 10        // or by so many bytes
-	settleTimeout = 60 * time.Second // then the last sample counts, steady or not
+	settleSamples = 25               // about six seconds, slightly more than allocators' release intervals
+	settleShare   = 500              // samples may differ by 1/settleShare
+	settleFloor   = 512 << 10        // or by this many bytes
+	settleTimeout = 60 * time.Second // after this, the last sample is used
 )
 
-// steadiness judges a series of samples.
 type steadiness struct{ last []int64 }
 
-// add takes one more sample in bytes, and reports whether the last settleSamples are alike.
+// add records a sample and reports whether the last settleSamples are within tolerance.
 func (s *steadiness) add(bytes int64) bool {
 	if len(s.last) == settleSamples {
 		s.last = slices.Delete(s.last, 0, 1)
@@ -33,14 +32,13 @@ func (s *steadiness) add(bytes int64) bool {
 	return len(s.last) == settleSamples && high-slices.Min(s.last) <= max(high/settleShare, settleFloor)
 }
 
-// settled is resident memory that was waited for.
 type settled struct {
 	bytes  int64
-	took   time.Duration // until it was steady
-	steady bool          // false: it still changed when the time was up
+	took   time.Duration // time to settle
+	steady bool          // false after a timeout
 }
 
-// String is how long it took, for a table.
+// String formats the settling time.
 func (s settled) String() string {
 	if !s.steady {
 		return fmt.Sprintf("not in %.0f s", s.took.Seconds())
@@ -69,7 +67,7 @@ func (s *subject) settle(ctx context.Context) (r settled, err error) {
 	}
 }
 
-// residentMemory is the resident memory of the subject's processes together, in bytes.
+// residentMemory returns the total RSS of the subject's processes, in bytes.
 func (s *subject) residentMemory() (total int64, err error) {
 	each, err := s.memory(residentNow)
 	for _, n := range each {
@@ -81,10 +79,10 @@ func (s *subject) residentMemory() (total int64, err error) {
 // Fields of /proc/PID/status.
 const (
 	residentNow  = "VmRSS"
-	residentPeak = "VmHWM" // since the process began, or since forgetPeaks
+	residentPeak = "VmHWM" // since process start or resetPeaks
 )
 
-// memory is a field of each of the subject's processes, in bytes.
+// memory returns a /proc/PID/status field for each process, in bytes.
 func (s *subject) memory(field string) (each []int64, err error) {
 	if err := s.lives(); err != nil {
 		return nil, err
@@ -106,7 +104,6 @@ func (s *subject) memory(field string) (each []int64, err error) {
 	return each, nil
 }
 
-// forgetPeaks has residentPeak of the subject's processes begin anew.
 func (s *subject) forgetPeaks() error {
 	for _, p := range s.procs {
 		if err := os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", p.Process.Pid), []byte("5"), 0); err != nil {
@@ -116,7 +113,7 @@ func (s *subject) forgetPeaks() error {
 	return nil
 }
 
-// parseMemoryOf finds a field in the text of /proc/PID/status, and answers it in bytes.
+// parseMemoryOf returns a field of /proc/PID/status, in bytes.
 func parseMemoryOf(text, name string) (int64, error) {
 	for line := range strings.SplitSeq(text, "\n") {
 		if value, ok := strings.CutPrefix(line, name+":"); ok {

@@ -11,15 +11,13 @@ import (
 	"time"
 )
 
-// scalingOptions are what `bench scaling` may be told.
 type scalingOptions struct {
 	options
-	nodes, perNode []int // nodes of a cluster, threads of a node
-	rate           int   // at which the ways of a request are compared
+	nodes, perNode []int // cluster sizes; threads per node
+	rate           int   // requests per second in the forwarding test
 	span           time.Duration
 }
 
-// parseScaling reads the flags of `bench scaling`.
 func parseScaling(args []string, stderr io.Writer) (*scalingOptions, error) {
 	o := scalingOptions{options: options{tests: []string{"get", "set"}, clients: []int{50}, sizes: []int{32}, subjects: []string{subjectAware}}}
 	fs := flag.NewFlagSet("bench scaling", flag.ContinueOnError)
@@ -45,7 +43,7 @@ func parseScaling(args []string, stderr io.Writer) (*scalingOptions, error) {
 	return &o, errors.Join(errs[:]...)
 }
 
-// runScaling measures clusters of several sizes, and what it costs that a request comes to a node that passes it on.
+// runScaling measures clusters of several sizes, and the cost of forwarding a request.
 func runScaling(ctx context.Context, o *scalingOptions, stdout, stderr io.Writer) error {
 	dir, err := os.MkdirTemp("", "ringcache-bench-")
 	if err != nil {
@@ -57,7 +55,7 @@ func runScaling(ctx context.Context, o *scalingOptions, stdout, stderr io.Writer
 	}
 	t, direct, proxied := newTable(), []offered(nil), []offered(nil)
 	for round := range o.rounds {
-		// One cluster at a time: others would take processor time even when idle.
+		// Run one cluster at a time, because even idle ones use CPU time.
 		for _, nodes := range o.nodes {
 			for _, threads := range o.perNode {
 				if err := o.measureCluster(ctx, dir, t, nodes, threads); err != nil {
@@ -104,7 +102,7 @@ func (o *scalingOptions) measureCluster(ctx context.Context, dir string, t *tabl
 	}
 	t.know(s.name)
 	for _, p := range o.plan()[0] {
-		p.driver = driverOwn // redis-benchmark takes a cluster of one node for none, and has a thread a node for others
+		p.driver = driverOwn // redis-benchmark rejects one-node clusters, and its thread count varies with the nodes
 		m, err := measure(ctx, &o.options, s, &p)
 		if err != nil {
 			return err
@@ -114,7 +112,7 @@ func (o *scalingOptions) measureCluster(ctx context.Context, dir string, t *tabl
 	return nil
 }
 
-// compareWays asks one of two nodes for keys of its own, and then for keys of the other.
+// measureForwarding queries one of two nodes, first for its own keys and then for the other's.
 func (o *scalingOptions) compareWays(ctx context.Context, dir string) (direct, proxied offered, err error) {
 	s, err := o.newSubject(dir, "two nodes")
 	if err != nil {

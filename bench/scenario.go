@@ -8,33 +8,32 @@ import (
 	"github.com/ringcache/ringcache/client"
 )
 
-// redisDefault are the tests of redis-benchmark's default list but PING.
+// redisDefault is redis-benchmark's default test list, without PING.
 var redisDefault = []string{
 	"set", "get", "incr", "lpush", "rpush", "lpop", "rpop", "sadd", "hset", "spop", "zadd", "zpopmin", "lrange_100", "lrange_300",
 	"lrange_500", "lrange_600", "mset",
 }
 
-// scenario is what a test of redis-benchmark needs so that its figures are those of the command alone, done to data that is there:
-// reading keys that are not there or popping from an empty collection would measure nothing, and redis-benchmark's own LRANGE tests
-// push first.
+// scenario is the setup that lets a test measure only its own command, on existing data. Misses and empty pops would be
+// meaningless, and redis-benchmark's LRANGE tests include pushes.
 type scenario struct {
-	fill    string   // the test that fills the keyspace beforehand; "" = none
-	kind    fillKind // how much
-	command []string // what is sent instead of redis-benchmark's own test
+	fill    string // the test that fills the keyspace beforehand; "" = none
+	kind    fillKind
+	command []string // replaces redis-benchmark's built-in test
 }
 
 type fillKind int
 
 const (
-	fillAsMuch fillKind = iota // as will be measured, since it is taken away
-	fillKeys                   // every key; it stays
-	fillFew                    // fewElements; they stay
+	fillAsMuch fillKind = iota // one element per request, which consumes it
+	fillKeys                   // every key; reusable
+	fillFew                    // fewElements; reusable
 )
 
-// fewElements is how many elements the list of an LRANGE has.
+// fewElements is the list length for LRANGE tests.
 const fewElements = 1000
 
-// manyMembers is the number of different members where each that is added shall be a new one.
+// manyMembers is a range large enough that random members rarely repeat.
 const manyMembers = 1_000_000_000
 
 var scenarios = map[string]scenario{
@@ -46,10 +45,10 @@ var scenarios = map[string]scenario{
 	"lrange_600": {fill: "lpush", kind: fillFew, command: []string{"LRANGE", "mylist", "0", "599"}},
 }
 
-// arguments of redis-benchmark for a test.
+// arguments returns the command line for redis-benchmark.
 func (p *point) arguments(s *subject, requests, keys int, command []string) []string {
 	if s.aware {
-		// It then gives each key a tag of one of the slots, so that there are that many times more keys.
+		// --cluster adds a per-slot hash tag, which multiplies the number of keys.
 		keys = max(keys/client.TotalSlots, 1)
 	}
 	args := []string{
@@ -65,13 +64,12 @@ func (p *point) arguments(s *subject, requests, keys int, command []string) []st
 	return append(args, command...)
 }
 
-// Filling by redis-benchmark.
 const (
-	// fillTimes: it chooses keys at random, so of n keys that are set so many times n times one in 150 is left out.
+	// fillTimes is the number of random SETs per key, which misses about one key in 150.
 	fillTimes   = 5
 	fillClients = 50
 	fillDepth   = 16
-	// fillAwareDepth is less, as all keys of a cluster-aware pipeline are of one slot, which has a few only.
+	// fillAwareDepth is lower, because a cluster-aware pipeline targets one slot, which has few keys.
 	fillAwareDepth = 4
 )
 
@@ -94,7 +92,7 @@ func (o *options) prepare(ctx context.Context, s *subject, p *point) error {
 		requests = fewElements
 	case fillAsMuch:
 	}
-	// redis-benchmark has other keys than bench/load where clients know the slots.
+	// With --cluster, redis-benchmark uses different keys from bench/load.
 	ownKeys := sc.kind == fillKeys && (!s.aware || p.driver == driverOwn)
 	state := fmt.Sprint(fill.test, fill.size, requests, ownKeys)
 	if s.holds == state && sc.kind != fillAsMuch {

@@ -39,7 +39,7 @@ func run(ctx context.Context, o *options, args []string, stdout, stderr io.Write
 			return nil
 		})
 	}
-	// Who stops a long run sees what it has found until then.
+	// Print partial results even after an interrupt.
 	r.facts = o.gatherFacts(context.WithoutCancel(ctx), r.table.subjects)
 	r.write(stdout, nil)
 	if err != nil {
@@ -51,7 +51,7 @@ func run(ctx context.Context, o *options, args []string, stdout, stderr io.Write
 	return r.save(o.report)
 }
 
-// measureSpeed asks each subject of every point, in rounds. missing says what is left out.
+// measureSpeed measures every subject at every point, in rounds. missing lists the subjects that are not installed.
 func measureSpeed(ctx context.Context, o *options, dir string, t *table, progress io.Writer) (missing []string, err error) {
 	for _, points := range o.plan() {
 		for round := range o.rounds {

@@ -54,7 +54,7 @@ func TestKeysAt(t *testing.T) {
 	}
 }
 
-// figuresOf makes figures for every point of a plan, by a subject's speed in thousands of requests a second.
+// figuresOf builds a synthetic report from each subject's speed, in thousands of requests per second.
 func figuresOf(t *testing.T, args string, speeds map[string]float64) *report {
 	t.Helper()
 	o, err := parseSpeed(strings.Fields(args), io.Discard)
@@ -83,7 +83,7 @@ func figuresOf(t *testing.T, args string, speeds map[string]float64) *report {
 	return r
 }
 
-// TestReport writes a page of made-up figures and compares it with the one in testdata.
+// TestReport compares a synthetic report with the golden file.
 func TestReport(t *testing.T) {
 	r := figuresOf(t, "-report x -size 32,1024 -clients 50,1000 -pipeline 1,16", map[string]float64{
 		subjectRedis: 100, subjectNode: 150, subjectProxy: 80, subjectCluster: 60, subjectRedisCluster: 90, subjectAware: 120,
@@ -119,7 +119,7 @@ func TestReport(t *testing.T) {
 	}
 }
 
-// TestRival: peers come before ringcache, the fastest first; builds are compared with the first of them.
+// The baseline is the fastest competitor, or else the first build of ringcache.
 func TestRival(t *testing.T) {
 	r := figuresOf(t, "-subjects ringcache-1,redis-server,twemproxy-3,redis-cluster,ringcache-3-aware,./old/cached", map[string]float64{
 		subjectNode: 9, subjectRedis: 5, "./old/cached": 8, subjectProxy: 3, subjectRedisCluster: 4, subjectAware: 1,
@@ -136,7 +136,8 @@ func TestRival(t *testing.T) {
 	}
 }
 
-// TestRun measures everything that is installed, with few requests. Peers that are not installed are named, and nothing fails.
+// TestRun measures everything that is installed, with few requests. Peers that are not installed are named, and nothing
+// fails.
 func TestRun(t *testing.T) {
 	testenv.Tool(t, "redis-server")
 	testenv.Tool(t, "redis-benchmark")

@@ -17,30 +17,28 @@ import (
 	"github.com/ringcache/ringcache/client"
 )
 
-// The names of what can be measured.
+// Subject names.
 const (
 	subjectRedis        = "redis-server"
-	subjectRedisCluster = "redis-cluster"       // three primaries and three replicas; clients know the slots
+	subjectRedisCluster = "redis-cluster"       // three primaries and three replicas; cluster-aware clients
 	subjectNode         = "ringcache-1"         // one node
-	subjectCluster      = "ringcache-3-proxied" // three nodes with a replica each, every request through the first of them
-	subjectAware        = "ringcache-3-aware"   // the same, and clients know the slots
+	subjectCluster      = "ringcache-3-proxied" // three nodes, one replica per slot; all clients on the first node
+	subjectAware        = "ringcache-3-aware"   // the same, with cluster-aware clients
 	subjectProxy        = "twemproxy-3"         // three redis-servers without replicas behind twemproxy
 	subjectMemcached    = "memcached"           // does not speak RESP: see driverOwn
-	acksPrimary         = "@primary"            // behind the name of a cluster: its replies wait for no replica
-	staysApart          = "@apart"              // behind the name of a cluster: --auto-colocate no
+	acksPrimary         = "@primary"            // cluster suffix: --acks primary
+	staysApart          = "@apart"              // cluster suffix: --auto-colocate no
 )
 
-// allSubjects are those that are measured unless flags say otherwise.
+// allSubjects is the default for -subjects.
 var allSubjects = []string{
 	subjectRedis, subjectNode, subjectMemcached, subjectProxy, subjectCluster, subjectRedisCluster, subjectAware,
 }
 
-// knownSubjects are all names.
 var knownSubjects = append(slices.Clone(allSubjects), subjectCluster+acksPrimary, subjectAware+acksPrimary, subjectCluster+staysApart)
 
-// Bounds of starting and stopping what is measured.
 const (
-	startTimeout = 3 * time.Minute // twenty nodes on two processors need a while
+	startTimeout = 3 * time.Minute // enough for twenty nodes on two cores
 	stopTimeout  = 10 * time.Second
 	pollEvery    = 50 * time.Millisecond
 )
@@ -49,18 +47,18 @@ const (
 type subject struct {
 	launcher
 	name      string
-	dir       string // its files; nothing of those that ran before is in it
-	port      int    // clients go here
-	aware     bool   // clients know the slots: redis-benchmark --cluster
+	dir       string // fresh directory for data and logs
+	port      int    // client entry point
+	aware     bool   // clients route by slot, as with redis-benchmark --cluster
 	memcached bool   // it speaks memcached's text protocol, not RESP
-	copies    int    // of each key, that of its primary counted
-	ports     []int  // of those that keep keys
-	holds     string // what the stores were last filled with
+	copies    int    // replication factor, including the primary
+	ports     []int  // data nodes, excluding proxies
+	holds     string // identifies the current contents, to skip refills
 	procs     []*process
 }
 
-// visit starts each subject that o asks for alone, has fn measure it, and ends it: others that idle beside it would take processor time,
-// a cluster as much as a tenth of a processor. missing says what is left out, as it is not installed.
+// forEachSubject starts each subject, calls fn and stops it. Only one runs at a time, because an idle cluster can use a
+// tenth of a core. missing lists the subjects that are not installed.
 func (o *options) visit(ctx context.Context, dir string, fn func(*subject) error) (missing []string, err error) {
 	for _, name := range o.subjects {
 		s, err := o.startSubject(ctx, dir, name, o.threads)
@@ -98,16 +96,15 @@ func (l launcher) buildCached(ctx context.Context, dir string, subjects []string
 	return nil
 }
 
-// errMissing is wrapped by what says that a program to compare with is not installed.
 var errMissing = errors.New("not installed")
 
-// newSubject is a subject of which nothing runs yet, with a directory of its own in dir, which stop removes.
+// newSubject creates a subject without processes, and a directory for it under dir, which stop removes.
 func (l launcher) newSubject(dir, name string) (*subject, error) {
 	files, err := os.MkdirTemp(dir, "run-")
 	return &subject{launcher: l, name: name, dir: files, copies: 1}, err
 }
 
-// startSubject starts one subject. dir has this tree's cached, if that is needed. After an error nothing of it runs.
+// startSubject starts the named subject, using the cached in dir by default. On error, it leaves nothing running.
 func (l launcher) startSubject(ctx context.Context, dir, name string, threads int) (*subject, error) {
 	s, err := l.newSubject(dir, name)
 	if err != nil {
@@ -156,8 +153,7 @@ func single(name string) bool {
 	return name == subjectRedis || of == subjectNode
 }
 
-// cutBuild takes another build of cached out of a subject's name: its path alone is one node of it, and behind a colon it takes the place of this tree's
-// ("ringcache-3-aware:./old/cached").
+// cutBuild splits a name such as "ringcache-3-aware:./old/cached" into subject and binary. A bare path means one node.
 func cutBuild(name string) (of, cached string) {
 	if of, cached, ok := strings.Cut(name, ":"); ok {
 		return of, cached
@@ -168,13 +164,12 @@ func cutBuild(name string) (of, cached string) {
 	return name, ""
 }
 
-// ours reports whether a subject is ringcache.
 func ours(name string) bool {
 	of, _ := cutBuild(name)
 	return strings.HasPrefix(of, "ringcache-")
 }
 
-// singles are the subjects of a list, comma separated, each of which is one process.
+// parseSingleProcess splits a list of subjects, each of which must be a single RESP process.
 func singles(list string) ([]string, error) {
 	subjects := strings.Split(list, ",")
 	for _, s := range subjects {
@@ -185,7 +180,7 @@ func singles(list string) ([]string, error) {
 	return subjects, nil
 }
 
-// ourOrRedis are the subjects of a list, comma separated, each of which is redis-server or ringcache.
+// parseRingcacheOrRedis splits a list of subjects, each of which must be ringcache or redis-server.
 func ourOrRedis(list string) ([]string, error) {
 	subjects := strings.Split(list, ",")
 	for _, s := range subjects {
@@ -196,7 +191,6 @@ func ourOrRedis(list string) ([]string, error) {
 	return subjects, nil
 }
 
-// threadFlags are the flags of a node for that many threads; 0 = its default.
 func threadFlags(threads int) []string {
 	if threads == 0 {
 		return nil
@@ -204,7 +198,7 @@ func threadFlags(threads int) []string {
 	return []string{"--threads", strconv.Itoa(threads)}
 }
 
-// startRingcache starts a cluster of the program cached.
+// startRingcache starts a cluster and waits until it is ready.
 func (s *subject) startRingcache(ctx context.Context, cached string, nodes int, flags []string) error {
 	ports := freePorts(nodes)
 	s.port = ports[0]
@@ -221,7 +215,6 @@ func (s *subject) startRingcache(ctx context.Context, cached string, nodes int, 
 	return nil
 }
 
-// addNode starts one more node of a cluster.
 func (s *subject) addNode(cached string, port int, flags []string) error {
 	args := append([]string{"--port", strconv.Itoa(port), "--dir", filepath.Join(s.dir, strconv.Itoa(port))}, flags...)
 	if len(s.ports) > 0 {
@@ -231,7 +224,7 @@ func (s *subject) addNode(cached string, port int, flags []string) error {
 	return s.start(cached, args...)
 }
 
-// ready reports an error until the slots are spread over that many nodes.
+// ready returns an error unless the cluster is healthy and balanced over the given number of nodes.
 func ready(ctx context.Context, c *client.Conn, nodes int) error {
 	st, err := c.Status(ctx)
 	if err != nil {
@@ -248,7 +241,7 @@ func ready(ctx context.Context, c *client.Conn, nodes int) error {
 	return nil
 }
 
-// await asks the server on port until ok returns no error.
+// await polls the server on port until ok returns nil.
 func (s *subject) await(ctx context.Context, port int, ok func(context.Context, *client.Conn) error) error {
 	return poll(ctx, port, func(ctx context.Context) error {
 		c, err := client.Dial(ctx, addr(port), client.Options{})
@@ -260,7 +253,7 @@ func (s *subject) await(ctx context.Context, port int, ok func(context.Context, 
 	})
 }
 
-// poll asks again and again until ready returns no error.
+// poll retries ready until it returns nil, for at most startTimeout.
 func poll(ctx context.Context, port int, ready func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
@@ -281,9 +274,8 @@ func poll(ctx context.Context, port int, ready func(context.Context) error) erro
 
 func addr(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
 
-// Ports of nodes, with the shard ports 5500 and the bus ports 10000 above, are below those that systems give to outgoing connections: a load has thousands of
-// these, and one could take the port of a node that is about to start. By their range no node's shard port is another one's client port or bus port.
-// They are above those of internal/testenv, as tests of both run at the same time.
+// Client ports, shard ports (+5500) and bus ports (+10000) do not overlap. They lie below the ephemeral range, where a
+// load's connections could occupy them, and above the ports of internal/testenv, whose tests run concurrently.
 const (
 	lowestPort  = 15_500
 	highestPort = 16_500

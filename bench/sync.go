@@ -16,19 +16,17 @@ import (
 	"github.com/ringcache/ringcache/bench/load"
 )
 
-// syncOptions are what `bench sync` may be told.
 type syncOptions struct {
 	launcher
 	rounds   int
 	subjects []string
 	rate     float64 // requests per second
 	conns    int
-	span     time.Duration // of measuring before and after
+	span     time.Duration // length of the before and after windows
 	threads  int
 	data     dataset
 }
 
-// parseSync reads the flags of `bench sync`.
 func parseSync(args []string, stderr io.Writer) (*syncOptions, error) {
 	var o syncOptions
 	fs := flag.NewFlagSet("bench sync", flag.ContinueOnError)
@@ -59,15 +57,15 @@ func parseSync(args []string, stderr io.Writer) (*syncOptions, error) {
 	return &o, o.data.check()
 }
 
-// synced is what was seen while one new node got its data. Its windows are whole when the load has been stopped.
+// syncResult is the result of adding one node. Its windows are complete once the load has stopped.
 type synced struct {
-	whole                          time.Duration // from the start of the new node's process until it had everything
-	moving                         time.Duration // the part of it in which data moved; 0 = none was seen to move
-	bytes                          int64         // that were sent as replication, clients' writes among them
+	whole                          time.Duration // from process start until in sync
+	moving                         time.Duration // time in which data flowed; 0 if too short to observe
+	bytes                          int64         // replication traffic, including client writes
 	before, joining, during, after *load.Window  // joining is from the start until data moves
 }
 
-// megabytes is how many were sent in a second while data moved; NaN = that went too fast to be measured.
+// mbPerSecond returns the transfer speed, or NaN if the transfer was too short to observe.
 func (s *synced) megabytes() float64 {
 	if s.moving == 0 {
 		return math.NaN()
@@ -75,7 +73,7 @@ func (s *synced) megabytes() float64 {
 	return mb(s.bytes) / s.moving.Seconds()
 }
 
-// slower is how many times as long 99% of the requests took while data moved as before.
+// p99Ratio returns the p99 latency during the transfer, relative to before.
 func (s *synced) slower() float64 { return s.during.Milli(99) / s.before.Milli(99) }
 
 func (s *synced) errors() (n uint64) {
@@ -85,7 +83,7 @@ func (s *synced) errors() (n uint64) {
 	return n
 }
 
-// runSync measures how a new node gets its data while clients work.
+// runSync measures adding a node under load.
 func runSync(ctx context.Context, o *syncOptions, stdout, stderr io.Writer) error {
 	dir, err := os.MkdirTemp("", "ringcache-bench-")
 	if err != nil {
@@ -184,7 +182,7 @@ func measureSync(ctx context.Context, o *syncOptions, dir, name string) (*synced
 	}
 	r := new(synced)
 	err = func() error {
-		if err := rest(ctx, o.span); err != nil { // caches get warm, and the runtime's pace settles
+		if err := rest(ctx, o.span); err != nil { // warm up
 			return err
 		}
 		l.Cut()
@@ -205,7 +203,7 @@ func measureSync(ctx context.Context, o *syncOptions, dir, name string) (*synced
 	return r, errors.Join(err, l.Stop())
 }
 
-// rest waits, or returns why it does not.
+// sleep waits for d or until ctx is done.
 func rest(ctx context.Context, d time.Duration) error {
 	t := time.NewTimer(d)
 	defer t.Stop()

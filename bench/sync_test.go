@@ -12,9 +12,9 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// TestSync measures small ones of each kind: each new node gets everything, and the table has a line for each subject.
+// TestSync runs `bench sync` with a small data set for each default subject.
 func TestSync(t *testing.T) {
-	testenv.ModelRedis(t) // or the test is skipped; later versions count less of what they send
+	testenv.ModelRedis(t) // pins the version, because later ones count replication bytes differently
 	// Enough keys to leave almost no slot empty: a new node takes empty slots first, and nothing is sent for those.
 	o, err := parseSync([]string{"-keys", "60000", "-rounds", "1", "-rate", "500", "-clients", "5", "-span", "200ms"}, io.Discard)
 	if err != nil {
@@ -36,7 +36,7 @@ func TestSync(t *testing.T) {
 	}
 }
 
-// TestReplicaIsWhole: the clock of a sync of redis-server stops when the replica has loaded all keys, not when they have been sent to it.
+// A redis-server sync ends when the replica has loaded all keys, not when they have been sent.
 func TestReplicaIsWhole(t *testing.T) {
 	testenv.Tool(t, "redis-server")
 	o, err := parseSync([]string{"-keys", "100000", "-rate", "100", "-clients", "1"}, io.Discard)
@@ -62,14 +62,13 @@ func TestReplicaIsWhole(t *testing.T) {
 	}
 	replica := subject{port: s.ports[1]}
 	if err := replica.expectKeys(t.Context(), int64(o.data.keys)); err != nil {
-		t.Errorf("after %v the replica is taken for whole: %v", r.whole, err)
+		t.Errorf("after %v the replica counts as in sync: %v", r.whole, err)
 	}
 	if r.moving <= 0 || r.moving > r.whole || r.bytes < int64(o.data.keys)*int64(o.data.valueLen) {
 		t.Errorf("%d bytes in %v of %v", r.bytes, r.moving, r.whole)
 	}
 }
 
-// TestTooQuick: where no data was seen to move, there is no speed.
 func TestTooQuick(t *testing.T) {
 	if speed := (&synced{bytes: 1 << 20}).megabytes(); !math.IsNaN(speed) {
 		t.Errorf("%v MB/s", speed)

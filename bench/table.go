@@ -9,8 +9,8 @@ import (
 
 // table gathers the measurements of all rounds.
 type table struct {
-	subjects []string // in their order
-	points   []point  // that were measured, in theirs
+	subjects []string // in insertion order
+	points   []point  // in insertion order
 	runs     map[cell][]measurement
 }
 
@@ -21,7 +21,6 @@ type cell struct {
 
 func newTable() *table { return &table{runs: make(map[cell][]measurement)} }
 
-// know adds a subject, unless it is there.
 func (t *table) know(subject string) {
 	if !slices.Contains(t.subjects, subject) {
 		t.subjects = append(t.subjects, subject)
@@ -36,7 +35,6 @@ func (t *table) add(subject string, p point, m measurement) {
 	t.runs[k] = append(t.runs[k], m)
 }
 
-// figure is one number of a measurement.
 type figure func(*measurement) float64
 
 func rps(m *measurement) float64  { return m.rps }
@@ -45,7 +43,7 @@ func p50(m *measurement) float64  { return m.p50Milli }
 func p99(m *measurement) float64  { return m.p99Milli }
 func p999(m *measurement) float64 { return m.p999Milli }
 
-// median of one figure over the rounds of a cell; NaN = it was not measured.
+// median returns a metric's median over all rounds, or NaN if it was not measured.
 func (t *table) median(k cell, f figure) float64 {
 	var v []float64
 	for i := range t.runs[k] {
@@ -54,7 +52,7 @@ func (t *table) median(k cell, f figure) float64 {
 	return median(v)
 }
 
-// ratio is the median over the rounds of k's figure divided by base's of the same round; NaN = one was not measured.
+// ratio returns the median of the per-round ratios of k to base, or NaN if either was not measured.
 func (t *table) ratio(k, base cell, f figure) float64 {
 	var v []float64
 	for i := range t.runs[k] {
@@ -65,7 +63,7 @@ func (t *table) ratio(k, base cell, f figure) float64 {
 	return median(v)
 }
 
-// median is the middle one of some figures, or the mean of the middle two. NaN = there are none, or one of them is not known.
+// median returns the median of v, or NaN if v is empty or contains NaN.
 func median(v []float64) float64 {
 	if len(v) == 0 || slices.ContainsFunc(v, math.IsNaN) {
 		return math.NaN()
@@ -74,7 +72,7 @@ func median(v []float64) float64 {
 	return (v[(len(v)-1)/2] + v[len(v)/2]) / 2
 }
 
-// digits is a figure in a table, with so many digits after the point; "-" = it is not known.
+// formatCell formats v with the given number of decimals, or as "-" if it is not finite.
 func digits(v float64, places int) string {
 	if math.IsNaN(v) || math.IsInf(v, 0) {
 		return "-"
@@ -82,7 +80,7 @@ func digits(v float64, places int) string {
 	return strconv.FormatFloat(v, 'f', places, 64)
 }
 
-// roundsOf says of how many rounds the figures of a table's rows are. Where a run was ended early, some rows have one round more.
+// roundsOf describes how many rounds a table covers. After an interrupted run, some rows have one more than others.
 func roundsOf[K comparable, V any](runs map[K][]V) string {
 	fewest, most := math.MaxInt, 0
 	for _, r := range runs {
@@ -100,8 +98,8 @@ func roundsOf[K comparable, V any](runs map[K][]V) string {
 // oneProcess reports a subject's class: one process, or several nodes. Only subjects of one class are compared.
 func oneProcess(name string) bool { return single(name) || name == subjectMemcached }
 
-// rival is whom a subject is compared with at a point: the peer of its class that answers the most requests; where there is none, as when
-// builds of ringcache are compared, the first subject of the class.
+// baseline returns the fastest competitor in the subject's class at p, or the first subject of the class if all are
+// builds of ringcache.
 func (t *table) rival(subject string, p point) string {
 	best, most := "", 0.0
 	for _, name := range t.subjects {

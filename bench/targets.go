@@ -7,12 +7,12 @@ import (
 	"strings"
 )
 
-// target is what ringcache has to reach compared with a peer, with 50 clients and values of 32 bytes: ratios of figures of the same rounds.
+// target is a performance goal, as ratios to a competitor in the same round.
 type target struct {
 	subject, peer string
 	depth         int
-	get, set      float64 // requests/s, at least
-	p99           float64 // at most; 0 = no matter
+	get, set      float64 // minimum throughput ratio
+	p99           float64 // maximum ratio; 0 for no limit
 }
 
 var targets = []target{
@@ -27,26 +27,24 @@ var targets = []target{
 	{subject: subjectAware, peer: subjectRedisCluster, depth: 64, get: 1.2, set: 1.2},
 }
 
-// What holds in every row, and of memory.
 const (
 	targetClients = 50
 	targetSize    = 32
-	targetCPU     = 1.0  // CPU time of the servers a request, over the peer's, at most
-	targetBytes   = 0.25 // bytes over key and value of a node, over redis-server's, at most
+	targetCPU     = 1.0  // maximum ratio of CPU time per request
+	targetBytes   = 0.25 // maximum ratio of per-key overhead to redis-server's
 )
 
-// verdict is what became of one row.
 type verdict struct {
-	missed []string // the figures that fall short
+	missed []string // metrics that miss their target
 }
 
-// check formats a ratio with its bound, and notes whether it is reached.
+// check formats a ratio with its bound, and records a miss.
 func (v *verdict) check(name string, ratio, bound float64, atLeast bool) string {
 	sign := "≤"
 	if atLeast {
 		sign = "≥"
 	}
-	if reached := atLeast && ratio >= bound || !atLeast && ratio <= bound; !reached { // so what is not known is not reached
+	if reached := atLeast && ratio >= bound || !atLeast && ratio <= bound; !reached { // NaN counts as a miss
 		v.missed = append(v.missed, name)
 	}
 	return fmt.Sprintf("%.2f (%s %.2f)", ratio, sign, bound)

@@ -15,31 +15,28 @@ import (
 // benchKeyLen is the length of redis-benchmark's keys: key:000000000042.
 const benchKeyLen = 16
 
-// dataset are the keys of redis-benchmark, with values of that size.
+// dataset returns redis-benchmark's keys, with values of the given size.
 func (o *options) dataset(size int) *dataset {
 	return &dataset{keys: uint64(o.keysAt(size)), keyLen: benchKeyLen, valueLen: size, seed: 1}
 }
 
-// appendGet appends the request that reads key i.
 func (d *dataset) appendGet(b []byte, i uint64) []byte {
 	b = d.appendKey(appendBulkHead(append(b, "*2\r\n$3\r\nGET\r\n"...), d.keyLen), i)
 	return append(b, '\r', '\n')
 }
 
-// appendMemcachedSet is appendSet in memcached's text protocol.
 func (d *dataset) appendMemcachedSet(b []byte, i uint64) []byte {
 	b = append(d.appendKey(append(b, "set "...), i), " 0 0 "...)
 	b = append(strconv.AppendInt(b, int64(d.valueLen), 10), '\r', '\n')
 	return append(d.appendValue(b, i), '\r', '\n')
 }
 
-// appendMemcachedGet is appendGet in memcached's text protocol.
 func (d *dataset) appendMemcachedGet(b []byte, i uint64) []byte {
 	return append(d.appendKey(append(b, "get "...), i), '\r', '\n')
 }
 
-// traffic is what bench/load offers a subject: the keys of d at random, setPercent of the requests SET and the others GET. Where clients
-// know the slots, connections are spread over the primaries, and each asks for keys of its own.
+// traffic returns a load of random GETs and setPercent SETs. For a cluster-aware subject, connections are spread over
+// the primaries and request only local keys.
 func (s *subject) traffic(ctx context.Context, d *dataset, conns int, setPercent uint64) (load.Options, error) {
 	if !s.aware {
 		return s.requests(d, conns, setPercent, func(_, r uint64) uint64 { return r % d.keys }), nil
@@ -53,7 +50,7 @@ func (s *subject) traffic(ctx context.Context, d *dataset, conns int, setPercent
 	return o, err
 }
 
-// everywhere is traffic of plain clients that are spread over all of the subject's nodes, and ask each of them for any key.
+// trafficToAllNodes returns a load whose connections are spread over all nodes and request any key.
 func (s *subject) everywhere(d *dataset, conns int, setPercent uint64) load.Options {
 	o := s.requests(d, conns, setPercent, func(_, r uint64) uint64 { return r % d.keys })
 	o.Addrs = nil
@@ -63,7 +60,7 @@ func (s *subject) everywhere(d *dataset, conns int, setPercent uint64) load.Opti
 	return o
 }
 
-// requests is traffic to the subject's port; key chooses the key of request i by a random number.
+// requests returns a load on s.port. key maps a request's index and a random number to a key index.
 func (s *subject) requests(d *dataset, conns int, setPercent uint64, key func(i, random uint64) uint64) load.Options {
 	o := load.Options{Addrs: []string{addr(s.port)}, Conns: conns}
 	set, get := d.appendSet, d.appendGet
@@ -80,7 +77,7 @@ func (s *subject) requests(d *dataset, conns int, setPercent uint64, key func(i,
 	return o
 }
 
-// owners are the addresses of a cluster's primaries, and the numbers of the keys of each.
+// keysByPrimary returns the address of each primary, and the indexes of its keys.
 func (s *subject) owners(ctx context.Context, d *dataset) (addrs []string, keys [][]uint64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, replyTimeout)
 	defer cancel()

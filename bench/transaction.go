@@ -7,27 +7,25 @@ import (
 	"github.com/ringcache/ringcache/bench/load"
 )
 
-// testMulti is a test of ours: MULTI, SET, GET, INCR, EXEC, with two keys of one slot. One such transaction counts as one request. redis-benchmark has no test that sends
-// several commands.
+// testMulti sends MULTI, SET, GET, INCR, EXEC on two keys of one slot, and counts that as one request.
 const testMulti = "multi"
 
-// testApart is testMulti with keys of different slots, which may have different owners.
+// testCrossSlot is testMulti with keys in different slots, which may have different primaries.
 const testApart = "multi-apart"
 
-// testScript is a test of ours: EVAL of a script that calls SET, GET and INCR, with the same keys.
+// testScript runs the commands of testMulti with EVAL.
 const testScript = "script"
 
 const scriptSource = "redis.call('SET',KEYS[1],ARGV[1]) redis.call('GET',KEYS[1]) return redis.call('INCR',KEYS[2])"
 
-// isOwn reports whether a test is ours, which redis-benchmark does not have.
+// isOwn reports whether a test needs bench/load because redis-benchmark lacks it.
 func isOwn(test string) bool {
 	return test == testMulti || test == testApart || test == testScript || slices.Contains(fixedTests, test)
 }
 
-// transactionReplies is how many replies a transaction has.
 const transactionReplies = 5
 
-// asTransactions has a load send transactions. Their keys have one slot, or with apart two.
+// asTransactions configures o for testMulti or testCrossSlot.
 func (d *dataset) asTransactions(o *load.Options, apart bool) {
 	open, end := "{", "}n"
 	if apart {
@@ -42,7 +40,7 @@ func (d *dataset) asTransactions(o *load.Options, apart bool) {
 	o.Reply = readReplies(transactionReplies)
 }
 
-// asScripts has a load send scripts.
+// asScripts configures o for testScript.
 func (d *dataset) asScripts(o *load.Options) {
 	head := "*6\r\n$4\r\nEVAL\r\n$" + strconv.Itoa(len(scriptSource)) + "\r\n" + scriptSource + "\r\n$1\r\n2\r\n"
 	o.Request = func(b []byte, i uint64) []byte {

@@ -1,5 +1,5 @@
-// Package chart writes bar charts as SVG: panels side by side, each with its own scale, whose bars lie beside their names. The page of
-// a browser that likes it dark gets dark ones, and each has its ground with it, so that they read on any page.
+// Package chart renders grids of horizontal bar charts as SVG, with one scale per panel. Charts follow the browser's
+// color scheme and paint their own background, so they are legible on any page.
 package chart
 
 import (
@@ -14,18 +14,18 @@ import (
 type Chart struct {
 	Title string
 	Note  string // a line under the title
-	Unit  string // what the axes count
-	Bars  []Bar  // one line of each panel
+	Unit  string // axis label
+	Bars  []Bar  // rows of every panel
 	Lines [][]Panel
 }
 
-// Bar is who is measured.
+// Bar labels one subject.
 type Bar struct {
 	Name string
-	Ours bool // drawn to be seen among the others
+	Ours bool // highlights the bar
 }
 
-// Panel has a value for each bar; NaN = none was measured.
+// Panel has one value per bar. NaN means not measured.
 type Panel struct {
 	Title  string
 	Values []float64
@@ -38,7 +38,7 @@ const (
 	nameWidth   = 150
 	panelWidth  = 230
 	panelGap    = 18
-	labelWidth  = 48 // room for a value beyond the longest bar
+	labelWidth  = 48 // space for the label of the longest bar
 	titleHeight = 24 // of a panel
 	barHeight   = 14
 	barStep     = 20
@@ -46,12 +46,12 @@ const (
 	tickLength  = 4
 )
 
-// style is for both grounds. Who cannot read media queries draws the light one.
+// style defines the light and dark themes. Renderers without media queries use the light one.
 const style = `text{font:12px system-ui,sans-serif;fill:#1f2328}.t{font-size:15px;font-weight:600}.n{fill:#59636e}.e{text-anchor:end}` +
 	`.m{text-anchor:middle}.g{fill:#fff}.a{fill:#0969da}.b{fill:#9aa4ae}.l{stroke:#d1d9e0}.o{font-weight:600}` +
 	`@media(prefers-color-scheme:dark){text{fill:#f0f6fc}.n{fill:#9198a1}.g{fill:#0d1117}.a{fill:#4493f8}.b{fill:#656c76}.l{stroke:#3d444d}}`
 
-// SVG is the chart as a file.
+// SVG renders the chart.
 func (c *Chart) SVG() []byte {
 	columns := 0
 	for _, line := range c.Lines {
@@ -125,7 +125,7 @@ func text(b *strings.Builder, class string, x, y int, s string) {
 	fmt.Fprintf(b, `<text%s x="%d" y="%d">%s</text>`+"\n", class, x, y, html.EscapeString(s))
 }
 
-// scale is the end of an axis that has room for most, and the step of its ticks: 1, 2 or 5 times a power of ten.
+// scale returns an axis limit that covers maxValue, and a tick step of 1, 2 or 5 times a power of ten.
 func scale(most float64) (top, step float64) {
 	if most <= 0 {
 		return 1, 1
@@ -141,7 +141,7 @@ func scale(most float64) (top, step float64) {
 	return math.Ceil(most/step*0.999) * step, step
 }
 
-// Number is a value in three digits at most: 1.25M, 312k, 4.1, 0.08.
+// Number formats v with about three significant digits: 1.25M, 312k, 4.1, 0.08.
 func Number(v float64) string {
 	suffix := ""
 	switch {

@@ -10,12 +10,12 @@ import (
 	"time"
 )
 
-// MaxDepth is how many requests of a pipeline may be sent before their replies are read.
+// MaxDepth is the maximum pipeline depth.
 const MaxDepth = 10_000
 
-// Closed offers n requests as fast as replies allow: each connection sends depth of them at once and waits for their replies before it
-// sends more, as redis-benchmark does. Rate is not used. How long a request took is how long its pipeline did; took is the time of all.
-// It shows what a server can do, not what users feel (see Start).
+// Closed runs a closed-loop load of n requests, like redis-benchmark: each connection sends depth requests and waits
+// for their replies. It ignores Rate, and gives each request the latency of its pipeline. Use it to measure peak
+// throughput, and [Start] to measure latency.
 func Closed(ctx context.Context, o Options, depth int, n uint64) (w *Window, took time.Duration, err error) {
 	if depth < 1 || depth > MaxDepth {
 		return nil, 0, fmt.Errorf("load: a pipeline of %d is not 1 to %d", depth, MaxDepth)
@@ -30,7 +30,7 @@ func Closed(ctx context.Context, o Options, depth int, n uint64) (w *Window, too
 	c := closed{opt: o, depth: depth}
 	c.left.Store(int64(n))
 	c.mu.w = newWindow()
-	defer context.AfterFunc(ctx, func() { // wakes whoever reads or writes
+	defer context.AfterFunc(ctx, func() { // interrupts blocked I/O
 		for _, nc := range conns {
 			nc.Close()
 		}
@@ -41,7 +41,7 @@ func Closed(ctx context.Context, o Options, depth int, n uint64) (w *Window, too
 		wg.Go(func() {
 			defer nc.Close()
 			if err := c.client(nc, uint64(i)); err != nil {
-				cancel(fmt.Errorf("a reply from %v: %w", nc.RemoteAddr(), err)) // the first is the cause, the others follow from it
+				cancel(fmt.Errorf("a reply from %v: %w", nc.RemoteAddr(), err)) // only the first cause is kept
 			}
 		})
 	}
@@ -52,7 +52,7 @@ func Closed(ctx context.Context, o Options, depth int, n uint64) (w *Window, too
 type closed struct {
 	opt   Options
 	depth int
-	left  atomic.Int64 // requests that nobody has taken
+	left  atomic.Int64 // unclaimed requests
 
 	mu struct {
 		sync.Mutex
@@ -60,7 +60,7 @@ type closed struct {
 	}
 }
 
-// client sends the requests of one connection: those whose number modulo that of connections is its own.
+// client drives connection i, which sends requests i, i+Conns, and so on.
 func (c *closed) client(nc net.Conn, i uint64) error {
 	rd := bufio.NewReaderSize(nc, 16<<10)
 	var out []byte
@@ -96,7 +96,7 @@ func (c *closed) client(nc net.Conn, i uint64) error {
 	}
 }
 
-// note counts the replies of a pipeline; messages are those that were errors.
+// record counts the n replies to a pipeline. messages holds the error replies among them.
 func (c *closed) note(took time.Duration, n int64, messages []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

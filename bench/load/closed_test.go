@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// TestClosed: each request is sent once, over the connection that its number says, and each is measured.
+// Each request is sent and measured exactly once.
 func TestClosed(t *testing.T) {
 	var mu sync.Mutex
 	seen := map[uint64]int{}
@@ -34,7 +34,7 @@ func TestClosed(t *testing.T) {
 	}
 }
 
-// TestClosedFails: errors are counted, and a server that answers what is no reply, or nothing, ends the load.
+// Error replies are counted. A malformed or missing reply ends the load.
 func TestClosedFails(t *testing.T) {
 	o := Options{Addrs: []string{serve(t, "-ERR no\r\n", func(int) {})}, Conns: 2, Request: line}
 	if w, _, err := Closed(t.Context(), o, 4, 20); err != nil || w.Errors != 20 || w.First != "ERR no" {

@@ -19,17 +19,18 @@ import (
 type Fanout struct {
 	publisher   net.Conn
 	subscribers []*conn
-	got         []int // bytes, by subscriber
+	got         []int // bytes received, by subscriber
 	poll        *poller
 	request     []byte
-	message     []byte // as a subscriber gets it
+	message     []byte // encoding that subscribers expect
 	published   int
 }
 
-// maxUnread is by how many bytes the publisher may be ahead of the average subscriber. A server closes those that are megabytes behind.
+// maxUnread limits the publisher's lead over the average subscriber, in bytes. Servers disconnect slow subscribers.
 const maxUnread = 256 << 10
 
-// Subscribe connects a publisher to the first address, and spreads the subscribers over all, beginning with the last. A message has so many bytes.
+// Subscribe connects a publisher to the first address, and spreads the subscribers over all addresses, starting with
+// the last. size is the message length in bytes.
 func Subscribe(ctx context.Context, addrs []string, channel string, subscribers, size int) (_ *Fanout, err error) {
 	if subscribers < 1 || subscribers > MaxConns {
 		return nil, fmt.Errorf("load: %d subscribers are not 1 to %d", subscribers, MaxConns)
@@ -58,7 +59,7 @@ func (f *Fanout) subscribe(nc net.Conn, channel string) error {
 	name := fmt.Sprintf("$%d\r\n%s\r\n", len(channel), channel)
 	want := "*3\r\n$9\r\nsubscribe\r\n" + name + ":1\r\n"
 	got := make([]byte, len(want))
-	_ = nc.SetDeadline(time.Now().Add(DefaultPatience)) // if the connection is broken, the read says so
+	_ = nc.SetDeadline(time.Now().Add(DefaultPatience)) // the read reports a broken connection
 	_, _ = io.WriteString(nc, "*2\r\n$9\r\nSUBSCRIBE\r\n"+name)
 	if _, err := io.ReadFull(nc, got); err != nil || string(got) != want {
 		nc.Close()
@@ -82,15 +83,15 @@ func (f *Fanout) Close() {
 	}
 }
 
-// Run publishes for a time, with so many requests in a pipeline, and waits until each subscriber has each message. It returns how many were delivered, and the time of all.
-// After an error the Fanout can only be closed.
+// Run publishes for span at the given pipeline depth, and waits for all deliveries. It returns their number and the
+// total time. After an error, the Fanout can only be closed.
 func (f *Fanout) Run(ctx context.Context, depth int, span time.Duration) (delivered int, took time.Duration, err error) {
 	if depth < 1 || depth > MaxDepth {
 		return 0, 0, fmt.Errorf("load: a pipeline of %d is not 1 to %d", depth, MaxDepth)
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	var read, all atomic.Int64 // bytes of all subscribers; all is 0 until the publisher has ended
+	var read, all atomic.Int64 // total bytes read and expected; all is 0 while publishing
 	before, began, done := f.published, time.Now(), make(chan struct{})
 	go func() {
 		defer close(done)
@@ -113,7 +114,7 @@ func (f *Fanout) Run(ctx context.Context, depth int, span time.Duration) (delive
 }
 
 func (f *Fanout) publish(pipeline []byte, depth int, rd *bufio.Reader) error {
-	_ = f.publisher.SetDeadline(time.Now().Add(DefaultPatience)) // if the connection is broken, the write says so
+	_ = f.publisher.SetDeadline(time.Now().Add(DefaultPatience)) // the write reports a broken connection
 	if _, err := f.publisher.Write(pipeline); err != nil {
 		return err
 	}
@@ -130,7 +131,7 @@ func (f *Fanout) publish(pipeline []byte, depth int, rd *bufio.Reader) error {
 	return nil
 }
 
-// receive reads until all bytes have come, and compares them with what was published.
+// receive reads and verifies messages until all have arrived.
 func (f *Fanout) receive(ctx context.Context, read, all *atomic.Int64) error {
 	buf := make([]byte, 64<<10)
 	want := bytes.Repeat(f.message, len(buf)/len(f.message)+2)
@@ -142,7 +143,7 @@ func (f *Fanout) receive(ctx context.Context, read, all *atomic.Int64) error {
 		if len(ready) > 0 {
 			heard = time.Now()
 		} else if time.Since(heard) > DefaultPatience {
-			return errors.New("load: subscribers wait in vain for messages")
+			return errors.New("load: timed out waiting for messages")
 		}
 		for _, i := range ready {
 			n, err := unix.Read(f.subscribers[i].fd, buf)

@@ -1,8 +1,7 @@
-// Package load offers a server requests at a fixed rate, and measures how long each takes from the moment at which it was due.
+// Package load generates open-loop, closed-loop and pub/sub load.
 //
-// A client that waits for a reply before it asks again asks less while a server is slow, so that most of what users would have felt is
-// never measured (coordinated omission). Here a request that could not be sent in time, since those before it were waited for, counts
-// from when it should have been sent.
+// The open loop sends at a fixed rate, and measures latency from each request's scheduled time, even if it was sent
+// later. That avoids coordinated omission, in which a client that waits for replies hides most of a server's stall.
 package load
 
 import (
@@ -21,36 +20,35 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Bounds of a load.
+// Limits of a load.
 const (
 	MaxConns = 10_000
 	MaxRate  = 2_000_000 // requests per second
 
 	dialTimeout = 5 * time.Second
-	maxBatch    = 32 << 10 // bytes of requests that a connection's server has not taken, from which on no more are made
+	maxBatch    = 32 << 10 // unsent bytes at which a connection accepts no more requests
 	maxReply    = 16 << 20 // bytes of one reply
 
-	lowest, highest = 1, int64(time.Hour / time.Microsecond) // of the histogram, in microseconds
+	lowest, highest = 1, int64(time.Hour / time.Microsecond) // histogram range, in microseconds
 	digits          = 3
 )
 
-// Options are what is offered, and to whom.
+// Options configure a load.
 type Options struct {
 	Addrs []string // connections are spread over them
 	Conns int
-	Rate  float64 // requests per second, of all connections together
-	// Request appends request i, which has exactly one reply. It goes over connection i modulo Conns, which is one to the address with
-	// that connection's number modulo how many there are.
+	Rate  float64 // total requests per second
+	// Request appends request i, which must have exactly one reply. Requests are assigned to connections, and
+	// connections to addresses, round-robin.
 	Request func(b []byte, i uint64) []byte
 	Reply   Reply // nil = RESP
-	// Patience is how long replies are waited for at the end of a load, and those of one pipeline of Closed; 0 = DefaultPatience.
+	// Timeout limits the wait for replies in Stop, and for each pipeline in Closed. 0 means DefaultTimeout.
 	Patience time.Duration
 }
 
-// DefaultPatience is far beyond any stop of a server worth measuring.
+// DefaultTimeout is far longer than any stall worth measuring.
 const DefaultPatience = 30 * time.Second
 
-// complete sets what has been left to its default.
 func (o *Options) complete() {
 	if o.Reply == nil {
 		o.Reply = RESP
@@ -60,32 +58,32 @@ func (o *Options) complete() {
 	}
 }
 
-// Reply reads one reply; message is its text if it is an error of the server.
+// Reply reads one reply. message is set only for an error reply.
 type Reply func(rd *bufio.Reader) (message string, err error)
 
-// A Load is requests that are being offered. Its methods may be called from any goroutine.
+// Load is a running open-loop load. It is safe for concurrent use.
 type Load struct {
 	opt    Options
 	cancel context.CancelFunc
-	done   sync.WaitGroup // the goroutine that sends and reads, which alone uses what follows up to mu
+	done   sync.WaitGroup // the run goroutine, which owns the fields from here to mu
 
 	conns []*conn
-	dirty []*conn // with requests that have not been sent
+	dirty []*conn // connections with unsent requests
 	poll  *poller
 	reading
 
-	// mu guards what has been measured; it is innermost.
+	// mu guards the fields below. No other lock is taken while it is held.
 	mu      sync.Mutex
-	windows []*Window // in their order; the last has not ended
-	broken  error     // the first thing that failed, after which nothing more is sent
+	windows []*Window // oldest first; the last is still open
+	broken  error     // first fatal error
 }
 
-// Window is what was measured of the requests that were due in a span of time. Their replies may have come later.
+// Window holds the results of the requests scheduled in one interval, even if their replies arrived later.
 type Window struct {
 	Latency *hdrhistogram.Histogram // microseconds from when a request was due to its reply
-	Errors  uint64                  // replies that were errors; they are in Latency too
-	First   string                  // the first of these
-	Replies uint64                  // how many came in the span, whenever their requests were due
+	Errors  uint64                  // error replies, which Latency includes
+	First   string
+	Replies uint64 // replies that arrived in the interval, whenever they were scheduled
 
 	from time.Time
 }
@@ -94,7 +92,7 @@ func newWindow() *Window {
 	return &Window{Latency: hdrhistogram.New(lowest, highest, digits), from: time.Now()}
 }
 
-// Milli is a quantile (0 to 100) in milliseconds; NaN = no request was due.
+// Milli returns a latency percentile (0 to 100) in milliseconds, or NaN for an empty window.
 func (w *Window) Milli(quantile float64) float64 {
 	if w.Latency.TotalCount() == 0 {
 		return math.NaN()
@@ -102,15 +100,14 @@ func (w *Window) Milli(quantile float64) float64 {
 	return float64(w.Latency.ValueAtQuantile(quantile)) / 1000
 }
 
-// Merge adds what another window has.
+// Merge adds the results of o to w.
 func (w *Window) Merge(o *Window) {
 	w.Latency.Merge(o.Latency)
 	w.Errors, w.First, w.Replies = w.Errors+o.Errors, cmp.Or(w.First, o.First), w.Replies+o.Replies
 }
 
-// note counts a reply to a request of the window.
 func (w *Window) note(took time.Duration, message string) {
-	_ = w.Latency.RecordValue(min(max(took.Microseconds(), lowest), highest)) // what is beyond the histogram's end counts as its end
+	_ = w.Latency.RecordValue(min(max(took.Microseconds(), lowest), highest)) // clamped, so it cannot fail
 	if message != "" {
 		w.Errors++
 		if w.First == "" {
@@ -119,7 +116,7 @@ func (w *Window) note(took time.Duration, message string) {
 	}
 }
 
-// Start connects, and begins to offer requests.
+// Start connects and starts an open-loop load.
 func Start(ctx context.Context, o Options) (*Load, error) {
 	if !(o.Rate > 0 && o.Rate <= MaxRate) {
 		return nil, fmt.Errorf("load: a rate of %g is not over 0 and at most %d", o.Rate, MaxRate)
@@ -136,7 +133,6 @@ func Start(ctx context.Context, o Options) (*Load, error) {
 	return l, nil
 }
 
-// open connects.
 func (l *Load) open(ctx context.Context) error {
 	conns, err := dial(ctx, &l.opt)
 	if err != nil {
@@ -159,7 +155,7 @@ func (l *Load) open(ctx context.Context) error {
 	return err
 }
 
-// dial makes the connections of a load; after an error there are none.
+// dial opens all connections, or none.
 func dial(ctx context.Context, o *Options) (conns []net.Conn, err error) {
 	switch {
 	case len(o.Addrs) == 0 || o.Request == nil:
@@ -181,8 +177,8 @@ func dial(ctx context.Context, o *Options) (conns []net.Conn, err error) {
 	return conns, nil
 }
 
-// Cut ends the window that began with the last Cut, or with the load, and returns it. Requests that were due in it may still wait for their replies: it is
-// whole, and may be read, when Stop has returned.
+// Cut closes the current window, opens a new one, and returns the closed one. Its replies may still be outstanding, so
+// the caller must not read it until Stop has returned.
 func (l *Load) Cut() *Window {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -191,8 +187,8 @@ func (l *Load) Cut() *Window {
 	return ended
 }
 
-// Stop ends the load. All requests that were due by then are still sent and answered, for Options.Patience at most. After an error the windows lack requests:
-// it says why the load ended before, or how many were never answered.
+// Stop ends the load and drains the requests already due, for at most Options.Timeout. An error means that the load
+// failed or timed out, and that the windows are incomplete.
 func (l *Load) Stop() error {
 	l.cancel()
 	l.done.Wait()
@@ -212,7 +208,7 @@ func (l *Load) close() {
 	}
 }
 
-// fail ends the load.
+// fail records the first fatal error.
 func (l *Load) fail(err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -221,10 +217,9 @@ func (l *Load) fail(err error) {
 	}
 }
 
-// errReply is wrapped by what says that a reply cannot be read.
-var errReply = errors.New("no reply of the protocol")
+var errReply = errors.New("malformed reply")
 
-// RESP reads one reply of RESP2 or RESP3; message is its text if it is an error.
+// RESP is the [Reply] reader for RESP2 and RESP3.
 func RESP(rd *bufio.Reader) (message string, err error) {
 	for left := 1; left > 0; left-- {
 		line, err := rd.ReadSlice('\n')

@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// serve answers each line with reply; pause is called before the answer to each.
+// serve starts a server that calls pause and then sends reply for each line.
 func serve(t *testing.T, reply string, pause func(n int)) string {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -48,7 +48,7 @@ func serve(t *testing.T, reply string, pause func(n int)) string {
 
 func line(b []byte, _ uint64) []byte { return append(b, "x\n"...) }
 
-// run offers a load until n replies have come.
+// run runs a load until n replies have arrived.
 func run(t *testing.T, o Options, n uint64) (*Window, error) {
 	t.Helper()
 	l, err := Start(context.Background(), o)
@@ -72,8 +72,7 @@ func run(t *testing.T, o Options, n uint64) (*Window, error) {
 	}
 }
 
-// TestStallIsFeltByAll: while a server stands still, everything that should have been sent meanwhile counts as late; a client that waits
-// for each reply would have seen one slow request.
+// Every request due during a stall counts as late. A closed loop would see only one slow request.
 func TestStallIsFeltByAll(t *testing.T) {
 	const stall = 300 * time.Millisecond
 	addr := serve(t, "+OK\r\n", func(n int) {
@@ -91,7 +90,7 @@ func TestStallIsFeltByAll(t *testing.T) {
 			late += bar.Count
 		}
 	}
-	if late < 150 { // two thirds of 300 requests were due while two thirds of the stall or less had passed
+	if late < 150 { // about 200 requests wait for over a third of the stall
 		t.Errorf("%d requests were late; worst %.1f ms", late, w.Milli(100))
 	}
 	if worst := w.Milli(100); worst < 290 {
@@ -99,7 +98,7 @@ func TestStallIsFeltByAll(t *testing.T) {
 	}
 }
 
-// TestStallBeyondTheWindow: what was due in a window counts in it with all its time, also when the server answers after the window's end.
+// A request's full latency counts in its window, even if the reply arrives after the window has closed.
 func TestStallBeyondTheWindow(t *testing.T) {
 	stalled, goOn := make(chan struct{}), make(chan struct{})
 	addr := serve(t, "+OK\r\n", func(n int) {
@@ -129,7 +128,7 @@ func TestStallBeyondTheWindow(t *testing.T) {
 	}
 }
 
-// TestNeverAnswered: requests without a reply are an error, also those that could not be sent, since the server took no more.
+// Stop reports unanswered requests, including those never sent because the socket was full.
 func TestNeverAnswered(t *testing.T) {
 	const rate, size = 10_000, 10_000
 	stop, stalled := make(chan struct{}), make(chan struct{})
@@ -148,7 +147,7 @@ func TestNeverAnswered(t *testing.T) {
 	}
 	<-stalled
 	began := time.Now()
-	<-time.After(time.Second) // what sockets hold is full long before
+	<-time.After(time.Second) // long enough to fill the socket buffers
 	due := int(time.Since(began).Seconds() * rate)
 	err = l.Stop()
 	var n int
@@ -160,7 +159,7 @@ func TestNeverAnswered(t *testing.T) {
 	}
 }
 
-// TestRate: what is offered is what was asked for, over all connections and addresses.
+// Rate is the total over all connections and addresses.
 func TestRate(t *testing.T) {
 	addrs := []string{serve(t, "$3\r\nabc\r\n", func(int) {}), serve(t, "*2\r\n:1\r\n$-1\r\n", func(int) {})}
 	began := time.Now()
@@ -174,7 +173,7 @@ func TestRate(t *testing.T) {
 	}
 }
 
-// TestStopInTheMiddle: a load that is stopped while it makes a batch of requests sends those that it has made; their replies are waited for.
+// A load that is stopped in the middle of a batch still sends the batch and waits for its replies.
 func TestStopInTheMiddle(t *testing.T) {
 	started := make(chan *Load, 1)
 	o := Options{Addrs: []string{serve(t, "+OK\r\n", func(int) {})}, Conns: 3, Rate: MaxRate, Request: func(b []byte, i uint64) []byte {
@@ -201,7 +200,7 @@ func TestErrorReplies(t *testing.T) {
 	}
 }
 
-// TestBroken: a server that goes, or answers what is no reply, ends the load with an error, and Stop returns.
+// Malformed replies and invalid options cause errors.
 func TestBroken(t *testing.T) {
 	for _, reply := range []string{"what?\r\n", "+OK\n", "$x\r\n", "$99999999999\r\n"} {
 		if _, err := run(t, Options{Addrs: []string{serve(t, reply, func(int) {})}, Conns: 3, Rate: 1000, Request: line}, 1<<40); err == nil {

@@ -7,7 +7,7 @@ import (
 	"strconv"
 )
 
-// Memcached reads one reply to a get or a set of memcached's text protocol (its source's doc/protocol.txt).
+// Memcached is the [Reply] reader for get and set in memcached's text protocol.
 func Memcached(rd *bufio.Reader) (message string, err error) {
 	for {
 		line, err := rd.ReadSlice('\n')

@@ -17,19 +17,18 @@ import (
 
 // conn is one connection of a Load. It belongs to the Load's goroutine.
 type conn struct {
-	fd   int // does not block
+	fd   int // non-blocking
 	addr net.Addr
-	out  []byte      // requests that the system has not taken yet
-	in   []byte      // the start of a reply that has not come whole
-	due  []time.Time // when the requests on their way were due, in their order; those before head have been answered
+	out  []byte      // unsent requests
+	in   []byte      // partial reply
+	due  []time.Time // scheduled times; due[head:] await replies
 	head int
 }
 
-// maxPending is how many requests may be on their way on a connection: a server that stops has the load wait, and what it then
-// sends late counts as late.
+// maxPending limits in-flight requests per connection. Time spent waiting at the limit counts as latency.
 const maxPending = 1 << 16
 
-// blockedPoll is how often a connection is tried again that takes no more requests, when no replies come.
+// blockedPoll is the retry interval for a full connection.
 const blockedPoll = 100 * time.Microsecond
 
 // newConn takes over a connection from Go's poller, which would wake a thread for each reply.
@@ -45,8 +44,8 @@ func newConn(nc net.Conn) (*conn, error) {
 	return c, errors.Join(err, os.NewSyscallError("fcntl", dupErr))
 }
 
-// run sends each request when it is due, or as soon after it as it can, and measures: request i at i/Rate, on connection i modulo their number. All of it is
-// the work of one thread, since what a load takes of the processors its server does not have, where they are the same.
+// run sends request i at time i/Rate, or as soon as possible after, and reads the replies. It uses a single thread,
+// because it competes with the server for CPU time.
 func (l *Load) run(ctx context.Context) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -54,7 +53,7 @@ func (l *Load) run(ctx context.Context) {
 	due := func(i uint64) time.Time {
 		return began.Add(time.Duration(float64(i) / l.opt.Rate * float64(time.Second)))
 	}
-	var end time.Time // requests that are due later are not sent; zero while there is no end
+	var end time.Time // time of Stop; later requests are not sent
 	for {
 		now := time.Now()
 		if end.IsZero() && ctx.Err() != nil {
@@ -80,7 +79,7 @@ func (l *Load) run(ctx context.Context) {
 			l.fail(err)
 			return
 		}
-		wait := time.Second / 10 // a long one would outlast the end
+		wait := time.Second / 10 // short enough to notice Stop
 		if blocked || more && l.at(next).full() {
 			wait = blockedPoll
 		} else if more {
@@ -99,13 +98,10 @@ func (l *Load) run(ctx context.Context) {
 	}
 }
 
-// at is the connection that request i goes over.
 func (l *Load) at(i uint64) *conn { return l.conns[i%uint64(len(l.conns))] }
 
-// full reports whether a connection must send or be answered before it gets another request.
 func (c *conn) full() bool { return len(c.due)-c.head >= maxPending || len(c.out) >= maxBatch }
 
-// left is how many requests have not been answered.
 func (l *Load) left() (n int) {
 	for _, c := range l.conns {
 		n += len(c.due) - c.head
@@ -113,7 +109,7 @@ func (l *Load) left() (n int) {
 	return n
 }
 
-// offer makes the requests that are due until last, from the one numbered i on, and returns the next one's number.
+// enqueueDue buffers the requests from i on that are due by last, and returns the next index.
 func (l *Load) offer(i uint64, last time.Time, due func(uint64) time.Time) uint64 {
 	for at := due(i); !at.After(last); at = due(i) {
 		c := l.at(i)
@@ -132,7 +128,7 @@ func (l *Load) offer(i uint64, last time.Time, due func(uint64) time.Time) uint6
 	return i
 }
 
-// flush sends what the connections take, and reports whether one of them takes no more for now.
+// flush writes buffered requests, and reports whether a socket would block.
 func (l *Load) flush() (blocked bool, err error) {
 	left := l.dirty[:0]
 	for _, c := range l.dirty {
@@ -149,10 +145,9 @@ func (l *Load) flush() (blocked bool, err error) {
 	return len(left) > 0, nil
 }
 
-// again reports whether a call that failed so is to be made again later.
 func again(err error) bool { return errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EINTR) }
 
-// receive reads replies of a connection, and notes how long they took.
+// receive reads replies from c and records their latencies.
 func (l *Load) receive(c *conn) error {
 	n, err := unix.Read(c.fd, l.buf)
 	switch {
@@ -169,7 +164,7 @@ func (l *Load) receive(c *conn) error {
 	return nil
 }
 
-// parse reads the replies in p, and keeps the start of one that is not all there yet.
+// parse handles the complete replies in p and buffers the remainder.
 func (l *Load) parse(c *conn, p []byte) error {
 	if len(c.in) > 0 {
 		c.in = append(c.in, p...)
@@ -181,7 +176,7 @@ func (l *Load) parse(c *conn, p []byte) error {
 	for whole < len(p) {
 		message, err := l.opt.Reply(l.rd)
 		if errors.Is(err, io.EOF) {
-			break // the rest is on its way
+			break // incomplete reply
 		}
 		if err != nil {
 			return err
@@ -199,7 +194,7 @@ func (l *Load) parse(c *conn, p []byte) error {
 	return nil
 }
 
-// note counts a reply that came at now to a request that was due before.
+// record adds a reply's latency to the window in which its request was due.
 func (l *Load) note(due, now time.Time, message string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -211,7 +206,7 @@ func (l *Load) note(due, now time.Time, message string) {
 	l.windows[at].note(now.Sub(due), message)
 }
 
-// reading is what replies are read with.
+// reading holds the buffers that all connections share.
 type reading struct {
 	buf []byte
 	src bytes.Reader

@@ -24,17 +24,17 @@ func newPoller() (*poller, error) {
 
 func (p *poller) close() { p.epoll.Close() }
 
-// add has the connection with number i waited for.
+// add registers fd as connection i.
 func (p *poller) add(fd, i int) error {
 	ev := unix.EpollEvent{Events: unix.EPOLLIN, Fd: int32(i)} //nolint:gosec // at most MaxConns
 	return os.NewSyscallError("epoll_ctl", unix.EpollCtl(int(p.epoll.Fd()), unix.EPOLL_CTL_ADD, fd, &ev))
 }
 
-// wait returns the numbers of connections that can be read, after d at most; d may be 0. It sleeps about 50 µs longer than told, where the runtime's timers
-// are up to a millisecond late. The answer is valid until the next call.
+// wait returns the readable connections, waiting at most d. It overshoots by about 50 µs, whereas runtime timers can be
+// 1 ms late. The result is valid until the next call.
 func (p *poller) wait(d time.Duration) ([]int, error) {
 	fd := int(p.epoll.Fd())
-	if d > 0 { // epoll_wait counts in milliseconds
+	if d > 0 { // use ppoll, because epoll_wait has only millisecond resolution
 		ts := unix.NsecToTimespec(int64(d))
 		n, err := unix.Ppoll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, &ts, nil)
 		if err != nil && !again(err) {

@@ -12,7 +12,7 @@ import (
 // poller waits for connections that have something to read.
 type poller struct {
 	fds     []unix.PollFd
-	numbers []int // of the connections
+	numbers []int // connection index for each of fds
 	ready   []int
 }
 
@@ -20,13 +20,13 @@ func newPoller() (*poller, error) { return new(poller), nil }
 
 func (p *poller) close() {}
 
-// add has the connection with number i waited for.
+// add registers fd as connection i.
 func (p *poller) add(fd, i int) error {
 	p.fds, p.numbers = append(p.fds, unix.PollFd{Fd: int32(fd), Events: unix.POLLIN}), append(p.numbers, i)
 	return nil
 }
 
-// wait returns the numbers of connections that can be read, after d at most, to the millisecond. The answer is valid until the next call.
+// wait returns the readable connections, waiting d rounded up to 1 ms. The result is valid until the next call.
 func (p *poller) wait(d time.Duration) ([]int, error) {
 	if _, err := unix.Poll(p.fds, int((d+time.Millisecond-1)/time.Millisecond)); err != nil && !again(err) {
 		return nil, os.NewSyscallError("poll", err)

@@ -18,10 +18,10 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// adviceTimeout is how long a situation may take to show. Growth and slow commands need 20 seconds.
+// adviceTimeout limits the wait for advice. Detecting growth or slow commands takes 20 seconds.
 const adviceTimeout = 3 * time.Minute
 
-// viewAt runs a command of cachectl with -o json, and returns its exit code.
+// viewAt runs cachectl with -o json, decodes the output into view, and returns the exit code.
 func viewAt(t *testing.T, n *Node, view any, args ...string) (code int) {
 	t.Helper()
 	cmd := testenv.Command(Tool(t, "cachectl"), append([]string{"-a", n.Addr(), "-o", "json"}, args...)...)
@@ -34,8 +34,8 @@ func viewAt(t *testing.T, n *Node, view any, args ...string) (code int) {
 	return cmd.ProcessState.ExitCode()
 }
 
-// awaitAdvice asks a node until it has one piece of advice, of this kind and about that node; or none, if the kind is "". If about is
-// nil, any node will do. Other advice fails the test at once, but for that about slow or silent nodes, which a busy machine can make true.
+// awaitAdvice waits until the only advice is of the given kind and concerns about (any node if nil). With kind "", it
+// waits for no advice. Other advice fails the test, except about slow or silent nodes, which a busy machine causes.
 func awaitAdvice(t *testing.T, through *Node, kind string, about *Node) (a client.Advice) {
 	t.Helper()
 	began := time.Now()
@@ -60,7 +60,7 @@ func awaitAdvice(t *testing.T, through *Node, kind string, about *Node) (a clien
 	return a
 }
 
-// regularly calls do again and again, until the test ends or stop is called.
+// runEvery calls do periodically until the test ends or stop is called.
 func regularly(t *testing.T, every time.Duration, do func()) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
@@ -74,7 +74,7 @@ func regularly(t *testing.T, every time.Duration, do func()) (stop func()) {
 	return stop
 }
 
-// sendEvenly sends so many commands a second through a node, in ten pipelines. command gets their numbers.
+// sendEvenly sends perSecond commands each second, in ten pipelines. command builds the i-th one.
 func sendEvenly(t *testing.T, through *Node, perSecond int, command func(i int) []any) {
 	c, i := through.Client(), 0
 	regularly(t, time.Second/10, func() {
@@ -91,7 +91,7 @@ func sendEvenly(t *testing.T, through *Node, perSecond int, command func(i int) 
 
 func getAnyKey(i int) []any { return []any{"GET", fmt.Sprint("key:", i%5000)} }
 
-// nodeOfKey is the node that is primary of a key.
+// nodeOfKey returns the primary of key.
 func nodeOfKey(t *testing.T, c *Cluster, key string) *Node {
 	t.Helper()
 	ranges, err := c.Nodes[0].Client().ClusterSlots(t.Context()).Result() //nolint:staticcheck // it has the ranges in the simplest form
@@ -126,8 +126,8 @@ func TestAdviceMemoryGrows(t *testing.T) {
 	}
 }
 
-// TestAdviceNothingWrong: there is no advice for nodes that have just started, nor for an even load on a cache that is full and evicts.
-// Meanwhile the counters are reset again and again, which the recorded rates must not show.
+// There is no advice for new nodes, or for an even load on a full, evicting cache. Repeated CONFIG RESETSTAT must not
+// distort the recorded rates.
 func TestAdviceNothingWrong(t *testing.T) {
 	testenv.SoakOnly(t, "the advice depends on measured rates and latencies; server/internal/observe/advice tests its rules")
 	c := adviceCluster(t, "--maxmemory", "4mb", "--maxmemory-policy", "allkeys-lru")
@@ -196,7 +196,7 @@ func TestAdviceSlowCommands(t *testing.T) {
 	})
 }
 
-// TestAdviceAboutOneNode: a node has all connections, then it hardly gets to run, then it hangs, and then it is dead. Advice ends with its cause.
+// One node in turn gets all connections, is starved of CPU, hangs and dies. Each advice disappears with its cause.
 func TestAdviceAboutOneNode(t *testing.T) {
 	testenv.SoakOnly(t, "the advice depends on measured rates and latencies; server/internal/observe/advice tests its rules")
 	c := adviceCluster(t, "--node-timeout", FailoverTimeout)
@@ -243,7 +243,7 @@ func TestAdviceAboutOneNode(t *testing.T) {
 	}
 }
 
-// TestDoctor: it passes a cluster that is well, and finds through any node the one whose limit of open files is too low.
+// The doctor passes a healthy cluster, and finds a node with a low open-file limit from any other node.
 func TestDoctor(t *testing.T) {
 	c := adviceCluster(t, "--maxclients", "200")
 	awaitProblems := func(through *Node, want string) {

@@ -18,8 +18,8 @@ var built struct {
 	failed     string
 }
 
-// Binary returns the path of the cached program, built once per test binary (with the race detector where the test has it);
-// cachectl lies beside it. [Main] removes them.
+// Binary returns the path of cached. It builds cached and cachectl once per test binary, with the race detector if the
+// test uses it. [Main] removes them.
 func Binary(t testing.TB) string {
 	t.Helper()
 	built.Lock()
@@ -35,7 +35,8 @@ func Binary(t testing.TB) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	args := []string{"build", "-pgo=off", "-ldflags=-s -w", "-o", dir} // with the profile, every package would be compiled again
+	// with the profile, every package would be compiled again
+	args := []string{"build", "-pgo=off", "-ldflags=-s -w", "-o", dir}
 	if testenv.Race {
 		args = append(args, "-race")
 	}
@@ -49,9 +50,8 @@ func Binary(t testing.TB) string {
 	return filepath.Join(dir, "cached")
 }
 
-// noteSource looks at every file of which the programs are made. go test repeats a test only if something has changed on
-// which it depends: its own packages, and files that it has looked at. Without this, a change of the nodes alone would not
-// run their tests again.
+// statSources stats every source file, so that a change to the server invalidates cached test results. go test tracks
+// only the packages that a test imports and the files that it accesses.
 func noteSource(t testing.TB) {
 	t.Helper()
 	out, err := testenv.Command("go", "list", "-m", "-f", "{{.Dir}}").Output()
@@ -74,7 +74,7 @@ func noteSource(t testing.TB) {
 	}
 }
 
-// Tool returns the path of another program of ours, such as cachectl.
+// Tool returns the path of another program that [Binary] builds, such as cachectl.
 func Tool(t testing.TB, name string) string {
 	t.Helper()
 	return filepath.Join(filepath.Dir(Binary(t)), name)

@@ -25,7 +25,7 @@ func openCache(t testing.TB, o client.CacheOptions, addr string) *client.Cache {
 	t.Helper()
 	o.Patience = readyTimeout
 	var cache *client.Cache
-	Eventually(t, readyTimeout, "the cache opens", func() bool { // a busy machine may miss its time-out
+	Eventually(t, readyTimeout, "the cache opens", func() bool { // Open may time out on a busy machine
 		var err error
 		cache, err = client.Open(t.Context(), []string{addr}, o)
 		return err == nil
@@ -34,16 +34,16 @@ func openCache(t testing.TB, o client.CacheOptions, addr string) *client.Cache {
 	return cache
 }
 
-// cacheUsers are two caches under load. One writes numbers that only grow, and the other one reads them.
+// cacheUsers runs two caches under load: one writes increasing numbers, and the other reads them.
 type cacheUsers struct {
 	t              *testing.T
 	writer, reader *client.Cache
 	ctx            context.Context
 	stop           context.CancelFunc
 	running        sync.WaitGroup
-	rounds         []*atomic.Int64 // of each goroutine
-	local          atomic.Int64    // reads that were served from the reader's own memory
-	longest        atomic.Int64    // ns of one round
+	rounds         []*atomic.Int64 // per goroutine
+	local          atomic.Int64    // hits in the reader's local cache
+	longest        atomic.Int64    // slowest round, in nanoseconds
 	truth          map[string]*atomic.Int64
 }
 
@@ -65,7 +65,7 @@ func startCacheUsers(t *testing.T, via *Node, prefix string) *cacheUsers {
 	return u
 }
 
-// repeat reads again and again. The number that is read must never be lower than before, or than the read demands.
+// repeat calls read periodically. Values must be monotonic, and no lower than the minimum that read returns.
 func (u *cacheUsers) repeat(key string, pace time.Duration, read func(context.Context) (value string, least int64, err error)) {
 	rounds := new(atomic.Int64)
 	u.rounds = append(u.rounds, rounds)
@@ -105,7 +105,7 @@ func (u *cacheUsers) useSet(key string) {
 	})
 }
 
-// useFetch does what an application does with a database: it changes the truth, and then deletes the key.
+// useFetch follows the cache-aside pattern: it updates the source of truth, then deletes the key.
 func (u *cacheUsers) useFetch(key string) {
 	truth := new(atomic.Int64)
 	u.truth[key] = truth
@@ -137,7 +137,7 @@ func (u *cacheUsers) awaitFlowing() {
 	Eventually(u.t, readyTimeout, "values are served from the process", func() bool { return u.local.Load() > local })
 }
 
-// end stops the load. Then both caches must come to the truth.
+// end stops the load and checks that both caches converge to the latest values.
 func (u *cacheUsers) end() {
 	u.t.Helper()
 	u.stop()
@@ -154,7 +154,7 @@ func (u *cacheUsers) end() {
 	u.reader.Close()
 }
 
-// The node that the caches are connected to is killed, hangs, or stops. In the full form each node meets each fault.
+// The node that the caches use is killed, paused or shut down. `make soak` applies each fault to each node.
 func TestCacheOutlivesNodes(t *testing.T) {
 	inCheck(t)
 	plainly(t)
@@ -211,15 +211,15 @@ func TestCacheOnFullNodes(t *testing.T) {
 	}
 }
 
-// fetcherVariable makes the test binary a process that calls Fetch. It has the address of a node.
+// fetcherVariable holds a node address, and turns the test binary into a child process that calls Fetch.
 const (
 	fetcherVariable = "RINGCACHE_TEST_FETCHER"
 	fetchers        = 4
 	fetchesOfEach   = 250
 )
 
-// runFetcher fetches each key that it reads on its input, many times at once, and prints the different answers. Its load
-// counts itself, and lasts until the test says what it shall return.
+// runFetcher fetches each key from stdin many times concurrently, and prints the distinct results. Its loader records
+// its PID, and blocks until the test supplies a value.
 func runFetcher(t *testing.T, addr string) {
 	var asked atomic.Int64
 	cache := openCache(t, client.CacheOptions{Timeout: replyTimeout, LockTime: 6 * time.Second, Hooks: client.Hooks{Request: func(name string, _ time.Duration, _ error) {
@@ -357,7 +357,7 @@ func BenchmarkCacheRead(b *testing.B) {
 	b.Run("loopback", loopback)
 }
 
-// BenchmarkCacheCluster has many goroutines write, and read what is not kept. A plain SET shows what receipts cost.
+// BenchmarkCacheCluster measures concurrent writes and misses. Plain SET is the baseline for the overhead of Set.
 func BenchmarkCacheCluster(b *testing.B) {
 	c, ctx, value := Start(b, Options{}), b.Context(), strings.Repeat("v", 100)
 	c.WaitEven()

@@ -26,7 +26,7 @@ func TestGoRedisPlain(t *testing.T) {
 			exerciseGoRedis(ctx, t, n.Client(func(o *redis.Options) { o.Protocol = proto }), fmt.Sprintf("plain-%d-%d", proto, i))
 		}
 	}
-	// One cache: what one node was told, the others know.
+	// A write through one node is visible through the others.
 	for i := range clientKeys {
 		key := fmt.Sprintf("shared:%d", i)
 		if err := c.Nodes[i%3].Client().Set(ctx, key, i, 0).Err(); err != nil {
@@ -51,7 +51,7 @@ func TestGoRedisCluster(t *testing.T) {
 	defer cc.Close()
 	exerciseGoRedis(ctx, t, cc, "cluster")
 
-	// It must have gone straight to the owners: it knows three primaries.
+	// The client must have discovered all three primaries.
 	var masters atomic.Int32
 	err := cc.ForEachMaster(ctx, func(ctx context.Context, m *redis.Client) error {
 		masters.Add(1)
@@ -69,11 +69,11 @@ func TestGoRedisCluster(t *testing.T) {
 		owners[s.Nodes[0].Addr] = true
 	}
 	if len(owners) != 3 {
-		t.Fatalf("CLUSTER SLOTS names %d owners, want 3: %v", len(owners), owners)
+		t.Fatalf("CLUSTER SLOTS names %d primaries, want 3: %v", len(owners), owners)
 	}
 }
 
-// exerciseGoRedis uses what applications use, and checks every answer.
+// exerciseGoRedis runs typical application commands and checks the replies.
 func exerciseGoRedis(ctx context.Context, t *testing.T, c redis.UniversalClient, prefix string) {
 	t.Helper()
 	key := func(i int) string { return prefix + ":" + strconv.Itoa(i) }
@@ -107,7 +107,7 @@ func exerciseGoRedis(ctx context.Context, t *testing.T, c redis.UniversalClient,
 		t.Fatalf("%s: SETNX of an existing key", prefix)
 	}
 	if _, cluster := c.(*redis.ClusterClient); !cluster {
-		// A cluster-aware client refuses keys of several slots by itself.
+		// A cluster-aware client rejects cross-slot commands itself.
 		got, err := c.MGet(ctx, key(0), prefix+":missing", key(1), key(2)).Result()
 		if err != nil || len(got) != 4 || got[0] != "1000" || got[1] != nil || got[2] != "1001" || got[3] != "1002" {
 			t.Fatalf("%s: MGET %v, %v", prefix, got, err)

@@ -18,24 +18,22 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// Jumps of a node's clock.
 const (
-	jumpFor        = 7                      // times that each client has ten more answers, at most one in 10 ms: about a lease
-	shortJump      = time.Second            // as a correction by NTP: about a lease
-	longJump       = 5 * time.Hour          // as of a machine that has slept, or of a clock in another zone's time
-	clockTolerance = 500 * time.Millisecond // of a look at it over the network
-	clockKeys      = 300                    // whose times to live are looked at
+	jumpFor        = 7                      // calls to AwaitFlowing per jump, each at least 100 ms: about one lease
+	shortJump      = time.Second            // like an NTP correction; about one lease
+	longJump       = 5 * time.Hour          // like a resume or a wrong time zone
+	clockTolerance = 500 * time.Millisecond // for reading the clock over the network
+	clockKeys      = 300                    // keys with a TTL
 	clockTTL       = 30 * time.Minute
-	clockAhead     = time.Hour // longer than they live
-	clockFew       = 20        // one in so many keys moves to the node whose clock was wrong, at least
+	clockAhead     = time.Hour // exceeds clockTTL
+	clockFew       = 20        // at least 1/clockFew of the keys must fail over to the skewed node
 )
 
-// wallShift is what a [settableClocks] program adds to the seconds of its wall clock, and takes from nothing else.
+// wallShift names the variable, in seconds, that a [settableClocks] build adds to its wall clock.
 const wallShift = "time.wallShift"
 
-// settableClocks builds cached with a wall clock that [setClock] can set for one process. No namespace has a wall clock of
-// its own, and libraries that fake the time do not reach a static program. Here the whole program, with its libraries and
-// Go's own packages, is built with another time.Now.
+// settableClocks builds cached with a patched time.Now, so that [setClock] can skew one process. Namespaces do not
+// cover the wall clock, and preloaded libraries do not affect a static binary.
 func settableClocks(t *testing.T) (program string) {
 	t.Helper()
 	noteSource(t)
@@ -75,7 +73,7 @@ func settableClocks(t *testing.T) (program string) {
 	return program
 }
 
-// setClock has the wall clock of a node that runs a [settableClocks] program differ from the machine's from now on.
+// setClock sets the wall clock offset of a node built by [settableClocks].
 func setClock(t *testing.T, n *Node, ahead time.Duration) {
 	t.Helper()
 	program, err := elf.Open(n.program)
@@ -104,8 +102,7 @@ func setClock(t *testing.T, n *Node, ahead time.Duration) {
 	t.Fatalf("%s has no %s", n.program, wallShift)
 }
 
-// TestFaultClock sets the wall clock of a node, and no data may be lost by that. Monotonic clocks decide which node may
-// serve, and the clock of the primary decides when a key expires.
+// A wrong wall clock must not lose data: leases use monotonic clocks, and only the primary's clock expires keys.
 func TestFaultClock(t *testing.T) {
 	plainly(t)
 	atLength(t, "it compiles everything anew")
@@ -127,7 +124,7 @@ func TestFaultClock(t *testing.T) {
 	clockOfReplica(t, f.c)
 }
 
-// clockOf is a node's clock beside the machine's.
+// clockOf returns the offset of a node's clock from the machine's.
 func clockOf(t *testing.T, n *Node) time.Duration {
 	t.Helper()
 	now, err := n.Client().Time(context.Background()).Result()
@@ -137,7 +134,7 @@ func clockOf(t *testing.T, n *Node) time.Duration {
 	return time.Until(now)
 }
 
-// jumps sets a node's clock to other times, and right again.
+// jumps steps a node's clock in both directions, then restores it.
 var jumps = fault{
 	name: "clock jumps", unnoticed: true,
 	begin: func(f *faulty, n *Node) {
@@ -154,7 +151,7 @@ var jumps = fault{
 	end: func(f *faulty, n *Node) { setClock(f.t, n, 0) },
 }
 
-// clockJumps has the clock of the leader, and of another node, jump forth and back under a load. No client notices, of the node itself neither.
+// clockJumps steps the clocks of the leader and a follower under load. No client may notice.
 func clockJumps(f *faulty) {
 	f.t.Helper()
 	f.begin()
@@ -164,9 +161,8 @@ func clockJumps(f *faulty) {
 	f.finish()
 }
 
-// clockOfReplica sets the clock of a node an hour ahead. The node has copies of keys that live for half an hour, which
-// have expired by that clock. They must stay until their primary removes them. When the clock is right again and the
-// primary dead, all of them must be there.
+// clockOfReplica sets a replica's clock past the expiry of its keys. The replica must keep them, and serve them after
+// its clock is corrected and the primary dies.
 func clockOfReplica(t *testing.T, c *Cluster) {
 	t.Helper()
 	ctx := context.Background()
@@ -181,7 +177,7 @@ func clockOfReplica(t *testing.T, c *Cluster) {
 	all := cl.DBSize(ctx).Val()
 	setClock(t, wrong, clockAhead)
 	var moved []int
-	over := int64(0) // keys that the node is primary of: they end by its clock
+	over := int64(0) // keys whose primary is the skewed node, which do expire
 	for i := range clockKeys {
 		switch primaryOf(t, c, cl, key(i)) {
 		case wrong:
@@ -216,7 +212,7 @@ func clockOfReplica(t *testing.T, c *Cluster) {
 	}
 }
 
-// primaryOf is the node that a key is served by, by the word of the one that cl is connected to.
+// primaryOf returns the primary of key, according to cl's node.
 func primaryOf(t *testing.T, c *Cluster, cl *redis.Client, key string) *Node {
 	t.Helper()
 	ctx := context.Background()

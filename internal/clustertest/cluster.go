@@ -1,5 +1,5 @@
-// Package clustertest runs clusters of real cached processes inside a test: started on free loopback ports, killed, stopped,
-// hung, restarted, and always gone when the test ends.
+// Package clustertest runs clusters of real cached processes for tests, and injects faults: crashes, pauses, restarts
+// and network partitions. No process outlives its test. Production code must not import this package.
 package clustertest
 
 import (
@@ -27,37 +27,36 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// Bounds of every wait in this package.
 const (
-	readyTimeout = 2 * time.Minute        // until a cluster serves; generous: a test machine may be busy
-	stopTimeout  = time.Minute            // until a process that was asked to stop is killed; longer than it may take to hand its data over
+	readyTimeout = 2 * time.Minute        // for a cluster to become ready on a busy machine
+	stopTimeout  = time.Minute            // for a graceful shutdown, including handoffs
 	replyTimeout = time.Minute            // for a reply; longer than hold, so that the node answers first
-	slowestPoll  = 100 * time.Millisecond // the longest pause between two looks at a condition
-	hold         = "30s"                  // of every node: a machine that stalls for seconds makes no error of one
+	slowestPoll  = 100 * time.Millisecond // maximum polling interval
+	hold         = "30s"                  // value of --hold; outlasts stalls of the test machine
 	keptLog      = 256 << 10              // bytes of a node's log kept for a failing test
 )
 
 // Node timeouts. All nodes of a cluster need the same.
 const (
-	// nodeTimeout is every node's where a test says nothing else: a node that is silent for seconds is one that a busy machine does not run.
+	// nodeTimeout is the default. It is long because a busy machine can starve a node for seconds.
 	nodeTimeout = "5s"
-	// FailoverTimeout is the value of --node-timeout for tests in which nodes die, and that would wait for longer than they need.
+	// FailoverTimeout is a shorter --node-timeout for tests that wait for a failover.
 	FailoverTimeout = "2s"
 )
 
-// Options say what cluster to start.
+// Options configure a test cluster.
 type Options struct {
 	Nodes int      // 3 if 0
-	Args  []string // further flags of every node
+	Args  []string // extra flags for every node
 	HTTP  bool     // every node has an HTTP port: see [Node.URL]
 }
 
-// Cluster is a set of nodes of one cluster.
+// Cluster is a running test cluster.
 type Cluster struct {
 	t     testing.TB
 	Nodes []*Node
-	args  []string // flags of every node, also of those that join later
-	http  bool     // they all have an HTTP port
+	args  []string // flags for every node, including those added later
+	http  bool     // every node gets an HTTP port
 }
 
 // Node is one cached process.
@@ -67,10 +66,10 @@ type Node struct {
 	HTTPPort int // 0 = none
 	Dir      string
 	host     string
-	launch   []string // what runs the program: nothing, or a command that puts it into a network of its own
+	launch   []string // optional command prefix, such as "ip netns exec"
 	args     []string
 
-	program string // another than [Binary]'s
+	program string // overrides [Binary] if set
 
 	mu   sync.Mutex // guards what follows
 	cmd  *exec.Cmd
@@ -92,7 +91,7 @@ func Start(t testing.TB, opt Options) *Cluster {
 	return c
 }
 
-// Add starts one more node, which joins the first one, with the flags of the others and further ones. It does not wait.
+// Add starts a node with extra flags, which joins through the first node. It does not wait for the join.
 func (c *Cluster) Add(args ...string) *Node {
 	c.t.Helper()
 	args = slices.Concat(c.args, args)
@@ -125,10 +124,10 @@ func prepare(t testing.TB, n *Node) *Node {
 	return n
 }
 
-// Addr is the node's client address.
+// Addr returns the node's client address.
 func (n *Node) Addr() string { return net.JoinHostPort(n.host, strconv.Itoa(n.Port)) }
 
-// IsAt reports whether an address is the node's, as its clients know it or as CLUSTER SLOTS names it.
+// IsAt reports whether addr is the node's client address or shard address.
 func (n *Node) IsAt(addr string) bool {
 	return addr == n.Addr() || addr == net.JoinHostPort(n.host, strconv.Itoa(n.Port+config.ShardPortOffset))
 }
@@ -136,7 +135,7 @@ func (n *Node) IsAt(addr string) bool {
 // SetArgs replaces the flags for the next start.
 func (n *Node) SetArgs(args ...string) { n.args = args }
 
-// Start runs the process; further flags count for this run only.
+// Start starts the process. The extra flags apply to this run only.
 func (n *Node) Start(extra ...string) {
 	n.t.Helper()
 	program := n.program
@@ -161,10 +160,10 @@ func (n *Node) Start(extra ...string) {
 	}()
 }
 
-// Log is the end of what the process has written.
+// Log returns the tail of the process's output.
 func (n *Node) Log() string { return n.log.String() }
 
-// PID is the process id of the last start.
+// PID returns the ID of the most recently started process.
 func (n *Node) PID() int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -192,14 +191,14 @@ func (n *Node) Kill() {
 	n.wait()
 }
 
-// Stop asks the process to stop (SIGTERM), once, and waits for it: a second signal would end it at once.
+// Stop shuts the node down gracefully and waits for it. It sends only one SIGTERM, as a second would force an exit.
 func (n *Node) Stop() {
 	n.t.Helper()
 	n.Signal(syscall.SIGTERM)
 	n.awaitStop()
 }
 
-// StopAll asks all nodes at once, and waits for them.
+// StopAll shuts all nodes down concurrently and waits for them.
 func (c *Cluster) StopAll() {
 	c.t.Helper()
 	for _, n := range c.Nodes {
@@ -223,7 +222,7 @@ func (n *Node) awaitStop() {
 		}
 	case <-time.After(stopTimeout):
 		n.t.Errorf("the node on port %d did not stop in %v", n.Port, stopTimeout)
-		n.Signal(syscall.SIGQUIT) // its log tells what it was doing
+		n.Signal(syscall.SIGQUIT) // dump the goroutines to the log
 		select {
 		case <-done:
 		case <-time.After(stopTimeout):
@@ -232,7 +231,6 @@ func (n *Node) awaitStop() {
 	}
 }
 
-// running reports whether the process runs.
 func (n *Node) running() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -253,7 +251,7 @@ func (n *Node) wait() {
 	}
 }
 
-// Client is a client of this node, closed when the test ends.
+// Client returns a client for this node, which is closed when the test ends.
 func (n *Node) Client(opt ...func(*redis.Options)) *redis.Client {
 	o := &redis.Options{Addr: n.Addr(), Dialer: n.dial, MaxRetries: -1, DialTimeout: replyTimeout, ReadTimeout: replyTimeout, PoolTimeout: replyTimeout}
 	for _, f := range opt {
@@ -264,7 +262,7 @@ func (n *Node) Client(opt ...func(*redis.Options)) *redis.Client {
 	return c
 }
 
-// dial connects to the node. Start does not wait for the process to listen, so dial does, for as long as the process runs.
+// dial connects to the node. It retries while the process is running but not yet listening.
 func (n *Node) dial(ctx context.Context, network, addr string) (nc net.Conn, err error) {
 	poll(replyTimeout, func() bool {
 		nc, err = new(net.Dialer).DialContext(ctx, network, addr)
@@ -273,7 +271,7 @@ func (n *Node) dial(ctx context.Context, network, addr string) (nc net.Conn, err
 	return nc, err
 }
 
-// Status is what CLUSTER STATUS answers.
+// Status is the reply to CLUSTER STATUS.
 type Status struct {
 	Epoch  uint64
 	Leader string
@@ -319,7 +317,7 @@ func (n *Node) password() string {
 	return ""
 }
 
-// WaitReady waits until every node sees all nodes up, all slots served, nothing moving and no node without its share.
+// WaitReady waits until every node sees a healthy cluster in which each node has at least half its share of slots.
 func (c *Cluster) WaitReady() {
 	c.t.Helper()
 	for _, n := range c.Nodes {
@@ -337,16 +335,16 @@ func (c *Cluster) WaitReady() {
 	}
 }
 
-// WaitWhole waits until every node is up, and every slot served and fully replicated, wherever.
+// WaitHealthy waits until every node is up and every slot is served and fully replicated, regardless of balance.
 func (c *Cluster) WaitWhole() {
 	c.t.Helper()
 	for _, n := range c.Nodes {
-		c.WaitStatus(n, "the cluster to be whole", func(st *Status) bool { return whole(st, len(c.Nodes)) })
+		c.WaitStatus(n, "the cluster to be healthy", func(st *Status) bool { return whole(st, len(c.Nodes)) })
 	}
 }
 
-// WaitEven waits until the cluster is whole, all nodes are primary of as many slots, and no slot has more copies than it should. Slots that are empty go
-// on moving for a moment after it is whole, and leave copies behind that are dropped last.
+// WaitBalanced waits until the cluster is healthy, primaries are evenly spread, and surplus replicas are gone. Empty
+// slots keep moving briefly after the cluster has become healthy.
 func (c *Cluster) WaitEven() *Status {
 	c.t.Helper()
 	return c.WaitStatus(c.Nodes[0], "a leader, and even shares", func(st *Status) bool {
@@ -361,7 +359,6 @@ func (c *Cluster) WaitEven() *Status {
 	})
 }
 
-// whole reports whether so many nodes are up, and every slot is served and fully replicated.
 func whole(st *Status, nodes int) bool {
 	if len(st.Nodes) != nodes || st.Slots.Assigned != 16384 || st.Slots.Unserved+st.Slots.Migrating+st.Slots.UnderReplicated > 0 {
 		return false
@@ -369,7 +366,7 @@ func whole(st *Status, nodes int) bool {
 	return !slices.ContainsFunc(st.Nodes, func(m NodeStatus) bool { return m.State != "up" })
 }
 
-// WaitStatus waits until the node's status fits.
+// WaitStatus polls the node's status until fits returns true.
 func (c *Cluster) WaitStatus(n *Node, what string, fits func(*Status) bool) *Status {
 	c.t.Helper()
 	var last *Status
@@ -398,7 +395,7 @@ func Eventually(t testing.TB, timeout time.Duration, what string, ok func() bool
 	}
 }
 
-// poll looks often at first, and then ever more seldom: most conditions cost the nodes CPU time.
+// poll retries ok with backoff, because most conditions cost the nodes CPU time.
 func poll(timeout time.Duration, ok func() bool) bool {
 	for began := time.Now(); !ok(); time.Sleep(min(time.Since(began)/4, slowestPoll)) {
 		if time.Since(began) > timeout {
@@ -408,7 +405,7 @@ func poll(timeout time.Duration, ok func() bool) bool {
 	return true
 }
 
-// tail keeps the end of what is written to it.
+// tailBuffer keeps the last maxLogBytes written to it.
 type tail struct {
 	mu  sync.Mutex // guards buf
 	buf bytes.Buffer

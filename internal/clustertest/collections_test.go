@@ -14,7 +14,7 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// members is how many members a large collection of the test has: 10 million is what the node is to bear.
+// members returns the size of a large collection. The design target, set with RINGCACHE_MEMBERS, is 10 million.
 func members(t *testing.T) int {
 	t.Helper()
 	if text := os.Getenv("RINGCACHE_MEMBERS"); text != "" {
@@ -27,11 +27,11 @@ func members(t *testing.T) int {
 	return 200_000
 }
 
-// adding is the command that adds member i to a collection, by type.
+// collectionKinds holds, for each type, the command that adds member i.
 var adding = []struct {
 	name string
 	args func(key string, i int) []any
-	more int // arguments that one more member adds; 0 = a command adds one
+	more int // arguments per additional member; 0 if the command adds only one
 }{
 	{"set", func(key string, i int) []any { return []any{"SADD", key, "member:" + strconv.Itoa(i)} }, 1},
 	{"hash", func(key string, i int) []any { return []any{"HSET", key, "field:" + strconv.Itoa(i), "value"} }, 2},
@@ -42,7 +42,7 @@ var adding = []struct {
 	{"stream", func(key string, i int) []any { return []any{"XADD", key, "*", "field", strconv.Itoa(i)} }, 0},
 }
 
-// fillCollection adds n members, many by one command.
+// fillCollection adds n members in batches.
 func fillCollection(ctx context.Context, t *testing.T, c *redis.Client, key string, n int, args func(string, int) []any, more int) {
 	t.Helper()
 	batch, commands := 100, 20
@@ -70,7 +70,7 @@ func fillCollection(ctx context.Context, t *testing.T, c *redis.Client, key stri
 	}
 }
 
-// deliver has a group read a whole stream, so that all n entries are pending.
+// deliver reads the whole stream in a consumer group, so that all n entries are pending.
 func deliver(ctx context.Context, t *testing.T, c *redis.Client, key string, n int) {
 	t.Helper()
 	if err := c.XGroupCreate(ctx, key, "group", "0").Err(); err != nil {
@@ -85,11 +85,11 @@ func deliver(ctx context.Context, t *testing.T, c *redis.Client, key string, n i
 	}
 }
 
-// maxDelay is by how much the end of a large collection may delay another client.
+// maxDelay is the latency that freeing a large collection may cause for another client.
 const maxDelay = 5 * time.Millisecond
 
-// TestLargeCollectionsGo: deleting, overwriting, expiring or flushing a large collection delays no other client, not even
-// one that uses the same slot. Delays by the machine itself are measured at the same time.
+// Deleting, overwriting, expiring or flushing a large collection must not delay other clients, even in the same slot.
+// An idle period serves as the baseline.
 func TestLargeCollectionsGo(t *testing.T) {
 	plainly(t)
 	atLength(t, "it measures delays")
@@ -99,7 +99,7 @@ func TestLargeCollectionsGo(t *testing.T) {
 	for _, kind := range adding {
 		for _, end := range []string{"DEL", "EXPIRE", "SET", "FLUSHALL"} {
 			t.Run(kind.name+"/"+end, func(t *testing.T) {
-				const tries = 10 // the best of some: what others do with the machine only ever adds to a delay
+				const tries = 10 // take the best, because noise only adds latency
 				for try := 1; ; try++ {
 					if err := c.FlushAll(ctx).Err(); err != nil {
 						t.Fatal(err)
@@ -123,10 +123,10 @@ func TestLargeCollectionsGo(t *testing.T) {
 	}
 }
 
-// delaySpan is how long delays are looked for.
+// delaySpan is the length of a latency measurement.
 const delaySpan = 300 * time.Millisecond
 
-// endCollection has a key end in one of several ways.
+// endCollection removes key with the command how.
 func endCollection(ctx context.Context, t *testing.T, c *redis.Client, key, how string) {
 	t.Helper()
 	var err error
@@ -145,7 +145,7 @@ func endCollection(ctx context.Context, t *testing.T, c *redis.Client, key, how 
 	}
 }
 
-// worstDelay is the longest that a client with one request at a time waited for a reply while fn ran.
+// worstDelay returns the maximum latency of an unpipelined client while fn runs.
 func worstDelay(ctx context.Context, t *testing.T, n *Node, fn func()) time.Duration {
 	t.Helper()
 	c := n.Client()

@@ -12,7 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// TestMeetingSlotsComeTogether: the keys of a job queue, which transactions use together, get one primary within seconds.
+// Keys that transactions use together move to one primary within seconds.
 func TestMeetingSlotsComeTogether(t *testing.T) {
 	inCheck(t)
 	beside(t)
@@ -61,7 +61,7 @@ func TestMeetingSlotsComeTogether(t *testing.T) {
 	if primaries() < 2 {
 		t.Fatal("one node is primary of all keys from the start, so the test shows nothing")
 	}
-	for range 10 { // on a busy machine, a single one may be too slow to count
+	for range 10 { // on a busy machine, one client may be too slow to trigger colocation
 		clients.Go(use)
 	}
 	for deadline := time.Now().Add(readyTimeout); primaries() > 1 && !t.Failed(); <-time.After(100 * time.Millisecond) {

@@ -8,17 +8,17 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// hangBytes is the size of a disk that can hang.
+// hangBytes is the size of the disk image.
 const hangBytes = 64 << 20
 
-// hang has the disk of a node's directory answer nothing for a while.
+// hang freezes the file system of a node's data directory.
 var hang = fault{
 	name:  "hanging disk",
 	begin: func(f *faulty, n *Node) { freeze(f.t, n.Dir, "--freeze") },
 	end:   func(f *faulty, n *Node) { freeze(f.t, n.Dir, "--unfreeze") },
 }
 
-// TestFaultHangingDisk has the disks of nodes hang, and nodes end meanwhile or in between: what is well goes on.
+// Healthy nodes keep serving while other nodes' disks hang or their processes are killed.
 func TestFaultHangingDisk(t *testing.T) {
 	plainly(t)
 	atLength(t, "it needs disks of its own")
@@ -41,7 +41,7 @@ func TestFaultHangingDisk(t *testing.T) {
 	f.schedule([]*fault{&hang, &hang, &kill}, seed, randomLasting)
 }
 
-// mountFreezable gives a directory a disk of its own, of a file system that can be frozen: whoever writes then waits.
+// mountFreezable mounts a private ext4 file system on dir, whose writes fsfreeze can block.
 func mountFreezable(t *testing.T, dir string) {
 	t.Helper()
 	if os.Geteuid() != 0 {
@@ -63,7 +63,7 @@ func mountFreezable(t *testing.T, dir string) {
 		}
 	}
 	t.Cleanup(func() {
-		_ = testenv.Command("fsfreeze", "--unfreeze", dir).Run() // a test that failed may have left it so
+		_ = testenv.Command("fsfreeze", "--unfreeze", dir).Run() // a failed test may have left it frozen
 		if out, err := testenv.Command("umount", "--lazy", dir).CombinedOutput(); err != nil {
 			t.Errorf("umount %s: %v: %s", dir, err, out)
 		}

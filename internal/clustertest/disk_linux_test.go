@@ -13,12 +13,11 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// diskBytes is the size of the disk that gets full; a node's directory takes about a tenth of it.
+// diskBytes is the size of the disk, about ten times what a node needs.
 const diskBytes = "8m"
 
-// TestFaultFullDisk: the disk of a node's directory is full while the cluster changes. A node joins, which needs commits.
-// The node with the full disk may end, and must say why. It must not hold up others, even if it is the leader. When there
-// is room again, it is a normal member.
+// One node's disk is full while a join needs Raft commits. That node may exit, but must log the cause and must not
+// block the others, even as leader. It recovers once space is freed.
 func TestFaultFullDisk(t *testing.T) {
 	inCheck(t)
 	beside(t)
@@ -60,7 +59,7 @@ func TestFaultFullDisk(t *testing.T) {
 	}
 }
 
-// fullDisk fills the disk, has a node join, and makes room again.
+// fullDisk fills the disk, adds a node, and frees the space.
 var fullDisk = fault{
 	name: "full disk",
 	begin: func(f *faulty, n *Node) {
@@ -76,7 +75,7 @@ var fullDisk = fault{
 			return false
 		})
 		f.c.Nodes = append(f.c.Nodes, joined)
-		// The log may have had room for that: more changes follow until it has none.
+		// The Raft log may have had spare space, so keep changing the map until a write fails.
 		ctx, cl := context.Background(), f.others(n)[0].Client()
 		id := joined.Client().Do(ctx, "CLUSTER", "MYID").Val()
 		Eventually(f.t, readyTimeout, "the node to say something of its disk", func() bool {
@@ -111,14 +110,13 @@ func mountDisk(t *testing.T, dir string) {
 		testenv.Forbidden(t, "the right to mount a disk")
 	}
 	t.Cleanup(func() {
-		// Detached at once, since the node ends after this; it is gone when nobody has it open.
+		// Unmount lazily, because the node is still running.
 		if err := syscall.Unmount(dir, syscall.MNT_DETACH); err != nil {
 			t.Errorf("unmount %s: %v", dir, err)
 		}
 	})
 }
 
-// fillDisk fills the disk of a directory.
 func fillDisk(t testing.TB, dir string) {
 	t.Helper()
 	file, err := os.Create(filepath.Join(dir, "filler"))

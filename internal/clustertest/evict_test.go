@@ -13,7 +13,7 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// infoInt is one number of INFO.
+// infoInt returns an integer field of INFO.
 func infoInt(t *testing.T, c *redis.Client, name string) int64 {
 	t.Helper()
 	for _, line := range strings.Split(c.Info(context.Background(), "everything").Val(), "\r\n") {
@@ -29,7 +29,7 @@ func infoInt(t *testing.T, c *redis.Client, name string) int64 {
 	return 0
 }
 
-// TestMaxMemorySettings: what CONFIG SET says of memory holds at once, on a real node.
+// CONFIG SET of the memory settings takes effect immediately.
 func TestMaxMemorySettings(t *testing.T) {
 	inCheck(t)
 	plainly(t)

@@ -15,41 +15,39 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// What is promised to clients of nodes that stay well while another is in trouble, with the default node timeout.
+// Availability guarantees for clients of healthy nodes during a fault, with the default node timeout.
 const (
 	promisedTimeout  = "1s"
-	worstPause       = 1500 * time.Millisecond // of any client
-	worstPauseLeader = 2 * time.Second         // if the node in trouble leads: a new leader waits out one lease
-	medianPause      = time.Second             // of the worst pauses of all repetitions
-	orderlyPause     = 200 * time.Millisecond  // where a node is stopped with SIGTERM
+	worstPause       = 1500 * time.Millisecond // for any client
+	worstPauseLeader = 2 * time.Second         // if the leader fails, because its successor waits for one lease
+	medianPause      = time.Second             // median of the worst pauses over all repetitions
+	orderlyPause     = 200 * time.Millisecond  // for a graceful shutdown
 )
 
-// busySlack is by how much pauses may be longer in `make soak`, where other tests run on the same processors, unless
-// RINGCACHE_FAULTS=full says that the machine belongs to this test. Nor must nodes keep to their default --hold there.
-// Usual runs do not check pauses.
+// busySlack multiplies the pause limits in `make soak`, where other tests share the CPUs. It does not apply with
+// RINGCACHE_FAULTS=full, which assumes a dedicated machine. Ordinary runs do not check pauses.
 const busySlack = 4
 
-// stallExcuses: if the machine stands still for so long in the middle of other trouble, a node may lose its slots, and its
-// clients lose their connections. That is not the node's fault, unless the machine belongs to this test.
+// After a machine stall of excusingStall, a healthy node may lose its slots and close connections. That fails the test
+// only on a dedicated machine.
 const stallExcuses = 250 * time.Millisecond
 
-// Bounds of the tests.
 const (
-	faultHold    = "5s"            // of the nodes, in full: the default, not this package's
-	faultClients = 32              // of nodes that stay well
-	medianFrom   = 3               // repetitions: of fewer a median says nothing
-	perVictim    = 8               // of them for each client of the node in trouble
-	settledFor   = 3 * time.Second // how long a cluster is whole with the same map before the next trouble; longer than a failover takes
-	shownFaults  = 3               // violations that are printed
+	faultHold    = "5s"            // the production default of --hold, used in full runs
+	faultClients = 32              // clients of healthy nodes
+	medianFrom   = 3               // minimum repetitions for a meaningful median
+	perVictim    = 8               // clients of healthy nodes per client of the victim
+	settledFor   = 3 * time.Second // time with a healthy, unchanged map before the next fault; longer than a failover
+	shownFaults  = 3               // maximum number of violations printed
 )
 
-// fault is a kind of trouble for one node.
+// fault is a failure that can be injected into one node, the victim.
 type fault struct {
 	name       string
-	cut        bool // it takes a network
-	orderly    bool // the node is told, and its clients leave it before
-	unnoticed  bool // its clients stay, and are promised as much as all others
-	everybody  bool // the clients of all nodes may notice it
+	cut        bool // needs a Network
+	orderly    bool // the victim's clients move away beforehand
+	unnoticed  bool // the victim's clients get the same guarantees as all others
+	everybody  bool // clients of all nodes may see errors and pauses
 	begin, end func(f *faulty, n *Node)
 }
 
@@ -80,48 +78,47 @@ var (
 
 func heal(f *faulty, _ *Node) { f.net.Heal() }
 
-// trouble is a fault that has been: what its node's clients met until the cluster was whole again is not held against anybody.
+// incident is one injection of a fault. Errors and pauses of the victim's clients are ignored until recovery.
 type trouble struct {
 	fault    *fault
 	victim   *Node
 	leader   bool
-	primary  int // slots
+	primary  int // the victim's primary slots
 	from, to time.Duration
-	worst    Pause // of clients of the others
+	worst    Pause // among clients of healthy nodes
 }
 
-// faulty is a cluster under a load that gets into trouble. Several loads follow each other, each with keys of its own, so
-// that none grows too large to be checked.
+// faultHarness injects faults into a cluster under load. It runs successive loads on separate keys, so that each
+// history stays small enough to check.
 type faulty struct {
 	t        *testing.T
 	c        *Cluster
-	net      *Network // nil: the nodes share the machine's
+	net      *Network // nil if the nodes use loopback
 	load     *Load
 	loads    int
 	seed     uint64
-	duties   []duty              // done beside each load
-	works    []*work             // which are under way
-	next     *trouble            // prepared for
-	full     bool                // memory is: writes may be refused
-	busy     bool                // the machine is kept busy: pauses say little
-	troubles []*trouble          // of this load
-	past     []*trouble          // of those before
-	kept     []map[string]string // what the loads before have left, by key
+	duties   []duty              // run alongside each load
+	works    []*work             // currently running
+	next     *trouble            // set by prepare
+	full     bool                // OOM errors are expected
+	busy     bool                // disables the pause limits
+	troubles []*trouble          // during the current load
+	past     []*trouble          // during earlier loads
+	kept     []map[string]string // final values of each earlier load
 	log      []string
 
 	acked, unknown int
-	errors         map[string]int // of clients of nodes that were well, by text
-	stalled        time.Duration  // the longest
-	excused        bool           // the machine has stood still for so long that nodes may have been deposed, and closed their clients' connections
+	errors         map[string]int // errors seen by clients of healthy nodes, by text
+	stalled        time.Duration  // longest machine stall
+	excused        bool           // see excusingStall
 }
 
-// startFaulty starts a cluster, in a network of its own where cuts are wanted.
+// startHarness starts a three-node cluster, in network namespaces if cuts is set.
 func startFaulty(t *testing.T, cuts bool, seed uint64) *faulty {
 	t.Helper()
 	return startFaultyWith(t, Options{}, cuts, seed)
 }
 
-// startFaultyWith starts a cluster of another size.
 func startFaultyWith(t *testing.T, opt Options, cuts bool, seed uint64) *faulty {
 	t.Helper()
 	f := newFaulty(t, seed)
@@ -133,8 +130,7 @@ func startFaultyWith(t *testing.T, opt Options, cuts bool, seed uint64) *faulty 
 	return f
 }
 
-// faultOptions sets how long nodes wait for each other: if pauses are checked, as long as is promised, and otherwise as
-// long as a busy machine may need.
+// faultOptions sets the production node timeout if pauses are measured, and otherwise one for a busy machine.
 func faultOptions(opt Options) Options {
 	timeout := FailoverTimeout
 	if measured() {
@@ -169,7 +165,7 @@ func (f *faulty) others(n *Node) []*Node {
 	return slices.DeleteFunc(slices.Clone(f.c.Nodes), func(m *Node) bool { return m == n })
 }
 
-// begin starts a load.
+// startLoad starts a new Load and the workloads.
 func (f *faulty) begin() {
 	f.t.Helper()
 	f.loads++
@@ -182,7 +178,7 @@ func (f *faulty) begin() {
 	}
 }
 
-// loadPace is the pause between two requests of a client. Where pauses are not measured, a lighter load does.
+// loadPace returns the clients' think time. A lighter load suffices if pauses are not measured.
 func loadPace() time.Duration {
 	if measured() {
 		return 10 * time.Millisecond
@@ -190,7 +186,7 @@ func loadPace() time.Duration {
 	return 30 * time.Millisecond
 }
 
-// victim chooses who gets into trouble: the leader, or of the others the one with most primaries.
+// victim returns the leader, or the follower with the most primary slots.
 func (f *faulty) victim(leader bool) *Node {
 	f.t.Helper()
 	st := f.status()
@@ -213,15 +209,14 @@ func (f *faulty) status() *Status {
 	return f.c.WaitStatus(f.c.Nodes[0], "a leader", func(st *Status) bool { return st.Leader != "" })
 }
 
-// suffer has a node get into trouble for a time, and waits until the cluster is whole again.
+// inject applies a fault for the given time, and waits for the cluster to recover.
 func (f *faulty) suffer(what *fault, victim *Node, lasts time.Duration) {
 	f.t.Helper()
 	f.brace(what, victim)
 	f.endure(lasts)
 }
 
-// brace prepares the load for a trouble. A few clients stay connected to the node. It must never tell them anything
-// untrue; errors that they see do not count.
+// prepare moves most clients away from the victim. Those that stay may get errors, but never wrong results.
 func (f *faulty) brace(what *fault, victim *Node) {
 	f.t.Helper()
 	var via []*Node
@@ -236,7 +231,7 @@ func (f *faulty) brace(what *fault, victim *Node) {
 	f.next = &trouble{fault: what, victim: victim}
 }
 
-// endure has the trouble come that was prepared for, and waits until the cluster is whole again.
+// injectPrepared applies the prepared fault, and waits for the cluster to recover.
 func (f *faulty) endure(lasts time.Duration) {
 	f.t.Helper()
 	tr := f.next
@@ -251,17 +246,17 @@ func (f *faulty) endure(lasts time.Duration) {
 	f.note("%s of %s (leader: %v, %d primaries)", tr.fault.name, tr.victim.Addr(), tr.leader, tr.primary)
 	tr.fault.begin(f, tr.victim)
 	time.Sleep(lasts)
-	f.note("its end")
+	f.note("fault ended")
 	tr.fault.end(f, tr.victim)
 	f.settle(tr.victim)
 	f.load.Through(f.c.Nodes...)
 	f.load.AwaitFlowing(f.t)
 	tr.to = f.load.Now()
-	f.note("whole again")
+	f.note("healthy again")
 }
 
-// settle waits until the cluster is whole and knows the new process of the victim, if that is still a member. It has to
-// stay so for a while, because others may not have noticed yet that a node was away for a short time.
+// settle waits until the cluster is healthy and, if the victim is still a member, knows its current process. That must
+// hold for settledFor, because a brief outage may be detected late.
 func (f *faulty) settle(victim *Node) {
 	f.t.Helper()
 	var epoch uint64
@@ -276,12 +271,12 @@ func (f *faulty) settle(victim *Node) {
 	f.c.WaitWhole()
 }
 
-// knows reports whether the status speaks of a node's present process.
+// hasProcess reports whether st lists the node's current process.
 func knows(st *Status, n *Node) bool {
 	return slices.ContainsFunc(st.Nodes, func(m NodeStatus) bool { return m.Addr == n.Addr() && m.PID == n.PID() })
 }
 
-// judge ends the load, and checks everything that its clients saw.
+// checkLoad stops the load and checks its history and errors, and records its pauses.
 func (f *faulty) judge() {
 	f.t.Helper()
 	res := f.load.Result(f.c.Nodes...)
@@ -325,12 +320,12 @@ func (f *faulty) judgeErrors(errors []Error) {
 		}
 		text := plain(e.Text)
 		if f.excused && closed(text) {
-			f.t.Logf("client %d of %s lost its connection at %.4f, and the machine had stood still for %v: %s", e.Client, e.Via.Addr(), e.At.Seconds(),
+			f.t.Logf("client %d of %s lost its connection at %.4f, and the machine had stalled for %v: %s", e.Client, e.Via.Addr(), e.At.Seconds(),
 				f.stalled, text)
 			continue
 		}
 		if f.errors[text]++; f.errors[text] <= shownFaults {
-			f.t.Errorf("seed %d: load %d: client %d of %s, which was well, met an error at %.4f: %s", f.seed, f.loads, e.Client, e.Via.Addr(),
+			f.t.Errorf("seed %d: load %d: client %d of %s, which was healthy, got an error at %.4f: %s", f.seed, f.loads, e.Client, e.Via.Addr(),
 				e.At.Seconds(), e.Text)
 		}
 	}
@@ -347,14 +342,14 @@ func (f *faulty) judgePause(p Pause) {
 	}
 }
 
-// inTrouble reports whether a node was in trouble within a time, of a kind that its clients may notice.
+// affected reports whether a fault excuses errors and pauses of n's clients in the given interval.
 func (f *faulty) inTrouble(n *Node, from, to time.Duration) bool {
 	return slices.ContainsFunc(f.troubles, func(tr *trouble) bool {
 		return (tr.victim == n && !tr.fault.unnoticed || tr.fault.everybody) && from <= tr.to && to >= tr.from
 	})
 }
 
-// finish reads once more what all the loads have left, prints the figures, and compares the pauses with what is promised.
+// finish rereads the final values of all loads, logs statistics, and checks the pause limits.
 func (f *faulty) finish() {
 	f.t.Helper()
 	f.rereadKept()
@@ -363,14 +358,14 @@ func (f *faulty) finish() {
 		worst = append(worst, tr.worst.To-tr.worst.From)
 	}
 	slices.Sort(worst)
-	f.t.Logf("seed %d: %d answered, %d unknown; this process stood still for %v at most", f.seed, f.acked, f.unknown, f.stalled.Round(time.Millisecond))
-	f.t.Logf("errors to clients of nodes that were well: %v", f.errors)
+	f.t.Logf("seed %d: %d answered, %d unknown; this process stalled for %v at most", f.seed, f.acked, f.unknown, f.stalled.Round(time.Millisecond))
+	f.t.Logf("errors to clients of healthy nodes: %v", f.errors)
 	for _, tr := range f.past {
 		p := tr.worst
 		f.t.Logf("worst pause %6d ms, from %.3f, client %d: %s of %s, leader: %v, %d primaries, from %.3f to %.3f", (p.To - p.From).Milliseconds(),
 			p.From.Seconds(), p.Client, tr.fault.name, tr.victim.Addr(), tr.leader, tr.primary, tr.from.Seconds(), tr.to.Seconds())
 		if bound := slack(tr.bound()); p.To-p.From > bound && f.timed() {
-			f.t.Errorf("%s of %s (leader: %v): a client of another node had no answer for %v; promised are %v", tr.fault.name, tr.victim.Addr(),
+			f.t.Errorf("%s of %s (leader: %v): a client of another node had no answer for %v; the limit is %v", tr.fault.name, tr.victim.Addr(),
 				tr.leader, p.To-p.From, bound)
 		}
 	}
@@ -380,20 +375,20 @@ func (f *faulty) finish() {
 	median := (worst[(len(worst)-1)/2] + worst[len(worst)/2]) / 2
 	f.t.Logf("median of the worst pauses: %d ms", median.Milliseconds())
 	if median > slack(medianPause) && len(worst) >= medianFrom && f.timed() {
-		f.t.Errorf("the median of the worst pauses is %v; promised are %v", median, medianPause)
+		f.t.Errorf("the median of the worst pauses is %v; the limit is %v", median, medianPause)
 	}
 }
 
-// timed reports whether pauses are held against the nodes: the race detector makes them ten times slower.
+// timed reports whether the pause limits apply. The race detector makes nodes ten times slower.
 func (f *faulty) timed() bool { return measured() && !testenv.Race && !f.busy && !shared() }
 
-// measured reports whether the machine is quiet enough for nodes that wait for each other as briefly as is promised.
+// measured reports whether the machine is quiet enough for the production node timeout.
 func measured() bool { return inFull() || testenv.Soak() || shared() }
 
-// shared reports whether several such runs share the machine: all is as in a full run, but pauses say little.
+// sharedMachine reports whether several long runs share the machine, which disables the pause limits.
 func shared() bool { return os.Getenv("RINGCACHE_FAULTS") == "shared" }
 
-// slack is what is promised, as far as this machine lets it be seen.
+// slack scales a pause limit for a machine that is not dedicated to the test.
 func slack(promised time.Duration) time.Duration {
 	if inFull() {
 		return promised
@@ -412,7 +407,7 @@ func (tr *trouble) bound() time.Duration {
 	}
 }
 
-// rereadKept checks that what the loads before have left is there still, whatever has happened since.
+// checkFinalValues checks that the final values of all loads have survived the later faults.
 func (f *faulty) rereadKept() {
 	f.t.Helper()
 	ctx := context.Background()
@@ -436,13 +431,11 @@ func (f *faulty) rereadKept() {
 
 var addresses = regexp.MustCompile(`[0-9.]+:[0-9]+`)
 
-// closed reports whether an error says that the node has closed the connection.
 func closed(text string) bool {
 	return strings.Contains(text, "EOF") || strings.Contains(text, "reset by peer") || strings.Contains(text, "broken pipe")
 }
 
-// plain is an error's text without what differs from connection to connection.
+// maskAddrs replaces the addresses in an error text, so that equal errors can be grouped.
 func plain(text string) string { return addresses.ReplaceAllString(text, "ADDR") }
 
-// inFull reports whether the fault tests are to be run in full.
 func inFull() bool { return os.Getenv("RINGCACHE_FAULTS") == "full" }

@@ -12,7 +12,6 @@ import (
 // UseHTTP gives the node a free HTTP port, from its next start on. [Options.HTTP] does that for all nodes of a cluster.
 func (n *Node) UseHTTP() { n.HTTPPort = testenv.FreePort(n.t) }
 
-// httpArgs are the flags that open the node's HTTP port, if it has one.
 func (n *Node) httpArgs() []string {
 	if n.HTTPPort == 0 {
 		return nil
@@ -20,13 +19,13 @@ func (n *Node) httpArgs() []string {
 	return []string{"--http-port", strconv.Itoa(n.HTTPPort)}
 }
 
-// HTTPAddr is the address of the node's HTTP port.
+// HTTPAddr returns the address of the node's HTTP port.
 func (n *Node) HTTPAddr() string { return net.JoinHostPort(n.host, strconv.Itoa(n.HTTPPort)) }
 
-// URL is the URL of a path at the node's HTTP port, such as "/metrics".
+// URL returns the URL of a path, such as "/metrics", on the node's HTTP port.
 func (n *Node) URL(path string) string { return "http://" + n.HTTPAddr() + path }
 
-// Get asks the node's HTTP port for a path, on a new connection. If there is no answer, the status is 0 and the body is the error.
+// Get fetches path over a new HTTP connection. On failure it returns status 0 and the error text.
 func (n *Node) Get(path string) (status int, body string) {
 	c := http.Client{Timeout: replyTimeout, Transport: &http.Transport{DisableKeepAlives: true}}
 	resp, err := c.Get(n.URL(path))

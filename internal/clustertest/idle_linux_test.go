@@ -11,17 +11,17 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// TestIdleNodesSleep: nodes without clients and keys hardly ever wake up. What is counted is how often a thread goes to sleep.
+// Idle nodes rarely wake up, as measured by voluntary context switches.
 func TestIdleNodesSleep(t *testing.T) {
 	testenv.SoakOnly(t, "it measures wake-ups per second")
 	if testenv.Race {
 		t.Skip("the race detector has threads of its own")
 	}
-	const span, most = 3 * time.Second, 2800 // for each second of all nodes; 4400 if each timer wakes a node
+	const span, most = 3 * time.Second, 2800 // per second over all nodes; 4400 without timer coalescing
 	c := Start(t, Options{Args: []string{"--node-timeout", promisedTimeout}})
 	c.WaitEven()
 	var all []int
-	for range 5 { // what the start has left to be done ends
+	for range 5 { // retry until startup work has finished
 		before := sleeps(t, c)
 		<-time.After(span)
 		n := (sleeps(t, c) - before) / int(span/time.Second)
@@ -32,7 +32,7 @@ func TestIdleNodesSleep(t *testing.T) {
 	t.Errorf("threads of idle nodes went to sleep %d times a second", all)
 }
 
-// sleeps is how often the threads of all nodes have gone to sleep.
+// contextSwitches returns the voluntary context switches of all nodes' threads.
 func sleeps(t *testing.T, c *Cluster) (sum int) {
 	t.Helper()
 	for _, n := range c.Nodes {

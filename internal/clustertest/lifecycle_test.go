@@ -35,7 +35,7 @@ func TestLoneNode(t *testing.T) {
 	}
 }
 
-// TestRestart: a node comes back with its id, also on another address, and serves its slots again; then all stop and start.
+// A node keeps its ID across a restart on another address, and across a restart of the whole cluster.
 func TestRestart(t *testing.T) {
 	inCheck(t)
 	plainly(t)
@@ -95,7 +95,7 @@ func writeThroughAll(ctx context.Context, t *testing.T, c *Cluster, prefix strin
 	}
 }
 
-// TestMinority: of three nodes two are gone; the third serves nothing and says so.
+// A node without a quorum rejects all keys with CLUSTERDOWN.
 func TestMinority(t *testing.T) {
 	inCheck(t)
 	plainly(t)
@@ -140,7 +140,6 @@ func TestMinority(t *testing.T) {
 	writeThroughAll(ctx, t, c, "back")
 }
 
-// stateOf is what a status says of a node.
 func stateOf(st *Status, n *Node) string {
 	for _, m := range st.Nodes {
 		if m.Addr == n.Addr() {
@@ -150,9 +149,8 @@ func stateOf(st *Status, n *Node) string {
 	return ""
 }
 
-// TestReplicaTakesOver: a node hangs, and then dies, while requests are on their way to it. Everything that was
-// acknowledged must be there, replicas must answer the requests that wait, and the node must come back as a replica with
-// all data.
+// A node hangs with requests in flight, and later dies. Replicas must answer those requests, no acknowledged write may
+// be lost, and the node must resync when it returns.
 func TestReplicaTakesOver(t *testing.T) {
 	plainly(t)
 	beside(t)
@@ -192,7 +190,7 @@ func TestReplicaTakesOver(t *testing.T) {
 		}
 	}
 	check(c.Nodes[1])
-	victim.Signal(syscall.SIGCONT) // it was deposed meanwhile, and must not answer by what it has
+	victim.Signal(syscall.SIGCONT) // it has been deposed, and must not serve stale data
 	check(victim)
 	c.WaitWhole()
 	victim.Kill()
@@ -200,7 +198,7 @@ func TestReplicaTakesOver(t *testing.T) {
 	victim.Start()
 	c.WaitWhole()
 	check(victim)
-	// Now the others die, one after the other: each slot's copies move on.
+	// Kill the others in turn, so that every slot must be replicated again.
 	for _, n := range c.Nodes[:2] {
 		n.Kill()
 		check(victim)
@@ -209,8 +207,7 @@ func TestReplicaTakesOver(t *testing.T) {
 	}
 }
 
-// TestPeerDies: a node without replicas dies while requests are on their way to it. They are held, and answered when it is
-// back, without its old data.
+// A node without replicas dies with requests in flight. They are held until it returns, empty.
 func TestPeerDies(t *testing.T) {
 	inCheck(t)
 	plainly(t)
@@ -228,7 +225,7 @@ func TestPeerDies(t *testing.T) {
 	read, write := make(chan error, 1), make(chan error, 1)
 	go func() {
 		got, err := cl.Get(ctx, key).Result()
-		if err == nil && got != "w" { // the write may have come before
+		if err == nil && got != "w" { // the write may have run first
 			err = fmt.Errorf("it read %q", got)
 		}
 		read <- err
@@ -252,12 +249,11 @@ func TestPeerDies(t *testing.T) {
 	})
 	victim.Start()
 	if err := <-write; err != nil {
-		t.Fatalf("a write sent while the owner was away: %v", err)
+		t.Fatalf("a write sent while the primary was down: %v", err)
 	}
 }
 
-// isStopped reports whether a process has been stopped by a signal, which takes effect a moment after it was sent. If the
-// system does not tell, it returns true.
+// isStopped reports whether SIGSTOP has taken effect. Without /proc it returns true.
 func isStopped(pid int) bool {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	return err != nil || strings.Contains(string(stat), ") T ")
@@ -304,7 +300,7 @@ func TestTwoClustersNeverMerge(t *testing.T) {
 	a.WaitReady() // still one node
 }
 
-// TestStranger: who does not know the secret, or talks nonsense, is refused on the bus, with a line in the log.
+// The bus rejects and logs peers with a wrong secret or protocol.
 func TestStranger(t *testing.T) {
 	inCheck(t)
 	plainly(t)

@@ -28,7 +28,7 @@ func startLone(t *testing.T, args ...string) (*Node, *redis.Client) {
 	return n, c
 }
 
-// rss is the resident memory of a process in bytes.
+// rss returns the resident memory of a process in bytes.
 func rss(t *testing.T, pid int) int64 {
 	t.Helper()
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", pid))
@@ -117,7 +117,7 @@ func TestIdleTimeout(t *testing.T) {
 	}
 }
 
-// TestOutputLimit: a client that asks and never reads is cut off; others do not notice.
+// A client that never reads its replies is disconnected, without affecting others.
 func TestOutputLimit(t *testing.T) {
 	inCheck(t)
 	plainly(t)
@@ -132,7 +132,7 @@ func TestOutputLimit(t *testing.T) {
 	}
 	nc := dial(t, n)
 	go func() {
-		for { // until the node has had enough
+		for { // until the node closes the connection
 			if _, err := fmt.Fprint(nc, "*2\r\n$3\r\nGET\r\n$3\r\nbig\r\n"); err != nil {
 				return
 			}
@@ -144,7 +144,7 @@ func TestOutputLimit(t *testing.T) {
 	}
 }
 
-// TestVanishedClients: connections cut in the middle of a request leave nothing behind.
+// Connections that close in the middle of a request are cleaned up.
 func TestVanishedClients(t *testing.T) {
 	plainly(t)
 	beside(t)
@@ -153,7 +153,7 @@ func TestVanishedClients(t *testing.T) {
 		nc := dial(t, n)
 		fmt.Fprint(nc, "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1000000\r\n", strings.Repeat("y", i*100))
 		if i%2 == 0 {
-			nc.(*net.TCPConn).SetLinger(0) // a reset
+			nc.(*net.TCPConn).SetLinger(0) // send RST
 		}
 		nc.Close()
 	}
@@ -192,7 +192,7 @@ func TestProtocolErrors(t *testing.T) {
 	}
 }
 
-// TestBeforeLogin: a stranger without the password gets small limits.
+// Unauthenticated clients have lower protocol limits.
 func TestBeforeLogin(t *testing.T) {
 	plainly(t)
 	beside(t)

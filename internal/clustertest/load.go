@@ -15,31 +15,30 @@ import (
 	"github.com/ringcache/ringcache/internal/clustertest/history"
 )
 
-// Bounds of a load.
 const (
-	loadDialTimeout   = time.Second           // of one attempt to connect
-	loadAnswerTimeout = 30 * time.Second      // of one request; longer than --hold, so that the node answers first
-	loadDrain         = 8 * time.Second       // for requests on their way when the load stops; longer than --hold
-	loadRetryAfter    = 10 * time.Millisecond // after an error, before the next request
-	loadMaxOps        = 1 << 18               // recorded operations of one client: some 50 MB
-	loadFlowing       = 10                    // answers of each client after which a load is under way
-	loadNoted         = 20 * time.Millisecond // pauses above this are noted
-	loadWatch         = 5 * time.Millisecond  // how often it is looked whether the machine stands still
-	loadMaxNotes      = 10_000                // pauses of a client, and errors
-	loadBudget        = 60 * time.Second      // for the searches of the check
+	loadDialTimeout   = time.Second
+	loadAnswerTimeout = 30 * time.Second      // should exceed --hold, so that the node replies first
+	loadDrain         = 8 * time.Second       // for in-flight requests at Stop; should exceed --hold
+	loadRetryAfter    = 10 * time.Millisecond // delay after an error
+	loadMaxOps        = 1 << 18               // recorded operations per client: about 50 MB
+	loadFlowing       = 10                    // replies per client that AwaitFlowing waits for
+	loadNoted         = 20 * time.Millisecond // shorter pauses are not recorded
+	loadWatch         = 5 * time.Millisecond  // interval of the machine stall detector
+	loadMaxNotes      = 10_000                // limit on recorded pauses, errors and stalls
+	loadBudget        = 60 * time.Second      // for the linearizability check
 )
 
-// LoadOptions say what load to run.
+// LoadOptions configure a [Load].
 type LoadOptions struct {
 	Clients int           // 32 if 0
-	Keys    int           // of each kind: registers, counters, lists; 100 if 0
-	Pace    time.Duration // between an answer and the next request; 10 ms if 0
-	Prefix  string        // of the keys, which must be new to the cluster
-	Seed    uint64        // of the choice of operations
-	Via     []*Node       // whom the clients are connected to, in turn
+	Keys    int           // keys per kind (register, counter, list); 100 if 0
+	Pace    time.Duration // think time between requests; 10 ms if 0
+	Prefix  string        // key prefix; the keys must not exist yet
+	Seed    uint64
+	Via     []*Node // nodes to connect to, assigned round-robin
 }
 
-// Load is clients that read and write a few hundred keys and record everything that they did and saw.
+// Load is a set of clients that read and write keys, and record a history for linearizability checking.
 type Load struct {
 	opt     LoadOptions
 	began   time.Time
@@ -47,51 +46,51 @@ type Load struct {
 	stop    chan struct{}
 	running sync.WaitGroup
 	clients []*loadClient
-	stalls  []Stall // the watch's until it has ended
+	stalls  []Stall // owned by recordStalls until it returns
 }
 
-// loadClient is one client. Its fields are its goroutine's until that has ended, but for what mu guards.
+// loadClient is one client of a Load. While its goroutine runs, it owns the unsynchronized fields.
 type loadClient struct {
 	id     int
 	rng    *rand.Rand
-	at     atomic.Pointer[Node] // that it is connected to
+	at     atomic.Pointer[Node] // currently connected node
 	ops    []history.Op
 	tokens int
 	stats  ClientStats
 
 	answered atomic.Int64
 
-	mu   sync.Mutex // guards wire, which is closed from outside when the load stops
+	mu   sync.Mutex // guards conn, which Load.Stop may close
 	wire *wire
-	gone bool // no further connection
+	gone bool // prevents reconnecting
 }
 
-// ClientStats is what one client met. Times are since the start of the load.
+// ClientStats lists one client's pauses and errors. Times are relative to the start of the load.
 type ClientStats struct {
 	Client int
 	Pauses []Pause
 	Errors []Error
 }
 
-// Pause is a time for which a client wanted an answer and got none, if that was long.
+// Pause is a long interval in which a client got no successful reply.
 type Pause struct {
 	Client   int
 	From, To time.Duration
-	Via      [2]*Node // whom it asked at the beginning, and at the end
+	Via      [2]*Node // the client's node at the start and at the end
 }
 
-// Error is something other than an answer.
+// Error is a failed request or connection attempt.
 type Error struct {
 	Client int
 	At     time.Duration
 	Via    *Node
-	Text   string // of the server if it begins with "-"
+	Text   string // starts with "-" for an error reply
 }
 
-// Stall is a time for which the machine did not run this process: what clients saw then says less of the nodes.
+// Stall is an interval in which the test process was not scheduled, so pauses cannot be blamed on the nodes.
 type Stall struct{ From, To time.Duration }
 
-// StartLoad runs a load until Stop; it waits until each client has had some answers.
+// StartLoad starts a load, and waits until every client gets replies. The load runs until Stop.
 func StartLoad(t testing.TB, opt LoadOptions) *Load {
 	t.Helper()
 	if opt.Clients == 0 {
@@ -116,7 +115,7 @@ func StartLoad(t testing.TB, opt LoadOptions) *Load {
 	return l
 }
 
-// AwaitFlowing waits until each client has had some more answers, and none is connected to a node that it should not be.
+// AwaitFlowing waits until every client is connected to its assigned node and has received further replies.
 func (l *Load) AwaitFlowing(t testing.TB) {
 	t.Helper()
 	var from []int64
@@ -133,7 +132,6 @@ func (l *Load) AwaitFlowing(t testing.TB) {
 	})
 }
 
-// watch notes when the machine stands still.
 func (l *Load) watch() {
 	last := l.Now()
 	tick := time.NewTicker(loadWatch)
@@ -152,22 +150,22 @@ func (l *Load) watch() {
 	}
 }
 
-// target is the node that a client should be connected to.
+// target returns the node assigned to c.
 func (l *Load) target(c *loadClient) *Node {
 	via := *l.via.Load()
 	return via[c.id%len(via)]
 }
 
-// Through has the clients go on through these nodes, in turn, each from its next request on.
+// SetNodes reassigns the clients to nodes, round-robin, starting with their next request.
 func (l *Load) Through(nodes ...*Node) {
 	via := slices.Clone(nodes)
 	l.via.Store(&via)
 }
 
-// Now is the time since the load's start, which is what its records speak of.
+// Now returns the time since the load started, which is the clock of all its records.
 func (l *Load) Now() time.Duration { return time.Since(l.began) }
 
-// Stop ends the load: the clients get the answers that they wait for, or lose their connections after a while.
+// Stop ends the load. It waits up to loadDrain for in-flight requests, then closes the connections.
 func (l *Load) Stop() {
 	select {
 	case <-l.stop:
@@ -238,7 +236,7 @@ func (c *loadClient) failed(l *Load, n *Node, text string) {
 	}
 }
 
-// request does one operation and reports whether it was answered.
+// request runs one operation and reports whether it succeeded.
 func (c *loadClient) request(l *Load, n *Node) bool {
 	w, err := c.connection(n)
 	if err != nil {
@@ -259,7 +257,7 @@ func (c *loadClient) request(l *Load, n *Node) bool {
 	return text == ""
 }
 
-// connection is the client's connection to a node, made anew when there is none or it is to another.
+// connection returns a connection to n, reconnecting if necessary.
 func (c *loadClient) connection(n *Node) (*wire, error) {
 	c.mu.Lock()
 	w := c.wire
@@ -293,7 +291,7 @@ func (c *loadClient) hangUp(forever bool) {
 	c.gone = c.gone || forever
 }
 
-// next chooses an operation: more writes than reads, since writes are what gets lost.
+// next chooses an operation. It favors writes, to detect lost ones.
 func (c *loadClient) next(l *Load) history.Op {
 	kind := []history.Kind{history.Set, history.Incr, history.Append}[c.rng.IntN(3)]
 	o := history.Op{Client: c.id, Kind: kind, Key: l.key(kind, c.rng.IntN(l.opt.Keys))}
@@ -311,12 +309,10 @@ func (l *Load) key(kind history.Kind, i int) string {
 	return l.opt.Prefix + ":" + strings.ToLower(kind.String()) + ":" + strconv.Itoa(i)
 }
 
-// refusals are the errors that say for certain that a command was not done and never will be. After any other error, it
-// may have been done.
+// definiteErrors guarantee that a command had no effect. After any other error, the outcome is unknown.
 var refusals = []string{"CLUSTERDOWN ", "NOAUTH ", "OOM ", "LOADING "}
 
-// perform does an operation and notes its outcome; the text is what went wrong, or "". An error that the server sent has a "-"
-// in front.
+// perform runs o and records its outcome. It returns the error text, prefixed with "-" for an error reply, or "".
 func perform(w *wire, o *history.Op) (text string) {
 	args := []string{o.Kind.String(), o.Key}
 	if o.Arg != "" {
@@ -341,16 +337,16 @@ func perform(w *wire, o *history.Op) (text string) {
 	return ""
 }
 
-// Result is what a load did and met.
+// Result holds the history and statistics of a finished load.
 type Result struct {
 	Ops     []history.Op
 	Clients []ClientStats
 	Stalls  []Stall
 	Unread  []string          // keys that could not be read at the end, and why
-	Final   map[string]string // what they were, by key; those that there are not are not here
+	Final   map[string]string // final values of the keys that exist
 }
 
-// Result stops the load, and reads every key through each of the nodes, to see how it ended. The cluster should be whole.
+// Result stops the load and reads the final value of every key through each given node. The cluster should be healthy.
 func (l *Load) Result(through ...*Node) *Result {
 	l.Stop()
 	res := &Result{Final: map[string]string{}, Stalls: l.stalls}
@@ -382,10 +378,10 @@ func (l *Load) Result(through ...*Node) *Result {
 	return res
 }
 
-// Check is what the history breaks.
+// Check returns the linearizability violations in the history.
 func (r *Result) Check() []*history.Violation { return history.Check(r.Ops, loadBudget) }
 
-// Count is how many operations had an outcome.
+// Count returns the number of operations with outcome o.
 func (r *Result) Count(o history.Outcome) (n int) {
 	for i := range r.Ops {
 		if r.Ops[i].Outcome == o {

@@ -16,11 +16,11 @@ import (
 
 // Levels of redis.log.
 const (
-	scriptDebug   = 0 // which nodes do not log
+	scriptDebug   = 0 // below the default log level
 	scriptWarning = 3
 )
 
-// floodLog has a script log so many lines, which differ in their numbers.
+// floodLog logs numbered lines from a script.
 func floodLog(t *testing.T, c *redis.Client, level, first, lines int) {
 	const script = "for i = 0, ARGV[3] - 1 do redis.log(ARGV[1], 'this is a flood, and its line', ARGV[2] + i) end return 1"
 	if err := c.Eval(t.Context(), script, nil, level, first, lines).Err(); err != nil {
@@ -28,7 +28,7 @@ func floodLog(t *testing.T, c *redis.Client, level, first, lines int) {
 	}
 }
 
-// anonymousKB is the resident memory of a node, without the pages of its program.
+// anonymousKB returns a node's resident memory, excluding file-backed pages.
 func anonymousKB(t *testing.T, n *Node) (kb int) {
 	t.Helper()
 	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.PID()))
@@ -39,8 +39,8 @@ func anonymousKB(t *testing.T, n *Node) (kb int) {
 	return kb
 }
 
-// TestLogFloodKeepsMemory: a million warnings grow neither their node nor its keeper, and do not push out the warning before them.
-// Each node is measured after the first tenth, when its bounded memory for lines is full.
+// A flood of warnings must not grow the node or the peer that backs up its log, nor evict an earlier warning. The
+// baseline is taken after a tenth of the flood, when the log buffers are full.
 func TestLogFloodKeepsMemory(t *testing.T) {
 	inCheck(t)
 	beside(t)
@@ -60,7 +60,7 @@ func TestLogFloodKeepsMemory(t *testing.T) {
 		floodLog(t, client, scriptWarning, i, each)
 	}
 	after := [2]int{anonymousKB(t, keeper), anonymousKB(t, n)}
-	t.Logf("%d lines in %v; the node had %d kB before, %d after a tenth, %d after all; its keeper %d and %d",
+	t.Logf("%d lines in %v; the node had %d kB before, %d after a tenth, %d after all; its peer %d and %d",
 		lines, time.Since(began).Round(time.Millisecond), idle, before[1], after[1], before[0], after[0])
 	if after[0]-before[0] > mostKB || after[1]-before[1] > mostKB {
 		t.Errorf("memory has grown by more than %d kB", mostKB)
@@ -76,8 +76,8 @@ func TestLogFloodKeepsMemory(t *testing.T) {
 	}
 }
 
-// TestLogFloodLeavesClientsAlone: a client's requests take as long while its node logs a million warnings a minute as while the same
-// script logs at a level that is turned off. The two take turns, for a minute each.
+// A million warnings per minute must not raise client latency, compared with the same script at a disabled log level.
+// The two alternate every second.
 func TestLogFloodLeavesClientsAlone(t *testing.T) {
 	testenv.SoakOnly(t, "it measures times")
 	const each, every, turn, turns = 17, time.Millisecond, time.Second, 60

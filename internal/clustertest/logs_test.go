@@ -19,7 +19,7 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// scriptWarns has a node log a warning.
+// scriptWarns makes a node log a warning.
 func scriptWarns(t *testing.T, c *redis.Client, text string) {
 	t.Helper()
 	if err := c.Eval(t.Context(), "redis.log(redis.LOG_WARNING, ARGV[1]) return 1", nil, text).Err(); err != nil {
@@ -27,12 +27,11 @@ func scriptWarns(t *testing.T, c *redis.Client, text string) {
 	}
 }
 
-// logsCommand is `cachectl logs` at a node.
 func logsCommand(t *testing.T, at *Node, args ...string) *exec.Cmd {
 	return testenv.CommandContext(t.Context(), Tool(t, "cachectl"), append([]string{"-a", at.Addr(), "--pass", at.password(), "logs"}, args...)...)
 }
 
-// mergedLog is what `cachectl logs` prints.
+// mergedLog returns the output of `cachectl logs`.
 func mergedLog(t *testing.T, at *Node, args ...string) string {
 	t.Helper()
 	var stderr bytes.Buffer
@@ -45,19 +44,19 @@ func mergedLog(t *testing.T, at *Node, args ...string) string {
 	return string(out)
 }
 
-// awaitKept waits until a node has got a warning of another. It makes that one hang meanwhile, so that it can't answer itself.
+// awaitBackedUp waits until peer has a copy of a node's warning. It pauses that node, so that only peer can supply it.
 func awaitKept(t *testing.T, keeper, of *Node, text string) {
 	t.Helper()
-	Eventually(t, readyTimeout, "the warning to be passed on", func() bool {
-		mergedLog(t, of) // it gets a moment to run
+	Eventually(t, readyTimeout, "the warning to be backed up", func() bool {
+		mergedLog(t, of) // lets the node run between pauses
 		of.Signal(syscall.SIGSTOP)
 		defer of.Signal(syscall.SIGCONT)
 		return strings.Contains(mergedLog(t, keeper), text)
 	})
 }
 
-// TestLogsOfKilledNode: cachectl shows the last warnings of a node that was killed, also after it has started again. They have neither
-// a secret nor an escape sequence. `logs -f` talks to that very node, goes on at another, and shows each line once.
+// cachectl shows a killed node's last warnings, also after its restart, without secrets or escape sequences. `logs -f`
+// fails over from that node to another, and shows each line once.
 func TestLogsOfKilledNode(t *testing.T) {
 	plainly(t)
 	beside(t)
@@ -107,12 +106,12 @@ func TestLogsOfKilledNode(t *testing.T) {
 	}
 }
 
-// TestLogsTellWhyNodeEnds: a node that is stopped after the majority has died ends with an error. The last node has that error.
+// A node that shuts down without a quorum exits with an error, which the surviving node can show.
 func TestLogsTellWhyNodeEnds(t *testing.T) {
 	inCheck(t)
 	plainly(t)
 	beside(t)
-	// A node that ends waits only a moment for the others, which is too short on a busy machine now and then.
+	// An exiting node waits only briefly for its peers, which occasionally fails on a busy machine.
 	const tries = 3
 	var text string
 	for range tries {
@@ -132,7 +131,7 @@ func TestLogsTellWhyNodeEnds(t *testing.T) {
 	t.Errorf("the errors of the node that has ended:\n%s", text)
 }
 
-// TestLogsTellOfCrash: what Go prints when a process crashes is in the merged log once the node runs again.
+// Go's crash output appears in the merged log after the restart.
 func TestLogsTellOfCrash(t *testing.T) {
 	inCheck(t)
 	plainly(t)
@@ -148,7 +147,7 @@ func TestLogsTellOfCrash(t *testing.T) {
 	}
 }
 
-// TestFailoverIsOneStory: when a node is killed, the logs of all nodes together have a few lines, which say what has happened in its order.
+// A failover produces only a few log lines in the whole cluster, in causal order.
 func TestFailoverIsOneStory(t *testing.T) {
 	beside(t)
 	inCheck(t)
@@ -162,7 +161,7 @@ func TestFailoverIsOneStory(t *testing.T) {
 					rest = rest[1:]
 				}
 			}
-			const most = 5 // on a busy machine, a node or a replica may be late, and the log rightly says so
+			const most = 5 // a busy machine may add valid warnings about late nodes
 			if len(rest) > 0 || testenv.Soak() && len(story) > most {
 				t.Errorf("want %d lines at most, among them %q; got:\n%s", most, want, strings.Join(story, "\n"))
 			}
@@ -170,14 +169,14 @@ func TestFailoverIsOneStory(t *testing.T) {
 	}
 }
 
-// failoverStory kills one of three nodes. It returns the messages that all nodes log from then on, and those that must be among them.
+// failoverStory kills one of three nodes. It returns the messages logged afterwards, and those expected among them.
 func failoverStory(t *testing.T, leader bool) (story, want []string) {
 	timeout, _ := time.ParseDuration(FailoverTimeout)
 	c := Start(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})
 	st := c.WaitEven()
 	i := slices.IndexFunc(c.Nodes, func(n *Node) bool { return statusOf(st, n).Leader == leader })
 	victim, reader := c.Nodes[i], c.Nodes[(i+1)%3]
-	for _, n := range c.Nodes { // all links and streams are in use
+	for _, n := range c.Nodes { // exercise all links and replication streams
 		defer n.Kill()
 		for k, client := 0, n.Client(); k < 30; k++ {
 			if err := client.Set(t.Context(), fmt.Sprint("key", k), "value", 0).Err(); err != nil {
@@ -189,7 +188,7 @@ func failoverStory(t *testing.T, leader bool) (story, want []string) {
 		text := mergedLog(t, reader)
 		return strings.Contains(text, "op=add-voter node="+c.Nodes[1].Addr()) && strings.Contains(text, "op=add-voter node="+c.Nodes[2].Addr())
 	})
-	want = []string{"a node is down", "a replica takes over slots", "all slots are served and have their copies again"}
+	want = []string{"a node is down", "a replica takes over slots", "all slots are served and fully replicated again"}
 	if leader {
 		want = slices.Insert(want, 0, "this node is the leader now")
 	}
@@ -203,7 +202,8 @@ func failoverStory(t *testing.T, leader bool) (story, want []string) {
 		t.Fatal(err)
 	}
 	Eventually(t, readyTimeout, "the end of the story", func() bool { return strings.Contains(reader.Log()+c.Nodes[(i+2)%3].Log(), want[len(want)-1]) })
-	<-time.After(time.Until(killed.Add(4 * timeout))) // warnings about lost connections are held back for three timeouts
+	// warnings about lost connections are held back for three timeouts
+	<-time.After(time.Until(killed.Add(4 * timeout)))
 	for text := range strings.Lines(mergedLog(t, reader, "-o", "json", "--since", killed.Format(time.RFC3339Nano))) {
 		var line client.LogLine
 		if err := json.Unmarshal([]byte(text), &line); err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// besides is how many tests run beside others for each processor: they wait for most of their time.
+// testsPerCPU is more than one because the tests mostly wait.
 const besides = 2
 
 func TestMain(m *testing.M) {
@@ -24,8 +24,8 @@ func TestMain(m *testing.M) {
 	Main(m)
 }
 
-// beside runs a test in parallel with others. Tests run one at a time where pauses are measured, and under the race
-// detector, where one cluster takes all CPU time.
+// parallel calls t.Parallel, except if pauses are measured or under the race detector, where one cluster takes all
+// CPUs.
 func beside(t *testing.T) {
 	t.Helper()
 	if !testenv.Race && !measured() {
@@ -33,15 +33,14 @@ func beside(t *testing.T) {
 	}
 }
 
-// inCheck leaves a test to `make check`. `make test` keeps a few quick tests of processes for each area.
+// checkOnly leaves a test to `make check`. `make test` keeps a few quick process tests for each area.
 func inCheck(t *testing.T) {
 	t.Helper()
 	testenv.CheckOnly(t, "real processes make it take seconds")
 }
 
-// plainly leaves a test to the run without the race detector, which makes a cluster ten times slower. The tests that
-// remain are those in which most goroutines meet: the random schedule and the order of replies.
-// The tests of package server run under it too, in one process.
+// skipUnderRace skips a test under the race detector, which makes a cluster ten times slower. The most concurrent tests
+// still run there: the random schedule, reply order, and the server's in-process tests.
 func plainly(t *testing.T) {
 	t.Helper()
 	testenv.SkipUnderRace(t, "the random schedule and server's own tests look for races in clusters")

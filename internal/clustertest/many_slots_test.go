@@ -12,7 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// TestManySlotsTogether: a transaction may change keys in any number of slots, while others use the same ones. Nobody sees a part of it.
+// A transaction over thousands of slots is atomic for concurrent readers.
 func TestManySlotsTogether(t *testing.T) {
 	inCheck(t)
 	beside(t)

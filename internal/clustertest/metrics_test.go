@@ -22,7 +22,7 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// scrape returns what /metrics answers, and the value of each series in it.
+// scrape returns the body of /metrics, and the value of each series.
 func scrape(t *testing.T, n *Node) (text string, values map[string]float64) {
 	t.Helper()
 	status, text := n.Get("/metrics")
@@ -38,8 +38,7 @@ func scrape(t *testing.T, n *Node) (text string, values map[string]float64) {
 	return text, values
 }
 
-// TestMetrics: the nodes together count each command once, whichever node the client asks. The names follow Prometheus's rules and are in the
-// manual. What clients have chosen does not show.
+// The cluster counts each command once. Metric names pass promtool and are documented, and no user data leaks.
 func TestMetrics(t *testing.T) {
 	plainly(t)
 	beside(t)
@@ -67,7 +66,7 @@ func TestMetrics(t *testing.T) {
 		`ringcache_node_serving`: 3, `ringcache_cluster_nodes{state="up"}`: 3 * 3, `ringcache_cluster_slots_unserved`: 0,
 	}
 	var wrong []string
-	if !poll(readyTimeout, func() bool { // a loop shows its counts after it has sent the replies
+	if !poll(readyTimeout, func() bool { // an event loop publishes its counters after sending the replies
 		sums := map[string]float64{}
 		for _, n := range c.Nodes {
 			_, values := scrape(t, n)
@@ -125,7 +124,7 @@ func TestMetricsFollowThePassword(t *testing.T) {
 	}
 }
 
-// TestWrongPasswordsAreLimited: wrong passwords at /metrics count, also for the login of the page.
+// /metrics and the dashboard login share one rate limit for wrong passwords.
 func TestWrongPasswordsAreLimited(t *testing.T) {
 	beside(t)
 	n := startWithHTTP(t, "--requirepass", "secret", "--http-hosts", "cache.test:8000")
@@ -140,7 +139,7 @@ func TestWrongPasswordsAreLimited(t *testing.T) {
 		return res.StatusCode
 	}
 	if status := try(http.MethodGet, "/"); status != http.StatusOK {
-		t.Errorf("under a name that --http-hosts has with a port, the page has status %d", status)
+		t.Errorf("under a name that --http-hosts has with a port, the dashboard has status %d", status)
 	}
 	checked := 0
 	for range 50 {
@@ -152,7 +151,7 @@ func TestWrongPasswordsAreLimited(t *testing.T) {
 		t.Errorf("/metrics has checked %d of 50 wrong passwords", checked)
 	}
 	if !slices.Contains([]int{try(http.MethodPost, "/api/login"), try(http.MethodPost, "/api/login")}, http.StatusTooManyRequests) {
-		t.Error("the page still checks passwords")
+		t.Error("the dashboard still checks passwords")
 	}
 }
 
@@ -174,8 +173,7 @@ func TestHTTPPortTaken(t *testing.T) {
 	}
 }
 
-// TestSilentHTTPClients: more silent connections come to the HTTP port than the node may have open files. It still takes as many clients as it
-// says it can, and answers a health check.
+// More idle HTTP connections than the open-file limit must not block health checks or reduce the client limit.
 func TestSilentHTTPClients(t *testing.T) {
 	inCheck(t)
 	plainly(t)
@@ -209,7 +207,7 @@ func TestSilentHTTPClients(t *testing.T) {
 	}
 }
 
-// useAllCommands runs each command once on a node that is alone, with arguments that are mostly wrong. It leaves out those that stop or change the node.
+// useAllCommands runs each command once with dummy arguments, except those that stop or reconfigure the node.
 func useAllCommands(t *testing.T, n *Node) {
 	t.Helper()
 	table := commandTable(t, n)
@@ -226,14 +224,13 @@ func useAllCommands(t *testing.T, n *Node) {
 			args = append(args, "1")
 		}
 		cl := n.Client(func(o *redis.Options) { o.ContextTimeoutEnabled = true })
-		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond) // some wait for keys
+		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond) // some commands block
 		cl.Do(ctx, args...)
 		cancel()
 		cl.Close()
 	}
 }
 
-// processorTime is how long the threads of a node have run.
 func processorTime(t *testing.T, n *Node) (sum time.Duration) {
 	t.Helper()
 	tasks, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", n.PID()))
@@ -283,14 +280,14 @@ func TestScrapeTime(t *testing.T) {
 	slices.Sort(times)
 	text, values := scrape(t, n)
 	commands := strings.Count(text, "ringcache_command_duration_seconds_count")
-	t.Logf("%d commands, %d series, %d KB: a scrape takes %v (median), %v (90%%), and %v of processor time",
+	t.Logf("%d commands, %d series, %d KB: a scrape takes %v (median), %v (90%%), and %v of CPU time",
 		commands, len(values), len(text)>>10, times[scrapes/2], times[scrapes*9/10], each)
 	if commands < 250 || times[scrapes*9/10] > 20*time.Millisecond {
 		t.Error("want at least 250 commands, and scrapes under 20 ms")
 	}
 }
 
-// TestScrapeThroughput compares the processor time of requests at pipeline 16 with and without a scrape each second, which is 15 times as often as usual.
+// TestScrapeThroughput compares the CPU time per request with and without a scrape every second.
 func TestScrapeThroughput(t *testing.T) {
 	testenv.SoakOnly(t, "it measures time")
 	n := startFull(t)
@@ -317,7 +314,7 @@ func TestScrapeThroughput(t *testing.T) {
 	}
 	slices.Sort(cost[0])
 	slices.Sort(cost[1])
-	t.Logf("processor time of a GET without scrapes: %v; with them: %v", cost[0], cost[1])
+	t.Logf("CPU time of a GET without scrapes: %v; with them: %v", cost[0], cost[1])
 	if without, with := cost[0][rounds/2], cost[1][rounds/2]; with > without*105/100 {
 		t.Errorf("a GET takes %v with scrapes, and %v without", with, without)
 	}

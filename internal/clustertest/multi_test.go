@@ -13,14 +13,14 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// TestTransactionsAsRedis sends the same random transactions to a node, or to each of three, and to a real redis-server, and compares the replies byte for byte.
+// TestTransactionsAsRedis compares random transactions with redis-server, on one node and on three.
 func TestTransactionsAsRedis(t *testing.T) {
 	inCheck(t)
 	plainly(t)
 	beside(t)
 	redis := oracle.StartRedis(t)
 	for _, nodes := range []int{1, 3} {
-		// The slots must stay where they are: WATCH reports a change when one moves, and Redis has no such thing.
+		// Slots must not move, because a handoff invalidates WATCH, which has no equivalent in Redis.
 		c := Start(t, Options{Nodes: nodes, Args: []string{"--auto-colocate", "no"}})
 		c.WaitEven()
 		asRedis70(t, c)
@@ -34,7 +34,7 @@ func TestTransactionsAsRedis(t *testing.T) {
 	}
 }
 
-// transactions sends what it is told to two servers.
+// comparison sends the same commands to redis-server (want) and ringcache (got).
 type transactions struct {
 	t         *testing.T
 	seed      uint64
@@ -42,7 +42,7 @@ type transactions struct {
 	want, got *oracle.Conn
 }
 
-// both sends a command to both servers and compares the replies.
+// both sends a command to both servers and returns the replies.
 func (x *transactions) both(args [][]byte) (w, g []byte) {
 	x.t.Helper()
 	w, err := x.want.Do(args...)
@@ -89,7 +89,7 @@ func compareTransactions(t *testing.T, redisAddr, addr, proto string) {
 	families := []oracle.Family{
 		oracle.Strings, oracle.Keys, oracle.Hashes, oracle.Lists, oracle.Sets, oracle.Zsets, oracle.Bits, oracle.Geo, oracle.Sort, oracle.Select,
 	}
-	if !oracle.Older() { // a model of 7.0 is sent more than it is told, so that its streams are as those of 7.2
+	if !oracle.Older() { // emulating 7.2 streams on 7.0 takes extra commands, which MULTI would queue
 		families = append(families, oracle.Streams)
 	}
 	gen := oracle.NewGen(seed, oracle.Options{Families: families, CrossSlot: true})
@@ -104,7 +104,7 @@ func compareTransactions(t *testing.T, redisAddr, addr, proto string) {
 		}
 		x.same(words("MULTI"))
 		var queued [][][]byte
-		refused := false // by one of both: 7.0 lacks some arguments, and would refuse the whole transaction
+		refused := false // rejected by only one server, because Redis 7.0 lacks some arguments
 		for range rnd.IntN(8) {
 			args := gen.Next()
 			switch rnd.IntN(12) {
@@ -148,7 +148,7 @@ func (x *transactions) exec(queued [][][]byte) {
 		i, _, _ := resp.ReplyLen(wants)
 		j, _, _ := resp.ReplyLen(gots)
 		switch strings.ToLower(string(args[0])) {
-		case "hello", "dump": // they name versions
+		case "hello", "dump": // the replies contain version numbers
 		default:
 			x.compare(args, wants[:i], gots[:j])
 		}

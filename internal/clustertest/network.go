@@ -19,43 +19,41 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// Network is a switch with a node at each port, made of Linux network namespaces. The bridge is in a namespace of its own,
-// so that no rules of the machine apply to it. A pair of virtual interfaces leads to the namespace of each node, and
-// another one to the machine itself, where the clients are.
+// Network is a virtual switch built from Linux network namespaces. The bridge has its own namespace, so the host's
+// firewall does not apply. Veth pairs connect it to each node's namespace and to the host, where the clients run.
 //
-// Each node has a table with the hardware addresses of the others, which only Network writes. To cut a connection in one
-// direction, it writes an address that no node has. Then packets vanish without a word, as in a real network. That needs
-// no packet filter in the kernel, and no tool but ip.
+// Nodes have static ARP tables. To partition one direction, Network points an entry at an unused MAC address, so
+// packets are dropped silently. That needs only the ip tool, and no packet filter.
 type Network struct {
 	t      testing.TB
-	name   string // of everything that the machine sees of it: begins with the process id
+	name   string // prefix of interface and namespace names; contains the PID
 	prefix netip.Prefix
 	hosts  []*Node
-	spaces []string // namespaces, to be removed
+	spaces []string // removed on cleanup
 }
 
 const (
-	maxHosts    = 10 // nodes in a network: the subnet has room for 14 addresses
+	maxHosts    = 10 // the subnet has 14 usable addresses
 	subnetBits  = 28
 	nodePort    = 7000 // every node has an address of its own
 	nobodysMAC  = "02:72:63:ff:ff:ff"
 	spacePrefix = "rct"
 )
 
-// subnets are taken from the range for tests of network devices, which nothing else uses.
+// subnets is the range reserved for network benchmarks (RFC 2544).
 var subnets = netip.MustParsePrefix("198.18.0.0/15")
 
-var networks atomic.Int64 // made so far by this process
+var networks atomic.Int64 // number created by this process
 
 // hostInterfaces is read-locked by each Network, which adds an interface to the machine and removes it. A test
 // that needs the machine's addresses to stay the same locks it.
 var hostInterfaces sync.RWMutex
 
-// choosing is held from the search for a free subnet until an interface has it.
+// subnetMu is held from choosing a free subnet until it is assigned to an interface.
 var choosing sync.Mutex
 
-// NewNetwork makes a network for nodes, removed when the test ends. Where the machine cannot have one the test is skipped; it
-// fails if CI is set and a tool is missing that could be there.
+// NewNetwork creates a network that is removed when the test ends. It skips the test without the necessary privileges.
+// A missing tool fails the test in CI.
 func NewNetwork(t testing.TB, nodes int) *Network {
 	t.Helper()
 	needNetworks(t)
@@ -82,7 +80,7 @@ func NewNetwork(t testing.TB, nodes int) *Network {
 	return w
 }
 
-// addHost makes the namespace of one node, with its interface and its table of neighbours.
+// addHost creates the namespace, interface and ARP table of node i.
 func (w *Network) addHost(sw string, i, nodes int) {
 	w.t.Helper()
 	space, port := w.space(strconv.Itoa(i)), "port"+strconv.Itoa(i)
@@ -117,7 +115,7 @@ func (w *Network) NewNode(args ...string) *Node {
 	return nil
 }
 
-// StartApart starts a cluster like Start, each node in a network namespace of its own.
+// StartInNamespaces is like [Start], but runs each node in its own network namespace.
 func StartApart(t testing.TB, opt Options) (*Cluster, *Network) {
 	t.Helper()
 	if opt.Nodes == 0 {
@@ -138,20 +136,20 @@ func StartApart(t testing.TB, opt Options) (*Cluster, *Network) {
 	return c, w
 }
 
-// CutOneWay has what from sends never arrive at to.
+// CutOneWay drops all packets from one node to another.
 func (w *Network) CutOneWay(from, to *Node) {
 	w.t.Helper()
 	w.neighbour(w.index(from), w.index(to), nobodysMAC)
 }
 
-// Cut cuts two nodes from each other.
+// Cut drops all packets between two nodes.
 func (w *Network) Cut(a, b *Node) {
 	w.t.Helper()
 	w.CutOneWay(a, b)
 	w.CutOneWay(b, a)
 }
 
-// Isolate cuts a node from all other nodes, both ways. Clients reach it as before.
+// Isolate partitions n from all other nodes. Clients can still reach it.
 func (w *Network) Isolate(n *Node) {
 	w.t.Helper()
 	for _, m := range w.hosts {
@@ -161,13 +159,13 @@ func (w *Network) Isolate(n *Node) {
 	}
 }
 
-// Unplug takes a node's link down: nodes and clients are cut from it.
+// Unplug takes a node's link down, so that neither nodes nor clients can reach it.
 func (w *Network) Unplug(n *Node) {
 	w.t.Helper()
 	w.link(n, "down")
 }
 
-// Heal undoes every cut.
+// Heal removes all partitions and brings all links up.
 func (w *Network) Heal() {
 	w.t.Helper()
 	for i, n := range w.hosts {
@@ -183,7 +181,7 @@ func (w *Network) Heal() {
 	}
 }
 
-// Delay has everything that a node sends arrive so much later; 0 ends it. The test is skipped where the kernel cannot delay.
+// Delay adds latency d to a node's outgoing packets; 0 removes it. It skips the test if the kernel lacks netem.
 func (w *Network) Delay(n *Node, d time.Duration) {
 	w.t.Helper()
 	testenv.Tool(w.t, "tc")
@@ -195,14 +193,14 @@ func (w *Network) Delay(n *Node, d time.Duration) {
 	w.shape(n, "netem", "delay", strconv.FormatInt(d.Microseconds(), 10)+"us")
 }
 
-// Slow has a node send so many MB a second at most, to nodes and clients together. The test is skipped where the kernel cannot do that.
+// Throttle limits a node's total outgoing bandwidth, in MB/s. It skips the test if the kernel lacks tbf.
 func (w *Network) Slow(n *Node, megabytes int) {
 	w.t.Helper()
 	testenv.Tool(w.t, "tc")
 	w.shape(n, "tbf", "rate", strconv.Itoa(8*megabytes)+"mbit", "burst", "256kb", "latency", "50ms")
 }
 
-// shape has a queue of the kernel send what a node sends.
+// shape installs a queueing discipline on the node's interface.
 func (w *Network) shape(n *Node, kind string, how ...string) {
 	w.t.Helper()
 	args := append([]string{"-n", w.spaceOf(w.index(n)), "qdisc", "replace", "dev", "eth0", "root", kind}, how...)
@@ -214,7 +212,7 @@ func (w *Network) shape(n *Node, kind string, how ...string) {
 	}
 }
 
-// link sets a node's port at the switch, which is what pulling the cable does: its addresses and neighbours stay.
+// link sets a node's switch port up or down. Like pulling the cable, this preserves its addresses and ARP table.
 func (w *Network) link(n *Node, state string) {
 	w.ip("-n", w.name+"s", "link", "set", "port"+strconv.Itoa(w.index(n)), state)
 }
@@ -233,7 +231,7 @@ func (w *Network) index(n *Node) int {
 	return 0
 }
 
-// addr is the i-th address of the subnet.
+// addr returns the i-th host address of the subnet.
 func (w *Network) addr(i int) netip.Addr {
 	a := w.prefix.Addr()
 	for range i + 1 {
@@ -242,7 +240,7 @@ func (w *Network) addr(i int) netip.Addr {
 	return a
 }
 
-// mac is a node's hardware address. It need be unique at its own switch only.
+// mac returns the MAC address of node i, which is unique only within its network.
 func mac(i int) string { return fmt.Sprintf("02:72:63:00:00:%02x", i) }
 
 func (w *Network) spaceOf(i int) string { return w.name + strconv.Itoa(i) }
@@ -267,9 +265,9 @@ func (w *Network) run(name string, args ...string) {
 	}
 }
 
-// remove takes everything away; the nodes have been killed before.
+// remove deletes the network. Its nodes must have exited.
 func (w *Network) remove() {
-	// The pair's end goes with it. It is not there when making it has failed.
+	// This also deletes the veth peer. The link may not exist if setup failed.
 	_ = testenv.Command("ip", "link", "del", w.name).Run()
 	for _, space := range w.spaces {
 		if out, err := testenv.Command("ip", "netns", "del", space).CombinedOutput(); err != nil {
@@ -290,13 +288,14 @@ func removeLeftOvers() {
 		number, _, dash := strings.Cut(rest, "-")
 		pid, err := strconv.Atoi(number)
 		if ours && dash && err == nil && errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) {
-			_ = testenv.Command("ip", "link", "del", name[:len(name)-1]).Run() // the first of its namespaces takes it along
-			_ = testenv.Command("ip", "netns", "del", name).Run()              // another process may do the same just now
+			// fails for all but the network's first namespace
+			_ = testenv.Command("ip", "link", "del", name[:len(name)-1]).Run()
+			_ = testenv.Command("ip", "netns", "del", name).Run() // may race with another test process
 		}
 	}
 }
 
-// freeSubnet finds a subnet that no interface of the machine has. Processes begin their search at different places.
+// freeSubnet returns a subnet that no host interface uses. The search starts at the PID, to avoid collisions.
 func freeSubnet(t testing.TB) netip.Prefix {
 	t.Helper()
 	used, err := net.InterfaceAddrs()
@@ -325,7 +324,7 @@ func overlaps(p netip.Prefix, used []net.Addr) bool {
 	return false
 }
 
-// needNetworks skips the test where there can be no networks.
+// needNetworks skips the test if it cannot create network namespaces.
 func needNetworks(t testing.TB) {
 	t.Helper()
 	if runtime.GOOS != "linux" || os.Geteuid() != 0 {

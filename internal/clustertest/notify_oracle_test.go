@@ -15,8 +15,8 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// TestEventsAsRedis sends the same random commands to ringcache and to a real redis-server, and compares the keyspace notifications of each. The commands come alone, in
-// transactions and in scripts, and the subscriber is at another node than the sender.
+// TestEventsAsRedis compares keyspace notifications with redis-server, for random commands sent directly, in
+// transactions and in scripts. The subscriber and the sender use different nodes.
 func TestEventsAsRedis(t *testing.T) {
 	inCheck(t)
 	plainly(t)
@@ -41,13 +41,12 @@ func TestEventsAsRedis(t *testing.T) {
 	}
 }
 
-// endOfStep is the channel of a message that comes behind the events of a step.
+// endOfStep is the channel of the marker message that follows each step's events.
 const endOfStep = "__key end"
 
-// message is what a subscriber gets.
 type message struct{ channel, text string }
 
-// event returns the name of the event that a message tells, and its key.
+// event returns the event name and key of a notification.
 func (m message) event() (name, key string) {
 	_, rest, _ := strings.Cut(m.channel, "__:")
 	if strings.HasPrefix(m.channel, "__keyspace@") {
@@ -56,7 +55,7 @@ func (m message) event() (name, key string) {
 	return rest, m.text
 }
 
-// ear is a client that has subscribed to a pattern.
+// eventListener is a client subscribed to a pattern.
 type ear struct {
 	t *testing.T
 	*wire
@@ -103,8 +102,8 @@ type eventComparison struct {
 	transactions
 	wanted, heard ear
 	way           string
-	// exact has all messages compared in their order. Otherwise only those of each key have an order, and ringcache may tell more or fewer misses of a key, but at least
-	// one: a command over several owners looks at all of its keys once, even if it then fails.
+	// exact requires the same total order. Otherwise order is compared per key, and the number of keymiss events may
+	// differ but not be zero: a cross-node command reads each key once, even if it then fails.
 	exact bool
 }
 
@@ -132,7 +131,8 @@ func (x *eventComparison) run(steps int) {
 		x.send(commands)
 		x.compareEvents(commands)
 	}
-	end := words("MSET", "{a}1", "end", "{b}1", "end", "key", "end", "n1", "end", "n2", "end") // nothing is left over before these
+	// exposes any surplus events from the last step
+	end := words("MSET", "{a}1", "end", "{b}1", "end", "key", "end", "n1", "end", "n2", "end")
 	x.same(end)
 	x.compareEvents([][][]byte{end})
 }
@@ -159,11 +159,11 @@ func (x *eventComparison) send(commands [][][]byte) {
 	}
 }
 
-// compareEvents reads what redis-server has told of some commands, and then as many messages of ringcache. One too many shows in the next step.
+// compareEvents reads redis-server's events for commands, then as many from ringcache. A surplus fails the next step.
 func (x *eventComparison) compareEvents(commands [][][]byte) {
 	x.t.Helper()
 	var want, got []message
-	misses := map[message]bool{} // that have yet to come
+	misses := map[message]bool{} // still expected
 	fail := func(err error) {
 		var shown bytes.Buffer
 		for _, args := range commands {
@@ -204,8 +204,8 @@ func (x *eventComparison) compareEvents(commands [][][]byte) {
 			break
 		}
 	}
-	// Only the events of each key have an order, as differences.md says. SORT looks for other keys in the order of a set, which is chance. In Redis, XREADGROUP may
-	// make its consumer in a later stream first.
+	// Compare per key, as docs/differences.md allows. SORT reads other keys in hash order, and Redis's XREADGROUP may
+	// create its consumer in a later stream first.
 	if name := strings.ToLower(string(commands[0][0])); !x.exact || strings.HasPrefix(name, "sort") || name == "xreadgroup" {
 		for _, list := range [][]message{want, got} {
 			slices.SortStableFunc(list, func(a, b message) int {

@@ -12,7 +12,7 @@ import (
 
 const notifySetting = "notify-keyspace-events"
 
-// expect reads as many messages as there are events, each written as its name and its key. Those of each key must come in the given order.
+// expect reads the given events, each written as "name key". Only the order within a key is checked.
 func (e ear) expect(after string, events ...string) {
 	e.t.Helper()
 	want, got := slices.Clone(events), []string{}
@@ -32,7 +32,7 @@ func (e ear) expect(after string, events ...string) {
 	}
 }
 
-// expectSets sets keys on all nodes, and expects the events of that alone. So it finds any event that has come before.
+// expectSets sets keys on all nodes and expects only their events, which exposes any earlier surplus event.
 func (e ear) expectSets(after string, cl *redis.Client) {
 	e.t.Helper()
 	pairs, events := []any{"MSET"}, []string{}
@@ -51,7 +51,7 @@ func anyWords(line string) (args []any) {
 	return args
 }
 
-// TestEventsOfCommands has the events that a comparison with redis-server 7.0 does not show.
+// TestEventsOfCommands covers the events that cannot be compared with Redis 7.0.
 func TestEventsOfCommands(t *testing.T) {
 	inCheck(t)
 	plainly(t)
@@ -61,7 +61,7 @@ func TestEventsOfCommands(t *testing.T) {
 		c.WaitEven()
 		cl, e := c.Nodes[0].Client(), hear(t, c.Nodes[nodes-1].Addr(), "__keyevent@0__:*")
 		large := anyWords("SADD large")
-		for i := range 20_000 { // so many that a worker does the work
+		for i := range 20_000 { // large enough for commands to be offloaded
 			large = append(large, i)
 		}
 		done(t, cl, large...)
@@ -96,11 +96,11 @@ func TestEventsOfCommands(t *testing.T) {
 			e.expect(step[0], strings.FieldsFunc(strings.ReplaceAll(step[1], ", ", ","), func(r rune) bool { return r == ',' })...)
 		}
 
-		// A key that a read finds expired. Its time has passed when it is set.
+		// Lazy expiry: the key is already expired when it is set.
 		done(t, cl, "EVAL", "redis.call('SET', KEYS[1], 1, 'PXAT', 1) redis.call('GET', KEYS[1]) return redis.call('SETNX', KEYS[1], 2)", 1, "k")
 		e.expect("a read", "new k", "set k", "expire k", "expired k", "new k", "set k")
 
-		// A script that is too long for an event loop is undone, and begins again beside it.
+		// A long-running script is rolled back and rerun off the event loop, without duplicate events.
 		done(t, cl, "EVAL", "redis.call('INCR', KEYS[1]) for i = 1, 3e6 do end return redis.call('INCR', KEYS[1])", 1, "n")
 		e.expect("a long script", "new n", "incrby n", "incrby n")
 
@@ -120,7 +120,7 @@ func TestEventsOfCommands(t *testing.T) {
 			e.expect(step[0], strings.Split(step[2], ",")...)
 		}
 
-		// Commands over several owners look at keys in ways that are no reads.
+		// The internal lookups of cross-node commands must not emit keymiss.
 		done(t, cl, "CONFIG", "SET", notifySetting, "Em$")
 		for _, line := range []string{"RENAME u v", "LMOVE u v LEFT LEFT", "SMOVE u v a", "LMPOP 3 u v w LEFT", "OBJECT ENCODING u", "COPY u v", "MSETNX u 1 v 1 w 1"} {
 			cl.Do(t.Context(), anyWords(line)...)
@@ -130,7 +130,7 @@ func TestEventsOfCommands(t *testing.T) {
 	}
 }
 
-// TestEventsOfEviction holds that each key is either there or has been told as evicted, once.
+// Each evicted key produces exactly one event.
 func TestEventsOfEviction(t *testing.T) {
 	inCheck(t)
 	plainly(t)
@@ -157,7 +157,7 @@ func TestEventsOfEviction(t *testing.T) {
 	e.expect("eviction", events...)
 }
 
-// TestEventsWhileSlotsMove holds that copies and moves of keys tell nothing, and that each new primary tells what happens to its keys, once.
+// Replication and handoffs emit no events, and a new primary emits each event of its keys once.
 func TestEventsWhileSlotsMove(t *testing.T) {
 	inCheck(t)
 	plainly(t)
@@ -194,7 +194,7 @@ func TestEventsWhileSlotsMove(t *testing.T) {
 	e.expectSets("the end", cl)
 }
 
-// TestEventsSetting holds that notify-keyspace-events is one setting of the whole cluster.
+// notify-keyspace-events is a cluster-wide setting.
 func TestEventsSetting(t *testing.T) {
 	inCheck(t)
 	plainly(t)
@@ -232,7 +232,7 @@ func TestEventsSetting(t *testing.T) {
 	c.Nodes[2].Kill()
 	Eventually(t, readyTimeout, "CONFIG SET without one node", func() bool { return c.Nodes[0].Client().ConfigSet(t.Context(), notifySetting, "K$").Err() == nil })
 	c.Nodes[2].Start()
-	c.Add("--"+notifySetting, "Ex") // one flag alone does not count
+	c.Add("--"+notifySetting, "Ex") // one node's flag does not override the cluster
 	allGet("$K")
 	c.WaitWhole()
 	e.expectSets("a restart and a new node", c.Nodes[2].Client())

@@ -9,9 +9,8 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// TestOracleOneNode and TestOracleCluster send the same random commands to ringcache and to a real redis-server, in RESP2 and
-// RESP3, and compare the replies byte for byte. What may differ (the order of KEYS and SCAN, the time that has gone by) is
-// in oracle.Compare; what is meant to differ is in docs/differences.md.
+// TestOracleOneNode and TestOracleCluster compare random commands with redis-server, in RESP2 and RESP3. oracle.Compare
+// ignores nondeterminism, and docs/differences.md lists the intended differences.
 func TestOracleOneNode(t *testing.T) {
 	plainly(t)
 	beside(t)
@@ -33,7 +32,7 @@ func TestOracleCluster(t *testing.T) {
 	}
 }
 
-// asRedis70 has the nodes keep small sets as Redis 7.0 does, if that is what they are compared with: it has no packed ones but of integers.
+// asRedis70 disables listpack sets if the reference is Redis 7.0, which lacks them.
 func asRedis70(t *testing.T, c *Cluster) {
 	t.Helper()
 	if !oracle.Older() {

@@ -8,37 +8,36 @@ import (
 	"strings"
 )
 
-// mind is the model of one client: its keys, to which no other client writes, and the state of its connection. It is told
-// each command, and says what the reply must be.
+// clientModel predicts one client's replies from its connection state and its keys, which no other client writes.
 type mind struct {
 	dbs   [16]map[string]known
 	db    int
 	proto int
 	name  string
 	off   bool // CLIENT REPLY OFF
-	skip  bool // the reply to the next command is not sent
+	skip  bool // CLIENT REPLY SKIP
 	quit  bool
 }
 
-// known is the value of a key, a text or a list. It is never changed.
+// modelValue is an immutable string or list.
 type known struct {
 	text string
-	list []string // nil = a text
+	list []string // nil for a string
 }
 
-// expected is what a client must be answered.
+// expected is a predicted reply.
 type expected struct {
-	none bool // nothing
+	none bool // no reply
 	raw  string
-	fits func(raw string) bool // in place of raw, where that is not certain
+	fits func(raw string) bool // replaces raw for nondeterministic replies
 }
 
 func newMind() *mind { return &mind{proto: 2} }
 
-// fresh is a mind that knows the same keys, behind a new connection.
+// fresh returns the model of a new connection with the same keys.
 func (m *mind) fresh() *mind { return &mind{dbs: m.dbs, proto: 2} }
 
-// copied is the mind as it is now. Databases are copied where they are changed.
+// snapshot returns a copy of the model. Databases are copy-on-write.
 func (m *mind) copied() *mind {
 	c := *m
 	return &c
@@ -49,7 +48,7 @@ func (m *mind) get(key string) (known, bool) {
 	return v, ok
 }
 
-// set gives a key a value; an empty list is none.
+// set stores a value. An empty list deletes the key.
 func (m *mind) set(key string, v known) {
 	db := maps.Clone(m.dbs[m.db])
 	if db == nil {
@@ -91,7 +90,7 @@ func (m *mind) null(kind string) string {
 	return kind + "-1\r\n"
 }
 
-// hear runs a command.
+// apply runs a command and returns the expected reply, taking CLIENT REPLY into account.
 func (m *mind) hear(args []string) expected {
 	off, skip := m.off, m.skip
 	m.skip = false
@@ -154,7 +153,7 @@ func (m *mind) connection(args []string) expected {
 			return expected{none: true}
 		case "REPLY ON":
 			m.off = false
-		case "GETNAME -": // the argument is not sent
+		case "GETNAME -": // "-" is a placeholder that is not sent
 			if m.name == "" {
 				return expected{raw: m.null("$")}
 			}
@@ -190,7 +189,6 @@ func (m *mind) connection(args []string) expected {
 	return expected{raw: "+OK\r\n"}
 }
 
-// several runs commands whose keys may have several owners.
 func (m *mind) several(args []string) string {
 	n := 0
 	switch args[0] {
@@ -225,7 +223,6 @@ func (m *mind) several(args []string) string {
 	return number(n)
 }
 
-// wide runs commands that go to all nodes.
 func (m *mind) wide(args []string) expected {
 	switch args[0] {
 	case "DBSIZE":

@@ -17,20 +17,18 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// Sizes of the random pipelines.
 const (
-	talkers      = 7                // clients; each has two databases of its own besides the first, which all share
-	boldTalkers  = 2                // of them: these stay with nodes that get into trouble
-	talkDeepest  = 80               // commands of a pipeline
-	talkKeys     = 8                // of a client and a type
-	talkLong     = 20_000           // bytes of some values
-	unsettledFor = 80 * time.Second // how long a command may go on for a client that has lost its connection; longer than hold
+	talkers      = 7 // each has two private databases, and shares database 0
+	boldTalkers  = 2 // clients that keep using a faulty node
+	talkDeepest  = 80
+	talkKeys     = 8                // keys per client and type
+	talkLong     = 20_000           // size of the occasional large value
+	unsettledFor = 80 * time.Second // how long a command may still run after its connection is lost; exceeds hold
 )
 
-// TestPipelines makes clients send random pipelines through all nodes. They mix commands that are local, remote, split,
-// blocking, cluster-wide, and about the connection itself, and clients close their sending side at random places.
-// Meanwhile nodes are killed, stopped, restarted and drained, and slots move. Each reply must be right.
-// RINGCACHE_FAULTS_FOR makes it go on for longer, and RINGCACHE_SEED repeats the choices of a run.
+// TestPipelines checks random pipelines against a model, during faults, drains and rebalances. They mix local,
+// forwarded, split, blocking, cluster-wide and connection commands, and clients half-close at random points.
+// RINGCACHE_FAULTS_FOR extends the run, and RINGCACHE_SEED repeats its choices.
 func TestPipelines(t *testing.T) {
 	plainly(t)
 	if os.Getenv("RINGCACHE_FAULTS_FOR") == "" {
@@ -49,14 +47,14 @@ func TestPipelines(t *testing.T) {
 	}
 	close(talk.stop)
 	talk.running.Wait()
-	t.Logf("seed %d: %d pipelines, %d replies, %d pipelines broken off by nodes in trouble, %d reads that came too late", seed, talk.pipelines, talk.replies,
+	t.Logf("seed %d: %d pipelines, %d replies, %d pipelines interrupted by faults, %d reads that came too late", seed, talk.pipelines, talk.replies,
 		talk.broken, talk.lateReads)
 	if talk.replies == 0 {
 		t.Error("no reply has come")
 	}
 }
 
-// talk is what clients and the troubles of nodes share.
+// pipelineTest is the state shared by the clients and the fault injector.
 type talk struct {
 	t       *testing.T
 	f       *faulty
@@ -64,13 +62,13 @@ type talk struct {
 	running sync.WaitGroup
 
 	mu                                    sync.Mutex
-	ill                                   map[*Node]int // how often each has been in trouble
-	avoid                                 *Node         // which only bold clients use
-	turns                                 int           // grows when a node gets into trouble, and when it is well again
+	ill                                   map[*Node]int // per node; incremented when a fault begins or ends
+	avoid                                 *Node         // current victim, used only by sticky clients
+	turns                                 int           // incremented when any fault begins or ends
 	pipelines, replies, broken, lateReads int
 }
 
-// trouble has a node get into trouble, and waits until the cluster is whole.
+// injectFault applies a random fault, and waits for the cluster to recover.
 func (k *talk) trouble(rng *rand.Rand) {
 	f := k.f
 	n := f.c.Nodes[rng.IntN(len(f.c.Nodes))]
@@ -91,9 +89,9 @@ func (k *talk) trouble(rng *rand.Rand) {
 		k.count(n)
 		f.note("%s of %s", what.name, n.Addr())
 		what.begin(f, n)
-		time.Sleep(randomLasting(rng)) // the trouble itself
+		time.Sleep(randomLasting(rng)) // duration of the fault
 		what.end(f, n)
-		f.note("its end")
+		f.note("fault ended")
 		f.c.WaitWhole()
 		k.count(nil)
 	case 5:
@@ -106,10 +104,10 @@ func (k *talk) trouble(rng *rand.Rand) {
 		handover.begin(f, n)
 	}
 	f.c.WaitWhole()
-	f.note("whole")
+	f.note("healthy")
 }
 
-// count notes that a node gets into trouble, or that the last one is well again.
+// setVictim records the start of a fault on n, or its end if n is nil.
 func (k *talk) count(n *Node) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -123,24 +121,23 @@ func (k *talk) count(n *Node) {
 	k.turns++
 }
 
-// talker is one client.
 type talker struct {
 	*talk
 	id   int
 	rng  *rand.Rand
 	node *Node
-	ill  int // of node, when the connection was made
+	ill  int // the node's faultGen at connect time
 	w    *wire
 	mind *mind
-	turn int // talk.turns when the pipeline began
+	turn int // value of transitions when the pipeline began
 
-	life    int       // keys of another life are not looked at again: what became of them is not known
-	settled time.Time // when its own databases may be used again
-	own     bool      // they are
+	life    int       // part of each key; incremented to abandon keys whose state is unknown
+	settled time.Time // when the private databases are safe to use again
+	own     bool      // the private databases are in use
 	log     []string
 }
 
-// said is a command, and what is known of its reply.
+// sentCommand is a command with its expected reply and the model state before it.
 type said struct {
 	args   []string
 	want   expected
@@ -159,14 +156,14 @@ func (k *talk) client(id int, rng *rand.Rand) {
 		default:
 		}
 		if k.t.Failed() || !c.connected() {
-			time.Sleep(loadRetryAfter) // the node is not there, or the test is about to end
+			time.Sleep(loadRetryAfter) // the node is down, or the test is ending
 			continue
 		}
 		c.pipeline()
 	}
 }
 
-// connected reports whether the client has a connection to a node that it may use.
+// connected reconnects if necessary, and reports whether the client has a usable connection.
 func (c *talker) connected() bool {
 	c.mu.Lock()
 	avoid := c.avoid
@@ -193,7 +190,7 @@ func (c *talker) connected() bool {
 	return true
 }
 
-// calm reports whether all nodes have been well since the pipeline began.
+// faultFree reports whether all nodes have been healthy since the pipeline began.
 func (c *talker) calm() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -207,14 +204,14 @@ func (c *talker) hangUp() {
 	}
 }
 
-// excused reports whether the node has been in trouble since the connection was made, or is.
+// excused reports whether the client's node has had a fault during this connection.
 func (c *talker) excused() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.talk.ill[c.node] != c.ill || c.avoid == c.node
 }
 
-// forget begins a new life: a node has left the client without a word.
+// resetModel switches to new keys after an unknown outcome.
 func (c *talker) forget() {
 	c.hangUp()
 	c.life++
@@ -233,7 +230,7 @@ func (c *talker) pipeline() {
 	c.w.nc.SetDeadline(time.Now().Add(replyTimeout))
 	conn := c.w
 	written := make(chan struct{})
-	go func() { // large replies may have to be read before all is sent
+	go func() { // write concurrently, or large replies could cause a deadlock
 		defer close(written)
 		for len(raw) > 0 {
 			n := max(1, len(raw)/(1+len(raw)%3)) // in pieces
@@ -258,8 +255,8 @@ func (c *talker) pipeline() {
 
 // check reads the replies. It reports whether the connection has ended.
 func (c *talker) check(list []said, half bool) (ended bool) {
-	sure := true  // every command before this one has been run
-	heard := true // the command before this one was answered
+	sure := true  // all earlier commands have certainly run
+	heard := true // the previous command got a reply
 	for _, s := range list {
 		if s.want.none {
 			sure, heard = sure && !takes(s.args), false
@@ -283,7 +280,7 @@ func (c *talker) check(list []said, half bool) (ended bool) {
 			c.mu.Unlock()
 			continue
 		case raw[0] == '-' && c.excused():
-			c.t.Logf("client %d of %s, which is in trouble: %q to %.200q", c.id, c.node.Addr(), raw, s.args)
+			c.t.Logf("client %d of %s, which has a fault: %q to %.200q", c.id, c.node.Addr(), raw, s.args)
 			c.forget()
 			return true
 		}
@@ -293,16 +290,16 @@ func (c *talker) check(list []said, half bool) (ended bool) {
 	if !half && !c.mind.quit {
 		return false
 	}
-	// What is sent behind QUIT may come when the connection is closed already, which resets it.
+	// Data after QUIT may reach a closed socket and cause a reset.
 	if rest, err := io.ReadAll(c.w.r); (err != nil && !c.mind.quit || len(rest) > 0) && !c.excused() {
 		c.fail(fmt.Sprintf("after the last reply came %.300q, %v", rest, err))
 	} else if err != nil || half && !sure || !heard && c.excused() {
-		c.forget() // a node that ends closes the connection, too, and may not have run what it owed no reply to
+		c.forget() // a dying node also closes the connection, and may have skipped commands without replies
 	}
 	return true
 }
 
-// cut follows a connection that has ended before the reply to a command.
+// handleClose handles a connection that ended before the reply to s.
 func (c *talker) cut(s said, half, sure bool, err error) bool {
 	switch {
 	case c.excused(), half && errors.Is(err, io.EOF) && !sure:
@@ -311,16 +308,15 @@ func (c *talker) cut(s said, half, sure bool, err error) bool {
 		c.mu.Unlock()
 		c.forget()
 	case half && errors.Is(err, io.EOF) && takes(s.args) && c.calm():
-		c.mind = s.before // it was withdrawn, and nothing behind it is run
+		c.mind = s.before // s was canceled, and no later command ran
 	case half && errors.Is(err, io.EOF) && takes(s.args):
-		c.forget() // the node that has ended may have run it before
+		c.forget() // the failed node may have run s
 	default:
 		c.fail(fmt.Sprintf("the connection ended before the reply to %.200q: %v", s.args, err))
 	}
 	return true
 }
 
-// show is a pipeline as text.
 func (c *talker) show(list []said, half bool) string {
 	b := fmt.Appendf(nil, "%s to %s, half-closed: %v", time.Now().Format("15:04:05.000"), c.node.Addr(), half)
 	for _, s := range list {
@@ -336,7 +332,7 @@ func (c *talker) fail(what string) {
 	c.t.Errorf("%s client %d of %s: %s\n%s", time.Now().Format("15:04:05.000"), c.id, c.node.Addr(), what, strings.Join(c.log, "\n"))
 }
 
-// takes reports whether a command is withdrawn where its client sends no more and it could not be run at once.
+// cancelable reports whether a half-close cancels the command if it cannot run immediately.
 func takes(args []string) bool {
 	switch args[0] {
 	case "GETDEL", "LPOP", "RPOP", "BLPOP", "BLMOVE", "LMOVE":
@@ -345,7 +341,7 @@ func takes(args []string) bool {
 	return false
 }
 
-// compose makes a pipeline.
+// compose generates a pipeline and applies it to the model.
 func (c *talker) compose(half bool) (list []said, raw []byte) {
 	m := c.mind
 	say := func(args ...string) {
@@ -387,7 +383,7 @@ func (c *talker) compose(half bool) (list []said, raw []byte) {
 
 func appendCommand(raw []byte, args []string) []byte { return append(raw, bulks(args)...) }
 
-// key is one of the client's keys. Lists have a tag in common.
+// key returns one of the client's keys. Its lists share a hash tag.
 func (c *talker) key(kind string) string {
 	n := c.rng.IntN(talkKeys)
 	if kind == "l" {

@@ -11,7 +11,7 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// TestPortBeforeCluster: a node whose port an outgoing connection has is in no cluster until it can serve clients.
+// A node whose client port is held by an outgoing connection does not join until it can bind the port.
 func TestPortBeforeCluster(t *testing.T) {
 	plainly(t)
 	inCheck(t)
@@ -24,7 +24,8 @@ func TestPortBeforeCluster(t *testing.T) {
 	defer server.Close()
 	var n *Node
 	var out net.Conn
-	for err = syscall.EADDRINUSE; errors.Is(err, syscall.EADDRINUSE); { // a port in TIME_WAIT is free only for listeners
+	// a port in TIME_WAIT is free only for listeners
+	for err = syscall.EADDRINUSE; errors.Is(err, syscall.EADDRINUSE); {
 		n = NewNode(t, "--join", c.Nodes[0].Addr())
 		out, err = (&net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: n.Port}}).Dial("tcp", server.Addr().String())
 	}
@@ -40,7 +41,7 @@ func TestPortBeforeCluster(t *testing.T) {
 		nc.Close()
 		t.Error("nodes can reach it, and clients cannot")
 	}
-	if err := out.(*net.TCPConn).SetLinger(0); err != nil { // the port is free as soon as it is closed
+	if err := out.(*net.TCPConn).SetLinger(0); err != nil { // skip TIME_WAIT
 		t.Fatal(err)
 	}
 	out.Close()

@@ -68,7 +68,7 @@ func scrapeCluster(t *testing.T, c *Cluster, password string) *testenv.Prometheu
 	return testenv.StartPrometheus(t, filepath.Join(dir, "prometheus.yml"))
 }
 
-// panelQueries are the queries of the dashboard, with values for its variables.
+// panelQueries returns the queries of the Grafana dashboard, with variables expanded.
 func panelQueries(t *testing.T) (queries []string) {
 	t.Helper()
 	var board struct {
@@ -95,8 +95,8 @@ func panelQueries(t *testing.T) (queries []string) {
 	return queries
 }
 
-// TestPrometheus: a real Prometheus scrapes three nodes that have a password. Each query of the dashboard finds numbers, each metric of the
-// alerts is there, and the alerts notice a node that is killed.
+// A real Prometheus scrapes three password-protected nodes. Every Grafana query and alert metric has data, and killing
+// a node raises alerts.
 func TestPrometheus(t *testing.T) {
 	inCheck(t)
 	plainly(t)
@@ -116,7 +116,7 @@ func TestPrometheus(t *testing.T) {
 			if err == nil && fits(values) {
 				return true
 			}
-			cl.Pipelined(t.Context(), func(p redis.Pipeliner) error { // rates need something to happen
+			cl.Pipelined(t.Context(), func(p redis.Pipeliner) error { // rate() needs traffic
 				for i := range keys {
 					key := strconv.Itoa(i)
 					p.Set(t.Context(), key, i, 0)

@@ -23,9 +23,8 @@ func awaitHTTP(t *testing.T, n *Node, path string, want int, text string) {
 	}
 }
 
-// TestRollingRestartByReadyz: while clients write, each node is ended and started again, and the next one as soon as /readyz allows it. The
-// nodes are also killed, so that they can hand nothing over: then only the copies in sync keep the keys. Either the node that was
-// restarted is asked, or another one, whose map is out of date at first.
+// A rolling restart that is gated on /readyz loses no writes, even with SIGKILL, which allows no handoff. The test
+// polls either the restarted node or another one, whose map is initially stale.
 func TestRollingRestartByReadyz(t *testing.T) {
 	inCheck(t)
 	plainly(t)
@@ -36,7 +35,7 @@ func TestRollingRestartByReadyz(t *testing.T) {
 	awaitHTTP(t, c.Nodes[0], "/readyz", http.StatusOK, "")
 	for _, round := range []struct {
 		end func(*Node)
-		ask int // how many nodes after the one that was restarted
+		ask int // offset of the polled node from the restarted one
 	}{{(*Node).Stop, 0}, {(*Node).Kill, 0}, {(*Node).Kill, 1}} {
 		for i, n := range c.Nodes {
 			round.end(n)
@@ -56,14 +55,14 @@ func TestRollingRestartByReadyz(t *testing.T) {
 	t.Logf("%d operations during 9 restarts", len(result.Ops))
 }
 
-// TestReadyzSaysWhy follows a cluster that loses one node after the other.
+// TestReadyzSaysWhy checks the reasons that /readyz gives as nodes fail one by one.
 func TestReadyzSaysWhy(t *testing.T) {
 	inCheck(t)
 	plainly(t)
 	beside(t)
 	const no = http.StatusServiceUnavailable
 	c := Start(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})
-	others := slices.Clone(c.Nodes) // they have no HTTP port, and are asked all the same
+	others := slices.Clone(c.Nodes) // /readyz covers them although they have no HTTP port
 	n := NewNode(t, "--node-timeout", FailoverTimeout, "--join", others[0].Addr())
 	n.UseHTTP()
 	n.Start()
@@ -91,7 +90,7 @@ func TestReadyzSaysWhy(t *testing.T) {
 	awaitHTTP(t, n, "/metrics", http.StatusOK, "\nringcache_node_serving 0\n")
 }
 
-// TestReadyzOutsideACluster: a node that has not joined yet, and one that has been removed, are healthy and can be scraped, but are not ready.
+// Before joining and after removal, a node passes /healthz and serves /metrics, but is not ready.
 func TestReadyzOutsideACluster(t *testing.T) {
 	inCheck(t)
 	plainly(t)

@@ -11,20 +11,19 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// Sizes of the tests of rebalances that meet with troubles.
 const (
 	troubledKeys   = 20_000
 	troubledRounds = 3
-	troubledFull   = 2     // times that each kind of trouble comes
-	troubledRate   = "1mb" // a second, of each node: so that it takes a while
+	troubledFull   = 2     // repetitions of each case in a full run
+	troubledRate   = "1mb" // per node and second, to slow the rebalance down
 	troubledMove   = 1200 * time.Millisecond
 	growTo         = 8
 	growToShort    = 4
 	shrinkTo       = 3
-	growFull       = 10 // times
+	growFull       = 10 // repetitions in a full run
 )
 
-// rebalanceState is what CLUSTER REBALANCE STATUS says of the state.
+// rebalanceState returns the state from CLUSTER REBALANCE STATUS, or "" on error.
 func rebalanceState(t *testing.T, n *Node) string {
 	t.Helper()
 	text, err := n.Client().Do(context.Background(), "CLUSTER", "REBALANCE", "STATUS").Text()
@@ -40,11 +39,11 @@ func rebalanceState(t *testing.T, n *Node) string {
 	return st.State
 }
 
-// rebalanced waits until no rebalance runs, and has one run to its end.
+// rebalance waits for any running rebalance, then runs a new one to completion.
 func (f *faulty) rebalanced(n *Node) {
 	f.t.Helper()
 	Eventually(f.t, readyTimeout, "the rebalance to end", func() bool {
-		// All nodes are asked: one that has just come back does not know yet what has begun meanwhile.
+		// Ask all nodes, because one that has just returned may not know about a running rebalance.
 		return !slices.ContainsFunc(f.c.Nodes, func(n *Node) bool {
 			state := rebalanceState(f.t, n)
 			return state == "" || state == "running"
@@ -56,9 +55,8 @@ func (f *faulty) rebalanced(n *Node) {
 	f.note("rebalanced")
 }
 
-// TestRebalanceFaults moves slots to an empty node. At any moment that node, the leader, or a node from which slots come
-// is killed, stopped, told to restart, or cut off. No slot may end up with two primaries or with none, and no key may be
-// lost or doubled.
+// TestRebalanceFaults moves slots to an empty node, and injects a fault into the target, the leader or a source. Every
+// slot must end up with exactly one primary, and no key may be lost or duplicated.
 func TestRebalanceFaults(t *testing.T) {
 	atLength(t, "slots move under a load in TestRebalanceUnderLoad, and nodes die in TestFaults")
 	faults := []*fault{&kill, &stop, &restart}
@@ -87,14 +85,13 @@ func TestRebalanceFaults(t *testing.T) {
 		}
 	}
 	rounds := troubledTimes() * len(meetings)
-	t.Logf("%d rebalances, %d of which were in the middle when the trouble began", rounds, during)
+	t.Logf("%d rebalances, %d of which were in the middle when the fault began", rounds, during)
 	if inFull() && during < rounds/2 {
-		t.Error("most rebalances were over before the trouble began: this shows little")
+		t.Error("most rebalances were over before the fault began: this shows little")
 	}
 	f.finish()
 }
 
-// troubledTimes is how often every kind of trouble comes.
 func troubledTimes() int {
 	if inFull() {
 		return troubledFull
@@ -102,8 +99,8 @@ func troubledTimes() int {
 	return 1
 }
 
-// troubledRebalance empties a node, moves slots back to it, and gets the target, the leader or a source into trouble. It
-// returns 1 if slots were still moving then.
+// rebalanceWithFault drains a node, moves slots back to it, and injects a fault. It returns 1 if slots were still
+// moving at that time.
 func (f *faulty) troubledRebalance(rng *rand.Rand, whose int, what *fault, fill filler) (during int) {
 	f.t.Helper()
 	f.begin()
@@ -134,9 +131,9 @@ func (f *faulty) troubledRebalance(rng *rand.Rand, whose int, what *fault, fill 
 	return during
 }
 
-// TestGrowAndShrink has a cluster of one node grow, and shrink again to three, while clients work and nodes are killed.
+// TestGrowAndShrink grows a cluster from one node and shrinks it to three, under load and with crashes.
 func TestGrowAndShrink(t *testing.T) {
-	atLength(t, "nodes come and go in TestWholeWhileSlotsMove")
+	atLength(t, "nodes come and go in TestKeyspaceCommandsWhileSlotsMove")
 	times, most := 1, growToShort
 	if inFull() {
 		times, most = growFull, growTo

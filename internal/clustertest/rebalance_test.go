@@ -17,15 +17,15 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// Sizes of the tests of rebalances. RINGCACHE_KEYS=2000000 is what is promised of.
+// The documented guarantees apply to RINGCACHE_KEYS=2000000.
 const (
 	moveKeys      = 100_000
 	moveKeysShort = 20_000
-	moveValue     = 100 // bytes of a value
-	moveBatch     = 500 // keys of a pipeline
+	moveValue     = 100 // bytes per value
+	moveBatch     = 500 // keys per pipeline
 	moveBefore    = 3 * time.Second
-	movePause     = 100 * time.Millisecond // the longest that a client may wait meanwhile
-	moveSent      = 1.2                    // bytes that are sent, over those that move
+	movePause     = 100 * time.Millisecond // maximum client latency during a rebalance
+	moveSent      = 1.2                    // maximum ratio of bytes sent to bytes moved
 	moveUneven    = 0.05
 )
 
@@ -44,7 +44,7 @@ func keysToMove(t *testing.T) int {
 	return moveKeys
 }
 
-// filler is keys whose values follow from their names.
+// filler is a set of keys with values derived from their indexes.
 type filler struct{ keys int }
 
 func (f filler) key(i int) string { return fmt.Sprintf("key:%013d", i) }
@@ -101,7 +101,7 @@ func (f filler) batches(t *testing.T, n *Node, add func(redis.Pipeliner, int), g
 	}
 }
 
-// movePlan is what cachectl says of a rebalance.
+// movePlan is the JSON output of `cachectl rebalance --dry-run`.
 type movePlan struct {
 	Slots int   `json:"slots"`
 	Sent  int   `json:"sent"`
@@ -125,7 +125,7 @@ func cachectl(t *testing.T, n *Node, args ...string) (string, error) {
 	return string(out), err
 }
 
-// outputBytes is what the nodes have sent each other as replication.
+// outputBytes returns the total replication output of all nodes.
 func outputBytes(t *testing.T, c *Cluster) (n int64) {
 	t.Helper()
 	for _, m := range c.Nodes {
@@ -143,7 +143,7 @@ func outputBytes(t *testing.T, c *Cluster) (n int64) {
 	return n
 }
 
-// TestRebalanceUnderLoad has a fourth node join three that hold keys, and slots move to it while clients read and write everywhere.
+// TestRebalanceUnderLoad adds a fourth node and moves slots to it under load.
 func TestRebalanceUnderLoad(t *testing.T) {
 	inCheck(t)
 	beside(t)
@@ -196,10 +196,10 @@ func TestRebalanceUnderLoad(t *testing.T) {
 	t.Logf("%d slots, %d of them sent whole: %.0f keys in %v, %.0f a second; %.2f bytes sent for each byte of keys and values", plan.Slots, plan.Sent,
 		moved, to-from, moved/(to-from).Seconds(), float64(sent)/data)
 	if ratio := float64(sent) / data; inFull() && ratio > moveSent {
-		t.Errorf("%.2f bytes are sent for each byte that moves; promised are %v", ratio, moveSent)
+		t.Errorf("%.2f bytes are sent for each byte that moves; the limit is %v", ratio, moveSent)
 	}
 	if longest := latency(from, to, 1); inFull() && longest > movePause {
-		t.Errorf("a client waited %v while slots moved; promised are %v", longest, movePause)
+		t.Errorf("a client waited %v while slots moved; the limit is %v", longest, movePause)
 	}
 	if a, b := latency(before, joined, 0.99), latency(from, to, 0.99); inFull() && b > 2*a {
 		t.Errorf("p99 was %v before, and %v while slots moved", a, b)
@@ -210,8 +210,8 @@ func TestRebalanceUnderLoad(t *testing.T) {
 	f.finish()
 }
 
-// even waits until slots are where weights say. On a busy machine nodes may be taken for dead at any time, also just after a
-// rebalance, and get their primaries back a while later.
+// awaitBalanced waits until primary slots are evenly spread. On a busy machine, a spurious failover can undo that
+// temporarily.
 func (f *faulty) even() {
 	f.t.Helper()
 	share := 16384 / float64(len(f.c.Nodes))
@@ -222,7 +222,7 @@ func (f *faulty) even() {
 	})
 }
 
-// TestRebalanceBlocked: clients that wait for a list go along with its slot.
+// Blocked commands follow their slot to its new primary.
 func TestRebalanceBlocked(t *testing.T) {
 	plainly(t)
 	inCheck(t)
@@ -234,8 +234,8 @@ func TestRebalanceBlocked(t *testing.T) {
 	got := make(chan error, lists)
 	key := func(i int) string { return "list:" + strconv.Itoa(i) }
 	for i := range lists {
-		// The slot is not empty: it would move without a rebalance.
-		if err := cl.Set(ctx, "{"+key(i)+"}:beside", "x", 0).Err(); err != nil {
+		// Add a key, because an empty slot would move without a rebalance.
+		if err := cl.Set(ctx, "{"+key(i)+"}:other", "x", 0).Err(); err != nil {
 			t.Fatal(err)
 		}
 	}

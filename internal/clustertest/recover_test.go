@@ -8,7 +8,8 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// TestRecover: three of five nodes are gone for good. The other two, which have a copy of everything, go on as one cluster with all keys, and take new ones.
+// After three of five nodes are lost for good, `cachectl recover` turns the other two into a working cluster. They hold
+// replicas of all slots, so no key is lost.
 func TestRecover(t *testing.T) {
 	inCheck(t)
 	beside(t)
@@ -20,7 +21,7 @@ func TestRecover(t *testing.T) {
 		n.Kill()
 	}
 	c.Nodes = c.Nodes[3:]
-	Eventually(t, readyTimeout, "the survivors to go on", func() bool { // it is refused while the majority may still answer
+	Eventually(t, readyTimeout, "the survivors to go on", func() bool { // rejected while a quorum may still exist
 		out, err := testenv.CommandContext(t.Context(), Tool(t, "cachectl"), "-a", c.Nodes[0].Addr(), "recover", "--yes").CombinedOutput()
 		if err == nil && !strings.Contains(string(out), "16384 kept, 0 lost") {
 			t.Errorf("it says:\n%s", out)

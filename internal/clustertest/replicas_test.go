@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestReplicasOfTheCluster: CONFIG SET replicas through one node changes how many copies all slots have, and every node shows it.
+// CONFIG SET replicas on one node changes the replica count of all slots, and every node reports the new value.
 func TestReplicasOfTheCluster(t *testing.T) {
 	plainly(t)
 	inCheck(t)
@@ -16,7 +16,7 @@ func TestReplicasOfTheCluster(t *testing.T) {
 		if err := c.Nodes[1].Client().ConfigSet(ctx, "replicas", want).Err(); err != nil {
 			t.Fatal(err)
 		}
-		c.WaitStatus(c.Nodes[0], want+" copies of each slot", func(st *Status) bool {
+		c.WaitStatus(c.Nodes[0], want+" replicas of each slot", func(st *Status) bool {
 			copies := 0
 			for _, m := range st.Nodes {
 				copies += m.ReplicaSlots
@@ -25,11 +25,11 @@ func TestReplicasOfTheCluster(t *testing.T) {
 		})
 		for _, n := range c.Nodes {
 			if got := n.Client().ConfigGet(ctx, "replicas").Val()["replicas"]; got != want {
-				t.Errorf("%s says %s copies, not %s", n.Addr(), got, want)
+				t.Errorf("%s says %s replicas, not %s", n.Addr(), got, want)
 			}
 		}
 	}
 	if err := c.Nodes[0].Client().ConfigSet(ctx, "replicas", "5").Err(); err == nil {
-		t.Error("five copies are taken")
+		t.Error("five replicas were accepted")
 	}
 }

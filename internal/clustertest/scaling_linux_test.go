@@ -25,16 +25,15 @@ const (
 	largeInput = 100_000
 	maxGrowth  = 15 // of CPU time, from smallInput to largeInput
 
-	// A garbage collection costs more than many a request, and a single small one seldom meets it. So a request that
-	// seems to grow too much is measured again, in rounds of one large request and as much input in small ones. The
-	// averages are compared.
+	// A garbage collection can cost more than a request, and rarely hits a single small one. So a suspect request is
+	// measured again, in rounds of one large request and the same input in small ones, and the averages are compared.
 	maxRounds    = 8
 	roundsBudget = 20 * time.Second // of CPU time, for the large requests
 
 	fewValues = 5 // of repeated keys and elements
 )
 
-// expectedError matches the documented limits, and what a command on missing keys answers.
+// expectedError matches the errors for documented limits and missing keys.
 var expectedError = regexp.MustCompile(`can wait for 4096 keys|too many keys are watched|at most 1024 prefixes|same thing too often|^-NOGROUP`)
 
 // TestScaling checks that no request's CPU time grows much faster than its number of keys, arguments or commands. It
@@ -98,7 +97,7 @@ func remoteTag(t *testing.T, n *Node) string {
 	}
 }
 
-// scaling is the cluster of TestScaling, and what is known of its keys.
+// scaling is the cluster of TestScaling and the state of its data.
 type scaling struct {
 	cluster *Cluster
 	tag     string
@@ -111,7 +110,7 @@ type scalingRun struct {
 	data, request string
 	shape         scalingShape
 	changes       bool
-	expected      *regexp.Regexp // errors
+	expected      *regexp.Regexp // allowed errors
 }
 
 // compare measures a request in both sizes, and prints the ratio.
@@ -238,14 +237,16 @@ func (s *scaling) send(t *testing.T, commands []byte, expected *regexp.Regexp) (
 	_ = w.nc.SetDeadline(time.Now().Add(readyTimeout))
 	go func() {
 		defer close(written)
-		_, _ = w.nc.Write(slices.Concat([]byte("HELLO 3\r\n"), commands, []byte("RESET\r\n"))) // the reader sees a failure
+		// the reader sees a failure
+		_, _ = w.nc.Write(slices.Concat([]byte("HELLO 3\r\n"), commands, []byte("RESET\r\n")))
 	}()
 	r := bufio.NewReaderSize(w.nc, 1<<20)
 	for reply := []byte(nil); string(reply) != "+RESET\r\n"; {
 		if reply, err = oracle.ReadReply(r, reply[:0]); err != nil {
 			t.Fatal(err)
 		}
-		if first := bytes.TrimPrefix(reply, []byte("*1\r\n")); first[0] == '-' && refusal == "" { // also inside EXEC's reply
+		// also inside EXEC's reply
+		if first := bytes.TrimPrefix(reply, []byte("*1\r\n")); first[0] == '-' && refusal == "" {
 			refusal = strings.TrimSpace(string(first))
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// badScripts must end with an error that has these words. The test kills the one that would not end.
+// badScripts must fail with an error that contains want. The test kills the infinite loop.
 var badScripts = []struct{ name, source, want string }{
 	{"loops for ever", `while true do end`, "killed"},
 	{"allocates strings for ever", `local t = {} while true do t[#t + 1] = ("x"):rep(1000) .. #t end`, "memory"},
@@ -20,14 +20,14 @@ var badScripts = []struct{ name, source, want string }{
 	{"nests a million tables", `local t = {} for i = 1, 1e6 do t = {t} end return t`, "stack limit"},
 }
 
-// What bad scripts may cost.
+// Limits on the impact of a bad script.
 const (
 	badScriptBytes = 1 << 30 // of the node's resident memory
 	badScriptP99   = 10 * time.Millisecond
 )
 
-// TestBadScripts has a node run scripts that want all time or all memory, while another client reads a key each millisecond. A read counts from the
-// moment at which it was due.
+// TestBadScripts runs scripts that exhaust time or memory, while another client reads a key every millisecond. Latency
+// counts from each read's scheduled time.
 func TestBadScripts(t *testing.T) {
 	atLength(t, "it measures how long others wait")
 	n := Start(t, Options{Nodes: 1}).Nodes[0]
@@ -49,12 +49,12 @@ func TestBadScripts(t *testing.T) {
 		var waits []time.Duration
 		var peak int64
 		tick := time.NewTicker(time.Millisecond)
-		for len(ended) == 0 || len(waits) < 1000 { // what the script has left is cleared away meanwhile
+		for len(ended) == 0 || len(waits) < 1000 { // also cover the cleanup after the script
 			due := <-tick.C
 			if err := other.Get(ctx, "other").Err(); err != nil {
 				t.Fatalf("%s: %v", bad.name, err)
 			}
-			for wait := time.Since(due); wait > 0; wait -= time.Millisecond { // the reads that it has kept from being sent
+			for wait := time.Since(due); wait > 0; wait -= time.Millisecond { // correct for coordinated omission
 				waits = append(waits, wait)
 			}
 			peak = max(peak, rss(t, n.PID()))
@@ -69,7 +69,7 @@ func TestBadScripts(t *testing.T) {
 	}
 }
 
-// innermost is the error of a reply. As in Redis, that of a table which is too deep stands where the reply is cut off.
+// innermost returns the error in a reply. As in Redis, a nesting error appears at the depth where the reply is cut off.
 func innermost(reply any, err error) error {
 	for err == nil {
 		list, ok := reply.([]any)

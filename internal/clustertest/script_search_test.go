@@ -7,15 +7,15 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// TestSearchForScripts: a node finds a script that another one has run, whatever it has looked for before.
+// A node fetches a script that another node has run, regardless of earlier failed lookups.
 func TestSearchForScripts(t *testing.T) {
 	plainly(t)
 	inCheck(t)
 	beside(t)
 	c := Start(t, Options{Nodes: 3})
 	ctx, client, other := t.Context(), c.Nodes[0].Client(), c.Nodes[1].Client()
-	t.Run("after a search in vain", func(t *testing.T) {
-		for i := range 20 { // the transaction waits for the first script, in its session or at the owner
+	t.Run("after a failed lookup", func(t *testing.T) {
+		for i := range 20 { // the lookup happens in the session or on the primary, depending on the key
 			keys := []string{fmt.Sprint("k", i)}
 			first, second := redis.NewScript(fmt.Sprint("return 1 --", i)), redis.NewScript(fmt.Sprint("return 2 --", i))
 			if err := second.EvalSha(ctx, client, keys).Err(); !redis.HasErrorPrefix(err, "NOSCRIPT") {

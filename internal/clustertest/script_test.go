@@ -12,7 +12,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// anyCommands is a script that calls the commands which stand in its arguments, each behind the number of its own.
+// anyCommands is a script that runs the commands in ARGV, each preceded by its argument count.
 const anyCommands = `
 local replies, at = {}, 1
 while ARGV[at] do
@@ -25,7 +25,7 @@ while ARGV[at] do
 end
 return replies`
 
-// TestScriptsAsRedis sends the same random scripts to a node, or to each of three, and to a real redis-server, and compares the replies byte for byte.
+// TestScriptsAsRedis compares random scripts with redis-server, on one node and on three.
 func TestScriptsAsRedis(t *testing.T) {
 	inCheck(t)
 	plainly(t)
@@ -81,7 +81,7 @@ func compareScripts(t *testing.T, redisAddr, addr, proto string) {
 	}
 }
 
-// scripted sends a script and compares the replies to what it has called one by one.
+// scripted sends a script, and compares the reply of each command that it called.
 func (x *transactions) scripted(called [][][]byte, args [][]byte) {
 	x.t.Helper()
 	w, g := x.both(args)
@@ -94,14 +94,15 @@ func (x *transactions) scripted(called [][][]byte, args [][]byte) {
 	for _, command := range called {
 		i, _, _ := resp.ReplyLen(wants)
 		j, _, _ := resp.ReplyLen(gots)
-		if strings.ToLower(string(command[0])) != "dump" { // it names a version
+		if strings.ToLower(string(command[0])) != "dump" { // the payload contains a version number
 			x.compare(command, wants[:i], gots[:j])
 		}
 		wants, gots = wants[i:], gots[j:]
 	}
 }
 
-// compareMissing calls scripts and functions that are not there: alone and in transactions, with keys of no, one and several owners. Clients load a script when they get that error.
+// compareMissing compares the errors for unknown scripts and functions, on which clients rely to load them. It covers
+// direct calls and MULTI, with keys on zero, one and several primaries.
 func compareMissing(t *testing.T, redisAddr, addr string) {
 	t.Helper()
 	rng := testenv.Rand(t)

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// TestSecretsInProcessList: a node takes the secrets among its arguments out of the list that every user of the machine can read.
+// A node erases secrets from its command line, which all local users can read.
 func TestSecretsInProcessList(t *testing.T) {
 	plainly(t)
 	beside(t)

@@ -165,14 +165,14 @@ var eventFanOuts = []fanOut{
 	{
 		commands: "pubsub|numsub pubsub|numpat pubsub|channels pubsub|shardnumsub pubsub|shardchannels",
 		run: func(p *primaries) []any {
-			defer p.open(1, "SUBSCRIBE room", "PSUBSCRIBE r*", "SSUBSCRIBE KEY").reset()
+			defer p.open(1, "SUBSCRIBE radio", "PSUBSCRIBE r*", "SSUBSCRIBE KEY").reset()
 			return []any{
-				p.each("PUBSUB NUMSUB room"), p.each("PUBSUB NUMPAT"), p.each("PUBSUB CHANNELS"),
+				p.each("PUBSUB NUMSUB radio"), p.each("PUBSUB NUMPAT"), p.each("PUBSUB CHANNELS"),
 				p.each("PUBSUB SHARDNUMSUB", p.keys[1]).count(" 1]"), p.each("PUBSUB SHARDCHANNELS").count(p.keys[1]),
 				p.each("INFO stats").count("pubsub_channels:1"),
 			}
 		},
-		want: "[[[room 0] [room 1] [room 0]] [0 1 0] [[] [room] []] [0 1 0] [0 1 0] [0 1 0]]",
+		want: "[[[radio 0] [radio 1] [radio 0]] [0 1 0] [[] [radio] []] [0 1 0] [0 1 0] [0 1 0]]",
 	},
 	{
 		commands: "subscribe psubscribe", // to keyspace events
@@ -237,7 +237,7 @@ var adminFanOuts = []fanOut{
 	{
 		commands: "client|list client|kill",
 		run: func(p *primaries) []any {
-			p.open(1, "CLIENT SETNAME victim", "SUBSCRIBE room")
+			p.open(1, "CLIENT SETNAME victim", "SUBSCRIBE radio")
 			return []any{p.each("CLIENT LIST TYPE pubsub").count("name=victim"), p.each("CLIENT KILL TYPE pubsub")}
 		},
 		want: "[[0 1 0] [0 1 0]]",

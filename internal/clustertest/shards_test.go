@@ -87,7 +87,7 @@ type primaries struct {
 	t      *testing.T
 	addrs  []string
 	conns  []*redis.Client
-	keys   []string // one of each primary
+	keys   []string // one per primary
 	atOnce bool     // each sends to all primaries concurrently
 }
 
@@ -145,7 +145,7 @@ func (p *primaries) at(i int, line string, more ...any) any {
 	for word := range strings.FieldsSeq(line) {
 		args = append(args, strings.ReplaceAll(word, "KEY", p.keys[i]))
 	}
-	args[0] = strings.Fields(line)[0] // KEYS and RANDOMKEY are no keys
+	args[0] = strings.Fields(line)[0] // do not substitute within KEYS or RANDOMKEY
 	reply, err := p.conns[i].Do(p.t.Context(), append(args, more...)...).Result()
 	if err != nil {
 		return "-" + err.Error()
@@ -169,7 +169,7 @@ func (p *primaries) each(line string, more ...any) replies {
 // replies has one reply of each primary.
 type replies []any
 
-// count is how often a text occurs in each reply.
+// count returns the number of occurrences of text in each reply.
 func (r replies) count(text string) (counts []int) {
 	for _, reply := range r {
 		counts = append(counts, strings.Count(fmt.Sprint(reply), text))
@@ -177,7 +177,7 @@ func (r replies) count(text string) (counts []int) {
 	return counts
 }
 
-// positive tells which replies are numbers above 0.
+// positive reports which replies are positive integers.
 func (r replies) positive() (all []bool) {
 	for _, reply := range r {
 		n, _ := reply.(int64)
@@ -236,7 +236,7 @@ func (c sideConn) next() string {
 	return string(reply)
 }
 
-// readUntil returns what arrives until a text has occurred so many times.
+// readUntil reads until text has occurred the given number of times, and returns all input.
 func (c sideConn) readUntil(text string, times int) (all string) {
 	for strings.Count(all, text) < times {
 		all += c.next()

@@ -84,7 +84,7 @@ func TestRedisCLI(t *testing.T) {
 	if out := cli(0, "", "--cluster", "check", c.Nodes[1].Addr()); !strings.Contains(out, "All 16384 slots covered") {
 		t.Fatalf("--cluster check printed %q", out)
 	}
-	// Inline commands, a pipeline on standard input, an error that is shown.
+	// Commands from standard input, and an error reply.
 	expect("standard input", cli(0, "SET a 1\nINCR a\nGET a\n"), "OK\n2\n2\n")
 	if out := cli(0, "", "NOSUCH", "x"); !strings.Contains(out, "ERR unknown command 'NOSUCH'") {
 		t.Fatalf("an unknown command printed %q", out)
@@ -115,7 +115,7 @@ func TestRedisBenchmark(t *testing.T) {
 				"-n", strconv.Itoa(testenv.Often(run.requests, run.requests/10)),
 			}, run.args...)
 			if args[len(args)-1] == "--cluster" {
-				args[3] = "set,get,incr" // in this mode it tags keys, but MSET's own keys it does not
+				args[3] = "set,get,incr" // --cluster does not add hash tags to the keys of MSET
 			}
 			out := tool(t, "", "redis-benchmark", args...)
 			if strings.Contains(strings.ToLower(out), "error") {

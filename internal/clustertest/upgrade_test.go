@@ -11,7 +11,7 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// upgradeKeys are written before the upgrade, beside those of the load.
+// upgradeKeys is the number of keys written before the upgrade, in addition to the load's.
 const upgradeKeys = 3000
 
 // releases are the commits that nodes must be able to upgrade from.
@@ -42,7 +42,8 @@ func buildRelease(t *testing.T, commit string) string {
 	return filepath.Join(source, "former")
 }
 
-// slowLogAmongOld looks whether a node that has been upgraded keeps a slow log, while older nodes pass requests on to it. It must not ask those for their clients.
+// slowLogAmongOld checks an upgraded node's slow log while older nodes forward to it. It must not send them client
+// lookups, which they do not support.
 func slowLogAmongOld(t *testing.T, n *Node) {
 	t.Helper()
 	cl := n.Client()
@@ -56,9 +57,8 @@ func slowLogAmongOld(t *testing.T, n *Node) {
 
 var upgrade = fault{name: "upgrade", orderly: true}
 
-// TestUpgrade does a rolling upgrade from each release, under load. Each node restarts on the data directory that the
-// release wrote, as soon as `cachectl wait` has found the cluster whole. No data may be lost, and no client that leaves
-// its node in time may see an error.
+// TestUpgrade does a rolling upgrade from each release under load, gated on `cachectl wait` and reusing the data
+// directories. No data may be lost, and clients that move away in time see no errors.
 func TestUpgrade(t *testing.T) {
 	inCheck(t)
 	plainly(t)
@@ -108,7 +108,7 @@ func upgradeFrom(t *testing.T, former string) {
 		tr.to = f.load.Now()
 	}
 	f.c.WaitWhole()
-	// Older nodes know nothing of transactions over several nodes. So these begin with the last upgrade.
+	// Cross-node transactions must be available once the last node is upgraded.
 	cl := f.c.Nodes[0].Client()
 	Eventually(t, readyTimeout, "a transaction over several nodes", func() bool {
 		_, err := cl.TxPipelined(t.Context(), func(tx redis.Pipeliner) error {

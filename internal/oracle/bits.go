@@ -5,7 +5,6 @@ import (
 	"strconv"
 )
 
-// bitMakes make the commands on the bits of strings, and some that meet them.
 var bitMakes = []make1{
 	{weight: 8, fn: func(g *Gen) []string {
 		return []string{"setbit", g.key(), g.bitOffset(), g.pick("0", "1", "1", "1", "2", "x")}
@@ -36,7 +35,7 @@ func (g *Gen) bitOffset() string {
 	return strconv.Itoa(g.rnd.IntN(100))
 }
 
-// bitRange is a range of bits or bytes, or none; of which the end may be missing.
+// bitRange returns optional range arguments. If open is set, the end may be omitted.
 func (g *Gen) bitRange(open bool) []string {
 	index := func() string {
 		if g.chance(20) {

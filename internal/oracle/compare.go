@@ -9,10 +9,10 @@ import (
 	"strings"
 )
 
-// Slack is by how much two clocks' replies may differ, in milliseconds: the two servers do not run a command at the same moment.
+// ClockTolerance is the allowed difference between times in two servers' replies, in milliseconds.
 const Slack = 5000
 
-// Compare returns what is wrong where two raw replies to the same command differ by more than they may, or "".
+// Compare describes the mismatch between two raw replies to a command, or returns "" if they are equivalent.
 func Compare(args [][]byte, want, got []byte) string {
 	w, g := Normalize(args, want), Normalize(args, got)
 	if w == g || closeEnough(args, want, got) || compressed(args, want, got) || sameDistances(args, want, got) || sameStreams(args, want, got) ||
@@ -22,7 +22,7 @@ func Compare(args [][]byte, want, got []byte) string {
 	return fmt.Sprintf("%s\n  want %q\n  got  %q", Show(args), want, got)
 }
 
-// Show prints a command for a person, who can paste it into redis-cli.
+// Show formats a command for pasting into redis-cli.
 func Show(args [][]byte) string {
 	words := make([]string, len(args))
 	for i, a := range args {
@@ -34,14 +34,13 @@ func Show(args [][]byte) string {
 	return strings.Join(words, " ")
 }
 
-// normalizer makes equal what may differ in the reply, not an error, to one command. "" leaves a reply to others.
+// normalizer returns the canonical form of a successful reply, or "" to defer to the next normalizer.
 type normalizer func(args [][]byte, reply []byte) string
 
-// normalizers are those of the families, by the command's name.
+// normalizers holds one map per command family, keyed by command name.
 var normalizers = []map[string]normalizer{hashNormal, listNormal, setNormal, zsetNormal, geoNormal, streamNormal, sortNormal}
 
-// Normalize makes equal what may differ in the reply to a command: the order of keys, which key was drawn, numbers that depend
-// on the server's insides.
+// Normalize removes the nondeterministic parts of a reply: element order, random choices and internal statistics.
 func Normalize(args [][]byte, reply []byte) string {
 	if len(args) == 0 || len(reply) == 0 || reply[0] == '-' {
 		return string(reply)
@@ -60,7 +59,7 @@ func Normalize(args [][]byte, reply []byte) string {
 	switch name {
 	case "keys":
 		return strings.Join(sorted(elements(reply)), "")
-	case "scan": // [cursor, keys]: only whole scans, of one call, compare
+	case "scan": // [cursor, keys]
 		parts := elements(reply)
 		if len(parts) != 2 || !wholeScan(args) {
 			return "a scan"
@@ -79,7 +78,7 @@ func Normalize(args [][]byte, reply []byte) string {
 	return string(reply)
 }
 
-// wholeScan reports whether a SCAN is to see all keys in one call; cursors mean something to their server only.
+// isFullScan reports whether a SCAN completes in one call. Partial scans are not comparable between servers.
 func wholeScan(args [][]byte) bool {
 	const plenty = 100_000 // more keys than a Gen makes
 	if string(args[1]) != "0" {
@@ -94,7 +93,7 @@ func wholeScan(args [][]byte) bool {
 	return false
 }
 
-// closeEnough reports whether two replies about time differ by no more than Slack.
+// sameTTL reports whether two TTLs or expiry times are within ClockTolerance.
 func closeEnough(args [][]byte, want, got []byte) bool {
 	unit := int64(1)
 	switch strings.ToLower(string(args[0])) {
@@ -113,8 +112,8 @@ func closeEnough(args [][]byte, want, got []byte) bool {
 	return max(d, -d) <= Slack/unit
 }
 
-// compressed reports whether two replies to DUMP are payloads of one type, a string in at least one of which is compressed: two
-// compressors make different bytes of the same value, or find it worth their while only here or there. Or their order is free.
+// sameDump reports whether two DUMP payloads have the same type and cannot be compared bytewise, because one is
+// compressed or their elements are unordered.
 func compressed(args [][]byte, want, got []byte) bool {
 	const lzf = 0xc3
 	if !strings.EqualFold(string(args[0]), "dump") {
@@ -125,7 +124,7 @@ func compressed(args [][]byte, want, got []byte) bool {
 	return len(w) > 1 && len(g) > 1 && w[0] == g[0] && (w[1] == lzf || g[1] == lzf || unordered[w[0]] && w[1] == g[1])
 }
 
-// unordered are the types of payloads whose elements come in any order, after their number.
+// unordered holds the RDB types whose elements can be in any order.
 var unordered = map[byte]bool{hashPayload: true, setPayload: true}
 
 func integer(reply []byte) (int64, bool) {
@@ -136,7 +135,7 @@ func integer(reply []byte) (int64, bool) {
 	return n, err == nil
 }
 
-// elements takes an aggregate apart; nil where it is none.
+// elements splits an aggregate reply. It returns nil for any other reply.
 func elements(reply []byte) []string {
 	r := bufio.NewReader(bytes.NewReader(reply))
 	line, err := r.ReadString('\n')

@@ -1,4 +1,5 @@
 package oracle
 
-// OtherEvents reports whether the keyspace notifications of a command can't be compared. A model of 7.0 is sent more commands around XSETID, which have events too.
+// EventsDiffer reports whether a command's keyspace notifications are not comparable. Emulating XSETID on Redis 7.0
+// takes extra commands, which emit their own events.
 func OtherEvents(args [][]byte) bool { return Older() && named(args, "xsetid") }

@@ -1,6 +1,5 @@
 package oracle
 
-// families say how commands are made, and how often against each other.
 var families = map[Family][]make1{
 	Strings: {
 		{weight: 8, fn: func(g *Gen) []string { return []string{"set", g.key(), g.value()} }},
@@ -188,8 +187,7 @@ func genExpire(g *Gen) []string {
 	return words
 }
 
-// payloads are what redis-server 7.0.15 answers to DUMP of strings: of integers of 8 and 16 bits and of none, short ones, and a
-// compressed one.
+// payloads are DUMP results of Redis 7.0.15 for strings: empty, integer-encoded, plain and compressed.
 var payloads = []string{
 	"\x00\x00\n\x00]\x9b\\@\x0f\x7f\xa2\xda",
 	"\x00\xc0\n\n\x00n\x9fWE\x0e\xaec\xbb",
@@ -200,8 +198,7 @@ var payloads = []string{
 	"\x00\xc3\t@d\x01xx\xe0W\x00\x01xx\n\x00]\xb7\xf6c\xbb\x08b_",
 }
 
-// badPayloads have a right checksum and no value: an unknown encoding, an unknown type, no length, and wrong compression; and
-// last an old checksum under another value.
+// badPayloads are corrupt in their encoding, type, length, compression and checksum, in that order.
 var badPayloads = []string{
 	"\x00\xc4\x00\n\x00V\xeam\xf8\xd0\xbd4m",
 	"\x1e\x01a\n\x00=/M\x14\xf5S\xbc\xa4",
@@ -241,7 +238,7 @@ func (g *Gen) pattern() string {
 		"[a-", "[^", "n[3-1]", "[\\]n]?", "*\xff*", "*\r\n*")
 }
 
-// genScan makes scans that see all keys in one call: partial ones do not compare.
+// genScan generates only scans that complete in one call.
 func genScan(g *Gen) []string {
 	words := []string{
 		"scan", g.pick("0", "0", "0", "0", "x", "-", "1x", "99999999999999999999", " 0"), "COUNT",

@@ -9,11 +9,11 @@ import (
 // Family is a set of commands that a [Gen] draws from.
 type Family string
 
-// The families.
+// Command families.
 const (
 	Strings     Family = "strings"
 	Keys        Family = "keys"
-	Database    Family = "database" // FLUSHALL, SWAPDB, SCAN, KEYS ...: about whole databases
+	Database    Family = "database" // FLUSHALL, SWAPDB, SCAN, KEYS and so on
 	Hashes      Family = "hashes"
 	Lists       Family = "lists"
 	Sets        Family = "sets"
@@ -24,23 +24,21 @@ const (
 	Streams     Family = "streams"
 	Sort        Family = "sort"         // SORT and SORT_RO
 	Select      Family = "select"       // SELECT of databases 0 to 2
-	Pops        Family = "pops"         // members of sets that go by chance: two servers part ways
-	Lex         Family = "lex"          // ranges of names where scores differ: of large sorted sets that is chance
-	HashTTL     Family = "hash expiry"  // of Redis 7.4 and 8.0
-	StreamClock Family = "stream-clock" // XADD with the time as the id
+	Pops        Family = "pops"         // random SPOP, which makes two servers diverge
+	Lex         Family = "lex"          // lexical ranges over mixed scores, whose result is unspecified
+	HashTTL     Family = "hash expiry"  // field expiry commands of Redis 7.4 and 8.0
+	StreamClock Family = "stream-clock" // XADD with clock-generated IDs
 )
 
-// Options say what a [Gen] may make.
+// Options configure a [Gen].
 type Options struct {
 	Families []Family
-	// CrossSlot lets commands that need all their keys in one slot of a cluster have them anywhere. Those that a cluster may
-	// split always have.
+	// CrossSlot lets all multi-key commands span slots. Commands that a cluster can split, such as MGET, always do.
 	CrossSlot bool
 }
 
-// Gen makes a random sequence of commands, which is the same for the same seed and options. It uses few keys, so that
-// commands meet what others have done. Expiries are long past or far ahead, and never equal, so that the clocks of two
-// servers do not matter. About one in ten commands is wrong in some way.
+// Gen generates a deterministic pseudo-random sequence of commands, of which about 10% are invalid. It uses few keys,
+// so that commands interact. Expiry times are distinct and far from now, so that clock skew does not matter.
 type Gen struct {
 	rnd   *rand.Rand
 	opt   Options
@@ -48,13 +46,13 @@ type Gen struct {
 	total int
 }
 
-// make1 makes the arguments of one command after its name, which stands in front.
+// template generates one kind of command, with a probability proportional to weight.
 type make1 struct {
 	weight  int
 	fn      func(g *Gen) []string
-	oneSlot bool // a cluster wants all its keys in one slot
-	keep    bool // no argument may become another
-	exact   bool // its arguments are never broken
+	oneSlot bool // Redis Cluster requires all keys in one slot
+	keep    bool // mutate must not add or replace arguments
+	exact   bool // never mutated
 }
 
 // NewGen returns a generator.
@@ -69,7 +67,7 @@ func NewGen(seed uint64, opt Options) *Gen {
 	return g
 }
 
-// Next makes the next command.
+// Next returns the next command.
 func (g *Gen) Next() [][]byte {
 	for {
 		if args := g.next(); !Faulty(args) {
@@ -91,14 +89,13 @@ func (g *Gen) next() [][]byte {
 	panic("oracle: weights do not add up")
 }
 
-// spoil writes a command's name in any case and, now and then, breaks its arguments: all of them stay harmless, and keepKeys
-// leaves the keys where they are.
+// mutate occasionally uppercases the command name, or drops, adds or replaces arguments. keepKeys forbids the last two.
 func (g *Gen) spoil(words []string, keepKeys bool) [][]byte {
 	switch g.rnd.IntN(40) {
 	case 0:
 		words = words[:g.rnd.IntN(len(words))+1]
 	case 1:
-		if !keepKeys { // it could pass for a key
+		if !keepKeys { // an extra argument could be parsed as a key
 			words = append(words, g.value())
 		}
 	case 2:
@@ -121,7 +118,6 @@ func arguments(words []string) [][]byte {
 
 func (g *Gen) pick(choices ...string) string { return choices[g.rnd.IntN(len(choices))] }
 
-// chance is true once in n times.
 func (g *Gen) chance(n int) bool { return g.rnd.IntN(n) == 0 }
 
 // Keys lists every key that a Gen uses.
@@ -133,7 +129,7 @@ var allKeys = []string{
 
 func (g *Gen) key() string { return g.pick(allKeys...) }
 
-// near is a key of the same slot as key, or where CrossSlot allows it any.
+// sameSlotKey returns a key in the slot of key, or any key with CrossSlot.
 func (g *Gen) near(key string) string {
 	if g.opt.CrossSlot {
 		return g.key()
@@ -188,7 +184,7 @@ func (g *Gen) float() string {
 	return strconv.FormatFloat((g.rnd.Float64()-0.5)*float64(g.rnd.IntN(100000)), 'f', g.rnd.IntN(8), 64)
 }
 
-// index is an offset into a value.
+// index returns an offset into a string.
 func (g *Gen) index() string {
 	if g.chance(12) {
 		return g.integer()
@@ -196,21 +192,21 @@ func (g *Gen) index() string {
 	return strconv.Itoa(g.rnd.IntN(60) - 30)
 }
 
-// farSeconds is a number of seconds that lies far ahead and is not made twice.
+// farSeconds returns a large number of seconds that is unlikely to repeat.
 func (g *Gen) farSeconds() int64 { return 100_000 + g.rnd.Int64N(1e9) }
 
-// after is a time to live: mostly far ahead, in the unit that is so many to a second.
+// ttl returns a time to live, usually a long one, in units of 1/perSecond seconds.
 func (g *Gen) after(perSecond int64) string {
 	if g.chance(10) {
 		if perSecond == 1 && g.chance(5) {
-			return "9223372036854775" // too far; in milliseconds it would do, and be made twice
+			return "9223372036854775" // overflows in seconds; in milliseconds it would be a valid, repeated TTL
 		}
 		return g.pick("0", "-1", "-1000", "abc", "", "9223372036854775807", "-9223372036854775808", "1.0")
 	}
 	return strconv.FormatInt(g.farSeconds()*perSecond+g.rnd.Int64N(perSecond), 10)
 }
 
-// moment is a unix time: mostly far ahead, at times long past.
+// timestamp returns a Unix time in the distant future or, less often, the distant past.
 func (g *Gen) moment(perSecond int64) string {
 	if g.chance(5) {
 		return strconv.FormatInt((1_000_000+g.rnd.Int64N(1e9))*perSecond, 10)
@@ -218,8 +214,8 @@ func (g *Gen) moment(perSecond int64) string {
 	return g.farMoment(perSecond)
 }
 
-// farMoment is a unix time far ahead, or none. SET takes no other: it would leave a key that has expired but that still counts,
-// until the server happens to look at it.
+// futureTimestamp returns a distant or invalid Unix time. With a past time, SET would leave an expired key that counts
+// until the server happens to reclaim it.
 func (g *Gen) farMoment(perSecond int64) string {
 	if g.chance(10) {
 		return g.pick("0", "-1", "-1000", "abc", "", "9223372036854775807", "-9223372036854775808", "9223372036854775")
@@ -227,7 +223,7 @@ func (g *Gen) farMoment(perSecond int64) string {
 	return strconv.FormatInt((4_000_000_000+g.farSeconds())*perSecond, 10)
 }
 
-// expiry is an option of SET and GETEX.
+// expiry returns an expiry option for SET or GETEX, or the keyword bare.
 func (g *Gen) expiry(bare string) []string {
 	switch g.rnd.IntN(5) {
 	case 0:

@@ -6,7 +6,6 @@ import (
 	"strings"
 )
 
-// geoMakes make the commands of the family, and a few of others that make or show what it works on.
 var geoMakes = []make1{
 	{weight: 14, fn: genGeoadd},
 	{weight: 3, fn: func(g *Gen) []string { return g.geoMembers("geopos", 4) }},
@@ -25,11 +24,9 @@ var geoMakes = []make1{
 	{weight: 1, fn: func(g *Gen) []string { return []string{g.pick("del", "unlink"), g.key(), g.key(), g.key()} }},
 }
 
-// geoNormal makes equal what may differ in replies of the family.
 var geoNormal map[string]normalizer
 
-// sameDistances reports whether two replies show what STOREDIST stored, and differ in the last digits only: two C libraries do not round
-// a sine the same way.
+// sameDistances reports whether two STOREDIST results differ only by rounding, which varies between math libraries.
 func sameDistances(args [][]byte, want, got []byte) bool {
 	if len(args) < 2 || !strings.HasSuffix(string(args[1]), distances) {
 		return false
@@ -47,7 +44,7 @@ func sameDistances(args [][]byte, want, got []byte) bool {
 }
 
 func aboutEqual(want, got string) bool {
-	const much = 1e-9 // of the number: between the ends of the earth, a bit more or less is many
+	const much = 1e-9 // relative; rounding errors are amplified for antipodal points
 	number := func(reply string) (float64, bool) {
 		if lines := strings.Split(reply, "\r\n"); len(lines) > 1 && lines[0][0] == '$' {
 			reply = lines[1]
@@ -60,28 +57,28 @@ func aboutEqual(want, got string) bool {
 	return ok && ok2 && math.Abs(w-g) <= much*math.Abs(w)
 }
 
-// distances ends the names of keys that hold what STOREDIST stored.
+// distances is the suffix of STOREDIST destination keys.
 const distances = "distances"
 
-// distanceKey is such a key in the slot of key.
+// distanceKey returns a STOREDIST destination in the slot of key.
 func (g *Gen) distanceKey(key string) string {
 	if strings.HasPrefix(key, "{") {
 		return key[:3] + distances
 	}
-	if key == "" || strings.Contains(key, "{") { // no tag says the slot of the empty key
+	if key == "" || strings.Contains(key, "{") { // these keys cannot serve as a hash tag
 		return key
 	}
 	return "{" + key + "}" + distances
 }
 
 func (g *Gen) geoMember() string {
-	if g.chance(3) { // many enough for large results
+	if g.chance(3) { // enough members for large results
 		return "m" + strconv.Itoa(g.rnd.IntN(80))
 	}
 	return g.pick("Palermo", "Catania", "m1", "m2", "m3", "m4", "m5", "m6", "m7", "m8", "m9", "", "\x00\r\n\xff", "4711")
 }
 
-// centre is a member that most keys have.
+// centre returns a member that most keys contain.
 func (g *Gen) centre() string {
 	if g.chance(5) {
 		return g.geoMember()
@@ -97,7 +94,7 @@ func (g *Gen) geoMembers(name string, n int) []string {
 	return words
 }
 
-// place is a longitude and a latitude: around a few places, near or far, so that searches find some and miss some.
+// coordinates returns a point scattered around one of a few centers, so that searches have both hits and misses.
 func (g *Gen) place() (lon, lat string) {
 	if g.chance(30) {
 		return g.pick("181", "-180.0000001", "inf", "x", "", "nan", "1e5", " 1", "0x10", "1e400"), g.pick("85.06", "-86", "1", "y", "-inf")
@@ -137,7 +134,7 @@ func (g *Gen) unit() string {
 	return g.pick("m", "km", "ft", "mi", "KM", "Mi")
 }
 
-// length is a radius, width or height: of any order of magnitude.
+// length returns a radius, width or height of any magnitude.
 func (g *Gen) length() string {
 	if g.chance(25) {
 		return g.pick("-1", "x", "", "inf", "nan", "1e300", "-0", "1e-320", " 5")
@@ -168,7 +165,7 @@ func genGeodist(g *Gen) []string {
 	return words
 }
 
-// searchOptions are those that all searches have.
+// searchOptions appends the options common to all geo searches.
 func (g *Gen) searchOptions(words []string, with bool) []string {
 	if with {
 		for _, w := range []string{"WITHCOORD", "WITHDIST", "withhash"} {
@@ -195,7 +192,7 @@ func (g *Gen) searchOptions(words []string, with bool) []string {
 	return words
 }
 
-// searched are the options of GEOSEARCH, in any order of centre and shape.
+// geosearchArgs appends the center and shape in either order, then the common options.
 func (g *Gen) searched(words []string, with bool) []string {
 	from := []string{"FROMMEMBER", g.centre()}
 	if g.chance(2) {
@@ -238,7 +235,7 @@ func genGeoradiusbymember(g *Gen) []string {
 	return g.radius([]string{"georadiusbymember", g.key(), g.centre()})
 }
 
-// radius goes on with GEORADIUS or GEORADIUSBYMEMBER from the radius on.
+// radius completes a GEORADIUS or GEORADIUSBYMEMBER command, starting with the radius.
 func (g *Gen) radius(words []string) []string {
 	key := words[1]
 	words = append(words, g.length(), g.unit())

@@ -6,7 +6,6 @@ import (
 	"strings"
 )
 
-// hashMakes make the commands of the family, and some that meet hashes.
 var hashMakes = []make1{
 	{weight: 16, fn: genHset},
 	{weight: 3, fn: func(g *Gen) []string { return []string{"hsetnx", g.hashKey(), g.field(), g.fieldValue()} }},
@@ -28,7 +27,7 @@ var hashMakes = []make1{
 	{weight: 1, fn: genCopy, oneSlot: true},
 }
 
-// hashKey is most times one of few, so that among commands of all types hashes live for a while.
+// hashKey favors a few keys, so that hashes survive among commands for other types.
 func (g *Gen) hashKey() string {
 	if g.chance(3) {
 		return g.key()
@@ -36,7 +35,7 @@ func (g *Gen) hashKey() string {
 	return g.pick("{b}3", "{b}3", "{b}3", "n3")
 }
 
-// field is a field of a hash: one of so many that hashes of few and of many come about.
+// field returns a field name, with enough variety to produce both small and large hashes.
 func (g *Gen) field() string {
 	switch g.rnd.IntN(12) {
 	case 0:
@@ -56,7 +55,6 @@ func (g *Gen) fieldValue() string {
 	return g.value()
 }
 
-// fields adds some fields to words.
 func (g *Gen) fields(words ...string) []string {
 	for range 1 + g.rnd.IntN(4) {
 		words = append(words, g.field())
@@ -109,7 +107,7 @@ func genHscan(g *Gen) []string {
 	return words
 }
 
-// hashExpiryMakes make commands of Redis 7.4 and 8.0, with expiries that pass soon.
+// hashExpiryTemplates generate the field expiry commands of Redis 7.4 and 8.0, with short TTLs.
 var hashExpiryMakes = []make1{
 	{weight: 28, fn: genHexpire},
 	{weight: 4, fn: func(g *Gen) []string {
@@ -129,7 +127,7 @@ var hashExpiryMakes = []make1{
 	}},
 }
 
-// counted are FIELDS, their number and some fields, with values or without.
+// fieldsClause returns "FIELDS n field...", optionally with values.
 func (g *Gen) counted(values bool) []string {
 	var fields []string
 	n := 1 + g.rnd.IntN(4)
@@ -145,7 +143,7 @@ func (g *Gen) counted(values bool) []string {
 	return append([]string{g.pick("FIELDS", "fields"), strconv.Itoa(n)}, fields...)
 }
 
-// soon is an expiry that passes within seconds, or the other word, or nothing.
+// shortExpiry returns an expiry option of a few seconds, the keyword other, or nothing.
 func (g *Gen) soon(other string) []string {
 	switch g.rnd.IntN(5) {
 	case 0:
@@ -176,10 +174,10 @@ func genHexpire(g *Gen) []string {
 	return append(words, g.counted(false)...)
 }
 
-// hashPayload is the type of the payload of a large hash.
+// hashPayload is the RDB type of a large hash.
 const hashPayload = 4
 
-// hashNormal makes equal what may differ in replies of the family: the order of fields, and which are drawn.
+// hashNormalizers ignore the order and the random choice of fields.
 var hashNormal = map[string]normalizer{
 	"hgetall": func(_ [][]byte, reply []byte) string {
 		return string(reply[:1]) + strings.Join(sorted(inPairs(elements(reply))), "")
@@ -209,7 +207,7 @@ var hashNormal = map[string]normalizer{
 
 func sortedReply(_ [][]byte, reply []byte) string { return strings.Join(sorted(elements(reply)), "") }
 
-// inPairs joins each two elements.
+// inPairs concatenates each field with its value.
 func inPairs(parts []string) []string {
 	var pairs []string
 	for i := 0; i+1 < len(parts); i += 2 {

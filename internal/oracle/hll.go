@@ -2,8 +2,8 @@ package oracle
 
 import "strconv"
 
-// hllMakes make the commands on HyperLogLogs. Some keys are theirs alone and are given many elements. To the others, which the commands
-// of strings spoil, elements are added singly: Redis keeps what it has done before it finds out that one is corrupt.
+// hllTemplates add many elements at once only to hllKeys. Other keys may be corrupt and get one at a time, because
+// Redis keeps the partial result of a PFADD that detects corruption.
 var hllMakes = []make1{
 	{weight: 12, fn: func(g *Gen) []string { return g.elements(g.rnd.IntN(4)) }, keep: true},
 	{weight: 4, fn: func(g *Gen) []string { return g.elements(200 + g.rnd.IntN(500)) }, keep: true},
@@ -39,23 +39,22 @@ var hllMakes = []make1{
 	{weight: 3, fn: func(g *Gen) []string { return []string{"pfadd", shortKey, g.element()} }, keep: true},
 }
 
-// hllKeys are for sound HyperLogLogs alone.
+// hllKeys hold only valid HyperLogLogs.
 var hllKeys = []string{"{a}h1", "{a}h2", "{a}h3", "{b}h1"}
 
-// shortKey is for sketches that have too few registers. A run that is cut off is not made there: Redis reads on behind the string's end.
+// shortKey holds sketches with too few registers. None ends in a truncated opcode, which Redis reads past.
 const shortKey = "short"
 
 var shortSketches = []string{sketchHead, sketchHead + "\x60\x00", sketchHead + "\x40\x00\x84\x7f\x00"}
 
-// longSketch has one register too many, and moreRegisters are some to append.
+// longSketch has one register too many.
 const longSketch = sketchHead + "\x7f\xff\x00"
 
 var moreRegisters = []string{"\x00", "\x84", "\x7f\xff", "\x00\x40\x00"}
 
 const sketchHead = "HYLL\x01\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x80"
 
-// sketches are strings that are HyperLogLogs, or nearly: empty ones with the header's parts in all states; ones of a few registers; with
-// neighbours that could be one run; too long ones; and what is none.
+// sketches are edge cases of the encoding: empty, sparse, with mergeable runs, too long, and with invalid headers.
 var sketches = []string{
 	sketchHead + "\x7f\xff",
 	"HYLL\x01abc\x05\x00\x00\x00\x00\x00\x00\x00\x7f\xff",

@@ -7,7 +7,6 @@ import (
 	"strings"
 )
 
-// listMakes make the commands of the family, and some that meet lists.
 var listMakes = []make1{
 	{weight: 60, fn: func(g *Gen) []string {
 		words := []string{g.pick("lpush", "rpush", "lpushx", "rpushx"), g.listKey()}
@@ -56,7 +55,7 @@ var listMakes = []make1{
 	{weight: 1, fn: genCopy, oneSlot: true},
 }
 
-// listKey is a key, most often one that hardly anything but lists is set to: they should live a while, and meet.
+// listKey favors keys that other families do not overwrite.
 func (g *Gen) listKey() string {
 	if g.chance(3) {
 		return g.key()
@@ -64,7 +63,7 @@ func (g *Gen) listKey() string {
 	return g.pick("{l}1", "{l}2", "list")
 }
 
-// listNear is a key of the same slot as key, or where CrossSlot allows it any.
+// listNear is like sameSlotKey, but favors list keys.
 func (g *Gen) listNear(key string) string {
 	if strings.HasPrefix(key, "{l}") && !g.chance(3) {
 		return g.pick("{l}1", "{l}2")
@@ -72,7 +71,7 @@ func (g *Gen) listNear(key string) string {
 	return g.near(key)
 }
 
-// listElement is an element: mostly one of few, so that they are found.
+// listElement favors a few values, so that searches find them.
 func (g *Gen) listElement() string {
 	switch g.rnd.IntN(20) {
 	case 0:
@@ -106,8 +105,7 @@ func genLpos(g *Gen) []string {
 	return words
 }
 
-// lposLowestRank reports whether a command is LPOS with the one rank that has no opposite, refused: Redis refuses it from 7.2 on, and the
-// server that we compare with counts with what the compiler made of the overflow.
+// lposLowestRank reports whether LPOS rejected the rank math.MinInt64, as Redis 7.2 does. Redis 7.0 overflows instead.
 func lposLowestRank(args [][]byte, _, got []byte) bool {
 	return named(args, "lpos") && strings.HasPrefix(string(got), "-ERR value is out of range, value must between") &&
 		slices.ContainsFunc(args[3:], func(a []byte) bool { return string(a) == "-9223372036854775808" })
@@ -131,8 +129,7 @@ func genLmpop(g *Gen) []string {
 	return words
 }
 
-// listNormal makes equal what may differ in replies of the family: Redis 7.0 has no small lists, and how a large one is cut into nodes is
-// each server's own.
+// listNormalizers ignore the encoding: Redis 7.0 has no listpack lists, and quicklist node boundaries are arbitrary.
 var listNormal = map[string]normalizer{
 	"object": func(args [][]byte, reply []byte) string {
 		if len(args) == 3 && (bytes.HasSuffix(reply, []byte("listpack\r\n")) || bytes.HasSuffix(reply, []byte("quicklist\r\n"))) {
@@ -148,5 +145,5 @@ var listNormal = map[string]normalizer{
 	},
 }
 
-// quicklist2 begins the payload of a list.
+// quicklist2 is the RDB type of a list.
 const quicklist2 = 18

@@ -16,17 +16,17 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// ringcache answers as Redis 7.2 does, and Debian 12 has Redis 7.0. This file is the list of what the older version answers otherwise: nothing else
-// may differ. With RINGCACHE_MODEL=7.2 the list is not used.
+// ringcache replies like Redis 7.2, but Debian 12 ships Redis 7.0. This file lists all accepted differences between the
+// two. It is not used with RINGCACHE_MODEL=7.2.
 
-// difference is one thing that 7.0 answers otherwise.
+// difference is an accepted mismatch between replies.
 type difference struct {
-	what string // in words, for people
-	// same reports whether got is how 7.2 puts what 7.0 answered as want.
+	what string // description
+	// same reports whether this difference explains why Redis replied want and ringcache got.
 	same func(args [][]byte, want, got []byte) bool
 }
 
-// differences are those that a reply shows by itself. See [Conn.newer] for commands that leave another state behind.
+// differences can be recognized from a reply alone. See [Conn.emulate72] for those that affect state.
 var differences = []difference{
 	{"a command that waits for a stream whose key goes gets the error of a new call", func(_ [][]byte, want, got []byte) bool {
 		return (begins(want, "-UNBLOCKED the stream key") || begins(want, "-NOGROUP the consumer group this client was blocked on")) &&
@@ -59,32 +59,32 @@ var differences = []difference{
 	}},
 }
 
-// consumerCount is how many consumers a group has, in the reply to XINFO GROUPS.
+// consumerCount matches the number of consumers in XINFO GROUPS.
 var consumerCount = regexp.MustCompile(`\$9\r\nconsumers\r\n:\d+`)
 
-// OlderRows are the commands that COMMAND INFO and DOCS of 7.0 show otherwise, with the reason.
+// OlderRows maps the commands whose COMMAND INFO and DOCS differ in Redis 7.0 to the reason.
 var OlderRows = map[string]string{
 	"zrank": "it has no WITHSCORE", "zrevrank": "it has no WITHSCORE", "command": "GETKEYS needs a command with arguments",
 }
 
-// OlderSyntax are the commands whose arguments COMMAND DOCS of 7.0 lays out otherwise.
+// OlderSyntax lists the commands whose arguments differ in Redis 7.0's COMMAND DOCS.
 var OlderSyntax = []string{
 	"bitop", "client", "config", "geohash", "geopos", "georadius", "georadiusbymember", "pfmerge", "psubscribe", "xinfo",
 }
 
-// OlderField reports whether a field of COMMAND DOCS is one that 7.0 fills otherwise, or does not have.
+// OlderField reports whether a field of COMMAND DOCS differs or is missing in Redis 7.0.
 func OlderField(name string) bool {
 	return slices.Contains([]string{"complexity", "history", "doc_flags", "deprecated_since", "replaced_by", "name", "display_text"}, name)
 }
 
-// OlderFlag reports whether a word in COMMAND INFO is one that 7.0 gives to other commands than 7.2.
+// OlderFlag reports whether Redis 7.0 sets a COMMAND INFO flag on different commands than 7.2.
 func OlderFlag(word string) bool {
 	return word == "noscript" || word == "+noscript" || word == "loading" || word == "+loading" || strings.HasPrefix(word, "request_policy:") ||
 		strings.HasPrefix(word, "response_policy:")
 }
 
-// waitsUnlike reports whether 7.0 serves a command that waits otherwise than 7.2. That looks at all keys again once one of them is ready; 7.0 knows only the
-// one that has become ready, and serves each by the first of its ids.
+// blocksDifferently reports whether Redis 7.0 wakes a blocked command differently. 7.2 rechecks all keys when one
+// becomes ready. 7.0 checks only that key, with the first ID given for it.
 func waitsUnlike(args [][]byte) bool {
 	keys := 0
 	for _, arg := range args {
@@ -95,12 +95,12 @@ func waitsUnlike(args [][]byte) bool {
 	return Older() && keys > 1 && !named(args, "blmove") && !named(args, "brpoplpush")
 }
 
-// servedInVain reports whether 7.0 has ended the waiting for a stream without an entry, since the id of the last one has grown. In 7.2 the command waits on.
+// isSpuriousWakeup reports whether Redis 7.0 woke a stream reader without entries, just because the last ID grew.
 func servedInVain(args [][]byte, reply []byte) bool {
 	return Older() && (named(args, "xread") || named(args, "xreadgroup")) && bytes.HasSuffix(reply, []byte("*0\r\n"))
 }
 
-// waitAgain is the command with which a client of 7.0 goes on waiting for a stream: "$" stands for the id that it means now.
+// resolveLastID replaces "$" in an XREAD with the current last ID, so that it can be resent after a spurious wake-up.
 func (c *Conn) waitAgain(args [][]byte) ([][]byte, error) {
 	id := len(args) - 1
 	if !named(args, "xread") || string(args[id]) != "$" {
@@ -115,7 +115,7 @@ func (c *Conn) waitAgain(args [][]byte) ([][]byte, error) {
 	return args, err
 }
 
-// packedZset begins the payload of a small sorted set.
+// packedZset is the RDB type of a listpack sorted set.
 const packedZset = 17
 
 func payloadType(reply []byte) int {
@@ -125,10 +125,10 @@ func payloadType(reply []byte) int {
 	return -1
 }
 
-// longFloat is a floating-point number as 7.0 may write it.
+// longFloat matches a floating-point number in a reply.
 var longFloat = regexp.MustCompile(`(\$\d+\r\n|,)(-?\d+\.?\d*(?:e[+-]\d+)?)\r\n`)
 
-// ShortFloats writes those numbers of a reply as 7.2 does that 7.0 writes with 17 digits: 0.10000000000000001 becomes 0.1.
+// ShortFloats converts Redis 7.0's 17-digit floats to the format of 7.2: 0.10000000000000001 becomes 0.1.
 func ShortFloats(reply []byte) []byte {
 	return longFloat.ReplaceAllFunc(reply, func(token []byte) []byte {
 		m := longFloat.FindSubmatch(token)
@@ -150,13 +150,12 @@ func named(args [][]byte, name string) bool {
 	return len(args) > 0 && strings.EqualFold(string(args[0]), name)
 }
 
-// isOlder is whether the tests of this process compare with 7.0.
 var isOlder atomic.Bool
 
 // Older reports whether the redis-server that was started last is 7.0.
 func Older() bool { return isOlder.Load() }
 
-// models are the versions of the servers that were started, by their addresses.
+// serverVersions maps the address of each started redis-server to its version.
 var models sync.Map
 
 func noteVersion(addr, version string) {
@@ -164,7 +163,7 @@ func noteVersion(addr, version string) {
 	models.Store(addr, version)
 }
 
-// sameInNewer reports whether two replies differ only as the two versions do, or by a fault of 7.2.4.
+// isKnownDifference reports whether a version difference or a Redis 7.2.4 bug explains a mismatch.
 func sameInNewer(args [][]byte, want, got []byte) bool {
 	list := faults
 	if Older() {
@@ -173,12 +172,11 @@ func sameInNewer(args [][]byte, want, got []byte) bool {
 	return slices.ContainsFunc(list, func(d difference) bool { return d.same(args, want, got) })
 }
 
-// newer brings a server that is 7.0, after a command, to the state in which 7.2 would be, and returns the reply of 7.2:
-//
-//   - XREADGROUP, XCLAIM and XAUTOCLAIM make their consumer even if there is nothing for it.
-//   - XSETID does not go below the greatest id that was deleted.
-//   - Scores have no more digits than they need.
-//   - XINFO says when a consumer was active.
+// emulate72 adjusts the state and reply of Redis 7.0 after a command to match 7.2, where:
+//   - XREADGROUP, XCLAIM and XAUTOCLAIM create their consumer even if they return nothing.
+//   - XSETID rejects an ID below the highest deleted ID.
+//   - Scores use the shortest format.
+//   - XINFO reports when a consumer was last active.
 func (c *Conn) newer(args [][]byte, reply []byte) ([]byte, error) {
 	switch name := strings.ToLower(string(args[0])); {
 	case name != "zscan" && strings.HasPrefix(strings.TrimPrefix(name, "b"), "z"):
@@ -202,10 +200,10 @@ func (c *Conn) newer(args [][]byte, reply []byte) ([]byte, error) {
 	return reply, nil
 }
 
-// notKnown stands where 7.0 cannot say when a consumer was active.
+// unknownActiveTime is a placeholder for the consumer activity that Redis 7.0 does not track.
 const notKnown = "-2"
 
-// makeConsumers makes the consumer that a command names.
+// makeConsumers creates the consumer that a command names, in each of its streams.
 func (c *Conn) makeConsumers(name string, args [][]byte) error {
 	var keys [][]byte
 	var group, consumer []byte
@@ -232,12 +230,12 @@ func (c *Conn) makeConsumers(name string, args [][]byte) error {
 	return nil
 }
 
-// streamHead is what XSETID changes.
+// streamHead is the stream metadata that XSETID changes.
 type streamHead struct{ last, added, maxDeleted string }
 
 var headFields = regexp.MustCompile(`last-generated-id\r\n\$\d+\r\n([\d-]+)\r\n\$20\r\nmax-deleted-entry-id\r\n\$\d+\r\n([\d-]+)\r\n\$13\r\nentries-added\r\n:(-?\d+)`)
 
-// lookAtHead notes what a command is about to change, if it is XSETID.
+// saveStreamHead saves the stream's metadata before an XSETID.
 func (c *Conn) lookAtHead(args [][]byte) error {
 	c.head = nil
 	if !named(args, "xsetid") || len(args) < 3 {
@@ -250,7 +248,7 @@ func (c *Conn) lookAtHead(args [][]byte) error {
 	return err
 }
 
-// refuseSetid undoes what 7.2 refuses.
+// refuseSetid rolls back an XSETID that Redis 7.2 would reject, and returns 7.2's error.
 func (c *Conn) refuseSetid(args [][]byte, reply []byte) ([]byte, error) {
 	done := begins(reply, "+OK")
 	if c.head == nil || !done && !begins(reply, "-ERR The ID specified in XSETID is smaller than the target") && !begins(reply, "-ERR The entries_added specified") {
@@ -267,7 +265,6 @@ func (c *Conn) refuseSetid(args [][]byte, reply []byte) ([]byte, error) {
 	return []byte("-ERR The ID specified in XSETID is smaller than current max_deleted_entry_id\r\n"), nil
 }
 
-// idLess compares the ids of two entries.
 func idLess(a, b string) bool {
 	aMs, aSeq := idParts(a)
 	bMs, bSeq := idParts(b)
@@ -281,10 +278,10 @@ func idParts(id string) (ms, seq uint64) {
 	return ms, seq
 }
 
-// olderDump gives a reply to DUMP of 7.2 the version of 7.0, which ringcache writes so that older servers can read it. Small sets, and streams, stay
-// in a form that 7.0 does not know.
+// olderDump rewrites a DUMP reply of Redis 7.2 to the RDB version of 7.0, which ringcache emits for compatibility. It
+// does not convert the newer encodings of small sets and streams.
 func olderDump(args [][]byte, reply []byte) []byte {
-	const footer, version = 10, 10 // both in bytes and as a number
+	const footer, version = 10, 10 // footer size in bytes; RDB version
 	_, payload, _ := bytes.Cut(reply, []byte("\r\n"))
 	if !named(args, "dump") || reply[0] != '$' || len(payload) < footer {
 		return reply
@@ -295,10 +292,10 @@ func olderDump(args [][]byte, reply []byte) []byte {
 	return reply
 }
 
-// jones is the polynomial of the checksum of DUMP.
+// jones is the CRC-64/Jones table for DUMP checksums.
 var jones = crc64.MakeTable(0x95ac9329ac4bc9b5)
 
-// olderForm reports whether 7.2 has dumped a small set or a stream in a form that 7.0 does not know, and ringcache in that of 7.0.
+// olderForm reports whether Redis dumped a small set or a stream in the 7.2 encoding, and ringcache in that of 7.0.
 func olderForm(args [][]byte, want, got []byte) bool {
 	const packedSet, set, stream3, stream2 = 20, 2, 21, 19
 	if !named(args, "dump") {

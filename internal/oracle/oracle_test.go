@@ -25,7 +25,6 @@ func TestGenIsDeterministic(t *testing.T) {
 	}
 }
 
-// TestGenMakesEveryCommand: no weight or branch shuts a command out.
 func TestGenMakesEveryCommand(t *testing.T) {
 	g := NewGen(1, everything())
 	made := map[string]bool{}

@@ -1,7 +1,7 @@
-// Package oracle compares a cache with a real redis-server: it starts one for a test, makes random sequences of commands, and
-// knows which replies may differ and how.
+// Package oracle supports differential testing against a real redis-server. It starts the server, generates random
+// commands, and decides which replies are equivalent.
 //
-// It knows nothing of ringcache, so the same sequences serve the command table by itself and whole clusters behind sockets.
+// It must not depend on ringcache's server, so that it can test both the command table and whole clusters.
 package oracle
 
 import (
@@ -18,15 +18,14 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// Bounds of talking to the server, so that a test fails rather than hangs.
+// These timeouts make a test fail rather than hang.
 const (
 	startTimeout   = time.Minute
 	requestTimeout = time.Minute
 )
 
-// StartRedis starts a redis-server of its own for a test, without persistence, on a free port of the loopback, and stops it at
-// the end. More arguments are more of the server's options. Without a redis-server of the version that ringcache answers like, the test is skipped, or fails
-// where CI is set.
+// StartRedis runs the reference redis-server with extra flags until the test ends. If the required version is missing,
+// the test is skipped, or fails in CI.
 func StartRedis(t testing.TB, options ...string) (addr string) {
 	t.Helper()
 	_, version := testenv.ModelRedis(t)
@@ -35,14 +34,14 @@ func StartRedis(t testing.TB, options ...string) (addr string) {
 	return addr
 }
 
-// Conn is a client connection that shows replies as the bytes they are. It is for one goroutine.
+// Conn is a client connection that returns raw replies. It is not safe for concurrent use.
 type Conn struct {
 	nc    net.Conn
 	r     *bufio.Reader
 	model bool        // the server was started by StartRedis
-	older bool        // it is 7.0: its replies become those of 7.2
-	sent  [][][]byte  // to a model, without a reply yet
-	head  *streamHead // before XSETID, of an older one
+	older bool        // the server is Redis 7.0, so Conn emulates 7.2
+	sent  [][][]byte  // commands awaiting a reply from the reference server
+	head  *streamHead // saved before an XSETID on Redis 7.0
 }
 
 // Dial connects to a server.
@@ -79,7 +78,7 @@ func (c *Conn) Send(args ...[]byte) error {
 	return c.send(args)
 }
 
-// do is Do without regard to the server's version.
+// do is Do without version emulation.
 func (c *Conn) do(args ...[]byte) ([]byte, error) {
 	if err := c.send(args); err != nil {
 		return nil, err
@@ -120,7 +119,7 @@ func (c *Conn) receive() ([]byte, error) {
 	return ReadReply(c.r, nil)
 }
 
-// Readable reports whether a reply, or the end, comes within a time.
+// Readable reports whether data or EOF arrives within the given time.
 func (c *Conn) Readable(within time.Duration) bool {
 	if err := c.nc.SetReadDeadline(time.Now().Add(within)); err != nil {
 		return true
@@ -163,7 +162,7 @@ func ReadReply(r *bufio.Reader, dst []byte) ([]byte, error) {
 			n *= 2
 		}
 		if kind == '|' {
-			n++ // the reply that the attributes are of
+			n++ // attributes are followed by the actual reply
 		}
 		for range n {
 			if dst, err = ReadReply(r, dst); err != nil {

@@ -5,8 +5,7 @@ import (
 	"strings"
 )
 
-// setMakes make the commands of the family. What SPOP takes is chance: here it takes all or nothing, as two servers would part ways
-// otherwise. See popMakes.
+// setTemplates use SPOP only to remove every member or none, so that two servers do not diverge.
 var setMakes = []make1{
 	{weight: 20, fn: func(g *Gen) []string { return g.members("sadd") }},
 	{weight: 4, fn: genSaddMany},
@@ -29,27 +28,26 @@ var setMakes = []make1{
 	{weight: 2, fn: genSetRestore},
 }
 
-// popMakes make commands that take away members by chance.
+// popTemplates remove random members.
 var popMakes = []make1{
 	{weight: 3, fn: func(g *Gen) []string { return []string{"spop", g.setKey()} }},
 	{weight: 4, fn: func(g *Gen) []string { return []string{"spop", g.setKey(), strconv.Itoa(g.rnd.IntN(20))} }},
 	{weight: 1, fn: func(g *Gen) []string { return []string{"spop", g.setKey(), strconv.Itoa(g.rnd.IntN(700))} }},
 }
 
-// setNormal makes equal what may differ in replies of the family.
-// setPayload is the type of the payload of a set that is not of integers.
+// setPayload is the RDB type of a hash table set.
 const setPayload = 2
 
 var setNormal = map[string]normalizer{
 	"smembers": anyOrder, "sinter": anyOrder, "sunion": anyOrder, "sdiff": anyOrder,
 	"spop": func(args [][]byte, reply []byte) string {
-		if len(args) == 3 && len(args[2]) > 3 { // all of them
+		if len(args) == 3 && len(args[2]) > 3 { // the count covers all members
 			return anyOrder(args, reply)
 		}
 		return shape(reply)
 	},
 	"srandmember": func(_ [][]byte, reply []byte) string { return shape(reply) },
-	"sscan": func(args [][]byte, reply []byte) string { // [cursor, members]: only whole scans, of one call, compare
+	"sscan": func(args [][]byte, reply []byte) string { // [cursor, members]
 		parts := elements(reply)
 		if len(parts) != 2 || !wholeScan(args[1:]) {
 			return "a scan"
@@ -58,19 +56,19 @@ var setNormal = map[string]normalizer{
 	},
 	"dump": func(_ [][]byte, reply []byte) string {
 		if _, payload, _ := strings.Cut(string(reply), "\r\n"); len(payload) > 1 && payload[0] == 2 {
-			return "a set of members in any order, beginning with " + strconv.Itoa(int(payload[1])) // their number
+			return "a set of members in any order, beginning with " + strconv.Itoa(int(payload[1])) // member count
 		}
 		return ""
 	},
 }
 
-// anyOrder is an aggregate whose elements come in any order.
+// anyOrder sorts the elements of an aggregate reply.
 func anyOrder(_ [][]byte, reply []byte) string {
 	head, _, _ := strings.Cut(string(reply), "\r\n")
 	return head + strings.Join(sorted(elements(reply)), "")
 }
 
-// shape is what is no chance in a reply that is drawn: how many elements it has, or that it is null.
+// shape reduces a random reply to its deterministic part: its element count, or whether it is null.
 func shape(reply []byte) string {
 	head, _, _ := strings.Cut(string(reply), "\r\n")
 	if head[0] == '$' && head != "$-1" {
@@ -79,7 +77,7 @@ func shape(reply []byte) string {
 	return head
 }
 
-// member is a member of a set: mostly a small integer, so that sets have some in common.
+// member favors small integers, so that sets intersect.
 func (g *Gen) member() string {
 	switch g.rnd.IntN(12) {
 	case 0:
@@ -93,7 +91,7 @@ func (g *Gen) member() string {
 	}
 }
 
-// setKey is a key, most often one that hardly anything but sets is set to: they should live a while, and meet.
+// setKey favors keys that other families do not overwrite.
 func (g *Gen) setKey() string {
 	if g.chance(3) {
 		return g.key()
@@ -103,7 +101,7 @@ func (g *Gen) setKey() string {
 
 func (g *Gen) members(name string) []string {
 	words := []string{name, g.setKey()}
-	if g.chance(2) { // integers only: sets of nothing else should live a while
+	if g.chance(2) { // integers only, so that some sets keep the intset encoding
 		for range 1 + g.rnd.IntN(6) {
 			words = append(words, strconv.Itoa(g.rnd.IntN(12)))
 		}
@@ -115,7 +113,7 @@ func (g *Gen) members(name string) []string {
 	return words
 }
 
-// genSaddMany adds about as many members as the small forms hold.
+// genSaddMany adds or removes enough members to cross the size limits of the compact encodings.
 func genSaddMany(g *Gen) []string {
 	words := []string{g.pick("sadd", "sadd", "srem"), g.setKey()}
 	first, prefix := g.rnd.IntN(100), g.pick("", "", "m")
@@ -127,7 +125,7 @@ func genSaddMany(g *Gen) []string {
 
 func (g *Gen) pick2(choices ...int) int { return choices[g.rnd.IntN(len(choices))] }
 
-// nearKeys is a command with keys of one slot, if that has to be.
+// nearKeys returns a command whose keys share a slot, unless CrossSlot is set.
 func (g *Gen) nearKeys(name string) []string {
 	key := g.setKey()
 	words := []string{name, key}
@@ -177,7 +175,7 @@ func genSintercard(g *Gen) []string {
 	return words
 }
 
-// genSscan makes scans that see all members in one call.
+// genSscan generates only scans that complete in one call.
 func genSscan(g *Gen) []string {
 	words := []string{
 		"sscan", g.setKey(), g.pick("0", "0", "0", "0", "x", "-", "99999999999999999999"), "COUNT", g.pick("1000000", "1000000", "0", "-1", "x"),
@@ -191,8 +189,7 @@ func genSscan(g *Gen) []string {
 	return words
 }
 
-// setPayloads are what redis-server 7.0.15 answers to DUMP of sets: of a string, of strings and an integer, and of integers of three
-// widths.
+// setPayloads are DUMP results of Redis 7.0.15: two hash table sets, and intsets of three widths.
 var setPayloads = []string{
 	"\x02\x01\x01x\n\x00\xff\xe8\x80\xbav\x0c/\t",
 	"\x02\x05\x00\x01x\xc0\a\x01y\xc2\xa0\x86\x01\x00\n\x00\xfdE\xa6Qa\xe1\x10\x0e",

@@ -6,10 +6,10 @@ import (
 	"strings"
 )
 
-// sortMakes make the commands of the family, and those of others that make what it sorts. All keys have one hash tag, as patterns need it.
+// sortTemplates generate SORT and its input. All keys share a hash tag, as BY and GET patterns require.
 //
-// Left out are numbers beyond those that a double holds, as after one of them redis-server may take any number for such, and zero bytes,
-// which end a text where redis-server compares by the locale. Other families make such numbers: beside them nothing is sorted by number.
+// The input has no zero bytes, at which Redis's locale comparison stops. Nor does it have numbers that overflow a
+// double, after which Redis may reject valid ones. Other families produce those, so they disable numeric sorting.
 var sortMakes = []make1{
 	{weight: 30, fn: genSort, exact: true},
 	{weight: 4, exact: true, fn: func(g *Gen) []string {
@@ -34,14 +34,13 @@ var sortMakes = []make1{
 	{weight: 1, fn: func(g *Gen) []string { return []string{"type", g.sortKey(g.pick("list", "set", "zset", "dest"))} }},
 }
 
-// sortNormal makes equal what may differ in replies of the family.
 var sortNormal = map[string]normalizer{"sort": normalSort, "sort_ro": normalSort}
 
-// sortForm is what of a SORT decides about the order of its reply.
+// sortForm holds the options that affect the order of a SORT reply.
 type sortForm struct {
-	unordered    bool // elements of a set that are not sorted, or that compare as equal, come in the order of a hash table
+	unordered    bool // unsorted or tied elements come in hash table order
 	store, limit bool
-	get          int // patterns
+	get          int // number of GET patterns
 }
 
 func sortFormOf(args [][]byte) (f sortForm) {
@@ -69,7 +68,8 @@ func sortFormOf(args [][]byte) (f sortForm) {
 	return f
 }
 
-// CutAnywhere reports whether a script may see any part of the reply to a call: it ends at the first nil that GET has found, and the order is that of a hash table.
+// TruncatesUnpredictably reports whether a script sees an arbitrary part of a SORT reply: the order is unspecified, and
+// the Lua array ends at the first nil from a GET pattern.
 func CutAnywhere(args [][]byte) bool {
 	if len(args) < 2 || !named(args, "sort") && !named(args, "sort_ro") {
 		return false
@@ -78,7 +78,7 @@ func CutAnywhere(args [][]byte) bool {
 	return f.unordered && f.get > 0
 }
 
-// normalSort takes away the order where there is none. Where LIMIT takes some elements, only their number compares.
+// normalSort ignores an unspecified order. With LIMIT, only the number of such elements is comparable.
 func normalSort(args [][]byte, reply []byte) string {
 	f := sortFormOf(args)
 	switch {
@@ -94,10 +94,9 @@ func normalSort(args [][]byte, reply []byte) string {
 	return strings.Join(sorted(groups), "")
 }
 
-// numbered is one of a few keys of one kind.
 func (g *Gen) numbered(kind string) string { return kind + strconv.Itoa(1+g.rnd.IntN(3)) }
 
-// sortKey is a key that mostly has the type, and sometimes another. Only those named so are lists.
+// sortKey returns a key that usually has the given type. Source lists always have "list" in their name.
 func (g *Gen) sortKey(kind string) string {
 	if g.chance(60) {
 		return g.pick("{s}w_1", "{s}list1", "{s}zset1", "{s}h_2", "{s}dest1")
@@ -123,7 +122,7 @@ func (g *Gen) sortElems(n int) []string {
 	return list
 }
 
-// sortWeight is what a key that a pattern means holds; few different ones, so that elements compare as equal.
+// sortWeight returns a value for a BY key. There are few values, so that ties occur.
 func (g *Gen) sortWeight() string {
 	if g.chance(25) {
 		return g.pick("", "a", "b", "1.5", "-2e1", "nan", "1 ", "inf")
@@ -149,7 +148,8 @@ func genSort(g *Gen) []string {
 	alpha := others || g.chance(2)
 	if g.chance(2) {
 		pattern := g.pick("nosort", g.sortPattern(), g.sortPattern())
-		if stores && !strings.HasPrefix(words[1], "{s}list") { // equal elements would be stored in the order of a hash table
+		// equal elements would be stored in the order of a hash table
+		if stores && !strings.HasPrefix(words[1], "{s}list") {
 			if others {
 				pattern = "nosort"
 			}

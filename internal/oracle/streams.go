@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// streamMakes make the commands of the family. Their ids are small, so that they meet: most entries have the greatest time there is,
-// and a number by itself. No reply depends on the clock but by what normalizers take out.
+// streamTemplates use a small range of IDs, mostly 50-*, so that commands hit existing entries. After normalization, no
+// reply depends on the clock.
 var streamMakes = []make1{
 	{weight: 14, fn: genXadd},
 	{weight: 2, fn: func(g *Gen) []string { return []string{"xlen", g.streamKey()} }},
@@ -30,7 +30,7 @@ var streamMakes = []make1{
 	{weight: 1, fn: func(g *Gen) []string { return []string{"object", "encoding", g.streamKey()} }},
 }
 
-// streamClockMakes are those whose replies are what the clock says.
+// streamClockTemplates generate commands whose replies depend on the clock.
 var streamClockMakes = []make1{
 	{weight: 1, fn: func(g *Gen) []string {
 		words := []string{"xadd", g.streamKey()}
@@ -41,7 +41,7 @@ var streamClockMakes = []make1{
 	}},
 }
 
-// streamKey is mostly a key that only commands of this family have: streams live long enough then to get groups.
+// streamKey favors keys that other families do not overwrite, so that streams live long enough to get groups.
 func (g *Gen) streamKey() string {
 	if g.chance(8) {
 		return g.key()
@@ -60,7 +60,7 @@ func (g *Gen) consumer() string {
 	return g.pick("alice", "alice", "alice", "bob", "bob", "carol", "", "7", "x\x00y")
 }
 
-// streamMs is the time of an id.
+// streamMs returns the millisecond part of an ID.
 func (g *Gen) streamMs() string {
 	if g.chance(4) {
 		return strconv.Itoa(g.rnd.IntN(51))
@@ -100,7 +100,7 @@ func (g *Gen) streamFields() []string {
 	return []string{"a", g.integer()}
 }
 
-// trim is the option of XADD and XTRIM, and now and then what it may not be.
+// trim returns the trimming options of XADD and XTRIM, occasionally invalid.
 func (g *Gen) trim() []string {
 	words := []string{g.pick("MAXLEN", "maxlen", "MINID", "minid")}
 	if !g.chance(3) {
@@ -130,7 +130,7 @@ func genXadd(g *Gen) []string {
 	}
 	switch {
 	case g.chance(4):
-		if id := g.streamID(); id != "*" { // what the clock says
+		if id := g.streamID(); id != "*" { // "*" would depend on the clock
 			words = append(words, id)
 			break
 		}
@@ -145,7 +145,7 @@ func genXadd(g *Gen) []string {
 	return words
 }
 
-// bound is an end of an interval.
+// streamBound returns one end of an ID range.
 func (g *Gen) streamBound(open string) string {
 	if g.chance(3) {
 		return open
@@ -171,7 +171,7 @@ func genXrange(g *Gen) []string {
 	return words
 }
 
-// streams are the last arguments of XREAD and XREADGROUP.
+// streams returns the STREAMS clause of XREAD and XREADGROUP.
 func (g *Gen) streams(key string, id func() string) []string {
 	words := []string{g.pick("STREAMS", "streams"), key}
 	n := g.rnd.IntN(3)
@@ -232,7 +232,7 @@ func genXreadgroup(g *Gen) []string {
 	})...)
 }
 
-// idleTime is a least idle time: one that everything has, or only what was claimed with an old time.
+// idleTime returns a min-idle-time that matches either all entries or only those backdated by XCLAIM.
 func (g *Gen) idleTime() string {
 	if g.chance(15) {
 		return g.pick("-1", "x", "")
@@ -345,8 +345,8 @@ func genXsetid(g *Gen) []string {
 	return words
 }
 
-// streamNormal makes equal what may differ in replies of the family: idle times and moments, which the clocks say, and how far groups have read, which
-// Redis 7.0 miscounts once entries are trimmed or deleted.
+// streamNormalizers ignore idle times and timestamps. They also ignore lag and entries-read, which Redis 7.0 miscounts
+// after trimming or deletion.
 var streamNormal = map[string]normalizer{
 	"xpending": func(args [][]byte, reply []byte) string {
 		if len(args) == 3 {
@@ -355,7 +355,7 @@ var streamNormal = map[string]normalizer{
 		return string(idlePending.ReplaceAllFunc(reply, func(m []byte) []byte {
 			parts := idlePending.FindSubmatch(m)
 			size := "little"
-			if len(parts[2]) > 6 { // what was claimed with an old time
+			if len(parts[2]) > 6 { // backdated by XCLAIM
 				size = "long"
 			}
 			return append(append(bytes.Clone(parts[1]), size...), parts[3]...)
@@ -378,7 +378,7 @@ var streamNormal = map[string]normalizer{
 	},
 }
 
-// SameButCounts reports whether two replies are the same but for how far groups have read: see streamNormal.
+// EqualIgnoringLag reports whether two replies are equivalent except for the lag and entries-read of groups.
 func SameButCounts(want, got []byte) bool {
 	return bytes.Equal(want, got) || bytes.Equal(groupCount.ReplaceAll(want, nil), groupCount.ReplaceAll(got, nil)) || sameInNewer(nil, want, got)
 }
@@ -391,8 +391,7 @@ var (
 	moment       = regexp.MustCompile(`:\d{13}\r\n`)
 )
 
-// sameStreams reports whether two replies to DUMP are payloads of streams: when something was delivered is in them, and strings that
-// two compressors made.
+// sameStreams reports whether both DUMP payloads are streams, whose delivery times and compression are not comparable.
 func sameStreams(args [][]byte, want, got []byte) bool {
 	const streamListpacks2 = 19
 	_, w, _ := bytes.Cut(want, []byte("\r\n"))

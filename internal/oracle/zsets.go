@@ -6,7 +6,6 @@ import (
 	"strings"
 )
 
-// zsetMakes make the commands of the family.
 var zsetMakes = []make1{
 	{weight: 20, fn: genZadd},
 	{weight: 4, fn: genZaddMany},
@@ -39,10 +38,9 @@ var zsetMakes = []make1{
 	{weight: 2, fn: genZsetRestore},
 }
 
-// zsetNormal makes equal what may differ in replies of the family.
 var zsetNormal = map[string]normalizer{
 	"zrandmember": func(_ [][]byte, reply []byte) string { return shape(reply) },
-	"zscan": func(args [][]byte, reply []byte) string { // [cursor, members and scores]: only whole scans, of one call, compare
+	"zscan": func(args [][]byte, reply []byte) string { // [cursor, members and scores]
 		parts := elements(reply)
 		if len(parts) != 2 || !wholeScan(args[1:]) {
 			return "a scan"
@@ -58,20 +56,20 @@ var zsetNormal = map[string]normalizer{
 	"dump": func(_ [][]byte, reply []byte) string {
 		const lzf = "\xc3"
 		if _, payload, _ := strings.Cut(string(reply), "\r\n"); len(payload) > 1 && payload[0] == 5 && strings.Contains(payload, lzf) {
-			return "a sorted set with compressed members, beginning with " + strconv.Itoa(int(payload[1])) // their number
+			// member count
+			return "a sorted set with compressed members, beginning with " + strconv.Itoa(int(payload[1]))
 		}
 		return ""
 	},
 }
 
-// zrankWithScore reports whether a command is ZRANK or ZREVRANK with the option that Redis has from 7.2 on, or with what stands in its
-// place: the server that we compare with counts arguments only.
+// zrankWithScore reports whether Redis 7.0 rejected an extra argument to ZRANK or ZREVRANK, where 7.2 has WITHSCORE.
 func zrankWithScore(args [][]byte, want, _ []byte) bool {
 	return len(args) > 3 && (named(args, "zrank") || named(args, "zrevrank")) &&
 		(strings.HasPrefix(string(want), "-ERR wrong number of arguments") || strings.HasPrefix(string(want), "-ERR Wrong number of args calling Redis command from script"))
 }
 
-// score is a score: mostly a small number, so that many are equal.
+// score favors small numbers, so that ties are common.
 func (g *Gen) score() string {
 	switch g.rnd.IntN(16) {
 	case 0:
@@ -102,7 +100,7 @@ func (g *Gen) scoreEnd() string {
 	return g.score()
 }
 
-// zsetKey is a key, most often one that hardly anything but sorted sets is set to: they should live a while, and meet.
+// zsetKey favors keys that other families do not overwrite.
 func (g *Gen) zsetKey() string {
 	if g.chance(3) {
 		return g.key()
@@ -110,7 +108,7 @@ func (g *Gen) zsetKey() string {
 	return g.pick("{a}zset", "{a}zset2", "zset")
 }
 
-// zsetNear is a key of the same slot as key, or where CrossSlot allows it any.
+// zsetNear is like sameSlotKey, but favors sorted set keys.
 func (g *Gen) zsetNear(key string) string {
 	if strings.HasPrefix(key, "{a}") && !g.chance(3) {
 		return g.pick("{a}zset", "{a}zset2")
@@ -143,7 +141,7 @@ func genZadd(g *Gen) []string {
 	return words
 }
 
-// genZaddMany adds about as many members as the small form holds, or removes them.
+// genZaddMany adds or removes enough members to cross the listpack size limit.
 func genZaddMany(g *Gen) []string {
 	remove := g.chance(3)
 	words := []string{"zadd", g.zsetKey()}
@@ -160,7 +158,7 @@ func genZaddMany(g *Gen) []string {
 	return words
 }
 
-// zrange adds a range to the words of ZRANGE or ZRANGESTORE.
+// zrange appends the range arguments of ZRANGE or ZRANGESTORE.
 func (g *Gen) zrange(words []string, storing bool) []string {
 	kind := g.rnd.IntN(5)
 	if kind < 2 {
@@ -288,7 +286,7 @@ func genZscan(g *Gen) []string {
 	return words
 }
 
-// zoperation makes a union, an intersection or a difference, stored in a key if there is one.
+// zoperation returns a union, intersection or difference. to is the destination key, if any.
 func (g *Gen) zoperation(name, to string) []string {
 	words := g.countedKeys(name)
 	if to != "" {
@@ -324,7 +322,7 @@ func genZintercard(g *Gen) []string {
 	return words
 }
 
-// zsetPayloads are what redis-server 7.0.15 answers to DUMP of sorted sets: packed and large.
+// zsetPayloads are DUMP results of Redis 7.0.15 for listpack and skiplist sorted sets.
 var zsetPayloads = []string{
 	"\x11\x0c\x0c\x00\x00\x00\x02\x00\x81a\x02\x01\x01\xff\x0a\x00\xa8\x05\xce\xb8\xd7\xa93\x02",
 	"\x11\x1c\x1c\x00\x00\x00\x06\x00\x07\x01\xdf\xff\x02\x81a\x02\x832.5\x04\x81b\x02\x832.5\x04\xff\x0a\x000M\xa1\xd3\xb6\xdc\x07\x9c",

@@ -2,7 +2,7 @@ package oracle
 
 import "strconv"
 
-// lexMakes are ranges of names of any sorted set.
+// lexTemplates apply lexical ranges to arbitrary sorted sets.
 var lexMakes = []make1{
 	{weight: 10, fn: func(g *Gen) []string { return g.zlex(g.zsetKey()) }},
 	{weight: 2, fn: func(g *Gen) []string {
@@ -11,7 +11,7 @@ var lexMakes = []make1{
 	}, oneSlot: true},
 }
 
-// lexKeys hold members of the score 0 only, so that ranges of their names have a meaning.
+// lexKeys hold only members with score 0, so that lexical ranges are well defined.
 var lexKeys = []string{"{a}lex", "{b}lex", "lex"}
 
 func genZlexAlike(g *Gen) []string {
@@ -27,7 +27,7 @@ func genZlexAlike(g *Gen) []string {
 	return words
 }
 
-// zlex makes a command on a range of names.
+// zlex returns a lexical range command.
 func (g *Gen) zlex(key string) []string {
 	switch g.rnd.IntN(8) {
 	case 0:

@@ -28,7 +28,8 @@ var removeOrphans = sync.OnceFunc(func() {
 })
 
 // FastDir is t.TempDir for the data directories of nodes, in memory where the system allows it. While the go command
-// links test binaries, an fsync on the same disk can take seconds, and a node whose Raft log waits that long is deposed.
+// links test binaries, an fsync on the same disk can take seconds, and a node whose Raft log waits that long is
+// deposed.
 func FastDir(t testing.TB) string {
 	t.Helper()
 	removeOrphans()

@@ -16,7 +16,7 @@ type Prometheus struct {
 	url string
 }
 
-// StartPrometheus starts one with a configuration file, on a free port of 127.0.0.1. It does not wait until it answers. It is stopped when the test ends.
+// StartPrometheus runs Prometheus on a free loopback port until the test ends. It does not wait for readiness.
 func StartPrometheus(t testing.TB, configFile string) *Prometheus {
 	t.Helper()
 	path, addr := Tool(t, "prometheus"), net.JoinHostPort("127.0.0.1", strconv.Itoa(FreePort(t)))
@@ -32,7 +32,7 @@ func StartPrometheus(t testing.TB, configFile string) *Prometheus {
 	return &Prometheus{url: "http://" + addr}
 }
 
-// Query returns the present value of each series that a query in PromQL finds.
+// Query runs an instant PromQL query and returns the value of each series.
 func (p *Prometheus) Query(query string) ([]float64, error) {
 	c := http.Client{Timeout: startTimeout, Transport: &http.Transport{DisableKeepAlives: true}}
 	resp, err := c.PostForm(p.url+"/api/v1/query", url.Values{"query": {query}})

@@ -13,23 +13,23 @@ import (
 )
 
 const (
-	startTimeout = time.Minute          // for redis-server to answer PING, which takes about 20 ms on a quiet machine
-	pollInterval = 5 * time.Millisecond // between two attempts
-	starts       = 3                    // attempts, as another process may take the free port first
+	startTimeout = time.Minute // for redis-server to answer PING, which takes about 20 ms on a quiet machine
+	pollInterval = 5 * time.Millisecond
+	starts       = 3 // attempts, as another process may take the free port first
 )
 
-// Model is the version of Redis whose replies ringcache's are to equal. OlderModel is the one that Debian 12 has, and that tests compare with:
-// internal/oracle knows in what the two differ.
+// ringcache replies like Redis TargetVersion. By default, tests compare it with OlderVersion, which Debian 12 ships.
+// Package oracle lists the differences.
 const (
 	Model      = "7.2"
 	OlderModel = "7.0"
 )
 
-// modelVariable names another version to compare with: Model.
+// versionVariable can be set to TargetVersion to compare with that version instead.
 const modelVariable = "RINGCACHE_MODEL"
 
-// ModelRedis is the path of a redis-server that replies are compared with, and its version: OlderModel, or Model where RINGCACHE_MODEL says so. Where there
-// is none, or only another version, the test is skipped, or fails if CI is set.
+// ReferenceRedis returns the path and version of the redis-server to compare with. If the selected version is not
+// installed, it ends the test with [Missing].
 func ModelRedis(t testing.TB) (path, version string) {
 	t.Helper()
 	path, version = Tool(t, "redis-server"), OlderModel
@@ -46,8 +46,8 @@ func ModelRedis(t testing.TB) (path, version string) {
 	return path, version
 }
 
-// RedisServer starts a redis-server for the test on a free port of 127.0.0.1, keeping nothing on disk, and returns its
-// address (host:port). It is stopped when the test ends. args are added to its command line, such as "--maxmemory", "1mb".
+// RedisServer runs a redis-server without persistence on a free loopback port until the test ends, and returns its
+// address. args are extra flags.
 func RedisServer(t testing.TB, args ...string) (addr string) {
 	t.Helper()
 	path := Tool(t, "redis-server")
@@ -78,7 +78,6 @@ func startRedis(t testing.TB, path string, args []string) (string, error) {
 	return addr, nil
 }
 
-// answers waits until PING gets a reply.
 func (p *process) answers(addr string) error {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()

@@ -55,7 +55,7 @@ func InstalledClients() string {
 	return dir
 }
 
-// Forbidden skips a test that needs a privilege, which cannot be installed. The report names the test, also in CI.
+// SkipUnprivileged skips a test that lacks a privilege, even in CI. The test report lists it.
 func Forbidden(t testing.TB, what string) {
 	t.Helper()
 	t.Skipf("this machine lacks %s", what)

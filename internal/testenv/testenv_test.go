@@ -51,17 +51,14 @@ func TestStartFails(t *testing.T) {
 	}
 }
 
-// recorder is a test that notes how it ended.
+// recorder is a testing.TB that records whether it was skipped or failed.
 type recorder struct {
 	testing.TB
 	did string
 }
 
-// Helper does nothing.
 func (r *recorder) Helper() {}
 
-// Skipf notes the skip.
 func (r *recorder) Skipf(string, ...any) { r.did = "skip" }
 
-// Fatalf notes the failure.
 func (r *recorder) Fatalf(string, ...any) { r.did = "fail" }

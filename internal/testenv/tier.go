@@ -63,8 +63,8 @@ func SkipUnderRace(t testing.TB, why string) {
 // raceDivisor shortens repetitions under the race detector, which makes code about ten times slower.
 const raceDivisor = 4
 
-// Often returns the number of repetitions of a randomized test: soak in `make soak`, and otherwise usual. Under the
-// race detector, `make soak` does the usual number, and other runs a quarter of it.
+// Iterations returns the number of repetitions of a randomized test: soak in `make soak`, and otherwise usual. Under
+// the race detector, `make soak` does the usual number, and other runs a quarter of it.
 func Often(soak, usual int) int {
 	switch {
 	case Race && !Soak():
@@ -76,7 +76,7 @@ func Often(soak, usual int) int {
 	}
 }
 
-// Raced returns n, or short under the race detector outside `make soak`.
+// ShortUnderRace returns n, or short under the race detector outside `make soak`.
 func Raced(n, short int) int {
 	if Race && !Soak() {
 		return short
@@ -84,7 +84,7 @@ func Raced(n, short int) int {
 	return n
 }
 
-// Lasts returns the duration of a randomized test: RINGCACHE_FAULTS_FOR if that is set, and otherwise usual.
+// Duration returns the duration of a randomized test: RINGCACHE_FAULTS_FOR if that is set, and otherwise usual.
 func Lasts(t testing.TB, usual time.Duration) time.Duration {
 	t.Helper()
 	text := os.Getenv("RINGCACHE_FAULTS_FOR")

@@ -1,9 +1,9 @@
-// Fewer writes a copy of golangci-lint that has only the linters that .golangci.yml enables: the others are most of what there is to compile. A linter that
-// is enabled later is in it after the next build.
+// Fewer copies the source of golangci-lint without the linters that .golangci.yml leaves disabled, which account for
+// most of its compile time. Run it in the tools module:
 //
 //	fewer .golangci.yml DIRECTORY
 //
-// It prints the path of a go.mod, in the directory, with which `go build -modfile` takes the copy. It runs where the go.mod of the tools is.
+// It prints the path of a go.mod that makes `go build -modfile` use the copy.
 package main
 
 import (
@@ -32,7 +32,7 @@ const (
 	listFile = "pkg/lint/lintersdb/builder_linter.go" // the list of all linters
 )
 
-// standard are enabled by `default: standard`.
+// standard lists the linters that `default: standard` enables.
 var standard = []string{"errcheck", "govet", "ineffassign", "staticcheck", "unused"}
 
 func main() {
@@ -84,7 +84,7 @@ func write(config, dir string) (modfile string, err error) {
 	return modfile, nil
 }
 
-// fetch returns where the module lies, which Go downloads if it has to.
+// fetch downloads the module if necessary, and returns its directory.
 func fetch() (dir string, err error) {
 	out, err := exec.Command("go", "mod", "download", "-json", module).Output()
 	var is struct{ Dir, Error string }
@@ -94,7 +94,7 @@ func fetch() (dir string, err error) {
 	return is.Dir, nil
 }
 
-// copySource copies a module without its tests, and with another list of linters.
+// copySource copies the module without its tests, and replaces the contents of listFile with list.
 func copySource(target, source string, list []byte) error {
 	return filepath.WalkDir(source, func(from string, d fs.DirEntry, err error) error {
 		if err != nil {
@@ -148,7 +148,7 @@ func enabled(config string) ([]string, error) {
 	return names, lines.Err()
 }
 
-// keep is the source of the list with these linters only.
+// keep returns the source of the linter list, reduced to the named linters.
 func keep(source string, names []string) ([]byte, error) {
 	files := token.NewFileSet()
 	file, err := parser.ParseFile(files, source, nil, parser.SkipObjectResolution)
@@ -175,12 +175,12 @@ func keep(source string, names []string) ([]byte, error) {
 	}
 	dropUnused(file)
 	var text bytes.Buffer
-	file.Comments = nil // their places are gone
+	file.Comments = nil // their positions are no longer valid
 	err = format.Node(&text, files, file)
 	return text.Bytes(), err
 }
 
-// dropUnused removes variables and imports that only the linters used that are gone.
+// dropUnused removes the variables and imports that only the deleted linters used.
 func dropUnused(file *ast.File) {
 	used := map[string]int{}
 	ast.Inspect(file, func(n ast.Node) bool {
@@ -212,7 +212,7 @@ func dropUnused(file *ast.File) {
 	}
 }
 
-// maker is the package that makes an element: of linter.NewConfig(NAME.New(...)), whatever is called of it.
+// maker extracts NAME from an expression that contains linter.NewConfig(NAME.New(...)).
 func maker(e ast.Expr) (name string) {
 	ast.Inspect(e, func(n ast.Node) bool {
 		call, ok := n.(*ast.CallExpr)

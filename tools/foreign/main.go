@@ -1,6 +1,5 @@
-// Foreign checks the packages below the current directory as another system would compile them: that they do, tests included, and vet's findings
-// within a package. `go vet` with GOOS set does the same, but first compiles all dependencies for that system, which takes longer than to compile
-// ringcache and test it; here they are only read.
+// Foreign type-checks and vets the packages below the current directory, with their tests, for another GOOS. It is much
+// faster than `go vet`, which first cross-compiles all dependencies.
 //
 //	foreign darwin
 package main
@@ -39,7 +38,7 @@ import (
 	"golang.org/x/tools/go/packages"
 )
 
-// analyzers are vet's that look at one package at a time.
+// analyzers are the vet checks that need no facts from other packages.
 var analyzers = []*analysis.Analyzer{
 	appends.Analyzer, assign.Analyzer, atomic.Analyzer, bools.Analyzer, buildtag.Analyzer, composite.Analyzer, copylock.Analyzer, defers.Analyzer,
 	directive.Analyzer, errorsas.Analyzer, ifaceassert.Analyzer, loopclosure.Analyzer, nilfunc.Analyzer, shift.Analyzer, sigchanyzer.Analyzer,
@@ -63,7 +62,7 @@ func main() {
 
 func check(system string) (found bool, err error) {
 	pkgs, err := packages.Load(&packages.Config{
-		// All that a package's types need, from source.
+		// Type-check the dependencies from source.
 		Mode: packages.NeedName | packages.NeedFiles | packages.NeedCompiledGoFiles | packages.NeedImports | packages.NeedDeps | packages.NeedTypes |
 			packages.NeedSyntax | packages.NeedTypesInfo | packages.NeedTypesSizes | packages.NeedModule,
 		Env:   append(os.Environ(), "GOOS="+system, "CGO_ENABLED=0"),

@@ -15,23 +15,23 @@ const (
 	LostWrite   = "an acknowledged write is lost"
 	FromNowhere = "a value that nobody wrote"
 	TwiceDone   = "a write was done twice"
-	Stale       = "a read is older than what was known before it"
-	FromFuture  = "a read has what was written only after it"
-	NoOrder     = "no order of the operations explains the answers"
-	Undecided   = "whether an order explains the answers was not decided in time"
+	Stale       = "stale read"
+	FromFuture  = "a read saw a later write"
+	NoOrder     = "the history is not linearizable"
+	Undecided   = "the linearizability check timed out"
 	Misused     = "the history itself is wrong"
 )
 
-// shownOps is how many operations of a key a violation shows, around the one that broke the rule.
+// shownOps is the number of operations that a violation shows as context.
 const shownOps = 30
 
 // Violation is a rule that a key's history breaks.
 type Violation struct {
 	Key, Rule, Detail string
-	Ops               []*Op // around the place; in the order of their calls
+	Ops               []*Op // surrounding operations, in call order
 }
 
-// String is the violation with its operations, on several lines.
+// String formats the violation and its operations on several lines.
 func (v *Violation) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s: %s: %s", v.Key, v.Rule, v.Detail)
@@ -41,8 +41,8 @@ func (v *Violation) String() string {
 	return b.String()
 }
 
-// Check judges a history, key by key, and returns what is wrong with it: at most one violation a key, in the order of the keys.
-// The searches share the budget; keys whose search does not end within it are violations too.
+// Check checks each key for linearizability, and returns at most one violation per key, sorted by key. The searches
+// share the time budget, and one that times out counts as a violation.
 func Check(ops []Op, budget time.Duration) []*Violation {
 	keys := map[string][]*Op{}
 	for i := range ops {
@@ -93,7 +93,7 @@ func Check(ops []Op, budget time.Duration) []*Violation {
 
 func byCall(a, b *Op) int { return cmp.Compare(a.Call, b.Call) }
 
-// use is what a key is used as: the kind of the operations that write it.
+// writeKind validates a key's operations and returns the one kind of write among them, or Get if there is none.
 func use(ops []*Op) (Kind, error) {
 	kind := Get
 	for _, o := range ops {
@@ -111,15 +111,15 @@ func use(ops []*Op) (Kind, error) {
 	return kind, nil
 }
 
-// search is one key's history as the search for an order takes it.
+// search is the input to the linearizability search for one key.
 type search struct {
 	key   string
 	model porcupine.Model
 	ops   []porcupine.Operation
-	all   []*Op // everything that was done with the key
+	all   []*Op // including operations omitted from ops
 }
 
-// minBudget is what a search gets even when the others have used up everything: most end within a millisecond.
+// minBudget is the time that a search gets even if the budget is spent. Most take under a millisecond.
 const minBudget = 100 * time.Millisecond
 
 func (s *search) run(budget time.Duration) *Violation {
@@ -133,7 +133,7 @@ func (s *search) run(budget time.Duration) *Violation {
 	}
 }
 
-// explain finds the operation at which the longest order ends: the first to return of those that it leaves out.
+// explain blames the earliest-returning operation that the longest partial linearization omits.
 func (s *search) explain(budget time.Duration) *Violation {
 	v := &Violation{Key: s.key, Rule: NoOrder}
 	_, info := porcupine.CheckOperationsVerbose(s.model, s.ops, budget)
@@ -149,12 +149,11 @@ func (s *search) explain(budget time.Duration) *Violation {
 			stuck = op
 		}
 	}
-	v.Detail = fmt.Sprintf("%d of %d operations have an order, but not%s", len(longest), len(s.ops), stuck)
+	v.Detail = fmt.Sprintf("%d of %d operations are linearizable, but not%s", len(longest), len(s.ops), stuck)
 	v.Ops = around(s.all, stuck)
 	return v
 }
 
-// longestOrder is the longest order that a search has found.
 func longestOrder(info *porcupine.LinearizationInfo) (longest []porcupine.Operation) {
 	for _, partition := range info.PartialLinearizationsOperations() {
 		for _, order := range partition {
@@ -166,26 +165,24 @@ func longestOrder(info *porcupine.LinearizationInfo) (longest []porcupine.Operat
 	return longest
 }
 
-// around are the operations before and after one of them, by their calls.
+// around returns the operations surrounding o.
 func around(ops []*Op, o *Op) []*Op {
 	at := slices.Index(ops, o)
 	from := max(0, at-shownOps*2/3)
 	return ops[from:min(len(ops), from+shownOps)]
 }
 
-// input is an operation as the models take it.
+// input is the input type of the porcupine models.
 type input struct {
 	*Op
-	unknown int // its number among the unknown ones of its counter, or -1
+	unknown int // index among the key's INCRs of unknown outcome, or -1
 }
 
-// operation is o for the search, returning at the given time.
 func operation(o *Op, unknown int, returned time.Duration) porcupine.Operation {
 	return porcupine.Operation{ClientId: o.Client, Input: input{o, unknown}, Call: int64(o.Call), Return: int64(returned)}
 }
 
-// lastRead is the read that tells how the key ended: one that was called when every write had returned, or nil. Writes of
-// unknown outcome have no return, so they do not count.
+// lastRead returns the last successful read if it began after all acknowledged writes had returned, and otherwise nil.
 func lastRead(ops []*Op) *Op {
 	var written time.Duration
 	for _, o := range ops {

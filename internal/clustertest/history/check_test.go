@@ -11,9 +11,9 @@ import (
 // testBudget bounds the searches of a test: each takes well under a millisecond.
 const testBudget = 10 * time.Second
 
-// parse reads a history for tests, one operation a line: "CALL RETURN SET v", with times in seconds. "?" for RETURN is an
-// unknown outcome, and "!" a failed operation. The answer comes after "->"; "nil" means that there is no key. All lines
-// are about one key, except those that begin with "KEY:".
+// parse reads a history for tests, one operation a line: "CALL RETURN SET v", with times in seconds. "?" for RETURN is
+// an unknown outcome, and "!" a failed operation. The answer comes after "->"; "nil" means that there is no key. All
+// lines are about one key, except those that begin with "KEY:".
 func parse(t *testing.T, text string) (ops []Op) {
 	t.Helper()
 	for line := range strings.Lines(text) {
@@ -309,7 +309,7 @@ func TestAccepted(t *testing.T) {
 	}
 }
 
-// TestEachKeyByItself: a violation of one key hides none of another's, and they come in the order of the keys.
+// Each key's violation is reported, in key order.
 func TestEachKeyByItself(t *testing.T) {
 	found := Check(parse(t, `b: 0 1 INCR -> 1
 		a: 0 1 SET x
@@ -323,13 +323,13 @@ func TestEachKeyByItself(t *testing.T) {
 	}
 }
 
-// TestManyUnknown: unknown outcomes cost no subsets. With 60 of them on a key the search would not end if it tried them all.
+// The search must not try all subsets of the operations with unknown outcome, which would never end for 60.
 func TestManyUnknown(t *testing.T) {
 	var text strings.Builder
 	for i := range 60 {
 		fmt.Fprintf(&text, "c: %d ? INCR\nr: %d ? SET v%d\n", i, i, i)
 	}
-	// 30 of them took effect: the 31st INCR that is answered says so, in an order that cannot be when 32 follows 40.
+	// This history is valid: 30 unknown INCRs took effect before the acknowledged one. A result of 32 after 40 is not.
 	fmt.Fprintf(&text, "c: 70 71 INCR -> 31\nc: 72 73 GET -> 40\nr: 70 71 GET -> v7\nr: 72 73 GET -> v3\n")
 	began := time.Now()
 	if found := Check(parse(t, text.String()), testBudget); len(found) > 0 {
@@ -345,10 +345,9 @@ func TestManyUnknown(t *testing.T) {
 	}
 }
 
-// TestBudget: a search that does not end in time is a violation, never an acceptance.
+// A search that times out is a violation.
 func TestBudget(t *testing.T) {
-	// 40 concurrent writes, each of which is read, and two reads at the end that contradict each other: all orders of the
-	// writes have to be tried before it is known.
+	// Refuting the contradictory final reads requires trying all orders of 40 concurrent writes.
 	var text strings.Builder
 	for i := range 40 {
 		fmt.Fprintf(&text, "0 100 SET v%d\n0 100 GET -> v%d\n", i, i)

@@ -7,11 +7,8 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// checkCounter does the cheap checks of a counter, and prepares the search.
-//
-// INCRs of unknown outcome differ only in the time of their call. So wherever the search could use one of them, it can use
-// the earliest that it has not used yet. It takes them only in that order, because otherwise it would try all their
-// subsets.
+// checkCounter runs the cheap checks on a counter and prepares the search. INCRs of unknown outcome are
+// interchangeable, so the model applies them only in call order. Otherwise the search would try all their subsets.
 func checkCounter(ops []*Op) (search, *Violation) {
 	var acked, unknown int64
 	answers := map[int64]*Op{}
@@ -24,7 +21,7 @@ func checkCounter(ops []*Op) (search, *Violation) {
 		case o.Kind == Incr && o.Outcome == Done:
 			acked++
 			if other := answers[o.N]; other != nil {
-				return search{}, &Violation{Rule: LostWrite, Detail: fmt.Sprintf("two INCRs were answered %d: %v", o.N, other), Ops: around(ops, o)}
+				return search{}, &Violation{Rule: LostWrite, Detail: fmt.Sprintf("two INCRs returned %d: %v", o.N, other), Ops: around(ops, o)}
 			}
 			answers[o.N] = o
 			s.ops = append(s.ops, operation(o, -1, o.Return))
@@ -50,7 +47,6 @@ func checkCounter(ops []*Op) (search, *Violation) {
 	return s, nil
 }
 
-// count is the number that a GET of a counter answered.
 func count(o *Op) (int64, error) {
 	if o.Null {
 		return 0, nil
@@ -62,10 +58,9 @@ func count(o *Op) (int64, error) {
 	return n, nil
 }
 
-// counted is the state of a counter.
 type counted struct {
 	n       int64
-	unknown int // how many INCRs of unknown outcome it has taken
+	unknown int // number of applied INCRs of unknown outcome
 }
 
 var counterModel = porcupine.Model{

@@ -8,11 +8,9 @@ import (
 	"time"
 )
 
-// checkList decides whether the history of a list is linearizable. Tokens are unique and have one width, so every answer
-// shows the operation's place in the only possible order. For an APPEND, that is the place of its token in the longest
-// value that was read, or the length that it was answered. A read comes after the last token that it saw. What is left to
-// check is that the order agrees with the times: no operation may have been called after one that follows it in the order
-// had returned.
+// checkList checks a list for linearizability without a search. Tokens are unique and equally wide, so the replies
+// determine the order. An APPEND's position follows from the longest value read, or from the length it returned. A read
+// follows the last token it saw. It remains to check that this order respects real time.
 func checkList(ops []*Op) *Violation {
 	tokens, width, v := tokensOf(ops)
 	if v != nil {
@@ -22,7 +20,7 @@ func checkList(ops []*Op) *Violation {
 	if v != nil {
 		return v
 	}
-	places := map[*Op]int{} // in tokens; an APPEND's place is the number of tokens with its own
+	places := map[*Op]int{} // 1-based token position of each APPEND
 	if longest != nil {
 		if v := placeAll(ops, longest, tokens, width, places); v != nil {
 			return v
@@ -38,7 +36,7 @@ func checkList(ops []*Op) *Violation {
 	return checkTimes(ops, width, places)
 }
 
-// tokensOf finds the APPENDs by their tokens.
+// tokensOf indexes the APPENDs by token.
 func tokensOf(ops []*Op) (tokens map[string]*Op, width int, v *Violation) {
 	tokens = map[string]*Op{}
 	for _, o := range ops {
@@ -56,7 +54,7 @@ func tokensOf(ops []*Op) (tokens map[string]*Op, width int, v *Violation) {
 	return tokens, width, nil
 }
 
-// longestRead is the read with the longest value; every other value must be its beginning.
+// longestRead returns the read with the longest value, of which all other values must be prefixes.
 func longestRead(ops []*Op) (longest *Op, v *Violation) {
 	for _, o := range ops {
 		if o.Kind == Get && o.Outcome == Done && (longest == nil || len(o.Value) > len(longest.Value)) {
@@ -71,18 +69,18 @@ func longestRead(ops []*Op) (longest *Op, v *Violation) {
 	return longest, nil
 }
 
-// contradiction says where two reads part.
+// contradiction describes where two reads diverge.
 func contradiction(o, longest *Op) string {
 	n := 0
 	for n < len(o.Value) && n < len(longest.Value) && o.Value[n] == longest.Value[n] {
 		n++
 	}
-	const shown = 44 // bytes of each from there on
+	const shown = 44 // bytes shown of each value
 	part := func(v string) string { return v[min(n, len(v)):min(n+shown, len(v))] }
 	return fmt.Sprintf("two reads contradict each other from byte %d on, %q and %q:\n  %v\n  %v", n, part(o.Value), part(longest.Value), o, longest)
 }
 
-// placeAll places the APPENDs whose tokens the longest value has.
+// locateTokens records the position of each APPEND that appears in the longest value.
 func placeAll(ops []*Op, longest *Op, tokens map[string]*Op, width int, places map[*Op]int) *Violation {
 	value := longest.Value
 	for n := 1; len(value) > 0; n++ {
@@ -102,12 +100,12 @@ func placeAll(ops []*Op, longest *Op, tokens map[string]*Op, width int, places m
 	return nil
 }
 
-// placeAnswered compares an acknowledged APPEND's place with the length that it was answered, or places it by that.
+// locateAcked checks an acknowledged APPEND's position against the length it returned, or derives it from that.
 func placeAnswered(ops []*Op, o, longest *Op, width int, places map[*Op]int) *Violation {
 	n, read := places[o]
 	switch {
 	case read && int64(n*width) != o.N:
-		return &Violation{Rule: LostWrite, Detail: fmt.Sprintf("its token ends at byte %d, not where it was told: %v", n*width, o), Ops: around(ops, o)}
+		return &Violation{Rule: LostWrite, Detail: fmt.Sprintf("its token ends at byte %d, not at the returned length: %v", n*width, o), Ops: around(ops, o)}
 	case read:
 	case o.N <= 0 || o.N%int64(width) != 0:
 		return &Violation{Rule: FromNowhere, Detail: "a length that no tokens have: " + o.String(), Ops: around(ops, o)}
@@ -121,11 +119,11 @@ func placeAnswered(ops []*Op, o, longest *Op, width int, places map[*Op]int) *Vi
 	return nil
 }
 
-// checkTimes goes through the order from its end, with the earliest return of what stands behind.
+// checkTimes checks that no operation was called after one that follows it in the order had returned.
 func checkTimes(ops []*Op, width int, places map[*Op]int) *Violation {
 	type placed struct {
 		*Op
-		n    int // tokens that are there with it
+		n    int // list length after the operation, in tokens
 		read int // 0 for the APPEND, 1 for the reads that come after it
 	}
 	var order []placed
@@ -137,9 +135,9 @@ func checkTimes(ops []*Op, width int, places map[*Op]int) *Violation {
 		}
 	}
 	slices.SortStableFunc(order, func(a, b placed) int { return cmp.Or(cmp.Compare(a.n, b.n), cmp.Compare(a.read, b.read)) })
-	first := never   // the earliest return of what stands strictly behind the group at hand
-	var by *Op       // and whose it is
-	group := []*Op{} // operations of the same place: reads of the same value have no order among them
+	first := never   // earliest return among the operations ordered after group
+	var by *Op       // the operation with that return time
+	group := []*Op{} // operations at one position; reads of the same value are unordered
 	settle := func() {
 		for _, o := range group {
 			if r := o.returned(); r < first {
@@ -153,7 +151,7 @@ func checkTimes(ops []*Op, width int, places map[*Op]int) *Violation {
 		if i+1 < len(order) && (order[i+1].n != p.n || order[i+1].read != p.read) {
 			settle()
 		} else if i+1 < len(order) && p.read == 0 {
-			return &Violation{Rule: LostWrite, Detail: fmt.Sprintf("two APPENDs were answered the same length: %v", p.Op), Ops: around(ops, p.Op)}
+			return &Violation{Rule: LostWrite, Detail: fmt.Sprintf("two APPENDs returned the same length: %v", p.Op), Ops: around(ops, p.Op)}
 		}
 		if p.Call > first {
 			return timesViolation(ops, p.Op, by, first)
@@ -163,12 +161,12 @@ func checkTimes(ops []*Op, width int, places map[*Op]int) *Violation {
 	return nil
 }
 
-// timesViolation says that o must stand before by, which had returned when o was called.
+// timesViolation reports that o must precede by, although by had returned before o was called.
 func timesViolation(ops []*Op, o, by *Op, at time.Duration) *Violation {
 	rule := Stale
 	switch {
 	case o == lastRead(ops):
-		rule = LostWrite // no later read has it
+		rule = LostWrite // no later read saw the write
 	case o.Kind == Append && by.Kind == Get:
 		rule = FromFuture
 	case o.Kind == Append:

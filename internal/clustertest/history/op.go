@@ -1,21 +1,14 @@
-// Package history holds what clients of a cache did and saw, and decides whether the history is linearizable: whether a
-// single cache, which does each operation at one moment between its call and its return, could have given these answers.
+// Package history checks recorded client operations for linearizability. Each key must keep one of three roles:
 //
-// A key is used as one of three things for its whole life. What can be checked depends on that:
-//
-//	register   SET of values that are written once, and GET
+//	register   SET of unique values, and GET
 //	counter    INCR and GET
-//	list       APPEND of tokens of one width that are written once, and GET
+//	list       APPEND of unique tokens of equal width, and GET
 //
-// Cheap checks come first, because they say in plain words what is wrong: a read of a value that nobody wrote, an
-// acknowledged write that is gone at the end, a token that is there twice. The rest goes to a search for an order that
-// explains all answers. It uses the algorithm of Wing and Gong with Lowe's memory of states (the porcupine library). Its
-// time is limited, because the problem is NP-hard in general. A list needs no search: its final value is the order.
+// Cheap checks for lost, duplicated and phantom writes run first, because they give clear messages. Registers and
+// counters then go to porcupine, which implements Wing and Gong's search with Lowe's memoization. The search has a time
+// limit, because the problem is NP-hard. [CheckTxns] checks multi-key transactions.
 //
-// Transactions on several registers are judged over all their keys at once: see [CheckTxns].
-//
-// An operation whose outcome is unknown (the connection was lost after it had been sent) may have taken effect at any moment
-// after its call, also long after the connection was lost, or never.
+// An operation of unknown outcome may take effect at any time after its call, or never.
 package history
 
 import (
@@ -25,20 +18,20 @@ import (
 	"time"
 )
 
-// Kind is what an operation does.
+// Kind is the command of an operation.
 type Kind uint8
 
 // The kinds of operations.
 const (
-	Get    Kind = iota // reads
-	Set                // writes Arg
-	Incr               // adds one
-	Append             // adds the token Arg at the end
+	Get Kind = iota
+	Set
+	Incr
+	Append
 )
 
 var kindNames = [...]string{Get: "GET", Set: "SET", Incr: "INCR", Append: "APPEND"}
 
-// String is the command's name.
+// String returns the command's name.
 func (k Kind) String() string { return kindNames[k] }
 
 // Outcome is what the client knows of an operation's effect.
@@ -46,26 +39,26 @@ type Outcome uint8
 
 // The outcomes of an operation.
 const (
-	Done    Outcome = iota // it was answered
-	Failed                 // it had no effect and never will: it was refused, or never sent
-	Unknown                // it was sent and not answered, or answered by an error that does not say
+	Done    Outcome = iota // acknowledged
+	Failed                 // rejected or never sent, so it has no effect
+	Unknown                // sent, but with no reply or an ambiguous error
 )
 
-// never is the return of an operation that was not answered.
+// never is the return time of an unacknowledged operation.
 const never = time.Duration(math.MaxInt64)
 
-// Op is one operation of one client. Times are since the start of the recording, by one monotonic clock for all clients.
+// Op is one client operation. All times come from one monotonic clock.
 type Op struct {
 	Client  int
 	Kind    Kind
 	Key     string
-	Arg     string // what SET writes and APPEND adds
+	Arg     string // argument of SET or APPEND
 	Outcome Outcome
-	Value   string // what GET answered
+	Value   string // result of GET
 	Null    bool   // GET found no key
-	N       int64  // what INCR and APPEND answered
+	N       int64  // result of INCR or APPEND
 	Call    time.Duration
-	Return  time.Duration // of no meaning unless Done
+	Return  time.Duration // valid only if Done
 }
 
 // String shows the operation on one line.
@@ -96,7 +89,7 @@ func (o *Op) String() string {
 	}
 }
 
-// abridged is the end of a long value: what was added last is what is looked for.
+// abridged shortens a long value to its end, which holds the most recent tokens.
 func abridged(v string) string {
 	const shown = 48 // bytes
 	if len(v) <= shown {
@@ -105,7 +98,7 @@ func abridged(v string) string {
 	return fmt.Sprintf("(%d bytes) ...%s", len(v), v[len(v)-shown:])
 }
 
-// returned is when the operation had taken effect at the latest.
+// returned gives the latest time at which the operation can have taken effect.
 func (o *Op) returned() time.Duration {
 	if o.Outcome != Done {
 		return never

@@ -12,12 +12,11 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// simulate makes a history of three keys by clients of one cache that does each operation at one moment between its call and its
-// return, or, where the client did not learn the outcome, at any moment after its call, or never.
+// simulate generates a linearizable history of a register, a counter and a list, with some unknown outcomes.
 func simulate(rng *rand.Rand, clients, each int) []Op {
 	const second = float64(time.Second)
 	var ops []Op
-	at := map[int]time.Duration{} // when each operation takes effect, or not at all
+	at := map[int]time.Duration{} // linearization point of each operation that takes effect
 	for c := range clients {
 		now := time.Duration(rng.Float64() * second)
 		for i := range each {
@@ -34,7 +33,7 @@ func simulate(rng *rand.Rand, clients, each int) []Op {
 			switch rng.IntN(20) {
 			case 0:
 				o.Outcome = Failed
-			case 1: // takes effect some day, or never
+			case 1: // takes effect later, or never
 				o.Outcome = Unknown
 				if rng.IntN(2) == 0 {
 					at[len(ops)] = now + time.Duration(rng.Float64()*20*second)
@@ -54,7 +53,7 @@ func simulate(rng *rand.Rand, clients, each int) []Op {
 	return ops
 }
 
-// run answers the operations in the order of their effects.
+// run fills in the results in linearization order.
 func run(ops []Op, at map[int]time.Duration) {
 	order := make([]int, 0, len(at))
 	for i := range at {
@@ -81,7 +80,7 @@ func run(ops []Op, at map[int]time.Duration) {
 	}
 }
 
-// TestRandomHistories: what one cache answered is accepted; the same with one answer made wrong is refused.
+// A linearizable history is accepted, and rejected once one result is corrupted.
 func TestRandomHistories(t *testing.T) {
 	refusals := map[string]int{}
 	first := testenv.Seed(t)
@@ -109,7 +108,7 @@ func TestRandomHistories(t *testing.T) {
 	}
 }
 
-// spoil makes an answer wrong, in a way that no order explains, and says how; "" where this history offers no place for it.
+// corrupt makes the history non-linearizable and describes how, or returns "" if it cannot.
 func spoil(rng *rand.Rand, ops []Op) string {
 	final := func(key string) *Op {
 		return &ops[slices.IndexFunc(ops, func(o Op) bool { return o.Key == key && o.Call == time.Hour-1 })]
@@ -131,7 +130,7 @@ func spoil(rng *rand.Rand, ops []Op) string {
 		o := final("l")
 		o.Value = strings.Replace(o.Value, list[rng.IntN(len(list))].Arg, "", 1)
 		return "a write is gone"
-	case 1: // the final read answers a value that was overwritten before
+	case 1: // the final read returns an overwritten value
 		list := acked("r")
 		for _, old := range list {
 			if slices.ContainsFunc(list, func(o *Op) bool { return o.Call > old.Return }) {
@@ -140,7 +139,7 @@ func spoil(rng *rand.Rand, ops []Op) string {
 			}
 		}
 		return ""
-	default: // the counter is one more than all that was ever sent
+	default: // the counter exceeds the number of INCRs sent
 		n := 0
 		for i := range ops {
 			if ops[i].Kind == Incr && ops[i].Outcome != Failed {
@@ -153,8 +152,7 @@ func spoil(rng *rand.Rand, ops []Op) string {
 	}
 }
 
-// BenchmarkCheck: 300 keys, each used by a few clients at a time, as in a load over many keys. What a search costs grows quickly with
-// the number of operations at a time on one key.
+// BenchmarkCheck uses 300 keys with few concurrent operations each. The cost grows quickly with concurrency per key.
 func BenchmarkCheck(b *testing.B) {
 	var ops []Op
 	rng := rand.New(rand.NewPCG(1, 1))

@@ -7,11 +7,10 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// checkRegister does the cheap checks of a register, and prepares the search.
+// checkRegister runs the cheap checks on a register and prepares the search.
 //
-// Values are unique, so each read shows which write it saw. That settles the writes of unknown outcome before the search,
-// which would be slow with them. If nobody read the value of such a write, it can be left out, because no answer depends
-// on it. If somebody did, it had taken effect when the first of these reads returned.
+// Writes of unknown outcome would slow the search, so they are resolved first, using the uniqueness of values. An
+// unread write is dropped. Any other had taken effect by the time its first read returned.
 func checkRegister(ops []*Op) (search, *Violation) {
 	writes := map[string]*Op{}
 	seen := map[*Op]time.Duration{} // when the first read of a write returned
@@ -58,7 +57,7 @@ func checkRegister(ops []*Op) (search, *Violation) {
 	return s, nil
 }
 
-// checkLastWrite checks that what is there at the end is no older than any acknowledged write.
+// checkLastWrite checks that the final value is no older than any acknowledged write.
 func checkLastWrite(ops []*Op, writes map[string]*Op) *Violation {
 	last := lastRead(ops)
 	if last == nil {

@@ -21,7 +21,7 @@ const Latency = 100 * time.Microsecond
 
 const (
 	backlog   = 128   // connections that wait for Accept; further dials are refused
-	firstPort = 1024  // of those that FreePort returns; they leave room for the offsets of a node's other ports
+	firstPort = 1024  // base of FreePort; low enough for the offsets of a node's other ports
 	dialPort  = 65535 // the source port of every connection
 )
 

@@ -36,7 +36,7 @@ func (t test) String() string { return strings.TrimPrefix(t.pkg, modulePrefix) +
 // report collects the events of one run.
 type report struct {
 	out     io.Writer
-	output  map[test][]string // of what has not ended yet
+	output  map[test][]string // of running tests and packages
 	seconds map[test]float64  // of top-level tests
 	lacking map[string][]test // skipped tests, by what they need
 	failed  []test

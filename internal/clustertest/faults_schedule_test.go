@@ -1,0 +1,108 @@
+package clustertest
+
+import (
+	"math/rand/v2"
+	"runtime"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/testenv"
+)
+
+const (
+	scheduleFor     = 10 * time.Second // unless RINGCACHE_FAULTS_FOR says otherwise
+	scheduleForSoak = 45 * time.Second // in `make soak`
+	scheduleLoad    = 20 * time.Second // duration of each load
+	scheduleLongest = 4 * time.Second  // maximum duration of a fault
+)
+
+// TestFaultSchedule injects random faults, one at a time. Many last about one lease, where races are most likely.
+// RINGCACHE_SEED repeats the choices but not the timing, RINGCACHE_FAULTS_FOR extends the run, and RINGCACHE_LARGEST
+// adds large values.
+func TestFaultSchedule(t *testing.T) {
+	if !testenv.Race && testenv.Lasts(t, 0) == 0 {
+		atLength(t, "TestFaults has each of its faults; `make check` runs this one under the race detector")
+	}
+	beside(t)
+	faults := []*fault{&kill, &stop, &restart}
+	partitions := canPartition(t)
+	if partitions {
+		faults = append(faults, &isolate, &mute, &deaf)
+	}
+	seed := testenv.Seed(t)
+	duties, opt := chooseDuties(seed)
+	f := startFaultyWith(t, opt, partitions, seed)
+	if measured() {
+		faults = append(faults, &rolling)
+	}
+	f.duties = append(duties, longValues(t)...)
+	f.schedule(faults, seed, randomLasting)
+}
+
+// TestFaultBusy kills and quickly restarts nodes while all CPUs are saturated, so that arbitrary preemption exposes
+// ordering bugs. It does not check pauses.
+func TestFaultBusy(t *testing.T) {
+	atLength(t, "the machine may be busy without it")
+	seed := testenv.Seed(t)
+	f := startFaulty(t, false, seed)
+	f.busy = true
+	for range runtime.NumCPU() {
+		keepBusy(t)
+	}
+	f.schedule([]*fault{&kill}, seed, func(rng *rand.Rand) time.Duration { return time.Duration(rng.Int64N(int64(shortAway))) })
+}
+
+// briefOutage is usually too short for other nodes to detect.
+const shortAway = 400 * time.Millisecond
+
+// keepBusy starts a process that saturates one CPU.
+func keepBusy(t *testing.T) {
+	t.Helper()
+	cmd := testenv.Command("sh", "-c", "while :; do :; done")
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		cmd.Process.Kill()
+		cmd.Wait()
+	})
+}
+
+func scheduleLasts(t *testing.T) time.Duration {
+	t.Helper()
+	if testenv.Soak() {
+		return testenv.Lasts(t, scheduleForSoak)
+	}
+	return testenv.Lasts(t, scheduleFor)
+}
+
+// schedule injects random faults until the time is up or the test fails.
+func (f *faulty) schedule(faults []*fault, seed uint64, lasting func(*rand.Rand) time.Duration) {
+	f.t.Helper()
+	rng := rand.New(rand.NewPCG(seed, 0))
+	for end := time.Now().Add(scheduleLasts(f.t)); time.Now().Before(end) && !f.t.Failed(); {
+		f.begin()
+		for over := time.Now().Add(min(scheduleLoad, time.Until(end))); time.Now().Before(over); {
+			what, lasts := faults[rng.IntN(len(faults))], lasting(rng)
+			victim := f.c.Nodes[rng.IntN(len(f.c.Nodes))]
+			if rng.IntN(leaderEvery) == 0 {
+				victim = f.victim(true)
+			}
+			f.suffer(what, victim, lasts)
+		}
+		f.judge()
+	}
+	f.finish()
+}
+
+// randomDuration returns a fault duration that is very short, close to one lease, or arbitrary.
+func randomLasting(rng *rand.Rand) time.Duration {
+	switch rng.IntN(3) {
+	case 0:
+		return time.Duration(rng.Int64N(int64(300 * time.Millisecond)))
+	case 1:
+		return 700*time.Millisecond + time.Duration(rng.Int64N(int64(600*time.Millisecond)))
+	default:
+		return time.Duration(rng.Int64N(int64(scheduleLongest)))
+	}
+}

@@ -1,0 +1,65 @@
+//go:build linux
+
+package clustertest
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// A flapping node does not get its slots back immediately, and the leader logs that. No key is lost, and a restart ends
+// the probation.
+func TestNodeThatKeepsFailing(t *testing.T) {
+	inCheck(t)
+	plainly(t)
+	beside(t)
+	c := Start(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})
+	ctx := context.Background()
+	st := c.WaitEven()
+	sick := c.Nodes[slices.IndexFunc(c.Nodes, func(n *Node) bool { return !statusOf(st, n).Leader })]
+	others := slices.DeleteFunc(slices.Clone(c.Nodes), func(n *Node) bool { return n == sick })
+	client := others[0].Client()
+	const keys = 2000
+	pipe := client.Pipeline()
+	for i := range keys {
+		pipe.Set(ctx, strconv.Itoa(i), i, 0)
+	}
+	if _, err := pipe.Exec(ctx); err != nil {
+		t.Fatal(err)
+	}
+	has := func(st *Status) bool { return statusOf(st, sick).PrimarySlots > 0 }
+	for lapse := 1; lapse <= 3; lapse++ {
+		sick.Signal(syscall.SIGSTOP)
+		c.WaitStatus(others[0], "the failover", func(st *Status) bool { return !has(st) && statusOf(st, sick).State == "down" })
+		sick.Signal(syscall.SIGCONT)
+		if lapse > 1 {
+			Eventually(t, readyTimeout, "a line in the leader's log", func() bool {
+				return strings.Contains(others[0].Log()+others[1].Log(), fmt.Sprintf("node=%s times=%d for=%ds", sick.Addr(), lapse, 20*(lapse-1)))
+			})
+		}
+		c.WaitStatus(others[0], "all replicas and, after the first outage, primary slots", func(st *Status) bool {
+			if lapse > 1 && has(st) {
+				t.Fatalf("after %d outages the node has got slots back at once", lapse)
+			}
+			return whole(st, len(c.Nodes)) && (lapse > 1 || has(st))
+		})
+	}
+	sick.Stop()
+	sick.Start()
+	c.WaitStatus(others[0], "slots for the new process", has)
+	if n, err := client.DBSize(ctx).Result(); n != keys {
+		t.Errorf("%d of %d keys are left: %v", n, keys, err)
+	}
+}
+
+func statusOf(st *Status, n *Node) NodeStatus {
+	if i := slices.IndexFunc(st.Nodes, func(m NodeStatus) bool { return n.IsAt(m.Addr) }); i >= 0 {
+		return st.Nodes[i]
+	}
+	return NodeStatus{}
+}

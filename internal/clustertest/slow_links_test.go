@@ -1,0 +1,100 @@
+package clustertest
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/ring"
+)
+
+// A forwarded 100 MB value crosses slow links without causing a failover, a dropped link or a lost write.
+func TestLargeValuesOnSlowLinks(t *testing.T) {
+	atLength(t, "it takes a minute for each speed")
+	for _, speed := range []int{100, 10} {
+		t.Run(fmt.Sprintf("%d MB a second", speed), func(t *testing.T) {
+			c, net := StartApart(t, Options{})
+			before := c.WaitEven()
+			for _, n := range c.Nodes {
+				net.Slow(n, speed)
+			}
+			ctx, cancel := context.WithCancel(context.Background())
+			defer cancel()
+			writes := make(chan int64)
+			go func() { // an unpipelined background writer
+				small := c.Nodes[0].Client()
+				n := int64(0)
+				for ctx.Err() == nil {
+					if err := small.Incr(context.Background(), "small").Err(); err != nil {
+						t.Errorf("INCR after %d: %v", n, err)
+						break
+					}
+					n++
+				}
+				writes <- n
+			}()
+			value := bytes.Repeat([]byte("0123456789abcdef"), 100<<20/16)
+			large := c.withoutCopy("large").Client(func(o *redis.Options) { o.ReadTimeout, o.WriteTimeout = 5*time.Minute, 5*time.Minute })
+			if err := large.Set(ctx, "large", value, 0).Err(); err != nil {
+				t.Fatalf("SET: %v", err)
+			}
+			if got, err := large.Get(ctx, "large").Bytes(); err != nil || !bytes.Equal(got, value) {
+				t.Fatalf("GET: %d bytes, %v", len(got), err)
+			}
+			cancel()
+			if n, got := <-writes, c.Nodes[1].Client().Get(context.Background(), "small").Val(); got != fmt.Sprint(n) {
+				t.Errorf("%d writes of others were acknowledged, and %s are there", n, got)
+			}
+			after, err := c.Nodes[0].Status(context.Background())
+			if err != nil {
+				t.Fatal(err)
+			}
+			if after.Epoch != before.Epoch || after.Leader != before.Leader {
+				t.Errorf("epoch %d and leader %.8s before, %d and %.8s after", before.Epoch, before.Leader, after.Epoch, after.Leader)
+			}
+			for i, n := range c.Nodes {
+				for line := range strings.Lines(n.Log()) {
+					if strings.Contains(line, "lost") {
+						t.Errorf("node %d: %s", i, line)
+					}
+				}
+			}
+		})
+	}
+}
+
+// nodeWithout returns a node that is neither primary nor replica of key.
+func (c *Cluster) withoutCopy(key string) *Node {
+	c.t.Helper()
+	ctx := context.Background()
+	asker, err := client.Dial(ctx, c.Nodes[0].Addr(), client.Options{})
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	defer asker.Close()
+	ranges, err := asker.Slots(ctx)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	slot := int(ring.SlotOf([]byte(key)))
+	for _, r := range ranges {
+		if r.Start > slot || slot > r.End {
+			continue
+		}
+		have := append(r.Replicas, r.Primary)
+		for _, n := range c.Nodes {
+			if !slices.ContainsFunc(have, func(m client.SlotNode) bool { return n.IsAt(m.Addr) }) {
+				return n
+			}
+		}
+	}
+	c.t.Fatalf("all nodes have slot %d, or none", slot)
+	return nil
+}

@@ -1,0 +1,63 @@
+package clustertest
+
+import (
+	"context"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/testenv"
+)
+
+// TestAllOrNothing checks the atomicity of cross-slot transactions, scripts and commands under random faults, some
+// during a rebalance. Every node acts as coordinator, participant and replica. RINGCACHE_FAULTS_FOR sets the duration.
+func TestAllOrNothing(t *testing.T) {
+	if testenv.Lasts(t, 0) == 0 {
+		atLength(t, "nodes die under the same workloads in TestSpreadTransfers")
+	}
+	seed := testenv.Seed(t)
+	rng := rand.New(rand.NewPCG(seed, 1))
+	faults := []*fault{&kill, &kill, &stop, &restart, &handover, amidRebalance(&kill, rng), amidRebalance(&stop, rng)}
+	partitions := canPartition(t)
+	if partitions {
+		faults = append(faults, &isolate, &mute, &deaf, amidRebalance(&isolate, rng))
+	}
+	opt := Options{Nodes: 4}
+	if seed%3 == 0 { // gives a dead node's slots several possible successors
+		opt.Args = []string{"--replicas", "2"}
+	}
+	f := startFaultyWith(t, opt, partitions, seed)
+	f.busy, f.duties = true, []duty{bankDuty, movesDuty, historyDuty, spreadDuty, pairsDuty}
+	f.schedule(faults, seed, randomLasting)
+}
+
+// duringRebalance wraps a fault so that it strikes while another node drains. That node gets its slots back afterwards.
+func amidRebalance(what *fault, rng *rand.Rand) *fault {
+	var drained *Node
+	order := func(f *faulty, name string) {
+		ctx, cl := context.Background(), drained.Client()
+		Eventually(f.t, readyTimeout, name, func() bool {
+			id, err := cl.Do(ctx, "CLUSTER", "MYID").Text()
+			return err == nil && cl.Do(ctx, "CLUSTER", name, id).Err() == nil
+		})
+	}
+	return &fault{
+		name: what.name + " during a rebalance", cut: what.cut,
+		begin: func(f *faulty, n *Node) {
+			others := f.others(n)
+			drained = others[rng.IntN(len(others))]
+			order(f, "DRAIN")
+			time.Sleep(time.Duration(rng.Int64N(int64(shortAway))))
+			what.begin(f, n)
+		},
+		end: func(f *faulty, n *Node) {
+			what.end(f, n)
+			order(f, "UNDRAIN")
+			Eventually(f.t, readyTimeout, "a rebalance", func() bool {
+				// it is refused until the node is back, and while another one runs
+				_, err := cachectl(f.t, drained, "rebalance", "--wait")
+				return err == nil
+			})
+		},
+	}
+}

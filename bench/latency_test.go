@@ -122,7 +122,7 @@ func TestLatency(t *testing.T) {
 	}
 	for _, row := range rows {
 		if n, err := strconv.Atoi(row[4]); err != nil || testenv.Soak() && n < 100 {
-			t.Errorf("%s answered %s requests a second of 500 (%v)", row[3], row[4], err)
+			t.Errorf("%s answered %s ops/s of 500 (%v)", row[3], row[4], err)
 		}
 	}
 }

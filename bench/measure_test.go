@@ -55,7 +55,7 @@ func TestParseClusterRate(t *testing.T) {
 		lines + threads + printed: 500000, threads + printed: math.NaN(), lines + printed: 467289.72,
 	} {
 		if m, err := parseBenchmark(text); err != nil || m.rps != want && !(math.IsNaN(m.rps) && math.IsNaN(want)) {
-			t.Errorf("%v requests a second, want %v; %v", m.rps, want, err)
+			t.Errorf("%v ops/s, want %v; %v", m.rps, want, err)
 		}
 	}
 }

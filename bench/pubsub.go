@@ -119,7 +119,7 @@ func (o *pubSubOptions) print(w io.Writer, runs map[audience][]delivery) {
 
 // measureDelivery connects the subscribers, and measures each pipeline depth.
 func (o *pubSubOptions) measureDelivery(ctx context.Context, s *subject, subscribers int, note func(audience, delivery)) error {
-	channel := "news:" + strconv.Itoa(subscribers)
+	channel := "feed:" + strconv.Itoa(subscribers)
 	addrs, err := s.prepareChannel(ctx, channel)
 	if err != nil {
 		return err

@@ -89,7 +89,7 @@ func (r *report) write(w io.Writer, pictures []picture) {
 	}
 	r.writeFigures(w, driverRedis, "## Driven by redis-benchmark")
 	r.writeFigures(w, driverOwn, "## Driven by bench/load\n\nredis-benchmark does not speak memcached's protocol, so this is another client, which takes more "+
-		"processor time: compare these figures only\nwith each other.")
+		"CPU time: compare these figures only\nwith each other.")
 	r.writeBytes(w)
 }
 

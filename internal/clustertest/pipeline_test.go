@@ -371,7 +371,7 @@ func (c *talker) compose(half bool) (list []said, raw []byte) {
 		}
 	}
 	if half {
-		part := appendCommand(nil, []string{"SET", c.key("s"), "cut off"})
+		part := appendCommand(nil, []string{"SET", c.key("s"), "partial"})
 		return list, append(raw, part[:c.rng.IntN(len(part))]...)
 	}
 	if m.off || m.skip {

@@ -104,7 +104,7 @@ func TestSubscriberThatDoesNotRead(t *testing.T) {
 				t.Errorf("the limit is %d MB", limit>>20)
 			}
 			if got, err := io.Copy(io.Discard, deaf.r); got >= int64(sent) || os.IsTimeout(err) {
-				t.Errorf("the subscriber was not cut off: it got %d bytes, %v", got, err)
+				t.Errorf("the subscriber was not disconnected: it got %d bytes, %v", got, err)
 			}
 		})
 	}

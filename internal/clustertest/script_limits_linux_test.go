@@ -69,7 +69,7 @@ func TestBadScripts(t *testing.T) {
 	}
 }
 
-// innermost returns the error in a reply. As in Redis, a nesting error appears at the depth where the reply is cut off.
+// innermost returns the error in a reply. As in Redis, a nesting error appears at the depth where the reply ends.
 func innermost(reply any, err error) error {
 	for err == nil {
 		list, ok := reply.([]any)

@@ -13,7 +13,7 @@ import (
 )
 
 // workload is client activity with an invariant that must hold under faults, even if individual requests fail. The
-// files workload_*_test.go define the workloads.
+// files named workload_* define the workloads.
 type duty struct {
 	name   string
 	spread bool // the keys span many slots
